@@ -17,7 +17,7 @@ const DESCRIPTIONS: Readonly<Record<SettingPath, string>> = {
     'The highest cluster version to enable. Set it below the default during an upgrade to keep a rollback to the older release possible.',
   'raft.heartbeat': "The interval between the leader's heartbeats.",
   'raft.election':
-    'The election timeout. A follower starts an election when it has not heard from a leader for a random time in this range.',
+    'The election timeout. A follower starts an election when it has not heard from a leader for a random time in this range. It waits twice the maximum longer for a leader that is only busy.',
   'raft.inflightMessages':
     'The maximum number of unacknowledged append messages from the leader to one follower.',
   'raft.inflightBytes':

@@ -302,7 +302,7 @@ groups:
         annotations:
           summary: 'The p99 event loop delay of thread {{ $labels.thread }} on {{ $labels.instance }} is {{ $value | humanizeDuration }}'
           runbook: >-
-            Heartbeats and votes are delayed by the same amount, which causes elections. Check for CPU contention or
+            Requests and heartbeats are delayed as much, and long delays cause elections. Check for CPU contention or
             container throttling, swapping, and long garbage collections (nodejs_gc_duration_seconds). Migrating or
             pausing a virtual machine has the same effect.
 

@@ -1,14 +1,13 @@
-import { filter, finalize, mergeMap, type Observable, share } from 'rxjs';
-import { decodeHeartbeat } from '../lib/protocol/events.ts';
+import { filter, map, mergeMap, NEVER, type Observable, share } from 'rxjs';
+import { isUint } from '../lib/protocol/codec.ts';
+import { decodeEvent, decodeHeartbeat, ROLE_TOPIC } from '../lib/protocol/events.ts';
 import { decodePeerMessage, type PeerMessage } from '../lib/protocol/peer/envelope.ts';
 import type { Input } from '../lib/raft/input.ts';
 import type { RaftContext } from '../lib/server/context.ts';
 import { type AddressBook, isAuxiliaryLink } from '../lib/server/peers/address-book.ts';
-import { EntryGate } from '../lib/server/service/space/entry-gate.ts';
 import type { TurnFilter } from '../lib/server/turn-filter.ts';
 import type { LinkEvent } from '../lib/transport/network.ts';
 import { rateLimited } from '../lib/util/logger.ts';
-import { effect, stage } from './operators/effect.ts';
 import { fromSocket, totalBytes } from './operators/from-socket.ts';
 
 /** Everything that a node receives from its peers. */
@@ -39,7 +38,7 @@ export function receiveFromPeers(
   );
   const anyLink$ = fromSocket(network.links, clock).pipe(share());
   const heartbeat$ = receiveHeartbeats(context, addressBook).pipe(
-    filter((heartbeat) => turnFilter.acceptHeartbeat(heartbeat)),
+    filter((input) => input.kind !== 'Received' || turnFilter.acceptHeartbeat(input)),
   );
   return { raftMessage$, peerMessage$, heartbeat$, link$: primaryLinks(anyLink$), anyLink$ };
 }
@@ -77,15 +76,13 @@ const HANDSHAKE_KINDS: ReadonlySet<string> = new Set([
   'PeerRejection',
 ]);
 
-/** Emits the heartbeats that trusted peers publish. */
-function receiveHeartbeats(
-  context: RaftContext,
-  addressBook: AddressBook,
-): Observable<Input<'Received'>> {
+/** Emits the heartbeats that trusted peers publish, and the news that a peer has stepped down. */
+function receiveHeartbeats(context: RaftContext, addressBook: AddressBook): Observable<Input> {
   const { network, clock, identity, reporter } = context;
   const drop = createDropLogger(context, 'beat.refused');
-  return fromSocket(network.heartbeats, clock, ([topic, body]): Input<'Received'> | null => {
+  return fromSocket(network.heartbeats, clock, ([topic, body]): Input | null => {
     if (!topic || !body) return drop('a heartbeat must have two frames');
+    if (topic.equals(ROLE_TOPIC_BYTES)) return decodeStepDown(topic, body);
     const decoded = decodeHeartbeat(topic, body, identity);
     if (typeof decoded === 'string') return drop(decoded);
     const reason = addressBook.checkSender(decoded.from, decoded.incarnation);
@@ -97,20 +94,22 @@ function receiveHeartbeats(
   });
 }
 
-/** Holds back the leader's entries while this node's disk has no room for them. */
-export function gateEntries(
-  context: RaftContext,
-  raftMessage$: Inbound['raftMessage$'],
-): Inbound['raftMessage$'] {
-  const { space } = context;
-  if (!space) return raftMessage$;
-  return stage((out) => {
-    const gate = new EntryGate(context, space.gauges, (input) => out.next(input));
-    return raftMessage$.pipe(
-      effect((input) => gate.receive(input)),
-      finalize(() => gate.stop()),
-    );
-  });
+const ROLE_TOPIC_BYTES = Buffer.from(ROLE_TOPIC);
+
+/** The sender is not verified, because this input can only end a grace period early. */
+function decodeStepDown(topic: Buffer, body: Buffer): Input<'PeerSteppedDown'> | null {
+  const decoded = decodeEvent(topic, body);
+  if (typeof decoded === 'string') return null;
+  const { node: peer, role, term } = decoded.event;
+  return role !== 'leader' && isUint(term) ? { kind: 'PeerSteppedDown', peer, term } : null;
+}
+
+/** Reports to the core which peers answer pings. */
+export function reportPings({ network, clock }: RaftContext): Observable<Input> {
+  if (!network.pings) return NEVER;
+  return primaryLinks(fromSocket(network.pings, clock)).pipe(
+    map(({ peer, up }) => ({ kind: 'PingChanged', peer, up })),
+  );
 }
 
 export function primaryLinks(link$: Observable<LinkEvent>): Observable<LinkEvent> {

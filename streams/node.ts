@@ -1,6 +1,7 @@
 import {
   filter,
   from,
+  map,
   merge,
   mergeMap,
   NEVER,
@@ -11,6 +12,7 @@ import {
   share,
   tap,
 } from 'rxjs';
+import { findAwaitedVoters } from '../lib/raft/bootstrap.ts';
 import type { Input, Turn } from '../lib/raft/input.ts';
 import type { Output } from '../lib/raft/output.ts';
 import type { RaftState } from '../lib/raft/state/state.ts';
@@ -22,12 +24,13 @@ import { PauseDetector } from '../lib/server/observability/pause-detector.ts';
 import { createActivityFilter } from '../lib/server/output-summary.ts';
 import { AddressBook } from '../lib/server/peers/address-book.ts';
 import { EventPublisher } from '../lib/server/service/events/publisher.ts';
+import { CapacitySampler } from '../lib/server/service/space/capacity-sampler.ts';
 import { TurnFilter } from '../lib/server/turn-filter.ts';
 import { withRecorder } from '../lib/server/turn-recorder.ts';
 import { deriveChanges } from './changes.ts';
 import { publishChannels } from './channels.ts';
 import { runHandshake } from './handshake.ts';
-import { gateEntries, receiveFromPeers, reportLinks } from './inbound.ts';
+import { receiveFromPeers, reportLinks, reportPings } from './inbound.ts';
 import { loadEntries } from './load-entries.ts';
 import {
   countMetrics,
@@ -42,7 +45,7 @@ import { sendMessages } from './outbound.ts';
 import { acknowledgeWrites, groupCommit, needsSync } from './persist.ts';
 import { type ClientService, createLocalService } from './service.ts';
 import { createSnapshotStage } from './snapshots.ts';
-import { scheduleTicks } from './timers.ts';
+import { scheduleTicks, watchCapacity } from './timers.ts';
 
 /** The maximum number of inputs in one turn. Socket readers yield before they reach this limit. */
 const TURN_INPUTS_MAX = 4096;
@@ -52,18 +55,25 @@ const FIRST_TICK: Input = { kind: 'Tick' };
  * A Raft node as a stream. Subscribing starts the node and unsubscribing stops it. The stream
  * completes after a graceful shutdown, and any error is fatal.
  *
- *     raftMessage$ ─┐
- *     heartbeat$ ───┼─► batchInputs ─► step ─► output$                               1. decided
- *     feedback$ ────┘                            │
- *         ▲       ┌──────────────────────────────┘
- *         │       ├─► messages, heartbeats ──────────────────────────► peers
- *         │       ├─► groupCommit ────► durable$ ─► votes, acks ─────► peers         2. durable
- *         │       ├─► applyCommitted ─► applied$ ─► replies, events ─► clients       3. applied
- *         │       └─► deriveChanges ──► handshake, snapshots, events, metrics, logs
- *         │
- *         └── client requests, timeouts, disk and snapshot results (see lib/raft/input.ts)
+ *     receiveFromPeers ─┬─► raftMessage$ ─────────────┐
+ *       (AddressBook)   └─► heartbeat$ ─► TurnFilter ─┼─► batchInputs ─► CapacitySampler ─► step
+ *     feedback$ ──────────────────────────────────────┘                                      │
+ *      ▲   ┌─────────────────────────────────────────────────────────────────── output$ ◄────┘
+ *      │   ├─► sendMessages ─► entries, heartbeats ───────────────────► peers        1. decided
+ *      │   ├─► groupCommit ─► durable$ ─► sendMessages ─► votes, acks ► peers        2. durable
+ *      │   ├─► applyCommitted ─► applied$ ─┬─► serveRequests ─────────► clients      3. applied
+ *      │   │                               └─► publishEvents ─────────► subscribers
+ *      │   └─► deriveChanges ─► countMetrics, monitorHealth, logStateChanges, warnAboutSlowLinks
+ *      │
+ *      ├── clients  serveRequests, scheduleExpiry
+ *      ├── disk     acknowledgeWrites, loadEntries, createSnapshotStage, manageSpace
+ *      ├── peers    runHandshake, reportLinks, reportPings
+ *      └── time     scheduleTicks, watchCapacity
  *
- *     channelSend$ ─► publishChannels ───────────────────────────────► subscribers   not logged
+ *     serveRequests ─► channelSend$ ─► publishChannels ───────────────► subscribers  not logged
+ *
+ * The stages before `step` make no Raft decision. `AddressBook` checks the sender, `TurnFilter` saves
+ * the turns that lib/raft/input-priority.ts calls unnecessary, and `CapacitySampler` adds measurements.
  *
  * `step` is the Raft core, and it performs no I/O. It handles one batch of inputs (a turn) and
  * returns an output that describes what to send, persist and apply. Votes and acknowledgements must
@@ -80,9 +90,10 @@ export function raftLoop(
   const { clock, log, network, recorder } = context;
   // `scan` takes ownership of `initialState`. All other stages get the state from `output$`.
   const { status: initialStatus } = initialState;
-  const addressBook = new AddressBook(context, initialStatus);
+  const addressBook = new AddressBook(context, initialStatus, findAwaitedVoters(initialState));
   const getStatus = (): RaftStatus => addressBook.status;
   const turnFilter = new TurnFilter(clock);
+  const capacity = new CapacitySampler(context, initialState);
   const publisher = new EventPublisher(context, turnFilter);
   const pauses = new PauseDetector();
   const snapshots = createSnapshotStage(context, getStatus);
@@ -90,19 +101,19 @@ export function raftLoop(
   const feedback$ = new Subject<Input>();
   context.onLoopStart?.((input) => feedback$.next(input));
   const inbound = receiveFromPeers(context, addressBook, turnFilter);
-  const { peerMessage$, heartbeat$, link$ } = inbound;
-  const raftMessage$ = gateEntries(context, inbound.raftMessage$);
+  const { raftMessage$, peerMessage$, heartbeat$, link$ } = inbound;
 
   const output$ = merge(of(FIRST_TICK), raftMessage$, heartbeat$, feedback$).pipe(
     batchInputs(clock, TURN_INPUTS_MAX, turnFilter.maxDelayMs),
+    map(capacity.sample),
     scan<Turn, Output, Pick<Output, 'state'>>(withRecorder(step, recorder), {
       state: initialState,
     }),
-    // The turn filter and the address book are updated before the effects, which feed inputs back
-    // and may send to a new member.
+    // These are updated before the effects, which feed inputs back and may send to a new member.
     tap((output) => {
       turnFilter.onOutput(output);
-      addressBook.onStatus(output.status);
+      capacity.onTurn(output.state);
+      addressBook.onStatus(output.status, findAwaitedVoters(output.state));
     }),
     share(),
   );
@@ -117,14 +128,16 @@ export function raftLoop(
 
   // The order matters: messages leave first, then the disk write starts, then entries are applied.
   const effects$ = merge(
-    sendMessages(context, publisher, output$, durable$, applied$),
+    sendMessages(context, publisher, output$, durable$),
     acknowledgeWrites(durable$),
     log.failed ? from(log.failed) : NEVER,
     serviceInput$,
     scheduleTicks(clock, output$, pauses, turnFilter, new IdleDetector(network.subscribers)),
+    watchCapacity(clock, capacity, output$, applied$),
     loadEntries(log, changes.notice$, getStatus),
     snapshotResult$.pipe(mergeMap(({ inputs }) => inputs)),
     reportLinks(link$),
+    reportPings(context),
     runHandshake(context, addressBook, observed),
     publishEvents(context, publisher, observed),
     publishChannels(context, publisher, { channelSend$, link$ }, getStatus),

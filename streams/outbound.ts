@@ -7,22 +7,20 @@ import { committedVersion } from '../lib/raft/state/configurations.ts';
 import type { RaftStatus } from '../lib/raft/state/status.ts';
 import type { NodeId } from '../lib/raft/types.ts';
 import type { RaftContext } from '../lib/server/context.ts';
-import { LearnerAcks } from '../lib/server/peers/learner-acks.ts';
 import type { EventPublisher } from '../lib/server/service/events/publisher.ts';
 import { effect, stage } from './operators/effect.ts';
 import type { Durable } from './persist.ts';
 
 /**
  * Sends the core's messages. `messages` and heartbeats leave immediately, and `messagesAfterSync`
- * leave once their output is durable, or later on a learner (see `LearnerAcks`). If a message cannot
- * be queued, this stage emits `Unreachable` so that the core does not assume that it was delivered.
+ * leave once their output is durable. If a message cannot be queued, this stage emits `Unreachable`
+ * so that the core does not assume that it was delivered.
  */
 export function sendMessages(
   context: RaftContext,
   publisher: EventPublisher,
   output$: Observable<Output>,
   durable$: Observable<readonly Durable<Output>[]>,
-  applied$: Observable<unknown>,
 ): Observable<Input> {
   const { identity, network, reporter } = context;
   return stage((out) => {
@@ -38,29 +36,18 @@ export function sendMessages(
       }
       if (unreachable) for (const peer of unreachable) out.next({ kind: 'Unreachable', peer });
     };
-    const acks = new LearnerAcks(context);
-    let latest: RaftStatus | null = null;
-    const releaseAcks = (): void => {
-      if (latest && acks.hasDelayed) send(acks.release(latest), latest);
-    };
     return merge(
       output$.pipe(
         effect(({ messages, heartbeat, status }) => {
           send(messages, status);
           if (heartbeat) publisher.publishHeartbeat(heartbeat, status);
-          latest = status;
-          releaseAcks();
         }),
       ),
       durable$.pipe(
         effect((outputs) => {
-          for (const { messagesAfterSync, status } of outputs) {
-            send(acks.filter(messagesAfterSync, status), status);
-          }
-          releaseAcks();
+          for (const { messagesAfterSync, status } of outputs) send(messagesAfterSync, status);
         }),
       ),
-      applied$.pipe(effect(releaseAcks)),
     );
   });
 }

@@ -1,12 +1,14 @@
-import { finalize, type Observable } from 'rxjs';
+import { finalize, merge, type Observable } from 'rxjs';
 import type { Input } from '../lib/raft/input.ts';
 import type { Output } from '../lib/raft/output.ts';
 import type { Millis } from '../lib/raft/types.ts';
 import type { Clock } from '../lib/server/context.ts';
 import type { IdleDetector } from '../lib/server/idle-detector.ts';
 import type { PauseDetector } from '../lib/server/observability/pause-detector.ts';
+import type { CapacitySampler } from '../lib/server/service/space/capacity-sampler.ts';
 import { Timer } from '../lib/server/timer.ts';
 import type { TurnFilter } from '../lib/server/turn-filter.ts';
+import { CHECK_MS } from '../lib/storage/space/intervals.ts';
 import { effect, stage } from './operators/effect.ts';
 
 /**
@@ -53,6 +55,29 @@ export function scheduleTicks(
         isIdle = idle?.isIdleAfter(output) ?? false;
         if (!isIdle && dueAt < firesAt) schedule(dueAt, clock.now());
       }),
+      finalize(() => timer.stop()),
+    );
+  });
+}
+
+/**
+ * Emits a `Tick` when the room or the applied index that the core is waiting for has changed. The
+ * room is polled, because another thread may measure it.
+ */
+export function watchCapacity(
+  clock: Clock,
+  sampler: CapacitySampler,
+  output$: Observable<Output>,
+  applied$: Observable<unknown>,
+): Observable<Input> {
+  return stage((out) => {
+    const check = (): void => {
+      if (sampler.needsTurn) out.next({ kind: 'Tick' });
+      else if (sampler.isWaitingForRoom && !timer.isPending) timer.start(CHECK_MS.tight);
+    };
+    const timer = new Timer(clock, check);
+    return merge(output$, applied$).pipe(
+      effect(check),
       finalize(() => timer.stop()),
     );
   });

@@ -1,3 +1,4 @@
+import { quorumGraceMs } from '../raft/busy-peers.ts';
 import type { Turn } from '../raft/input.ts';
 import { enabledVersion } from '../raft/membership/cluster-version.ts';
 import { isVoter } from '../raft/membership/quorum.ts';
@@ -112,7 +113,7 @@ function explainStepDown({ before, state }: TurnContext): string {
   if (before.isReplicationStalled) {
     return 'steps down: its own messages have not reached a quorum (link check)';
   }
-  return `steps down: a quorum has not replied for ${formatMs(settings.electionMsMax)} (check-quorum, §6.2)`;
+  return `steps down: a quorum has not replied for ${formatMs(settings.electionMsMax + quorumGraceMs(state))} (check-quorum, §6.2)`;
 }
 
 function* explainVotes(context: TurnContext): Iterable<string> {

@@ -128,11 +128,32 @@ const STATE_INVARIANTS = Object.entries<Invariant<[RaftState]>>({
   'no vote is cast in term 0': ({ hard }) => hard.vote === null || hard.term > 0,
   'a candidate or leader has voted for itself': ({ role, hard, id }) =>
     (role.name !== 'candidate' && role.name !== 'leader') || hard.vote === id,
-  'a node that is not leader has an election deadline in the future': ({
+  'a node that is not leader has an election deadline in the future, or a leader that runs': ({
     role,
     now,
     electionDeadline,
-  }) => role.name === 'leader' || electionDeadline > now,
+    runningPeers,
+    settings,
+  }) => {
+    const isLeaderRunning = role.name === 'follower' && runningPeers.includes(role.leader ?? 0);
+    const graceMs = isLeaderRunning ? 2 * settings.electionMsMax : 0;
+    return role.name === 'leader' || electionDeadline + graceMs > now;
+  },
+  'entries are held only for the current leader, and only while room is limited': ({
+    capacity: { held, room },
+    role,
+    hard,
+  }) =>
+    held.every(
+      ({ from, term }) =>
+        room !== null && term === hard.term && role.name === 'follower' && role.leader === from,
+    ),
+  'delayed acknowledgements are for entries of the log, in the current term': ({
+    capacity,
+    hard,
+    log,
+  }) =>
+    capacity.delayedAcks.every(({ term, index }) => term === hard.term && index <= lastIndex(log)),
   // Membership.
   'the latest configuration is the active one': ({ configuration, configurations }) =>
     configurations.at(-1)?.configuration === configuration,

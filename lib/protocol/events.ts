@@ -15,6 +15,8 @@ import { quote } from './quote.ts';
  * The topic of heartbeats, which are the only events that peers act on. Clients may also subscribe.
  */
 export const HEARTBEAT_TOPIC = 'raft.heartbeat';
+/** Peers subscribe to this topic too, so that they do not wait for a leader that has stepped down. */
+export const ROLE_TOPIC = 'raft.role';
 
 /** The fields of each topic's events, in addition to EventHeader (docs/events.md). */
 export type EventFields = {

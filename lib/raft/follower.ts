@@ -1,6 +1,7 @@
 import { becomeFollower } from './election.ts';
 import { recordLeaderMessage, recordLeaseGrant } from './failover.ts';
 import { trackLeaderClock } from './log-clock.ts';
+import type { Message } from './message.ts';
 import type { MessageHandler, OutputBuilder } from './output.ts';
 import {
   checkVersionDowngrade,
@@ -10,16 +11,24 @@ import {
 import { leaderOf, type RaftState, restartElectionTimer } from './state/state.ts';
 import type { NodeId } from './types.ts';
 
+export const onAppendEntries: MessageHandler<'AppendEntries'> = (state, from, m, out) => {
+  if (acceptLeader(state, from, out)) appendEntries(state, from, m, out);
+};
+
 /**
  * Appends the leader's entries, or replies with a hint about where the two logs diverge (thesis
  * §3.5). The reply is sent only after the entries are durable (thesis §3.8).
  *
- * `checkTerm` has already run, so `m.term` is the current term. The follower commits and
+ * `checkTerm` has already run, so `m` is of the current term. The follower commits and
  * acknowledges only up to the last entry of this message, because its log may continue with stale
  * entries that the leader does not have.
  */
-export const onAppendEntries: MessageHandler<'AppendEntries'> = (state, from, m, out) => {
-  if (!acceptLeader(state, from, out)) return;
+export function appendEntries(
+  state: RaftState,
+  from: NodeId,
+  m: Pick<Message<'AppendEntries'>, 'prev' | 'entries' | 'commit'>,
+  out: OutputBuilder,
+): void {
   const { term } = state.hard;
   const prevIndex = m.prev.index;
 
@@ -62,7 +71,7 @@ export const onAppendEntries: MessageHandler<'AppendEntries'> = (state, from, m,
   trackLeaderClock(state, m.entries, newEntryCount);
   state.commit = Math.max(state.commit, Math.min(m.commit, index));
   out.send(from, { kind: 'AppendEntriesReply', term, result: 'matched', index });
-};
+}
 
 /**
  * Handles a heartbeat. The leader broadcasts the same heartbeat to all followers, so it identifies
@@ -86,6 +95,7 @@ export const onHeartbeat: MessageHandler<'Heartbeat'> = (state, from, m, out) =>
 export function acceptLeader(state: RaftState, from: NodeId, out: OutputBuilder): boolean {
   const { role } = state;
   recordLeaderMessage(state);
+  state.mayLeaderBeBusy = true;
   if (role.name === 'follower' && role.leader === from) {
     role.lastContactAt = state.now;
     restartElectionTimer(state);

@@ -2,6 +2,7 @@ import type { Entry, Payloads } from './log/entry.ts';
 import type { Snapshot } from './log/snapshot.ts';
 import type { MembershipChange } from './membership/change.ts';
 import type { Message } from './message.ts';
+import type { EntryCost, LogRoom } from './state/capacity.ts';
 import type { Index, Millis, NodeId, Term } from './types.ts';
 
 /** The events that drive the Raft state machine, with their fields, by kind. */
@@ -11,8 +12,11 @@ type Inputs = {
    * cause one.
    */
   Tick: unknown;
-  /** A message arrived from a peer. The runtime has already verified its sender and recipient. */
-  Received: { from: NodeId; message: Message };
+  /**
+   * A message arrived from a peer. The runtime has already verified its sender and recipient. While the
+   * room for the log is limited, it adds the `costs` of the entries.
+   */
+  Received: { from: NodeId; message: Message; costs?: readonly EntryCost[] };
   /** Clients proposed commands. They are accepted or rejected as a group. */
   Proposed: { proposals: readonly Proposal[] };
   /**
@@ -47,6 +51,14 @@ type Inputs = {
   Unreachable: { peer: NodeId };
   /** The connection on which this node sends to `peer` was established or closed. */
   LinkChanged: { peer: NodeId; up: boolean };
+  /** The process of `peer` has started or stopped answering pings (see busy-peers.ts). */
+  PingChanged: { peer: NodeId; up: boolean };
+  /** `peer` has announced that it is not the leader of `term`. */
+  PeerSteppedDown: { peer: NodeId; term: Term };
+  /** The room for the log has changed. It is null while it is ample (see log-room.ts). */
+  RoomChanged: { room: LogRoom | null };
+  /** This node has applied its log up to `index`, and still has disk space (see learner.ts). */
+  ReadyIndexChanged: { index: Index };
   /**
    * This node has durably stored a snapshot of its own state machine. If `retentionIndex` is given,
    * the log must be compacted up to that index to stay within its size limit. Up to `limitIndex`,

@@ -1,3 +1,4 @@
+import { quorumGraceMs } from './busy-peers.ts';
 import { isFastFailoverEnabled } from './failover.ts';
 import { isVoter, quorumValue } from './membership/quorum.ts';
 import type { Leader, LeaderLease, RaftState } from './state/state.ts';
@@ -33,7 +34,8 @@ export function recordHeartbeatSent(state: RaftState, { lease, round }: Leader):
   const { unconfirmed } = lease;
   const elapsedMs = state.now - (unconfirmed.at(-1)?.sentAt ?? Number.NEGATIVE_INFINITY);
   if (elapsedMs < heartbeatMs / SAMPLES_PER_INTERVAL) return;
-  while (state.now - (unconfirmed[0]?.sentAt ?? state.now) > electionMsMax) unconfirmed.shift();
+  const keepMs = electionMsMax + quorumGraceMs(state);
+  while (state.now - (unconfirmed[0]?.sentAt ?? state.now) > keepMs) unconfirmed.shift();
   unconfirmed.push({ round, sentAt: state.now });
 }
 

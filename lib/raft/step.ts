@@ -1,10 +1,14 @@
 import { unreachable } from '../util/assert.ts';
+import { checkBootstrap, forgetEmptyPeer } from './bootstrap.ts';
+import { onPeerSteppedDown, onPingChanged } from './busy-peers.ts';
 import * as election from './election.ts';
 import { onLinkChanged } from './failover.ts';
 import * as follower from './follower.ts';
 import type { Input, Turn } from './input.ts';
 import * as leader from './leader.ts';
+import { onReadyIndexChanged, paceLearnerAcks } from './learner.ts';
 import { onExpiryDue } from './log-clock.ts';
+import { dropObsoleteEntries, holdEntries, onRoomChanged } from './log-room.ts';
 import { onReconfigureRequested } from './membership/reconfigure.ts';
 import type { Message } from './message.ts';
 import { type InputHandler, type MessageHandler, type Output, OutputBuilder } from './output.ts';
@@ -29,13 +33,16 @@ import type { NodeId } from './types.ts';
  *
  *     election.ts, timeouts.ts            leader election, pre-vote     §3.4, §9.6
  *     failover.ts                         elections on a closed link
+ *     busy-peers.ts                       no elections for a busy node
+ *     bootstrap.ts                        the first election
  *     leader.ts, replication.ts,
  *     follower.ts, heartbeat.ts           log replication               §3.5
+ *     log-room.ts                         backpressure from a full disk
  *     link-check.ts                       check-quorum for replication  §6.2
  *     commit.ts                           commit rule                   §3.6.2
  *     output.ts, message.ts               persistence                   §3.8
  *     transfer.ts                         leadership transfer           §3.10
- *     membership/                         membership changes            chapter 4
+ *     membership/, learner.ts             membership changes            chapter 4
  *     snapshot.ts                         snapshots, log compaction     chapter 5
  *     read-index.ts, leader-lease.ts      linearizable reads            §6.4
  *
@@ -49,6 +56,8 @@ export function step(state: RaftState, turn: Turn): Output {
     handle(state, input as never, out);
   }
   checkTimeouts(state, out);
+  dropObsoleteEntries(state);
+  paceLearnerAcks(state, out);
   snapshots.compactLog(state, out);
   if (state.role.name === 'leader') leader.advanceLeader(state, state.role, out);
   if (state.role.name === 'leader') transfer.transferIfNotVoter(state, state.role, out);
@@ -70,7 +79,14 @@ const INPUT_HANDLERS: { readonly [Kind in Input['kind']]: InputHandler<Kind> } =
     leader.onUnreachable(state, peer);
     transfer.onTargetUnreachable(state, peer, out);
   },
-  LinkChanged: onLinkChanged,
+  LinkChanged(state, input) {
+    onLinkChanged(state, input);
+    if (!input.up) forgetEmptyPeer(state, input.peer);
+  },
+  PingChanged: onPingChanged,
+  PeerSteppedDown: onPeerSteppedDown,
+  RoomChanged: onRoomChanged,
+  ReadyIndexChanged: onReadyIndexChanged,
   SnapshotCreated: snapshots.onSnapshotCreated,
   SnapshotReceived: snapshots.onSnapshotReceived,
   SnapshotSendFinished: snapshots.onSnapshotSendFinished,
@@ -91,15 +107,12 @@ const MESSAGE_HANDLERS: { readonly [Kind in Message['kind']]: MessageHandler<Kin
   TimeoutNow: (state, _from, _m, out) => election.onTimeoutNow(state, out),
 };
 
-function onReceived(
-  state: RaftState,
-  { from, message }: Input<'Received'>,
-  out: OutputBuilder,
-): void {
-  if (checkTerm(state, from, message, out)) {
-    const handle = MESSAGE_HANDLERS[message.kind] ?? unreachable(message as never);
-    handle(state, from, message as never, out);
-  }
+function onReceived(state: RaftState, input: Input<'Received'>, out: OutputBuilder): void {
+  const { from, message } = input;
+  if (!checkBootstrap(state, from, message) || !checkTerm(state, from, message, out)) return;
+  if (holdEntries(state, input, out)) return;
+  const handle = MESSAGE_HANDLERS[message.kind] ?? unreachable(message as never);
+  handle(state, from, message as never, out);
 }
 
 /**

@@ -1,3 +1,4 @@
+import { leaderGraceMs, quorumGraceMs } from './busy-peers.ts';
 import { becomeFollower, preCampaign } from './election.ts';
 import { takeFailoverAttempt } from './failover.ts';
 import { heartbeatDueAt } from './heartbeat.ts';
@@ -22,7 +23,7 @@ const CAMPAIGN_DELAY_TIMEOUTS = 3;
 export function checkTimeouts(state: RaftState, out: OutputBuilder): void {
   const { role, now } = state;
   if (role.name === 'leader') return checkQuorum(state, role, out);
-  const isTimedOut = now >= state.electionDeadline;
+  const isTimedOut = now >= campaignDeadline(state);
   if (!takeFailoverAttempt(state) && !isTimedOut) return;
   const canCampaign = mayCampaign(state) && now < diskStallDeadline(state);
   if (canCampaign && isElectable(state, state.log.last)) return preCampaign(state, out);
@@ -66,8 +67,12 @@ export function nextDeadline(state: RaftState): Millis {
   const { role, transfer } = state;
   const transferDeadline = transfer?.deadline ?? Number.POSITIVE_INFINITY;
   if (role.name !== 'leader')
-    return Math.min(state.electionDeadline, state.failover.campaignAt, transferDeadline);
+    return Math.min(campaignDeadline(state), state.failover.campaignAt, transferDeadline);
   return Math.min(heartbeatDueAt(state, role), stepDownDeadline(state, role), transferDeadline);
+}
+
+function campaignDeadline(state: RaftState): Millis {
+  return state.electionDeadline + leaderGraceMs(state);
 }
 
 /**
@@ -77,7 +82,7 @@ export function nextDeadline(state: RaftState): Millis {
  */
 function stepDownDeadline(state: RaftState, leader: Leader): Millis {
   return Math.min(
-    lastQuorumContactAt(state, leader) + state.settings.electionMsMax,
+    lastQuorumContactAt(state, leader) + state.settings.electionMsMax + quorumGraceMs(state),
     replicationDeadline(state, leader),
     diskStallDeadline(state),
   );

@@ -60,8 +60,6 @@ export type RaftContext = CommonContext & {
   readonly configuredNodes: readonly (Endpoints & { readonly id: NodeId })[];
   /** The members with which the data directory was created. A node that joined has none. */
   readonly initialMembers?: readonly { readonly id: NodeId }[];
-  /** The nodes that must be present to create a cluster. The default is `majority`. */
-  readonly bootstrap?: Config['bootstrap'];
   /** True if the node has asked to join a cluster, so it expects not to be a member yet. */
   readonly isJoining: boolean;
   /**

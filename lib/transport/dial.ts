@@ -1,4 +1,4 @@
-import type { Dealer, Event, EventType, Subscriber } from 'zeromq';
+import type { Dealer, Event, EventType, Request, Subscriber } from 'zeromq';
 import { type HostResolver, parseHostName } from '../util/hosts.ts';
 import {
   clearInterval,
@@ -66,7 +66,7 @@ export type DialOptions<S> = {
  * would not reconnect by itself. A socket is never connected twice, because it could briefly have
  * two connections and would alternate messages between them.
  */
-export class Dial<S extends Dealer | Subscriber> {
+export class Dial<S extends Dealer | Request | Subscriber> {
   /** True from a successful handshake until the connection is lost. */
   up = false;
   /** Null while no socket is open, for example when file descriptors are exhausted. */

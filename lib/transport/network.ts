@@ -8,7 +8,8 @@ import type { Principal } from './authenticator.ts';
  *     peer link       DEALER  connects  sends to one peer; sets no routing ID; never receives
  *     client port     ROUTER  binds     receives requests and sends replies
  *     event port      XPUB    binds     publishes heartbeats and events; reports subscriptions
- *     heartbeat link  SUB     connects  receives `raft.heartbeat` from one peer
+ *     heartbeat link  SUB     connects  receives `raft.heartbeat` and `raft.role` from one peer
+ *     ping link       REQ     connects  pings one peer's I/O thread; carries no messages
  *
  * Each iterable supports one consumer and ends when the network is closed. Peer and client messages
  * are received only on demand, so a slow consumer applies backpressure through ZeroMQ and TCP. Do
@@ -18,13 +19,18 @@ export interface Network {
   /** The frames of each peer message, without the routing ID. */
   readonly fromPeers: AsyncIterable<readonly Buffer[]>;
   readonly fromClients: AsyncIterable<ClientMessage>;
-  /** The topic and body of each peer heartbeat. The oldest are dropped if the consumer lags. */
+  /** The topic and body of each heartbeat and role change of a peer. A consumer that lags loses the oldest. */
   readonly heartbeats: AsyncIterable<readonly Buffer[]>;
   /**
    * Reports each peer link that goes up or down. All links start down. The iterator throws if a
    * socket fails unexpectedly, which indicates a bug.
    */
   readonly links: AsyncIterable<LinkEvent>;
+  /**
+   * Reports each peer whose process starts or stops answering pings. ZeroMQ's I/O threads send and
+   * answer them, so a blocked event loop on either side does not affect them.
+   */
+  readonly pings?: AsyncIterable<LinkEvent> | undefined;
 
   /**
    * Replaces the set of peers. New peers and changed addresses are dialed, and links to all other

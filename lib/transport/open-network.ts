@@ -145,6 +145,7 @@ function openRaftSockets(attempt: OpenAttempt, context: Context): RaftNetwork & 
       return frames.length > 0 && isAuthorized(route as Buffer) ? frames : null;
     }),
     heartbeats: links.heartbeats,
+    pings: links.pings,
     links: links.links,
     setPeers: (peers) => links.set(peers),
     setKeyring: (keyring) => {

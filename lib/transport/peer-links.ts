@@ -1,4 +1,4 @@
-import type { Context, Dealer, Subscriber } from 'zeromq';
+import type { Context, Dealer, Request, Subscriber } from 'zeromq';
 import { HostResolver } from '../util/hosts.ts';
 import type { Logger } from '../util/logger.ts';
 import { type Authenticator, PeerDialStrategy } from './authenticator.ts';
@@ -11,6 +11,7 @@ import {
   type ConnectOptions,
   createHeartbeatSocket,
   createPeerSocket,
+  createPingSocket,
   type NetworkLimits,
 } from './sockets.ts';
 
@@ -27,6 +28,7 @@ type PeerConnections = {
   readonly peer: PeerEndpoints;
   readonly messages: Dial<Dealer>;
   readonly heartbeats: Dial<Subscriber> | null;
+  readonly pings: Dial<Request> | null;
 };
 
 type PeerLinksOptions = {
@@ -35,10 +37,11 @@ type PeerLinksOptions = {
   readonly logger: Logger;
 };
 
-/** Manages the connections to all peers: one to send messages, and one to receive heartbeats. */
+/** Manages the connections to each peer: one for messages, one for heartbeats and one for pings. */
 export class PeerLinks {
   readonly heartbeats = new AsyncQueue<readonly Buffer[]>(HEARTBEAT_QUEUE_MAX);
   readonly links = new AsyncQueue<LinkEvent>();
+  readonly pings = new AsyncQueue<LinkEvent>();
   readonly #context: Context;
   readonly #limits: NetworkLimits;
   readonly #authenticator: Authenticator | null;
@@ -49,7 +52,7 @@ export class PeerLinks {
   /** Resolves when ZeroMQ has released the sockets of removed peers. */
   #closing: Promise<void> = Promise.resolve();
 
-  /** @param receivesHeartbeats false if another thread receives the heartbeats. */
+  /** @param receivesHeartbeats false if another thread receives the heartbeats and pings the peers. */
   constructor(
     context: Context,
     { limits, authenticator, logger }: PeerLinksOptions,
@@ -83,12 +86,12 @@ export class PeerLinks {
     return problems;
   }
 
-  #disconnect(id: number, { messages, heartbeats }: PeerConnections): void {
+  #disconnect(id: number, connections: PeerConnections): void {
     this.#connections.delete(id);
-    if (messages.up) this.links.push({ peer: id, up: false });
-    this.#closing = Promise.all([this.#closing, messages.close(), heartbeats?.close()]).then(
-      () => {},
-    );
+    if (connections.messages.up) this.links.push({ peer: id, up: false });
+    if (connections.pings?.up) this.pings.push({ peer: id, up: false });
+    const closed = listDials(connections).map((dial) => dial.close());
+    this.#closing = Promise.all([this.#closing, ...closed]).then(() => {});
   }
 
   /** See `Network.toPeer`. */
@@ -120,10 +123,8 @@ export class PeerLinks {
 
   /** Reconnects every link whose credentials are no longer in the keyring. */
   refreshCredentials(): void {
-    for (const { messages, heartbeats } of this.#connections.values()) {
-      messages.refreshCredentials();
-      heartbeats?.refreshCredentials();
-    }
+    for (const dial of [...this.#connections.values()].flatMap(listDials))
+      dial.refreshCredentials();
   }
 
   /** Reports an unexpected socket error to the consumer of `links`. */
@@ -132,28 +133,34 @@ export class PeerLinks {
   };
 
   async close(): Promise<void> {
-    const dials = [...this.#connections.values()].flatMap(({ messages, heartbeats }) => [
-      messages,
-      heartbeats,
-    ]);
-    await Promise.all([...dials.map((dial) => dial?.close()), this.#closing]);
+    const dials = [...this.#connections.values()].flatMap(listDials);
+    await Promise.all([...dials.map((dial) => dial.close()), this.#closing]);
     this.links.end();
     this.heartbeats.end();
+    this.pings.end();
   }
 
   #connect(peer: PeerEndpoints): PeerConnections {
     const messages = this.#dial(peer.peer, (options) => createPeerSocket(options, this.#limits), {
       onStateChange: (up) => this.links.push({ peer: peer.id, up }),
     });
-    if (!this.#receivesHeartbeats) return { peer, messages, heartbeats: null };
+    if (!this.#receivesHeartbeats) return { peer, messages, heartbeats: null, pings: null };
     const heartbeats = this.#dial(peer.events, createHeartbeatSocket, {
       onStateChange: () => {},
       onMessage: (frames) => this.heartbeats.push(frames),
     });
-    return { peer, messages, heartbeats };
+    return { peer, messages, heartbeats, pings: this.#dialPings(peer) };
   }
 
-  #dial<S extends Dealer | Subscriber>(
+  #dialPings({ id, peer }: PeerEndpoints): Dial<Request> | null {
+    const { pingTimeoutMs } = this.#limits;
+    if (pingTimeoutMs === undefined) return null;
+    return this.#dial(peer, (options) => createPingSocket(options, pingTimeoutMs), {
+      onStateChange: (up) => this.pings.push({ peer: id, up }),
+    });
+  }
+
+  #dial<S extends Dealer | Request | Subscriber>(
     endpoint: string,
     createSocket: (options: ConnectOptions) => S,
     handlers: Pick<DialOptions<S>, 'onStateChange' | 'onMessage'>,
@@ -171,6 +178,14 @@ export class PeerLinks {
         createSocket({ context, ipv6, credentials: strategy?.credentials ?? null }),
     });
   }
+}
+
+function listDials({
+  messages,
+  heartbeats,
+  pings,
+}: PeerConnections): readonly Dial<Dealer | Request | Subscriber>[] {
+  return [messages, heartbeats, pings].filter((dial) => dial !== null);
 }
 
 function hasSameEndpoints(a: PeerEndpoints | undefined, b: PeerEndpoints): boolean {

@@ -2,13 +2,14 @@ import {
   Context,
   capability,
   Dealer,
+  Request,
   Router,
   type Socket,
   type SocketOptions,
   Subscriber,
   type XPublisher,
 } from 'zeromq';
-import { HEARTBEAT_TOPIC } from '../protocol/events.ts';
+import { HEARTBEAT_TOPIC, ROLE_TOPIC } from '../protocol/events.ts';
 import { retryOnEintr } from '../util/retry-eintr.ts';
 import type { Credentials } from './authenticator.ts';
 import { HANDSHAKE_TIMEOUT_MS } from './dial.ts';
@@ -33,6 +34,8 @@ export type NetworkLimits = {
   readonly peerMessages: number;
   /** The size of the messages queued for one peer at which its link is reset. */
   readonly peerQueueBytes?: number;
+  /** How long a peer may take to answer a ping. If omitted, peers are not pinged. */
+  readonly pingTimeoutMs?: number;
 };
 
 /** A context option of libzmq that zeromq.js has no property for. */
@@ -59,7 +62,7 @@ const COMMON_OPTIONS = {
   // TCP keepalive detects peers that vanished without closing, and keeps firewall state alive. The
   // kernel probes after 2 s of silence and gives up 3 s later.
   //
-  // ZMTP heartbeats are not used. If a peer disconnects while its messages wait behind a full
+  // Only ping links use ZMTP heartbeats. If a peer disconnects while its messages wait behind a full
   // queue, libzmq 4.3.5 writes the next heartbeat to the dead connection and aborts the process
   // (`Assertion failed: !_io_error`, stream_engine_base.cpp:310).
   tcpKeepalive: 1,
@@ -200,8 +203,21 @@ export function createHeartbeatSocket(options: ConnectOptions): Subscriber {
     receiveHighWaterMark: 16,
     maxMessageSize: 64 * 1024,
   });
-  socket.subscribe(HEARTBEAT_TOPIC);
+  socket.subscribe(HEARTBEAT_TOPIC, ROLE_TOPIC);
   return socket;
+}
+
+/**
+ * Creates a socket that is connected only while a peer's process answers ZMTP heartbeats. It carries no
+ * messages, so no queue can delay a ping. Unlike a DEALER, a REQ socket rejects a TCP self-connection.
+ */
+export function createPingSocket(options: ConnectOptions, timeoutMs: number): Request {
+  return createSocket(Request, options.context, {
+    ...dialerOptions(options),
+    heartbeatInterval: Math.ceil(timeoutMs / 2),
+    heartbeatTimeout: Math.ceil(timeoutMs),
+    maxMessageSize: 1024,
+  });
 }
 
 export type SocketType<S> = new (options: SocketOptions<Socket>) => S;

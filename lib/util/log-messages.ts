@@ -71,7 +71,7 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
   'ready.waiting': 'not ready after {ms} ms, because this node has not caught up yet: {reason}',
   'thread.blocked':
     "the application's event loop, which also runs this node, was blocked or paused for " +
-    '{blockedMs} ms, which can cause elections with raft.election = [{now}]; move long tasks to ' +
+    '{blockedMs} ms, which delays requests, and long blocks cause elections with raft.election = [{now}]; move long tasks to ' +
     'a worker thread, or set raft.election = [{election}] on all nodes',
 
   // Raft

@@ -270,7 +270,6 @@ async function recover(
   checkVersionSupported(directory.path, clusterVersion, config.clusterVersion);
   const peerOptions = {
     initialMembers,
-    bootstrap: config.bootstrap,
     isBuiltInMachine: setup.customStateMachine === null,
     peerStatus: new PeerStatus(),
   };

@@ -58,7 +58,7 @@ function formatContent(m: Message): string {
     case 'AppendEntries':
       return ` after ${formatEntryId(m.prev)}: ${formatEntries(m.entries)}`;
     case 'AppendEntriesReply':
-      if (m.result === 'matched') return `: matched ${m.index}`;
+      if (m.result === 'matched') return `: matched ${m.index}${m.notReady ? ', not ready' : ''}`;
       return `: conflict, hint ${formatEntryId(m.hint)}`;
     default:
       return '';

@@ -24,6 +24,7 @@ export type ModelNodeSetup = {
   readonly configuration: Configuration;
   readonly settings: RaftSettings;
   readonly disk: DurableState;
+  readonly needsAllVoters?: boolean;
 };
 
 /** A disk write and the messages that can be sent once it is durable. */
@@ -78,7 +79,7 @@ export class ModelNode implements ObservedNode {
   }
 
   #boot(): RaftState {
-    const { id, settings, configuration } = this.#setup;
+    const { id, settings, configuration, needsAllVoters = false } = this.#setup;
     const { hard, log } = this.disk;
     this.log = log.upTo(log.last);
     this.applied = 0;
@@ -90,6 +91,7 @@ export class ModelNode implements ObservedNode {
       configurations: [{ index: 0, configuration }, ...findConfigurations(entries)],
       wasMember: isMember(configuration, id),
       settings,
+      needsAllVoters,
       seed: id,
       hard,
       log: createLogState(entries),

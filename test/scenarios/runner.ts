@@ -33,6 +33,8 @@ import {
  *                            create n1 to n3 with these logs (as terms), terms, votes and settings
  *     cluster 3 spares=2     also create n4 and n5, which are not members
  *     cluster 3 version=4    enable this cluster version
+ *     cluster 3 bootstrap=all
+ *                            create the cluster only if every node is present
  *
  *     timeout n1             advance the clock of n1 to its next deadline and run a turn
  *     propose n1 7 8..10     propose commands with request IDs 7 to 10
@@ -45,6 +47,8 @@ import {
  *     sync n1 [jobs]         complete all pending disk jobs, or this many
  *     crash n1 [jobs]        crash n1, losing all pending disk jobs except this many
  *     restart n1             restart n1 from its disk
+ *     room n1 50             report room for 50 more bytes of entries, or `ample` room
+ *     ready n1 3             report that n1 has applied entry 3, and still has disk space
  *
  *     deliver n1->n2 [Kind]  deliver the matching messages in one turn; `n2` matches any sender
  *     repeat n1->n2 [Kind]   deliver the matching messages and keep a copy queued
@@ -55,6 +59,7 @@ import {
  *     heal [n1->n2 n3-n4]    restore these links, or all links
  *     linkUp n1->n2 n3       report these links to their senders as established
  *     linkDown n1->n2 n3     report these links to their senders as closed
+ *     pingUp n1->n2 n3       report that pings on these links are answered; `pingDown` is the opposite
  *
  *     wait 300 [n2 n3]       advance clocks by 300 ms without running turns
  *     run 300 [n2 n3]        run for 300 ms with instant messages and disks; print leader changes
@@ -124,7 +129,8 @@ export class ScenarioRunner {
       const hard = { term, vote: vote ? parseNodeId(vote) : null };
       const nodeConfiguration = id <= size ? configuration : votersOnly([]);
       const disk = { hard, log: new HashedLog(configuration, log) };
-      const setup = { id, configuration: nodeConfiguration, settings, disk };
+      const needsAllVoters = options.get('bootstrap') === 'all';
+      const setup = { id, configuration: nodeConfiguration, settings, disk, needsAllVoters };
       this.cluster.nodes.set(id, new ModelNode(setup, oracle));
     }
   }
@@ -168,10 +174,14 @@ export class ScenarioRunner {
   }
 
   /** Reports a change of each link to its sender, unless that node is down. */
-  reportLinks(args: readonly string[], up: boolean): void {
+  reportLinks(
+    args: readonly string[],
+    up: boolean,
+    kind: 'LinkChanged' | 'PingChanged' = 'LinkChanged',
+  ): void {
     for (const { from, to } of this.links(args)) {
       if (from === null || to === null || !this.cluster.isUp(from)) continue;
-      this.cluster.turn(from, [{ kind: 'LinkChanged', peer: to, up }]);
+      this.cluster.turn(from, [{ kind, peer: to, up }]);
     }
   }
 
@@ -218,6 +228,19 @@ const COMMANDS: Readonly<Record<string, CommandHandler>> = {
     runner.cluster.nodes.get(parseNodeId(args[0]))?.restart();
     return runner.show(args);
   },
+  room: (runner, { args }) => {
+    const [writable, { applied }] = [Number(args[1]), runner.cluster.node(parseNodeId(args[0]))];
+    const room = {
+      writable,
+      largestWrite: writable,
+      measuredIndex: applied,
+      isExhausted: false,
+      isNeeded: false,
+    };
+    runner.submit(args, { kind: 'RoomChanged', room: args[1] === 'ample' ? null : room });
+  },
+  ready: (runner, { args }) =>
+    runner.submit(args, { kind: 'ReadyIndexChanged', index: Number(args[1]) }),
 
   deliver: (runner, { args }) => runner.deliver(args, runner.take(args)),
   repeat: (runner, { args }) => {
@@ -236,6 +259,8 @@ const COMMANDS: Readonly<Record<string, CommandHandler>> = {
   heal: (runner, { args }) => runner.cluster.queue.heal(runner.links(args)),
   linkUp: (runner, { args }) => runner.reportLinks(args, true),
   linkDown: (runner, { args }) => runner.reportLinks(args, false),
+  pingUp: (runner, { args }) => runner.reportLinks(args, true, 'PingChanged'),
+  pingDown: (runner, { args }) => runner.reportLinks(args, false, 'PingChanged'),
 
   wait: (runner, { args: [ms, ...ids] }) => runner.cluster.wait(Number(ms), runner.parseNodes(ids)),
   run: (runner, { args: [ms, ...ids] }) => {
@@ -258,7 +283,9 @@ const COMMANDS: Readonly<Record<string, CommandHandler>> = {
 };
 
 function parseSettings(options: ReadonlyMap<string, string>): Partial<RaftSettings> {
-  const settings = [...options].filter(([name]) => !/^(n\d|spares$|version$)/.test(name));
+  const settings = [...options].filter(
+    ([name]) => !/^(n\d|spares$|version$|bootstrap$)/.test(name),
+  );
   for (const [name] of settings)
     if (!(name in SETTINGS)) throw new Error(`unknown setting: ${name}`);
   return Object.fromEntries(settings.map(([name, value]) => [name, Number(value)]));

@@ -10,6 +10,12 @@ import type { Input, Proposal, Turn } from '../../raft/input.ts';
 import type { Snapshot } from '../../raft/log/snapshot.ts';
 import type { Message } from '../../raft/message.ts';
 import { proposedRequestIds } from '../../raft/proposals.ts';
+import {
+  type Capacity,
+  createCapacity,
+  type EntryCost,
+  type LogRoom,
+} from '../../raft/state/capacity.ts';
 import { createFailoverState, type SavedState } from '../../raft/state/init.ts';
 import type { FailoverState, Leader, RaftRole } from '../../raft/state/state.ts';
 import { type NodeId, ORIGIN } from '../../raft/types.ts';
@@ -136,6 +142,39 @@ const FAILOVER = is.struct<FailoverState>({
   suspendedUntil: is.number,
 });
 
+const ROOM = is.orNull(
+  is.struct<LogRoom>({
+    writable: is.number,
+    measuredIndex: is.number,
+    largestWrite: is.number,
+    isExhausted: is.boolean,
+    isNeeded: is.boolean,
+  }),
+);
+
+const COSTS: is.Codec<readonly EntryCost[]> = is.list(
+  is.struct({ bytes: is.number, addsData: is.boolean }),
+);
+
+const CAPACITY = is.struct<Capacity>({
+  room: ROOM,
+  held: is.list(
+    is.struct({
+      from: is.number,
+      term: is.number,
+      prev: is.entryId,
+      entries: ENTRIES,
+      commit: is.number,
+      costs: COSTS,
+    }),
+  ),
+  unmeasured: is.list(is.struct({ last: is.number, bytes: is.number })),
+  readyIndex: is.number,
+  delayedAcks: is.list(
+    is.struct({ to: is.number, term: is.number, index: is.number, dueIndex: is.number }),
+  ),
+});
+
 /** In format 8, an unused flag follows the last setting. */
 const LAST_SETTING: is.Codec<number> = {
   ...is.number,
@@ -205,6 +244,10 @@ export const STATE = is.struct<SavedState>({
   }),
   failover: sinceFormat(8, FAILOVER, createFailoverState(Number.NEGATIVE_INFINITY)),
   limitIndex: sinceFormat(10, is.number, 0),
+  runningPeers: sinceFormat(11, is.list(is.number), []),
+  mayLeaderBeBusy: sinceFormat(11, is.boolean, false),
+  emptyPeers: sinceFormat(11, is.orNull(is.list(is.number)), null),
+  capacity: sinceFormat(11, CAPACITY, createCapacity()),
   retentionIndex: is.trailing(is.number, 0),
 });
 
@@ -307,10 +350,11 @@ const MESSAGE = is.variant<Message, 'kind'>(
 
 /** Most inputs are messages, so their encoder is written by hand to skip the generic field loop. */
 const RECEIVED: is.Codec<Omit<Input<'Received'>, 'kind'>> = {
-  ...is.struct({ from: is.number, message: MESSAGE }),
-  encode(fields, { from, message }) {
+  ...is.struct({ from: is.number, message: MESSAGE, costs: is.trailing(COSTS) }),
+  encode(fields, { from, message, costs }) {
     fields.push(from);
     MESSAGE.encode(fields, message);
+    if (costs) COSTS.encode(fields, costs);
   },
 };
 
@@ -343,4 +387,8 @@ const INPUT = is.variant<Input, 'kind'>('kind', {
     wallMs: is.trailing(is.safeUint),
   }),
   LinkChanged: is.struct({ peer: is.number, up: is.boolean }),
+  PingChanged: is.struct({ peer: is.number, up: is.boolean }),
+  PeerSteppedDown: is.struct({ peer: is.number, term: is.number }),
+  RoomChanged: is.struct({ room: ROOM }),
+  ReadyIndexChanged: is.struct({ index: is.number }),
 });

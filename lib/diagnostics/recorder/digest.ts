@@ -1,6 +1,7 @@
 import type { Snapshot } from '../../raft/log/snapshot.ts';
 import type { Envelope, Message } from '../../raft/message.ts';
 import type { Output, SnapshotAction } from '../../raft/output.ts';
+import type { Capacity } from '../../raft/state/capacity.ts';
 import type { Progress } from '../../raft/state/progress.ts';
 import type { Leader, RaftState } from '../../raft/state/state.ts';
 import { Hash } from './hash.ts';
@@ -34,6 +35,11 @@ function addState(hash: Hash, state: RaftState): void {
   addSnapshot(hash, state.snapshot);
   hash.ids(failover.connected).add(failover.leaseGrantedAt).add(failover.lostLink?.at);
   hash.add(failover.isLeaderSuspected).add(failover.campaignAt).add(failover.suspendedUntil);
+  hash
+    .ids(state.runningPeers)
+    .add(state.mayLeaderBeBusy)
+    .ids(state.emptyPeers ?? undefined);
+  addCapacity(hash, state.capacity);
   if (transfer) {
     hash.add(transfer.to).ids(transfer.requestIds).add(transfer.term).add(transfer.deadline);
     hash.add(transfer.round).add(transfer.sentTimeoutNow);
@@ -42,6 +48,17 @@ function addState(hash: Hash, state: RaftState): void {
   if (role.name === 'follower') hash.add(role.leader).add(role.lastContactAt);
   else if (role.name === 'leader') addLeader(hash, role);
   else for (const [id, isGranted] of role.votes) hash.add(id).add(isGranted);
+}
+
+function addCapacity(hash: Hash, capacity: Capacity): void {
+  const { room, held, unmeasured, readyIndex, delayedAcks } = capacity;
+  hash.add(readyIndex).add(room?.writable);
+  if (room)
+    hash.add(room.measuredIndex).add(room.largestWrite).add(room.isExhausted).add(room.isNeeded);
+  for (const { prev, entries, commit } of held) hash.id(prev).add(entries.length).add(commit);
+  for (const { last, bytes } of unmeasured) hash.add(last).add(bytes);
+  for (const { to, term, index, dueIndex } of delayedAcks)
+    hash.add(to).add(term).add(index).add(dueIndex);
 }
 
 function addLeader(hash: Hash, leader: Leader): void {
@@ -138,7 +155,9 @@ function addMessage(hash: Hash, m: Message): Hash {
     case 'AppendEntries':
       return hash.id(m.prev).add(m.entries.length).add(m.commit);
     case 'AppendEntriesReply':
-      return m.result === 'matched' ? hash.add(m.index) : hash.add(m.rejected).id(m.hint);
+      return m.result === 'matched'
+        ? hash.add(m.index).add(m.notReady)
+        : hash.add(m.rejected).id(m.hint);
     case 'Heartbeat':
       return hash.id(m.commit).add(m.round).add(m.withoutLease);
     case 'HeartbeatReply':

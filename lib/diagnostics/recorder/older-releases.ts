@@ -17,7 +17,8 @@ export function stepOlder(state: RaftState, recorded: Turn, format: number): Out
     acceptLaterRounds(state, role, turn);
     if (format < 8) assumeWorkingLinks(role, turn);
     // Before format 10, every acknowledgement showed that a learner was ready.
-    for (const progress of role.progress.values()) progress.readyIndex = progress.match;
+    if (format < 10)
+      for (const progress of role.progress.values()) progress.readyIndex = progress.match;
   }
   return format < 4 ? stepFormat3(state, turn) : step(state, turn);
 }

@@ -3,6 +3,7 @@ import { Log, type LogState } from '../log/log.ts';
 import { votersOf } from '../membership/quorum.ts';
 import { type Index, type Millis, ORIGIN } from '../types.ts';
 import { buildStatus } from './build-status.ts';
+import { createCapacity } from './capacity.ts';
 import { latestConfiguration } from './configurations.ts';
 import { type FailoverState, type RaftState, restartElectionTimer } from './state.ts';
 
@@ -27,6 +28,8 @@ export type InitialState = Readonly<
   readonly lastContactAt?: Millis;
   /** True if the node is new, and no other node can know its address. */
   readonly isUnknown?: boolean;
+  /** True if every voter must be present to create a cluster, instead of a majority. */
+  readonly needsAllVoters?: boolean;
 };
 
 /** Creates the state of a node that has just started: a follower without a known leader. */
@@ -55,6 +58,10 @@ export function createState(initial: InitialState): RaftState {
     clockAt: now,
     transfer: null,
     failover: createFailoverState(lastContactAt),
+    runningPeers: [],
+    mayLeaderBeBusy: false,
+    emptyPeers: initial.needsAllVoters ? [] : null,
+    capacity: createCapacity(),
   });
   restartElectionTimer(state);
   if (canCampaignImmediately(state, initial.isUnknown)) state.electionDeadline = now + 1;
@@ -90,8 +97,15 @@ export type SavedState = Readonly<Omit<RaftState, 'log' | 'status' | 'configurat
 /** Creates a state that behaves exactly like `saved`. Stepping it does not modify `saved`. */
 export function restoreState(saved: SavedState): RaftState {
   const { role, transfer } = structuredClone({ role: saved.role, transfer: saved.transfer });
-  const failover = { ...saved.failover };
-  return withDerivedFields({ ...saved, role, transfer, failover, log: new Log(saved.log) });
+  const [failover, capacity] = [{ ...saved.failover }, { ...saved.capacity }];
+  return withDerivedFields({
+    ...saved,
+    role,
+    transfer,
+    failover,
+    capacity,
+    log: new Log(saved.log),
+  });
 }
 
 /**

@@ -13,6 +13,7 @@ import type {
   Term,
 } from '../types.ts';
 import { isUpToDate } from '../types.ts';
+import type { Capacity } from './capacity.ts';
 import type { CatchUp, Progress } from './progress.ts';
 import type { RaftStatus } from './status.ts';
 
@@ -71,6 +72,16 @@ export type RaftState = {
   /** The leadership transfer that this node started, kept until its result is known. */
   transfer: LeadershipTransfer | null;
   readonly failover: FailoverState;
+  /** The peers whose process answers pings (see busy-peers.ts). */
+  runningPeers: readonly NodeId[];
+  /** False if the leader has stepped down or missed a ping since its last message. */
+  mayLeaderBeBusy: boolean;
+  /**
+   * The peers that are known to be present with an empty log, or null if the first election does not
+   * wait for them (see bootstrap.ts).
+   */
+  emptyPeers: readonly NodeId[] | null;
+  readonly capacity: Capacity;
   /** The status at the end of the last turn. */
   status: RaftStatus;
 };

@@ -4,7 +4,6 @@ import type { Message } from '../../raft/message.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Member, Millis, NodeId } from '../../raft/types.ts';
 import type { Endpoints, RaftContext } from '../context.ts';
-import { BootstrapGate } from './bootstrap-gate.ts';
 
 /** A removed member stays connected for this long, so that it can learn of its removal. */
 const REMOVED_MEMBER_TTL_MS = 10_000;
@@ -17,7 +16,7 @@ const AUXILIARY_LINK_BASE = 2 ** 31;
 
 type AddressBookContext = Pick<
   RaftContext,
-  'network' | 'identity' | 'configuredNodes' | 'clock' | 'logger' | 'bootstrap'
+  'network' | 'identity' | 'configuredNodes' | 'clock' | 'logger'
 >;
 
 /** A node that has sent a hello but is not a member, as far as this node knows. */
@@ -54,6 +53,8 @@ export class AddressBook {
   readonly #context: AddressBookContext;
   /** The Raft status on which the address book is based. */
   status: RaftStatus;
+  /** The nodes for which `bootstrap: all` is waiting. */
+  awaitedNodes: readonly NodeId[];
   readonly #members = new Map<NodeId, Member>();
   readonly #removed = new Map<NodeId, { readonly member: Member; readonly until: Millis }>();
   /** Members whose actual endpoints differ from those in the Raft configuration. */
@@ -78,15 +79,18 @@ export class AddressBook {
   readonly #deferredHellos = new Map<NodeId, Hello>();
   /** The members whose hello was accepted since their link last went down. */
   readonly #accepted = new Set<NodeId>();
-  readonly #bootstrapGate: BootstrapGate;
   #auxiliaryLinkCount = 0;
   /** The last list passed to `setPeers`, as JSON, so that an unchanged list is skipped. */
   #dialedPeers = '';
 
-  constructor(context: AddressBookContext, initialStatus: RaftStatus) {
+  constructor(
+    context: AddressBookContext,
+    initialStatus: RaftStatus,
+    awaitedNodes: readonly NodeId[] = [],
+  ) {
     this.#context = context;
     this.status = initialStatus;
-    this.#bootstrapGate = new BootstrapGate(context);
+    this.awaitedNodes = awaitedNodes;
     const { origin = null, clusterId = null } = context.identity;
     const isRestored =
       origin !== null &&
@@ -120,11 +124,6 @@ export class AddressBook {
     return incarnation === undefined || (!!member && !matchesIncarnation(member, incarnation));
   }
 
-  /** The nodes for which `bootstrap: all` is waiting. */
-  get awaitedNodes(): readonly NodeId[] {
-    return this.#bootstrapGate.findAwaited(this.status);
-  }
-
   get nonMembers(): readonly NonMemberPeer[] {
     return [...this.#nonMembers.values()];
   }
@@ -133,7 +132,8 @@ export class AddressBook {
     return this.#members.get(id) ?? null;
   }
 
-  onStatus(status: RaftStatus): void {
+  onStatus(status: RaftStatus, awaitedNodes: readonly NodeId[] = []): void {
+    this.awaitedNodes = awaitedNodes;
     const previous = this.status;
     this.status = status;
     if (status.configuration === previous.configuration) return;
@@ -244,20 +244,18 @@ export class AddressBook {
 
   onDisconnected(id: NodeId): void {
     this.#accepted.delete(id);
-    this.#bootstrapGate.onDisconnected(id);
   }
 
   /**
    * Returns false if a Raft message that has passed `checkSender` is too early: its sender may be
-   * from another cluster and has not completed the handshake, or `bootstrap: all` is waiting for a
-   * node. Neither is an error, and Raft sends the message again.
+   * from another cluster and has not completed the handshake. That is not an error, and Raft
+   * sends the message again.
    */
   admit(from: NodeId, message: Message): boolean {
     if (this.#deferredHellos.has(from) && !this.#members.has(from)) return false;
     // Heartbeats are published, so they can overtake the handshake. One from another cluster would
     // make this node wait for a commit index that its own cluster never reaches.
-    if (message.kind === 'Heartbeat' && this.#isUnverifiedMember(from)) return false;
-    return this.#bootstrapGate.admit(from, message, this.status);
+    return message.kind !== 'Heartbeat' || !this.#isUnverifiedMember(from);
   }
 
   /** True if the cluster has recorded this node, but nothing yet identifies the member `id`. */

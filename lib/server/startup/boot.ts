@@ -82,6 +82,7 @@ export function createStartOptions(config: Config) {
   return {
     settings: createRaftSettings(config),
     keepBytes: config.snapshot.keepBytes,
+    needsAllVoters: config.bootstrap === 'all',
     seed: randomInt(1, 2 ** 32),
     now: realClock.now(),
   };
@@ -105,6 +106,7 @@ export function createInitialState(
     hasNewAddress = false,
     settings,
     keepBytes,
+    needsAllVoters,
     seed,
     now,
   }: StartOptions,
@@ -123,6 +125,7 @@ export function createInitialState(
     retentionIndex: snapshot ? computeRetentionIndex(snapshot.index, store, keepBytes) : 0,
     applied,
     now,
+    needsAllVoters,
     isUnknown: isNew && hasNewAddress,
     // A restarted node may have acknowledged a heartbeat without persisting its term, so it must
     // assume that it has just heard from a leader.

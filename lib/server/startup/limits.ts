@@ -32,6 +32,7 @@ export function computeLimits({ client, raft }: Config): NodeLimits & NetworkLim
     recordBytes: maxRecordBytes(VALUE_BYTES_MAX),
     peerFrameBytes: 2 * MESSAGE_BYTES_MAX,
     clientFrameBytes: Math.max(CLIENT_FRAME_BYTES_MAX, 2 * maxRecordBytes(client.valueBytes)),
+    pingTimeoutMs: raft.election[0],
     peerMessages: PEER_QUEUE_MESSAGES_MAX,
     // A healthy link carries entries, forwarded requests, and replies or snapshot chunks.
     peerQueueBytes: raft.inflightBytes + client.pendingBytes + PEER_REPLY_BYTES,

@@ -78,6 +78,7 @@ export async function sendUnansweredPreVotes(cluster: HealedCluster, prng: Prng)
     ...voters.flatMap(({ id }) => [
       connections.find('mail', leader.id, id),
       connections.find('beats', leader.id, id),
+      connections.find('pings', id, leader.id),
     ]),
     ...others.map(({ id }) => connections.find('mail', id, sender.id)),
   ].map((connection) => connection?.block('blackhole'));

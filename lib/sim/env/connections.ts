@@ -57,6 +57,10 @@ export class SimConnection {
     this.#onStateChange = onStateChange;
   }
 
+  get isBlocked(): boolean {
+    return this.#blocks > 0;
+  }
+
   connect(): void {
     if (this.isUp || this.#isConnecting) return;
     const { eventQueue, plan } = this.#connections.sim;

@@ -36,6 +36,7 @@ export class SimHost {
   #freeAt: Millis = 0;
   /** The end of the blocking work in progress. The process's own clock already shows this time. */
   #busyUntil: Millis = 0;
+  #frozenUntil: Millis = 0;
   startedAt: Millis = 0;
   #unavailableUntil: Millis = 0;
   #activeOutages = 0;
@@ -73,6 +74,7 @@ export class SimHost {
     this.#timers.clear();
     this.#freeAt = 0;
     this.#busyUntil = 0;
+    this.#frozenUntil = 0;
     this.startedAt = this.#eventQueue.now;
   }
 
@@ -110,13 +112,25 @@ export class SimHost {
     this.#unavailableUntil = this.#eventQueue.now;
   }
 
+  /** Freezes the whole process, as SIGSTOP does. */
   pause(ms: Millis): void {
+    this.#frozenUntil = Math.max(this.#frozenUntil, this.#eventQueue.now + ms);
+    this.block(ms);
+  }
+
+  get isFrozen(): boolean {
+    return this.#eventQueue.now < this.#frozenUntil;
+  }
+
+  /** Pauses only the event loop, so that the process still answers pings. */
+  block(ms: Millis): void {
     this.#freeAt = Math.max(this.#freeAt, this.#eventQueue.now + ms);
     this.#unavailableUntil = this.#freeAt;
   }
 
   /** Ends a pause. Waiting tasks run in order, as soon as the current task has finished. */
   resume(): void {
+    this.#frozenUntil = 0;
     this.#freeAt = Math.min(this.#freeAt, Math.max(this.#eventQueue.now, this.#busyUntil));
     this.#unavailableUntil = Math.min(
       this.#unavailableUntil,

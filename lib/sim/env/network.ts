@@ -10,6 +10,7 @@ import type { Prng } from '../prng.ts';
 import { type SimConnection, SimConnections } from './connections.ts';
 import type { SimHost } from './host.ts';
 import { readOpcode } from './opcode.ts';
+import { SimPingLink } from './pings.ts';
 import type { SocketsContext } from './sockets.ts';
 import { SimSockets } from './sockets.ts';
 
@@ -64,6 +65,9 @@ export class SimNetwork {
     // The connection names are seed labels, so changing them would change every run.
     this.connections.add('mail', a, b, onStateChange);
     this.connections.add('beats', a, b);
+    new SimPingLink(this.connections, a, this.#host(b), (up) => {
+      this.#host(a).run(() => this.#sockets.get(a)?.onConnectionChange(b, up, 'pings'));
+    });
   }
 
   #connectClient(connection: SimAddress, node: NodeId): void {
@@ -199,6 +203,20 @@ export class SimNetwork {
       this.#sim.trace('onReceive', from, to, frames);
       this.#sockets.get(to)?.[port].push(frames, isHeartbeat ? undefined : onRead);
     });
+  }
+
+  /** Publishes a role change to the peers, on the connections that carry heartbeats. */
+  publishRole(from: NodeId, topic: string, body: Uint8Array): void {
+    const frames = [Buffer.from(topic), body as Buffer];
+    for (const [to, sockets] of this.#sockets) {
+      const link = this.connections.find('beats', from, to);
+      if (!link?.isUp || !sockets.isSubscribedTo(from)) continue;
+      if (this.#shouldInject(link.prng, 'beats')) continue;
+      link.send(this.#delay(link), (onRead) => {
+        onRead();
+        this.#host(to).run(() => this.#sockets.get(to)?.heartbeats.push(frames));
+      });
+    }
   }
 
   /** Publishes a heartbeat. It is silently dropped for subscribers whose queue is full. */

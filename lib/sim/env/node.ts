@@ -256,7 +256,8 @@ export class SimNode {
     const seed = this.#prng.integer(1, 0xffff_fffe);
     const { keepBytes } = snapshots;
     const start = { id, initialMembers, isNew: !hasLog, settings, keepBytes, seed };
-    return createInitialState({ ...start, now: this.host.now() }, recovered);
+    const needsAllVoters = this.setup.bootstrap === 'all';
+    return createInitialState({ ...start, needsAllVoters, now: this.host.now() }, recovered);
   }
 
   #createContext(
@@ -282,7 +283,6 @@ export class SimNode {
       configuredNodes: [],
       initialMembers: this.#initialMembers,
       isBuiltInMachine: stateMachine.managedStorage !== undefined,
-      bootstrap: this.setup.bootstrap ?? 'majority',
       peerStatus: this.peerStatus,
       // A node that already has members in its configuration does not join again.
       isJoining: boot.configuration.members.length === 0,

@@ -1,5 +1,5 @@
 import { CHANNEL_TOPIC_PREFIX } from '../../protocol/channels.ts';
-import { HEARTBEAT_TOPIC } from '../../protocol/events.ts';
+import { HEARTBEAT_TOPIC, ROLE_TOPIC } from '../../protocol/events.ts';
 import type { NodeId } from '../../raft/types.ts';
 import type {
   ClientMessage,
@@ -17,6 +17,7 @@ export type SocketsContext = SimContext & {
   readonly network: {
     sendPeerMessage(from: NodeId, to: NodeId, frames: readonly Uint8Array[]): boolean;
     sendReply(from: NodeId, route: Buffer, frames: readonly Uint8Array[]): void;
+    publishRole(from: NodeId, topic: string, body: Uint8Array): void;
     publishHeartbeat(from: NodeId, topic: string, body: Uint8Array): void;
   };
   readonly subscriptions: {
@@ -38,6 +39,7 @@ export class SimSockets implements Network {
   readonly fromClients = new AsyncQueue<ClientMessage>();
   readonly heartbeats: AsyncQueue<readonly Buffer[]> = new AsyncQueue(HEARTBEAT_QUEUE_MAX);
   readonly links = new AsyncQueue<LinkEvent>();
+  readonly pings = new AsyncQueue<LinkEvent>();
   readonly syncRequests = new AsyncQueue<string>();
   readonly subscribers: Subscribers = {
     hasAnyUnder: (prefix) =>
@@ -55,7 +57,7 @@ export class SimSockets implements Network {
 
   /** The address of each dialed peer, by link ID. */
   #dialled = new Map<number, NodeId>();
-  readonly #connected = new Set<NodeId>();
+  readonly #connected = { links: new Set<NodeId>(), pings: new Set<NodeId>() };
   #dropCount = 0;
 
   constructor(id: NodeId, sim: SocketsContext) {
@@ -68,9 +70,11 @@ export class SimSockets implements Network {
     const before = this.#dialled;
     this.#dialled = new Map(peers.map((peer) => [peer.id, parseAddress(peer.peer)]));
     const reportChanges = (now: typeof before, other: typeof before, up: boolean): void => {
-      for (const [peer, address] of now)
-        if (other.get(peer) !== address && this.#connected.has(address))
-          this.links.push({ peer, up });
+      for (const [peer, address] of now) {
+        if (other.get(peer) === address) continue;
+        if (this.#connected.links.has(address)) this.links.push({ peer, up });
+        if (this.#connected.pings.has(address)) this.pings.push({ peer, up });
+      }
     };
     reportChanges(before, this.#dialled, false);
     reportChanges(this.#dialled, before, true);
@@ -78,10 +82,10 @@ export class SimSockets implements Network {
   }
 
   /** Records that a connection went up or down, and notifies the node if it dials that address. */
-  onConnectionChange(address: NodeId, up: boolean): void {
-    if (up) this.#connected.add(address);
-    else this.#connected.delete(address);
-    for (const [peer, to] of this.#dialled) if (to === address) this.links.push({ peer, up });
+  onConnectionChange(address: NodeId, up: boolean, kind: 'links' | 'pings' = 'links'): void {
+    if (up) this.#connected[kind].add(address);
+    else this.#connected[kind].delete(address);
+    for (const [peer, to] of this.#dialled) if (to === address) this[kind].push({ peer, up });
   }
 
   /** Returns true if this process subscribes to what `address` publishes. */
@@ -99,6 +103,7 @@ export class SimSockets implements Network {
   }
 
   hasSubscriber(topic: string): boolean {
+    if (topic === ROLE_TOPIC && this.#dialled.size > 0) return true;
     if (topic === HEARTBEAT_TOPIC || this.#sim.plan.clients.isWatched) return true;
     return this.#sim.subscriptions.topicsAt(this.#id).some((start) => topic.startsWith(start));
   }
@@ -116,6 +121,7 @@ export class SimSockets implements Network {
   publish(topic: string, body: Uint8Array): void {
     const { network, checker, watches, subscriptions } = this.#sim;
     if (topic === HEARTBEAT_TOPIC) network.publishHeartbeat(this.#id, topic, body);
+    if (topic === ROLE_TOPIC) network.publishRole(this.#id, topic, body);
     if (subscriptions.isFull(this.#id, topic)) {
       this.#dropCount += 1;
       if (topic.startsWith(CHANNEL_TOPIC_PREFIX)) checker.coverage.channelQueueFull += 1;
@@ -139,6 +145,7 @@ export class SimSockets implements Network {
 
   async close(): Promise<void> {
     this.syncRequests.end();
+    this.pings.end();
     for (const source of [this.fromPeers, this.fromClients, this.heartbeats, this.links])
       source.end();
   }

@@ -14,6 +14,7 @@ export function applyFirewallRule(
     // Peer messages flow toward the listener, and published heartbeats toward the dialer.
     return [
       port === 'events' ? undefined : connections.find('mail', dialer, listener),
+      port === 'events' ? undefined : connections.find('pings', dialer, listener),
       port === 'peer' ? undefined : connections.find('beats', listener, dialer),
     ];
   });

@@ -137,7 +137,10 @@ export class FaultInjector {
       storage.injectFaults({ fullUntil: this.#sim.eventQueue.now + ms }),
     transfer: ({ id }, { to }) =>
       this.#sim.clients.sendAndForget(id, 'transfer', to === null ? {} : { to }),
-    pause: ({ host }, { ms }) => host.pause(ms),
+    pause: ({ host }, { at, ms }) => {
+      const answersPings = derivePrng(this.#sim.plan.seed, 'pause', at).happens(0.5);
+      return answersPings ? host.block(ms) : host.pause(ms);
+    },
     jump: ({ host }, { ms }) => host.jump(ms),
     clog: (node, { ms }) => {
       const { network, plan } = this.#sim;

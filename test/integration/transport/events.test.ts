@@ -91,20 +91,25 @@ test('the event port ignores oversized subscriptions and other XSUB messages', a
   t.false(node.hasSubscriber('x'.repeat(2000)));
 });
 
-test('a node receives the heartbeats of all peers, and no other events', async (t) => {
+test('a node receives the heartbeats and roles of all peers, and no other events', async (t) => {
   const [one, two, three] = await openAll(t, await addresses(3));
   const heartbeats = reader((one as NonNullable<typeof one>).heartbeats);
   const received = new Set<string>();
   // A subscriber cannot know when its subscription has arrived, so publish repeatedly.
   const timer = setInterval(() => {
     for (const [id, node] of [two, three].entries()) {
-      node?.publish('raft.role', Buffer.from('not a heartbeat'));
+      node?.publish('raft.leader', Buffer.from('not a heartbeat'));
+      node?.publish('raft.role', Buffer.from('changed'));
       node?.publish('raft.heartbeat', Buffer.from(`of ${id + 2}`));
     }
   }, 5);
   t.teardown(() => clearInterval(timer));
-  while (received.size < 2) received.add(text(await heartbeats.next()).join(' '));
-  t.deepEqual([...received].sort(), ['raft.heartbeat of 2', 'raft.heartbeat of 3']);
+  while (received.size < 3) received.add(text(await heartbeats.next()).join(' '));
+  t.deepEqual([...received].sort(), [
+    'raft.heartbeat of 2',
+    'raft.heartbeat of 3',
+    'raft.role changed',
+  ]);
 });
 
 function createSubscriber(

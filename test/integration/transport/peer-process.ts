@@ -15,6 +15,10 @@ const self = nodes.find((node) => node.id === Number(id)) as NodeEndpoints;
 const network = await openNetwork({ self, limits: LIMITS, logger: SILENT });
 network.setPeers(nodes.filter((node) => node !== self));
 process.on('disconnect', () => process.exit());
+process.on('message', (blockMs: number) => {
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, blockMs);
+  process.send?.('open');
+});
 process.send?.('open');
 if (mode === 'reads') {
   for await (const frames of network.fromPeers) process.send?.(String(frames[0]));

@@ -45,6 +45,12 @@ export class PeerProcess {
     await exit;
   }
 
+  /** Blocks the event loop of the process, and resolves afterwards. */
+  async block(ms: number): Promise<void> {
+    this.#child.send(ms);
+    await once(this.#child, 'message');
+  }
+
   /** Pauses the process. Its connections stay open but are not read. */
   pause(): void {
     this.#child.kill('SIGSTOP');

@@ -28,7 +28,7 @@ import fc from '../../support/fast-check.ts';
 import { eventually, withTimeout } from '../../support/wait.ts';
 import { addresses, LIMITS, open, openAll, reader } from './network-fixture.ts';
 
-test('every socket limits its frame size and uses TCP keepalive instead of ZMTP heartbeats', async (t) => {
+test('every socket with messages limits its frame size and uses TCP keepalive instead of ZMTP heartbeats', async (t) => {
   const context = new Context({ blocky: false });
   const options = { context, ipv6: false, credentials: null };
   const [node] = (await addresses(1)) as [NodeEndpoints];

@@ -217,11 +217,6 @@ test('a lone node exits if its former cluster calls, unless it has data of its o
 });
 
 const HEARTBEAT = { kind: 'Heartbeat' } as Message;
-const preVote = (index: number): Message => ({
-  kind: 'PreVote',
-  term: 1,
-  last: { index, term: index },
-});
 
 test('heartbeats of a peer that is not on record are held until its handshake has passed', (t) => {
   const fixture = setUp({ version: 4, members: [member(1, 11), member(2, 22), member(3)] });
@@ -233,18 +228,6 @@ test('heartbeats of a peer that is not on record are held until its handshake ha
     peerMessage$.next(clusterInfo(id));
     t.true(addressBook.admit(id, HEARTBEAT));
   }
-});
-
-test('with bootstrap = all, an election for an empty log needs every node at the same time', (t) => {
-  const { addressBook, link$ } = setUp({ ...EMPTY, options: { bootstrap: 'all' } });
-  t.false(addressBook.admit(2, preVote(0)));
-  t.false(addressBook.admit(2, { kind: 'PreVoteReply', term: 1, granted: true }));
-  t.true(addressBook.admit(3, preVote(1)), 'a candidate with entries is of an existing cluster');
-  t.true(addressBook.admit(3, HEARTBEAT));
-  t.deepEqual(addressBook.awaitedNodes, [3]);
-  link$.next({ peer: 2, up: false });
-  t.false(addressBook.admit(3, preVote(0)));
-  t.true(addressBook.admit(2, preVote(0)));
 });
 
 function withMachine(base: Options, stateMachine: object, isBuiltInMachine = false): Fixture {

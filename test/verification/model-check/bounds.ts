@@ -18,6 +18,8 @@ export type Bounds = {
   readonly beats: number;
   /** The number of times that a leader steps down because of check-quorum. */
   readonly resignations: number;
+  /** The number of times that a disk fills up, so that its node holds entries until it has room. */
+  readonly fills: number;
   /**
    * The initial log of each node as a list of terms, such as `'1 1 2'`. Logs are empty by default.
    * All nodes start in the highest of these terms.
@@ -34,6 +36,7 @@ export const BOUNDS: Bounds = {
   duplicates: 0,
   beats: 0,
   resignations: 0,
+  fills: 0,
 };
 
 /** Messages carry one entry, and two can be in flight, so that entries can be reordered. */

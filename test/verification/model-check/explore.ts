@@ -127,6 +127,10 @@ function formatAction(action: NodeAction): string {
       return 'completes its oldest write';
     case 'stepDown':
       return 'loses its quorum and steps down';
+    case 'fill':
+      return 'runs out of disk space';
+    case 'free':
+      return 'has disk space again';
     case 'heartbeat':
       return 'sends a heartbeat';
     case 'propose':

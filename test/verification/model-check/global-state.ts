@@ -17,7 +17,7 @@ import { applyAction, type NodeAction } from './node-transitions.ts';
 export type GlobalState = readonly number[];
 
 /** The events that are bounded for the cluster as a whole. */
-const BUDGETS = ['values', 'drops', 'duplicates', 'beats', 'resignations'] as const;
+const BUDGETS = ['values', 'drops', 'duplicates', 'beats', 'resignations', 'fills'] as const;
 type Budget = (typeof BUDGETS)[number];
 
 /** The budget that each kind of action consumes, if any. */
@@ -25,6 +25,7 @@ const BUDGET_BY_ACTION: { readonly [Kind in NodeAction['kind']]?: Budget } = {
   propose: 'values',
   lose: 'drops',
   stepDown: 'resignations',
+  fill: 'fills',
 };
 
 /** One action on one node. */
@@ -149,9 +150,11 @@ export class StateSpace {
   /** Returns the possible actions of a node that do not involve receiving a message. */
   #localActions(state: GlobalState, node: number): readonly NodeAction[] {
     const { terms, crashes: crashesMax } = this.bounds;
-    const { role, hard, jobs, crashes, applyingIndex } = this.nodeState(state, node);
+    const { role, hard, jobs, crashes, applyingIndex, capacity } = this.nodeState(state, node);
     const actions: NodeAction[] = [];
     if (jobs.length > 0) actions.push({ kind: 'sync' });
+    if (capacity.room) actions.push({ kind: 'free' });
+    else if (this.#hasBudget(state, 'fills')) actions.push({ kind: 'fill' });
     if (role.name === 'leader') {
       const value = this.#spent(state, 'values') + 1;
       if (this.#hasBudget(state, 'values')) actions.push({ kind: 'propose', value });

@@ -21,6 +21,7 @@ const NUMERIC_OPTIONS: Readonly<Record<string, readonly [fallback: number, max: 
   duplicates: [BOUNDS.duplicates, 15],
   beats: [BOUNDS.beats, 15],
   resignations: [BOUNDS.resignations, 15],
+  fills: [BOUNDS.fills, 15],
   states: [1_000_000, 16_000_000],
   seconds: [60, 86_400],
 };

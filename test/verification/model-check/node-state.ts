@@ -2,6 +2,7 @@ import { createLeaderState } from '../../../lib/raft/leader.ts';
 import type { Entry } from '../../../lib/raft/log/entry.ts';
 import type { Envelope } from '../../../lib/raft/message.ts';
 import type { LogWrite } from '../../../lib/raft/output.ts';
+import type { Capacity } from '../../../lib/raft/state/capacity.ts';
 import { createState } from '../../../lib/raft/state/init.ts';
 import { createProgress, type Progress } from '../../../lib/raft/state/progress.ts';
 import type { RaftRole, RaftState } from '../../../lib/raft/state/state.ts';
@@ -26,6 +27,7 @@ export type NodeState = {
   readonly commit: Index;
   readonly applyingIndex: Index;
   readonly role: NodeRole;
+  readonly capacity: Pick<Capacity, 'room' | 'held'>;
   readonly disk: ModelDisk;
   /** The pending disk jobs, oldest first. */
   readonly jobs: readonly DiskJob[];
@@ -86,6 +88,7 @@ export function thaw(nodeState: NodeState, configuration: Configuration): RaftSt
   state.log.takeUnwritten();
   state.commit = nodeState.commit;
   state.unpersistedSince = jobs.length > 0 ? NOW : null;
+  Object.assign(state.capacity, nodeState.capacity);
   state.role = thawRole(nodeState, state);
   return state;
 }
@@ -132,6 +135,7 @@ export function freeze(state: RaftState, environment: NodeEnvironment): NodeStat
     commit,
     applyingIndex,
     role: freezeRole(state.role),
+    capacity: { room: state.capacity.room, held: state.capacity.held },
     ...environment,
   };
 }
@@ -187,6 +191,7 @@ export function bootNode(id: NodeId, disk: ModelDisk, applied: Index, crashes: n
     commit: applied,
     applyingIndex: applied,
     role: { name: 'follower', leader: null },
+    capacity: { room: null, held: [] },
     disk,
     jobs: [],
     crashes,

@@ -32,6 +32,8 @@ export type NodeAction =
   /** A leader steps down because no quorum has replied. */
   | { readonly kind: 'stepDown' }
   | { readonly kind: 'heartbeat' }
+  /** The disk fills up, or has room again. */
+  | { readonly kind: 'fill' | 'free' }
   | { readonly kind: 'propose'; readonly value: number }
   | { readonly kind: 'lose'; readonly peer: NodeId }
   /** The node crashes and restarts. The first `durableJobs` pending writes reached the disk. */
@@ -72,6 +74,13 @@ function crash(nodeState: NodeState, durableJobs: number, isApplied: boolean): A
 
 /** A turn time that does not advance the clock. */
 const IMMEDIATELY = 0;
+const NO_ROOM = {
+  writable: 0,
+  measuredIndex: 0,
+  largestWrite: 0,
+  isExhausted: true,
+  isNeeded: false,
+};
 
 /** Runs one node for the duration of one action. */
 class NodeRunner {
@@ -112,6 +121,10 @@ class NodeRunner {
         const proposal = { requestId: action.value, payload: new Uint8Array([action.value]) };
         return this.#turn(IMMEDIATELY, { kind: 'Proposed', proposals: [proposal] });
       }
+      case 'fill':
+        return this.#turn(IMMEDIATELY, { kind: 'RoomChanged', room: NO_ROOM });
+      case 'free':
+        return this.#turn(IMMEDIATELY, { kind: 'RoomChanged', room: null });
       case 'lose':
         return this.#turn(IMMEDIATELY, { kind: 'Unreachable', peer: action.peer });
     }

@@ -11,6 +11,10 @@ function linksFrom({ sim }: ScriptedCluster, from: NodeId, peers: readonly NodeI
   return peers.map((to) => sim.network.connections.find('mail', from, to) as SimConnection);
 }
 
+function hasGivenUp(cluster: ScriptedCluster, leader: NodeId, ids: readonly NodeId[]): boolean {
+  return ids.some((id) => cluster.node(id).state?.status.leader !== leader);
+}
+
 const LARGE_PUT = { op: 'put', key: 'large', value: 'v'.repeat(60_000) } as const;
 /** At this bandwidth, `LARGE_PUT` takes longer than a leader waits for a small message. */
 const SLOW_BYTES_PER_MS = 30;
@@ -31,6 +35,37 @@ export const LINK_SCENARIOS: Readonly<Record<string, Scenario>> = {
       );
       await healed.waitUntilReady();
     }
+  },
+
+  async 'a leader keeps its role while a write blocks it, and then its followers'(seed) {
+    const { cluster, leader, followers } = await startCluster(3, seed);
+    await checkLeaderStays(cluster, leader, async () => {
+      for (const ids of [[leader], followers]) {
+        await cluster.replicate(3);
+        for (const id of ids) cluster.node(id).host.block(2 * ELECTION_MS_MAX);
+        await cluster.run(3 * ELECTION_MS_MAX);
+      }
+    });
+  },
+
+  async 'followers wait only briefly for a frozen leader, and longer for a stuck one'(seed) {
+    for (const [fault, timeouts] of [
+      ['pause', 1.5],
+      ['block', 3.5],
+    ] as const) {
+      const { cluster, leader, followers } = await startCluster(3, seed);
+      cluster.node(leader).host[fault](LONG_MS);
+      await cluster.run(timeouts * ELECTION_MS_MAX);
+      expect(hasGivenUp(cluster, leader, followers), `a ${fault} of the leader causes an election`);
+    }
+  },
+
+  async 'followers do not wait for a leader that has stepped down'(seed) {
+    const { cluster, leader, followers } = await startCluster(3, seed);
+    for (const link of linksFrom(cluster, leader, followers)) link.block('blackhole');
+    await cluster.waitFor(() => !cluster.node(leader).isLeader, 'the leader steps down');
+    await cluster.run(1.5 * ELECTION_MS_MAX);
+    expect(hasGivenUp(cluster, leader, followers), 'an election follows the usual timeout');
   },
 
   async 'an idle leader keeps its role, also when it cannot dial a minority'(seed) {

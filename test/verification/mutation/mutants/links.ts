@@ -17,6 +17,21 @@ export const LINKS = {
         real(state, patch(leader, { linkCheck: { round, sentAt: 0 } }), progress, round),
     },
   ),
+  'busy-leader-is-replaced': replace(() => import('../../../../lib/raft/busy-peers.ts'), {
+    leaderGraceMs: () => 0,
+  }),
+  'busy-quorum-deposes-its-leader': replace(() => import('../../../../lib/raft/busy-peers.ts'), {
+    quorumGraceMs: () => 0,
+  }),
+  'stuck-leader-is-awaited-too-long': replace(() => import('../../../../lib/raft/busy-peers.ts'), {
+    leaderGraceMs: (real, state) => 10 * real(state),
+  }),
+  'frozen-leader-counts-as-busy': replace(() => import('../../../../lib/raft/busy-peers.ts'), {
+    onPingChanged: (real, state, input, out) => real(state, patch(input, { up: true }), out),
+  }),
+  'former-leader-counts-as-busy': replace(() => import('../../../../lib/raft/busy-peers.ts'), {
+    onPeerSteppedDown: () => {},
+  }),
   'no-link-checks': replace(() => import('../../../../lib/raft/link-check.ts'), {
     findLinksToCheck: () => [],
   }),

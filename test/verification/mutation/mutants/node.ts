@@ -24,7 +24,7 @@ export const NODES = {
   'last-message-of-batch-replaces-earlier-ones': replace(
     () => import('../../../../streams/outbound.ts'),
     {
-      sendMessages: (real, context, publisher, decided$, durable$, applied$) => {
+      sendMessages: (real, context, publisher, decided$, durable$) => {
         const repeated$ = durable$.pipe(
           map((outputs) => {
             const messages = outputs.flatMap(({ messagesAfterSync }) => messagesAfterSync);
@@ -37,19 +37,14 @@ export const NODES = {
             );
           }),
         );
-        return real(context, publisher, decided$, repeated$, applied$);
+        return real(context, publisher, decided$, repeated$);
       },
     },
   ),
   'learner-acknowledges-before-it-applies': replace(
-    () => import('../../../../lib/server/peers/learner-acks.ts'),
+    () => import('../../../../lib/raft/learner.ts'),
     {
-      LearnerAcks: (LearnerAcks) =>
-        class extends LearnerAcks {
-          override filter(envelopes: readonly Envelope[]) {
-            return envelopes;
-          }
-        },
+      onReadyIndexChanged: () => {},
     },
   ),
   'older-binary-opens-newer-directory': replace(

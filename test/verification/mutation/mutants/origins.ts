@@ -1,6 +1,4 @@
 import type { ClusterInfo } from '../../../../lib/protocol/peer/handshake.ts';
-import type { Message } from '../../../../lib/raft/message.ts';
-import type { RaftStatus } from '../../../../lib/raft/state/status.ts';
 import { replace } from '../inject.ts';
 
 /** The smallest origin that is not a backup. The mutated module must not be imported here. */
@@ -53,29 +51,19 @@ export const ORIGINS = {
         },
     },
   ),
-  'bootstrap-all-accepts-a-majority': replace(
-    () => import('../../../../lib/server/peers/bootstrap-gate.ts'),
-    {
-      BootstrapGate: (BootstrapGate) =>
-        class extends BootstrapGate {
-          override findAwaited(status: RaftStatus): readonly number[] {
-            const awaited = super.findAwaited(status);
-            return awaited.length * 2 < status.configuration.voters.length ? [] : awaited;
-          }
-        },
-    },
-  ),
+  'bootstrap-all-accepts-a-majority': replace(() => import('../../../../lib/raft/bootstrap.ts'), {
+    checkBootstrap: (real, state, from, message) =>
+      real(state, from, message) ||
+      2 * (1 + (state.emptyPeers?.length ?? 0)) > state.configuration.voters.length,
+  }),
   'bootstrap-all-blocks-votes-in-existing-cluster': replace(
-    () => import('../../../../lib/server/peers/bootstrap-gate.ts'),
+    () => import('../../../../lib/raft/bootstrap.ts'),
     {
-      BootstrapGate: (BootstrapGate) =>
-        class extends BootstrapGate {
-          override admit(from: number, message: Message, status: RaftStatus): boolean {
-            const isAdmitted = super.admit(from, message, status);
-            const isWaiting = this.findAwaited(status).length > 0;
-            return isAdmitted && !(isWaiting && message.kind === 'PreVote');
-          }
-        },
+      checkBootstrap: (real, state, from, message) => {
+        const isHandled = real(state, from, message);
+        const isWaiting = state.emptyPeers !== null && state.log.last.index === 0;
+        return isHandled && !(isWaiting && message.kind === 'PreVote');
+      },
     },
   ),
 };

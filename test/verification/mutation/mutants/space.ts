@@ -1,4 +1,3 @@
-import type { Input } from '../../../../lib/raft/input.ts';
 import type { Measurement } from '../../../../lib/server/service/space/reclaimer.ts';
 import type { Disk } from '../../../../lib/storage/fs/disk.ts';
 import { RESERVE_FILE } from '../../../../lib/storage/wal/segment.ts';
@@ -7,19 +6,9 @@ import { replace } from '../inject.ts';
 /** Bugs in the protection of a node's disk. */
 export const SPACE = {
   'follower-stores-entries-until-its-disk-is-full': replace(
-    () => import('../../../../lib/server/service/space/entry-gate.ts'),
+    () => import('../../../../lib/raft/log-room.ts'),
     {
-      EntryGate: (Real) =>
-        class extends Real {
-          readonly #deliver: (input: Input<'Received'>) => void;
-          constructor(...args: ConstructorParameters<typeof Real>) {
-            super(...args);
-            this.#deliver = args[2];
-          }
-          override receive(input: Input<'Received'>): void {
-            this.#deliver(input);
-          }
-        },
+      holdEntries: () => false,
     },
   ),
   'stuck-follower-gets-no-smaller-snapshot': replace(

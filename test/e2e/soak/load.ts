@@ -5,8 +5,6 @@ import { describeError, type Report } from './report.ts';
 /** Every step has shorter timeouts of its own, so only a hang exceeds this. */
 const STEP_TIMEOUT_MS = 60_000;
 const POLL_INTERVAL_MS = 20;
-/** The ramp ends within the minute that the growth check treats as warm-up. */
-const RAMP = { ms: 55_000, firstIntervalMs: 3000 };
 
 /** The errors that an outage explains. Any other error is a finding in every phase. */
 export const OUTAGE_CODES: ReadonlySet<string> = new Set([
@@ -35,23 +33,9 @@ export class Load {
   readonly #report: Pick<Report, 'fail'>;
   readonly #running = new Set<{ readonly name: string }>();
   #holds = 0;
-  #rampEndsAt = 0;
 
   constructor(report: Pick<Report, 'fail'>) {
     this.#report = report;
-  }
-
-  /**
-   * Raises the pace gradually. The full load saturates two cores while the code of every process is
-   * still being compiled, and a calm phase must not be an overload.
-   */
-  rampUp(): void {
-    this.#rampEndsAt = performance.now() + RAMP.ms;
-  }
-
-  get #intervalMsMin(): number {
-    const remaining = Math.max(0, this.#rampEndsAt - performance.now()) / RAMP.ms;
-    return RAMP.firstIntervalMs * remaining ** 3;
   }
 
   /**
@@ -62,7 +46,7 @@ export class Load {
     const repeat = async (): Promise<never> => {
       for (let dueAt = performance.now(); ; ) {
         if (this.#holds === 0) await this.run(name, step);
-        dueAt = Math.max(dueAt + Math.max(intervalMs, this.#intervalMsMin), performance.now());
+        dueAt = Math.max(dueAt + intervalMs, performance.now());
         await sleep(dueAt - performance.now());
       }
     };

@@ -119,6 +119,5 @@ await Harness.run(async (harness) => {
     const percent = Math.round((cpuMs * 100) / report.elapsedMs);
     report.print(`The harness itself used ${percent}% of a core, and ends with ${memoryMib} MiB.`);
   });
-  if (checksTiming) soak.load.rampUp();
   await phases.run();
 });

@@ -169,7 +169,7 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
     'the disk has space again (the data takes {data:size} of {limit:size}; {free:size} free, ' +
     '{required:size} required)',
   'space.follower':
-    'node {node} has no room to catch up, so this leader trims its log and change history until its ' +
+    'node {peer} has no room to catch up, so this leader trims its log and change history until its ' +
     'snapshot fits in {installable:size}; free up space on that node, or enlarge its disk',
   'quota.low':
     'the stored data takes {stored:size} of the quota of {quota:size}; publishes end at 90%, and ' +

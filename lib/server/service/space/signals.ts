@@ -40,7 +40,7 @@ export class SpaceSignals {
   /** Logs that this leader gives up history and log entries for a follower, once per episode. */
   onHelping(node: NodeId | null, installable: number): void {
     const isNew = this.#hasChanged('space.follower', node !== null) && node !== null;
-    if (isNew) this.#logger.warn('space.follower', { node, installable });
+    if (isNew) this.#logger.warn('space.follower', { peer: node, installable });
   }
 
   /** A warning is repeated only if the data has been a tenth below its level. */

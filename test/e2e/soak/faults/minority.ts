@@ -135,6 +135,8 @@ const SPACE_WARNINGS = [
   'snapshot.failed',
   'snapshot.interrupted',
   'snapshot.lost',
+  'space.follower',
+  'space.low',
 ];
 const ALONE = { lane: 'members', isExclusive: true } as const;
 

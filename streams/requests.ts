@@ -10,7 +10,7 @@ import type { RequestContext } from '../lib/server/service/requests/responder.ts
 import type { Applied } from '../lib/storage/state-machine.ts';
 import type { ClientMessage, LinkEvent } from '../lib/transport/network.ts';
 import { bufferBurst } from './operators/buffer-burst.ts';
-import { effect, stage } from './operators/effect.ts';
+import { effect, keepRunningIf, stage } from './operators/effect.ts';
 import { fromShutdown } from './operators/from-shutdown.ts';
 import { fromSocket, totalBytes } from './operators/from-socket.ts';
 import { paceIntake } from './operators/pace-intake.ts';
@@ -29,7 +29,8 @@ export type ServiceSources = {
 
 /**
  * Serves client requests. Emits inputs for the Raft core, and sends replies as a side effect.
- * Completes when a shutdown has been requested and no request is pending.
+ * Completes when a shutdown has been requested and no request is pending. It then rejects requests
+ * until the socket closes, which a final snapshot or a stalled client can delay for seconds.
  */
 export function serveRequests(
   context: ServiceContext,
@@ -53,7 +54,9 @@ export function serveRequests(
     return merge(
       handle(output$, (output) => handler.onOutput(output)),
       handle(applied$, (batch) => handler.onApplied(batch)),
-      handle(readClients(context), (intake) => service.onIntake(intake)),
+      handle(readClients(context), (intake) => service.onIntake(intake)).pipe(
+        keepRunningIf(() => service.hasDrained),
+      ),
       handle(peerMessage$, (message) => handler.onPeerMessage(message)),
       handle(link$, (link) => handler.onLink(link)),
       handle(fromShutdown(context.shutdown), () => service.onShutdown()),

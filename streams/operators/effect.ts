@@ -54,3 +54,17 @@ export function untilComplete<T>(other: Observable<unknown>): MonoTypeOperatorFu
       );
     });
 }
+
+/** Lets an effect run until its source ends, if `shouldKeep` returns true when its stage ends. */
+export function keepRunningIf(shouldKeep: () => boolean): MonoTypeOperatorFunction<never> {
+  return (source) =>
+    new Observable((out) => {
+      const subscription = source.subscribe({
+        error: (reason: unknown) => out.error(reason),
+        complete: () => out.complete(),
+      });
+      return () => {
+        if (!shouldKeep()) subscription.unsubscribe();
+      };
+    });
+}

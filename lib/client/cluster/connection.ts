@@ -100,6 +100,11 @@ export class Connection {
   startedAtMs: number | null = null;
   /** Until this time, other nodes are preferred because this one reported that it cannot serve. */
   cooldownUntilMs = 0;
+  /**
+   * True from the time that the node announces its shutdown or disconnects, until its status shows
+   * that it can serve again. Other nodes are preferred meanwhile.
+   */
+  isRestarting = false;
   /** Whether the node is a voter in the latest known membership. */
   isVoter = false;
   /** Whether the node has been removed from the cluster. It then receives no requests. */
@@ -271,6 +276,7 @@ export class Connection {
 
   #onDown(): void {
     const { epoch } = this;
+    this.isRestarting = true;
     this.#listener.onDown(this);
     this.#clock.after(DRAIN_MS, () => this.#listener.onLost(this, epoch));
   }

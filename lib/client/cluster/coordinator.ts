@@ -253,6 +253,7 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
     const { avoidsNode, expectsElection, polls } = policyOf(code);
     if (avoidsNode) this.#nodes.coolDown(connection);
     if (code === 'NO_LEADER') connection.noLeaderAtMs = this.clock.now();
+    if (code === 'SHUTTING_DOWN') connection.isRestarting = true;
     if (expectsElection) this.#leaderSearch.start();
     if (code === 'NOT_LEADER' && leader !== undefined) this.#nodes.followRedirect(leader);
     else if (polls === 'node') this.#requestStatus(connection);

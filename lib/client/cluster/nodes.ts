@@ -139,9 +139,11 @@ export class NodePool {
   /** Returns the connected nodes that are avoided until they reply to a status request. */
   unverified(): Connection[] {
     return this.connected().filter(
-      ({ isUnresponsive, clusterMatch, term }) =>
+      ({ isUnresponsive, isRestarting, clusterMatch, term }) =>
         isUnresponsive ||
-        (clusterMatch === 'same' ? term < this.#term : clusterMatch !== 'different'),
+        (clusterMatch === 'same'
+          ? isRestarting || term < this.#term
+          : clusterMatch !== 'different'),
     );
   }
 
@@ -211,11 +213,12 @@ export class NodePool {
     let bestRank = -1;
     for (const connection of this.#connections) {
       if (!isEligible(connection)) continue;
-      const { isSeed, cooldownUntilMs, term } = connection;
+      const { isSeed, isRestarting, cooldownUntilMs, term } = connection;
       // A client with a single seed prefers that node, and uses others only while it cannot serve.
       const isPreferred = isSeed || this.#seedCount > 1;
       // A node in an earlier term may be cut off from the others.
       const rank =
+        (isRestarting ? 0 : 8) +
         (cooldownUntilMs > now || term < this.#term ? 0 : 4) +
         (isPreferred ? 2 : 0) +
         (this.isLeader(connection) ? 1 : 0);
@@ -247,6 +250,8 @@ export class NodePool {
     connection.hasMatched = true;
     connection.term = term;
     connection.leaderId = leader;
+    connection.isRestarting =
+      failsCheck(status, 'stop') || (connection.isRestarting && !canServe(status));
     connection.startedAtMs = this.#platform.clock.now() - uptime;
     this.#applyMembership(connection);
     this.clusterVersion = Math.max(this.clusterVersion, clusterVersion);
@@ -262,6 +267,7 @@ export class NodePool {
   /** Forgets the reasons to avoid a node, because it has become the leader. */
   #prefer(leader: Connection): void {
     leader.cooldownUntilMs = 0;
+    leader.isRestarting = false;
     leader.term = this.#term;
   }
 
@@ -462,6 +468,16 @@ export class NodePool {
   #byEndpoint(endpoint: string): Connection | null {
     return [...this.#connections].find((connection) => connection.endpoint === endpoint) ?? null;
   }
+}
+
+function failsCheck({ node: id, health }: Status, name: string): boolean {
+  return health?.problems.some(({ node, check }) => node === id && check === name) === true;
+}
+
+/** Whether a node that has started is the leader, or has reached the leader and caught up. */
+function canServe(status: Status): boolean {
+  if (status.leader === status.node) return true;
+  return status.leader !== null && !failsCheck(status, 'leader') && !failsCheck(status, 'database');
 }
 
 /** Whether the node's own status gave its ID, on the current connection. */

@@ -21,6 +21,7 @@ import { type Closure, describeClosed } from '../closure.ts';
 import type { Connection } from '../cluster/connection.ts';
 import type { NodePool } from '../cluster/nodes.ts';
 import { type ClientErrorReply, clientErrorReply, RaftmqError } from '../error.ts';
+import { policyOf } from '../error-policy.ts';
 import type { ClientSettings } from '../options.ts';
 import type { Platform } from '../platform.ts';
 import {
@@ -97,6 +98,8 @@ export class Dispatcher {
    * that cancel their timers.
    */
   readonly #waitingForLeader = new Map<ClientRequest, () => void>();
+  /** The time at which the client last learned of a new leader. */
+  #electedAtMs = Number.NEGATIVE_INFINITY;
   #isClosed = false;
   /** Describes the last reply that could not be decoded, which is a likely cause of a timeout. */
   #decodeErrorHint = '';
@@ -323,6 +326,7 @@ export class Dispatcher {
 
   /** Retries the requests that are waiting for a leader, without the rest of their backoff. */
   onLeaderElected(): void {
+    this.#electedAtMs = this.#platform.clock.now();
     for (const [pending, cancelTimer] of this.#waitingForLeader) {
       cancelTimer();
       this.queue.add(pending);
@@ -385,7 +389,7 @@ export class Dispatcher {
     if (op === 'session.open') this.#session.onOpenRejected(errorReply);
     pending.sentOn?.release(pending);
     if (pending.isOverdue) return this.#fail(pending, this.#deadlineError(pending));
-    if (errorReply.leader && pending.attempts <= REDIRECTS_MAX) return this.queue.add(pending);
+    if (this.#skipsBackoff(pending, errorReply)) return this.queue.add(pending);
     const retry = (): void => {
       this.#waitingForLeader.delete(pending);
       if (!pending.isSettled) this.queue.add(pending);
@@ -393,6 +397,13 @@ export class Dispatcher {
     const { clock, random } = this.#platform;
     const cancelTimer = clock.after(backoffMs(pending.attempts, random()), retry);
     if (errorReply.code !== 'BUSY') this.#waitingForLeader.set(pending, cancelTimer);
+  }
+
+  /** Whether the client already knows a better node for a rejected request. */
+  #skipsBackoff({ attempts, sentAtMs }: ClientRequest, { code, leader }: ErrorReply): boolean {
+    // The request was in flight during `onLeaderElected`, so nothing else would end its backoff.
+    if (policyOf(code).expectsElection && sentAtMs < this.#electedAtMs) return true;
+    return leader !== undefined && attempts <= REDIRECTS_MAX;
   }
 
   #onDeadline(pending: ClientRequest): void {

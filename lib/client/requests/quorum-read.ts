@@ -43,7 +43,8 @@ export class QuorumReadPlanner {
     if (this.#clock.now() < this.#cooldownUntilMs) return null;
     const voters = this.#nodes.voters();
     const followers = voters.filter(
-      (node) => node !== leader && node.quorumId !== null && isAvailable(node),
+      (node) =>
+        node !== leader && node.quorumId !== null && isAvailable(node) && !node.isRestarting,
     );
     const followersNeeded = Math.floor(voters.length / 2);
     if (!leader.isVoter || followersNeeded === 0 || followers.length < followersNeeded) return null;

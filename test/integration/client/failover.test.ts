@@ -1,6 +1,7 @@
 import test from 'ava';
 import { Publisher } from 'zeromq';
 import { connect } from '../../../lib/client/client.ts';
+import { eventually } from '../../support/wait.ts';
 import { expectError, start, waitForLeaderDiscovery } from './client-fixture.ts';
 import { FakeNode, FakeStore, fakeErrorReply } from './fake-node.ts';
 
@@ -265,4 +266,29 @@ test('a write that is rejected for lack of space is not retried', async (t) => {
 
   t.like(error, { code: 'NO_SPACE', outcome: 'rejected' });
   t.is(nodes.flatMap(({ requests }) => requests).filter(({ op }) => op === 'put').length, 1);
+});
+
+test('a client avoids its only seed from its shutdown until it has caught up', async (t) => {
+  const { nodes, client } = await start(t, 2, { known: 1 });
+  const [one, two] = nodes as [FakeNode, FakeNode];
+  const members = nodes.map(({ id, endpoint }) => ({ id, client: endpoint, role: 'voter' }));
+  let check: string | null = 'stop';
+  one.store.leader = 2;
+  one.behaviour = (request) => {
+    if (request.op === 'members') return { ok: true, members, index: 1 };
+    if (request.op !== 'status') return undefined;
+    const health = { problems: check === null ? [] : [{ node: 1, check }] };
+    return { ...one.store.execute(request, 1), membersIndex: 1, health };
+  };
+  const findServing = async (): Promise<number> => (await client.status()).node;
+  await eventually(async () => (await findServing()) === two.id);
+
+  check = 'database';
+  one.close();
+  await one.open();
+  await one.nextRequest('status');
+  for (let i = 0; i < 5; i += 1) t.is(await findServing(), two.id);
+
+  check = null;
+  await eventually(async () => (await findServing()) === one.id);
 });

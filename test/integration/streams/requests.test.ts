@@ -705,6 +705,27 @@ testBothRuntimes(
   },
 );
 
+testBothRuntimes(
+  'a node that has stopped rejects requests until its socket closes',
+  async (t, node) => {
+    await becomeFollower(node);
+    node.shutdown();
+    await node.advance(100);
+    t.deepEqual(node.exitReasons, ['complete']);
+    const ids = Array.from({ length: 100 }, (_, i) => i + 1);
+    assertReplies(
+      t,
+      await node.request(ALICE, ...ids.map((id) => put(id))),
+      rejected('SHUTTING_DOWN', ...ids),
+    );
+    assertReplies(
+      t,
+      await node.request(REQ, encodeRequest(1, 'status', {})),
+      rejected('SHUTTING_DOWN', 1),
+    );
+  },
+);
+
 const addNode4 = (id: number, extraArgs: object = {}): Buffer => {
   const { incarnation: _, ...node } = member(4);
   return encodeRequest(id, 'member.add', { node, ...extraArgs });

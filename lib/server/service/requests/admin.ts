@@ -85,6 +85,8 @@ export class AdminRequests {
 
   /** Resubmits deferred changes, and rejects those whose deadline has passed. */
   onTick(now: Millis): void {
+    // The last node of a cluster to stop has no successor to wait for.
+    if (this.#context.connectedPeers.size === 0) this.isTransferring = false;
     for (const pending of this.#deferredChanges.splice(0)) {
       if (pending.remaining > 0 && pending.deadline > now) this.submit(pending);
       else this.#context.responder.reply(pending, CHANGE_TIMED_OUT);

@@ -1,4 +1,5 @@
 import { FastPathBatch } from '../../../protocol/client/fast-batch.ts';
+import { FRAME_REQUESTS_MAX } from '../../../protocol/client/multi-request.ts';
 import {
   decodeRequest,
   type ErrorReply,
@@ -18,7 +19,7 @@ import { checkReservedName } from '../reserved-operations.ts';
 import type { AdminRequests } from './admin.ts';
 import { AuditLog } from './audit-log.ts';
 import { isBuiltIn, metricName } from './built-in.ts';
-import { UNREAD_REPLIES } from './errors.ts';
+import { SHUTTING_DOWN, UNREAD_REPLIES } from './errors.ts';
 import { handleLocalQuery } from './local-queries.ts';
 import type { MessagePart, WholeMessage } from './message-parts.ts';
 import type { PendingRequest, RequestKind } from './pending.ts';
@@ -128,10 +129,19 @@ export class Admission {
   }
 
   /** Rejects a message with little work, because such messages arrive faster than any others. */
-  reject({ client, frames }: ClientMessage): void {
-    const ids = readIds(frames, REJECTED_IDS_MAX) ?? [null];
+  reject(message: ClientMessage): void {
+    this.#rejectMessage(message, INTAKE_FULL, REJECTED_IDS_MAX);
+  }
+
+  /** Rejects each request of a message by its ID, so that the client can resend it elsewhere. */
+  rejectAfterStop(message: ClientMessage): void {
+    this.#rejectMessage(message, SHUTTING_DOWN, FRAME_REQUESTS_MAX);
+  }
+
+  #rejectMessage({ client, frames }: ClientMessage, error: ErrorReply, idsMax: number): void {
+    const ids = readIds(frames, idsMax) ?? [null];
     const requester = createRequester(client, ids.length, ids.length > frames.length);
-    for (const id of ids) this.#reply(requester, id, '', INTAKE_FULL);
+    for (const id of ids) this.#reply(requester, id, '', error);
   }
 
   /**
@@ -254,9 +264,7 @@ export class Admission {
       );
     }
     if (reply) return reply;
-    if (this.#isShuttingDownFor(requester)) {
-      return errorReply('SHUTTING_DOWN', 'this node is shutting down; retry on another node');
-    }
+    if (this.#isShuttingDownFor(requester)) return SHUTTING_DOWN;
     if (!pending.hasCapacityFor(request)) {
       return errorReply('BUSY', 'too many pending requests on this node; retry with backoff');
     }
@@ -267,11 +275,12 @@ export class Admission {
 
   /**
    * Returns true if the request should be rejected with `SHUTTING_DOWN`. Requests forwarded during
-   * a leadership transfer are exempt, since their clients would conclude that the forwarding node
-   * is shutting down.
+   * or after a leadership transfer are exempt, since their clients would conclude that the
+   * forwarding node is shutting down.
    */
   #isShuttingDownFor({ kind }: Requester): boolean {
-    return this.isClosing && !(kind === 'node' && this.#admin.isTransferring);
+    if (!this.isClosing || kind === 'client') return this.isClosing;
+    return !this.#admin.isTransferring && this.#context.getStatus()?.role === 'leader';
   }
 }
 

@@ -37,6 +37,11 @@ export function notLeader(status: RaftStatus | null, leader: NodeId | null): Err
   });
 }
 
+export const SHUTTING_DOWN = errorReply(
+  'SHUTTING_DOWN',
+  'this node is shutting down; retry on another node',
+);
+
 /** The reply to a slow consumer. It is short, because it adds to the unread replies. */
 export const UNREAD_REPLIES = errorReply('BUSY', 'too many unread replies; read them and retry');
 

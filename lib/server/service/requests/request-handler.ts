@@ -17,7 +17,7 @@ import { AdminRequests } from './admin.ts';
 import { Admission } from './admission.ts';
 import { readsClock } from './built-in.ts';
 import { ConsistencyCheck } from './consistency-check.ts';
-import { toErrorReply } from './errors.ts';
+import { SHUTTING_DOWN, toErrorReply } from './errors.ts';
 import { deadlineExceeded, failForwardedTo, forward, shortenForwardDeadlines } from './forward.ts';
 import { type PendingRequest, PendingTable } from './pending.ts';
 import { ReadQueue } from './read-queue.ts';
@@ -289,6 +289,13 @@ export class RequestHandler {
     this.#planner.stop();
   }
 
+  /** Replies `SHUTTING_DOWN` to every request. It uses neither the core nor the database. */
+  rejectAfterStop(messages: readonly ClientMessage[]): void {
+    for (const message of messages) {
+      if (!isDisconnect(message)) this.#admission.rejectAfterStop(message);
+    }
+  }
+
   /** Fails all pending requests. Reads are rejected; other requests may still take effect. */
   failAll(): void {
     this.#admin.isTransferring = false;
@@ -296,14 +303,10 @@ export class RequestHandler {
       'LEADERSHIP_LOST',
       'this node shut down before the outcome was known; the request may still take effect',
     );
-    const shuttingDown = errorReply(
-      'SHUTTING_DOWN',
-      'this node is shutting down; retry on another node',
-    );
     for (const pending of this.#context.pending.filter(() => true)) {
       this.#context.responder.reply(
         pending,
-        pending.kind === 'read' ? shuttingDown : unknownOutcome,
+        pending.kind === 'read' ? SHUTTING_DOWN : unknownOutcome,
       );
     }
   }

@@ -9,9 +9,10 @@ const DEADLINE_CHECK_INTERVAL_MS = 50;
 /** During a shutdown, the node waits this long for pending requests to finish. */
 const DRAIN_TIMEOUT_MS = 2000;
 /**
- * After draining, the node keeps rejecting late requests for up to this long, so they get a reply.
+ * After draining, the node waits up to this long for its clients to leave. A request that is in
+ * transit when the socket closes has an unknown outcome.
  */
-const LINGER_MS = 250;
+const QUIET_TIMEOUT_MS = 250;
 
 /** Gives the request handler its timer, and drains it during a graceful shutdown. */
 export class RequestService {
@@ -23,6 +24,8 @@ export class RequestService {
   #drainedAt: Millis = Number.POSITIVE_INFINITY;
   /** True if no client message has arrived since the last tick or the start of the shutdown. */
   #isQuiet = true;
+  /** True once a graceful shutdown has ended the service. It then only rejects requests. */
+  hasDrained = false;
 
   /** @param onDrained called when a shutdown has been requested and no request is pending. */
   constructor(handler: RequestHandler, clock: Clock, onDrained: () => void) {
@@ -33,6 +36,7 @@ export class RequestService {
   }
 
   onIntake({ burst, rejected }: Intake): void {
+    if (this.hasDrained) return this.#handler.rejectAfterStop([...burst, ...rejected]);
     this.#isQuiet = false;
     if (rejected.length > 0) this.#handler.rejectClientMessages(rejected);
     if (burst.length > 0) this.#handler.onClientMessages(burst);
@@ -51,7 +55,7 @@ export class RequestService {
   flush(): void {
     const handler = this.#handler;
     handler.flush();
-    if (this.#timer.isPending) return;
+    if (this.#timer.isPending || this.hasDrained) return;
     const isShuttingDown = this.#shutdownAt < Number.POSITIVE_INFINITY;
     if (!handler.isIdle || handler.hasBacklog || isShuttingDown) {
       this.#timer.start(DEADLINE_CHECK_INTERVAL_MS);
@@ -70,7 +74,8 @@ export class RequestService {
     this.flush();
     if (this.#shutdownAt <= now && this.#handler.isIdle) {
       this.#drainedAt = Math.min(this.#drainedAt, now);
-      if (this.#isQuiet || now >= this.#drainedAt + LINGER_MS) return this.#onDrained();
+      this.hasDrained = this.#isQuiet || now >= this.#drainedAt + QUIET_TIMEOUT_MS;
+      if (this.hasDrained) return this.#onDrained();
     }
     this.#isQuiet = true;
   }

@@ -26,6 +26,7 @@ import { Executor, runHandler } from './executor.ts';
 import { encodeInitialState, type InitialArguments } from './initial-state.ts';
 import { decodeInput, toReply } from './messages.ts';
 import { type Bookkeeping, createBookkeeping } from './replicated.ts';
+import { TRUST } from './reports.ts';
 import { decodeSnapshot, encodeSnapshot } from './snapshot.ts';
 import { type StateCheckOptions, StateChecks } from './state-checks.ts';
 import { StepRunner } from './step-runner.ts';
@@ -101,6 +102,7 @@ export class MachineAdapter implements StateMachine {
       trial: this.trial,
       reportState: () => this.checks.report(this.applied),
       needsSnapshot: () => this.needsSnapshot(),
+      describeUnchecked: () => this.#describeUnchecked(),
       isAhead: () => this.enabledMachineVersion < this.machineVersion,
     });
     this.initialArguments = encodeInitialState(machine.initial());
@@ -236,7 +238,20 @@ export class MachineAdapter implements StateMachine {
   }
 
   needsSnapshot(): boolean {
-    return !this.#isInstalling && this.checks.isChecked(this.applied);
+    return !this.#isInstalling && this.checks.failure === null;
+  }
+
+  /** True if handlers have run on entries that are new to this node, and no peer has confirmed them. */
+  get #awaitsComparison(): boolean {
+    const { trust, files } = this.checks;
+    // A new node has no earlier state to return to.
+    if (trust !== TRUST.recomputed || !this.comparesAtStart || !files || files.isNew) return false;
+    return this.deployment.peers.list().size > 0;
+  }
+
+  #describeUnchecked(): string | null {
+    if (!this.#awaitsComparison) return this.checks.describeUnchecked(this.applied);
+    return 'the node has not compared its state with those of the other nodes yet';
   }
 
   /** Digests the current state, unless that has been done. A mismatch goes to `onFailure`. */
@@ -246,6 +261,8 @@ export class MachineAdapter implements StateMachine {
 
   async close(): Promise<void> {
     await this.applyPausedUntil;
+    // The results may be those of wrong code, and would then keep the right code from starting.
+    if (this.#awaitsComparison) this.checks.files?.replayCheck.discardNewRecords();
     this.checks.files?.replayCheck.close();
     this.checks.files?.crashMarker.close();
   }

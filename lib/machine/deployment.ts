@@ -23,6 +23,7 @@ type Parts = {
   readonly trial: UpgradeTrial;
   readonly reportState: () => StateReport;
   readonly needsSnapshot: () => boolean;
+  readonly describeUnchecked: () => string | null;
   /** Whether this code has a higher version than the one in effect. */
   readonly isAhead: () => boolean;
 };
@@ -48,6 +49,10 @@ export class MachineDeployment implements Deployment {
     const hashes = Buffer.alloc(HASH_BYTES * names.length);
     for (const [i, name] of names.entries()) hashes.writeUInt32BE(hashName(name), HASH_BYTES * i);
     this.commands = names.length <= REPORTED_COMMANDS_MAX ? hashes : undefined;
+  }
+
+  get uncheckedReason(): string | null {
+    return this.#parts.describeUnchecked();
   }
 
   get upgradeProblem(): string | null {

@@ -31,6 +31,7 @@ export class MachineDigests extends DigestComparer {
   recent: readonly MachineDigest[] = [];
   /** The size of the state at the last attempt. */
   tokens = 0;
+  onCompared: ((node: NodeId, isSame: boolean) => void) | null = null;
   readonly #everyEntryBelowTokens: number;
   #interval = 1;
 
@@ -75,10 +76,12 @@ export class MachineDigests extends DigestComparer {
 
   /** Ignores the digests of older releases, which have no `sumStart` and are not reliable. */
   override compare(node: NodeId, theirs: readonly StateDigest[]): DigestComparison | null {
-    return super.compare(
+    const comparison = super.compare(
       node,
       theirs.filter((digest) => 'sumStart' in digest),
     );
+    if (comparison) this.onCompared?.(node, comparison.isSame);
+    return comparison;
   }
 
   protected override isSame(ours: MachineDigest, theirs: MachineDigest): boolean {

@@ -6,6 +6,7 @@ import { describeException } from '../util/describe-exception.ts';
 import { IdentityError } from '../util/errors.ts';
 import type { Logger } from '../util/logger.ts';
 import { CrashMarker } from './crash-marker.ts';
+import { DifferingPeers } from './differing-peers.ts';
 import { CHECKSUMS_FILE, ReplayCheck } from './replay-check.ts';
 
 /** What a node keeps on its own disk about the entries that its handlers have run. */
@@ -15,6 +16,7 @@ export type LocalFiles = {
   readonly isNew: boolean;
   readonly replayCheck: ReplayCheck;
   readonly crashMarker: CrashMarker;
+  readonly differingPeers: DifferingPeers;
 };
 
 /** Opens the files, and reports a handler that did not return. The node also runs without them. */
@@ -30,7 +32,8 @@ export async function openLocalFiles(
   const replayCheck = await ReplayCheck.open({ directory, logLast, onError });
   const crashMarker = new CrashMarker(directory);
   if (crashMarker.interrupted) logger.warn('handler.interrupted', crashMarker.interrupted);
-  return { directory, isNew, replayCheck, crashMarker };
+  const differingPeers = new DifferingPeers(directory, onError);
+  return { directory, isNew, replayCheck, crashMarker, differingPeers };
 }
 
 /** @param difference what the replay has changed, such as `the state after entry 7`. */

@@ -16,18 +16,27 @@ export type Verdict = {
   readonly isFinal: boolean;
 };
 
-/** @param peers The latest report of each connected member, or null if it has sent none. */
+/**
+ * @param peers The latest report of each other member, or null if it has sent none.
+ * @param differedBefore The nodes whose state already differed before this node restarted.
+ */
 export function judgeState(
   barrier: Index,
   own: StateReport,
   peers: ReadonlyMap<NodeId, StateReport | null>,
+  differedBefore: readonly NodeId[] = [],
 ): Verdict {
   const sumOf = (report: StateReport | null) =>
     report?.barriers.find(({ index }) => index === barrier)?.sum;
   const ownSum = sumOf(own);
   if (ownSum === undefined) return { contradicting: [], isFinal: own.digested >= barrier };
+  const majority = Math.floor((peers.size + 1) / 2) + 1;
+  const diverged = differedBefore.filter((id) => peers.has(id));
+  // A node that differed from most others is itself the one that has diverged.
+  const ignored = peers.size + 1 - diverged.length >= majority ? diverged : [];
   const compared = [...peers].flatMap(([id, report]) => {
     const sum = sumOf(report);
+    if (sum !== ownSum && ignored.includes(id)) return [];
     return report && sum !== undefined ? [{ id, trust: report.trust, isSame: sum === ownSum }] : [];
   });
   const best = Math.max(own.trust, ...compared.map(({ trust }) => trust));
@@ -37,10 +46,16 @@ export function judgeState(
     return { contradicting: [], isFinal: true };
   const isVouchedFor =
     best > TRUST.recomputed && (best === own.trust || witnesses.some(({ isSame }) => isSame));
+  // A majority that has only recomputed its state may run changed code, so it yields to a stored one.
+  const agreeing = [own, ...compared.filter(({ isSame }) => isSame)];
+  const hasMajority =
+    agreeing.length >= majority &&
+    agreeing.some(({ trust }) => trust >= Math.min(best, TRUST.stored));
   return {
-    contradicting: isVouchedFor
-      ? []
-      : witnesses.filter(({ isSame }) => !isSame).map(({ id }) => id),
+    contradicting:
+      isVouchedFor || hasMajority
+        ? []
+        : witnesses.filter(({ isSame }) => !isSame).map(({ id }) => id),
     isFinal: [...peers.values()].every((report) => report !== null && report.digested >= barrier),
   };
 }

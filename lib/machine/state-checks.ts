@@ -36,6 +36,9 @@ export class StateChecks {
     this.#steps = steps;
     this.#options = options;
     this.digests = new MachineDigests(options.onDigest && SMALL_STATE_TOKENS);
+    this.digests.onCompared = (node, isSame) => {
+      if (this.trust === TRUST.serving) this.files?.differingPeers.record(node, !isSame);
+    };
   }
 
   /** @throws {IdentityError} if the entry that was just applied had another effect before the start. */
@@ -69,11 +72,13 @@ export class StateChecks {
     });
   }
 
-  /** A snapshot in the middle of a replay would keep a state that has not been checked yet. */
-  isChecked(applied: Index): boolean {
+  /** Returns why a snapshot would keep a state that has not been checked, or null. */
+  describeUnchecked(applied: Index): string | null {
+    if (this.failure) return 'its state is known to be wrong';
     const check = this.files?.replayCheck;
     const isDigesting = applied === check?.lastStateIndex && this.#steps.busyUntil !== null;
-    return this.failure === null && !check?.isReplaying(applied) && !isDigesting;
+    if (!check?.isReplaying(applied) && !isDigesting) return null;
+    return `the node has replayed its log only up to entry ${applied}`;
   }
 
   /** Stops the node, and forgets what it has done since its start, so that other code can do that again. */

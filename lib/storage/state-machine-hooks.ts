@@ -60,6 +60,8 @@ export interface Deployment {
   readonly commands: Uint8Array | undefined;
   /** Why the last snapshot could not be encoded, or null. */
   readonly snapshotProblem: string | null;
+  /** Why the state of a starting node must not be stored yet, or null. */
+  readonly uncheckedReason: string | null;
   /** Why the trial of `upgrade` fails on this node or on others, or null. */
   readonly upgradeProblem: string | null;
   /** Receives the machine version of a peer, and its commands if it reports them. */

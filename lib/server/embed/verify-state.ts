@@ -45,9 +45,17 @@ async function findContradictingPeers(
   const { peers } = adapter.deployment;
   const endMs = performance.now() + WAIT_MS_MAX;
   for (;;) {
-    const reports = new Map([...peers.list()].filter(([peer]) => isConnected(peer)));
-    const verdict = judgeState(barrier, adapter.checks.report(adapter.applied), reports);
-    if (verdict.isFinal || performance.now() >= endMs) return verdict.contradicting;
+    const [own, reports] = [adapter.checks.report(adapter.applied), peers.list()];
+    const differedBefore = adapter.checks.files?.differingPeers.beforeStart;
+    const { contradicting, isFinal } = judgeState(barrier, own, reports, differedBefore);
+    // Only a node that would have to stop waits for absent members, which may be starting too.
+    const connected = [...reports]
+      .filter(([peer]) => isConnected(peer))
+      .map(([, report]) => report);
+    const isAccepted =
+      contradicting.length === 0 &&
+      [own, ...connected].every((report) => report !== null && report.digested >= barrier);
+    if (isFinal || isAccepted || performance.now() >= endMs) return contradicting;
     peers.requestReports(false);
     await sleep(POLL_MS);
   }

@@ -12,11 +12,19 @@ export async function takeFinalSnapshot(
   status: RaftStatus | null,
 ): Promise<void> {
   if (!snapshots || !status || !stateMachine.deployment?.needsSnapshot()) return;
+  const { uncheckedReason } = stateMachine.deployment;
+  if (uncheckedReason !== null) {
+    const reason =
+      `${uncheckedReason}, so its next start replays the log. Before you change the code, run a ` +
+      'majority of the nodes together, and await `ready` before `stop()`';
+    return logger.warn('snapshot.failed', { reason });
+  }
   // A newer snapshot may have arrived, and have replaced the log.
   if (stateMachine.applied <= (snapshots.store.newest?.index ?? 0)) return;
   try {
     const snapshot = await snapshots.store.create((index) => configurationAt(status, index));
     if (snapshot) logger.info('snapshot.taken', { index: snapshot.index, bytes: snapshot.bytes });
+    else logger.warn('snapshot.failed', { reason: 'the disk has no room for it' });
   } catch (error) {
     logger.warn('snapshot.failed', { reason: describeException(error).reason });
   }

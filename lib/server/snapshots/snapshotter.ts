@@ -74,6 +74,7 @@ export class Snapshotter {
     const { after } = computeLogLimits(snapshotBytes, this.#context.space?.gauges);
     const isOverdue = newBytes >= Math.min(everyBytes, after);
     if (!isOverdue && (newEntries < everyEntries || newBytes < requiredBytes)) return;
+    if (stateMachine.deployment?.uncheckedReason) return;
     const cooldownMs = isOverdue ? 0 : this.#cooldownUntil - clock.now();
     if (cooldownMs <= 0) this.take().catch(() => undefined);
     else if (!this.#cooldownTimer.isPending) this.#cooldownTimer.start(cooldownMs);
@@ -135,6 +136,11 @@ export class Snapshotter {
     const { clock, stateMachine, store, getStatus, onEvent, onError } = this.#context;
     const previous = store.newest;
     if (stateMachine.applied === 0 || stateMachine.applied === previous?.index) return previous;
+    const uncheckedReason = stateMachine.deployment?.uncheckedReason;
+    if (uncheckedReason) {
+      onEvent({ kind: 'failed', reason: uncheckedReason, inputs: [] });
+      return null;
+    }
     const startedAt = clock.now();
     // A node that is short of space keeps neither an older snapshot nor the log before the new one.
     const gauges = this.#context.space?.gauges;

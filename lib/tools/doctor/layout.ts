@@ -7,6 +7,7 @@ import { COPY_NAMES } from '../../kv/lmdb/defragment.ts';
 import { lockFilesOf } from '../../kv/lmdb/in-place.ts';
 import { MARKER_NAME, STAMP_NAME, TEMPORARY_NAME } from '../../kv/lmdb/shutdown-marker.ts';
 import { CRASH_MARKER_FILE } from '../../machine/crash-marker.ts';
+import { DIFFERING_PEERS_FILE } from '../../machine/differing-peers.ts';
 import { CHECKSUMS_FILE } from '../../machine/replay-check.ts';
 import { ENDPOINTS_FILE, isNodeId } from '../../storage/data-dir/file-names.ts';
 import { IDENTITY_FILE, IDENTITY_TEMP_FILE } from '../../storage/data-dir/identity.ts';
@@ -19,7 +20,12 @@ import { isLogFile, RESERVE_FILE } from '../../storage/wal/segment.ts';
 /** The directories of a node, relative to its root. The empty string is the root itself. */
 export const SUBDIRECTORIES = ['', 'wal', 'snapshots', 'db', 'flight'] as const;
 const NODE_MARKERS = [IDENTITY_FILE, LOCK_FILE, RESTORE_MARKER, 'wal'];
-const MACHINE_FILES = [CHECKSUMS_FILE, `${CHECKSUMS_FILE}.old`, CRASH_MARKER_FILE];
+const MACHINE_FILES = [
+  CHECKSUMS_FILE,
+  `${CHECKSUMS_FILE}.old`,
+  CRASH_MARKER_FILE,
+  DIFFERING_PEERS_FILE,
+];
 const KNOWN_FILES: Readonly<Record<string, readonly string[]>> = {
   '': [
     IDENTITY_FILE,

@@ -62,19 +62,26 @@ test('a starting node yields only to the nodes whose state is the most trusted',
     peers: (string | null)[],
     contradicting: number[],
     isFinal: boolean,
+    differedBefore?: number[],
   ])[] = [
     ['recomputed 1', ['serving 2', 'serving 2'], [0, 1], true],
     ['recomputed 1', ['serving 2', 'serving 1', null], [], true],
     ['recomputed 1', ['recomputed 1', 'stored 2'], [1], true],
-    ['recomputed 1', ['recomputed 1', 'recomputed 2'], [1], true],
+    ['recomputed 1', ['recomputed 1', 'recomputed 2'], [], true],
+    ['recomputed 2', ['recomputed 1', 'recomputed 1'], [0, 1], true],
     ['recomputed 1', ['recomputed 1', null], [], false],
     ['stored 1', ['recomputed 2', 'stored 2'], [], true],
-    ['stored 1', ['serving 2', 'stored 1'], [0], true],
+    ['stored 1', ['serving 2', 'stored 1'], [], true],
+    ['recomputed 1', ['serving 2', 'stored 1'], [], true],
+    ['stored 1', ['serving 2', null], [0], false],
+    ['recomputed 1', ['serving 2', 'recomputed 1'], [0], true],
+    ['recomputed 1', ['serving 2', 'recomputed 1'], [], true, [0]],
+    ['stored 2', ['serving 1', 'serving 1'], [0, 1], true, [0, 1]],
   ];
-  for (const [own, peers, contradicting, isFinal] of cases) {
+  for (const [own, peers, contradicting, isFinal, differedBefore] of cases) {
     const reports = new Map(peers.map((peer, id) => [id, peer === null ? null : report(peer)]));
     t.deepEqual(
-      judgeState(7, report(own), reports),
+      judgeState(7, report(own), reports, differedBefore),
       { contradicting, isFinal },
       `${own}: ${peers}`,
     );

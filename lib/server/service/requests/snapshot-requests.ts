@@ -81,6 +81,12 @@ export class SnapshotRequests {
     if (step !== null && step !== 'open') return UNKNOWN_STEP;
     const { stateMachine, identity } = this.#context;
     if (stateMachine.applied === 0) return NOTHING_APPLIED;
+    const unchecked = stateMachine.deployment?.uncheckedReason;
+    if (unchecked)
+      return errorReply(
+        'NOT_READY',
+        `cannot take a snapshot: ${unchecked}; retry when it is ready`,
+      );
     const snapshot = await (step === 'open' ? snapshots.openDownload() : snapshots.take());
     const problem = stateMachine.deployment?.snapshotProblem;
     if (snapshot === null && problem) {

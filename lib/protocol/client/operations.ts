@@ -347,6 +347,7 @@ export const OPERATIONS = {
     isRepeatable: true,
     usesReserve: true,
     args: { lease: POSITIVE_UINT, unused: { ...FLAG, since: 5 } },
+    isAudited: true,
     help: 'revoke a lease and delete its keys',
   },
   'lease.get': {

@@ -152,12 +152,14 @@ export const QUEUE_OPERATIONS = {
         fields: KEEP_DEAD_FIELDS,
       },
     },
+    isAudited: true,
   },
   'queue.retry': {
     ...TIMED_WRITE,
     since: FEATURES.queues,
     mayGrow: false,
     args: { queue: QUEUE, ids: { ...JOB_IDS, optional: true }, from: FROM_ID },
+    isAudited: true,
   },
   'queue.purge': {
     ...QUEUE_WRITE,
@@ -173,6 +175,7 @@ export const QUEUE_OPERATIONS = {
     isStep: true,
     stepSince: FEATURES.jobKeys,
     args: { queue: QUEUE, ids: { ...JOB_IDS, optional: true }, key: JOB_KEY },
+    isAudited: true,
   },
   /** The leader logs the ticks that it has computed for repeating jobs (lib/kv/queues/repetition.ts). */
   'queue.plan': {

@@ -28,7 +28,7 @@ function createNode(isThreaded: boolean) {
   const logger = createLogger((_, event, fields) => {
     if (event.startsWith('audit.')) events.push([event, fields]);
   });
-  const configuration = { version: 5 };
+  const configuration = { version: 7 };
   const node = createNodeFixture({ isThreaded, logger, configuration, pendingRequests: 1000 });
   /** Returns the messages that were logged since the last call. */
   const takeLines = (): string[] =>
@@ -142,4 +142,27 @@ test('arguments are escaped and truncated', async (t) => {
   const invisible = '\u200b'.repeat(300);
   await node.request(ANN, request('delete.range', { from: invisible, to: `${invisible}z` }));
   t.is(String(node.events[0]?.[1]['args']).length, 1025);
+});
+
+test('removed jobs, changes to a queue and revoked leases are logged with their arguments', async (t) => {
+  const node = await createLeader();
+  await node.request(
+    ANN,
+    request('queue.remove', { queue: 'q', ids: [7, 8] }),
+    request('txn', { else: [{ op: 'queue.remove', queue: 'q', key: 'daily' }] }),
+    request('queue.configure', { queue: 'q', maxAttempts: 2 }),
+    request('queue.retry', { queue: 'q' }),
+    request('lease.revoke', { lease: 9 }),
+  );
+  t.deepEqual(
+    node.events.map(([, { op, args }]) => `${op} ${args}`),
+    [
+      'queue.remove {"queue":"q","ids":[7,8]}',
+      'queue.remove {"queue":"q","key":"daily"}',
+      'queue.configure {"queue":"q","maxAttempts":2}',
+      'queue.retry {"queue":"q","from":0}',
+      'lease.revoke {"lease":9}',
+    ],
+  );
+  node.running.stop();
 });

@@ -1,6 +1,7 @@
 import { parseOperation } from '../../../protocol/client/command.ts';
 import { OPERATIONS, type OperationSpec } from '../../../protocol/client/operations.ts';
 import type { Request } from '../../../protocol/client/request.ts';
+import { isObject } from '../../../protocol/msgpack/decode.ts';
 import { readString } from '../../../protocol/msgpack/scan.ts';
 import { asBuffer } from '../../../protocol/msgpack/walk.ts';
 import type { Millis } from '../../../raft/types.ts';
@@ -136,7 +137,9 @@ function findAuditedSteps(request: Request): readonly (readonly [string, Action]
 
 /** Formats the arguments that are set as JSON on one line, with invisible characters escaped. */
 function formatArgs(args: object): string {
-  const json = JSON.stringify(args, (_, value: unknown) => {
+  const json = JSON.stringify(args, (name, parsed: unknown) => {
+    // A parsed job key has both its text and its bytes.
+    const value = name === 'key' && isObject(parsed) ? parsed['text'] : parsed;
     if (value === null || value === false) return undefined;
     return typeof value === 'string' ? truncate(value, CHARACTERS_MAX.argument) : value;
   });

@@ -275,7 +275,8 @@ const COMMANDS_BY_NAME: Readonly<Record<string, Omit<Subcommand, 'name'>>> = {
     synopsis: '[DIR/N] --out FILE',
     summary: 'back up a running cluster, or the node in a directory, to a single file',
     options: {
-      out: ['FILE', 'the backup file to create; it must not exist'],
+      out: ['FILE', 'the backup file to create; it must not exist; - is standard output'],
+      verify: ['FILE', 'verify the checksums of this backup file instead of creating one'],
       'as-is': [
         null,
         'copy the latest existing snapshot in DIR/N, even if it lacks acknowledged writes',

@@ -1,7 +1,11 @@
+import { randomUUID } from 'node:crypto';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { listOwnOrStoredNodes } from '../../storage/data-dir/nodes.ts';
 import type { SnapshotMetadata } from '../../storage/snapshot/format.ts';
 import { BackupFile } from '../../tools/backup/backup-file.ts';
 import { copyNewestSnapshot } from '../../tools/backup/from-directory.ts';
+import { verifyBackup } from '../../tools/backup/restore.ts';
 import { parseAll, throwConfigError } from '../../util/config-errors.ts';
 import { isConfigured, type ParsedArgs, resolveConfig } from '../arguments.ts';
 import { DownloadError, downloadBackup } from '../backup/download.ts';
@@ -17,7 +21,7 @@ import {
 import { findLiveNodes } from '../data-option.ts';
 import { findNodeDirectory } from '../node-paths.ts';
 import { withProgress } from '../progress.ts';
-import { clearStatusLine, printLine } from '../terminal.ts';
+import { clearStatusLine, printLine, warn } from '../terminal.ts';
 
 const TIMEOUT_MS_DEFAULT = 10_000;
 const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
@@ -27,27 +31,69 @@ const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
  * or fails. The data comes from a running cluster, or from the node in a data directory.
  */
 export async function run(args: ParsedArgs): Promise<number> {
+  const { verify } = args.options;
+  if (verify !== undefined) return await runVerify(args, verify);
   const { out, root, timeoutMs } = parseAll({
-    out: () =>
-      args.options['out'] ??
-      throwConfigError('--out is required; specify the backup file to create'),
+    out: () => parseOut(args),
     root: () => parseDirectory(args),
     timeoutMs: () => parseTimeout(args).timeoutMs ?? TIMEOUT_MS_DEFAULT,
   });
   // The listeners come first, so that no signal can end the process once the files exist.
   using _signals = onStopSignal(() => file[Symbol.dispose]());
-  using file = await BackupFile.create(out);
-  const { cluster, snapshot } = await withProgress((progress) =>
+  // A download may start again on another node, so only a complete backup enters a pipe.
+  const isPiped = out === '-';
+  using file = await BackupFile.create(isPiped ? join(tmpdir(), `${randomUUID()}.backup`) : out);
+  const metadata = await withProgress((progress) =>
     writeBackup(args, root, { file, progress, timeoutMs }),
   );
-  await file.publish();
-  const { index, term, rev, bytes } = snapshot;
-  const result = { file: out, cluster, index, term, rev, bytes };
-  const text =
-    `${out}: cluster ${JSON.stringify(cluster)} as of entry ${index} of term ${term}, ` +
-    `rev ${rev}, ${bytes} bytes, checksums verified`;
-  printLine(args.options['json'] === undefined ? text : JSON.stringify(result));
+  await (isPiped ? copyToStdout(file) : file.publish());
+  (isPiped ? warn : printLine)(formatResult(args, out, metadata));
   return 0;
+}
+
+async function runVerify(args: ParsedArgs, file: string): Promise<number> {
+  const { options, positionals } = args;
+  if (options['out'] !== undefined || options['as-is'] !== undefined || positionals.length > 0) {
+    throwConfigError('--verify checks one existing file; omit --out, --as-is and other arguments');
+  }
+  const metadata = await withProgress((progress) => verifyBackup(file, progress));
+  printLine(formatResult(args, file, metadata));
+  return 0;
+}
+
+function parseOut({ options: { out } }: ParsedArgs): string {
+  if (out === '-' && process.stdout.isTTY) {
+    throwConfigError('--out -: standard output is a terminal; redirect it, or specify a file');
+  }
+  return out ?? throwConfigError('--out is required; specify the backup file to create');
+}
+
+async function copyToStdout(file: BackupFile): Promise<void> {
+  // The listener of main.ts would exit with code 0 on a closed pipe, and leave the files behind.
+  process.stdout.prependListener('error', ({ message }: Error) => {
+    file[Symbol.dispose]();
+    warn(`raftmq: cannot write the backup to standard output: ${message}; the copy is incomplete`);
+    process.exit(1);
+  });
+  for await (const chunk of file.read()) {
+    await new Promise<void>((resolve) =>
+      process.stdout.write(chunk, (error) => error || resolve()),
+    );
+  }
+}
+
+function formatResult(
+  args: ParsedArgs,
+  file: string,
+  { cluster, snapshot }: SnapshotMetadata,
+): string {
+  const { index, term, rev, bytes } = snapshot;
+  if (args.options['json'] !== undefined)
+    return JSON.stringify({ file, cluster, index, term, rev, bytes });
+  return (
+    `${file}: cluster ${JSON.stringify(cluster)} as of entry ${index} of term ${term}, ` +
+    `rev ${rev}, ${bytes} bytes, checksums verified`
+  );
 }
 
 /** Returns the node's data directory, or null for a backup over the network. */

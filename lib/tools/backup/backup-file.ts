@@ -1,4 +1,5 @@
 import {
+  createReadStream,
   existsSync,
   linkSync,
   lstatSync,
@@ -10,6 +11,7 @@ import {
   statSync,
 } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
+import type { Readable } from 'node:stream';
 import { acquireLock, LOCK_FILE, lockHolder, releaseLock } from '../../storage/data-dir/lock.ts';
 import { realDisk, storageError, syncDirectory } from '../../storage/fs/node-disk.ts';
 import { type SnapshotSource, writeSnapshot } from '../../storage/snapshot/content.ts';
@@ -77,6 +79,11 @@ export class BackupFile implements Disposable {
   /** Writes the data, replacing that of an earlier call. The file does not exist until `publish`. */
   write(source: SnapshotSource): Promise<SnapshotMetadata> {
     return writeSnapshot(realDisk(this.workDirectory), SNAPSHOT_NAME, source);
+  }
+
+  /** Reads the data of a backup that is sent elsewhere instead of being published. */
+  read(): Readable {
+    return createReadStream(join(this.workDirectory, SNAPSHOT_NAME));
   }
 
   /** Gives the file its name. A link, unlike a rename, fails if the name was taken meanwhile. */

@@ -78,6 +78,16 @@ export async function readBackupMetadata(file: string): Promise<SnapshotMetadata
   throw new StorageError('CORRUPT', `${path} is not a valid backup: ${metadata}; ${remedy}`);
 }
 
+/** @throws {StorageError} if the file is not a backup, or any part of it fails its checksum. */
+export async function verifyBackup(file: string, progress: Progress): Promise<SnapshotMetadata> {
+  const path = resolve(file);
+  const metadata = await readBackupMetadata(path);
+  const backup = new SnapshotFile(readOnlyDisk(dirname(path)), metadata, basename(path));
+  progress.start('verifying the backup', metadata.snapshot.bytes);
+  await countWrites(backup.source(metadata), progress)(async () => {});
+  return metadata;
+}
+
 async function openBackup(path: string, newCluster: NewCluster): Promise<SnapshotFile> {
   const metadata = await readBackupMetadata(path);
   checkNewClusterName(path, metadata.cluster, metadata.snapshot.configuration, newCluster);

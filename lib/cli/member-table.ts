@@ -38,7 +38,8 @@ export async function formatMemberTable(client: Client, target: Seeds): Promise<
       ? describeState(status) + suffix
       : describeMissing(id, newest, isForwarded);
     const machine = own.machine ? [`${status?.machine?.version ?? machineVersion ?? '-'}`] : [];
-    return [`${id}`, role, state, `${behind}`, ...machine, printable(endpoint)];
+    const release = printable(status?.version ?? '-');
+    return [`${id}`, role, state, `${behind}`, ...machine, printable(endpoint), release];
   });
   const header = [
     'NODE',
@@ -47,6 +48,7 @@ export async function formatMemberTable(client: Client, target: Seeds): Promise<
     'BEHIND',
     ...(own.machine ? ['MACHINE'] : []),
     'CLIENTS',
+    'RELEASE',
   ];
   const notes = [
     ...problems.map(({ node, message }) => `node ${node}: ${printable(message)}`),

@@ -421,7 +421,11 @@ export class NodePool {
       socketError ?? (foreign.length > 0 ? this.#describeClusterMismatch(foreign) : '');
     const outcome = this.connected().length > 0 ? 'answered' : 'could be reached';
     const failure = `no node ${outcome} at ${formatEndpoints(this.#connections)}`;
-    return `${failure}${reason && `: ${reason}`} within ${withinMs} ms; is the cluster running?`;
+    const advice =
+      this.connected().length > foreign.length
+        ? 'the connection is open, so the node is running but slow; check the load on its host, or raise the timeout'
+        : 'the cluster is stopped, unreachable or too busy to accept a connection; check that it is running, or raise the timeout';
+    return `${failure}${reason && `: ${reason}`} within ${withinMs} ms; ${advice}`;
   }
 
   #foreignNodes(): readonly Connection[] {

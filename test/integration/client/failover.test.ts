@@ -292,3 +292,11 @@ test('a client avoids its only seed from its shutdown until it has caught up', a
   check = null;
   await eventually(async () => (await findServing()) === one.id);
 });
+
+test('a node that is connected but does not answer is reported as slow', async (t) => {
+  const { nodes, client } = await start(t, 1);
+  const [one] = nodes as [FakeNode];
+  one.behaviour = () => 'silent';
+  await one.nextRequest('status');
+  await t.throwsAsync(client.status({ timeoutMs: 20 }), { message: /running but slow/ });
+});

@@ -24,7 +24,6 @@ export async function takeFinalSnapshot(
   try {
     const snapshot = await snapshots.store.create((index) => configurationAt(status, index));
     if (snapshot) logger.info('snapshot.taken', { index: snapshot.index, bytes: snapshot.bytes });
-    else logger.warn('snapshot.failed', { reason: 'the disk has no room for it' });
   } catch (error) {
     logger.warn('snapshot.failed', { reason: describeException(error).reason });
   }

@@ -667,6 +667,7 @@ testBothRuntimes(
       trace,
     } = node;
     await becomeLeader();
+    network.links.push({ peer: 2, up: true });
     peers.isResponding = false;
     await request(ALICE, put(1));
     shutdown();
@@ -723,6 +724,17 @@ testBothRuntimes(
       await node.request(REQ, encodeRequest(1, 'status', {})),
       rejected('SHUTTING_DOWN', 1),
     );
+  },
+);
+
+testBothRuntimes(
+  'a leader without connected peers stops without waiting for a successor',
+  async (t, node) => {
+    await node.becomeLeader();
+    node.peers.isResponding = false;
+    node.shutdown();
+    await node.advance(100);
+    t.deepEqual(node.exitReasons, ['complete']);
   },
 );
 

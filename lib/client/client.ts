@@ -647,7 +647,8 @@ export class Client {
   }
 
   /**
-   * Updates a member's endpoints. A running member reports its new endpoints by itself.
+   * Updates the endpoints of a member that is stopped or unreachable. It fails with `BAD_REQUEST`
+   * for a running member, which reports its endpoints by itself when it restarts.
    * @example
    * const url = (port) => `tcp://10.0.0.4:${port}`;
    * await client.updateMember({ id: 4, peer: url(7104), client: url(7204), events: url(7304) });

@@ -62,6 +62,8 @@ export type RaftContext = CommonContext & {
   readonly initialMembers?: readonly { readonly id: NodeId }[];
   /** True if the node has asked to join a cluster, so it expects not to be a member yet. */
   readonly isJoining: boolean;
+  /** Present if the node keeps asking to be added until that is committed. */
+  readonly joinProgress?: Readonly<JoinProgress> | undefined;
   /**
    * Persists facts about the node and its cluster in the data directory:
    * - `removed`: the index of the configuration that removed this node. The node shuts down, and
@@ -156,4 +158,10 @@ export type Clock = {
   readonly next: (task: () => void) => void;
   /** Runs `task` once after `ms`, and returns a function that cancels it. */
   readonly after: (ms: Millis, task: () => void) => () => void;
+};
+
+/** What a joining node has learned from the replies to its requests. */
+export type JoinProgress = {
+  /** The node was a committed member at this log index. It is Infinity until that is known. */
+  addedAt: number;
 };

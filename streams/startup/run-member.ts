@@ -1,4 +1,4 @@
-import { concatWith, defer, EMPTY, from, switchMap } from 'rxjs';
+import { concatWith, defer, EMPTY, firstValueFrom, from, switchMap } from 'rxjs';
 import {
   becomeMember,
   type JoinContext,
@@ -43,14 +43,17 @@ async function enterCluster(options: Options, mustJoin: boolean): Promise<Runnin
   // Most nodes never join, so they do not pay for loading the client library.
   const { connect } = await import('../../lib/client/client.ts');
   const client = connect({ endpoints, ...nodeCredentials(config.access) });
-  const context = { ...options, client, endpoints, mustJoin };
+  const progress = { addedAt: Number.POSITIVE_INFINITY };
+  const context = { ...options, client, endpoints, mustJoin, progress };
   // Closing the client fails its pending request, which ends the search for the cluster.
   const onAbort = (): void => void client.close();
   signal?.addEventListener('abort', onAbort);
   try {
     const joinOptions = await resolveJoinOptions(context);
     if (!joinOptions.isJoining) await client.close();
-    const node = await runUnlessAborted(options, joinOptions);
+    const joinProgress = joinOptions.isJoining ? progress : undefined;
+    const internal = { ...options.internal, joinProgress };
+    const node = await runUnlessAborted({ ...options, internal }, joinOptions);
     return joinOptions.isJoining ? joinInBackground(context, node) : node;
   } catch (error) {
     await client.close();
@@ -85,7 +88,8 @@ function joinInBackground(context: JoinContext, node: RunningNode): RunningNode 
     hasStopped = true;
     return context.client.close();
   });
-  const joined = becomeMember(context, node)
+  const joined = firstValueFrom(node.status$, { defaultValue: null })
+    .then(() => becomeMember(context, node))
     .catch(async (error: unknown) => {
       // A request fails when the client is closed, which is not the reason why the node stopped.
       if (hasStopped) return;

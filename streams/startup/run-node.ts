@@ -111,6 +111,7 @@ export type InternalOptions = {
   readonly mayMove?: boolean | undefined;
   /** True if the node's ports have just been chosen, so that no former cluster can know them. */
   readonly hasNewAddress?: boolean | undefined;
+  readonly joinProgress?: RaftContext['joinProgress'];
 };
 
 /** Assembles and starts a node. start.ts has the contract of this public function. */
@@ -247,7 +248,7 @@ async function openSetup(options: NodeOptions, cleanup: CleanupStack): Promise<N
 async function recover(
   setup: NodeSetup,
   runtime: Runtime,
-  { joinOptions, hasNewAddress }: NodeOptions,
+  { joinOptions, joinProgress, hasNewAddress }: NodeOptions,
   cleanup: CleanupStack,
 ) {
   const { config, directory, identity } = setup;
@@ -270,6 +271,7 @@ async function recover(
   checkVersionSupported(directory.path, clusterVersion, config.clusterVersion);
   const peerOptions = {
     initialMembers,
+    joinProgress,
     isBuiltInMachine: setup.customStateMachine === null,
     peerStatus: new PeerStatus(),
   };

@@ -13,6 +13,7 @@ import {
 } from '../../util/errors.ts';
 import type { VersionNegotiation } from '../compat/version-negotiation.ts';
 import type { RaftContext } from '../context.ts';
+import { isAdditionCommitted } from './addition.ts';
 import { type AddressBook, matchesIncarnation } from './address-book.ts';
 import type { ClusterIdCheck } from './cluster-id-check.ts';
 import type { DuplicateCheck } from './duplicate-check.ts';
@@ -35,7 +36,13 @@ const STARTUP_TIMEOUT_MS = 30_000;
 
 type ExitContext = Pick<
   RaftContext,
-  'clock' | 'identity' | 'isJoining' | 'logger' | 'persistIdentity' | 'stateMachine'
+  | 'clock'
+  | 'identity'
+  | 'isJoining'
+  | 'joinProgress'
+  | 'logger'
+  | 'persistIdentity'
+  | 'stateMachine'
 > & {
   readonly addressBook: AddressBook;
   readonly versions: Pick<VersionNegotiation, 'maxSupported'>;
@@ -258,9 +265,17 @@ export class ExitPolicy {
     if (!isRemovedLocally && configurationIndex > rejection.index) return false;
     // A node with an empty log was never a member, so it was started with the wrong options.
     if (last === 0) return true;
+    if (this.#mayPrecedeAddition(rejection)) return false;
     this.#isRemoved = true;
     this.#context.persistIdentity({ removed: rejection.index });
     return false;
+  }
+
+  /** A new leader may discard the entry that adds a node, which then asks again (join.ts). */
+  #mayPrecedeAddition({ index }: PeerRejection): boolean {
+    const { joinProgress, addressBook, identity } = this.#context;
+    if (!joinProgress || index >= joinProgress.addedAt) return false;
+    return !isAdditionCommitted(addressBook.status, identity.node, identity.incarnation);
   }
 
   #handleIncarnationMismatch({ from, incarnation, index }: PeerRejection): boolean {

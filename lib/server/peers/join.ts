@@ -3,7 +3,6 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Config } from '../../../config/schema.ts';
 import type { Client } from '../../client/client.ts';
 import { clientErrorReply, RaftmqError } from '../../client/error.ts';
-import type { Status } from '../../client/operations.ts';
 import { hasFeature, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import { isVoter } from '../../raft/membership/quorum.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
@@ -17,8 +16,9 @@ import {
   UnsupportedVersionError,
 } from '../../util/errors.ts';
 import { type Logger, rateLimited } from '../../util/logger.ts';
-import type { Endpoints } from '../context.ts';
+import type { Endpoints, JoinProgress } from '../context.ts';
 import type { OpenStateMachine } from '../startup/open-state-machine.ts';
+import { isAdditionCommitted } from './addition.ts';
 import { isSameEndpoints, matchesIncarnation } from './address-book.ts';
 import { describeUnsupportedVersion } from './exit-messages.ts';
 import { INITIAL_MEMBER, type JoinOptions, unknownNodeError } from './join-options.ts';
@@ -72,6 +72,8 @@ export type JoinContext = MemberOptions & {
   readonly endpoints: readonly string[];
   /** True if the cluster is known to exist without this node, which therefore must not bootstrap. */
   readonly mustJoin: boolean;
+  /** `becomeMember` updates this for the node's exit policy. */
+  readonly progress: JoinProgress;
 };
 
 /**
@@ -203,40 +205,43 @@ function expectRequestError(error: unknown): RaftmqError {
 
 /**
  * Asks the cluster to add a running node, and logs the progress until it is a voter or has stopped.
+ * Call it after the node's first turn.
  *
  * @throws {IdentityError} if the cluster rejects the node permanently.
  */
 export async function becomeMember(context: JoinContext, node: JoiningNode): Promise<void> {
-  const { id, client, logger } = context;
+  const { id, client, logger, progress } = context;
   const rejectionLogger = rateLimited(logger, { intervalMs: LOG_INTERVAL_MS, by: ['reason'] });
   const progressLogger = rateLimited(logger, { intervalMs: LOG_INTERVAL_MS, by: [] });
   // The log may hold older configurations in which a previous node with this ID was a voter.
-  let addedAt = 0;
   const isLocalVoter = (): boolean => {
     const status = node.status();
-    return status !== null && status.last >= addedAt && isVoter(status.configuration, id);
+    return status !== null && status.last >= progress.addedAt && isVoter(status.configuration, id);
   };
   const stopped = new AbortController();
   const { signal } = stopped;
   const onStopped = (): void => stopped.abort();
   node.closed.then(onStopped, onStopped);
+  const first = node.status();
+  let isMember = first !== null && wasAddedBefore(id, node, first);
+  if (isMember) progress.addedAt = 0;
   const wasVoter = isLocalVoter();
-  let isMember = !node.isJoining;
   let wasAdded = false;
   if (!isMember) logger.info('join.asking', { id });
-  while (!signal.aborted && !(isMember && isLocalVoter())) {
+  while (!signal.aborted && !isLocalVoter()) {
     try {
-      if (!isMember) addedAt = await addToCluster(context, node);
+      if (!isMember) progress.addedAt = await addToCluster(context, node);
       isMember = true;
       const status = node.status();
       const isLearner =
-        status !== null && status.last >= addedAt && status.configuration.learners.includes(id);
+        status !== null &&
+        status.last >= progress.addedAt &&
+        status.configuration.learners.includes(id);
       const isPermanent = !status?.configuration.promoting.includes(id);
       if (isLearner && !wasAdded) logger.info('join.added', { isPermanent });
       wasAdded ||= isLearner;
       const remote = await client.status(REQUEST_OPTIONS);
-      if (status && isAdditionDiscarded(id, status, remote)) isMember = false;
-      else if (status && status.last < remote.commit) {
+      if (status && status.last < remote.commit) {
         progressLogger.info('join.behind', { last: status.last, commit: remote.commit });
       }
     } catch (error) {
@@ -252,13 +257,11 @@ export async function becomeMember(context: JoinContext, node: JoiningNode): Pro
 }
 
 /**
- * True if the node's log has an entry that added it, but a later leader does not. That leader never
- * contacts the node, so the entry stays there. After a removal, the leader's configuration is newer.
+ * Returns true if a restarted node need not ask to be added. If a later leader has discarded the
+ * entry that added it, that leader never contacts the node, so the entry stays in its log.
  */
-function isAdditionDiscarded(id: NodeId, own: RaftStatus, remote: Status): boolean {
-  if (remote.role !== 'leader' || remote.term < own.term) return false;
-  if (remote.history !== own.configuration.history) return false;
-  return !remote.members.includes(id) && (remote.membersIndex ?? Infinity) < own.configurationIndex;
+function wasAddedBefore(id: NodeId, node: JoiningNode, status: RaftStatus): boolean {
+  return !node.isJoining && isAdditionCommitted(status, id, node.incarnation);
 }
 
 /**
@@ -291,7 +294,9 @@ async function addToCluster(
     const message = `the membership at entry ${index} lists node ${id}, but is ${state}`;
     throw new RaftmqError('members', clientErrorReply('BUSY', message));
   }
-  if (!isSameEndpoints(member, endpoints)) {
+  // The leader refuses to update a known node that it can reach, and the handshake corrects that.
+  const isReachable = member.incarnation !== null && member.peer === endpoints.peer;
+  if (!isSameEndpoints(member, endpoints) && !isReachable) {
     await client.updateMember(self);
     const [was, is] = [member, endpoints].map(
       (node) => `${node.peer} ${node.client} ${node.events}`,

@@ -28,11 +28,16 @@ export class MemberInfoUpdater {
   /** The member record that each node reported in its latest hello. */
   readonly #reported = new Map<NodeId, Member>();
   readonly #addressBook: Pick<AddressBook, 'status'>;
+  readonly #self: NodeId;
+  /** The members as of the last call of `updateIfNeeded`. */
+  #members: readonly Member[];
 
   constructor(context: RaftContext, addressBook: AddressBook, submit: (input: Input) => void) {
     this.#addressBook = addressBook;
     this.#submit = submit;
     const { identity, endpoints, clock, logger } = context;
+    this.#self = identity.node;
+    this.#members = addressBook.status.configuration.members;
     this.#logger = rateLimited(logger, { by: ['reason'], now: clock.now });
     this.#reported.set(identity.node, {
       id: identity.node,
@@ -60,6 +65,7 @@ export class MemberInfoUpdater {
    */
   updateIfNeeded(): void {
     const { role, commit, configuration, configurationIndex } = this.#addressBook.status;
+    this.#forgetMoved(configuration.members);
     if (role !== 'leader' || commit < configurationIndex) return;
     if (configuration.outgoing.length > 0) return;
     const members = configuration.members.flatMap((member) => {
@@ -71,6 +77,17 @@ export class MemberInfoUpdater {
     if (members.length === 0) return;
     const changes = members.map((member) => ({ kind: 'update', member }) as const);
     this.#submit({ kind: 'ReconfigureRequested', requestId: MEMBER_UPDATE_ID, changes });
+  }
+
+  /** The last hello of a stopped node must not revert a `member.update` that came after it. */
+  #forgetMoved(members: readonly Member[]): void {
+    if (members === this.#members) return;
+    for (const member of members) {
+      const previous = this.#members.find(({ id }) => id === member.id);
+      const hasMoved = previous !== undefined && !isSameEndpoints(previous, member);
+      if (hasMoved && member.id !== this.#self) this.#reported.delete(member.id);
+    }
+    this.#members = members;
   }
 }
 

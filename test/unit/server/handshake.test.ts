@@ -301,3 +301,33 @@ test('a node persists the cluster version once committed, and exits on an unsupp
   emitOutput({ ...statusWithVersion(3, member(1, 11, 3)), configurationIndex: 9 });
   t.regex(String(errors[0]), /switched to version 3/);
 });
+
+test('a joiner takes a rejection for its removal only if its addition was committed before', (t) => {
+  const isRemoved = (addedAt: number, commit: number): boolean => {
+    const { peerMessage$, emitOutput, removed } = setUp({
+      members: [member(2), member(3)],
+      isJoining: true,
+      options: { joinProgress: { addedAt } },
+    });
+    const configuration = bootstrapConfiguration([member(1, 11), member(2), member(3)]);
+    emitOutput({ configuration, configurationIndex: 6, last: 6, commit });
+    peerMessage$.next(rejection('NotMember', { index: 8 }));
+    return removed.length > 0;
+  };
+  t.false(isRemoved(Number.POSITIVE_INFINITY, 5), 'the entry was discarded');
+  t.false(isRemoved(9, 5), 'the node has been added again since');
+  t.true(isRemoved(6, 5));
+  t.true(isRemoved(Number.POSITIVE_INFINITY, 6));
+});
+
+test('a leader does not revert the new address of a member that has stopped', (t) => {
+  const members = [member(1, 11, 2), member(2, 22), member(3, 33)];
+  const { peerMessage$, emitOutput, inputs } = setUp({ members });
+  emitOutput({ role: 'leader', leader: 1 });
+  peerMessage$.next(hello(2));
+  const moved = members.with(1, { ...member(2, 22), ...endpointsOf(8) });
+  emitOutput({ configuration: bootstrapConfiguration(moved), configurationIndex: 7, commit: 7 });
+  t.deepEqual(inputs, []);
+  peerMessage$.next(hello(2));
+  t.deepEqual(inputs, [update(member(2, 22, 1))], 'it has restarted at its old address');
+});

@@ -6,6 +6,7 @@ import type { RunningNode } from '../../../streams/startup/run-node.ts';
 import { endpointsOf, member } from './handshake-fixture.ts';
 
 const ADDED_AT = 90;
+const newJoin = () => ({ id: 2, progress: { addedAt: Number.POSITIVE_INFINITY } });
 
 function statusAt(last: number, role: 'voter' | 'learner') {
   const [voters, learners] = role === 'voter' ? [[1, 2], []] : [[1], [2]];
@@ -26,7 +27,7 @@ test('a joiner does not report the promotion of a previous node with its ID', as
   const lines: string[] = [];
   const logger = createLogger((_level, event) => lines.push(`${event} at ${status.last}`));
   const node = { closed: new Promise(() => {}), isJoining: true, status: () => status };
-  await becomeMember({ id: 2, client, logger, config: {} } as never, node as never);
+  await becomeMember({ ...newJoin(), client, logger, config: {} } as never, node as never);
   t.deepEqual(lines, ['join.asking at 0', 'join.added at 90', 'join.promoted at 95']);
 });
 
@@ -53,7 +54,7 @@ async function join(recordedAt: number): Promise<readonly unknown[]> {
     incarnation: 22,
     status: () => ({ last: 1, configuration: bootstrapConfiguration([member(1), member(2)]) }),
   };
-  const joinContext = { id: 2, client, logger } as unknown as JoinContext;
+  const joinContext = { ...newJoin(), client, logger } as unknown as JoinContext;
   await becomeMember(joinContext, node as unknown as RunningNode);
   return calls;
 }
@@ -86,7 +87,7 @@ async function joinWithReplies(replies: object[]) {
     status: () => ({ ...statusAt(95, 'voter'), configurationIndex: 50 }),
   };
   const logger = { ...SILENT, warn: (event: string) => calls.push(event) };
-  await becomeMember({ id: 2, client, logger, config: {} } as never, node as never);
+  await becomeMember({ ...newJoin(), client, logger, config: {} } as never, node as never);
   return calls;
 }
 
@@ -117,34 +118,38 @@ test('a joiner does not mistake a previous node with its ID for itself', async (
 });
 
 /** Restarts node 2, which entry 50 of its log made a learner. Returns true if it asks to be added. */
-async function asksAfterRestart(differences: object): Promise<boolean> {
-  const leader = { role: 'leader', term: 4, members: [1], membersIndex: 40, commit: 45 };
+async function asksAfterRestart(commit: number, listedAt: number[], reply: object) {
   let hasAsked = false;
   let status = statusAt(50, 'learner');
   const client = {
-    members: async () => UNLISTED,
+    members: async () => reply,
     addMember: async () => {
       hasAsked = true;
       return { index: ADDED_AT };
     },
     status: async () => {
       status = statusAt(95, 'voter');
-      return hasAsked ? { ...leader, members: [1, 2] } : { ...leader, ...differences };
+      return { commit };
     },
   };
+  const configurations = [
+    { index: 40, configuration: UNLISTED },
+    ...listedAt.map((index) => ({ index, configuration: LISTED })),
+  ];
   const node = {
     closed: new Promise(() => {}),
     isJoining: false,
-    status: () => ({ ...status, term: 3, configurationIndex: 50 }),
+    endpoints: endpointsOf(2),
+    status: () => ({ ...status, commit, configurations, configurationIndex: 50 }),
   };
-  await becomeMember({ id: 2, client, logger: SILENT, config: {} } as never, node as never);
+  await becomeMember({ ...newJoin(), client, logger: SILENT, config: {} } as never, node as never);
   return hasAsked;
 }
 
-test('a restarted joiner asks again only if the leader lacks the entry that added it', async (t) => {
-  t.true(await asksAfterRestart({}));
-  t.false(await asksAfterRestart({ membersIndex: 60 }), 'the node was removed');
-  t.false(await asksAfterRestart({ role: 'follower' }), 'a follower may lag');
-  t.false(await asksAfterRestart({ term: 2 }), 'the leader was deposed');
-  t.false(await asksAfterRestart({ history: 7 }), 'the leader is in another cluster');
+test('a restarted joiner asks again only if the entry that added it may have been discarded', async (t) => {
+  t.true(await asksAfterRestart(45, [50], { ...UNLISTED, index: 40 }));
+  t.true(await asksAfterRestart(45, [50], { ...UNLISTED, index: 60 }), 'another node was added');
+  t.false(await asksAfterRestart(45, [50], LISTED), 'the entry has survived');
+  t.false(await asksAfterRestart(50, [50], UNLISTED), 'the node was removed');
+  t.false(await asksAfterRestart(45, [50, 51], UNLISTED), 'a later change proves the commit');
 });

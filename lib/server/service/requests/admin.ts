@@ -7,8 +7,9 @@ import {
 } from '../../../protocol/client/request.ts';
 import { readUint } from '../../../protocol/msgpack/scan.ts';
 import type { RejectedRequests } from '../../../raft/output.ts';
-import type { Millis } from '../../../raft/types.ts';
+import type { Member, Millis } from '../../../raft/types.ts';
 import type { OutputSummary } from '../../output-summary.ts';
+import { isSameEndpoints } from '../../peers/address-book.ts';
 import { buildMembersReply } from './local-queries.ts';
 import { OWN_TRANSFER_ID, type PendingRequest } from './pending.ts';
 import type { RequestContext } from './responder.ts';
@@ -50,8 +51,28 @@ export class AdminRequests {
       return change.kind === 'promote' && this.#context.spaceManager?.isFullLearner(change.id);
     });
     if (full) return this.#settle(requestId, LEARNER_FULL);
+    for (const change of changes) {
+      const error = change.kind === 'update' && this.#checkUpdate(change.member);
+      if (error) return this.#settle(requestId, error);
+    }
     this.#submittedChanges.add(requestId);
     this.#context.submit({ kind: 'ReconfigureRequested', requestId, changes });
+  }
+
+  /** A running member keeps listening where it is, so a new address would only cut its links. */
+  #checkUpdate(wanted: Member): ErrorReply | null {
+    const { identity, connectedPeers, peerStatus, getStatus } = this.#context;
+    const member = getStatus()?.configuration.members.find(({ id }) => id === wanted.id);
+    // A member without an incarnation has never been heard from, and its address may be mistyped.
+    if (!member?.incarnation || isSameEndpoints(member, wanted)) return null;
+    const { id, peer } = member;
+    const isReachable = connectedPeers.has(id) && !peerStatus?.current.silent.includes(id);
+    if (id !== identity.node && !isReachable) return null;
+    return errorReply(
+      'BAD_REQUEST',
+      `cannot change the addresses of node ${id}, because it is running at ${peer}; restart it ` +
+        'with the new addresses, which it then reports by itself',
+    );
   }
 
   transferForShutdown(): void {

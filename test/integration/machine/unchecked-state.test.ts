@@ -20,7 +20,11 @@ async function start(directory: string, calls: number, step = 1): Promise<Machin
     commonVersion: () => 1,
   });
   adapter.checks.files = await openLocalFiles(directory, 100, SILENT);
-  adapter.deployment.connect({ now: () => 0, list: () => new Map([[2, null]]), requestReports: () => {} } as never);
+  adapter.deployment.connect({
+    now: () => 0,
+    list: () => new Map([[2, null]]),
+    requestReports: () => {},
+  } as never);
   apply(adapter, { op: 'machine.enable', machine: 'm', version: 1, ...adapter.initialArguments });
   for (let i = 0; i < calls; i += 1) apply(adapter, { op: 'call', machine: 'm', name: 'add' });
   return adapter;

@@ -1,5 +1,4 @@
 import { FastPathBatch } from '../../../protocol/client/fast-batch.ts';
-import { FRAME_REQUESTS_MAX } from '../../../protocol/client/multi-request.ts';
 import {
   decodeRequest,
   type ErrorReply,
@@ -61,6 +60,7 @@ export class Admission {
   >();
   /** True once this node has stopped accepting requests. */
   isClosing = false;
+  #hasStopped = false;
 
   constructor(context: RequestContext, admin: Pick<AdminRequests, 'isTransferring'>) {
     this.#context = context;
@@ -69,8 +69,9 @@ export class Admission {
     this.#admin = admin;
   }
 
-  /** Call this once the node has stopped. */
+  /** Call this once the node has stopped. From then on, every request gets `SHUTTING_DOWN`. */
   stop(): void {
+    this.#hasStopped = true;
     this.#auditLog.endInterval();
   }
 
@@ -129,19 +130,10 @@ export class Admission {
   }
 
   /** Rejects a message with little work, because such messages arrive faster than any others. */
-  reject(message: ClientMessage): void {
-    this.#rejectMessage(message, INTAKE_FULL, REJECTED_IDS_MAX);
-  }
-
-  /** Rejects each request of a message by its ID, so that the client can resend it elsewhere. */
-  rejectAfterStop(message: ClientMessage): void {
-    this.#rejectMessage(message, SHUTTING_DOWN, FRAME_REQUESTS_MAX);
-  }
-
-  #rejectMessage({ client, frames }: ClientMessage, error: ErrorReply, idsMax: number): void {
-    const ids = readIds(frames, idsMax) ?? [null];
+  reject({ client, frames }: ClientMessage): void {
+    const ids = readIds(frames, REJECTED_IDS_MAX) ?? [null];
     const requester = createRequester(client, ids.length, ids.length > frames.length);
-    for (const id of ids) this.#reply(requester, id, '', error);
+    for (const id of ids) this.#reply(requester, id, '', INTAKE_FULL);
   }
 
   /**
@@ -250,6 +242,7 @@ export class Admission {
 
   /** Returns the kind of a request to be queued, or the reply to send immediately. */
   #check(request: Request, requester: Requester): RequestKind | Reply | ErrorReply {
+    if (this.#hasStopped) return SHUTTING_DOWN;
     const { stateMachine, pending } = this.#context;
     const status = this.#context.getStatus();
     const principal = principalOf(requester);

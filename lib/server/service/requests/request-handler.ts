@@ -291,9 +291,7 @@ export class RequestHandler {
 
   /** Replies `SHUTTING_DOWN` to every request. It uses neither the core nor the database. */
   rejectAfterStop(messages: readonly ClientMessage[]): void {
-    for (const message of messages) {
-      if (!isDisconnect(message)) this.#admission.rejectAfterStop(message);
-    }
+    this.#admission.fromClients(messages.filter((message) => !isDisconnect(message)));
   }
 
   /** Fails all pending requests. Reads are rejected; other requests may still take effect. */

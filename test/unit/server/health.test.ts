@@ -106,6 +106,9 @@ test('a restarted node is ready only when it has what the leader committed latel
   t.deepEqual(failures(), ['database: 8.0 s behind: applied 9 of 50 committed entries']);
   stateMachine.applied = 50;
   turn({ now: 9900, leaderCommit: { index: 55, term: 1 } });
+  t.deepEqual(failures(), ['database: catching up: applied 50 of 55 committed entries']);
+  stateMachine.applied = 55;
+  turn({ now: 9950, leaderCommit: { index: 55, term: 1 } });
   t.deepEqual(failures(), []);
 });
 

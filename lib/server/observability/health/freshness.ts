@@ -9,6 +9,12 @@ export class Freshness {
   /** Everything that the leader had committed at this time has been reached. */
   #freshAt: Millis = Number.NEGATIVE_INFINITY;
   #round: { readonly index: Index; readonly startedAt: Millis } | null = null;
+  #lastRoundMs: Millis = Number.POSITIVE_INFINITY;
+  /**
+   * True once the rounds have stopped getting shorter. A node that has just started ends its first
+   * round with a backlog of everything that was committed in the meantime.
+   */
+  hasSettled = false;
 
   /**
    * Returns the lag, which is Infinity until the first round ends. The caller must call this
@@ -17,15 +23,18 @@ export class Freshness {
    * @param commit the leader's current commit index, or null if it is unknown.
    */
   sample(now: Millis, commit: Index | null, reached: Index): Millis {
-    this.#finishRound(reached);
+    this.#finishRound(now, reached);
     if (commit !== null) this.#round ??= { index: commit, startedAt: now };
-    this.#finishRound(reached);
+    this.#finishRound(now, reached);
     return now - this.#freshAt;
   }
 
-  #finishRound(reached: Index): void {
+  #finishRound(now: Millis, reached: Index): void {
     if (this.#round === null || reached < this.#round.index) return;
     this.#freshAt = this.#round.startedAt;
+    const roundMs = now - this.#freshAt;
+    this.hasSettled ||= roundMs === 0 || roundMs >= this.#lastRoundMs;
+    this.#lastRoundMs = roundMs;
     this.#round = null;
   }
 }

@@ -6,7 +6,12 @@ import type { Index, Millis, NodeId } from '../../../raft/types.ts';
 import type { RaftContext } from '../../context.ts';
 import type { PeerStatus } from '../../peers/peer-status.ts';
 import { PeerTable } from '../../peers/peer-table.ts';
-import { deriveCondition, type LocalFacts, type MemberFacts } from './condition.ts';
+import {
+  deriveCondition,
+  type LocalFacts,
+  MAX_STALENESS_MS,
+  type MemberFacts,
+} from './condition.ts';
 import { Freshness, findLeaderCommit } from './freshness.ts';
 import { SpareReports } from './reports.ts';
 import { countFailuresTolerated, isSpare } from './spares.ts';
@@ -125,11 +130,14 @@ export class HealthMonitor {
     const isCurrent =
       state.status.role === 'leader' || now - this.#commitKnownAt < SAMPLE_GAP_MS_MAX;
     this.#commitKnownAt = commit === null ? Number.NEGATIVE_INFINITY : now;
-    return this.#database.sample(
+    const stalenessMs = this.#database.sample(
       now,
       isCurrent ? commit : null,
       this.#context.stateMachine.applied,
     );
+    // A rolling restart stops the next node once this one is ready, and writes then wait for it.
+    const isCatchingUp = !this.#database.hasSettled && state.status.role !== 'leader';
+    return isCatchingUp && stalenessMs <= MAX_STALENESS_MS ? Number.POSITIVE_INFINITY : stalenessMs;
   }
 
   #judgeCluster(state: RaftState, leader: Leader, own: readonly Problem[]): HealthReport {

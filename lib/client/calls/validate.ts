@@ -124,6 +124,7 @@ const RULES: { readonly [Type in Argument['type']]: Rule } = {
     accepts: (name) => isQueueName(name) && name.isWellFormed(),
   },
   values: jobListRule('values', 'value'),
+  valueSpans: jobListRule('values', 'value'),
   ids: jobListRule('job IDs', 'uint'),
   releaseKind: {
     expected: `one of ${RELEASE_KINDS.join(', ')}`,

@@ -154,6 +154,11 @@ const ARGUMENT_TYPES: {
     expected: `a list of 1 to ${JOBS_PER_OPERATION_MAX} values`,
     read: (span, context) => readJobList(span)?.map((item) => readValue(item, context)) ?? null,
   },
+  valueSpans: {
+    expected: `a list of 1 to ${JOBS_PER_OPERATION_MAX} values`,
+    read: (span, context) =>
+      readJobList(span)?.map((item) => checkValueSize(item, context)) ?? null,
+  },
   ids: {
     expected: `a list of 1 to ${JOBS_PER_OPERATION_MAX} job IDs`,
     read(span, context, name, argument) {
@@ -249,10 +254,14 @@ function readKey(span: Span, _context: ParseContext, name: string): Key | null {
   return throwInvalid(`${name} must have 1 to ${KEY_BYTES_MAX} bytes, not ${bytes.length}`);
 }
 
-function readValue(span: Span, { valueBytesMax: max }: ParseContext): Raw {
+function readValue(span: Span, context: ParseContext): Raw {
+  return checkValueSize(span, context).toRaw();
+}
+
+function checkValueSize(span: Span, { valueBytesMax: max }: ParseContext): Span {
   // Measure as a user would: the content of a str or bin, and the encoding of any other value.
   const bytes = span.end - span.contentStart;
-  if (bytes <= max) return span.toRaw();
+  if (bytes <= max) return span;
   return throwInvalid(
     `the value has ${bytes} bytes, but the limit is ${max} (client.valueBytes)`,
     'TOO_LARGE',

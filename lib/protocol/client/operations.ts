@@ -2,6 +2,7 @@ import { FEATURES, hasFeature, OLDEST_VERSION } from '../../raft/membership/clus
 import type { Member } from '../../raft/types.ts';
 import { NODE_MAX } from '../codec.ts';
 import type { Raw } from '../msgpack/raw.ts';
+import type { Span } from '../msgpack/span.ts';
 import { VERSION_MAX } from '../peer/handshake.ts';
 import { MACHINE_OPERATIONS } from './machine-operations.ts';
 import { PLAIN_READ, READ, WRITE } from './operation-kinds.ts';
@@ -402,7 +403,7 @@ export const OPERATIONS = {
     renewsTtl: false,
     args: {
       channel: { type: 'queue' },
-      values: { type: 'values' },
+      values: { type: 'valueSpans' },
       sender: { ...UINT, optional: true },
       number: { ...UINT, max: 2 ** 52, optional: true },
       moved: { ...UINT, optional: true },
@@ -561,6 +562,8 @@ export type ArgumentValues = {
   readonly changes: readonly MemberChange[];
   readonly queue: string;
   readonly values: readonly Raw[];
+  /** Values that are only passed on. A view of each would cost more than the rest of the request. */
+  readonly valueSpans: readonly Span[];
   readonly ids: readonly number[];
   readonly releaseKind: ReleaseKind;
   readonly jobState: JobState;

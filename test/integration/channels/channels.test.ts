@@ -103,6 +103,14 @@ test('a message that fails or is aborted affects no other, and is no gap', async
   t.deepEqual(await until(5), [1, 2 ** 20, 2, 3, 5]);
 });
 
+test('a batch that is divided into several events keeps every value', async (t) => {
+  const channel = cluster.client().channel<string>('divided');
+  const { until } = await record(channel);
+  const values = sequence(200).map((it) => `${it}`.padEnd(it === 100 ? 5000 : it, '.'));
+  await Promise.all(values.map((value) => channel.send(value)));
+  t.deepEqual(await until(values.at(-1) as string), values);
+});
+
 test('a consumer that stops gets a gap in place of what did not fit, and others get everything', async (t) => {
   const channel = cluster.client().channel<[number, Buffer]>('slow');
   const items: unknown[] = [];

@@ -3,6 +3,7 @@ import { partitionBySize } from '../../../protocol/client/multi-request.ts';
 import { errorReply, type Reply, type Request } from '../../../protocol/client/request.ts';
 import { listHeader } from '../../../protocol/msgpack/map-writer.ts';
 import type { Raw } from '../../../protocol/msgpack/raw.ts';
+import type { Span } from '../../../protocol/msgpack/span.ts';
 import { Timer } from '../../timer.ts';
 import type { PendingRequest } from '../requests/pending.ts';
 import type { RequestContext } from '../requests/responder.ts';
@@ -84,11 +85,12 @@ export class ChannelSends {
 }
 
 /** @param list The encoded list of `values`. */
-function toParts(list: Raw, values: readonly Raw[]): ChannelMessages['parts'] {
+function toParts(list: Raw, values: readonly Span[]): ChannelMessages['parts'] {
   if (values.length === 1 || list.bytes.length <= PART_BYTES_MAX)
     return [{ values: list.bytes, count: values.length }];
-  const encoded = values.map(({ bytes }) => bytes);
-  return partitionBySize(encoded, PART_BYTES_MAX, ({ length }) => length).map((part) => {
-    return { values: Buffer.concat([listHeader(part.length), ...part]), count: part.length };
+  return partitionBySize(values, PART_BYTES_MAX, ({ length }) => length).map((part) => {
+    const { source, start } = part[0] as Span;
+    const encoded = source.subarray(start, (part.at(-1) as Span).end);
+    return { values: Buffer.concat([listHeader(part.length), encoded]), count: part.length };
   });
 }

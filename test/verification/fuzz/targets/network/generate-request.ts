@@ -87,6 +87,7 @@ const PLAUSIBLE: Record<Argument['type'], (random: Prng, argument: Argument) => 
   changes: (random) => listOf(random, () => memberChange(random)),
   queue: (random) => random.pick(['a', 'b', ...KEYS]),
   values: (random) => listOf(random, () => hostileValue(random)),
+  valueSpans: (random) => listOf(random, () => hostileValue(random)),
   ids: (random) => listOf(random, () => random.pick([1, 2, 3, ...NUMBERS])),
   releaseKind: (random) => random.pick(['retry', 'dead', 'unused']),
   jobState: (random) => random.pick(['ready', 'delayed', 'running', 'dead']),

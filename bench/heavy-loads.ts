@@ -1,4 +1,5 @@
 /** The requests of `npm run bench:heavy`, and the keys that they need. */
+import { Raw } from '../lib/protocol/msgpack/raw.ts';
 
 export type HeavyRequest = { readonly op: string; readonly [argument: string]: unknown };
 
@@ -19,6 +20,7 @@ export const SMALL_VALUE = 'v'.repeat(90);
 const STEPS = 128;
 const LARGE_KEYS = 8;
 const RECORDS = times(2000, (id) => ({ id, name: `item ${id}`, on: true }));
+const MAP = Object.fromEntries(times(5000, (i) => [`user${i}`, i]));
 const REORDERED = RECORDS.map(({ id, name, on }) => ({ on, name, id }));
 
 export function times<Item>(count: number, create: (i: number) => Item): Item[] {
@@ -38,12 +40,20 @@ function txn(steps: readonly HeavyRequest[], conditions: readonly object[] = [])
   return [{ op: 'txn', if: conditions, then: steps }];
 }
 
+/** Returns a map that repeats 128 keys. It lets a small request cause the longest comparison. */
+function repeatKeys(count: number): Raw {
+  const entries = times(count, (i) => [i % 128, 0]).flat();
+  return new Raw(Buffer.from([0xde, count >> 8, count & 0xff, ...entries]));
+}
+
 /** The large values come first, so that their revisions are known. */
 export function listInitialPuts(): readonly HeavyRequest[] {
   return [
     ...puts('large/', LARGE_KEYS, Buffer.alloc(1_000_000)),
     { op: 'put', key: 'records', value: RECORDS },
     { op: 'put', key: 'document', value: times(20, () => RECORDS) },
+    { op: 'put', key: 'repeated', value: repeatKeys(32_000) },
+    { op: 'put', key: 'map', value: MAP },
     ...puts('k/', SMALL_KEYS),
   ];
 }
@@ -76,6 +86,7 @@ export function defineLoads(firstRev: number): Readonly<Record<string, HeavyLoad
     'txn-revs': { requests: () => txn([], revConditions) },
     'txn-reordered': { requests: () => txn([], valueConditions) },
     'txn-cas': { requests: () => txn(times(16, () => cas('records', outdated))) },
+    'txn-cas-map': { requests: () => txn(times(16, () => cas('map', { ...MAP, user4999: -1 }))) },
     'large-cas': {
       requests: () => [
         cas(
@@ -86,6 +97,17 @@ export function defineLoads(firstRev: number): Readonly<Record<string, HeavyLoad
     },
     increments: {
       requests: () => times(PAGE_KEYS, (i) => ({ op: 'increment', key: keyOf('n/', i) })),
+    },
+    'txn-jobs': {
+      requests: () =>
+        txn(times(10, () => ({ op: 'queue.publish', queue: 'q', values: times(1000, String) }))),
+    },
+    'txn-repeated-keys': {
+      requests: () =>
+        txn(
+          [],
+          times(STEPS, () => ({ key: 'repeated', expect: { value: repeatKeys(128) } })),
+        ),
     },
     delete: DELETION,
     'delete-watched': { ...DELETION, topic: 'batch.2.d/' },

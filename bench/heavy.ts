@@ -71,7 +71,7 @@ async function compare(
   for (const [i, { system }] of contenders.entries()) {
     const samples = all[i] ?? [];
     const medians: Record<string, number> = {};
-    let text = `${load.padEnd(15)} ${system.padEnd(9)}`;
+    let text = `${load.padEnd(17)} ${system.padEnd(9)}`;
     for (const column of ['cpu_ms', 'wait_ms', 'busy_ms'] as const) {
       if (samples[0]?.[column] === undefined) continue;
       const [first = 0, own = 0] = [all[0] ?? [], samples].map((list) =>

@@ -2,7 +2,7 @@ import { type Header, readHeader } from './header.ts';
 import { readTimestamp } from './timestamp.ts';
 import { MESSAGE_DEPTH_MAX, numberAt, valueEnd } from './walk.ts';
 
-/** Compares two values under the rules of cluster version 4 (see `sameValue`). */
+/** Compares two values of at most 64 KiB under the rules of cluster version 4 (see `sameValue`). */
 export function isCanonicallyEqual(a: Uint8Array, b: Uint8Array): boolean {
   if (![a, b].every((bytes) => valueEnd(bytes, 0, MESSAGE_DEPTH_MAX) === bytes.length))
     return false;
@@ -27,9 +27,11 @@ class CanonicalOrder {
   readonly #source: Buffer;
   /** The end of each value that has been passed, so that nested values are walked only once. */
   readonly #ends: Int32Array;
-  /** The sorted keys of maps that are part of a key, because those are compared repeatedly. */
-  readonly #sortedKeys = new Map<number, readonly number[]>();
-  #sortDepth = 0;
+  /** The maps that are part of a key, which are hashed and compared repeatedly. */
+  readonly #keyMaps = new Map<
+    number,
+    { readonly keys: readonly number[]; readonly hash: number }
+  >();
 
   constructor(source: Buffer) {
     this.#source = source;
@@ -76,23 +78,58 @@ class CanonicalOrder {
     return difference;
   }
 
-  /** Returns the keys of a map in order. Of a repeated key, only the last entry remains. */
+  /**
+   * Returns the keys of a map, sorted by hash and then by value, so that few of them have to be
+   * compared. Of a repeated key, only the last entry remains.
+   */
   #sortKeys(map: number): readonly number[] {
-    const cached = this.#sortedKeys.get(map);
-    if (cached) return cached;
+    const cached = this.#keyMaps.get(map);
+    if (cached) return cached.keys;
     const { start, length } = readHeader(this.#source, map);
-    const keys: number[] = [];
-    this.#sortDepth += 1;
+    // Each item has a hash in its upper half, and the distance of the key from `start` in the lower.
+    const items = new Int32Array(length);
     for (let i = 0, key = start; i < length; i += 1, key = this.#findEnd(this.#findEnd(key)))
-      this.#insertKey(keys, key);
-    this.#sortDepth -= 1;
-    if (this.#sortDepth > 0) this.#sortedKeys.set(map, keys);
+      items[i] = (this.#hash(key) & ~0xffff) | (key - start);
+    items.sort();
+    const keys: number[] = [];
+    for (let i = 0, first = 0; i < length; i += 1) {
+      const item = items[i] as number;
+      if (i > 0 && item >> 16 !== (items[i - 1] as number) >> 16) first = keys.length;
+      this.#insertKey(keys, first, start + (item & 0xffff));
+    }
     return keys;
   }
 
-  /** Most maps are small, and for them a binary insertion is much faster than `Array.sort`. */
-  #insertKey(keys: number[], key: number): void {
-    let low = 0;
+  /** Equal values have the same hash. */
+  #hash(at: number): number {
+    const source = this.#source;
+    const rank = RANK_BY_TAG[source[at] as number] as number;
+    if (rank === RANKS.int) return hashNumber(numberAt(source, at));
+    if (rank === RANKS.map) return this.#hashMap(at);
+    const header = readHeader(source, at);
+    const time = rank === RANKS.ext ? readTimestamp(source, header) : null;
+    if (time !== null) return hashNumber(time % 0x7fff_ffffn);
+    let hash = mix(rank, header.length);
+    for (let i = 0, item = header.start; i < header.length; i += 1) {
+      hash = mix(hash, rank === RANKS.array ? this.#hash(item) : (source[item] as number));
+      item = rank === RANKS.array ? this.#findEnd(item) : item + 1;
+    }
+    return hash;
+  }
+
+  #hashMap(map: number): number {
+    const cached = this.#keyMaps.get(map);
+    if (cached) return cached.hash;
+    const keys = this.#sortKeys(map);
+    let hash = RANKS.map;
+    for (const key of keys) hash = mix(mix(hash, this.#hash(key)), this.#hash(this.#findEnd(key)));
+    this.#keyMaps.set(map, { keys, hash });
+    return hash;
+  }
+
+  /** Inserts a key among those from `first` on, or replaces an equal one. */
+  #insertKey(keys: number[], first: number, key: number): void {
+    let low = first;
     for (let high = keys.length; low < high; ) {
       const middle = (low + high) >>> 1;
       const difference = this.compare(key, keys[middle] as number);
@@ -151,4 +188,17 @@ class CanonicalOrder {
 function compareNumbers(a: number | bigint, b: number | bigint): number {
   if (a < b) return -1;
   return a > b ? 1 : Number(Number.isNaN(a)) - Number(Number.isNaN(b));
+}
+
+const FLOAT = new DataView(new ArrayBuffer(8));
+
+function hashNumber(value: number | bigint): number {
+  // NaN and zero have several bit patterns.
+  FLOAT.setFloat64(0, Number(value) || 0);
+  return mix(mix(0, FLOAT.getInt32(0)), FLOAT.getInt32(4));
+}
+
+function mix(hash: number, value: number): number {
+  const product = Math.imul(hash ^ value, 0x9e37_79b1);
+  return product ^ (product >>> 15);
 }

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { pack } from '../../../lib/protocol/msgpack/encode.ts';
-import { sameValue } from '../../../lib/protocol/msgpack/equal.ts';
+import { COMPARED_BYTES_MAX, sameValue } from '../../../lib/protocol/msgpack/equal.ts';
 import { Raw } from '../../../lib/protocol/msgpack/raw.ts';
 import fc from '../../support/fast-check.ts';
 import { ValueInterner } from './value-interner.ts';
@@ -71,6 +71,15 @@ test('sameValue handles 5,000 reversed array keys and 500 levels of map keys', (
   const first = raw(`${'82 0101'.repeat(500)} c0 ${'02'.repeat(500)}`);
   const second = raw(`${'82'.repeat(500)} c0 ${'02 0101'.repeat(500)}`);
   t.true(sameValue(first, second, 'canonical'));
+});
+
+test('sameValue finds one changed entry in a reversed map of the largest compared size', (t) => {
+  const toEntry = (i: number): string => `cd${i.toString(16).padStart(4, '0')}00`;
+  const entries = Array.from({ length: (COMPARED_BYTES_MAX - 4) / 4 }, (_, i) => toEntry(i));
+  const toMap = (list: readonly string[]): Raw =>
+    raw(`de${list.length.toString(16)}${list.join('')}`);
+  t.true(sameValue(toMap(entries), toMap(entries.toReversed()), 'canonical'));
+  t.false(sameValue(toMap(entries), toMap(entries.with(0, 'cd000001').reverse()), 'canonical'));
 });
 
 /** A small alphabet makes equal values and repeated keys frequent. */

@@ -78,5 +78,6 @@ function describeChange(change: RetainedChange, withLease: boolean): Record<stri
   if (!value) return { rev, key, deleted: true };
   const lease = withLease ? leaseOf(lifetime) : 0;
   // The copy keeps a page of scattered changes from retaining all their blocks.
-  return { rev, key, value: new Raw(Buffer.from(value)), ...(lease !== 0 && { lease }) };
+  const copy = new Raw(Buffer.from(value));
+  return lease === 0 ? { rev, key, value: copy } : { rev, key, value: copy, lease };
 }

@@ -1,4 +1,5 @@
 import { crc32 } from 'node:zlib';
+import { ViewCache } from './view-cache.ts';
 
 /**
  * Returns the CRC-32 of `bytes`, continuing from the checksum `seed`. Only this file may import
@@ -8,9 +9,18 @@ export function checksum(bytes: Uint8Array, seed = 0): number {
   return bytes.length === 0 ? seed : crc32(bytes, seed);
 }
 
-/** Returns the CRC-32 of a byte range. */
+/** Up to this length, which covers most keys, a loop is faster than a view and a native call. */
+const LOOP_BYTES_MAX = 48;
+const VIEWS = new ViewCache();
+
+/** Returns the CRC-32 of a byte range, which ends with `bytes` at the latest. */
 export function checksumRange(bytes: Uint8Array, start: number, end: number): number {
-  return crc32(bytes.subarray(start, end));
+  const last = Math.min(end, bytes.length);
+  if (last - start > LOOP_BYTES_MAX) return crc32(VIEWS.get(bytes, start, last));
+  let sum = -1;
+  for (let at = start; at < last; at += 1)
+    sum = (sum >>> 8) ^ (BYTE_REMAINDERS[(sum ^ (bytes[at] as number)) & 0xff] as number);
+  return ~sum >>> 0;
 }
 
 /**
@@ -30,6 +40,7 @@ export function combineChecksums(first: number, second: number, secondBytes: num
 /** In these polynomials, the highest bit is the coefficient of x^0. */
 const POLYNOMIAL = 0xedb8_8320 | 0;
 const X_TO_THE_8 = 0x0080_0000;
+const BYTE_REMAINDERS = Int32Array.from({ length: 256 }, (_, byte) => multiply(X_TO_THE_8, byte));
 
 /** Multiplies two polynomials modulo that of CRC-32. */
 function multiply(a: number, b: number): number {

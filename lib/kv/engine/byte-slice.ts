@@ -1,3 +1,5 @@
+import { ViewCache } from '../../util/view-cache.ts';
+
 /**
  * A mutable reference to a range of bytes. Creating a Buffer view costs more than processing a
  * short key, so the put path reuses slices instead.
@@ -53,10 +55,10 @@ export function copyBytes(
   end: number,
   target: Uint8Array,
   offset: number,
+  views: ViewCache = VIEWS,
 ): number {
   const length = end - start;
-  if (length > LOOP_COPY_MAX_BYTES)
-    target.set(new Uint8Array(bytes.buffer, bytes.byteOffset + start, length), offset);
+  if (length > LOOP_COPY_MAX_BYTES) target.set(views.get(bytes, start, end), offset);
   else for (let i = start, to = offset; i < end; i += 1, to += 1) target[to] = bytes[i] as number;
   return offset + length;
 }
@@ -90,6 +92,7 @@ export function successorOf(key: Uint8Array): Buffer {
 
 /** Up to this length, copying byte by byte is faster than creating a view. */
 const LOOP_COPY_MAX_BYTES = 32;
+const VIEWS = new ViewCache();
 const EMPTY = new Uint8Array(0);
 
 /** FNV-1a, with the high bits mixed into the low bits because small hash tables use only those. */

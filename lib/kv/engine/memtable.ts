@@ -1,4 +1,5 @@
 import { assert } from '../../util/assert.ts';
+import { ViewCache } from '../../util/view-cache.ts';
 import type { Arena } from './arena.ts';
 import { type ByteSlice, copyBytes, hashKey } from './byte-slice.ts';
 import { HashIndex, NO_ROW } from './hash-index.ts';
@@ -12,6 +13,8 @@ const FLUSHED = 0;
 const ROW_BYTES_MIN = 128;
 /** The number of bytes prefetched per row: three cache lines. */
 const PREFETCH_BYTES = 192;
+/** A put copies its row between two copies of its value, whose view must stay cached. */
+const ROW_VIEWS = new ViewCache();
 
 /**
  * An in-memory table with a hash index for lookups and a sorted index for scans. A row holds a
@@ -148,7 +151,7 @@ export class Memtable {
   /** Copies the first `bytes` bytes of a row, which is the key followed by the value. */
   copy(row: number, target: Buffer, at: number, bytes: number): void {
     const start = this.#fields.get(row, OFFSET);
-    copyBytes(this.#blockOf(row), start, start + bytes, target, at);
+    copyBytes(this.#blockOf(row), start, start + bytes, target, at, ROW_VIEWS);
   }
 
   /**

@@ -93,8 +93,7 @@ export class ChangeLog {
     if (this.#blockSize === 0) this.#blockFirstRev = rev;
     if (needed > this.#block.length) this.#block = Buffer.allocUnsafeSlow(2 * needed);
     const at = this.#blockSize;
-    this.#block.writeUInt16BE(flags | key.length, at);
-    this.#block.writeUInt32BE(value === null ? DELETED : value.length, at + 2);
+    writeU48BE(this.#block, (flags | key.length) * 2 ** 32 + (value?.length ?? DELETED), at);
     if (lifetime !== PERMANENT) writeU48BE(this.#block, lifetime, at + HEADER_BYTES);
     const valueAt = key.copy(this.#block, at + headerBytes(flags));
     value?.copy(this.#block, valueAt);

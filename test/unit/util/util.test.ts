@@ -359,7 +359,7 @@ function stringifyRounded(value: unknown): string {
 
 test('checksumRange matches zlib for short and long ranges', (t) => {
   const bytes = Buffer.from(Array.from({ length: 700 }, (_, i) => (i * 167) ^ (i >> 3)));
-  for (const length of [0, 1, 7, 8, 9, 16, 23, 255, 256, 257, 511, 512, 513, 690]) {
+  for (const length of [0, 1, 7, 8, 9, 16, 23, 48, 49, 255, 256, 257, 511, 512, 513, 690, 800]) {
     t.is(checksumRange(bytes, 3, 3 + length), checksum(bytes.subarray(3, 3 + length)), `${length}`);
   }
 });

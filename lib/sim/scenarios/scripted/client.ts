@@ -48,6 +48,23 @@ function putAll(client: Client, count: number, value: unknown): Promise<unknown>
   return Promise.all(Array.from({ length: count }, (_, i) => client.put(`p/${1000 + i}`, value)));
 }
 
+/** Starts so many watches in the past at once that the library merges their queries. */
+async function watchInBurst({ client, process }: Application): Promise<void> {
+  const { rev: since } = await client.put('w/start', 0);
+  const keys = ['w/a', 'w/b', 'w/c'];
+  for (const key of keys) await client.put(key, 1);
+  let isMerged = false;
+  process.onReply = ({ op, prefix }) => {
+    isMerged ||= op === 'changes' && prefix === 'w/';
+  };
+  const checkFirst = async (prefix: string): Promise<void> => {
+    for await (const { key } of client.watch({ prefix, since }))
+      return expectEqual(key, prefix, 'the first key of a watch');
+  };
+  await Promise.all(Array.from({ length: 10 }, () => keys.map(checkFirst)).flat());
+  expect(isMerged, 'the watches share a query');
+}
+
 async function controlJobs({ client, process }: Application): Promise<void> {
   const queue = client.queue<number>('q');
   await queue.configure({ maxAttempts: 2, backoffMs: 10 });
@@ -168,7 +185,7 @@ export const CLIENT_SCENARIOS: Readonly<Record<string, Scenario>> = {
     );
   },
 
-  async 'mirrors catch up after an outage, with and without the missed changes'(seed) {
+  async 'watches and mirrors catch up, with and without the missed changes'(seed) {
     const { cluster } = await startCluster(3, seed, {
       clients: { isWatched: true },
       database: { historyRevs: 10 },
@@ -176,8 +193,8 @@ export const CLIENT_SCENARIOS: Readonly<Record<string, Scenario>> = {
     const { client: writer } = startApplication(cluster, 0);
     const { client, process } = startApplication(cluster, 1);
     await complete(cluster, putAll(writer, 30, 0));
-    // The library merges the queries of this many watches.
-    const prefixes = ['p/', 'p/100', ...Array.from({ length: 30 }, (_, i) => `p/${1000 + i}`)];
+    await complete(cluster, watchInBurst(startApplication(cluster, 2)));
+    const prefixes = ['p/', 'p/100', 'p/101', 'p/102'];
     const mirrors = await complete(
       cluster,
       Promise.all(prefixes.map((prefix) => client.mirror(prefix))),

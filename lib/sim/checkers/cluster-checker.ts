@@ -171,6 +171,8 @@ class NodeChecker implements ObservedNode {
    * overtake them, and a later one may replace them.
    */
   #awaitingApply: { readonly outgoing: OutgoingMessage; readonly index: Index }[] = [];
+  /** For each acknowledgement that the core delays, the commit index of the turn that decided it. */
+  #commitsAtDelay = new Map<RaftState['capacity']['delayedAcks'][number], Index>();
   /** The last index that the state machine has applied. */
   applied: Index = 0;
   #latest = { version: 1, isVoter: false };
@@ -210,6 +212,7 @@ class NodeChecker implements ObservedNode {
     this.#pendingWrites = [];
     this.#awaitingSync = [];
     this.#awaitingApply = [];
+    this.#commitsAtDelay.clear();
     this.#publishedRev = null;
     this.#snapshotRevs = [];
     this.log = this.disk.log.upTo(this.disk.log.last);
@@ -259,15 +262,26 @@ class NodeChecker implements ObservedNode {
     for (const envelope of messages) oracle.checkSend(this, { envelope, ackedHash: null });
     this.#latest = { version, isVoter: isVoter(state.configuration, id) };
     for (const envelope of messagesAfterSync) this.#expectSend(envelope, state);
+    this.#commitsAtDelay = new Map(
+      state.capacity.delayedAcks.map((ack) => [ack, this.#commitsAtDelay.get(ack) ?? state.commit]),
+    );
   }
 
-  #expectSend(envelope: Envelope, { hard, commit }: RaftState): void {
+  /** A delayed acknowledgement need not wait for entries that were committed during its delay. */
+  #findDueIndex(index: Index, { hard, commit }: RaftState): Index {
+    const delayed = [...this.#commitsAtDelay].find(
+      ([ack]) => ack.index === index && ack.term === hard.term,
+    );
+    return Math.min(index, delayed?.[1] ?? commit);
+  }
+
+  #expectSend(envelope: Envelope, state: RaftState): void {
     const { message: m } = envelope;
     const isAck = m.kind === 'AppendEntriesReply' && m.result === 'matched';
-    const ackedHash = isAck && m.term === hard.term ? this.log.hashAt(m.index) : null;
+    const ackedHash = isAck && m.term === state.hard.term ? this.log.hashAt(m.index) : null;
     const outgoing = { envelope, ackedHash, version: this.#latest.version };
     if (!isAck || this.#latest.isVoter) this.#awaitingSync.push(outgoing);
-    else this.#awaitingApply.push({ outgoing, index: Math.min(m.index, commit) });
+    else this.#awaitingApply.push({ outgoing, index: this.#findDueIndex(m.index, state) });
   }
 
   /** Checks a message as it is sent. If it requires fsync, its data must be durable by now. */

@@ -147,7 +147,7 @@ export type NodeLimits = Omit<Config['client'], 'sessions' | 'leases'> & {
 
 export type Clock = {
   readonly now: () => Millis;
-  /** Returns milliseconds since the epoch. Use it for display only, never for decisions. */
+  /** Returns milliseconds since the epoch. It can jump, so timeouts and leases must use `now`. */
   readonly wall: () => number;
   /** Runs `task` in a later event loop iteration, like `setImmediate`. */
   readonly defer: (task: () => void) => void;

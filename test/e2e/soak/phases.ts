@@ -5,6 +5,7 @@ import { checkLevels } from './checks/levels.ts';
 import { checkElection, type LogEntry } from './checks/logs.ts';
 import { auditReplicas } from './checks/replicas.ts';
 import type { Audit, Soak } from './context.ts';
+import { listMembers } from './faults/members.ts';
 import { Monitor } from './monitor.ts';
 import type { Nemesis } from './nemesis.ts';
 import { formatTime } from './report.ts';
@@ -115,7 +116,8 @@ export class Phases {
   }
 
   async #recover(): Promise<void> {
-    const { report } = this.#soak;
+    const { report, machine } = this.#soak;
+    await listMembers(machine, INITIAL_MEMBERS);
     await Promise.all(this.#clusters.map((c) => report.attempt('recovery', () => restore(c))));
     await this.#audit();
     await sleep(SETTLE_MS);

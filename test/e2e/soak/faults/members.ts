@@ -16,7 +16,10 @@ export const MEMBERSHIP_WARNINGS: readonly string[] = [
 ];
 
 /** Edits the option `members` for the next start of each embedded node, as the manual advises. */
-async function listMembers({ cluster: { nodes } }: Target, ids: readonly number[]): Promise<void> {
+export async function listMembers(
+  { cluster: { nodes } }: Target,
+  ids: readonly number[],
+): Promise<void> {
   const path = join(dirname(nodes.configFile), MEMBERS_FILE);
   await writeFile(`${path}.new`, JSON.stringify(ids.map((id) => nodes.address(id))));
   await rename(`${path}.new`, path);

@@ -303,7 +303,10 @@ test('a file that is being removed does not reduce the shares', async (t) => {
   const { dataLimit } = node.gauges.status;
   const { free } = node.disk;
   for (let i = 0; i < 10; i += 1) {
-    node.disk.free = i % 2 === 0 ? MIB : free;
+    // The file takes nearly all the space. It leaves the directory before its blocks are free.
+    Object.assign(node.disk, { snapshots: free - MIB, free: MIB });
+    node.manager.check();
+    Object.assign(node.disk, { snapshots: 0, free: i % 2 === 0 ? MIB : free });
     node.clock.advance(400);
     node.manager.check();
     t.like(node.gauges.status, { dataLimit, limit: null });

@@ -164,9 +164,10 @@ export class SpaceManager {
       .filter((report) => report.volume === volume)
       .map((report) => report.files ?? files);
     this.#usage = managedStorage?.usage ?? this.#usage;
+    const measured = { space: measureSpace(disk, neighbors), files: Math.max(files, ...neighbors) };
     const budget = computeBudget(disk, this.#usage, {
       neighbors,
-      space: this.#steadySpace.update(measureSpace(disk, neighbors), disk.free, clock.now()),
+      space: this.#steadySpace.update({ ...measured, free: disk.free }, clock.now()),
       valueBytes: limits.valueBytes,
       canCompact: snapshotter !== null && !this.#reclaimer.hasSnapshotFailed,
     });

@@ -72,6 +72,8 @@ function sendLinkChecks(state: RaftState, leader: Leader, out: OutputBuilder): b
   if (ids.length === 0) return false;
   leader.round += 1;
   leader.linkCheck = { round: leader.round, sentAt: state.now };
+  // A follower may answer the check, and then be busy before it reads the published heartbeat.
+  recordHeartbeatSent(state, leader);
   const heartbeat = createHeartbeat(state, leader);
   for (const id of ids) out.send(id, heartbeat);
   return true;

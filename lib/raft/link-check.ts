@@ -61,6 +61,24 @@ export function findLinksToCheck({ now, settings }: RaftState, leader: Leader): 
   return ids;
 }
 
+/**
+ * Gives followers the usual time to answer a link check that is late because the leader was blocked.
+ * The write that blocked it is about to block them too, and the two waits must not add up.
+ */
+export function allowForLateCheck(
+  { now, settings, runningPeers }: RaftState,
+  leader: Leader,
+): void {
+  const lateMs = now - leader.nextHeartbeatAt;
+  if (lateMs < settings.heartbeatMs) return;
+  for (const [id, progress] of leader.progress) {
+    const { deliveredAt } = progress;
+    if (leader.linkCheck.sentAt > deliveredAt || !runningPeers.includes(id)) continue;
+    const overdueMs = now - deliveredAt - settings.electionMsMax;
+    progress.deliveredAt += Math.max(0, Math.floor(Math.min(lateMs, overdueMs)));
+  }
+}
+
 /** Returns true if this node is a leader whose direct messages are overdue at a quorum. */
 export function isReplicationStalled(state: Omit<RaftState, 'status'>): boolean {
   const { role, now, settings } = state;

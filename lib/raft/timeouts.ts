@@ -3,7 +3,7 @@ import { becomeFollower, preCampaign } from './election.ts';
 import { takeFailoverAttempt } from './failover.ts';
 import { heartbeatDueAt } from './heartbeat.ts';
 import { lastQuorumContactAt, renewLease } from './leader-lease.ts';
-import { replicationDeadline } from './link-check.ts';
+import { allowForLateCheck, replicationDeadline } from './link-check.ts';
 import type { OutputBuilder } from './output.ts';
 import { mayCampaign } from './state/configurations.ts';
 import { isElectable, type Leader, type RaftState, restartElectionTimer } from './state/state.ts';
@@ -36,6 +36,7 @@ export function checkTimeouts(state: RaftState, out: OutputBuilder): void {
 
 function checkQuorum(state: RaftState, leader: Leader, out: OutputBuilder): void {
   renewLease(state, leader);
+  allowForLateCheck(state, leader);
   if (state.now < stepDownDeadline(state, leader)) return;
   const isStalled = state.now >= replicationDeadline(state, leader);
   becomeFollower(state, state.hard.term, null, out);

@@ -55,6 +55,7 @@ import {
  *     drop n1->n2 [Kind]     drop the matching messages
  *     dropAll n1             drop all queued messages to and from n1
  *     hold n1->n2 [Kind]     hold the matching messages back until `release`
+ *     holdFirst n1->n2       hold back only the first of them
  *     cut n1->n2 n3-n4 n5    cut one direction, both directions, or all links of a node
  *     heal [n1->n2 n3-n4]    restore these links, or all links
  *     linkUp n1->n2 n3       report these links to their senders as established
@@ -254,6 +255,11 @@ const COMMANDS: Readonly<Record<string, CommandHandler>> = {
     cluster.queue.take(({ from, to }) => ids.includes(from) || ids.includes(to));
   },
   hold: (runner, { args }) => runner.cluster.queue.hold(runner.take(args)),
+  holdFirst: (runner, { args }) => {
+    const envelopes = runner.take(args);
+    runner.cluster.queue.hold(envelopes.slice(0, 1));
+    runner.cluster.queue.requeue(envelopes.slice(1));
+  },
   release: ({ cluster }) => cluster.queue.release(),
   cut: (runner, { args }) => runner.cluster.queue.cut(runner.links(args)),
   heal: (runner, { args }) => runner.cluster.queue.heal(runner.links(args)),

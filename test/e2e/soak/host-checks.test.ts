@@ -7,6 +7,7 @@ import { temporaryDirectory } from '../../support/temporary.ts';
 import { WriteCounts } from './checks/host-writes.ts';
 import { checkHostEntry, checkResults } from './checks/hosts.ts';
 import { NodeProcesses } from './hosts/node-processes.ts';
+import { describeWarning } from './hosts/warnings.ts';
 
 const CALM = { at: 1000, job: 10 };
 const FAILURE = { level: 'info', event: 'host.error', task: 'lock', reason: 'it failed' };
@@ -23,6 +24,17 @@ test('an error of a host that no outage explains is a finding in every phase', (
   const entry = { ...FAILURE, code: 'ERR_ASSERTION', startedAt: 0 };
   for (const calm of [CALM, null])
     t.is(checkHostEntry(entry, calm), 'lock: ERR_ASSERTION: it failed');
+});
+
+test('a process warning is a finding unless it reports an outage that a fault explains', (t) => {
+  const check = (message: string, now: number, calm: typeof CALM | null) =>
+    checkHostEntry({ ...FAILURE, ...describeWarning(new Error(message), now) }, calm);
+  const stall = 'the wait for locks/a/ has been failing for 5 s, and keeps trying: no answer';
+  t.is(check(`${stall} (UNREACHABLE, rejected)`, 6000, null), null);
+  t.is(check(`${stall} (UNREACHABLE, rejected)`, 5999, CALM), null);
+  t.not(check(`${stall} (UNREACHABLE, rejected)`, 6000, CALM), null);
+  t.not(check(`${stall} (INVALID, rejected)`, 6000, null), null);
+  t.not(check('Possible EventEmitter memory leak detected', 6000, null), null);
 });
 
 test('a second delivery is a finding only if the job was published in a calm phase', (t) => {

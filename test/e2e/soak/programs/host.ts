@@ -16,6 +16,7 @@ import type { LocalAddress } from '../../../../lib/util/free-ports.ts';
 import type * as Raftmq from '../../../../streams/index.ts';
 import { blockRepeatedly } from '../hosts/blocks.ts';
 import { logEvent } from '../hosts/protocol.ts';
+import { describeWarning } from '../hosts/warnings.ts';
 import { work } from '../hosts/work.ts';
 import { countWrites } from '../hosts/writes.ts';
 
@@ -37,6 +38,8 @@ let hasStartedBlocks = false;
 
 process.once('disconnect', () => process.exit(1));
 process.once('SIGTERM', () => stopping.abort());
+process.removeAllListeners('warning');
+process.on('warning', (warning) => logEvent('host.error', describeWarning(warning, Date.now())));
 // `startNode` does not expose its process, which the harness measures and kills.
 subscribe('child_process', (message) => {
   const { process: child } = message as { readonly process: ChildProcess };

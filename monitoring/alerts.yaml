@@ -170,7 +170,7 @@ groups:
         annotations:
           summary: 'The database of {{ $labels.instance }} differs from that of {{ $value }} other nodes'
           runbook: >-
-            For an embedded machine, follow docs/embedding-operations.md#states-that-differ. Otherwise
+            For an embedded machine, follow docs/deploying-state-machines.md#states-that-differ. Otherwise
             this indicates disk or memory corruption, or a bug in raftmq. Check the field differing in /status on
             all nodes: the node that all others list is the damaged one. Keep a copy of its data directory for a bug
             report. If it is the leader, run raftmq transfer. Then remove it from the cluster, and add a node with a

@@ -43,7 +43,7 @@ export type RecoveredNode<Machine extends RecoverableStateMachine = StateMachine
  *
  * @throws {StorageError} CORRUPT if compacted entries are in neither the state machine nor a
  * snapshot, or any error from `recoverLog`. Everything opened so far is closed first.
- * @see docs/storage-format.md
+ * @see docs/internals/storage-format.md
  */
 export async function recoverNode<Machine extends RecoverableStateMachine>(
   files: NodeFiles<Machine>,

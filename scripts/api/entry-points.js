@@ -11,13 +11,13 @@ export const ENTRY_POINTS = [
     path: 'dist/streams/index.d.ts',
     page: 'node',
     summary:
-      'Runs nodes in your process. [Embedded nodes](../embedded-nodes.md) and [Embedding](../embedding.md) are the guides to it.',
+      'Runs nodes in your process. [Embedded nodes](../embedded-nodes.md) and [Embedding](../replicating-state.md) are the guides to it.',
   },
   {
     name: 'raftmq/testing',
     path: 'dist/lib/testing/index.d.ts',
     page: 'testing',
-    summary: 'Runs a real cluster inside a test. See [Embedding](../embedding.md#testing).',
+    summary: 'Runs a real cluster inside a test. See [Embedding](../replicating-state.md#testing).',
   },
   {
     name: 'raftmq/sim',
@@ -25,6 +25,6 @@ export const ENTRY_POINTS = [
     page: 'sim',
     // Its types refer to the whole state of the Raft core, which is neither listed nor checked.
     exposesInternals: true,
-    summary: 'Tests a state machine in the deterministic simulator. See [Testing](../testing.md).',
+    summary: 'Tests a state machine in the deterministic simulator. See [Testing](../internals/testing.md).',
   },
 ];

@@ -48,7 +48,7 @@ export type RecoverOptions = WalOptions & {
  * complete but corrupt, because it may have been acknowledged even if no later batch shows that it
  * was durable.
  * @throws {StorageError} CORRUPT, FOREIGN, TOO_NEW, FULL or IO.
- * @see docs/storage-format.md for each case, the action taken and why it is safe.
+ * @see docs/internals/storage-format.md for each case, the action taken and why it is safe.
  */
 export async function recoverLog(disk: Disk, options: RecoverOptions): Promise<RecoveredLog> {
   const reserve = options.volume ? new Reserve(disk, options.volume, options.timer) : null;

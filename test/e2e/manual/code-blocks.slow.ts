@@ -6,7 +6,9 @@ import { type CodeBlock, findCodeBlocks, findTypeErrors } from './code-blocks.ts
 const PAGES = [
   'README.md',
   'examples/README.md',
-  ...readdirSync('docs').flatMap((name) => (name.endsWith('.md') ? `docs/${name}` : [])),
+  ...['docs', 'docs/internals'].flatMap((folder) =>
+    readdirSync(folder).flatMap((name) => (name.endsWith('.md') ? `${folder}/${name}` : [])),
+  ),
 ];
 
 /** Another test runs the JavaScript programs of these pages. */
@@ -15,7 +17,7 @@ const EXECUTED_PAGES = ['README.md', 'docs/tutorial.md'];
 function isChecked({ page, language, code }: CodeBlock): boolean {
   if (language === 'js' && EXECUTED_PAGES.includes(page)) return false;
   // The example of a mutant imports the source code, not the package.
-  return !(page === 'docs/testing.md' && code.includes('replace(() => import('));
+  return !(page === 'docs/internals/testing.md' && code.includes('replace(() => import('));
 }
 
 test('the code blocks of the manual compile against the public entry points', async (t) => {

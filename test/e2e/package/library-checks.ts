@@ -144,9 +144,11 @@ export async function checkEntryPoints(project: Project, tarball: string): Promi
 
 /** Checks the relative links of the manual. architecture.md is exempt because it links to the sources. */
 export function checkLinks({ packagePath }: Project): void {
-  const manual = listNames(join(packagePath, 'docs'), '.md')
-    .filter((name) => name !== 'architecture')
-    .map((name) => `docs/${name}.md`);
+  const manual = ['docs', 'docs/internals'].flatMap((folder) =>
+    listNames(join(packagePath, folder), '.md')
+      .filter((name) => name !== 'architecture')
+      .map((name) => `${folder}/${name}.md`),
+  );
   const broken = ['README.md', 'examples/README.md', ...manual].flatMap((page) =>
     [...readFileSync(join(packagePath, page), 'utf8').matchAll(/\]\(([^)#\s]+)/g)]
       .map(([, link = '']) => link)

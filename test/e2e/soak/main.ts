@@ -1,6 +1,6 @@
 /**
  * The soak test: three clusters of real processes under a steady load, through calm phases and phases
- * of overlapping faults. docs/testing.md describes its checks.
+ * of overlapping faults. docs/internals/testing.md describes its checks.
  *
  *     npm run soak -- --minutes N [--seed S] [--build DIR] [--ignore-timing]
  */

@@ -337,7 +337,7 @@ const U48 = 6;
 
 /**
  * Older versions must be able to read new logs, so none of these bytes may change
- * (docs/storage-format.md).
+ * (docs/internals/storage-format.md).
  */
 test('the log is written byte for byte in format 1', async (t) => {
   const disk = new MemoryDisk();

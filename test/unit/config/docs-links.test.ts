@@ -1,0 +1,55 @@
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import test from 'ava';
+
+/**
+ * The links in the messages, help, alerts and manifests of all releases, each with the text that
+ * its reader is looking for. Those releases are still in use, so never remove a row.
+ */
+const RELEASED_LINKS: Readonly<Record<string, string>> = {
+  'docs/commands.md': '$timestamp',
+  'docs/disk-space.md': 'NO_SPACE',
+  'docs/embedding-operations.md#states-that-differ': '.md#states-that-differ)',
+  'docs/keys.md': 'security.md#enable-authentication-on-a-running-cluster',
+  'docs/kubernetes.md': 'raftmq remove',
+  'docs/locks.md': '| Exit code |',
+  'docs/membership.md#two-clusters-with-one-name': 'peer.former',
+  'docs/security.md': '--access.plain',
+};
+
+const SHIPPED_FOLDERS = ['config', 'lib', 'streams', 'monitoring', 'deploy', 'examples'];
+
+/** Returns the page or section that a link leads to, or an empty string if there is none. */
+function follow(link: string): string {
+  const [page = '', anchor] = link.split('#');
+  const text = existsSync(page) ? readFileSync(page, 'utf8') : '';
+  if (anchor === undefined) return text;
+  return text.split(/^#+ /m).find((section) => toAnchor(section) === anchor) ?? '';
+}
+
+function toAnchor(section: string): string {
+  const [heading = ''] = section.toLowerCase().split('\n');
+  return heading.replace(/[^\w -]/g, '').replaceAll(' ', '-');
+}
+
+function listFiles(folder: string, pattern: RegExp): readonly string[] {
+  return readdirSync(folder, { recursive: true, encoding: 'utf8' })
+    .filter((name) => pattern.test(name))
+    .map((name) => `${folder}/${name}`);
+}
+
+test('each link in a released message or alert still leads to its subject', (t) => {
+  for (const [link, subject] of Object.entries(RELEASED_LINKS)) {
+    t.true(follow(link).includes(subject), `${link} must exist and contain ${subject}`);
+  }
+});
+
+test('the source, alerts and manifests name only pages and headings that exist', (t) => {
+  const links = SHIPPED_FOLDERS.flatMap((folder) =>
+    listFiles(folder, /\.(?:ts|mjs|py|yaml|json|service)$/),
+  ).flatMap((file) => readFileSync(file, 'utf8').match(/docs\/[\w/-]+\.md(?:#[\w-]+)?/g) ?? []);
+  t.true(links.length > 20, 'the links are found');
+  t.deepEqual(
+    [...new Set(links)].filter((link) => follow(link) === ''),
+    [],
+  );
+});

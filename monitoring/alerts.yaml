@@ -4,6 +4,7 @@
 #   severity warning   One node has a problem, or a critical one is developing. Act by the next working day.
 #
 # No alert fires during a rolling restart or upgrade of a healthy cluster.
+# The commands in the runbooks find the cluster through --config or RAFTMQ_CONFIG. N is the ID of a node.
 groups:
   - name: raftmq
     rules:
@@ -20,8 +21,9 @@ groups:
           runbook: >-
             No majority of the voters can reach each other. Acknowledged writes are safe. Start the nodes that are
             down: RaftmqNodeDown names them, and the last error in each log gives the reason. If all nodes are
-            running, check /readyz and look for peer.down in the logs, which points to the network or a firewall.
-            Use raftmq recover only if a majority of the disks is permanently lost.
+            running, check /readyz and look for peer.down in the logs, which points to the network or a firewall. Only
+            if a majority of the disks is permanently lost, stop the remaining nodes and follow docs/backup.md.
+            `raftmq recover DATA/N --cluster NAME --data DIR` prints the plan.
 
       - alert: RaftmqRequestsFail
         expr: |
@@ -61,9 +63,9 @@ groups:
         annotations:
           summary: 'Node {{ $labels.instance }} of {{ $labels.job }} is down'
           runbook: >-
-            The cluster stays available while a majority is running. The last error in the node's log explains why
-            it exited and what to do, and raftmq doctor DATA/N checks whether it can start. Restart the node. If its
-            disk or host is lost, remove it and add a node with a new ID.
+            The cluster stays available while a majority is running. The last error in the node's log explains why it
+            exited and what to do, and `raftmq doctor DATA/N` checks whether it can start. Restart the node. If its
+            disk or host is lost, run `raftmq remove N` and add a node with a new ID.
 
       - alert: RaftmqNodeRestarts
         expr: |
@@ -85,9 +87,10 @@ groups:
         annotations:
           summary: '{{ $labels.job }} will lose its quorum if one more node fails'
           runbook: >-
-            Only a bare majority of the voters is healthy, or fewer. A voter does not count while it is down, cut
-            off, behind or out of disk space, and raftmq health shows which. Repair those nodes first. Do not restart
-            another node unless raftmq health --without allows it. Remove and replace nodes that are permanently lost.
+            Only a bare majority of the voters is healthy, or fewer. A voter does not count while it is down, cut off,
+            behind or out of disk space, and `raftmq health` shows which. Repair those nodes first. Do not restart
+            another node unless `raftmq health --without N` allows it. Remove and replace nodes that are permanently
+            lost.
 
       - alert: RaftmqNodeCutOff
         expr: |
@@ -113,7 +116,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} cannot reach node {{ $labels.peer }}, which is running'
           runbook: >-
-            From this node's host, try to connect to the address that raftmq members shows for the other node.
+            From this node's host, try to connect to the address that `raftmq members` shows for the other node.
             Typical causes are a one-way firewall rule, or a host name that resolves differently on this host.
 
       - alert: RaftmqNodeBehind
@@ -135,8 +138,9 @@ groups:
           summary: 'A follower in {{ $labels.job }} keeps receiving snapshots without catching up'
           runbook: >-
             While the follower receives a snapshot, the leader compacts the entries that it needs next. Raise
-            snapshot.keepEntries on all nodes so that the log covers the duration of a transfer, or reduce the write
-            rate until the follower has caught up. The event snapshot.again in the leader's log names the follower.
+            snapshot.keepEntries and snapshot.keepBytes on all nodes so that the log covers the duration of a
+            transfer, or reduce the write rate until the follower has caught up. The event snapshot.again in the
+            leader's log names the follower.
 
       # Data
 
@@ -147,10 +151,10 @@ groups:
         annotations:
           summary: 'Two clusters are running as {{ $labels.job }}, and each accepts writes that the other lacks'
           runbook: >-
-            A second cluster was created, usually because the node list grew while the existing nodes were down.
-            Run raftmq health against each node to see the two sides. Stop the wrong side, and keep its data
-            directories, because they may hold acknowledged writes. Then start its nodes with --join and empty
-            directories, and set bootstrap to all.
+            A second cluster was created, usually because the node list grew while the existing nodes were down. Run
+            `raftmq health --endpoints ENDPOINT` against each node to see the two sides. Stop the wrong side, and keep
+            its data directories, because they may hold acknowledged writes. Then start its nodes with --join and
+            empty directories, and set bootstrap to all.
 
       - alert: RaftmqNodeRejected
         expr: max by (job, reason) (max_over_time(raftmq_conflicting_nodes{reason!="cluster"}[2m])) > 0
@@ -159,9 +163,9 @@ groups:
         annotations:
           summary: '{{ $labels.job }} rejects a node whose {{ $labels.reason }} does not match'
           runbook: >-
-            raftmq health and node.refused in the logs name the node. With the reason data, it was restored from a
-            different backup, or has the data of another cluster. With machine, it runs a different state machine
-            or an outdated one. The last error in its own log says what to do. Leave the other nodes as they are.
+            `raftmq health` and node.refused in the logs name the node. With the reason data, it was restored from a
+            different backup, or has the data of another cluster. With machine, it runs a different state machine or
+            an outdated one. The last error in its own log says what to do. Leave the other nodes as they are.
 
       - alert: RaftmqDatabasesDiffer
         expr: raftmq_databases_differing > 0
@@ -170,10 +174,10 @@ groups:
         annotations:
           summary: 'The database of {{ $labels.instance }} differs from that of {{ $value }} other nodes'
           runbook: >-
-            For an embedded machine, follow docs/deploying-state-machines.md#states-that-differ. Otherwise
-            this indicates disk or memory corruption, or a bug in raftmq. Check the field differing in /status on
-            all nodes: the node that all others list is the damaged one. Keep a copy of its data directory for a bug
-            report. If it is the leader, run raftmq transfer. Then remove it from the cluster, and add a node with a
+            For an embedded machine, follow docs/deploying-state-machines.md#states-that-differ. Otherwise this
+            indicates disk or memory corruption, or a bug in raftmq. Check the field differing in /status on all
+            nodes: the node that all others list is the damaged one. Keep a copy of its data directory for a bug
+            report. If it is the leader, run `raftmq transfer`. Then remove it from the cluster, and add a node with a
             new ID and an empty directory. Test the memory and disk of that host.
 
       # The node finds damage before its first scrape, so a counter would never be seen to increase.
@@ -195,10 +199,10 @@ groups:
         annotations:
           summary: 'Snapshot error on {{ $labels.instance }}: {{ $labels.event }}'
           runbook: >-
-            Without snapshots, the log grows until the disk is full. The event failed means that there was not
-            enough disk space; see snapshot.failed in the log. The event damaged means that a snapshot failed its
-            checksum on arrival and is being sent again. If that repeats, check the leader's snapshots with raftmq
-            doctor.
+            Without snapshots, the log grows until the disk is full. The event failed means that there was not enough
+            disk space; see snapshot.failed in the log. The event damaged means that a snapshot failed its checksum on
+            arrival and is being sent again. If that repeats, check the leader's snapshots with
+            `raftmq doctor DATA/N`.
 
       # Disks
 
@@ -225,7 +229,7 @@ groups:
           summary: '{{ $labels.instance }} has reached its {{ $labels.limit }} limit'
           runbook: >-
             At the quota, or if too few voters have space, publishes and then other writes that add data fail with
-            NO_SPACE. raftmq health shows the data and the limit of each such node. Delete keys, or drain or purge
+            NO_SPACE. `raftmq health` shows the data and the limit of each such node. Delete keys, or drain or purge
             queues. For the limit disk, you can also free up space on that disk or enlarge it, and for the limit
             quota, raise db.quotaBytes on all nodes. The cluster recovers by itself. See docs/disk-space.md.
 
@@ -244,7 +248,7 @@ groups:
             Publishes fail with NO_SPACE from 90% of the limit, and other writes that add data from 100%. Delete keys,
             or drain or purge queues. The limit disk is about a fifth of the space that other programs leave, so you
             can also remove their files or enlarge the volume. For the limit quota, raise db.quotaBytes. If only one
-            node is near its quota, raftmq health shows whether the settings differ. See docs/disk-space.md.
+            node is near its quota, `raftmq health` shows whether the settings differ. See docs/disk-space.md.
 
       - alert: RaftmqDiskFull
         expr: |
@@ -290,7 +294,7 @@ groups:
           runbook: >-
             Every write waits for an fsync on a majority of the nodes. Check for other users of this disk, such as
             backups or other services, and for an exhausted IOPS or burst quota. Move the node's data to a dedicated
-            disk. Until then, use raftmq transfer to make a node with a faster disk the leader.
+            disk. Until then, use `raftmq transfer N` to make a node with a faster disk the leader.
 
       # Capacity
 
@@ -355,10 +359,11 @@ groups:
         annotations:
           summary: 'A job in {{ or $labels.queue "a queue" }} of {{ $labels.job }} has waited {{ $value | humanizeDuration }} for a worker'
           runbook: >-
-            No job is lost, but the workers are not keeping up. raftmq queues shows the counts of every queue. If no
-            job is running, start the workers, and check that they use this queue name and a key with the write role.
-            If jobs are running but none is acknowledged, the handlers hang or fail, so read their logs and set
-            timeoutMs. Otherwise add workers or raise their concurrency.
+            No job is lost, but the workers are not keeping up. `raftmq queues` shows the counts of every queue. If
+            this one is paused, run `raftmq queues QUEUE --resume`. If no job is running, start the workers, and check
+            that they use this queue name and a key with the write role. If jobs are running but none is acknowledged,
+            the handlers hang or fail, so read their logs and set timeoutMs. Otherwise add workers or raise their
+            concurrency.
 
       - alert: RaftmqQueueNearlyFull
         expr: |
@@ -371,10 +376,10 @@ groups:
         annotations:
           summary: 'The jobs in {{ or $labels.queue "a queue" }} of {{ $labels.job }} use {{ $value | humanizePercentage }} of its size limit'
           runbook: >-
-            At the limit, publishes fail with QUEUE_FULL. raftmq queues shows which jobs take up the space. For ready
-            jobs, see RaftmqQueueBacklogOld. Dead letters count too, so fix their cause and run raftmq queues QUEUE
-            --retry-dead, or limit them with --keep-dead. If the backlog is expected, raise the queue's maxBytes, up
-            to 1 GiB.
+            At the limit, publishes fail with QUEUE_FULL. `raftmq queues` shows which jobs take up the space. For
+            ready jobs, see RaftmqQueueBacklogOld. Dead letters count too, so fix their cause and run
+            `raftmq queues QUEUE --retry-dead`, or limit them with `raftmq queues QUEUE --keep-dead COUNT`. If the
+            backlog is expected, raise the limit with `raftmq queues QUEUE --max-bytes BYTES`, up to 1 GiB.
 
       - alert: RaftmqQueueDeadLetters
         expr: |
@@ -387,10 +392,11 @@ groups:
         annotations:
           summary: 'There are {{ $value }} dead letters in {{ or $labels.queue "the other queues" }} of {{ $labels.job }}'
           runbook: >-
-            These jobs have failed permanently or kept crashing their workers, and do not run again by themselves. They
-            count toward the queue's size limit. raftmq queues QUEUE --state dead lists them with the time and reason
-            of each failure. Fix the cause, and then run raftmq queues QUEUE --retry-dead. Remove those that remain
-            with raftmq queues QUEUE --purge --state dead, or let them expire with --keep-dead-age.
+            These jobs have failed permanently or kept crashing their workers, and do not run again by themselves.
+            They count toward the queue's size limit. `raftmq queues QUEUE --state dead` lists them with the time and
+            reason of each failure. Fix the cause, and then run `raftmq queues QUEUE --retry-dead`. Remove those that
+            remain with `raftmq queues QUEUE --purge --state dead`, or let them expire with
+            `raftmq queues QUEUE --keep-dead-age MS`.
 
       # Maintenance
 
@@ -401,9 +407,9 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} is rejecting connections to its peer port ({{ $labels.reason }})'
           runbook: >-
-            The event access.refused in the log has the source address. If that is one of your nodes, it has
-            different keys, so copy the access.keys directory to it. Otherwise an unknown host can reach the peer
-            port, and you should restrict access to it.
+            The event access.refused in the log has the source address, if a key was presented. If that is one of your
+            nodes, it has different keys, so copy the access.keys directory to it. Otherwise an unknown host can reach
+            the peer port, and you should restrict access to it.
 
       - alert: RaftmqUpgradeUnfinished
         expr: |
@@ -413,9 +419,9 @@ groups:
         annotations:
           summary: '{{ $labels.job }} has not enabled the newest cluster version'
           runbook: >-
-            New features stay disabled until every member supports them. raftmq members with --json shows the
-            version of each member. Upgrade the remaining nodes, start those that are down, and remove those that
-            are lost. Also remove the clusterVersion setting if it was used to keep rollback possible.
+            New features stay disabled until every member supports them. `raftmq members --json` shows the version of
+            each member. Upgrade the remaining nodes, start those that are down, and remove those that are lost. Also
+            remove the clusterVersion setting if it was used to keep rollback possible.
 
       - alert: RaftmqErrorsLogged
         expr: increase(raftmq_log_messages_total{level="error"}[15m]) > 0

@@ -1,6 +1,6 @@
 /**
- * Generates the API reference in docs/api from the doc comments, with one page per entry point. It
- * reads the declarations in dist, so the build must be current.
+ * Generates the API reference in docs/api from the doc comments, with one page per entry point, and
+ * the lists of settings and metrics. It reads dist, so the build must be current.
  *
  *     npm run docs:api              # rewrites the pages
  *     npm run docs:api -- --check   # fails if they are out of date
@@ -13,6 +13,7 @@ import { Application, Comment, Converter, ReflectionKind } from 'typedoc';
 import { loadDeclarations } from './declarations.js';
 import { ENTRY_POINTS } from './entry-points.js';
 import { finishPages } from './pages.js';
+import { renderTables } from './tables.js';
 
 const OUTPUT = 'docs/api';
 
@@ -65,11 +66,11 @@ async function renderPages(directory) {
 const { values } = parseArgs({ options: { check: { type: 'boolean' } } });
 const directory = mkdtempSync(join(tmpdir(), 'raftmq-api-'));
 const rendered = await renderPages(directory).finally(() => rmSync(directory, { recursive: true }));
-for (const [file, text] of finishPages(rendered)) {
+for (const [file, text] of [...finishPages(rendered), ...renderTables()]) {
   const path = join(OUTPUT, file);
   if (existsSync(path) && readFileSync(path, 'utf8') === text) continue;
   if (values.check) {
-    console.error(`${path} does not match the doc comments; run "npm run docs:api" and commit it`);
+    console.error(`${path} does not match the source; run "npm run docs:api" and commit it`);
     process.exitCode = 1;
   } else {
     mkdirSync(OUTPUT, { recursive: true });

@@ -58,6 +58,7 @@ testIf(process.platform === 'linux' && promtool(['--version']) !== null, 'Linux 
       'monitoring/dashboard.json',
       'monitoring/alerts.yaml',
       'docs/monitoring.md',
+      'docs/api/metrics.md',
     ]) {
       t.deepEqual(findUnknownMetrics(file, all), [], file);
     }

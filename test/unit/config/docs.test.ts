@@ -4,8 +4,8 @@ import { describeSettings } from '../../../config/descriptions.ts';
 import { LINE_COMMANDS, usage } from '../../../lib/cli/request-parser.ts';
 import { LOG_EVENTS } from '../../../lib/util/log-messages.ts';
 
-test('docs/settings.md lists the default, description and valid values of every setting', (t) => {
-  const manual = readFileSync('docs/settings.md', 'utf8');
+test('docs/api/settings.md lists the default, description and valid values of every setting', (t) => {
+  const manual = readFileSync('docs/api/settings.md', 'utf8');
   const [, table = ''] = manual.split('| Setting | Default | Description |');
   const rows = (table.split('\n\n')[0] ?? '').trimEnd().split('\n').slice(2);
   const expectedRows = describeSettings().map(({ path, defaultValue, description, expected }) => {

@@ -1,0 +1,43 @@
+/** Renders the pages of the reference that come from tables in the source, not from doc comments. */
+import { describeSettings } from '../../dist/config/descriptions.js';
+import { METRICS } from '../../dist/lib/util/metrics.js';
+
+function formatPage(title, introduction, columns, rows) {
+  const formatRow = (cells) => `| ${cells.join(' | ')} |`;
+  const table = [columns, columns.map(() => '---'), ...rows].map(formatRow).join('\n');
+  const notice = '<!-- Generated from the source by `npm run docs:api`. Do not edit. -->';
+  return `${notice}\n\n# ${title}\n\n${introduction}\n\n${table}\n`;
+}
+
+function formatSettings() {
+  return formatPage(
+    'Reference: settings',
+    '[Configuring a node](../settings.md) explains how to set these, and which ones depend on each other.',
+    ['Setting', 'Default', 'Description'],
+    describeSettings().map(({ path, defaultValue, description, expected }) => [
+      `\`${path}\``,
+      defaultValue,
+      `${description} Allowed: ${expected}.`,
+    ]),
+  );
+}
+
+function formatMetrics() {
+  return formatPage(
+    'Reference: metrics',
+    'Names that end in `_total` are counters, those that end in `_duration_seconds` or `_delay_seconds` are histograms, and ' +
+      'the others are gauges. [Monitoring](../monitoring.md#metrics) lists the values of the labels.',
+    ['Metric', 'Description'],
+    Object.keys(METRICS)
+      .sort()
+      .map((name) => [`\`${name}\``, METRICS[name]]),
+  );
+}
+
+/** Returns the text of each page, by file. */
+export function renderTables() {
+  return new Map([
+    ['settings.md', formatSettings()],
+    ['metrics.md', formatMetrics()],
+  ]);
+}

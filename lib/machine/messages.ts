@@ -1,4 +1,4 @@
-/** The fields of `call` and `query` requests and their replies (docs/low-level-state-machines.md). */
+/** The fields of `call` and `query` requests and their replies (docs/replicating-state.md). */
 import { unpack } from '../protocol/msgpack/decode.ts';
 import { pack } from '../protocol/msgpack/encode.ts';
 import { Raw } from '../protocol/msgpack/raw.ts';

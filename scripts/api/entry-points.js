@@ -11,13 +11,14 @@ export const ENTRY_POINTS = [
     path: 'dist/streams/index.d.ts',
     page: 'node',
     summary:
-      'Runs nodes in your process. [Embedded nodes](../embedded-nodes.md) and [Embedding](../replicating-state.md) are the guides to it.',
+      'Runs nodes in your process. [Embedded nodes](../embedded-nodes.md) and [Replicating your own state](../replicating-state.md) are the guides to it.',
   },
   {
     name: 'raftmq/testing',
     path: 'dist/lib/testing/index.d.ts',
     page: 'testing',
-    summary: 'Runs a real cluster inside a test. See [Embedding](../replicating-state.md#testing).',
+    summary:
+      'Runs a real cluster inside a test. See [Testing queues](../testing-queues.md) and [Testing a state machine](../testing-state-machines.md).',
   },
   {
     name: 'raftmq/sim',
@@ -25,6 +26,7 @@ export const ENTRY_POINTS = [
     page: 'sim',
     // Its types refer to the whole state of the Raft core, which is neither listed nor checked.
     exposesInternals: true,
-    summary: 'Tests a state machine in the deterministic simulator. See [Testing](../internals/testing.md).',
+    summary:
+      'Tests a state machine in the deterministic simulator. See [Testing a state machine](../testing-state-machines.md#simulating-faults).',
   },
 ];

@@ -53,3 +53,11 @@ test('the source, alerts and manifests name only pages and headings that exist',
     [],
   );
 });
+
+test('the index links to every page, except those that only keep a released link working', (t) => {
+  const index = readFileSync('docs/README.md', 'utf8');
+  const unlisted = listFiles('docs', /\.md$/).filter(
+    (page) => !index.includes(`](${page.slice('docs/'.length)})`),
+  );
+  t.deepEqual(unlisted.sort(), ['docs/README.md', 'docs/embedding-operations.md', 'docs/keys.md']);
+});

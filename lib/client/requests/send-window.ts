@@ -11,8 +11,11 @@ const IDLE_MS = 100;
  * shrinks while they are slow.
  */
 export class SendWindow {
-  /** By the binary logarithm of a TTL, the time until which a lease with such a TTL may be held. */
-  readonly #heldUntilMs = new Map<number, number>();
+  /**
+   * The leases that may be held, with their shortest TTL and their latest end. They are grouped by the
+   * binary logarithm of their TTL, which bounds the size of this map.
+   */
+  readonly #held = new Map<number, { readonly ttlMs: number; readonly untilMs: number }>();
   /** Infinite while no lease is held. */
   #latencyMsMax = Number.POSITIVE_INFINITY;
   #size = SIZE_MIN;
@@ -20,25 +23,29 @@ export class SendWindow {
   #repliedAtMs = Number.NEGATIVE_INFINITY;
 
   onLeaseRenewed(ttlMs: number, nowMs: number): void {
-    this.#heldUntilMs.set(Math.floor(Math.log2(ttlMs)), nowMs + ttlMs);
+    const log2 = Math.floor(Math.log2(ttlMs));
+    const others = this.#held.get(log2);
+    this.#held.set(log2, {
+      ttlMs: Math.min(ttlMs, others?.ttlMs ?? ttlMs),
+      untilMs: Math.max(nowMs + ttlMs, others?.untilMs ?? 0),
+    });
   }
 
   /** Returns the number of further requests that may be sent now. */
   capacity(inflightCount: number, nowMs: number): number {
     this.#latencyMsMax = Number.POSITIVE_INFINITY;
-    for (const [log2, untilMs] of this.#heldUntilMs) {
-      if (untilMs < nowMs) this.#heldUntilMs.delete(log2);
-      else this.#latencyMsMax = Math.min(this.#latencyMsMax, 2 ** log2 * LATENCY_PER_TTL);
+    for (const [log2, { ttlMs, untilMs }] of this.#held) {
+      if (untilMs < nowMs) this.#held.delete(log2);
+      else this.#latencyMsMax = Math.min(this.#latencyMsMax, ttlMs * LATENCY_PER_TTL);
     }
-    if (this.#heldUntilMs.size === 0) return Number.POSITIVE_INFINITY;
+    if (this.#held.size === 0) return Number.POSITIVE_INFINITY;
     if (inflightCount === 0 && nowMs - this.#repliedAtMs > IDLE_MS) this.#size = SIZE_MIN;
     return this.#size - inflightCount;
   }
 
   /** Records the number of requests in flight after a send. The window grows only while it is used. */
   onSent(inflightCount: number): void {
-    this.#sizeMax =
-      this.#heldUntilMs.size === 0 ? SIZE_MIN : Math.max(this.#size, 2 * inflightCount);
+    this.#sizeMax = this.#held.size === 0 ? SIZE_MIN : Math.max(this.#size, 2 * inflightCount);
   }
 
   onReply(sentAtMs: number, nowMs: number): void {

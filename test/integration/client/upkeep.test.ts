@@ -69,3 +69,17 @@ test('the send window keeps the wait at a node below a third of the TTL', (t) =>
   t.true(findLongestWait(window, 10, 6000).longestMs < 8192 / 3);
   t.is(window.capacity(10_000, 20_000), Number.POSITIVE_INFINITY);
 });
+
+test('the send window grows while replies are prompt for the exact TTL of the shortest lease', (t) => {
+  const findSize = (...ttls: number[]): number => {
+    const window = new SendWindow();
+    for (let now = 0; now < 600; now += 200) {
+      for (const ttlMs of ttls) window.onLeaseRenewed(ttlMs, now);
+      const size = window.capacity(0, now);
+      window.onSent(size);
+      for (let i = 0; i < size; i++) window.onReply(now, now + 200);
+    }
+    return window.capacity(0, 600);
+  };
+  t.deepEqual([findSize(2000), findSize(1100, 2000)], [512, 64]);
+});

@@ -1,9 +1,10 @@
+import { type KeyRange, toBounds } from '../protocol/client/key-bounds.ts';
 import type { Expectation, Key } from '../protocol/client/operations.ts';
 import type { ErrorReply } from '../protocol/client/request.ts';
 import type { Raw } from '../protocol/msgpack/raw.ts';
 import { type Comparable, conditionHolds, storedConditionHolds } from './conditions.ts';
 import type { KvDatabase } from './expiry.ts';
-import { isInBounds, type KeyRange, listKeys, RANGE_KEYS_MAX, toBounds } from './key-range.ts';
+import { isInBounds, listKeys, RANGE_KEYS_MAX } from './key-range.ts';
 import { expireTooLarge, rangeTooLarge } from './stored-errors.ts';
 
 /**

@@ -1,9 +1,9 @@
 import { writeUint } from '../protocol/client/fast-reply.ts';
+import { toBounds } from '../protocol/client/key-bounds.ts';
 import type { Step } from '../protocol/client/operations.ts';
 import { Raw } from '../protocol/msgpack/raw.ts';
 import type { ByteSlice } from './engine/byte-slice.ts';
 import type { ScannedRow } from './engine/store.ts';
-import { toBounds } from './key-range.ts';
 import type { KvState } from './state.ts';
 import { KEY_METADATA_BYTES, type KeyTable, readMetadata } from './tables/keys.ts';
 import { leaseOf } from './tables/lifetime.ts';

@@ -1,9 +1,10 @@
 import type { ReadCommand } from '../protocol/client/command.ts';
+import { type KeyRange, toBounds } from '../protocol/client/key-bounds.ts';
 import type { Key, ParsedOperation, Step } from '../protocol/client/operations.ts';
 import { type ErrorReply, type Reply, STORED_NUMBER_MAX } from '../protocol/client/request.ts';
 import { ChangesRead } from './changes-read.ts';
 import { type KvDatabase, remainingMs } from './expiry.ts';
-import { type KeyRange, MAX_REPLY_BYTES, toBounds } from './key-range.ts';
+import { MAX_REPLY_BYTES } from './key-range.ts';
 import { QUEUE_READ_HANDLERS } from './queues/reads.ts';
 import { type RangePage, readRangePage } from './range-page.ts';
 import type { KvState } from './state.ts';

@@ -1,4 +1,4 @@
-import { type KeyRange, toBounds } from './key-range.ts';
+import { type KeyRange, toBounds } from '../protocol/client/key-bounds.ts';
 import type { KvState } from './state.ts';
 
 /** The number of keys that one step visits, which takes a millisecond or two. */

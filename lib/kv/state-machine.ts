@@ -6,6 +6,7 @@ import {
   outlineSteps,
   parseCommand,
 } from '../protocol/client/command.ts';
+import type { KeyRange } from '../protocol/client/key-bounds.ts';
 import type { ParsedOperation } from '../protocol/client/operations.ts';
 import {
   type ErrorReply,
@@ -33,7 +34,6 @@ import { Digests } from './digests.ts';
 import type { Table, Tables } from './engine/store.ts';
 import { u48 } from './engine/u48.ts';
 import { isTimed, type KvDatabase, nextExpiry, readsClock } from './expiry.ts';
-import type { KeyRange } from './key-range.ts';
 import { checkCron } from './queues/check-cron.ts';
 import { createQueueHooks } from './queues/hooks.ts';
 import { findUpgradeError } from './queues/location-upgrade.ts';

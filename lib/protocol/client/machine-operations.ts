@@ -6,6 +6,14 @@ import { PLAIN_READ, WRITE } from './operation-kinds.ts';
  * neither.
  */
 export const MACHINE_OPERATIONS = {
-  call: { ...WRITE, since: 4, mayGrow: true, renewsTtl: false, touches: 'machine', args: {} },
-  query: { ...PLAIN_READ, since: 4, touches: 'machine', args: {} },
+  call: {
+    ...WRITE,
+    needs: null,
+    since: 4,
+    mayGrow: true,
+    renewsTtl: false,
+    touches: 'machine',
+    args: {},
+  },
+  query: { ...PLAIN_READ, needs: null, since: 4, touches: 'machine', args: {} },
 } as const;

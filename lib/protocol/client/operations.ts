@@ -5,6 +5,7 @@ import type { Raw } from '../msgpack/raw.ts';
 import type { Span } from '../msgpack/span.ts';
 import { VERSION_MAX } from '../peer/handshake.ts';
 import { MACHINE_OPERATIONS } from './machine-operations.ts';
+import * as needs from './needs.ts';
 import { PLAIN_READ, READ, WRITE } from './operation-kinds.ts';
 import {
   type JobState,
@@ -92,6 +93,11 @@ export type OperationSpec = {
   readonly renewsTtl: boolean;
   /** The minimum role that a client needs when authentication is enabled. */
   readonly role: Role;
+  /**
+   * Given the parsed arguments, lists what a token of the HTTP gateway must be granted. It is null
+   * if the gateway does not offer the operation.
+   */
+  readonly needs: ((args: never) => readonly needs.Need[]) | null;
   /** The cluster version that introduced the operation (lib/raft/membership/cluster-version.ts). */
   readonly since: number;
   /** Set for a later operation that needs no cluster version, so that its name is not reserved. */
@@ -132,6 +138,8 @@ export type Argument = {
   readonly inStep?: Argument;
   /** Set if a `txn` step cannot have this argument, because its result differs between nodes. */
   readonly notInStep?: true;
+  /** Set if only a client library has a use for this argument, so that the gateway rejects it. */
+  readonly notOverHttp?: true;
   /** The nested arguments of an argument that is a map, such as a `node`. */
   readonly fields?: ArgumentTable;
 };
@@ -199,21 +207,29 @@ const READ_KEYS = {
 } as const;
 const LEASE = { ...WRITE, touches: 'leases' } as const;
 /** Clients need a session in order to delete keys, and `client.sessions` bounds their space. */
-const SESSION = { ...WRITE, touches: 'sessions', mayGrow: false } as const;
+const SESSION = { ...WRITE, touches: 'sessions', mayGrow: false, needs: null } as const;
 const CHANGE = {
   ...WRITE,
   kind: 'change',
+  needs: null,
   role: 'admin',
   isAudited: true,
   touches: 'members',
   mayGrow: false,
   renewsTtl: false,
 } as const;
-const LOCAL_QUERY = { ...PLAIN_READ, kind: 'local', touches: 'node', args: {} } as const;
+const LOCAL_QUERY = {
+  ...PLAIN_READ,
+  kind: 'local',
+  touches: 'node',
+  needs: null,
+  args: {},
+} as const;
 
 export const OPERATIONS = {
   put: {
     ...WRITE_KEY,
+    needs: needs.writesKey,
     since: 1,
     mayGrow: true,
     renewsTtl: false,
@@ -222,6 +238,7 @@ export const OPERATIONS = {
   },
   get: {
     ...READ_KEYS,
+    needs: needs.readsKey,
     since: 1,
     touches: 'key',
     args: {
@@ -233,6 +250,7 @@ export const OPERATIONS = {
   },
   delete: {
     ...WRITE_KEY,
+    needs: needs.writesKey,
     since: 1,
     mayGrow: false,
     renewsTtl: false,
@@ -242,6 +260,7 @@ export const OPERATIONS = {
   },
   cas: {
     ...WRITE_KEY,
+    needs: needs.writesKey,
     since: 1,
     mayGrow: true,
     amplification: 'low',
@@ -257,6 +276,7 @@ export const OPERATIONS = {
   },
   increment: {
     ...WRITE_KEY,
+    needs: needs.writesKey,
     since: 4,
     mayGrow: true,
     renewsTtl: false,
@@ -264,6 +284,7 @@ export const OPERATIONS = {
   },
   expire: {
     ...WRITE_KEY,
+    needs: needs.writesKey,
     since: 5,
     mayGrow: true,
     amplification: 'high',
@@ -272,6 +293,7 @@ export const OPERATIONS = {
   },
   range: {
     ...READ_KEYS,
+    needs: needs.readsRange,
     since: 1,
     touches: 'keys',
     args: {
@@ -285,6 +307,7 @@ export const OPERATIONS = {
   },
   'delete.range': {
     ...WRITE,
+    needs: needs.writesRange,
     since: 4,
     mayGrow: false,
     renewsTtl: false,
@@ -295,6 +318,7 @@ export const OPERATIONS = {
   },
   txn: {
     ...WRITE,
+    needs: needs.runsTxn,
     since: 1,
     mayGrow: true,
     renewsTtl: false,
@@ -308,6 +332,7 @@ export const OPERATIONS = {
   },
   changes: {
     ...READ,
+    needs: needs.readsPrefix,
     since: 1,
     acceptsQuorum: true,
     needsClusterId: true,
@@ -323,6 +348,7 @@ export const OPERATIONS = {
   },
   'lease.grant': {
     ...LEASE,
+    needs: needs.grantsLease,
     since: 1,
     mayGrow: true,
     renewsTtl: true,
@@ -331,6 +357,7 @@ export const OPERATIONS = {
   },
   'lease.keep': {
     ...LEASE,
+    needs: needs.usesLease,
     since: 1,
     mayGrow: false,
     isRepeatable: true,
@@ -342,6 +369,7 @@ export const OPERATIONS = {
   },
   'lease.revoke': {
     ...LEASE,
+    needs: needs.usesLease,
     since: 1,
     mayGrow: false,
     renewsTtl: false,
@@ -353,6 +381,7 @@ export const OPERATIONS = {
   },
   'lease.get': {
     ...READ,
+    needs: needs.usesLease,
     since: 4,
     // A deposed leader would reply `LEASE_EXPIRED` for a lease that its successor has granted.
     acceptsQuorum: false,
@@ -362,6 +391,7 @@ export const OPERATIONS = {
   },
   'lease.list': {
     ...READ,
+    needs: needs.readsEverything,
     since: 4,
     acceptsQuorum: true,
     needsClusterId: false,
@@ -395,6 +425,7 @@ export const OPERATIONS = {
   ...QUEUE_OPERATIONS,
   'channel.send': {
     ...WRITE,
+    needs: needs.sends,
     since: 1,
     sharesName: true,
     kind: 'send',
@@ -404,10 +435,10 @@ export const OPERATIONS = {
     args: {
       channel: { type: 'queue' },
       values: { type: 'valueSpans' },
-      sender: { ...UINT, optional: true },
-      number: { ...UINT, max: 2 ** 52, optional: true },
-      moved: { ...UINT, optional: true },
-      lazy: FLAG,
+      sender: { ...UINT, optional: true, notOverHttp: true },
+      number: { ...UINT, max: 2 ** 52, optional: true, notOverHttp: true },
+      moved: { ...UINT, optional: true, notOverHttp: true },
+      lazy: { ...FLAG, notOverHttp: true },
     },
   },
   status: { ...LOCAL_QUERY, since: 1, help: 'show the status of one node' },

@@ -1,6 +1,7 @@
 /** The rows of the table of operations that belong to work queues (docs/queues.md). */
 
 import { FEATURES } from '../../raft/membership/cluster-version.ts';
+import * as needs from './needs.ts';
 import { PLAIN_READ, WRITE } from './operation-kinds.ts';
 import { READ_OPTIONS } from './read-options.ts';
 
@@ -77,6 +78,7 @@ const QUEUE_READ = { ...PLAIN_READ, touches: 'queues' } as const;
 export const QUEUE_OPERATIONS = {
   'queue.publish': {
     ...TIMED_WRITE,
+    needs: needs.publishes,
     since: FEATURES.queues,
     mayGrow: true,
     amplification: 'low',
@@ -98,6 +100,7 @@ export const QUEUE_OPERATIONS = {
   },
   'queue.take': {
     ...QUEUE_WRITE,
+    needs: needs.works,
     since: FEATURES.queues,
     mayGrow: false,
     isRepeatable: true,
@@ -115,6 +118,7 @@ export const QUEUE_OPERATIONS = {
   },
   'queue.ack': {
     ...QUEUE_WRITE,
+    needs: needs.works,
     since: FEATURES.queues,
     mayGrow: false,
     isStep: true,
@@ -122,6 +126,7 @@ export const QUEUE_OPERATIONS = {
   },
   'queue.release': {
     ...TIMED_WRITE,
+    needs: needs.works,
     since: FEATURES.queues,
     mayGrow: false,
     amplification: 'high',
@@ -136,6 +141,7 @@ export const QUEUE_OPERATIONS = {
   },
   'queue.configure': {
     ...QUEUE_WRITE,
+    needs: needs.manages,
     since: FEATURES.queues,
     mayGrow: true,
     amplification: 'low',
@@ -156,6 +162,7 @@ export const QUEUE_OPERATIONS = {
   },
   'queue.retry': {
     ...TIMED_WRITE,
+    needs: needs.manages,
     since: FEATURES.queues,
     mayGrow: false,
     args: { queue: QUEUE, ids: { ...JOB_IDS, optional: true }, from: FROM_ID },
@@ -163,6 +170,7 @@ export const QUEUE_OPERATIONS = {
   },
   'queue.purge': {
     ...QUEUE_WRITE,
+    needs: needs.manages,
     since: FEATURES.queues,
     mayGrow: false,
     args: { queue: QUEUE, state: { ...NEW_OPTION, type: 'jobState' } },
@@ -170,6 +178,7 @@ export const QUEUE_OPERATIONS = {
   },
   'queue.remove': {
     ...QUEUE_WRITE,
+    needs: needs.manages,
     since: FEATURES.jobControl,
     mayGrow: false,
     isStep: true,
@@ -180,6 +189,7 @@ export const QUEUE_OPERATIONS = {
   /** The leader logs the ticks that it has computed for repeating jobs (lib/kv/queues/repetition.ts). */
   'queue.plan': {
     ...QUEUE_WRITE,
+    needs: null,
     since: FEATURES.jobKeys,
     role: 'admin',
     mayGrow: false,
@@ -188,6 +198,7 @@ export const QUEUE_OPERATIONS = {
   },
   'queue.pause': {
     ...QUEUE_WRITE,
+    needs: needs.manages,
     since: FEATURES.jobControl,
     // An operator must be able to stop the workers on a full disk. `QUEUES_MAX` bounds the growth.
     mayGrow: false,
@@ -197,6 +208,7 @@ export const QUEUE_OPERATIONS = {
   },
   'queue.resume': {
     ...QUEUE_WRITE,
+    needs: needs.manages,
     since: FEATURES.jobControl,
     mayGrow: false,
     isIdempotent: true,
@@ -205,14 +217,21 @@ export const QUEUE_OPERATIONS = {
   },
   'queue.delete': {
     ...QUEUE_WRITE,
+    needs: needs.manages,
     since: FEATURES.queues,
     mayGrow: false,
     args: { queue: QUEUE },
     isAudited: true,
   },
-  'queue.info': { ...QUEUE_READ, since: FEATURES.queues, args: { queue: QUEUE, ...READ_OPTIONS } },
+  'queue.info': {
+    ...QUEUE_READ,
+    needs: needs.manages,
+    since: FEATURES.queues,
+    args: { queue: QUEUE, ...READ_OPTIONS },
+  },
   'queue.list': {
     ...QUEUE_READ,
+    needs: needs.managesEverything,
     since: FEATURES.queues,
     args: {
       from: { type: 'bound', optional: true },
@@ -222,16 +241,19 @@ export const QUEUE_OPERATIONS = {
   },
   'queue.dead': {
     ...QUEUE_READ,
+    needs: needs.manages,
     since: FEATURES.queues,
     args: { queue: QUEUE, from: FROM_ID, limit: { ...LIMIT, defaultValue: 100 }, ...READ_OPTIONS },
   },
   'queue.get': {
     ...QUEUE_READ,
+    needs: needs.manages,
     since: FEATURES.jobControl,
     args: { queue: QUEUE, job: { ...ID, optional: true }, key: JOB_KEY, ...READ_OPTIONS },
   },
   'queue.jobs': {
     ...QUEUE_READ,
+    needs: needs.manages,
     since: FEATURES.jobControl,
     args: {
       queue: QUEUE,

@@ -5,5 +5,5 @@
 export const READ_OPTIONS = {
   read: { type: 'mode', optional: true, defaultValue: 'linearizable' },
   atLeast: { type: 'uint', min: 0, max: Number.MAX_SAFE_INTEGER, optional: true, defaultValue: 0 },
-  quorum: { type: 'quorum', optional: true },
+  quorum: { type: 'quorum', optional: true, notOverHttp: true },
 } as const;

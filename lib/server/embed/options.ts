@@ -1,3 +1,4 @@
+import { adaptLogger, createStderrLogger, LEVELS } from '../../util/application-logger.ts';
 import { describeValue } from '../../util/describe-value.ts';
 import { ConfigError } from '../../util/errors.ts';
 import type { Logger } from '../../util/logger.ts';
@@ -6,7 +7,6 @@ import type { MemberOptions } from '../peers/join.ts';
 import { createConfig } from '../startup/create-config.ts';
 import { checkAddress, toEndpoints } from './addresses.ts';
 import { identifyNode } from './identify.ts';
-import { adaptLogger, createStderrLogger, LEVELS } from './logger.ts';
 
 /**
  * The options of `startNode` and `replicate`. With `data` alone, the node is the one that the

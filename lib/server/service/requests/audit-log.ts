@@ -1,12 +1,11 @@
+import { formatArgs } from '../../../protocol/client/audit-text.ts';
 import { parseOperation } from '../../../protocol/client/command.ts';
 import { OPERATIONS, type OperationSpec } from '../../../protocol/client/operations.ts';
 import type { Request } from '../../../protocol/client/request.ts';
-import { isObject } from '../../../protocol/msgpack/decode.ts';
 import { readString } from '../../../protocol/msgpack/scan.ts';
 import { asBuffer } from '../../../protocol/msgpack/walk.ts';
 import type { Millis } from '../../../raft/types.ts';
 import type { ClientRoute } from '../../../transport/network.ts';
-import { printable } from '../../../util/characters.ts';
 import type { ServiceContext } from '../../context.ts';
 import { Timer } from '../../timer.ts';
 import { isBuiltIn } from './built-in.ts';
@@ -15,8 +14,6 @@ import type { RequestKind } from './pending.ts';
 const INTERVAL_MS = 10_000;
 /** The lines per interval for one operation: from one source, and from all sources of one key. */
 const LINES_MAX = { source: 10, key: 100 };
-/** The length at which one argument is cut, and all of them together. */
-const CHARACTERS_MAX = { argument: 128, line: 1024 };
 
 const AUDITED = Object.entries<OperationSpec>(OPERATIONS).filter(([, spec]) => spec.isAudited);
 const AUDITED_NAMES: ReadonlySet<string> = new Set(AUDITED.map(([op]) => op));
@@ -133,19 +130,4 @@ function findAuditedSteps(request: Request): readonly (readonly [string, Action]
       .filter(({ op }) => AUDITED_NAMES.has(op))
       .map((step) => [branch, step] as const),
   );
-}
-
-/** Formats the arguments that are set as JSON on one line, with invisible characters escaped. */
-function formatArgs(args: object): string {
-  const json = JSON.stringify(args, (name, parsed: unknown) => {
-    // A parsed job key has both its text and its bytes.
-    const value = name === 'key' && isObject(parsed) ? parsed['text'] : parsed;
-    if (value === null || value === false) return undefined;
-    return typeof value === 'string' ? truncate(value, CHARACTERS_MAX.argument) : value;
-  });
-  return truncate(printable(json), CHARACTERS_MAX.line);
-}
-
-function truncate(text: string, lengthMax: number): string {
-  return text.length > lengthMax ? `${text.slice(0, lengthMax)}…` : text;
 }

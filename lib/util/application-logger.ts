@@ -1,7 +1,8 @@
-import type { Config } from '../../../config/schema.ts';
-import { describeException } from '../../util/describe-exception.ts';
-import { formatLogMessage, formatLogValue } from '../../util/log-messages.ts';
-import { createLogger, type Logger, type LogLevel } from '../../util/logger.ts';
+import { describeException } from './describe-exception.ts';
+import { formatLogMessage, formatLogValue } from './log-messages.ts';
+import { createLogger, type Logger, type LogLevel } from './logger.ts';
+
+type Config = { readonly log: { readonly level: LogLevel; readonly format: string } };
 
 export const LEVELS: readonly LogLevel[] = ['debug', 'info', 'warn', 'error'];
 
@@ -14,7 +15,7 @@ type PinoLogger = Readonly<Record<LogLevel, (fields: object, message: string) =>
  * Wraps the application's logger. pino takes the fields first, and would drop them in second place.
  * If the logger throws, the event goes to standard error, and the node is not affected.
  *
- * @param node null while the node's ID is unknown.
+ * @param node null while the node's ID is unknown, and for the HTTP gateway.
  */
 export function adaptLogger(logger: Logger, config: Config, node: number | null): Logger {
   const fallback = createStderrLogger(config, node);

@@ -15,7 +15,7 @@ function listFiles() {
  * Tests that depend on the timing of sockets keep a process per file.
  */
 const GROUPED =
-  /(dist\/test\/(?:unit\/[^/]+|integration\/(?:kv|storage)|verification\/simulation|e2e\/soak))\/.*\.test\.js$/;
+  /(dist\/test\/(?:unit\/[^/]+|integration\/(?:gateway|kv|storage)|verification\/simulation|e2e\/soak))\/.*\.test\.js$/;
 
 /** Writes one module per folder that imports its test files, and returns those modules. */
 function groupByFolder(files) {
@@ -50,7 +50,7 @@ export default {
   sortTestFiles: (a, b) => place(a) - place(b) || (a < b ? -1 : 1),
   // Files that start processes spend half of their time waiting.
   concurrency: availableParallelism() + 1,
-  // No test uses TLS, and Node.js 20 parses these certificates at the start of every process.
+  // No test needs these certificates, and Node.js 20 parses them at the start of every process.
   environmentVariables: { NODE_EXTRA_CA_CERTS: '' },
   // A worker thread that exits with an open ZeroMQ socket aborts the whole process.
   workerThreads: false,

@@ -19,6 +19,7 @@ const LAYERS = [
   'lib/tools',
   'streams',
   'lib/sim',
+  'lib/gateway',
   'lib/cli',
   'lib/testing',
 ];
@@ -28,6 +29,8 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   ...Object.fromEntries(LAYERS.map((folder, index) => [folder, LAYERS.slice(0, index)])),
   // An application's tests should not load the command line.
   'lib/testing': LAYERS.slice(0, LAYERS.indexOf('lib/sim')),
+  // The gateway is an ordinary client. Its place in the list keeps nodes from loading it.
+  'lib/gateway': ['lib/util', 'lib/protocol', 'lib/client'],
   // The dashboard runs in the browser.
   'lib/dashboard': ['lib/protocol', 'lib/util'],
   // Examples import the package by its name, so that users can copy them.

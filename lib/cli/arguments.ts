@@ -69,12 +69,21 @@ export function parseCommandLine(
       : validateOption(token, commandOptions[name] ?? CONFIG_OPTIONS[name] ?? null, seen.has(path));
     seen.add(path);
     if (problem !== null) problems.push(problem);
+    else if (Object.hasOwn(options, name)) options[name] += LIST_SEPARATOR + value;
     else if (Object.hasOwn(commandOptions, name) && path === name) options[name] = value ?? '';
     else if (name === 'config') configFile = value ?? '';
     else settings[path] = value ?? String(commandOptions[name]?.[2] ?? '');
   }
   if (problems.length > 0) throwConfigError(...problems);
   return { options, settings, configFile, positionals };
+}
+
+/** Joins the values of a repeated option. It cannot occur in a real command-line argument. */
+const LIST_SEPARATOR = '\0';
+
+/** Returns the values of an option that may be repeated, because its placeholder ends in `...`. */
+export function listOption({ options }: ParsedArgs, name: string): readonly string[] {
+  return options[name]?.split(LIST_SEPARATOR) ?? [];
 }
 
 /**
@@ -129,8 +138,8 @@ function validateOption(
   isRepeated: boolean,
 ): string | null {
   const { rawName, value, inlineValue } = token;
-  if (isRepeated) return `${rawName} is specified more than once`;
   const [expected = 'VALUE', , extra] = spec ?? [];
+  if (isRepeated && !expected?.endsWith('...')) return `${rawName} is specified more than once`;
   if (expected === null) {
     return value === undefined ? null : `${rawName} does not take a value; found ${quote(value)}`;
   }

@@ -6,6 +6,12 @@ import {
   SUBSCRIBE_MANUAL,
   SUBSCRIBE_OPTIONS,
 } from './channels/options.ts';
+import {
+  GATEWAY_MANUAL,
+  GATEWAY_OPTIONS,
+  TOKENS_MANUAL,
+  TOKENS_OPTIONS,
+} from './gateway/options.ts';
 import { LOCK_MANUAL, LOCK_OPTIONS } from './lock/options.ts';
 import {
   BENCH,
@@ -250,6 +256,21 @@ const COMMANDS_BY_NAME: Readonly<Record<string, Omit<Subcommand, 'name'>>> = {
     },
     manual: KEYS_MANUAL,
     load: () => import('./commands/keys.ts'),
+  },
+  gateway: {
+    synopsis: '--tokens FILE',
+    summary: 'serve keys, queues and channels over HTTP',
+    options: GATEWAY_OPTIONS,
+    manual: GATEWAY_MANUAL,
+    load: () => import('./commands/gateway.ts'),
+  },
+  tokens: {
+    synopsis: 'add|list|remove',
+    summary: 'create, list and revoke the tokens of the HTTP gateway',
+    options: TOKENS_OPTIONS,
+    isStandalone: true,
+    manual: TOKENS_MANUAL,
+    load: () => import('./commands/tokens.ts'),
   },
   replay: {
     synopsis: 'FILE|DIR',

@@ -6,8 +6,8 @@
 import { closeSync } from 'node:fs';
 import { isatty } from 'node:tty';
 
-/** The commands that run nodes. Other commands keep the default actions, as other tools do. */
-const SERVER_COMMANDS: readonly string[] = ['node', 'start'];
+/** The commands that run servers. Other commands keep the default actions, as other tools do. */
+const SERVER_COMMANDS: readonly string[] = ['node', 'start', 'gateway'];
 
 /** SIGXCPU warns that SIGKILL will follow, so the node uses the time to shut down. */
 const STOP_SIGNALS: readonly NodeJS.Signals[] = ['SIGQUIT', 'SIGXCPU'];

@@ -26,6 +26,26 @@ type Template = string | Advice | Variants;
  * that the template does not use are printed after it as name=value.
  */
 const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Template)>> = {
+  // HTTP gateway
+  'gateway.listening': 'the gateway is listening on {url}',
+  'gateway.cluster': {
+    by: 'isReady',
+    true: 'the gateway is connected to the cluster',
+    otherwise: 'the gateway cannot reach a leader, and keeps trying: {reason}',
+  },
+  'gateway.audit': 'the token {token} requested {op} {args}',
+  'gateway.error': 'the gateway answered a request with status {status}: {reason}',
+  'gateway.failed': 'the gateway failed to serve a request: {reason}',
+  'gateway.unreleased':
+    'cannot return the jobs that the token {token} may have taken from the queue {queue} after ' +
+    'its caller hung up; they return when their lease ends: {reason}',
+  'gateway.reloaded': 'the gateway has reloaded {path}',
+  'gateway.unreadable': {
+    by: 'file',
+    tokens: 'the gateway refuses all requests until its token file is repaired: {reason}',
+    otherwise: 'the gateway keeps its previous certificate: {reason}',
+  },
+
   // Process lifecycle
   'node.start': {
     by: 'isNew',
@@ -37,7 +57,7 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
     'cannot write {path}, so programs that connect through the data directory may not find this ' +
     'node until it is restarted: {reason}',
   stopping: 'stopping ({reason})',
-  'signal.ignored': 'ignoring {signal}; send SIGTERM to stop the node',
+  'signal.ignored': 'ignoring {signal}; send SIGTERM to stop the process',
   ended: 'exiting immediately ({reason}); all acknowledged votes and entries are on disk',
   stopped: 'stopped',
   fatal: 'fatal error: {reason}',

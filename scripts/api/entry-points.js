@@ -14,6 +14,12 @@ export const ENTRY_POINTS = [
       'Runs nodes in your process. [Embedded nodes](../embedded-nodes.md) and [Replicating your own state](../replicating-state.md) are the guides to it.',
   },
   {
+    name: 'raftmq/http',
+    path: 'dist/lib/gateway/index.d.ts',
+    page: 'http',
+    summary: 'Runs the [HTTP gateway](../http-gateway.md) in your own server.',
+  },
+  {
     name: 'raftmq/testing',
     path: 'dist/lib/testing/index.d.ts',
     page: 'testing',

@@ -5,16 +5,17 @@ import { createLogger, type LogFields, type Logger, RESERVED_FIELDS } from '../.
 import { type Paint, paintFor, plain, type Style, timeOfDay } from '../terminal.ts';
 import { LineOutput } from './line-output.ts';
 
+/** @param node null for the HTTP gateway. */
 export function openLogger(
   config: Config['log'],
-  node: number,
+  node: number | null,
   destination?: DestinationStream,
 ): Logger {
   const output = destination ?? new LineOutput((dropped) => logger.error('log.lost', dropped));
   const paint = isPretty(config) ? paintFor(process.stdout) : null;
   const options = {
     level: config.level,
-    base: { node },
+    base: node === null ? null : { node },
     timestamp: pino.stdTimeFunctions.isoTime,
     formatters: { level: (level: string) => ({ level }) },
   };
@@ -23,8 +24,8 @@ export function openLogger(
     if (!pinoLogger.isLevelEnabled(level)) return;
     if (paint === null)
       return pinoLogger[level]({ event, ...fields }, formatLogMessage(event, fields).text);
-    const record = { level, time: new Date().toISOString(), node, event, fields };
-    output.write(`${formatLogRecord(record, paint, true)}\n`);
+    const record = { level, time: new Date().toISOString(), node: node ?? 0, event, fields };
+    output.write(`${formatLogRecord(record, paint, node !== null)}\n`);
   });
   return logger;
 }

@@ -4,7 +4,13 @@ import test from 'ava';
 
 const load = (path: string): Promise<Record<string, unknown>> => import(pathToFileURL(path).href);
 
-const ENTRY_POINTS = ['lib/client/client', 'lib/sim/index', 'lib/testing/index', 'streams/index'];
+const ENTRY_POINTS = [
+  'lib/client/client',
+  'lib/gateway/index',
+  'lib/sim/index',
+  'lib/testing/index',
+  'streams/index',
+];
 const EXPORTED_NAME =
   /(?<=^export \{[^}]*)\b\w+(?=\s*[,}])|(?<=^export (?:async )?(?:function|class|const) )\w+/gm;
 

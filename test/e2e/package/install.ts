@@ -17,6 +17,7 @@ import { checkBackupAndRestore } from './backup-checks.ts';
 import * as cli from './cli-checks.ts';
 import { Cluster } from './cluster.ts';
 import * as frameworks from './framework-checks.ts';
+import * as gateway from './gateway-checks.ts';
 import * as http from './http-checks.ts';
 import { checkKeyvStore, KEYV } from './keyv-checks.ts';
 import * as library from './library-checks.ts';
@@ -60,6 +61,7 @@ async function checkRunningCluster(cluster: Cluster): Promise<void> {
   await check('lease commands work', () => cli.checkLeaseCommands(cluster));
   await check('queue commands work', () => cli.checkQueueCommands(cluster));
   await check('channel commands work', () => cli.checkChannelCommands(cluster));
+  await check('tokens and gateway work', () => gateway.checkGatewayCommands(cluster));
   await check('watch and events print a write', () => cli.checkStreamingCommands(cluster));
   await check('health and metrics routes answer', () => http.checkMonitoring(cluster));
   await check('every dashboard file is served', () => http.checkDashboardFiles(cluster.first.http));
@@ -138,6 +140,12 @@ async function checkTools(project: Project, tarball: string): Promise<void> {
   await check('Vitest reports a test that leaves a node open', () => tools.checkVitest(project));
   await check("Fastify's logger gets the fields of events", () =>
     tools.checkFastifyLogger(project),
+  );
+  await check('the page on the HTTP gateway works as printed', () =>
+    gateway.checkGatewayPage(project),
+  );
+  await check('the gateway runs in Express and Fastify', () =>
+    gateway.checkGatewayInFrameworks(project),
   );
   await check('esbuild bundles the client, and a bundled node names the fix', () =>
     tools.checkBundles(project),

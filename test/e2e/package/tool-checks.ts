@@ -9,7 +9,15 @@ import { checkDashboardFiles, checkMetrics } from './http-checks.ts';
 import { type Child, Project } from './project.ts';
 
 /** The major versions are fixed, because later ones may drop Node.js 20. */
-export const TOOLS = ['nodemon@3', 'tsx@4', 'vitest@3', 'fastify@5', 'esbuild', '@vercel/nft@1'];
+export const TOOLS = [
+  'nodemon@3',
+  'tsx@4',
+  'vitest@3',
+  'express@5',
+  'fastify@5',
+  'esbuild',
+  '@vercel/nft@1',
+];
 
 function copyProgram(project: Project, name: string): string {
   copyFileSync(new URL(name, import.meta.url), join(project.path, name));

@@ -1,4 +1,5 @@
 import { randomUUID } from 'node:crypto';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { COMMANDS, REQUEST_COMMANDS, rawCommand } from '../../../lib/cli/commands.ts';
 
@@ -28,6 +29,8 @@ function usage(commandLine: string, prints: string, more: Partial<Usage> = {}): 
  */
 export function listUsages(directory: string): Readonly<Record<string, Usage>> {
   const out = join(directory, randomUUID());
+  const tokens = join(directory, 'tokens.json');
+  writeFileSync(tokens, '');
   return {
     put: usage('put a 1', 'ok  rev'),
     get: usage('get a', '1'),
@@ -70,6 +73,9 @@ export function listUsages(directory: string): Readonly<Record<string, Usage>> {
     work: usage('work emails -- false', 'job ', { isEndless: true }),
     send: usage('send news hello', ''),
     subscribe: usage('subscribe news', 'subscribed', { isEndless: true }),
+    gateway: usage(`gateway --listen 127.0.0.1:0 --tokens ${tokens}`, 'connected to the cluster', {
+      isEndless: true,
+    }),
     keys: usage('keys list', 'has the same keys'),
     backup: usage(`backup --out ${out}`, 'cluster "mailer"'),
   };

@@ -20,6 +20,12 @@ test.serial('every command mentions --data if no configured node is reachable', 
       t.regex((await raftmq(t, ...argv).finish()).stderr, /with --data DIR/);
       continue;
     }
+    if (argv[0] === 'gateway') {
+      const gateway = raftmq(t, ...argv);
+      t.regex(await gateway.waitForStdout('cannot reach a leader'), /with --data DIR/);
+      gateway.signal('SIGTERM');
+      continue;
+    }
     const running = command(...argv);
     running.stdin.write(usage.input ?? '');
     await t.notThrowsAsync(running.waitForStderr('with --data DIR'), argv[0]);

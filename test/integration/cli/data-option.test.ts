@@ -33,7 +33,9 @@ test.after.always(async () => {
 async function run(t: ExecutionContext, usage: Usage, ...options: readonly string[]) {
   // This command takes over the signals of its process.
   if (usage.argv[0] === 'lock') return await raftmq(t, ...withOptions(usage, ...options)).finish();
-  const running = command(...withOptions(usage, ...options));
+  // The gateway writes its log to the descriptor, so it needs a process too.
+  const argv = withOptions(usage, ...options);
+  const running = argv[0] === 'gateway' ? raftmq(t, ...argv) : command(...argv);
   if (usage.isEndless) {
     const isOnStderr = usage.argv[0] === 'work' || usage.argv[0] === 'subscribe';
     await (isOnStderr ? running.waitForStderr : running.waitForStdout)(usage.prints);

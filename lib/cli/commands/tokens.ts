@@ -1,0 +1,89 @@
+import { GRANT_FORMS } from '../../gateway/access/grants.ts';
+import { createToken, readTokenFile } from '../../gateway/access/token-file.ts';
+import { toJson } from '../../protocol/msgpack/to-text.ts';
+import { quote } from '../../protocol/quote.ts';
+import { throwConfigError } from '../../util/config-errors.ts';
+import { suggestion } from '../../util/suggest.ts';
+import { listOption, type ParsedArgs } from '../arguments.ts';
+import { formatKey } from '../format/reply.ts';
+import { editTokens } from '../gateway/edit-tokens.ts';
+import { rejectExtraArgument } from '../queues/queue-name.ts';
+import { formatTable, printLine, warn } from '../terminal.ts';
+
+const USAGES: ReadonlyMap<string, string> = new Map([
+  ['add', 'tokens add NAME --tokens FILE --allow GRANT...'],
+  ['list', 'tokens list --tokens FILE [--json]'],
+  ['remove', 'tokens remove NAME --tokens FILE'],
+]);
+
+/** `raftmq tokens`: edits the token file of the HTTP gateway, which reloads it by itself. */
+export async function run(args: ParsedArgs): Promise<number> {
+  const [action = '', name, ...others] = args.positionals;
+  const usage = USAGES.get(action);
+  if (usage === undefined) {
+    const problem = action === '' ? 'no action specified' : `unknown action ${quote(action)}`;
+    throwConfigError(`tokens: ${problem}; ${suggestion(action, [...USAGES.keys()])}`);
+  }
+  const fail = (problem: string): never => throwConfigError(`${problem}; usage: raftmq ${usage}`);
+  const unused = Object.keys(args.options).find((option) => !usage.includes(`--${option}`));
+  if (unused !== undefined) fail(`--${unused} does not apply to ${action}`);
+  const file = args.options['tokens'] ?? fail('--tokens is missing');
+  if (action === 'list') {
+    rejectExtraArgument(name, usage);
+    list(file, args.options['json'] !== undefined);
+  } else if (name === undefined) fail('NAME is missing');
+  else if (action === 'remove') {
+    rejectExtraArgument(others[0], usage);
+    await remove(file, name);
+  } else {
+    const grants = listOption(args, 'allow');
+    if (grants.length === 0) fail(`--allow is missing; a grant is ${GRANT_FORMS}`);
+    await add(file, name, [...new Set([...grants, ...others])]);
+  }
+  return 0;
+}
+
+async function add(file: string, name: string, grants: readonly string[]): Promise<void> {
+  const { secret, record } = createToken(name, grants);
+  await editTokens(file, (tokens) => {
+    if (tokens.every((token) => token.name !== name)) return [...tokens, record];
+    return throwConfigError(
+      `${file} already has a token named ${name}; choose another name, or remove that token first`,
+    );
+  });
+  printLine(secret);
+  for (const grant of grants) {
+    const [, caveat] = CAVEATS.find(([pattern]) => pattern.test(grant)) ?? [];
+    if (caveat) warn(`raftmq: the grant ${toJson(grant)} ${caveat}`);
+  }
+}
+
+/** Valid grants that may not mean what the user intended. */
+const CAVEATS: readonly (readonly [RegExp, string])[] = [
+  [/^(?:read|write):$/, 'covers every key'],
+  [
+    /[, ](?:read|write|publish|work|manage|send|subscribe):/,
+    'is a single grant; repeat --allow for several',
+  ],
+  [/^(?:read|write):.*\*/, 'matches only a literal *; a prefix needs no wildcard'],
+  [/\*./, 'matches only a literal *, which is a wildcard only at the end of a name'],
+];
+
+function list(file: string, isJson: boolean): void {
+  const tokens = readTokenFile(file);
+  if (tokens.length === 0) return warn(`raftmq: ${file} has no tokens`);
+  const lines = isJson
+    ? tokens.map(({ name, allow }) => toJson({ name, allow }))
+    : formatTable(tokens.map(({ name, allow }) => [name, allow.map(formatKey).join(' ')]));
+  for (const line of lines) printLine(line);
+}
+
+async function remove(file: string, name: string): Promise<void> {
+  await editTokens(file, (tokens) => {
+    const names = tokens.map((token) => token.name);
+    if (names.includes(name)) return tokens.filter((token) => token.name !== name);
+    const hint = suggestion(name, names, 'raftmq tokens list shows the names');
+    return throwConfigError(`${file} has no token named ${quote(name)}; ${hint}`);
+  });
+  printLine(`removed ${name}`);
+}

@@ -1,0 +1,44 @@
+import { CONNECTION_OPTIONS, jsonOption, type OptionTable } from '../options.ts';
+
+export const DEFAULT_LISTEN = '127.0.0.1:7500';
+
+export const GATEWAY_OPTIONS = {
+  listen: ['HOST:PORT', `the address to listen on (default: ${DEFAULT_LISTEN})`],
+  tokens: ['FILE', 'the file that raftmq tokens add has written; changes need no restart'],
+  'tls-cert': ['FILE', 'serve HTTPS with this PEM certificate chain; a renewal needs no restart'],
+  'tls-key': ['FILE', 'the private key of the certificate'],
+  'behind-proxy': [null, 'allow plain HTTP beyond loopback, because a proxy terminates TLS'],
+  ...CONNECTION_OPTIONS,
+} as const satisfies OptionTable;
+
+export const GATEWAY_MANUAL = `
+  TOKEN=$(raftmq tokens add shop --tokens tokens.json --allow publish:emails)
+  raftmq gateway --tokens tokens.json &
+  curl -H "Authorization: Bearer $TOKEN" -d '{"to":"ada"}' http://${DEFAULT_LISTEN}/v1/queues/emails/jobs
+
+docs/http-gateway.md lists the routes. /livez and /readyz need no token.
+`;
+
+export const TOKENS_OPTIONS = {
+  tokens: ['FILE', 'the token file; add creates it'],
+  allow: ['GRANT...', 'with add: what the token may do; repeat it for each grant'],
+  json: jsonOption('each listed token'),
+} as const satisfies OptionTable;
+
+export const TOKENS_MANUAL = `
+Actions:
+
+  add NAME       create a token and print it; only its hash is stored
+  list           list the names and grants
+  remove NAME    revoke a token, which also ends its streams
+
+Grants (the name of a queue or channel may end in *, and an empty prefix matches every key):
+
+  read:PREFIX          read and watch keys
+  write:PREFIX         also write and delete them
+  publish:QUEUE        add jobs
+  work:QUEUE           take, acknowledge and release jobs
+  manage:QUEUE         do both, and inspect, configure, purge or delete the queue
+  send:CHANNEL         send messages
+  subscribe:CHANNEL    receive messages
+`;

@@ -1,0 +1,69 @@
+import type { IncomingMessage } from 'node:http';
+import { quote } from '../protocol/quote.ts';
+import { clearTimeout, setTimeout } from '../util/real-timers.ts';
+import { type Call, createBufferError } from './call.ts';
+import { type HttpError, rejection } from './errors.ts';
+import { BODY_BYTES_MAX, TRANSFER_MS_MAX } from './limits.ts';
+import { hasBody } from './responder.ts';
+
+const EMPTY: Buffer = Buffer.alloc(0);
+
+/** @throws {HttpError} if the body is too large or too slow, or if the call is interrupted. */
+export function readBody(call: Call): Promise<Buffer> {
+  const { request } = call.responder;
+  if (!hasBody(request)) return Promise.resolve(EMPTY);
+  return new Promise((resolve, reject) => {
+    checkHeaders(request);
+    let [buffer, length] = [EMPTY, 0];
+    const finish = (error?: Error): void => {
+      clearTimeout(timer);
+      call.onInterrupt = null;
+      request.off('data', onData).off('end', finish);
+      if (error) reject(error);
+      else resolve(buffer.subarray(0, length));
+    };
+    // One growing buffer, because a list of one-byte chunks would take a hundred times their size.
+    const onData = (chunk: Buffer): void => {
+      const end = length + chunk.length;
+      if (end > BODY_BYTES_MAX) return finish(createSizeError(`at least ${end}`));
+      if (end > buffer.length) {
+        const size = Math.min(Math.max(end, 2 * buffer.length), BODY_BYTES_MAX);
+        if (!call.tryHold(size - buffer.length)) return finish(createBufferError('rejected'));
+        buffer = length === 0 ? chunk : Buffer.concat([buffer], size);
+      }
+      if (length > 0) chunk.copy(buffer, length);
+      length = end;
+    };
+    const timer = setTimeout(() => finish(createTimeoutError(length)), TRANSFER_MS_MAX);
+    call.onInterrupt = finish;
+    request.on('data', onData).on('end', finish).resume();
+  });
+}
+
+function checkHeaders({ headers, readableEnded, readableDidRead }: IncomingMessage): void {
+  if (readableEnded || readableDidRead) {
+    // The parser's result is not used, because it has rounded large integers.
+    const message =
+      'the server has already read the body; mount the gateway before body parsers such as ' +
+      'express.json(), or in an onRequest hook of Fastify';
+    throw rejection('INTERNAL_ERROR', message);
+  }
+  const { 'content-length': length, 'content-encoding': encoding = 'identity' } = headers;
+  if (Number(length) > BODY_BYTES_MAX) throw createSizeError(`${length}`);
+  if (encoding === 'identity') return;
+  throw rejection(
+    'BAD_REQUEST',
+    `the body has the encoding ${quote(encoding)}; send it uncompressed`,
+    415,
+  );
+}
+
+function createSizeError(size: string): HttpError {
+  const message = `the body has ${size} bytes, but the limit is ${BODY_BYTES_MAX}; split the request`;
+  return rejection('TOO_LARGE', message);
+}
+
+function createTimeoutError(length: number): HttpError {
+  const message = `only ${length} bytes of the body arrived within ${TRANSFER_MS_MAX} ms; check Content-Length, and retry`;
+  return rejection('TIMEOUT', message, 408);
+}

@@ -1,0 +1,58 @@
+/** Converts between the JSON of callers and the values of the protocol. */
+import { unpack } from '../protocol/msgpack/decode.ts';
+import { pack } from '../protocol/msgpack/encode.ts';
+import { Raw } from '../protocol/msgpack/raw.ts';
+import { toJson } from '../protocol/msgpack/to-text.ts';
+import { toTypedJson } from '../protocol/typed-json/print.ts';
+import { decodeText } from '../util/decode.ts';
+import { readJson } from '../util/json.ts';
+import { throwBadRequest } from './errors.ts';
+
+/** The content type is ignored, because `curl -d` declares every body to be a form. */
+export function parseBody(body: Uint8Array): unknown {
+  const decoded = decodeText(body);
+  const json = 'problem' in decoded ? decoded : readJson(decoded.text);
+  return 'problem' in json
+    ? throwBadRequest(`the body is not valid JSON: ${json.problem}`)
+    : json.value;
+}
+
+/** Formats a reply or a list of changes, in which the fields `value` and `current` hold users' values. */
+export function formatResult(result: unknown, isTyped: boolean): string {
+  if (typeof result !== 'object' || result === null) return formatPlain(result);
+  return formatContainer(result, (part, name) =>
+    name === 'value' || name === 'current'
+      ? formatValue(part, isTyped)
+      : formatResult(part, isTyped),
+  );
+}
+
+/** @param value is decoded, or `Raw` if the client has the option `rawValues`. */
+export function formatValue(value: unknown, isTyped: boolean): string {
+  const bytes = value instanceof Raw ? value.bytes : null;
+  if (isTyped) return JSON.stringify(toTypedJson(bytes ?? pack(value)));
+  return formatPlain(bytes === null ? value : (unpack(bytes) as { readonly value: unknown }).value);
+}
+
+/** Like `toJson`, but a large integer stays a number. */
+function formatPlain(value: unknown): string {
+  if (typeof value === 'string') return JSON.stringify(value);
+  if (typeof value === 'number' && !Number.isFinite(value)) return `"${value}"`;
+  if (typeof value !== 'object' || value === null)
+    return Object.is(value, -0) ? '-0.0' : `${value ?? null}`;
+  if (value instanceof Map) return `{"$map":${formatPlain([...value])}}`;
+  const isOpaque = ArrayBuffer.isView(value) || value instanceof Date || value instanceof Raw;
+  return isOpaque ? toJson(value) : formatContainer(value, formatPlain);
+}
+
+function formatContainer(
+  container: object,
+  format: (part: unknown, name?: string) => string,
+): string {
+  if (Array.isArray(container)) return `[${container.map((item) => format(item)).join()}]`;
+  const fields: string[] = [];
+  for (const [name, part] of Object.entries(container)) {
+    if (part !== undefined) fields.push(`${JSON.stringify(name)}:${format(part, name)}`);
+  }
+  return `{${fields.join()}}`;
+}

@@ -1,0 +1,40 @@
+/** The limits of the gateway (docs/http-gateway.md, "Limits"). */
+
+export const BODY_BYTES_MAX = 2 << 20;
+/** The time that a caller has to send a body, or to read what the gateway has written. */
+export const TRANSFER_MS_MAX = 20_000;
+/** The longest `wait` and `timeout`. Many load balancers end a request after 30 s. */
+export const WAIT_MS_MAX = 25_000;
+
+export type Capacity = { readonly requests: number; readonly bytes: number };
+
+/** The requests in flight, including streams, and the size of their bodies and unread output. */
+export const GATEWAY_CAPACITY: Capacity = { requests: 8192, bytes: 256 << 20 };
+/** One token gets only this part of the capacity, so that it cannot shut out the others. */
+const TOKEN_SHARE = 1 / 4;
+
+/** Counts what the requests of the gateway, or of one token, occupy. */
+export class Usage {
+  readonly #used = { requests: 0, bytes: 0 };
+  readonly #capacity: Capacity;
+  readonly #parent: Usage | null;
+
+  constructor(capacity: Capacity, parent: Usage | null = null) {
+    this.#capacity = capacity;
+    this.#parent = parent;
+  }
+
+  createTokenShare(): Usage {
+    const { requests, bytes } = this.#capacity;
+    return new Usage({ requests: requests * TOKEN_SHARE, bytes: bytes * TOKEN_SHARE }, this);
+  }
+
+  hasRoom(unit: keyof Capacity): boolean {
+    return this.#used[unit] < this.#capacity[unit] && (this.#parent?.hasRoom(unit) ?? true);
+  }
+
+  add(unit: keyof Capacity, amount: number): void {
+    this.#used[unit] += amount;
+    this.#parent?.add(unit, amount);
+  }
+}

@@ -1,0 +1,99 @@
+import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
+import type { Socket } from 'node:net';
+import { clearTimeout, setTimeout } from '../util/real-timers.ts';
+import type { HttpError } from './errors.ts';
+import { TRANSFER_MS_MAX } from './limits.ts';
+
+/** How long a connection stays open after an early refusal, or after the last event of a stream. */
+const LINGER_MS = 2000;
+
+/** Node.js does not report a closed connection to the responses of pipelined requests. */
+const closeListeners = new WeakMap<Socket, Set<() => void>>();
+
+function getCloseListeners(socket: Socket): Set<() => void> {
+  const known = closeListeners.get(socket);
+  if (known !== undefined) return known;
+  const listeners = new Set<() => void>();
+  closeListeners.set(socket, listeners);
+  socket.once('close', () => {
+    for (const listener of listeners) listener();
+  });
+  return listeners;
+}
+
+/** Writes one HTTP response, and closes the connection of a caller that does not read it. */
+export class Responder {
+  readonly request: IncomingMessage;
+  readonly response: ServerResponse;
+  /** Resolves to true once the operating system has the whole response, or to false after a hang-up. */
+  readonly ended: Promise<boolean>;
+  readonly #socket: Socket;
+  #hasEnded = false;
+  #deadline: NodeJS.Timeout | undefined;
+
+  constructor(request: IncomingMessage, response: ServerResponse) {
+    this.request = request;
+    this.response = response;
+    this.#socket = request.socket;
+    this.ended = new Promise((resolve) => {
+      const listeners = getCloseListeners(this.#socket);
+      const onEnd = (): void => {
+        this.#hasEnded = true;
+        clearTimeout(this.#deadline);
+        listeners.delete(onEnd);
+        resolve(!this.#socket.destroyed && !this.#socket.errored);
+      };
+      listeners.add(onEnd);
+      response.on('finish', onEnd);
+      if (this.#socket.destroyed) onEnd();
+    });
+  }
+
+  get isOpen(): boolean {
+    return !this.#hasEnded && !this.response.writableEnded;
+  }
+
+  /** Closes the connection unless the response ends within `ms`. Null cancels the deadline. */
+  setDeadline(ms: number | null): void {
+    clearTimeout(this.#deadline);
+    if (ms !== null && !this.#hasEnded)
+      this.#deadline = setTimeout(() => this.#socket.destroy(), ms);
+  }
+
+  send(status: number, json: string, headers?: OutgoingHttpHeaders): void {
+    if (!this.isOpen) return;
+    const { request, response } = this;
+    const body = `${json}\n`;
+    const isEarly = !request.readableEnded && hasBody(request);
+    if (isEarly) response.shouldKeepAlive = false;
+    response.writeHead(status, {
+      'Content-Type': 'application/json',
+      'Content-Length': Buffer.byteLength(body),
+      'X-Content-Type-Options': 'nosniff',
+      ...headers,
+    });
+    this.setDeadline(isEarly ? LINGER_MS : TRANSFER_MS_MAX);
+    if (!isEarly) return void response.end(body);
+    // Closing a socket with unread input resets it, and the caller would not see the refusal.
+    response.write(body);
+    request.once('end', () => response.end()).resume();
+  }
+
+  /** Sends the error as the response, or as the last event if a stream has begun. */
+  sendError({ status, reply }: HttpError): void {
+    const json = JSON.stringify(reply);
+    if (!this.response.headersSent) {
+      this.send(status, json, {
+        ...(status === 401 && { 'WWW-Authenticate': 'Bearer' }),
+        ...((status === 429 || status === 503) && { 'Retry-After': 1 }),
+      });
+    } else if (this.isOpen) {
+      this.setDeadline(LINGER_MS);
+      this.response.end(`event: error\ndata: ${json}\n\n`);
+    }
+  }
+}
+
+export function hasBody({ headers }: IncomingMessage): boolean {
+  return Number(headers['content-length']) > 0 || headers['transfer-encoding'] !== undefined;
+}

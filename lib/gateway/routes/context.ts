@@ -1,0 +1,16 @@
+import type { Client } from '../../client/client.ts';
+import type { Logger } from '../../util/logger.ts';
+import type { Call } from '../call.ts';
+import type { Query } from '../query.ts';
+import type { Takes } from './takes.ts';
+
+/** What the routes of one gateway share. */
+export type Services = { readonly client: Client; readonly logger: Logger; readonly takes: Takes };
+
+export type RouteRequest = {
+  readonly call: Call;
+  /** The operation, queue or channel in the path. */
+  readonly name: string;
+  readonly query: Query;
+  readonly isTyped: boolean;
+};

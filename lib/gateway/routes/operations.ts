@@ -1,0 +1,60 @@
+import type { Result } from '../../client/client.ts';
+import { formatArgs } from '../../protocol/client/audit-text.ts';
+import { findOperation, isReadOnly } from '../../protocol/client/operations.ts';
+import type { Logger } from '../../util/logger.ts';
+import { isGranted } from '../access/grants.ts';
+import { signLease } from '../access/leases.ts';
+import type { Token } from '../access/tokens.ts';
+import { readBody } from '../body.ts';
+import type { Call } from '../call.ts';
+import { formatResult, parseBody } from '../json.ts';
+import { type Operation, OUTSIDE_SESSION, prepareOperation } from '../operation.ts';
+import type { RouteRequest, Services } from './context.ts';
+
+/** `POST /v1/OPERATION` */
+export async function serveOperation(
+  { client, logger, takes }: Services,
+  request: RouteRequest,
+): Promise<void> {
+  const { call, name: op, isTyped } = request;
+  const operation = parseRequest(request, await readBody(call));
+  const { parsed, args, options } = operation;
+  const format = (result: Result): string => formatResult(result, isTyped);
+  if (parsed.op === 'queue.take') return await takes.serve(call, { ...operation, parsed }, format);
+  audit(logger, call, operation);
+  const result = await client.request(
+    op,
+    op === 'lease.keep' ? { ...args, ...OUTSIDE_SESSION } : args,
+    options,
+  );
+  // Other results name the leases of keys, which may belong to anyone and must not be signed.
+  const isOwnLease = findOperation(op, true)?.touches === 'leases' && 'lease' in result;
+  const json = format(isOwnLease ? describeLease(call.token, result) : result);
+  call.reply(json, isReadOnly(op, true) ? 'rejected' : 'unknown');
+}
+
+function parseRequest({ call, name, isTyped }: RouteRequest, body: Buffer): Operation {
+  return prepareOperation(call.token, name, body.length === 0 ? {} : parseBody(body), isTyped);
+}
+
+function describeLease(token: Token, result: Result): Result {
+  // A ZeroMQ client can attach any key to the lease.
+  const keys = (result['keys'] as readonly string[] | undefined)?.filter((key) =>
+    isGranted(token.grants, { kind: 'key', action: 'read', key }),
+  );
+  return { ...result, lease: signLease(token, result['lease'] as number), keys };
+}
+
+/** Nodes see only the gateway's key. A request is logged first, in case its outcome stays unknown. */
+function audit(logger: Logger, { token, responder }: Call, { parsed }: Operation): void {
+  const log = (action: { readonly op: string }, txn?: string): void => {
+    if (!findOperation(action.op, true)?.isAudited) return;
+    const { op, ...args } = action;
+    const address = responder.request.socket.remoteAddress;
+    logger.info('gateway.audit', { token: token.name, op, args: formatArgs(args), address, txn });
+  };
+  if (parsed.op !== 'txn') return log(parsed);
+  for (const branch of ['then', 'else'] as const) {
+    for (const step of parsed[branch] ?? []) log(step, branch);
+  }
+}

@@ -1,0 +1,84 @@
+/** Converts the arguments in the table of operations to JSON Schema. */
+import { READ_MODES, TXN_ITEMS_MAX, TXN_OPERATIONS } from '../../protocol/client/arguments.ts';
+import { type Argument, type ArgumentTable, CONDITION } from '../../protocol/client/operations.ts';
+import {
+  JOB_STATES,
+  JOBS_PER_OPERATION_MAX,
+  RELEASE_KINDS,
+} from '../../protocol/client/queue-operations.ts';
+
+const TEXT = { type: 'string' };
+const NAME = { ...TEXT, minLength: 1 };
+const VALUE = { description: 'Any JSON value.' };
+const REVISION = { type: 'integer', format: 'int64', minimum: 1 };
+const LEASE = { ...TEXT, description: 'The string that lease.grant returned to this token.' };
+const JOB_LIST = { type: 'array', minItems: 1, maxItems: JOBS_PER_OPERATION_MAX };
+const TXN_LIST = { type: 'array', maxItems: TXN_ITEMS_MAX };
+
+/** The types that no offered argument has are null. */
+const SCHEMAS: Readonly<Record<Argument['type'], ((argument: Argument) => object) | null>> = {
+  key: () => NAME,
+  queue: () => NAME,
+  bound: () => TEXT,
+  reason: () => TEXT,
+  value: () => VALUE,
+  values: () => ({ ...JOB_LIST, items: VALUE }),
+  valueSpans: () => ({ ...JOB_LIST, items: VALUE }),
+  uint: describeInteger,
+  ids: (argument) => ({ ...JOB_LIST, items: describeInteger(argument) }),
+  int64: () => ({ type: 'integer', format: 'int64' }),
+  boolean: () => ({ type: 'boolean' }),
+  mode: () => ({ ...TEXT, enum: READ_MODES }),
+  releaseKind: () => ({ ...TEXT, enum: RELEASE_KINDS }),
+  jobState: () => ({ ...TEXT, enum: JOB_STATES }),
+  leaseOption: () => ({
+    ...TEXT,
+    description: `${LEASE.description} "keep" retains the key's lease or TTL.`,
+  }),
+  expect: () => ({
+    type: 'object',
+    properties: { value: VALUE, rev: REVISION, created: REVISION, absent: { const: true } },
+    additionalProperties: false,
+    minProperties: 1,
+    maxProperties: 1,
+  }),
+  repeat: ({ fields = {} }) => describeArguments(fields),
+  keepDead: ({ fields = {} }) => describeArguments(fields),
+  conditions: () => ({ ...TXN_LIST, items: describeArguments(CONDITION) }),
+  steps: () => {
+    const oneOf = [...TXN_OPERATIONS].map(([op, { args }]) =>
+      describeArguments(args, { op: { const: op } }),
+    );
+    return { ...TXN_LIST, items: { oneOf } };
+  },
+  quorum: null,
+  member: null,
+  endpoint: null,
+  node: null,
+  changes: null,
+};
+
+function describeInteger({ min, max }: Argument): object {
+  return { type: 'integer', format: 'int64', minimum: min, maximum: max };
+}
+
+export function describeArgument(name: string, argument: Argument): object {
+  if (name === 'lease' && argument.type === 'uint') return LEASE;
+  const describe = SCHEMAS[argument.type];
+  if (describe === null) throw new Error(`the type ${argument.type} of ${name} has no schema`);
+  return { ...describe(argument), default: argument.defaultValue };
+}
+
+/** @param others The schemas of further required fields. */
+export function describeArguments(table: ArgumentTable, others: object = {}): object {
+  const entries = Object.entries(table);
+  const properties = entries.map(([name, argument]) => [name, describeArgument(name, argument)]);
+  // Only the gateway requires the `serial` of a take.
+  const required = entries.filter(([name, { optional }]) => !optional || name === 'serial');
+  return {
+    type: 'object',
+    properties: { ...others, ...Object.fromEntries(properties) },
+    required: [...Object.keys(others), ...required.map(([name]) => name)],
+    additionalProperties: false,
+  };
+}

@@ -1,0 +1,80 @@
+import type { Client, Watch } from '../../client/client.ts';
+import { KEY_BYTES_MAX } from '../../protocol/client/arguments.ts';
+import { readsPrefix } from '../../protocol/client/needs.ts';
+import { OPERATIONS } from '../../protocol/client/operations.ts';
+import { quote } from '../../protocol/quote.ts';
+import { authorize } from '../access/authorize.ts';
+import { rejection, throwBadRequest } from '../errors.ts';
+import { EventStream } from '../event-stream.ts';
+import { formatResult } from '../json.ts';
+import { COMMON_QUERY } from '../query.ts';
+import type { RouteRequest, Services } from './context.ts';
+
+export const WATCH_QUERY = {
+  prefix: OPERATIONS.changes.args.prefix,
+  since: { ...OPERATIONS.changes.args.since, optional: true },
+  ...COMMON_QUERY,
+} as const;
+
+/** An event ID. A revision means something only in its own cluster. */
+type Position = { readonly clusterId: number; readonly rev: number };
+
+/** `GET /v1/watch`: one event for each batch of changes. A slow reader misses none. */
+export async function serveWatch({ client }: Services, request: RouteRequest): Promise<void> {
+  const { call, query, isTyped } = request;
+  const prefix = String(query['prefix'] ?? '');
+  if (Buffer.byteLength(prefix) > KEY_BYTES_MAX)
+    throwBadRequest(`prefix must have at most ${KEY_BYTES_MAX} bytes`);
+  authorize(call.token, readsPrefix({ prefix }));
+  const start = await findStart(client, prefix, request);
+  const formatId = (rev: number): string => `id: ${start.clusterId}:${rev}\n`;
+  let since = start.rev;
+  let watch: Watch | null = null;
+  // An ID without data moves the caller past the changes of other keys, before those are compacted.
+  const events = new EventStream(call, () => {
+    since = watch?.rev ?? since;
+    return `${formatId(since)}\n`;
+  });
+  for (;;) {
+    watch = client.watch({ prefix, since });
+    await events.forward(watch.batches(), (changes) => {
+      const rev = changes.at(-1)?.rev ?? since;
+      const isWritten = events.tryWrite(
+        `${formatId(rev)}data: ${formatResult(changes, isTyped)}\n\n`,
+      );
+      if (isWritten) since = rev;
+      else watch = null;
+      return isWritten;
+    });
+  }
+}
+
+/** Checks the starting point with ordinary reads, so that a failure gets an HTTP status. */
+async function findStart(
+  client: Client,
+  prefix: string,
+  { call, query }: RouteRequest,
+): Promise<Position> {
+  const resumed = parseEventId(call.responder.request.headers['last-event-id']);
+  const { at } = await client.prefix(prefix, { limit: 1, keysOnly: true });
+  const { history: clusterId } = await client.status();
+  if (!clusterId) throw rejection('NOT_READY', 'the node does not know its cluster ID yet; retry');
+  const rev = resumed?.rev ?? Number(query['since'] ?? at);
+  if (rev > at || (resumed !== null && resumed.clusterId !== clusterId)) {
+    const message =
+      `revision ${rev} belongs to another cluster, or to this one before a restore; ` +
+      'read the keys with range, and watch since its at';
+    throw rejection('OTHER_HISTORY', message, 410);
+  }
+  if (rev < at) await client.changes(rev, { prefix, limit: 1 });
+  return { clusterId, rev };
+}
+
+function parseEventId(header: unknown): Position | null {
+  if (!header) return null;
+  const [, clusterId, rev] = /^(\d{1,15}):(\d{1,15})$/.exec(String(header)) ?? [];
+  if (rev !== undefined) return { clusterId: Number(clusterId), rev: Number(rev) };
+  return throwBadRequest(
+    `Last-Event-ID is ${quote(header)}; send the whole id of an event, which is CLUSTER_ID:REV`,
+  );
+}

@@ -1,0 +1,74 @@
+/** Uses the HTTP gateway of the installed package, as docs/http-gateway.md describes it. */
+import { equal, match, ok } from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { HttpCaller } from '../../support/http-caller.ts';
+import type { Cluster } from './cluster.ts';
+import { readBlocks } from './manual-checks.ts';
+import type { Project } from './project.ts';
+import { Terminal } from './terminal.ts';
+
+const PAGE = 'docs/http-gateway.md';
+
+export async function checkGatewayCommands({ project, configFlag }: Cluster): Promise<void> {
+  const token = await project.raftmq(
+    'tokens add reader --tokens readers.json --allow read:a',
+    /^\S+\n$/,
+  );
+  const gateway = project.start(`gateway --listen 127.0.0.1:0 --tokens readers.json ${configFlag}`);
+  await gateway.printed(/connected to the cluster/);
+  const port = Number(/listening on http:\S+?:(\d+)/.exec(gateway.output)?.[1]);
+  equal((await new HttpCaller(port, token.trim()).ok('get', { key: 'absent' })).found, false);
+  await gateway.stop();
+  await gateway.succeeded();
+}
+
+/** Types each `sh` block, and waits for the lines of the `text` block that follows it. */
+export async function checkGatewayPage(project: Project): Promise<void> {
+  await using terminal = new Terminal(project.path);
+  for (const { language, code } of readBlocks(PAGE)) {
+    if (language === 'sh') await terminal.type(code);
+    if (language === 'text') await terminal.expect(code.trim().replaceAll('… ', '…').split('\n'));
+  }
+}
+
+/** Runs the page's code for each framework. The program must end by itself, with a stream open. */
+export async function checkGatewayInFrameworks(project: Project): Promise<void> {
+  const [create, express, fastify] = readBlocks(PAGE).filter(({ language }) => language === 'js');
+  ok(create && express && fastify);
+  const token = await project.raftmq('tokens add app --tokens tokens.json --allow write:a', /\S/);
+  const listenWithExpress = `app.use(framework.json());
+    const server = app.listen(0, '127.0.0.1');
+    await new Promise((resolve) => server.once('listening', resolve));`;
+  for (const [name, path, mount, listen] of [
+    ['express', '/raftmq', express.code, listenWithExpress],
+    [
+      'fastify',
+      '',
+      fastify.code,
+      "await app.listen({ host: '127.0.0.1', port: 0 }); const { server } = app;",
+    ],
+  ]) {
+    const program = `import framework from '${name}';
+      import { startNode } from 'raftmq/node';
+      const [app, node] = [framework(), await startNode({ data: 'gateway-${name}' })];
+      const { client } = node;
+      await node.ready;
+      ${create.code}${mount}
+      app.get('${path}/own', (_, reply) => void reply.send('own route'));
+      ${listen}
+      const headers = { Authorization: 'Bearer ${token.trim()}', 'Content-Type': 'application/json' };
+      const base = 'http://127.0.0.1:' + server.address().port + '${path}';
+      const call = (route, body) => fetch(base + route, { method: body ? 'POST' : 'GET', body, headers });
+      const watch = await call('/v1/watch?prefix=a');
+      await call('/v1/put', '{"key":"a","value":9007199254740993}');
+      const responses = [await call('/own'), await call('/v1/get', '{"key":"a"}'), watch];
+      await gateway.close();
+      for (const response of responses) console.log(await response.text());
+      await new Promise((resolve) => server.close(resolve));
+      await node.stop();`;
+    writeFileSync(join(project.path, 'gateway.js'), program);
+    const output = await project.spawn(project.node, ['gateway.js']).succeeded();
+    match(output, /^own route\n\{"ok":true,"found":true,"value":9007199254740993,.*SHUTTING_DOWN/s);
+  }
+}

@@ -1,0 +1,51 @@
+import test from 'ava';
+import type { ServerEvent } from '../../support/http-caller.ts';
+import { eventually } from '../../support/wait.ts';
+import { startGateway } from './fixture.ts';
+
+const listKeys = (events: readonly ServerEvent[]) =>
+  events.flatMap(({ data = '' }) => JSON.parse(data)).map(({ key }) => key);
+
+test('a watch sends a transaction as one event, and resumes from Last-Event-ID', async (t) => {
+  const { root, client } = await startGateway(t);
+  await client.put('a0', 0);
+  const first = await root.stream('watch?prefix=a');
+  const start = await eventually(() => first.lastId || false);
+  // biome-ignore lint/suspicious/noThenProperty: `then` is a branch of a transaction.
+  await client.txn({ then: ['a1', 'b', 'a2'].map((key) => ({ op: 'put', key, value: 1 })) });
+  await eventually(() => first.events.length === 1);
+  t.deepEqual(listKeys(first.events), ['a1', 'a2']);
+  t.is(first.lastId, `${(await client.status()).history}:4`);
+  first.close();
+  await client.delete('a0');
+  for (const [id, keys] of [
+    [first.lastId, ['a0']],
+    [start, ['a1', 'a2', 'a0']],
+  ] as const) {
+    const resumed = await root.stream('watch?prefix=a&since=0', {
+      headers: { 'Last-Event-ID': id },
+    });
+    await eventually(() => resumed.lastId.endsWith(':5'));
+    t.deepEqual(listKeys(resumed.events), keys);
+  }
+  const resume = (id: string) =>
+    root.call('watch', undefined, { headers: { 'Last-Event-ID': id } });
+  t.is((await resume('4')).status, 400);
+  for (const id of ['1:4', `${start}00`])
+    t.like(await resume(id), { status: 410, json: { code: 'OTHER_HISTORY' } });
+});
+
+test('a message cannot add events to a stream, which ends when the client closes', async (t) => {
+  const { root, ownClient } = await startGateway(t, { rawValues: true });
+  const { events, ended } = await root.stream('channels/a%20b');
+  const values = ['x\r\n\nevent: gap\ndata: 1', null, { n: 1 }];
+  await root.ok('channel.send', { channel: 'a b', values });
+  await eventually(() => events.length >= 3);
+  t.deepEqual(
+    events,
+    values.map((value) => ({ data: JSON.stringify(value) })),
+  );
+  await ownClient.close();
+  await ended;
+  t.is(events[3]?.event, 'error');
+});

@@ -16,6 +16,14 @@ import { type Contender, measureSlice } from './slices.ts';
 
 export type FleetCluster = (RaftmqCluster | ExternalCluster) & { readonly targetModule: string };
 
+export type LoadedSystem = Pick<
+  FleetCluster,
+  'system' | 'targetModule' | 'crashed' | 'leaderEndpoint'
+> & {
+  readonly addresses: readonly { readonly id: number }[];
+  pid(id: number): number | undefined;
+};
+
 /** The puts of the load `large`. They have their own keys, so that other loads read small values. */
 const LARGE_PUTS = { op: 'put', keys: 1000, size: 100_000 } as const;
 
@@ -25,7 +33,7 @@ const LARGE_PUTS = { op: 'put', keys: 1000, size: 100_000 } as const;
  */
 export async function openFleetLoad(
   { options }: Harness,
-  cluster: FleetCluster,
+  cluster: LoadedSystem,
   load: string,
 ): Promise<Contender & { close(): void }> {
   const [kind, shape = ''] = load.split(':') as [BenchOperation['op'] | 'large', string];

@@ -1,8 +1,8 @@
 /** One node of `npm run bench:machine`. It answers each IPC message with its longest pause in ms. */
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { checkDefinition } from '../lib/machine/definition.ts';
-import { createStderrLogger } from '../lib/server/embed/logger.ts';
 import { createConfig } from '../lib/server/startup/create-config.ts';
+import { createStderrLogger } from '../lib/util/application-logger.ts';
 import { startReplica } from '../streams/embed/replica.ts';
 import { table } from './machine-target.ts';
 

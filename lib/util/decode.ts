@@ -14,7 +14,7 @@ export function decodeText(bytes: Uint8Array): DecodedText {
   const encoding = sniffEncoding(bytes);
   if (encoding === 'UTF-8') {
     if (isUtf8(bytes)) return { text: decodeUtf8(bytes).replace(/^\ufeff/, '') };
-    return decodeLines(bytes, 0).find((line) => typeof line !== 'string') as Undecodable;
+    return findInvalidLine(bytes);
   }
   try {
     return { text: new TextDecoder(encoding, { fatal: true }).decode(bytes) };
@@ -23,6 +23,16 @@ export function decodeText(bytes: Uint8Array): DecodedText {
       problem: `the text looks like ${encoding.slice(0, 6)} but cannot be decoded; ${UTF8_ADVICE}`,
     };
   }
+}
+
+/** Decoding the lines one by one would take seconds if there are a million of them. */
+function findInvalidLine(bytes: Uint8Array): Undecodable {
+  const replaced = Buffer.from(decodeUtf8(bytes));
+  let at = 0;
+  while (at < bytes.length && bytes[at] === replaced[at]) at++;
+  const start = bytes.subarray(0, at).lastIndexOf(NEWLINE) + 1;
+  const number = splitLines(decodeUtf8(bytes.subarray(0, start))).length + 1;
+  return { problem: describeInvalidLine(bytes.subarray(start, at + 1), number) };
 }
 
 /**

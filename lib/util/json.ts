@@ -38,7 +38,7 @@ export function readJson(
 ): { readonly value: unknown } | Undecodable {
   // Fast path: JSON.parse is several times faster, and is exact without long numbers or duplicate
   // names.
-  if (!LONG_NUMBER.test(text)) {
+  if (!LONG_NUMBER.test(text) && !isTooDeep(text)) {
     try {
       const value: unknown = JSON.parse(text);
       if (countFields(value) === (text.match(NAME_ENDS)?.length ?? 0)) return { value };
@@ -71,13 +71,27 @@ function locate(text: string, at: number, columnOffset: number) {
   return { line: lines.length, column: lines.length === 1 ? columnOffset + column : column };
 }
 
-/** Counts the fields of all objects in a value. Returns NaN if the value is nested too deeply. */
-function countFields(value: unknown, depth = 1): number {
+/** `JSON.parse` has no limit, and would build a million levels before they could be rejected. */
+function isTooDeep(text: string): boolean {
+  if (text.length <= DEPTH_MAX) return false;
+  let isInString = false;
+  for (let at = 0, depth = 0; at < text.length; at++) {
+    const char = text[at];
+    if (char === '"') isInString = !isInString;
+    else if (char === '\\') at++;
+    else if (isInString) continue;
+    else if (char === ']' || char === '}') depth--;
+    else if ((char === '[' || char === '{') && ++depth > DEPTH_MAX) return true;
+  }
+  return false;
+}
+
+/** Counts the fields of all objects in a value. */
+function countFields(value: unknown): number {
   if (typeof value !== 'object' || value === null) return 0;
-  if (depth > DEPTH_MAX) return Number.NaN;
   const parts = Object.values(value);
   let count = Array.isArray(value) ? 0 : parts.length;
-  for (const part of parts) count += countFields(part, depth + 1);
+  for (const part of parts) count += countFields(part);
   return count;
 }
 
@@ -207,10 +221,13 @@ function parseNumber(literal: string): number | bigint | string {
     if (Number.isFinite(number)) return number;
     return `${literal} is too large for a number; quote it to use it as a string`;
   }
-  const integer = BigInt(literal);
-  // A float that holds such an integer exactly would still be printed with other digits.
-  if (integer >= INT64_MIN && integer <= UINT64_MAX) return integer;
-  if (Number.isFinite(number) && BigInt(number) === integer) return number;
+  // Converting a million digits to a BigInt would take a long time.
+  if (Number.isFinite(number)) {
+    const integer = BigInt(literal);
+    // A float that holds such an integer exactly would still be printed with other digits.
+    if (integer >= INT64_MIN && integer <= UINT64_MAX) return integer;
+    if (BigInt(number) === integer) return number;
+  }
   return `${literal} does not fit in 64 bits; quote it to use it as a string`;
 }
 

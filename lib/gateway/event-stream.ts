@@ -1,4 +1,4 @@
-import type { ItemStream } from '../client/client.ts';
+import type { Client, ItemStream } from '../client/client.ts';
 import { clearInterval, setInterval, setTimeout } from '../util/real-timers.ts';
 import type { Call } from './call.ts';
 import { rejection } from './errors.ts';
@@ -80,6 +80,17 @@ export class EventStream {
       call.throwIfInterrupted();
     } while (this.#unreadBytes > 0 || !call.token.usage.hasRoom('bytes'));
   }
+}
+
+/**
+ * Ends a stream with the error of `probe` during an outage. The client would retry forever, and the
+ * keep-alives would hide from the caller that it must try another gateway.
+ */
+export function interruptOnOutage(call: Call, client: Client, probe: () => Promise<unknown>): void {
+  const timer = setInterval(() => {
+    if (client.state === 'unavailable') probe().catch((error: Error) => call.interrupt(error));
+  }, KEEP_ALIVE_MS);
+  void call.responder.ended.then(() => clearInterval(timer));
 }
 
 export function closeOnInterrupt(call: Call, source: { close(): void }): void {

@@ -59,7 +59,9 @@ export class Gateway {
   findProblem(): string | null {
     if (this.#isClosed) return 'the gateway is stopping';
     if (!this.#tokens.isReadable) return 'the token file is unreadable';
-    return this.#services.client.state === 'ready' ? null : 'the gateway cannot reach a leader';
+    return this.#services.client.state === 'ready'
+      ? null
+      : 'the gateway cannot reach a leader; its log says why';
   }
 
   handle(request: IncomingMessage, response: ServerResponse): void {

@@ -56,6 +56,9 @@ export function prepareOperation(
   // This also keeps a caller from setting the fields of the request itself, such as `op` or `session`.
   const unknown = Object.keys(body).find((name) => !Object.hasOwn(table, name));
   if (unknown !== undefined) fail(`unknown argument ${quote(unknown)}`);
+  // The parser of the nodes would ask for an integer, which the gateway denies.
+  if (table['lease'] && !table['lease'].optional && body['lease'] == null)
+    throwBadRequest(`${op}: argument lease is missing; pass the string that lease.grant returned`);
   const { timeout, ...fields } = body;
   const conversion: Conversion = { token, isTyped, leases: [] };
   const args = convertFields(fields, '', conversion);

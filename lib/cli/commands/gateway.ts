@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client, connect, type RaftmqError } from '../../client/client.ts';
 import { toHttpError } from '../../gateway/errors.ts';
 import { Gateway } from '../../gateway/gateway.ts';
@@ -69,11 +70,24 @@ function parseListenOptions({ options }: ParsedArgs): ListenOptions {
 async function logStates(client: Client, target: Target, logger: Logger): Promise<void> {
   for await (const state of client.states()) {
     if (state === 'ready') logger.info('gateway.cluster', { isReady: true });
-    if (state !== 'unavailable') continue;
-    const reason = await client.status({ timeoutMs: STATUS_TIMEOUT_MS }).then(
-      () => 'the nodes that answer know no leader; run raftmq health',
-      (error: RaftmqError) => (toHttpError(error) ?? error).message + adviceFor(target, error.code),
+    if (state === 'unavailable') await logOutage(client, target, logger);
+  }
+}
+
+/** Logs each new cause, because a cluster that was down may return restored or with keys. */
+async function logOutage(client: Client, target: Target, logger: Logger): Promise<void> {
+  const loggedCodes = new Set<string | undefined>();
+  while (client.state === 'unavailable') {
+    const error = await client.status({ timeoutMs: STATUS_TIMEOUT_MS }).then(
+      () => null,
+      (error: RaftmqError) => error,
     );
-    if (client.state === 'unavailable') logger.warn('gateway.cluster', { isReady: false, reason });
+    if (client.state !== 'unavailable') return;
+    const reason = error
+      ? (toHttpError(error) ?? error).message + adviceFor(target, error.code)
+      : 'the nodes that answer know no leader; run raftmq health';
+    if (!loggedCodes.has(error?.code)) logger.warn('gateway.cluster', { isReady: false, reason });
+    loggedCodes.add(error?.code);
+    await sleep(STATUS_TIMEOUT_MS, undefined, { ref: false });
   }
 }

@@ -44,7 +44,9 @@ export async function editTokens(file: string, edit: Edit): Promise<void> {
     syncDirectory(dirname(path));
   } catch (error) {
     if (error instanceof Error && 'syscall' in error)
-      throwConfigError(`cannot write ${file}: ${error.message}`);
+      throwConfigError(
+        `cannot write ${file}: ${error.message}; check that its directory exists, is writable and has free space`,
+      );
     throw error;
   }
 }

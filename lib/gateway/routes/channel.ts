@@ -1,5 +1,5 @@
 import { authorize } from '../access/authorize.ts';
-import { closeOnInterrupt, EventStream } from '../event-stream.ts';
+import { closeOnInterrupt, EventStream, interruptOnOutage } from '../event-stream.ts';
 import { formatValue } from '../json.ts';
 import type { RouteRequest, Services } from './context.ts';
 
@@ -14,6 +14,8 @@ export async function serveChannel(
   authorize(call.token, [{ kind: 'name', action: 'subscribe', name }]);
   // A subscription would wait for an unreachable cluster without saying so.
   await client.status();
+  // A channel needs no leader, so any node that answers is enough.
+  interruptOnOutage(call, client, () => client.status());
   let events: EventStream | null = null;
   for (;;) {
     const subscription = channel.subscribe({ onGap: () => events?.mark(GAP) });

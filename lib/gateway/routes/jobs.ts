@@ -1,4 +1,3 @@
-import { isUtf8 } from 'node:buffer';
 import type { ArgumentTable } from '../../protocol/client/operations.ts';
 import { REPEAT_FIELDS } from '../../protocol/client/queue-operations.ts';
 import { readBody } from '../body.ts';
@@ -7,6 +6,7 @@ import { parseBody } from '../json.ts';
 import { OFFERED_OPERATIONS, prepareOperation } from '../operation.ts';
 import { COMMON_QUERY } from '../query.ts';
 import type { RouteRequest, Services } from './context.ts';
+import { applyIdempotencyKey } from './idempotency-key.ts';
 
 const OP = 'queue.publish';
 const {
@@ -24,21 +24,15 @@ export async function serveJob({ client }: Services, request: RouteRequest): Pro
   const { call, name: queue, query, isTyped } = request;
   const { typed: _, cron, timeZone, every, ...others } = query;
   const repeat = (cron ?? timeZone ?? every) === undefined ? undefined : { cron, timeZone, every };
-  const once = findOnceKey(request);
   const body = await readBody(call);
   if (body.length === 0) throwBadRequest('the body is empty; send the value of the job as JSON');
-  const fields = { ...others, queue, values: [parseBody(body)], repeat, once };
+  const fields = applyIdempotencyKey(call, OP, {
+    ...others,
+    queue,
+    values: [parseBody(body)],
+    repeat,
+  });
   const { args, options } = prepareOperation(call.token, OP, fields, isTyped);
   const { ids, added } = await client.request(OP, args, options);
   call.reply(JSON.stringify({ id: (ids as readonly number[])[0], added }), 'unknown');
-}
-
-function findOnceKey({ call, query }: RouteRequest): unknown {
-  const header = call.responder.request.headers['idempotency-key'];
-  if (typeof header !== 'string') return query['once'];
-  if ('once' in query)
-    throwBadRequest('Idempotency-Key and once are the same option; give only one');
-  // Node.js decodes headers as Latin-1, which is what Python sends. curl sends UTF-8.
-  const bytes = Buffer.from(header, 'latin1');
-  return isUtf8(bytes) ? bytes.toString() : header;
 }

@@ -10,6 +10,7 @@ import type { Call } from '../call.ts';
 import { formatResult, parseBody } from '../json.ts';
 import { type Operation, OUTSIDE_SESSION, prepareOperation } from '../operation.ts';
 import type { RouteRequest, Services } from './context.ts';
+import { applyIdempotencyKey } from './idempotency-key.ts';
 
 /** `POST /v1/OPERATION` */
 export async function serveOperation(
@@ -34,7 +35,8 @@ export async function serveOperation(
 }
 
 function parseRequest({ call, name, isTyped }: RouteRequest, body: Buffer): Operation {
-  return prepareOperation(call.token, name, body.length === 0 ? {} : parseBody(body), isTyped);
+  const fields = applyIdempotencyKey(call, name, body.length === 0 ? {} : parseBody(body));
+  return prepareOperation(call.token, name, fields, isTyped);
 }
 
 function describeLease(token: Token, result: Result): Result {

@@ -5,7 +5,7 @@ import { OPERATIONS } from '../../protocol/client/operations.ts';
 import { quote } from '../../protocol/quote.ts';
 import { authorize } from '../access/authorize.ts';
 import { rejection, throwBadRequest } from '../errors.ts';
-import { EventStream } from '../event-stream.ts';
+import { EventStream, interruptOnOutage } from '../event-stream.ts';
 import { formatResult } from '../json.ts';
 import { COMMON_QUERY } from '../query.ts';
 import type { RouteRequest, Services } from './context.ts';
@@ -27,6 +27,7 @@ export async function serveWatch({ client }: Services, request: RouteRequest): P
     throwBadRequest(`prefix must have at most ${KEY_BYTES_MAX} bytes`);
   authorize(call.token, readsPrefix({ prefix }));
   const start = await findStart(client, prefix, request);
+  interruptOnOutage(call, client, () => readRevision(client, prefix));
   const formatId = (rev: number): string => `id: ${start.clusterId}:${rev}\n`;
   let since = start.rev;
   let watch: Watch | null = null;
@@ -56,7 +57,7 @@ async function findStart(
   { call, query }: RouteRequest,
 ): Promise<Position> {
   const resumed = parseEventId(call.responder.request.headers['last-event-id']);
-  const { at } = await client.prefix(prefix, { limit: 1, keysOnly: true });
+  const at = await readRevision(client, prefix);
   const { history: clusterId } = await client.status();
   if (!clusterId) throw rejection('NOT_READY', 'the node does not know its cluster ID yet; retry');
   const rev = resumed?.rev ?? Number(query['since'] ?? at);
@@ -68,6 +69,10 @@ async function findStart(
   }
   if (rev < at) await client.changes(rev, { prefix, limit: 1 });
   return { clusterId, rev };
+}
+
+async function readRevision(client: Client, prefix: string): Promise<number> {
+  return (await client.prefix(prefix, { limit: 1, keysOnly: true })).at;
 }
 
 function parseEventId(header: unknown): Position | null {

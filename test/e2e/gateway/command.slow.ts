@@ -1,6 +1,6 @@
 /** Runs `raftmq gateway` as a process, and calls it with curl and Python. */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { writeFileSync } from 'node:fs';
+import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { readTokenFile } from '../../../lib/gateway/access/token-file.ts';
@@ -143,6 +143,16 @@ test('the probes follow the cluster, and connections without a request are close
   await cluster.boot(1);
   await eventually(async () => (await probe())[1] === 200);
   await Promise.all(slow);
+});
+
+test('a gateway without callers logs that its cluster was replaced during an outage', async (t) => {
+  const { url, cluster, gateway } = await setUp(t);
+  await cluster.stop(1);
+  await gateway.waitForStdout('cannot reach a leader');
+  rmSync(join(cluster.config.data, '1'), { recursive: true });
+  await cluster.boot(1);
+  await gateway.waitForStdout('the gateway must be restarted');
+  t.regex(await (await fetch(`${url}/readyz`)).text(), /its log says why/);
 });
 
 test.serial('concurrent edits of the token file all take effect', async (t) => {

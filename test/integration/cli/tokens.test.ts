@@ -68,3 +68,8 @@ test('a mistake is explained, and changes no file', async (t) => {
     );
   }
 });
+
+test('a token file that cannot be written gets a remedy', async (t) => {
+  const file = join(temporaryDirectory(t), 'absent', 'tokens.json');
+  t.regex((await run('tokens add shop --allow read:a', file)).stderr, /its directory exists/);
+});

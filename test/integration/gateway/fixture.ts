@@ -26,6 +26,7 @@ type Options = {
   capacity?: Capacity;
   rawValues?: boolean;
   nodes?: number;
+  timeoutMs?: number;
   historyRevs?: number;
   settings?: Record<string, unknown>;
 };
@@ -43,9 +44,12 @@ export async function listen(t: ExecutionContext, listener: RequestListener): Pr
 
 /** Starts a cluster and a gateway in this process. `client` is not the gateway's own client. */
 export async function startGateway(t: ExecutionContext, options: Options = {}) {
-  const { capacity, rawValues = false, nodes = 1, historyRevs, settings } = options;
+  const { capacity, rawValues = false, nodes = 1, historyRevs, settings, timeoutMs } = options;
   const cluster = await startInProcessCluster(t, nodes, historyRevs, settings);
-  const [client, ownClient] = [cluster.client(), cluster.client({ rawValues })];
+  const [client, ownClient] = [
+    cluster.client(),
+    cluster.client({ rawValues, ...(timeoutMs && { timeoutMs }) }),
+  ];
   await eventually(async () => (await client.status()).clusterVersion === NEWEST_VERSION);
   const file = join(temporaryDirectory(t), 'tokens.json');
   writeFileSync(file, '');

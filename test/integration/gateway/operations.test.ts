@@ -175,3 +175,27 @@ test('createHttpHandler explains wrong arguments and a body that was already rea
   t.is(status, 500);
   t.regex(json.message, /before body parsers/);
 });
+
+test('no write ignores Idempotency-Key', async (t) => {
+  const { root } = await startGateway(t);
+  const options = { headers: { 'Idempotency-Key': 'k' } };
+  const job = { queue: 'q', values: [1] };
+  for (const added of [true, false])
+    t.like(await root.ok('queue.publish', job, options), { added });
+  for (const [op, body] of [
+    ['queue.publish', { ...job, once: 'other' }],
+    ['increment', { key: 'a' }],
+    ['channel.send', { channel: 'c', values: [1] }],
+  ] as const) {
+    const { status, json } = await root.call(op, body, options);
+    t.is(status, 400);
+    t.regex(json.message, /Idempotency-Key/);
+  }
+  t.like(await root.ok('get', { key: 'a' }, options), { found: false });
+});
+
+test('a request without its lease is told to pass a string', async (t) => {
+  const { root } = await startGateway(t);
+  t.regex((await root.call('queue.take', { queue: 'q' })).json.message, /pass the string/);
+  t.regex((await root.call('lease.keep', { lease: null })).json.message, /pass the string/);
+});

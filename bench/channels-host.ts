@@ -2,7 +2,7 @@
  * An application that runs the loads of `bench:channels`, with 100-byte values:
  *
  * - `send:N`: N messages are on their way to one subscriber. raftmq is one embedded node.
- * - `put:N`: N writes of a key are outstanding, on the same node.
+ * - `put:N` and `get:N`: N writes or reads of a key are outstanding, on the same node.
  * - `fanout:N`: N messages are on their way to 100 subscribers, each of which is a client of its own.
  *   raftmq is three nodes, each with one sender. A message counts when all subscribers have it.
  */
@@ -25,6 +25,7 @@ export type ChannelBackend =
 type System = {
   /** The server processes that are not children of this one. */
   readonly pids: Pids;
+  get(): Promise<unknown>;
   put(value: string): Promise<unknown>;
   /** @param slot Selects the sender, if there are several. */
   send(channel: string, value: string, slot: number): Promise<unknown>;
@@ -35,6 +36,7 @@ type System = {
 type Redis = new (
   options: object,
 ) => {
+  get(key: string): Promise<unknown>;
   set(key: string, value: string): Promise<unknown>;
   publish(channel: string, value: string): Promise<unknown>;
   subscribe(channel: string): Promise<unknown>;
@@ -62,6 +64,7 @@ async function useRaftmq(backend: Exclude<ChannelBackend, RedisServer>): Promise
   for (const client of clients) await client.put('key', '');
   return {
     pids: 'pids' in backend ? backend.pids : [],
+    get: () => clientAt(0).get('key'),
     put: (value) => clientAt(0).put('key', value),
     send: (channel, value, slot) => clientAt(slot).channel(channel).send(value),
     async subscribe(channel, onValue) {
@@ -81,6 +84,7 @@ function useRedis({ redis, pid }: RedisServer): System {
   const sender = new Redis(redis);
   return {
     pids: [pid],
+    get: () => sender.get('key'),
     put: (value) => sender.set('key', value),
     send: (channel, value) => sender.publish(channel, value),
     async subscribe(channel, onValue) {
@@ -97,6 +101,7 @@ async function runLoad({ load, seconds }: HostSlice): Promise<Slice> {
   for (let i = subscribed.has(kind) ? subscribers : 0; i < subscribers; i += 1)
     await system.subscribe(kind, (value) => onMessage(value));
   subscribed.add(kind);
+  if (kind === 'get') await system.put('m'.repeat(VALUE_BYTES));
   const latencies = createHistogram();
   // Each value starts with the number of its slot, which has one message on its way at a time.
   const slots = Array.from({ length: outstanding }, () => ({ missing: 0, resolve: () => {} }));
@@ -115,7 +120,8 @@ async function runLoad({ load, seconds }: HostSlice): Promise<Slice> {
       });
     while (isRunning) {
       const startedAt = performance.now();
-      await (kind === 'put' ? system.put(value) : deliver());
+      if (kind === 'get') await system.get();
+      else await (kind === 'put' ? system.put(value) : deliver());
       latencies.record(Math.max(1, Math.round((performance.now() - startedAt) * 1000)));
     }
   });

@@ -14,8 +14,8 @@ import { compareInSlices, SLICE_DEFAULTS, SLICE_OPTIONS } from './slices.ts';
 import { runStandalone } from './standalone.ts';
 
 const HOST = fileURLToPath(new URL('./channels-host.js', import.meta.url));
-const LOADS = 'send:1,send:256,put:1,fanout:1,fanout:256';
-const LOAD_PATTERN = '(?:send|put|fanout):[1-9]\\d{0,3}';
+const LOADS = 'send:1,send:256,put:1,get:1,fanout:1,fanout:256';
+const LOAD_PATTERN = '(?:send|put|get|fanout):[1-9]\\d{0,3}';
 const { other: _, ...OPTIONS } = SLICE_OPTIONS;
 
 await runStandalone(
@@ -24,7 +24,7 @@ await runStandalone(
     options: {
       loads: [
         'LIST',
-        `each is send:N, put:N or fanout:N, with N outstanding (default: ${LOADS})`,
+        `each is send:N, put:N, get:N or fanout:N, with N outstanding (default: ${LOADS})`,
         matching(`a list such as ${LOADS}`, new RegExp(`^${LOAD_PATTERN}(?:,${LOAD_PATTERN})*$`)),
       ],
       ...OPTIONS,

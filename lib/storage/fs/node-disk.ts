@@ -215,8 +215,8 @@ export function storageError(action: string, path: string, error: unknown): Stor
   const isFull = code === 'ENOSPC' || code === 'EDQUOT';
   const remedy =
     code === 'ENOSPC' && hasNoInodes(path)
-      ? 'the file system has no free inodes (df -i), so delete files that are not needed, then restart'
-      : (REMEDIES[code] ?? 'check the disk and the kernel log, then restart');
+      ? 'the file system has no free inodes (df -i), so delete files that are not needed, then try again'
+      : (REMEDIES[code] ?? 'check the disk and the kernel log, then try again');
   const text = `cannot ${action} ${path}: ${message}; ${remedy}`;
   return new StorageError(isFull ? 'FULL' : 'IO', text, { cause: error });
 }
@@ -236,8 +236,8 @@ const REMEDIES: Record<string, string> = {
   ENOTDIR: 'a component of the path is a file, so specify a directory instead',
   EISDIR: 'the path is a directory, so specify a file instead',
   EEXIST: 'move the existing file away, or specify another path',
-  ENOSPC: 'free up space on this disk, then restart',
-  EDQUOT: 'raise the quota or free up space, then restart',
+  ENOSPC: 'free up space on this disk, then try again',
+  EDQUOT: 'raise the quota or free up space, then try again',
   EACCES: 'give this user read and write permission',
   EPERM: 'give this user read and write permission',
   EROFS:

@@ -11,8 +11,7 @@ import { throwBadRequest } from '../errors.ts';
 export function applyIdempotencyKey(call: Call, op: string, fields: unknown): unknown {
   const header = call.responder.request.headers['idempotency-key'];
   if (typeof header !== 'string' || !isObject(fields)) return fields;
-  // A send stores nothing, but a repeated one is delivered twice.
-  if (isReadOnly(op, true) && op !== 'channel.send') return fields;
+  if (isReadOnly(op, true)) return fields;
   if (op !== 'queue.publish') {
     throwBadRequest(
       `${op}: Idempotency-Key applies only to publishing jobs; remove the header. ` +

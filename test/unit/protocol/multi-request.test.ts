@@ -69,3 +69,25 @@ test('large replies to one multi-request frame are split into frames of bounded 
   t.true(sizes.length < 20);
   running.stop();
 });
+
+for (const client of [ALICE, REQ]) {
+  test(`client ${client.route} gets one frame per reply if it sends one frame per request`, async (t) => {
+    const mapCounts: number[] = [];
+    const { request, becomeLeader, running, network } = createNodeFixture();
+    await becomeLeader();
+    network.toClient = (_, frames) =>
+      void mapCounts.push(...frames.map((it) => splitMaps(it).length));
+    await request(client, put(1), put(2), get(3), get(4));
+    t.deepEqual(mapCounts, [1, 1, 1, 1]);
+    running.stop();
+  });
+}
+
+test('a truncated request is not completed by the next frame of its message', async (t) => {
+  const { request, becomeLeader, running, stateMachine } = createNodeFixture();
+  await becomeLeader();
+  const replies = await request(ALICE, SMALL.subarray(0, -1), SMALL.subarray(-1), put(2));
+  t.like(replies, [{ code: 'BAD_REQUEST' }, { code: 'BAD_REQUEST' }, { id: 2, ok: true }]);
+  t.is(stateMachine.rev, 1);
+  running.stop();
+});

@@ -182,14 +182,15 @@ export class Responder {
   }
 
   /**
-   * Completes a request whose reply is in `#fastReplies`. A reply to a forwarded request is flushed
-   * immediately, because a `ForwardReply` carries each reply as a separate item.
+   * Completes a request whose reply is in `#fastReplies`. Replies share a frame only if the client
+   * has sent a multi-request frame. A `ForwardReply` carries each reply as a separate item.
    */
   #finishFastReply(pending: PendingRequest, position: number): void {
     const { requester } = pending;
     this.#pending.markReplied(pending, position);
     this.#fastReplyCount += 1;
-    if (requester.kind === 'node' || this.#fastReplies.size >= FLUSH_THRESHOLD_BYTES) {
+    const sharesFrame = requester.kind === 'client' && requester.isMultiRequest;
+    if (!sharesFrame || this.#fastReplies.size >= FLUSH_THRESHOLD_BYTES) {
       this.#flushFastReplies(requester, position);
     }
   }

@@ -2,11 +2,13 @@ import { FastPathBatch, splitRequests } from '../../../protocol/client/fast-batc
 import {
   FRAME_REQUESTS_MAX,
   hasTooManyMaps,
+  MULTI_FRAME_BYTES_MAX,
   splitMaps,
 } from '../../../protocol/client/multi-request.ts';
 import type { InvalidRequest, RequestId } from '../../../protocol/client/request.ts';
 import { errorReply, readRequestId } from '../../../protocol/client/request.ts';
 import { asBuffer, MESSAGE_DEPTH_MAX, valueEnd } from '../../../protocol/msgpack/walk.ts';
+import { totalLength } from '../../../transport/retained-bytes.ts';
 import type { RequestContext } from './responder.ts';
 
 /** A fast-path batch, one request that is not parsed yet, or one that is already rejected. */
@@ -26,10 +28,31 @@ const TOO_MANY_REQUESTS: InvalidRequest = {
 /** Splits the frames of a client's message into their requests. */
 export function splitFrames(context: Context, frames: readonly Buffer[]): readonly FramePart[] {
   if (frames.length === 1) return splitFrame(context, frames[0] as Buffer);
+  const batched = batchAcrossFrames(context, frames);
+  if (batched) return batched;
   const parts: FramePart[] = [];
   // `flatMap` takes longer than parsing a small request.
   for (const frame of frames) for (const part of splitFrame(context, frame)) parts.push(part);
   return parts;
+}
+
+/**
+ * Treats frames of one request each as a multi-request frame, because a batch costs the node little more
+ * than a single request. Returns null if they are too large for that, or any holds something else.
+ */
+function batchAcrossFrames(
+  { limits }: Context,
+  frames: readonly Buffer[],
+): readonly FramePart[] | null {
+  const bytes = totalLength(frames);
+  if (bytes > MULTI_FRAME_BYTES_MAX) return null;
+  try {
+    const parts = splitRequests(Buffer.concat(frames, bytes), limits.valueBytes);
+    return hasSameBoundaries(parts, frames) ? parts : null;
+  } catch {
+    // `splitFrame` finds the request that throws, and reports it.
+    return null;
+  }
 }
 
 function splitFrame(context: Context, frame: Buffer): readonly FramePart[] {

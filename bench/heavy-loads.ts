@@ -72,6 +72,7 @@ export function defineLoads(firstRev: number): Readonly<Record<string, HeavyLoad
   const hasRev = (i: number) => ({ key: keyOf('large/', i), expect: { rev: firstRev + i } });
   const revConditions = times(STEPS, (i) => hasRev(i % LARGE_KEYS));
   const valueConditions = times(16, () => ({ key: 'records', expect: { value: REORDERED } }));
+  const keyRanges = times(STEPS, (i) => ({ ...range(i * 100, 100), keysOnly: true }));
   const outdated = [...RECORDS.slice(0, -1), { ...RECORDS.at(-1), on: false }];
   return {
     ranges: { requests: () => times(4, (i) => range(i * PAGE_KEYS, PAGE_KEYS)) },
@@ -80,9 +81,8 @@ export function defineLoads(firstRev: number): Readonly<Record<string, HeavyLoad
     gets: {
       requests: () => times(16_000, (i) => ({ op: 'get', key: keyOf('k/', i), withTtl: true })),
     },
-    'txn-ranges': {
-      requests: () => txn(times(STEPS, (i) => ({ ...range(i * 100, 100), keysOnly: true }))),
-    },
+    'txn-ranges': { requests: () => txn(keyRanges) },
+    'txn-put-ranges': { requests: () => txn([...puts('a/', 1), ...keyRanges.slice(1)]) },
     'txn-revs': { requests: () => txn([], revConditions) },
     'txn-reordered': { requests: () => txn([], valueConditions) },
     'txn-cas': { requests: () => txn(times(16, () => cas('records', outdated))) },

@@ -1,8 +1,10 @@
 import type { WriteCommand } from '../protocol/client/command.ts';
+import { type KeyRange, toBounds } from '../protocol/client/key-bounds.ts';
 import type { Key, ParsedOperation, Step, TxnStep } from '../protocol/client/operations.ts';
 import type { ErrorReply } from '../protocol/client/request.ts';
 import { storedConditionHolds } from './conditions.ts';
 import { expiryTime, type KvDatabase, renewSession } from './expiry.ts';
+import { isInBounds } from './key-range.ts';
 import { findKeyStep, findStepError, KEY_STEPS, type KeyStepName } from './key-steps.ts';
 import { onLeaseEnded } from './queues/cleanup.ts';
 import { findQueueStepError } from './queues/dry-run.ts';
@@ -114,12 +116,25 @@ function txn(database: KvDatabase, command: ParsedOperation<'txn'>): ResultField
     findQueueStepError(database, steps) ??
     findStepError(database, steps);
   if (error) return error;
+  const writes: TxnStep[] = [];
   const results = steps.map((step) => {
-    const page = pages.get(step)?.result;
-    // After a write, the range has to be read again.
-    return page?.at === state.rev ? page : dispatch(database, step, 0);
+    const { rev } = state;
+    const page = pages.get(step);
+    if (page && !mayChangeRange(writes, step as Step<'range'>)) return { ...page.result, at: rev };
+    const result = dispatch(database, step, 0);
+    if (state.rev !== rev) writes.push(step);
+    return result;
   });
   return { succeeded, results, rev: state.rev };
+}
+
+/** Returns whether a range has to be read again after these steps. A range delete always counts. */
+function mayChangeRange(writes: readonly TxnStep[], range: KeyRange): boolean {
+  if (writes.length === 0) return false;
+  const bounds = toBounds(range);
+  return writes.some(
+    (write) => !('key' in write && write.key) || isInBounds(write.key.bytes, bounds),
+  );
 }
 
 /**

@@ -251,6 +251,21 @@ test('a txn scans each range once, and skips the keys that it has deleted', asyn
   t.true(backing.keysScanned <= 2 * 200 + 10 * 5, `${backing.keysScanned} keys`);
 });
 
+test('a txn scans a range again only after a write within its bounds', async (t) => {
+  const backing = new CountingTables();
+  const store = new WriteBackStore(backing);
+  const machine = enableVersion4(openKvStateMachine(store, LIMITS));
+  apply(machine, put('k1', 1));
+  await store.flush(setImmediate);
+  const range = { op: 'range', from: 'k', to: 'l' };
+  backing.keysScanned = 0;
+  const [reply] = apply(machine, txn([], [put('l', 2), range, put('k', 3), range]));
+  const unchanged = { entries: [{ key: 'k1' }], at: 2 };
+  const changed = { entries: [{ key: 'k' }, { key: 'k1' }], at: 3 };
+  t.like(reply, { results: [{ rev: 2 }, unchanged, { rev: 3 }, changed] });
+  t.is(backing.keysScanned, 3);
+});
+
 test('a range waits until the tombstones of a large delete are flushed', async (t) => {
   const backing = new CountingTables();
   const store = new WriteBackStore(backing, STORE_LIMITS, null, setImmediate);

@@ -51,6 +51,9 @@ import { scheduleTicks, watchCapacity } from './timers.ts';
 const TURN_INPUTS_MAX = 4096;
 const FIRST_TICK: Input = { kind: 'Tick' };
 
+/** What `step` needs of the previous output. */
+type Previous = Pick<Output, 'state'>;
+
 /**
  * A Raft node as a stream. Subscribing starts the node and unsubscribing stops it. The stream
  * completes after a graceful shutdown, and any error is fatal.
@@ -88,16 +91,9 @@ export function raftLoop(
   service: ClientService,
 ): Observable<Output> {
   const { clock, log, network, recorder } = context;
-  // `scan` takes ownership of `initialState`. All other stages get the state from `output$`.
-  const { status: initialStatus } = initialState;
-  const addressBook = new AddressBook(context, initialStatus, findAwaitedVoters(initialState));
-  const getStatus = (): RaftStatus => addressBook.status;
-  const turnFilter = new TurnFilter(clock);
-  const capacity = new CapacitySampler(context, initialState);
-  const publisher = new EventPublisher(context, turnFilter);
-  const pauses = new PauseDetector();
+  const shared = createSharedState(context, initialState);
+  const { addressBook, getStatus, turnFilter, capacity, publisher, pauses } = shared;
   const snapshots = createSnapshotStage(context, getStatus);
-
   const feedback$ = new Subject<Input>();
   context.onLoopStart?.((input) => feedback$.next(input));
   const inbound = receiveFromPeers(context, addressBook, turnFilter);
@@ -106,22 +102,16 @@ export function raftLoop(
   const output$ = merge(of(FIRST_TICK), raftMessage$, heartbeat$, feedback$).pipe(
     batchInputs(clock, TURN_INPUTS_MAX, turnFilter.maxDelayMs),
     map(capacity.sample),
-    scan<Turn, Output, Pick<Output, 'state'>>(withRecorder(step, recorder), {
-      state: initialState,
-    }),
-    // These are updated before the effects, which feed inputs back and may send to a new member.
-    tap((output) => {
-      turnFilter.onOutput(output);
-      capacity.onTurn(output.state);
-      addressBook.onStatus(output.status, findAwaitedVoters(output.state));
-    }),
+    // `scan` takes ownership of `initialState`. All other stages get the state from `output$`.
+    scan<Turn, Output, Previous>(withRecorder(step, recorder), { state: initialState }),
+    tap(shared.onOutput),
     share(),
   );
   const durable$ = output$.pipe(filter(needsSync), groupCommit(log, context), share());
   const activeOutput$ = output$.pipe(filter(createActivityFilter()), share());
   const served = service(peerMessage$, link$, activeOutput$, snapshots);
   const { applied$, serviceInput$, channelSend$ } = served;
-  const changes = deriveChanges(output$, initialStatus);
+  const changes = deriveChanges(output$, initialState.status);
   const snapshotResult$ = snapshots?.run(changes, applied$).pipe(share()) ?? NEVER;
   const snapshotEvent$ = snapshotResult$.pipe(filter((event) => event.kind !== 'retention'));
   const observed = { ...changes, ...inbound, output$, applied$, snapshotEvent$ };
@@ -149,6 +139,37 @@ export function raftLoop(
   // This closes the loop. `batchInputs` defers each input to a later turn, so nothing is reentrant.
   const loop$ = effects$.pipe(effect((input) => feedback$.next(input)));
   return merge(loop$, output$).pipe(untilComplete(serviceInput$));
+}
+
+/** The objects that several stages of `raftLoop` use. */
+type SharedState = {
+  readonly addressBook: AddressBook;
+  readonly turnFilter: TurnFilter;
+  readonly capacity: CapacitySampler;
+  readonly publisher: EventPublisher;
+  readonly pauses: PauseDetector;
+  readonly getStatus: () => RaftStatus;
+  /** Must run before the effects of an output, which feed inputs back and may send to a new member. */
+  readonly onOutput: (output: Output) => void;
+};
+
+function createSharedState(context: RaftContext, initial: RaftState): SharedState {
+  const addressBook = new AddressBook(context, initial.status, findAwaitedVoters(initial));
+  const turnFilter = new TurnFilter(context.clock);
+  const capacity = new CapacitySampler(context, initial);
+  return {
+    addressBook,
+    turnFilter,
+    capacity,
+    publisher: new EventPublisher(context, turnFilter),
+    pauses: new PauseDetector(),
+    getStatus: () => addressBook.status,
+    onOutput(output) {
+      turnFilter.onOutput(output);
+      capacity.onTurn(output.state);
+      addressBook.onStatus(output.status, findAwaitedVoters(output.state));
+    },
+  };
 }
 
 /** A Raft node that applies entries and serves clients in the same thread. */

@@ -126,6 +126,8 @@ export class LmdbTable implements Table {
     const isDescending = order === 'descending';
     const start = (isDescending ? to : from) ?? EMPTY;
     const end = isDescending ? from : to;
+    if (this.#startsWithLongValue(start, isDescending))
+      return scanByKeys(this, [from, to, order], visit);
     let result: boolean | Buffer;
     try {
       if (start.length > 0) this.#verifyNeighbor(start, !isDescending);
@@ -136,6 +138,20 @@ export class LmdbTable implements Table {
     if (typeof result === 'boolean') return result;
     if (isDescending) return scanByKeys(this, [from, result, order], visit);
     return scanByKeys(this, [successorOf(result), to], visit);
+  }
+
+  /**
+   * A cursor copies its first value even if the scan does not reach that row, as when the keys of the
+   * range are all in a memtable.
+   */
+  #startsWithLongValue(start: Uint8Array, isDescending: boolean): boolean {
+    if (!this.databases.hasHeads) return false;
+    try {
+      const [first] = this.#openCursor(start, isDescending);
+      return first !== undefined && this.#verifyFound(first).length > SCANNED_LONG_BYTES_MAX;
+    } catch (error) {
+      throw this.#context.translateError(error);
+    }
   }
 
   /** Returns the result of the scan, or the last visited key if the values are too long. */

@@ -64,7 +64,7 @@ test('a page has the same bytes wherever its rows are stored', async (t) => {
   const machine = enableVersion4(openKvStateMachine(store, LIMITS));
   const plain = enableVersion4(createMemoryStateMachine());
   const [lease] = [machine, plain].map((each) => grantLease(each));
-  const write = fc.tuple(key, fc.constantFrom(null, 0, 1, 40, 40, 4068, 4069, 140_000));
+  const write = fc.tuple(key, fc.constantFrom(null, 0, 1, 40, 40, 4068, 4069, 140_000, 270_000));
   const rounds = fc.sample(fc.tuple(fc.array(write), range), {
     seed: 1,
     numRuns: runLength(80, 1000),

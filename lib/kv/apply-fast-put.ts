@@ -29,7 +29,8 @@ export function readAhead({ state }: KvDatabase, entries: readonly Entry[], firs
     if (!isFastPut) put.keyEnd = 0;
     else KEY_HASHES[count++] = hashKey(run, put.keyStart, put.keyEnd);
   }
-  state.values.prefetch(KEY_HASHES.subarray(0, count));
+  // The cache misses of a single row have nothing to overlap with.
+  if (count > 1) state.values.prefetch(KEY_HASHES.subarray(0, count));
 }
 
 /**

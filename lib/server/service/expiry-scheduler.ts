@@ -88,7 +88,8 @@ export class ExpiryScheduler {
       this.#clockEntryCount = entries;
       this.#onClockEntries(logTime.now);
     }
-    this.#reschedule();
+    // A follower has no timer, and finding the next expiry updates the totals of the queues.
+    if (this.#leaderTerm !== null) this.#reschedule();
   }
 
   stop(): void {

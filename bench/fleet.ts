@@ -4,6 +4,7 @@
  */
 import { join } from 'node:path';
 import { matching } from '../config/values.ts';
+import { RaftmqCluster } from '../lib/cli/bench/cluster.ts';
 import type { Harness } from '../lib/cli/bench/harness.ts';
 import { median, round3 } from '../lib/cli/bench/stats.ts';
 import { createTable } from '../lib/cli/bench/table.ts';
@@ -11,22 +12,24 @@ import { throwConfigError } from '../lib/util/config-errors.ts';
 import { detectEtcdVersion, startEtcd } from './etcd-cluster.ts';
 import { measureFailover } from './fleet-failover.ts';
 import { type FleetCluster, openFleetLoad } from './fleet-load.ts';
+import { measureRollingRestart } from './fleet-restart.ts';
 import { startOtherBuilds } from './other-build.ts';
 import { compareInSlices, runRounds, SLICE_DEFAULTS, SLICE_OPTIONS } from './slices.ts';
 import { runStandalone } from './standalone.ts';
 import { isZooKeeperInstalled, startZooKeeper } from './zookeeper-cluster.ts';
 
 /** `large` comes last, because a member restarts more slowly after it has stored its values. */
-const LOADS = 'put:1x256,put:256,put:16,put:1,txn:256,get:256,failover,large:16';
+const LOADS = 'put:1x256,put:256,put:16,put:1,txn:256,get:256,failover,freeze,restart,large:16';
 const SYSTEMS = 'raftmq,etcd,zookeeper';
-const LOAD_PATTERN = '(?:(?:put|get|txn|large):[1-9]\\d{0,3}(?:x[1-9]\\d{0,3})?|failover)';
+const LOAD_PATTERN =
+  '(?:(?:put|get|txn|large):[1-9]\\d{0,3}(?:x[1-9]\\d{0,3})?|failover|freeze|restart)';
 const SYSTEM_PATTERN = '(?:raftmq|etcd|zookeeper)';
 const RAFTMQ_TARGET = { targetModule: new URL('./zmtp-target.js', import.meta.url).href };
 /** ZooKeeper reaches its full speed only after about twenty seconds of load. */
 const WARM_UP_SLICES = 15;
-/** A failover takes several seconds, because the killed member has to return. */
-const FAILOVER_ROUNDS_MAX = 3;
-const FAILOVER_TABLE = createTable('system', 'gap_ms', 'ratio');
+/** Measuring a gap in writes takes several seconds, because the stopped member has to return. */
+const GAP_ROUNDS_MAX = 3;
+const GAP_TABLE = createTable('system', 'gap_ms', 'max_ms', 'ratio');
 
 const listOf = (pattern: string): RegExp => new RegExp(`^${pattern}(?:,${pattern})*$`);
 
@@ -36,7 +39,7 @@ await runStandalone(
     options: {
       loads: [
         'LIST',
-        `each is OP:CONNECTIONS, OP:CONNECTIONSxOUTSTANDING or failover, and OP is put, get, txn, or large for puts of 100 kB (default: ${LOADS})`,
+        `each is OP:CONNECTIONS, OP:CONNECTIONSxOUTSTANDING, failover, freeze or restart, and OP is put, get, txn, or large for puts of 100 kB (default: ${LOADS})`,
         matching('a list of loads, such as put:16,txn:1x256,failover', listOf(LOAD_PATTERN)),
       ],
       systems: [
@@ -61,7 +64,8 @@ await runStandalone(
       warmUp.close();
     }
     for (const load of loads.split(',')) {
-      if (load === 'failover') await compareFailover(harness, clusters);
+      if (load === 'failover' || load === 'freeze') await compareFailover(harness, clusters, load);
+      else if (load === 'restart') await compareRestart(harness, clusters);
       else await compareLoad(harness, clusters, load);
     }
     return true;
@@ -95,17 +99,36 @@ async function compareLoad(
   for (const contender of contenders) contender.close();
 }
 
-/** Prints the median gaps. `ratio` is each system's gap divided by that of the first. */
-async function compareFailover(harness: Harness, clusters: readonly FleetCluster[]): Promise<void> {
-  harness.printInfo(`\nfailover\n${FAILOVER_TABLE.header}`);
-  const rounds = Math.min(FAILOVER_ROUNDS_MAX, harness.options.rounds);
-  const samples = await runRounds(clusters, rounds, (cluster) =>
-    measureFailover(cluster, cluster.targetModule, harness.options.size),
+function compareFailover(
+  harness: Harness,
+  clusters: readonly FleetCluster[],
+  load: string,
+): Promise<void> {
+  const fault = load === 'freeze' ? 'freeze' : 'kill';
+  return compareGaps(harness, clusters, load, (cluster) =>
+    measureFailover(cluster, cluster.targetModule, harness.options.size, fault),
   );
-  const gaps = samples.map((ofSystem) => round3(median(ofSystem)));
+}
+
+/** The writers use the client library of this build, so other systems take no part. */
+function compareRestart(harness: Harness, all: readonly FleetCluster[]): Promise<void> {
+  const clusters = all.flatMap((cluster) => (cluster instanceof RaftmqCluster ? [cluster] : []));
+  return compareGaps(harness, clusters, 'restart', measureRollingRestart);
+}
+
+/** Prints the median and the longest gap. `ratio` is each system's median divided by that of the first. */
+async function compareGaps<Cluster extends FleetCluster>(
+  harness: Harness,
+  clusters: readonly Cluster[],
+  load: string,
+  measure: (cluster: Cluster) => Promise<number>,
+): Promise<void> {
+  harness.printInfo(`\n${load}\n${GAP_TABLE.header}`);
+  const all = await runRounds(clusters, Math.min(GAP_ROUNDS_MAX, harness.options.rounds), measure);
   for (const [i, { system }] of clusters.entries()) {
-    const [first = 0, gap_ms = 0] = [gaps[0], gaps[i]];
-    const row = { system, gap_ms, ratio: round3(gap_ms / first) };
-    harness.printResult({ load: 'failover', ...row, samples: samples[i] }, FAILOVER_TABLE.row(row));
+    const samples = all[i] ?? [];
+    const [gap_ms, max_ms] = [round3(median(samples)), round3(Math.max(...samples))];
+    const row = { system, gap_ms, max_ms, ratio: round3(gap_ms / median(all[0] ?? [])) };
+    harness.printResult({ load, ...row, samples }, GAP_TABLE.row(row));
   }
 }

@@ -108,3 +108,13 @@ test('bench:heavy measures the wait during a txn', (t) => {
   t.is(status, 0, stderr);
   t.true(JSON.parse(stdout).wait_ms > 0);
 });
+
+for (const load of ['freeze', 'restart']) {
+  test(`bench:fleet measures the gap in writes during a ${load}`, (t) => {
+    const argv = ['--systems', 'raftmq', '--loads', load, '--rounds', '1', '--seconds', '0.1'];
+    const data = temporaryDirectory(t);
+    const { status, stdout, stderr } = runBenchScript('fleet', ...argv, '--json', '--data', data);
+    t.is(status, 0, stderr);
+    t.true(JSON.parse(stdout).gap_ms > 0);
+  });
+}

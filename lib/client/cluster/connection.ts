@@ -4,6 +4,7 @@ import { type DecodedReply, decodeReplies } from '../../protocol/client/request.
 import { decodeRepliesWithRawValues } from '../../protocol/client/stored-value.ts';
 import type { ClientClock } from '../clock.ts';
 import type { NodeSocket, Platform } from '../platform.ts';
+import { countPlaces } from '../requests/send-window.ts';
 import type { ClientDialStrategy } from './auth.ts';
 
 /** The identity of a cluster. `clusterId` is null until the cluster has committed one. */
@@ -124,8 +125,8 @@ export class Connection {
   roundTripMs = 0;
   /** The total size of the unanswered requests sent in this epoch. */
   inflightBytes = 0;
-  /** The number of those that the application made. */
-  inflightCount = 0;
+  /** The places in the send window of those that the application made. */
+  inflightPlaces = 0;
   readonly #strategy: ClientDialStrategy;
   readonly #clock: ClientClock;
   readonly #socket: NodeSocket;
@@ -169,24 +170,26 @@ export class Connection {
    * Removes the requests for one message from `queue`. While an in-flight limit is reached, it
    * returns only those that the library made itself.
    *
-   * @param capacity The most requests that the send window allows.
+   * @param capacity The free places in the send window.
    */
   dequeueBatch<Request extends OutgoingRequest>(queue: Request[], capacity: number): Request[] {
     const batch: Request[] = [];
     let bytes = 0;
     let countedRequests = 0;
+    let places = 0;
     let dequeued = 0;
     for (const request of queue) {
       if (!request.isSettled) {
         const { length } = request.frame;
         const inflight = this.inflightBytes + bytes;
-        if (batch.length >= capacity) break;
+        if (places >= capacity) break;
         if (inflight > 0 && inflight + length > INFLIGHT_BYTES_MAX) break;
         if (countedRequests === BATCH_MAX || (bytes > 0 && bytes + length > BATCH_BYTES_MAX)) break;
         // Writes in multi-request frames do not count toward `BATCH_MAX`.
         if (!this.supportsMultiRequest || isReadOnly(request.spec.op)) countedRequests += 1;
         batch.push(request);
         bytes += length;
+        places += countPlaces(request.spec.op, length);
       }
       dequeued += 1;
     }
@@ -229,7 +232,8 @@ export class Connection {
 
   #countInflight({ frame, spec }: OutgoingRequest, delta: 1 | -1): void {
     this.inflightBytes += delta * frame.length;
-    if (spec.origin === 'application' && !spec.waitMs) this.inflightCount += delta;
+    if (spec.origin === 'application' && !spec.waitMs)
+      this.inflightPlaces += delta * countPlaces(spec.op, frame.length);
   }
 
   /** Disconnects and dials again, for a node that rejects every request on this connection. */
@@ -266,7 +270,7 @@ export class Connection {
     this.supportsMultiRequest = false;
     this.quorumId = null;
     this.inflightBytes = 0;
-    this.inflightCount = 0;
+    this.inflightPlaces = 0;
     // A different process may be listening now, so verify its identity before sending requests.
     this.clusterMatch = null;
     this.statusRetries = 0;

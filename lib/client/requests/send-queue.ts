@@ -136,13 +136,13 @@ export class SendQueue {
       this.#onNoNodeAvailable();
       return false;
     }
-    const capacity = this.window.capacity(connection.inflightCount, this.#clock.now());
+    const capacity = this.window.capacity(connection.inflightPlaces, this.#clock.now());
     const batch = connection.dequeueBatch(this.#queue, capacity);
     if (batch.length === 0) return false;
     this.#isSending = true;
     const quorum = isQuorumReadBatch(batch) ? this.#quorumReads.selectQuorum(connection) : null;
     const sent = connection.send(batch, quorum);
-    this.window.onSent(connection.inflightCount);
+    this.window.onSent(connection.inflightPlaces);
     if (quorum !== null) for (const pending of batch) pending.quorum = quorum;
     quorum?.start();
     const isSent = await sent;

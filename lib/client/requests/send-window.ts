@@ -3,6 +3,17 @@ const SIZE_MIN = 64;
 const LATENCY_PER_TTL = 1 / 8;
 /** After a pause of this length the window starts again, because the next requests may cost more. */
 const IDLE_MS = 100;
+/** The size from which a put takes a whole place in the window. */
+const PUT_BYTES_PER_PLACE = 2048;
+
+/**
+ * Returns the places that a request takes in the window. The cost of a put follows from its size,
+ * whereas any other request may be expensive. A burst of small puts therefore needs only one round
+ * trip, and their prompt replies do not open the window for as many ranges.
+ */
+export function countPlaces(op: string, bytes: number): number {
+  return op === 'put' ? Math.min(1, bytes / PUT_BYTES_PER_PLACE) : 1;
+}
 
 /**
  * Limits the application's requests in flight while the client holds a lease. A renewal overtakes the
@@ -31,21 +42,21 @@ export class SendWindow {
     });
   }
 
-  /** Returns the number of further requests that may be sent now. */
-  capacity(inflightCount: number, nowMs: number): number {
+  /** Returns the number of free places. */
+  capacity(inflightPlaces: number, nowMs: number): number {
     this.#latencyMsMax = Number.POSITIVE_INFINITY;
     for (const [log2, { ttlMs, untilMs }] of this.#held) {
       if (untilMs < nowMs) this.#held.delete(log2);
       else this.#latencyMsMax = Math.min(this.#latencyMsMax, ttlMs * LATENCY_PER_TTL);
     }
     if (this.#held.size === 0) return Number.POSITIVE_INFINITY;
-    if (inflightCount === 0 && nowMs - this.#repliedAtMs > IDLE_MS) this.#size = SIZE_MIN;
-    return this.#size - inflightCount;
+    if (inflightPlaces === 0 && nowMs - this.#repliedAtMs > IDLE_MS) this.#size = SIZE_MIN;
+    return this.#size - inflightPlaces;
   }
 
-  /** Records the number of requests in flight after a send. The window grows only while it is used. */
-  onSent(inflightCount: number): void {
-    this.#sizeMax = this.#held.size === 0 ? SIZE_MIN : Math.max(this.#size, 2 * inflightCount);
+  /** Records the places in use after a send. The window grows only while it is used. */
+  onSent(inflightPlaces: number): void {
+    this.#sizeMax = this.#held.size === 0 ? SIZE_MIN : Math.max(this.#size, 2 * inflightPlaces);
   }
 
   onReply(sentAtMs: number, nowMs: number): void {

@@ -38,6 +38,16 @@ for (const [name, [options, count, value]] of Object.entries(BACKLOGS)) {
   });
 }
 
+test('a lease holds a write back behind large puts, but not behind small ones', async (t) => {
+  const { client, flood } = await startStuck(t);
+  await client.lease(3000);
+  flood(400, 'x'.repeat(100));
+  await client.put('next', 1, { timeoutMs: 30_000 });
+  flood(100, 'x'.repeat(2048));
+  const error = await expectError(t, client.put('late', 1, { timeoutMs: 100 }));
+  t.like(error, { code: 'TIMEOUT', outcome: 'rejected' });
+});
+
 test('a request that times out behind a backlog does not blame the cluster', async (t) => {
   const { client, flood } = await startStuck(t);
   flood(SESSION_WINDOW);

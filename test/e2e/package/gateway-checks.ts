@@ -10,17 +10,42 @@ import { Terminal } from './terminal.ts';
 
 const PAGE = 'docs/http-gateway.md';
 
-export async function checkGatewayCommands({ project, configFlag }: Cluster): Promise<void> {
+/** Runs `task` with a gateway, and a token whose name is also its prefix and its queue. */
+async function withGateway(
+  { project, configFlag }: Cluster,
+  name: string,
+  task: (caller: HttpCaller) => Promise<void>,
+): Promise<void> {
+  const flag = '--tokens tokens.json';
   const token = await project.raftmq(
-    'tokens add reader --tokens readers.json --allow read:a',
+    `tokens add ${name} ${flag} --allow read:${name} manage:${name}`,
     /^\S+\n$/,
   );
-  const gateway = project.start(`gateway --listen 127.0.0.1:0 --tokens readers.json ${configFlag}`);
+  const gateway = project.start(`gateway --listen 127.0.0.1:0 ${flag} ${configFlag}`);
   await gateway.printed(/connected to the cluster/);
   const port = Number(/listening on http:\S+?:(\d+)/.exec(gateway.output)?.[1]);
-  equal((await new HttpCaller(port, token.trim()).ok('get', { key: 'absent' })).found, false);
+  await task(new HttpCaller(port, token.trim()));
   await gateway.stop();
   await gateway.succeeded();
+}
+
+export function checkGatewayCommands(cluster: Cluster): Promise<void> {
+  return withGateway(cluster, 'absent', async (caller) => {
+    equal((await caller.ok('get', { key: 'absent' })).found, false);
+  });
+}
+
+export function checkHttpWorker(cluster: Cluster, python: string, file: string): Promise<void> {
+  return withGateway(cluster, 'http', async (caller) => {
+    const args = [file, `http://127.0.0.1:${caller.port}`, 'http'];
+    const worker = cluster.project.spawn(python, args, {
+      env: { TOKEN: caller.token, no_proxy: '*' },
+    });
+    await caller.ok('queues/http/jobs', { to: 'ada' });
+    await worker.printed(/sending to ada/);
+    await worker.stop();
+    await worker.succeeded();
+  });
 }
 
 /** Types each `sh` block, and waits for the lines of the `text` block that follows it. */

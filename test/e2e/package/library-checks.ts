@@ -6,6 +6,7 @@ import { freeAddress } from '../../../lib/util/free-ports.ts';
 import { expectWriteEvent } from './cli-checks.ts';
 import { allocateMachineAddress, type Cluster } from './cluster.ts';
 import { checkDeclarations } from './declaration-checks.ts';
+import { checkHttpWorker } from './gateway-checks.ts';
 import type { Project } from './project.ts';
 
 const PYTHON = '/usr/bin/python3';
@@ -60,8 +61,10 @@ export async function checkPythonExamples(cluster: Cluster): Promise<void> {
     channel: [cluster.first.client, cluster.first.events],
   };
   for (const name of listNames(folder, '.py')) {
-    const args = [join(folder, `${name}.py`), ...(argsByName[name] ?? [])];
-    match(await cluster.project.spawn(PYTHON, args, { env }).succeeded(), /\w/);
+    const file = join(folder, `${name}.py`);
+    const args = [file, ...(argsByName[name] ?? [])];
+    if (name === 'http_worker') await checkHttpWorker(cluster, PYTHON, file);
+    else match(await cluster.project.spawn(PYTHON, args, { env }).succeeded(), /\w/);
   }
 }
 

@@ -18,6 +18,7 @@ import {
   readTokenFile,
   type TokenRecord,
 } from '../../gateway/access/token-file.ts';
+import { syncDirectory } from '../../storage/fs/node-disk.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 
 const LOCK_WAIT_MS = 5000;
@@ -41,7 +42,7 @@ export async function editTokens(file: string, edit: Edit): Promise<void> {
       rmSync(lockPath, { force: true });
       throw error;
     }
-    syncDirectory(dirname(path));
+    await syncDirectory(dirname(path));
   } catch (error) {
     if (error instanceof Error && 'syscall' in error)
       throwConfigError(
@@ -76,16 +77,6 @@ function writeEdited(fd: number, path: string, edit: Edit): void {
       fchownSync(fd, previous.uid, previous.gid);
       fchmodSync(fd, previous.mode);
     }
-    fsyncSync(fd);
-  } finally {
-    closeSync(fd);
-  }
-}
-
-function syncDirectory(path: string): void {
-  if (process.platform === 'win32') return;
-  const fd = openSync(path, 'r');
-  try {
     fsyncSync(fd);
   } finally {
     closeSync(fd);

@@ -75,7 +75,7 @@ export function readOnlyDisk(path: string): Disk {
  * replaces `FileHandle` with a class that cannot sync.
  */
 export async function syncDirectory(path: string): Promise<void> {
-  // Windows cannot sync a directory. No node runs there, so this concerns only backup files.
+  // Windows cannot sync a directory. No node runs there, so this concerns only backups and tokens.
   if (process.platform === 'win32') return;
   const fd = await retryOnFdLimit('open', path, () => openFd(path, 'r', FILE_MODE));
   try {

@@ -1,4 +1,4 @@
-/** What the nodes of a machine tell each other about their code and their state (docs/internals/peer-protocol.md). */
+/** The reports on code and state that the nodes of a machine exchange (docs/internals/peer-protocol.md). */
 import { isUint } from '../protocol/codec.ts';
 import { isObject } from '../protocol/msgpack/decode.ts';
 import type { MachineReport } from '../protocol/peer/node-report.ts';

@@ -2,11 +2,11 @@
 import { describeSettings } from '../../dist/config/descriptions.js';
 import { METRICS } from '../../dist/lib/util/metrics.js';
 
-function formatPage(title, introduction, columns, rows) {
+function formatPage(title, summary, columns, rows) {
   const formatRow = (cells) => `| ${cells.join(' | ')} |`;
   const table = [columns, columns.map(() => '---'), ...rows].map(formatRow).join('\n');
   const notice = '<!-- Generated from the source by `npm run docs:api`. Do not edit. -->';
-  return `${notice}\n\n# ${title}\n\n${introduction}\n\n${table}\n`;
+  return `${notice}\n\n# ${title}\n\n${summary}\n\n${table}\n`;
 }
 
 function formatSettings() {

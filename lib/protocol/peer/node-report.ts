@@ -1,4 +1,4 @@
-/** What a node tells its peers about its disk, its health and its machine (docs/internals/peer-protocol.md). */
+/** A node's report to its peers on its disk, its health and its machine (docs/internals/peer-protocol.md). */
 import type { Index } from '../../raft/types.ts';
 import * as is from '../codec.ts';
 

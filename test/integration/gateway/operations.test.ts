@@ -194,7 +194,7 @@ test('no write ignores Idempotency-Key', async (t) => {
   t.like(await root.ok('get', { key: 'a' }, options), { found: false });
 });
 
-test('a request without its lease is told to pass a string', async (t) => {
+test('the error for a missing lease asks for a string', async (t) => {
   const { root } = await startGateway(t);
   t.regex((await root.call('queue.take', { queue: 'q' })).json.message, /pass the string/);
   t.regex((await root.call('lease.keep', { lease: null })).json.message, /pass the string/);

@@ -32,7 +32,7 @@ export function buildElectionDiagram(
   previous: Leadership | null,
 ) {
   const { node, term, from: electedAt, gapMs } = leadership;
-  const firstRequest = [...(model.nodes.get(node)?.letters.values() ?? [])].find(
+  const firstRequest = [...(model.nodes.get(node)?.messages.values() ?? [])].find(
     ([, direction, , kind, messageTerm]) => {
       return direction === 'to' && messageTerm === term && kind !== 'Heartbeat';
     },
@@ -44,7 +44,7 @@ export function buildElectionDiagram(
   const to = electedAt + MARGIN_AFTER_MS;
   const ids = model.memberNodes.map(({ id }) => id);
   const messages = new Map(
-    ids.map((id) => [id, [...(model.nodes.get(id)?.letters.values() ?? [])]]),
+    ids.map((id) => [id, [...(model.nodes.get(id)?.messages.values() ?? [])]]),
   );
   const offsets = estimateClockOffsets(
     leadership.node,

@@ -83,8 +83,8 @@ export class DashboardModel {
       id,
       report: null,
       lastReportAt: Number.NEGATIVE_INFINITY,
-      happenings: new Map(),
-      letters: new Map(),
+      events: new Map(),
+      messages: new Map(),
       rates: new Rates(),
     };
     this.nodes.set(id, node);

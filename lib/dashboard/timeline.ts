@@ -40,7 +40,7 @@ const CORRELATION_WINDOW_MS = 5000;
 /** Merges the log events of all nodes into leaderships, outages and a newest-first event list. */
 export function buildTimeline(model: DashboardModel) {
   const events = [...model.nodes.values()]
-    .flatMap(({ id, happenings: logEvents }) => {
+    .flatMap(({ id, events: logEvents }) => {
       return [...logEvents.values()].map(([, at, level, event, fields]): NodeEvent => {
         return { node: id, at, level, event, fields };
       });
@@ -114,7 +114,7 @@ function findLastHeartbeat(
   previous: Leadership,
   before: number,
 ): number | null {
-  const messages = [...(model.nodes.get(observer)?.letters.values() ?? [])];
+  const messages = [...(model.nodes.get(observer)?.messages.values() ?? [])];
   const isHeartbeat = ([at, direction, peer, kind, term]: TracedMessage): boolean => {
     const isFromPreviousTerm = kind === 'Heartbeat' && term === previous.term && at <= before;
     return (
@@ -143,7 +143,7 @@ function explainEnd(
   const windowStart = Math.max(from, (until ?? from) - CORRELATION_WINDOW_MS);
   const isNear = (at: number): boolean => at > windowStart && at <= windowEnd;
   const near = events.filter(({ at }) => isNear(at));
-  const messages = [...(model.nodes.get(node)?.letters.values() ?? [])];
+  const messages = [...(model.nodes.get(node)?.messages.values() ?? [])];
   const sentTimeoutNow = messages.some(([at, direction, , kind]) => {
     return kind === 'TimeoutNow' && direction === 'to' && isNear(at);
   });

@@ -69,8 +69,8 @@ export type TimelineUpdate = {
 
 /** The events and messages received from one node, deduplicated. */
 export type NodeTimeline = {
-  readonly happenings: Map<number, LogEvent>;
-  readonly letters: Map<string, TracedMessage>;
+  readonly events: Map<number, LogEvent>;
+  readonly messages: Map<string, TracedMessage>;
 };
 
 /** Merges an update into a timeline, keeping the newest `itemsMax` events and `itemsMax` messages. */
@@ -79,10 +79,10 @@ export function addToTimeline(
   { happenings, letters }: TimelineUpdate,
   itemsMax: number,
 ): void {
-  for (const event of happenings) timeline.happenings.set(event[0], event);
-  for (const message of letters) timeline.letters.set(message.join(), message);
-  evictOldest(timeline.happenings, itemsMax);
-  evictOldest(timeline.letters, itemsMax);
+  for (const event of happenings) timeline.events.set(event[0], event);
+  for (const message of letters) timeline.messages.set(message.join(), message);
+  evictOldest(timeline.events, itemsMax);
+  evictOldest(timeline.messages, itemsMax);
 }
 
 function evictOldest(entries: Map<unknown, unknown>, itemsMax: number): void {

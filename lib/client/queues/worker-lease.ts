@@ -42,7 +42,7 @@ export class WorkerLease {
     onAbort(signal, () => {
       for (const job of [...this.#jobs]) job.abort('lost', signal.reason);
       if (this.#isRevoked) return;
-      // The application may never settle an aborted job, which would keep this object for good.
+      // The application may never settle an aborted job, which would keep this object forever.
       this.#cancelTimer = environment.clock.after(Math.min(ttlMs, TIMER_MS_MAX), () =>
         this.revoke(),
       );

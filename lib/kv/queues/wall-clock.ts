@@ -17,7 +17,7 @@ export type WallDeadline = {
 };
 
 /**
- * Makes downtime count toward delays. Log time stands still while the cluster is down, so from
+ * Makes downtime count toward delays. Log time stops while the cluster is down, so from
  * cluster version 6 a delayed job also has a deadline on the wall clock, and the earlier one releases it.
  *
  *     wallDeadline    u48 epoch ms    u48 ID of the last job of the run    ─►  u48 queue ID

@@ -1,3 +1,4 @@
+import { HEARTBEAT_LINK, PEER_LINK } from '../env/connections.ts';
 import type { SimNode } from '../env/node.ts';
 import { applyFirewallRule } from '../faults/firewall.ts';
 import { type FirewallRule, generateFirewallRule } from '../faults/firewall-rules.ts';
@@ -76,11 +77,11 @@ export async function sendUnansweredPreVotes(cluster: HealedCluster, prng: Prng)
   if (others.length === 0) return;
   const unblocks = [
     ...voters.flatMap(({ id }) => [
-      connections.find('mail', leader.id, id),
-      connections.find('beats', leader.id, id),
+      connections.find(PEER_LINK, leader.id, id),
+      connections.find(HEARTBEAT_LINK, leader.id, id),
       connections.find('pings', id, leader.id),
     ]),
-    ...others.map(({ id }) => connections.find('mail', id, sender.id)),
+    ...others.map(({ id }) => connections.find(PEER_LINK, id, sender.id)),
   ].map((connection) => connection?.block('blackhole'));
   const hasCampaigned = (): boolean => others.some(({ state }) => state?.role.name !== 'follower');
   const limitMs = cluster.electionTimeouts(1) / (1 - drift) + 4 * (disk.syncMs + loopMs);

@@ -6,6 +6,11 @@ import { derivePrng, type Prng } from '../prng.ts';
 
 export type SimLink = readonly [SimAddress, SimAddress];
 
+// The name of a connection seeds its random numbers. With other names, a seed that a user has
+// saved would produce a different run.
+export const PEER_LINK = 'mail';
+export const HEARTBEAT_LINK = 'beats';
+
 /**
  * @param onRead is called when the receiver reads the message. Until then it occupies the queue.
  */

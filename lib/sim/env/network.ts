@@ -7,7 +7,7 @@ import { HEARTBEAT_QUEUE_MAX } from '../../transport/receive.ts';
 import type { SimAddress } from '../identity.ts';
 import type { NetworkPlan } from '../plan.ts';
 import type { Prng } from '../prng.ts';
-import { type SimConnection, SimConnections } from './connections.ts';
+import { HEARTBEAT_LINK, PEER_LINK, type SimConnection, SimConnections } from './connections.ts';
 import type { SimHost } from './host.ts';
 import { readOpcode } from './opcode.ts';
 import { SimPingLink } from './pings.ts';
@@ -63,8 +63,8 @@ export class SimNetwork {
       this.#host(a).run(() => this.#sockets.get(a)?.onConnectionChange(b, up));
     };
     // The connection names are seed labels, so changing them would change every run.
-    this.connections.add('mail', a, b, onStateChange);
-    this.connections.add('beats', a, b);
+    this.connections.add(PEER_LINK, a, b, onStateChange);
+    this.connections.add(HEARTBEAT_LINK, a, b);
     new SimPingLink(this.connections, a, this.#host(b), (up) => {
       this.#host(a).run(() => this.#sockets.get(a)?.onConnectionChange(b, up, 'pings'));
     });
@@ -152,7 +152,7 @@ export class SimNetwork {
       this.#sim.trace('onSend', from, to, sent);
       this.#sim.checker.forNode(from)?.checkSend(to, sent);
     });
-    const link = this.connections.find('mail', from, to);
+    const link = this.connections.find(PEER_LINK, from, to);
     if (!link?.isUp || link.unread >= this.#plan.messagesMax) return false;
     const { prng } = link;
     const frames = sent as readonly Buffer[];
@@ -209,7 +209,7 @@ export class SimNetwork {
   publishRole(from: NodeId, topic: string, body: Uint8Array): void {
     const frames = [Buffer.from(topic), body as Buffer];
     for (const [to, sockets] of this.#sockets) {
-      const link = this.connections.find('beats', from, to);
+      const link = this.connections.find(HEARTBEAT_LINK, from, to);
       if (!link?.isUp || !sockets.isSubscribedTo(from)) continue;
       if (this.#shouldInject(link.prng, 'beats')) continue;
       link.send(this.#delay(link), (onRead) => {
@@ -224,7 +224,7 @@ export class SimNetwork {
     const { faults } = this.#sim;
     const frames = [Buffer.from(topic), body as Buffer];
     for (const to of this.#hosts.keys()) {
-      const link = this.connections.find('beats', from, to);
+      const link = this.connections.find(HEARTBEAT_LINK, from, to);
       if (!link?.isUp || !this.#sockets.get(to)?.isSubscribedTo(from)) continue;
       this.#sim.trace('onSend', from, to, frames);
       const isBlackholed = this.#plan.parts.deaf > 0 && from === 1 && to === 2;

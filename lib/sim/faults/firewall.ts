@@ -1,5 +1,5 @@
 import type { NodeId } from '../../raft/types.ts';
-import type { SimConnections } from '../env/connections.ts';
+import { HEARTBEAT_LINK, PEER_LINK, type SimConnections } from '../env/connections.ts';
 import type { FirewallRule } from './firewall-rules.ts';
 
 /** Applies a rule between node `id` and `peers`. Returns a function that removes the rule. */
@@ -13,9 +13,9 @@ export function applyFirewallRule(
     const [dialer, listener] = direction === 'outgoing' ? [id, peer] : [peer, id];
     // Peer messages flow toward the listener, and published heartbeats toward the dialer.
     return [
-      port === 'events' ? undefined : connections.find('mail', dialer, listener),
+      port === 'events' ? undefined : connections.find(PEER_LINK, dialer, listener),
       port === 'events' ? undefined : connections.find('pings', dialer, listener),
-      port === 'peer' ? undefined : connections.find('beats', listener, dialer),
+      port === 'peer' ? undefined : connections.find(HEARTBEAT_LINK, listener, dialer),
     ];
   });
   const unblocks = selected.map((connection) => connection?.block(mode));

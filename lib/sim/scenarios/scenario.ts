@@ -1,5 +1,6 @@
 import type { NodeId } from '../../raft/types.ts';
 import { HealedCluster } from '../checkers/healed-cluster.ts';
+import { HEARTBEAT_LINK, PEER_LINK } from '../env/connections.ts';
 import type { Plan } from '../plan.ts';
 import { runPlan } from '../run-seed.ts';
 import type { SystemUnderTest } from '../system-under-test.ts';
@@ -58,7 +59,7 @@ export function silence(
   { sim }: ScriptedCluster,
   from: NodeId,
   to: NodeId,
-  names: readonly string[] = ['mail', 'beats'],
+  names: readonly string[] = [PEER_LINK, HEARTBEAT_LINK],
 ): () => void {
   const { connections } = sim.network;
   const unblocks = names.map((name) => connections.find(name, from, to)?.block('blackhole'));

@@ -15,7 +15,7 @@ export type Bounds = {
   /** The number of duplicated messages. */
   readonly duplicates: number;
   /** The number of delivered heartbeats. */
-  readonly beats: number;
+  readonly heartbeats: number;
   /** The number of times that a leader steps down because of check-quorum. */
   readonly resignations: number;
   /** The number of times that a disk fills up, so that its node holds entries until it has room. */
@@ -34,7 +34,7 @@ export const BOUNDS: Bounds = {
   crashes: 1,
   drops: 0,
   duplicates: 0,
-  beats: 0,
+  heartbeats: 0,
   resignations: 0,
   fills: 0,
 };

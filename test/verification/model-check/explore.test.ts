@@ -22,7 +22,7 @@ const EXHAUSTIVE_CASES: readonly (readonly [string, Partial<Bounds>, committed: 
   ['two values in flight together', { nodes: 2, values: 2, duplicates: 1, drops: 1 }, 3],
   ['one proposed value', { values: 1 }, 2],
   ['one election and one crash per node', { crashes: 1 }, 1],
-  ['a heartbeat, a lost message and a step-down', { beats: 1, drops: 1, resignations: 1 }, 1],
+  ['a heartbeat, a lost message and a step-down', { heartbeats: 1, drops: 1, resignations: 1 }, 1],
   ['a full disk across two terms', { nodes: 2, terms: 2, values: 1, fills: 1, resignations: 1 }, 3],
   ['a duplicated message', { duplicates: 1 }, 1],
 ];

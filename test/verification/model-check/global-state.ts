@@ -17,7 +17,7 @@ import { applyAction, type NodeAction } from './node-transitions.ts';
 export type GlobalState = readonly number[];
 
 /** The events that are bounded for the cluster as a whole. */
-const BUDGETS = ['values', 'drops', 'duplicates', 'beats', 'resignations', 'fills'] as const;
+const BUDGETS = ['values', 'drops', 'duplicates', 'heartbeats', 'resignations', 'fills'] as const;
 type Budget = (typeof BUDGETS)[number];
 
 /** The budget that each kind of action consumes, if any. */
@@ -119,7 +119,7 @@ export class StateSpace {
         node: to - 1,
         action,
         consumed: action,
-        budget: isHeartbeat ? 'beats' : undefined,
+        budget: isHeartbeat ? 'heartbeats' : undefined,
       });
       if (!isHeartbeat && this.#hasBudget(state, 'duplicates'))
         steps.push({ node: to - 1, action, budget: 'duplicates' });
@@ -158,7 +158,7 @@ export class StateSpace {
     if (role.name === 'leader') {
       const value = this.#spent(state, 'values') + 1;
       if (this.#hasBudget(state, 'values')) actions.push({ kind: 'propose', value });
-      if (this.#hasBudget(state, 'beats')) actions.push({ kind: 'heartbeat' });
+      if (this.#hasBudget(state, 'heartbeats')) actions.push({ kind: 'heartbeat' });
       if (this.#hasBudget(state, 'resignations')) actions.push({ kind: 'stepDown' });
     } else if (hard.term < terms) actions.push({ kind: 'campaign' });
     if (crashes >= crashesMax) return actions;
@@ -188,7 +188,7 @@ export class StateSpace {
     if (transition.next !== before)
       next[this.#historyOffset] = this.#checkSafety(next, before, transition.next);
     for (const message of transition.envelopes) this.#send(next, message);
-    const isOutOfHeartbeats = budget === 'beats' && !this.#hasBudget(next, 'beats');
+    const isOutOfHeartbeats = budget === 'heartbeats' && !this.#hasBudget(next, 'heartbeats');
     return isOutOfHeartbeats
       ? next.filter((id, position) => position < this.#messagesOffset || !this.#isHeartbeat(id))
       : next;
@@ -200,7 +200,7 @@ export class StateSpace {
 
   #send(state: number[], message: number): void {
     const isNew = (): boolean =>
-      this.#hasBudget(state, 'beats') && !state.includes(message, this.#messagesOffset);
+      this.#hasBudget(state, 'heartbeats') && !state.includes(message, this.#messagesOffset);
     if (this.#isHeartbeat(message) && !isNew()) return;
     let position = state.length;
     while (position > this.#messagesOffset && (state[position - 1] as number) > message)

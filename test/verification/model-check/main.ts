@@ -19,7 +19,7 @@ const NUMERIC_OPTIONS: Readonly<Record<string, readonly [fallback: number, max: 
   crashes: [BOUNDS.crashes, 15],
   drops: [BOUNDS.drops, 15],
   duplicates: [BOUNDS.duplicates, 15],
-  beats: [BOUNDS.beats, 15],
+  heartbeats: [BOUNDS.heartbeats, 15],
   resignations: [BOUNDS.resignations, 15],
   fills: [BOUNDS.fills, 15],
   states: [1_000_000, 16_000_000],

@@ -15,7 +15,7 @@ const SPACES: readonly Bounds[] = [
   { ...BOUNDS, crashes: 0, disks: ['1'] },
   { ...BOUNDS, crashes: 0, disks: ['1', '2'], terms: 4 },
   { ...BOUNDS, crashes: 0, values: 0, disks: ['1 1 1', '2', '2'], terms: 4 },
-  { ...BOUNDS, terms: 3, drops: 1, duplicates: 1, beats: 1, resignations: 1 },
+  { ...BOUNDS, terms: 3, drops: 1, duplicates: 1, heartbeats: 1, resignations: 1 },
 ];
 
 /** Runs the model checker, which explores all event orders within small bounds, breadth first. */

@@ -120,7 +120,7 @@ class RandomLog {
   #advanceClock(): Proposal {
     const [random, known] = [this.#random, this.#known];
     if (random.happens(0.08)) {
-      // Log time stands still during an outage.
+      // Log time stops during an outage.
       known.wallMs += 2 * HOUR_MS;
       return { kind: 'clock', ms: 0, wallMs: known.wallMs };
     }

@@ -41,7 +41,7 @@ export class CapacitySampler {
     return inputs === turn.inputs ? turn : { now: turn.now, inputs };
   };
 
-  /** Tells the space manager, which may run in another thread, what the core is waiting for. */
+  /** Reports what the core is waiting for to the space manager, which may run in another thread. */
   onTurn(state: RaftState): void {
     this.#state = state;
     const awaitedEntry = awaitedBytes(state);

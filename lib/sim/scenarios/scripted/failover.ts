@@ -1,5 +1,6 @@
 import type { Millis, NodeId } from '../../../raft/types.ts';
 import { sendUnansweredPreVotes } from '../../checkers/link-failures.ts';
+import { HEARTBEAT_LINK, PEER_LINK } from '../../env/connections.ts';
 import { derivePrng } from '../../prng.ts';
 import { Violation } from '../../violation.ts';
 import type { ScriptedCluster } from '../cluster.ts';
@@ -142,10 +143,10 @@ export const FAILOVER_SCENARIOS: Readonly<Record<string, Scenario>> = {
     const { cluster, leader, followers } = await start(3, seed);
     const [first, second] = followers as [NodeId, NodeId];
     // The second follower cannot campaign, because it knows that it lacks a committed entry.
-    silence(cluster, leader, second, ['mail']);
+    silence(cluster, leader, second, [PEER_LINK]);
     await cluster.replicate(2);
     await cluster.run(RANK_MS);
-    cluster.sim.network.connections.find('mail', first, leader)?.break();
+    cluster.sim.network.connections.find(PEER_LINK, first, leader)?.break();
     await cluster.run(RANK_MS);
     await checkFailover(cluster, leader, HEARTBEAT_MS + RANK_MS);
   },
@@ -174,7 +175,7 @@ export const FAILOVER_SCENARIOS: Readonly<Record<string, Scenario>> = {
     const { cluster, leader, followers } = await start(5, seed);
     const [oldVoters, newVoters] = [followers.slice(0, 2), followers.slice(2)];
     await changeVotes(cluster, leader, toChanges('demote', newVoters));
-    for (const id of newVoters) silence(cluster, leader, id, ['beats']);
+    for (const id of newVoters) silence(cluster, leader, id, [HEARTBEAT_LINK]);
     await acquireLease(cluster, leader);
     const changes = [...toChanges('promote', newVoters), ...toChanges('demote', oldVoters)];
     await changeVotes(cluster, leader, changes);
@@ -205,7 +206,7 @@ export const FAILOVER_SCENARIOS: Readonly<Record<string, Scenario>> = {
     const { cluster, leader, followers } = await start(3, seed);
     const [first, second] = followers as [NodeId, NodeId];
     await checkLeaderStays(cluster, leader, async () => {
-      cluster.sim.network.connections.find('mail', first, leader)?.block('reject');
+      cluster.sim.network.connections.find(PEER_LINK, first, leader)?.block('reject');
       await cluster.run(ELECTION_MS);
       reset(cluster, leader, [second]);
       await cluster.run(ELECTION_MS);
@@ -248,7 +249,7 @@ export const FAILOVER_SCENARIOS: Readonly<Record<string, Scenario>> = {
     await acquireLease(cluster, leader);
     await cluster.replicate(2);
     // The new process learns of the leader from entries alone, which grant no lease.
-    silence(cluster, leader, granting, ['beats']);
+    silence(cluster, leader, granting, [HEARTBEAT_LINK]);
     cluster.restart(granting);
     await cluster.run(2 * RECONNECT_MS);
     cluster.send(leader, cluster.command());

@@ -1,6 +1,6 @@
 import type { NodeId } from '../../../raft/types.ts';
 import { blockLeaderConnections } from '../../checkers/link-failures.ts';
-import type { SimConnection } from '../../env/connections.ts';
+import { PEER_LINK, type SimConnection } from '../../env/connections.ts';
 import { applyFirewallRule } from '../../faults/firewall.ts';
 import { FIREWALL_RULES } from '../../faults/firewall-rules.ts';
 import { derivePrng } from '../../prng.ts';
@@ -8,7 +8,7 @@ import { ELECTION_MS_MAX, type ScriptedCluster } from '../cluster.ts';
 import { checkLeaderStays, expect, type Scenario, startCluster } from '../scenario.ts';
 
 function linksFrom({ sim }: ScriptedCluster, from: NodeId, peers: readonly NodeId[]) {
-  return peers.map((to) => sim.network.connections.find('mail', from, to) as SimConnection);
+  return peers.map((to) => sim.network.connections.find(PEER_LINK, from, to) as SimConnection);
 }
 
 function hasGivenUp(cluster: ScriptedCluster, leader: NodeId, ids: readonly NodeId[]): boolean {

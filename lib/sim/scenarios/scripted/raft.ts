@@ -1,4 +1,5 @@
 import type { NodeId } from '../../../raft/types.ts';
+import { PEER_LINK } from '../../env/connections.ts';
 import { MembershipOperator } from '../../faults/membership-changes.ts';
 import { ELECTION_MS, ELECTION_MS_MAX, ScriptedCluster } from '../cluster.ts';
 import { expect, isolate, type Scenario, silence, startCluster } from '../scenario.ts';
@@ -38,7 +39,7 @@ export const RAFT_SCENARIOS: Readonly<Record<string, Scenario>> = {
   async 'a deposed leader commits none of its own tail, and reverts its configuration'(seed) {
     const { cluster, healed, leader } = await startCluster(3, seed);
     const { heal, successor } = await divergeLeader(cluster, leader);
-    const resume = silence(cluster, successor, leader, ['mail']);
+    const resume = silence(cluster, successor, leader, [PEER_LINK]);
     heal();
     await cluster.run(ELECTION_MS);
     resume();
@@ -102,7 +103,9 @@ export const RAFT_SCENARIOS: Readonly<Record<string, Scenario>> = {
     cluster.sim.clients.sendAndForget(leader, 'transfer', { to: target });
     await cluster.waitFor(() => cluster.term(target) > term, 'the target starts an election');
     const { connections } = cluster.sim.network;
-    const unblocks = cluster.ids.map((id) => connections.find('mail', target, id)?.block('reject'));
+    const unblocks = cluster.ids.map((id) =>
+      connections.find(PEER_LINK, target, id)?.block('reject'),
+    );
     await cluster.run(ELECTION_MS / 2);
     for (const unblock of unblocks) unblock?.();
     await healed.waitForConvergence();
@@ -110,7 +113,7 @@ export const RAFT_SCENARIOS: Readonly<Record<string, Scenario>> = {
 
   async 'a leader asks again for an acknowledgement that was lost'(seed) {
     const { cluster, healed, leader, followers } = await startCluster(3, seed);
-    const link = cluster.sim.network.connections.find('mail', followers[0] as NodeId, leader);
+    const link = cluster.sim.network.connections.find(PEER_LINK, followers[0] as NodeId, leader);
     const unblock = link?.block('reject');
     await cluster.replicate(3);
     unblock?.();

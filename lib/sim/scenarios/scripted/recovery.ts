@@ -1,4 +1,5 @@
 import type { NodeId } from '../../../raft/types.ts';
+import { PEER_LINK } from '../../env/connections.ts';
 import { ELECTION_MS, ELECTION_MS_MAX } from '../cluster.ts';
 import { checkHistory, isolate, type Scenario, startCluster } from '../scenario.ts';
 
@@ -34,7 +35,7 @@ export const RECOVERY_SCENARIOS: Readonly<Record<string, Scenario>> = {
     cluster.crash(follower);
     for (let i = 0; i < 10; i += 1) await cluster.replicate(2, LARGE_PUT);
     await cluster.run(ELECTION_MS);
-    Object.assign(network.connections.find('mail', leader, follower) ?? {}, { bytesPerMs: 100 });
+    Object.assign(network.connections.find(PEER_LINK, leader, follower) ?? {}, { bytesPerMs: 100 });
     cluster.start(follower);
     await cluster.waitFor(() => checker.coverage.snapshotSent > 0, 'the transfer starts');
     await cluster.run(ELECTION_MS / 4);

@@ -1,4 +1,5 @@
 import { RESERVE_FILE } from '../../../storage/wal/segment.ts';
+import { PEER_LINK } from '../../env/connections.ts';
 import type { SizedDisk } from '../../env/sized-disk.ts';
 import { createMember, SPARES } from '../../identity.ts';
 import { derivePrng } from '../../prng.ts';
@@ -46,7 +47,7 @@ export const SPACE_SCENARIOS: Readonly<Record<string, Scenario>> = {
     learner.start();
     clients.sendAndForget(1, 'defrag', {});
     await cluster.run(1000);
-    Object.assign(network.connections.find('mail', 1, learner.id) ?? {}, { bytesPerMs: 2 });
+    Object.assign(network.connections.find(PEER_LINK, 1, learner.id) ?? {}, { bytesPerMs: 2 });
     const node = { ...createMember(learner.id), incarnation: learner.incarnation };
     clients.sendAndForget(1, 'member.add', { node, learner: true });
     await cluster.run(1000);

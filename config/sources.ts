@@ -85,6 +85,12 @@ export function addEnvironment(provider: Provider): readonly SettingError[] {
   return validator.errors;
 }
 
+/** Returns true if the environment has a variable for this setting, in any case. */
+export function hasVariable(path: string): boolean {
+  const variable = variableName(path).toUpperCase();
+  return Object.keys(process.env).some((name) => name.toUpperCase() === variable);
+}
+
 function isSettingVariable(name: string, value: string): boolean {
   if (!name.toUpperCase().startsWith(VARIABLE_PREFIX)) return false;
   return !CLI_VARIABLES.includes(name) && !SERVICE_VARIABLE.test(`${name}=${value}`);

@@ -2,6 +2,7 @@ import { parseArgs } from 'node:util';
 import { isPipe, readConfigFile } from '../../config/file.ts';
 import { loadConfig } from '../../config/load.ts';
 import { type Config, PATHS, valueAt } from '../../config/schema.ts';
+import { hasVariable } from '../../config/sources.ts';
 import { describeCharacter, findStrayCharacter, REPLACEMENT } from '../util/characters.ts';
 import { throwConfigError } from '../util/config-errors.ts';
 import { plural } from '../util/plural.ts';
@@ -197,10 +198,9 @@ export function isConfigured(
   { settings, configFile }: ParsedArgs,
   path: 'nodes' | 'cluster',
 ): boolean {
-  const variable = `RAFTMQ_${path}`.toUpperCase();
   return (
     path in settings ||
-    Object.keys(process.env).some((name) => name.toUpperCase() === variable) ||
+    hasVariable(path) ||
     (configFile !== null && path in readConfigFile(configFile))
   );
 }

@@ -1,6 +1,7 @@
 import { accessSync, constants } from 'node:fs';
 import { join } from 'node:path';
 import type { Config } from '../../config/schema.ts';
+import { hasVariable } from '../../config/sources.ts';
 import { type ClientOptions, checkEndpoints, type LocalOptions } from '../client/options.ts';
 import { isTimeout, TIMEOUT_RANGE } from '../client/request.ts';
 import { throwConfigError } from '../util/config-errors.ts';
@@ -117,7 +118,7 @@ export function resolveCredentials(args: ParsedArgs, hasNodes = hasEndpoints(arg
     return nodeCredentials(resolveConfig(args));
   }
   // The configuration then provides only keys, so it need not be valid.
-  if (args.configFile === null && !process.env['RAFTMQ_ACCESS__KEYS']) return {};
+  if (args.configFile === null && !hasVariable('access.keys')) return {};
   const config = resolveConfigOrNull(args);
   return config ? nodeCredentials(config) : {};
 }

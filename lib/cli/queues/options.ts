@@ -51,7 +51,7 @@ export const PUBLISH_OPTIONS = {
   priority: ['N', 'from 0 to 9; higher goes first (default: 0)', rangeOf(PUBLISH.priority)],
   'max-attempts': [
     'N',
-    'the number of deliveries after which a job is a dead letter (default: that of QUEUE)',
+    'the number of failed attempts after which a job is a dead letter (default: that of QUEUE)',
     rangeOf(SETTINGS.maxAttempts),
   ],
   key: ['KEY', 'with VALUE, add no job while a ready, delayed or running one has KEY'],
@@ -137,7 +137,7 @@ export const QUEUES_OPTIONS = {
   delete: [null, 'remove QUEUE with all its jobs, settings and --once keys'],
   'max-attempts': [
     'N',
-    'set the number of deliveries after which a job of QUEUE is a dead letter',
+    'set the number of failed attempts after which a job of QUEUE is a dead letter',
     rangeOf(SETTINGS.maxAttempts),
   ],
   'max-bytes': [

@@ -17,7 +17,10 @@ export type PublishOptions = RequestOptions & {
    * @default 0
    */
   readonly priority?: number | undefined;
-  /** While a ready or delayed job has this key, the publish adds no job, and returns that job's ID. */
+  /**
+   * While a ready or delayed job has this key, the publish adds no job, and returns that job's ID.
+   * A job gives up the key when it first starts, and a retry does not take it back.
+   */
   readonly unique?: string | undefined;
   /**
    * While a ready, delayed or running job has this key, the publish adds no job, and returns that job's
@@ -133,7 +136,7 @@ export type Job<Value = unknown> = {
 /** The settings of a queue, which all clients share. */
 export type QueueSettings = {
   /**
-   * The number of deliveries after which a job becomes a dead letter.
+   * The number of failed attempts after which a job becomes a dead letter.
    * @default 5
    */
   readonly maxAttempts: number;

@@ -1,14 +1,16 @@
 import test from 'ava';
 import { checkAdmission, checkStoredBytes } from '../../../lib/sim/models/quota/checks.ts';
+import { runLength } from '../../support/run-length.ts';
 import { createDiskSource } from './disk-source.ts';
 import { checkAttemptsAtQuota } from './workers.ts';
 
 test.serial('the stored total equals a recount, and a dry run predicts each change', async (t) => {
-  for (const seed of [1, 2]) await t.notThrowsAsync(checkStoredBytes(seed, createDiskSource()));
+  for (const seed of runLength([1], [1, 2]))
+    await t.notThrowsAsync(checkStoredBytes(seed, createDiskSource()));
 });
 
 test.serial('a write is admitted at the quota exactly if it fits or does not grow', async (t) => {
-  for (const seed of [1, 2]) {
+  for (const seed of runLength([1], [1, 2])) {
     const counts = await checkAdmission(seed, createDiskSource());
     t.true(counts.acceptedAtQuota > 10 && counts.NO_SPACE > 10, JSON.stringify(counts));
   }

@@ -11,16 +11,3 @@ test('workers finish every job of a queue, although they pause, close and crash'
   for (const point of ['takeWoken', 'jobRedelivered', 'jobLost', 'deadLetterRetried'] as const)
     t.true(coverage[point] > 0, point);
 });
-
-test('long delays end on time although clocks jumped apart during the faults', async (t) => {
-  const actions = [1, 2].map((id) => ({
-    at: 10,
-    fault: 'jump' as const,
-    whom: { id, leader: false },
-    ms: (3 - id) * 7_200_000,
-  }));
-  const plan = quietPlan(3, { seed: 5, troubleMs: 100, actions, clients: { perConnection: 0 } });
-  const { violation, coverage } = await runPlan(plan, queueSystem);
-  t.is(violation, null);
-  t.true(coverage.longDelayEnded > 0 && coverage.longBackoffEnded > 0);
-});

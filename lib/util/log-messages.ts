@@ -92,7 +92,7 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
   'thread.blocked':
     "the application's event loop, which also runs this node, was blocked or paused for " +
     '{blockedMs} ms, which delays requests, and long blocks cause elections with raft.election = [{now}]; move long tasks to ' +
-    'a worker thread, or set raft.election = [{election}] on all nodes',
+    'a worker thread, give the process more CPU time, or set raft.election = [{election}] on all nodes',
 
   // Raft
   role: {

@@ -132,12 +132,14 @@ export class Contender {
   async #wait(): Promise<Holding | null> {
     const { clock, stalls } = this.#context;
     const { signal } = this.#ended;
-    const stall = stalls.track('wait', `the wait for ${this.#spec.prefix}`);
-    const retries = (reason: unknown): boolean => {
+    const tracked = stalls.track('wait', `the wait for ${this.#spec.prefix}`);
+    let cause: unknown;
+    const retries = (error: unknown): boolean => {
       signal.throwIfAborted();
-      this.#recover(reason);
+      cause = this.#recover(error);
       return true;
     };
+    const stall = { onProgress: tracked.onProgress, onFailure: () => tracked.onFailure(cause) };
     return await retry(clock, { stall, signal, retries }, async (onProgress) => {
       for (;;) {
         const { predecessor, at } = await (this.#entry?.findPosition() ??
@@ -179,8 +181,11 @@ export class Contender {
     return entry;
   }
 
-  /** Prepares the next attempt of a waiter after an error, or throws if there is to be none. */
-  #recover(error: unknown): void {
+  /**
+   * Prepares the next attempt of a waiter after an error, or throws if there is to be none.
+   * @returns The cause of the error, which is the end of the lease if that has aborted a request.
+   */
+  #recover(error: unknown): unknown {
     const leaseSignal = this.#entry?.lease.signal;
     const reason: unknown = leaseSignal?.aborted ? leaseSignal.reason : error;
     if (!this.#spec.retries(reason, this.#hasJoined)) throw reason;
@@ -189,6 +194,7 @@ export class Contender {
     if (this.#lostLeases === LOST_LEASES_MAX) throw ttlTooShort(this.#spec.op, this.#spec.ttlMs);
     // A waiter keeps its place unless its key is gone or was not created with certainty.
     if (hasCode(reason, 'LEASE_EXPIRED') || this.#entry?.fence === 0) this.#discardEntry(reason);
+    return reason;
   }
 
   /** Runs the `holding` state, until the lock is lost or released. */

@@ -7,7 +7,7 @@ import { Election } from '../../../lib/client/recipes/election.ts';
 import type { RecipeRequests } from '../../../lib/client/recipes/environment.ts';
 import { HeldLeases } from '../../../lib/client/recipes/held-leases.ts';
 import { WaitQueue } from '../../../lib/client/recipes/wait-queue.ts';
-import type { Arguments, Result } from '../../../lib/client/request.ts';
+import type { Arguments, RequestOptions, Result } from '../../../lib/client/request.ts';
 import { StallReporter } from '../../../lib/client/stalls.ts';
 import { isReadOnly } from '../../../lib/protocol/client/operations.ts';
 import { makeEntry } from '../../../lib/raft/log/entry.ts';
@@ -32,6 +32,8 @@ export class MemoryCluster {
   work = 0;
   /** The probability that a request, or else its reply, is lost. 1 is an outage. */
   lossRate = 0;
+  /** These operations get no reply, and fail when their signal aborts. */
+  readonly unanswered = new Set<string>();
   readonly #machine = createMemoryStateMachine({ ...LIMITS, leases: 10_000 });
   readonly #isOld: boolean;
   readonly #watchers = new Map<() => void, string>();
@@ -79,7 +81,8 @@ export class MemoryCluster {
   }
 
   connect() {
-    const request = (op: string, args: Arguments) => this.#send(op, args) as Promise<never>;
+    const request = (op: string, args: Arguments, options?: RequestOptions) =>
+      this.#send(op, args, options?.signal) as Promise<never>;
     const client: RecipeRequests = {
       request,
       grantLease: (ttl) => request('lease.grant', { ttl }),
@@ -99,7 +102,11 @@ export class MemoryCluster {
     };
   }
 
-  async #send(op: string, args: Arguments): Promise<Result> {
+  async #send(op: string, args: Arguments, signal?: AbortSignal): Promise<Result> {
+    if (this.unanswered.has(op)) {
+      await new Promise((resolve) => signal?.addEventListener('abort', resolve));
+      throw new RaftmqError(op, clientErrorReply('ABORTED', 'aborted by its signal'));
+    }
     for (let delay = this.prng.integer(0, 8); delay > 0; delay -= 1) await null;
     const lost = (): Error => new RaftmqError(op, clientErrorReply('TIMEOUT', 'lost', 'unknown'));
     if (this.prng.happens(this.lossRate)) throw lost();

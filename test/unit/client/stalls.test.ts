@@ -50,3 +50,18 @@ test('a waiter, an observer, a registration and a release each report an outage'
     'the wait for locks/wanted/',
   ]);
 });
+
+test('a waiter reports the end of its lease, and not the request that this aborted', async (t) => {
+  const cluster = new MemoryCluster();
+  cluster.unanswered.add('put').add('lease.keep');
+  cluster
+    .connect()
+    .locks()
+    .acquire(null, { ttlMs: 4000 })
+    .catch(() => {});
+  await cluster.run(10_000);
+  t.regex(
+    cluster.warnings.join('\n'),
+    /^the wait for locks.* could not be renewed .*LEASE_EXPIRED.*$/,
+  );
+});

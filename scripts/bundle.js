@@ -174,13 +174,8 @@ function warnAboutBundler({ message }) {
   return null;
 }
 
-export async function bundle() {
-  const modules = readModules();
-  // Browsers load the dashboard's modules one by one, and cannot run the rest of a chunk.
-  const dashboard = [...modules.keys()].filter((path) => path.startsWith('lib/dashboard/'));
-  const fixed = findImported(modules, [...FIXED, ...dashboard]);
-  const bundler = await import('rolldown').catch(warnAboutBundler);
-  const files = bundler ? await generateFiles(bundler, modules, fixed) : new Map();
+/** Writes `files`, and the output of tsc for each module that they do not replace. */
+function writeBuild(modules, files) {
   for (const [path, code] of modules) {
     if (!files.has(path)) files.set(path, code).set(`${path}.map`, read(`unbundled/${path}.map`));
   }
@@ -188,4 +183,19 @@ export async function bundle() {
   for (const name of existsSync('dist/chunks') ? readdirSync('dist/chunks') : []) {
     if (!files.has(`chunks/${name}`)) rmSync(join('dist/chunks', name));
   }
+}
+
+export async function bundle() {
+  const modules = readModules();
+  // Browsers load the dashboard's modules one by one, and cannot run the rest of a chunk.
+  const dashboard = [...modules.keys()].filter((path) => path.startsWith('lib/dashboard/'));
+  const fixed = findImported(modules, [...FIXED, ...dashboard]);
+  const bundler = await import('rolldown').catch(warnAboutBundler);
+  writeBuild(modules, bundler ? await generateFiles(bundler, modules, fixed) : new Map());
+}
+
+/** Restores the output of tsc, so that a recompiled module takes effect without a new bundle. */
+export function unbundle() {
+  const isBundled = existsSync('dist/chunks') && readdirSync('dist/chunks').length > 0;
+  if (isBundled) writeBuild(readModules(), new Map());
 }

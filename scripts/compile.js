@@ -1,5 +1,6 @@
 /**
  * Compiles the project incrementally, and bundles the product's modules in place (see bundle.js).
+ * With `--unbundled`, it removes the bundle instead, which is quicker.
  *
  * An incremental `tsc -b` on its own would replace only the changed modules, and leave their old
  * code in the bundle. This script therefore keeps tsc's record of earlier builds under another name.
@@ -7,7 +8,7 @@
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, renameSync } from 'node:fs';
-import { bundle } from './bundle.js';
+import { bundle, unbundle } from './bundle.js';
 
 const PLAIN_RECORD = 'dist/.tsbuildinfo';
 const OWN_RECORD = 'dist/.bundled.tsbuildinfo';
@@ -19,4 +20,5 @@ if (existsSync(PLAIN_RECORD)) renameSync(PLAIN_RECORD, OWN_RECORD);
 const statuses = [tsc(`-p . --tsBuildInfoFile ${OWN_RECORD}`), tsc('-b lib/dashboard')];
 process.exitCode = Math.max(...statuses);
 // tsc writes its output despite type errors, so the bundle must follow it in that case too.
-await bundle();
+if (process.argv.includes('--unbundled')) unbundle();
+else await bundle();

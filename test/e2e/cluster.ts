@@ -1,4 +1,4 @@
-import { type ChildProcess, spawn } from 'node:child_process';
+import { type ChildProcess, type SpawnOptions, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -9,11 +9,12 @@ import type { Config } from '../../config/schema.ts';
 import { type Client, type ClientOptions, connect } from '../../lib/client/client.ts';
 import { type LocalAddress as Address, freeAddress } from '../../lib/util/free-ports.ts';
 import { until } from '../support/wait.ts';
+import type { Network } from './conditions/network.ts';
+import { SlowProcess } from './conditions/slow-process.ts';
 import { EventWaiter } from './events.ts';
 import { WriteTracker } from './write-tracker.ts';
 
 const MAIN = fileURLToPath(new URL('../../lib/cli/main.js', import.meta.url));
-const HOST = '127.0.0.1';
 /** Timeouts that only a hang exceeds. */
 const START_MS = 60_000;
 const EXIT_MS = 60_000;
@@ -32,8 +33,10 @@ export type ClusterOptions = {
   readonly deferStart?: boolean;
   /** The path of the main.js that nodes run initially. Defaults to this build. */
   readonly binary?: string;
-  /** The host of the peer and event endpoints, if a proxy listens there. Nodes bind 127.0.0.1. */
-  readonly proxyHost?: string | undefined;
+  /** Carries the traffic of the nodes and their clients. It is closed with the cluster. */
+  readonly network?: Network;
+  /** Enables `slow`. */
+  readonly canSlowDown?: boolean;
   /** Replaces `events` and `leader`, whose subscription to every change is costly under load. */
   readonly observer?: NodeObserver;
 };
@@ -67,6 +70,8 @@ export class TestCluster {
   readonly #binaries = new Map<number, string>();
   readonly #stopSignals = new WeakMap<ChildProcess, NodeJS.Signals>();
   readonly #observer: NodeObserver | undefined;
+  readonly #slowProcesses = new Map<number, SlowProcess>();
+  #network: Network | undefined;
   #binary = MAIN;
   /** Resolves once the nodes that `start` has started are running. */
   #initialStart: Promise<unknown> = Promise.resolve();
@@ -85,24 +90,31 @@ export class TestCluster {
     settings = {},
     deferStart = false,
     binary = MAIN,
-    proxyHost,
+    network,
+    canSlowDown = false,
     observer,
   }: ClusterOptions): Promise<TestCluster> {
     const directory = await mkdtemp(join(tmpdir(), 'raftmq-e2e-'));
     const addresses: Address[] = [];
-    for (let id = 1; id <= nodes + reserve; id++)
-      addresses.push(behindProxy(await freeAddress(id), proxyHost));
+    for (let id = 1; id <= nodes + reserve; id++) {
+      const address = await freeAddress(id);
+      addresses.push(network ? await network.addNode(address) : address);
+    }
     const config = {
       cluster: 'e2e',
       data: join(directory, 'data'),
       wal: { segmentBytes: 4 << 20 },
-      ...(proxyHost && { listen: { host: HOST } }),
+      ...network?.settings,
       ...settings,
       nodes: addresses.slice(0, nodes),
     };
     await writeFile(join(directory, 'config.json'), JSON.stringify(config));
     const cluster = new TestCluster(directory, addresses, observer);
     cluster.#binary = binary;
+    cluster.#network = network;
+    for (const id of canSlowDown ? cluster.ids : []) {
+      cluster.#slowProcesses.set(id, new SlowProcess(join(directory, `slow-${id}`)));
+    }
     if (!deferStart) for (const { id } of addresses.slice(0, nodes)) cluster.boot(id);
     cluster.#initialStart = Promise.all([...cluster.#children.values()].map(untilRunning));
     return cluster;
@@ -119,6 +131,13 @@ export class TestCluster {
   /** Sets the binary that node `id` runs from its next start. Defaults to this build. */
   setBinary(id: number, binary = MAIN): void {
     this.#binaries.set(id, binary);
+  }
+
+  /** Returns the controls for the syncs and the event loop of node `id`. */
+  slow(id: number): SlowProcess {
+    const slow = this.#slowProcesses.get(id);
+    if (!slow) throw new Error(`cannot slow down node ${id}; start it with canSlowDown`);
+    return slow;
   }
 
   /** Starts node `id`, which must not be running. */
@@ -216,8 +235,12 @@ export class TestCluster {
     const binary = this.#binaries.get(id) ?? this.#binary;
     const runtime = ['--runtime', String(RUNTIMES[id % 2])];
     const args = [binary, 'node', '--id', String(id), ...runtime, ...config, ...options];
+    const env = this.#slowProcesses.get(id)?.env;
     // The IPC channel makes the node stop when this process exits for any reason.
-    const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'pipe', 'ipc'] });
+    const how: SpawnOptions = { env, stdio: ['ignore', 'pipe', 'pipe', 'ipc'] };
+    const child =
+      this.#network?.spawn(id, [process.execPath, ...args], how) ??
+      spawn(process.execPath, args, how);
     this.#running.set(child, id);
     child.once('exit', () => this.#running.delete(child));
     for (const stream of [child.stdout, child.stderr]) {
@@ -341,6 +364,7 @@ export class TestCluster {
     }
     await this.killAll();
     this.events.close();
+    await this.#network?.close();
     await rm(this.directory, { recursive: true, force: true });
   }
 }
@@ -352,15 +376,6 @@ function untilRunning(child: ChildProcess): Promise<unknown> {
     child.once('exit', resolve);
     setTimeout(resolve, START_MS).unref();
   });
-}
-
-function behindProxy(address: Address, proxyHost = HOST): Address {
-  const { peer, events } = address;
-  return {
-    ...address,
-    peer: peer.replace(HOST, proxyHost),
-    events: events.replace(HOST, proxyHost),
-  };
 }
 
 /** Starts a cluster that is closed when the test or test file finishes. */

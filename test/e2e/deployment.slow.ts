@@ -1,22 +1,9 @@
-import { once } from 'node:events';
-import { createServer, connect as dialTcp } from 'node:net';
-import test, { type ExecutionContext } from 'ava';
+import test from 'ava';
 import { freePorts } from '../../lib/util/free-ports.ts';
 import { raftmq } from '../integration/cli/process.ts';
 import { serialTestWithSecondLoopback } from '../support/second-loopback.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
-
-/** Forwards a port of 127.0.0.1 to `host`, like NAT or `ssh -L`. */
-async function forward(t: ExecutionContext, port: number, host: string, targetPort = port) {
-  const server = createServer((incoming) => {
-    const outgoing = dialTcp(targetPort, host);
-    incoming.pipe(outgoing).pipe(incoming);
-    incoming.on('error', () => outgoing.destroy());
-    outgoing.on('error', () => incoming.destroy());
-  });
-  t.teardown(() => server.close());
-  await once(server.listen(port, '127.0.0.1'), 'listening');
-}
+import { ProxyNetwork } from './conditions/proxy-network.ts';
 
 function describeNode(id: number, [peer, client, events, http]: readonly number[]) {
   const at = (port?: number): string => `tcp://127.0.0.1:${port}`;
@@ -30,8 +17,12 @@ serialTestWithSecondLoopback(
     const ports = await freePorts(8);
     const nodes = [describeNode(1, ports), describeNode(2, ports.slice(4))];
     const settings = ['--data', temporaryDirectory(t), '--nodes', JSON.stringify(nodes)];
-    // The forwarders occupy the advertised addresses, so a node that bound one would fail.
-    for (const port of ports) await forward(t, port, '127.0.0.2');
+    const proxy = new ProxyNetwork();
+    t.teardown(() => proxy.close());
+    // The proxy occupies the advertised addresses, so a node that bound one would fail.
+    for (const port of ports) {
+      await proxy.forward(`tcp://127.0.0.1:${port}`, `tcp://127.0.0.2:${port}`);
+    }
     for (const [i, runtime] of ['async', 'threaded'].entries()) {
       const options = ['--runtime', runtime, '--listen.host', '127.0.0.2'];
       raftmq(t, 'node', '--id', `${i + 1}`, ...options, ...settings);

@@ -3,12 +3,13 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import type { Client } from '../../../lib/client/client.ts';
+import { freePorts } from '../../../lib/util/free-ports.ts';
 import { outcomeOf, untilCounts } from '../../integration/queues/queue-fixture.ts';
 import { fileContext } from '../../support/file-context.ts';
 import { eventually } from '../../support/wait.ts';
 import { retryUntilDone, type TestCluster, testCluster } from '../cluster.ts';
+import { ProxyNetwork } from '../conditions/proxy-network.ts';
 import { jobValues, Ledger } from './ledger.ts';
-import { startReplyDropper } from './reply-dropper.ts';
 
 const TIMEOUT_MS = 60_000;
 
@@ -77,13 +78,19 @@ test.serial('waiting workers continue after a failover, a pause and a restart', 
 
 test.serial('a take and an ack survive a leader that dies before it replies', async (t) => {
   const { cluster, client, ledger } = await setUp(t, 'replies');
-  const proxy = await startReplyDropper(t, cluster.address((await cluster.leader()).leader).client);
-  const own = cluster.connect({
-    endpoints: [proxy.endpoint],
-    follow: false,
-    timeoutMs: TIMEOUT_MS,
-  });
-  const failOver = async () => proxy.switchTo(cluster.address(await replaceLeader(cluster)).client);
+  const proxy = new ProxyNetwork();
+  t.teardown(() => proxy.close());
+  const endpoint = `tcp://127.0.0.1:${await freePorts(1)}`;
+  await proxy.forward(endpoint, cluster.address((await cluster.leader()).leader).client);
+  const own = cluster.connect({ endpoints: [endpoint], follow: false, timeoutMs: TIMEOUT_MS });
+  let restoreReplies: () => Promise<void>;
+  const dropReplies = async () => {
+    restoreReplies = await proxy.impair({ host: 1, only: 'sent', outage: 'cut' });
+  };
+  const failOver = async () => {
+    await proxy.forward(endpoint, cluster.address(await replaceLeader(cluster)).client);
+    await restoreReplies();
+  };
   const { lease } = await client.grantLease(600_000);
   const jobs = own.queue<string>(ledger.queue.name).jobs({ ttlMs: 600_000 });
   await eventually(async () => (await own.listLeases()).some((other) => other.lease > lease));
@@ -91,7 +98,7 @@ test.serial('a take and an ack survive a leader that dies before it replies', as
   const takeRaw = () => client.request('queue.take', { queue: 'raw', lease, serial: 1 });
   const taken = await takeRaw();
 
-  proxy.dropReplies();
+  await dropReplies();
   await ledger.publishAll(['first', 'second']);
   await untilCounts(ledger.queue, { running: 1 });
   await failOver();
@@ -101,7 +108,7 @@ test.serial('a take and an ack survive a leader that dies before it replies', as
   t.like(await ledger.queue.info(), { ready: 1, running: 1 });
   t.like(await takeRaw(), { claim: taken['claim'], jobs: taken['jobs'] });
 
-  proxy.dropReplies();
+  await dropReplies();
   const then = [{ op: 'increment', key: 'count' }] as const;
   const acknowledged = job.ack({ then });
   ledger.finish(job);

@@ -1,7 +1,7 @@
 import { readdirSync } from 'node:fs';
 import type { Prng } from '../../../lib/sim/prng.ts';
+import type { Network } from '../conditions/network.ts';
 import type { Hosts } from './hosts/hosts.ts';
-import type { Links } from './links.ts';
 import type { Load } from './load.ts';
 import type { JobCounts } from './queues/job-counts.ts';
 import type { Report } from './report.ts';
@@ -18,7 +18,7 @@ export type Soak = {
   /** The cluster of applications that call `startNode`, or null if the build cannot run it. */
   readonly hosts: Hosts | null;
   /** The connections between the nodes of `kv`. */
-  readonly links: Links;
+  readonly links: Network;
   /** The path of the `raftmq` command that is tested. */
   readonly binary: string;
   /** The cluster version of `kv`. */

@@ -9,10 +9,10 @@ import { fileURLToPath } from 'node:url';
 import { derivePrng } from '../../../lib/sim/prng.ts';
 import { until } from '../../support/wait.ts';
 import { retryUntilDone } from '../cluster.ts';
+import { ProxyNetwork } from '../conditions/proxy-network.ts';
 import { type Audit, type Fault, importAll, type Soak, type Workload } from './context.ts';
 import { exitWithUsage, findBinary, Harness, parseFlags, parsePositive } from './harness.ts';
 import { startHosts } from './hosts/hosts.ts';
-import { Links, PROXY_HOST } from './links.ts';
 import { Load } from './load.ts';
 import { Nemesis } from './nemesis.ts';
 import { INITIAL_MEMBERS, Phases } from './phases.ts';
@@ -66,9 +66,9 @@ async function startClusters(harness: Harness): Promise<Soak> {
     recoveryTimeoutMs,
   };
   process.env['SOAK_BINARY'] = binary;
-  const kv = await harness.createCluster({ name: 'kv', binary, proxyHost: PROXY_HOST, ...shape });
+  const links = new ProxyNetwork(['peer', 'events']);
+  const kv = await harness.createCluster({ name: 'kv', binary, network: links, ...shape });
   const machine = await harness.createCluster({ name: 'machine', binary: LEDGER_NODE, ...shape });
-  const links = await Links.open(kv.nodes);
   const targets = { kv: await startTarget(kv), machine: await startTarget(machine) };
   const isThisBuild = flags.build === THIS_BUILD;
   const hosts = await startHosts(harness, { binary, isThisBuild, nodes: shape.nodes, seed });

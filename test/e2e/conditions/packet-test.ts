@@ -1,0 +1,44 @@
+import { execFile, spawnSync } from 'node:child_process';
+import { fileURLToPath } from 'node:url';
+import test, { type ExecutionContext } from 'ava';
+import { testIf } from '../../support/prerequisite.ts';
+import { isIsolated, isolate, PacketNetwork } from './packet-network.ts';
+
+const AVA = fileURLToPath(new URL('../../../../node_modules/.bin/ava', import.meta.url));
+
+function canIsolate(): boolean {
+  const [program, ...args] = isolate(['sh', '-c', 'perl -e 1 <> /dev/net/tun']);
+  return spawnSync(program, args).status === 0;
+}
+
+export const testWithNamespaces = testIf(
+  isIsolated() || canIsolate(),
+  'root on Linux, /dev/net/tun, util-linux, iproute2 and Perl',
+  { isSerial: true },
+);
+
+/**
+ * Declares a test that gets a `PacketNetwork`. A running process cannot enter a namespace, so the test
+ * runs in a second ava process. Its temporary files are in memory, and end with the namespace.
+ */
+export function packetTest(
+  title: string,
+  run: (t: ExecutionContext, network: PacketNetwork) => Promise<void>,
+): void {
+  testWithNamespaces(title, async (t) => {
+    if (isIsolated()) {
+      const network = await PacketNetwork.open();
+      t.teardown(() => network.close());
+      return await run(t, network);
+    }
+    const file = fileURLToPath(test.meta.file);
+    const [program, ...args] = isolate([process.execPath, AVA, file, '--match', title]);
+    const env = { ...process.env, TMPDIR: '/dev/shm' };
+    const { error, output } = await new Promise<{ error: unknown; output: string }>((resolve) => {
+      execFile(program, args, { env }, (error, out, err) => resolve({ error, output: out + err }));
+    });
+    for (const [, line] of output.matchAll(/ℹ (.*)/g)) t.log(line);
+    // The prefix keeps .ci/run from counting the test twice.
+    t.true(error === null, output.replace(/^/gm, '| '));
+  });
+}

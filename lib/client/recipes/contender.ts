@@ -141,6 +141,7 @@ export class Contender {
     };
     const stall = { onProgress: tracked.onProgress, onFailure: () => tracked.onFailure(cause) };
     return await retry(clock, { stall, signal, retries }, async (onProgress) => {
+      if (this.#entry?.lease.signal.aborted) await this.#resume(this.#entry);
       for (;;) {
         const { predecessor, at } = await (this.#entry?.findPosition() ??
           this.#spec.limitJoin(() => this.#join()));
@@ -173,6 +174,19 @@ export class Contender {
     return await entry.findPosition();
   }
 
+  /**
+   * Keeps the place of a waiter whose renewal was late, if the cluster still has its lease. There is
+   * one attempt, because a waiter that gets no replies would otherwise block the queue forever.
+   */
+  async #resume(entry: QueueEntry): Promise<void> {
+    try {
+      entry.lease = await entry.lease.resume(this.#ended.signal);
+    } catch (reason) {
+      this.#discardEntry(reason);
+    }
+    if (this.#state !== 'waiting') entry.lease.abandon(this.#ended.signal.reason);
+  }
+
   /** Returns the current entry. Throws if the contender has ended or the lease may have expired. */
   #liveEntry(): QueueEntry {
     this.#ended.signal.throwIfAborted();
@@ -192,8 +206,12 @@ export class Contender {
     this.#lostLeases =
       hasCode(reason, 'LEASE_EXPIRED') && !isTransient(error) ? this.#lostLeases + 1 : 0;
     if (this.#lostLeases === LOST_LEASES_MAX) throw ttlTooShort(this.#spec.op, this.#spec.ttlMs);
-    // A waiter keeps its place unless its key is gone or was not created with certainty.
-    if (hasCode(reason, 'LEASE_EXPIRED') || this.#entry?.fence === 0) this.#discardEntry(reason);
+    // A waiter keeps its place unless its key is gone or was not created with certainty. If its lease
+    // runs out twice in a row, it is too slow to take its turn, and lets the others pass.
+    const mustRejoin = leaseSignal?.aborted
+      ? this.#lostLeases > 1
+      : hasCode(error, 'LEASE_EXPIRED');
+    if (mustRejoin || this.#entry?.fence === 0) this.#discardEntry(reason);
     return reason;
   }
 

@@ -146,6 +146,16 @@ export class KeepAliveLease {
   }
 
   /**
+   * Renews a lease whose `signal` has aborted, and returns a new object that keeps it alive.
+   * @internal
+   */
+  async resume(signal: AbortSignal): Promise<KeepAliveLease> {
+    const stopwatch = new Stopwatch(this.#clock);
+    await this.#client.renewLease(this.id, { timeoutMs: this.#timeoutMs, signal });
+    return new KeepAliveLease(this.#client, this.id, this.#ttlMs, stopwatch, this.#clock);
+  }
+
+  /**
    * Starts a renewal if its timer is late, because the event loop is blocked. It does so even after
    * `signal` has aborted, because the replies to earlier renewals may only be unread.
    * @returns whether it has started one.

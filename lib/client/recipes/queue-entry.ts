@@ -39,7 +39,8 @@ const SAMPLE_SIZE = 16;
  */
 export class QueueEntry {
   readonly key: string;
-  readonly lease: KeepAliveLease;
+  /** A waiter replaces this object when it resumes the lease. The ID never changes. */
+  lease: KeepAliveLease;
   /** The revision that created the key. */
   fence = 0;
   /** The latest known revision of the key. */

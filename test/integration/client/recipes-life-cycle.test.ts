@@ -1,5 +1,7 @@
 import test, { type ExecutionContext } from 'ava';
+import { sleep } from '../../../lib/client/clock.ts';
 import type { Lock } from '../../../lib/client/recipes/lock.ts';
+import { clientError } from '../../../lib/client/request.ts';
 import { MemoryCluster, track } from '../../unit/client/recipes-fixture.ts';
 
 const TTL = { ttlMs: 600 };
@@ -49,6 +51,45 @@ test('a waiter rejoins the queue after an outage, and a canceled one leaves it',
     [patient.value?.key],
   );
 });
+
+/** Queues two waiters behind a holder. From then on, `onReply` handles the replies to the first. */
+async function queueSlowWaiter(cluster: MemoryCluster, onReply: (op: string) => Promise<void>) {
+  const holder = await cluster.connect().locks().acquire(null, TTL);
+  let isQueued = false;
+  const client = cluster.connect(async (op) => (isQueued ? onReply(op) : undefined));
+  const slow = track(client.locks().acquire(null, TTL));
+  await cluster.run();
+  const next = track(cluster.connect().locks().acquire(null, TTL));
+  await cluster.run();
+  isQueued = true;
+  return { holder, slow, next };
+}
+
+test('a waiter keeps its place when renewals are late but its lease has not ended', async (t) => {
+  const cluster = new MemoryCluster();
+  let renewals = 0;
+  const { holder, slow, next } = await queueSlowWaiter(cluster, async (op) => {
+    if (op === 'lease.keep' && [1, 4, 7].includes(++renewals)) await sleep(cluster.clock, 500);
+  });
+  await cluster.run(4000);
+  await holder.release();
+  await cluster.run(2000);
+  t.deepEqual([slow.value?.state, slow.value?.fence, next], ['holding', holder.fence + 1, {}]);
+});
+
+for (const replies of ['late', 'lost']) {
+  test(`a waiter whose replies are always ${replies} lets the next one pass`, async (t) => {
+    const cluster = new MemoryCluster();
+    const { holder, slow, next } = await queueSlowWaiter(cluster, async (op) => {
+      await sleep(cluster.clock, 450);
+      if (replies === 'lost') throw clientError(op, 'TIMEOUT', 'the reply was lost');
+    });
+    await cluster.run(500);
+    await holder.release();
+    await cluster.run(3 * TTL.ttlMs);
+    t.deepEqual([slow, next.value?.state], [{}, 'holding']);
+  });
+}
 
 test('tryLock returns null and leaves no key when the lock is taken', async (t) => {
   const cluster = new MemoryCluster();

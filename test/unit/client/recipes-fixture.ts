@@ -80,9 +80,12 @@ export class MemoryCluster {
     }
   }
 
-  connect() {
-    const request = (op: string, args: Arguments, options?: RequestOptions) =>
-      this.#send(op, args, options?.signal) as Promise<never>;
+  /** @param onReply Can delay or fail the replies to this client. */
+  connect(onReply?: (op: string) => Promise<void>) {
+    const request = (op: string, args: Arguments, options?: RequestOptions) => {
+      const reply = this.#send(op, args, options?.signal) as Promise<never>;
+      return onReply ? reply.finally(() => onReply(op)) : reply;
+    };
     const client: RecipeRequests = {
       request,
       grantLease: (ttl) => request('lease.grant', { ttl }),

@@ -3,12 +3,14 @@ import test from 'ava';
 import { clientError } from '../../../lib/client/request.ts';
 import type { KvRequest, Operation, ReplyFields } from '../../../lib/sim/history/operation.ts';
 import { Prng } from '../../../lib/sim/prng.ts';
+import { computeCapacity } from './capacity.ts';
 import { checkLevels, checkMemoryGrowth } from './checks/levels.ts';
 import { LockHolders } from './checks/lock-holders.ts';
 import { checkElection, checkExit, checkLogEntry, parseLogLine } from './checks/logs.ts';
 import { checkRegisters } from './checks/registers.ts';
 import { findDifference } from './checks/replicas.ts';
 import { Sequence } from './checks/sequence.ts';
+import { Starvation } from './checks/starvation.ts';
 import { parseCpuTicks, subtractTicks } from './cpu-ticks.ts';
 import { Load, settleAll } from './load.ts';
 import { Requests } from './requests.ts';
@@ -205,6 +207,24 @@ test('a failed request is a finding unless an outage is expected and explains it
   load.toleratesOutages = false;
   await load.run('calm', () => fail('TIMEOUT'));
   t.deepEqual(checks, ['bug', 'calm requests']);
+});
+
+test('a client starves if its own steps keep failing, whatever the others achieve', (t) => {
+  const starvation = new Starvation();
+  const [unlucky, other] = [{ name: 'locks' }, { name: 'locks' }];
+  for (const client of [unlucky, other]) t.is(starvation.onFailure(client, 0, 10_000), null);
+  starvation.onSuccess(other);
+  t.is(starvation.onFailure(other, 11_000, 21_000), null);
+  t.is(
+    starvation.onFailure(unlucky, 11_000, 21_000),
+    'a client of "locks" completed no step in 21 s',
+  );
+});
+
+test('the capacity is the completed load, extrapolated to a computer without idle time', (t) => {
+  const capacity = (completed: number, idle: number) =>
+    computeCapacity(completed, { total: 100, idle, steal: 0 });
+  t.deepEqual([capacity(0.4, 0), capacity(1, 75), capacity(0.5, 75)], [0.4, 4, 2]);
 });
 
 test('the longest event loop delay counts only the delays since the previous reading', (t) => {

@@ -23,7 +23,7 @@ export type Soak = {
   readonly binary: string;
   /** The cluster version of `kv`. */
   readonly clusterVersion: number;
-  /** False if the computer may be too busy for any limit on time. */
+  /** False if the computer may be too busy for any limit on time, even at half its capacity. */
   readonly checksTiming: boolean;
 };
 
@@ -47,6 +47,8 @@ export type Fault = {
   readonly lane: 'processes' | 'links' | 'members' | 'operations' | 'clients' | 'hosts';
   /** Makes the other lanes wait, for a fault that aims at a window which they would close. */
   readonly isExclusive?: boolean;
+  /** Makes the fault take effect in a timed phase too, because it has a limit on time. */
+  readonly isTimed?: boolean;
   /** Skips the fault if the build has no `shared` option. */
   readonly needsSharedNodes?: boolean;
   /** The log events that this fault may cause as warnings, besides those of any outage. */

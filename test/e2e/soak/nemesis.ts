@@ -46,6 +46,8 @@ export class Nemesis {
   readonly #seed: number;
   readonly #lanes: readonly Lane[];
   readonly #attempts = new Map<string, number>();
+  /** The faults that have taken effect with all their checks. */
+  readonly #checked = new Set<string>();
   /** The start time of each fault in progress. */
   readonly #active = new Map<Fault, number>();
   #hasExclusive = false;
@@ -84,7 +86,7 @@ export class Nemesis {
   }
 
   async #ensureInjected(fault: Fault): Promise<void> {
-    for (let attempt = 0; this.counts.get(fault.name) === 0; attempt++) {
+    for (let attempt = 0; !this.#checked.has(fault.name); attempt++) {
       if (attempt === FINAL_ATTEMPTS) {
         return this.#soak.report.fail('harness', `the fault "${fault.name}" never took effect`);
       }
@@ -107,7 +109,7 @@ export class Nemesis {
     while (isExclusive && this.#active.size > 0) await sleep(POLL_INTERVAL_MS);
     const attempt = (this.#attempts.get(name) ?? 0) + 1;
     this.#attempts.set(name, attempt);
-    const { report } = this.#soak;
+    const { report, load, checksTiming } = this.#soak;
     const startedAt = performance.now();
     let outcome: string | null = 'failed';
     this.#active.set(fault, startedAt);
@@ -119,6 +121,7 @@ export class Nemesis {
     if (isExclusive) this.#hasExclusive = false;
     if (outcome === null) return false;
     this.counts.set(name, (this.counts.get(name) ?? 0) + 1);
+    if (!fault.isTimed || load.isTimed || !checksTiming) this.#checked.add(name);
     const seconds = ((performance.now() - startedAt) / 1000).toFixed(1);
     report.progress(`${name}, for the last ${seconds} s: ${outcome}`);
     return true;

@@ -21,7 +21,7 @@ const TINY_BYTES = 8 << 20;
 const SPACE_ERRORS: ReadonlySet<string> = new Set(['space.full', 'snapshot.no-space']);
 
 /** Runs `task` while writing continuously, and describes the longest pause of those writes. */
-async function measurePause({ kv, checksTiming }: Soak, task: () => Promise<void>) {
+async function measurePause({ kv, load }: Soak, task: () => Promise<void>) {
   let isDone = false;
   let longestMs = 0;
   const write = async (): Promise<void> => {
@@ -37,7 +37,7 @@ async function measurePause({ kv, checksTiming }: Soak, task: () => Promise<void
   });
   await Promise.all([write(), finished]);
   const outcome = `writes paused for ${longestMs} ms`;
-  assert.ok(!checksTiming || longestMs <= FAILOVER_MS, `${outcome}; the limit is ${FAILOVER_MS}`);
+  assert.ok(!load.isTimed || longestMs <= FAILOVER_MS, `${outcome}; the limit is ${FAILOVER_MS}`);
   return outcome;
 }
 
@@ -138,7 +138,7 @@ const SPACE_WARNINGS = [
   'space.follower',
   'space.low',
 ];
-const ALONE = { lane: 'members', isExclusive: true } as const;
+const ALONE = { lane: 'members', isExclusive: true, isTimed: true } as const;
 
 export const faults: readonly Fault[] = [
   { name: 'full disk', ...ALONE, warnings: SPACE_WARNINGS, inject: fillLeaderDisk },

@@ -139,12 +139,12 @@ export class Hosts implements Target {
    * Starts the checks of a calm phase, and returns the function that ends them. They find elections
    * by comparing terms, because a node replies while its host cannot log.
    */
-  async watchCalmPhase(checksTiming: boolean): Promise<() => Promise<void>> {
+  async watchCalmPhase(checksTiming: boolean, isTimed: boolean): Promise<() => Promise<void>> {
     if (checksTiming) await this.flushLogs();
     const firstTerm = await this.#readTerm();
     const at = Date.now();
     this.#seen.clear();
-    this.#calm = checksTiming ? { at, job: this.nextJob } : null;
+    this.#calm = isTimed ? { at, job: this.nextJob } : null;
     return async () => {
       try {
         if (Date.now() - at >= PROGRESS_MS_MIN) this.#checkProgress();

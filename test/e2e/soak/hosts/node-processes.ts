@@ -13,15 +13,17 @@ type NodeProcess = { readonly id: number; readonly hostPid: number; hostSeenAt: 
  */
 export class NodeProcesses {
   readonly #report: Pick<Report, 'fail'>;
+  readonly #now: () => number;
   readonly #byPid = new Map<number, NodeProcess>();
 
-  constructor(report: Pick<Report, 'fail'>) {
+  constructor(report: Pick<Report, 'fail'>, now = (): number => performance.now()) {
+    this.#now = now;
     this.#report = report;
     setInterval(() => this.check(), POLL_INTERVAL_MS).unref();
   }
 
   add(id: number, hostPid: number, pid: number): void {
-    this.#byPid.set(pid, { id, hostPid, hostSeenAt: performance.now() });
+    this.#byPid.set(pid, { id, hostPid, hostSeenAt: this.#now() });
   }
 
   /** Returns the process ID of a host's node, or null if that is not running. */
@@ -41,7 +43,8 @@ export class NodeProcesses {
   }
 
   /** Forgets the processes that have ended, and reports and kills those that outlive their host. */
-  check(now = performance.now()): void {
+  check(): void {
+    const now = this.#now();
     for (const [pid, node] of this.#byPid) {
       if (!isRunning(pid)) this.#byPid.delete(pid);
       else if (isRunning(node.hostPid)) node.hostSeenAt = now;

@@ -4,6 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Queue } from '../../../../lib/client/client.ts';
 import { retryUntilDone } from '../../cluster.ts';
 import type { Audit, Soak } from '../context.ts';
+import type { StepOptions } from '../load.ts';
 
 const POLL_INTERVAL_MS = 100;
 const POLLS_MAX = 400;
@@ -54,6 +55,7 @@ export function startRounds<Value>(
   name: string,
   intervalMs: number,
   run: (queue: Queue<Value>) => Promise<void>,
+  options?: StepOptions,
 ): Audit {
   const { client } = kv.cluster;
   let started = 0;
@@ -63,7 +65,7 @@ export function startRounds<Value>(
     await queue.delete();
     jobCounts.rounds[name] = (jobCounts.rounds[name] ?? 0) + 1;
   };
-  load.every(`rounds of ${name}`, intervalMs, runRound);
+  load.every(`rounds of ${name}`, intervalMs, runRound, options);
   return async () => {
     // A run must not pass because it was too short for a round, or because each one timed out.
     if (!jobCounts.rounds[name]) await retryUntilDone(runRound);

@@ -11,10 +11,7 @@ const SERVICE_KEY = 'busy/service';
  * One client is at its `pendingMax` throughout. Its leadership, its registration, its mirror and its
  * state must work as they do on any other client.
  */
-export const start: Workload = async (
-  { kv: { cluster, requests }, load, checksTiming },
-  random,
-) => {
+export const start: Workload = async ({ kv: { cluster, requests }, load }, random) => {
   const endpoints = cluster.members.map((id) => cluster.nodes.address(id).client);
   const busy = cluster.nodes.connect({ endpoints, pendingMax: PENDING_MAX });
   const { client } = cluster;
@@ -31,7 +28,7 @@ export const start: Workload = async (
     await assert.rejects(busy.get('a'), { code: 'TOO_MANY_PENDING' });
     isUndisturbed &&= !load.toleratesOutages;
     if (leadership?.state !== 'holding') {
-      const mayLose = !isUndisturbed || !checksTiming;
+      const mayLose = !isUndisturbed;
       isUndisturbed = false;
       assert.ok(mayLose, `the leadership was lost in a calm phase: ${leadership?.signal.reason}`);
       leadership = await election.campaign(0, { ttlMs: TTL_MS, timeoutMs: 10_000 });

@@ -23,7 +23,7 @@ export const start: Workload = async ({ hosts, load, report }) => {
     isUnconfirmed = false;
     hosts.nextJob = number + 1;
   };
-  load.every('jobs of the hosts', INTERVAL_MS, publish);
+  load.every('jobs of the hosts', INTERVAL_MS, publish, { isUnpaced: true });
 
   let firstJob = hosts.nextJob;
   return async () => {

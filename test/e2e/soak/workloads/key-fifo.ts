@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { REFERENCE_STEP } from '../capacity.ts';
 import type { Workload } from '../context.ts';
 import { isOutage, settleAll } from '../load.ts';
 
@@ -22,6 +23,8 @@ export const start: Workload = async ({ kv: { cluster, requests }, load }) => {
   const { client } = cluster;
   const batches: Batch[] = [];
   let next = 0;
+  /** The highest key whose put has an unknown outcome. */
+  let lastUnknown = '';
 
   async function produce(): Promise<void> {
     const batch: Batch = { first: next, revs: new Map() };
@@ -31,6 +34,7 @@ export const start: Workload = async ({ kv: { cluster, requests }, load }) => {
         batch.revs.set(key, (await requests.write(() => client.put(key, key))).rev);
       } catch (error) {
         if (isOutage(error) && error.outcome === 'rejected') batch.revs.set(key, null);
+        else if (key > lastUnknown) lastUnknown = key;
         throw error;
       }
     };
@@ -53,19 +57,20 @@ export const start: Workload = async ({ kv: { cluster, requests }, load }) => {
     batches.shift();
   }
 
-  load.every('key FIFO', INTERVAL_MS, async () => {
+  load.every(REFERENCE_STEP, INTERVAL_MS, async () => {
     if (batches[0] && batches.length >= BACKLOG) await consume(batches[0]);
     await produce();
   });
   // This read starts before every key that was ever deleted, as a consumer without a cursor does.
-  load.every('key FIFO', 1000, async () => {
+  load.every('head of the key FIFO', 1000, async () => {
     const oldest = toKey(batches[0]?.first ?? 0);
     const { entries } = await requests.read(() => client.prefix(PREFIX, { limit: 1 }));
     const [head] = entries;
     if (!head || head.key >= oldest) return;
     // Only a put that took effect after it had timed out can be left behind.
     await requests.write(() => client.deleteRange(PREFIX, oldest));
-    assert.ok(load.toleratesOutages, `${head.key} exists although it was deleted`);
+    const isExplained = load.toleratesOutages && head.key <= lastUnknown;
+    assert.ok(isExplained, `${head.key} exists although it was deleted`);
   });
   return undefined;
 };

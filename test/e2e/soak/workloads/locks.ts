@@ -14,7 +14,7 @@ export const start: Workload = async ({ kv: { cluster, requests }, load }, rando
   const holders = new LockHolders();
   for (let i = 0; i < CONTENDERS; i++) {
     const client = cluster.nodes.client();
-    load.every('locks', INTERVAL_MS, async () => {
+    const takeTurn = async (): Promise<void> => {
       // The wait for other holders is not latency, so it is not measured.
       const lock = await client.lock('soak', OPTIONS);
       try {
@@ -40,7 +40,8 @@ export const start: Workload = async ({ kv: { cluster, requests }, load }, rando
       } finally {
         await lock.release();
       }
-    });
+    };
+    load.every('locks', INTERVAL_MS, takeTurn, { isUnpaced: true });
   }
   return undefined;
 };

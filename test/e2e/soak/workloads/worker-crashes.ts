@@ -21,6 +21,7 @@ const SETTINGS = { maxAttempts: 2, backoffMs: 0 } as const;
 const RETRIED_JOBS = 3;
 /** On a busy computer, a process can take longer to start than the harness allows a whole step. */
 const START_TIMEOUT_MS = 15_000;
+const CONCURRENCY = 8;
 const PACED = { jobs: 40, intervalMs: 25 } as const;
 
 type Kind = 'retried' | 'long' | 'paced';
@@ -74,7 +75,7 @@ function startSurvivor({ report }: Soak, queue: Queue<Kind>) {
     held.add(job);
     await released;
   };
-  const worker = queue.work(run, { concurrency: 8, onError: ignore });
+  const worker = queue.work(run, { concurrency: CONCURRENCY, onError: ignore });
   const count = (kind: Kind): number =>
     [...held].filter(({ value, signal }) => value === kind && !signal.aborted).length;
   return { worker, finished, release, count };
@@ -89,8 +90,34 @@ async function measureRate(queue: Queue<Kind>, finished: ReadonlySet<number>): P
   return (PACED.jobs * 1000) / (performance.now() - startedAt);
 }
 
+/**
+ * Measures the rate of `queue`, and at the same time that of a queue without crashes. A worker needs a
+ * commit for each round of jobs, so both rates follow the latency of that moment.
+ */
+async function measureBesideControl(
+  { kv }: Soak,
+  queue: Queue<Kind>,
+  finished: ReadonlySet<number>,
+): Promise<number[]> {
+  const control = kv.cluster.client.queue<Kind>(`${queue.name}/control`);
+  const finishedInControl = new Set<number>();
+  // A long job and a suspect occupy two places of the other worker.
+  const options = { concurrency: CONCURRENCY - 2, onError: ignore };
+  const worker = control.work(({ id }) => void finishedInControl.add(id), options);
+  try {
+    // The worker must have its lease before the measurement starts.
+    await control.publish('paced');
+    await waitFor(control, 'the first job', () => finishedInControl.size > 0);
+    return await settleAll([measureRate(queue, finished), measureRate(control, finishedInControl)]);
+  } finally {
+    await worker.close();
+    await control.delete();
+  }
+}
+
 async function runRound(soak: Soak, queue: Queue<Kind>): Promise<void> {
-  const wasCalm = !soak.load.toleratesOutages;
+  const { load, report } = soak;
+  const [wasCalm, wasTimed] = [load.isCalm, load.isTimed];
   await queue.configure(SETTINGS);
   await settleAll(Array.from({ length: RETRIED_JOBS }, () => queue.publish('retried')));
   await crashWorker(soak, queue);
@@ -105,13 +132,13 @@ async function runRound(soak: Soak, queue: Queue<Kind>): Promise<void> {
     assert.ok(survivor);
     const { count, finished, release } = survivor;
     await waitFor(queue, 'a suspect to run beside a long job', () => count('retried') > 0);
-    const after = await measureRate(queue, finished);
+    const [after = 0, control = 0] = await measureBesideControl(soak, queue, finished);
     assert.ok(count('retried') <= 1, `a process runs ${count('retried')} suspects at once`);
-    const problem = wasCalm && !soak.load.toleratesOutages ? checkRate(before, after) : null;
-    if (problem !== null) soak.report.fail(NAME, problem);
-    soak.report.record(
-      `${queue.name}: ${before.toFixed(1)} jobs/s before the crash, ${after.toFixed(1)} after`,
-    );
+    const [a, b, c] = [before, after, control].map((rate) => rate.toFixed(1));
+    const rates = `${a} jobs/s before the crash, ${b} after it, and ${c} in the control queue`;
+    report.record(`${queue.name}: ${rates}`);
+    const problem = checkRate(Math.max(control, wasTimed ? before : 0), after);
+    if (problem !== null && wasCalm && load.isCalm) report.fail(NAME, `${problem}: ${rates}`);
     release();
     await queue.idle(IDLE_OPTIONS);
   } finally {
@@ -129,5 +156,7 @@ export const start: Workload = async (soak) => {
   if (!hasQueues(soak, FEATURES.crashCount)) return undefined;
   soak.kv.cluster.isIntended = ({ event, queue }) =>
     event === 'queue.crash' && String(queue).startsWith(`${NAME}/`);
-  return startRounds<Kind>(soak, NAME, INTERVAL_MS, (queue) => runRound(soak, queue));
+  return startRounds<Kind>(soak, NAME, INTERVAL_MS, (queue) => runRound(soak, queue), {
+    isUnpaced: true,
+  });
 };

@@ -1,6 +1,6 @@
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
-import { dirname } from 'node:path';
+import { dirname, relative } from 'node:path/posix';
 
 /** Test files are listed from their sources, so that stale output of a deleted test does not run. */
 function listFiles() {
@@ -12,34 +12,49 @@ function listFiles() {
 /**
  * Matches the test files that share a process with the rest of their folder. Starting a process,
  * loading the product and compiling its hot functions take longer than most of these tests do.
- * Tests that depend on the timing of sockets keep a process per file.
  */
 const GROUPED =
-  /(dist\/test\/(?:unit\/[^/]+|integration\/(?:gateway|kv|storage)|verification\/simulation|e2e\/soak))\/.*\.test\.js$/;
+  /^(dist\/test\/(?:(?:unit|integration)\/[^/]+|verification\/simulation|e2e\/soak))\/.*\.test\.js$/;
+/** These files need something of which a process has only one: its ZAP handler or its heap. */
+const ALONE =
+  /integration\/(?:client\/auth|streams\/slow-clients|transport\/(?:authenticator|minor-collections|reply-budget|slow-consumers))\.test/;
 
 /** Writes one module per folder that imports its test files, and returns those modules. */
 function groupByFolder(files) {
   const folders = new Set(files.map((file) => GROUPED.exec(file)[1]));
   return [...folders].map((folder) => {
     const members = files.filter((file) => file.startsWith(`${folder}/`));
-    const imports = members.map((file) => `import '.${file.slice(dirname(folder).length)}';\n`);
+    const imports = ['dist/test/support/take-turns.js', ...members].map(
+      (file) => `import './${relative(dirname(folder), file)}';\n`,
+    );
     mkdirSync(dirname(folder), { recursive: true });
     writeFileSync(`${folder}.test.js`, imports.join(''));
     return `${folder}.test.js`;
   });
 }
 
-/** Returns every test file. The scripts in package.json select among them by pattern. */
+/** Returns the test files among which the command line selects. */
 function selectFiles() {
   const files = listFiles();
-  const isGrouped = (path) => GROUPED.test(path);
-  // ava runs a file that is named on the command line only if it is listed.
-  if (process.argv.some(isGrouped)) return files;
-  return [...groupByFolder(files.filter(isGrouped)), ...files.filter((file) => !isGrouped(file))];
+  const isGrouped = (path) => GROUPED.test(path) && !ALONE.test(path);
+  const all = [...groupByFolder(files.filter(isGrouped)), ...files.filter((it) => !isGrouped(it))];
+  // ava compares each listed file with all others, which takes longer than a unit test does.
+  const patterns = process.argv.slice(2).filter((arg) => arg.includes('dist/test/'));
+  if (patterns.length > 0 && patterns.every((it) => files.includes(it))) return patterns;
+  return patterns.some((it) => isGrouped(it.slice(it.indexOf('dist/test/')))) ? files : all;
 }
 
 /** The slowest files start first, so that none of them runs alone at the end. */
-const LONGEST = ['simulation', 'e2e/', 'integration/kv', 'fuzz/', 'diagnostics/', 'cli/start'];
+const LONGEST = [
+  ...['client', 'queues', 'cli', 'streams', 'kv', 'gateway', 'embed', 'transport'].map(
+    (it) => `integration/${it}.`,
+  ),
+  'simulation',
+  'e2e/',
+  'verification/',
+  'integration/',
+  'unit/kv',
+];
 const place = (file) => {
   const found = LONGEST.findIndex((part) => file.includes(part));
   return found === -1 ? LONGEST.length : found;
@@ -48,8 +63,9 @@ const place = (file) => {
 export default {
   files: selectFiles(),
   sortTestFiles: (a, b) => place(a) - place(b) || (a < b ? -1 : 1),
-  // Files that start processes spend half of their time waiting.
-  concurrency: availableParallelism() + 1,
+  // Tests with sockets or processes spend half of their time waiting.
+  concurrency: availableParallelism() + 2,
+  require: ['./dist/test/support/tune-process.js'],
   // No test needs these certificates, and Node.js 20 parses them at the start of every process.
   environmentVariables: { NODE_EXTRA_CA_CERTS: '' },
   // A worker thread that exits with an open ZeroMQ socket aborts the whole process.

@@ -1,4 +1,6 @@
-import { type Client, type ClientOptions, connect } from '../../lib/client/client.ts';
+import { Client, type ClientOptions, connect } from '../../lib/client/client.ts';
+import type { ClientClock } from '../../lib/client/clock.ts';
+import { SYSTEM_PLATFORM } from '../../lib/client/system-platform.ts';
 import { freeAddress } from '../../lib/util/free-ports.ts';
 import {
   type Config,
@@ -35,9 +37,10 @@ export class InProcessCluster {
   }
 
   /** Returns a client of all nodes, which is closed with the cluster. */
-  client(options: Partial<ClientOptions> = {}): Client {
+  client(options: Partial<ClientOptions> = {}, clock?: ClientClock): Client {
     const endpoints = this.config.nodes.map(({ client }) => client);
-    const client = connect({ endpoints, timeoutMs: TIMEOUT_MS, ...options });
+    const all = { endpoints, timeoutMs: TIMEOUT_MS, ...options };
+    const client = clock ? new Client(all, { ...SYSTEM_PLATFORM, clock }) : connect(all);
     this.#clients.push(client);
     return client;
   }

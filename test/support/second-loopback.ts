@@ -1,10 +1,9 @@
-import { createServer } from 'node:net';
+import { networkInterfaces } from 'node:os';
 import { testIf } from './prerequisite.ts';
 
-const canBind = await new Promise<boolean>((resolve) => {
-  const server = createServer().once('error', () => resolve(false));
-  server.listen(0, '127.0.0.2', () => server.close(() => resolve(true)));
-});
+const canBind =
+  ['linux', 'win32'].includes(process.platform) ||
+  Object.values(networkInterfaces()).some((list) => list?.some((it) => it.address === '127.0.0.2'));
 
 const PREREQUISITE = 'the address 127.0.0.2; on macOS, run: sudo ifconfig lo0 alias 127.0.0.2';
 

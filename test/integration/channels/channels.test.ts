@@ -5,21 +5,28 @@ import { ConfigError, type RaftmqError, Raw } from '../../../lib/client/client.t
 import { decodeReplies } from '../../../lib/protocol/client/request.ts';
 import { pack } from '../../../lib/protocol/msgpack/encode.ts';
 import { findDisorder, GAP, record, sequence } from '../../support/channels.ts';
+import { fileContext } from '../../support/file-context.ts';
 import { type InProcessCluster, startInProcessCluster } from '../../support/in-process-cluster.ts';
+import { scaledClock } from '../../support/scaled-clock.ts';
 import { start as startFakes } from '../client/client-fixture.ts';
 
+const file = fileContext();
 let cluster: InProcessCluster;
-const cleanups: (() => unknown)[] = [];
 test.before(async () => {
-  cluster = await startInProcessCluster({ teardown: (it) => void cleanups.unshift(it) }, 3);
-  await cluster.client().put('started', true);
-});
-test.after.always(async () => {
-  for (const cleanup of cleanups) await cleanup();
+  cluster = await startInProcessCluster(file, 3);
+  // A node confirms a subscription only once it knows the cluster ID, which a read through it ensures.
+  for (const { client } of cluster.config.nodes)
+    await cluster.client({ endpoints: [client], follow: false }).get('started');
 });
 
+/**
+ * The nodes share this thread with the tests, so on a busy host they can be silent for seconds. A client
+ * on the real clock would give up on them, and rightly report a gap when they answer after all.
+ */
+const SLOW_CLOCK = scaledClock(1 / 20);
+const connect = (options = {}) => cluster.client(options, SLOW_CLOCK);
 const through = (id: number) =>
-  cluster.client({ endpoints: [cluster.config.nodes[id - 1]?.client as string], follow: false });
+  connect({ endpoints: [cluster.config.nodes[id - 1]?.client as string], follow: false });
 
 test('a subscriber gets the messages that are sent through every node, in order and without gaps', async (t) => {
   const subscriber = through(1);
@@ -44,8 +51,8 @@ test('a subscriber gets the messages that are sent through every node, in order 
 });
 
 test('each subscription gets its own copy of a value, as it was at the time of the call', async (t) => {
-  const channel = cluster.client().channel('copies');
-  const raw = cluster.client({ rawValues: true }).channel('copies').subscribe();
+  const channel = connect().channel('copies');
+  const raw = connect({ rawValues: true }).channel('copies').subscribe();
   const [first, second] = [channel.subscribe(), channel.subscribe()];
   await Promise.all([first.ready, second.ready, raw.ready]);
   const value = { at: new Date(5), bytes: Buffer.of(1), text: 'größer\0' };
@@ -63,7 +70,7 @@ test('each subscription gets its own copy of a value, as it was at the time of t
 });
 
 test('names and values have the limits and the errors of queues', async (t) => {
-  const client = cluster.client();
+  const client = connect();
   const describe = async (call: () => unknown) => {
     const { code, outcome, reply } = await t.throwsAsync<RaftmqError>(async () => call());
     return [code, outcome, reply.message.replace(/^(queue|channel)\.\w+: /, '')];
@@ -88,7 +95,7 @@ test('names and values have the limits and the errors of queues', async (t) => {
 });
 
 test('a message that fails or is aborted affects no other, and is no gap', async (t) => {
-  const channel = cluster.client().channel<string>('failures');
+  const channel = connect().channel<string>('failures');
   const { until } = await record(channel, (text) => text.length);
   const sizes = [1, 2 ** 20, 2, 2 ** 20 + 1, 3, 17 << 20, 4, 5];
   const signals = sizes.map((size) => (size === 4 ? AbortSignal.abort() : undefined));
@@ -104,7 +111,7 @@ test('a message that fails or is aborted affects no other, and is no gap', async
 });
 
 test('a batch that is divided into several events keeps every value', async (t) => {
-  const channel = cluster.client().channel<string>('divided');
+  const channel = connect().channel<string>('divided');
   const { until } = await record(channel);
   const values = sequence(200).map((it) => `${it}`.padEnd(it === 100 ? 5000 : it, '.'));
   await Promise.all(values.map((value) => channel.send(value)));
@@ -112,7 +119,7 @@ test('a batch that is divided into several events keeps every value', async (t) 
 });
 
 test('a consumer that stops gets a gap in place of what did not fit, and others get everything', async (t) => {
-  const channel = cluster.client().channel<[number, Buffer]>('slow');
+  const channel = connect().channel<[number, Buffer]>('slow');
   const items: unknown[] = [];
   const stopped = channel.subscribe({ onGap: () => items.push(GAP) });
   const healthy = await record(channel, ([number]) => number);
@@ -124,7 +131,7 @@ test('a consumer that stops gets a gap in place of what did not fit, and others 
 });
 
 test('pendingMax limits the messages that wait, and close rejects them', async (t) => {
-  const client = cluster.client({ pendingMax: 2 });
+  const client = connect({ pendingMax: 2 });
   const channel = client.channel('closing');
   const subscription = channel.subscribe();
   const sends = Promise.allSettled([1, 2, 3].map((it) => channel.send(it)));
@@ -138,8 +145,8 @@ test('pendingMax limits the messages that wait, and close rejects them', async (
 });
 
 test('close with waitMs sends the waiting messages', async (t) => {
-  const { until } = await record(cluster.client().channel('last'));
-  const client = cluster.client();
+  const { until } = await record(connect().channel('last'));
+  const client = connect();
   const sends = sequence(2500).map((it) => client.channel('last').send(it));
   await client.close({ waitMs: 60_000 });
   await Promise.all(sends);
@@ -173,7 +180,7 @@ test('each plain request gets one reply, also if it is lazy, invalid or one of t
 });
 
 test('a thousand channels work at once', async (t) => {
-  const client = cluster.client();
+  const client = connect();
   const channels = sequence(1000).map((i) => client.channel(`user/${i}`));
   const records = await Promise.all(channels.map((channel) => record(channel)));
   await Promise.all(channels.map((channel, i) => channel.send(i)));
@@ -181,7 +188,7 @@ test('a thousand channels work at once', async (t) => {
   t.deepEqual(received.flat(), sequence(1000));
 });
 
-test('channels work without a quorum, and report the nodes that they lose', async (t) => {
+test.serial('channels work without a quorum, and report the nodes that they lose', async (t) => {
   const own = await startInProcessCluster(t, 3);
   const client = own.client();
   const { leader } = await client.put('a', 1).then(() => client.status());

@@ -61,18 +61,21 @@ const startFakeNode = async (t: ExecutionContext) => {
   return node;
 };
 
-test('a one-line command prints only its result and reports success in its exit code', async (t) => {
-  process.env['RAFTMQ_ENDPOINTS'] = (await startFakeNode(t)).endpoint;
-  t.teardown(() => delete process.env['RAFTMQ_ENDPOINTS']);
-  for (const [commandLine, stdin, code, stdout, stderr = /^$/] of CASES) {
-    const argv = commandLine.split(' ').map((word) => word.replaceAll('_', ' '));
-    const result = await command(...argv).finish(stdin);
-    t.is(result.code, code, commandLine);
-    if (typeof stdout === 'string') t.is(result.stdout, stdout, commandLine);
-    else t.regex(result.stdout, stdout, commandLine);
-    t.regex(result.stderr, stderr, commandLine);
-  }
-});
+test.serial(
+  'a one-line command prints only its result and reports success in its exit code',
+  async (t) => {
+    process.env['RAFTMQ_ENDPOINTS'] = (await startFakeNode(t)).endpoint;
+    t.teardown(() => delete process.env['RAFTMQ_ENDPOINTS']);
+    for (const [commandLine, stdin, code, stdout, stderr = /^$/] of CASES) {
+      const argv = commandLine.split(' ').map((word) => word.replaceAll('_', ' '));
+      const result = await command(...argv).finish(stdin);
+      t.is(result.code, code, commandLine);
+      if (typeof stdout === 'string') t.is(result.stdout, stdout, commandLine);
+      else t.regex(result.stdout, stdout, commandLine);
+      t.regex(result.stderr, stderr, commandLine);
+    }
+  },
+);
 
 test('range and changes print every page of a paginated result', async (t) => {
   const node = await startFakeNode(t);

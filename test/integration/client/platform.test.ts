@@ -1,19 +1,15 @@
 import { mock } from 'node:test';
 import test, { type ExecutionContext } from 'ava';
 import { Client, type ClientOptions } from '../../../lib/client/client.ts';
-import { type ClientClock, SYSTEM_CLOCK } from '../../../lib/client/clock.ts';
 import { SYSTEM_PLATFORM } from '../../../lib/client/system-platform.ts';
+import { scaledClock } from '../../support/scaled-clock.ts';
 import { eventually } from '../../support/wait.ts';
 import { expectError, start } from './client-fixture.ts';
 import { type Behaviour, type FakeNode, fakeCluster, unusedEndpoint } from './fake-node.ts';
 
 const SPEED = 10;
 /** Lets the client's default timeouts pass in a tenth of the time. */
-const FAST_CLOCK: ClientClock = {
-  ...SYSTEM_CLOCK,
-  now: () => SPEED * SYSTEM_CLOCK.now(),
-  after: (ms, task, keepsAlive) => SYSTEM_CLOCK.after(ms / SPEED, task, keepsAlive),
-};
+const FAST_CLOCK = scaledClock(SPEED);
 
 function connectFast(t: ExecutionContext, options: ClientOptions) {
   const warnings: string[] = [];

@@ -1,9 +1,16 @@
 import test from 'ava';
-import { outcomeOf, range, startSharedCluster } from './queue-fixture.ts';
+import type { Client } from '../../../lib/client/client.ts';
+import { fileContext } from '../../support/file-context.ts';
+import { type InProcessCluster, startInProcessCluster } from '../../support/in-process-cluster.ts';
+import { outcomeOf, range } from './queue-fixture.ts';
 
-const { cluster, close } = await startSharedCluster(1);
-const client = cluster.client();
-test.after.always(close);
+const file = fileContext();
+let cluster: InProcessCluster;
+let client: Client;
+test.before(async () => {
+  cluster = await startInProcessCluster(file, 1);
+  client = cluster.client();
+});
 
 test('idle waits for a burst of publishes that nobody awaits', async (t) => {
   const queue = client.queue('burst');

@@ -1,24 +1,23 @@
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import test from 'ava';
-import type { Job, Queue, RaftmqError } from '../../../lib/client/client.ts';
+import type { Client, Job, Queue, RaftmqError } from '../../../lib/client/client.ts';
+import { fileContext } from '../../support/file-context.ts';
+import { type InProcessCluster, startInProcessCluster } from '../../support/in-process-cluster.ts';
 import { eventually } from '../../support/wait.ts';
-import {
-  collect,
-  createGate,
-  outcomeOf,
-  range,
-  startSharedCluster,
-  takeAll,
-  untilCounts,
-} from './queue-fixture.ts';
+import { collect, createGate, outcomeOf, range, takeAll, untilCounts } from './queue-fixture.ts';
 
 /** One node for all tests. Each test uses its own queues. */
-const { cluster, close } = await startSharedCluster(1);
-const client = cluster.client();
-await client.put('ready', true);
-await eventually(async () => (await client.status()).clusterVersion === 7);
-test.after.always(close);
+const file = fileContext();
+let cluster: InProcessCluster;
+let client: Client;
+test.before(async () => {
+  cluster = await startInProcessCluster(file, 1);
+  client = cluster.client();
+  await client.put('ready', true);
+  await eventually(async () => (await client.status()).clusterVersion === 7);
+});
+
 const HOUR_MS = 3_600_000;
 
 async function listValues(queue: Queue, state: 'ready' | 'delayed' | 'running' | 'dead') {

@@ -1,13 +1,19 @@
 import test from 'ava';
-import type { Job, PublishOptions, TxnOp } from '../../../lib/client/client.ts';
+import type { Client, Job, PublishOptions, TxnOp } from '../../../lib/client/client.ts';
+import { fileContext } from '../../support/file-context.ts';
+import { type InProcessCluster, startInProcessCluster } from '../../support/in-process-cluster.ts';
 import { eventually } from '../../support/wait.ts';
-import { collect, createGate, outcomeOf, range, startSharedCluster } from './queue-fixture.ts';
+import { collect, createGate, outcomeOf, range } from './queue-fixture.ts';
 
 const HOUR_MS = 3_600_000;
 const QUIET = { onError: () => {} };
-const { cluster, close } = await startSharedCluster(1);
-const client = cluster.client();
-test.after.always(close);
+const file = fileContext();
+let cluster: InProcessCluster;
+let client: Client;
+test.before(async () => {
+  cluster = await startInProcessCluster(file, 1);
+  client = cluster.client();
+});
 
 test('a key is held while its job waits or runs, and is free afterwards', async (t) => {
   const [queue, gate] = [client.queue('held'), createGate()];

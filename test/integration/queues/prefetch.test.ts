@@ -8,15 +8,20 @@ import { StallReporter } from '../../../lib/client/stalls.ts';
 import { SYSTEM_PLATFORM } from '../../../lib/client/system-platform.ts';
 import { freePorts } from '../../../lib/util/free-ports.ts';
 import { createConfig } from '../../../streams/index.ts';
-import { InProcessCluster } from '../../support/in-process-cluster.ts';
+import { fileContext } from '../../support/file-context.ts';
+import { InProcessCluster, startInProcessCluster } from '../../support/in-process-cluster.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { eventually } from '../../support/wait.ts';
-import { collect, createGate, range, startSharedCluster, untilCounts } from './queue-fixture.ts';
+import { collect, createGate, range, untilCounts } from './queue-fixture.ts';
 
 /** One node for all tests. Each test uses its own queues. */
-const { cluster, close } = await startSharedCluster(1);
-test.after.always(close);
-const client = cluster.client();
+const file = fileContext();
+let cluster: InProcessCluster;
+let client: Client;
+test.before(async () => {
+  cluster = await startInProcessCluster(file, 1);
+  client = cluster.client();
+});
 
 async function fill(name: string, count: number, owner = client) {
   const queue = owner.queue<number>(name);

@@ -1,21 +1,21 @@
 import test from 'ava';
-import type { ClientOptions } from '../../../lib/client/client.ts';
+import type { Client, ClientOptions } from '../../../lib/client/client.ts';
 import { pack } from '../../../lib/protocol/msgpack/encode.ts';
 import { Raw } from '../../../lib/protocol/msgpack/raw.ts';
 import { freeAddress } from '../../../lib/util/free-ports.ts';
-import {
-  collect,
-  outcomeOf,
-  range,
-  startSharedCluster,
-  takeAll,
-  untilCounts,
-} from './queue-fixture.ts';
+import { fileContext } from '../../support/file-context.ts';
+import { type InProcessCluster, startInProcessCluster } from '../../support/in-process-cluster.ts';
+import { collect, outcomeOf, range, takeAll, untilCounts } from './queue-fixture.ts';
 
 /** One node for all tests. Each test uses its own queues. */
-const { cluster, close } = await startSharedCluster(1);
-test.after.always(close);
-const client = cluster.client();
+const file = fileContext();
+let cluster: InProcessCluster;
+let client: Client;
+test.before(async () => {
+  cluster = await startInProcessCluster(file, 1);
+  client = cluster.client();
+});
+
 const HOUR_MS = 3_600_000;
 const BAD_REQUEST = { code: 'BAD_REQUEST' };
 

@@ -1,18 +1,7 @@
 import type { Client, Queue, QueueInfo, RaftmqError } from '../../../lib/client/client.ts';
-import { startInProcessCluster } from '../../support/in-process-cluster.ts';
 import { until } from '../../support/wait.ts';
 
 type Counts = Partial<Omit<QueueInfo, 'name'>>;
-
-/** Starts a cluster for a whole file, which must await it before it declares a test or a hook. */
-export async function startSharedCluster(nodeCount: number) {
-  const cleanups: (() => unknown)[] = [];
-  const cluster = await startInProcessCluster({ teardown: (f) => cleanups.unshift(f) }, nodeCount);
-  const close = async (): Promise<void> => {
-    for (const cleanup of cleanups) await cleanup();
-  };
-  return { cluster, close };
-}
 
 export function range(count: number): number[] {
   return Array.from({ length: count }, (_, i) => i);

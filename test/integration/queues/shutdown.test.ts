@@ -6,20 +6,20 @@ import { Worker } from '../../../lib/client/queues/worker.ts';
 import type { RecipeRequests } from '../../../lib/client/recipes/environment.ts';
 import { StallReporter } from '../../../lib/client/stalls.ts';
 import { SYSTEM_PLATFORM } from '../../../lib/client/system-platform.ts';
+import { fileContext } from '../../support/file-context.ts';
+import { type InProcessCluster, startInProcessCluster } from '../../support/in-process-cluster.ts';
 import { eventually } from '../../support/wait.ts';
-import {
-  collect,
-  createGate,
-  outcomeOf,
-  range,
-  startSharedCluster,
-  untilCounts,
-} from './queue-fixture.ts';
+import { collect, createGate, outcomeOf, range, untilCounts } from './queue-fixture.ts';
 
 /** One node for all tests. Each test uses its own queues. */
-const { cluster, close } = await startSharedCluster(1);
-test.after.always(close);
-const client = cluster.client();
+const file = fileContext();
+let cluster: InProcessCluster;
+let client: Client;
+test.before(async () => {
+  cluster = await startInProcessCluster(file, 1);
+  client = cluster.client();
+});
+
 const HOUR_MS = 3_600_000;
 
 const SHUTDOWNS: Record<string, (worker: Worker, owner: Client) => Promise<void>> = {

@@ -1,21 +1,31 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import test from 'ava';
 import { Dealer, Request } from 'zeromq';
+import type { Client } from '../../../lib/client/client.ts';
+import { fileContext } from '../../support/file-context.ts';
+import { type InProcessCluster, startInProcessCluster } from '../../support/in-process-cluster.ts';
 import { eventually } from '../../support/wait.ts';
 import { openSocket, park, type Reply } from './plain-socket.ts';
-import { range, startSharedCluster, untilCounts } from './queue-fixture.ts';
+import { range, untilCounts } from './queue-fixture.ts';
 
 /** One cluster for all tests, which are serial because some count its log entries. */
-const { cluster, close } = await startSharedCluster(3);
-const client = cluster.client();
-const { lease } = await client.grantLease(600_000);
-const { leader: leaderId } = await eventually(async () => {
-  const status = await client.status();
-  return status.leader !== null && status;
+const file = fileContext();
+let cluster: InProcessCluster;
+let client: Client;
+let lease: number;
+let leader: string;
+let follower: string;
+test.before(async () => {
+  cluster = await startInProcessCluster(file, 3);
+  client = cluster.client();
+  ({ lease } = await client.grantLease(600_000));
+  const { leader: leaderId } = await eventually(async () => {
+    const status = await client.status();
+    return status.leader !== null && status;
+  });
+  leader = cluster.config.nodes.find(({ id }) => id === leaderId)?.client as string;
+  follower = cluster.config.nodes.find(({ id }) => id !== leaderId)?.client as string;
 });
-const leader = cluster.config.nodes.find(({ id }) => id === leaderId)?.client as string;
-const follower = cluster.config.nodes.find(({ id }) => id !== leaderId)?.client as string;
-test.after.always(close);
 
 /** Returns the number of log entries that are committed during `action`. */
 async function countEntries(action: () => Promise<unknown>): Promise<number> {
@@ -43,8 +53,9 @@ for (const Type of [Request, Dealer]) {
   });
 }
 
-for (const [role, endpoint] of Object.entries({ leader, follower })) {
+for (const role of ['leader', 'follower'] as const) {
   test.serial(`one job wakes one of many takes that wait on a ${role}`, async (t) => {
+    const endpoint = { leader, follower }[role];
     const socket = openSocket(t, Dealer, endpoint);
     const entries = await countEntries(async () => {
       await park(socket, role, new Array(100).fill(lease));
@@ -58,6 +69,7 @@ for (const [role, endpoint] of Object.entries({ leader, follower })) {
   });
 
   test.serial(`a job skips a take on a ${role} whose lease has ended`, async (t) => {
+    const endpoint = { leader, follower }[role];
     const socket = openSocket(t, Dealer, endpoint);
     const { lease: ended } = await client.grantLease(600_000);
     await park(socket, `${role}/ended`, [ended, lease]);

@@ -1,22 +1,21 @@
 import { once } from 'node:events';
 import test from 'ava';
 import { from, lastValueFrom, mergeMap, take, toArray } from 'rxjs';
-import type { Job } from '../../../lib/client/client.ts';
+import type { Client, Job } from '../../../lib/client/client.ts';
+import { fileContext } from '../../support/file-context.ts';
+import { type InProcessCluster, startInProcessCluster } from '../../support/in-process-cluster.ts';
 import { eventually } from '../../support/wait.ts';
-import {
-  collect,
-  createGate,
-  outcomeOf,
-  range,
-  startSharedCluster,
-  takeAll,
-  untilCounts,
-} from './queue-fixture.ts';
+import { collect, createGate, outcomeOf, range, takeAll, untilCounts } from './queue-fixture.ts';
 
 /** One node for all tests. Each test uses its own queues. */
-const { cluster, close } = await startSharedCluster(1);
-test.after.always(close);
-const client = cluster.client();
+const file = fileContext();
+let cluster: InProcessCluster;
+let client: Client;
+test.before(async () => {
+  cluster = await startInProcessCluster(file, 1);
+  client = cluster.client();
+});
+
 const HOUR_MS = 3_600_000;
 const LOST = 'JOB_LOST rejected';
 

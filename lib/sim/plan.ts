@@ -40,13 +40,18 @@ export type PlanChanges = {
 /** Faults that are injected at the end of a run, into a healthy cluster. */
 const FINAL_FAULTS: readonly Fault[] = ['twin', 'older', 'relic'];
 const FINAL_FAULT_PROBABILITY = 0.25;
+/** These faults have generators of their own, so that they do not shift the other choices of a seed. */
+const SLOW_FAULTS: readonly Fault[] = ['slowLink', 'slowNode', 'slowDisk'];
 
 /** Generates the plan for a seed. The order of the random choices defines what each seed runs. */
 export function generatePlan(seed: number, changes: PlanChanges = {}): Plan {
   const prng = derivePrng(seed, 'plan');
   // Swarm testing: each fault is disabled in about a third of the runs, so that none masks another.
   const { without: obstacles = [] } = getSeedRole(seed);
-  const disabled = FAULT_NAMES.filter((fault) => prng.happens(0.35) || obstacles.includes(fault));
+  const disabled = FAULT_NAMES.filter((fault) => {
+    const source = SLOW_FAULTS.includes(fault) ? derivePrng(seed, fault) : prng;
+    return source.happens(0.35) || obstacles.includes(fault);
+  });
   const without = [...disabled, ...(changes.without ?? [])];
   return applyPlanChanges(generateBasePlan(seed, prng, disabled, changes), { ...changes, without });
 }
@@ -57,13 +62,14 @@ function generateBasePlan(
   without: readonly Fault[],
   changes: PlanChanges,
 ) {
-  const config = generateConfig(prng);
+  const config = generateConfig(prng, derivePrng(seed, 'election').pick([1.5, 2, 2, 2.5]));
   const settings = createRaftSettings(config);
   const { electionMsMax } = settings;
   const randomSize = prng.pick([1, 2, 3, 3, 3, 3, 4, 5, 5, 5, 5, 7]);
   const size = changes.size ?? randomSize;
   const troubleMs = electionMsMax * prng.between(6, 25);
-  const count = Math.round((troubleMs / electionMsMax) * prng.pick([1, 3, 5]));
+  // At the lowest rate, a cluster keeps working, so that a slow part is not hidden by outages.
+  const count = Math.round((troubleMs / electionMsMax) * prng.pick([0.4, 1, 3, 5]));
   const scheduleOptions = { size, troubleMs, electionMsMax, actions: count, without };
   const actions = generateSchedule(derivePrng(seed, 'script'), scheduleOptions);
   return {
@@ -144,13 +150,14 @@ export function applyPlanChanges(
   };
 }
 
-function generateConfig(prng: Prng): RaftConfig {
+/** @param electionSpread the ratio of the maximum election timeout to the minimum. */
+function generateConfig(prng: Prng, electionSpread: number): RaftConfig {
   const heartbeat = prng.pick([10, 20, 50]);
   const election = heartbeat * prng.pick([4, 6]);
   return {
     raft: {
       heartbeat,
-      election: [election, 2 * election],
+      election: [election, electionSpread * election],
       clockDrift: 0,
       diskStall: election * prng.pick([2, 5, 15]),
       inflightMessages: prng.pick([1, 2, 8, 64]),
@@ -193,14 +200,15 @@ function generateClients(prng: Prng, electionMsMax: number) {
     hasPrograms: prng.happens(0.3),
     /** Whether nodes publish all events, and some keys are watched. */
     isWatched: prng.happens(0.4),
-    /** Whether clients use channels. Only the role of a seed enables that. */
+    /** Whether clients use channels. */
     hasChannels: false,
   };
 }
 
 function enableWorkloads(clients: ClientsPlan, seed: number): ClientsPlan {
   const { workloads = [] } = getSeedRole(seed);
-  return { ...clients, ...Object.fromEntries(workloads.map((name) => [name, true])) };
+  const hasChannels = derivePrng(seed, 'has channels').happens(0.15);
+  return { ...clients, hasChannels, ...Object.fromEntries(workloads.map((name) => [name, true])) };
 }
 
 function generateNetwork(prng: Prng, electionMsMax: number) {

@@ -3,6 +3,7 @@ import type { SimContext } from '../context.ts';
 import type { BlockMode } from '../faults/firewall-rules.ts';
 import type { SimAddress } from '../identity.ts';
 import { derivePrng, type Prng } from '../prng.ts';
+import { Bottleneck, type LinkSpeed } from './bottleneck.ts';
 
 export type SimLink = readonly [SimAddress, SimAddress];
 
@@ -125,10 +126,15 @@ export class SimConnection {
     this.#inFlight.push(deliver);
     this.#lastArrival = Math.max(this.#lastArrival, eventQueue.now + ms) + bytes / this.bytesPerMs;
     const epoch = this.epoch;
-    eventQueue.after(this.#lastArrival - eventQueue.now, () => {
+    const arrive = (): void => {
       if (this.epoch !== epoch) return;
       this.#arrived += 1;
       this.flush();
+    };
+    eventQueue.after(this.#lastArrival - eventQueue.now, () => {
+      const bottleneck = this.#connections.findBottleneck(this.from, this.to);
+      if (bottleneck) bottleneck.send(bytes, arrive);
+      else arrive();
     });
   }
 
@@ -149,6 +155,7 @@ export class SimConnections {
   readonly #isRunning: (address: SimAddress) => boolean;
   /** The directions that are cut. Overlapping partitions each add their own entry. */
   readonly #cuts: string[] = [];
+  #slowLinks: readonly { readonly link: SimLink; readonly bottleneck: Bottleneck }[] = [];
   readonly #connections = new Map<string, SimConnection>();
 
   /** @param isRunning returns false for a node that has no running process. */
@@ -181,6 +188,22 @@ export class SimConnections {
    */
   isCut(from: SimAddress, to: SimAddress): boolean {
     return this.#cuts.length > 0 && this.#cuts.includes(`${from}>${to}`);
+  }
+
+  /** Returns the bottleneck of this direction. Of several, the latest applies. */
+  findBottleneck(from: SimAddress, to: SimAddress): Bottleneck | undefined {
+    return this.#slowLinks.findLast(({ link }) => link[0] === from && link[1] === to)?.bottleneck;
+  }
+
+  /** Slows down these directions. Returns a function that restores their speed. */
+  slowDown(links: readonly SimLink[], speed: LinkSpeed): () => void {
+    const { eventQueue } = this.sim;
+    const added = links.map((link) => ({ link, bottleneck: new Bottleneck(eventQueue, speed) }));
+    this.#slowLinks = [...this.#slowLinks, ...added];
+    return () => {
+      this.#slowLinks = this.#slowLinks.filter((slow) => !added.includes(slow));
+      for (const { bottleneck } of added) bottleneck.drain();
+    };
   }
 
   canConnect({ from, to }: SimConnection): boolean {

@@ -6,7 +6,8 @@ import type { ClientMessage } from '../../transport/network.ts';
 import { HEARTBEAT_QUEUE_MAX } from '../../transport/receive.ts';
 import type { SimAddress } from '../identity.ts';
 import type { NetworkPlan } from '../plan.ts';
-import type { Prng } from '../prng.ts';
+import { derivePrng, type Prng } from '../prng.ts';
+import { countBytes } from './bottleneck.ts';
 import { HEARTBEAT_LINK, PEER_LINK, type SimConnection, SimConnections } from './connections.ts';
 import type { SimHost } from './host.ts';
 import { readOpcode } from './opcode.ts';
@@ -41,6 +42,8 @@ export class SimNetwork {
   readonly #deafUntil = new Map<NodeId, Millis>();
   /** The receivers of replies for client libraries, which have connections of their own. */
   readonly #routes: ((frames: readonly Uint8Array[]) => void)[] = [];
+  /** The direction that the `deaf` fault applies to. */
+  readonly #deafLink: { readonly from: NodeId; readonly to: NodeId };
   #isHealed = false;
 
   constructor(sim: NetworkContext, hosts: readonly SimHost[]) {
@@ -48,6 +51,9 @@ export class SimNetwork {
     this.#sim = sim;
     this.#plan = plan.network;
     this.#hosts = new Map(hosts.map((host) => [host.id, host]));
+    const prng = derivePrng(plan.seed, 'deaf');
+    const from = prng.integer(1, plan.size);
+    this.#deafLink = { from, to: 1 + ((from + prng.integer(0, plan.size - 2)) % plan.size) };
     this.connections = new SimConnections(
       sim,
       (address) => !this.#hosts.has(address) || this.#sockets.has(address),
@@ -132,6 +138,11 @@ export class SimNetwork {
     if (this.#plan.parts.drop > 0) for (const id of this.#hosts.keys()) this.#dropNextChunk.add(id);
   }
 
+  /** Lets the message faults of the plan occur again after `heal`. */
+  resumeFaults(): void {
+    this.#isHealed = false;
+  }
+
   #delay({ prng, from, to }: SimConnection): Millis {
     const extraDelayMs = (this.#extraDelayMs.get(from) ?? 0) + (this.#extraDelayMs.get(to) ?? 0);
     // A message that is sent after blocking work leaves when that work has finished.
@@ -181,11 +192,10 @@ export class SimNetwork {
       this.#sim.eventQueue.after(ms, () => this.inject('fromPeers', from, to, frames));
       return;
     }
-    const bytes = frames.reduce((sum, { length }) => sum + length, 0);
     link.send(
       this.#delay(link),
       (onRead) => this.inject('fromPeers', from, to, frames, onRead),
-      bytes,
+      countBytes(frames),
     );
   }
 
@@ -227,7 +237,8 @@ export class SimNetwork {
       const link = this.connections.find(HEARTBEAT_LINK, from, to);
       if (!link?.isUp || !this.#sockets.get(to)?.isSubscribedTo(from)) continue;
       this.#sim.trace('onSend', from, to, frames);
-      const isBlackholed = this.#plan.parts.deaf > 0 && from === 1 && to === 2;
+      const isBlackholed =
+        this.#plan.parts.deaf > 0 && from === this.#deafLink.from && to === this.#deafLink.to;
       if (isBlackholed) faults.deaf += 1;
       if (isBlackholed || this.#isDeaf(to) || this.#shouldInject(link.prng, 'beats')) continue;
       if (link.unread >= HEARTBEAT_QUEUE_MAX) {
@@ -262,7 +273,11 @@ export class SimNetwork {
       ...(principal && { principal }),
     };
     const message: ClientMessage = { client, frames };
-    link.send(this.#delay(link), (onRead) => this.deliverRequest(to, message, onRead));
+    link.send(
+      this.#delay(link),
+      (onRead) => this.deliverRequest(to, message, onRead),
+      countBytes(frames),
+    );
     return true;
   }
 
@@ -284,10 +299,11 @@ export class SimNetwork {
     const requests = this.connections.find('requests', to, from);
     const link = this.connections.find('replies', from, to);
     if (!link?.isUp || !requests?.isUp || !createRoute(to, requests.epoch).equals(route)) return;
-    link.send(this.#delay(link), (onRead) => {
+    const deliver = (onRead: () => void): void => {
       onRead();
       this.#sim.clients.onReplies(frames.flatMap(splitMaps));
-    });
+    };
+    link.send(this.#delay(link), deliver, countBytes(frames));
   }
 }
 

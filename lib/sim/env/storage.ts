@@ -59,6 +59,8 @@ export class SimStorage {
   /** True if the database was closed cleanly, and is therefore durable. */
   #isClosed = false;
   #faults = NO_FAULTS;
+  /** The latencies that the active `slowDisk` faults add. */
+  readonly #delaysMs: Millis[] = [];
   /** The time by which all syncs in progress will have completed. */
   busyUntil: Millis = 0;
   #isHealed = false;
@@ -156,6 +158,16 @@ export class SimStorage {
     this.#faults = { ...this.#faults, ...faults };
   }
 
+  /** Adds `ms` to every sync and read. Returns a function that restores the speed. */
+  slowDown(ms: Millis): () => void {
+    this.#delaysMs.push(ms);
+    return () => void this.#delaysMs.splice(this.#delaysMs.indexOf(ms), 1);
+  }
+
+  get #delayMs(): Millis {
+    return Math.max(0, ...this.#delaysMs);
+  }
+
   /** Clears all active faults. Damaged data stays damaged. */
   heal(): void {
     this.#isHealed = true;
@@ -200,7 +212,7 @@ export class SimStorage {
   readMs(): Millis {
     const { syncMs, lateReadMs } = this.#sim.plan.disk;
     const isSlow = !this.#isHealed && this.#prng.happens(SLOW_READ_PROBABILITY);
-    return this.#prng.between(0, isSlow ? lateReadMs : syncMs);
+    return this.#prng.between(0, isSlow ? lateReadMs : syncMs) + this.#delayMs;
   }
 
   /** Returns the time that installing a snapshot takes, which may also outlast a leader change. */
@@ -209,7 +221,9 @@ export class SimStorage {
   }
 
   #syncMs(): Millis {
-    const ms = this.#prng.between(0.3, 1) * this.#sim.plan.disk.syncMs * this.#faults.slowness;
+    const ms =
+      this.#prng.between(0.3, 1) * this.#sim.plan.disk.syncMs * this.#faults.slowness +
+      this.#delayMs;
     const stall = Math.max(0, this.#faults.stalledUntil - this.#sim.eventQueue.now);
     if (stall > 0) this.#sim.faults.stall += 1;
     this.busyUntil = Math.max(this.busyUntil, this.#sim.eventQueue.now + ms + stall);

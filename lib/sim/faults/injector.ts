@@ -5,7 +5,7 @@ import type { Principal } from '../../transport/authenticator.ts';
 import type { SimLink } from '../env/connections.ts';
 import type { CrashOptions } from '../env/memory-file.ts';
 import type { SimNode } from '../env/node.ts';
-import { isSpare } from '../identity.ts';
+import { isSpare, type SimAddress } from '../identity.ts';
 import { derivePrng } from '../prng.ts';
 import type { Simulation } from '../simulation.ts';
 import { applyFirewallRule } from './firewall.ts';
@@ -49,11 +49,13 @@ export class FaultInjector {
     this.operator = new MembershipOperator(sim);
   }
 
-  start(): void {
-    const { eventQueue, faults, plan } = this.#sim;
+  /** @param actions Their times count from now. */
+  start(actions: readonly FaultAction[] = this.#sim.plan.actions): void {
+    const { eventQueue, faults, network, plan } = this.#sim;
+    network.resumeFaults();
     if (plan.drift > 0) faults.drift += 1;
     this.#sim.addTracer({ onTurn: (_at, id, _turn, output) => this.#cutOnCommit(id, output) });
-    for (const action of plan.actions) {
+    for (const action of actions) {
       eventQueue.after(action.at, () => {
         if (!this.#isStopped) this.#inject(action);
       });
@@ -116,12 +118,16 @@ export class FaultInjector {
       if (!node.isServing || node.isShuttingDown) return false;
       return node.shutDown();
     },
-    power: (node, action) => this.#losePower([node], action),
-    blackout: (_, action) => this.#losePower(this.#sim.nodes, action),
-    boundary: (node, { fault, operations, losesPower, downMs }) => {
+    power: (node, action) => this.#losePower(node, action, action.downMs),
+    blackout: (_, action) => {
+      const prng = derivePrng(this.#sim.plan.seed, 'blackout', action.at);
+      for (const node of this.#sim.nodes)
+        this.#losePower(node, action, action.downMs + prng.between(0, action.spreadMs));
+    },
+    boundary: (node, { fault, operations, losesPower, downMs, kept, torn }) => {
       const crash = (): void => {
         this.#sim.trace('onNote', node.id, 'crashes just before a disk operation');
-        if (losesPower) node.losePower({ kept: 0.5, torn: 0.3 });
+        if (losesPower) node.losePower({ kept, torn });
         else node.kill();
         this.#restart(node, downMs);
       };
@@ -133,6 +139,10 @@ export class FaultInjector {
       storage.injectFaults({ failure: { fault, operations } }),
     stall: ({ storage }, { ms }) =>
       storage.injectFaults({ stalledUntil: this.#sim.eventQueue.now + ms }),
+    slowDisk: (node, { delayMs, isEverywhere, ms }) => {
+      for (const { storage } of isEverywhere ? this.#sim.nodes : [node])
+        this.#endAfter(ms, storage.slowDown(delayMs));
+    },
     full: ({ storage }, { ms }) =>
       storage.injectFaults({ fullUntil: this.#sim.eventQueue.now + ms }),
     transfer: ({ id }, { to }) =>
@@ -141,20 +151,23 @@ export class FaultInjector {
       const answersPings = derivePrng(this.#sim.plan.seed, 'pause', at).happens(0.5);
       return answersPings ? host.block(ms) : host.pause(ms);
     },
+    slowNode: (node, { blockMs, gapMs, ms }) =>
+      this.#blockRepeatedly(node, blockMs, gapMs, this.#sim.eventQueue.now + ms),
     jump: ({ host }, { ms }) => host.jump(ms),
     clog: (node, { ms }) => {
       const { network, plan } = this.#sim;
       network.clog(node.id, plan.settings.electionMsMin / 2);
       this.#endOutageAfter(node, ms, () => network.clog(node.id, 0));
     },
+    slowLink: (node, action) => this.#slowDownLinks(node, action),
     cut: ({ id }, { side, ms }) => {
       const isolated = [id, ...side];
       return this.#cut(ms, (a, b) => isolated.includes(a) !== isolated.includes(b));
     },
     commitCut: (_, { ms }) => this.#commitCuts.push(ms),
-    oneWay: ({ id }, { side, ms }) => {
-      const isolated = [id, ...side];
-      return this.#cut(ms, (a, b) => isolated.includes(a) && !isolated.includes(b));
+    oneWay: ({ id }, { side, ms, isIncoming }) => {
+      const isMuted = (node: NodeId): boolean => [id, ...side].includes(node) !== isIncoming;
+      return this.#cut(ms, (a, b) => isMuted(a) && !isMuted(b));
     },
     partial: (_, { links, ms }) =>
       this.#cut(ms, (a, b) => links.some((link) => link.includes(a) && link.includes(b))),
@@ -167,8 +180,7 @@ export class FaultInjector {
       return peers.length > 0;
     },
     clientCut: (node, { repliesOnly, ms }) => {
-      const { clients, size } = this.#sim.plan;
-      const addresses = Array.from({ length: clients.connections }, (_, i) => size + 1 + i);
+      const addresses = this.#clientAddresses;
       const replies = addresses.map((address): SimLink => [node.id, address]);
       const requests = repliesOnly ? [] : addresses.map((address): SimLink => [address, node.id]);
       this.#endOutageAfter(node, ms, this.#sim.network.connections.cut([...replies, ...requests]));
@@ -210,11 +222,37 @@ export class FaultInjector {
     },
   };
 
-  #losePower(nodes: readonly SimNode[], action: CrashOptions & { readonly downMs: Millis }): void {
-    for (const node of nodes) {
-      node.losePower(action);
-      this.#restart(node, action.downMs);
-    }
+  get #clientAddresses(): readonly SimAddress[] {
+    const { clients, size } = this.#sim.plan;
+    return Array.from({ length: clients.connections }, (_, i) => size + 1 + i);
+  }
+
+  #losePower(node: SimNode, crash: CrashOptions, downMs: Millis): void {
+    node.losePower(crash);
+    this.#restart(node, downMs);
+  }
+
+  /** The cause is on the host, so the blocks continue after a restart. */
+  #blockRepeatedly(node: SimNode, blockMs: Millis, gapMs: Millis, endMs: Millis): void {
+    const { eventQueue } = this.#sim;
+    if (this.#isStopped || eventQueue.now >= endMs) return;
+    node.host.block(blockMs);
+    eventQueue.after(blockMs + gapMs, () => this.#blockRepeatedly(node, blockMs, gapMs, endMs));
+  }
+
+  #slowDownLinks(node: SimNode, action: FaultAction & { fault: 'slowLink' }): boolean {
+    const { between, except, direction, ms } = action;
+    const { nodes, network } = this.#sim;
+    const peers = nodes.map(({ id }) => id).filter((id) => id !== node.id && !except.includes(id));
+    const clients = this.#clientAddresses;
+    const others = { peers, clients, all: [...peers, ...clients] }[between];
+    const outgoing = others.map((other): SimLink => [node.id, other]);
+    const incoming = others.map((other): SimLink => [other, node.id]);
+    const links = { outgoing, incoming, both: [...outgoing, ...incoming] }[direction];
+    const restore = network.connections.slowDown(links, action);
+    if (between === 'peers') this.#endAfter(ms, restore);
+    else this.#endOutageAfter(node, ms, restore);
+    return links.length > 0;
   }
 
   /**

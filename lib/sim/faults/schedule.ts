@@ -37,23 +37,37 @@ function weighted<Details>(
 /** The relative frequency of each scheduled fault, and a generator for its parameters. */
 const SCHEDULED_FAULTS = {
   kill: weighted(4, ({ crash: { downMs } }) => ({ downMs })),
-  boundary: weighted(4, ({ prng, crash: { downMs } }) => ({
+  boundary: weighted(4, ({ prng, crash }) => ({
     /** The number of disk operations that succeed before the crash. */
     operations: prng.integer(0, 12),
-    downMs,
+    ...crash,
     losesPower: prng.happens(0.5),
   })),
   power: weighted(3, ({ crash }) => crash),
-  blackout: weighted(1, ({ crash }) => crash),
+  blackout: weighted(1, ({ prng, crash, randomTimeouts }) => ({
+    ...crash,
+    /** The hosts come back within this time of each other. */
+    spreadMs: prng.pick([0, randomTimeouts(0, 3)]),
+  })),
   leave: weighted(1, () => ({})),
   transfer: weighted(3, ({ prng, randomNode }) => ({
     to: prng.happens(0.3) ? null : randomNode(),
   })),
   pause: weighted(3, generateDuration),
+  slowNode: weighted(2, ({ prng, randomTimeouts }) => ({
+    blockMs: prng.pick([0.1, 1, 4]) * randomTimeouts(0.3, 1),
+    /** The time for which the event loop runs between two blocks. */
+    gapMs: randomTimeouts(0.02, 0.5),
+    ms: randomTimeouts(...SLOW_TIMEOUTS),
+  })),
   cut: weighted(7, generatePartition),
   /** Lasts long enough for the other nodes to elect a leader. */
   commitCut: weighted(6, ({ randomTimeouts }) => ({ ms: randomTimeouts(1.5, 3) })),
-  oneWay: weighted(3, generatePartition),
+  oneWay: weighted(3, (context) => ({
+    ...generatePartition(context),
+    /** Whether the target's side cannot receive, instead of being unable to send. */
+    isIncoming: context.prng.happens(0.5),
+  })),
   partial: weighted(3, ({ prng, size, randomTimeouts }) => {
     return { links: generateLinks(prng, size), ms: randomTimeouts(0.5, 6) };
   }),
@@ -64,6 +78,7 @@ const SCHEDULED_FAULTS = {
     ms: randomTimeouts(0.5, 7),
   })),
   clog: weighted(1, generateDuration),
+  slowLink: weighted(3, generateSlowLinks),
   clientCut: weighted(1, ({ prng, randomTimeouts }) => {
     return { ms: randomTimeouts(0.5, 3), repliesOnly: prng.happens(0.5) };
   }),
@@ -78,6 +93,11 @@ const SCHEDULED_FAULTS = {
   })),
   jump: weighted(1, generateJump),
   stall: weighted(2, generateDuration),
+  slowDisk: weighted(2, ({ prng, randomTimeouts }) => ({
+    delayMs: prng.pick([0.1, 0.5, 3]) * randomTimeouts(0.3, 1),
+    isEverywhere: prng.happens(0.2),
+    ms: randomTimeouts(...SLOW_TIMEOUTS),
+  })),
   ioError: weighted(1, generateDiskFailure),
   lie: weighted(1, generateDiskFailure),
   full: weighted(1, generateDuration),
@@ -92,6 +112,8 @@ const SCHEDULED_FAULTS = {
   remove: weighted(4, () => ({})),
 };
 
+/** The range of the time for which a part stays slow, in maximum election timeouts. */
+const SLOW_TIMEOUTS = [4, 30] as const;
 const LONG_JUMP_PROBABILITY = 0.3;
 
 type ScheduledFault = keyof typeof SCHEDULED_FAULTS;
@@ -108,6 +130,19 @@ function generateDuration({ randomTimeouts }: GeneratorContext) {
 function generateJump({ prng, randomTimeouts }: GeneratorContext) {
   const isLong = prng.happens(LONG_JUMP_PROBABILITY);
   return { ms: isLong ? prng.between(1, 2) * 3_600_000 : randomTimeouts(0.1, 4) };
+}
+
+/** Latency and bandwidth vary independently, and each ranges from harmless to crippling. */
+function generateSlowLinks({ prng, size, randomTimeouts }: GeneratorContext) {
+  return {
+    between: prng.pick(['peers', 'clients', 'all'] as const),
+    /** The peers whose links stay fast. */
+    except: prng.some(idsUpTo(size), size / 2),
+    direction: prng.pick(['outgoing', 'incoming', 'both'] as const),
+    delayMs: prng.pick([0, 0.1, 0.4, 2]) * randomTimeouts(0.3, 1),
+    bytesPerMs: Math.round(10 ** prng.between(0.5, 4)),
+    ms: randomTimeouts(...SLOW_TIMEOUTS),
+  };
 }
 
 function generateDiskFailure({ prng, crash: { downMs } }: GeneratorContext) {

@@ -75,17 +75,18 @@ export class ClientLink {
   }
 
   /** Sends a message, which is lost if the connection has broken. */
-  sendToNode(deliver: (onRead: () => void) => void): void {
-    if (this.epoch !== null) this.#toNode.send(this.#delayMs('toNode'), deliver);
+  sendToNode(deliver: (onRead: () => void) => void, bytes = 0): void {
+    if (this.epoch !== null) this.#toNode.send(this.#delayMs('toNode'), deliver, bytes);
   }
 
-  sendToClient(deliver: () => void): void {
-    this.#toClient.send(this.#delayMs('toClient'), (onRead) => {
+  sendToClient(deliver: () => void, bytes = 0): void {
+    const arrive = (onRead: () => void): void => {
       this.#owner.host.run(() => {
         onRead();
         if (!this.#isClosed) deliver();
       });
-    });
+    };
+    this.#toClient.send(this.#delayMs('toClient'), arrive, bytes);
   }
 
   #delayMs(direction: 'toNode' | 'toClient'): Millis {

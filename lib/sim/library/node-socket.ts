@@ -5,6 +5,7 @@ import { unpackMap } from '../../protocol/msgpack/decode.ts';
 import { pack } from '../../protocol/msgpack/encode.ts';
 import { scanMap } from '../../protocol/msgpack/scan.ts';
 import type { NodeId } from '../../raft/types.ts';
+import { countBytes } from '../env/bottleneck.ts';
 import type { KvRequest, ReplyFields } from '../history/operation.ts';
 import { invariant } from '../violation.ts';
 import type { ExternalAttempt } from '../workloads/clients.ts';
@@ -69,7 +70,10 @@ export class SimNodeSocket implements NodeSocket {
         Buffer.concat(splitMaps(frame).map((map) => this.#record(map, requests))),
       ),
     };
-    this.#link.sendToNode((onRead) => network.deliverRequest(this.#node, message, onRead));
+    this.#link.sendToNode(
+      (onRead) => network.deliverRequest(this.#node, message, onRead),
+      countBytes(frames),
+    );
     for (const request of requests) this.#owner.onRequest(request);
   }
 
@@ -94,7 +98,7 @@ export class SimNodeSocket implements NodeSocket {
         Buffer.concat(splitMaps(frame).map((map) => this.#restore(map))),
       );
       this.#listener.onMessage(restored);
-    });
+    }, countBytes(frames));
   }
 
   #restore(frame: Uint8Array): Buffer {

@@ -30,7 +30,13 @@ export function createSimulation(seed: number, size: number, prng: Prng): Simula
       chunkBytes: MIB / 4,
       keepBytes: prng.pick([4, 256]) * MIB,
     },
-    clients: { ...base.clients, pendingRequests: 10_000, isWatched: false, hasPrograms: false },
+    clients: {
+      ...base.clients,
+      pendingRequests: 10_000,
+      isWatched: false,
+      hasPrograms: false,
+      hasChannels: false,
+    },
   };
   const history = { revs: 100_000, bytes: prng.pick([1, 12]) * MIB };
   const writeBack = { ...DEFAULT_LIMITS, generationBytes: prng.pick([1, 16]) * MIB };

@@ -25,8 +25,8 @@ function getCloseListeners(socket: Socket): Set<() => void> {
 export class Responder {
   readonly request: IncomingMessage;
   readonly response: ServerResponse;
-  /** Resolves to true once the operating system has the whole response, or to false after a hang-up. */
-  readonly ended: Promise<boolean>;
+  /** Resolves once the operating system has the whole response, or after a hang-up. */
+  readonly ended: Promise<void>;
   readonly #socket: Socket;
   #hasEnded = false;
   #deadline: NodeJS.Timeout | undefined;
@@ -41,7 +41,7 @@ export class Responder {
         this.#hasEnded = true;
         clearTimeout(this.#deadline);
         listeners.delete(onEnd);
-        resolve(!this.#socket.destroyed && !this.#socket.errored);
+        resolve();
       };
       listeners.add(onEnd);
       response.on('finish', onEnd);

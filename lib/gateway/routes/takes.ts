@@ -1,9 +1,10 @@
 import { type Client, RaftmqError, type Result } from '../../client/client.ts';
 import { hasCode } from '../../client/error-policy.ts';
+import { mayRunAgain } from '../../protocol/client/queue-operations.ts';
 import type { Logger } from '../../util/logger.ts';
 import { monotonicNow } from '../../util/real-timers.ts';
 import type { Call } from '../call.ts';
-import { throwBadRequest } from '../errors.ts';
+import { HttpError, throwBadRequest } from '../errors.ts';
 import { WAIT_MS_MAX } from '../limits.ts';
 import { type Operation, OUTSIDE_SESSION } from '../operation.ts';
 
@@ -15,6 +16,8 @@ const PARK_MS_MAX = 1000;
 const NO_JOBS: Result = { ok: true, claim: null, jobs: [] };
 const RELEASE_OPTIONS = { builtIn: true, timeoutMs: WAIT_MS_MAX } as const;
 
+type ClaimedJob = { readonly id: number; readonly maxAttempts?: number };
+
 type Take = {
   readonly call: Call;
   readonly operation: Operation<'queue.take'>;
@@ -25,10 +28,11 @@ type Take = {
 };
 
 /**
- * Serves `queue.take`, and returns the jobs that do not reach their caller.
+ * Serves `queue.take`, and returns the jobs of a caller that has hung up before the reply.
  *
  * The takes of one lease run in turn. Otherwise a caller that repeats its serial after a hang-up could
- * receive the very jobs that the gateway is about to release.
+ * receive the very jobs that the gateway is about to release. That caller can still receive them from
+ * another gateway, so a job that must not run again stays with its lease.
  */
 export class Takes {
   readonly #client: Client;
@@ -72,10 +76,8 @@ export class Takes {
     call.throwIfInterrupted();
     try {
       const result = await this.#wait(take, endMs);
-      if (call.interruption === null) {
-        call.reply(format(result), 'unknown');
-        if (await call.responder.ended) return;
-      }
+      // No transport can tell whether a reply has arrived, so its jobs now belong to the caller.
+      if (call.interruption === null) return call.reply(format(result), 'unknown');
     } catch (error) {
       // A caller that learns of an unknown outcome repeats its serial, and so gets the jobs.
       if (call.interruption === null) throw error;
@@ -110,16 +112,16 @@ export class Takes {
     const { queue } = operation.parsed;
     try {
       // Repeating the serial returns the claim of an attempt whose outcome is unknown.
-      const { claim, jobs } =
+      const taken =
         result ??
         (await this.#client.request('queue.take', { ...operation.args, wait: 0 }, RELEASE_OPTIONS));
-      const ids = (jobs as readonly { readonly id: number }[]).map(({ id }) => id);
-      if (ids.length === 0) return;
-      await this.#client.request(
-        'queue.release',
-        { queue, claim, ids, as: 'unused' },
-        RELEASE_OPTIONS,
-      );
+      const jobs = taken['jobs'] as readonly ClaimedJob[];
+      if (jobs.length === 0) return;
+      const limit = await this.#findMaxAttempts(queue, taken);
+      const ids = jobs.filter((job) => mayRunAgain(job.maxAttempts ?? limit)).map(({ id }) => id);
+      const args = { queue, claim: taken['claim'], ids, as: 'unused' };
+      if (ids.length > 0) await this.#client.request('queue.release', args, RELEASE_OPTIONS);
+      if (ids.length < jobs.length) throw createKeptError(call.interruption);
     } catch (error) {
       if (hasCode(error, 'LEASE_EXPIRED')) return;
       if (!(error instanceof RaftmqError)) throw error;
@@ -131,6 +133,18 @@ export class Takes {
       throw toUnknown(error);
     }
   }
+
+  /** An older cluster does not report the setting of the queue with a take. */
+  async #findMaxAttempts(queue: string, { maxAttempts }: Result): Promise<number> {
+    const readInfo = () => this.#client.request('queue.info', { queue }, RELEASE_OPTIONS);
+    return (maxAttempts ?? (await readInfo())['maxAttempts']) as number;
+  }
+}
+
+/** A take whose lease keeps jobs has had an effect, so its interruption must not say `rejected`. */
+function createKeptError(interruption: Error | null): Error | null {
+  if (!(interruption instanceof HttpError)) return interruption;
+  return new HttpError({ ...interruption.reply, outcome: 'unknown' });
 }
 
 /** An error describes only the last attempt, and an earlier one may have claimed jobs. */

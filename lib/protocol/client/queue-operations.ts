@@ -264,3 +264,11 @@ export const QUEUE_OPERATIONS = {
     },
   },
 } as const;
+
+/**
+ * Returns whether a job that may have started can return to its queue without the application asking
+ * for that. Nodes, workers and the gateway all ask this first, whatever has interrupted the job.
+ */
+export function mayRunAgain(maxAttempts: number): boolean {
+  return maxAttempts > 1;
+}

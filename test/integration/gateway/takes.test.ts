@@ -1,3 +1,7 @@
+import { once } from 'node:events';
+import http2 from 'node:http2';
+import type { AddressInfo } from 'node:net';
+import { json } from 'node:stream/consumers';
 import test, { type ExecutionContext } from 'ava';
 import { eventually } from '../../support/wait.ts';
 import { fail, interceptOnce, startGateway } from './fixture.ts';
@@ -13,7 +17,14 @@ async function startWorker(t: ExecutionContext) {
     controller.abort();
     await eventually(() => counts.closed === counts.requests);
   };
-  return { ...fixture, take, hangUp, signal: controller.signal, queue: fixture.client.queue('q') };
+  return {
+    ...fixture,
+    lease,
+    take,
+    hangUp,
+    signal: controller.signal,
+    queue: fixture.client.queue('q'),
+  };
 }
 
 test('a take keeps waiting, and a repeated serial returns the same claim', async (t) => {
@@ -52,6 +63,31 @@ for (const isKnown of [true, false]) {
     t.like((await take(2)).json.jobs, [{ value: 'job', attempt: 1 }]);
   });
 }
+
+test('an interrupted take keeps a job with one attempt, which another gateway may deliver', async (t) => {
+  const { take, queue, ownClient, gateway } = await startWorker(t);
+  const { id } = await queue.publish('charge', { maxAttempts: 1 });
+  void interceptOnce(ownClient, 'queue.take', (send) => send().finally(() => void gateway.close()));
+  t.like((await take(1)).json, { code: 'SHUTTING_DOWN', outcome: 'unknown' });
+  t.like(await queue.get(id), { state: 'running' });
+  t.like(await queue.info(), { ready: 0, running: 1 });
+});
+
+test('a job that was delivered over HTTP/2 stays with its worker', async (t) => {
+  const { queue, gateway, root, lease } = await startWorker(t);
+  const server = http2.createServer(gateway.handle.bind(gateway) as never).listen(0, '127.0.0.1');
+  t.teardown(() => void server.close());
+  await once(server, 'listening');
+  const session = http2.connect(`http://127.0.0.1:${(server.address() as AddressInfo).port}`);
+  t.teardown(() => session.destroy());
+  await queue.publish('job');
+  const body = JSON.stringify({ queue: 'q', lease, serial: 1 });
+  const headers = { authorization: `Bearer ${root.token}`, 'content-length': body.length };
+  const request = session.request({ ':method': 'POST', ':path': '/v1/queue.take', ...headers });
+  t.like(await json(request.end(body)), { jobs: [{ value: 'job' }] });
+  await gateway.close();
+  t.like(await queue.info(), { ready: 0, running: 1 });
+});
 
 test('a rejection after an unknown attempt is reported as unknown', async (t) => {
   const { take, ownClient } = await startWorker(t);

@@ -2,8 +2,8 @@ import { writeSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { abortable } from '../../client/abort.ts';
 import type { Client, Job, Worker } from '../../client/client.ts';
-import { retryFor, returnUnused } from '../../client/queues/delivered-job.ts';
-import { withoutStack } from '../../client/queues/reason.ts';
+import { conclude, returnUnused } from '../../client/queues/delivered-job.ts';
+import { describeReason, withoutStack } from '../../client/queues/reason.ts';
 import { clientError } from '../../client/request.ts';
 import { toText } from '../../protocol/msgpack/to-text.ts';
 import { printable } from '../../util/characters.ts';
@@ -90,15 +90,16 @@ export class CommandWorker {
     if (BROKEN_PIPE.includes(failure) && [1, 2].some(isClosedPipe)) {
       this.isOutputClosed = true;
       this.close();
-      return await returnUnused(job);
+      const reason = `${failure}, because the output of the worker was closed`;
+      return await conclude(job, { kind: 'interrupted', reason });
     }
     // A command that was stopped did not fail for lack of space.
     const limit = failure.startsWith(EXITED) ? await this.#spaceCheck.findLimit(startMs) : null;
-    // The library returns the job without using an attempt, and prints a warning.
+    // The library reports this, and refunds the attempt if the job may run again.
     if (limit) throw clientError('work', 'NO_SPACE', `job ${job.id} ${failure} while ${limit}`);
     warn(`raftmq: job ${job.id} failed on attempt ${job.attempt}: ${printable(failure)}`);
     // A job whose lease has ended is no longer this worker's to retry.
-    await retryFor(job, failure).catch(() => {});
+    await conclude(job, { kind: 'retried', reason: describeReason(failure) }).catch(() => {});
   }
 
   /** Every other job would fail in the same way, and none of them is at fault. */

@@ -1,10 +1,11 @@
 import { FEATURES, hasFeature } from '../../raft/membership/cluster-version.ts';
 import type { RaftmqError } from '../error.ts';
-import { hasCode, hasPolicy } from '../error-policy.ts';
+import { hasCode, hasPolicy, isFatal } from '../error-policy.ts';
 import type { Status } from '../operations.ts';
 import type { Release } from '../queues/outcome.ts';
 import type { RecipeEnvironment } from '../recipes/environment.ts';
 import type { Arguments } from '../request.ts';
+import { retry } from '../retry.ts';
 
 const NO_ARGUMENTS: Arguments = {};
 
@@ -65,6 +66,16 @@ export class OldClusters {
   onTaken(maxAttempts: number | undefined): void {
     if (maxAttempts !== undefined)
       this.#reportedVersion = Math.max(this.#reportedVersion, FEATURES.jobTimes);
+  }
+
+  /** Reads the limit that a take has not reported. If that fails, only a limit of 1 is safe to assume. */
+  readMaxAttempts(signal: AbortSignal): Promise<number> {
+    const { client, clock } = this.#environment;
+    const read = () => client.request('queue.info', { queue: this.#queue }, { signal });
+    return retry(clock, { stall: null, signal, retries: (reason) => !isFatal(reason) }, read).then(
+      (info) => info['maxAttempts'] as number,
+      () => 1,
+    );
   }
 
   /** During a rolling upgrade, an application starts its workers before the cluster has queues. */

@@ -3,7 +3,7 @@ import { checkCall, checkOptions, encodeValue } from '../calls/validate.ts';
 import type { TxnOp } from '../operations.ts';
 import { NO_OPTIONS } from '../request.ts';
 import { resolveDelay } from './delay.ts';
-import type { Release } from './outcome.ts';
+import type { Outcome, Release } from './outcome.ts';
 import { describeReason } from './reason.ts';
 import type { Job } from './types.ts';
 
@@ -23,7 +23,7 @@ type JobControl = {
   readonly signal: AbortSignal;
   readonly isOpen: boolean;
   settle(release: Release | null, steps?: readonly unknown[]): Promise<void>;
-  retry(delay: number | undefined, reason?: string): Promise<void>;
+  conclude(outcome: Outcome): Promise<void>;
   report(reason: unknown): void;
 };
 
@@ -52,8 +52,8 @@ export class DeliveredJob implements Job {
     return (job as DeliveredJob).#delivery.settle({ as: 'unused' });
   }
 
-  static retryFor(job: Job, reason: string): Promise<void> {
-    return (job as DeliveredJob).#delivery.retry(undefined, describeReason(reason));
+  static conclude(job: Job, outcome: Outcome): Promise<void> {
+    return (job as DeliveredJob).#delivery.conclude(outcome);
   }
 
   get signal(): AbortSignal {
@@ -67,9 +67,8 @@ export class DeliveredJob implements Job {
   readonly retry: Job['retry'] = async (options = {}) => {
     checkOptions('queue.release', options, ['delayMs']);
     const { delayMs } = options;
-    await this.#delivery.retry(
-      delayMs == null ? undefined : resolveDelay('queue.release', delayMs),
-    );
+    const delay = delayMs == null ? undefined : resolveDelay('queue.release', delayMs);
+    await this.#delivery.conclude({ kind: 'retried', delay });
   };
 
   readonly snooze: Job['snooze'] = async (delayMs) => {
@@ -97,5 +96,5 @@ export class DeliveredJob implements Job {
   }
 }
 
-/** `raftmq work` returns a job whose command cannot start, and reports failed attempts itself. */
-export const { returnUnused, retryFor } = DeliveredJob;
+/** `raftmq work` returns a job whose command cannot start, and reports how the others end itself. */
+export const { returnUnused, conclude } = DeliveredJob;

@@ -7,6 +7,7 @@ import {
   type Failure,
   type Outcome,
   type Release,
+  refundsAttempt,
   type Settlement,
 } from './outcome.ts';
 import { withoutStack } from './reason.ts';
@@ -129,9 +130,22 @@ export class Delivery {
     return request;
   }
 
-  /** Settles the job as the application's call of `retry` asks. */
-  retry(delay: number | undefined, reason?: string): Promise<void> {
-    return this.#execute(this.#decide({ kind: 'retried', delay, reason }));
+  /** Settles the job as `decideSettlement` says. */
+  conclude(outcome: Outcome): Promise<void> {
+    const { maxAttempts } = this.job;
+    const settlement = this.#decide(outcome, maxAttempts ?? Number.POSITIVE_INFINITY);
+    if (maxAttempts !== undefined || !refundsAttempt(settlement) || !this.isOpen)
+      return this.#execute(settlement);
+    // An older cluster does not report the limit with the job, and only a refund could exceed it.
+    const state = this.#state;
+    const request = this.#settler.oldClusters
+      .readMaxAttempts(this.#claim.lease.signal)
+      .then((limit) => {
+        this.#state = state;
+        return this.#execute(this.#decide(outcome, limit));
+      });
+    this.#state = { name: 'settling', request };
+    return request;
   }
 
   /** Settles the job after its handler has ended, unless the handler has done so, and reports a failure. */
@@ -139,7 +153,7 @@ export class Delivery {
     const state = this.#state;
     if (this.isOpen) {
       // A job that cannot be settled was removed, or is delivered again because its lease has ended.
-      this.#execute(this.#decide(outcome)).catch((reason: unknown) => this.#onFailure(reason));
+      this.conclude(outcome).catch((reason: unknown) => this.#onFailure(reason));
       return;
     }
     if (outcome.kind === 'threw') this.#onFailure(outcome.reason);
@@ -150,8 +164,8 @@ export class Delivery {
   }
 
   /** Reports that this attempt has failed. Only the first call has an effect. */
-  report(reason: unknown): void {
-    this.#settler.reporter.onAttemptFailed(reason, this.job);
+  report(reason: unknown, isRefunded = false): void {
+    this.#settler.reporter.onAttemptFailed(reason, this.job, isRefunded);
   }
 
   /** An error that follows a shutdown is not the fault of the job. */
@@ -159,16 +173,18 @@ export class Delivery {
     if (this.#signal.abort?.cause !== 'shutdown') this.report(reason);
   }
 
-  #decide(outcome: Outcome): Settlement {
+  #decide(outcome: Outcome, maxAttempts: number): Settlement {
     const hasReadSignal = this.#signal.isRead;
     if (hasReadSignal) void this.isAborted;
     const rejection = this.#state.name === 'rejected' ? this.#state : null;
-    const [{ abort }, runsOnce] = [this.#signal, this.job.maxAttempts === 1];
-    return decideSettlement(outcome, { abort, hasReadSignal, rejection, runsOnce });
+    const { abort } = this.#signal;
+    return decideSettlement(outcome, { abort, hasReadSignal, rejection, maxAttempts });
   }
 
-  #execute({ action, failure, spaceError }: Settlement): Promise<void> {
-    if (failure) this.report(failure.reason);
+  #execute(settlement: Settlement): Promise<void> {
+    const { action, failure, spaceError } = settlement;
+    const isRefunded = refundsAttempt(settlement);
+    if (failure) this.report(failure.reason, isRefunded);
     if (action === 'ack') return this.settle(null);
     if (action === 'leave') {
       // `onError` may have settled the job.
@@ -177,7 +193,9 @@ export class Delivery {
     }
     if (!spaceError) return this.settle(action);
     const { shortage } = this.#settler;
-    shortage.onError(spaceError);
+    shortage.slowDown();
+    if (!isRefunded) return this.settle(action);
+    shortage.warn(spaceError);
     // The delay lets the jobs behind this one run, which may free the space that it needs.
     return this.settle({ ...action, delay: action.delay ?? shortage.delayMs });
   }

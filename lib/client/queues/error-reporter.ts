@@ -4,7 +4,6 @@ import { plural } from '../../util/plural.ts';
 import type { RecipeEnvironment } from '../recipes/environment.ts';
 import type { Stall } from '../stalls.ts';
 import { describeReason, withoutStack } from './reason.ts';
-import { findSpaceError } from './shortage.ts';
 import type { Job } from './types.ts';
 
 export type ErrorHandler = (error: Error, job?: Job) => unknown;
@@ -33,12 +32,12 @@ export class ErrorReporter {
   }
 
   /** Reports only the first failure of each delivery. */
-  onAttemptFailed(reason: unknown, job: Job): void {
+  onAttemptFailed(reason: unknown, job: Job, isRefunded = false): void {
     if (this.#failedJobs.has(job)) return;
     this.#failedJobs.add(job);
     if (this.#onError) return this.#call(reason, job);
-    // A job that lacks space uses no attempt, and `Shortage` warns about it.
-    if (findSpaceError(reason)) return;
+    // `Shortage` warns about a job that keeps its attempt.
+    if (isRefunded) return;
     this.#print(
       `job ${job.id} of the queue ${this.#queue} failed on attempt ${job.attempt}`,
       reason,

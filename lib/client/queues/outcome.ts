@@ -1,4 +1,4 @@
-import type { ReleaseKind } from '../../protocol/client/queue-operations.ts';
+import { mayRunAgain, type ReleaseKind } from '../../protocol/client/queue-operations.ts';
 import { describeReason } from './reason.ts';
 import { findSpaceError } from './shortage.ts';
 
@@ -9,6 +9,8 @@ export type Failure = { readonly reason: unknown };
 export type Outcome =
   | { readonly kind: 'returned' }
   | ({ readonly kind: 'threw' } & Failure)
+  /** The surroundings of the worker have ended the run, such as a closed pipe. */
+  | ({ readonly kind: 'interrupted' } & Failure)
   /** The application has called `retry`. */
   | {
       readonly kind: 'retried';
@@ -26,8 +28,7 @@ export type Circumstances = {
   readonly hasReadSignal: boolean;
   /** The error of the application's last attempt to settle the job, if that has failed. */
   readonly rejection: Failure | null;
-  /** Whether the job is known to have a `maxAttempts` of 1. */
-  readonly runsOnce: boolean;
+  readonly maxAttempts: number;
 };
 
 export type Release = {
@@ -39,26 +40,31 @@ export type Release = {
 };
 
 /**
- * What the worker does with a job. With `leave`, it sends nothing, and the end of the lease returns the
- * job. The cluster then refunds the attempt.
+ * What the worker does with a job. With `leave`, it sends nothing, and the cluster decides when the
+ * lease ends (lib/kv/queues/crashes.ts).
  */
 export type Settlement = {
   readonly action: 'ack' | 'leave' | Release;
   /** The failure to report to the application. */
   readonly failure?: Failure | undefined;
-  /** Set if the job lacks space. The worker then slows down, and delays the job. */
+  /** Set if the job lacks space. The worker then slows down, and delays the job if that returns. */
   readonly spaceError?: Error;
 };
 
 const ACKNOWLEDGE: Settlement = { action: 'ack' };
+const UNUSED: Release = { as: 'unused' };
 
-/** Decides how a job that has started is settled. A job loses an attempt only by its own fault. */
+/** Decides how a job that has started is settled. Only `ack`, `fail` and `snooze` bypass this. */
 export function decideSettlement(outcome: Outcome, circumstances: Circumstances): Settlement {
-  const { abort, hasReadSignal, rejection, runsOnce } = circumstances;
+  const { abort, hasReadSignal, rejection, maxAttempts } = circumstances;
+  /** A job that is not at fault keeps its attempt, provided that it may run again. */
+  const spare = (cause: unknown, action: Settlement['action'] = UNUSED): Settlement['action'] =>
+    mayRunAgain(maxAttempts) ? action : { as: 'dead', reason: describeReason(cause) };
+  if (outcome.kind === 'interrupted') return { action: spare(outcome.reason) };
   if (outcome.kind === 'retried') {
     const { delay, reason } = outcome;
     const spaceError = findSpaceError(rejection?.reason);
-    if (spaceError) return { action: { as: 'unused', delay }, spaceError };
+    if (spaceError) return { action: spare(spaceError, { as: 'unused', delay }), spaceError };
     return { action: { as: 'retry', delay, reason } };
   }
   const noticed = hasReadSignal ? abort : null;
@@ -66,12 +72,15 @@ export function decideSettlement(outcome: Outcome, circumstances: Circumstances)
   const failure = outcome.kind === 'threw' ? outcome : (noticed ?? rejection);
   if (failure === null) return ACKNOWLEDGE;
   const spaceError = findSpaceError(rejection?.reason) ?? findSpaceError(failure.reason);
-  if (abort?.cause === 'shutdown') {
-    if (spaceError) return { action: { as: 'unused' } };
-    // The revocation would make it a dead letter too, along with any job that a waiting take gets meanwhile.
-    return { action: runsOnce ? { as: 'dead', reason: describeReason(abort.reason) } : 'leave' };
-  }
-  if (spaceError) return { action: { as: 'unused' }, failure, spaceError };
+  // The revocation would make the same dead letter, but also one of any job that a waiting take gets.
+  if (abort?.cause === 'shutdown')
+    return { action: spaceError ? spare(spaceError) : spare(abort.reason, 'leave') };
+  if (spaceError) return { action: spare(spaceError), failure, spaceError };
   if (noticed?.cause === 'lost') return { action: 'leave', failure };
   return { action: { as: 'retry', reason: describeReason(failure.reason) }, failure };
+}
+
+/** Returns whether a settlement returns the job with its attempt, which the cluster does not question. */
+export function refundsAttempt({ action }: Settlement): boolean {
+  return typeof action !== 'string' && action.as === 'unused';
 }

@@ -47,10 +47,10 @@ type Batch = { readonly ids: number[]; readonly settled: Promise<Settled> };
 export class Settler {
   readonly shortage: Shortage;
   readonly reporter: ErrorReporter;
+  readonly oldClusters: OldClusters;
   readonly #environment: RecipeEnvironment;
   readonly #queue: string;
   readonly #batches = new Map<number | string, Batch>();
-  readonly #oldClusters: OldClusters;
 
   constructor(
     environment: RecipeEnvironment,
@@ -61,7 +61,7 @@ export class Settler {
     this.reporter = reporter;
     this.#environment = environment;
     this.#queue = queue;
-    this.#oldClusters = oldClusters;
+    this.oldClusters = oldClusters;
     this.shortage = new Shortage(environment, queue);
   }
 
@@ -105,7 +105,7 @@ export class Settler {
       try {
         const result = await this.#request(
           request,
-          release && this.#oldClusters.adaptRelease(release),
+          release && this.oldClusters.adaptRelease(release),
         );
         if (release === null) this.shortage.onAcknowledged();
         return { lost: (result['lost'] as number[] | undefined) ?? [], isInDoubt: doubt !== null };
@@ -130,14 +130,15 @@ export class Settler {
   #findRecovery({ op, release }: Request, error: RaftmqError): 'retry' | 'reject' | 'abandon' {
     // The other errors of a transaction are due to the caller's steps.
     if (op === 'txn') return isTransient(error) ? 'retry' : 'reject';
-    const tooOld = this.#oldClusters.findTooOld(release, error);
+    const tooOld = this.oldClusters.findTooOld(release, error);
     if (tooOld !== null) return tooOld === 'node' ? 'retry' : 'reject';
     return isFatal(error) ? 'abandon' : 'retry';
   }
 
   #findDelayMs(error: RaftmqError, failures: number): number {
     if (error.code !== 'NO_SPACE') return backoffMs(failures, 1);
-    this.shortage.onError(error);
+    this.shortage.slowDown();
+    this.shortage.warn(error);
     return this.shortage.delayMs;
   }
 

@@ -52,11 +52,14 @@ export class Shortage {
     return Math.min(Math.max(elapsedMs, DELAY_MS.min), DELAY_MS.max);
   }
 
-  onError({ message }: Error): void {
+  slowDown(): void {
+    this.#sinceMs ??= this.#environment.clock.now();
+    this.isPauseDue = true;
+  }
+
+  warn({ message }: Error): void {
     const { clock, stalls } = this.#environment;
     const now = clock.now();
-    this.#sinceMs ??= now;
-    this.isPauseDue = true;
     if (now - this.#warnedAtMs < WARN_EVERY_MS) return;
     this.#warnedAtMs = now;
     stalls.warn(

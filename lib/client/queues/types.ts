@@ -124,7 +124,7 @@ export type Job<Value = unknown> = {
   readonly ack: (options?: { readonly then?: readonly TxnOp[] | undefined }) => Promise<void>;
   /**
    * Returns the job after `delayMs` or the queue's backoff. Without attempts left, it is dead. It uses
-   * no attempt if `ack` has just failed with `NO_SPACE` or `QUEUE_FULL`.
+   * no attempt if `ack` has just failed with `NO_SPACE` or `QUEUE_FULL`, unless the job has only one.
    */
   readonly retry: (options?: { readonly delayMs?: number | undefined }) => Promise<void>;
   /** Returns the job after `delayMs`, and uses no attempt. */

@@ -6,6 +6,7 @@
  * at a time (take.ts), so that further crashes single out the guilty one. A suspect can still be killed
  * by a new job beside it. That job soon becomes a suspect too, which clears the strikes of the others.
  */
+import { mayRunAgain } from '../../protocol/client/queue-operations.ts';
 import type { Counters } from './catalog.ts';
 import type { LeaseEnd } from './cleanup-tasks.ts';
 import { type Job, setExtras } from './job.ts';
@@ -28,9 +29,7 @@ const RETURN: Outcome = { kind: 'return' };
 
 /** Updates a job whose lease has ended, from cluster version 7. */
 export function handleLeaseEnd(counters: Counters, queue: Queue, job: Job, end: LeaseEnd): Outcome {
-  // A limit of one attempt promises that the job never runs twice.
-  const runsOnce = end !== 'unused' && findMaxAttempts(queue, job) === 1;
-  if (runsOnce) {
+  if (end !== 'unused' && !mayRunAgain(findMaxAttempts(queue, job))) {
     setExtras(job, { crashes: end === 'expired' ? job.extras.crashes + 1 : 0 });
     return lastAttemptEnded(end);
   }

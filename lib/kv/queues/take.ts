@@ -1,5 +1,5 @@
 import type { ParsedOperation } from '../../protocol/client/operations.ts';
-import { JOBS_PER_OPERATION_MAX } from '../../protocol/client/queue-operations.ts';
+import { JOBS_PER_OPERATION_MAX, mayRunAgain } from '../../protocol/client/queue-operations.ts';
 import type { ErrorReply } from '../../protocol/client/request.ts';
 import type { TakePreview } from '../../storage/queue-hooks.ts';
 import { leaseExpired } from '../stored-errors.ts';
@@ -113,5 +113,5 @@ function deliver(
 
 /** The cluster does not know whether a prefetched job has started, so a crash must be harmless to it. */
 function mayPrefetch(queue: Queue, job: Job): boolean {
-  return job.extras.crashes === 0 && findMaxAttempts(queue, job) > 1;
+  return job.extras.crashes === 0 && mayRunAgain(findMaxAttempts(queue, job));
 }

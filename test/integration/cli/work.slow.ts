@@ -220,6 +220,18 @@ test.serial('work ends without using an attempt when nothing reads its output', 
   t.like(await queue.get(Number(ids[0])), { state: 'ready', attempts: 0 });
 });
 
+test.serial(
+  'work does not return a job with one attempt when nothing reads its output',
+  async (t) => {
+    const { queue, work } = await setUp(t, 'value');
+    await queue.configure({ maxAttempts: 1 });
+    const worker = work('--', 'cat');
+    worker.child.stdout.destroy();
+    t.is((await worker.finish()).code, 1);
+    t.regex((await listReasons(queue)).join(), /because the output of the worker was closed$/);
+  },
+);
+
 test.serial('work names the #! line of a script that has Windows line endings', async (t) => {
   const { work, directory } = await setUp(t, 'value');
   writeFileSync(join(directory, 'script'), '#!/bin/sh\r\ntrue\r\n', { mode: 0o755 });

@@ -18,11 +18,12 @@ smallDiskTest('a backlog at the limit of a disk drains, although its handler wri
 const BAD = 'x'.repeat(3800);
 
 /** Starts a node with these jobs, and lets another program fill its disk. */
-async function startOnFullDisk(t: ExecutionContext, values: readonly string[], maxAttempts = 2) {
+async function startOnFullDisk(t: ExecutionContext, values: readonly string[]) {
   const { client, data, address } = await startSingleNode(t, { diskMebibytes: 40 });
   const queue = client.queue<string>('q');
-  await queue.configure({ maxAttempts });
-  await client.request('queue.publish', { queue: 'q', values });
+  await queue.configure({ maxAttempts: 2 });
+  const { ids } = await client.request('queue.publish', { queue: 'q', values });
+  const [firstId] = ids as [number];
   const other = fillDisk(data);
   let count = 0;
   await eventually(async () => (await outcomeOf(client.put(`key/${count++}`, 1))) !== 'ok');
@@ -30,7 +31,7 @@ async function startOnFullDisk(t: ExecutionContext, values: readonly string[], m
     const metrics = await (await fetch(`${address.http}/metrics`)).text();
     return Number(/op="queue.release",result="rejected"\} (\d+)/.exec(metrics)?.[1] ?? 0);
   };
-  return { queue, address, countRejections, freeDisk: () => rmSync(other) };
+  return { queue, address, firstId, countRejections, freeDisk: () => rmSync(other) };
 }
 
 smallDiskTest(
@@ -84,11 +85,12 @@ smallDiskTest(
 smallDiskTest(
   'raftmq work uses no attempt for a command that fails while the disk is full',
   async (t) => {
-    const { queue, address } = await startOnFullDisk(t, ['job'], 1);
+    const { queue, address, firstId } = await startOnFullDisk(t, ['job']);
     const worker = command('work', 'q', '--endpoints', address.client, '--', 'false');
     await worker.waitForStderr('exited with code 1 while too many disks of the cluster are full');
     worker.signal('SIGTERM');
     t.like(await worker.finish(), { code: 0 });
     t.like(await untilCounts(queue, { running: 0 }), { dead: 0 });
+    t.like(await queue.get(firstId), { attempts: 0 });
   },
 );

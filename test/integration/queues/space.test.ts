@@ -10,27 +10,29 @@ const LARGE = 'x'.repeat(5000);
 // biome-ignore lint/suspicious/noThenProperty: the protocol defines this field name
 const GROWING = { then: [{ op: 'put', key: 'result', value: LARGE }] } as const;
 
-/** Starts a node whose quota is exactly full, with a queue whose jobs have one attempt. */
+/** Starts a node whose quota is exactly full, with a queue whose jobs have two attempts. */
 async function startFull(t: ExecutionContext, values: readonly unknown[], clusterVersion = 6) {
   const settings = { 'db.quotaBytes': 20_000, clusterVersion };
   const cluster = await testCluster({ size: 1, settings });
   t.teardown(() => cluster.close());
   const { client } = cluster;
   const queue = client.queue('q');
-  await queue.configure({ maxAttempts: 1 });
-  for (const value of values) await queue.publish(value);
+  await queue.configure({ maxAttempts: 2 });
+  const ids: number[] = [];
+  for (const value of values) ids.push((await queue.publish(value)).id);
   const fill = (bytes: number) => outcomeOf(client.put('ballast', 'x'.repeat(bytes)));
   const { bytes } = await queue.info();
   const free = 20_000 - 91 - bytes - 22 * values.length - 'ballast'.length - 3;
   t.deepEqual([await fill(free), await fill(free + 1)], ['ok', 'NO_SPACE rejected']);
   const endpoint = (await client.members()).members[0]?.client as string;
-  return { queue, endpoint };
+  return { queue, endpoint, firstId: Number(ids[0]) };
 }
 
 test.serial(
   'a job that fails at the quota becomes a dead letter with a short reason',
   async (t) => {
     const { queue } = await startFull(t, [1]);
+    await queue.configure({ maxAttempts: 1 });
     await using _ = queue.work(() => Promise.reject(new Error('é'.repeat(500))));
     await untilCounts(queue, { dead: 1 });
     t.like(await collect(queue.deadLetters()), [{ reason: 'é'.repeat(32) }]);
@@ -45,7 +47,10 @@ test.serial('a backlog at the quota drains, although its handler writes', async 
 
 test.serial('a job that lacks space lets the jobs behind it free that space', async (t) => {
   const { queue } = await startFull(t, ['grows', LARGE, LARGE]);
-  await using _ = queue.work((job) => job.ack(job.value === 'grows' ? GROWING : {}));
+  await using _ = queue.work((job) => {
+    t.is(job.attempt, 1);
+    return job.ack(job.value === 'grows' ? GROWING : {});
+  });
   t.like(await untilCounts(queue, { acknowledged: 3 }), { dead: 0 });
 });
 
@@ -57,6 +62,7 @@ test.serial('a worker warns once and pauses, also below cluster version 6', asyn
   t.teardown(() => void process.off('warning', onWarning));
   const startsMs: number[] = [];
   const worker = queue.work((job) => {
+    t.is(job.attempt, 1);
     startsMs.push(performance.now());
     return job.ack(GROWING);
   });
@@ -70,7 +76,7 @@ test.serial('a worker warns once and pauses, also below cluster version 6', asyn
 });
 
 test.serial('closing a client returns a job that lacks space with its attempt', async (t) => {
-  const { queue, endpoint } = await startFull(t, [1]);
+  const { queue, endpoint, firstId } = await startFull(t, [1]);
   const other = connect({ endpoints: [endpoint] });
   const consume = async (): Promise<void> => {
     for await (const job of other.queue('q').jobs()) await job.ack(GROWING);
@@ -78,14 +84,30 @@ test.serial('closing a client returns a job that lacks space with its attempt', 
   await t.throwsAsync(consume(), { code: 'NO_SPACE' });
   await other.close();
   t.like(await untilCounts(queue, { running: 0 }), { ready: 1, dead: 0 });
+  t.like(await queue.get(firstId), { attempts: 0 });
 });
 
 test.serial('raftmq work uses no attempt for a command that fails at the quota', async (t) => {
-  const { queue, endpoint } = await startFull(t, [1]);
+  const { queue, endpoint, firstId } = await startFull(t, [1]);
   const worker = command('work', 'q', '--endpoints', endpoint, '--', 'false');
   await untilCounts(queue, { delayed: 1 });
   await worker.waitForStderr('exited with code 1 while the data has reached db.quotaBytes');
   worker.signal('SIGTERM');
   t.like(await worker.finish(), { code: 0 });
-  t.like(await queue.info(), { dead: 0 });
+  t.like(await queue.get(firstId), { attempts: 0 });
 });
+
+for (const clusterVersion of [5, 7]) {
+  test.serial(
+    `a job with one attempt that lacks space runs once at version ${clusterVersion}`,
+    async (t) => {
+      const { queue } = await startFull(t, [1], clusterVersion);
+      await queue.configure({ maxAttempts: 1 });
+      let calls = 0;
+      await using _ = queue.work((job) => ++calls && job.ack(GROWING), { onError: () => {} });
+      await eventually(async () => calls > 1 || (await queue.info()).dead === 1);
+      t.is(calls, 1);
+      t.regex(String((await collect(queue.deadLetters()))[0]?.reason), /NO_SPACE|quota/);
+    },
+  );
+}

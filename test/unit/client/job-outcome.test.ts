@@ -1,11 +1,10 @@
 import test from 'ava';
 import {
-  type Abort,
   type Circumstances,
   decideSettlement,
   type Outcome,
 } from '../../../lib/client/queues/outcome.ts';
-import { withoutStack } from '../../../lib/client/queues/reason.ts';
+import { describeReason, withoutStack } from '../../../lib/client/queues/reason.ts';
 import { findSpaceError } from '../../../lib/client/queues/shortage.ts';
 import { clientError } from '../../../lib/client/request.ts';
 
@@ -14,56 +13,83 @@ const RETURNED: Outcome = { kind: 'returned' };
 const THREW: Outcome = { kind: 'threw', reason: 'thrown' };
 const THREW_FULL: Outcome = { kind: 'threw', reason: FULL };
 const RETRIED: Outcome = { kind: 'retried', delay: 7 };
-const REJECTED = { rejection: { reason: 'rejected' } };
-const REJECTED_FULL = { rejection: { reason: FULL } };
+const INTERRUPTED: Outcome = { kind: 'interrupted', reason: 'pipe' };
 
-const ignored = (cause: Abort['cause']) => ({ abort: { cause, reason: cause } });
-const noticed = (cause: Abort['cause']) => ({ ...ignored(cause), hasReadSignal: true });
+const DIMENSIONS = {
+  outcome: {
+    returned: RETURNED,
+    threw: THREW,
+    threwFull: THREW_FULL,
+    retried: RETRIED,
+    interrupted: INTERRUPTED,
+  },
+  abort: ['none', 'timeout', 'shutdown', 'lost'],
+  signal: ['read', 'unread'],
+  rejection: { none: null, other: { reason: 'rejected' }, full: { reason: FULL } },
+} as const;
 
-/** The last column has the action with its reason or delay, and what else the worker does. */
-const CASES: [string, Outcome, Partial<Circumstances>, string][] = [
-  ['returns', RETURNED, {}, 'ack'],
-  ['returns with a live signal', RETURNED, { hasReadSignal: true }, 'ack'],
-  ['returns unaware of a shutdown', RETURNED, ignored('shutdown'), 'ack'],
-  ['returns unaware of a lost lease', RETURNED, ignored('lost'), 'ack'],
-  ['gives up at a shutdown', RETURNED, noticed('shutdown'), 'leave'],
-  ['gives up for a lost lease', RETURNED, noticed('lost'), 'leave, report'],
-  ['swallows a rejected ack', RETURNED, REJECTED, 'retry rejected, report'],
-  ['swallows an ack without space', RETURNED, REJECTED_FULL, 'unused, report, slow down'],
-  ['throws', THREW, {}, 'retry thrown, report'],
-  ['throws nothing', { kind: 'threw', reason: undefined }, {}, 'retry undefined, report'],
-  ['times out', THREW, noticed('timeout'), 'retry thrown, report'],
-  ['throws at a shutdown', THREW, noticed('shutdown'), 'leave'],
-  ['throws unaware of a shutdown', THREW, ignored('shutdown'), 'leave'],
-  [
-    'runs once and is shut down',
-    THREW,
-    { ...noticed('shutdown'), runsOnce: true },
-    'dead shutdown',
-  ],
-  ['throws for a lost lease', THREW, noticed('lost'), 'leave, report'],
-  ['throws unaware of a lost lease', THREW, ignored('lost'), 'retry thrown, report'],
-  ['lacks space', THREW_FULL, {}, 'unused, report, slow down'],
-  ['throws after an ack without space', THREW, REJECTED_FULL, 'unused, report, slow down'],
-  ['lacks space at a shutdown', THREW_FULL, ignored('shutdown'), 'unused'],
-  ['retries', RETRIED, {}, 'retry 7'],
-  ['retries at a shutdown', RETRIED, noticed('shutdown'), 'retry 7'],
-  ['retries after a rejected ack', RETRIED, REJECTED, 'retry 7'],
-  ['retries after an ack without space', RETRIED, REJECTED_FULL, 'unused 7, slow down'],
+/**
+ * The first row that matches applies. Its pattern names the outcome, the abort, the use of the signal and
+ * the rejected settlement. The other columns are the settlements with several attempts and with one.
+ * The cluster makes a job with one attempt a dead letter after `retry` and `leave`.
+ */
+const RULES: readonly (readonly [pattern: string, several: string, one?: string])[] = [
+  ['interrupted * * *', 'unused', 'dead pipe'],
+  ['retried * * full', 'unused 7, slow down', 'dead full, slow down'],
+  ['retried * * *', 'retry 7'],
+  ['returned none * none', 'ack'],
+  ['returned * unread none', 'ack'],
+  ['* shutdown * full', 'unused', 'dead full'],
+  ['threwFull shutdown * *', 'unused', 'dead full'],
+  ['* shutdown * *', 'leave', 'dead shutdown'],
+  ['* * * full', 'unused, report, slow down', 'dead full, report, slow down'],
+  ['threwFull * * *', 'unused, report, slow down', 'dead full, report, slow down'],
+  ['* lost read *', 'leave, report'],
+  ['threw * * *', 'retry thrown, report'],
+  ['returned timeout read *', 'retry timeout, report'],
+  ['returned * * other', 'retry rejected, report'],
 ];
 
-for (const [title, outcome, circumstances, expected] of CASES) {
-  test(`the settlement of a job whose handler ${title} is: ${expected}`, (t) => {
-    const usual = { abort: null, hasReadSignal: false, rejection: null, runsOnce: false };
-    const { action, failure, spaceError } = decideSettlement(outcome, {
-      ...usual,
-      ...circumstances,
-    });
-    const words = typeof action === 'string' ? [action] : [action.as, action.reason, action.delay];
-    const parts = [words.filter(Boolean).join(' '), failure && 'report', spaceError && 'slow down'];
-    t.is(parts.filter(Boolean).join(', '), expected);
-  });
+const COMBINATIONS = Object.entries(DIMENSIONS.outcome).flatMap(([ending, outcome]) =>
+  DIMENSIONS.abort.flatMap((cause) =>
+    DIMENSIONS.signal.flatMap((signal) =>
+      Object.entries(DIMENSIONS.rejection).map(([rejected, rejection]) => {
+        const abort = cause === 'none' ? null : { cause, reason: cause };
+        const circumstances = { abort, hasReadSignal: signal === 'read', rejection };
+        return { words: [ending, cause, signal, rejected], outcome, circumstances };
+      }),
+    ),
+  ),
+);
+
+function describeSettlement(outcome: Outcome, circumstances: Circumstances): string {
+  const { action, failure, spaceError } = decideSettlement(outcome, circumstances);
+  const words = typeof action === 'string' ? [action] : [action.as, action.reason, action.delay];
+  const parts = [words.filter(Boolean).join(' '), failure && 'report', spaceError && 'slow down'];
+  return parts.filter(Boolean).join(', ').replace(describeReason(FULL), 'full');
 }
+
+test('every combination of outcome and circumstances is settled as the table says', (t) => {
+  const unusedRules = new Set<unknown>(RULES);
+  for (const { words, outcome, circumstances } of COMBINATIONS) {
+    const rule = RULES.find(([pattern]) =>
+      pattern.split(' ').every((word, i) => word === '*' || word === words[i]),
+    );
+    unusedRules.delete(rule);
+    const [, several, one = several] = rule ?? [];
+    const actual = [1, 2, 5].map((maxAttempts) =>
+      describeSettlement(outcome, { ...circumstances, maxAttempts }),
+    );
+    t.deepEqual(actual, [one, several, several], words.join(' '));
+    t.notRegex(String(actual[0]), /unused/, 'a job with one attempt never gets it back');
+  }
+  t.deepEqual([...unusedRules], []);
+});
+
+test('a handler that throws undefined has failed', (t) => {
+  const usual = { abort: null, hasReadSignal: false, rejection: null, maxAttempts: 2 };
+  t.is(describeSettlement({ kind: 'threw', reason: undefined }, usual), 'retry undefined, report');
+});
 
 test('only an error of raftmq shows a lack of space, whichever copy has made it', (t) => {
   for (const code of ['QUEUE_FULL', 'NO_SPACE']) {

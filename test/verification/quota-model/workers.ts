@@ -6,7 +6,7 @@ import { outcomeOf, untilCounts } from '../../integration/queues/queue-fixture.t
 import { until } from '../../support/wait.ts';
 
 /**
- * Runs a job with one attempt through each handler at the quota, and checks that it is delivered
+ * Runs a job through each handler at the quota, and checks that it is delivered
  * again, and finishes once there is space.
  *
  * @throws {AssertionError}
@@ -30,7 +30,7 @@ export async function checkAttemptsAtQuota(): Promise<void> {
 /** Resolves once the job has lacked space, to a function that waits for it to finish. */
 async function startJob(client: Client, name: string): Promise<() => Promise<void>> {
   const queue = client.queue(name);
-  await queue.configure({ maxAttempts: 1 });
+  await queue.configure({ maxAttempts: 2 });
   await queue.publish(1);
   const attempts: number[] = [];
   const worker = queue.work((job) => {

@@ -27,7 +27,7 @@ export const HANDLERS: Readonly<Record<string, Handler>> = {
   'full queue': (job) => ackWith(job, { op: 'queue.publish', queue: 'next', values: ['ab'] }),
 };
 
-/** Runs a job with one attempt through each handler at the quota, and then frees space. */
+/** Runs jobs with one and two attempts through each handler at the quota, and then frees space. */
 export async function runWorkersAtQuota(seed: number): Promise<void> {
   const cluster = new ScriptedCluster(1, { seed, disk: { segmentBytes: 1 << 20 } });
   cluster.node(1).setup = { quotaBytes: QUOTA_BYTES };
@@ -41,7 +41,9 @@ export async function runWorkersAtQuota(seed: number): Promise<void> {
   expectEqual(outcome, 'NO_SPACE rejected', 'the outcome of a write above the quota');
   const checks = await complete(
     cluster,
-    Promise.all(Object.keys(HANDLERS).map((name) => startJob(client, name))),
+    Promise.all(
+      Object.keys(HANDLERS).flatMap((name) => [1, 2].map((limit) => startJob(client, name, limit))),
+    ),
   );
   await cluster.run(3000);
   await complete(cluster, client.delete('ballast'));
@@ -52,9 +54,13 @@ export async function runWorkersAtQuota(seed: number): Promise<void> {
 }
 
 /** Resolves to a function that waits for the job to finish, and checks its attempts. */
-async function startJob(client: Client, name: string): Promise<() => Promise<void>> {
-  const queue = client.queue(name);
-  await queue.configure({ maxAttempts: 1 });
+async function startJob(
+  client: Client,
+  name: string,
+  maxAttempts: number,
+): Promise<() => Promise<void>> {
+  const queue = client.queue(`${name} ${maxAttempts}`);
+  await queue.configure({ maxAttempts });
   await queue.publish(1);
   const attempts: number[] = [];
   const worker = queue.work((job) => {
@@ -65,6 +71,10 @@ async function startJob(client: Client, name: string): Promise<() => Promise<voi
     await queue.idle();
     await worker.close();
     const { dead, acknowledged } = await queue.info();
+    if (maxAttempts === 1) {
+      const subject = `the result of the job of "${name}" with one attempt`;
+      return expectEqual({ dead, attempts }, { dead: 1, attempts: [1] }, subject);
+    }
     expectEqual({ dead, acknowledged }, { dead: 0, acknowledged: 1 }, `the queue "${name}"`);
     expect(attempts.length > 1, `the job of "${name}" is delivered again`);
     expect(

@@ -86,7 +86,7 @@ export class Campaign {
     elections: 0,
     simulatedMs: 0,
   };
-  /** The runs on small disks have no scheduled faults, so the other statistics leave them out. */
+  /** The runs on small disks do not follow the seed's plan, so the other statistics leave them out. */
   smallDiskRuns = 0;
   /** Of the other statistics, only the coverage includes the scenarios. */
   scenarioRuns = 0;

@@ -19,6 +19,7 @@ const DEADLINE_MS = 40_000;
 const OPTIONAL_DEADLINE_MS = 3000;
 const REQUEST_TIMEOUT_MS = 2000;
 const RETRY_MS = 20;
+const PAUSE_MS_MAX = 800;
 const POLL_MS = 50;
 
 export type SpaceRequest = { readonly op: string; readonly [field: string]: unknown };
@@ -32,6 +33,8 @@ export class SmallDiskCluster {
   quotaBytes = Number.POSITIVE_INFINITY;
   /** Whether a put of this episode has succeeded, so that the nodes have noticed earlier events. */
   isSettled = false;
+  /** While faults are injected, the time at which they end. No request has to succeed meanwhile. */
+  faultsEndMs: Millis | null = null;
 
   constructor(sim: Simulation, prng: Prng) {
     this.sim = sim;
@@ -68,10 +71,15 @@ export class SmallDiskCluster {
   /**
    * Sends requests together, and repeats those that fail. Returns the replies, or null if it gave up.
    *
-   * @throws {Violation} if `isRequired` and a request does not succeed in time.
+   * @throws {Violation} if `mustSucceed` and a request does not succeed in time without faults.
    */
-  async send(requests: readonly SpaceRequest[], isRequired: boolean): Promise<Reply[] | null> {
-    const endMs = this.sim.eventQueue.now + (isRequired ? DEADLINE_MS : OPTIONAL_DEADLINE_MS);
+  async send(requests: readonly SpaceRequest[], mustSucceed: boolean): Promise<Reply[] | null> {
+    const { faultsEndMs } = this;
+    const isRequired = mustSucceed && faultsEndMs === null;
+    // Otherwise the writes of an episode would be over before the first fault.
+    if (faultsEndMs !== null) await this.run(this.prng.between(0, PAUSE_MS_MAX));
+    const endMs =
+      faultsEndMs ?? this.sim.eventQueue.now + (isRequired ? DEADLINE_MS : OPTIONAL_DEADLINE_MS);
     const replies: Reply[] = [];
     let [left, failure] = [requests, ''];
     while (this.sim.eventQueue.now < endMs) {

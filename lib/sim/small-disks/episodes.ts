@@ -110,10 +110,8 @@ export async function startAll(cluster: SmallDiskCluster): Promise<void> {
 export async function restart(cluster: SmallDiskCluster): Promise<void> {
   const { nodes, prng } = cluster;
   const stop = prng.pick(['kill', 'losePower'] as const);
-  for (const node of prng.happens(0.4) ? nodes : [prng.pick(nodes)]) {
-    // Rebuilding a database needs the space of its snapshot, which the other program may have taken.
-    node[diskOf(node).foreignBytes > 0 ? 'kill' : stop]({ kept: 0, torn: 0 });
-  }
+  const crash = { kept: prng.pick([0, 0.5, 0.9]), torn: prng.pick([0, 0.3]) };
+  for (const node of prng.happens(0.4) ? nodes : [prng.pick(nodes)]) node[stop](crash);
   await startAll(cluster);
 }
 

@@ -5,6 +5,7 @@ import type { Simulation } from '../simulation.ts';
 import type { TracerFactory } from '../trace/tracer.ts';
 import { SmallDiskCluster } from './cluster.ts';
 import * as episodes from './episodes.ts';
+import { runWithFaults } from './faults.ts';
 import { createSimulation, MIB } from './setup.ts';
 
 const { overwrite, load, failJobs, deleteData, join, stopOne, startAll, restart } = episodes;
@@ -12,7 +13,7 @@ const { fillDisks, freeDisks } = episodes;
 
 const WRITES: readonly episodes.Episode[] = [overwrite, overwrite, load, load, failJobs];
 const EVENTS = [join, join, stopOne, stopOne, startAll, restart, fillDisks, freeDisks, deleteData];
-/** A run has this many rounds, each with an event and then writes. */
+/** A run has this many rounds, each with an event and then writes. Another round with faults may follow each. */
 const ROUNDS = 3;
 const DISK_MIBS = [14, 16, 24, 40, 4096];
 const QUOTA_BYTES = 3 * MIB;
@@ -20,7 +21,8 @@ const RECORDING_BYTES = 64 * MIB;
 
 /**
  * Runs a cluster on small disks of different sizes. Clients write more than fits, another program
- * fills disks, and nodes join, stop and restart. Returns the simulation, which has any violation.
+ * fills disks, nodes join, stop and restart, and the usual faults occur.
+ * Returns the simulation, which has any violation.
  */
 export async function runOnSmallDisks(
   seed: number,
@@ -33,18 +35,27 @@ export async function runOnSmallDisks(
     const cluster = startCluster(sim, prng);
     await cluster.checkServes();
     for (let round = 0; round < ROUNDS; round += 1) {
-      for (const episode of [prng.pick(EVENTS), prng.pick(WRITES)]) {
-        sim.trace('onNote', 1, `small disks: ${episode.name}`);
-        await episode(cluster);
-        cluster.isSettled = false;
-        await cluster.checkServes();
-      }
+      await runRound(cluster, prng.pick(EVENTS));
+      if (prng.happens(0.4)) continue;
+      await runWithFaults(cluster, () =>
+        runRound(cluster, prng.pick([fillDisks, prng.pick(EVENTS)])),
+      );
+      await cluster.checkServes();
     }
     await checkRecovers(cluster);
   } catch (reason) {
     sim.fail(reason);
   }
   return sim;
+}
+
+async function runRound(cluster: SmallDiskCluster, event: episodes.Episode): Promise<void> {
+  for (const episode of [event, cluster.prng.pick(WRITES)]) {
+    cluster.sim.trace('onNote', 1, `small disks: ${episode.name}`);
+    await episode(cluster);
+    cluster.isSettled = false;
+    await cluster.checkServes();
+  }
 }
 
 function startCluster(sim: Simulation, prng: Prng): SmallDiskCluster {

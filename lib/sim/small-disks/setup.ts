@@ -1,7 +1,6 @@
 import { DEFAULT_LIMITS } from '../../kv/engine/write-back-store.ts';
 import { createRaftSettings, type RaftConfig } from '../../server/startup/boot.ts';
 import { openInMemory } from '../env/database-memory.ts';
-import { FAULT_NAMES } from '../faults/kinds.ts';
 import { SPARES } from '../identity.ts';
 import { kvSystem, LIMITS } from '../kv-system.ts';
 import { generatePlan, type Plan } from '../plan.ts';
@@ -11,12 +10,12 @@ import { Simulation } from '../simulation.ts';
 export const MIB = 1 << 20;
 
 /**
- * Creates a simulation without scheduled faults. Unlike other runs, it has the sizes of a real node,
+ * Creates a simulation that starts without faults. Unlike other runs, it has the sizes of a real node,
  * because the budget of a disk has fixed parts that do not scale down.
  */
 export function createSimulation(seed: number, size: number, prng: Prng): Simulation {
-  const base = generatePlan(seed, { size, keep: [], without: FAULT_NAMES });
-  const config = generateConfig(prng);
+  const base = generatePlan(seed, { size, keep: [], without: ['twin', 'upgrade'] });
+  const config = generateConfig(prng, base.config.raft.clockDrift);
   const plan: Plan = {
     ...base,
     spares: SPARES.slice(0, 1),
@@ -36,22 +35,25 @@ export function createSimulation(seed: number, size: number, prng: Prng): Simula
       isWatched: false,
       hasPrograms: false,
       hasChannels: false,
+      hasLeaseReads: prng.happens(0.5),
     },
   };
   const history = { revs: 100_000, bytes: prng.pick([1, 12]) * MIB };
   const writeBack = { ...DEFAULT_LIMITS, generationBytes: prng.pick([1, 16]) * MIB };
-  return new Simulation(plan, {
+  const sim = new Simulation(plan, {
     ...kvSystem,
     openMachine: (tables) => openInMemory(tables, { ...LIMITS, history }, writeBack),
   });
+  sim.network.heal();
+  return sim;
 }
 
-function generateConfig(prng: Prng): RaftConfig {
+function generateConfig(prng: Prng, clockDrift: number): RaftConfig {
   return {
     raft: {
       heartbeat: 100,
       election: [500, 1000],
-      clockDrift: 0,
+      clockDrift,
       diskStall: 20_000,
       inflightMessages: 256,
       inflightBytes: prng.pick([2, 16]) * MIB,

@@ -173,10 +173,11 @@ class KvWorkload implements Workload<KvRequest> {
   #generateLeaseRequest(prng: Prng, request: KvRequest, id: number): KvRequest {
     const roll = prng.between(0, 1);
     if (this.#leases.length === 0 || roll < 0.15)
-      return { op: 'lease.grant', ttl: this.#plan.ttlMs };
+      return { op: 'lease.grant', ttl: this.#plan.ttlMs * prng.pick([1, 1, 2]) };
     const lease = prng.pick(this.#leases.slice(0, 4));
     if (roll < 0.3) return { op: 'lease.keep', lease };
     if (roll < 0.35) return { op: 'lease.revoke', lease };
+    if (request.op === 'cas' && request.ttl === undefined) return { ...request, lease };
     return request.key ? { op: 'put', key: request.key, value: `${id}:leased`, lease } : request;
   }
 

@@ -3,8 +3,11 @@ import type { Millis } from '../../raft/types.ts';
 import { LIBRARY_TIMEOUTS_MS, type LibraryContext } from '../library/context.ts';
 import { LibraryProcess } from '../library/process.ts';
 import { invariant } from '../violation.ts';
+import { type Caller, prepareAddition, readCounter } from './counter-calls.ts';
 
 const FIRST_HOST_ID = 3000;
+/** The updates of one client take turns, so only those of different clients conflict. */
+const PROCESSES = 3;
 /** The length of the process's faults, in maximum election timeouts. */
 const TTL_ELECTION_TIMEOUTS = 2;
 /** A call may end this long after its timeout: the library's grace period, and late timers. */
@@ -12,8 +15,14 @@ const LATE_MS = 350;
 const DEADLINE_ELECTION_TIMEOUTS = 60;
 const LOST_REPLIES_PROBABILITY = 0.15;
 
-/** A key that a few concurrent calls each add one to. */
-type Counter = { readonly key: string; succeeded: number; unknown: number; watched: number };
+/** A key that concurrent calls of several clients each add one to. */
+type Counter = {
+  readonly key: string;
+  /** The values that the successful calls have returned. */
+  readonly results: Set<number>;
+  unknown: number;
+  watched: number;
+};
 
 /**
  * A workload that checks the promises of the library's own calls: a write that succeeds takes effect
@@ -22,6 +31,8 @@ type Counter = { readonly key: string; succeeded: number; unknown: number; watch
  */
 export class CallWorkload {
   readonly #sim: LibraryContext;
+  readonly #processes: readonly LibraryProcess[];
+  /** The process that starts the rounds and watches the counters. */
   readonly #process: LibraryProcess;
   readonly #ttlMs: Millis;
   readonly #prefix: string;
@@ -29,18 +40,23 @@ export class CallWorkload {
   #isStopping = false;
   #isDone = false;
 
-  /** @param index Gives each call workload of a run its own host and keys. */
+  /** @param index Gives each call workload of a run its own hosts and keys. */
   constructor(sim: LibraryContext, index: number = 0) {
     this.#sim = sim;
     this.#prefix = `calls${index || ''}/`;
     this.#ttlMs = TTL_ELECTION_TIMEOUTS * sim.plan.settings.electionMsMax;
-    this.#process = new LibraryProcess(sim, FIRST_HOST_ID + index, this.#ttlMs);
+    this.#processes = Array.from(
+      { length: PROCESSES },
+      (_, i) => new LibraryProcess(sim, FIRST_HOST_ID + PROCESSES * index + i, this.#ttlMs),
+    );
+    this.#process = this.#processes[0] as LibraryProcess;
   }
 
   start(): void {
-    const client = this.#process.connect();
+    const callers = this.#processes.map((process) => ({ process, client: process.connect() }));
+    const { client } = callers[0] as Caller;
     const fail = (reason: unknown): void => this.#sim.fail(reason);
-    this.#run(client).catch(fail);
+    this.#run(client, callers).catch(fail);
     this.#watch(client).catch(fail);
   }
 
@@ -54,20 +70,22 @@ export class CallWorkload {
       () => this.#isDone,
       () => `the calls and the watch of a client did not finish within ${ms} ms`,
     );
-    this.#process.kill();
+    for (const process of this.#processes) process.kill();
   }
 
-  async #run(client: Client): Promise<void> {
+  async #run(client: Client, callers: readonly Caller[]): Promise<void> {
     const { prng } = this.#process;
     while (!this.#isStopping) {
       const key = `${this.#prefix}${this.#counters.size}`;
-      const counter = { key, succeeded: 0, unknown: 0, watched: 0 };
+      const counter = { key, results: new Set<number>(), unknown: 0, watched: 0 };
       this.#counters.set(key, counter);
-      const calls = Array.from({ length: prng.integer(1, 4) }, () => this.#addOne(client, counter));
+      const active = Array.from({ length: prng.integer(1, 6) }, () => prng.pick(callers));
+      const calls = active.map((caller) => this.#addOne(caller, counter));
       const hasFaults = this.#sim.eventQueue.now < this.#sim.plan.troubleMs;
-      if (hasFaults && prng.happens(LOST_REPLIES_PROBABILITY)) this.#process.loseReplies();
+      if (hasFaults && prng.happens(LOST_REPLIES_PROBABILITY))
+        prng.pick(active).process.loseReplies();
       await Promise.all(calls);
-      await this.#check(client, counter);
+      checkValue(counter, await readCounter(prng.pick(callers), key));
       await this.#process.sleep(1 / 4);
     }
     const { entries } = await this.#process.insist(() => client.readAll({ prefix: this.#prefix }));
@@ -80,9 +98,10 @@ export class CallWorkload {
     this.#isDone = true;
   }
 
-  async #addOne(client: Client, counter: Counter): Promise<void> {
-    const { prng, host } = this.#process;
-    const { key } = counter;
+  async #addOne(caller: Caller, counter: Counter): Promise<void> {
+    const { prng, host } = caller.process;
+    const { key, results } = counter;
+    const add = await prepareAddition(caller, key);
     // Only a call that outlasts its session can be resent after the session has expired.
     const longMs = 3 * this.#process.sessionTtlMs;
     // A slow reply overruns only a short timeout by more than `LATE_MS`.
@@ -90,9 +109,11 @@ export class CallWorkload {
     const timeoutMs = prng.pick([undefined, shortMs, prng.integer(1, 4 * this.#ttlMs), longMs]);
     const startedAtMs = host.now();
     try {
-      if (prng.happens(0.7)) await client.increment(key, 1, { timeoutMs });
-      else await client.update<number>(key, (count = 0) => count + 1, { timeoutMs });
-      counter.succeeded += 1;
+      const value = await add({ timeoutMs });
+      if (value !== undefined) {
+        invariant(!results.has(value), `an update was lost: two calls raised ${key} to ${value}`);
+        results.add(value);
+      }
     } catch (reason) {
       if (!(reason instanceof RaftmqError)) throw reason;
       if (reason.outcome === 'unknown') counter.unknown += 1;
@@ -102,11 +123,6 @@ export class CallWorkload {
       timeoutMs === undefined || elapsedMs <= timeoutMs + LATE_MS,
       `a call with a timeout of ${timeoutMs} ms took ${elapsedMs} ms`,
     );
-  }
-
-  async #check(client: Client, counter: Counter): Promise<void> {
-    const { value = 0 } = await this.#process.insist(() => client.get<number>(counter.key));
-    checkValue(counter, value);
   }
 
   async #watch(client: Client): Promise<void> {
@@ -131,7 +147,7 @@ export class CallWorkload {
   }
 }
 
-function checkValue({ key, succeeded, unknown }: Counter, value: number): void {
+function checkValue({ key, results: { size: succeeded }, unknown }: Counter, value: number): void {
   invariant(
     value >= succeeded && value <= succeeded + unknown,
     `${key} is ${value} after ${succeeded} calls that succeeded and ${unknown} with an unknown outcome`,

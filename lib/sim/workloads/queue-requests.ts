@@ -1,9 +1,10 @@
 import { JOB_STATES } from '../../protocol/client/queue-operations.ts';
 import { EPOCH_MS } from '../env/epoch.ts';
 import type { KvRequest, OperationResult, ReplyFields } from '../history/operation.ts';
-import type { QueueRequest, Repeat, TakenJob } from '../history/queue-request.ts';
+import type { QueueRequest, TakenJob } from '../history/queue-request.ts';
 import type { Plan } from '../plan.ts';
 import type { Prng } from '../prng.ts';
+import { generateRepeat, redeclare } from './redeclarations.ts';
 
 /** The queues of this workload. Most requests name the same one, so that its jobs get somewhere. */
 export const RAW_QUEUES: readonly string[] = ['q1', 'q1', 'q1', 'q2', 'q3', 'q4'];
@@ -13,10 +14,6 @@ const ONCE_KEYS = 4;
 const UNIQUE_KEYS = 2;
 const JOB_KEYS: readonly string[] = ['a', 'a', 'b', 'c'];
 const WORKERS: readonly string[] = ['host:1', 'host:2'];
-const CRONS: readonly Repeat[] = [
-  { cron: '* * * * * *' },
-  { cron: '*/2 * * * * *', timeZone: 'Europe/Berlin' },
-];
 /** The number of leases, claims and dead letters that are remembered for later requests. */
 const RECENT_ITEMS = 4;
 /** A TTL that expires soon in any plan. */
@@ -53,6 +50,8 @@ export class QueueRequests {
   #dead: Claim[] = [];
   /** The jobs that were recently published, newest first. */
   #published: Claim[] = [];
+  /** The recent publishes with a key, newest first. */
+  #declared: QueueRequest[] = [];
   readonly #troubleMs: number;
   readonly #generators: readonly (readonly [Weights, Generate])[];
   #drawn = 0;
@@ -113,6 +112,7 @@ export class QueueRequests {
         { queue, claim: 0, ids: reply['ids'] as number[] },
         this.#published,
       );
+    if (op === 'queue.publish' && request.key) this.#rememberDeclaration(request);
     if (request.as === 'dead') this.#dead = prepend({ queue, claim: 0, ids }, this.#dead);
     const jobs = op === 'queue.take' ? (reply['jobs'] as readonly TakenJob[]) : [];
     if (jobs.length === 0) return;
@@ -120,6 +120,14 @@ export class QueueRequests {
     this.#claims = prepend(claim, this.#claims);
     const holder = this.#leases.find(({ lease }) => lease === request.lease);
     if (holder) holder.serial = Math.max(holder.serial, serial);
+  }
+
+  #rememberDeclaration(request: Request & Pick<KvRequest, 'session' | 'seq' | 'acked'>): void {
+    const { session: _, seq: __, acked: ___, ...declared } = request;
+    const others = this.#declared.filter(
+      (it) => it.queue !== request.queue || it.key !== request.key,
+    );
+    this.#declared = prepend(declared, others);
   }
 
   /** Returns a delay that is usually short enough to end during the run. */
@@ -136,7 +144,7 @@ export class QueueRequests {
       queue,
       values: Array.from({ length: unique ? 1 : prng.integer(1, 5) }, (_, i) => `${prefix}.${i}`),
       ...(prng.happens(0.35) && (prng.happens(0.7) ? { delay: this.#delay(prng) } : { at })),
-      ...(prng.happens(0.25) && { priority: prng.pick([0, 1, 1, 9]) }),
+      ...(prng.happens(0.25) && { priority: prng.pick([0, 1, 1, 9, prng.integer(2, 8)]) }),
       ...once,
       ...(once && prng.happens(0.5) && { window: 1 + this.#delay(prng) }),
       ...unique,
@@ -146,11 +154,12 @@ export class QueueRequests {
   }
 
   #publishWithKey(prng: Prng, queue: string, prefix: string): Request {
+    if (this.#declared.length > 0 && prng.happens(0.4))
+      return redeclare(prng, prng.pick(this.#declared), prefix);
     const { unique: _, delay, at, once, window, ...request } = this.#publish(prng, queue, prefix);
     const key = prng.pick(JOB_KEYS);
     // A repeating job never frees its key, so some keys are spared.
-    const repeat =
-      key !== 'a' && prng.happens(0.6) && prng.pick([{ every: 100 }, { every: 300 }, ...CRONS]);
+    const repeat = key !== 'a' && prng.happens(0.6) && generateRepeat(prng);
     return {
       ...request,
       // The sizes differ, so that a replacement changes the size of the queue.

@@ -21,6 +21,7 @@ export type RequestParts = {
 const COUNTERS = ['kn1', 'kn2'];
 /** Few requests write this key, so that its TTL has time to expire. */
 const QUIET_KEY = 'kq';
+const PREFIXES = ['k', 'k', 'kn', 'k1'];
 
 /** The errors that the requests of queue-requests.ts provoke on purpose. */
 const QUEUE_ERRORS: Readonly<Record<string, string>> = {
@@ -82,41 +83,56 @@ function isSnooze({ as, delay = 0 }: QueueRequest): boolean {
 function generateWrite(prng: Prng, { key, value, ttlMs, rev }: RequestParts): KvRequest {
   const counter = prng.pick(COUNTERS);
   const ttl = Math.ceil(ttlMs * prng.between(0.1, 1) ** 3);
+  const recentRev = Math.max(1, rev - prng.integer(0, 4));
+  const lifetime = prng.pick([{}, { ttl }, { lease: 'keep' }] as const);
   return prng.pick<KvRequest>([
     { op: 'put', key: QUIET_KEY, value, ttl },
     { op: 'put', key: QUIET_KEY, value },
     { op: 'increment', key: counter },
     { op: 'increment', key: counter, by: prng.integer(-5, 5) },
-    { op: 'increment', key: counter, ttl },
+    { op: 'increment', key: counter, ttl, ...(prng.happens(0.5) && { by: prng.integer(-5, 5) }) },
     { op: 'expire', key: prng.pick([key, counter, QUIET_KEY]), ...(prng.happens(0.7) && { ttl }) },
-    { op: 'cas', key, expect: { created: Math.max(1, rev - prng.integer(0, 4)) }, value },
+    { op: 'cas', key, expect: { created: recentRev }, value, ...lifetime },
     // This one fails unless the key is absent.
     { op: 'increment', key },
     { op: 'put', key: counter, value: 0, ttl },
     { op: 'put', key, value, ttl },
-    { op: 'put', key, value, lease: 'keep' },
+    { op: 'put', key: prng.pick([key, QUIET_KEY]), value, lease: 'keep' },
     { op: 'cas', key, expect: { absent: true }, value, ttl },
-    prng.happens(0.5)
-      ? { op: 'delete.range', prefix: 'k' }
-      : { op: 'delete.range', from: 'k', to: key },
+    { op: 'cas', key: prng.pick([key, QUIET_KEY]), expect: { rev: recentRev }, value, ...lifetime },
+    { op: 'delete.range', ...generateBounds(prng) },
   ]);
+}
+
+function generateBounds(prng: Prng): Omit<KvRequest, 'op'> {
+  if (prng.happens(0.5)) return { prefix: prng.pick(PREFIXES) };
+  return { from: prng.pick(['k', 'k1', 'k2']), to: prng.pick(['k3', 'kn2', QUIET_KEY, 'l']) };
 }
 
 function generateRange(prng: Prng): KvRequest {
-  return prng.pick<KvRequest>([
-    { op: 'range', prefix: 'k', reverse: true, limit: prng.integer(1, 3) },
-    { op: 'range', prefix: 'k', keysOnly: true },
-    { op: 'range', prefix: 'k', countOnly: true },
-  ]);
+  const range = { op: 'range', ...generateBounds(prng) };
+  if (prng.happens(0.25)) return { ...range, countOnly: true };
+  return {
+    ...range,
+    ...(prng.happens(0.5) && { reverse: true }),
+    ...(prng.happens(0.5) && { limit: prng.integer(1, 3) }),
+    ...(prng.happens(0.4) && { keysOnly: true }),
+  };
 }
 
 function generateRead(prng: Prng, { key, lease, rev }: RequestParts): KvRequest {
-  const since = Math.max(0, rev - 8);
+  const since = Math.max(0, rev - prng.integer(0, 12));
   return prng.pick<KvRequest>([
     generateRange(prng),
     { op: 'get', key: prng.pick([key, QUIET_KEY, ...COUNTERS]), withTtl: true },
-    { op: 'changes', since, prefix: 'k', limit: prng.integer(1, 8), withLeases: true },
+    {
+      op: 'changes',
+      since,
+      prefix: prng.pick(PREFIXES),
+      limit: prng.integer(1, 8),
+      ...(prng.happens(0.7) && { withLeases: true }),
+    },
     lease === undefined ? { op: 'lease.list' } : { op: 'lease.get', lease },
-    { op: 'lease.list', limit: 3 },
+    { op: 'lease.list', limit: prng.integer(1, 3) },
   ]);
 }

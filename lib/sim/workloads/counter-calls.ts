@@ -1,0 +1,55 @@
+/** The ways in which an application can read a counter and add one to it (see calls.ts). */
+import type { Client, RequestOptions } from '../../client/client.ts';
+import type { LibraryProcess } from '../library/process.ts';
+
+export type Caller = { readonly process: LibraryProcess; readonly client: Client };
+
+/** Makes one call. It returns the new value, or undefined if its condition has failed. */
+type Addition = (options: RequestOptions) => Promise<number | undefined>;
+
+/** Chooses a call that adds one to `key`, and makes the read that its condition needs. */
+export async function prepareAddition(caller: Caller, key: string): Promise<Addition> {
+  const { process, client } = caller;
+  const roll = process.prng.between(0, 1);
+  if (roll < 0.45) return async (options) => (await client.increment(key, 1, options)).value;
+  if (roll < 0.6) return await prepareConditionalWrite(caller, key);
+  const ttls = process.prng.pick([0, 0, 0, 0.05, 0.05, 2]);
+  const change = (count = 0): number | Promise<number> =>
+    ttls === 0 ? count + 1 : process.sleep(ttls).then(() => count + 1);
+  return (options) => client.update(key, change, options);
+}
+
+async function prepareConditionalWrite(
+  { process, client }: Caller,
+  key: string,
+): Promise<Addition> {
+  const { prng } = process;
+  // The condition makes even a stale read safe.
+  const read = prng.pick([undefined, 'stale'] as const);
+  const current = await process.insist(() => client.get<number>(key, { read }));
+  const value = (current.value ?? 0) + 1;
+  const expect = current.found
+    ? prng.pick([{ rev: current.rev }, { value: current.value }])
+    : ({ absent: true } as const);
+  // biome-ignore lint/suspicious/noThenProperty: the protocol names this field `then`
+  const txn = { if: [{ key, expect }], then: [{ op: 'put', key, value }] } as const;
+  return async (options) => {
+    const isWritten = prng.happens(0.5)
+      ? (await client.cas(key, expect, value, options)).swapped
+      : (await client.txn(txn, options)).succeeded;
+    return isWritten ? value : undefined;
+  };
+}
+
+/** Reads a counter with any of the calls that must see every write that has returned. */
+export async function readCounter({ process, client }: Caller, key: string): Promise<number> {
+  const { prng, sim } = process;
+  const read = sim.plan.clients.hasLeaseReads && prng.happens(0.3) ? 'lease' : undefined;
+  const call = prng.pick<() => Promise<unknown>>([
+    async () => (await client.get(key, { read })).value,
+    async () => (await client.range(key, `${key}!`, { read })).entries[0]?.value,
+    async () => (await client.prefix(key, { read })).entries.find((it) => it.key === key)?.value,
+    () => client.update(key, () => undefined),
+  ]);
+  return Number((await process.insist(call)) ?? 0);
+}

@@ -1,5 +1,6 @@
 import { checkStep, summarizeState } from '../../lib/diagnostics/invariants.ts';
 import type { Input, Turn } from '../../lib/raft/input.ts';
+import { type Snapshot, toSnapshotMembership } from '../../lib/raft/log/snapshot.ts';
 import { isMember } from '../../lib/raft/membership/quorum.ts';
 import type { Envelope } from '../../lib/raft/message.ts';
 import type { ApplyBatch, LogWrite, Output } from '../../lib/raft/output.ts';
@@ -8,7 +9,15 @@ import { createState } from '../../lib/raft/state/init.ts';
 import type { RaftState } from '../../lib/raft/state/state.ts';
 import type { RaftStatus } from '../../lib/raft/state/status.ts';
 import { step } from '../../lib/raft/step.ts';
-import type { Configuration, Index, Millis, NodeId, Term } from '../../lib/raft/types.ts';
+import type {
+  Configuration,
+  ConfigurationAt,
+  Index,
+  Millis,
+  NodeId,
+  Term,
+} from '../../lib/raft/types.ts';
+import { restoreConfigurations } from '../../lib/server/startup/boot.ts';
 import type { HashedLog } from '../../lib/sim/checkers/hashed-log.ts';
 import type {
   DurableState,
@@ -25,6 +34,10 @@ export type ModelNodeSetup = {
   readonly settings: RaftSettings;
   readonly disk: DurableState;
   readonly needsAllVoters?: boolean;
+  /** The seed of the election timeouts. Defaults to the ID. */
+  readonly seed?: number;
+  /** Returns the lowest index that a new read may get. Defaults to the highest commit index. */
+  readonly getMinReadIndex?: () => Index;
 };
 
 /** A disk write and the messages that can be sent once it is durable. */
@@ -78,24 +91,32 @@ export class ModelNode implements ObservedNode {
     return this.#jobs.length;
   }
 
-  #boot(): RaftState {
-    const { id, settings, configuration, needsAllVoters = false } = this.#setup;
+  /** The log of a node with a snapshot starts after it. The oracle still sees all entries. */
+  #boot(
+    snapshot: Snapshot | null = null,
+    lastContactAt: Millis = Number.NEGATIVE_INFINITY,
+  ): RaftState {
+    const { id, settings, configuration, needsAllVoters = false, seed = id } = this.#setup;
     const { hard, log } = this.disk;
     this.log = log.upTo(log.last);
-    this.applied = 0;
+    const base = { index: snapshot?.index ?? 0, term: snapshot?.term ?? 0 };
+    this.applied = base.index;
     this.#unappliedProposals.clear();
     this.#openRequests.clear();
-    const { entries } = this.log;
+    const entries = this.log.entries.slice(base.index);
+    const configurations = findConfigurations(entries);
     return createState({
       id,
-      configurations: [{ index: 0, configuration }, ...findConfigurations(entries)],
+      configurations: restoreConfigurations(configuration, snapshot, { base, configurations }),
       wasMember: isMember(configuration, id),
       settings,
       needsAllVoters,
-      seed: id,
+      seed,
       hard,
-      log: createLogState(entries),
-      applied: 0,
+      log: createLogState(entries, entries.length, base),
+      snapshot,
+      applied: base.index,
+      lastContactAt,
       now: this.now,
     });
   }
@@ -118,6 +139,7 @@ export class ModelNode implements ObservedNode {
     this.state = output.state;
     this.wakeAt = output.wakeAt;
     const { write, applyBatch, messages, messagesAfterSync } = output;
+    if (write?.base) this.#install(write.base.index);
     this.log.put(write?.entries ?? []);
     checkStep(before, output);
     this.#oracle.checkTurn(this, before, output);
@@ -147,6 +169,23 @@ export class ModelNode implements ObservedNode {
     };
   }
 
+  /** Returns a snapshot of the applied entries. */
+  createSnapshot(): Snapshot {
+    const { applied: index, log } = this;
+    const membership = toSnapshotMembership(log.configurationsSince(index)[0] as ConfigurationAt);
+    return { index, term: log.termAt(index), ...membership, rev: index, bytes: 1, checksum: 0 };
+  }
+
+  /** A received snapshot is already durable, and stands for the committed entries up to `index`. */
+  #install(index: Index): void {
+    assert(
+      this.#jobs.every(({ write }) => !write),
+      'sync the node before it receives a snapshot',
+    );
+    this.log = this.#oracle.log.upTo(index);
+    this.disk = { ...this.disk, log: this.log.upTo(index) };
+  }
+
   #write(write: LogWrite | null): void {
     if (write?.hard) this.disk = { ...this.disk, hard: write.hard };
     this.disk.log.put(write?.entries ?? []);
@@ -161,10 +200,11 @@ export class ModelNode implements ObservedNode {
     this.isUp = false;
   }
 
-  restart(): void {
+  /** @param lastContactAt When the node may last have heard from a leader. Defaults to never. */
+  restart(lastContactAt?: Millis): void {
     if (this.isUp) throw new Error(`n${this.id} is not down`);
     this.isUp = true;
-    this.state = this.#boot();
+    this.state = this.#boot(this.state.snapshot, lastContactAt);
     this.wakeAt = this.state.electionDeadline;
   }
 
@@ -204,7 +244,8 @@ export class ModelNode implements ObservedNode {
   }
 
   #openRequest(requestId: number): void {
-    this.#openRequests.set(requestId, { minReadIndex: this.#oracle.committed });
+    const minReadIndex = this.#setup.getMinReadIndex?.() ?? this.#oracle.committed;
+    this.#openRequests.set(requestId, { minReadIndex });
   }
 
   #closeRequest(requestId: number): Index {

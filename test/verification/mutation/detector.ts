@@ -1,5 +1,10 @@
 import { CATALOG } from '../../../lib/sim/scenarios/catalog.ts';
-import { createSuiteDetector, detectWithSimulation, detectWithSmallDisks } from './detectors.ts';
+import {
+  createSuiteDetector,
+  detectWithSimulation,
+  detectWithSmallDisks,
+  detectWithSteps,
+} from './detectors.ts';
 import type { Detector } from './finding.ts';
 
 /** The available detectors, by name. registry.ts assigns them to groups of mutants. */
@@ -10,6 +15,7 @@ export const DETECTORS: Readonly<Record<string, () => Promise<Detector>>> = {
     return ({ seconds }) => findCrashViolation({ operations: CRASH_STATE_OPERATIONS, seconds });
   },
   'small-disks': async () => detectWithSmallDisks,
+  steps: async () => detectWithSteps,
   sim: async () => detectWithSimulation,
   ...Object.fromEntries(
     CATALOG.map(({ suite }) => [suite, async () => createSuiteDetector(suite)]),

@@ -4,6 +4,7 @@ import { runScenario } from '../../../lib/sim/scenarios/run.ts';
 import { cpuUsedMs } from '../../../lib/sim/shrink.ts';
 import { runOnSmallDisks } from '../../../lib/sim/small-disks/run.ts';
 import { Violation } from '../../../lib/sim/violation.ts';
+import { runRandomSteps } from '../random-steps/run.ts';
 import type { Detector } from './finding.ts';
 
 /** One seed in this many, starting with the first, is run twice to check determinism. */
@@ -23,6 +24,9 @@ const SCENARIO_SEEDS = 4;
 export const detectWithSmallDisks = createSeedDetector(
   async (seed) => (await runOnSmallDisks(seed)).violation,
 );
+
+/** Runs the bare Raft core with random inputs. */
+export const detectWithSteps = createSeedDetector(async (seed) => runRandomSteps(seed));
 
 /** Creates the detector that runs a suite of `raftmq simulate`. */
 export function createSuiteDetector(suite: string): Detector {

@@ -28,6 +28,7 @@ test('each detector is a suite, a random run of simulate or a command of its own
     ...CATALOG.map(({ suite }) => suite),
     'sim',
     'small-disks',
+    'steps',
     'explore',
     'crash-states',
   ];

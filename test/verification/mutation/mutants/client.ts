@@ -27,6 +27,20 @@ export const CLIENT_CALLS = {
         }),
     },
   ),
+  'update-overwrites-a-concurrent-write': replace(
+    () => import('../../../../lib/client/calls/update.ts'),
+    {
+      // The write expects the latest revision, instead of the one that its value was computed from.
+      createUpdateRequests: (create, ...args) => {
+        const { get, swap } = create(...args);
+        return { get, swap: async (_, value) => swap(await get(), value) };
+      },
+    },
+  ),
+  'update-reuses-its-result-after-a-conflict': replace(
+    () => import('../../../../lib/client/calls/cas-by-value.ts'),
+    { tryPack: () => Buffer.alloc(1) },
+  ),
   'write-without-session-is-resent': replace(
     () => import('../../../../lib/client/requests/pending-request.ts'),
     { isSafeToResend: (_, { spec }) => spec.target === null },

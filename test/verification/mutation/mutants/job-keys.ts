@@ -14,6 +14,14 @@ export const JOB_KEYS = {
       publish(database, patch(command, { maxAttempts: null })),
   }),
   'running-job-is-never-replaced': replace(replacementModule, { setSuccessor: () => {} }),
+  'redeclared-cron-job-keeps-its-time-zone': replace(replacementModule, {
+    replaceWaiting: (replaceWaiting, database, queue, row, value, options) => {
+      const stored = row.run.extras.hasKey ? database.queues.keys.read(row.run.id).repeat : null;
+      const [before, after] = [stored, options.repeat].map((it) => it && 'cron' in it && it.cron);
+      const repeat = before && before === after ? stored : options.repeat;
+      replaceWaiting(database, queue, row, value, patch(options, { repeat }));
+    },
+  }),
   'first-successor-wins': replace(replacementModule, {
     setSuccessor: (setSuccessor, queues, queue, id, value, options) => {
       if (!queues.keys.read(id).successor) setSuccessor(queues, queue, id, value, options);

@@ -85,6 +85,17 @@ export const LOG = {
 
 /** Bugs in log replication and in the leader's tracking of its followers. */
 export const REPLICATION = {
+  'full-follower-commits-its-stale-tail': replace(
+    () => import('../../../../lib/raft/follower.ts'),
+    {
+      // Only log-room.ts imports this function. It passes no entries if none of them fits.
+      appendEntries: (appendEntries, state, from, message, out) => {
+        appendEntries(state, from, message, out);
+        if (message.entries.length > 0) return;
+        state.commit = Math.max(state.commit, Math.min(message.commit, state.log.last.index));
+      },
+    },
+  ),
   'entries-acknowledged-before-they-are-durable': replace(
     () => import('../../../../lib/raft/message.ts'),
     {

@@ -14,7 +14,7 @@ function listFiles() {
  * loading the product and compiling its hot functions take longer than most of these tests do.
  */
 const GROUPED =
-  /^(dist\/test\/(?:(?:unit|integration)\/[^/]+|verification\/simulation|e2e\/soak))\/.*\.test\.js$/;
+  /^(dist\/test\/(?:(?:unit|integration)\/[^/]+|verification\/(?:previous-release|simulation)|e2e\/soak))\/.*\.test\.js$/;
 /** These files need something of which a process has only one: its ZAP handler or its heap. */
 const ALONE =
   /integration\/(?:client\/auth|streams\/slow-clients|transport\/(?:authenticator|minor-collections|reply-budget|slow-consumers))\.test/;
@@ -64,7 +64,7 @@ export default {
   files: selectFiles(),
   sortTestFiles: (a, b) => place(a) - place(b) || (a < b ? -1 : 1),
   // Tests with sockets or processes spend half of their time waiting.
-  concurrency: availableParallelism() + 2,
+  concurrency: availableParallelism() + 3,
   require: ['./dist/test/support/tune-process.js'],
   // No test needs these certificates, and Node.js 20 parses them at the start of every process.
   environmentVariables: { NODE_EXTRA_CA_CERTS: '' },

@@ -1,8 +1,8 @@
 import { EventEmitter, once } from 'node:events';
-import { createServer } from 'node:net';
 import { setTimeout } from 'node:timers/promises';
 import { Packr } from 'msgpackr';
 import { Router } from 'zeromq';
+import { freePorts } from '../../../lib/util/free-ports.ts';
 
 /** An independent codec, so that the client's codec is not tested against itself. */
 const packr = new Packr({ useRecords: false, int64AsType: 'number' });
@@ -221,14 +221,9 @@ function isInternal({ op }: FakeRequest): boolean {
   return op === 'status' || op.startsWith('session.');
 }
 
-/** Returns a loopback endpoint where nothing is listening. */
+/** Returns a loopback endpoint where nothing is listening, and which no other test can get. */
 export async function unusedEndpoint(): Promise<string> {
-  const server = createServer();
-  await once(server.listen(0, '127.0.0.1'), 'listening');
-  const address = server.address();
-  server.close();
-  await once(server, 'close');
-  return `tcp://127.0.0.1:${typeof address === 'object' ? address?.port : ''}`;
+  return `tcp://127.0.0.1:${(await freePorts(1))[0]}`;
 }
 
 /** Binds with retries, because a port is not free immediately after its socket closes. */

@@ -94,6 +94,8 @@ test('a node receives no requests until it has learned the cluster ID', async (t
 
   const [late] = (await replace([node], {})) as [FakeNode];
   t.teardown(() => late.close());
+  // A write that left before the client noticed the replacement would fail with its connection.
+  await late.nextRequest('status');
   const put = client.put('a', 1);
   await late.nextRequest('status');
   await late.nextRequest('status');

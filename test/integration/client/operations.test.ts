@@ -68,7 +68,7 @@ test.serial('every ttlMs accepts a fraction and 400 days', async (t) => {
 test.serial(
   'a deletion that is too large names atomic: false, which deletes the keys',
   async (t) => {
-    const client = await connectClient();
+    const client = (await started).client();
     await Promise.all(['large', 'large0'].map((key) => client.put(key, 'a neighbor')));
     await Promise.all(times(10_001, (n) => client.put(`large/${n}`, n)));
     const error = await expectError(t, client.deletePrefix('large/'));

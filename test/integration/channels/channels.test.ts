@@ -7,7 +7,7 @@ import { pack } from '../../../lib/protocol/msgpack/encode.ts';
 import { findDisorder, GAP, record, sequence } from '../../support/channels.ts';
 import { fileContext } from '../../support/file-context.ts';
 import { type InProcessCluster, startInProcessCluster } from '../../support/in-process-cluster.ts';
-import { scaledClock } from '../../support/scaled-clock.ts';
+import { loopClock } from '../../support/loop-clock.ts';
 import { start as startFakes } from '../client/client-fixture.ts';
 
 const file = fileContext();
@@ -23,8 +23,7 @@ test.before(async () => {
  * The nodes share this thread with the tests, so on a busy host they can be silent for seconds. A client
  * on the real clock would give up on them, and rightly report a gap when they answer after all.
  */
-const SLOW_CLOCK = scaledClock(1 / 20);
-const connect = (options = {}) => cluster.client(options, SLOW_CLOCK);
+const connect = (options = {}) => cluster.client(options, loopClock());
 const through = (id: number) =>
   connect({ endpoints: [cluster.config.nodes[id - 1]?.client as string], follow: false });
 
@@ -188,9 +187,9 @@ test('a thousand channels work at once', async (t) => {
   t.deepEqual(received.flat(), sequence(1000));
 });
 
-test.serial('channels work without a quorum, and report the nodes that they lose', async (t) => {
+test('channels work without a quorum, and report the nodes that they lose', async (t) => {
   const own = await startInProcessCluster(t, 3);
-  const client = own.client();
+  const client = own.client({}, loopClock());
   const { leader } = await client.put('a', 1).then(() => client.status());
   const channel = client.channel('a');
   const { until } = await record(channel);
@@ -201,7 +200,7 @@ test.serial('channels work without a quorum, and report the nodes that they lose
   await Promise.all([1, 2, 3].filter((id) => id !== survivor).map((id) => own.stop(id)));
   await until(GAP);
 
-  const late = await record(own.client().channel('a'));
+  const late = await record(own.client({}, loopClock()).channel('a'));
   await channel.send(1);
   t.is(findDisorder(await until(1)), null);
   t.deepEqual(await late.until(1), [1]);

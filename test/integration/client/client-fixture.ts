@@ -1,12 +1,12 @@
 import type { ExecutionContext } from 'ava';
-import {
-  type Client,
-  type ClientOptions,
-  connect,
-  RaftmqError,
-} from '../../../lib/client/client.ts';
+import { Client, type ClientOptions, RaftmqError } from '../../../lib/client/client.ts';
+import { SYSTEM_PLATFORM } from '../../../lib/client/system-platform.ts';
+import { loopClock } from '../../support/loop-clock.ts';
 import { eventually } from '../../support/wait.ts';
 import { type FakeNode, fakeCluster } from './fake-node.ts';
+
+/** The default clock of the clients, whose nodes share their thread. */
+export const CLOCK = loopClock();
 
 export type ClientFixture = { nodes: FakeNode[]; client: Client };
 
@@ -18,11 +18,15 @@ export async function start(
   t: ExecutionContext,
   count: number,
   options: Partial<ClientOptions> & { known?: number } = {},
+  clock = CLOCK,
 ): Promise<ClientFixture> {
   const nodes = await fakeCluster(count);
   const { known = count, ...clientOptions } = options;
   const endpoints = nodes.slice(0, known).map(({ endpoint }) => endpoint);
-  const client = connect({ endpoints, session: false, ...clientOptions });
+  const client = new Client(
+    { endpoints, session: false, ...clientOptions },
+    { ...SYSTEM_PLATFORM, clock },
+  );
   t.teardown(async () => {
     await client.close();
     for (const node of nodes) node.close();

@@ -131,7 +131,7 @@ test('close rejects pending requests as unknown if they were sent, and as reject
   t.is(node.requests.length, 1);
 });
 
-test('await using closes the client', async (t) => {
+test.serial('await using closes the client', async (t) => {
   const { nodes } = await start(t, 1);
   let kept: Client;
   {

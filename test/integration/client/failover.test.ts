@@ -1,8 +1,9 @@
 import test from 'ava';
 import { Publisher } from 'zeromq';
 import { connect } from '../../../lib/client/client.ts';
+import { sleep } from '../../../lib/client/clock.ts';
 import { eventually } from '../../support/wait.ts';
-import { expectError, start, waitForLeaderDiscovery } from './client-fixture.ts';
+import { CLOCK, expectError, start, waitForLeaderDiscovery } from './client-fixture.ts';
 import { FakeNode, FakeStore, fakeErrorReply } from './fake-node.ts';
 
 test('requests go to the leader once its status is known', async (t) => {
@@ -231,7 +232,7 @@ test('large requests to a busy node are throttled and not resent', async (t) => 
 
   const puts = Array.from({ length: 8 }, (_, i) => cluster.client.put(`k${i}`, value));
   await polled;
-  await new Promise((resolve) => setTimeout(resolve, 300)); // Longer than silenceMs.
+  await sleep(CLOCK, 300); // Longer than silenceMs.
   t.is(held.length, 4);
   t.is(two.requests.length, 0);
   one.behaviour = () => undefined;

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { eventually } from '../../support/wait.ts';
-import { expectError, start } from './client-fixture.ts';
+import { CLOCK, expectError, start } from './client-fixture.ts';
 import { FakeNode, fakeCluster, fakeErrorReply, unusedEndpoint } from './fake-node.ts';
 
 type Behaviour = FakeNode['behaviour'];
@@ -171,12 +171,12 @@ test('unreachable advertised addresses are not an outage while a node has a lead
   const endpoints = [seed.endpoint, await unusedEndpoint(), await unusedEndpoint()];
   const members = endpoints.map((client, i) => ({ id: i + 1, role: 'voter', client }));
   // The node is busy for longer than two checks for a quorum take.
-  const busyUntilMs = performance.now() + 1200;
+  const busyUntilMs = CLOCK.now() + 1200;
   seed.behaviour = (request) => {
     if (request.op === 'members') return { ok: true, members, index: 1 };
     if (request.op === 'status')
       return { ...seed.store.execute(request, 1), uptime: 60_000, membersIndex: 1 };
-    return performance.now() < busyUntilMs ? fakeErrorReply('BUSY') : undefined;
+    return CLOCK.now() < busyUntilMs ? fakeErrorReply('BUSY') : undefined;
   };
   t.like(await client.put('a', 1), { rev: 1 });
 });

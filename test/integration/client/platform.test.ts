@@ -2,14 +2,14 @@ import { mock } from 'node:test';
 import test, { type ExecutionContext } from 'ava';
 import { Client, type ClientOptions } from '../../../lib/client/client.ts';
 import { SYSTEM_PLATFORM } from '../../../lib/client/system-platform.ts';
-import { scaledClock } from '../../support/scaled-clock.ts';
+import { loopClock } from '../../support/loop-clock.ts';
 import { eventually } from '../../support/wait.ts';
 import { expectError, start } from './client-fixture.ts';
 import { type Behaviour, type FakeNode, fakeCluster, unusedEndpoint } from './fake-node.ts';
 
 const SPEED = 10;
 /** Lets the client's default timeouts pass in a tenth of the time. */
-const FAST_CLOCK = scaledClock(SPEED);
+const FAST_CLOCK = loopClock(SPEED);
 
 function connectFast(t: ExecutionContext, options: ClientOptions) {
   const warnings: string[] = [];

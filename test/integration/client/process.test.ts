@@ -4,6 +4,7 @@ import { createRequire } from 'node:module';
 import { Worker } from 'node:worker_threads';
 import test from 'ava';
 import { connect } from '../../../lib/client/client.ts';
+import { SYSTEM_CLOCK } from '../../../lib/client/clock.ts';
 import { start } from './client-fixture.ts';
 
 test('a client that was blocked sends no requests to a cluster that took over the endpoint meanwhile', async (t) => {
@@ -62,7 +63,7 @@ test('Vitest can terminate a worker thread with an open client', async (t) => {
 });
 
 test('a request completes while the event loop is constantly busy', async (t) => {
-  const { client } = await start(t, 1, { timeoutMs: 60_000 });
+  const { client } = await start(t, 1, { timeoutMs: 60_000 }, SYSTEM_CLOCK);
   let isBusy = true;
   const work = (): void => {
     const end = performance.now() + 60;

@@ -7,33 +7,87 @@ import { appendFileSync, readdirSync, readFileSync, rmSync, writeFileSync } from
 import { dirname, join, relative } from 'node:path/posix';
 
 const OUTPUT = 'dist/commonjs';
-
-/** Returns the path from a file in the copy to its original. */
-const pathToOriginal = (file) => relative(dirname(join(OUTPUT, file)), join('dist', file));
-
-rmSync(OUTPUT, { recursive: true, force: true });
-execSync('tsc -p tsconfig.commonjs.json', { stdio: 'inherit' });
-writeFileSync(`${OUTPUT}/package.json`, '{ "type": "commonjs" }\n');
-// The ES module loads a private instance of msgpackr, which needs the module cache of Node.js.
-writeFileSync(
-  `${OUTPUT}/lib/protocol/msgpack/msgpackr.js`,
-  "exports.msgpackr = require('msgpackr/index-no-eval');\n",
+const ENTRY_POINTS = JSON.parse(readFileSync('tsconfig.commonjs.json', 'utf8')).files.map(
+  (source) => source.replace(/\.ts$/, '.js'),
 );
+/** The ES module loads a private instance of msgpackr, which needs the module cache of Node.js. */
+const MSGPACKR = 'lib/protocol/msgpack/msgpackr.js';
+const MSGPACKR_COPY = "exports.msgpackr = require('msgpackr/index-no-eval');\n";
+/** This module must run before any chunk, which may fail without it. */
+const REFUSE_BUNDLE = 'streams/startup/refuse-bundle.js';
 
-// A module finds the package's other files relative to the location of its original.
-for (const entry of readdirSync(OUTPUT, { recursive: true, encoding: 'utf8' })) {
-  const file = entry.replaceAll('\\', '/');
-  const code = file.endsWith('.js') ? readFileSync(join(OUTPUT, file), 'utf8') : '';
-  if (!code.includes('import.meta')) continue;
+/** Returns the path from a file in the copy to its original, or to another path in dist/. */
+const pathToOriginal = (file, path = file) =>
+  relative(dirname(join(OUTPUT, file)), join('dist', path));
+const readCompiled = (path) => readFileSync(join('dist/unbundled', path), 'utf8');
+
+/** A module finds the package's other files relative to the location of its original. */
+const replaceImportMeta = (code, path) => code.replaceAll('import.meta', `importMetaOf('${path}')`);
+
+function declareImportMeta(file) {
   const toUrl = "require('node:url').pathToFileURL";
-  const url = `new URL('${pathToOriginal(file)}', ${toUrl}(__filename)).href`;
+  const url = `new URL('${pathToOriginal(file, '.')}/' + path, ${toUrl}(__filename)).href`;
   const meta = `{ url: ${url}, resolve: (name) => ${toUrl}(require.resolve(name)).href }`;
-  const declared = code.replace('"use strict";', `$& const importMeta = ${meta};`);
-  writeFileSync(join(OUTPUT, file), declared.replaceAll('import.meta', 'importMeta'));
+  return `function importMetaOf(path) { return ${meta}; }\n`;
 }
 
-for (const source of JSON.parse(readFileSync('tsconfig.commonjs.json', 'utf8')).files) {
-  const file = source.replace(/\.ts$/, '.js');
+function requireGuard({ fileName }) {
+  const isGuarded = ENTRY_POINTS.includes(fileName) && /refuse-bundle/.test(readCompiled(fileName));
+  return isGuarded ? `require('./${relative(dirname(fileName), REFUSE_BUNDLE)}');` : '';
+}
+
+function bundleCopy({ build }) {
+  const plugin = {
+    name: 'compiled-modules',
+    resolveId(id, importer) {
+      if (importer === undefined) return id;
+      return id.startsWith('.') ? join(dirname(importer), id) : { id, external: true };
+    },
+    load: (id) => (id === MSGPACKR ? MSGPACKR_COPY : replaceImportMeta(readCompiled(id), id)),
+  };
+  // Tests pass values between the encoders of both copies.
+  const inputs = [...ENTRY_POINTS, REFUSE_BUNDLE, 'lib/protocol/msgpack/encode.js'];
+  return build({
+    input: Object.fromEntries(inputs.map((path) => [path.replace(/\.js$/, ''), path])),
+    platform: 'node',
+    tsconfig: false,
+    preserveEntrySignatures: 'strict',
+    checks: { pluginTimings: false, ineffectiveDynamicImport: false },
+    plugins: [plugin],
+    output: {
+      dir: OUTPUT,
+      format: 'cjs',
+      strict: true,
+      esModule: true,
+      dynamicImportInCjs: false,
+      chunkFileNames: 'chunks/[name].js',
+      intro: requireGuard,
+      keepNames: true,
+      minify: false,
+      comments: false,
+    },
+  });
+}
+
+/** Writes one file per module, on the platforms that the bundler does not support (see bundle.js). */
+function compileCopy() {
+  execSync('tsc -p tsconfig.commonjs.json', { stdio: 'inherit' });
+  writeFileSync(join(OUTPUT, MSGPACKR), MSGPACKR_COPY);
+}
+
+rmSync(OUTPUT, { recursive: true, force: true });
+await import('rolldown').then(bundleCopy, compileCopy);
+writeFileSync(`${OUTPUT}/package.json`, '{ "type": "commonjs" }\n');
+
+for (const entry of readdirSync(OUTPUT, { recursive: true, encoding: 'utf8' })) {
+  const file = entry.replaceAll('\\', '/');
+  if (!file.endsWith('.js')) continue;
+  const code = replaceImportMeta(readFileSync(join(OUTPUT, file), 'utf8'), file);
+  if (code.includes('importMetaOf'))
+    writeFileSync(join(OUTPUT, file), `${code}\n${declareImportMeta(file)}`);
+}
+
+for (const file of ENTRY_POINTS) {
   // A file tracer such as @vercel/nft may follow a `require` to this copy, although Node.js loads the
   // original. The function is never called, but makes the tracer keep both.
   appendFileSync(
@@ -42,7 +96,7 @@ for (const source of JSON.parse(readFileSync('tsconfig.commonjs.json', 'utf8')).
   );
   // With a second set of declarations, a `Client` from an ES module would not be a `Client` here.
   writeFileSync(
-    join(OUTPUT, source.replace(/\.ts$/, '.d.ts')),
+    join(OUTPUT, file.replace(/\.js$/, '.d.ts')),
     '// @ts-ignore: Only the types come from the ES module, which `module: node16` would reject.\n' +
       `export * from '${pathToOriginal(file)}';\n`,
   );

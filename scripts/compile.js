@@ -9,6 +9,7 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync, renameSync } from 'node:fs';
 import { bundle, unbundle } from './bundle.js';
+import { clearSelection, selectPackedFiles } from './select-packed-files.js';
 
 const PLAIN_RECORD = 'dist/.tsbuildinfo';
 const OWN_RECORD = 'dist/.bundled.tsbuildinfo';
@@ -20,5 +21,11 @@ if (existsSync(PLAIN_RECORD)) renameSync(PLAIN_RECORD, OWN_RECORD);
 const statuses = [tsc(`-p . --tsBuildInfoFile ${OWN_RECORD}`), tsc('-b lib/dashboard')];
 process.exitCode = Math.max(...statuses);
 // tsc writes its output despite type errors, so the bundle must follow it in that case too.
-if (process.argv.includes('--unbundled')) unbundle();
-else await bundle();
+if (process.argv.includes('--unbundled')) {
+  unbundle();
+  // The selection for the bundle would omit modules that are needed now.
+  clearSelection();
+} else {
+  await bundle();
+  selectPackedFiles();
+}

@@ -1,63 +1,77 @@
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { dirname, join, resolve } from 'node:path';
-import test, { type ExecutionContext } from 'ava';
+import { dirname, join } from 'node:path';
+import test from 'ava';
 
-function listFiles(root: string): readonly string[] {
-  return readdirSync(root, { recursive: true, withFileTypes: true })
-    .filter((entry) => entry.isFile())
-    .map((entry) => join(entry.parentPath, entry.name));
-}
+const FILES_MAX = 1600;
+/** This follows the syntax that loads a file, unlike the script that selects the files. */
+const REFERENCE =
+  /\b(?:from |import |(?:import|require|resolve|URL)\()['"`](\.[^'"`]*\w)['"`](?:, importMetaOf\(['"]([^'"]+))?/g;
 
-/** Creates a temporary directory that holds the given files, all empty. */
-function createTree(t: ExecutionContext, files: readonly string[]): string {
-  const root = mkdtempSync(join(tmpdir(), 'raftmq-package-'));
-  t.teardown(() => rmSync(root, { recursive: true }));
-  for (const file of files) {
-    mkdirSync(dirname(join(root, file)), { recursive: true });
-    writeFileSync(join(root, file), '');
+const { name, version, files, bin, exports } = JSON.parse(readFileSync('package.json', 'utf8'));
+
+/** Packs a copy without scripts, so that no version of npm starts a build while other tests run. */
+function listPackedFiles(): ReadonlySet<string> {
+  const cwd = mkdtempSync(join(tmpdir(), 'raftmq-package-'));
+  try {
+    const tops = files.map((path: string) => /[\w.]+/.exec(path)?.[0]);
+    for (const top of new Set<string>([...tops, 'README.md', 'LICENSE', '.gitignore'])) {
+      cpSync(top, join(cwd, top), { recursive: true });
+    }
+    writeFileSync(join(cwd, 'dist/lib/stale.js'), '');
+    writeFileSync(join(cwd, 'package.json'), JSON.stringify({ name, version, files }));
+    const report = execFileSync('npm', ['pack', '--dry-run', '--json'], { cwd, stdio: 'pipe' });
+    return new Set(JSON.parse(`${report}`)[0].files.map(({ path }: { path: string }) => path));
+  } finally {
+    rmSync(cwd, { recursive: true });
   }
-  return root;
 }
 
-test('the package contains every module and static file of the product, and no tests or maps', (t) => {
-  const sources = ['config', 'lib', 'streams', 'examples', 'monitoring'].flatMap(listFiles);
-  const required = sources
-    .filter((path) => !/tsconfig\.json$|__pycache__/.test(path))
-    .flatMap((path) => {
-      const [, name, c] = /^(.*)\.(c?)ts$/.exec(path) ?? [];
-      return name ? [`dist/${name}.${c}js`, `dist/${name}.d.${c}ts`] : [path];
-    })
-    .concat('dist/chunks/node.js');
-  const unwanted = ['dist/test/a.js', 'dist/lib/a.js.map', 'dist/lib/a/.tsbuildinfo', 'lib/a.ts'];
-  unwanted.push('dist/chunks/node.js.map', 'dist/unbundled/lib/a.js');
-  // The skeleton has no scripts, so packing it cannot start a build while other tests run.
-  const root = createTree(t, [...required, ...unwanted]);
-  const { name, version, files } = JSON.parse(readFileSync('package.json', 'utf8'));
-  writeFileSync(join(root, 'package.json'), JSON.stringify({ name, version, files }));
-  const report = execFileSync('npm', ['pack', '--dry-run', '--json'], { cwd: root, stdio: 'pipe' });
-  const packed: string[] = JSON.parse(`${report}`)[0].files.map(
-    ({ path }: { path: string }) => path,
+const packed = listPackedFiles();
+
+test(`the package has at most ${FILES_MAX} files, and no tests, maps, sources or stale output`, (t) => {
+  t.true(packed.size <= FILES_MAX, `it has ${packed.size}; this test needs "npm run build"`);
+  const unwanted = /^dist\/(test|bench|unbundled|lib\/stale)|\.map$|tsbuildinfo$|^lib\/.*\.ts$/;
+  t.deepEqual(
+    [...packed].filter((path) => unwanted.test(path)),
+    [],
   );
-  t.true(required.includes('dist/lib/cli/main.js'));
-  t.deepEqual(packed.sort(), [...required, 'package.json'].sort());
 });
 
-test('pruning deletes build output that has no source and keeps the rest', (t) => {
-  const kept = [
-    'lib/a.ts',
-    'dist/.tsbuildinfo',
-    'dist/lib/a.js',
-    'dist/lib/a.js.map',
-    'dist/lib/a.d.ts',
-    'lib/c.cts',
-    'dist/lib/c.cjs',
-    'dist/lib/c.d.cts',
-    'dist/chunks/node.js',
-    'dist/unbundled/lib/a.js',
+test('the package has its entry points, examples and static files', (t) => {
+  const sources = ['config', 'lib', 'streams', 'examples', 'monitoring']
+    .flatMap((root) => readdirSync(root, { recursive: true, withFileTypes: true }))
+    .filter((entry) => entry.isFile())
+    .map((entry) => join(entry.parentPath, entry.name));
+  const required = [
+    // Service files and scripts of users name these paths.
+    'dist/lib/cli/main.js',
+    'dist/lib/client/client.js',
+    'dist/streams/index.js',
+    ...(JSON.stringify([bin, exports]).match(/dist\/[^"]+/g) ?? []),
+    ...sources
+      .map((path) => path.replace(/^(examples\/.*)\.ts$/, 'dist/$1.js'))
+      .filter((path) => !/\.c?ts$|tsconfig\.json$|__pycache__/.test(path)),
   ];
-  const root = createTree(t, [...kept, 'dist/lib/b.js', 'dist/old/a.d.ts', 'dist/.npmignore']);
-  execFileSync(process.execPath, [resolve('scripts/prune-dist.js')], { cwd: root });
-  t.deepEqual(listFiles(root).toSorted(), kept.map((path) => join(root, path)).sort());
+  t.deepEqual(
+    required.filter((path) => !packed.has(path)),
+    [],
+  );
+});
+
+test('no packed module or declaration refers to a file that is missing', (t) => {
+  const modules = [...packed].filter((path) => /^dist\/.*\.c?[jt]s$/.test(path));
+  const references = modules.flatMap((from) =>
+    [...readFileSync(from, 'utf8').matchAll(REFERENCE)].map(([, path = '', original]) => {
+      const target = from.endsWith('ts') ? path.replace(/\.(c?)[jt]s$/, '.d.$1ts') : path;
+      // A URL in the CommonJS copy is relative to the original module.
+      return { from, to: join(dirname(original ? `dist/${original}` : from), target) };
+    }),
+  );
+  t.true(references.length > modules.length);
+  t.deepEqual(
+    references.filter(({ to }) => !packed.has(to)),
+    [],
+  );
 });

@@ -138,6 +138,7 @@ async function checkTools(project: Project, tarball: string): Promise<void> {
   await check('nodemon restarts a node only after an edit', () => tools.checkNodemon(project));
   await check('node --watch and tsx watch restart a node', () => tools.checkOtherWatchers(project));
   await check('Vitest reports a test that leaves a node open', () => tools.checkVitest(project));
+  await check('Jest runs nodes from the CommonJS copy', () => tools.checkJest(project));
   await check("Fastify's logger gets the fields of events", () =>
     tools.checkFastifyLogger(project),
   );

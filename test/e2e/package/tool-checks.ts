@@ -13,6 +13,7 @@ export const TOOLS = [
   'nodemon@3',
   'tsx@4',
   'vitest@3',
+  'jest@29',
   'express@5',
   'fastify@5',
   'esbuild',
@@ -85,6 +86,36 @@ export async function checkVitest(project: Project): Promise<void> {
     doesNotMatch(run.output, /Unhandled/);
     await checkNoNodeIsLeft(project);
   }
+}
+
+const JEST_FILE = `
+const { connect } = require('raftmq');
+const { startNode } = require('raftmq/node');
+const { testCluster } = require('raftmq/testing');
+
+test('an embedded node runs a job', async () => {
+  expect(require.resolve('raftmq')).toMatch('commonjs');
+  const node = await startNode({ data: 'jest-data' });
+  await node.ready;
+  const queue = node.client.queue('jobs');
+  await queue.publish('job');
+  expect((await new Promise((resolve) => queue.work(resolve))).value).toBe('job');
+  await node.stop();
+});
+
+test.each(['async', 'threaded'])('a cluster runs on the %s runtime', async (runtime) => {
+  const cluster = await testCluster({ size: 1, settings: { runtime } });
+  const client = connect({ endpoints: cluster.endpoints });
+  await client.put('key', 1);
+  expect((await client.get('key')).value).toBe(1);
+  await client.close();
+  await cluster.close();
+});
+`;
+
+export async function checkJest(project: Project): Promise<void> {
+  writeFileSync(join(project.path, 'jest-check.cjs'), JEST_FILE);
+  await runTool(project, 'jest', '--testRegex=jest-check.cjs', '--testTimeout=60000').succeeded();
 }
 
 const FASTIFY_FILE = `

@@ -14,7 +14,7 @@ import type { SupervisedCluster } from '../supervised-cluster.ts';
 /**
  * Tests a rolling upgrade from another build of raftmq, with real processes under load. Three nodes
  * start with the build at PATH and are restarted one at a time with this build. One node is rolled
- * back along the way, which must work until the cluster enables the new version and must fail
+ * back along the way, which must work until the cluster enables a new version and must fail
  * afterwards. Workers of both builds' libraries must run jobs after every step. Finally,
  * queues must work, and every acknowledged write must be on every node.
  *
@@ -40,8 +40,10 @@ await Harness.run(async (harness) => {
   const rolling = new RollingUpgrade(nodes, nodes.load(outstanding, nodes.client(), 5));
   const workers = await UpgradedWorkers.start(report, cluster, older);
   report.printFields('old cluster', { jobs: await workers.waitForJobs() });
+  const hasSameVersion = (await fetchVersions(cluster)).includes(NEWEST_VERSION);
   await upgrade(report, cluster, rolling, workers);
-  await checkRollbackRejected(report, rolling);
+  if (hasSameVersion) await checkLateRollback(report, rolling);
+  else await checkRollbackRejected(report, rolling);
   await report.attempt('workers', () => workers.finish(cluster.client));
   await report.attempt('queues', () => checkQueues(report, cluster));
   await auditWrites(report, cluster, rolling.load);
@@ -90,6 +92,14 @@ async function upgrade(
     versions: await fetchVersions(supervised),
     jobs: await workers.waitForJobs(),
   });
+}
+
+/** Without a new cluster version, a node can return to the old build even after all were upgraded. */
+async function checkLateRollback(report: Report, rolling: RollingUpgrade): Promise<void> {
+  const [id = 1] = rolling.cluster.ids;
+  const gap = await rolling.restart(id, () => rolling.cluster.setBinary(id, older));
+  report.printFields('rolled back after the upgrade', { node: id, gap_ms: Math.round(gap) });
+  await rolling.restart(id, () => rolling.cluster.setBinary(id));
 }
 
 /**

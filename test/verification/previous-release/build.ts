@@ -3,9 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync, symlinkSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
-
-/** The commit of release 0.5.0. */
-export const PREVIOUS_RELEASE = '0581440b';
+import { extractCommit } from './releases.ts';
 
 /** Each build encodes its own replies, because they contain instances of its classes. */
 export type Build = typeof import('../../../lib/kv/state-machine.ts') &
@@ -31,14 +29,12 @@ export async function loadBuild(directory: string): Promise<Build> {
   return Object.assign({ release: version }, ...modules);
 }
 
-/** Compiles the previous release from the git history into an empty directory. */
-export function compilePreviousRelease(directory: string): void {
-  const archive = join(directory, 'source.tar');
-  const run = (command: string, ...args: readonly string[]): void =>
-    void execFileSync(command, args, { stdio: 'inherit' });
-  const paths = ['config', 'lib', 'streams', 'package.json', 'tsconfig.json'];
-  run('git', 'archive', '--output', archive, PREVIOUS_RELEASE, ...paths);
-  run('tar', '-xf', archive, '-C', directory);
+/** Compiles a commit with the tools and dependencies of this checkout, and returns its directory. */
+export function compileRelease(commit: string): string {
+  const paths = ['config', 'lib', 'streams', 'docs/api', 'package.json', 'tsconfig.json'];
+  const directory = extractCommit(commit, paths);
   symlinkSync(resolve('node_modules'), join(directory, 'node_modules'));
-  run(resolve('node_modules/.bin/tsc'), '--project', directory, '--noCheck');
+  const args = ['--project', directory, '--noCheck', '--declaration', 'false'];
+  execFileSync(resolve('node_modules/.bin/tsc'), args, { stdio: 'inherit' });
+  return directory;
 }

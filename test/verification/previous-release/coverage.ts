@@ -3,9 +3,13 @@ import { OPERATIONS, type OperationSpec } from '../../../lib/protocol/client/ope
 import { READ_OPTIONS } from '../../../lib/protocol/client/read-options.ts';
 import type { Observation } from './random-log.ts';
 import type { Fields } from './replica.ts';
+import { LONG_TTL_MS } from './version-7.ts';
 
 const STEPS = 'put get delete cas increment expire range delete.range queue.publish queue.ack';
 const ERRORS = 'QUEUE_FULL JOB_LOST LEASE_EXPIRED SESSION_EXPIRED TIMEOUT BAD_REQUEST';
+
+/** At version 6, only an isolated job can lose a later attempt in this way, and at version 7 none. */
+const LATER_EXPIRY = 'a later last attempt that expired';
 
 /** Recognizes an outcome by a request and its successful reply. It exists from the given version. */
 type Outcome = readonly [
@@ -18,6 +22,10 @@ const hasDeadLetter =
   (reason: RegExp, attemptsMin = 1): Outcome[2] =>
   (_, { jobs }) =>
     jobs.some((job: Fields) => reason.test(job['reason']) && job['attempts'] >= attemptsMin);
+const lists =
+  (field: string): Outcome[2] =>
+  (_, { jobs, queues }) =>
+    (jobs ?? queues).some((item: Fields) => item[field]);
 const isReleased =
   (kind: string, isDelayed: boolean): Outcome[2] =>
   ({ as, delay, ids }, { lost }) =>
@@ -36,8 +44,7 @@ const OUTCOMES: Readonly<Record<string, Outcome>> = {
   'a job that its worker failed': [5, 'queue.dead', hasDeadLetter(/the worker failed/)],
   'a job without attempts': [5, 'queue.dead', hasDeadLetter(/no attempts left/)],
   'a last attempt that was revoked': [5, 'queue.dead', hasDeadLetter(/was revoked/)],
-  // From version 6, only an isolated job can lose a later attempt in this way.
-  'a later last attempt that expired': [5, 'queue.dead', hasDeadLetter(/expired/, 2)],
+  [LATER_EXPIRY]: [5, 'queue.dead', hasDeadLetter(/expired/, 2)],
   'a retried dead letter': [5, 'queue.retry', (_, { retried }) => retried > 0],
   'a purged queue': [5, 'queue.purge', ({ state }, { purged }) => !state && purged > 0],
   'a purged state': [6, 'queue.purge', ({ state }, { purged }) => state && purged > 0],
@@ -52,6 +59,36 @@ const OUTCOMES: Readonly<Record<string, Outcome>> = {
   'a replaced job': [6, 'queue.publish', (it, { added }) => it['replace'] && !it['once'] && !added],
   'a record with a reason': [6, 'queue.get', (_, { job }) => job?.reason && job.state !== 'dead'],
   'a second page of jobs': [6, 'queue.jobs', ({ after }, { jobs }) => after && jobs.length > 0],
+  'a held key': [
+    7,
+    'queue.publish',
+    ({ key, once, replace }, { added }) => key && !(once || replace || added),
+  ],
+  'a job replaced by its key': [
+    7,
+    'queue.publish',
+    ({ key, once, replace }, { added }) => key && replace && !(once || added),
+  ],
+  'a job found by its key': [7, 'queue.get', ({ key }, { job }) => key && job],
+  'a job removed by its key': [7, 'queue.remove', ({ key }, { removed }) => key && removed > 0],
+  'a job removed in a txn': [
+    7,
+    'txn',
+    (_, { results }) => results.some((it: Fields) => it['removed'] > 0),
+  ],
+  'a superseded dead letter': [7, 'queue.retry', (_, { superseded }) => superseded],
+  'an interval': [7, 'queue.publish', ({ repeat }) => repeat?.every],
+  'a cron expression with a time zone': [7, 'queue.publish', ({ repeat }) => repeat?.timeZone],
+  'a job with its worker': [7, 'queue.jobs', lists('worker')],
+  'a job with its start': [7, 'queue.jobs', lists('startedAt')],
+  'a job with the end of its delay': [7, 'queue.jobs', lists('readyAt')],
+  'a dead letter with its time': [7, 'queue.dead', lists('failedAt')],
+  'a single attempt that expired': [7, 'queue.dead', hasDeadLetter(/expired/)],
+  'a suspect': [7, 'queue.list', lists('suspects')],
+  'a job that crashed too often': [7, 'queue.dead', hasDeadLetter(/crashed/, 0)],
+  'a counter with its remaining time': [7, 'increment', (_, { remaining }) => remaining],
+  'a key with a long TTL': [7, 'put', ({ ttl }) => ttl === LONG_TTL_MS],
+  'a lease with a long TTL': [7, 'lease.grant', ({ ttl }) => ttl === LONG_TTL_MS],
 };
 
 /** The outcomes that take several observations to recognize, with their first versions. */
@@ -64,6 +101,9 @@ const SEQUENCES = {
   'a reply from the cache of a session': 5,
   'a deleted queue with once keys': 5,
   'an exchanged digest': 5,
+  'a dead letter that expires': 7,
+  'a prefetched job': 7,
+  'a job that returns after its acknowledgement': 7,
 } as const;
 
 export const UNFINISHED_UPGRADE = 'the error NOT_READY from queue.get';
@@ -83,7 +123,7 @@ export function listRequired(version: number): readonly string[] {
     ...ERRORS.split(' ').map((code) => `the error ${code}`),
     ...Object.entries(OUTCOMES).flatMap(([name, [since]]) => (since <= version ? [name] : [])),
     ...Object.entries(SEQUENCES).flatMap(([name, since]) => (since <= version ? [name] : [])),
-  ];
+  ].filter((name) => version < 7 || name !== LATER_EXPIRY);
 }
 
 function* describeReply(request: Fields, reply: Fields): Iterable<string> {
@@ -112,6 +152,7 @@ function* describeClocks(log: readonly Observation[]): Iterable<keyof typeof SEQ
     if (log[i - 1]?.input.kind !== 'read' || !before?.['queues'] || !after?.['queues']) continue;
     const hasFewer = (state: string): boolean => countJobs(after, state) < countJobs(before, state);
     if (hasFewer('running')) yield 'a lease that expires with running jobs';
+    if (hasFewer('dead')) yield 'a dead letter that expires';
     if (!hasFewer('delayed')) continue;
     if (input.wallMs === undefined) yield 'a delay that ends by log time';
     else if (input.ms === 0) yield 'a delay that ends by the wall clock';
@@ -131,6 +172,22 @@ function* describeSequences(log: readonly Observation[]): Iterable<keyof typeof 
     if (output['deleted'] && queuesWithOnce.delete(queue)) yield 'a deleted queue with once keys';
   }
   yield* describeClocks(log);
+  yield* describeDeliveries(log);
+}
+
+/** An acknowledged job returns if it repeats, or if it was replaced during its run. */
+function* describeDeliveries(log: readonly Observation[]): Iterable<keyof typeof SEQUENCES> {
+  const acknowledged = new Set<number>();
+  for (const [i, { input, output }] of log.entries()) {
+    if (input.kind !== 'command' || !output['ok']) continue;
+    const { op, ids, prefetch, limit = 1 } = input.request;
+    if (op === 'queue.ack' && output['lost'].length === 0)
+      for (const id of ids) acknowledged.add(id);
+    const jobs: readonly Fields[] = output['claim'] ? log[i + 1]?.output['jobs'] : [];
+    if (prefetch && jobs.length > limit) yield 'a prefetched job';
+    if (jobs.some(({ id }) => acknowledged.has(id)))
+      yield 'a job that returns after its acknowledgement';
+  }
 }
 
 export function* listReached(log: readonly Observation[]): Iterable<string> {

@@ -1,18 +1,19 @@
 /**
- * Applies random logs to the previous release and to this build, and prints the first difference.
- * Without `--from`, it compiles that release from the git history.
+ * Compares this build with earlier releases, which it compiles from the git history: the results of
+ * random logs with each recorded release, and the API reference with the newest one. `--from` names a
+ * single build or commit instead.
  *
- *     npm run check:release -- [--from PATH] [--seeds 20] [--record]
+ *     npm run check:release -- [--from PATH|COMMIT] [--seeds 20] [--record]
  */
-import { mkdtempSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { existsSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
 import { parseFlags, parsePositive } from '../../e2e/soak/harness.ts';
-import { removeDirectory } from '../../support/temporary.ts';
-import { type Build, compilePreviousRelease, loadBuild } from './build.ts';
-import { LOG_VERSIONS, nameLog, runLog } from './random-log.ts';
+import { findChanges, judge, readJudgements } from './api-changes.ts';
+import { readReference } from './api-reference.ts';
+import { type Build, compileRelease, loadBuild } from './build.ts';
+import { listLogVersions, nameLog, runLog } from './random-log.ts';
 import { createRecord, formatObservation, readRecord, writeRecord } from './record.ts';
+import { RECORDED_RELEASES } from './releases.ts';
 
 const flags = parseFlags({
   from: { type: 'string' },
@@ -21,17 +22,9 @@ const flags = parseFlags({
 });
 const seeds = parsePositive('--seeds', flags.seeds);
 
-function loadPrevious(): Promise<Build> {
-  if (flags.from !== undefined) return loadBuild(flags.from);
-  const directory = mkdtempSync(join(tmpdir(), 'raftmq-'));
-  process.on('exit', () => removeDirectory(directory));
-  compilePreviousRelease(directory);
-  return loadBuild(directory);
-}
-
 function findDifference(previous: Build, current: Build): string | null {
   for (let seed = 1; seed <= seeds; seed += 1) {
-    for (const versions of LOG_VERSIONS) {
+    for (const versions of listLogVersions(previous.NEWEST_VERSION)) {
       const expected = runLog(previous, versions, seed).map(formatObservation);
       const found = runLog(current, versions, seed).map(formatObservation);
       const i = expected.findIndex((line, at) => line !== found[at]);
@@ -44,13 +37,33 @@ function findDifference(previous: Build, current: Build): string | null {
 }
 
 function checkRecord(previous: Build): string | null {
-  if (isDeepStrictEqual(createRecord(previous), readRecord())) return null;
+  if (isDeepStrictEqual(createRecord(previous), readRecord(previous.release))) return null;
   return `the record does not have the results of release ${previous.release}; if the logs have changed, run this command with --record`;
 }
 
-const previous = await loadPrevious();
-if (flags.record) writeRecord(createRecord(previous));
-const problem = findDifference(previous, await loadBuild('.')) ?? checkRecord(previous);
-const logs = seeds * LOG_VERSIONS.length;
-console.log(problem ?? `${logs} logs have the same results as in release ${previous.release}`);
-process.exitCode = problem === null ? 0 : 1;
+async function compareLogs(directory: string): Promise<void> {
+  const previous = await loadBuild(directory);
+  if (flags.record) writeRecord(createRecord(previous));
+  const problem = findDifference(previous, await loadBuild('.')) ?? checkRecord(previous);
+  const logs = seeds * listLogVersions(previous.NEWEST_VERSION).length;
+  console.log(problem ?? `${logs} logs have the same results as in release ${previous.release}`);
+  if (problem !== null) process.exitCode = 1;
+}
+
+function compareReferences(directory: string): void {
+  const released = readReference(directory);
+  const changes = findChanges(released, readReference('.'));
+  const { accepted, problems } = judge(changes, readJudgements());
+  for (const text of [...accepted, ...problems]) console.log(`${text}\n`);
+  console.log(
+    `${released.size} released names have ${changes.length} changes, of which ${accepted.length} are accepted`,
+  );
+  if (problems.length > 0) process.exitCode = 1;
+}
+
+const sources = flags.from === undefined ? Object.values(RECORDED_RELEASES) : [flags.from];
+for (const source of sources) {
+  const directory = existsSync(source) ? source : compileRelease(source);
+  await compareLogs(directory);
+  if (source === sources.at(-1)) compareReferences(directory);
+}

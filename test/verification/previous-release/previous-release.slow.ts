@@ -16,7 +16,10 @@ for (const versions of LOG_VERSIONS) {
       t.is(compareWithRecord(log, versions, seed), null);
       for (const outcome of listReached(log)) reached.add(outcome);
     }
-    const required = [...listRequired(second), ...(first === second ? [] : [UNFINISHED_UPGRADE])];
+    const required = [
+      ...listRequired(second),
+      ...(first < 6 && second >= 6 ? [UNFINISHED_UPGRADE] : []),
+    ];
     const missing = required.filter((outcome) => !reached.has(outcome));
     t.deepEqual(missing, []);
   });

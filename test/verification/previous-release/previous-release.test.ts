@@ -2,11 +2,12 @@ import test from 'ava';
 import { NEWEST_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
 import { loadBuild } from './build.ts';
 import { LOG_VERSIONS, runLog } from './random-log.ts';
-import { compareWithRecord, readRecord } from './record.ts';
+import { compareWithRecord, readRecords } from './record.ts';
 
-test('the record and the logs cover the cluster version before the newest', (t) => {
-  t.is(readRecord().clusterVersion, NEWEST_VERSION - 1);
-  t.is(Math.max(...LOG_VERSIONS.flat()), NEWEST_VERSION - 1);
+test('the records and the logs reach the cluster version of the previous release', (t) => {
+  const recorded = Math.max(...readRecords().map(({ clusterVersion }) => clusterVersion));
+  t.true(recorded >= NEWEST_VERSION - 1, 'only the newest version can be unreleased');
+  t.is(Math.max(...LOG_VERSIONS.flat()), recorded);
 });
 
 test('one log of each cluster version has the same results as in the previous release', async (t) => {

@@ -2,6 +2,7 @@ import { derivePrng, type Prng } from '../../../lib/sim/prng.ts';
 import type { Build } from './build.ts';
 import { type Fields, type Proposal, Replica } from './replica.ts';
 import {
+  generateOperation,
   generateRead,
   generateWrite,
   HOUR_MS,
@@ -9,6 +10,7 @@ import {
   NEWER_REQUESTS,
   pickRecent,
 } from './requests.ts';
+import { extendRequest } from './version-7.ts';
 
 /** The cluster versions of the first and the second half of a log. */
 export type Versions = readonly [first: number, second: number];
@@ -16,7 +18,14 @@ export const LOG_VERSIONS: readonly Versions[] = [
   [5, 5],
   [5, 6],
   [6, 6],
+  [6, 7],
+  [7, 7],
 ];
+
+/** Returns the versions of the logs that a release can apply. */
+export function listLogVersions(newestVersion: number): readonly Versions[] {
+  return LOG_VERSIONS.filter(([, second]) => second <= newestVersion);
+}
 
 /** Something that a replica was asked to do, and its result, which every build must agree on. */
 export type Observation = {
@@ -24,12 +33,14 @@ export type Observation = {
   readonly input:
     | Proposal
     | { readonly kind: 'read' | 'check' | 'claim'; readonly request: Fields }
-    | { readonly kind: 'digest' };
+    | { readonly kind: 'digest' | 'unplanned' };
   readonly output: Fields;
 };
 
 const BATCHES = 400;
 const BATCHES_PER_DIGEST = 10;
+const BATCHES_PER_BURST = 100;
+const JOBS_PER_BURST = 20;
 
 export function nameLog([first, second]: Versions, seed: number): string {
   return `version ${first}${first === second ? '' : ` to ${second}`}, seed ${seed}`;
@@ -50,6 +61,7 @@ class RandomLog {
   readonly #observations: Observation[] = [];
   readonly #sessionWrites: Fields[] = [];
   #version = 0;
+  #reachesVersion7 = false;
   #clusterId = 1;
 
   constructor(replica: Replica, random: Prng) {
@@ -58,6 +70,7 @@ class RandomLog {
   }
 
   run([first, second]: Versions): readonly Observation[] {
+    this.#reachesVersion7 = second >= 7;
     this.#configure(first);
     this.#runHalf();
     const hasBacklog = this.#random.happens(0.25);
@@ -74,7 +87,12 @@ class RandomLog {
     for (let batch = 1; batch <= BATCHES / 2; batch += 1) {
       this.#apply(Array.from({ length: random.pick([1, 1, 2, 4]) }, () => this.#propose()));
       this.#read({ op: 'queue.list' });
-      this.#read(generateRead(random, this.#known));
+      this.#read(this.#extend(generateRead(random, this.#known)));
+      if (this.#version >= 7 && random.happens(0.3)) this.#planTicks();
+      if (this.#reachesVersion7 && batch % BATCHES_PER_BURST === 0) {
+        this.#crashWorkers();
+        this.#workJobs();
+      }
       if (batch % BATCHES_PER_DIGEST === 0)
         this.#observe({ kind: 'digest' }, this.#replica.digest());
       if (random.happens(0.02)) this.#replica.reopen();
@@ -92,13 +110,72 @@ class RandomLog {
 
   /** Adds more running jobs than one entry can index or return, so that clock entries continue. */
   #addBacklog(): void {
-    const write = (request: Fields): void => this.#apply([{ kind: 'command', request }]);
-    write({ op: 'lease.grant', ttl: 2000 });
+    this.#write({ op: 'lease.grant', ttl: 2000 });
     const lease = this.#known.leases.at(-1);
     for (let i = 0; i < 3; i += 1) {
-      write({ op: 'queue.publish', queue: 'backlog', values: Array(520).fill(i) });
-      write({ op: 'queue.take', queue: 'backlog', lease, limit: 1000 });
+      this.#write({ op: 'queue.publish', queue: 'backlog', values: Array(520).fill(i) });
+      this.#write({ op: 'queue.take', queue: 'backlog', lease, limit: 1000 });
     }
+  }
+
+  /** Lets the leases of the same jobs expire repeatedly, which random requests rarely do. */
+  #crashWorkers(): void {
+    const [random, known, queue] = [this.#random, this.#known, 'crashing'];
+    this.#write({ op: 'queue.configure', queue, backoff: random.pick([0, 100]) });
+    this.#write({ op: 'queue.publish', queue, values: Array(random.integer(1, 3)).fill(0) });
+    for (let crashes = random.integer(2, 12); crashes > 0; crashes -= 1) {
+      for (const limit of [3, 1]) {
+        this.#write({ op: 'lease.grant', ttl: 300 });
+        this.#write(this.#extend({ op: 'queue.take', queue, lease: known.leases.at(-1), limit }));
+      }
+      for (const ms of [500, 500]) {
+        known.wallMs += ms;
+        this.#apply([{ kind: 'clock', ms, wallMs: known.wallMs }]);
+      }
+    }
+    this.#read({ op: 'queue.dead', queue });
+  }
+
+  /** Works one short queue, so that the same keys run, fail, repeat and are replaced again and again. */
+  #workJobs(): void {
+    const [random, known, queue] = [this.#random, this.#known, 'busy'];
+    const write = (op: string, fields: Fields = {}): void =>
+      this.#write(this.#extend({ ...generateOperation(op, random, known), queue, ...fields }));
+    this.#write({ op: 'queue.purge', queue, state: 'ready' });
+    this.#write({ op: 'lease.grant', ttl: 100 * HOUR_MS });
+    for (let job = 0; job < JOBS_PER_BURST; job += 1) {
+      write('queue.publish', { values: [job] });
+      write('queue.take', { lease: known.leases.at(-1), limit: 3 });
+      write(random.pick(['queue.publish', 'queue.configure', 'queue.retry']));
+      write(random.pick(['queue.ack', 'queue.release', 'queue.release']));
+      this.#read({ op: 'queue.list' });
+      this.#read({ op: 'queue.dead', queue });
+      this.#apply([this.#advanceClock()]);
+      this.#read({ op: 'queue.list' });
+    }
+  }
+
+  /** Logs ticks as a leader does. Nodes accept any time, and skip a serial that is outdated. */
+  #planTicks(): void {
+    const jobs = this.#replica.listUnplanned();
+    if (jobs.length === 0) return;
+    this.#observe({ kind: 'unplanned' }, { jobs });
+    const serials = [...new Set([1, ...jobs.map(({ serial }) => serial)])];
+    const times = serials.map(() => this.#known.wallMs + this.#random.pick([-1000, 500, HOUR_MS]));
+    this.#write({ op: 'queue.plan', serials, times });
+  }
+
+  /** Before the switch to version 7, its requests are only offered to the leader. */
+  #extend(request: Fields): Fields {
+    if (!this.#reachesVersion7) return request;
+    const extended = extendRequest(this.#random, request);
+    if (this.#version >= 7) return extended;
+    if (extended !== request) this.#check(extended);
+    return request;
+  }
+
+  #write(request: Fields): void {
+    this.#apply([{ kind: 'command', request }]);
   }
 
   #propose(): Proposal {
@@ -106,7 +183,7 @@ class RandomLog {
     if (random.happens(0.15)) return this.#advanceClock();
     const repeated = random.happens(0.04) && pickRecent(random, this.#sessionWrites, 4);
     if (repeated) return { kind: 'command', request: repeated };
-    const request = generateWrite(random, known);
+    const request = this.#extend(generateWrite(random, known));
     const session = pickRecent(random, known.sessions, 2);
     if (!session || request['op'].startsWith('session.') || random.happens(0.7))
       return { kind: 'command', request };

@@ -1,10 +1,11 @@
-/** The hashes of the previous release's results, for checkouts that cannot build that release. */
+/** The hashes of the results of earlier releases, for checkouts that cannot build them. */
 import { createHash } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import type { Build } from './build.ts';
-import { LOG_VERSIONS, nameLog, type Observation, runLog, type Versions } from './random-log.ts';
+import { listLogVersions, nameLog, type Observation, runLog, type Versions } from './random-log.ts';
+import { RECORDED_RELEASES } from './releases.ts';
 
-const PATH = 'test/fixtures/previous-release.json';
+const findPath = (release: string): string => `test/fixtures/release-${release}.json`;
 export const RECORDED_SEEDS: readonly number[] = [1, 2, 3, 4, 5, 6, 7, 8];
 
 export type ReleaseRecord = {
@@ -28,19 +29,23 @@ function hashLog(observations: readonly Observation[]): string {
 }
 
 export function createRecord(build: Build): ReleaseRecord {
-  const logs = LOG_VERSIONS.flatMap((versions) =>
+  const logs = listLogVersions(build.NEWEST_VERSION).flatMap((versions) =>
     RECORDED_SEEDS.map((seed) => [nameLog(versions, seed), hashLog(runLog(build, versions, seed))]),
   );
   const { release, NEWEST_VERSION: clusterVersion } = build;
   return { release, clusterVersion, logs: Object.fromEntries(logs) };
 }
 
-export function readRecord(): ReleaseRecord {
-  return JSON.parse(readFileSync(PATH, 'utf8'));
+export function readRecord(release: string): ReleaseRecord {
+  return JSON.parse(readFileSync(findPath(release), 'utf8'));
+}
+
+export function readRecords(): readonly ReleaseRecord[] {
+  return Object.keys(RECORDED_RELEASES).map(readRecord);
 }
 
 export function writeRecord(record: ReleaseRecord): void {
-  writeFileSync(PATH, `${JSON.stringify(record, null, 2)}\n`);
+  writeFileSync(findPath(record.release), `${JSON.stringify(record, null, 2)}\n`);
 }
 
 /** Returns what is wrong with the results of a log, or null. */
@@ -49,7 +54,10 @@ export function compareWithRecord(
   versions: Versions,
   seed: number,
 ): string | null {
-  const [{ release, logs }, name] = [readRecord(), nameLog(versions, seed)];
-  if (hashLog(log) === logs[name]) return null;
-  return `the log "${name}" has other results than in release ${release}; run "npm run check:release" to see the first difference`;
+  const [name, hash] = [nameLog(versions, seed), hashLog(log)];
+  const other = readRecords().find(
+    ({ clusterVersion, logs }) => clusterVersion >= versions[1] && logs[name] !== hash,
+  );
+  if (other === undefined) return null;
+  return `the log "${name}" has other results than in release ${other.release}; run "npm run check:release" to see the first difference`;
 }

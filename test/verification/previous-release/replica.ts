@@ -73,6 +73,11 @@ export class Replica {
     return this.#decode({ ok: true, jobs, ...(maxAttempts && { maxAttempts }) });
   }
 
+  /** Returns the repeating jobs whose next tick a leader would compute. */
+  listUnplanned(): readonly Fields[] {
+    return this.#machine.queues.listUnplanned(0, 10);
+  }
+
   /** Returns whether a leader would propose the request. */
   accepts(request: Fields, version: number): boolean {
     const decoded = this.#build.decodeRequest(encode(request));

@@ -1,6 +1,6 @@
 /**
- * Generates random requests. A change to this file changes the logs, so the record of the previous
- * release must then be written again (test/fixtures/README.md).
+ * Generates random requests. A change to this file changes the logs, so the records of the
+ * releases must then be written again (test/fixtures/README.md).
  */
 import type { Prng } from '../../../lib/sim/prng.ts';
 import type { Fields } from './replica.ts';
@@ -30,7 +30,7 @@ export function pickRecent<T>(random: Prng, items: readonly T[], count: number):
   return random.pick(items.slice(-count));
 }
 
-function maybe(random: Prng, probability: number, fields: Fields): Fields {
+export function maybe(random: Prng, probability: number, fields: Fields): Fields {
   return random.happens(probability) ? fields : {};
 }
 
@@ -231,9 +231,17 @@ const READS: Weighted = [
 export const generateWrite: Generate = (random, known) => choose(WRITES, random, known);
 export const generateRead: Generate = (random, known) => choose(READS, random, known);
 
+export function generateOperation(op: string, random: Prng, known: Knowledge): Fields {
+  return choose(
+    WRITES.filter(([, name]) => name === op),
+    random,
+    known,
+  );
+}
+
 const ONE_JOB = { op: 'queue.publish', queue: 'a', values: [1] } as const;
 
-/** The previous release cannot apply these requests, so no leader may accept them at its version. */
+/** Release 0.5.0 cannot apply these requests, so no leader may accept them before version 7. */
 export const NEWER_REQUESTS: readonly Fields[] = [
   { ...ONE_JOB, key: 'k' },
   { ...ONE_JOB, key: 'k', repeat: { every: 1000 } },

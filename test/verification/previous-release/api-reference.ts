@@ -1,0 +1,67 @@
+/** Reads the pages of docs/api as a list of names, each with its type and its description. */
+import { readdirSync, readFileSync } from 'node:fs';
+import { basename, join } from 'node:path';
+
+/** The text of each name, such as `raftmq: Job.attempt`. */
+export type Reference = ReadonlyMap<string, string>;
+
+const EXAMPLE = /^\*\*Examples?\*\*\n\n```.*?^```$/gms;
+/** The signature already has the type of the result. */
+const RESULT_TYPE = /^\*\*Returns\*\*\n\n(?:.+\n)+/gm;
+const TABLE = /^\| (\w+) .*\n\| ?-.*\n((?:\|.*\n?)*)/gm;
+
+/** Removes markup, link targets and the differences that wrapping makes. */
+function normalize(markdown: string): string {
+  return markdown
+    .replace(/\[([^\][]+)\]\([^)\s]+\)/g, '$1')
+    .replace(/```\w*|\*\*Parameters\*\*|\*\*|~~|[`\\]/g, '')
+    .replace(/\s+/g, ' ')
+    .replace(/(^ ?|[=:(<] ?)\| /g, '$1')
+    .replace(/(?<=[(<[]) | (?=[)\]])/g, '')
+    .trim();
+}
+
+const toName = (markdown: string): string => normalize(markdown).replace(/\(\)|\?/g, '');
+
+function* parseRows(section: string, owner: string, title: string): Iterable<[string, string]> {
+  for (const [, kind, rows = ''] of section.matchAll(TABLE)) {
+    for (const row of rows.trim().split('\n')) {
+      const [name = '', ...cells] = row
+        .split(/(?<!\\)\|/)
+        .slice(1, -1)
+        .map(normalize);
+      const texts = cells.filter((cell) => cell !== '-');
+      if (kind !== 'Parameter') {
+        // The properties of a class can follow the heading of its constructor.
+        const parent = kind === 'Property' ? owner : title;
+        yield [`${parent && `${parent}.`}${toName(name)}`, `${name}: ${texts.join(' — ')}`];
+      } else if (texts[1]) yield [`${title}(${toName(name)})`, texts[1]];
+    }
+  }
+}
+
+export function parsePage(page: string, markdown: string): Reference {
+  const texts = new Map<string, string>();
+  const add = (name: string, text: string): void => {
+    // Overloads, and a type and a value, can share a name.
+    const key = `${page}: ${name}`;
+    texts.set(key, `${texts.get(key) ?? ''} ${text}`.trim());
+  };
+  let owner = '';
+  for (const section of markdown.replace(EXAMPLE, '').split(/^(?=#{2,} )/m)) {
+    const [heading = '', level, text = ''] = /^(#{3,}) (.*)/.exec(section) ?? [];
+    const title = toName(text);
+    if (level === '###') owner = title;
+    const prose = section.slice(heading.length).replace(RESULT_TYPE, '').replace(TABLE, '');
+    if (title) add(title, normalize(prose));
+    for (const row of parseRows(section, owner, title)) add(...row);
+  }
+  return texts;
+}
+
+export function readReference(checkout: string): Reference {
+  const folder = join(checkout, 'docs/api');
+  const parseFile = (file: string): Reference =>
+    parsePage(basename(file, '.md'), readFileSync(join(folder, file), 'utf8'));
+  return new Map(readdirSync(folder).flatMap((file) => [...parseFile(file)]));
+}

@@ -1,0 +1,27 @@
+import { execFileSync } from 'node:child_process';
+import { mkdtempSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { removeDirectory } from '../../support/temporary.ts';
+
+/** The commits of the releases whose results are recorded in test/fixtures, oldest first. */
+export const RECORDED_RELEASES = { '0.5.0': '0581440b', '0.6.0': '10cb49af' } as const;
+
+/** Every released commit, oldest first. */
+export const RELEASED_COMMITS: readonly string[] = [
+  'b13c689',
+  'b21ec64e',
+  'a7c1807b',
+  'c42af946',
+  ...Object.values(RECORDED_RELEASES),
+];
+
+/** Writes the files of a commit to a directory that is removed when this process exits. */
+export function extractCommit(commit: string, paths: readonly string[] = []): string {
+  const directory = mkdtempSync(join(tmpdir(), 'raftmq-release-'));
+  process.on('exit', () => removeDirectory(directory));
+  const archive = join(directory, 'source.tar');
+  execFileSync('git', ['archive', '--output', archive, commit, ...paths], { stdio: 'pipe' });
+  execFileSync('tar', ['-xf', archive, '-C', directory]);
+  return directory;
+}

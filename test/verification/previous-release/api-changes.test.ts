@@ -18,6 +18,14 @@ retry(id: number, options?: { delayMs?: number; }): void;
 \`\`\`
 
 Returns the job to its queue.
+
+### LIMITS
+
+\`\`\`ts
+const LIMITS: {
+  jobs: 5;
+};
+\`\`\`
 `;
 
 const edit = (from: string | RegExp, to: string) =>
@@ -31,6 +39,7 @@ test('a changed type or description and a removal are changes of the name that h
     [/.*key.*\n/, '', 'Job.key'],
     ['number; ', '$&force: boolean; ', 'Job.retry'],
     ['id: number', '$&, force?: boolean', 'Job.retry'],
+    ['jobs: 5', 'jobs: 6', 'LIMITS.jobs'],
     ['its queue', 'the front', 'Job.retry'],
     ['(#job).', '$&\n\n*This name is not exported.*', 'Job'],
   ] as const) {
@@ -46,6 +55,7 @@ test('wrapping, link targets, examples and new names are no changes', (t) => {
   for (const [from, to] of [
     ['job to', 'job\nto'],
     [/\((id.*)\)/, '(\n  $1\n)'],
+    ['jobs: 5;', '$&\n  bytes: 9;'],
     ['#job', '#job-1'],
     [/$/, '\n**Example**\n\n```ts\njob.retry(1);\n```\n\n### Other\n\nIt is new.\n'],
     ['| - |\n', '$&| `id` | `number` | - |\n'],

@@ -9,6 +9,8 @@ const EXAMPLE = /^\*\*Examples?\*\*\n\n```.*?^```$/gms;
 /** The signature already has the type of the result. */
 const RESULT_TYPE = /^\*\*Returns\*\*\n\n(?:.+\n)+/gm;
 const TABLE = /^\| (\w+) .*\n\| ?-.*\n((?:\|.*\n?)*)/gm;
+const CONSTANT_OBJECT = /^const \w+: \{\n.*?^\};$/ms;
+const FIELD = /^ {2}(\w+): .*;\n/gm;
 
 /** Removes markup, link targets and the differences that wrapping makes. */
 function normalize(markdown: string): string {
@@ -53,7 +55,10 @@ export function parsePage(page: string, markdown: string): Reference {
     const title = toName(text);
     if (level === '###') owner = title;
     const prose = section.slice(heading.length).replace(RESULT_TYPE, '').replace(TABLE, '');
-    if (title) add(title, normalize(prose));
+    // The fields of a constant are names of their own, so that a new one is no change.
+    const [object = ''] = CONSTANT_OBJECT.exec(prose) ?? [];
+    for (const [field, name] of object.matchAll(FIELD)) add(`${title}.${name}`, normalize(field));
+    if (title) add(title, normalize(prose.replace(object, (it) => it.replace(FIELD, ''))));
     for (const row of parseRows(section, owner, title)) add(...row);
   }
   return texts;

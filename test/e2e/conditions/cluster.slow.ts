@@ -57,7 +57,7 @@ proxyTest('a cluster keeps its promises behind a proxy that is slow or fails', a
   await under({ outage: 'reset' }, () => sleep(500));
   const { leader, term } = await cluster.leader();
   const peers = listOthers(cluster, leader);
-  await under({ host: leader, peers, outage: 'cut' }, () => cluster.leader(term));
+  await under({ host: leader, peers, only: 'dialed', outage: 'cut' }, () => cluster.leader(term));
   await finish();
 });
 

@@ -1,12 +1,14 @@
 import { type AnyMachine, checkDefinition, defineMachine } from '../machine/definition.ts';
 import { decodeResult, encodeInput } from '../machine/messages.ts';
 import { type Expiring, type ExpiringSystem, HOUR_MS } from './checkers/long-expiry.ts';
+import { checkSeats, type SeatRequest } from './checkers/seats.ts';
+import type { History } from './history/operation.ts';
 import { kvSystem, queueSystem } from './kv-system.ts';
 import { createMachineSystem, type GeneratedCall } from './machine-system.ts';
 import type { Prng } from './prng.ts';
 import { createRollout } from './rollout.ts';
 import { getSeedRole } from './seed-cycle.ts';
-import type { SystemUnderTest } from './system-under-test.ts';
+import type { SystemUnderTest, Workload } from './system-under-test.ts';
 import { EXPIRING_SESSION } from './workloads/expiring-items.ts';
 
 /** Returns the system that `raftmq simulate` tests with a seed. */
@@ -100,11 +102,28 @@ const faulty = [
   createVersion2(() => JSON.parse('')),
 ];
 
+const replayedSystem: SystemUnderTest<unknown> = createMachineSystem(
+  corrected,
+  { generate, invariant: hasEachSeatOnce },
+  createRollout(checkDefinition(seats), faulty, corrected),
+);
+
+/** Few keys, so that the clients repeat their own and each other's. */
+const IDEMPOTENCY_KEYS = 3;
+
+function addIdempotencyKeys(workload: Workload<unknown>): Workload<unknown> {
+  const draw: typeof workload.draw = (prng, id, client) => {
+    const request = workload.draw(prng, id, client) as SeatRequest;
+    if (request.name !== 'release' || prng.happens(0.5)) return request;
+    return { ...request, once: `once${prng.integer(1, IDEMPOTENCY_KEYS)}` };
+  };
+  return { ...workload, draw };
+}
+
 export const machineSystem: ExpiringSystem<unknown> = {
-  ...createMachineSystem(
-    corrected,
-    { generate, invariant: hasEachSeatOnce },
-    createRollout(checkDefinition(seats), faulty, corrected),
-  ),
+  ...replayedSystem,
+  asking: (plan) => addIdempotencyKeys(replayedSystem.asking(plan)),
+  checkHistory: (history, plan) =>
+    replayedSystem.checkHistory(history, plan) ?? checkSeats(history as History<SeatRequest>),
   expiring: [EXPIRING_SESSION, EXPIRING_TIMER, EXPIRING_IDEMPOTENCY_KEY],
 };

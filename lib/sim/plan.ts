@@ -38,7 +38,7 @@ export type PlanChanges = {
 };
 
 /** Faults that are injected at the end of a run, into a healthy cluster. */
-const FINAL_FAULTS: readonly Fault[] = ['twin', 'older', 'relic'];
+export const FINAL_FAULTS: readonly Fault[] = ['twin', 'older', 'relic'];
 const FINAL_FAULT_PROBABILITY = 0.25;
 /** These faults have generators of their own, so that they do not shift the other choices of a seed. */
 const SLOW_FAULTS: readonly Fault[] = ['slowLink', 'slowNode', 'slowDisk'];

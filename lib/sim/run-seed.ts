@@ -45,6 +45,7 @@ export async function runPlan(
     sim.watches.start();
     for (const workload of sim.recipes) workload.start();
     sim.calls?.start();
+    sim.views?.start();
     sim.queues?.start();
     sim.channels?.start();
     injector.start();

@@ -31,6 +31,7 @@ import { SimClients } from './workloads/clients.ts';
 import { LeaderReads } from './workloads/leader-reads.ts';
 import { QueueWorkload } from './workloads/queues/workload.ts';
 import { RECIPE_KINDS, RecipeWorkload } from './workloads/recipes.ts';
+import { ViewWorkload } from './workloads/views.ts';
 import { WatchWorkload } from './workloads/watches.ts';
 
 /** The delay before the simulated supervisor restarts a process that exited by itself. */
@@ -61,6 +62,7 @@ export class Simulation implements SimContext {
   readonly subscriptions = new Subscriptions();
   readonly beliefs = new BeliefChecker(this);
   readonly calls: CallWorkload | null;
+  readonly views: ViewWorkload | null;
   readonly recipes: readonly RecipeWorkload[];
   readonly channels: ChannelWorkload | null;
   readonly queues: QueueWorkload | null;
@@ -92,6 +94,7 @@ export class Simulation implements SimContext {
     const hasRecipes = system.hasTurns && plan.clients.hasPrograms;
     this.recipes = hasRecipes ? RECIPE_KINDS.map((kind) => new RecipeWorkload(this, kind)) : [];
     this.calls = hasRecipes ? new CallWorkload(this) : null;
+    this.views = hasRecipes ? new ViewWorkload(this) : null;
     this.channels = system.hasTurns && plan.clients.hasChannels ? new ChannelWorkload(this) : null;
     this.queues = system.hasQueues ? new QueueWorkload(this) : null;
     NEW_SIMULATIONS.publish(this);

@@ -79,6 +79,7 @@ async function checkLibraryWorkloads(sim: Simulation): Promise<void> {
   sim.isPendingLimitLifted = true;
   await sim.queues?.checkLiveness();
   await sim.calls?.checkLiveness();
+  await sim.views?.checkLiveness();
   for (const workload of sim.recipes) await workload.checkLiveness();
   await sim.queues?.checkParkedTakes();
   sim.isPendingLimitLifted = false;

@@ -87,7 +87,11 @@ const RANDOM_SUITES: Readonly<Record<string, Entry | readonly Entry[]>> = {
     'channelQueueFull',
     'channelCalm',
   ]),
-  locks: define('locks on a healthy node', focused.runLockHolders, 1, ['overtaken', 'holdEnded']),
+  locks: define('locks on a healthy node', focused.runLockHolders, 1, [
+    'overtaken',
+    'holdEnded',
+    'mirrorUpdated',
+  ]),
   turns: define('locks under random faults', focused.runRecipes),
   workers: define('workers on a healthy node', focused.runWorkers, 1, [
     'takeWoken',
@@ -96,6 +100,8 @@ const RANDOM_SUITES: Readonly<Record<string, Entry | readonly Entry[]>> = {
     'deadLetterRetried',
     'publishesBatched',
     'keyedJobsDrained',
+    'singleAttemptLackedSpace',
+    'poisonJobRan',
   ]),
   queues: define('workers under random faults', focused.runQueues),
   drills: define('deployments and crashes of workers', focused.runDrills, 1, [

@@ -3,6 +3,7 @@ import { isSpare } from '../identity.ts';
 import { derivePrng, type Prng } from '../prng.ts';
 import type { Simulation } from '../simulation.ts';
 import type { TracerFactory } from '../trace/tracer.ts';
+import { startApplications } from './applications.ts';
 import { SmallDiskCluster } from './cluster.ts';
 import * as episodes from './episodes.ts';
 import { runWithFaults } from './faults.ts';
@@ -34,6 +35,7 @@ export async function runOnSmallDisks(
   try {
     const cluster = startCluster(sim, prng);
     await cluster.checkServes();
+    const finishApplications = startApplications(sim);
     for (let round = 0; round < ROUNDS; round += 1) {
       await runRound(cluster, prng.pick(EVENTS));
       if (prng.happens(0.4)) continue;
@@ -43,6 +45,7 @@ export async function runOnSmallDisks(
       await cluster.checkServes();
     }
     await checkRecovers(cluster);
+    if (cluster.hasRoom) await finishApplications();
   } catch (reason) {
     sim.fail(reason);
   }

@@ -11,7 +11,8 @@ type Workload = {
   readonly kind: 'lock' | 'election';
   readonly ttlMs: Millis;
   onAcquire(fence: number): void;
-  onLoss(fence: number): void;
+  /** Returns whether a later holder has acquired it already. */
+  onLoss(fence: number): boolean;
   checkExclusive(fence: number): void;
 };
 
@@ -112,11 +113,20 @@ export class RecipeProcess {
     for (let steps = this.process.prng.integer(1, stepsMax); steps > 0; steps -= 1) {
       if (!isLong && this.process.prng.happens(PAUSE_PROBABILITY)) this.#pause();
       await this.process.sleep(1 / 4);
-      if (lock.signal.aborted) return this.#workload.onLoss(lock.fence);
+      if (lock.signal.aborted) return await this.#checkGuard(lock);
       this.#workload.checkExclusive(lock.fence);
       if (this.#workload.kind === 'election' && this.#varies())
         await this.#election.proclaim(steps);
     }
+  }
+
+  /** Writes as a former holder whose work is late. The guard must stop that, whatever the clocks do. */
+  async #checkGuard({ fence, guard }: Lock): Promise<void> {
+    if (!this.#workload.onLoss(fence)) return;
+    this.#isHolder = false;
+    const then = [{ op: 'put', key: 'guarded', value: fence }] as const;
+    const { succeeded } = await this.#client.txn({ if: [guard], then });
+    invariant(!succeeded, `the guard of fence ${fence} holds, although there is a later holder`);
   }
 
   /** Deletes the holder's key, as an operator might, and waits for the holder to notice. */

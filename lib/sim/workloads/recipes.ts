@@ -79,8 +79,10 @@ export class RecipeWorkload {
     this.#latestFence = fence;
   }
 
-  onLoss(fence: number): void {
-    if (fence < this.#latestFence) this.sim.checker.coverage.overtaken += 1;
+  onLoss(fence: number): boolean {
+    const isOvertaken = fence < this.#latestFence;
+    if (isOvertaken) this.sim.checker.coverage.overtaken += 1;
+    return isOvertaken;
   }
 
   /**

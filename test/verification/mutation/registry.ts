@@ -22,6 +22,7 @@ import {
 } from './mutants/node.ts';
 import { KV_OPERATIONS } from './mutants/operations.ts';
 import { ORIGINS } from './mutants/origins.ts';
+import { MACHINE_PROMISES, QUEUE_PROMISES, RECIPE_PROMISES } from './mutants/promises.ts';
 import { EXPIRY, QUEUE_OPERATIONS, QUEUES } from './mutants/queues.ts';
 import { QUORUM_READS } from './mutants/quorum-reads.ts';
 import { ADMISSION, SPARED_ATTEMPTS, STORED_BYTES } from './mutants/quota.ts';
@@ -74,6 +75,9 @@ const GROUPS: readonly (readonly [
   ['expiry', 'expiry sim', EXPIRY],
   ['library', 'calls locks turns sim', CLIENT_CALLS],
   ['workers', 'workers queues', CLIENT_WORKERS],
+  ['promises', 'workers queues', QUEUE_PROMISES],
+  ['promises', 'locks turns', RECIPE_PROMISES],
+  ['promises', 'deployments sim', MACHINE_PROMISES],
   ['memory', 'stalled-clients', MEMORY],
   ['watch', 'watches sim', WATCH],
   ['watch', 'requests sim', WATCH_PROGRESS],

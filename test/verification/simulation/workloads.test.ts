@@ -1,5 +1,6 @@
 import test from 'ava';
 import { machineSystem, selectSystem } from '../../../lib/sim/built-in-systems.ts';
+import { FAULT_NAMES } from '../../../lib/sim/faults/kinds.ts';
 import { kvSystem, queueSystem } from '../../../lib/sim/kv-system.ts';
 import { generatePlan, type Plan } from '../../../lib/sim/plan.ts';
 import { runPlan } from '../../../lib/sim/run-seed.ts';
@@ -22,12 +23,35 @@ const WORKLOADS: Record<string, (plan: Plan, system: SystemUnderTest<unknown>) =
   transactions: ({ clients }, system) => system === kvSystem && clients.hasTransactions,
 };
 
+function createRuns() {
+  return Array.from({ length: 300 }, (_, i) => [generatePlan(i), selectSystem(i)] as const);
+}
+
 test('any ten consecutive seeds run every workload', (t) => {
-  const runs = Array.from({ length: 300 }, (_, i) => [generatePlan(i), selectSystem(i)] as const);
+  const runs = createRuns();
   for (let first = 0; first + WINDOW_SEEDS <= runs.length; first += 1) {
     const window = runs.slice(first, first + WINDOW_SEEDS);
     const missing = Object.entries(WORKLOADS).filter(([, has]) => !window.some((it) => has(...it)));
     t.deepEqual(missing, [], `from seed ${first}`);
+  }
+});
+
+function listFaults({ actions, endings, network, drift }: Plan): readonly string[] {
+  const rates = Object.entries({ ...network.parts, drift }).filter(([, rate]) => rate > 0);
+  return [...actions.map(({ fault }) => fault), ...endings, ...rates.map(([fault]) => fault)];
+}
+
+test('the plans of 300 seeds combine every workload with every kind of fault', (t) => {
+  const runs = createRuns();
+  const { 'queues, without old nodes': _, ...workloads } = WORKLOADS;
+  workloads['queues'] = (_, system) => system === queueSystem;
+  for (const [name, has] of Object.entries(workloads)) {
+    const met = new Set(runs.filter((it) => has(...it)).flatMap(([plan]) => listFaults(plan)));
+    t.deepEqual(
+      FAULT_NAMES.filter((fault) => !met.has(fault)),
+      [],
+      name,
+    );
   }
 });
 

@@ -1,17 +1,17 @@
 /**
  * Scripted lives of workers, in which the cluster is healthy and only the workers fail. Each drill has
- * queues of its own, and ends only if its jobs make the promised progress.
+ * queues of its own, and ends only if its jobs make the promised progress. interruptions.ts checks the same
+ * lives under faults, where no progress is promised.
  */
 import type { Job, Queue } from '../../../client/client.ts';
 import { withoutStack } from '../../../client/queues/reason.ts';
+import { CRASHES_TO_DIE } from '../../checkers/attempts.ts';
 import type { LibraryProcess } from '../../library/process.ts';
 import { invariant } from '../../violation.ts';
 import type { QueueContext } from './context.ts';
 
 const DEPLOYMENTS = 3;
 const OTHER_JOBS = 6;
-/** These repeat the figures of the manual. */
-const CRASHES_TO_DIE = { min: 5, max: 20 };
 
 export const DRILLS: Readonly<Record<string, (context: QueueContext) => Promise<void>>> = {
   'a series of deployments': deployRepeatedly,

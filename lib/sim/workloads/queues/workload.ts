@@ -8,8 +8,10 @@ import { finishWithin } from '../../library/finish.ts';
 import { LibraryProcess } from '../../library/process.ts';
 import { derivePrng } from '../../prng.ts';
 import { invariant } from '../../violation.ts';
+import { runOrderedCalls } from './call-order.ts';
 import { COUNTER_KEY, QUEUE, type QueueContext, RECEIPTS_QUEUE, TICKS_QUEUE } from './context.ts';
 import { DRILLS } from './drills.ts';
+import { InterruptionWorkload } from './interruptions.ts';
 import { KeyedJobs } from './keyed-jobs.ts';
 import { runProducer } from './producer.ts';
 import { WorkerProcess } from './worker-process.ts';
@@ -39,6 +41,7 @@ export class QueueWorkload implements QueueContext {
   isDraining = false;
   readonly #processes: LibraryProcess[] = [];
   readonly #keyedJobs: KeyedJobs;
+  readonly #interruptions: InterruptionWorkload;
   #producers: readonly Promise<void>[] = [];
 
   constructor(sim: LibraryContext) {
@@ -53,6 +56,7 @@ export class QueueWorkload implements QueueContext {
     };
     this.checker = new JobChecker(sim, this.options.maxAttempts);
     this.#keyedJobs = new KeyedJobs(this);
+    this.#interruptions = new InterruptionWorkload(sim);
   }
 
   start(): void {
@@ -61,7 +65,9 @@ export class QueueWorkload implements QueueContext {
       runProducer(this, this.startProcess()).catch(fail),
     );
     for (let i = 0; i < WORKERS; i += 1) this.#superviseWorker().catch(fail);
+    runOrderedCalls(this, this.startProcess()).catch(fail);
     this.#keyedJobs.start();
+    this.#interruptions.start();
     if (!hasAccurateClocks(this.sim.plan)) this.#setWrongClocks().catch(fail);
   }
 
@@ -79,11 +85,14 @@ export class QueueWorkload implements QueueContext {
   /** Checks that the queue drains. Then stops all processes. */
   async checkLiveness(): Promise<void> {
     this.isDraining = true;
+    this.#interruptions.isDraining = true;
     for (const { host } of this.sim.nodes) host.wallErrorMs = 0;
     if (this.#has('queues')) await this.#finish(this.#drain(), 'the queue was not drained');
     if (this.#has('jobKeys'))
       await this.#finish(this.#keyedJobs.drain(), 'keyed and repeating jobs did not run');
     this.#stopProcesses();
+    if (this.#has('queues')) await this.#interruptions.checkLiveness();
+    else this.#interruptions.stop();
   }
 
   /** Runs the drills side by side. The cluster must be healthy, and must count crashes. */

@@ -10,6 +10,9 @@ import { join, relative, resolve } from 'node:path';
 /** These tests examine the bundle and the CommonJS copy, so they need the whole build. */
 const PACKAGE_TESTS = 'test/e2e/package/';
 
+/** tsc spends a quarter of its time on collecting garbage, and Node.js 20 parses the certificates at each start. */
+const ENVIRONMENT = { GOGC: 'off', GOMEMLIMIT: '2GiB', ...process.env, NODE_EXTRA_CA_CERTS: '' };
+
 function exitWithUsage(problem) {
   console.error(`${problem}; for example: npm run test:file -- test/unit/raft/election.test.ts`);
   process.exit(2);
@@ -30,7 +33,7 @@ function findTests(name) {
 }
 
 function runOrExit(...args) {
-  const { status } = spawnSync(process.execPath, args, { stdio: 'inherit' });
+  const { status } = spawnSync(process.execPath, args, { stdio: 'inherit', env: ENVIRONMENT });
   if (status !== 0) process.exit(status ?? 1);
 }
 

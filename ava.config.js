@@ -63,8 +63,9 @@ const place = (file) => {
 export default {
   files: selectFiles(),
   sortTestFiles: (a, b) => place(a) - place(b) || (a < b ? -1 : 1),
-  // Tests with sockets or processes spend half of their time waiting.
-  concurrency: availableParallelism() + 3,
+  // Tests with sockets spend half of their time waiting, but a slow file runs several at once.
+  concurrency:
+    availableParallelism() + (process.argv.some((arg) => arg.includes('.slow.')) ? 1 : 3),
   require: ['./dist/test/support/tune-process.js'],
   // No test needs these certificates, and Node.js 20 parses them at the start of every process.
   environmentVariables: { NODE_EXTRA_CA_CERTS: '' },

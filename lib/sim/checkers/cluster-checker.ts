@@ -300,11 +300,10 @@ class NodeChecker implements ObservedNode {
       return this.#checker.oracle.checkSend(this, next);
     }
     // An acknowledgement that is marked as not ready must be durable too, but need not be applied.
-    const marked = this.#awaitingApply.find(({ outgoing }) => {
-      const message = { ...outgoing.envelope.message, notReady: true } as const;
-      const envelope = { ...outgoing.envelope, message };
-      return isSent({ ...outgoing, envelope }, this.#latest.version);
-    });
+    const marked = this.#awaitingApply.find(
+      ({ outgoing }) =>
+        'notReady' in outgoing.envelope.message && isSent(outgoing, outgoing.version),
+    );
     if (marked) return this.#checker.oracle.checkSend(this, marked.outgoing);
     // It is encoded for the version of its own turn unless it was delayed.
     const at = this.#awaitingApply.findIndex(

@@ -1,9 +1,9 @@
 import { type Client, RaftmqError } from '../../client/client.ts';
 import type { Millis } from '../../raft/types.ts';
 import { LIBRARY_TIMEOUTS_MS, type LibraryContext } from '../library/context.ts';
-import { LibraryProcess } from '../library/process.ts';
+import { ignoreRequestError, LibraryProcess } from '../library/process.ts';
 import { invariant } from '../violation.ts';
-import { type Caller, prepareAddition, readCounter } from './counter-calls.ts';
+import { type Caller, checkLeasedCounter, prepareAddition, readCounter } from './counter-calls.ts';
 
 const FIRST_HOST_ID = 3000;
 /** The updates of one client take turns, so only those of different clients conflict. */
@@ -86,6 +86,8 @@ export class CallWorkload {
         prng.pick(active).process.loseReplies();
       await Promise.all(calls);
       checkValue(counter, await readCounter(prng.pick(callers), key));
+      if (prng.happens(0.15))
+        await checkLeasedCounter(prng.pick(callers), `leased/${key}`).catch(ignoreRequestError);
       await this.#process.sleep(1 / 4);
     }
     const { entries } = await this.#process.insist(() => client.readAll({ prefix: this.#prefix }));

@@ -1,6 +1,7 @@
 /** The ways in which an application can read a counter and add one to it (see calls.ts). */
 import type { Client, RequestOptions } from '../../client/client.ts';
 import type { LibraryProcess } from '../library/process.ts';
+import { invariant } from '../violation.ts';
 
 export type Caller = { readonly process: LibraryProcess; readonly client: Client };
 
@@ -52,4 +53,19 @@ export async function readCounter({ process, client }: Caller, key: string): Pro
     () => client.update(key, () => undefined),
   ]);
   return Number((await process.insist(call)) ?? 0);
+}
+
+/** Checks that `update` keeps a counter attached to its lease, so that both end together. */
+export async function checkLeasedCounter({ process, client }: Caller, key: string): Promise<void> {
+  const { lease } = await client.grantLease(process.sessionTtlMs);
+  await client.put(key, 1, { lease });
+  await client.update<number>(key, (count) => count && count + 1);
+  await client.renewLease(lease);
+  const isListed = (await client.listLeases()).some((it) => it.lease === lease);
+  // This call fails if the lease has expired, so its success shows that the list had to include it.
+  const { keys } = await client.leaseInfo(lease);
+  invariant(isListed, `the list of leases omitted lease ${lease}`);
+  invariant(keys.includes(key), `an update detached ${key} from lease ${lease}`);
+  await client.revokeLease(lease);
+  invariant(!(await client.get(key)).found, `${key} outlived lease ${lease}`);
 }

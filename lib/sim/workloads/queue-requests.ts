@@ -16,6 +16,8 @@ const JOB_KEYS: readonly string[] = ['a', 'a', 'b', 'c'];
 const WORKERS: readonly string[] = ['host:1', 'host:2'];
 /** The number of leases, claims and dead letters that are remembered for later requests. */
 const RECENT_ITEMS = 4;
+/** A few values of the first size fill a shared row, and one of the second needs a row of its own. */
+const LARGE_VALUE_BYTES: readonly number[] = [1500, 4500];
 /** A TTL that expires soon in any plan. */
 const SHORT_TTL_MS = 100;
 
@@ -138,11 +140,14 @@ export class QueueRequests {
   #publish(prng: Prng, queue: string, prefix: string): Request {
     const unique = prng.happens(0.3) && { unique: `unique${prng.integer(1, UNIQUE_KEYS)}` };
     const once = prng.happens(0.25) && { once: `once${prng.integer(1, ONCE_KEYS)}` };
+    const bytes = prng.happens(0.05) ? prng.pick(LARGE_VALUE_BYTES) : 0;
     const at = EPOCH_MS + prng.integer(0, Math.ceil(this.#troubleMs));
     return {
       op: 'queue.publish',
       queue,
-      values: Array.from({ length: unique ? 1 : prng.integer(1, 5) }, (_, i) => `${prefix}.${i}`),
+      values: Array.from({ length: unique ? 1 : prng.integer(1, 5) }, (_, i) =>
+        `${prefix}.${i}`.padEnd(bytes, '.'),
+      ),
       ...(prng.happens(0.35) && (prng.happens(0.7) ? { delay: this.#delay(prng) } : { at })),
       ...(prng.happens(0.25) && { priority: prng.pick([0, 1, 1, 9, prng.integer(2, 8)]) }),
       ...once,

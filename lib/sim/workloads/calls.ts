@@ -3,7 +3,13 @@ import type { Millis } from '../../raft/types.ts';
 import { LIBRARY_TIMEOUTS_MS, type LibraryContext } from '../library/context.ts';
 import { ignoreRequestError, LibraryProcess } from '../library/process.ts';
 import { invariant } from '../violation.ts';
-import { type Caller, checkLeasedCounter, prepareAddition, readCounter } from './counter-calls.ts';
+import {
+  type Caller,
+  checkLeasedCounter,
+  checkRecordSwap,
+  prepareAddition,
+  readCounter,
+} from './counter-calls.ts';
 
 const FIRST_HOST_ID = 3000;
 /** The updates of one client take turns, so only those of different clients conflict. */
@@ -88,6 +94,8 @@ export class CallWorkload {
       checkValue(counter, await readCounter(prng.pick(callers), key));
       if (prng.happens(0.15))
         await checkLeasedCounter(prng.pick(callers), `leased/${key}`).catch(ignoreRequestError);
+      if (prng.happens(0.1))
+        await checkRecordSwap(callers, `record/${key}`).catch(ignoreRequestError);
       await this.#process.sleep(1 / 4);
     }
     const { entries } = await this.#process.insist(() => client.readAll({ prefix: this.#prefix }));

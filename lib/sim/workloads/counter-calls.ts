@@ -69,3 +69,12 @@ export async function checkLeasedCounter({ process, client }: Caller, key: strin
   await client.revokeLease(lease);
   invariant(!(await client.get(key)).found, `${key} outlived lease ${lease}`);
 }
+
+/** Checks that exactly one of several clients replaces a record that all of them expect by value. */
+export async function checkRecordSwap(callers: readonly Caller[], key: string): Promise<void> {
+  const value = { owners: [] };
+  await (callers[0] as Caller).client.put(key, value);
+  const swaps = callers.map(({ client }, i) => client.cas(key, { value }, { owners: [i] }));
+  const { length } = (await Promise.all(swaps)).filter(({ swapped }) => swapped);
+  invariant(length === 1, `${length} clients replaced the same record in ${key}`);
+}

@@ -1,10 +1,11 @@
-import { type Queue, RaftmqError } from '../../../client/client.ts';
+import { type Queue, RaftmqError, type Schedule } from '../../../client/client.ts';
 import { WALL_TOLERANCE_MS } from '../../../kv/queues/wall-clock.ts';
 import { ignoreRequestError, type LibraryProcess } from '../../library/process.ts';
 import { QUEUE, type QueueContext, TICKS_QUEUE } from './context.ts';
 
 /** Few keys, so that the producers repeat their own and each other's. */
 const ONCE_KEYS = 5;
+const TIME_ZONES = ['UTC', 'Asia/Kolkata'];
 
 /** Publishes jobs, reads the counts and retries dead letters, until the queue is being drained. */
 export async function runProducer(context: QueueContext, process: LibraryProcess): Promise<void> {
@@ -12,11 +13,17 @@ export async function runProducer(context: QueueContext, process: LibraryProcess
   const { prng } = process;
   const client = process.connect();
   const queue = client.queue(QUEUE);
-  await using _ = client.queue(TICKS_QUEUE).schedule('second', { cron: '* * * * * *', value: 0 });
+  // Every zone has the same seconds, so no new declaration may publish a tick again.
+  const declare = (): Schedule =>
+    client
+      .queue(TICKS_QUEUE)
+      .schedule('second', { cron: '* * * * * *', value: 0, timeZone: prng.pick(TIME_ZONES) });
+  let schedule = declare();
   await process.insist(() => queue.configure(options));
   for (;;) {
     await process.sleep(sim.plan.settings.electionMsMax / ttlMs);
-    if (context.isDraining) return;
+    if (context.isDraining) return await schedule.close();
+    if (prng.happens(0.1)) schedule = declare();
     const roll = prng.between(0, 1);
     // The library sends the jobs of concurrent calls as one batch.
     const publishes = (): Promise<void>[] =>
@@ -42,8 +49,12 @@ async function publish(
   const value = checker.createValue(
     Math.max(0, (delayMs ?? 0) - (hasTime ? WALL_TOLERANCE_MS : 0)),
   );
+  // The abort finds the job waiting for its batch, in flight or published.
+  const aborted = prng.happens(0.1) ? new AbortController() : undefined;
+  if (aborted) host.clock.after(prng.pick([0, 0.01, 0.1]) * ttlMs, () => aborted.abort());
+  const options = { ...time, once, priority, unique, signal: aborted?.signal };
   try {
-    const { id, added } = await queue.publish(value, { ...time, once, priority, unique });
+    const { id, added } = await queue.publish(value, options);
     if (added || !unique) checker.onPublished({ id, value }, once);
   } catch (reason) {
     if (!(reason instanceof RaftmqError)) throw reason;

@@ -1,4 +1,4 @@
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import {
   closeSync,
   constants,
@@ -402,6 +402,16 @@ function drain(fd: number): string {
     }
   }
 }
+
+test('a process that is killed has written every line that it has logged', (t) => {
+  const program = `
+    import { openLogger } from '${new URL('../../../lib/cli/format/log.js', import.meta.url)}';
+    const logger = openLogger({ level: 'info', format: 'json' }, 1);
+    for (let index = 1; index <= 20; index++) logger.info('snapshot.taken', { index, bytes: 1 });
+    process.kill(process.pid, 'SIGKILL');`;
+  const { stdout } = spawnSync(process.execPath, ['--input-type=module', '-e', program]);
+  t.is(String(stdout).match(/"snapshot.taken".*\n/g)?.length, 20);
+});
 
 test('LineOutput queues and then drops lines for a stalled reader, and reports the drop in order', async (t) => {
   const path = join(temporaryDirectory(t), 'pipe');

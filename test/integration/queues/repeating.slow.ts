@@ -50,29 +50,34 @@ test.serial('repeating jobs survive a restart of every process', async (t) => {
   await checkRepeatingJobs(t, cluster.client().queue('q'));
 });
 
-test.serial('a restored backup has the keys, the repeating jobs and keepDead', async (t) => {
-  const cluster = await startWith(t, {});
-  const queue = cluster.client().queue('q');
-  await publishRepeatingJobs(queue);
-  await queue.configure({ keepDead: { count: 7 } });
-  const before = await queue.get({ key: 'yearly' });
-  const [{ nodes }, data] = [cluster.config, temporaryDirectory(t)];
-  const file = join(temporaryDirectory(t), 'backup');
-  const source = ['--endpoints', `${nodes[0]?.client}`, '--timeout', '60000'];
-  t.like(await command('backup', '--out', file, ...source).finish(), { code: 0, stderr: '' });
-  await cluster.close();
-  const target = ['--cluster', 'new', '--data', data, '--nodes', JSON.stringify(nodes)];
-  t.like(await command('restore', '--in', file, ...target).finish(), { code: 0, stderr: '' });
+test.serial(
+  'a restored backup has the keys, the repeating jobs and keepDead, and reuses no ID',
+  async (t) => {
+    const cluster = await startWith(t, {});
+    const queue = cluster.client().queue('q');
+    await publishRepeatingJobs(queue);
+    await queue.configure({ keepDead: { count: 7 } });
+    const before = await queue.get({ key: 'yearly' });
+    const [{ nodes }, data] = [cluster.config, temporaryDirectory(t)];
+    const file = join(temporaryDirectory(t), 'backup');
+    const source = ['--endpoints', `${nodes[0]?.client}`, '--timeout', '60000'];
+    t.like(await command('backup', '--out', file, ...source).finish(), { code: 0, stderr: '' });
+    const lost = await cluster.client().queue('later').publish(0);
+    await cluster.close();
+    const target = ['--cluster', 'new', '--data', data, '--nodes', JSON.stringify(nodes)];
+    t.like(await command('restore', '--in', file, ...target).finish(), { code: 0, stderr: '' });
 
-  const restored = new InProcessCluster({ ...cluster.config, cluster: 'new', data });
-  t.teardown(() => restored.close());
-  await restored.boot(1);
-  const copy = restored.client().queue('q');
-  t.like(await copy.get({ key: 'yearly' }), { id: before?.id, publishedAt: before?.publishedAt });
-  t.deepEqual(await copy.publish(0, { key: 'yearly' }), { id: before?.id, added: false });
-  t.deepEqual((await copy.info()).keepDead, { count: 7 });
-  await checkRepeatingJobs(t, copy);
-});
+    const restored = new InProcessCluster({ ...cluster.config, cluster: 'new', data });
+    t.teardown(() => restored.close());
+    await restored.boot(1);
+    t.true((await restored.client().queue('later').publish(0)).id > lost.id);
+    const copy = restored.client().queue('q');
+    t.like(await copy.get({ key: 'yearly' }), { id: before?.id, publishedAt: before?.publishedAt });
+    t.deepEqual(await copy.publish(0, { key: 'yearly' }), { id: before?.id, added: false });
+    t.deepEqual((await copy.info()).keepDead, { count: 7 });
+    await checkRepeatingJobs(t, copy);
+  },
+);
 
 for (const runtime of ['async', 'threaded']) {
   test.serial(

@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util';
 import type { Change, WatchItem } from '../../client/client.ts';
 import { unpack } from '../../protocol/msgpack/decode.ts';
 import type { Applied } from '../../storage/state-machine.ts';
@@ -183,5 +184,10 @@ function decodeValue(bytes: Uint8Array): unknown {
 
 /** Compares values with `===`, which is enough because simulated clients write only strings. */
 function isSame(a: Change | null | undefined, b: Change): boolean {
-  return a?.rev === b.rev && a.key === b.key && a.deleted === b.deleted && a.value === b.value;
+  return (
+    a?.rev === b.rev &&
+    a.key === b.key &&
+    a.deleted === b.deleted &&
+    isDeepStrictEqual(a.value, b.value)
+  );
 }

@@ -1,6 +1,7 @@
 import { SerialQueue } from '../../util/serial-queue.ts';
 import { abortable, onAbort } from '../abort.ts';
 import { RELEASE_WAIT_MS_MAX, sleep, waitAtMost } from '../clock.ts';
+import type { RaftmqError } from '../error.ts';
 import { hasCode, isTransient } from '../error-policy.ts';
 import { clientError, type RequestOptions } from '../request.ts';
 import { retry } from '../retry.ts';
@@ -175,13 +176,14 @@ export class Contender {
   }
 
   /**
-   * Keeps the place of a waiter whose renewal was late, if the cluster still has its lease. There is
-   * one attempt, because a waiter that gets no replies would otherwise block the queue forever.
+   * Keeps the place of a waiter whose renewal was late, if the cluster still has its lease. Only
+   * a renewal that had no effect is tried again, or a waiter that gets no replies would block the queue.
    */
   async #resume(entry: QueueEntry): Promise<void> {
     try {
       entry.lease = await entry.lease.resume(this.#ended.signal);
     } catch (reason) {
+      if (isTransient(reason) && (reason as RaftmqError).outcome === 'rejected') throw reason;
       this.#discardEntry(reason);
     }
     if (this.#state !== 'waiting') entry.lease.abandon(this.#ended.signal.reason);
@@ -212,7 +214,7 @@ export class Contender {
       ? this.#lostLeases > 1
       : hasCode(error, 'LEASE_EXPIRED');
     if (mustRejoin || this.#entry?.fence === 0) this.#discardEntry(reason);
-    return reason;
+    return isTransient(error) ? error : reason;
   }
 
   /** Runs the `holding` state, until the lock is lost or released. */

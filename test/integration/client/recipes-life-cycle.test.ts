@@ -1,5 +1,6 @@
 import test, { type ExecutionContext } from 'ava';
 import { sleep } from '../../../lib/client/clock.ts';
+import { clientErrorReply, RaftmqError } from '../../../lib/client/error.ts';
 import type { Lock } from '../../../lib/client/recipes/lock.ts';
 import { clientError } from '../../../lib/client/request.ts';
 import { MemoryCluster, track } from '../../unit/client/recipes-fixture.ts';
@@ -77,12 +78,30 @@ test('a waiter keeps its place when renewals are late but its lease has not ende
   t.deepEqual([slow.value?.state, slow.value?.fence, next], ['holding', holder.fence + 1, {}]);
 });
 
+test('a waiter keeps its place during an outage that its lease outlasts', async (t) => {
+  const cluster = new MemoryCluster();
+  const holder = await cluster.connect().locks().acquire(null, { ttlMs: 60_000 });
+  const client = cluster.connect(async (op) => {
+    if (cluster.lossRate === 1) throw clientError(op, 'UNREACHABLE', 'no node is up');
+  });
+  const waiter = track(client.locks().acquire(null, TTL));
+  await cluster.run();
+  cluster.lossRate = 1;
+  await cluster.run(10_000);
+  t.regex(cluster.warnings.join(), /the wait for .* no node is up/);
+  cluster.lossRate = 0;
+  await holder.release();
+  await cluster.run(1000);
+  t.is(waiter.value?.fence, holder.fence + 1);
+});
+
 for (const replies of ['late', 'lost']) {
   test(`a waiter whose replies are always ${replies} lets the next one pass`, async (t) => {
     const cluster = new MemoryCluster();
     const { holder, slow, next } = await queueSlowWaiter(cluster, async (op) => {
       await sleep(cluster.clock, 450);
-      if (replies === 'lost') throw clientError(op, 'TIMEOUT', 'the reply was lost');
+      if (replies === 'lost')
+        throw new RaftmqError(op, clientErrorReply('TIMEOUT', 'the reply was lost', 'unknown'));
     });
     await cluster.run(500);
     await holder.release();

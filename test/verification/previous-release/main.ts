@@ -63,6 +63,7 @@ function compareReferences(directory: string): void {
 
 const sources = flags.from === undefined ? Object.values(RECORDED_RELEASES) : [flags.from];
 for (const source of sources) {
+  console.log(`comparing this build with ${source}, which takes a few minutes`);
   const directory = existsSync(source) ? source : compileRelease(source);
   await compareLogs(directory);
   if (source === sources.at(-1)) compareReferences(directory);

@@ -60,16 +60,18 @@ const place = (file) => {
   return found === -1 ? LONGEST.length : found;
 };
 
+const IS_SLOW = process.argv.some((arg) => arg.includes('.slow.'));
+
 export default {
   files: selectFiles(),
   sortTestFiles: (a, b) => place(a) - place(b) || (a < b ? -1 : 1),
   // Tests with sockets spend half of their time waiting, but a slow file runs several at once.
-  concurrency:
-    availableParallelism() + (process.argv.some((arg) => arg.includes('.slow.')) ? 1 : 3),
+  concurrency: availableParallelism() + (IS_SLOW ? 1 : 3),
   require: ['./dist/test/support/tune-process.js'],
   // No test needs these certificates, and Node.js 20 parses them at the start of every process.
   environmentVariables: { NODE_EXTRA_CA_CERTS: '' },
   // A worker thread that exits with an open ZeroMQ socket aborts the whole process.
   workerThreads: false,
-  timeout: '120s',
+  // This ends a hang. One seed of the simulator can take more than a minute of CPU time.
+  timeout: IS_SLOW ? '300s' : '120s',
 };

@@ -24,7 +24,10 @@ test.serial('a process that restores a snapshot behaves like the one that took i
 });
 
 async function planShop(t: ExecutionContext) {
-  const options = { ...(await planCluster(t)).options(), logger: undefined };
+  const planned = (await planCluster(t)).options();
+  // With a short election timeout, a node on a busy host rightly warns that its thread was paused.
+  const settings = { ...planned.settings, 'raft.election': [1000, 2000] };
+  const options = { ...planned, settings, logger: undefined };
   const start = (code: string) => {
     const child = fork(pathOf('shop-node.js'), [code, JSON.stringify(options)], { silent: true });
     const ended = text(child.stderr as NodeJS.ReadableStream);

@@ -52,7 +52,7 @@ export class StepCluster {
   readonly #version: number;
   /**
    * The highest index that any node has applied, which a later read must see. A leader with a slow
-   * disk may have committed more, but it tells no one before its own copy is durable.
+   * disk may have committed more, but it reports none of that before its own copy is durable.
    */
   #visibleIndex: Index = 0;
   #lastRequestId = 0;

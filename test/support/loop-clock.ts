@@ -5,11 +5,10 @@ const TICK_MS = 10;
 /** The most time that passes between two ticks. The rest is time in which this thread did not run. */
 const STEP_MS_MAX = 1.25 * TICK_MS;
 
-let ticks: NodeJS.Timeout | undefined;
 let lastTick = { realMs: SYSTEM_CLOCK.now(), ms: 0 };
+setInterval(tick, TICK_MS).unref();
 
 function read(realMs = SYSTEM_CLOCK.now()): number {
-  ticks ??= setInterval(tick, TICK_MS).unref();
   return lastTick.ms + Math.min(realMs - lastTick.realMs, STEP_MS_MAX);
 }
 

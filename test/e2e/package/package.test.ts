@@ -123,6 +123,13 @@ test('raftmq/node exports what is needed to embed a node or write a state machin
   });
 });
 
+test('the checkers and other sources that the page about testing names exist', (t) => {
+  const page = readFileSync('docs/internals/testing.md', 'utf8');
+  const paths = page.match(/(?<=`)(?:lib|test)\/[\w./-]+\.ts(?=`)/g) ?? [];
+  t.true(paths.length > 30);
+  for (const path of paths) t.true(existsSync(path), path);
+});
+
 test('links in the documentation point to existing pages and headings', (t) => {
   /** GitHub numbers the anchors of headings that repeat. */
   const numberRepeats = (slug: string, index: number, all: readonly string[]): string => {

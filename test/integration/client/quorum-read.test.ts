@@ -1,7 +1,7 @@
 import test, { type ExecutionContext } from 'ava';
 import type { Client } from '../../../lib/client/client.ts';
 import { eventually } from '../../support/wait.ts';
-import { start } from './client-fixture.ts';
+import { CLOCK, start } from './client-fixture.ts';
 import { type FakeNode, type FakeReply, type FakeRequest, fakeErrorReply } from './fake-node.ts';
 
 type Cluster = {
@@ -21,7 +21,10 @@ type Cluster = {
  * ID.
  */
 async function startVoters(t: ExecutionContext, quorumIds = [10, 20, 30]): Promise<Cluster> {
-  const { nodes, client } = await start(t, 3);
+  // A follower has only a few milliseconds to reply, so it gets longer unless it is meant to be late.
+  const clock = { ...CLOCK };
+  const { nodes, client } = await start(t, 3, {}, clock);
+  clock.after = (ms, ...rest) => CLOCK.after(fixture.isSilent ? ms : Math.max(ms, 500), ...rest);
   const [leader, ...followers] = nodes as [FakeNode, ...FakeNode[]];
   const members = nodes.map(({ id, endpoint }) => ({ id, client: endpoint, role: 'voter' }));
   const statusOverrides: { [field: string]: unknown } = {};

@@ -9,13 +9,18 @@ export type RedisServer = {
   readonly pid: number | undefined;
 };
 
+/** Returns the path of `redis-server`, if it is on the `PATH`. */
+export function findRedis(): string | undefined {
+  const folders = (process.env['PATH'] ?? '').split(delimiter);
+  return folders.map((folder) => join(folder, 'redis-server')).find(existsSync);
+}
+
 /** Starts Redis on a free loopback port. Returns null if `redis-server` is not on the `PATH`. */
 export async function startRedis(
-  harness: Harness,
+  harness: Pick<Harness, 'directory' | 'use'>,
   options: readonly string[] = [],
 ): Promise<RedisServer | null> {
-  const folders = (process.env['PATH'] ?? '').split(delimiter);
-  const program = folders.map((folder) => join(folder, 'redis-server')).find(existsSync);
+  const program = findRedis();
   if (program === undefined) return null;
   const [host, [port = 0]] = ['127.0.0.1', await freePorts(1)];
   const directory = join(harness.directory, 'redis');

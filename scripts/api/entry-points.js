@@ -20,6 +20,12 @@ export const ENTRY_POINTS = [
     summary: 'Runs the [HTTP gateway](../http-gateway.md) in your own server.',
   },
   {
+    name: 'raftmq/socket.io',
+    path: 'dist/lib/socket-io/index.d.ts',
+    page: 'socket-io',
+    summary: 'Connects the replicas of a [Socket.IO](../socket-io.md) server.',
+  },
+  {
     name: 'raftmq/testing',
     path: 'dist/lib/testing/index.d.ts',
     page: 'testing',

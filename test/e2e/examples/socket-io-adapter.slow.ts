@@ -5,11 +5,11 @@ import { Server } from 'socket.io';
 import { io as connectSocket } from 'socket.io-client';
 import { startInProcessCluster } from '../../support/in-process-cluster.ts';
 import { eventually } from '../../support/wait.ts';
+import { TIMEOUT_MS } from '../socket-io/replica.ts';
 import { importExample, listen, planReplicas, REPLICA_IDS } from './replicas.ts';
 
 const { createAdapter } = await importExample('socket-io-adapter.mjs');
 
-const TIMEOUT_MS = 60_000;
 const ROOMS = ['red', 'blue'];
 
 type StartNode = Awaited<ReturnType<typeof planReplicas>>;
@@ -30,7 +30,9 @@ async function connectBrowser(url: string, name: string, room: string) {
 async function startReplica(t: ExecutionContext, startNode: StartNode, id: number) {
   const node = await startNode(id);
   const http = createServer();
-  const onError = (error: unknown): void => t.fail(`replica ${id}: ${error}`);
+  // A restart may lose messages, which the adapter reports.
+  const onError = (error: unknown): void =>
+    (/missed \d+ message/.test(`${error}`) ? t.log : t.fail)(`replica ${id}: ${error}`);
   const io = new Server(http, { adapter: createAdapter(node.client, { onError }) });
   io.on('connection', (socket) => {
     socket.data = { name: socket.handshake.auth['name'] };

@@ -8,6 +8,7 @@ const ENTRY_POINTS = [
   'lib/client/client',
   'lib/gateway/index',
   'lib/sim/index',
+  'lib/socket-io/index',
   'lib/testing/index',
   'streams/index',
 ];

@@ -26,6 +26,7 @@ import * as manual from './manual-checks.ts';
 import * as processes from './process-checks.ts';
 import { Project } from './project.ts';
 import { PROCESS_TOOLS } from './recipes.ts';
+import { checkSocketIo } from './socket-io-checks.ts';
 import * as tools from './tool-checks.ts';
 import { checkPlugAndPlay, YARN } from './yarn-checks.ts';
 
@@ -104,6 +105,7 @@ async function checkTarball(project: Project, tarball: string): Promise<void> {
     library.checkTypes(project),
   );
   await check('the links in the manual resolve', () => library.checkLinks(project));
+  await check('the Socket.IO adapter works with import and require', () => checkSocketIo(project));
 }
 
 async function checkSecureCluster(project: Project): Promise<void> {

@@ -1,0 +1,136 @@
+import { MessageType } from 'socket.io-adapter';
+import { plural } from '../util/plural.ts';
+import type { Message } from './frames.ts';
+
+/** An awaited message counts as lost if nothing arrives from its sender for this many checks. */
+const AWAITED_CHECKS_MAX = 3;
+/** A replica sends a heartbeat every five seconds, and is forgotten after this many silent checks. */
+const SILENT_CHECKS_MAX = 60;
+
+type Numbered = Required<Message>;
+
+type Sender = {
+  /** The `seq` of the last message that has arrived. */
+  seq: number;
+  readonly held: Numbered[];
+  awaitedChecks: number;
+  silentChecks: number;
+};
+
+export type OrderListener = {
+  readonly onMessage: (message: Message) => void;
+  readonly onError: (error: Error) => void;
+};
+
+/**
+ * Numbers a replica's messages, reports the lost ones of others, and delivers each message after those
+ * that its sender had handled. Redis gives that order by being one server. Here a question and its
+ * answer may pass through different nodes, so that a third replica gets the answer first.
+ */
+export class CausalOrder {
+  readonly #listener: OrderListener;
+  readonly #senders = new Map<string, Sender>();
+  /** The senders that have held messages. */
+  readonly #blocked = new Set<Sender>();
+  /** The `after` of this replica's next message. */
+  readonly #handled = new Map<string, number>();
+  #seq = 0;
+
+  constructor(listener: OrderListener) {
+    this.#listener = listener;
+  }
+
+  /** The IDs of the other replicas that number their messages. */
+  get replicas(): readonly string[] {
+    return [...this.#senders.keys()];
+  }
+
+  /** Adds `seq` and `after` to an outgoing message, and uses them up unless `encode` throws. */
+  stamp<Encoded>(message: Message, encode: (stamped: Message) => Encoded): Encoded {
+    const encoded = encode({ ...message, seq: this.#seq + 1, after: [...this.#handled] });
+    this.#seq += 1;
+    this.#handled.clear();
+    return encoded;
+  }
+
+  receive(message: Message): void {
+    const { uid, seq } = message;
+    if (seq === undefined) return this.#listener.onMessage(message);
+    const sender = this.#senders.get(uid) ?? { seq, held: [], awaitedChecks: 0, silentChecks: 0 };
+    this.#senders.set(uid, sender);
+    this.markAlive(uid);
+    if (seq > sender.seq + 1)
+      this.#report(`missed ${plural(seq - sender.seq - 1, 'message')} from the replica ${uid}`);
+    sender.seq = seq;
+    sender.held.push(message as Numbered);
+    this.#blocked.add(sender);
+    this.#release();
+  }
+
+  /** Notes that something has arrived from a replica, and returns whether that replica is known. */
+  markAlive(uid: string): boolean {
+    const sender = this.#senders.get(uid);
+    if (sender === undefined) return false;
+    sender.awaitedChecks = 0;
+    sender.silentChecks = 0;
+    return true;
+  }
+
+  /** Call it once per second. */
+  check(): void {
+    const awaited = new Set(
+      [...this.#blocked].map(({ held }) => held[0] && this.#findAwaited(held[0])),
+    );
+    for (const [uid, sender] of this.#senders) {
+      if (awaited.has(sender)) sender.awaitedChecks += 1;
+      if (++sender.silentChecks < SILENT_CHECKS_MAX || sender.held.length > 0) continue;
+      this.#senders.delete(uid);
+      this.#report(
+        `has not heard from the replica ${uid} for ${SILENT_CHECKS_MAX} s, which is cut off or has ended without io.close()`,
+      );
+    }
+    this.#release();
+  }
+
+  #release(): void {
+    for (let hasDelivered = true; hasDelivered; ) {
+      hasDelivered = false;
+      for (const sender of this.#blocked) {
+        let count = 0;
+        for (const message of sender.held) {
+          if (this.#findAwaited(message) !== null) break;
+          this.#deliver(message);
+          count += 1;
+        }
+        sender.held.splice(0, count);
+        if (sender.held.length === 0) this.#blocked.delete(sender);
+        hasDelivered ||= count > 0;
+      }
+    }
+  }
+
+  /** Returns the sender of a message that must come before this one, and that can still come. */
+  #findAwaited({ after }: Numbered): Sender | null {
+    for (const [uid, seq] of after) {
+      const sender = this.#senders.get(uid);
+      if (sender === undefined) continue;
+      const isHeld = sender.held[0] !== undefined && sender.held[0].seq <= seq;
+      if (isHeld || (sender.seq < seq && sender.awaitedChecks < AWAITED_CHECKS_MAX)) return sender;
+    }
+    return null;
+  }
+
+  #deliver(message: Numbered): void {
+    // This message implies its own predecessors, which keeps the next list short.
+    for (const [uid, seq] of message.after)
+      if ((this.#handled.get(uid) ?? 0) <= seq) this.#handled.delete(uid);
+    this.#handled.set(message.uid, message.seq);
+    if (message.type === MessageType.ADAPTER_CLOSE) this.#senders.delete(message.uid);
+    this.#listener.onMessage(message);
+  }
+
+  #report(problem: string): void {
+    const advice = 'browsers may have missed events, and should reload their state';
+    this.#listener.onError(new Error(`the Socket.IO adapter ${problem}; ${advice}`));
+  }
+}

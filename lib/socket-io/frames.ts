@@ -1,0 +1,38 @@
+/**
+ * The values on an adapter's channel. An adapter that is a plain `ClusterAdapter`, like the example of
+ * raftmq 0.6.0, understands a `Message`. It ignores the other frames, because they have no `nsp`.
+ */
+import type { MessageType } from 'socket.io-adapter';
+
+/** A message or a response of Socket.IO's `ClusterAdapter`, with the fields that order it. */
+export type Message = {
+  readonly type: MessageType;
+  /** The ID of the sending adapter. */
+  readonly uid: string;
+  /** It counts the sender's messages. */
+  readonly seq?: number;
+  /** The `uid` and `seq` of messages that the sender has handled since its previous one. */
+  readonly after?: readonly (readonly [string, number])[];
+};
+
+/** A message that msgpack cannot hold. In `json`, `marker` and an index stand for an attachment. */
+export type JsonMessage = {
+  readonly json: string;
+  readonly marker: string;
+  readonly attachments: readonly unknown[];
+};
+
+/** A part of an encoded message that is too large for one value. */
+export type Part = {
+  readonly from: string;
+  /** It is the same for all parts of a message. */
+  readonly id: number;
+  readonly offset: number;
+  readonly total: number;
+  readonly bytes: Uint8Array;
+};
+
+/** Asks every replica to confirm that it has read this far. A confirmation has the asker in `to`. */
+export type Probe = { readonly from: string; readonly probe: number; readonly to?: string };
+
+export type Frame = Message | JsonMessage | Part | Probe;

@@ -1,0 +1,86 @@
+import { PassThrough } from 'node:stream';
+import test, { type ExecutionContext } from 'ava';
+import type { Client } from '../../../lib/client/client.ts';
+import { unpackMap } from '../../../lib/protocol/msgpack/decode.ts';
+import { pack } from '../../../lib/protocol/msgpack/encode.ts';
+import { createAdapter } from '../../../lib/socket-io/index.ts';
+import { eventually } from '../../support/wait.ts';
+
+/** Returns a function that starts replicas on a channel in memory, whose delivery a test can change. */
+function createNetwork(t: ExecutionContext) {
+  const receivers: ((frame: object) => void)[] = [];
+  const send = async (value: unknown): Promise<void> => {
+    for (const receive of receivers) receive(unpackMap(pack(value)) as object);
+  };
+  return () => {
+    const stream = new PassThrough({ objectMode: true });
+    const subscription = Object.assign(stream, {
+      ready: Promise.resolve(),
+      close: () => stream.end(),
+    });
+    const client = {
+      channel: () => ({ send, subscribe: () => subscription }),
+    } as unknown as Client;
+    const [events, errors]: [unknown[], string[]] = [[], []];
+    const Adapter = createAdapter(client, { onError: ({ message }) => errors.push(message) });
+    const _onServerSideEmit = ([name]: unknown[]) => events.push(name);
+    const adapter = new Adapter({ name: '/', server: {}, _onServerSideEmit });
+    t.teardown(() => adapter.close());
+    const deliver = (frame: object): unknown => stream.writable && stream.write(frame);
+    const replica = { adapter, events, errors, deliver, onFrame: deliver };
+    receivers.push((frame) => replica.onFrame(frame));
+    return replica;
+  };
+}
+
+test('a new adapter counts the other replicas in its first request', async (t) => {
+  const start = createNetwork(t);
+  start();
+  t.is(await start().adapter.serverCount(), 2);
+});
+
+test('an answer that overtakes its question is delivered after it', async (t) => {
+  const start = createNetwork(t);
+  const [asker, answerer, reader] = [start(), start(), start()];
+  asker.adapter.serverSideEmit(['hello']);
+  await eventually(() => reader.events.length === 1);
+  const frames: object[] = [];
+  reader.onFrame = (frame) => frames.push(frame);
+  asker.adapter.serverSideEmit(['question']);
+  await eventually(() => answerer.events.includes('question'));
+  reader.onFrame = reader.deliver;
+  answerer.adapter.serverSideEmit(['answer']);
+  await eventually(() => asker.events.includes('answer'));
+  frames.forEach(reader.deliver);
+  await eventually(() => reader.events.length === 3);
+  t.deepEqual(reader.events, ['hello', 'question', 'answer']);
+});
+
+test('a large message waits for a slow replica, and the loss of a part is reported', async (t) => {
+  const start = createNetwork(t);
+  const [sender, receiver] = [start(), start()];
+  receiver.adapter.serverSideEmit(['hello']);
+  await eventually(() => sender.events.length === 1);
+  const frames: object[] = [];
+  receiver.onFrame = (frame) => frames.push(frame);
+  sender.adapter.serverSideEmit(['large', Buffer.alloc(3 << 20)]);
+  sender.adapter.serverSideEmit(['small']);
+  await eventually(() => frames.some((frame) => 'probe' in frame));
+  t.is(frames.filter((frame) => 'bytes' in frame).length, 1);
+  receiver.onFrame = (frame) => {
+    if ('bytes' in frame) receiver.onFrame = receiver.deliver;
+    else receiver.deliver(frame);
+  };
+  frames.forEach(receiver.deliver);
+  await eventually(() => receiver.events.length > 0);
+  t.deepEqual(receiver.events, ['small']);
+  t.regex(receiver.errors.join(), /missed 1 message from the replica/);
+});
+
+test('createAdapter rejects a wrong client and wrong options', (t) => {
+  const client = { channel() {} } as unknown as Client;
+  t.throws(() => createAdapter({} as Client), { message: /client must be/ });
+  t.throws(() => createAdapter(client, { key: 'a' } as object), { message: /unknown option key/ });
+  t.throws(() => createAdapter(client, { name: 1 } as object), { message: /name must be/ });
+  t.throws(() => createAdapter(client, { onError: 1 } as object), { message: /onError must be/ });
+});

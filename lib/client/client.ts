@@ -728,6 +728,8 @@ export class Client {
     // Wait only if there is something to release. Otherwise close synchronously, so that the client
     // rejects further requests immediately.
     if (this.#contenders.isBusy || this.#leases.isBusy || this.#queues.hasConsumers) await released;
+    const revocations = this.#coordinator.closure?.revocations;
+    if (revocations?.size) await revocations.beforeDisconnect?.();
     await Promise.all([this.#channels.close(), this.#coordinator.close()]);
   }
 

@@ -1,6 +1,10 @@
+import { Revocations } from './revocations.ts';
+
 /** Words the errors of a closed client. An application did not close the client of a failed node. */
 export class Closure {
   reason: string | null = null;
+  /** Only the client of an embedded node has these. */
+  revocations: Revocations | null = null;
 
   constructor(client: object) {
     closures.set(client, this);
@@ -13,6 +17,14 @@ const closures = new WeakMap<object, Closure>();
 export function explainClose(client: object, reason: string): void {
   const closure = closures.get(client);
   if (closure) closure.reason ??= reason;
+}
+
+/** Makes `client` keep track of the leases that it could not revoke. */
+export function trackRevocations(client: object): Revocations {
+  const revocations = new Revocations();
+  const closure = closures.get(client);
+  if (closure) closure.revocations = revocations;
+  return revocations;
 }
 
 export function describeClosed(closure?: Closure, message = 'the client is closed'): string {

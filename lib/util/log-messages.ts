@@ -82,12 +82,30 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
   'shared.keys': {
     by: 'hasKeys',
     true:
-      'the shared node in {path} requires keys, but this process has no access.keys and would run ' +
-      'it without them; give every process the same settings',
+      'the shared node in {path} requires keys, and this process inherits them because it has no ' +
+      "access.keys; pass that setting, or set it to '' to turn the keys off",
     otherwise:
       'this process has access.keys, but the shared node in {path} accepts connections without a ' +
       'key; give every process the same settings',
   },
+  'shared.options': {
+    by: 'why',
+    inherited:
+      'the shared node in {path} keeps {names}, which this process omits; to change an option, ' +
+      'pass its new value',
+    pending:
+      'the new values of {names} do not apply yet, because the process with pid {holder} has not ' +
+      'handed over the node in {path}; stop that process',
+    otherwise:
+      'cannot record the options of the node in {path}, so give the same ones to every process ' +
+      'that shares it: {reason}',
+  },
+  'data.temporary':
+    'the data directory {path} is inside {inside}, which the next build or installation deletes; ' +
+    'move it, and set data to an absolute path outside the application',
+  'stop.unreleased':
+    'stopping although the cluster has not confirmed the end of {leases} of the leases of this ' +
+    'process; their locks, jobs and keys may stay taken until their ttlMs has passed',
   'ready.waiting': 'not ready after {ms} ms, because this node has not caught up yet: {reason}',
   'thread.blocked':
     "the application's event loop, which also runs this node, was blocked or paused for " +

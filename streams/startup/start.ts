@@ -37,8 +37,8 @@ import type { OpenStateMachine, RunningNode } from './run-node.ts';
 export async function startNode(options: ReplicateOptions): Promise<EmbeddedNode> {
   const resolved = await resolveOptions(null, options);
   const entryPoint = new URL('../embed/node-main.js', import.meta.url);
-  const node = await startEmbedded(resolved, (lock, signal) =>
-    startNodeProcess(entryPoint, { ...resolved, signal }, lock),
+  const node = await startEmbedded(resolved, (lock, current) =>
+    startNodeProcess(entryPoint, current, lock),
   );
   return { ...node, closed: containFailure(node.closed, resolved.logger) };
 }

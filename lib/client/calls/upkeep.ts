@@ -37,6 +37,10 @@ export class UpkeepClient implements RecipeRequests {
       isUpkeep: true,
       isRepeatable,
     });
+    if (op === 'lease.revoke') {
+      const resend = (timeoutMs: number): Promise<Result> => this.request(op, args, { timeoutMs });
+      this.#coordinator.closure?.revocations?.track(args['lease'], request, resend);
+    }
     return op === 'txn' ? this.#queueTxns.track(args, request) : request;
   }
 

@@ -5,6 +5,7 @@ import { describeException } from '../../util/describe-exception.ts';
 import { removeSelf } from './leave.ts';
 import type { EmbeddedOptions } from './options.ts';
 import type { NodeConnection } from './own-client.ts';
+import { finishRevocations } from './release.ts';
 
 /** A node that belongs to this application. Stop it, or declare it with `await using`. */
 export type EmbeddedNode = {
@@ -48,7 +49,7 @@ export type Hooks = {
 /** Ties the lifetimes of a node and its client together. */
 export function embedNode(
   options: EmbeddedOptions,
-  { node, client, close }: NodeConnection,
+  { node, client, close, revocations }: NodeConnection,
   { onStopping, afterSync, onStopped }: Hooks,
 ): EmbeddedNode {
   const { id } = options;
@@ -73,11 +74,14 @@ export function embedNode(
       (error: unknown) => closed.then(() => Promise.reject(error)),
     );
   ready.catch(() => {}); // An application need not wait for it.
+  revocations.beforeDisconnect = () => finishRevocations(revocations, node, () => isClosed);
   const shutDown = async (hasLeft: boolean): Promise<void> => {
     onStopping?.();
     await close(`${hasLeft ? 'leave' : 'stop'}() was called on node ${id}`, {
       waitMs: STOP_WAIT_MS,
     });
+    const leases = revocations.abandon();
+    if (leases > 0) options.logger.warn('stop.unreleased', { leases });
     await Promise.all([node.stop({ isRemoved: hasLeft && !isClosed }), closed]);
   };
   let removal: Promise<void> | null = null;

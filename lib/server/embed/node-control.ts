@@ -1,9 +1,13 @@
+import type { EmbeddedOptions } from './options.ts';
+
 /** The controls of a running node, which are the same wherever it runs. */
 export type NodeControl = {
   /** Settles once the caller's use has ended. A node that it ran has released its directory by then. */
   readonly closed: Promise<void>;
   /** Returns false once the node knows that its cluster no longer lists it. */
   isMember(): boolean;
+  /** Returns true while a shared node is not running under this caller. */
+  runsElsewhere?(): boolean;
   /**
    * Stops the node gracefully. It never rejects.
    *
@@ -19,4 +23,4 @@ export type OwnNode = NodeControl & { readonly clientEndpoint: string };
  * Starts the node, and resolves once it is running. It releases `lock`, which holds the node's
  * directory, when the node stops or fails to start.
  */
-export type RunNode = (lock: number, signal: AbortSignal | undefined) => Promise<OwnNode>;
+export type RunNode = (lock: number, options: EmbeddedOptions) => Promise<OwnNode>;

@@ -54,7 +54,7 @@ export async function startNodeProcess(
   let node: NodeProcess;
   try {
     signal?.throwIfAborted();
-    node = new NodeProcess(forkNode(entryPoint, lock), options);
+    node = new NodeProcess(forkNode(entryPoint, lock, options), options);
   } catch (error) {
     releaseLock(lock);
     throw error;
@@ -73,7 +73,11 @@ export async function startNodeProcess(
 }
 
 /** The process inherits none of the application's flags, such as loaders, agents or a debugger port. */
-function forkNode(entryPoint: URL, lock: number): ChildProcess {
+function forkNode(
+  entryPoint: URL,
+  lock: number,
+  { config, shared, owner }: EmbeddedOptions,
+): ChildProcess {
   // With WATCH_REPORT_DEPENDENCIES, which `node --watch` sets, Node.js sends its own IPC messages.
   // A node uses no TLS, and Node.js 20 parses the extra certificates at every start.
   const {
@@ -83,6 +87,9 @@ function forkNode(entryPoint: URL, lock: number): ChildProcess {
     ...env
   } = process.env;
   return fork(fileURLToPath(entryPoint), [], {
+    ...owner,
+    // By the time of a takeover, a deployment may have deleted the application's working directory.
+    ...(shared && { cwd: config.data }),
     execArgv: V8_FLAGS,
     // Yarn's Plug'n'Play resolves modules through a loader in NODE_OPTIONS.
     env: process.versions['pnp'] ? { ...env, NODE_OPTIONS } : env,

@@ -1,3 +1,6 @@
+import { resolve } from 'node:path';
+import { type Config, PATHS, valueAt } from '../../../config/schema.ts';
+import type { Owner } from '../../storage/data-dir/owner.ts';
 import { adaptLogger, createStderrLogger, LEVELS } from '../../util/application-logger.ts';
 import { describeValue } from '../../util/describe-value.ts';
 import { ConfigError } from '../../util/errors.ts';
@@ -20,6 +23,7 @@ export type ReplicateOptions = {
   /**
    * Lets any number of processes on this host, or calls in one process, use the node. One of them runs
    * it, and another takes over when that one stops or dies. Only `startNode` has this option.
+   * A caller inherits the options that it omits, as docs/processes.md describes.
    * @default false
    */
   readonly shared?: boolean | undefined;
@@ -61,7 +65,22 @@ export type EmbeddedOptions = MemberOptions & {
   readonly addressesFrom?: 'members' | 'listen' | 'data';
   /** Undefined if the node runs a custom machine, whose state is in one process. */
   readonly shared?: boolean | undefined;
+  /** The options that `config` was made from, without the defaults. */
+  readonly given?: NodeOptions;
+  /** The user as whom the node's process runs, if that is not the caller. */
+  readonly owner?: Owner | undefined;
 };
+
+/** The options that belong to a node and not to its caller. Settings have their dotted paths. */
+export type NodeOptions = {
+  readonly members?: Pick<AnyOptions, 'members' | 'listen' | 'join'>;
+  readonly autoJoin?: boolean;
+  readonly http?: string;
+  readonly [setting: string]: unknown;
+};
+
+/** Each caller has its own log, and options determine the other two. */
+const NODE_SETTINGS = PATHS.filter((path) => !/^(log\.|data$|nodes$)/.test(path));
 
 const OPTION_NAMES =
   'id data shared members autoJoin listen join http settings logger signal'.split(' ');
@@ -84,20 +103,15 @@ export async function resolveOptions(
   checkPlatform();
   const problems = checkOptions(options);
   if (problems.length > 0) fail(...problems);
-  const { members, listen, join: seeds, autoJoin = false, signal, ...rest } = options as AnyOptions;
+  const { autoJoin, signal, ...rest } = options as AnyOptions;
   if (machineName !== null && rest.shared) {
     fail(
       'shared is not supported, because the state lives in this process; call replicate in one ' +
         'process, and connect({ data }).machine(name) in the others',
     );
   }
-  const listNodes = (id: number) =>
-    Object.entries(members ?? { [id]: listen ?? PLACEHOLDER_ADDRESS }).map(([key, address]) => ({
-      id: Number(key),
-      ...toEndpoints(address),
-    }));
   const settings = { ...createDefaults(machineName, options), ...rest.settings, data: rest.data };
-  const common = createConfig({ ...settings, nodes: listNodes(rest.id ?? 1) });
+  const common = createConfig({ ...settings, nodes: listNodes(rest, rest.id ?? 1) });
   if (machineName !== null && common.runtime !== 'async') {
     fail('runtime must be async, because handlers and views cannot be passed to another thread');
   }
@@ -106,15 +120,72 @@ export async function resolveOptions(
   }
   const createLogger = (id: number | null): Logger =>
     rest.logger ? adaptLogger(rest.logger, common, id) : createStderrLogger(common, id);
+  // Paths are resolved before the first wait, because the working directory may change.
+  const config = { ...common, data: resolve(common.data) };
+  const given = listGiven(options, common);
   const found = await identifyNode(options, createLogger(null));
   const id = typeof found === 'number' ? found : fail(found);
-  const http = rest.http && (rest.http.includes('://') ? rest.http : `http://${rest.http}`);
-  const nodes = listNodes(id).map((node) => (http && node.id === id ? { ...node, http } : node));
-  const config = http ? createConfig({ ...settings, nodes }) : { ...common, nodes };
-  const join = seeds?.map((address) => toEndpoints(address).client) ?? null;
-  const addressesFrom = members ? 'members' : listen ? 'listen' : 'data';
   const shared = machineName === null ? rest.shared === true : undefined;
-  return { config, id, join, autoJoin, addressesFrom, shared, signal, logger: createLogger(id) };
+  return applyNodeOptions({ config, id, shared, signal, logger: createLogger(id) }, given);
+}
+
+/** Returns the options that the caller has given, as they read after a round trip through a file. */
+function listGiven(options: AnyOptions, config: Config): NodeOptions {
+  const { members, listen, join, autoJoin, http, settings = {} } = options;
+  const paths = NODE_SETTINGS.filter((it) => (settings[it] ?? valueAt(settings, it)) !== undefined);
+  const given = {
+    ...Object.fromEntries(paths.map((path) => [path, valueAt(config, path)])),
+    ...(config.access.keys && { 'access.keys': resolve(config.access.keys) }),
+    // Otherwise an inherited value would return with the next keys, and admit clients without one.
+    ...(paths.includes('access.keys') && !config.access.keys && { 'access.plain': 'never' }),
+    ...((members || listen) && { members: { members, listen, join }, autoJoin }),
+    ...(typeof http === 'string' && {
+      http: !http || http.includes('://') ? http : `http://${http}`,
+    }),
+  };
+  return JSON.parse(JSON.stringify(given));
+}
+
+/**
+ * Returns the options with which `caller` runs a node that has the options `given`.
+ *
+ * @throws {ConfigError} if they are invalid, or conflict with each other.
+ */
+export function applyNodeOptions(caller: EmbeddedOptions, given: NodeOptions): EmbeddedOptions {
+  const { members: addresses = {}, http } = given;
+  const { cluster, data, log } = caller.config;
+  const autoJoin = given.autoJoin === true && addresses.members !== undefined;
+  const keys = String(given['access.keys'] ?? '');
+  const config = createConfig({
+    cluster,
+    ...Object.fromEntries(Object.entries(given).filter(([path]) => NODE_SETTINGS.includes(path))),
+    ...(autoJoin && { bootstrap: 'all' }),
+    // Paths are validated only as they were written, since a working directory may have any name.
+    ...(keys ? { 'access.keys': 'keys' } : { 'access.plain': 'never' }),
+    nodes: listNodes(addresses, caller.id).map((node) =>
+      http && node.id === caller.id ? { ...node, http } : node,
+    ),
+  });
+  return {
+    ...caller,
+    config: { ...config, data, log, access: { ...config.access, keys } },
+    join: addresses.join?.map((address) => toEndpoints(address).client) ?? null,
+    autoJoin,
+    addressesFrom: addresses.members ? 'members' : addresses.listen ? 'listen' : 'data',
+    given,
+  };
+}
+
+function listNodes(
+  { members, listen }: Pick<AnyOptions, 'members' | 'listen'>,
+  id: number,
+): Config['nodes'] {
+  return Object.entries(members ?? { [id]: listen ?? PLACEHOLDER_ADDRESS }).map(
+    ([key, address]) => ({
+      id: Number(key),
+      ...toEndpoints(address),
+    }),
+  );
 }
 
 function createDefaults(

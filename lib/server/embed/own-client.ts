@@ -1,7 +1,8 @@
 /** Creates the client of an embedded node. The library is loaded while the node starts. */
 import type { Client } from '../../client/client.ts';
-import { explainClose } from '../../client/closure.ts';
+import { explainClose, trackRevocations } from '../../client/closure.ts';
 import type { ClientOptions, LocalOptions } from '../../client/options.ts';
+import type { Revocations } from '../../client/revocations.ts';
 import { toLocalEndpoint } from '../../util/endpoint.ts';
 import { nodeCredentials } from '../startup/node-credentials.ts';
 import type { NodeControl, OwnNode } from './node-control.ts';
@@ -9,6 +10,7 @@ import type { EmbeddedOptions } from './options.ts';
 
 export type OwnClient = {
   readonly client: Client;
+  readonly revocations: Revocations;
   /** Closes the client, and makes its errors say why. */
   close(reason: string, options?: { readonly waitMs: number }): Promise<void>;
 };
@@ -47,6 +49,6 @@ async function loadLibrary(): Promise<(options: ClientOptions | LocalOptions) =>
       explainClose(client, reason);
       return client.close(closeOptions);
     };
-    return { client, close };
+    return { client, close, revocations: trackRevocations(client) };
   };
 }

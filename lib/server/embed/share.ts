@@ -1,17 +1,30 @@
 /**
- * One caller's use of a shared node. The callers know nothing of each other: each keeps trying to lock
- * the data directory, and runs the node if it succeeds. Its client finds the node through that
- * directory either way, so a takeover looks like a restart.
+ * One caller's use of a shared node. Each caller keeps trying to lock the data directory, and runs
+ * the node if it succeeds. Its client finds the node through that directory either way, so a takeover
+ * looks like a restart. A caller with new options asks the holder to hand the node over.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { releaseLock, tryAcquireLock } from '../../storage/data-dir/lock.ts';
+import { HANDOVER_FILE, OPTIONS_FILE } from '../../storage/data-dir/file-names.ts';
+import { lockHolder, releaseLock, tryAcquireLock } from '../../storage/data-dir/lock.ts';
 import { readStoredNode } from '../../storage/data-dir/nodes.ts';
+import { findOtherOwner } from '../../storage/data-dir/owner.ts';
+import { FileFlag } from './file-flag.ts';
 import type { NodeControl, OwnNode, RunNode } from './node-control.ts';
 import type { EmbeddedOptions } from './options.ts';
+import {
+  announceCredentials,
+  readOptions,
+  readPublishedOptions,
+  recordOptions,
+} from './options-file.ts';
 import type { NodeConnection, OwnClient } from './own-client.ts';
+import { SharedOptions } from './shared-options.ts';
 import { watchHolder } from './watch-holder.ts';
 
 const LOCK_POLL_MS = 100;
+const HANDOVER_POLL_MS = 250;
+/** A caller that has not done its part of a handover after this many polls is blocked or paused. */
+const HANDOVER_POLLS_MAX = 50;
 
 /** Resolves once the caller runs the node, or has reached the one that another caller runs. */
 export async function shareNode(
@@ -44,14 +57,29 @@ class SharedNode implements NodeControl {
   readonly #path: string;
   readonly #options: EmbeddedOptions;
   readonly #stopping = new AbortController();
+  readonly #shared: SharedOptions;
+  /** Held by the caller that is starting the node, or wants to. */
+  readonly #claim: FileFlag;
+  /** Held by a holder that answers a claim. One of release 0.6 or without `shared` does not. */
+  readonly #offer: FileFlag;
   #onAvailable = (): void => {};
   #hasReachedNode = false;
-  /** The node, once this caller runs it. */
+  #hasSeenHolder = false;
+  #hasWarnedOfInherited = false;
+  #lacksKeys = false;
+  /** The number of polls for which the directory has been free, but claimed by another caller. */
+  #deferredPolls = 0;
+  /** The number of polls at which this caller has asked for a handover. */
+  #claimedPolls = 0;
+  /** The node, while this caller runs it. */
   #own: OwnNode | null = null;
 
   constructor(path: string, options: EmbeddedOptions, run: RunNode, client: Promise<OwnClient>) {
     this.#path = path;
     this.#options = options;
+    this.#shared = new SharedOptions(path, options);
+    this.#claim = new FileFlag(path, HANDOVER_FILE);
+    this.#offer = new FileFlag(path, OPTIONS_FILE);
     this.available = new Promise((resolve) => {
       this.#onAvailable = resolve;
     });
@@ -65,46 +93,173 @@ class SharedNode implements NodeControl {
     return this.#own?.isMember() ?? !readStoredNode(this.#path, this.#options.id)?.identity.removed;
   }
 
+  runsElsewhere(): boolean {
+    return this.#own === null;
+  }
+
   async stop(options: { readonly isRemoved: boolean }): Promise<void> {
     this.#stopping.abort();
     await this.#own?.stop(options);
     await this.closed.catch(() => {}); // The caller awaits `closed` for the error.
   }
 
-  /** A caller runs the node at most once, so a node that keeps failing ends every use in turn. */
+  /** A failure of its own node ends a caller's use, so a node that keeps failing ends each in turn. */
   async #use(run: RunNode, connecting: Promise<OwnClient>): Promise<void> {
     const { signal } = this.#stopping;
-    const lock = tryAcquireLock(this.#path) ?? (await this.#waitForLock(connecting));
-    // The removal of a node ends its use normally, in whichever process it ran.
-    if (this.#hasReachedNode && !this.isMember()) return releaseLock(lock);
-    const own = await run(lock, signal);
+    try {
+      for (;;) {
+        const lock = this.#tryLock() ?? (await this.#waitForLock(connecting));
+        // The removal of a node ends its use normally, in whichever process it ran.
+        if (this.#hasReachedNode && !this.isMember()) return releaseLock(lock);
+        const own = await this.#start(run, lock);
+        const isClaimed = !signal.aborted && (await this.#waitForClaim(own));
+        if (isClaimed) this.#own = null;
+        await own.stop({ isRemoved: false });
+        await own.closed;
+        if (!isClaimed || signal.aborted) return;
+        this.#offer.release();
+      }
+    } finally {
+      this.#claim.release();
+      this.#offer.release();
+    }
+  }
+
+  /** Locks the directory if it is free, but lets a caller with new options go first. */
+  #tryLock(): number | null {
+    if (lockHolder(this.#path) !== null) {
+      this.#hasSeenHolder = true;
+      this.#deferredPolls = 0;
+      return null;
+    }
+    if (!this.#claim.tryHold() && ++this.#deferredPolls < HANDOVER_POLLS_MAX) return null;
+    this.#deferredPolls = 0;
+    const lock = tryAcquireLock(this.#path);
+    if (lock === null) this.#claim.release();
+    return lock;
+  }
+
+  /** Options are recorded only once they have worked, so that the next caller can undo a mistake. */
+  async #start(run: RunNode, lock: number): Promise<OwnNode> {
+    const path = this.#path;
+    let options: EmbeddedOptions;
+    let restoreEndpoints: () => void;
+    try {
+      options = { ...this.#resolve(), owner: findOtherOwner(path), signal: this.#stopping.signal };
+      restoreEndpoints = announceCredentials(path, options);
+    } catch (error) {
+      releaseLock(lock);
+      throw error;
+    }
+    const own = await run(lock, options).catch((error: unknown) => {
+      restoreEndpoints();
+      const { owner, signal } = options;
+      if (owner && error instanceof Error && !signal?.aborted) {
+        error.message += `. The node ran as the user ${owner.uid}, who owns ${path} and must be able to read Node.js, raftmq and the keys`;
+      }
+      throw error;
+    });
     this.#own = own;
+    this.#hasSeenHolder = this.#hasReachedNode = true;
+    // Without the record, the other callers would ask for the same change forever.
+    if (await recordOptions(path, options.given ?? {}, options.logger)) {
+      this.#shared.wereApplied = true;
+      this.#offer.tryHold();
+    }
+    this.#claim.release();
     this.#onAvailable();
-    if (signal.aborted) await own.stop({ isRemoved: false });
-    await own.closed;
+    return own;
+  }
+
+  #resolve(): EmbeddedOptions {
+    const options = this.#shared.resolve(!this.#hasSeenHolder);
+    if (!this.#hasWarnedOfInherited) this.#shared.warnOfInherited(options);
+    this.#hasWarnedOfInherited = true;
+    return options;
+  }
+
+  /** Returns true once another caller wants to run the node, or false once the node has ended. */
+  #waitForClaim({ closed }: OwnNode): Promise<boolean> {
+    let timer: NodeJS.Timeout;
+    return new Promise<boolean>((resolve, reject) => {
+      closed.then(() => resolve(false), reject);
+      let sightings = 0;
+      timer = setInterval(() => {
+        // A caller also holds the claim for a moment to check its options, which may be unusable.
+        sightings = this.#offer.isHeld && this.#claim.isHeldByOther() ? sightings + 1 : 0;
+        if (sightings === 2) resolve(true);
+      }, HANDOVER_POLL_MS);
+    }).finally(() => clearInterval(timer));
   }
 
   async #waitForLock(connecting: Promise<OwnClient>): Promise<number> {
     const { client } = await connecting;
     const watching = new AbortController();
+    let pause = new AbortController();
     const onReached = (): void => {
       this.#hasReachedNode = true;
-      this.#onAvailable();
+      pause.abort();
+    };
+    const resolve = (): EmbeddedOptions => {
+      this.#hasSeenHolder = true;
+      return this.#resolve();
     };
     const { signal } = watching;
-    watchHolder(this.#path, this.#options, { client, signal, onReached }).catch((error: unknown) =>
-      watching.abort(error),
+    watchHolder(this.#path, this.#options, { client, signal, resolve, onReached }).catch(
+      (error: unknown) => watching.abort(error),
     );
     try {
       for (;;) {
         this.#stopping.signal.throwIfAborted();
         signal.throwIfAborted();
-        const lock = tryAcquireLock(this.#path);
+        const lock = this.#tryLock();
         if (lock !== null) return lock;
-        await sleep(LOCK_POLL_MS);
+        if (this.#hasReachedNode && (await this.#requestChanges())) {
+          this.#claim.release();
+          this.#warnIfKeysAreOff();
+          this.#onAvailable();
+        }
+        await sleep(LOCK_POLL_MS, undefined, { signal: pause.signal }).catch(() => {
+          pause = new AbortController();
+        });
       }
     } finally {
       watching.abort();
     }
+  }
+
+  /** Asks for a handover if the node lacks options of this caller. Returns true if none will come. */
+  async #requestChanges(): Promise<boolean> {
+    const path = this.#path;
+    const names = this.#shared.listChanges();
+    if (names.length === 0) {
+      this.#shared.wereApplied = true;
+      return true;
+    }
+    const { checkChanges } = await import('./check-changes.ts');
+    // The claim keeps other callers from binding the same ports during the check.
+    if (!this.#claim.tryHold()) return false;
+    if (++this.#claimedPolls === 1) await checkChanges(path, this.#resolve());
+    const isOffered = this.#offer.isHeldByOther();
+    const holder = lockHolder(path);
+    // A holder that has recorded nothing probably has the same options, as in an upgrade.
+    const isOverdue = isOffered
+      ? this.#claimedPolls === HANDOVER_POLLS_MAX
+      : this.#claimedPolls === 1 && holder !== null && readOptions(path) !== null;
+    if (isOverdue)
+      this.#options.logger.warn('shared.options', { why: 'pending', path, names, holder });
+    return !isOffered && holder !== null;
+  }
+
+  /** A holder of release 0.6 inherits nothing, and a later caller may turn the keys off on purpose. */
+  #warnIfKeysAreOff(): void {
+    const { config, logger } = this.#options;
+    if (!config.access.keys) return;
+    const published = readPublishedOptions(this.#path);
+    if (published === null) return;
+    const lacksKeys = !('access.keys' in published);
+    if (lacksKeys && !this.#lacksKeys)
+      logger.warn('shared.keys', { path: this.#path, hasKeys: false });
+    this.#lacksKeys = lacksKeys;
   }
 }

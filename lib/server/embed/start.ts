@@ -1,14 +1,18 @@
-import { existsSync } from 'node:fs';
-import { dirname, resolve } from 'node:path';
+import { existsSync, realpathSync } from 'node:fs';
+import { dirname, join, resolve, sep } from 'node:path';
 import { listChildren } from '../../storage/data-dir/misplaced.ts';
 import { hideFromGit, prepareDirectory } from '../../storage/data-dir/prepare.ts';
 import { checkNotBesideData } from '../startup/beside-data.ts';
 import { type EmbeddedNode, embedNode, type Hooks } from './embedded-node.ts';
-import type { RunNode } from './node-control.ts';
+import type { OwnNode, RunNode } from './node-control.ts';
 import type { EmbeddedOptions } from './options.ts';
-import { connectToDirectory, connectWhenRunning } from './own-client.ts';
+import { recordOptions } from './options-file.ts';
+import { connectToDirectory, connectWhenRunning, type NodeConnection } from './own-client.ts';
 import { shareNode } from './share.ts';
 import { waitForLock } from './wait-for-lock.ts';
+
+/** A build or an installation deletes these directories with everything in them. */
+const BUILD_DIRECTORIES = ['.next', 'node_modules'];
 
 /**
  * The steps by which `startNode` and `replicate` start a node, once `resolveOptions` has checked the
@@ -26,12 +30,33 @@ export async function startEmbedded(
   // 1. Create the node's directory, unless that could create a cluster beside existing data.
   await checkNotBesideData(options);
   if (!existsSync(path)) await createDirectory(path);
+  warnIfTemporary(realpathSync(path), options);
   // 2. Take the lock, which decides who runs the node. 3. Run it. 4. Connect a client to it.
   const connection = options.shared
-    ? await shareNode(path, options, run, connectToDirectory(path))
-    : await connectWhenRunning(run(await waitForLock(path, options), options.signal), options);
+    ? await share(options, run)
+    : await connectWhenRunning(runAlone(path, options, run), options);
   // 5. Tie the two together, and let `ready` wait until the node has caught up.
   return embedNode(options, connection, hooks);
+}
+
+function share(options: EmbeddedOptions, run: RunNode): Promise<NodeConnection> {
+  // A deployment may point a link such as `current` elsewhere before this caller takes over.
+  const config = { ...options.config, data: realpathSync(options.config.data) };
+  const path = join(config.data, `${options.id}`);
+  return shareNode(path, { ...options, config }, run, connectToDirectory(path));
+}
+
+async function runAlone(path: string, options: EmbeddedOptions, run: RunNode): Promise<OwnNode> {
+  const { shared, given = {}, logger } = options;
+  const node = await run(await waitForLock(path, options), options);
+  // A script with `shared` can also take over from a service without it.
+  if (shared === false) await recordOptions(path, given, logger);
+  return node;
+}
+
+function warnIfTemporary(path: string, { logger }: EmbeddedOptions): void {
+  const inside = path.split(sep).find((name) => BUILD_DIRECTORIES.includes(name));
+  if (inside !== undefined) logger.warn('data.temporary', { path, inside });
 }
 
 async function createDirectory(path: string): Promise<void> {

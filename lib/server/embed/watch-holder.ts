@@ -2,7 +2,6 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client } from '../../client/client.ts';
 import { RaftmqError } from '../../client/error.ts';
 import { lockHolder } from '../../storage/data-dir/lock.ts';
-import { findRunningNodes } from '../../storage/data-dir/nodes.ts';
 import { throwToApplication } from '../../util/advice.ts';
 import { rateLimited } from '../../util/logger.ts';
 import { nodeCredentials } from '../startup/node-credentials.ts';
@@ -12,7 +11,13 @@ const CHECK_EVERY_MS = 1000;
 const RETRY_MS = 100;
 const WARN_EVERY_MS = 30_000;
 
-type Watch = { readonly client: Client; readonly signal: AbortSignal; onReached(): void };
+type Watch = {
+  readonly client: Client;
+  readonly signal: AbortSignal;
+  /** Returns the options with which the caller would run the node now. */
+  resolve(): EmbeddedOptions;
+  onReached(): void;
+};
 
 /**
  * Watches a shared node that another caller runs, until `signal` aborts. It calls `onReached` once,
@@ -24,7 +29,7 @@ type Watch = { readonly client: Client; readonly signal: AbortSignal; onReached(
 export async function watchHolder(
   path: string,
   options: EmbeddedOptions,
-  { client, signal, onReached }: Watch,
+  { client, signal, resolve, onReached }: Watch,
 ): Promise<void> {
   const logger = rateLimited(options.logger, { intervalMs: WARN_EVERY_MS, by: [] });
   const isAnswering = async (): Promise<boolean> => {
@@ -40,7 +45,7 @@ export async function watchHolder(
     }
   };
   while (!(await isAnswering())) await sleep(RETRY_MS, undefined, { signal });
-  await checkSameNode(path, options).catch(throwToApplication);
+  await checkSameNode(path, resolve()).catch(throwToApplication);
   onReached();
   for (;;) {
     await sleep(CHECK_EVERY_MS, undefined, { signal });
@@ -49,7 +54,7 @@ export async function watchHolder(
 }
 
 /** Finds a mistake now that would otherwise surface only when this caller takes over. */
-async function checkSameNode(path: string, { config, id, logger }: EmbeddedOptions): Promise<void> {
+async function checkSameNode(path: string, { config, id }: EmbeddedOptions): Promise<void> {
   const [{ readClientCredentials }, { readIdentity }, { checkIsDatabase }] = await Promise.all([
     import('../../auth/keyring.ts'),
     import('../../storage/data-dir/data-directory.ts'),
@@ -59,7 +64,4 @@ async function checkSameNode(path: string, { config, id, logger }: EmbeddedOptio
   checkIsDatabase(path, identity?.machine);
   const { keys } = nodeCredentials(config.access);
   if (keys !== undefined) readClientCredentials(keys);
-  // A reload that turns keys on or off passes through this state, so it is not an error.
-  const hasKeys = findRunningNodes(path)[0]?.credentials.keys !== undefined;
-  if (hasKeys !== (keys !== undefined)) logger.warn('shared.keys', { path, hasKeys });
 }

@@ -3,6 +3,10 @@ export const IDENTITY_FILE = 'identity.json';
 export const LOCK_FILE = 'lock';
 /** It holds JSON, but with that extension nodemon would restart an application at every start. */
 export const ENDPOINTS_FILE = 'endpoints';
+/** The options with which `startNode` last ran the node, also as JSON. */
+export const OPTIONS_FILE = 'options';
+/** An empty file, which is locked by the caller that will run a shared node next. */
+export const HANDOVER_FILE = 'handover';
 
 /** Returns true if `name` can be that of a node's directory. */
 export function isNodeId(name: string): boolean {

@@ -1,10 +1,11 @@
-import { closeSync, constants, ftruncateSync, openSync, readFileSync, writeSync } from 'node:fs';
+import { closeSync, existsSync, ftruncateSync, openSync, readFileSync, writeSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join, resolve } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { StorageError } from '../../util/errors.ts';
-import { FILE_MODE, storageError } from '../fs/node-disk.ts';
+import { storageError } from '../fs/node-disk.ts';
 import { LOCK_FILE } from './file-names.ts';
+import { openForOwner } from './owner.ts';
 
 export { LOCK_FILE };
 
@@ -34,7 +35,7 @@ function loadAddon(): Addon {
   }
 }
 
-function tryLock(fd: number, exclusive: boolean): boolean {
+export function tryLock(fd: number, exclusive: boolean): boolean {
   addon ??= loadAddon();
   try {
     addon.tryLock(fd, 0, 0, exclusive);
@@ -103,7 +104,7 @@ export function leaveLockToChild(fd: number, exited: Promise<unknown>): void {
 export function tryAcquireLock(root: string): number | null {
   const path = join(root, LOCK_FILE);
   try {
-    const fd = openSync(path, constants.O_RDWR | constants.O_CREAT, FILE_MODE);
+    const fd = existsSync(path) ? openSync(path, 'r+') : openForOwner(root, LOCK_FILE);
     let isAcquired = false;
     try {
       if (!tryLock(fd, true)) return null;

@@ -109,7 +109,7 @@ function isEndpoint(value: unknown): value is string {
   return typeof value === 'string' && validateEndpoint(value) === null;
 }
 
-function readObject<T>(path: string): Partial<T> | null {
+export function readObject<T>(path: string): Partial<T> | null {
   // `trim` removes the byte order mark that an editor may have added.
   const value: unknown = attempt(() => JSON.parse(readFileSync(path, 'utf8').trim()));
   return typeof value === 'object' ? value : null;

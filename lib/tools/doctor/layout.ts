@@ -9,7 +9,12 @@ import { MARKER_NAME, STAMP_NAME, TEMPORARY_NAME } from '../../kv/lmdb/shutdown-
 import { CRASH_MARKER_FILE } from '../../machine/crash-marker.ts';
 import { DIFFERING_PEERS_FILE } from '../../machine/differing-peers.ts';
 import { CHECKSUMS_FILE } from '../../machine/replay-check.ts';
-import { ENDPOINTS_FILE, isNodeId } from '../../storage/data-dir/file-names.ts';
+import {
+  ENDPOINTS_FILE,
+  HANDOVER_FILE,
+  isNodeId,
+  OPTIONS_FILE,
+} from '../../storage/data-dir/file-names.ts';
 import { IDENTITY_FILE, IDENTITY_TEMP_FILE } from '../../storage/data-dir/identity.ts';
 import { LOCK_FILE } from '../../storage/data-dir/lock.ts';
 import { RESTORE_MARKER, RESTORE_RECORD } from '../../storage/data-dir/restore-marker.ts';
@@ -32,6 +37,8 @@ const KNOWN_FILES: Readonly<Record<string, readonly string[]>> = {
     IDENTITY_TEMP_FILE,
     LOCK_FILE,
     ENDPOINTS_FILE,
+    OPTIONS_FILE,
+    HANDOVER_FILE,
     RESTORE_MARKER,
     RESTORE_RECORD,
     RESERVE_FILE,

@@ -105,8 +105,10 @@ export class Project {
 
   spawn(file: string, args: readonly string[], runOptions: RunOptions = {}): Child {
     const { input = '', env, hasOwnGroup = false } = runOptions;
-    // The developer's own RAFTMQ_* variables could direct the checks at a real cluster.
-    const inherited = Object.entries(process.env).filter(([name]) => !/^RAFTMQ_/i.test(name));
+    // The developer's own variables could direct the checks at a real cluster.
+    const inherited = Object.entries(process.env).filter(
+      ([name]) => !/^(RAFTMQ_|DATA_DIR$)/i.test(name),
+    );
     const PATH = `${dirname(this.node)}${delimiter}${process.env['PATH']}`;
     const options = { cwd: this.path, env: { ...Object.fromEntries(inherited), PATH, ...env } };
     const child = new Child(

@@ -12,16 +12,17 @@ export const PROCESS_TOOLS = ['pm2@7', 'next@16', 'react@19', 'react-dom@19', 'v
 
 export type Service = {
   readonly url: string;
-  readonly env: { readonly PORT: string; readonly NO_COLOR: string };
+  readonly env: { readonly PORT: string; readonly NO_COLOR: string; readonly DATA_DIR: string };
 };
 
 /** Saves the programs as they are printed, deletes the data of earlier checks, and picks a port. */
 export async function prepareRecipes(project: Project): Promise<Service> {
   await project.stopAll();
-  rmSync(join(project.path, '.raftmq'), { recursive: true, force: true, maxRetries: 5 });
+  const DATA_DIR = join(project.path, '.raftmq');
+  rmSync(DATA_DIR, { recursive: true, force: true, maxRetries: 5 });
   for (const block of readBlocks('docs/processes.md')) save(block, project.path);
   const [port] = await freePorts(1);
-  return { url: `http://127.0.0.1:${port}`, env: { PORT: `${port}`, NO_COLOR: '1' } };
+  return { url: `http://127.0.0.1:${port}`, env: { PORT: `${port}`, NO_COLOR: '1', DATA_DIR } };
 }
 
 /** Waits until the server accepts connections. Its first reply must be a success. */

@@ -1,0 +1,42 @@
+import { hasCode } from './error-policy.ts';
+
+type Send = (timeoutMs: number) => Promise<unknown>;
+
+/** The oldest are forgotten beyond this number, which is a cluster's default limit on leases. */
+const UNCONFIRMED_MAX = 10_000;
+
+/**
+ * The revocations of leases that the cluster has not confirmed. A lease holds locks or jobs until it
+ * is revoked or expires, and closing a lock, a worker or the client waits only briefly for that.
+ */
+export class Revocations {
+  /** Runs when the closing client has released what it can, and still has its connections. */
+  beforeDisconnect: (() => Promise<void>) | null = null;
+  readonly #unconfirmed = new Map<unknown, Send>();
+
+  get size(): number {
+    return this.#unconfirmed.size;
+  }
+
+  /** @param resend sends the same revocation again, and passes it to this method. */
+  track(lease: unknown, request: Promise<unknown>, resend: Send): void {
+    const unconfirmed = this.#unconfirmed.set(lease, resend);
+    if (unconfirmed.size > UNCONFIRMED_MAX) unconfirmed.delete(unconfirmed.keys().next().value);
+    request.then(
+      () => unconfirmed.delete(lease),
+      (reason: unknown) => hasCode(reason, 'LEASE_EXPIRED') && unconfirmed.delete(lease),
+    );
+  }
+
+  /** Forgets the unconfirmed revocations, and returns their number. */
+  abandon(): number {
+    const { size } = this;
+    this.#unconfirmed.clear();
+    return size;
+  }
+
+  /** Sends each unconfirmed revocation once more. It never rejects. */
+  async resend(timeoutMs: number): Promise<void> {
+    await Promise.allSettled([...this.#unconfirmed.values()].map((send) => send(timeoutMs)));
+  }
+}

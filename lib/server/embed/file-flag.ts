@@ -1,0 +1,49 @@
+import { closeSync } from 'node:fs';
+import { tryLock } from '../../storage/data-dir/lock.ts';
+import { openForOwner } from '../../storage/data-dir/owner.ts';
+
+/**
+ * A flag that one caller of a shared node at a time can hold. It is a file lock, so it ends with
+ * its process. The data is safe without it, so a file that cannot be opened counts as free.
+ */
+export class FileFlag {
+  readonly #root: string;
+  readonly #name: string;
+  #fd: number | null = null;
+
+  constructor(root: string, name: string) {
+    this.#root = root;
+    this.#name = name;
+  }
+
+  get isHeld(): boolean {
+    return this.#fd !== null;
+  }
+
+  /** Returns false if another caller holds the flag. */
+  tryHold(): boolean {
+    if (this.#fd !== null) return true;
+    let isFree = true;
+    try {
+      this.#fd = openForOwner(this.#root, this.#name);
+      isFree = tryLock(this.#fd, true);
+      if (isFree) return true;
+    } catch {
+      // The disk is full, or the directory is gone, which the node reports.
+    }
+    this.release();
+    return isFree;
+  }
+
+  isHeldByOther(): boolean {
+    if (this.#fd !== null) return false;
+    const isFree = this.tryHold();
+    this.release();
+    return !isFree;
+  }
+
+  release(): void {
+    if (this.#fd !== null) closeSync(this.#fd);
+    this.#fd = null;
+  }
+}

@@ -1,0 +1,88 @@
+/** Reads and writes the options with which the node of a directory last started. */
+import { closeSync, fstatSync, fsync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { isDeepStrictEqual, promisify } from 'node:util';
+import { ENDPOINTS_FILE, OPTIONS_FILE } from '../../storage/data-dir/file-names.ts';
+import { type EndpointsRecord, readInode, readObject } from '../../storage/data-dir/nodes.ts';
+import { openForOwner } from '../../storage/data-dir/owner.ts';
+import { syncDirectory } from '../../storage/fs/node-disk.ts';
+import type { Logger } from '../../util/logger.ts';
+import { nodeCredentials } from '../startup/node-credentials.ts';
+import type { EmbeddedOptions, NodeOptions } from './options.ts';
+
+type OptionsRecord = { readonly format: 1; readonly inode: string; readonly options: NodeOptions };
+
+/** A copy of a directory must not take the addresses of the original, so its records do not count. */
+function readRecord<T extends { inode: string }>(path: string, name: string): Partial<T> | null {
+  const record = readObject<T>(join(path, name));
+  return record !== null && record.inode === readInode(path) ? record : null;
+}
+
+/** Writes in place, which needs no free space and keeps the lock on the file. Returns it open. */
+function writeRecord(path: string, name: string, record: object): number {
+  const fd = openForOwner(path, name);
+  try {
+    writeFileSync(fd, `${JSON.stringify(record).padEnd(fstatSync(fd).size - 1)}\n`);
+    return fd;
+  } catch (error) {
+    closeSync(fd);
+    throw error;
+  }
+}
+
+export function readOptions(path: string): NodeOptions | null {
+  return readRecord<OptionsRecord>(path, OPTIONS_FILE)?.options ?? null;
+}
+
+/** Returns false after an error, which it only logs, because a node must start on a full disk. */
+export async function recordOptions(
+  path: string,
+  options: NodeOptions,
+  logger: Logger,
+): Promise<boolean> {
+  try {
+    if (isDeepStrictEqual(readOptions(path) ?? {}, options)) return true;
+    const record: OptionsRecord = { format: 1, inode: readInode(path), options };
+    const fd = writeRecord(path, OPTIONS_FILE, record);
+    await promisify(fsync)(fd).finally(() => closeSync(fd));
+    await syncDirectory(path);
+    return true;
+  } catch (error) {
+    logger.warn('shared.options', { why: 'unwritten', path, reason: (error as Error).message });
+    return false;
+  }
+}
+
+/** Returns the options that `endpoints` reveals. Release 0.6 and `raftmq node` record no others. */
+export function readPublishedOptions(path: string): NodeOptions | null {
+  const record = readRecord<EndpointsRecord>(path, ENDPOINTS_FILE);
+  if (record === null) return null;
+  const { http, credentials } = record;
+  return {
+    ...(http && { http }),
+    ...(credentials?.keys && { 'access.keys': dirname(credentials.keys) }),
+    // The file does not distinguish `listen` from `dial`. Both reach all peers, and this is stricter.
+    ...(credentials?.plain && { 'access.plain': 'dial' }),
+  };
+}
+
+/**
+ * Tells clients the key of a node that is about to start. They read `endpoints` as soon as the
+ * directory is locked, and would otherwise first connect as the previous node required.
+ *
+ * @returns a function that restores the file, so that nothing is inherited from a failed start.
+ */
+export function announceCredentials(path: string, { config }: EmbeddedOptions): () => void {
+  const previous = readRecord<EndpointsRecord>(path, ENDPOINTS_FILE);
+  const credentials = nodeCredentials(config.access);
+  if (previous === null) return () => {};
+  const write = (record: object): void => {
+    try {
+      closeSync(writeRecord(path, ENDPOINTS_FILE, record));
+    } catch {
+      // The node writes the same file, and reports the error.
+    }
+  };
+  if (!isDeepStrictEqual(previous.credentials, credentials)) write({ ...previous, credentials });
+  return () => write(previous);
+}

@@ -1,0 +1,220 @@
+/** Checks that a shared node is the same, whichever caller runs it. */
+import { execFileSync, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import * as fs from 'node:fs';
+import { type AddressInfo, createServer } from 'node:net';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
+import type { ExecutionContext } from 'ava';
+import { connect } from '../../../lib/client/client.ts';
+import { FileFlag } from '../../../lib/server/embed/file-flag.ts';
+import { findRunningNodes } from '../../../lib/storage/data-dir/nodes.ts';
+import { type EmbeddedNode, startNode } from '../../../streams/index.ts';
+import { startProcess } from '../../integration/cli/process.ts';
+import { freeAddress, PATIENT, planCluster } from '../../integration/machine/embedding.ts';
+import { testIf } from '../../support/prerequisite.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
+import { eventually } from '../../support/wait.ts';
+import { readBlocks } from '../package/manual-checks.ts';
+import { listChildren, runApplication } from './application.ts';
+
+const test = testIf(process.platform === 'linux', 'Linux', { isSerial: true });
+const MAIN = fileURLToPath(new URL('../../../lib/cli/main.js', import.meta.url));
+const LIBRARY = new URL('../../../streams/index.js', import.meta.url).href;
+const NOBODY = { uid: 65_534, gid: 65_534 };
+const canSwitchUser =
+  process.getuid?.() === 0 && spawnSync(process.execPath, [MAIN, '--version'], NOBODY).status === 0;
+const SMALL_VALUES = { 'client.valueBytes': 2048 };
+
+async function planService(t: ExecutionContext) {
+  const plan = await planCluster(t);
+  const { data, logger } = plan.common;
+  const start = async (options: object = {}): Promise<EmbeddedNode> => {
+    const node = await startNode({ data, logger, shared: true, ...options });
+    t.teardown(() => node.stop());
+    await node.ready;
+    return node;
+  };
+  /** Returns how the node behaves, once `client` has reached it. */
+  const observe = async ({ client }: EmbeddedNode) => {
+    await client.put('small', 1, PATIENT);
+    const toCode = ({ code }: { code: string }): string => code;
+    const large = await client.put('large', Buffer.alloc(4096), PATIENT).then(() => 'ok', toCode);
+    const [running] = findRunningNodes(data);
+    await using keyless = connect({ endpoints: [String(running?.client)], ...PATIENT });
+    const stranger = await keyless.get('small').then(() => 'ok', toCode);
+    return { large, stranger, http: running?.http };
+  };
+  const countStarts = (): number =>
+    plan.events.filter(({ event }) => event === 'node.start').length;
+  return { ...plan, data, start, observe, countStarts };
+}
+
+function createKeys(t: ExecutionContext): { 'access.keys': string } {
+  const cwd = temporaryDirectory(t);
+  execFileSync(process.execPath, [MAIN, 'keys', 'new'], { cwd });
+  return { 'access.keys': join(cwd, 'keys') };
+}
+
+test('a script inherits keys, ports and limits, at a takeover and while the service is down', async (t) => {
+  const { start, observe, members, countStarts } = await planService(t);
+  const http = `http://${await freeAddress()}`;
+  const settings = { cluster: 'mailer', client: { valueBytes: 2048 }, ...createKeys(t) };
+  const expected = { large: 'TOO_LARGE', stranger: 'UNAUTHORIZED', http };
+  const service = await start({ members, http, settings });
+  const script = await start();
+  await service.stop();
+  t.deepEqual(await observe(script), expected);
+  await script.stop();
+  const alone = await start();
+  t.deepEqual(await observe(alone), expected);
+  await (await start({ members, http, settings })).stop();
+  t.is(countStarts(), 3);
+  await alone.stop();
+  // A restart of the whole service removes what it omits, except the keys.
+  t.deepEqual(await observe(await start({ members })), { ...expected, large: 'ok', http: null });
+});
+
+test('new options apply before the start resolves, and an older caller keeps them', async (t) => {
+  const { start, observe, events, find, countStarts } = await planService(t);
+  const old = await start({ settings: { 'client.valueBytes': 8192 } });
+  const lock = await old.client.lock('report', { ttlMs: 120_000 });
+  const http = `http://${await freeAddress()}`;
+  const options = { http, settings: { ...SMALL_VALUES, ...createKeys(t) } };
+  const deployed = await Promise.all([start(options), start(options)]);
+  const expected = { large: 'TOO_LARGE', stranger: 'UNAUTHORIZED', http };
+  t.deepEqual(await observe(old), expected);
+  t.is(countStarts(), 2);
+  await Promise.all(deployed.map((node) => node.stop()));
+  t.deepEqual(await observe(old), expected);
+  t.false(lock.signal.aborted, String(lock.signal.reason));
+  events.length = 0;
+  const open = await start({ http: '', settings: { 'access.keys': '' } });
+  t.deepEqual(await observe(open), { large: 'TOO_LARGE', stranger: 'ok', http: null });
+  t.like(find('shared.options'), { why: 'inherited', names: ['client.valueBytes'] });
+});
+
+test('options that do not work fail only the start that gave them', async (t) => {
+  const { start, observe } = await planService(t);
+  const service = await start({ shared: false, settings: SMALL_VALUES });
+  const other = createServer().listen(0, '127.0.0.1');
+  t.teardown(() => void other.close());
+  await once(other, 'listening');
+  const taken = `127.0.0.1:${(other.address() as AddressInfo).port}`;
+  await t.throwsAsync(start({ http: taken }), { message: /cannot listen on http/ });
+  await t.throwsAsync(start({ members: { 1: taken } }), { message: /cannot listen on tcp/ });
+  const script = await start();
+  await service.client.queue('emails').publish('hello', PATIENT);
+  await service.stop();
+  await observe(script);
+  // Only the node itself can find this mistake.
+  const settings = { clusterVersion: 1, ...createKeys(t) };
+  await t.throwsAsync(start({ settings }), { message: /version/ });
+  t.deepEqual(await observe(script), { large: 'TOO_LARGE', stranger: 'ok', http: null });
+});
+
+test('a holder that records no options passes on its keys and port, and delays a change', async (t) => {
+  const { data, start, observe } = await planService(t);
+  const http = `http://${await freeAddress()}`;
+  const old = await start({ shared: false, http, settings: createKeys(t) });
+  fs.rmSync(join(data, '1/options'));
+  const deployed = await start({ settings: SMALL_VALUES });
+  t.like(await observe(deployed), { large: 'ok' });
+  await old.stop();
+  t.deepEqual(await observe(deployed), { large: 'TOO_LARGE', stranger: 'UNAUTHORIZED', http });
+});
+
+test("a restart that turns on keys rejects no connection of the node's own client", async (t) => {
+  const { data, start, events } = await planService(t);
+  await (await start()).stop();
+  const starting = start({ settings: createKeys(t) });
+  t.truthy((await eventually(() => findRunningNodes(data)[0] ?? false)).credentials.keys);
+  await starting;
+  t.notRegex(JSON.stringify(events), /no-key/);
+});
+
+test('a takeover keeps its directory after a chdir, a changed link and a deleted release', async (t) => {
+  const top = temporaryDirectory(t);
+  for (const name of ['a', 'b']) fs.mkdirSync(join(top, name));
+  fs.symlinkSync('a', join(top, 'current'));
+  execFileSync(process.execPath, [MAIN, 'keys', 'new'], { cwd: top });
+  const application = runApplication(
+    t,
+    async ({ startNode }, top) => {
+      const { rmdirSync, symlinkSync, unlinkSync } = await import('node:fs');
+      process.chdir(top);
+      const options = { data: 'current/data', shared: true, settings: { 'access.keys': 'keys' } };
+      const [first, second] = [await startNode(options), await startNode(options)];
+      await first.client.put('orders', 'kept', { timeoutMs: 60_000 });
+      unlinkSync('current');
+      symlinkSync('b', 'current');
+      process.chdir('b');
+      rmdirSync(`${top}/b`);
+      await first.stop();
+      console.log((await second.client.get('orders', { timeoutMs: 60_000 })).value);
+      await second.stop();
+    },
+    top,
+  );
+  const { code, stdout, stderr } = await application.finish();
+  t.deepEqual([code, stdout], [0, 'kept\n'], stderr);
+});
+
+testIf(canSwitchUser, 'root, and a checkout that every user can read', { isSerial: true })(
+  "root runs another user's node as that user",
+  async (t) => {
+    const { data, start } = await planService(t);
+    await (await start({ shared: false })).stop();
+    fs.rmSync(join(data, '1/lock'));
+    execFileSync('chown', ['-R', `${NOBODY.uid}:${NOBODY.gid}`, data]);
+    const script = await start({ settings: SMALL_VALUES });
+    await script.client.put('a', 1, PATIENT);
+    await script.client.snapshot(PATIENT);
+    await script.stop();
+    t.is(String(execFileSync('find', [data, '!', '-user', `${NOBODY.uid}`])), '');
+  },
+);
+
+test('stop frees locks and jobs although the takeover is slow', async (t) => {
+  const { data, start, find } = await planService(t);
+  const [holder, other] = [await start(), await start()];
+  await other.client.lock('scheduler', { ttlMs: 600_000 });
+  const emails = other.client.queue('emails');
+  await emails.publish('hello', PATIENT);
+  await new Promise((onStarted) => emails.work(() => new Promise(onStarted), { ttlMs: 600_000 }));
+  const claim = new FileFlag(join(data, '1'), 'handover');
+  await eventually(() => claim.tryHold());
+  await holder.stop();
+  // The delay outlasts the waits of the client's own `close`.
+  await Promise.all([other.stop(), sleep(2500).then(() => claim.release())]);
+  t.is(find('stop.unreleased'), undefined);
+  const { client } = await start();
+  t.not(await client.tryLock('scheduler'), null);
+  t.like(await client.queue('emails').info(), { running: 0 });
+});
+
+test('stop warns once about a lock that it cannot free without a majority', async (t) => {
+  const { options, events } = await planCluster(t, 2);
+  const [one, two] = await Promise.all([startNode(options(1)), startNode(options(2))]);
+  await one.client.lock('scheduler', { ttlMs: 600_000 });
+  await two.stop();
+  await Promise.all([one.stop(), one.stop()]);
+  const warnings = events.filter(({ event }) => event === 'stop.unreleased');
+  t.deepEqual(warnings, [{ event: 'stop.unreleased', leases: 1 }]);
+});
+
+for (const inside of ['.next', 'node_modules']) {
+  test(`the manual's jobs.mjs warns inside ${inside}, and exits when its node is killed`, async (t) => {
+    const recipe = readBlocks('docs/processes.md').find(({ code }) => code.includes('NEXT_PHASE'));
+    const code = `
+      process.env.DATA_DIR = ${JSON.stringify(join(temporaryDirectory(t), inside, 'data'))};
+      ${recipe?.code.replace('raftmq/node', LIBRARY)}
+      setInterval(() => console.log('serving'), 50);`;
+    const server = startProcess(t, process.execPath, ['--input-type=module', '-e', code], true);
+    await server.waitForStderr(new RegExp(`is inside ${inside}, .* absolute path`));
+    await server.waitForStdout('serving');
+    for (const pid of listChildren(server.child.pid)) process.kill(pid, 'SIGKILL');
+    t.like(await server.finish(), { code: 1 });
+  });
+}

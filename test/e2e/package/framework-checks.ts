@@ -1,12 +1,13 @@
 /** Runs the module of docs/processes.md under frameworks that load it more than once. */
-import { deepEqual, doesNotMatch, equal } from 'node:assert/strict';
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { deepEqual, doesNotMatch, equal, ok, rejects } from 'node:assert/strict';
+import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { eventually } from '../../support/wait.ts';
+import { listChildren } from './process-checks.ts';
 import type { Child, Project } from './project.ts';
 import { findHolder, prepareRecipes, type Service, waitForServer } from './recipes.ts';
 import { checkNoNodeIsLeft } from './tool-checks.ts';
-import { checkJobsRanOnce, findRuns, Traffic } from './traffic.ts';
+import { checkJobsRanOnce, findRuns, post, Traffic } from './traffic.ts';
 
 const ROUTES = ['invite', 'remind'];
 /** A development server is too slow for the usual pace. */
@@ -82,6 +83,45 @@ export async function checkNextBuild(project: Project): Promise<void> {
   await checkJobsRanOnce(addresses, () => findRuns(previous.output + server.output));
   await server.stop();
   await checkNoNodeIsLeft(project);
+}
+
+/** Runs the standalone output in place, and after a second build from a copy outside the project. */
+export async function checkNextStandalone(project: Project): Promise<void> {
+  const application = await prepareApplication(project);
+  const url = application.urls[0] as string;
+  const config = join(project.path, 'next.config.mjs');
+  writeFileSync(config, readFileSync(config, 'utf8').replace('{', "{ output: 'standalone',"));
+  const [output, release] = [join(project.path, '.next/standalone'), `${project.path}-release`];
+  const serve = (directory: string, DATA_DIR = application.env.DATA_DIR): Child =>
+    project.spawn(project.node, [join(directory, 'server.js')], {
+      env: { ...application.env, DATA_DIR, HOSTNAME: '127.0.0.1', NEXT_TELEMETRY_DISABLED: '1' },
+    });
+  await runNext(project, application, 'build').succeeded();
+
+  const withoutData = serve(output, '');
+  const isRefused = (): Promise<boolean> =>
+    post(url).then(() => /set DATA_DIR/.test(withoutData.output));
+  await eventually(isRefused, 'the server started without DATA_DIR');
+  await rejects(withoutData.succeeded(), /exited with 1\n/);
+
+  const first = serve(output);
+  await waitForServer(url);
+  await project.raftmq('put kept yes --data .raftmq', /ok/);
+  const [nodePid] = listChildren(first.pid);
+  ok(nodePid, 'the server runs no node');
+  process.kill(nodePid, 'SIGKILL');
+  await rejects(first.succeeded(), /exited with 1\n/);
+
+  await project.spawn(project.node, ['seed.mjs', 'waiting']).succeeded();
+  await runNext(project, application, 'build').succeeded();
+  cpSync(output, release, { recursive: true, verbatimSymlinks: true });
+  const second = serve(release);
+  await waitForServer(url);
+  await project.raftmq('get kept --data .raftmq', /yes/);
+  await checkJobsRanOnce(['waiting'], () => findRuns(second.output));
+  await second.stop();
+  await checkNoNodeIsLeft(project);
+  rmSync(release, { recursive: true });
 }
 
 /** Edits the handler twice. Once the new one has run a job, no older one may run a later job. */

@@ -172,6 +172,9 @@ async function checkSharedNodes(project: Project, tarball: string): Promise<void
     processes.checkCtrlC(project),
   );
   await check('next build and next start share a node', () => frameworks.checkNextBuild(project));
+  await check('a standalone Next.js server keeps its data, and exits with its node', () =>
+    frameworks.checkNextStandalone(project),
+  );
   await check('only the new handler runs jobs after an edit under Vite', () =>
     frameworks.checkViteReloads(project),
   );

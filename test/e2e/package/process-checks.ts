@@ -43,7 +43,7 @@ export async function checkPm2(project: Project): Promise<void> {
   doesNotMatch(readFileSync(join(home, 'pm2.log'), 'utf8'), /SIGKILL|exited with code \[[^0]/);
 }
 
-function listChildren(parent: number): readonly number[] {
+export function listChildren(parent: number): readonly number[] {
   const table = String(execFileSync('ps', ['-A', '-o', 'pid=,ppid=']));
   const rows = table.split('\n').map((row) => row.trim().split(/ +/).map(Number));
   return rows.filter(([, ppid]) => ppid === parent).map(([pid]) => pid as number);

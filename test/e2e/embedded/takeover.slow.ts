@@ -9,6 +9,7 @@ import { fileURLToPath } from 'node:url';
 import type { ExecutionContext } from 'ava';
 import { connect } from '../../../lib/client/client.ts';
 import { FileFlag } from '../../../lib/server/embed/file-flag.ts';
+import { recordOptions } from '../../../lib/server/embed/options-file.ts';
 import { findRunningNodes } from '../../../lib/storage/data-dir/nodes.ts';
 import { type EmbeddedNode, startNode } from '../../../streams/index.ts';
 import { startProcess } from '../../integration/cli/process.ts';
@@ -95,6 +96,15 @@ test('new options apply before the start resolves, and an older caller keeps the
   t.like(find('shared.options'), { why: 'inherited', names: ['client.valueBytes'] });
 });
 
+test('a caller restores an option that a start between two holders has dropped', async (t) => {
+  const { data, common, start, observe, countStarts } = await planService(t);
+  await start({ settings: SMALL_VALUES });
+  const waiting = await start({ settings: SMALL_VALUES });
+  await recordOptions(join(data, '1'), {}, common.logger);
+  await eventually(() => countStarts() === 2);
+  t.like(await observe(waiting), { large: 'TOO_LARGE' });
+});
+
 test('options that do not work fail only the start that gave them', async (t) => {
   const { start, observe } = await planService(t);
   const service = await start({ shared: false, settings: SMALL_VALUES });
@@ -105,6 +115,7 @@ test('options that do not work fail only the start that gave them', async (t) =>
   await t.throwsAsync(start({ http: taken }), { message: /cannot listen on http/ });
   await t.throwsAsync(start({ members: { 1: taken } }), { message: /cannot listen on tcp/ });
   const script = await start();
+  // A publish waits until the cluster has left version 1.
   await service.client.queue('emails').publish('hello', PATIENT);
   await service.stop();
   await observe(script);

@@ -96,15 +96,19 @@ test.serial(
     const node = await openNode(t);
     const healthy = await node.connectClient();
     const stalled: (typeof healthy)[] = [];
-    for (let i = 0; i < 24; i++) stalled.push(await node.connectClient());
-    // ZeroMQ accepts this many messages, so none of them waits in the node's own queue.
-    for (const { route } of stalled) {
-      node.reply(route, 15);
-      await setImmediate();
-    }
-    const areAllSlow = () => stalled.every(({ route }) => node.isSlow(route));
-    await measureUntil(areAllSlow);
-    t.true(areAllSlow());
+    const stall = async (): Promise<void> => {
+      const client = await node.connectClient();
+      stalled.push(client);
+      // ZeroMQ accepts this many messages, so none of them waits in the node's own queue.
+      node.reply(client.route, 15);
+    };
+    const countSlow = () => stalled.filter(({ route }) => node.isSlow(route)).length;
+    for (let i = 0; i < 8; i++) await stall();
+    t.is(countSlow(), 0);
+    // The kernel takes some replies of each client, which stop counting at the next collection.
+    while (countSlow() === 0 && stalled.length < 24) await stall().then(measure);
+    t.is(countSlow(), stalled.length);
+    t.deepEqual(node.counted(), [`reject-requests ${stalled.length}`]);
     t.false(node.isSlow(healthy.route));
     // ZeroMQ frees the queue of a closed connection only while the node is receiving.
     node.requests.next().catch(() => {});

@@ -50,7 +50,9 @@ const CLI_VARIABLES: readonly string[] = [
   'RAFTMQ_QUEUE',
   'RAFTMQ_JOB_ID',
   'RAFTMQ_JOB_ATTEMPT',
+  'RAFTMQ_JOB_DELIVERY',
   'RAFTMQ_JOB_KEY',
+  'RAFTMQ_JOB_TICK_AT',
 ];
 
 /** Matches the `NAME=value` pairs that Kubernetes and Docker inject for a service named raftmq. */

@@ -41,7 +41,7 @@ def run_jobs(client, queue, handler, stop, lease):
         # A repeated take has the same serial, so it returns the same claim instead of a second one.
         take = {"queue": queue, "lease": lease, "serial": serial, "wait": WAIT_MS}
         if client.cluster_version >= WORKER_NAME_VERSION:
-            # The cluster shows this name with the running job, and gives each name one suspect at a time.
+            # The cluster shows this name with the running job, and gives each name one isolated job at a time.
             take["worker"] = f"{socket.gethostname()}:{os.getpid()}"
         reply = insist(client, stop, "queue.take", **take)
         if reply["claim"] is None:

@@ -37,11 +37,12 @@ function renderJob(job: JobRow, { maxAttempts, showsState }: JobTable): Template
   return html`<tr>
     <th scope="row">${id}${showsState ? html`<p class="state">${state}</p>` : nothing}</th>
     <td data-label="Priority">${priority}</td>
-    <td data-label="Attempts">${attempts} of ${job.maxAttempts ?? maxAttempts}${renderCrashes(job)}</td>
+    <td data-label="Attempts">${attempts} of ${job.maxAttempts ?? maxAttempts}${renderCrashes(job)}${renderShutdowns(job)}</td>
     <td class="times">${renderTimes(job)}</td>
     <td>
       ${key === undefined ? nothing : html`<p class="muted">Key <code>${unambiguous(key)}</code>${renderRepeat(job)}</p>`}
       <pre>${printable(value)}</pre>
+      ${renderReplacement(job)}
       ${reason ? html`<pre class="reason" tabindex="0">${reason.split('\n').map(printable).join('\n')}</pre>` : nothing}
     </td>
   </tr>`;
@@ -54,14 +55,26 @@ function renderCrashes({ state, crashes }: JobRow): TemplateResult | typeof noth
   return html`<p class="crashes">${text}</p>`;
 }
 
+function renderShutdowns({ shutdowns }: JobRow): TemplateResult | typeof nothing {
+  return shutdowns ? html`<p class="crashes">${formatCount(shutdowns, 'shutdown')}</p>` : nothing;
+}
+
+function renderReplacement({ replacement }: JobRow): TemplateResult | typeof nothing {
+  if (replacement === undefined) return nothing;
+  return html`<p class="muted">Replaced after this run${renderRepeat(replacement)}</p>
+    <pre>${printable(replacement.value)}</pre>`;
+}
+
 function renderTimes({
+  tickAt,
   readyAt,
   startedAt,
   worker,
   failedAt,
   publishedAt,
 }: JobRow): TemplateResult {
-  return html`${renderTime('Due', readyAt)}${renderTime('Started', startedAt)}
+  return html`${tickAt === readyAt ? nothing : renderTime('Tick', tickAt)}
+    ${renderTime('Due', readyAt)}${renderTime('Started', startedAt)}
     ${worker === undefined ? nothing : html`<p class="worker">Worker <code>${unambiguous(worker)}</code></p>`}
     ${renderTime('Failed', failedAt)}${renderTime('Published', publishedAt)}`;
 }
@@ -81,7 +94,7 @@ function formatDistance(ms: number): string {
   return ms > 0 ? `in ${duration}` : `${duration} ago`;
 }
 
-function renderRepeat({ repeat: rule }: JobRow): TemplateResult | typeof nothing {
+function renderRepeat({ repeat: rule }: Pick<JobRow, 'repeat'>): TemplateResult | typeof nothing {
   if (rule === undefined) return nothing;
   if ('cron' in rule) {
     return html`, repeats at <code>${printable(rule.cron)}</code> in ${printable(rule.timeZone ?? 'UTC')}`;

@@ -9,6 +9,7 @@ import { linkToJob, linkToQueue, type QueuePage } from './queue-page.ts';
 type Listing = Extract<JobListing, { info: unknown }>;
 
 const STATES = ['ready', 'running', 'delayed', 'dead'] as const;
+const TABS = [...STATES, 'repeating'] as const;
 
 /** Names, values and reasons are untrusted input, and must only be rendered as text. */
 export function renderQueuePage(page: QueuePage, target: CommandTarget): TemplateResult {
@@ -48,14 +49,20 @@ function renderFigures(page: QueuePage, { info }: Listing): TemplateResult {
 function renderJobs(query: JobQuery, listing: Listing): TemplateResult {
   const { queue, state, after, job } = query;
   const { info, jobs, next, jobsProblem } = listing;
-  const tabs = STATES.map((name) => {
+  const tabs = TABS.map((name) => {
+    const count = info[name];
+    if (count === undefined) return nothing;
     const current = name === state && job === null ? 'page' : 'false';
     return html`<a href=${linkToQueue(queue, name)} aria-current=${current}
-      >${capitalize(name)} <b>${formatInteger(info[name])}</b></a>`;
+      >${capitalize(name)} <b>${formatInteger(count)}</b></a>`;
   });
   const content =
     jobs.length > 0
-      ? renderJobTable({ jobs, maxAttempts: info.maxAttempts, showsState: job !== null })
+      ? renderJobTable({
+          jobs,
+          maxAttempts: info.maxAttempts,
+          showsState: job !== null || state === 'repeating',
+        })
       : html`<p class="muted empty">${printable(jobsProblem ?? describeEmptyList(query))}</p>`;
   return html`<section aria-label="Jobs">
     <div class="head">
@@ -99,12 +106,23 @@ function renderRetention({ info: { keepDead } }: Listing): TemplateResult | type
   return html`<p class="legend">This queue keeps ${letters}${time}.</p>`;
 }
 
+/** Dead letters do not repeat, and an older cluster cannot keep the jobs that do. */
+function describePurge(
+  state: string,
+  { repeating }: Listing['info'],
+): readonly [description: string, options: string] {
+  const [description, options] = [`Remove all ${state} jobs`, `--purge --state ${state}`];
+  if (state === 'dead') return [description, options];
+  if (repeating === undefined) return [`${description}, including repeating ones`, options];
+  return [`${description} that do not repeat`, `${options} --keep-repeating`];
+}
+
 function renderCommands(
   { queue, state, job }: JobQuery,
   { info, jobs }: Listing,
   target: CommandTarget,
 ): TemplateResult {
-  const shownState = STATES.find((name) => name === state) ?? 'ready';
+  const shownState = STATES.find((name) => name === state);
   const actions: readonly (readonly [description: string, options: string])[] = [
     info.paused ? ['Deliver jobs again', '--resume'] : ['Stop delivering jobs', '--pause'],
     // A real ID would change under the cursor, and could make a user remove the wrong job.
@@ -115,11 +133,12 @@ function renderCommands(
         ] as const)
       : []),
     ...(info.dead > 0
-      ? ([[`Retry ${formatCount(info.dead, 'dead letter')}`, '--retry-dead']] as const)
+      ? ([
+          ['Retry one dead letter', '--retry ID'],
+          [`Retry ${formatCount(info.dead, 'dead letter')}`, '--retry-dead'],
+        ] as const)
       : []),
-    ...(job === null
-      ? ([[`Remove all ${shownState} jobs`, `--purge --state ${shownState}`]] as const)
-      : []),
+    ...(job === null && shownState ? [describePurge(shownState, info)] : []),
     ['Change the settings', `--max-attempts ${info.maxAttempts} --backoff ${info.backoff}`],
   ];
   return html`<section aria-labelledby="commands-title">

@@ -92,10 +92,14 @@ function applyClock(database: KvDatabase, payload: Uint8Array): void {
 function applyConfiguration(database: KvDatabase, entry: Entry): void {
   const configuration = decodeConfiguration(payloadOf(entry));
   if (typeof configuration === 'string') return;
-  const previousId = database.clusterId;
+  const { clusterId: previousId, appliedVersion } = database;
   applyClusterId(database, configuration);
   applyClusterVersion(database, configuration);
-  onConfiguration(database, previousId !== 0 && previousId !== database.clusterId);
+  onConfiguration(
+    database,
+    { appliedVersion },
+    previousId !== 0 && previousId !== database.clusterId,
+  );
 }
 
 function applyCommand(database: KvDatabase, entry: Entry): Reply | ErrorReply {

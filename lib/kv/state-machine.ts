@@ -37,6 +37,7 @@ import { isTimed, type KvDatabase, nextExpiry, readsClock } from './expiry.ts';
 import { checkCron } from './queues/check-cron.ts';
 import { createQueueHooks } from './queues/hooks.ts';
 import { findUpgradeError } from './queues/location-upgrade.ts';
+import { findUnlistedError } from './queues/repeating-upgrade.ts';
 import { isEnabled, QueueStore } from './queues/store.ts';
 import { executeRead } from './reads.ts';
 import { RunningCount } from './running-count.ts';
@@ -212,6 +213,7 @@ export class KvStateMachine implements NodeStateMachine {
       checkStoredNumbers(request, command) ??
       this.#checkCapacity(command) ??
       findUpgradeError(this.#database.queues, command.op) ??
+      findUnlistedError(this.#database.queues, command) ??
       checkCron(command)
     );
   }
@@ -225,9 +227,9 @@ export class KvStateMachine implements NodeStateMachine {
       last = entry;
     }
     let results: readonly Applied[] = [];
-    const { activity, crashes } = this.#database.queues;
+    const { activity, interruptions } = this.#database.queues;
     if (activity.size > 0) activity.clear();
-    if (crashes.length > 0) crashes.length = 0;
+    if (interruptions.length > 0) interruptions.length = 0;
     this.context.tables.transaction(() => {
       results = applyEntries(this.#database, entries, budget);
       const count = results.reduce((sum, result) => sum + (result.count ?? 1), 0);

@@ -167,7 +167,7 @@ export type QueueRow = {
   readonly crashed?: number | undefined;
 } & Readonly<Record<'ready' | 'running' | 'delayed' | 'dead' | 'bytes' | 'age', number>>;
 
-/** Asks for a page of the jobs in one state. `after` is the `next` of the previous page. */
+/** Asks for a page of the jobs in one state, or of the `repeating` ones. `after` is the `next` of the previous page. */
 export type JobQuery = {
   readonly queue: string;
   readonly state: string;
@@ -195,6 +195,10 @@ export type JobRow = {
   readonly startedAt?: number;
   readonly worker?: string;
   readonly failedAt?: number;
+  readonly deliveries?: number;
+  readonly shutdowns?: number;
+  readonly tickAt?: number;
+  readonly replacement?: Pick<JobRow, 'value' | 'repeat'>;
 };
 
 export type JobListing =
@@ -203,7 +207,11 @@ export type JobListing =
       readonly info: QueueRow &
         Readonly<
           Record<'published' | 'acknowledged' | 'maxAttempts' | 'maxBytes' | 'backoff', number>
-        > & { readonly keepDead?: { readonly count?: number; readonly age?: number } };
+        > & {
+          readonly keepDead?: { readonly count?: number; readonly age?: number };
+          /** Clusters below version 8 omit this count. */
+          readonly repeating?: number;
+        };
       readonly jobs: readonly JobRow[];
       readonly next: string | null;
       /** Why the jobs are missing, as before the cluster has been upgraded. */

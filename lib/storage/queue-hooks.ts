@@ -8,8 +8,8 @@ export interface QueueHooks {
    * leases whose outlook it changed.
    */
   readonly activity: ReadonlyMap<string, ReadonlySet<number>>;
-  /** The jobs that the last call of `apply` made suspects or dead letters because of a crash. */
-  readonly crashes: readonly CrashReport[];
+  /** The jobs that the last call of `apply` delayed after an interruption, or ended after a crash. */
+  readonly interruptions: readonly InterruptionReport[];
   /** The number of queues. */
   readonly count: number;
   /** Whether there are queues, and they record the wall clock. */
@@ -26,6 +26,7 @@ export interface QueueHooks {
   readClaim(queue: string, claim: number): readonly DeliveredJob[];
   /** Returns the setting of a queue for the reply to a take, or null below cluster version 7. */
   findMaxAttempts(queue: string): number | null;
+  redelivers(queue: string): boolean;
   /** The number of repeating jobs that wait for the leader to compute their next tick. */
   readonly unplannedCount: number;
   isUnplanned(serial: number): boolean;
@@ -49,20 +50,20 @@ export type DeliveredJob = {
   readonly attempt: number;
   readonly value: Raw;
   readonly publishedAt?: number;
+  readonly delivery?: number;
   readonly key?: string;
+  readonly tickAt?: number;
   /** Set only if the job has a limit of its own. */
   readonly maxAttempts?: number;
   readonly crashes?: number;
 };
 
-export type CrashReport = {
+export type InterruptionReport = {
   /** The term of the log entry. */
   readonly term: number;
   readonly queue: string;
   readonly id: number;
-  readonly crashes: number;
-  readonly isDead: boolean;
-};
+} & ({ readonly crashes: number; readonly isDead: boolean } | { readonly shutdowns: number });
 
 /** A repeating job that needs the first tick of its expression after `afterMs`. */
 export type UnplannedTick = {
@@ -72,6 +73,8 @@ export type UnplannedTick = {
   readonly cron: string;
   readonly timeZone: string;
   readonly afterMs: number;
+  /** Set if the job can continue without this tick, for example because it has a new expression. */
+  readonly isOptional?: true;
 };
 
 /** The state of a queue, as `queue.info` reports it (docs/protocol.md). */
@@ -95,4 +98,7 @@ export type QueueSummary = {
   readonly suspects?: number;
   readonly crashed?: number;
   readonly keepDead?: { readonly count?: number; readonly age?: number };
+  /** These exist from cluster version 8, and the last one only while it is set. */
+  readonly repeating?: number;
+  readonly redeliver?: true;
 };

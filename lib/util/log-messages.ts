@@ -372,7 +372,14 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
     const event = `a worker has crashed while running ${jobs} of the queue {queue} (crash {crashes})`;
     return outcome === 'dead'
       ? `${event}; fix the cause, and retry ${them} from the dead letters`
-      : `${event}; each process now runs only one such suspect at a time`;
+      : `${event}; further crashes can end ${them}, so check the worker's log for the cause`;
+  },
+  'queue.shutdown': ({ count }) => {
+    const [jobs, them] = count === 1 ? ['job {jobs}', 'it'] : ['{count} jobs ({jobs})', 'them'];
+    return (
+      `{shutdowns} shutdowns in a row have interrupted ${jobs} of the queue {queue}, which delays ${them}; ` +
+      'check whether a job makes its worker exit, or let workers wait longer when they close'
+    );
   },
   'queue.unplanned':
     'cannot plan the next run of the repeating job {key} of the queue {queue}: {reason}; ' +

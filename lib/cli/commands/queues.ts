@@ -28,17 +28,27 @@ type Options = OptionValues<typeof QUEUES_OPTIONS>;
 
 const USAGE = 'queues [QUEUE]';
 const ACTIONS = [
+  'repeating',
   'get',
   'get-key',
   'remove',
   'remove-key',
   'pause',
   'resume',
+  'retry',
   'retry-dead',
   'purge',
   'delete',
 ] as const;
-const SETTINGS = ['max-attempts', 'max-bytes', 'backoff', 'keep-dead', 'keep-dead-age'] as const;
+const SETTINGS = [
+  'max-attempts',
+  'max-bytes',
+  'backoff',
+  'keep-dead',
+  'keep-dead-age',
+  'redeliver',
+  'no-redeliver',
+] as const;
 
 /**
  * `raftmq queues`: lists the queues, or shows or changes one of them.
@@ -53,6 +63,10 @@ export async function run(args: ParsedArgs): Promise<number> {
   const listing = options.state && !options.purge ? ['state'] : [];
   const [action, other] = [...ACTIONS.filter(isGiven), ...listing, ...(setting ? [setting] : [])];
   if (other) throwConfigError(`--${action} and --${other} cannot be combined; choose one`);
+  if (options.redeliver && options['no-redeliver'])
+    throwConfigError('--redeliver and --no-redeliver cannot be combined; choose one');
+  if (options['keep-repeating'] && !options.purge)
+    throwConfigError('--keep-repeating applies only to --purge; add --purge, or omit it');
   const [word, extra] = args.positionals;
   rejectExtraArgument(extra, USAGE);
   const usage = action ? `queues QUEUE --${action}` : USAGE;
@@ -69,8 +83,9 @@ export async function run(args: ParsedArgs): Promise<number> {
     } else if (shown) return await showJob(client.queue(name), shown, isJson);
     else if (options.remove) return await removeJobs(client.queue(name), options.remove, isJson);
     else if (removedKey) return await removeByKey(client.queue(name), removedKey, isJson);
-    else if (action === 'state')
-      await listJobs(client.queue(name), options.state as JobState, isJson);
+    else if (options.retry) return await retryJobs(client.queue(name), options.retry, isJson);
+    else if (action === 'state' || action === 'repeating')
+      await listJobs(client.queue(name), options.state, isJson);
     else if (action) {
       const [result, text] = await change(client.queue(name), options);
       printLine(isJson ? toJson(result) : text);
@@ -101,8 +116,8 @@ async function showQueue(queue: Queue, isJson: boolean): Promise<void> {
   await printEach(queue.deadLetters(), isJson ? toJson : formatDeadLetter);
 }
 
-async function listJobs(queue: Queue, state: JobState, isJson: boolean): Promise<void> {
-  await printEach(queue.list({ state }), isJson ? toJson : formatJob);
+async function listJobs(queue: Queue, state: JobState | undefined, isJson: boolean): Promise<void> {
+  await printEach(queue.list(state ? { state } : { repeating: true }), isJson ? toJson : formatJob);
 }
 
 async function printEach<Item>(
@@ -149,14 +164,27 @@ async function removeJobs(queue: Queue, ids: readonly number[], isJson: boolean)
   return missing > 0 ? 1 : 0;
 }
 
+async function retryJobs(queue: Queue, ids: readonly number[], isJson: boolean): Promise<number> {
+  const result = await queue.retryDead(ids);
+  const { retried, superseded = 0 } = result;
+  const missing = new Set(ids).size - retried - superseded;
+  printLine(isJson ? toJson(result) : describeRetry(retried, superseded));
+  if (missing > 0)
+    warn(
+      `raftmq: the queue ${toJson(queue.name)} did not have ${missing} of the dead letters; to list them, use --state dead`,
+    );
+  return missing + superseded > 0 ? 1 : 0;
+}
+
 async function change(queue: Queue, options: Options): Promise<[result: object, text: string]> {
   if (options['retry-dead']) {
     const result = await queue.retryDead();
     return [result, describeRetry(result.retried, result.superseded ?? 0)];
   }
   if (options.purge) {
-    const result = await queue.purge(options.state ? { state: options.state } : {});
-    return [result, `purged ${plural(result.purged, 'job')}`];
+    const { state, 'keep-repeating': keepRepeating } = options;
+    const result = await queue.purge({ ...(state && { state }), keepRepeating });
+    return [result, describePurge(result.purged, result.repeating ?? 0)];
   }
   if (options.pause || options.resume) {
     await (options.pause ? queue.pause() : queue.resume());
@@ -165,16 +193,25 @@ async function change(queue: Queue, options: Options): Promise<[result: object, 
   if (options.delete) return [await queue.delete(), 'deleted'];
   const { 'max-attempts': maxAttempts, 'max-bytes': maxBytes, backoff: backoffMs } = options;
   const keepDead = parseKeepDead(options);
-  const settings = await queue.configure({ maxAttempts, maxBytes, backoffMs, keepDead });
+  const redeliver = options['no-redeliver'] ? false : options.redeliver;
+  const settings = await queue.configure({ maxAttempts, maxBytes, backoffMs, keepDead, redeliver });
   return [settings, formatSettings(settings)];
+}
+
+function describePurge(purged: number, repeating: number): string {
+  const done = `purged ${plural(purged, 'job')}`;
+  if (repeating === 0) return done;
+  return `${done}, including ${plural(repeating, 'repeating job')} that will not run again; --keep-repeating leaves such jobs alone`;
 }
 
 function describeRetry(retried: number, superseded: number): string {
   const done = `retried ${plural(retried, 'dead letter')}`;
   if (superseded === 0) return done;
   const why = 'a later job has taken the key, and an older value must not run after a newer one';
+  const later =
+    'a repeating job retries one failed run at a time, while it waits for its next tick';
   const remedy = 'to remove the remaining dead letters, use --purge --state dead';
-  return `${done}\nskipped ${plural(superseded, 'superseded dead letter')}: ${why}\n${remedy}`;
+  return `${done}\nskipped ${plural(superseded, 'superseded dead letter')}: ${why}\n${later}\n${remedy}`;
 }
 
 /** As in the library, the two limits are one setting, so a limit that is not given is removed. */

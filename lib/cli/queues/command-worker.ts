@@ -112,13 +112,16 @@ export class CommandWorker {
     await sleep(START_RETRY_MS);
   }
 
-  #start({ id, attempt, key, value }: Job): Promise<JobProcess> {
+  #start({ id, attempt, delivery, key, tickAt, value }: Job): Promise<JobProcess> {
     const { program, argv } = this.#spec;
     const variables = {
       RAFTMQ_QUEUE: this.#queue,
       RAFTMQ_JOB_ID: `${id}`,
       RAFTMQ_JOB_ATTEMPT: `${attempt}`,
-      // It is always set, so that no key is inherited. An environment cannot hold a NUL character.
+      // These are always set, so that none is inherited.
+      RAFTMQ_JOB_DELIVERY: `${delivery ?? ''}`,
+      RAFTMQ_JOB_TICK_AT: `${tickAt ?? ''}`,
+      // An environment cannot hold a NUL character.
       RAFTMQ_JOB_KEY: (key ?? '').replaceAll('\0', '\\u0000'),
     };
     const input = typeof value === 'string' || value instanceof Uint8Array ? value : toText(value);

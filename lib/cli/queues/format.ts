@@ -27,9 +27,10 @@ export function formatCounts(queues: readonly QueueInfo[]): readonly string[] {
 }
 
 export function formatSettings(settings: QueueSettings): string {
-  const { maxAttempts, maxBytes, backoffMs, keepDead } = settings;
+  const { maxAttempts, maxBytes, backoffMs, keepDead, redeliver } = settings;
   return [
     `max-attempts ${maxAttempts}, max-bytes ${maxBytes}, backoff ${backoffMs} ms`,
+    ...(redeliver ? ['redeliver'] : []),
     ...(keepDead?.count === undefined ? [] : [`keep-dead ${keepDead.count}`]),
     ...(keepDead?.ageMs === undefined ? [] : [`keep-dead-age ${keepDead.ageMs} ms`]),
   ].join(', ');
@@ -49,7 +50,9 @@ export function formatJobDetails(job: JobRecord): string {
   const facts: readonly Fact[] = [
     ...listFacts(job),
     ['max-attempts', job.maxAttempts?.toString()],
+    ['deliveries', job.deliveries === job.attempts ? undefined : job.deliveries?.toString()],
     ['value', toText(job.value)],
+    ['next value', job.replacement && toText(job.replacement.value)],
     ['reason', job.reason ? job.reason.split('\n').map(printable).join('\n  ') : undefined],
   ];
   return [describeJob(job), ...joinFacts(facts, ': ')].join('\n');
@@ -68,7 +71,10 @@ function listFacts(job: Partial<JobRecord>): readonly Fact[] {
   return [
     ['key', job.key && formatKey(job.key)],
     ['repeats', job.repeat && formatRepeat(job.repeat)],
+    ['will repeat', job.replacement?.repeat && formatRepeat(job.replacement.repeat)],
+    ['tick', job.tickAt === job.readyAt ? undefined : formatTime(job.tickAt)],
     ['crashes', job.crashes?.toString()],
+    ['shutdowns', job.shutdowns?.toString()],
     ['published', formatTime(job.publishedAt)],
     ['due', formatTime(job.readyAt)],
     ['started', formatTime(job.startedAt)],

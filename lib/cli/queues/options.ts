@@ -13,6 +13,7 @@ const SETTINGS = QUEUE_OPERATIONS['queue.configure'].args;
 
 const PUBLISH = QUEUE_OPERATIONS['queue.publish'].args;
 const JOB_ID = rangeOf(QUEUE_OPERATIONS['queue.get'].args.job);
+const JOB_IDS = integerList<readonly number[]>('job IDs such as 7 or 7,8,12', [1, 100_000], JOB_ID);
 /** It requires an offset, because a script would otherwise depend on the time zone of its host. */
 const ISO_TIME = /^(\d{4}-\d\d-\d\d)[T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:?\d\d)$/;
 /** A smaller number is probably in seconds, as `date +%s` prints it, and would mean 1970. */
@@ -108,9 +109,9 @@ export const WORK_OPTIONS = {
 
 export const WORK_MANUAL = `
 The command runs without a shell, once for each job. It reads the value from standard input, and finds
-RAFTMQ_QUEUE, RAFTMQ_JOB_ID, RAFTMQ_JOB_ATTEMPT and RAFTMQ_JOB_KEY in its environment. Exit code 0
-acknowledges the job, and any other retries it. Ctrl-C or SIGTERM waits for the running jobs, and a
-second one kills them.
+RAFTMQ_QUEUE, RAFTMQ_JOB_ID, RAFTMQ_JOB_ATTEMPT, RAFTMQ_JOB_DELIVERY, RAFTMQ_JOB_KEY and
+RAFTMQ_JOB_TICK_AT in its environment. Exit code 0 acknowledges the job, and any other retries it.
+Ctrl-C or SIGTERM waits for the running jobs, and a second one kills them.
 
   raftmq work thumbnails --concurrency 4 -- ./resize.sh
 `;
@@ -122,24 +123,28 @@ export const QUEUES_OPTIONS = {
     'list the jobs of QUEUE that are ready, delayed, running or dead; with --purge, remove them',
     choice(JOB_STATES),
   ],
+  repeating: [null, 'list the repeating jobs of QUEUE'],
   get: ['ID', 'show one job of QUEUE, with its whole value and reason', JOB_ID],
   'get-key': ['KEY', 'show the ready, delayed or running job of QUEUE that has KEY'],
-  remove: [
-    'IDS',
-    'remove these jobs of QUEUE, in any state',
-    integerList<readonly number[]>('job IDs such as 7 or 7,8,12', [1, 100_000], JOB_ID),
-  ],
+  remove: ['IDS', 'remove these jobs of QUEUE, in any state', JOB_IDS],
   'remove-key': ['KEY', 'remove the job of QUEUE that has KEY, which ends a repeating job'],
   pause: [null, 'deliver no jobs of QUEUE, but keep accepting them'],
   resume: [null, 'deliver the jobs of QUEUE again'],
+  retry: ['IDS', 'make these dead letters of QUEUE ready again', JOB_IDS],
   'retry-dead': [null, 'make all dead letters of QUEUE ready again'],
   purge: [null, 'remove all jobs of QUEUE that are not running, including dead letters'],
+  'keep-repeating': [null, 'with --purge, keep the repeating jobs'],
   delete: [null, 'remove QUEUE with all its jobs, settings and --once keys'],
   'max-attempts': [
     'N',
     'set the number of failed attempts after which a job of QUEUE is a dead letter',
     rangeOf(SETTINGS.maxAttempts),
   ],
+  redeliver: [
+    null,
+    'let a job of QUEUE that has one attempt run again after a crash or a shutdown',
+  ],
+  'no-redeliver': [null, 'never run such a job twice, which is the default'],
   'max-bytes': [
     'BYTES',
     'set the limit on the total size of the values in QUEUE',

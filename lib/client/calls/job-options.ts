@@ -15,7 +15,10 @@ export type Hints = ReadonlyMap<string, string>;
 
 export const JOB_HINTS: Hints = new Map([
   ['jobId', 'use key, which is free again when the job has ended, or once, which lasts 24 hours'],
-  ['attempts', 'use maxAttempts'],
+  [
+    'attempts',
+    'use maxAttempts, and configure({ redeliver: true }) if an interrupted job must run again',
+  ],
   ['backoff', 'set it for the queue with configure({ backoffMs })'],
   ['deduplication', 'use key, unique or once'],
   ['removeOnComplete', 'omit it, because an acknowledged job is always removed'],

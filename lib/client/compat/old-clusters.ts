@@ -63,9 +63,10 @@ export class OldClusters {
   }
 
   /** A busy client may not ask for the status again, so the worker learns of the upgrade from a take. */
-  onTaken(maxAttempts: number | undefined): void {
-    if (maxAttempts !== undefined)
-      this.#reportedVersion = Math.max(this.#reportedVersion, FEATURES.jobTimes);
+  onTaken(maxAttempts: number | undefined, delivery: number | undefined): void {
+    if (maxAttempts === undefined) return;
+    const version = delivery === undefined ? FEATURES.jobTimes : FEATURES.deliveries;
+    this.#reportedVersion = Math.max(this.#reportedVersion, version);
   }
 
   /** Reads the limit that a take has not reported. If that fails, only a limit of 1 is safe to assume. */
@@ -95,8 +96,9 @@ export class OldClusters {
     return Number(required) <= this.#versionAtTake;
   }
 
-  /** Drops the delay of an unused job if the cluster has none, unless the application has set it. */
+  /** Returns the form of a release that the cluster understands. It never drops the delay of a snooze. */
   adaptRelease(release: Release): Release {
+    if (this.#isLeftToCluster(release)) return { ...release, as: 'interrupted' };
     if (release.as !== 'unused' || release.isSnooze || this.#canDelayUnused) return release;
     return { as: 'unused' };
   }
@@ -107,8 +109,13 @@ export class OldClusters {
    */
   findTooOld(release: Release | null, reason: unknown): 'node' | 'cluster' | null {
     const isDelayed = release?.as === 'unused' && release.delay !== undefined;
-    if (!isDelayed || !hasCode(reason, 'BAD_REQUEST')) return null;
+    if (!(isDelayed || this.#isLeftToCluster(release)) || !hasCode(reason, 'BAD_REQUEST'))
+      return null;
     return this.#canDelayUnused ? 'node' : 'cluster';
+  }
+
+  #isLeftToCluster(release: Release | null): boolean {
+    return release?.isInterruption === true && hasFeature(this.#version, 'deliveries');
   }
 
   get #canDelayUnused(): boolean {

@@ -65,14 +65,23 @@ const ALL_DEAD_LETTERS: Plan = async (send) => {
 };
 
 /** It stops after as many jobs as there were at first, so that fast producers cannot keep it going. */
-export function byState(state: JobState): Plan {
-  return async (send) => {
-    let left = Number((await send({ state }))['remaining']);
-    while (left > 0) {
-      const { purged, remaining } = await send({ state });
-      left = Math.min(left - Number(purged), Number(remaining));
+export async function purgeJobs(
+  queues: Queues,
+  queue: string,
+  args: { readonly state?: JobState; readonly keepRepeating?: true },
+  options: RequestOptions,
+): Promise<{ readonly purged: number; readonly repeating?: number }> {
+  let repeating = 0;
+  const purged = await runInPages(queues, 'queue.purge', queue, options, async (send) => {
+    let after: unknown;
+    for (let left = Number.POSITIVE_INFINITY; left > 0; ) {
+      const page = await send(after ? { ...args, after } : args);
+      left = Math.min(left - Number(page['purged']), Number(page['remaining'] ?? 0));
+      repeating += Number(page['repeating'] ?? 0);
+      after = page['next'];
     }
-  };
+  });
+  return repeating > 0 ? { purged, repeating } : { purged };
 }
 
 /** Retries the given dead letters, or all of them. */

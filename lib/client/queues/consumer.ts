@@ -43,6 +43,7 @@ type TakeResult = {
   readonly claim: number | null;
   readonly jobs: readonly TakenJob[];
   readonly maxAttempts?: number;
+  readonly redeliver?: boolean;
 };
 
 /**
@@ -227,11 +228,11 @@ export class Consumer {
     const options = { signal: lease.signal };
     const result = await this.#environment.client.request('queue.take', args, options);
     lease.isTaking = false;
-    const { claim: id, jobs, maxAttempts } = result as TakeResult;
+    const { claim: id, jobs, maxAttempts, redeliver = false } = result as TakeResult;
     if (id === null || lease.signal.aborted) return;
-    this.#oldClusters.onTaken(maxAttempts);
+    this.#oldClusters.onTaken(maxAttempts, jobs[0]?.delivery);
     lease.serial += 1;
-    const claim = { id, lease, maxAttempts };
+    const claim = { id, lease, maxAttempts, redeliver };
     // All jobs are held before the first one runs, because its handler may close the worker.
     this.#buffer = jobs.map((job) => new Delivery(job, claim, this.#settler, this.#listener));
     if (this.signal.aborted) this.#returnBuffered();

@@ -12,7 +12,9 @@ export type TakenJob = {
   readonly id: number;
   readonly attempt: number;
   readonly value: unknown;
+  readonly delivery?: number;
   readonly key?: string;
+  readonly tickAt?: number;
   readonly maxAttempts?: number;
   readonly publishedAt?: number;
   readonly crashes?: number;
@@ -32,7 +34,9 @@ export class DeliveredJob implements Job {
   readonly id: number;
   readonly value: unknown;
   readonly attempt: number;
+  readonly delivery: Job['delivery'];
   readonly key: Job['key'];
+  readonly tickAt: Job['tickAt'];
   readonly maxAttempts: Job['maxAttempts'];
   readonly publishedAt: Job['publishedAt'];
   readonly #delivery: JobControl;
@@ -42,7 +46,9 @@ export class DeliveredJob implements Job {
     this.id = taken.id;
     this.value = taken.value;
     this.attempt = taken.attempt;
+    this.delivery = taken.delivery;
     this.key = taken.key;
+    this.tickAt = taken.tickAt;
     this.maxAttempts = taken.maxAttempts ?? maxAttempts;
     this.publishedAt = taken.publishedAt;
     this.#delivery = delivery;

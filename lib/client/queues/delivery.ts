@@ -1,3 +1,4 @@
+import { SUSPECT_CRASHES } from '../../protocol/client/queue-operations.ts';
 import { clientErrorReply, RaftmqError } from '../error.ts';
 import { clientError } from '../request.ts';
 import { DeliveredJob, type TakenJob } from './delivered-job.ts';
@@ -41,8 +42,6 @@ type State =
 const BUFFERED: State = { name: 'buffered' };
 const RUNNING: State = { name: 'running' };
 const ENDED: State = { name: 'ended' };
-/** The cluster treats a job as a suspect from this many crashes. */
-const SUSPECT_CRASHES = 2;
 
 /** A job that this process holds. The application sees only `job`. */
 export class Delivery {
@@ -177,8 +176,8 @@ export class Delivery {
     const hasReadSignal = this.#signal.isRead;
     if (hasReadSignal) void this.isAborted;
     const rejection = this.#state.name === 'rejected' ? this.#state : null;
-    const { abort } = this.#signal;
-    return decideSettlement(outcome, { abort, hasReadSignal, rejection, maxAttempts });
+    const [{ abort }, { redeliver }] = [this.#signal, this.#claim];
+    return decideSettlement(outcome, { abort, hasReadSignal, rejection, maxAttempts, redeliver });
   }
 
   #execute(settlement: Settlement): Promise<void> {

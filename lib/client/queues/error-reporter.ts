@@ -46,7 +46,7 @@ export class ErrorReporter {
 
   /** Reports a job that may kill this process. No rate applies, because any one may be the last. */
   onSuspect(job: Job, crashes: number): void {
-    const message = `starting job ${job.id} of the queue ${this.#queue}, whose worker has crashed ${crashes} times while holding it; if this process dies now, that job is the likely cause`;
+    const message = `starting job ${job.id} of the queue ${this.#queue}, whose worker has crashed ${crashes} times while holding it; if this process dies now, that job may be the cause`;
     if (this.#onError) this.#call(withoutStack(new Error(message)), job);
     else this.#environment.stalls.print(printable(`raftmq: ${message}`));
   }

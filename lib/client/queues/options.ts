@@ -32,9 +32,9 @@ const PUBLISH = OPERATIONS['queue.publish'].args;
 const JOB_OPTIONS = ['delayMs', 'key', 'once', 'at', 'priority', 'unique', 'replace'];
 const PUBLISH_OPTIONS = [...JOB_OPTIONS, 'maxAttempts', 'repeat', ...REQUEST_OPTIONS];
 const NO_ARGUMENTS: JobArguments = {};
-const SETTINGS = ['maxAttempts', 'maxBytes', 'backoffMs', 'keepDead'];
+const SETTINGS = ['maxAttempts', 'maxBytes', 'backoffMs', 'keepDead', 'redeliver'];
 const SETTING_HINTS = new Map([
-  ['attempts', 'use maxAttempts'],
+  ['attempts', 'use maxAttempts, with redeliver: true if an interrupted job must run again'],
   ['removeOnFail', 'use keepDead: { count, ageMs }'],
 ]);
 

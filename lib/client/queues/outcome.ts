@@ -28,7 +28,9 @@ export type Circumstances = {
   readonly hasReadSignal: boolean;
   /** The error of the application's last attempt to settle the job, if that has failed. */
   readonly rejection: Failure | null;
+  /** The settings at the time of the take. */
   readonly maxAttempts: number;
+  readonly redeliver: boolean;
 };
 
 export type Release = {
@@ -37,11 +39,16 @@ export type Release = {
   readonly reason?: string | undefined;
   /** Set if the application has asked for the delay of an unused job, so that it must not be dropped. */
   readonly isSnooze?: true;
+  /**
+   * Set if the job is not at fault. The settings may have changed since the take, so the cluster
+   * decides whether it runs again. `as` then applies only to older clusters.
+   */
+  readonly isInterruption?: true;
 };
 
 /**
  * What the worker does with a job. With `leave`, it sends nothing, and the cluster decides when the
- * lease ends (lib/kv/queues/crashes.ts).
+ * lease ends (lib/kv/queues/interruptions.ts).
  */
 export type Settlement = {
   readonly action: 'ack' | 'leave' | Release;
@@ -52,19 +59,21 @@ export type Settlement = {
 };
 
 const ACKNOWLEDGE: Settlement = { action: 'ack' };
-const UNUSED: Release = { as: 'unused' };
+const UNUSED: Release = { as: 'unused', isInterruption: true };
 
 /** Decides how a job that has started is settled. Only `ack`, `fail` and `snooze` bypass this. */
 export function decideSettlement(outcome: Outcome, circumstances: Circumstances): Settlement {
-  const { abort, hasReadSignal, rejection, maxAttempts } = circumstances;
+  const { abort, hasReadSignal, rejection, maxAttempts, redeliver } = circumstances;
   /** A job that is not at fault keeps its attempt, provided that it may run again. */
   const spare = (cause: unknown, action: Settlement['action'] = UNUSED): Settlement['action'] =>
-    mayRunAgain(maxAttempts) ? action : { as: 'dead', reason: describeReason(cause) };
+    mayRunAgain(maxAttempts, redeliver)
+      ? action
+      : { as: 'dead', reason: describeReason(cause), isInterruption: true };
   if (outcome.kind === 'interrupted') return { action: spare(outcome.reason) };
   if (outcome.kind === 'retried') {
     const { delay, reason } = outcome;
     const spaceError = findSpaceError(rejection?.reason);
-    if (spaceError) return { action: spare(spaceError, { as: 'unused', delay }), spaceError };
+    if (spaceError) return { action: spare(spaceError, { ...UNUSED, delay }), spaceError };
     return { action: { as: 'retry', delay, reason } };
   }
   const noticed = hasReadSignal ? abort : null;
@@ -80,7 +89,7 @@ export function decideSettlement(outcome: Outcome, circumstances: Circumstances)
   return { action: { as: 'retry', reason: describeReason(failure.reason) }, failure };
 }
 
-/** Returns whether a settlement returns the job with its attempt, which the cluster does not question. */
+/** Returns whether a settlement returns the job with its attempt. */
 export function refundsAttempt({ action }: Settlement): boolean {
   return typeof action !== 'string' && action.as === 'unused';
 }

@@ -7,8 +7,8 @@ import { checkArgument, checkOptions, REQUEST_OPTIONS } from '../calls/validate.
 import type { ItemStream } from '../item-stream.ts';
 import type { ReadOptions } from '../operations.ts';
 import { isOptionsObject } from '../options.ts';
-import { clientError, NO_OPTIONS, type RequestOptions } from '../request.ts';
-import { byIds, byState, retryDeadLetters, runInPages } from './bulk.ts';
+import { type Arguments, clientError, NO_OPTIONS, type RequestOptions } from '../request.ts';
+import { byIds, purgeJobs, retryDeadLetters, runInPages } from './bulk.ts';
 import { resolveConsumerOptions, resolveJobTimeout } from './consumer-options.ts';
 import { waitUntilIdle } from './idle.ts';
 import { JobStream } from './job-stream.ts';
@@ -122,6 +122,7 @@ export class Queue<Value = unknown> {
       readonly maxBytes?: number | undefined;
       readonly backoffMs?: number | undefined;
       readonly keepDead?: Types.QueueSettings['keepDead'] | null;
+      readonly redeliver?: boolean | undefined;
     },
     options: RequestOptions = NO_OPTIONS,
   ): Promise<Types.QueueSettings> {
@@ -178,17 +179,24 @@ export class Queue<Value = unknown> {
   /**
    * Yields the jobs in a state, and ready jobs in the order of delivery. It reads them in pages, so it can
    * miss or repeat a job whose state changes meanwhile. `timeoutMs` applies to each page.
+   * With `repeating: true` instead of a state, it yields every repeating job once.
    * @example
    * for await (const { id, reason } of client.queue('emails').list({ state: 'delayed' })) console.log(id, reason);
    */
   async *list(
-    options: QueueReadOptions & { readonly state: Types.JobState },
+    options: QueueReadOptions &
+      ({ readonly state: Types.JobState } | { readonly repeating: true; readonly state?: never }),
   ): AsyncGenerator<Types.JobRecord<Value>, void, undefined> {
-    checkOptions('queue.jobs', options, ['state', 'read', ...REQUEST_OPTIONS]);
+    checkOptions('queue.jobs', options, ['state', 'repeating', 'read', ...REQUEST_OPTIONS]);
     type Page = { readonly jobs: WireRecord<Value>[]; readonly next: string | null };
-    const { state, ...others } = options;
+    const { state, repeating, ...others } = options as Arguments;
+    const isByState = repeating == null || repeating === false;
+    const wanted = isByState ? { state } : { repeating, ...(state != null && { state }) };
     const read = (after: string | undefined) =>
-      this.#queues.call('queue.jobs', { queue: this.name, state }, { ...others, after } as object);
+      this.#queues.call('queue.jobs', { queue: this.name, ...wanted }, {
+        ...others,
+        after,
+      } as object);
     const pages = readPages<string | undefined, Page>(
       undefined,
       (after) => read(after) as Promise<Page>,
@@ -257,21 +265,26 @@ export class Queue<Value = unknown> {
   }
 
   /**
-   * Removes the jobs in `state`. Without one, it removes all that are not running.
+   * Removes the jobs in `state`. Without one, it removes all that are not running. That ends the repeating
+   * jobs among them, unless `keepRepeating` is set. `repeating` counts those, and is absent if there are none.
    * @example
    * const { purged } = await client.queue('emails').purge({ state: 'dead' });
    */
   async purge(
-    options: RequestOptions & { readonly state?: Types.JobState } = NO_OPTIONS,
-  ): Promise<{ readonly purged: number }> {
-    checkOptions('queue.purge', options, ['state', ...REQUEST_OPTIONS]);
-    const { state, ...others } = options;
-    if (!('state' in options))
-      return { purged: (await this.#call('queue.purge', others))['purged'] as number };
+    options: RequestOptions & {
+      readonly state?: Types.JobState;
+      readonly keepRepeating?: boolean | undefined;
+    } = NO_OPTIONS,
+  ): Promise<{ readonly purged: number; readonly repeating?: number }> {
+    const op = 'queue.purge';
+    checkOptions(op, options, ['state', 'keepRepeating', ...REQUEST_OPTIONS]);
+    const [{ state, keepRepeating, ...others }, { args }] = [options, QUEUE_OPERATIONS[op]];
     // A state that is undefined by mistake must not remove the jobs in every state.
-    checkArgument('queue.purge', 'state', state, QUEUE_OPERATIONS['queue.jobs'].args.state);
-    const plan = byState(state as Types.JobState);
-    return { purged: await runInPages(this.#queues, 'queue.purge', this.name, others, plan) };
+    if ('state' in options) checkArgument(op, 'state', state, args.state);
+    if (keepRepeating != null)
+      checkArgument(op, 'keepRepeating', keepRepeating, args.keepRepeating);
+    const wanted = { ...(state && { state }), ...(keepRepeating && { keepRepeating }) };
+    return await purgeJobs(this.#queues, this.name, wanted, others);
   }
 
   /**

@@ -3,22 +3,28 @@ import type { QueueSummary } from '../../storage/queue-hooks.ts';
 import type { WireRepeat } from '../calls/job-options.ts';
 import type { JobRecord, QueueInfo, QueueSettings } from './types.ts';
 
-export type WireRecord<Value> = Omit<JobRecord<Value>, 'repeat'> & { readonly repeat?: WireRepeat };
+export type WireRecord<Value> = Omit<JobRecord<Value>, 'repeat' | 'replacement'> & {
+  readonly repeat?: WireRepeat;
+  readonly replacement?: { readonly value: Value; readonly repeat?: WireRepeat };
+};
 
 export function toJobRecord<Value>(record: WireRecord<Value>): JobRecord<Value> {
-  const { repeat } = record;
-  const isInterval = repeat !== undefined && 'every' in repeat;
-  return (
-    isInterval ? { ...record, repeat: { everyMs: repeat.every } } : record
-  ) as JobRecord<Value>;
+  const replacement = record.replacement && { replacement: renameInterval(record.replacement) };
+  return { ...renameInterval(record), ...replacement } as JobRecord<Value>;
+}
+
+function renameInterval(fields: { readonly repeat?: WireRepeat }): object {
+  const { repeat } = fields;
+  return repeat && 'every' in repeat ? { ...fields, repeat: { everyMs: repeat.every } } : fields;
 }
 
 export function toQueueSettings(summary: QueueSummary): QueueSettings {
-  const { maxAttempts, maxBytes, backoff: backoffMs, keepDead } = summary;
-  if (keepDead === undefined) return { maxAttempts, maxBytes, backoffMs };
+  const { maxAttempts, maxBytes, backoff: backoffMs, keepDead, redeliver } = summary;
+  const settings = { maxAttempts, maxBytes, backoffMs, ...(redeliver && { redeliver }) };
+  if (keepDead === undefined) return settings;
   const { count, age: ageMs } = keepDead;
   const limits = { ...(count != null && { count }), ...(ageMs != null && { ageMs }) };
-  return { maxAttempts, maxBytes, backoffMs, keepDead: limits };
+  return { ...settings, keepDead: limits };
 }
 
 export function toQueueInfo(summary: QueueSummary): QueueInfo {

@@ -17,8 +17,9 @@ import type { WorkerLease } from './worker-lease.ts';
 export type Claim = {
   readonly id: number;
   readonly lease: WorkerLease;
-  /** The setting of the queue at the time of the take. */
+  /** The settings of the queue at the time of the take. */
   readonly maxAttempts: number | undefined;
+  readonly redeliver: boolean;
 };
 
 /** The result of a request that settles jobs. */
@@ -147,7 +148,7 @@ export class Settler {
     const { op, args, lease } = request;
     const [{ client }, options] = [this.#environment, { resendUntil: lease.signal }];
     if (release === null) return client.request(op, args, options);
-    const { isSnooze, ...fields } = release;
+    const { isSnooze, isInterruption: _, ...fields } = release;
     return client.request(op, { ...args, ...fields }, options).catch((reason: unknown) => {
       const smaller = !isSnooze && hasCode(reason, 'NO_SPACE') && reduceRelease(release);
       if (!smaller) throw reason;
@@ -160,7 +161,7 @@ export class Settler {
 function reduceRelease(release: Release): Release | null {
   const { as, delay, reason } = release;
   // A delayed job needs a row of its own for its value.
-  if (as === 'unused') return delay === undefined ? null : { ...release, delay: undefined };
+  if (as !== 'retry' && delay !== undefined) return { ...release, delay: undefined };
   if (reason === undefined || Buffer.byteLength(reason) <= SHORT_REASON_BYTES) return null;
   return { ...release, reason: describeReason(reason, SHORT_REASON_BYTES) };
 }

@@ -109,6 +109,16 @@ export type Job<Value = unknown> = {
   readonly value: Value;
   /** The number of this attempt, from 1. A delivery that ends in a shutdown or a crash does not count. */
   readonly attempt: number;
+  /**
+   * The number of this delivery, from 1. It also counts interruptions and snoozes, so 1 means that no
+   * handler has started this run before. It is undefined below cluster version 8.
+   */
+  readonly delivery?: number | undefined;
+  /**
+   * The tick that this run of a repeating job serves, in epoch milliseconds. It is the same for every
+   * delivery of the run, and differs between runs. It is undefined below cluster version 8.
+   */
+  readonly tickAt?: number | undefined;
   /** The `key` with which the job was published, if any. */
   readonly key?: string | undefined;
   /** The limit on the attempts of this job. It is undefined below cluster version 7. */
@@ -124,7 +134,7 @@ export type Job<Value = unknown> = {
   readonly ack: (options?: { readonly then?: readonly TxnOp[] | undefined }) => Promise<void>;
   /**
    * Returns the job after `delayMs` or the queue's backoff. Without attempts left, it is dead. It uses
-   * no attempt if `ack` has just failed with `NO_SPACE` or `QUEUE_FULL`, unless the job has only one.
+   * no attempt if `ack` has just failed with `NO_SPACE` or `QUEUE_FULL`, unless it must never run twice.
    */
   readonly retry: (options?: { readonly delayMs?: number | undefined }) => Promise<void>;
   /** Returns the job after `delayMs`, and uses no attempt. */
@@ -152,6 +162,8 @@ export type QueueSettings = {
   readonly backoffMs: number;
   /** The oldest dead letters beyond either limit are removed. It is absent if all are kept. */
   readonly keepDead?: { readonly count?: number | undefined; readonly ageMs?: number | undefined };
+  /** If true, a job with one attempt runs again after an interruption, as in BullMQ. It is absent if false. */
+  readonly redeliver?: boolean;
 };
 
 /** The settings of a queue, and the number of its jobs in each state. */
@@ -208,12 +220,27 @@ export type JobRecord<Value = unknown> = {
   readonly worker?: string;
   /** When the job became a dead letter. */
   readonly failedAt?: number;
+  /** The number of deliveries of the current run. This and the next three fields need cluster version 8. */
+  readonly deliveries?: number;
+  /** How many shutdowns in a row have interrupted the job, if any have. */
+  readonly shutdowns?: number;
+  /** The tick that a repeating job serves or waits for, or for which its dead letter has failed. */
+  readonly tickAt?: number;
+  /** What a running job will be after its run, if it has been replaced. */
+  readonly replacement?: { readonly value: Value; readonly repeat?: RepeatOptions };
 };
 
 /** A job that has used all its attempts or was failed. `reason` describes its last failure. */
 export type DeadLetter<Value = unknown> = Pick<
   JobRecord,
-  'key' | 'maxAttempts' | 'crashes' | 'publishedAt' | 'failedAt'
+  | 'key'
+  | 'maxAttempts'
+  | 'crashes'
+  | 'publishedAt'
+  | 'failedAt'
+  | 'deliveries'
+  | 'shutdowns'
+  | 'tickAt'
 > & {
   readonly id: number;
   readonly value: Value;

@@ -68,7 +68,7 @@ export class Worker {
    * await it, because it waits for that handler.
    * @param options With `waitMs`, it aborts the jobs that are still running after that time, and resolves
    * within another second. Their handlers have 600 ms to clean up, and the jobs lose no attempt.
-   * A job with `maxAttempts: 1` never runs twice, so it becomes a dead letter instead.
+   * A job with `maxAttempts: 1` becomes a dead letter instead, unless its queue has `redeliver`.
    * @example
    * const worker = client.queue('emails').work((job) => console.log(job.value));
    * await worker.close({ waitMs: 10_000 });

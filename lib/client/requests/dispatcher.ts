@@ -20,6 +20,7 @@ import { describeEncodingError } from '../calls/validate.ts';
 import { type Closure, describeClosed } from '../closure.ts';
 import type { Connection } from '../cluster/connection.ts';
 import type { NodePool } from '../cluster/nodes.ts';
+import { explainNewerArgument } from '../compat/newer-arguments.ts';
 import { type ClientErrorReply, clientErrorReply, RaftmqError } from '../error.ts';
 import { policyOf } from '../error-policy.ts';
 import type { ClientSettings } from '../options.ts';
@@ -450,7 +451,8 @@ export class Dispatcher {
   #fail(pending: ClientRequest, errorReply: ClientErrorReply): void {
     this.#remove(pending, false);
     const { op, resolve } = pending.spec;
-    resolve(rejectWithAsyncStack(new RaftmqError(op, withFinalOutcome(pending, errorReply))));
+    const reply = withFinalOutcome(pending, explainNewerArgument(op, errorReply));
+    resolve(rejectWithAsyncStack(new RaftmqError(op, reply)));
   }
 
   #updateCounts({ spec, bytes }: ClientRequest, delta: 1 | -1): void {

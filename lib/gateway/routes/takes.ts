@@ -118,7 +118,10 @@ export class Takes {
       const jobs = taken['jobs'] as readonly ClaimedJob[];
       if (jobs.length === 0) return;
       const limit = await this.#findMaxAttempts(queue, taken);
-      const ids = jobs.filter((job) => mayRunAgain(job.maxAttempts ?? limit)).map(({ id }) => id);
+      const redeliver = taken['redeliver'] === true;
+      const ids = jobs
+        .filter((job) => mayRunAgain(job.maxAttempts ?? limit, redeliver))
+        .map(({ id }) => id);
       const args = { queue, claim: taken['claim'], ids, as: 'unused' };
       if (ids.length > 0) await this.#client.request('queue.release', args, RELEASE_OPTIONS);
       if (ids.length < jobs.length) throw createKeptError(call.interruption);

@@ -32,13 +32,16 @@ const NEW_COUNTERS = {
   wallDeadlines: 0,
   wallDueAt: 0,
   // The rest is 0 until cluster version 7.
-  /** The number of jobs that have ever become suspects (crashes.ts). */
+  /** Grows whenever a job that is not isolated is suspected of a crash (crashes.ts). */
   suspects: 0,
   /** Orders the dead letters that have the same time. */
   lastDeath: 0,
   /** The number of jobs that wait for the leader to plan a tick, and the last serial (job-keys.ts). */
   unplanned: 0,
   lastPlan: 0,
+  // The rest is 0 until cluster version 8.
+  /** The job ID at which repeating-upgrade.ts continues, or 0 if it has no work left. */
+  unlistedFrom: 0,
 };
 const COUNTER_FIELDS_MIN = 5;
 

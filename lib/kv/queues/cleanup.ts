@@ -1,8 +1,9 @@
 import type { CleanupTask, LeaseEnd } from './cleanup-tasks.ts';
 import { indexOlderJobs } from './location-upgrade.ts';
+import { listOlderRepeatingJobs } from './repeating-upgrade.ts';
 import { trimDeadLetters } from './retention.ts';
 import { returnClaim } from './settle.ts';
-import { isEnabled, type QueueDatabase, type QueueStore } from './store.ts';
+import { isEnabled, type QueueDatabase, type QueueStore, type Versioned } from './store.ts';
 
 /**
  * The approximate number of jobs or runs that one entry handles for each kind of background work.
@@ -22,6 +23,7 @@ export function advanceQueues(database: QueueDatabase): void {
     if (budget <= 0) break;
   }
   if (queues.catalog.counters.isUpgrading === 1) indexOlderJobs(queues, ROWS_PER_ENTRY);
+  if (queues.catalog.counters.unlistedFrom > 0) listOlderRepeatingJobs(queues, DEADLINES_PER_ENTRY);
   promoteDueJobs(queues, now);
   queues.onceKeys.expire(now, ROWS_PER_ENTRY);
 }
@@ -67,12 +69,19 @@ export function advanceWallClock(database: QueueDatabase, wallMs: number): void 
 /**
  * Adapts the queues to a configuration entry that has been applied.
  *
+ * @param before The version before the entry.
  * @param isRestored Whether the entry has replaced the cluster ID.
  */
-export function onConfiguration(database: QueueDatabase, isRestored: boolean): void {
+export function onConfiguration(
+  database: QueueDatabase,
+  before: Versioned,
+  isRestored: boolean,
+): void {
   if (!isEnabled(database, 'jobControl')) return;
   const { queues } = database;
   if (isRestored) queues.catalog.counters.isRestored = 1;
+  if (isEnabled(database, 'runTicks') && !isEnabled(before, 'runTicks'))
+    listOlderRepeatingJobs(queues, DEADLINES_PER_ENTRY);
   if (queues.hasJobControl) return;
   queues.locations.isEnabled = true;
   if (queues.catalog.isUsed) indexOlderJobs(queues, ROWS_PER_ENTRY);

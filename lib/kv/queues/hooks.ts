@@ -1,17 +1,19 @@
 import type { Raw } from '../../protocol/msgpack/raw.ts';
 import type { DeliveredJob, QueueHooks, UnplannedTick } from '../../storage/queue-hooks.ts';
+import { countDeliveries, findRunTick } from './current-run.ts';
 import { type Job, NO_EXTRAS } from './job.ts';
 import { summarizeQueue } from './reads.ts';
+import { findTickQuery } from './schedule-change.ts';
 import { isEnabled, type QueueDatabase, type QueueStore } from './store.ts';
 import { findEligibleJobs } from './take.ts';
 import { WALL_TOLERANCE_MS } from './wall-clock.ts';
 
 export function createQueueHooks(database: QueueDatabase): QueueHooks {
   const { queues } = database;
-  const { catalog, claims, values, wallClock, keys, activity, crashes } = queues;
+  const { catalog, claims, values, wallClock, keys, activity, interruptions } = queues;
   return {
     activity,
-    crashes,
+    interruptions,
     get count() {
       return catalog.count;
     },
@@ -42,10 +44,12 @@ export function createQueueHooks(database: QueueDatabase): QueueHooks {
       const queue = catalog.find(name);
       const jobs = (queue && claims.find(queue.id, id))?.jobs ?? [];
       const found = values.read(jobs);
-      return jobs.map((job, i) => toDeliveredJob(queues, job, found[i] as Raw));
+      const hasRuns = isEnabled(database, 'deliveries');
+      return jobs.map((job, i) => toDeliveredJob(queues, job, found[i] as Raw, hasRuns));
     },
     findMaxAttempts: (name) =>
       isEnabled(database, 'jobTimes') ? (catalog.find(name)?.maxAttempts ?? null) : null,
+    redelivers: (name) => catalog.find(name)?.redeliver === 1,
     get unplannedCount() {
       return catalog.counters.unplanned;
     },
@@ -56,21 +60,37 @@ export function createQueueHooks(database: QueueDatabase): QueueHooks {
   };
 }
 
-function toDeliveredJob({ keys }: QueueStore, job: Job, value: Raw): DeliveredJob {
+function toDeliveredJob(
+  { keys }: QueueStore,
+  job: Job,
+  value: Raw,
+  hasRuns: boolean,
+): DeliveredJob {
   const { id, attempts: attempt, publishedAt, extras } = job;
+  const delivery = countDeliveries(job);
+  if (hasRuns && extras === NO_EXTRAS && publishedAt > 0)
+    return { id, attempt, value, publishedAt, delivery };
   const common = publishedAt > 0 ? { id, attempt, value, publishedAt } : { id, attempt, value };
-  if (extras === NO_EXTRAS) return common;
   const { hasKey, maxAttempts, crashes } = extras;
+  const entry = hasKey ? keys.read(id) : null;
   return {
     ...common,
-    ...(hasKey && { key: keys.read(id).key }),
+    ...(hasRuns && { delivery }),
+    ...(entry && { key: entry.key }),
+    ...(hasRuns && entry?.repeat && { tickAt: findRunTick(job, entry) }),
     ...(maxAttempts > 0 && { maxAttempts }),
     ...(crashes > 0 && { crashes }),
   };
 }
 
 function toUnplannedTick({ keys, catalog }: QueueStore, serial: number, id: number): UnplannedTick {
-  const { queueId, key, repeat, tick: afterMs } = keys.read(id);
-  const { cron, timeZone } = repeat as Pick<UnplannedTick, 'cron' | 'timeZone'>;
-  return { serial, queue: catalog.findById(queueId)?.name ?? '', key, cron, timeZone, afterMs };
+  const entry = keys.read(id);
+  const queue = catalog.findById(entry.queueId)?.name ?? '';
+  return {
+    serial,
+    queue,
+    key: entry.key,
+    ...(entry.query && { isOptional: true }),
+    ...findTickQuery(entry),
+  };
 }

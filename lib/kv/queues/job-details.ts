@@ -1,9 +1,13 @@
 /** The fields that replies add to a job from cluster version 7. Each is omitted unless it applies. */
 import type { Repeat } from '../../protocol/client/queue-operations.ts';
+import type { Raw } from '../../protocol/msgpack/raw.ts';
 import { findNextTick } from '../../util/cron.ts';
+import { countDeliveries, findRunTick } from './current-run.ts';
+import type { Job } from './job.ts';
 import type { KeyEntry } from './job-keys.ts';
 import type { FoundJob } from './lookup.ts';
 import { findMaxAttempts, type Queue } from './queue.ts';
+import { isUnplanned } from './repetition.ts';
 import { isEnabled, type QueueDatabase } from './store.ts';
 import { WALL_MARGIN_MS } from './wall-clock.ts';
 
@@ -17,30 +21,56 @@ export type JobDetails = {
   startedAt?: number;
   worker?: string;
   failedAt?: number;
+  // The rest exists from cluster version 8.
+  deliveries?: number;
+  shutdowns?: number;
+  tickAt?: number;
+  replacement?: { readonly value: Raw; readonly repeat?: Repeat };
 };
 
 export function describeJob(database: QueueDatabase, queue: Queue, found: FoundJob): JobDetails {
   if (!isEnabled(database, 'jobTimes')) return {};
   const [{ keys, claims }, { job, row, claim }] = [database.queues, found];
   const entry = job.extras.hasKey ? keys.read(job.id) : null;
+  const nextTick = entry && isUnplanned(job) ? predictTick(entry) : null;
   const fields = {
     maxAttempts: findMaxAttempts(queue, job),
     key: entry?.key,
     repeat: entry?.repeat,
     crashes: job.extras.crashes,
     publishedAt: job.publishedAt,
-    readyAt: row?.list === 'delayed' && findReadyTime(row.details.wallAt, entry),
+    readyAt:
+      row?.list === 'delayed' && (nextTick ?? Math.max(0, row.details.wallAt - WALL_MARGIN_MS)),
     startedAt: claim && claims.findStart(claim),
     worker: claim && claims.findWorker(claim.lease)?.name,
     failedAt: job.extras.failedAt,
   };
+  if (!isEnabled(database, 'deliveries')) return omitUnset(fields);
+  const ofRun = {
+    shutdowns: job.extras.shutdowns,
+    tickAt: nextTick ?? findRunTick(job, entry),
+    replacement: entry && describeSuccessor(database, job, entry),
+  };
+  return { ...omitUnset(fields), deliveries: countDeliveries(job), ...omitUnset(ofRun) };
+}
+
+function omitUnset(fields: object): JobDetails {
   return Object.fromEntries(Object.entries(fields).filter(([, value]) => value));
 }
 
+function describeSuccessor(
+  { queues }: QueueDatabase,
+  { id }: Job,
+  { successor }: KeyEntry,
+): JobDetails['replacement'] {
+  if (successor === null) return undefined;
+  const { repeat } = successor;
+  return { value: queues.values.readSuccessor(id), ...(repeat && { repeat }) };
+}
+
 /** A read need not be deterministic, so it can show a tick that the leader has yet to log. */
-function findReadyTime(wallAt: number, entry: KeyEntry | null): number {
-  if (!entry?.plan || !entry.repeat || !('cron' in entry.repeat))
-    return Math.max(0, wallAt - WALL_MARGIN_MS);
-  const tick = findNextTick(entry.repeat.cron, entry.repeat.timeZone, entry.tick);
+function predictTick({ repeat, tick: afterMs }: KeyEntry): number {
+  if (repeat === null || 'every' in repeat) return afterMs + (repeat?.every ?? 0);
+  const tick = findNextTick(repeat.cron, repeat.timeZone, afterMs);
   return Number.isFinite(tick) ? tick : 0;
 }

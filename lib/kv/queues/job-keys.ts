@@ -17,18 +17,33 @@ export type JobOptions = {
   readonly wallAt: number;
 };
 
+/** Asks the leader for the first tick of an expression after a time. */
+export type TickQuery = {
+  readonly cron: string;
+  readonly timeZone: string;
+  readonly afterMs: number;
+};
+
 /** What is stored for a job that has a key. */
 export type KeyEntry = {
   readonly queueId: number;
   readonly key: string;
   readonly repeat: Repeat | null;
-  /** The tick that the job waits for or runs for. While `plan` is set, the tick comes after this time. */
+  /** The tick that the job waits for or runs for, or else a time after which its next tick comes. */
   readonly tick: number;
   /** The serial under which the job waits for the leader to plan its tick, or 0. */
   readonly plan: number;
   /** The replacement that waits for the current run to end, with the size of its value. */
   readonly successor: (JobOptions & { readonly bytes: number }) | null;
+  // The rest is unset until cluster version 8.
+  /** Whether the job is in the index of repeating jobs. */
+  readonly isListed: boolean;
+  /** What the plan is for, unless that is the first tick of `repeat` after `tick`. */
+  readonly query: TickQuery | null;
 };
+
+const NO_SCHEDULE = { repeat: null, tick: 0, plan: 0, isListed: false, query: null };
+const PRESENT = Buffer.from([1]);
 
 /**
  * The keys of jobs, which exist from cluster version 7:
@@ -36,6 +51,7 @@ export type KeyEntry = {
  *     key          u48 queue ID    key    ─►  u48 ID of the last job that was given the key
  *     keyEntry     u48 job ID             ─►  the fields of `KeyEntry` as JSON
  *     unplanned    u48 serial             ─►  u48 job ID
+ *     repeating    u48 queue ID    u48 job ID
  *
  * The first row can lead to a dead letter or a purged job, and the key is then free (lookup.ts).
  */
@@ -56,13 +72,13 @@ export class JobKeys {
   /** The job must have a key. */
   read(id: number): KeyEntry {
     const fields = JSON.parse(this.#table.require(rowKey('keyEntry', [id])).toString());
-    const [queueId, key, repeat, tick, plan, successor] = fields;
-    return { queueId, key, repeat, tick, plan, successor };
+    const [queueId, key, repeat, tick, plan, successor, isListed = false, query = null] = fields;
+    return { queueId, key, repeat, tick, plan, successor, isListed, query };
   }
 
   /** Stores the entry of a new job. @param holdsKey False if the job only shows the key. */
   add(queue: Queue, id: number, key: string, holdsKey: boolean): KeyEntry {
-    const entry = { queueId: queue.id, key, repeat: null, tick: 0, plan: 0, successor: null };
+    const entry = { queueId: queue.id, key, successor: null, ...NO_SCHEDULE };
     if (holdsKey) this.#table.put(indexKey(queue.id, key), u48(id));
     this.#write(id, entry);
     queue.keyBytes += measureEntry(entry);
@@ -73,9 +89,11 @@ export class JobKeys {
     const after = { ...before, ...changes };
     if (after.plan !== before.plan) {
       this.#removePlan(before);
+      after.query = changes.query ?? null;
       if (after.plan > 0) this.#table.put(rowKey('unplanned', [after.plan]), u48(id));
       if (after.plan > 0) this.#counters.unplanned += 1;
     }
+    if (after.isListed !== before.isListed) this.#setListed(queue, queue.id, id, after.isListed);
     this.#write(id, after);
     queue.keyBytes += measureEntry(after) - measureEntry(before);
     return after;
@@ -88,6 +106,7 @@ export class JobKeys {
     if (this.findId(queueId, key) === id) this.#table.remove(indexKey(queueId, key));
     this.#table.remove(rowKey('keyEntry', [id]));
     this.#removePlan(entry);
+    if (entry.isListed) this.#setListed(queue, queueId, id, false);
     if (queue) queue.keyBytes -= measureEntry(entry);
     return entry;
   }
@@ -114,14 +133,31 @@ export class JobKeys {
       }));
   }
 
+  /** Returns up to `limit` IDs of repeating jobs, starting at `from`. They can include purged jobs. */
+  listRepeating(queueId: number, from: number, limit: number): readonly number[] {
+    const range = [
+      rowKey('repeating', [queueId, from]),
+      rowKey('repeating', [queueId + 1]),
+    ] as const;
+    return this.#table.firstRows(range, limit).map(({ key }) => readU48BE(key, fieldOffset(1)));
+  }
+
+  #setListed(queue: Queue | null, queueId: number, id: number, isListed: boolean): void {
+    if (isListed) this.#table.put(rowKey('repeating', [queueId, id]), PRESENT);
+    else this.#table.remove(rowKey('repeating', [queueId, id]));
+    if (queue) queue.repeating += isListed ? 1 : -1;
+  }
+
   #removePlan({ plan }: KeyEntry): void {
     if (plan === 0) return;
     this.#table.remove(rowKey('unplanned', [plan]));
     this.#counters.unplanned -= 1;
   }
 
-  #write(id: number, { queueId, key, repeat, tick, plan, successor }: KeyEntry): void {
-    const json = JSON.stringify([queueId, key, repeat, tick, plan, successor]);
+  #write(id: number, entry: KeyEntry): void {
+    const { queueId, key, repeat, tick, plan, successor, isListed, query } = entry;
+    const newer = isListed || query ? [isListed, query] : [];
+    const json = JSON.stringify([queueId, key, repeat, tick, plan, successor, ...newer]);
     this.#table.put(rowKey('keyEntry', [id]), Buffer.from(json));
   }
 }

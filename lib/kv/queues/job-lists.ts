@@ -1,6 +1,7 @@
 import type { Row } from '../engine/store.ts';
 import { readU48BE, u48 } from '../engine/u48.ts';
 import type { Counters } from './catalog.ts';
+import { isSuspect } from './crashes.ts';
 import { decodeJob, type Job, lastIdOf, sliceRun } from './job.ts';
 import {
   countLane,
@@ -158,6 +159,13 @@ export class JobLists {
     return this.first(queue, LANES.dead[0] as Lane, limit, rowKey('dead', [queue.lists, from]));
   }
 
+  /** Returns up to `limit` dead letters in descending order, starting before the key `before`. */
+  listLastDead(queue: Queue, before: Buffer | null, limit: number): readonly ListRow[] {
+    const [start, end] = rowRange('dead', queue.lists);
+    const to = before && before.compare(start) > 0 && before.compare(end) < 0 ? before : end;
+    return this.#table.firstRows([start, to, 'descending'], limit).map(decodeListRow);
+  }
+
   /** Returns up to `limit` dead letters that have a time, the oldest first. */
   listOldestDead(queue: Queue, limit: number): readonly ListRow[] {
     const [start, end] = rowRange('deadByTime', queue.lists);
@@ -221,7 +229,7 @@ function deadByTimeKey(lists: number, { extras }: Job): Buffer {
 
 function addToCounts(queue: Queue, { list, run }: ListRow, count: number): void {
   queue[list] += count;
-  if (list === 'delayed' && run.isIsolated) queue.delayedSuspects += count;
+  if ((list === 'delayed' || list === 'ready') && isSuspect(run)) queue.waitingSuspects += count;
   if (list === 'dead' && run.extras.deathNumber > 0) queue.datedDead += count;
   if (list === 'dead' && run.extras.crashes > 0) queue.crashed += count;
   if (list === 'delayed' || list === 'dead') return;

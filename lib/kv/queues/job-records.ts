@@ -1,18 +1,23 @@
 /** The reads that show single jobs. */
 import type { ParsedOperation } from '../../protocol/client/operations.ts';
 import type { JobState } from '../../protocol/client/queue-operations.ts';
-import { type ErrorReply, errorReply } from '../../protocol/client/request.ts';
+import type { ErrorReply } from '../../protocol/client/request.ts';
 import type { Raw } from '../../protocol/msgpack/raw.ts';
-import { quote } from '../../protocol/quote.ts';
-import { readU48BE } from '../engine/u48.ts';
-import { sliceRun } from './job.ts';
 import { describeJob, type JobDetails } from './job-details.ts';
-import { LANES, type Lane, laneRange } from './list-rows.ts';
+import {
+  findLastDead,
+  findRepeating,
+  findRunning,
+  findWaiting,
+  type Listed,
+  type Page,
+  parseCursor,
+} from './job-positions.ts';
+import { LANES } from './list-rows.ts';
 import { findUpgradeError } from './location-upgrade.ts';
-import { readOwner } from './locations.ts';
 import { type FoundJob, findJob, findKeyHolder } from './lookup.ts';
 import type { Queue } from './queue.ts';
-import { fieldOffset, ROW_KINDS, rowKey, withLastField } from './rows.ts';
+import { findUnlistedError } from './repeating-upgrade.ts';
 import type { QueueDatabase, QueueStore } from './store.ts';
 import { CLAIM_BYTES_MAX } from './take.ts';
 
@@ -24,15 +29,6 @@ type JobRecord = JobDetails & {
   readonly priority: number;
   readonly reason?: string;
 };
-
-/**
- * A job in a listing. Its position is the key of its row, ending with its own ID. That orders the
- * jobs, and it stays valid as a cursor when the job is gone.
- */
-type Listed = FoundJob & { readonly position: Buffer };
-
-/** A kind, and at least two fields, in hexadecimal. */
-const CURSOR = /^[0-9a-f]{2}(?:[0-9a-f]{12}){2,6}$/;
 
 export function getJob(
   database: QueueDatabase,
@@ -47,88 +43,45 @@ export function getJob(
   return { job: found && toRecord(database, queue, found) };
 }
 
-/** Returns one page of the jobs in a state. `next` is the `after` of the next page, or null. */
+/** Returns one page of jobs. `next` is the `after` of the next page, or null. */
 export function listJobs(
   database: QueueDatabase,
-  { queue: name, state, after, limit }: ParsedOperation<'queue.jobs'>,
+  command: ParsedOperation<'queue.jobs'>,
 ): { readonly jobs: readonly JobRecord[]; readonly next: string | null } | ErrorReply {
   const { queues } = database;
-  if (after !== null && !CURSOR.test(after)) {
-    const message = `queue.jobs: after must be the field next of the previous page, not ${quote(after)}`;
-    return errorReply('BAD_REQUEST', message);
-  }
-  const queue = queues.catalog.find(name);
+  const error = findUnlistedError(queues, command);
+  if (error) return error;
+  const queue = queues.catalog.find(command.queue);
   if (queue === null) return { jobs: [], next: null };
-  const cursor = after === null ? null : Buffer.from(after, 'hex');
-  const found =
-    state === 'running'
-      ? findRunning(queues, queue, cursor, limit + 1)
-      : findWaiting(queues, queue, LANES[state], cursor, limit + 1);
+  const { found, next } = findPage(queues, queue, command);
   const jobs: JobRecord[] = [];
   let bytes = 0;
-  for (const listed of found.slice(0, limit)) {
+  for (const listed of found) {
     const record = toRecord(database, queue, listed);
-    bytes += record.value.bytes.length + (record.reason?.length ?? 0) + (record.key?.length ?? 0);
+    const { value, replacement, reason = '', key = '' } = record;
+    bytes +=
+      value.bytes.length + (replacement?.value.bytes.length ?? 0) + reason.length + key.length;
     if (jobs.length > 0 && bytes > CLAIM_BYTES_MAX) break;
     jobs.push(record);
   }
-  const last = jobs.length < found.length ? found[jobs.length - 1] : undefined;
-  return { jobs, next: last?.position.toString('hex') ?? null };
+  const last = jobs.length < found.length ? found[jobs.length - 1]?.position : next;
+  return { jobs, next: last?.toString('hex') ?? null };
 }
 
-/** After a purge, the cursor is in none of the lanes, and all their jobs are new to the reader. */
-function findWaiting(
-  { lists }: QueueStore,
+function findPage(
+  queues: QueueStore,
   queue: Queue,
-  lanes: readonly Lane[],
-  cursor: Buffer | null,
-  limit: number,
-): readonly Listed[] {
-  const resumed = lanes.findIndex((lane) => cursor && isInRange(cursor, laneRange(queue, lane)));
-  const found: Listed[] = [];
-  for (const lane of lanes.slice(Math.max(0, resumed))) {
-    const after = lane === lanes[resumed] ? cursor : null;
-    // The first row may hold only jobs that were already listed.
-    const [first] = after ? lists.first(queue, lane, 1, after) : [];
-    const wanted = limit - found.length + (first?.run.count ?? 0);
-    for (const row of lists.first(queue, lane, wanted, after ?? undefined)) {
-      for (let i = 0; i < row.run.count; i += 1) {
-        const job = sliceRun(row.run, i, 1);
-        const position = withLastField(row.key, job.id);
-        if (!after || position.compare(after) > 0) found.push({ job, row, claim: null, position });
-      }
-    }
-  }
-  return found;
-}
-
-/** Running jobs are listed by claim, and within a claim by ID. */
-function findRunning(
-  { claims }: QueueStore,
-  queue: Queue,
-  cursor: Buffer | null,
-  limit: number,
-): readonly Listed[] {
-  const after = cursor?.[0] === ROW_KINDS.claim && readOwner(cursor) === queue.id ? cursor : null;
-  const from = after ? readU48BE(after, fieldOffset(1)) : 0;
-  const wanted = limit + (claims.find(queue.id, from)?.jobs.length ?? 0);
-  return claims
-    .firstOfQueue(queue.id, wanted, from)
-    .flatMap((claim) =>
-      claim.jobs
-        .toSorted((a, b) => a.id - b.id)
-        .map((job) => ({
-          job,
-          row: null,
-          claim,
-          position: rowKey('claim', [queue.id, claim.id, job.id]),
-        })),
-    )
-    .filter(({ position }) => !after || position.compare(after) > 0);
-}
-
-function isInRange(key: Buffer, [from, to]: readonly [Buffer, Buffer]): boolean {
-  return key.compare(from) >= 0 && key.compare(to) < 0;
+  { state, after, limit, reverse }: ParsedOperation<'queue.jobs'>,
+): Page {
+  const cursor = parseCursor(after);
+  const toPage = (found: readonly Listed[]): Page => ({
+    found: found.slice(0, limit),
+    next: found.length > limit ? (found[limit - 1] as Listed).position : null,
+  });
+  if (state === null) return findRepeating(queues, queue, cursor, limit);
+  if (state === 'running') return toPage(findRunning(queues, queue, cursor, limit + 1));
+  if (reverse) return toPage(findLastDead(queues, queue, cursor, limit + 1));
+  return toPage(findWaiting(queues, queue, LANES[state], cursor, limit + 1));
 }
 
 function toRecord(database: QueueDatabase, queue: Queue, found: FoundJob): JobRecord {

@@ -25,7 +25,7 @@ export type Job = {
   slot: number;
   rowJobs: number;
   priority: number;
-  /** Set for a suspect, which is a job that may kill its workers (crashes.ts). */
+  /** Set for a suspect of which a process runs only one at a time (crashes.ts). */
   isIsolated: boolean;
   /** Set if the reason of a failed attempt is stored (failure-reasons.ts). */
   hasReason: boolean;
@@ -49,6 +49,13 @@ export type Extras = {
   /** Two u48 that order the dead letters. Both are 0 for one from before cluster version 7. */
   readonly failedAt: number;
   readonly deathNumber: number;
+  // The rest is 0 until cluster version 8, and is stored only if any of it is used.
+  /** A u16 (interruptions.ts). */
+  readonly shutdowns: number;
+  /** Three u48 that belong to the current run (current-run.ts). */
+  readonly refunds: number;
+  readonly tickAt: number;
+  readonly startedAt: number;
 };
 
 export const NO_EXTRAS: Extras = {
@@ -59,12 +66,17 @@ export const NO_EXTRAS: Extras = {
   suspectsSeen: 0,
   failedAt: 0,
   deathNumber: 0,
+  shutdowns: 0,
+  refunds: 0,
+  tickAt: 0,
+  startedAt: 0,
 };
 
 /** The size without the extension. It is also what a job counts against the quota. */
 export const JOB_BYTES = 22;
 const EXTRAS_AT = JOB_BYTES + 1 + U48_BYTES;
-const EXTRAS_BYTES = 19;
+/** The size of the extras of cluster version 7, and of all extras. */
+const EXTRAS_BYTES = { short: 19, long: 39 };
 
 const IS_ISOLATED = 1;
 const HAS_REASON = 2;
@@ -80,8 +92,12 @@ export function setExtras(job: Job, changes: Partial<Extras>): void {
 }
 
 export function measureRecord({ publishedAt, extras }: Job): number {
-  if (extras !== NO_EXTRAS) return EXTRAS_AT + EXTRAS_BYTES;
-  return publishedAt > 0 ? EXTRAS_AT : JOB_BYTES;
+  if (extras === NO_EXTRAS) return publishedAt > 0 ? EXTRAS_AT : JOB_BYTES;
+  return EXTRAS_AT + (areLong(extras) ? EXTRAS_BYTES.long : EXTRAS_BYTES.short);
+}
+
+function areLong({ shutdowns, refunds, tickAt, startedAt }: Extras): boolean {
+  return shutdowns + refunds + tickAt + startedAt > 0;
 }
 
 /** Encodes jobs after `headerBytes` uninitialized bytes. */
@@ -122,6 +138,11 @@ function encodeExtras(extras: Extras, row: Buffer, at: number): void {
   row.writeUInt16BE(extras.suspectsSeen, at + 5);
   writeU48BE(row, extras.failedAt, at + 7);
   writeU48BE(row, extras.deathNumber, at + 13);
+  if (!areLong(extras)) return;
+  row.writeUInt16BE(extras.shutdowns, at + 19);
+  writeU48BE(row, extras.refunds, at + 21);
+  writeU48BE(row, extras.tickAt, at + 27);
+  writeU48BE(row, extras.startedAt, at + 33);
 }
 
 /** Returns the size of the job that is stored at `at`. */
@@ -145,11 +166,13 @@ export function decodeJob(row: Buffer, at = 0): Job {
     hasReason: (flags & HAS_REASON) !== 0,
     hasExpired: (flags & HAS_EXPIRED) !== 0,
     publishedAt: recordBytes > JOB_BYTES ? readU48BE(row, at + JOB_BYTES + 1) : 0,
-    extras: recordBytes > EXTRAS_AT ? decodeExtras(row, at + EXTRAS_AT) : NO_EXTRAS,
+    extras: decodeExtras(row, at + EXTRAS_AT, recordBytes - EXTRAS_AT),
   };
 }
 
-function decodeExtras(row: Buffer, at: number): Extras {
+function decodeExtras(row: Buffer, at: number, bytes: number): Extras {
+  if (bytes <= 0) return NO_EXTRAS;
+  const isLong = bytes > EXTRAS_BYTES.short;
   return {
     maxAttempts: row.readUInt16BE(at),
     hasKey: row[at + 2] === 1,
@@ -158,6 +181,10 @@ function decodeExtras(row: Buffer, at: number): Extras {
     suspectsSeen: row.readUInt16BE(at + 5),
     failedAt: readU48BE(row, at + 7),
     deathNumber: readU48BE(row, at + 13),
+    shutdowns: isLong ? row.readUInt16BE(at + 19) : 0,
+    refunds: isLong ? readU48BE(row, at + 21) : 0,
+    tickAt: isLong ? readU48BE(row, at + 27) : 0,
+    startedAt: isLong ? readU48BE(row, at + 33) : 0,
   };
 }
 

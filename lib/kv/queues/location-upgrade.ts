@@ -12,7 +12,7 @@ import type { QueueStore } from './store.ts';
 const CURSOR_KEY = rowKey('upgradeCursor', []);
 const END_KEY = rowRange('claim')[1];
 
-const UPGRADING = errorReply(
+export const UPGRADING = errorReply(
   'NOT_READY',
   'the cluster is still indexing the jobs from before its upgrade; retry shortly',
 );

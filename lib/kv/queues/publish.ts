@@ -10,7 +10,7 @@ import { type FoundJob, findKeyHolder, findUniqueJob } from './lookup.ts';
 import { type IdRange, ONCE_WINDOW_MS } from './once-keys.ts';
 import { NEW_QUEUE, type Queue } from './queue.ts';
 import { scheduleTick } from './repetition.ts';
-import { replaceWaiting, setSuccessor } from './replacement.ts';
+import { isDeclaredAs, replaceWaiting, setSuccessor } from './replacement.ts';
 import { dueAfter, schedule, timeAfter } from './scheduling.ts';
 import { isEnabled, type QueueDatabase, type QueueStore, readWallTime } from './store.ts';
 
@@ -29,15 +29,17 @@ export function publish(database: QueueDatabase, command: Publish): Published | 
   if (lacksWallClock(queues, command)) return wallClockUnknown();
   const holder = existing && findHolder(queues, existing, command);
   const { bytes, maxBytes } = existing ?? NEW_QUEUE;
-  const growth = findGrowth(command, holder && measureReplaced(queues, holder));
+  const [value, options] = [values[0] as Raw, resolveOptions(database, command)];
+  // An application declares its schedules at every start, which must also work in a full queue.
+  const isUnchanged = holder !== null && isDeclaredAs(database, holder.job, value, options);
+  const growth = isUnchanged ? 0 : findGrowth(command, holder && measureReplaced(queues, holder));
   if (growth > 0 && bytes + growth > maxBytes) return queueFull(name, bytes, growth, maxBytes);
 
   const queue = existing ?? catalog.create(name);
   const count = values.length;
   const ids = { first: holder?.job.id ?? allocateJobIds(database, count), count };
-  if (holder === null) addJobs(database, queue, command, ids.first);
-  else if (command.replace) {
-    const [value, options] = [values[0] as Raw, resolveOptions(database, command)];
+  if (holder === null) addJobs(database, queue, command, options, ids.first);
+  else if (command.replace && !isUnchanged) {
     if (holder.row) replaceWaiting(database, queue, holder.row, value, options);
     else setSuccessor(queues, queue, ids.first, value, options);
   }
@@ -56,14 +58,20 @@ function findHolder(queues: QueueStore, queue: Queue, { key, unique }: Publish):
   return unique && findUniqueJob(queues, queue, unique.bytes);
 }
 
-function addJobs(database: QueueDatabase, queue: Queue, command: Publish, id: number): void {
+function addJobs(
+  database: QueueDatabase,
+  queue: Queue,
+  command: Publish,
+  options: JobOptions,
+  id: number,
+): void {
   const [{ queues }, { values, unique, key }] = [database, command];
-  const options = resolveOptions(database, command);
   const { repeat, publishedAt } = options;
   const entry = key && queues.keys.add(queue, id, key.text, true);
   for (const run of queues.values.add(createJob(id, options, key !== null), values)) {
     if (entry && repeat) {
-      const repeating = queues.keys.update(queue, id, entry, { repeat, tick: publishedAt });
+      const changes = { repeat, tick: publishedAt, isListed: isEnabled(database, 'runTicks') };
+      const repeating = queues.keys.update(queue, id, entry, changes);
       scheduleTick(database, queue, run, repeating, publishedAt);
     } else schedule(database, queue, run, options, true, unique?.bytes);
   }

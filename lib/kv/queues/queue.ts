@@ -43,7 +43,7 @@ export const NEW_QUEUE = {
   priority9: 0,
   // The rest is 0 until cluster version 7.
   /** The suspects that are not in `isolated`, and the dead letters that crashes have made (crashes.ts). */
-  delayedSuspects: 0,
+  waitingSuspects: 0,
   runningSuspects: 0,
   crashed: 0,
   /** The size of the entries in job-keys.ts, for all jobs and for the running ones. */
@@ -58,6 +58,12 @@ export const NEW_QUEUE = {
   keepAgeSince: 0,
   /** The deadline on the wall clock at which dead letters must be removed, or 0. */
   trimAt: 0,
+  // The rest is 0 until cluster version 8.
+  /** 1 or 0. */
+  redeliver: 0,
+  /** The number of repeating jobs, and of the running ones. */
+  repeating: 0,
+  runningRepeating: 0,
 } as const;
 
 /** The number of fields that every row of a queue has. */

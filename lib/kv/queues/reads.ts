@@ -34,8 +34,14 @@ export function summarizeQueue(database: QueueDatabase, queue: Queue): QueueSumm
   const options = { maxAttempts, maxBytes, backoff, paused: queue.paused === 1 };
   const summary = { queue: queue.name, ...counts, age, published, acknowledged, ...options };
   if (!isEnabled(database, 'crashCount')) return summary;
-  const suspects = queue.isolated + queue.delayedSuspects + queue.runningSuspects;
-  return { ...summary, suspects, crashed: queue.crashed, ...describeKeepDead(queue) };
+  const suspects = queue.isolated + queue.waitingSuspects + queue.runningSuspects;
+  const repeating = isEnabled(database, 'runTicks') && { repeating: queue.repeating };
+  return { ...summary, suspects, crashed: queue.crashed, ...repeating, ...describeOptions(queue) };
+}
+
+/** Returns the settings that replies omit while they have their defaults. */
+export function describeOptions(queue: Queue): Pick<QueueSummary, 'keepDead' | 'redeliver'> {
+  return { ...describeKeepDead(queue), ...(queue.redeliver === 1 && { redeliver: true }) };
 }
 
 function listDeadLetters(

@@ -38,7 +38,12 @@ export function removeJobs(
 }
 
 /** Removes the jobs of a claim that are in `ids`, also from that set, and returns their number. */
-function removeRunning(queues: QueueStore, queue: Queue, claim: Claim, ids: Set<number>): number {
+export function removeRunning(
+  queues: QueueStore,
+  queue: Queue,
+  claim: Claim,
+  ids: Set<number>,
+): number {
   const jobs = detachJobs(queues, queue, claim, ids);
   queues.discard(queue, jobs);
   return jobs.length;
@@ -66,7 +71,11 @@ export function purgeState(
     }
   }
   queues.touch(queue);
-  return { purged, remaining: queue[state] + (state === 'ready' ? queue.isolated : 0) };
+  return { purged, remaining: countState(queue, state) };
+}
+
+export function countState(queue: Queue, state: JobState): number {
+  return queue[state] + (state === 'ready' ? queue.isolated : 0);
 }
 
 /** Gives a queue new, empty lists, and returns the number of jobs in the old ones. */
@@ -75,12 +84,13 @@ export function purgeAll(database: QueueDatabase, queue: Queue): number {
   const { lists, ready, isolated, delayed, dead } = queue;
   Object.assign(queue, { ready: 0, isolated: 0, delayed: 0, dead: 0, dueAt: 0 });
   Object.assign(queue, { reasonBytes: 0, uniqueBytes: 0, readyFrom: [], oldestAt: null });
-  Object.assign(queue, { delayedSuspects: 0, crashed: 0, datedDead: 0, deadFrom: null });
+  Object.assign(queue, { waitingSuspects: 0, crashed: 0, datedDead: 0, deadFrom: null });
   for (const field of PRIORITY_FIELDS) queue[field] = 0;
   queue.lists = queues.catalog.allocateNumber();
   queue.bytes = queue.runningBytes;
   queue.retryReasonBytes = queue.runningReasonBytes;
   queue.keyBytes = queue.runningKeyBytes;
+  queue.repeating = queue.runningRepeating;
   setDeadline(queues, queue, 0);
   queues.touch(queue);
   startTask(database, { kind: 'lists', target: lists });

@@ -3,21 +3,25 @@
  * time zone data, which can differ between nodes, so applying an entry never computes one:
  *
  *     publish, or the end of a run ─► unplanned ─► the leader logs `queue.plan` ─► delayed until the tick
+ *
+ * The schedule is the job's `KeyEntry`. Its current run is part of the job itself (current-run.ts).
  */
-import type { ParsedOperation } from '../../protocol/client/operations.ts';
 import type { Job } from './job.ts';
 import type { KeyEntry } from './job-keys.ts';
 import type { ListRow } from './list-rows.ts';
-import { findJob } from './lookup.ts';
 import type { Queue } from './queue.ts';
 import { type Due, dueAfter, schedule } from './scheduling.ts';
-import { type QueueDatabase, readWallTime } from './store.ts';
-import { WALL_MARGIN_MS } from './wall-clock.ts';
+import { isEnabled, type QueueDatabase, readWallTime } from './store.ts';
+import { WALL_MARGIN_MS, WALL_TOLERANCE_MS } from './wall-clock.ts';
 
 /** An unplanned job waits among the delayed ones, behind all others. */
-const UNPLANNED: Due = { readyAt: 2 ** 47, wallAt: 0 };
+export const UNPLANNED: Due = { readyAt: 2 ** 47, wallAt: 0 };
 /** A run can start before its tick if clocks differ. If it is this early, the clock has been corrected. */
 const EARLY_MS_MAX = 3_600_000;
+
+export function isUnplanned({ readyAt }: Job): boolean {
+  return readyAt === UNPLANNED.readyAt;
+}
 
 /** Delays a repeating job that is in no list until its first tick after `afterMs`. */
 export function scheduleTick(
@@ -34,12 +38,25 @@ export function scheduleTick(
     keys.update(queue, job.id, entry, { tick: afterMs, plan: keys.allocatePlan() });
     return schedule(database, queue, job, UNPLANNED);
   }
-  const intervals = Math.floor((afterMs - entry.tick) / repeat.every) + 1;
-  return waitForTick(database, queue, job, entry, entry.tick + intervals * repeat.every);
+  const { every } = repeat;
+  if (!isEnabled(database, 'runTicks'))
+    return waitForTick(database, queue, job, entry, findIntervalTick(entry.tick, every, afterMs));
+  const tick = findIntervalTick(entry.tick, every, requestedMs);
+  const latest = readWallTime(database) + every;
+  if (tick <= latest + WALL_TOLERANCE_MS)
+    return waitForTick(database, queue, job, entry, tick, Math.min(tick, latest));
+  // The clock has been set back, so the interval starts again. Its ticks must differ from the earlier ones.
+  const shiftMs = (tick - latest) % every === 0 ? 1 : 0;
+  return waitForTick(database, queue, job, entry, latest - shiftMs);
+}
+
+/** Returns the first tick after `afterMs`, of an interval that has a tick at `knownTick`. */
+export function findIntervalTick(knownTick: number, everyMs: number, afterMs: number): number {
+  return knownTick + (Math.floor((afterMs - knownTick) / everyMs) + 1) * everyMs;
 }
 
 /** A time that is far in the future was read before the clock was set back. The job must not wait for it. */
-function isFromWrongClock(database: QueueDatabase, wallMs: number): boolean {
+export function isFromWrongClock(database: QueueDatabase, wallMs: number): boolean {
   return wallMs - readWallTime(database) > EARLY_MS_MAX;
 }
 
@@ -51,8 +68,9 @@ export function scheduleNextRun(
   entry: KeyEntry,
   startedAt: number,
 ): ListRow {
-  const isEarly = entry.tick > startedAt && entry.tick - startedAt <= EARLY_MS_MAX;
-  return scheduleTick(database, queue, job, entry, isEarly ? entry.tick : startedAt);
+  const ignoresTick = !isEnabled(database, 'runTicks') && entry.tick - startedAt > EARLY_MS_MAX;
+  const afterMs = ignoresTick ? startedAt : Math.max(startedAt, entry.tick);
+  return scheduleTick(database, queue, job, entry, afterMs);
 }
 
 /** Makes a repeating job ready outside its schedule. It still runs at the tick that it was waiting for. */
@@ -71,40 +89,41 @@ export function runEarly(
   schedule(database, queue, row.run, dueAfter(database, 0));
 }
 
-/** Gives unplanned jobs their ticks. It skips a serial whose job has been planned, replaced or removed. */
-export function planTicks(
+/** Returns the backoff of a job that is in no list. If the job repeats, its next tick ends the backoff. */
+export function limitBackoff(
   database: QueueDatabase,
-  { serials, times }: ParsedOperation<'queue.plan'>,
-): { readonly planned: number } {
-  const { queues } = database;
-  let planned = 0;
-  for (const [i, serial] of serials.entries()) {
-    const id = queues.keys.findUnplanned(serial);
-    if (id === null) continue;
-    const entry = queues.keys.read(id);
-    const queue = queues.catalog.findById(entry.queueId);
-    const row = queue && findJob(queues, queue, id)?.row;
-    // The job has been purged, and its rows are about to be removed.
-    if (!queue || !row) continue;
-    queues.lists.remove(queue, row);
-    const isOutdated = isFromWrongClock(database, entry.tick);
-    if (isOutdated) scheduleTick(database, queue, row.run, entry, entry.tick);
-    else waitForTick(database, queue, row.run, entry, times[i] as number);
-    queues.touch(queue);
-    planned += 1;
-  }
-  return { planned };
+  queue: Queue,
+  job: Job,
+  backoffMs: number,
+): number {
+  const { keys } = database.queues;
+  const entry = job.extras.hasKey && isEnabled(database, 'runTicks') ? keys.read(job.id) : null;
+  if (!entry?.repeat || backoffMs === 0) return backoffMs;
+  const { repeat, tick } = entry;
+  const afterMs = Math.max(tick, readWallTime(database));
+  if ('every' in repeat)
+    return Math.min(backoffMs, findIntervalTick(tick, repeat.every, afterMs) - afterMs);
+  // The plan shortens the delay when it is applied.
+  keys.update(queue, job.id, entry, { plan: keys.allocatePlan(), query: { ...repeat, afterMs } });
+  return backoffMs;
 }
 
-/** Log time and the estimate of the wall clock lag together, so this delay needs no margin. */
-function waitForTick(
+export function waitForTick(
   database: QueueDatabase,
   queue: Queue,
   job: Job,
   entry: KeyEntry,
   tick: number,
+  dueMs: number = tick,
 ): ListRow {
   database.queues.keys.update(queue, job.id, entry, { tick, plan: 0 });
-  const readyAt = database.now + tick - readWallTime(database);
-  return schedule(database, queue, job, { readyAt, wallAt: tick + WALL_MARGIN_MS });
+  return schedule(database, queue, job, dueAt(database, dueMs));
+}
+
+/** Log time and the estimate of the wall clock lag together, so this delay needs no margin. */
+export function dueAt(database: QueueDatabase, wallMs: number): Due {
+  return {
+    readyAt: database.now + wallMs - readWallTime(database),
+    wallAt: wallMs + WALL_MARGIN_MS,
+  };
 }

@@ -1,11 +1,13 @@
 /** Gives a job the value and the options of a later publish with the same key. */
 import type { Repeat } from '../../protocol/client/queue-operations.ts';
 import type { Raw } from '../../protocol/msgpack/raw.ts';
+import { resetRun } from './current-run.ts';
 import { type Job, setExtras } from './job.ts';
 import { type JobOptions, measureEntry } from './job-keys.ts';
 import type { ListRow } from './list-rows.ts';
 import type { Queue } from './queue.ts';
 import { scheduleTick } from './repetition.ts';
+import { changeSchedule } from './schedule-change.ts';
 import { hasPassed, schedule } from './scheduling.ts';
 import { isEnabled, type QueueDatabase, type QueueStore } from './store.ts';
 
@@ -29,10 +31,13 @@ export function replaceWaiting(
   let entry = model.extras.hasKey ? keys.read(model.id) : null;
   // Declaring a schedule again must neither shift nor drop a tick.
   const keepsTick = repeat !== null && isSameRepeat(repeat, entry?.repeat ?? null);
-  if (!keepsTick) {
+  const isListed = repeat !== null && isEnabled(database, 'runTicks');
+  const changesSchedule = !keepsTick && isListed && entry?.repeat != null;
+  if (!keepsTick && !changesSchedule) {
     reasons.clear(queue, model);
-    Object.assign(model, { attempts: 0, publishedAt });
-    entry &&= keys.update(queue, model.id, entry, { repeat, tick: publishedAt, plan: 0 });
+    resetRun(model);
+    model.publishedAt = publishedAt;
+    entry &&= keys.update(queue, model.id, entry, { repeat, tick: publishedAt, plan: 0, isListed });
   }
   values.remove([row.run]);
   const [job] = values.add(model, [value]) as [Job];
@@ -40,8 +45,31 @@ export function replaceWaiting(
   const staysReady = !repeat && row.list !== 'delayed' && hasPassed(database, options);
   if (keepsTick || (staysReady && isEnabled(database, 'jobKeys')))
     lists.addInPlaceOf(queue, row, job);
+  else if (changesSchedule) changeSchedule(database, queue, row, job, options);
   else if (entry?.repeat) scheduleTick(database, queue, job, entry, publishedAt);
   else schedule(database, queue, job, options, false, row.details.unique);
+}
+
+/** Returns whether a repeating job, or its successor if it has one, already has this value and these options. */
+export function isDeclaredAs(
+  database: QueueDatabase,
+  job: Job,
+  value: Raw,
+  options: JobOptions,
+): boolean {
+  if (options.repeat === null || !isEnabled(database, 'runTicks')) return false;
+  const { keys, values } = database.queues;
+  const { repeat, successor } = keys.read(job.id);
+  const stored = successor ?? {
+    repeat,
+    priority: job.priority,
+    maxAttempts: job.extras.maxAttempts,
+  };
+  if (stored.priority !== options.priority || stored.maxAttempts !== options.maxAttempts)
+    return false;
+  if (!isSameRepeat(options.repeat, stored.repeat)) return false;
+  const { bytes } = successor ? values.readSuccessor(job.id) : (values.read([job])[0] as Raw);
+  return Buffer.compare(bytes, value.bytes) === 0;
 }
 
 /** Stores the replacement of a running job, instead of any earlier one. */

@@ -1,14 +1,16 @@
 import type { ParsedOperation } from '../../protocol/client/operations.ts';
 import { JOBS_PER_OPERATION_MAX } from '../../protocol/client/queue-operations.ts';
-import { clearCrashes } from './crashes.ts';
-import { setExtras } from './job.ts';
+import { countDeliveries, refundAttempts } from './current-run.ts';
+import { clearInterruptions } from './interruptions.ts';
+import { type Job, setExtras } from './job.ts';
 import type { ListRow } from './list-rows.ts';
 import { findKeyHolder } from './lookup.ts';
 import type { Queue } from './queue.ts';
 import { runEarly } from './repetition.ts';
 import { rowKey } from './rows.ts';
+import { hasRunDue } from './schedule-change.ts';
 import { dueAfter, schedule } from './scheduling.ts';
-import type { QueueDatabase } from './store.ts';
+import { isEnabled, type QueueDatabase, readWallTime } from './store.ts';
 
 /**
  * Makes dead letters ready again, with all their attempts. Without `ids` it handles one page, and
@@ -43,8 +45,9 @@ function retry(database: QueueDatabase, queue: Queue, row: ListRow): boolean {
   const key = extras.hasKey ? queues.keys.read(id).key : null;
   if (key === null || queues.keys.findId(queue.id, key) === id) {
     queues.lists.remove(queue, row);
-    const job = { ...row.run, attempts: 0 };
-    clearCrashes(job);
+    const job = { ...row.run };
+    refundAttempts(database, job, job.attempts);
+    clearInterruptions(job);
     setExtras(job, { failedAt: 0, deathNumber: 0 });
     schedule(database, queue, job, dueAfter(database, 0));
     return true;
@@ -53,8 +56,21 @@ function retry(database: QueueDatabase, queue: Queue, row: ListRow): boolean {
   const waiting = findKeyHolder(queues, queue, key)?.row;
   const entry = waiting && queues.keys.read(waiting.run.id);
   if (!waiting || !entry?.repeat) return false;
+  if (isEnabled(database, 'runTicks')) {
+    const [tickAt, startedAt] = [findFailedTick(row.run, waiting.run), readWallTime(database)];
+    // The job has room for one run, and the dead letter is the only record of the other.
+    if (tickAt === 0 || entry.query || hasRunDue(database, waiting, entry, startedAt)) return false;
+    setExtras(waiting.run, { tickAt, startedAt, refunds: countDeliveries(row.run) });
+  }
   queues.lists.remove(queue, row);
   queues.discard(queue, [row.run]);
   runEarly(database, queue, waiting, entry);
   return true;
+}
+
+/** Returns the tick of a dead letter, or 0 if it is not a run of a repeating job. */
+function findFailedTick({ id, publishedAt, extras }: Job, repeating: Job): number {
+  // A copy from before cluster version 8 has no tick, so the time of its failure identifies the run.
+  const isOlderCopy = id > repeating.id && publishedAt === repeating.publishedAt;
+  return extras.tickAt || (isOlderCopy ? extras.failedAt : 0);
 }

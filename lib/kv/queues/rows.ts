@@ -1,6 +1,6 @@
 import { checksum } from '../../util/checksum.ts';
 import { StorageError } from '../../util/errors.ts';
-import type { Row, Table } from '../engine/store.ts';
+import type { RangeBounds, Row, Table } from '../engine/store.ts';
 import { U48_BYTES, writeU48BE } from '../engine/u48.ts';
 
 /** The first byte of a key in the table `queues`. The named file describes the rest of the row. */
@@ -41,6 +41,8 @@ export const ROW_KINDS = {
   deadByTime: 21,
   /** claims.ts */
   suspectHolder: 22,
+  /** job-keys.ts */
+  repeating: 23,
 } as const;
 
 const PAGE_ROWS = 1024;
@@ -125,14 +127,14 @@ export class SummedTable {
 
   /** Returns the first rows of a range, up to a total weight of `limit`. */
   firstRows(
-    [from, to]: readonly [Buffer, Buffer],
+    range: RangeBounds,
     limit: number,
     weigh: (row: Row) => number = () => 1,
   ): readonly Row[] {
     const rows: Row[] = [];
     if (limit <= 0) return rows;
     let weight = 0;
-    for (const row of this.#table.rows(from, to)) {
+    for (const row of this.#table.rows(...range)) {
       rows.push(row);
       weight += weigh(row);
       if (weight >= limit) break;

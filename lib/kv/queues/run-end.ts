@@ -1,5 +1,6 @@
 /** Ends the run of a job that has left its claim. A job that repeats or has a successor continues. */
-import { clearCrashes } from './crashes.ts';
+import { findRunTick, resetRun } from './current-run.ts';
+import { clearInterruptions } from './interruptions.ts';
 import { type Job, setExtras, sliceRun } from './job.ts';
 import { allocateJobIds } from './job-ids.ts';
 import type { KeyEntry } from './job-keys.ts';
@@ -45,6 +46,7 @@ export function failPermanently(run: Run, job: Job, reason: string): void {
   if (entry.successor || queue.bytes + job.bytes <= queue.maxBytes) {
     const model = sliceRun(job, 0, 1);
     model.id = allocateJobIds(database, 1);
+    if (isEnabled(database, 'runTicks')) setExtras(model, { tickAt: findRunTick(job, entry) });
     const [copy] = queues.values.add(model, queues.values.read([job])) as [Job];
     queues.keys.add(queue, copy.id, entry.key, false);
     queue.bytes += copy.bytes;
@@ -61,9 +63,10 @@ function findContinuation({ keys }: QueueStore, { id, extras }: Job): KeyEntry |
 }
 
 function startAgain(run: Run, job: Job, entry: KeyEntry): void {
-  const { database, queue, startedAt } = run;
-  clearCrashes(job);
-  job.attempts = 0;
+  const { database, queue } = run;
+  const startedAt = job.extras.startedAt || run.startedAt;
+  clearInterruptions(job);
+  resetRun(job);
   const row = entry.repeat
     ? scheduleNextRun(database, queue, job, entry, startedAt)
     : schedule(database, queue, job, dueAfter(database, 0));

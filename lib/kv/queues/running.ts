@@ -1,3 +1,4 @@
+import { isSuspect } from './crashes.ts';
 import type { Job } from './job.ts';
 import { measureEntry } from './job-keys.ts';
 import type { Queue } from './queue.ts';
@@ -16,9 +17,10 @@ export function countRunning(
     queue.runningBytes += sign * job.bytes;
     queue.runningReasonBytes += sign * queues.reasons.measure(job);
     // A job that was isolated at an earlier cluster version may have been taken without being counted.
-    if (job.isIsolated && job.extras.crashes > 0) queue.runningSuspects += sign;
+    if (job.extras.crashes > 0 && isSuspect(job)) queue.runningSuspects += sign;
     if (!job.extras.hasKey) continue;
     const entry = queues.keys.read(job.id);
+    if (entry.isListed) queue.runningRepeating += sign;
     queue.runningKeyBytes += sign * measureEntry(entry);
     queue.runningBytes += sign * (entry.successor?.bytes ?? 0);
   }

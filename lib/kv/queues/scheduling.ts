@@ -6,7 +6,7 @@ import type { Queue } from './queue.ts';
 import type { QueueDatabase } from './store.ts';
 
 /** The backoff doubles up to this, or stays at the queue's own if that is longer. */
-const BACKOFF_MS_MAX = 3_600_000;
+export const BACKOFF_MS_MAX = 3_600_000;
 
 /** When a job becomes ready. */
 export type Due = Pick<JobOptions, 'readyAt' | 'wallAt'>;

@@ -1,20 +1,23 @@
 import type { ParsedOperation } from '../../protocol/client/operations.ts';
 import type { Claim } from './claims.ts';
 import type { LeaseEnd } from './cleanup-tasks.ts';
-import { clearCrashes, handleLeaseEnd, handleOlderLeaseEnd } from './crashes.ts';
+import { refundAttempts, rememberStart } from './current-run.ts';
+import { clearInterruptions, handleLeaseEnd, survivesInterruption } from './interruptions.ts';
 import type { Job } from './job.ts';
 import { findReadyList } from './list-rows.ts';
 import { findMaxAttempts, type Queue } from './queue.ts';
+import { limitBackoff } from './repetition.ts';
 import { applySuccessor } from './replacement.ts';
 import { trimDeadLetters } from './retention.ts';
 import { failPermanently, type Run, succeed } from './run-end.ts';
 import { countRunning } from './running.ts';
 import { backoffMs, dueAfter, schedule } from './scheduling.ts';
-import { isEnabled, type QueueDatabase, type QueueStore } from './store.ts';
+import type { QueueDatabase, QueueStore } from './store.ts';
 
 /** Trimming may examine this many dead letters beyond the new ones, because it has to skip some. */
 const TRIM_SLACK = 64;
 
+type Release = ParsedOperation<'queue.release'>;
 type Settled = { readonly lost: readonly number[] };
 
 /** Removes finished jobs. */
@@ -26,27 +29,43 @@ export function acknowledge(
 }
 
 /** Returns jobs to their queue, or makes them dead letters. Neither can find the queue full. */
-export function release(
-  database: QueueDatabase,
-  command: ParsedOperation<'queue.release'>,
-): Settled {
-  const [{ queues }, { as, delay, reason }] = [database, command];
+export function release(database: QueueDatabase, command: Release): Settled {
   return settle(database, command, (run, jobs) => {
-    const { queue } = run;
-    if (as === 'unused' && !delay) return returnJobs(run, jobs, 'unused');
-    queues.values.separate(jobs);
-    for (const job of jobs) {
-      clearCrashes(job);
-      if (as === 'unused') job.attempts -= 1;
-      else if (as === 'dead' || job.attempts >= findMaxAttempts(queue, job)) {
-        const cause = as === 'dead' ? 'the worker failed the job' : 'the job has no attempts left';
-        failPermanently(run, job, reason ?? cause);
-        continue;
-      } else if (queues.hasJobControl) queues.reasons.set(queue, job, reason);
-      delayJob(run, job, delay ?? backoffMs(queue, job.attempts));
-    }
-    trimDeadLetters(database, queue, jobs.length + TRIM_SLACK);
+    if (command.as === 'unused' && !command.delay) return returnJobs(run, jobs, 'unused');
+    // Without a delay, an interrupted job can return even if there is no space for a row of its own.
+    if (command.as !== 'interrupted' || command.delay) database.queues.values.separate(jobs);
+    for (const job of jobs) releaseStarted(run, job, command);
+    trimDeadLetters(database, run.queue, jobs.length + TRIM_SLACK);
   });
+}
+
+function releaseStarted(run: Run, job: Job, { as, delay, reason }: Release): void {
+  const { database, queue } = run;
+  const { queues } = database;
+  clearInterruptions(job);
+  rememberStart(database, job, run.startedAt);
+  const cause = findCauseOfDeath(queue, job, as);
+  if (cause !== null) {
+    queues.values.separate([job]);
+    failPermanently(run, job, reason ?? cause);
+  } else if (as === 'retry') {
+    if (queues.hasJobControl) queues.reasons.set(queue, job, reason);
+    delayJob(run, job, delay ?? limitBackoff(database, queue, job, backoffMs(queue, job.attempts)));
+  } else {
+    refundAttempts(database, job, 1);
+    if (delay) delayJob(run, job, delay);
+    else returnJob(run, job);
+  }
+}
+
+/** Returns null if the released job will run again. */
+function findCauseOfDeath(queue: Queue, job: Job, as: Release['as']): string | null {
+  if (as === 'dead') return 'the worker failed the job';
+  if (as === 'retry' && job.attempts >= findMaxAttempts(queue, job))
+    return 'the job has no attempts left';
+  if (as === 'interrupted' && !survivesInterruption(queue, job))
+    return 'the job was interrupted during its only attempt';
+  return null;
 }
 
 /** Returns the jobs of a claim whose lease has ended. */
@@ -61,26 +80,29 @@ export function returnClaim(database: QueueDatabase, claim: Claim, end: LeaseEnd
   trimDeadLetters(database, queue, claim.jobs.length + TRIM_SLACK);
 }
 
-/** A job that returns keeps the time at which it became ready, which puts it ahead of newer ones. */
 function returnJobs(run: Run, jobs: readonly Job[], end: LeaseEnd): void {
   const { database, queue } = run;
   const { queues } = database;
-  const countsCrashes = isEnabled(database, 'crashCount');
   for (const job of jobs) {
-    const outcome = countsCrashes
-      ? handleLeaseEnd(queues.catalog.counters, queue, job, end)
-      : handleOlderLeaseEnd(queues.hasJobControl, queue, job, end);
+    if (end !== 'unused') rememberStart(database, job, run.startedAt);
+    const outcome = handleLeaseEnd(database, queue, job, end);
     if (outcome.kind === 'return') {
-      applySuccessor(database, queue, queues.lists.add(queue, findReadyList(job), job));
+      returnJob(run, job);
       continue;
     }
-    const [{ crashes }, isDead] = [job.extras, outcome.kind === 'dead'];
-    if (crashes > 0)
-      queues.crashes.push({ term: queues.term, queue: queue.name, id: job.id, crashes, isDead });
+    const [{ crashes, shutdowns }, isDead] = [job.extras, outcome.kind === 'dead'];
+    const report = { term: queues.term, queue: queue.name, id: job.id };
+    if (end === 'revoked' && !isDead) queues.interruptions.push({ ...report, shutdowns });
+    else if (crashes > 0) queues.interruptions.push({ ...report, crashes, isDead });
     queues.values.separate([job]);
     if (outcome.kind === 'dead') failPermanently(run, job, outcome.reason);
     else delayJob(run, job, outcome.delayMs);
   }
+}
+
+/** The job keeps the time at which it became ready, which puts it ahead of newer ones. */
+function returnJob({ database, queue }: Run, job: Job): void {
+  applySuccessor(database, queue, database.queues.lists.add(queue, findReadyList(job), job));
 }
 
 function delayJob({ database, queue }: Run, job: Job, delayMs: number): void {

@@ -1,5 +1,5 @@
 import { type Feature, hasFeature } from '../../raft/membership/cluster-version.ts';
-import type { CrashReport } from '../../storage/queue-hooks.ts';
+import type { InterruptionReport } from '../../storage/queue-hooks.ts';
 import { ScratchTables } from '../engine/scratch-tables.ts';
 import type { Row, Tables } from '../engine/store.ts';
 import { readU48BE } from '../engine/u48.ts';
@@ -37,11 +37,10 @@ export type QueueDatabase = {
   readonly state: { readonly leases: { has(id: number): boolean } };
 };
 
+export type Versioned = Pick<QueueDatabase, 'appliedVersion'>;
+
 /** Returns whether the entries applied so far have enabled a feature (../applied-version.ts). */
-export function isEnabled(
-  { appliedVersion }: Pick<QueueDatabase, 'appliedVersion'>,
-  feature: Feature,
-): boolean {
+export function isEnabled({ appliedVersion }: Versioned, feature: Feature): boolean {
   return appliedVersion !== null && hasFeature(appliedVersion, feature);
 }
 
@@ -61,7 +60,7 @@ export function readWallTime(database: QueueDatabase): number {
  *                   └── retry, repeat, suspect ────┤
  *                            dead ◄── failed ──────┘
  *
- * A suspect waits in the list `isolated` instead of `ready`.
+ * An isolated suspect waits in the list `isolated` instead of `ready`.
  *
  * Jobs are not keys: they have no revision, and do not enter the change history.
  */
@@ -80,9 +79,9 @@ export class QueueStore {
   readonly index: SummedTable;
   /** See `QueueHooks.activity`. It is cleared before each batch of entries. */
   readonly activity = new Map<string, Set<number>>();
-  /** See `QueueHooks.crashes`. It is cleared at the same time. */
-  readonly crashes: CrashReport[] = [];
-  /** The term of the entry that is being applied, for `crashes`. */
+  /** See `QueueHooks.interruptions`. It is cleared at the same time. */
+  readonly interruptions: InterruptionReport[] = [];
+  /** The term of the entry that is being applied, for `interruptions`. */
   term = 0;
   readonly #source: Pick<Tables, 'open'>;
   readonly #tables: readonly [index: SummedTable, values: SummedTable];
@@ -184,7 +183,8 @@ export class QueueStore {
   /** Returns the earliest log time at which the queues need a clock entry, or null. */
   nextDeadline(now: number): number | null {
     if (!this.catalog.isUsed) return null;
-    if (this.tasks.count + this.catalog.counters.isUpgrading > 0) return now;
+    const { isUpgrading, unlistedFrom } = this.catalog.counters;
+    if (this.tasks.count + isUpgrading + unlistedFrom > 0) return now;
     const { ready, delaying } = this.catalog.totals;
     const next = Math.min(
       this.onceKeys.next ?? Number.POSITIVE_INFINITY,

@@ -1,13 +1,15 @@
 import type { ParsedOperation } from '../../protocol/client/operations.ts';
-import { JOBS_PER_OPERATION_MAX, mayRunAgain } from '../../protocol/client/queue-operations.ts';
+import { JOBS_PER_OPERATION_MAX } from '../../protocol/client/queue-operations.ts';
 import type { ErrorReply } from '../../protocol/client/request.ts';
 import type { TakePreview } from '../../storage/queue-hooks.ts';
 import { leaseExpired } from '../stored-errors.ts';
 import { NEW_WORKER, type Worker } from './claims.ts';
+import { countOlderCrashes } from './current-run.ts';
 import { outdatedSerial } from './errors.ts';
+import { survivesInterruption } from './interruptions.ts';
 import { type Job, sliceRun } from './job.ts';
 import { findPriorityLanes, ISOLATED_LANE, type Lane } from './list-rows.ts';
-import { findMaxAttempts, type Queue } from './queue.ts';
+import type { Queue } from './queue.ts';
 import { countRunning } from './running.ts';
 import { isEnabled, type QueueDatabase, type QueueStore, readWallTime } from './store.ts';
 
@@ -46,6 +48,7 @@ export function take(
   }
   const { jobs } = delivery;
   if (jobs.length === 0) return { claim: null };
+  for (const job of jobs) countOlderCrashes(database, job);
   queues.claims.add({ id, queueId: queue.id, lease, jobs }, readWallTime(database));
   const before = worker ?? NEW_WORKER;
   queues.claims.updateWorker(lease, before, {
@@ -58,7 +61,7 @@ export function take(
   return { claim: id };
 }
 
-/** Returns which jobs a take may get. A process runs one suspect at a time (crashes.ts). */
+/** Returns which jobs a take may get. A process runs one isolated job at a time (crashes.ts). */
 export function findEligibleJobs(
   database: QueueDatabase,
   queue: Queue | null,
@@ -113,5 +116,5 @@ function deliver(
 
 /** The cluster does not know whether a prefetched job has started, so a crash must be harmless to it. */
 function mayPrefetch(queue: Queue, job: Job): boolean {
-  return job.extras.crashes === 0 && mayRunAgain(findMaxAttempts(queue, job));
+  return job.extras.crashes === 0 && survivesInterruption(queue, job);
 }

@@ -5,14 +5,16 @@ import { QUEUES_MAX } from './catalog.ts';
 import { startTask } from './cleanup.ts';
 import { tooManyQueues } from './errors.ts';
 import { publish } from './publish.ts';
+import { purge } from './purge.ts';
 import type { Queue } from './queue.ts';
-import { purgeAll, purgeState, removeJobs } from './removal.ts';
-import { planTicks } from './repetition.ts';
-import { describeKeepDead, setKeepDead, trimDeadLetters } from './retention.ts';
+import { describeOptions } from './reads.ts';
+import { purgeAll, removeJobs } from './removal.ts';
+import { setKeepDead, trimDeadLetters } from './retention.ts';
 import { retryDead } from './retry-dead.ts';
 import { acknowledge, release } from './settle.ts';
 import { isEnabled, type QueueDatabase, type QueueStore } from './store.ts';
 import { take } from './take.ts';
+import { planTicks } from './tick-plans.ts';
 
 /** The implementation of each write of a queue. See `WriteHandlers` in ../writes.ts. */
 export const QUEUE_WRITE_HANDLERS = {
@@ -24,12 +26,7 @@ export const QUEUE_WRITE_HANDLERS = {
   'queue.retry': retryDead,
   'queue.remove': removeJobs,
   'queue.plan': planTicks,
-  'queue.purge'(database: QueueDatabase, { queue: name, state }: ParsedOperation<'queue.purge'>) {
-    const { queues } = database;
-    const queue = queues.catalog.find(name);
-    if (state === null) return { purged: queue ? purgeAll(database, queue) : 0 };
-    return queue ? purgeState(queues, queue, state) : { purged: 0, remaining: 0 };
-  },
+  'queue.purge': purge,
   'queue.pause'({ queues }: QueueDatabase, { queue: name }: ParsedOperation<'queue.pause'>) {
     const queue = findOrCreate(queues, name);
     return 'ok' in queue ? queue : setPaused(queues, queue, true);
@@ -70,11 +67,12 @@ function configure(database: QueueDatabase, command: ParsedOperation<'queue.conf
   queue.maxAttempts = command.maxAttempts ?? queue.maxAttempts;
   queue.maxBytes = command.maxBytes ?? queue.maxBytes;
   queue.backoff = command.backoff ?? queue.backoff;
+  if (command.redeliver !== null) queue.redeliver = command.redeliver ? 1 : 0;
   if (command.keepDead) {
     setKeepDead(database, queue, command.keepDead);
     trimDeadLetters(database, queue, JOBS_PER_OPERATION_MAX);
   }
   database.queues.touch(queue);
   const { maxAttempts, maxBytes, backoff } = queue;
-  return { maxAttempts, maxBytes, backoff, ...describeKeepDead(queue) };
+  return { maxAttempts, maxBytes, backoff, ...describeOptions(queue) };
 }

@@ -168,7 +168,11 @@ const ARGUMENT_TYPES: {
   },
   releaseKind: {
     expected: `one of ${RELEASE_KINDS.join(', ')}`,
-    read: (span) => RELEASE_KINDS.find((kind) => kind === span.readName()) ?? null,
+    read(span, context, name) {
+      const kind = RELEASE_KINDS.find((it) => it === span.readName()) ?? null;
+      if (kind === 'interrupted') requireVersion(context, FEATURES.deliveries, `${name} "${kind}"`);
+      return kind;
+    },
   },
   jobState: {
     expected: `one of ${JOB_STATES.join(', ')}`,

@@ -6,15 +6,16 @@ export type PlainJob = {
   readonly attempt: number;
   readonly value: Raw;
   readonly publishedAt: number;
+  readonly delivery?: number;
 };
 
-const [ID, ATTEMPT, VALUE, PUBLISHED_AT] = [0, 1, 2, 3] as const;
-const NAMES = ['id', 'attempt', 'value', 'publishedAt'].map((name) =>
+const [ID, ATTEMPT, VALUE, PUBLISHED_AT, DELIVERY] = [0, 1, 2, 3, 4] as const;
+const NAMES = ['id', 'attempt', 'value', 'publishedAt', 'delivery'].map((name) =>
   Buffer.from([0xa0 | name.length, ...Buffer.from(name)]),
 );
 const NUMBER_BYTES_MAX = 9;
-/** The header of the map, the names and three numbers. */
-const JOB_BYTES_MAX = 1 + Buffer.concat(NAMES).length + 3 * NUMBER_BYTES_MAX;
+/** The header of the map, the names and four numbers. */
+const JOB_BYTES_MAX = 1 + Buffer.concat(NAMES).length + 4 * NUMBER_BYTES_MAX;
 
 /** Returns a msgpack array of up to 65,535 maps, which decodes to what `packPortable` would give. */
 export function encodePlainJobs(jobs: readonly PlainJob[]): Raw {
@@ -23,14 +24,15 @@ export function encodePlainJobs(jobs: readonly PlainJob[]): Raw {
   const bytes = Buffer.allocUnsafe(bytesMax);
   bytes[0] = 0xdc;
   let at = bytes.writeUInt16BE(jobs.length, 1);
-  for (const { id, attempt, publishedAt, value } of jobs) {
-    bytes[at] = 0x80 | NAMES.length;
+  for (const { id, attempt, publishedAt, value, delivery } of jobs) {
+    bytes[at] = 0x80 | (delivery === undefined ? NAMES.length - 1 : NAMES.length);
     at = writeNumber(bytes, id, writeName(bytes, ID, at + 1));
     at = writeNumber(bytes, attempt, writeName(bytes, ATTEMPT, at));
     at = writeName(bytes, VALUE, at);
     bytes.set(value.bytes, at);
     at += value.bytes.length;
     at = writeNumber(bytes, publishedAt, writeName(bytes, PUBLISHED_AT, at));
+    if (delivery !== undefined) at = writeNumber(bytes, delivery, writeName(bytes, DELIVERY, at));
   }
   return new Raw(bytes.subarray(0, at));
 }

@@ -1,9 +1,13 @@
 /** Finds the arguments of queue operations that are each valid, but not in their combination. */
 import { hasFeature } from '../../raft/membership/cluster-version.ts';
-import { REMOVE_IDS_MAX } from './queue-operations.ts';
+import { quote } from '../quote.ts';
+import { JOB_STATES, REMOVE_IDS_MAX } from './queue-operations.ts';
 
 /** Parsed arguments, of which the omitted ones are null. */
 type Parsed = Readonly<Record<string, unknown>>;
+
+/** The position of a job: a kind of row and at least two fields, in hexadecimal. */
+const CURSOR = /^[0-9a-f]{2}(?:[0-9a-f]{12}){2,6}$/;
 
 /** Returns the error message, or null. */
 export function findQueueConflict(op: string, args: Parsed, version: number): string | null {
@@ -17,6 +21,11 @@ export function findQueueConflict(op: string, args: Parsed, version: number): st
     case 'queue.remove':
       if (lengthOf(args['ids']) <= REMOVE_IDS_MAX) return findSelectorConflict('ids', args);
       return `ids must have at most ${REMOVE_IDS_MAX} job IDs; send the others in further requests`;
+    case 'queue.jobs':
+      return findListingConflict(args) ?? findCursorProblem(args);
+    case 'queue.purge':
+      if (args['after'] === null || args['keepRepeating']) return findCursorProblem(args);
+      return 'after continues a purge that keeps repeating jobs; set keepRepeating';
     case 'queue.plan':
       if (lengthOf(args['serials']) === lengthOf(args['times'])) return null;
       return 'serials and times must have the same length';
@@ -42,9 +51,21 @@ function findPublishConflict(args: Parsed): string | null {
 }
 
 function findReleaseConflict({ as, delay }: Parsed, version: number): string | null {
-  if (!delay || as === 'retry') return null;
+  if (!delay || as === 'retry' || as === 'interrupted') return null;
   if (as === 'unused' && hasFeature(version, 'unusedDelay')) return null;
   return 'delay applies only to a retry; omit it, or set as to "retry"';
+}
+
+function findListingConflict({ state, repeating, reverse }: Parsed): string | null {
+  if (reverse && state !== 'dead') return 'reverse applies only to the state dead; omit it';
+  if (repeating) return state === null ? null : 'set either state or repeating, not both';
+  if (state !== null) return null;
+  return `argument state is missing; state must be one of ${JOB_STATES.join(', ')}, unless repeating is true`;
+}
+
+function findCursorProblem({ after }: Parsed): string | null {
+  if (typeof after !== 'string' || CURSOR.test(after)) return null;
+  return `after must be the field next of the previous page, not ${quote(after)}`;
 }
 
 function findSelectorConflict(name: string, args: Parsed): string | null {

@@ -14,11 +14,13 @@ export const REASON_BYTES_MAX = 1024;
  * letter. The reasons that the cluster itself gives are shorter.
  */
 export const SHORT_REASON_BYTES = 64;
-export const RELEASE_KINDS = ['retry', 'dead', 'unused'] as const;
+export const RELEASE_KINDS = ['retry', 'dead', 'unused', 'interrupted'] as const;
 export type ReleaseKind = (typeof RELEASE_KINDS)[number];
 export const JOB_STATES = ['ready', 'delayed', 'running', 'dead'] as const;
 export type JobState = (typeof JOB_STATES)[number];
 export const PRIORITY_MAX = 9;
+/** The crash that makes a job a suspect. */
+export const SUSPECT_CRASHES = 2;
 /** Removing a job can split a row, which costs several times as much as any other change to a job. */
 export const REMOVE_IDS_MAX = 100;
 
@@ -58,6 +60,7 @@ const NEW_OPTION = { optional: true, since: FEATURES.jobControl } as const;
 const KEY_OPTION = { optional: true, since: FEATURES.jobKeys } as const;
 const JOB_KEY = { ...KEY_OPTION, type: 'key' } as const;
 const MAX_ATTEMPTS = { type: 'uint', optional: true, min: 1, max: 10_000 } as const;
+const SCHEDULE_OPTION = { optional: true, since: FEATURES.runTicks } as const;
 const TAKE_OPTION = { optional: true, since: FEATURES.crashCount } as const;
 
 export const REPEAT_FIELDS = {
@@ -157,6 +160,7 @@ export const QUEUE_OPERATIONS = {
         since: FEATURES.jobTimes,
         fields: KEEP_DEAD_FIELDS,
       },
+      redeliver: { type: 'boolean', optional: true, since: FEATURES.deliveries },
     },
     isAudited: true,
   },
@@ -173,7 +177,12 @@ export const QUEUE_OPERATIONS = {
     needs: needs.manages,
     since: FEATURES.queues,
     mayGrow: false,
-    args: { queue: QUEUE, state: { ...NEW_OPTION, type: 'jobState' } },
+    args: {
+      queue: QUEUE,
+      state: { ...NEW_OPTION, type: 'jobState' },
+      keepRepeating: { ...SCHEDULE_OPTION, type: 'boolean' },
+      after: { ...SCHEDULE_OPTION, type: 'bound' },
+    },
     isAudited: true,
   },
   'queue.remove': {
@@ -257,9 +266,11 @@ export const QUEUE_OPERATIONS = {
     since: FEATURES.jobControl,
     args: {
       queue: QUEUE,
-      state: { type: 'jobState' },
+      state: { type: 'jobState', optional: true },
       after: { type: 'bound', optional: true },
       limit: { ...LIMIT, defaultValue: 100 },
+      repeating: { ...SCHEDULE_OPTION, type: 'boolean' },
+      reverse: { ...SCHEDULE_OPTION, type: 'boolean' },
       ...READ_OPTIONS,
     },
   },
@@ -269,6 +280,6 @@ export const QUEUE_OPERATIONS = {
  * Returns whether a job that may have started can return to its queue without the application asking
  * for that. Nodes, workers and the gateway all ask this first, whatever has interrupted the job.
  */
-export function mayRunAgain(maxAttempts: number): boolean {
-  return maxAttempts > 1;
+export function mayRunAgain(maxAttempts: number, redeliver: boolean): boolean {
+  return maxAttempts > 1 || redeliver;
 }

@@ -14,7 +14,7 @@ import type { Configuration, Member, NodeId } from '../types.ts';
 /** The version assumed for a member or configuration that does not specify one. */
 export const OLDEST_VERSION = 1;
 /** The highest cluster version that this release supports. */
-export const NEWEST_VERSION = 7;
+export const NEWEST_VERSION = 8;
 
 /**
  * The cluster version that introduced each feature. Entries are never removed. Code asks for a
@@ -88,6 +88,10 @@ export const FEATURES = {
   longTtl: 7,
   /** Nodes report on their disks, their health and their machines with `NodeReport`. */
   nodeReports: 7,
+  /** Jobs count their deliveries and shutdowns, and queues have `redeliver` (see lib/kv/queues/interruptions.ts). */
+  deliveries: 8,
+  /** The run of a repeating job is independent of its schedule (see lib/kv/queues/repetition.ts). */
+  runTicks: 8,
 } as const satisfies Record<string, number>;
 
 export type Feature = keyof typeof FEATURES;

@@ -12,6 +12,8 @@ export type JobHistory = {
   readonly isPoison: boolean;
   isConfirmed: boolean;
   calls: number;
+  /** The `delivery` of each call that had one. */
+  readonly deliveries: Set<number>;
   snoozes: number;
   /** The runs that may have failed by their own fault. */
   failures: number;
@@ -29,7 +31,7 @@ export class AttemptChecker {
   /** Registers a job that is about to be published. */
   create(maxAttempts: number, isPoison: boolean): JobHistory {
     const value = `${isPoison ? 'poison' : 'sound'} job ${this.#jobs.size + 1}`;
-    const counts = { calls: 0, snoozes: 0, failures: 0 };
+    const counts = { calls: 0, snoozes: 0, failures: 0, deliveries: new Set<number>() };
     const history = { value, maxAttempts, isPoison, isConfirmed: false, isDone: false, ...counts };
     this.#jobs.set(value, history);
     return history;
@@ -41,7 +43,7 @@ export class AttemptChecker {
     return history;
   }
 
-  onCall({ value, attempt }: Job): void {
+  onCall({ value, attempt, delivery }: Job): void {
     const history = this.find(value);
     history.calls += 1;
     const { maxAttempts, calls, snoozes, failures, isPoison } = history;
@@ -54,6 +56,9 @@ export class AttemptChecker {
       `${value} is at attempt ${attempt} after ${failures} failures`,
     );
     invariant(!isPoison || calls <= CRASHES_TO_DIE.max, `${value} has killed ${calls} workers`);
+    if (delivery === undefined) return;
+    invariant(!history.deliveries.has(delivery), `${value} ran twice as delivery ${delivery}`);
+    history.deliveries.add(delivery);
   }
 
   /** Checks that each job is done, or is dead for a documented reason, once nothing else is left. */

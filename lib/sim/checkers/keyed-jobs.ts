@@ -24,6 +24,8 @@ export class KeyedJobChecker {
   /** By key, the most recently sent value that has run. */
   readonly #newest = new Map<string, Publish>();
   readonly #acknowledged = new Map<string | undefined, number>();
+  /** By key, the last delivery of each repeating job. */
+  readonly #lastRuns = new Map<string | undefined, Job>();
 
   constructor(sim: SimContext) {
     this.#sim = sim;
@@ -69,6 +71,19 @@ export class KeyedJobChecker {
     this.#running.set(job, host);
     if (periodMs === undefined) this.#checkOrder(publish, value);
     else this.#checkTick(publish, periodMs);
+    this.#checkRunIdentity(job);
+  }
+
+  /** A delivery either continues the last run, or serves a later tick. */
+  #checkRunIdentity(job: Job): void {
+    const { key, tickAt, delivery = 0 } = job;
+    if (tickAt === undefined) return;
+    const { tickAt: lastTick = 0, delivery: lastDelivery = 0 } = this.#lastRuns.get(key) ?? {};
+    invariant(
+      tickAt > lastTick || (tickAt === lastTick && delivery > lastDelivery),
+      `the repeating job ${key} had delivery ${delivery} of tick ${tickAt} after delivery ${lastDelivery} of tick ${lastTick}`,
+    );
+    this.#lastRuns.set(key, job);
   }
 
   onFinished(job: Job): void {

@@ -1,4 +1,5 @@
 /** Retrying and retention of dead letters in the reference model (queue-model.ts). */
+import { hasFeature } from '../../raft/membership/cluster-version.ts';
 import type { ReplyFields } from './operation.ts';
 import type { QueueRequest } from './queue-request.ts';
 import {
@@ -8,11 +9,11 @@ import {
   type ModelJob,
   type ModelQueue,
   type ModelState,
-  NO_CRASHES,
+  NO_INTERRUPTIONS,
   NOT_RUN,
   stateOf,
 } from './queue-state.ts';
-import { estimateWallClock, runEarly, schedule } from './queue-times.ts';
+import { estimateWallClock, hasOpenRun, runEarly, schedule } from './queue-times.ts';
 
 export function retryDead(
   state: ModelState,
@@ -31,13 +32,27 @@ export function retryDead(
 
 function revive(state: ModelState, queue: ModelQueue, job: ModelJob): boolean {
   const holder = job.key === null ? undefined : findByKey(queue, job.key);
+  const hasRuns = hasFeature(state.version, 'runTicks');
   if (holder?.repeat && !holder.holder) {
+    if (hasRuns && !resumeRun(state, holder, job)) return false;
     queue.jobs.delete(job.id);
     if (stateOf(holder, state.now) === 'delayed') runEarly(state, holder);
     return true;
   }
   if (job.isSuperseded) return false;
-  schedule(state, Object.assign(job, NOT_RUN, NO_CRASHES), 0);
+  const spared = hasRuns ? job.spared + job.attempts : 0;
+  schedule(state, Object.assign(job, NOT_RUN, NO_INTERRUPTIONS, { spared }), 0);
+  return true;
+}
+
+/** Gives a repeating job the run of a dead letter. Returns false if it is busy with another. */
+function resumeRun(state: ModelState, job: ModelJob, dead: ModelJob): boolean {
+  const runStartedAt = Number(estimateWallClock(state));
+  const isOlderCopy = dead.id > job.id && dead.publishedAt === job.publishedAt;
+  const runTick = dead.runTick ?? (isOlderCopy ? dead.failedAt : null);
+  const isUndecided = job.plan !== null && job.expectedTick !== null;
+  if (runTick === null || isUndecided || hasOpenRun(state, job, runStartedAt)) return false;
+  Object.assign(job, { runTick, runStartedAt, spared: dead.attempts + dead.spared });
   return true;
 }
 

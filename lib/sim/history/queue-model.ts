@@ -3,7 +3,14 @@ import type { ReplyFields } from './operation.ts';
 import { retryDead, trimDeadLetters } from './queue-dead-letters.ts';
 import { publish } from './queue-publish.ts';
 import type { QueueRequest, TakenJob } from './queue-request.ts';
-import { acknowledge, interrupt, type LeaseEnd, type Run, release } from './queue-runs.ts';
+import {
+  acknowledge,
+  EXPIRY_REASON,
+  interrupt,
+  type LeaseEnd,
+  type Run,
+  release,
+} from './queue-runs.ts';
 import {
   copyState,
   countEvent,
@@ -16,8 +23,9 @@ import {
   type ModelJob,
   type ModelQueue,
   type ModelState,
-  maxAttemptsOf,
+  runsAtMostOnce,
   stateOf,
+  tickOf,
 } from './queue-state.ts';
 import { createTimestamp, endDelays, estimateWallClock, planTicks } from './queue-times.ts';
 
@@ -79,7 +87,7 @@ export class QueueModel {
       case 'queue.remove':
         return remove(queue, request);
       case 'queue.purge':
-        return purge(queue, request, state.now);
+        return purge(state, queue, request);
       case 'queue.pause':
       case 'queue.resume':
         queue.paused = op === 'queue.pause';
@@ -134,19 +142,25 @@ export class QueueModel {
       return serial < last.serial ? { ok: false, code: 'BAD_REQUEST' } : { claim: last.claim };
     const eligible = this.#findEligible(queue, lease, worker).slice(0, limit + prefetch);
     const end = eligible.findIndex(
-      (job, i) => i >= limit && (job.crashes > 0 || maxAttemptsOf(queue, job) === 1),
+      (job, i) => i >= limit && (job.crashes > 0 || runsAtMostOnce(queue, job)),
     );
     const jobs = end === -1 ? eligible : eligible.slice(0, end);
     if (jobs.length === 0) return { claim: null };
     if (jobs.length > limit) countEvent(this.#state, 'jobPrefetched');
     if (end !== -1) countEvent(this.#state, 'prefetchStopped');
     const holder = { lease, claim, startedAt: createTimestamp(this.#state) };
+    const hasRuns = hasFeature(this.#state.version, 'deliveries');
     for (const job of jobs) {
       job.attempts += 1;
+      // These crashes happened before the upgrade.
+      if (hasRuns && job.reason === EXPIRY_REASON) job.spared ||= job.crashes;
       Object.assign(job, { holder, unique: null, place: [], wallAt: 0 });
     }
     if (worker !== undefined) this.#state.workers.set(lease, worker);
-    this.claims.set(claim, jobs.map(toTakenJob));
+    this.claims.set(
+      claim,
+      jobs.map((job) => toTakenJob(job, hasRuns)),
+    );
     if (serial !== undefined) this.#lastTakes.set(lease, { serial, claim });
     return { claim };
   }
@@ -159,9 +173,9 @@ export class QueueModel {
       ({ holder }) =>
         holder && (holder.lease === lease || (worker && workers.get(holder.lease) === worker)),
     );
-    const holdsSuspect = held.some(({ isSuspect }) => isSuspect);
-    const suspect = ready.filter(({ isSuspect }) => isSuspect).slice(0, 1);
-    const ordinary = ready.filter(({ isSuspect }) => !isSuspect);
+    const holdsSuspect = held.some(({ isIsolated }) => isIsolated);
+    const suspect = ready.filter(({ isIsolated }) => isIsolated).slice(0, 1);
+    const ordinary = ready.filter(({ isIsolated }) => !isIsolated);
     if (holdsSuspect && suspect.length > 0) countEvent(this.#state, 'suspectWithheld');
     const runsAlone = hasFeature(version, 'jobControl') && !hasFeature(version, 'crashCount');
     if (!runsAlone) return holdsSuspect ? ordinary : [...suspect, ...ordinary];
@@ -191,7 +205,7 @@ function stop(run: Run): Run {
   return run;
 }
 
-function toTakenJob(job: ModelJob): TakenJob {
+function toTakenJob(job: ModelJob, hasRuns: boolean): TakenJob {
   const { id, attempts, value, publishedAt, key, maxAttempts, crashes } = job;
   return {
     id,
@@ -201,14 +215,28 @@ function toTakenJob(job: ModelJob): TakenJob {
     ...(key !== null && { key }),
     ...(maxAttempts !== null && { maxAttempts }),
     ...(crashes > 0 && { crashes }),
+    ...(hasRuns && { delivery: attempts + job.spared }),
+    ...(hasRuns && job.repeat && { tickAt: Number(tickOf(job)) }),
   };
 }
 
 function configure(state: ModelState, queue: ModelQueue, request: QueueRequest): ReplyFields {
   if (queue.options.keepDead?.age === undefined) queue.ageLimitedAt = estimateWallClock(state) ?? 0;
-  const { maxAttempts, maxBytes, backoff, keepDead = {} } = { ...queue.options, ...request };
+  const {
+    maxAttempts,
+    maxBytes,
+    backoff,
+    keepDead = {},
+    redeliver,
+  } = { ...queue.options, ...request };
   const isLimited = keepDead.count !== undefined || keepDead.age !== undefined;
-  queue.options = { maxAttempts, maxBytes, backoff, ...(isLimited && { keepDead }) };
+  queue.options = {
+    maxAttempts,
+    maxBytes,
+    backoff,
+    ...(isLimited && { keepDead }),
+    ...(redeliver && { redeliver }),
+  };
   if (request.keepDead) trimDeadLetters(state, queue);
   return queue.options;
 }
@@ -218,10 +246,21 @@ function remove(queue: ModelQueue, { key, ids }: QueueRequest): ReplyFields {
   return { removed: named.filter((id) => queue.jobs.delete(id)).length };
 }
 
-function purge(queue: ModelQueue, { state }: QueueRequest, now: number): ReplyFields {
-  const purged = listJobs(queue).filter((job) =>
-    state ? stateOf(job, now) === state : !job.holder,
-  );
+function purge(
+  { now, version }: ModelState,
+  queue: ModelQueue,
+  request: QueueRequest,
+): ReplyFields {
+  const { state, keepRepeating } = request;
+  const purged = listJobs(queue)
+    .filter((job) => (state ? stateOf(job, now) === state : !job.holder))
+    .filter(({ repeat, successor }) => !(keepRepeating && (repeat || successor?.repeat)));
   for (const { id } of purged) queue.jobs.delete(id);
-  return { purged: purged.length, ...(state && { remaining: 0 }) };
+  if (keepRepeating) return { purged: purged.length, remaining: 0, next: null };
+  const repeating = hasFeature(version, 'runTicks') ? purged.filter((job) => job.repeat).length : 0;
+  return {
+    purged: purged.length,
+    ...(state && { remaining: 0 }),
+    ...(repeating > 0 && { repeating }),
+  };
 }

@@ -17,13 +17,18 @@ import {
   NOT_RUN,
   type Replacement,
   stateOf,
+  tickOf,
   toContent,
 } from './queue-state.ts';
 import {
+  computeTick,
   createTimestamp,
   estimateWallClock,
   findDueTime,
+  hasOpenRun,
   hasPassed,
+  isUnplanned,
+  requestPlan,
   schedule,
   scheduleAt,
   scheduleNextTick,
@@ -43,8 +48,10 @@ export function publish(state: ModelState, queue: ModelQueue, request: QueueRequ
   if ((at !== undefined || repeat) && wallMs === null) return { ok: false, code: 'NOT_READY' };
   const delayMs = request.delay ?? (at === undefined ? 0 : Math.max(0, at - Number(wallMs)));
   const found = findExisting(queue, request);
-  const contents = found && !replace ? [] : createContents(state, request);
-  const replaced = replace && (found?.holder ? found.successor : found);
+  const given = createContents(state, request);
+  const isKept = found !== undefined && (!replace || isUnchanged(state, found, given[0]));
+  const contents = isKept ? [] : given;
+  const replaced = !isKept && (found?.holder ? found.successor : found);
   const growth = contents.reduce((sum, { bytes }) => sum + bytes, replaced ? -replaced.bytes : 0);
   if (growth > 0 && countBytes(queue) + growth > queue.options.maxBytes)
     return { ok: false, code: 'QUEUE_FULL' };
@@ -54,6 +61,12 @@ export function publish(state: ModelState, queue: ModelQueue, request: QueueRequ
   const expiresAt = timeAfter(state.now, window);
   if (once !== undefined) queue.onceKeys.set(once, { ids, expiresAt });
   return toResult(ids, !found);
+}
+
+function isUnchanged({ version }: ModelState, job: ModelJob, content?: JobContent): boolean {
+  if (!content?.repeat || !hasFeature(version, 'runTicks')) return false;
+  const { publishedAt } = content;
+  return isDeepStrictEqual({ ...toContent(job.successor ?? job), publishedAt }, content);
 }
 
 function findExisting(queue: ModelQueue, { key, unique }: QueueRequest): ModelJob | undefined {
@@ -109,12 +122,27 @@ export function replaceWaitingJob(
   if (priority !== job.priority) job.place = [];
   if (repeat && isDeepStrictEqual(repeat, job.repeat))
     return void Object.assign(job, { value, bytes, priority, maxAttempts });
+  if (repeat && job.repeat && hasFeature(state.version, 'runTicks'))
+    return changeSchedule(state, job, replacement);
   const isReady = stateOf(job, state.now) === 'ready';
-  Object.assign(job, toContent(replacement), NOT_RUN);
+  Object.assign(job, toContent(replacement), NOT_RUN, { plan: null });
   if (repeat) return startRepeating(state, job);
   const keepsPlace =
     isReady && hasPassed(state, replacement) && hasFeature(state.version, 'jobKeys');
   if (!keepsPlace) scheduleAt(state, job, replacement);
+}
+
+function changeSchedule(state: ModelState, job: ModelJob, replacement: Replacement): void {
+  const [changedAt, runTick] = [Number(replacement.publishedAt), Number(tickOf(job))];
+  if (hasOpenRun(state, job, changedAt)) {
+    const tick = Math.max(changedAt, runTick);
+    return void Object.assign(job, toContent(replacement), { runTick, tick, plan: null });
+  }
+  const mayBeDue = isUnplanned(job) && (job.expectedTick !== null || job.tick < changedAt);
+  const oldTick = mayBeDue ? (job.expectedTick ?? computeTick(job)) : null;
+  Object.assign(job, toContent(replacement), { reason: null, tick: changedAt });
+  if (mayBeDue) requestPlan(state, job, oldTick);
+  else startRepeating(state, job);
 }
 
 function startRepeating(state: ModelState, job: ModelJob): void {

@@ -2,6 +2,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { hasFeature } from '../../raft/membership/cluster-version.ts';
 import type { ReplyFields } from './operation.ts';
 import type { QueueRequest } from './queue-request.ts';
+import { SUSPECT_CRASHES } from './queue-runs.ts';
 import {
   countBytes,
   createQueue,
@@ -13,8 +14,9 @@ import {
   type ModelState,
   maxAttemptsOf,
   stateOf,
+  tickOf,
 } from './queue-state.ts';
-import { computeTick, WALL_MARGIN_MS } from './queue-times.ts';
+import { computeTick, isUnplanned, WALL_MARGIN_MS } from './queue-times.ts';
 
 export const QUEUE_READS: readonly string[] = [
   'queue.info',
@@ -60,11 +62,18 @@ export function readQueues(state: ModelState, request: QueueRequest): ReplyField
     return { job: job ? toRecord(state, queue, job) : null };
   }
   const isDead = op === 'queue.dead';
-  const jobs = listInState(queue, isDead ? 'dead' : (request.state ?? 'ready'), state.now).filter(
+  const listed = request.repeating
+    ? listRepeating(queue)
+    : listInState(queue, request.state ?? 'dead', state.now);
+  const jobs = (request.reverse ? listed.reverse() : listed).filter(
     ({ id }) => id >= Number(from ?? 0),
   );
   const page = jobs.slice(0, limit).map((job) => toRecord(state, queue, job));
   return { jobs: isDead ? page.map(toDeadLetter) : page, more: jobs.length > limit };
+}
+
+function listRepeating(queue: ModelQueue): ModelJob[] {
+  return listJobs(queue).filter(({ repeat }) => repeat);
 }
 
 function toDeadLetter({ state: _, priority: __, ...fields }: ReplyFields): ReplyFields {
@@ -85,14 +94,21 @@ function toRecord(state: ModelState, queue: ModelQueue, job: ModelJob): ReplyFie
     worker: holder && state.workers.get(holder.lease),
     failedAt,
   };
-  const fields = Object.entries({ ...record, ...details });
+  const { successor: next } = job;
+  const ofRun = hasFeature(state.version, 'deliveries') && {
+    deliveries: attempts + job.spared,
+    shutdowns: job.shutdowns || null,
+    tickAt: isUnplanned(job) ? computeTick(job) : tickOf(job),
+    replacement: next && { value: next.value, ...(next.repeat && { repeat: next.repeat }) },
+  };
+  const fields = Object.entries({ ...record, ...details, ...ofRun });
   return Object.fromEntries(
     fields.filter(([name, it]) => name === 'value' || (it ?? null) !== null),
   );
 }
 
 function findReadyTime(job: ModelJob): number | null {
-  if (job.plan !== null) return computeTick(job);
+  if (isUnplanned(job)) return computeTick(job);
   return job.wallAt === 0 ? null : job.wallAt - WALL_MARGIN_MS;
 }
 
@@ -108,9 +124,12 @@ function summarize({ queues, now, version }: ModelState, name: string): Summary 
   }
   const crashCounts = hasFeature(version, 'crashCount') && {
     // A job that was isolated below version 7 counts only while it waits, until its next crash.
-    suspects: jobs.filter(({ isSuspect, holder, crashes }) => isSuspect && (!holder || crashes > 0))
-      .length,
+    suspects: jobs.filter(
+      ({ isIsolated, isDead, holder, crashes }) =>
+        (isIsolated && !holder) || (!isDead && crashes >= SUSPECT_CRASHES),
+    ).length,
     crashed: jobs.filter(({ isDead, crashes }) => isDead && crashes > 0).length,
+    ...(hasFeature(version, 'runTicks') && { repeating: listRepeating(queue).length }),
   };
   const { published, acknowledged, options, paused } = queue;
   const totals = { bytes: countBytes(queue), age, published, acknowledged };

@@ -1,5 +1,6 @@
 /** The requests and replies of work queues, as simulated clients see them on the wire. */
 import type { JobState } from '../../protocol/client/queue-operations.ts';
+import { FEATURES } from '../../raft/membership/cluster-version.ts';
 
 export type Repeat = {
   readonly cron?: string;
@@ -32,7 +33,7 @@ export type QueueRequest = {
   readonly wait?: number;
   readonly claim?: number;
   readonly ids?: readonly number[];
-  readonly as?: 'retry' | 'dead' | 'unused';
+  readonly as?: 'retry' | 'dead' | 'unused' | 'interrupted';
   readonly reason?: string;
   /** A queue name for `queue.list`, and otherwise a job ID. */
   readonly from?: string | number;
@@ -40,12 +41,35 @@ export type QueueRequest = {
   readonly maxBytes?: number;
   readonly backoff?: number;
   readonly keepDead?: KeepDead;
+  readonly redeliver?: boolean;
+  readonly keepRepeating?: boolean;
+  readonly repeating?: boolean;
+  readonly reverse?: boolean;
   readonly serials?: readonly number[];
   readonly times?: readonly number[];
 };
 
-/** Returns whether a request, or a step of it, must be rejected below cluster version 7. */
-export function needsVersion7(request: QueueRequest, isStep = false): boolean {
+/** Returns whether a cluster at `version` lacks something that version 7 or 8 has added to a request. */
+export function isTooNewFor(request: QueueRequest, version: number): boolean {
+  return (
+    (version < FEATURES.jobKeys && needsVersion7(request)) ||
+    (version < FEATURES.runTicks && needsVersion8(request))
+  );
+}
+
+function needsVersion8({
+  op,
+  as,
+  redeliver,
+  keepRepeating,
+  repeating,
+  reverse,
+}: QueueRequest): boolean {
+  const hasOption = (redeliver ?? keepRepeating ?? repeating ?? reverse) !== undefined;
+  return op.startsWith('queue.') && (hasOption || as === 'interrupted');
+}
+
+function needsVersion7(request: QueueRequest, isStep = false): boolean {
   const { op, key, repeat, maxAttempts, keepDead, worker, prefetch } = request;
   const { then = [] } = request as { readonly then?: readonly QueueRequest[] };
   if (!op.startsWith('queue.')) return then.some((step) => needsVersion7(step, true));
@@ -62,4 +86,6 @@ export type TakenJob = {
   readonly key?: string;
   readonly maxAttempts?: number;
   readonly crashes?: number;
+  readonly delivery?: number;
+  readonly tickAt?: number;
 };

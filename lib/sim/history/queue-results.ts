@@ -1,9 +1,8 @@
 import { isDeepStrictEqual } from 'node:util';
-import { hasFeature } from '../../raft/membership/cluster-version.ts';
 import { DatabaseModel } from './database-model.ts';
 import { formatRequest, type History, type Operation, type ReplyFields } from './operation.ts';
 import { matchesQueueRead, QUEUE_READS } from './queue-reads.ts';
-import { needsVersion7, type QueueRequest, type TakenJob } from './queue-request.ts';
+import { isTooNewFor, type QueueRequest, type TakenJob } from './queue-request.ts';
 import type { ModelState } from './queue-state.ts';
 import { listUnplannedTicks } from './queue-times.ts';
 
@@ -56,8 +55,7 @@ export function checkQueueResults({ operations, committed }: History): string | 
 
 /** Checks what only the leader can get wrong: admitting a request too early, and computing a tick. */
 function findEntryProblem(state: ModelState, request: QueueRequest): string | null {
-  if (!hasFeature(state.version, 'jobKeys') && needsVersion7(request))
-    return `was logged at cluster version ${state.version}`;
+  if (isTooNewFor(request, state.version)) return `was logged at cluster version ${state.version}`;
   if (request.op !== 'queue.plan') return null;
   for (const { serial, tick } of listUnplannedTicks(state)) {
     const planned = request.times?.[Number(request.serials?.indexOf(serial))] ?? tick;

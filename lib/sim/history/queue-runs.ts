@@ -1,4 +1,5 @@
 /** The ways in which the run of a job ends in the reference model (queue-model.ts). */
+import { findShutdownDelay } from '../../kv/queues/shutdown-delay.ts';
 import { hasFeature } from '../../raft/membership/cluster-version.ts';
 import { replaceWaitingJob } from './queue-publish.ts';
 import type { QueueRequest } from './queue-request.ts';
@@ -11,9 +12,12 @@ import {
   type ModelQueue,
   type ModelState,
   maxAttemptsOf,
-  NO_CRASHES,
+  NEW_RUN,
+  NO_INTERRUPTIONS,
+  runsAtMostOnce,
+  tickOf,
 } from './queue-state.ts';
-import { createTimestamp, schedule, scheduleNextRun } from './queue-times.ts';
+import { backOff, createTimestamp, schedule, scheduleNextRun } from './queue-times.ts';
 
 export type LeaseEnd = 'expired' | 'revoked' | 'unused';
 
@@ -27,11 +31,12 @@ export type Run = {
 
 /** These repeat the figures of the manual, so that a wrong constant in lib/kv is detected. */
 const BACKOFF_MS_MAX = 3_600_000;
-const SUSPECT_CRASHES = 2;
+export const SUSPECT_CRASHES = 2;
+export const ISOLATION_CRASHES = 4;
 const STRIKES_MAX = 3;
 const CRASHES_MAX = 20;
 
-const EXPIRY_REASON = 'the lease of the worker expired';
+export const EXPIRY_REASON = 'the lease of the worker expired';
 
 export function acknowledge(run: Run): void {
   const { queue, job } = run;
@@ -44,34 +49,51 @@ export function acknowledge(run: Run): void {
 }
 
 export function release(run: Run, { as, delay, reason }: QueueRequest): void {
-  const { state, queue, job } = run;
-  if (as === 'unused') job.attempts -= 1;
-  if (as === 'unused' && !delay) return startSuccessor(run);
-  Object.assign(job, NO_CRASHES);
+  const { state, queue, job, holder } = run;
+  if (as === 'unused' && !delay) return interrupt(run, 'unused');
+  Object.assign(job, NO_INTERRUPTIONS);
+  if (hasFeature(state.version, 'runTicks')) job.runStartedAt ??= holder.startedAt;
   if (as === 'dead') failPermanently(run, reason ?? 'the worker failed the job');
   else if (as === 'retry' && job.attempts >= maxAttemptsOf(queue, job))
     failPermanently(run, reason ?? 'the job has no attempts left');
-  else {
-    if (as === 'retry' && hasFeature(state.version, 'jobControl')) job.reason = reason || null;
-    schedule(state, job, delay ?? findBackoff(queue, job.attempts - 1));
+  else if (as === 'interrupted' && runsAtMostOnce(queue, job))
+    failPermanently(run, reason ?? 'the job was interrupted during its only attempt');
+  else if (as === 'retry') {
+    if (hasFeature(state.version, 'jobControl')) job.reason = reason || null;
+    if (delay === undefined) backOff(state, job, findBackoff(queue, job.attempts - 1));
+    else schedule(state, job, delay);
+  } else {
+    spare(run);
+    if (delay) schedule(state, job, delay);
   }
   startSuccessor(run);
+}
+
+function spare({ state, job }: Run): void {
+  job.attempts -= 1;
+  if (hasFeature(state.version, 'deliveries')) job.spared += 1;
 }
 
 /** Ends a run whose lease has ended. */
 export function interrupt(run: Run, end: LeaseEnd): void {
   const { state, queue, job } = run;
   const countsCrashes = hasFeature(state.version, 'crashCount');
+  const hasDeliveries = hasFeature(state.version, 'deliveries');
   const maxAttempts = maxAttemptsOf(queue, job);
+  if (end !== 'unused' && hasDeliveries) job.runStartedAt ??= run.holder.startedAt;
   if (end === 'expired' && !countsCrashes) isolate(run, maxAttempts);
-  const isLastAttempt = countsCrashes ? maxAttempts === 1 : job.attempts >= maxAttempts;
-  if (end !== 'unused' && isLastAttempt) {
+  const isLastAttempt = countsCrashes ? runsAtMostOnce(queue, job) : job.attempts >= maxAttempts;
+  if (end === 'unused') job.attempts -= 1;
+  else if (isLastAttempt) {
+    if (end === 'expired' && hasDeliveries) state.suspects += 1;
     job.crashes = end === 'expired' && countsCrashes ? job.crashes + 1 : 0;
     const cause = end === 'expired' ? 'expired' : 'was revoked';
     failPermanently(run, `the lease of the worker ${cause} during the last attempt`);
-  } else {
-    if (end === 'unused' || countsCrashes) job.attempts -= 1;
-    if (end === 'expired' && countsCrashes) recordCrash(run);
+  } else if (countsCrashes) {
+    spare(run);
+    if (end === 'expired') recordCrash(run);
+    else if (hasDeliveries && ++job.shutdowns > 1)
+      schedule(state, job, findShutdownDelay(job.id, job.shutdowns));
   }
   startSuccessor(run);
 }
@@ -81,20 +103,22 @@ export function interrupt(run: Run, end: LeaseEnd): void {
  * job runs alone from its second expiry on.
  */
 function isolate({ state, job }: Run, maxAttempts: number): void {
-  if (!hasFeature(state.version, 'jobControl')) return void Object.assign(job, { isSuspect: true });
-  if (!job.isSuspect && maxAttempts > 1) job.attempts = Math.min(job.attempts, maxAttempts - 1);
-  job.isSuspect ||= job.attempts >= 2 || job.attempts >= maxAttempts - 1;
+  if (!hasFeature(state.version, 'jobControl'))
+    return void Object.assign(job, { isIsolated: true });
+  if (!job.isIsolated && maxAttempts > 1) job.attempts = Math.min(job.attempts, maxAttempts - 1);
+  job.isIsolated ||= job.attempts >= 2 || job.attempts >= maxAttempts - 1;
   job.reason = EXPIRY_REASON;
 }
 
 function recordCrash(run: Run): void {
   const { state, queue, job } = run;
   // A job that was isolated below version 7 has no count yet.
-  job.crashes = Math.max(job.crashes, job.isSuspect ? SUSPECT_CRASHES : 0) + 1;
+  job.crashes = Math.max(job.crashes, job.isIsolated ? SUSPECT_CRASHES : 0) + 1;
   job.reason = EXPIRY_REASON;
-  if (job.isSuspect) job.strikes = job.suspectsSeen === state.suspects ? job.strikes + 1 : 1;
-  else if (job.crashes >= SUSPECT_CRASHES) {
-    job.isSuspect = true;
+  if (job.crashes > SUSPECT_CRASHES)
+    job.strikes = job.suspectsSeen === state.suspects ? job.strikes + 1 : 1;
+  if (!job.isIsolated && job.crashes >= SUSPECT_CRASHES) {
+    job.isIsolated = !hasFeature(state.version, 'deliveries') || job.crashes >= ISOLATION_CRASHES;
     state.suspects += 1;
     countEvent(state, 'jobSuspected');
   }
@@ -102,7 +126,8 @@ function recordCrash(run: Run): void {
   if (job.strikes >= STRIKES_MAX || job.crashes >= CRASHES_MAX) {
     countEvent(state, 'diedOfCrashes');
     failPermanently(run, `its worker crashed ${job.crashes} times while running it`);
-  } else if (job.isSuspect) schedule(state, job, findBackoff(queue, job.crashes - SUSPECT_CRASHES));
+  } else if (job.crashes >= SUSPECT_CRASHES)
+    schedule(state, job, findBackoff(queue, job.crashes - SUSPECT_CRASHES));
 }
 
 function findBackoff({ options: { backoff } }: ModelQueue, doublings: number): number {
@@ -114,13 +139,15 @@ function failPermanently(run: Run, reason: string): void {
   const { state, queue, job } = run;
   const deathNumber = hasFeature(state.version, 'jobTimes') ? ++state.lastDeath : 0;
   const failedAt = createTimestamp(state);
-  const death = { isDead: true, isSuspect: false, reason, failedAt, deathNumber };
+  const death = { isDead: true, isIsolated: false, reason, failedAt, deathNumber };
   if (!job.successor && !job.repeat) return void Object.assign(job, death);
   // The value that a successor replaces is already counted.
   if (job.successor || countBytes(queue) + job.bytes <= queue.options.maxBytes) {
-    const { attempts, crashes } = job;
+    const { attempts, spared, crashes, shutdowns } = job;
+    const runTick = hasFeature(state.version, 'runTicks') ? tickOf(job) : null;
+    const failed = { attempts, spared, crashes, shutdowns, runTick, isSuperseded: true };
     const copy = createJob(++state.lastJobId, { ...job, repeat: null }, job.key);
-    queue.jobs.set(copy.id, { ...copy, ...death, attempts, crashes, isSuperseded: true });
+    queue.jobs.set(copy.id, { ...copy, ...death, ...failed });
     countEvent(state, 'deadCopyMade');
     queue.published += 1;
   }
@@ -130,8 +157,9 @@ function failPermanently(run: Run, reason: string): void {
 
 function startAgain({ state, job, holder }: Run): void {
   if (job.repeat) countEvent(state, 'jobRepeated');
-  Object.assign(job, { attempts: 0 }, NO_CRASHES);
-  if (job.repeat) scheduleNextRun(state, job, holder.startedAt ?? 0);
+  const startedAt = job.runStartedAt ?? holder.startedAt ?? 0;
+  Object.assign(job, NEW_RUN, NO_INTERRUPTIONS);
+  if (job.repeat) scheduleNextRun(state, job, startedAt);
   else schedule(state, job, 0);
 }
 

@@ -41,13 +41,22 @@ export type ModelJob = JobContent &
     tick: number;
     /** The serial under which a job with a cron expression waits for the leader to compute its tick. */
     plan: number | null;
+    /** The tick that the leader must log, if the plan is for a backoff or for a replaced expression. */
+    expectedTick: number | null;
+    /** The tick of the current run, if that is not `tick`. */
+    runTick: number | null;
+    /** When the first delivery of the current run started, once that delivery has ended. */
+    runStartedAt: number | null;
     attempts: number;
+    /** The deliveries of the current run that have used no attempt. */
+    spared: number;
+    shutdowns: number;
     /** Orders the jobs with the same `readyAt` before their IDs do. It is set if the job had to go last. */
     place: readonly number[];
-    /** True if the job may have killed its last worker. */
-    isSuspect: boolean;
+    /** True if a process runs the job beside no other isolated one. */
+    isIsolated: boolean;
     crashes: number;
-    /** The crashes of a suspect since any job last became a suspect. */
+    /** The crashes of a suspect since any other job last came under suspicion. */
     strikes: number;
     /** `ModelState.suspects` at the job's last crash. */
     suspectsSeen: number;
@@ -70,6 +79,7 @@ export type ModelQueue = {
     readonly maxBytes: number;
     readonly backoff: number;
     readonly keepDead?: KeepDead;
+    readonly redeliver?: true;
   };
   /** The time from which the age of a dead letter without `failedAt` counts. */
   ageLimitedAt: number;
@@ -107,7 +117,7 @@ export type ModelState = {
   lastDeath: number;
   /** By lease, the name in its last take that had one and delivered jobs. */
   readonly workers: Map<number, string>;
-  /** How many jobs have ever become suspects. */
+  /** How often a job that was not isolated has come under suspicion. */
   suspects: number;
   readonly events: Map<ModelEvent, number>;
 };
@@ -115,9 +125,11 @@ export type ModelState = {
 /** These repeat the figures of docs/queues.md, so that a wrong constant in lib/kv is detected. */
 const DEFAULT_OPTIONS = { maxAttempts: 5, maxBytes: 256 << 20, backoff: 1000 };
 
+export const NEW_RUN = { attempts: 0, spared: 0, runTick: null, runStartedAt: null } as const;
+
 /** The state of a job that has not run since it was published, replaced or retried. */
 export const NOT_RUN = {
-  attempts: 0,
+  ...NEW_RUN,
   reason: null,
   isDead: false,
   failedAt: null,
@@ -125,7 +137,13 @@ export const NOT_RUN = {
   isSuperseded: false,
 } as const;
 
-export const NO_CRASHES = { isSuspect: false, crashes: 0, strikes: 0, suspectsSeen: 0 } as const;
+export const NO_INTERRUPTIONS = {
+  isIsolated: false,
+  crashes: 0,
+  strikes: 0,
+  suspectsSeen: 0,
+  shutdowns: 0,
+} as const;
 
 export function createState(): ModelState {
   const counters = { lastJobId: 0, lastPlace: 0, lastPlanSerial: 0, lastDeath: 0, suspects: 0 };
@@ -167,9 +185,9 @@ export function createQueue(): ModelQueue {
 }
 
 export function createJob(id: number, content: JobContent, key: string | null): ModelJob {
-  const times = { readyAt: 0, wallAt: 0, place: [], tick: 0, plan: null };
+  const times = { readyAt: 0, wallAt: 0, place: [], tick: 0, plan: null, expectedTick: null };
   const unset = { unique: null, successor: null, holder: null };
-  return { id, key, ...toContent(content), ...times, ...unset, ...NOT_RUN, ...NO_CRASHES };
+  return { id, key, ...toContent(content), ...times, ...unset, ...NOT_RUN, ...NO_INTERRUPTIONS };
 }
 
 export function toContent(source: Readonly<JobContent>): JobContent {
@@ -195,6 +213,14 @@ export function maxAttemptsOf({ options }: ModelQueue, job: ModelJob): number {
   return job.maxAttempts ?? options.maxAttempts;
 }
 
+export function runsAtMostOnce(queue: ModelQueue, job: ModelJob): boolean {
+  return maxAttemptsOf(queue, job) === 1 && !queue.options.redeliver;
+}
+
+export function tickOf({ runTick, repeat, tick }: ModelJob): number | null {
+  return runTick ?? (repeat ? tick : null);
+}
+
 export function stateOf(job: ModelJob, now: number): JobState {
   if (job.isDead) return 'dead';
   if (job.holder) return 'running';
@@ -203,11 +229,11 @@ export function stateOf(job: ModelJob, now: number): JobState {
 
 /** Returns the jobs in a state, in the order of `queue.jobs`. */
 export function listInState(queue: ModelQueue, state: JobState, now: number): ModelJob[] {
-  const sortKey = ({ id, readyAt, place, priority, isSuspect, holder }: ModelJob): number[] => {
+  const sortKey = ({ id, readyAt, place, priority, isIsolated, holder }: ModelJob): number[] => {
     if (state === 'dead') return [id];
     if (state === 'running') return [Number(holder?.claim), id];
     if (state === 'delayed') return [readyAt, id];
-    return [isSuspect ? Number.NEGATIVE_INFINITY : -priority, readyAt, ...place, id];
+    return [isIsolated ? Number.NEGATIVE_INFINITY : -priority, readyAt, ...place, id];
   };
   return listJobs(queue)
     .filter((job) => stateOf(job, now) === state)

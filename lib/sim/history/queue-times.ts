@@ -13,9 +13,12 @@ import {
 } from './queue-state.ts';
 
 /** These repeat the figures of the manual, so that a wrong constant in lib/kv is detected. */
-export const WALL_MARGIN_MS = CLOCK_STEP_MS + 1000;
+const WALL_TOLERANCE_MS = 1000;
+export const WALL_MARGIN_MS = CLOCK_STEP_MS + WALL_TOLERANCE_MS;
 /** A run that starts earlier than this before its tick shows that the wall clock has been set back. */
 const EARLY_MS_MAX = 3_600_000;
+
+const NEVER = Number.MAX_SAFE_INTEGER;
 
 export function timeAfter(now: number, delayMs: number): number {
   return delayMs === 0 ? now : now + delayMs + CLOCK_STEP_MS;
@@ -52,20 +55,58 @@ export function scheduleAt(state: ModelState, job: ModelJob, due: DueTime, isNew
   job.place = goesLast ? [state.lastJobId, ++state.lastPlace] : [];
   job.readyAt = isReady ? state.now : due.readyAt;
   job.wallAt = isReady ? 0 : due.wallAt;
-  job.plan = null;
 }
 
 /** Delays a repeating job until its first tick after `afterMs`. */
 export function scheduleNextTick(state: ModelState, job: ModelJob, fromMs: number): void {
   const afterMs = isFarAhead(state, fromMs) ? Number(estimateWallClock(state)) : fromMs;
   const every = job.repeat?.every;
+  if (every !== undefined && hasFeature(state.version, 'runTicks'))
+    return scheduleInterval(state, job, every, fromMs);
   if (every !== undefined) {
     const ticks = Math.floor((afterMs - job.tick) / every) + 1;
     return scheduleTick(state, job, job.tick + ticks * every);
   }
-  scheduleAt(state, job, { readyAt: Number.MAX_SAFE_INTEGER, wallAt: 0 });
+  scheduleAt(state, job, { readyAt: NEVER, wallAt: 0 });
   job.tick = afterMs;
-  job.plan = ++state.lastPlanSerial;
+  requestPlan(state, job, null);
+}
+
+/** An interval never waits longer than itself, and repeats no tick after the clock has been set back. */
+function scheduleInterval(state: ModelState, job: ModelJob, every: number, afterMs: number): void {
+  const latest = Number(estimateWallClock(state)) + every;
+  let tick = afterMs + every - ((afterMs - job.tick) % every);
+  if (tick - latest > WALL_TOLERANCE_MS) tick = (tick - latest) % every ? latest : latest - 1;
+  scheduleTick(state, job, Math.min(tick, latest));
+  job.tick = tick;
+}
+
+export function requestPlan(state: ModelState, job: ModelJob, expectedTick: number | null): void {
+  Object.assign(job, { plan: ++state.lastPlanSerial, expectedTick });
+}
+
+export function isUnplanned({ readyAt }: ModelJob): boolean {
+  return readyAt === NEVER;
+}
+
+/** Returns whether a waiting repeating job has a run that has begun, or that was due at `wallMs`. */
+export function hasOpenRun(state: ModelState, job: ModelJob, wallMs: number): boolean {
+  if (isUnplanned(job)) return false;
+  if (job.attempts + job.spared > 0 || job.runTick !== null || job.tick <= wallMs) return true;
+  return job.readyAt <= state.now && job.tick > Number(estimateWallClock(state));
+}
+
+/** Delays a job that has failed. A repeating one waits at most until its next tick. */
+export function backOff(state: ModelState, job: ModelJob, backoffMs: number): void {
+  const repeat = hasFeature(state.version, 'runTicks') && backoffMs > 0 ? job.repeat : null;
+  const afterMs = Math.max(job.tick, Number(estimateWallClock(state)));
+  const { every, cron, timeZone = 'UTC' } = repeat ?? {};
+  schedule(
+    state,
+    job,
+    every ? Math.min(backoffMs, every - ((afterMs - job.tick) % every)) : backoffMs,
+  );
+  if (cron) requestPlan(state, job, findNextTick(cron, timeZone, afterMs));
 }
 
 function isFarAhead(state: ModelState, wallMs: number): boolean {
@@ -74,7 +115,7 @@ function isFarAhead(state: ModelState, wallMs: number): boolean {
 
 /** Delays a repeating job whose run has ended. The ticks since its start make one more run. */
 export function scheduleNextRun(state: ModelState, job: ModelJob, startedAt: number): void {
-  const wasSetBack = job.tick - startedAt > EARLY_MS_MAX;
+  const wasSetBack = !hasFeature(state.version, 'runTicks') && job.tick - startedAt > EARLY_MS_MAX;
   scheduleNextTick(state, job, wasSetBack ? startedAt : Math.max(startedAt, job.tick));
 }
 
@@ -82,23 +123,28 @@ export function scheduleNextRun(state: ModelState, job: ModelJob, startedAt: num
 export function runEarly(state: ModelState, job: ModelJob): void {
   const [wallMs, every] = [Number(estimateWallClock(state)), job.repeat?.every];
   if (job.tick > wallMs) job.tick = every === undefined ? wallMs : job.tick - every;
+  job.plan = null;
   schedule(state, job, 0);
 }
 
 function scheduleTick(state: ModelState, job: ModelJob, tick: number): void {
-  job.tick = tick;
-  const readyAt = tick - Number(state.wallOffsetMs);
-  scheduleAt(state, job, { readyAt, wallAt: tick + WALL_MARGIN_MS });
+  Object.assign(job, { tick, plan: null });
+  scheduleAt(state, job, toDueTime(state, tick));
 }
 
-/** Returns the tick that the leader has to log for a job that waits for a plan. */
+function toDueTime({ wallOffsetMs }: ModelState, tick: number): DueTime {
+  return { readyAt: tick - Number(wallOffsetMs), wallAt: tick + WALL_MARGIN_MS };
+}
+
+/** Returns the next tick of an unplanned job. */
 export function computeTick({ repeat, tick }: ModelJob): number {
+  if (repeat?.every) return tick + repeat.every;
   return findNextTick(String(repeat?.cron), repeat?.timeZone ?? 'UTC', tick);
 }
 
 export function listUnplannedTicks(state: ModelState): { serial: number; tick: number }[] {
   return listAllJobs(state).flatMap((job) =>
-    job.plan === null ? [] : { serial: job.plan, tick: computeTick(job) },
+    job.plan === null ? [] : { serial: job.plan, tick: job.expectedTick ?? computeTick(job) },
   );
 }
 
@@ -108,12 +154,24 @@ export function planTicks(state: ModelState, { serials = [], times = [] }: Queue
   for (const [i, serial] of serials.entries()) {
     const job = listAllJobs(state).find(({ plan }) => plan === serial);
     if (!job) continue;
-    if (isFarAhead(state, job.tick)) scheduleNextTick(state, job, job.tick);
-    else scheduleTick(state, job, Number(times[i]));
+    applyPlan(state, job, Number(times[i]));
     countEvent(state, 'queue.plan');
     planned += 1;
   }
   return planned;
+}
+
+function applyPlan(state: ModelState, job: ModelJob, tick: number): void {
+  const [isOfOldSchedule, due] = [job.expectedTick !== null, toDueTime(state, tick)];
+  job.plan = null;
+  if (!isUnplanned(job)) {
+    if (stateOf(job, state.now) === 'delayed' && due.readyAt < job.readyAt)
+      scheduleAt(state, job, due);
+  } else if (isOfOldSchedule && tick <= job.tick) {
+    job.runTick = tick;
+    schedule(state, job, 0);
+  } else if (isOfOldSchedule || isFarAhead(state, job.tick)) scheduleNextTick(state, job, job.tick);
+  else scheduleTick(state, job, tick);
 }
 
 /** Ends the delays that the leader's wall clock has passed. */

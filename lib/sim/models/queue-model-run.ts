@@ -1,17 +1,16 @@
 import assert from 'node:assert/strict';
 import type { KvStateMachine } from '../../kv/state-machine.ts';
-import { JOB_STATES } from '../../protocol/client/queue-operations.ts';
 import { unpack } from '../../protocol/msgpack/decode.ts';
 import { makeEntry } from '../../raft/log/entry.ts';
 import { encodeClock } from '../../raft/log-clock.ts';
-import { hasFeature } from '../../raft/membership/cluster-version.ts';
+import { NEWEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import { EPOCH_MS } from '../env/epoch.ts';
 import { DatabaseModel } from '../history/database-model.ts';
 import { QUEUE_READS, readQueues } from '../history/queue-reads.ts';
-import { needsVersion7 } from '../history/queue-request.ts';
+import { isTooNewFor } from '../history/queue-request.ts';
 import { listUnplannedTicks } from '../history/queue-times.ts';
 import { Prng } from '../prng.ts';
-import { QueueRequests } from '../workloads/queue-requests.ts';
+import { LISTINGS, QueueRequests } from '../workloads/queue-requests.ts';
 import { advanceTime, createMemoryStateMachine, enableVersion } from './kv-driver.ts';
 import { type AnyReply, QueueDriver } from './queue-driver.ts';
 
@@ -19,11 +18,11 @@ const TTL_MS = 600;
 const MEMORY_STEPS = 1080;
 const WALL_ERRORS_MS = [...Array<number>(12).fill(0), 1500, 1500, -5000, 86_400_000];
 
-/** Runs a seed in memory. Every other seed starts at cluster version 6. */
+/** Runs a seed in memory. Two seeds in three start at an earlier cluster version. */
 export function checkQueueModel(seed: number): void {
-  const run = new QueueModelRun(createMemoryStateMachine(), 6 + (seed % 2), seed);
+  const run = new QueueModelRun(createMemoryStateMachine(), NEWEST_VERSION - (seed % 3), seed);
   for (let step = 1; step <= MEMORY_STEPS; step += 1) {
-    if (step === MEMORY_STEPS / 3) run.enable(7);
+    if (step === MEMORY_STEPS / 3) run.enable(NEWEST_VERSION);
     run.step();
     if (step % 10 === 0) run.compareQueues();
   }
@@ -71,9 +70,10 @@ export class QueueModelRun {
   compareQueues(): void {
     const { state } = this.model.queues;
     for (const queue of state.queues.keys()) {
-      for (const jobState of JOB_STATES) {
-        const request = { op: 'queue.jobs', queue, state: jobState, limit: Infinity };
-        this.#compare(this.#readAllPages(queue, jobState), readQueues(state, request)['jobs']);
+      for (const listing of LISTINGS) {
+        const request = { op: 'queue.jobs', queue, ...listing, limit: Infinity };
+        if (isTooNewFor(request, state.version)) continue;
+        this.#compare(this.#readAllPages(request), readQueues(state, request)['jobs']);
       }
     }
     this.#send({ op: 'queue.list' });
@@ -90,10 +90,10 @@ export class QueueModelRun {
 
   /** A node rejects the requests of a later version before they reach the log. */
   #draw(): AnyReply {
-    const isVersion7 = hasFeature(this.model.queues.state.version, 'jobKeys');
+    const { version } = this.model.queues.state;
     for (;;) {
       const request = this.#requests.draw(this.#random, this.#steps);
-      if (isVersion7 || !needsVersion7(request)) return request;
+      if (!isTooNewFor(request, version)) return request;
     }
   }
 
@@ -146,10 +146,10 @@ export class QueueModelRun {
     return jobs;
   }
 
-  #readAllPages(queue: string, state: string): AnyReply[] {
+  #readAllPages(request: object): AnyReply[] {
     const jobs: AnyReply[] = [];
     for (let after: unknown; after !== null; ) {
-      const page = this.driver.run('jobs', { queue, state, after, limit: 2 });
+      const page = this.driver.run('jobs', { ...request, after, limit: 2 });
       jobs.push(...page.jobs);
       after = page.next;
     }

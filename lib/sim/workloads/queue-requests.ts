@@ -10,6 +10,12 @@ import { generateRepeat, redeclare } from './redeclarations.ts';
 export const RAW_QUEUES: readonly string[] = ['q1', 'q1', 'q1', 'q2', 'q3', 'q4'];
 /** In the phase of keys, that is a queue with few other jobs. */
 const KEYED_QUEUES: readonly string[] = ['q4', 'q4', 'q4', 'q4', 'q1'];
+/** The selections of `queue.jobs`. */
+export const LISTINGS = [
+  ...JOB_STATES.map((state) => ({ state })),
+  { state: 'dead', reverse: true },
+  { repeating: true },
+] as const;
 const ONCE_KEYS = 4;
 const UNIQUE_KEYS = 2;
 const JOB_KEYS: readonly string[] = ['a', 'a', 'b', 'c'];
@@ -71,8 +77,7 @@ export class QueueRequests {
       [[3, 2, 0], (prng, queue) => this.#configure(prng, queue)],
       [[0, 1, 2], (_, queue) => ({ op: 'queue.configure', queue, maxAttempts: 3, backoff: 1 })],
       [[3, 5, 1], (prng, queue) => this.#retry(prng, queue)],
-      [[1, 0, 0], (_, queue) => ({ op: 'queue.purge', queue })],
-      [[2, 1, 0], (prng, queue) => ({ op: 'queue.purge', queue, state: prng.pick(JOB_STATES) })],
+      [[3, 1, 0], (prng, queue) => this.#purge(prng, queue)],
       [[4, 2, 0], (prng, queue) => this.#remove(prng, queue)],
       [[1, 0, 0], (_, queue) => ({ op: 'queue.pause', queue })],
       [[4, 2, 1], (_, queue) => ({ op: 'queue.resume', queue })],
@@ -182,6 +187,15 @@ export class QueueRequests {
     return { op, ...this.#pickAnyJobs(prng, queue) };
   }
 
+  #purge(prng: Prng, queue: string): Request {
+    return {
+      op: 'queue.purge',
+      queue,
+      ...(prng.happens(0.65) && { state: prng.pick(JOB_STATES) }),
+      ...(prng.happens(0.4) && { keepRepeating: true }),
+    };
+  }
+
   #grantLease(prng: Prng): Request {
     const isShort = this.#phase === 'crashes' || prng.happens(0.3);
     return {
@@ -221,15 +235,14 @@ export class QueueRequests {
 
   #readJobs(prng: Prng, queue: string): Request {
     const limit = prng.happens(0.3) && { limit: prng.integer(1, 3) };
-    if (prng.happens(0.5))
-      return { op: 'queue.jobs', queue, state: prng.pick(JOB_STATES), ...limit };
+    if (prng.happens(0.5)) return { op: 'queue.jobs', queue, ...prng.pick(LISTINGS), ...limit };
     if (prng.happens(0.4)) return { op: 'queue.get', queue, key: prng.pick(JOB_KEYS) };
     const { queue: own, ids } = this.#pickAnyJobs(prng, queue);
     return { op: 'queue.get', queue: own, job: prng.pick(ids) };
   }
 
   #release(prng: Prng, queue: string, id: number): Request {
-    const as = prng.pick(['retry', 'retry', 'dead', 'dead', 'unused'] as const);
+    const as = prng.pick(['retry', 'retry', 'dead', 'dead', 'unused', 'interrupted'] as const);
     return {
       op: 'queue.release',
       ...this.#pickJobs(prng, queue),
@@ -265,6 +278,7 @@ export class QueueRequests {
       ...(prng.happens(0.6) && { maxBytes: prng.pick([60, 200, 1 << 20]) }),
       ...(prng.happens(0.6) && { backoff: this.#delay(prng) }),
       ...(prng.happens(0.4) && { keepDead }),
+      ...(prng.happens(0.3) && { redeliver: prng.happens(0.5) }),
     };
   }
 

@@ -1,7 +1,7 @@
 import { findOperation } from '../../protocol/client/operations.ts';
 import { FEATURES, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import type { KvRequest } from '../history/operation.ts';
-import { needsVersion7, type QueueRequest } from '../history/queue-request.ts';
+import { isTooNewFor, type QueueRequest } from '../history/queue-request.ts';
 import type { Prng } from '../prng.ts';
 
 /** What the key-value workload contributes to a generated request. */
@@ -54,8 +54,7 @@ export function expectedErrors(request: unknown, version: number): readonly stri
   if (fields.op === 'machine.enable') return ['BAD_REQUEST'];
   const parts = Array.isArray(fields.then) ? fields.then : [fields];
   const isTooNew =
-    parts.some((part) => version < requiredVersion(part)) ||
-    (version < FEATURES.jobKeys && needsVersion7(fields));
+    parts.some((part) => version < requiredVersion(part)) || isTooNewFor(fields, version);
   if (isTooNew) return ['NOT_READY', 'BAD_REQUEST'];
   const queueErrors = parts.flatMap(({ op }) => QUEUE_ERRORS[op] ?? []);
   if (queueErrors.length > 0) return queueErrors;

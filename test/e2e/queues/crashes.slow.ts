@@ -95,7 +95,7 @@ test('with prefetch and one attempt, a crash kills only the job that had started
   t.deepEqual([starts.length, new Set(starts).size], [26, 26]);
 });
 
-test('deployments cost a long job and the jobs behind it nothing', async (t) => {
+test('deployments cost a long job and the jobs behind it no attempt', async (t) => {
   const { main, start } = await setUp(t, { prefetch: 2, ttlMs: HOUR_MS });
   await main.configure({ maxAttempts: 2 });
   await publish(main, 'sound', 3, HOUR_MS);

@@ -28,6 +28,7 @@ const OUTAGE_WARNINGS: readonly string[] = [
   'link.slow',
   'peer.down',
   'queue.crash',
+  'queue.shutdown',
   'ready.waiting',
   'reply.undelivered',
   'snapshot.again',

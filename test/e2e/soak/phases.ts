@@ -26,10 +26,11 @@ const SCHEDULE = [
   ['faults', 'timed', 0.1],
   ['calm', 'timed', 0.2],
 ] as const;
-/** The warnings that a lack of CPU time explains. `queue.crash` reports a worker's expired lease. */
+/** The warnings that a lack of CPU time explains. Those of queues report the lost lease of a worker. */
 const SATURATION_WARNINGS: ReadonlySet<string> = new Set([
   'link.slow',
   'queue.crash',
+  'queue.shutdown',
   'thread.blocked',
 ]);
 const TABLE_ROWS = 30;

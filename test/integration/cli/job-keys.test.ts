@@ -15,7 +15,7 @@ test.before(async () => {
   const cluster = await startInProcessCluster({ teardown: (it) => cleanups.unshift(it) }, 1);
   client = cluster.client();
   connection = ['--endpoints', `${cluster.config.nodes[0]?.client}`, '--timeout', '30000'];
-  await eventually(async () => ((await client.status()).clusterVersion ?? 0) >= 7);
+  await eventually(async () => ((await client.status()).clusterVersion ?? 0) >= 8);
 });
 
 test.after.always(async () => {
@@ -155,3 +155,20 @@ test.serial('the flags of keys, repetition and retention reject wrong combinatio
   }
   t.false((await client.queues()).some(({ name }) => name === 'wrong'));
 });
+
+test.serial(
+  'queues lists schedules, keeps or counts them in a purge, and retries one job',
+  async (t) => {
+    const queue = client.queue('mixed');
+    await queue.publish('s', { key: 's', repeat: { cron: '0 0 29 2 *' } });
+    const { id } = await queue.publish('a');
+    await (await take('mixed'))();
+    t.is(await output(`queues mixed --retry ${id}`), 'retried 1 dead letter');
+    t.regex(await output('queues mixed --repeating'), /^job \d+, delayed.*key s, repeats.*"s"$/);
+    t.regex((await run('queues mixed --keep-repeating')).stderr, /applies only to --purge/);
+    t.is(await output('queues mixed --purge --keep-repeating'), 'purged 1 job');
+    t.regex(await output('queues mixed --purge'), /^purged 1 job, including 1 repeating job/);
+    t.regex(await output('queues mixed --redeliver'), /, redeliver$/);
+    t.notRegex(await output('queues mixed --no-redeliver'), /redeliver/);
+  },
+);

@@ -152,6 +152,16 @@ test.serial('work passes the key of a job to the command', async (t) => {
   t.deepEqual((await worker.finish()).lines, ['[]', '[a b]', '[nul\\u0000]']);
 });
 
+test.serial('work passes the delivery and the tick of a job to the command', async (t) => {
+  const { queue, work } = await setUp(t, 1);
+  const { id } = await queue.publish(2, { key: 'k', repeat: { everyMs: 300 } });
+  const { tickAt } = (await queue.get(id)) ?? {};
+  const worker = work('sh', '-c', 'echo "$RAFTMQ_JOB_DELIVERY,$RAFTMQ_JOB_TICK_AT;"');
+  await worker.waitForStdout(`${tickAt};`);
+  worker.signal('SIGTERM');
+  t.like((await worker.finish()).lines, ['1,;', `1,${tickAt};`]);
+});
+
 test.serial('a command that cannot start stops the worker, and costs no attempt', async (t) => {
   const { queue, work, directory } = await setUp(t, 1, 2, 3);
   await queue.configure({ maxAttempts: 1 });

@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import test from 'ava';
 import type { Client, Job, Queue, RaftmqError } from '../../../lib/client/client.ts';
+import { NEWEST_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
 import { fileContext } from '../../support/file-context.ts';
 import { type InProcessCluster, startInProcessCluster } from '../../support/in-process-cluster.ts';
 import { eventually } from '../../support/wait.ts';
@@ -15,7 +16,7 @@ test.before(async () => {
   cluster = await startInProcessCluster(file, 1);
   client = cluster.client();
   await client.put('ready', true);
-  await eventually(async () => (await client.status()).clusterVersion === 7);
+  await eventually(async () => (await client.status()).clusterVersion === NEWEST_VERSION);
 });
 
 const HOUR_MS = 3_600_000;

@@ -121,3 +121,30 @@ test('a job with one attempt survives a shutdown while its take is in flight', a
   t.is(starts, 1);
   t.like(await queue.info(), { dead: 0, ready: 2 });
 });
+
+test('redeliver spares a running job with one attempt, also if it is set after the take', async (t) => {
+  const queue = client.queue('redelivered');
+  await queue.publish('a', { maxAttempts: 1 });
+  const seen: Job[] = [];
+  for (const delivery of [1, 2]) {
+    const worker = queue.work((job) => seen.push(job) && once(job.signal, 'abort'));
+    await eventually(() => seen.length === delivery);
+    t.true((await queue.configure({ redeliver: true })).redeliver);
+    await worker.close({ waitMs: 0 });
+    t.like(seen.at(-1), { attempt: 1, delivery, tickAt: undefined });
+    await untilCounts(queue, { running: 0, dead: 0 });
+  }
+  await t.throwsAsync(queue.configure({ redeliver: 'no' as never }), { code: 'BAD_REQUEST' });
+  await t.throwsAsync(queue.purge({ keepRepeating: 0 as never }), { code: 'BAD_REQUEST' });
+  t.like(await queue.info(), { redeliver: true, bytes: 2 });
+});
+
+test('a running job whose queue is lowered to one attempt does not wait for space', async (t) => {
+  const [queue, full] = [client.queue('lowered'), client.queue('lowered, full')];
+  await full.configure({ maxBytes: 1 });
+  const { id } = await queue.publish('a');
+  const handler = () => queue.configure({ maxAttempts: 1 }).then(() => full.publish('large'));
+  await using _ = queue.work(handler, { onError: () => {} });
+  await untilCounts(queue, { dead: 1 });
+  t.is((await queue.get(id))?.deliveries, 1);
+});

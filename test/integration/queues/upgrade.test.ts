@@ -16,7 +16,8 @@ const VALUES = 'abcdefghijklmn';
 
 /** Returns the record of an older job, which has no times and no worker. */
 function record(id: number, state: string, attempts: number, fields: object = {}) {
-  return { id, state, value: VALUES[id - 1], attempts, priority: 0, maxAttempts: 5, ...fields };
+  const counts = { attempts, deliveries: attempts, maxAttempts: 5 };
+  return { id, state, value: VALUES[id - 1], priority: 0, ...counts, ...fields };
 }
 
 /** Starts a node from a fixture, runs `before` at the fixture's cluster version, and upgrades it. */
@@ -134,7 +135,7 @@ test('jobs that release 0.5.0 stored in every state survive the upgrade', async 
     await client.revokeLease(lease);
   t.like(
     [await kept.get(1), await crashed.get(11)],
-    [record(1, 'ready', 0), record(11, 'ready', 2)],
+    [record(1, 'ready', 0, { deliveries: 1 }), record(11, 'ready', 2, { deliveries: 3 })],
   );
   t.like(await crashed.info(), { ready: 3, suspects: 2 });
   t.deepEqual(await drain(kept, 11), ['J', 'i', 'a', 'g', 'h', 'e', 'new', 'b', 'c', 'd']);
@@ -142,6 +143,36 @@ test('jobs that release 0.5.0 stored in every state survive the upgrade', async 
   t.is((await crashed.info()).suspects, 0);
   await paused.resume();
   t.deepEqual(await drain(paused, 1), ['n']);
+});
+
+test('the schedules, runs and suspects of release 0.6.0 survive the upgrade', async (t) => {
+  const client = await upgrade(t, 7, (client) =>
+    t.throwsAsync(client.queue('kept').configure({ redeliver: true }), { message: /version 8/ }),
+  );
+  const [kept, many] = [client.queue('kept'), client.queue('many')];
+  const [running, ...others] = await collect(kept.list({ repeating: true }));
+  const replacement = { value: 'A', repeat: { everyMs: 31_536_000_000 } };
+  t.like(running, record(1, 'running', 1, { repeat: { everyMs: 500 }, replacement }));
+  t.like(others, [{ id: 2, key: 'failed', reason: 'it failed' }, undefined]);
+  t.like(await getAll(kept, [3, 4]), [
+    record(3, 'dead', 1, { value: 'b' }),
+    record(4, 'delayed', 0, { key: 'once' }),
+  ]);
+  t.deepEqual(await kept.purge({ keepRepeating: true }), { purged: 2 });
+  t.is((await collect(many.list({ repeating: true }))).length, 300);
+  t.deepEqual(await many.purge(), { purged: 300, repeating: 300 });
+  t.is((await client.queue('crashed').info()).suspects, 1);
+
+  for (const { lease } of (await client.request('lease.list', {}))['leases'] as { lease: number }[])
+    await client.revokeLease(lease);
+  const takeFirst = async (name: string) => (await client.queue(name).jobs().next()).value;
+  const tickAt = Number(running?.publishedAt) + 500;
+  const jobs = [await takeFirst('kept'), await takeFirst('crashed')];
+  t.like(jobs, [
+    { value: 'A', attempt: 1, delivery: 2, tickAt },
+    { value: 'e', attempt: 1, delivery: 3 },
+  ]);
+  for (const job of jobs) await job?.ack();
 });
 
 for (const [version, release, deadIds, isolatedQueue, isolatedId] of [

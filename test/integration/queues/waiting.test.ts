@@ -47,7 +47,7 @@ for (const Type of [Request, Dealer]) {
     const { id } = await client.queue(queue).publish({ n: 1 });
     const { claim, jobs } = await receive();
     const { publishedAt } = (await client.queue(queue).get(id)) as { publishedAt?: number };
-    t.deepEqual(jobs, [{ id, attempt: 1, value: { n: 1 }, publishedAt }]);
+    t.deepEqual(jobs, [{ id, attempt: 1, delivery: 1, value: { n: 1 }, publishedAt }]);
     const ack = { id: 2, op: 'queue.ack', queue, claim, ids: [id] };
     t.deepEqual([(await call(ack))['lost'], (await call(ack))['lost']], [[], [id]]);
   });

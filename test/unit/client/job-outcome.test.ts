@@ -78,16 +78,24 @@ test('every combination of outcome and circumstances is settled as the table say
     unusedRules.delete(rule);
     const [, several, one = several] = rule ?? [];
     const actual = [1, 2, 5].map((maxAttempts) =>
-      describeSettlement(outcome, { ...circumstances, maxAttempts }),
+      describeSettlement(outcome, { ...circumstances, maxAttempts, redeliver: false }),
     );
     t.deepEqual(actual, [one, several, several], words.join(' '));
+    const redelivered = { ...circumstances, maxAttempts: 1, redeliver: true };
+    t.is(describeSettlement(outcome, redelivered), `${several}`, words.join(' '));
     t.notRegex(String(actual[0]), /unused/, 'a job with one attempt never gets it back');
   }
   t.deepEqual([...unusedRules], []);
 });
 
 test('a handler that throws undefined has failed', (t) => {
-  const usual = { abort: null, hasReadSignal: false, rejection: null, maxAttempts: 2 };
+  const usual = {
+    abort: null,
+    hasReadSignal: false,
+    rejection: null,
+    maxAttempts: 2,
+    redeliver: false,
+  };
   t.is(describeSettlement({ kind: 'threw', reason: undefined }, usual), 'retry undefined, report');
 });
 

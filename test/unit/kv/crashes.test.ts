@@ -43,7 +43,7 @@ test('a job that kills every worker is a dead letter after five crashes, and say
   t.deepEqual(delays, [0, 1000, 2000, 4000]);
   t.like(driver.run('info'), { ready: 1, suspects: 1, crashed: 0 });
   driver.crash();
-  t.deepEqual(driver.machine.queues.crashes, [
+  t.deepEqual(driver.machine.queues.interruptions, [
     { term: 1, queue: 'q', id, crashes: 5, isDead: true },
   ]);
   const reason = 'its worker crashed 5 times while running it';

@@ -11,6 +11,7 @@ test('encodePlainJobs decodes like packPortable, at every width of a number', (t
       id,
       attempt: 1 + 100 * i,
       publishedAt: id,
+      ...(i % 2 === 0 && { delivery: id }),
       value: new Raw(pack('x'.repeat(9 ** (i % 6)))),
     };
   });

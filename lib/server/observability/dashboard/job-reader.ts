@@ -9,7 +9,10 @@ const MAX_JOBS = 25;
 const MAX_PREVIEW_LENGTH = 400;
 const OPTIONS = { timeoutMs: 2000, builtIn: true } as const;
 
-type WireJob = Omit<JobRow, 'value'> & { readonly value: unknown };
+type WireJob = Omit<JobRow, 'value' | 'replacement'> & {
+  readonly value: unknown;
+  readonly replacement?: Pick<WireJob, 'value' | 'repeat'>;
+};
 type Page = { readonly jobs: readonly WireJob[]; readonly next: string | null };
 type Read = (op: string, args: object) => Promise<unknown>;
 
@@ -23,17 +26,19 @@ export async function readJobs(
   try {
     info = (await read('queue.info', {})) as QueueSummary & { readonly found: boolean };
     if (!info.found) return { problem: 'This queue does not exist. The first publish creates it.' };
+    // The version that counts repeating jobs can also list the newest dead letters first.
+    const reverse = (state === 'dead' && info.repeating !== undefined) || undefined;
     const page =
       wanted === null
         ? ((await read('queue.jobs', {
-            state,
+            ...(state === 'repeating' ? { repeating: true } : { state, reverse }),
             after: after ?? undefined,
             limit: MAX_JOBS,
           })) as Page)
         : { jobs: await findJobs(read, wanted), next: null };
-    const jobs = page.jobs.map((job) => ({
-      ...job,
-      value: formatPreview(job.value, MAX_PREVIEW_LENGTH),
+    const jobs = page.jobs.map(({ replacement, ...job }) => ({
+      ...withPreview(job),
+      ...(replacement && { replacement: withPreview(replacement) }),
     }));
     return { info, jobs, next: page.next };
   } catch (error) {
@@ -42,6 +47,12 @@ export async function readJobs(
       ? { info, jobs: [], next: null, jobsProblem: error.message }
       : { problem: error.message };
   }
+}
+
+function withPreview<Fields extends { readonly value: unknown }>(
+  fields: Fields,
+): Fields & { readonly value: string } {
+  return { ...fields, value: formatPreview(fields.value, MAX_PREVIEW_LENGTH) };
 }
 
 /** A key may consist of digits, so one text can find two jobs. */

@@ -47,11 +47,12 @@ export class TakeReplies {
       const queue = queueOf(pending.request as Request);
       const jobs = stateMachine.queues.readClaim(queue, claim);
       const maxAttempts = stateMachine.queues.findMaxAttempts(queue) ?? undefined;
+      const redeliver = stateMachine.queues.redelivers(queue) || undefined;
       for (const { value } of jobs) this.#jobBytes += value.bytes.length;
       const encoded = jobs.every(isPlain) ? encodePlainJobs(jobs) : jobs;
       // A spread would be slower, and the encoder omits a field that is undefined.
       const { index } = reply;
-      responder.reply(pending, { ok: true, claim, index, jobs: encoded, maxAttempts });
+      responder.reply(pending, { ok: true, claim, index, jobs: encoded, maxAttempts, redeliver });
     } catch (error) {
       // Reading the jobs can find a damaged database, which must stop the node.
       if (error instanceof StorageError) throw error;

@@ -80,10 +80,11 @@ export class TickPlanner {
   }
 
   /** Returns null if this node cannot compute the tick. The job then waits for another leader. */
-  #computeTick({ queue, key, cron, timeZone, afterMs }: UnplannedTick): number | null {
+  #computeTick({ queue, key, cron, timeZone, afterMs, isOptional }: UnplannedTick): number | null {
     const problem = findCronProblem(cron, timeZone);
     const tick = problem === null ? findNextTick(cron, timeZone, afterMs) : Number.NaN;
     if (tick <= EPOCH_MS_MAX) return tick;
+    if (isOptional) return EPOCH_MS_MAX;
     const reason = problem ?? 'its expression has no further tick';
     this.#logger.error('queue.unplanned', { queue, key, timeZone, reason });
     return null;

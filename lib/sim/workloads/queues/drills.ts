@@ -6,6 +6,7 @@
 import type { Job, Queue } from '../../../client/client.ts';
 import { withoutStack } from '../../../client/queues/reason.ts';
 import { CRASHES_TO_DIE } from '../../checkers/attempts.ts';
+import { ISOLATION_CRASHES } from '../../history/queue-runs.ts';
 import type { LibraryProcess } from '../../library/process.ts';
 import { invariant } from '../../violation.ts';
 import type { QueueContext } from './context.ts';
@@ -49,30 +50,33 @@ async function deployRepeatedly(context: QueueContext): Promise<void> {
   sim.checker.coverage.workersDeployed += 1;
 }
 
-/** Two crashes hit jobs that are being retried. Other jobs must be delivered while those run again. */
+/** Crashes hit two jobs that are being retried, until they are isolated. Other jobs must still be delivered. */
 async function crashDuringRetries(context: QueueContext): Promise<void> {
   const { sim, ttlMs } = context;
   const [operator, queue] = await openQueue(context, 'retried', 2);
   await publishAll(operator, queue, ['long 1', 'long 2']);
   const finished = new Set<unknown>();
   let isReleased = false;
-  for (let crashes = 0; crashes <= 2; crashes += 1) {
+  for (let crashes = 0; crashes <= ISOLATION_CRASHES; crashes += 1) {
+    const areIsolated = crashes === ISOLATION_CRASHES;
     const process = context.startProcess();
     const running = new Set<Job>();
     const handler = async (job: Job): Promise<unknown> => {
       if (!String(job.value).startsWith('long')) return finished.add(job.value);
       if (job.attempt === 1) throw withoutStack(new Error('the first attempt fails'));
       const isAlone = [...running].every(({ signal }) => signal.aborted);
-      sim.observe(() => invariant(crashes < 2 || isAlone, 'a process runs two suspects at once'));
+      sim.observe(() =>
+        invariant(!areIsolated || isAlone, 'a process runs two isolated jobs at once'),
+      );
       running.add(job);
       return holdUntil(process, job, () => isReleased).finally(() => running.delete(job));
     };
     process.connect().queue('retried').work(handler, { concurrency: 3, ttlMs });
-    await operator.waitUntil(() => running.size >= (crashes < 2 ? 2 : 1));
+    await operator.waitUntil(() => running.size >= (areIsolated ? 1 : 2));
     const others = Array.from({ length: OTHER_JOBS }, (_, i) => `other ${crashes}.${i}`);
     await publishAll(operator, queue, others);
     await operator.waitUntil(() => others.every((value) => finished.has(value)));
-    isReleased = crashes === 2;
+    isReleased = areIsolated;
     if (isReleased) await operator.insist(() => queue.idle());
     process.kill();
   }

@@ -4,6 +4,7 @@ import { withoutStack } from '../../../client/queues/reason.ts';
 import type { Millis } from '../../../raft/types.ts';
 import type { AttemptChecker, JobHistory } from '../../checkers/attempts.ts';
 import { hasAccurateClocks } from '../../checkers/beliefs.ts';
+import { ISOLATION_CRASHES } from '../../history/queue-runs.ts';
 import type { LibraryProcess } from '../../library/process.ts';
 import { invariant } from '../../violation.ts';
 
@@ -53,7 +54,8 @@ export class InterruptedWorker {
       concurrency: prng.integer(1, 3),
       prefetch: prng.pick([0, 2]),
       onError: ({ message }, job) => {
-        if (job && message.includes('has crashed')) sim.observe(() => this.#onSuspect(job));
+        const crashes = Number(/has crashed (\d+) times/.exec(message)?.[1]);
+        if (job && crashes >= ISOLATION_CRASHES) sim.observe(() => this.#onSuspect(job));
       },
     });
     do await this.#process.sleep(LIFE_TTLS);
@@ -73,7 +75,7 @@ export class InterruptedWorker {
     const isAlone = [...this.#suspects].every(({ signal }) => signal.aborted);
     invariant(
       isAlone || !hasAccurateClocks(this.#process.sim.plan),
-      'a process runs two suspects at once',
+      'a process runs two isolated jobs at once',
     );
     this.#suspects.add(job);
   }

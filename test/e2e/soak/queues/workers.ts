@@ -60,6 +60,10 @@ export class Workers {
     this.#soak = soak;
     this.#queue = queue;
     this.#random = random;
+    // The temporary workers can interrupt the same job one after the other.
+    soak.kv.cluster.intended.push(
+      (entry) => entry['event'] === 'queue.shutdown' && entry['queue'] === queue.name,
+    );
   }
 
   get #prefetch(): number {

@@ -21,7 +21,9 @@ const SETTINGS = { maxAttempts: 2, backoffMs: 0 } as const;
 const RETRIED_JOBS = 3;
 /** On a busy computer, a process can take longer to start than the harness allows a whole step. */
 const START_TIMEOUT_MS = 15_000;
-const CONCURRENCY = 8;
+/** The places that the suspects and the long job leave to the paced jobs. */
+const FREE_PLACES = 6;
+const CONCURRENCY = FREE_PLACES + RETRIED_JOBS + 1;
 const PACED = { jobs: 40, intervalMs: 25 } as const;
 
 type Kind = 'retried' | 'long' | 'paced';
@@ -46,7 +48,7 @@ async function crashWorker(
           'TIMEOUT',
           'a worker process did not take its jobs in time',
         );
-      // A fault can end the lease before the jobs arrive, and a process gets only one suspect.
+      // A fault can end the lease before the jobs arrive, and a process gets only one isolated job.
       const { suspects } = await queue.info();
       return isFull || child.exitCode !== null || suspects > 0;
     });
@@ -101,8 +103,7 @@ async function measureBesideControl(
 ): Promise<number[]> {
   const control = kv.cluster.client.queue<Kind>(`${queue.name}/control`);
   const finishedInControl = new Set<number>();
-  // A long job and a suspect occupy two places of the other worker.
-  const options = { concurrency: CONCURRENCY - 2, onError: ignore };
+  const options = { concurrency: FREE_PLACES, onError: ignore };
   const worker = control.work(({ id }) => void finishedInControl.add(id), options);
   try {
     // The worker must have its lease before the measurement starts.
@@ -131,9 +132,14 @@ async function runRound(soak: Soak, queue: Queue<Kind>): Promise<void> {
     });
     assert.ok(survivor);
     const { count, finished, release } = survivor;
-    await waitFor(queue, 'a suspect to run beside a long job', () => count('retried') > 0);
+    // An older cluster isolates a suspect at once.
+    const suspects = hasQueues(soak, FEATURES.deliveries) ? RETRIED_JOBS : 1;
+    await waitFor(
+      queue,
+      'the suspects to run beside a long job',
+      () => count('retried') >= suspects,
+    );
     const [after = 0, control = 0] = await measureBesideControl(soak, queue, finished);
-    assert.ok(count('retried') <= 1, `a process runs ${count('retried')} suspects at once`);
     const [a, b, c] = [before, after, control].map((rate) => rate.toFixed(1));
     const rates = `${a} jobs/s before the crash, ${b} after it, and ${c} in the control queue`;
     report.record(`${queue.name}: ${rates}`);
@@ -150,12 +156,13 @@ async function runRound(soak: Soak, queue: Queue<Kind>): Promise<void> {
 
 /**
  * Kills two worker processes in turn during the retries of the same jobs, which makes those suspects.
- * Other jobs must keep their rate while a suspect and a long job run, and no job may lose an attempt.
+ * Other jobs must keep their rate while the suspects and a long job run, and no job may lose an attempt.
  */
 export const start: Workload = async (soak) => {
   if (!hasQueues(soak, FEATURES.crashCount)) return undefined;
-  soak.kv.cluster.isIntended = ({ event, queue }) =>
-    event === 'queue.crash' && String(queue).startsWith(`${NAME}/`);
+  soak.kv.cluster.intended.push(
+    ({ event, queue }) => event === 'queue.crash' && String(queue).startsWith(`${NAME}/`),
+  );
   return startRounds<Kind>(soak, NAME, INTERVAL_MS, (queue) => runRound(soak, queue), {
     isUnpaced: true,
   });

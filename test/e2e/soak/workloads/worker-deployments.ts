@@ -5,7 +5,7 @@ import { connect, type Job, type Queue } from '../../../../lib/client/client.ts'
 import { FEATURES } from '../../../../lib/raft/membership/cluster-version.ts';
 import type { Soak, Workload } from '../context.ts';
 import { settleAll } from '../load.ts';
-import { IDLE_OPTIONS, startRounds, verifyFinished, waitFor } from '../queues/rounds.ts';
+import { poll, startRounds, verifyFinished, waitFor } from '../queues/rounds.ts';
 import { hasQueues } from '../queues/tracked-queue.ts';
 import { ignore } from '../queues/workers.ts';
 
@@ -53,7 +53,8 @@ async function runRound(soak: Soak, queue: Queue<number>): Promise<void> {
       current = startInstance(soak, queue.name, number);
       await previous.stop();
     }
-    await queue.idle(IDLE_OPTIONS);
+    // Repeated shutdowns delay jobs, which `idle` ignores.
+    await poll(`${queue.name} did not drain`, async () => (await queue.info()).bytes === 0);
   } finally {
     await current.stop();
   }
@@ -64,5 +65,8 @@ async function runRound(soak: Soak, queue: Queue<number>): Promise<void> {
 /** Replaces workers during their jobs, which must cost no job an attempt or make it a dead letter. */
 export const start: Workload = async (soak) => {
   if (!hasQueues(soak, FEATURES.crashCount)) return undefined;
+  soak.kv.cluster.intended.push(
+    ({ event, queue }) => event === 'queue.shutdown' && String(queue).startsWith('deployments/'),
+  );
   return startRounds<number>(soak, 'deployments', INTERVAL_MS, (queue) => runRound(soak, queue));
 };

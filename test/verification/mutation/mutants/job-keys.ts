@@ -3,7 +3,7 @@ import { patch, replace } from '../inject.ts';
 const publishModule = () => import('../../../../lib/kv/queues/publish.ts');
 const replacementModule = () => import('../../../../lib/kv/queues/replacement.ts');
 const repetitionModule = () => import('../../../../lib/kv/queues/repetition.ts');
-const crashesModule = () => import('../../../../lib/kv/queues/crashes.ts');
+const interruptionsModule = () => import('../../../../lib/kv/queues/interruptions.ts');
 const takeModule = () => import('../../../../lib/kv/queues/take.ts');
 const retentionModule = () => import('../../../../lib/kv/queues/retention.ts');
 
@@ -66,29 +66,49 @@ export const JOB_KEYS = {
     trimDeadLetters: (trim, database, queue, budget) =>
       queue.dead === queue.keepCount ? 0 : trim(database, queue, budget),
   }),
-  'crash-uses-an-attempt': replace(crashesModule, {
-    handleLeaseEnd: (handleLeaseEnd, counters, queue, job, end) => {
+  'crash-uses-an-attempt': replace(interruptionsModule, {
+    handleLeaseEnd: (handleLeaseEnd, database, queue, job, end) => {
       const { attempts } = job;
-      const verdict = handleLeaseEnd(counters, queue, job, end);
+      const verdict = handleLeaseEnd(database, queue, job, end);
       if (end === 'expired') job.attempts = attempts;
       return verdict;
     },
   }),
-  'revocation-counts-as-a-crash': replace(crashesModule, {
-    handleLeaseEnd: (handleLeaseEnd, counters, queue, job, end) =>
-      handleLeaseEnd(counters, queue, job, end === 'revoked' ? 'expired' : end),
+  'revocation-counts-as-a-crash': replace(interruptionsModule, {
+    handleLeaseEnd: (handleLeaseEnd, database, queue, job, end) =>
+      handleLeaseEnd(database, queue, job, end === 'revoked' ? 'expired' : end),
   }),
-  'suspect-is-not-delayed': replace(crashesModule, {
+  'suspect-is-not-delayed': replace(interruptionsModule, {
     handleLeaseEnd: (handleLeaseEnd, ...args) => {
       const verdict = handleLeaseEnd(...args);
       return verdict.kind === 'delay' ? { kind: 'return' as const } : verdict;
     },
   }),
-  'new-suspect-clears-no-strikes': replace(crashesModule, {
-    handleLeaseEnd: (handleLeaseEnd, counters, ...rest) =>
-      handleLeaseEnd(patch(counters, { suspects: 0 }), ...rest),
+  'new-suspect-clears-no-strikes': replace(() => import('../../../../lib/kv/queues/crashes.ts'), {
+    countCrash: (countCrash, counters, ...rest) =>
+      countCrash(patch(counters, { suspects: 0 }), ...rest),
   }),
-  'survived-run-keeps-its-crashes': replace(crashesModule, { clearCrashes: () => {} }),
+  'shutdowns-are-not-counted': replace(interruptionsModule, {
+    handleLeaseEnd: (handleLeaseEnd, database, queue, job, end) => {
+      const verdict = handleLeaseEnd(database, queue, job, end);
+      if (job.extras.shutdowns > 0) job.extras = { ...job.extras, shutdowns: 0 };
+      return verdict;
+    },
+  }),
+  'interruption-counts-no-delivery': replace(
+    () => import('../../../../lib/kv/queues/current-run.ts'),
+    {
+      refundAttempts: (refundAttempts, _, ...rest) =>
+        refundAttempts({ appliedVersion: 7 }, ...rest),
+    },
+  ),
+  'new-schedule-drops-the-due-run': replace(replacementModule, {
+    replaceWaiting: (replaceWaiting, database, queue, row, ...rest) => {
+      const older = row.list === 'ready' ? patch(database, { appliedVersion: 7 }) : database;
+      replaceWaiting(older, queue, row, ...rest);
+    },
+  }),
+  'survived-run-keeps-its-crashes': replace(interruptionsModule, { clearInterruptions: () => {} }),
   'take-ignores-its-worker': replace(takeModule, {
     take: (take, database, command, id) => take(database, patch(command, { worker: null }), id),
   }),
@@ -119,7 +139,7 @@ export const JOB_LIFE_CYCLE = {
         },
     },
   ),
-  'poison-job-never-dies': replace(crashesModule, {
+  'poison-job-never-dies': replace(interruptionsModule, {
     handleLeaseEnd: (handleLeaseEnd, ...args) => {
       const verdict = handleLeaseEnd(...args);
       const isPoison = verdict.kind === 'dead' && verdict.reason.includes('crashed');

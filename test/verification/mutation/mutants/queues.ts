@@ -92,7 +92,13 @@ export const QUEUE_OPERATIONS = {
     QUEUE_WRITE_HANDLERS: (handlers) =>
       patch(handlers, {
         'queue.delete': (database, { queue }) => {
-          handlers['queue.purge'](database, { op: 'queue.purge', queue, state: null });
+          handlers['queue.purge'](database, {
+            op: 'queue.purge',
+            queue,
+            state: null,
+            keepRepeating: null,
+            after: null,
+          });
           return { deleted: database.queues.catalog.find(queue) !== null };
         },
       }),

@@ -1,6 +1,6 @@
 import test from 'ava';
 import type { RaftStatus } from '../../../lib/raft/state/status.ts';
-import { logCrashes } from '../../../lib/server/service/queues/crash-log.ts';
+import { logInterruptions } from '../../../lib/server/service/queues/interruption-log.ts';
 import { type Logger, SILENT } from '../../../lib/util/logger.ts';
 
 test('only the leader that wrote an entry logs its crashes, in one line for all that are alike', (t) => {
@@ -13,12 +13,16 @@ test('only the leader that wrote an entry logs its crashes, in one line for all 
     crashes: 2,
     isDead: id === 3,
   }));
-  logCrashes(logger, { role: 'follower', term: 4 } as RaftStatus, reports);
-  logCrashes(logger, { role: 'leader', term: 5 } as RaftStatus, reports);
+  logInterruptions(logger, { role: 'follower', term: 4 } as RaftStatus, reports);
+  logInterruptions(logger, { role: 'leader', term: 5 } as RaftStatus, reports);
   t.deepEqual(lines, []);
-  logCrashes(logger, { role: 'leader', term: 4 } as RaftStatus, reports);
+  logInterruptions(logger, { role: 'leader', term: 4 } as RaftStatus, [
+    ...reports,
+    { term: 4, queue: 'q', id: 4, shutdowns: 2 },
+  ]);
   t.deepEqual(lines, [
     { queue: 'q', jobs: '1, 2', count: 2, crashes: 2, outcome: 'suspect' },
     { queue: 'q', jobs: '3', count: 1, crashes: 2, outcome: 'dead' },
+    { queue: 'q', jobs: '4', count: 1, shutdowns: 2 },
   ]);
 });

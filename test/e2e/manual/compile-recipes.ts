@@ -6,9 +6,11 @@ import type { ExecutionContext } from 'ava';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { findCodeBlocks } from './code-blocks.ts';
 
-/** Compiles the async functions of a page. The result takes a client, and returns them bound to it. */
+/** Compiles the async functions in a page's `ts` blocks. The result binds them to a client. */
 export async function compileRecipes(t: ExecutionContext, page: string) {
-  const blocks = findCodeBlocks(page, readFileSync(page, 'utf8')).map(({ code }) => code);
+  const blocks = findCodeBlocks(page, readFileSync(page, 'utf8'))
+    .filter(({ language }) => language === 'ts')
+    .map(({ code }) => code);
   const body = blocks.join('\n').replace(/^import .*$/gm, '');
   const names = [...body.matchAll(/^async function\*? (\w+)/gm)].map(([, name]) => name);
   const directory = temporaryDirectory(t);

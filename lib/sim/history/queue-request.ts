@@ -89,3 +89,9 @@ export type TakenJob = {
   readonly delivery?: number;
   readonly tickAt?: number;
 };
+
+/** A claim that was taken before cluster version 8 gains two fields if a node reads it afterwards. */
+export function asTaken(job: TakenJob, claim: readonly TakenJob[]): TakenJob {
+  const { delivery: _, tickAt: __, ...older } = job;
+  return claim[0]?.delivery === undefined ? older : job;
+}

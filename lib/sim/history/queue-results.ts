@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { DatabaseModel } from './database-model.ts';
 import { formatRequest, type History, type Operation, type ReplyFields } from './operation.ts';
 import { matchesQueueRead, QUEUE_READS } from './queue-reads.ts';
-import { isTooNewFor, type QueueRequest, type TakenJob } from './queue-request.ts';
+import { asTaken, isTooNewFor, type QueueRequest, type TakenJob } from './queue-request.ts';
 import type { ModelState } from './queue-state.ts';
 import { listUnplannedTicks } from './queue-times.ts';
 
@@ -102,8 +102,9 @@ function findTakeProblem(
   if (returned !== claim) return `returned claim ${returned}, but replaying the log gives ${claim}`;
   // The claim may have lost jobs by the time of the reply.
   const expected = (claim !== null && claims.get(claim)) || [];
-  const isExpected = (job: unknown): boolean => expected.some((it) => isDeepStrictEqual(it, job));
-  if ((jobs as readonly unknown[]).every(isExpected)) return null;
+  const isExpected = (job: TakenJob): boolean =>
+    expected.some((it) => isDeepStrictEqual(it, asTaken(job, expected)));
+  if ((jobs as readonly TakenJob[]).every(isExpected)) return null;
   return `returned ${JSON.stringify(jobs)}, but replaying the log gives ${JSON.stringify(expected)}`;
 }
 

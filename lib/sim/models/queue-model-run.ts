@@ -7,7 +7,7 @@ import { NEWEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import { EPOCH_MS } from '../env/epoch.ts';
 import { DatabaseModel } from '../history/database-model.ts';
 import { QUEUE_READS, readQueues } from '../history/queue-reads.ts';
-import { isTooNewFor } from '../history/queue-request.ts';
+import { asTaken, isTooNewFor } from '../history/queue-request.ts';
 import { listUnplannedTicks } from '../history/queue-times.ts';
 import { Prng } from '../prng.ts';
 import { LISTINGS, QueueRequests } from '../workloads/queue-requests.ts';
@@ -140,7 +140,7 @@ export class QueueModelRun {
     }));
     const taken = this.model.queues.claims.get(claim) ?? [];
     this.#compare(
-      jobs,
+      jobs.map((job) => asTaken(job, taken)),
       taken.filter(({ id }) => jobs.some((job) => job.id === id)),
     );
     return jobs;

@@ -24,6 +24,7 @@ export function publishChannels(
       clock,
       nextHeader: () => events.nextHeader(),
       clusterId: () => getStatus().configuration.history ?? identity.clusterId ?? null,
+      getStatus,
       isRestart: getStatus().term > 0,
       onError: (reason) => out.error(reason),
     });

@@ -143,7 +143,7 @@ export class Client {
     this.#contenders = new Contenders(context, settings.awaitStart);
     this.#leases = new HeldLeases(context);
     this.#queues = new Queues(this.#calls, context, settings, options.pendingMax);
-    this.#channels = new Channels(this.#coordinator.channelContext, options.pendingMax);
+    this.#channels = new Channels(this.#coordinator.feedContext, options.pendingMax);
     testClock?.listen(this.#queues, this.#queues.closed);
   }
 

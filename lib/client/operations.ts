@@ -404,6 +404,8 @@ export type Status = {
   readonly backups?: boolean;
   /** Whether the node supports channels. */
   readonly channels?: boolean;
+  /** Whether the node accepts the messages of several channels in one request. */
+  readonly bundles?: boolean;
   /** The time since the node started, in milliseconds. */
   readonly uptime: number;
   readonly version: string;

@@ -5,6 +5,7 @@ import { validateEndpoint } from '../util/endpoint.ts';
 import { ConfigError } from '../util/errors.ts';
 import type { Inlined } from '../util/inlined.ts';
 import { suggestion } from '../util/suggest.ts';
+import { BESIDE_NODE } from './beside-node.ts';
 import { isTimeout, TIMEOUT_RANGE } from './request.ts';
 
 /** The options of `connect`. */
@@ -227,6 +228,8 @@ const WATCH_RULES = {
 } satisfies Record<keyof WatchOptions, OptionRule>;
 
 export type ClientSettings = ResolvedOptions<typeof CLIENT_RULES> & {
+  /** Whether the seeds run on this host. */
+  readonly isBesideNode: boolean;
   /** Empty if the nodes are found through `data`. */
   readonly endpoints: readonly string[];
 };
@@ -245,8 +248,12 @@ export function resolveClientOptions(options: ClientOptions | LocalOptions): Cli
   const settings = resolveOptions(options, CLIENT_RULES, ['endpoints']);
   const { endpoints } = options;
   if (settings.data === null)
-    return { ...settings, endpoints: checkEndpoints(endpoints as string[]) };
-  if (endpoints === undefined) return { ...settings, endpoints: [] };
+    return {
+      ...settings,
+      isBesideNode: BESIDE_NODE in options,
+      endpoints: checkEndpoints(endpoints as string[]),
+    };
+  if (endpoints === undefined) return { ...settings, isBesideNode: true, endpoints: [] };
   throw new ConfigError(['data: cannot be combined with endpoints; give one of the two']);
 }
 

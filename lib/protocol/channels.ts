@@ -1,14 +1,18 @@
 /** The topics, events and requests of channels (docs/channels.md). */
 
+import { isQueueName } from './client/queue-operations.ts';
 import { pack } from './msgpack/encode.ts';
 import { readHeader } from './msgpack/header.ts';
-import { listHeader, MapWriter } from './msgpack/map-writer.ts';
-import { type Field, findField, scanFields } from './msgpack/scan.ts';
+import { ListWriter, listHeader, MapWriter } from './msgpack/map-writer.ts';
+import { type Field, findField, scanArray, scanFields } from './msgpack/scan.ts';
 import { Span } from './msgpack/span.ts';
 
 export const CHANNEL_SEND = 'channel.send';
 export const CHANNEL_TOPIC_PREFIX = 'channel.';
 export const SYNC_TOPIC_PREFIX = 'sync.';
+/** One periodic event shows all idle subscribers that a node is alive, so that they need not ask. */
+export const PULSE_TOPIC = `${SYNC_TOPIC_PREFIX}pulse\0`;
+export const PULSE_INTERVAL_MS = 2500;
 
 /**
  * Returns the topic of a channel's messages. ZeroMQ matches topics by prefix, so the terminator
@@ -42,8 +46,10 @@ export type Numbering = {
   readonly moved: number | null;
 };
 
+export type NumberedValues = Numbering & { readonly count: number };
+
 /** An event on a channel topic or a sync topic. */
-export type ChannelEvent = Numbering & {
+export type ChannelEvent = NumberedValues & {
   readonly node: number;
   /** The time at which the node started. `seq` and `after` are comparable only within one start. */
   readonly boot: number;
@@ -52,13 +58,14 @@ export type ChannelEvent = Numbering & {
   readonly after: number;
   /** The encoded list of values, or null in a sync event. */
   readonly values: Span | null;
-  readonly count: number;
   /** In a sync event, how often the node has started to drop events for any subscriber. */
   readonly drops: number | null;
   /** In a sync event, the cluster ID, if the node knows it. */
   readonly history: number | null;
   /** In a sync event, the encoded list of the nodes to which this one is connected. */
   readonly peers: Span | null;
+  /** In a sync event, whether the node supports bundles (bundles.ts). */
+  readonly hasBundles: boolean;
 };
 
 /** Decodes an event without its values, or returns null if it is malformed. */
@@ -81,6 +88,7 @@ export function decodeChannelEvent(body: Uint8Array): ChannelEvent | null {
     drops: readUint(fields, 'drops'),
     history: readUint(fields, 'history'),
     peers: findField(fields, 'peers') ?? null,
+    hasBundles: findField(fields, 'bundles') !== undefined,
   };
   const isComplete =
     event.node !== null && event.boot !== null && event.seq !== null && event.after !== null;
@@ -91,26 +99,57 @@ function readUint(fields: readonly Field[], name: string): number | null {
   return findField(fields, name)?.readUint() ?? null;
 }
 
-/** The arguments of `channel.send` as the library makes them, with an encoded name and values. */
-export type SendArguments = Numbering & {
-  readonly channel: Uint8Array;
+/** The consecutive values of a request that go to one channel. */
+export type ChannelShare = Omit<NumberedValues, 'sender'> & { readonly channel: string };
+
+/** The arguments of `channel.send` as the library makes them, with encoded values. */
+export type SendArguments = {
+  /** The first share is sent as the plain arguments, and the rest as `others`. */
+  readonly shares: readonly ChannelShare[];
   readonly values: readonly Uint8Array[];
+  readonly sender: number;
   readonly lazy: boolean;
 };
 
-const [OP_NAME, TRUE] = [pack(CHANNEL_SEND), pack(true)];
+const OP_NAME = pack(CHANNEL_SEND);
+const SHARE_ITEMS = 4;
 
 export function encodeSendRequest(
   id: number,
-  { channel, values, sender, number, moved, lazy }: SendArguments,
+  { shares, values, sender, lazy }: SendArguments,
   clusterId: number | null,
 ): Buffer {
+  const { channel, number, moved } = shares[0] as ChannelShare;
+  const others = shares.length > 1 ? encodeShares(shares.slice(1)) : null;
   const header = listHeader(values.length);
-  let bytes = OP_NAME.length + TRUE.length + channel.length + header.length;
+  let bytes = OP_NAME.length + Buffer.byteLength(channel) + header.length + (others?.length ?? 0);
   for (const { length } of values) bytes += length;
   const writer = new MapWriter(bytes).number('id', id).encoded('op', OP_NAME);
-  writer.number('history', clusterId).encoded('channel', channel).encoded('values', header);
+  writer.number('history', clusterId).text('channel', channel).encoded('values', header);
   for (const value of values) writer.append(value);
   writer.number('sender', sender).number('number', number).number('moved', moved);
-  return (lazy ? writer.encoded('lazy', TRUE) : writer).finish();
+  if (others) writer.encoded('others', others);
+  return writer.flag('lazy', lazy).finish();
+}
+
+function encodeShares(shares: readonly ChannelShare[]): Uint8Array {
+  let bytes = shares.length * SHARE_ITEMS * ListWriter.ITEM_BYTES_MAX;
+  for (const { channel } of shares) bytes += Buffer.byteLength(channel);
+  const list = new ListWriter(shares.length, bytes);
+  for (const { channel, count, number, moved } of shares)
+    list.tuple(SHARE_ITEMS).name(channel).number(count).number(number).number(moved);
+  return list.finish();
+}
+
+/** Decodes an item of `others`, or returns null if it is invalid. */
+export function decodeShare(item: Span): ChannelShare | null {
+  const items = scanArray(item, SHARE_ITEMS);
+  if (typeof items === 'string' || items.length < SHARE_ITEMS) return null;
+  const channel = (items[0] as Span).readString();
+  const count = (items[1] as Span).readUint();
+  const number = (items[2] as Span).readUint();
+  const moved = (items[3] as Span).readUint();
+  const isValid =
+    isQueueName(channel) && count && number !== null && (moved !== null || items[3]?.isNil);
+  return isValid ? { channel, count, number, moved } : null;
 }

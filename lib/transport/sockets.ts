@@ -9,6 +9,7 @@ import {
   Subscriber,
   type XPublisher,
 } from 'zeromq';
+import { SUBSCRIPTION_BYTES_MAX } from '../protocol/bundles.ts';
 import { HEARTBEAT_TOPIC, ROLE_TOPIC } from '../protocol/events.ts';
 import { retryOnEintr } from '../util/retry-eintr.ts';
 import type { Credentials } from './authenticator.ts';
@@ -142,7 +143,9 @@ export const EVENT_PORT_OPTIONS: Partial<XPublisher> = {
   // even a healthy watcher to catch up.
   sendHighWaterMark: 4096,
   // The port receives only subscriptions, each of which is one byte and a topic.
-  maxMessageSize: 4096,
+  maxMessageSize: SUBSCRIPTION_BYTES_MAX,
+  // A closed connection is a gap for a subscriber, so a few lost probes must not close it.
+  tcpKeepaliveCount: 10,
   // Make `send` fail if a subscriber's queue is full, so that the loss can be reported. The event
   // port then sends the event again without this option.
   noDrop: true,

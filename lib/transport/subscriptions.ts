@@ -1,4 +1,7 @@
 import { isUtf8 } from 'node:buffer';
+import { CHANNEL_TOPIC_PREFIX } from '../protocol/channels.ts';
+import { KEY_TOPIC_PREFIX } from '../protocol/events.ts';
+import { PrefixFilter } from './prefix-filter.ts';
 
 /** The longest topic is `kv.` followed by a key, so a prefix above this size cannot match. */
 const PREFIX_BYTES_MAX = 1100;
@@ -8,6 +11,11 @@ const PREFIX_BYTES_MAX = 1100;
  */
 export const PREFIXES_MAX = 100_000;
 const TOTAL_BYTES_MAX = 32 << 20;
+/**
+ * Cancellations of key topics are believed until this many were subscribed at once, which is half of a
+ * SUB socket's default limit. Events that have no subscriber would otherwise slow every write.
+ */
+const TRUSTED_KEY_TOPICS_MAX = 500;
 
 const SUBSCRIBE = 1;
 const UNSUBSCRIBE = 0;
@@ -19,8 +27,9 @@ const NON_ASCII = /[^\0-\x7f]/;
  * one leaves.
  *
  * The socket does its own filtering, so a false positive is harmless, but a false negative loses
- * events. One can occur only if a client cancels a subscription that it does not hold, which no
- * ZeroMQ library does.
+ * events. A SUB socket drops subscriptions beyond its high-water mark but still cancels them, and XPUB
+ * reports that as if the last subscriber had left. A cancelled topic of a channel or a key may therefore
+ * still have a subscriber. Watches need no such care, because they fetch the changes that they miss.
  *
  * Prefixes are bytes and may end inside a UTF-8 character, so they are stored as Latin-1 strings.
  */
@@ -33,6 +42,9 @@ export class Subscriptions {
   #overflowCount = 0;
   /** A group for each `start` that a caller has queried. There are only a few. */
   readonly #groups = new Map<string, PrefixGroup>();
+  #keyTopicCount = 0;
+  #cancelledChannels: PrefixFilter | null = null;
+  #cancelledKeys: PrefixFilter | null = null;
 
   /** Applies a subscribe or unsubscribe message from the XPUB, and ignores any other message. */
   handleMessage(message: Buffer): void {
@@ -45,12 +57,24 @@ export class Subscriptions {
       if (hasCapacity) this.#update(prefix, 1);
       else this.#overflowCount += 1;
     } else if (kind === UNSUBSCRIBE) {
+      this.#rememberCancelled(prefix);
       if (isKnown) this.#update(prefix, -1);
       else if (this.#overflowCount > 0) this.#overflowCount -= 1;
     }
   }
 
+  #rememberCancelled(prefix: string): void {
+    if (prefix.startsWith(CHANNEL_TOPIC_PREFIX)) {
+      this.#cancelledChannels ??= new PrefixFilter();
+      this.#cancelledChannels.add(prefix);
+    } else if (prefix.startsWith(KEY_TOPIC_PREFIX)) {
+      if (this.#keyTopicCount > TRUSTED_KEY_TOPICS_MAX) this.#cancelledKeys ??= new PrefixFilter();
+      this.#cancelledKeys?.add(prefix);
+    }
+  }
+
   #update(prefix: string, delta: 1 | -1): void {
+    if (prefix.startsWith(KEY_TOPIC_PREFIX)) this.#keyTopicCount += delta;
     const { length } = prefix;
     if (delta > 0) this.#prefixes.add(prefix);
     else this.#prefixes.delete(prefix);
@@ -68,13 +92,17 @@ export class Subscriptions {
     for (const length of this.#lengthCounts.keys()) {
       if (length <= bytes.length && this.#prefixes.has(bytes.slice(0, length))) return true;
     }
-    return false;
+    if (topic.startsWith(KEY_TOPIC_PREFIX)) return this.#cancelledKeys?.matches(bytes) === true;
+    return (
+      topic.startsWith(CHANNEL_TOPIC_PREFIX) && this.#cancelledChannels?.matches(bytes) === true
+    );
   }
 
   /**
    * Returns whether a subscription may match any topic that begins with `start`, which is ASCII.
    */
   hasSubscriberUnder(start: string): boolean {
+    if (start === KEY_TOPIC_PREFIX && this.#cancelledKeys !== null) return true;
     return this.#group(start).size > 0 || this.hasSubscriber(start);
   }
 

@@ -1,6 +1,7 @@
 import { CHANNEL_SEND } from '../../protocol/channels.ts';
 import { checkOptions, encodeValue, REQUEST_OPTIONS } from '../calls/validate.ts';
 import { describeClosed } from '../closure.ts';
+import type { FeedContext } from '../feeds/context.ts';
 import { resolveSubscribeOptions, type SubscribeOptions } from '../options.ts';
 import {
   clientError,
@@ -10,15 +11,16 @@ import {
   TIMEOUT_RANGE,
 } from '../request.ts';
 import { createValueLimits, type PendingLimits } from '../requests/pending-limits.ts';
-import type { ChannelContext } from './context.ts';
-import { OutgoingMessage } from './outgoing-message.ts';
+import { type CallKind, WaitingCall } from '../waiting-call.ts';
 import { ChannelSender } from './sender.ts';
 import { ChannelSubscriber } from './subscriber.ts';
 import { ActiveSubscription, type ChannelSubscription } from './subscription.ts';
 
+const SEND: CallKind = { op: CHANNEL_SEND, subject: 'the message', sentGraceMs: 0 };
+
 /** Holds the sender and the subscriptions of one client, which all handles of a channel share. */
 export class Channels {
-  readonly #context: ChannelContext;
+  readonly #context: FeedContext;
   readonly #limits: PendingLimits;
   #sender: ChannelSender | null = null;
   #subscriber: ChannelSubscriber | null = null;
@@ -26,7 +28,7 @@ export class Channels {
   #isClosed = false;
 
   /** @param pendingMax The option as the application set it. */
-  constructor(context: ChannelContext, pendingMax: number | undefined) {
+  constructor(context: FeedContext, pendingMax: number | undefined) {
     this.#context = context;
     this.#limits = createValueLimits(context.settings, pendingMax);
   }
@@ -43,7 +45,7 @@ export class Channels {
     if (options.timeoutMs != null && !isTimeout(options.timeoutMs))
       throw clientError(CHANNEL_SEND, 'BAD_REQUEST', `timeoutMs must be ${TIMEOUT_RANGE}`);
     const encoded = encodeValue(CHANNEL_SEND, value);
-    const message = new OutgoingMessage(encoded, options, this.#limits, platform.clock);
+    const message = new WaitingCall<void>(SEND, encoded, options, this.#limits, platform.clock);
     this.#sender ??= new ChannelSender(
       this.#context,
       (name, node) => this.#subscriber?.isListening(name, node) === true,
@@ -64,8 +66,8 @@ export class Channels {
     if (this.#isClosed)
       subscription.fail(clientError('subscribe', 'CLOSED', describeClosed(closure)));
     if (subscription.hasEnded) return subscription;
-    this.#subscriber ??= new ChannelSubscriber(this.#context, (name, event) =>
-      this.#sender?.onReceived(name, event),
+    this.#subscriber ??= new ChannelSubscriber(this.#context, (name, node, values) =>
+      this.#sender?.onReceived(name, node, values),
     );
     this.#subscriber.add(channel, subscription);
     return subscription;

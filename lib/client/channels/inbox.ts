@@ -1,7 +1,7 @@
-import type { ChannelEvent } from '../../protocol/channels.ts';
+import type { ChannelEvent, NumberedValues } from '../../protocol/channels.ts';
 import type { Span } from '../../protocol/msgpack/span.ts';
 import type { ClientClock } from '../clock.ts';
-import type { NodeFeed } from './node-feed.ts';
+import type { NodeFeed } from '../feeds/node-feed.ts';
 import { SenderOrder } from './sender-order.ts';
 import type { ActiveSubscription } from './subscription.ts';
 
@@ -15,7 +15,8 @@ type Position = { readonly boot: number; seq: number };
 export class Inbox {
   readonly subscriptions = new Set<ActiveSubscription>();
   readonly #clock: ClientClock;
-  readonly #positions = new Map<NodeFeed, Position>();
+  /** The position is null in a bundle, which finds its own gaps. */
+  readonly #positions = new Map<NodeFeed, Position | null>();
   readonly #order = new SenderOrder();
   #readyAtMs: number | null = null;
 
@@ -44,10 +45,16 @@ export class Inbox {
     if (position?.boot !== boot || after > position.seq) this.reportGap();
     if (position?.boot === boot) position.seq = seq;
     else this.#positions.set(feed, { boot, seq });
-    if (values !== null) this.#deliver(event, values);
+    if (values !== null) this.deliver(event, values);
   }
 
-  #deliver(event: ChannelEvent, list: Span): void {
+  /** Handles the confirmation of a bundle, which does not say what was published before it. */
+  onBundled(feed: NodeFeed): void {
+    this.#positions.set(feed, null);
+    this.reportGap();
+  }
+
+  deliver(event: NumberedValues, list: Span): void {
     const { count } = event;
     if (count === 0) return;
     const readyForMs = this.#readyAtMs === null ? -1 : this.#clock.now() - this.#readyAtMs;
@@ -55,7 +62,8 @@ export class Inbox {
     if (isGap) this.reportGap();
     if (skip === count) return;
     const { bytes } = list.toRaw();
-    const batch = { values: bytes.length < SHARED_FRAME_BYTES ? Buffer.from(bytes) : bytes, skip };
+    const values = bytes.length < SHARED_FRAME_BYTES ? Buffer.from(bytes) : bytes;
+    const batch = { values, bytes: bytes.length, skip };
     for (const subscription of this.subscriptions) subscription.push(batch);
   }
 

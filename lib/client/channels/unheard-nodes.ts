@@ -1,26 +1,27 @@
 import { supportsChannels } from '../compat/versions.ts';
+import type { FeedContext } from '../feeds/context.ts';
 import type { Member } from '../operations.ts';
 import { clientError } from '../request.ts';
 import type { Stall } from '../stalls.ts';
-import { type ChannelContext, canPublish } from './context.ts';
-import type { NodeFeed } from './node-feed.ts';
+import type { ChannelFeed } from './channel-feed.ts';
+import { canPublish } from './support.ts';
 
 /**
  * Finds the members that are up, but whose events do not reach this client, as behind a firewall. A
  * member that is down publishes nothing, so it must not cause gaps for as long as it stays down.
  */
 export class UnheardNodes {
-  readonly #nodes: ChannelContext['nodes'];
+  readonly #nodes: FeedContext['nodes'];
   readonly #stall: Stall;
   #previous: readonly Member[] = [];
 
-  constructor({ nodes, stalls }: ChannelContext) {
+  constructor({ nodes, stalls }: FeedContext) {
     this.#nodes = nodes;
     this.#stall = stalls.track('channel port', 'a subscription to a channel');
   }
 
   /** Returns whether a member was unheard at this check and the previous one, and warns if that lasts. */
-  check(members: readonly Member[], feeds: readonly NodeFeed[]): boolean {
+  check(members: readonly Member[], feeds: readonly ChannelFeed[]): boolean {
     const serving = this.#nodes.connected().filter(canPublish);
     const isUp = (member: Member): boolean =>
       serving.some((node) => node.id === member.id) ||
@@ -41,6 +42,6 @@ export class UnheardNodes {
   }
 }
 
-export function isHeard({ id }: Member, feeds: readonly NodeFeed[]): boolean {
+export function isHeard({ id }: Member, feeds: readonly ChannelFeed[]): boolean {
   return feeds.some(({ nodeId }) => nodeId === id);
 }

@@ -116,6 +116,8 @@ export class Connection {
   supportsMultiRequest = false;
   /** Whether the node supported channels at the time of its last status. */
   supportsChannels = false;
+  /** Whether it also accepted several channels in one request. */
+  supportsBundles = false;
   /**
    * The node's incarnation, which identifies it in the `quorum` argument of a read, or null if it
    * cannot be part of a quorum.

@@ -1,18 +1,20 @@
+import { PULSE_INTERVAL_MS } from '../../protocol/channels.ts';
 import type { DecodedReply, ErrorReply } from '../../protocol/client/request.ts';
 import { WATCH_STATUS_INTERVAL_MS } from '../../protocol/events.ts';
-import type { ChannelContext } from '../channels/context.ts';
 import { type ClientClock, SOCKET_CLOSE_MS_MAX, sleep, waitAtMost } from '../clock.ts';
-import type { Closure } from '../closure.ts';
+import { type Closure, describeClosed } from '../closure.ts';
 import { mayBeUpgraded } from '../compat/versions.ts';
 import { type ClientErrorReply, RaftmqError } from '../error.ts';
 import { policyOf } from '../error-policy.ts';
+import type { FeedContext } from '../feeds/context.ts';
 import type { MembersResult, Status } from '../operations.ts';
 import type { ClientSettings, EventsOptions } from '../options.ts';
 import type { Platform } from '../platform.ts';
-import type { Arguments, Result, SubmitOptions } from '../request.ts';
+import { type Arguments, clientError, type Result, type SubmitOptions } from '../request.ts';
 import { Dispatcher, type DispatcherContext } from '../requests/dispatcher.ts';
 import { backoffMs } from '../retry.ts';
 import { StallReporter } from '../stalls.ts';
+import { EventFeeds } from '../watch/event-feeds.ts';
 import { ActiveEventStream, type EventStream } from '../watch/events.ts';
 import type { WatchStatus } from '../watch/subscriber.ts';
 import { WatchManager } from '../watch/watches.ts';
@@ -36,6 +38,7 @@ const MIN_BYTES_PER_MS = 2000;
 const IDLE_POLL_MS = 2000;
 /** An idle client with a watch polls when its node's next status event is this old. */
 const WATCH_STATUS_OVERDUE_MS = 1.5 * WATCH_STATUS_INTERVAL_MS;
+const PULSE_OVERDUE_MS = 1.2 * PULSE_INTERVAL_MS;
 /** Status events say nothing about the client port, so they postpone a poll at most this long. */
 const POLL_POSTPONED_MS_MAX = 30_000;
 /** The interval at which it polls all nodes after the loss of the leader, until it is unavailable. */
@@ -55,7 +58,7 @@ const UPKEEP: SubmitOptions = { isUpkeep: true };
  * requests. It polls newly connected nodes to verify their identity, the serving node while
  * requests are being made, and all nodes when the leader may have changed. A node that does not
  * reply is marked unresponsive. An idle client polls less often, and hardly at all while
- * the status events of its watches confirm what it knows.
+ * the status events of its watches or subscriptions confirm what it knows.
  */
 export class Coordinator implements ConnectionListener, DispatcherContext {
   readonly #platform: Platform;
@@ -69,7 +72,7 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
   readonly #leaderSearch: LeaderSearch;
   readonly watches: WatchManager;
   readonly states: StateTracker;
-  readonly #eventStreams = new Set<ActiveEventStream>();
+  #eventFeeds: EventFeeds | null = null;
   #isClosed = false;
   #cancelPoll: (() => void) | null = null;
   #hasNewRequests = false;
@@ -109,7 +112,8 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
         stalls: this.stalls,
         submit: (op, args) => this.#dispatcher.submit(op, args, UPKEEP),
         clusterId: () => this.#nodes.cluster.clusterId,
-        onStatus: (status) => this.#onWatchStatus(status),
+        locateEvents: (member) => this.#nodes.locateEvents(member),
+        onStatus: (status) => this.#onStatusEvent(status, WATCH_STATUS_OVERDUE_MS),
       },
       settings,
     );
@@ -160,8 +164,7 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
     return this.#dispatcher.submit(op, args, options);
   }
 
-  /** Returns what the senders and subscribers of channels need. */
-  get channelContext(): ChannelContext {
+  get feedContext(): FeedContext {
     return {
       platform: this.#platform,
       settings: this.#settings,
@@ -169,23 +172,22 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
       closure: this.closure,
       auth: this.#auth,
       nodes: this.#nodes,
+      onPulse: (pulse) => {
+        // A new request ends the delay only for an idle client.
+        if (this.#isIdle && this.#nodes.isConfirmedBy(pulse))
+          this.#onStatusEvent(pulse, PULSE_OVERDUE_MS);
+      },
       submit: (op, args, options, target) => this.#dispatcher.submit(op, args, options, target),
     };
   }
 
   /** @throws {ConfigError} If a topic or an option is invalid. */
   openEvents(topics: string | readonly string[], options: EventsOptions): EventStream {
-    const context = {
-      platform: this.#platform,
-      stalls: this.stalls,
-      auth: this.#auth,
-      rawValues: this.rawValues,
-      clusterId: () => this.#nodes.cluster.clusterId,
-      publishers: () => this.watches.fetchPublishers(),
-    };
-    const stream = new ActiveEventStream(context, topics, options);
-    if (!stream.hasEnded) this.#eventStreams.add(stream);
-    stream.onEnded = () => void stream.released.then(() => this.#eventStreams.delete(stream));
+    const stream = new ActiveEventStream(topics, options, this.rawValues);
+    if (this.#isClosed) stream.fail(clientError('events', 'CLOSED', describeClosed(this.closure)));
+    if (stream.hasEnded) return stream;
+    this.#eventFeeds ??= new EventFeeds(this.feedContext);
+    this.#eventFeeds.add(stream);
     return stream;
   }
 
@@ -198,8 +200,7 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
 
   async close(): Promise<void> {
     const watchesClosed = this.watches.close();
-    const streams = [...this.#eventStreams];
-    for (const stream of streams) stream.close();
+    const eventsClosed = this.#eventFeeds?.close();
     this.#isClosed = true;
     this.#leaderSearch.close();
     this.#cancelPoll?.();
@@ -207,11 +208,7 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
     this.#cancelLeaderlessPoll?.();
     this.#cancelDirectoryPoll?.();
     await this.#dispatcher.close();
-    const closed = Promise.all([
-      watchesClosed,
-      this.#nodes.close(),
-      ...streams.map(({ released }) => released),
-    ]);
+    const closed = Promise.all([watchesClosed, this.#nodes.close(), eventsClosed]);
     await waitAtMost(this.clock, SOCKET_CLOSE_MS_MAX, closed);
   }
 
@@ -354,13 +351,13 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
   }
 
   /** Postpones the next poll if a status event makes it unnecessary, and otherwise ends the delay. */
-  #onWatchStatus(status: WatchStatus): void {
+  #onStatusEvent(status: WatchStatus, overdueMs: number): void {
     const elapsedMs = this.clock.now() - this.#polledAtMs;
     const isBusy = this.#hasNewRequests || this.#dispatcher.isBusy;
     const canWait =
       !isBusy && elapsedMs < POLL_POSTPONED_MS_MAX && this.#nodes.isConfirmedBy(status);
     const dueMs = this.#settings.silenceMs - elapsedMs;
-    this.#schedulePoll(Math.max(dueMs, canWait ? WATCH_STATUS_OVERDUE_MS : 0));
+    this.#schedulePoll(Math.max(dueMs, canWait ? overdueMs : 0));
   }
 
   #poll(): void {
@@ -389,6 +386,7 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
   #onStatus(connection: Connection, status: Status): void {
     connection.supportsMultiRequest = status.packed === true;
     connection.supportsChannels = status.channels === true;
+    connection.supportsBundles = status.bundles === true;
     connection.quorumId = status.quorumId ?? null;
     for (const op of status.customWrites ?? []) this.#dispatcher.customWrites.add(op);
     const previousClusterId = this.#nodes.cluster.clusterId;

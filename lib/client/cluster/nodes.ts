@@ -1,5 +1,5 @@
 import type { RunningNodeInfo } from '../../storage/data-dir/nodes.ts';
-import { validateEndpoint } from '../../util/endpoint.ts';
+import { parseEndpoint, replaceHost, validateEndpoint } from '../../util/endpoint.ts';
 import { ConfigError } from '../../util/errors.ts';
 import { type ClientErrorReply, clientErrorReply } from '../error.ts';
 import type { Member, Status } from '../operations.ts';
@@ -110,6 +110,17 @@ export class NodePool {
       this.#keyProblem = `the cluster requires a key, and that of its node cannot be used (${error.message}); pass your own NAME.key_secret file (--keys FILE, or the keys option of connect)`;
       return false;
     }
+  }
+
+  /**
+   * Returns the endpoint of a member's events. A node on this host is dialed where it listens, because
+   * behind NAT its advertised address may not be reachable from the inside.
+   */
+  locateEvents({ id, client, events }: Member): string {
+    const seed = [...this.#connections].find((it) => it.isSeed && it.id === id);
+    if (!this.#settings.isBesideNode || !seed || seed.endpoint === client) return events;
+    const local = parseEndpoint(seed.endpoint);
+    return typeof local === 'string' ? events : replaceHost(events, local.host);
   }
 
   /** Explains through the data directory why no node is available. Returns null without one. */

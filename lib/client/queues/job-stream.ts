@@ -9,6 +9,7 @@ import type { Job } from './types.ts';
 /** Yields the jobs of a queue, while fewer than `concurrency` of them are unsettled. */
 export class JobStream extends PullStream<Job> {
   readonly consumer: Consumer;
+  protected override readonly isExclusive = true;
   readonly #environment: RecipeEnvironment;
   readonly #concurrency: number;
   /** The jobs that have been taken but not yielded. */

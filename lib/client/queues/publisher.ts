@@ -125,7 +125,7 @@ export class Publisher {
       const results = steps.length > 0 ? await this.#request(steps) : [];
       // A key that an earlier publish of several values has used returns all their IDs.
       for (const [i, { ids, added = true }] of results.entries())
-        steps[i]?.forEach((job, at) => void job.resolve(ids[at] as number, added));
+        steps[i]?.forEach((job, at) => void job.resolve({ id: ids[at] as number, added }));
       this.#batchJobsMax = Math.min(JOBS_PER_OPERATION_MAX, 2 * this.#batchJobsMax);
     } catch (reason) {
       if (!(reason instanceof RaftmqError)) for (const job of jobs) job.reject(reason);

@@ -12,6 +12,8 @@ const RECEIVE_QUEUE_MAX = 128;
 /** A subscription to the events of one node. It reconnects automatically until it is closed. */
 export class EventSource implements Subscription {
   readonly #topics: Set<string>;
+  /** The topics of the socket. They stay as they are while it is down, or ZeroMQ would queue every change. */
+  #applied = new Set<string>();
   readonly #dial: Dial<Subscriber>;
 
   constructor({
@@ -32,12 +34,19 @@ export class EventSource implements Subscription {
         reconnectMaxInterval: reconnectMsMax,
         receiveHighWaterMark: RECEIVE_QUEUE_MAX,
         tcpKeepaliveIdle: 5,
-        tcpKeepaliveInterval: 2,
+        tcpKeepaliveInterval: 1,
+        tcpKeepaliveCount: 7,
+        // On Linux this timeout replaces the count, so a shorter one would allow only a single probe.
+        tcpMaxRetransmitTimeout: 12_000,
       },
       {
         onMessage,
         addressCheckMs: 10_000,
-        onStateChange: (isUp) => (isUp ? onUp?.() : onDisconnected?.()),
+        onStateChange: (isUp) => {
+          if (!isUp) return onDisconnected?.();
+          this.#apply([...this.#applied, ...this.#topics]);
+          onUp?.();
+        },
         onConnectFailure: () => {
           onDisconnected?.();
           if (strategy.authError !== null) onAuthRejected?.(strategy.authError);
@@ -46,22 +55,32 @@ export class EventSource implements Subscription {
       // Subscribe before connecting, so that the first events are not missed.
       (socket) => {
         removeSendLimit(socket);
+        this.#applied = new Set(this.#topics);
         for (const topic of this.#topics) socket.subscribe(topic);
       },
     );
   }
 
   subscribe(topics: readonly string[]): void {
-    for (const topic of topics) {
-      this.#topics.add(topic);
-      this.#dial.socket?.subscribe(topic);
-    }
+    for (const topic of topics) this.#topics.add(topic);
+    this.#apply(topics);
   }
 
   unsubscribe(topics: readonly string[]): void {
+    for (const topic of topics) this.#topics.delete(topic);
+    this.#apply(topics);
+  }
+
+  #apply(topics: readonly string[]): void {
+    const { socket, up } = this.#dial;
+    if (socket === null || !up) return;
     for (const topic of topics) {
-      this.#topics.delete(topic);
-      this.#dial.socket?.unsubscribe(topic);
+      if (this.#topics.has(topic) === this.#applied.has(topic)) continue;
+      if (this.#applied.delete(topic)) socket.unsubscribe(topic);
+      else {
+        this.#applied.add(topic);
+        socket.subscribe(topic);
+      }
     }
   }
 

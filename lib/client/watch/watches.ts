@@ -4,12 +4,13 @@ import { type Closure, describeClosed } from '../closure.ts';
 import type { ClientAuth } from '../cluster/auth.ts';
 import { RaftmqError } from '../error.ts';
 import { isFatal } from '../error-policy.ts';
-import type { Change, MembersResult } from '../operations.ts';
+import type { Change, Member, MembersResult } from '../operations.ts';
 import { type ClientSettings, resolveWatchOptions, type WatchOptions } from '../options.ts';
 import type { Platform } from '../platform.ts';
 import { type Arguments, clientError, type Result } from '../request.ts';
 import type { Stall, StallReporter } from '../stalls.ts';
 import type { AnyItem } from './items.ts';
+import { PrefixGroups } from './prefix-groups.ts';
 import { type Bystander, QueryScheduler } from './query-scheduler.ts';
 import type { RevisionRange } from './revision-range.ts';
 import { EventSubscriber, type PublisherAddress, type WatchStatus } from './subscriber.ts';
@@ -25,6 +26,7 @@ export type WatchContext = {
   readonly submit: SubmitRequest;
   readonly closure?: Closure | undefined;
   readonly clusterId: () => number | null;
+  readonly locateEvents?: (member: Member) => string;
   /** Called for each status of the node whose events the watches receive. */
   readonly onStatus?: (status: WatchStatus) => void;
 };
@@ -46,6 +48,7 @@ export class WatchManager {
   readonly #closure: Closure | undefined;
   readonly #eventEndpoints: readonly string[] | null;
   readonly #subscriber: EventSubscriber;
+  readonly #groups: PrefixGroups;
   readonly #queries: QueryScheduler;
   readonly #watches = new Set<ActiveWatch>();
   readonly #byPrefix = new Map<string, Set<ActiveWatch>>();
@@ -55,7 +58,7 @@ export class WatchManager {
   #isClosed = false;
 
   constructor(
-    { platform, auth, stalls, submit, clusterId, closure, onStatus }: WatchContext,
+    { platform, auth, stalls, submit, clusterId, closure, locateEvents, onStatus }: WatchContext,
     settings: Partial<Pick<ClientSettings, 'rawValues' | 'eventEndpoints'>> = {},
   ) {
     this.#clock = platform.clock;
@@ -73,8 +76,8 @@ export class WatchManager {
       clusterId,
       rawValues: settings.rawValues ?? false,
       // If the request fails, the subscriber tries again on a later tick.
-      publishers: () => this.fetchPublishers().catch(() => []),
-      onRange: ({ prefix, range }) => this.#onRange(this.#byPrefix.get(prefix) ?? [], range),
+      publishers: () => this.#fetchPublishers(locateEvents).catch(() => []),
+      onRange: (range) => this.#groups.divide(range),
       onStatus: (status, range) => {
         this.#onRange(this.#watches, range);
         onStatus?.(status);
@@ -83,6 +86,9 @@ export class WatchManager {
         for (const { state } of this.#watches) state.onFeedLost();
       },
     });
+    this.#groups = new PrefixGroups(this.#subscriber, (prefix, range) =>
+      this.#onRange(this.#byPrefix.get(prefix) ?? [], range),
+    );
   }
 
   /** @throws {ConfigError} If an option is invalid. */
@@ -119,10 +125,15 @@ export class WatchManager {
    * Resolves to the nodes' event endpoints.
    * @throws {RaftmqError} If no node replies.
    */
-  async fetchPublishers(): Promise<readonly PublisherAddress[]> {
+  async #fetchPublishers(
+    locate = ({ events }: Member): string => events,
+  ): Promise<readonly PublisherAddress[]> {
     // The request also establishes the cluster ID, against which events are checked.
     const { members } = (await this.#submit('members', {})) as MembersResult;
-    return this.#eventEndpoints?.map((events, id) => ({ id, events })) ?? members;
+    return (
+      this.#eventEndpoints?.map((events, id) => ({ id, events })) ??
+      members.map((member) => ({ id: member.id, events: locate(member) }))
+    );
   }
 
   async close(): Promise<void> {
@@ -136,8 +147,8 @@ export class WatchManager {
   #add(watch: ActiveWatch): void {
     const { prefix } = watch;
     this.#watches.add(watch);
+    if (!this.#byPrefix.has(prefix)) this.#groups.add(prefix);
     this.#byPrefix.set(prefix, (this.#byPrefix.get(prefix) ?? new Set()).add(watch));
-    this.#subscriber.subscribe(prefix);
     watch.resolveReadyIfKnown();
     if (this.#stopTicks === null) {
       this.#stopTicks = every(this.#clock, TICK_MS, () => this.#tick());
@@ -152,7 +163,7 @@ export class WatchManager {
     this.#watches.delete(watch);
     if (!watches?.delete(watch) || watches.size > 0) return;
     this.#byPrefix.delete(prefix);
-    this.#subscriber.unsubscribe(prefix);
+    this.#groups.remove(prefix);
     if (this.isAnyOpen || this.#stopTicks === null) return;
     this.#stopTicks();
     this.#stall.onProgress();

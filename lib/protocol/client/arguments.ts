@@ -34,7 +34,7 @@ import {
   REPEAT_FIELDS,
 } from './queue-operations.ts';
 import { READ_OPTIONS } from './read-options.ts';
-import { type ErrorReply, errorReply, type Request } from './request.ts';
+import { type ErrorReply, errorReply, type Request, TOO_LARGE_ADVICE } from './request.ts';
 
 /** The maximum length of a key in UTF-8 bytes. The minimum is 1. */
 export const KEY_BYTES_MAX = 1024;
@@ -267,7 +267,7 @@ function checkValueSize(span: Span, { valueBytesMax: max }: ParseContext): Span 
   const bytes = span.end - span.contentStart;
   if (bytes <= max) return span;
   return throwInvalid(
-    `the value has ${bytes} bytes, but the limit is ${max} (client.valueBytes)`,
+    `the value has ${bytes} bytes, but the limit is ${max} (client.valueBytes); ${TOO_LARGE_ADVICE}`,
     'TOO_LARGE',
   );
 }

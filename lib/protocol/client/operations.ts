@@ -439,6 +439,7 @@ export const OPERATIONS = {
       number: { ...UINT, max: 2 ** 52, optional: true, notOverHttp: true },
       moved: { ...UINT, optional: true, notOverHttp: true },
       lazy: { ...FLAG, notOverHttp: true },
+      others: { type: 'valueSpans', optional: true, notOverHttp: true },
     },
   },
   status: { ...LOCAL_QUERY, since: 1, help: 'show the status of one node' },

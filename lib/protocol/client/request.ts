@@ -119,6 +119,8 @@ export type RequestLimits = Inlined<{
  * record, the overhead is 4 KiB.
  */
 export const REQUEST_OVERHEAD_BYTES = 4096 - RECORD_HEADER_BYTES;
+export const TOO_LARGE_ADVICE =
+  'send less, or raise client.valueBytes and raft.messageBytes on every node';
 export const TIMEOUT_MS_DEFAULT = 5_000;
 export const TIMEOUT_MS_MAX = 600_000;
 /**
@@ -168,7 +170,7 @@ export function decodeInPlace(
   }
   const bytesMax = limits ? limits.valueBytes + REQUEST_OVERHEAD_BYTES : frame.length;
   if (frame.length > bytesMax) {
-    const message = `the request has ${frame.length} bytes, but the limit is ${bytesMax}`;
+    const message = `the request has ${frame.length} bytes, but the limit is ${bytesMax}; ${TOO_LARGE_ADVICE}`;
     return { id, refusal: errorReply('TOO_LARGE', message) };
   }
   const timeoutMs = isPresent(fields, 'timeout')

@@ -21,13 +21,19 @@ export class MapWriter {
   number(name: string, value: number | null): this {
     if (value === null) return this;
     const bytes = this.#name(name);
-    if (value >>> 0 === value) {
-      bytes[this.#at] = 0xce;
-      this.#at = bytes.writeUInt32BE(value, this.#at + 1);
-    } else {
-      bytes[this.#at] = 0xcb;
-      this.#at = bytes.writeDoubleBE(value, this.#at + 1);
-    }
+    this.#at = writeNumber(bytes, this.#at, value);
+    return this;
+  }
+
+  /** Sets the field to true, or omits it. */
+  flag(name: string, isSet: boolean): this {
+    if (isSet) this.#name(name)[this.#at++] = 0xc3;
+    return this;
+  }
+
+  /** Writes a string of up to 255 bytes, which count toward `encodedBytes`. */
+  text(name: string, value: string): this {
+    this.#at = writeShortString(this.#name(name), this.#at, value);
     return this;
   }
 
@@ -57,6 +63,62 @@ export class MapWriter {
     this.#count += 1;
     return bytes;
   }
+}
+
+/** Writes a list, as `MapWriter` writes a map. */
+export class ListWriter {
+  /** The size of a number, which exceeds that of any header. */
+  static readonly ITEM_BYTES_MAX = 9;
+  readonly #bytes: Buffer;
+  #at: number;
+
+  /** @param itemBytes An upper bound on the total size of the `count` items. */
+  constructor(count: number, itemBytes: number) {
+    this.#bytes = Buffer.allocUnsafe(5 + itemBytes);
+    this.#bytes[0] = 0xdd;
+    this.#at = this.#bytes.writeUInt32BE(count, 1);
+  }
+
+  /** Starts an item that is a list of the next `count` values, of which there are up to 15. */
+  tuple(count: number): this {
+    this.#bytes[this.#at++] = 0x90 | count;
+    return this;
+  }
+
+  number(value: number | null): this {
+    if (value === null) this.#bytes[this.#at++] = 0xc0;
+    else this.#at = writeNumber(this.#bytes, this.#at, value);
+    return this;
+  }
+
+  /** Writes a string of up to 255 bytes. */
+  name(value: string): this {
+    this.#at = writeShortString(this.#bytes, this.#at, value);
+    return this;
+  }
+
+  encoded(value: Uint8Array): this {
+    this.#bytes.set(value, this.#at);
+    this.#at += value.length;
+    return this;
+  }
+
+  finish(): Buffer {
+    return this.#bytes.subarray(0, this.#at);
+  }
+}
+
+function writeNumber(bytes: Buffer, at: number, value: number): number {
+  const isUint32 = value >>> 0 === value;
+  bytes[at] = isUint32 ? 0xce : 0xcb;
+  return isUint32 ? bytes.writeUInt32BE(value, at + 1) : bytes.writeDoubleBE(value, at + 1);
+}
+
+function writeShortString(bytes: Buffer, at: number, value: string): number {
+  const length = bytes.write(value, at + 2);
+  bytes[at] = 0xd9;
+  bytes[at + 1] = length;
+  return at + 2 + length;
 }
 
 /** Returns the header of a list of up to 65,535 items. */

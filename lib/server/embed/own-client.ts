@@ -1,4 +1,5 @@
 /** Creates the client of an embedded node. The library is loaded while the node starts. */
+import { BESIDE_NODE } from '../../client/beside-node.ts';
 import type { Client } from '../../client/client.ts';
 import { explainClose, trackRevocations } from '../../client/closure.ts';
 import type { ClientOptions, LocalOptions } from '../../client/options.ts';
@@ -44,7 +45,8 @@ async function loadLibrary(): Promise<(options: ClientOptions | LocalOptions) =>
   const { connect } = await import('../../client/client.ts');
   return (options) => {
     // Calls go through this node, which forwards commands to the leader and serves queries itself.
-    const client = connect({ ...options, follow: false });
+    const ownOptions = { ...options, follow: false, [BESIDE_NODE]: true };
+    const client = connect(ownOptions);
     const close: OwnClient['close'] = (reason, closeOptions) => {
       explainClose(client, reason);
       return client.close(closeOptions);

@@ -64,8 +64,8 @@ export type RaftMethods = {
   input(input: Serialized<Input>): void;
   applied(applied: ApplyProgress & { readonly results: readonly Applied[] }): void;
   log(line: { readonly level: LogLevel; readonly event: string; readonly fields: LogFields }): void;
-  /** Resolves once the messages of a channel are published. */
-  publish(messages: ChannelMessages): Promise<void>;
+  /** Resolves once the messages of a request are published. */
+  publish(messages: readonly ChannelMessages[]): Promise<void>;
   /** Reports that no request is pending any more, after `shutdown`. */
   drained(): void;
   failed(error: SerializedError): void;

@@ -1,3 +1,5 @@
+import { DIRECT_CHANNELS_MAX } from '../../client/channels/channel-feed.ts';
+import { SEPARATE_REQUESTS_MAX } from '../../client/channels/sender.ts';
 import type { Client, ClientOptions } from '../../client/client.ts';
 import type { Millis } from '../../raft/types.ts';
 import { ChannelChecker, type ChannelValue } from '../checkers/channels.ts';
@@ -44,6 +46,11 @@ export class ChannelWorkload {
       this.#startPeer(name),
     ) as [Peer, Peer, Peer];
     this.#senders = [awaiting, hasty];
+    // The paused process receives one channel in both ways, through two clients.
+    const bundled = { ...paused, name: 'paused with a bundle', client: paused.process.connect({}) };
+    this.#useBundles(bundled);
+    for (const peer of this.#senders) if (peer.process.prng.happens(0.5)) this.#useBundles(peer);
+    this.#subscribe(bundled, 'a');
     this.#subscribe(awaiting, 'a');
     this.#subscribe(hasty, 'ab', true);
     this.#subscribe(paused, 'a');
@@ -78,6 +85,7 @@ export class ChannelWorkload {
   async #checkCalmCluster(): Promise<void> {
     const defaults = { timeoutMs: undefined, silenceMs: undefined };
     const peers = ['calm 1', 'calm 2'].map((name) => this.#startPeer(name, defaults));
+    this.#useBundles(peers[0] as Peer);
     const run = async (peer: Peer): Promise<void> => {
       await Promise.all(
         CHANNELS.map((channel) => this.#subscribe(peer, channel, false, true).ready),
@@ -107,6 +115,11 @@ export class ChannelWorkload {
     return peer;
   }
 
+  /** Takes up the topics of a client, so that its further channels share a bundle. */
+  #useBundles({ client }: Peer): void {
+    for (let i = 0; i < DIRECT_CHANNELS_MAX; i += 1) client.channel(`idle ${i}`).subscribe();
+  }
+
   #send({ name, client }: Peer, channel: string, bytes = 0): Promise<ChannelValue> {
     const source = { channel, sender: name, padding: '.'.repeat(bytes) };
     return this.#checker.send(source, (value) => client.channel(channel).send(value));
@@ -117,6 +130,10 @@ export class ChannelWorkload {
     const { prng } = process;
     const sends: Promise<unknown>[] = [];
     while (this.#hasFaults) {
+      // With this many channels, the burst shares a request.
+      if (!isAwaited && prng.happens(0.1))
+        for (let i = 0; i < SEPARATE_REQUESTS_MAX; i += 1)
+          sends.push(this.#send(peer, `other ${i}`).catch(ignoreRequestError));
       for (let count = prng.integer(1, BURST_MESSAGES_MAX); count > 0; count -= 1) {
         sends.push(this.#send(peer, prng.pick(CHANNELS)).catch(ignoreRequestError));
         if (isAwaited) await sends.pop();
@@ -176,6 +193,8 @@ export class ChannelWorkload {
     const onGap = (): void => {
       this.#sim.trace('onClient', process.host.id, 1, () => `${name} has a gap on ${channel}`);
       checker.onGap(!isCalm);
+      // If `ready` has timed out, the first gap takes its place.
+      checker.onReady();
     };
     const subscription = client.channel<ChannelValue>(channel).subscribe({ onGap });
     const consume = async (): Promise<void> => {

@@ -173,6 +173,18 @@ test('each plain request gets one reply, also if it is lazy, invalid or one of t
   t.deepEqual(await request({ lazy: true }), [true]);
   const invalid = [{ values: [] }, { values: 1 }, { channel: 'a\0' }, { sender: 1 }, { value: 1 }];
   t.deepEqual(await request(...invalid), Array(5).fill('BAD_REQUEST'));
+  const shares = [
+    ['b', 1, 0, null],
+    ['b', 2, 0, null],
+    ['b', 0, 0, null],
+    ['\n', 1, 0, null],
+    ['b', 1],
+    7,
+  ];
+  t.deepEqual(await request(...shares.map((it) => ({ values: [1, 2], others: [it] }))), [
+    true,
+    ...Array(5).fill('BAD_REQUEST'),
+  ]);
   const codes = await request(...Array(5100).fill({}));
   t.deepEqual([...new Set(codes)], [true, 'BUSY']);
   t.deepEqual(await request({}), [true]);
@@ -185,6 +197,21 @@ test('a thousand channels work at once', async (t) => {
   await Promise.all(channels.map((channel, i) => channel.send(i)));
   const received = await Promise.all(records.map(({ until }, i) => until(i)));
   t.deepEqual(received.flat(), sequence(1000));
+});
+
+test('a value that is too large fails alone in a request for many channels', async (t) => {
+  const limited = await startInProcessCluster(t, 1, undefined, { 'client.valueBytes': 1024 });
+  const client = limited.client({}, loopClock());
+  await client.put('started', true);
+  const channels = sequence(20).map((i) => client.channel(`größe/${i}`));
+  const records = await Promise.all(channels.map((channel) => record(channel)));
+  const sends = channels.map((channel, i) => channel.send(i === 7 ? 'x'.repeat(200_000) : i));
+  await t.throwsAsync(Promise.all(sends), {
+    code: 'TOO_LARGE',
+    message: /client.valueBytes and raft.messageBytes/,
+  });
+  await channels[7]?.send(7);
+  t.deepEqual((await Promise.all(records.map(({ until }, i) => until(i)))).flat(), sequence(20));
 });
 
 test('channels work without a quorum, and report the nodes that they lose', async (t) => {

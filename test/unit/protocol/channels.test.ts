@@ -23,10 +23,12 @@ test('the request of the library decodes to its arguments', (t) => {
   const values = Array.from({ length: 1000 }, (_, i) => ({ i }));
   const channel = 'é'.repeat(127);
   const numbering = { sender: 2 ** 52 - 1, number: 2 ** 40, moved: 0 };
-  const args = { channel: pack(channel), values: values.map((it) => pack(it)), lazy: true };
+  const other = { channel: 'b', count: 3, number: 5, moved: null };
+  const shares = [{ channel, count: 997, ...numbering }, other];
+  const args = { shares, values: values.map((it) => pack(it)), lazy: true };
   t.deepEqual(unpackMap(encodeSendRequest(7, { ...args, ...numbering }, 2 ** 47)), {
     ...{ id: 7, op: 'channel.send', history: 2 ** 47 },
-    ...{ channel, values, ...numbering, lazy: true },
+    ...{ channel, values, ...numbering, lazy: true, others: [['b', 3, 5, null]] },
   });
 });
 

@@ -1,6 +1,17 @@
 import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
-import { channelTopic, syncTopic } from '../../../lib/protocol/channels.ts';
+import {
+  bundleRequestTopic,
+  bundleTopic,
+  decodeBundleEvent,
+  SHARED_BUNDLE_TOPIC,
+} from '../../../lib/protocol/bundles.ts';
+import {
+  channelTopic,
+  PULSE_INTERVAL_MS,
+  PULSE_TOPIC,
+  syncTopic,
+} from '../../../lib/protocol/channels.ts';
 import { unpackMap } from '../../../lib/protocol/msgpack/decode.ts';
 import { pack } from '../../../lib/protocol/msgpack/encode.ts';
 import { ChannelPositions } from '../../../lib/server/service/channels/positions.ts';
@@ -16,6 +27,7 @@ function setUp(isRestart = false) {
     network,
     clock,
     isRestart,
+    getStatus: () => ({ term: 2, leader: 3, configurationIndex: 4 }),
     nextHeader: () => ({ node: 1, at: 0, seq: ++seq }),
     clusterId: () => 5,
     onError: (reason) => replied.push(reason),
@@ -23,7 +35,7 @@ function setUp(isRestart = false) {
   const send = (channel: string, value: unknown) => {
     const parts = [{ values: pack([value]), count: 1 }];
     const messages = { channel, parts, sender: null, number: null, moved: null };
-    publisher.send({ messages, onPublished: () => replied.push(value) });
+    publisher.send({ messages: [messages], onPublished: () => replied.push(value) });
   };
   const run = async (ms = 0) => {
     for (let elapsedMs = 0; elapsedMs <= ms; elapsedMs += 2) {
@@ -36,7 +48,7 @@ function setUp(isRestart = false) {
     network.published.map(
       ({ body }) => unpackMap(body) as { seq: number; after: number; values: unknown[] },
     );
-  return { network, publisher, replied, send, run, events };
+  return { network, clock, publisher, replied, send, run, events };
 }
 
 test('each event names the previous message of its own channel', async (t) => {
@@ -125,4 +137,74 @@ test('positions are kept only for channels with an exact subscription', (t) => {
   for (let seq = 2; seq < 20_000; seq += 1) positions.after(channelTopic(`${seq}`), seq);
   t.is(positions.after(kept, 30_000), 0);
   t.is(positions.after(channelTopic('other'), 30_000), 29_999);
+});
+
+async function setUpBundles(...channels: readonly string[][]) {
+  const node = setUp();
+  node.network.subscribedPrefix = null;
+  const request = (id: number, number: number, added: string[] = [], removed: string[] = []) =>
+    node.publisher.sync(bundleRequestTopic({ id, number, added, removed }));
+  /** Returns the new events, as the bundle 0 reads them. */
+  const take = async () => {
+    await node.run();
+    return node.network.published.splice(0).map(({ topic, body }) => {
+      const event = decodeBundleEvent(body, 0);
+      return { topic, ...event, channels: event?.messages.map((it) => it.channel).join() };
+    });
+  };
+  for (const [id, added] of channels.entries()) request(id, 1, added);
+  await take();
+  return { ...node, request, take };
+}
+
+test('a bundle gets only its own channels, together in one event', async (t) => {
+  const { send, request, take } = await setUpBundles(['a', 'b', 'c'], ['b'], [], []);
+  request(0, 2, [], ['c']);
+  t.like(await take(), [{ confirms: 2 }]);
+  for (const channel of 'abcd') send(channel, 1);
+  t.deepEqual(
+    (await take()).map(({ topic, channels }) => [topic, channels]),
+    [
+      [bundleTopic(0), 'a,b'],
+      [bundleTopic(1), 'b'],
+    ],
+  );
+});
+
+test('a channel of most bundles is published once, and each topic counts the events of the other', async (t) => {
+  const { send, take } = await setUpBundles(['own', 'all'], ['all'], []);
+  const events = [];
+  for (const channel of ['own', 'all', 'own']) {
+    send(channel, 1);
+    events.push(...(await take()).map(({ topic, own, shared }) => [topic, own, shared]));
+  }
+  t.deepEqual(events, [
+    [bundleTopic(0), 1, 0],
+    [SHARED_BUNDLE_TOPIC, 2, 0],
+    [bundleTopic(0), 2, 1],
+  ]);
+});
+
+test('a node forgets a bundle whose subscriber has left, and says so if it is asked', async (t) => {
+  const { network, clock, send, request, take } = await setUpBundles(['a'], ['b']);
+  network.subscriptions = [bundleTopic(1)];
+  for (let i = 0; i < 3; i += 1) clock.advance(5000);
+  for (const channel of 'ab') send(channel, 1);
+  t.deepEqual(
+    (await take()).map(({ channels }) => channels),
+    ['b'],
+  );
+  request(0, 2);
+  t.like(await take(), [{ confirms: 0 }]);
+});
+
+test('a node publishes its pulse only while that has a subscriber', (t) => {
+  const { network, clock, publisher, events } = setUp();
+  publisher.sync(PULSE_TOPIC);
+  for (const subscriptions of [[PULSE_TOPIC], [PULSE_TOPIC], [], []]) {
+    network.subscriptions = subscriptions;
+    clock.advance(PULSE_INTERVAL_MS);
+  }
+  t.is(events().length, 2);
+  t.like(events()[1], { term: 2, leader: 3, membersIndex: 4, drops: 0 });
 });

@@ -1,6 +1,6 @@
 import type { Numbering } from '../../../protocol/channels.ts';
 
-/** The messages of one request. It is plain data, because it may pass between threads. */
+/** The messages of one request for one channel. It is plain data, because it may pass between threads. */
 export type ChannelMessages = Numbering & {
   readonly channel: string;
   /** Each part is an encoded list of `count` values, and becomes one event. */
@@ -8,4 +8,7 @@ export type ChannelMessages = Numbering & {
 };
 
 /** Messages to publish, with the function to call once they are published. */
-export type ChannelSend = { readonly messages: ChannelMessages; readonly onPublished: () => void };
+export type ChannelSend = {
+  readonly messages: readonly ChannelMessages[];
+  readonly onPublished: () => void;
+};

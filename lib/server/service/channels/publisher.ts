@@ -1,37 +1,30 @@
-import { channelTopic, parseSyncTopic } from '../../../protocol/channels.ts';
-import type { EventHeader } from '../../../protocol/events.ts';
+import { parseBundleRequest } from '../../../protocol/bundles.ts';
+import { channelTopic, PULSE_TOPIC, parseSyncTopic } from '../../../protocol/channels.ts';
 import { pack } from '../../../protocol/msgpack/encode.ts';
-import { listHeader, MapWriter } from '../../../protocol/msgpack/map-writer.ts';
+import { listHeader, type MapWriter } from '../../../protocol/msgpack/map-writer.ts';
 import type { LinkEvent } from '../../../transport/network.ts';
-import type { RaftContext } from '../../context.ts';
-import type { ChannelSend } from './messages.ts';
+import { Bundles } from './bundles.ts';
+import type { ChannelMessages, ChannelSend } from './messages.ts';
+import { EVENT_BYTES, PacedPort, startEvent } from './paced-port.ts';
 import { ChannelPositions } from './positions.ts';
+import { Pulse, type PulseContext } from './pulse.ts';
 
-/**
- * ZeroMQ limits a subscriber's queue in events. With one event for each this many bytes, that is
- * also a limit in bytes. A larger message is therefore followed by empty events. Otherwise one
- * subscriber that stops reading would make the port reset the connections of all (event-port.ts).
- */
-const EVENT_BYTES = 4096;
-/** A channel waits this long for a subscriber whose queue is full, and then drops events for it. */
-const SUBSCRIBER_WAIT_MS = 250;
-const RETRY_MS = 2;
 /** After a restart, messages wait this long, so that the subscribers can connect again. */
 const RESUBSCRIBE_MS = 500;
-/** The number of events after which publishing lets the event loop run. */
-const BURST_EVENTS_MAX = 256;
+const DONE = Promise.resolve();
 const NO_VALUES = listHeader(0);
 
-export type PublisherContext = Pick<RaftContext, 'network' | 'clock'> & {
-  /** Returns the header of the node's next event. */
-  readonly nextHeader: () => EventHeader;
+export type PublisherContext = PulseContext & {
   readonly clusterId: () => number | null;
   readonly isRestart: boolean;
-  readonly onError: (reason: unknown) => void;
 };
 
-/** A send, or the topic of a sync request. */
-type Task = ChannelSend | string;
+type Task = {
+  readonly channel: string;
+  /** Messages, or the topic of a sync request. */
+  readonly content: ChannelMessages | string;
+  readonly onDone?: () => void;
+};
 
 /**
  * Publishes the messages of channels on the event port (docs/channels.md). Each channel has its own
@@ -45,27 +38,37 @@ export class ChannelPublisher {
   /** The tasks behind the current one, for each channel that has a current one. */
   readonly #lines = new Map<string, Task[]>();
   readonly #peers = new Set<number>();
-  #burstCount = 0;
-  /** Resolves in the next event loop iteration, if the last burst has ended in this one. */
-  #nextBurst: Promise<void> | null = null;
-  readonly #cancelTimers = new Set<() => void>();
+  readonly #port: PacedPort;
+  readonly #pulse: Pulse;
+  readonly #bundles: Bundles;
 
   constructor(context: PublisherContext) {
     const { clock, network, isRestart } = context;
     this.#context = context;
     this.#positions = new ChannelPositions(network);
+    this.#port = new PacedPort(context);
+    this.#bundles = new Bundles(context, this.#port);
+    this.#pulse = new Pulse(context);
     this.#boot = Math.round(clock.wall());
     this.#holdUntil = isRestart ? clock.now() + RESUBSCRIBE_MS : Number.NEGATIVE_INFINITY;
   }
 
   send(send: ChannelSend): void {
-    this.#add(send.messages.channel, send);
+    let remaining = send.messages.length;
+    const onDone = (): void => {
+      remaining -= 1;
+      if (remaining === 0) send.onPublished();
+    };
+    this.#add(send.messages.map((content) => ({ channel: content.channel, content, onDone })));
   }
 
   /** Answers the subscription of a sync topic, behind the channel's earlier messages. */
   sync(topic: string): void {
+    if (topic === PULSE_TOPIC) return this.#pulse.start();
+    const request = parseBundleRequest(topic);
+    if (request !== null) return this.#bundles.onRequest(request);
     const channel = parseSyncTopic(topic);
-    if (channel !== null) this.#add(channel, topic);
+    if (channel !== null) this.#add([{ channel, content: topic }]);
   }
 
   /** A subscriber learns from sync events which other nodes are up, and may be publishing. */
@@ -75,98 +78,93 @@ export class ChannelPublisher {
   }
 
   stop(): void {
-    for (const cancel of this.#cancelTimers) cancel();
+    this.#port.stop();
+    this.#pulse.stop();
+    this.#bundles.stop();
   }
 
-  #add(channel: string, task: Task): void {
-    const line = this.#lines.get(channel);
-    if (line) line.push(task);
-    else this.#run(channel, task).catch(this.#context.onError);
+  #add(tasks: readonly Task[]): void {
+    const first: Task[] = [];
+    for (const task of tasks) {
+      const line = this.#lines.get(task.channel);
+      (line ?? first).push(task);
+      if (!line) this.#lines.set(task.channel, []);
+    }
+    this.#start(first);
   }
 
-  async #run(channel: string, first: Task): Promise<void> {
-    const line: Task[] = [];
+  /** The messages for one bundle end together, so they share a promise and its callback. */
+  #start(tasks: readonly Task[]): void {
+    if (tasks.length === 0) return;
+    const holdMs = this.#holdUntil - this.#context.clock.now();
+    const byResult = new Map<Promise<unknown>, Task[]>();
+    for (const task of tasks) {
+      const result = this.#run(task, holdMs);
+      if (!byResult.get(result)?.push(task)) byResult.set(result, [task]);
+    }
+    for (const [result, started] of byResult)
+      result.then(() => this.#finish(started)).catch(this.#context.onError);
+  }
+
+  #finish(tasks: readonly Task[]): void {
+    const following: Task[] = [];
+    for (const { channel, onDone } of tasks) {
+      onDone?.();
+      const next = this.#lines.get(channel)?.shift();
+      if (next) following.push(next);
+      else this.#lines.delete(channel);
+    }
+    this.#start(following);
+  }
+
+  #run({ channel, content }: Task, holdMs: number): Promise<unknown> {
     const topic = channelTopic(channel);
-    this.#lines.set(channel, line);
-    for (let tasks = [first]; tasks.length > 0; tasks = line.splice(0)) {
-      for (const task of tasks)
-        await (typeof task === 'string' ? this.#sync(topic, task) : this.#send(topic, task));
-    }
-    this.#lines.delete(channel);
+    if (typeof content === 'string') return this.#sync(topic, content);
+    if (holdMs > 0) return this.#port.sleep(holdMs).then(() => this.#send(topic, content));
+    return this.#send(topic, content);
   }
 
-  async #send(topic: string, { messages, onPublished }: ChannelSend): Promise<void> {
-    const { network, clock } = this.#context;
-    if (clock.now() < this.#holdUntil) await this.#sleep(this.#holdUntil - clock.now());
-    let { sender, number, moved } = messages;
-    if (!network.hasSubscriber(topic)) {
-      // Using up a `seq` shows the gap to a subscriber that returns.
-      this.#context.nextHeader();
-      this.#positions.forget(topic);
-      return onPublished();
+  #send(topic: string, messages: ChannelMessages): Promise<unknown> {
+    const bundled = this.#bundles.publish(messages);
+    if (this.#context.network.hasSubscriber(topic)) {
+      const direct = this.#publishDirectly(topic, messages);
+      return bundled ? Promise.all([bundled, direct]) : direct;
     }
+    // Using up a `seq` shows the gap to a subscriber that returns.
+    this.#context.nextHeader();
+    this.#positions.forget(topic);
+    return bundled ?? DONE;
+  }
+
+  async #publishDirectly(topic: string, messages: ChannelMessages): Promise<void> {
+    let { sender, number, moved } = messages;
     for (const { values, count } of messages.parts) {
-      if (this.#nextBurst) await this.#nextBurst;
+      if (this.#port.nextBurst) await this.#port.nextBurst;
       const event = this.#startEvent(topic, 'values', values).number('sender', sender);
-      await this.#publish(topic, event.number('number', number).number('moved', moved));
+      await this.#port.publish(topic, event.number('number', number).number('moved', moved));
       for (let bytes = values.length; bytes > EVENT_BYTES; bytes -= EVENT_BYTES) {
-        if (this.#nextBurst) await this.#nextBurst;
-        await this.#publish(topic, this.#startEvent(topic, 'values', NO_VALUES));
+        if (this.#port.nextBurst) await this.#port.nextBurst;
+        await this.#port.publish(topic, this.#startEvent(topic, 'values', NO_VALUES));
       }
       if (number !== null) number += count;
       moved = null;
     }
-    onPublished();
   }
 
   async #sync(topic: string, replyTopic: string): Promise<void> {
-    if (this.#nextBurst) await this.#nextBurst;
+    if (this.#port.nextBurst) await this.#port.nextBurst;
     const { network, clusterId } = this.#context;
     const event = this.#startEvent(topic, 'peers', pack([...this.#peers]));
     event.number('drops', network.countDrops()).number('history', clusterId());
-    await this.#publish(replyTopic, event);
+    await this.#port.publish(replyTopic, event.flag('bundles', true));
   }
 
   #startEvent(topic: string, field: 'values' | 'peers', list: Uint8Array): MapWriter {
-    const { node, at, seq } = this.#context.nextHeader();
-    const event = new MapWriter(list.length).number('node', node).number('at', at);
-    event.number('seq', seq).number('boot', this.#boot);
+    const header = this.#context.nextHeader();
+    const { seq } = header;
+    const event = startEvent(header, list.length).number('boot', this.#boot);
     event.number('after', this.#positions.after(topic, seq));
     if (field === 'values' && list !== NO_VALUES) this.#positions.advance(topic, seq);
     return event.encoded(field, list);
-  }
-
-  async #publish(topic: string, event: MapWriter): Promise<void> {
-    const { network } = this.#context;
-    const body = event.finish();
-    this.#countEvent();
-    // Counting retries instead of time keeps a blocked event loop from using up the wait.
-    for (let waitedMs = 0; !(await network.offer(topic, body)); waitedMs += RETRY_MS) {
-      if (waitedMs >= SUBSCRIBER_WAIT_MS) return network.publish(topic, body);
-      await this.#sleep(RETRY_MS);
-    }
-  }
-
-  #countEvent(): void {
-    this.#burstCount += 1;
-    if (this.#burstCount < BURST_EVENTS_MAX) return;
-    this.#burstCount = 0;
-    this.#nextBurst ??= new Promise((resolve) => {
-      this.#context.clock.defer(() => {
-        this.#nextBurst = null;
-        resolve();
-      });
-    });
-  }
-
-  /** It never resolves once the node has stopped. */
-  #sleep(ms: number): Promise<void> {
-    return new Promise((resolve) => {
-      const cancel = this.#context.clock.after(ms, () => {
-        this.#cancelTimers.delete(cancel);
-        resolve();
-      });
-      this.#cancelTimers.add(cancel);
-    });
   }
 }

@@ -1,16 +1,17 @@
+import { type ChannelShare, decodeShare } from '../../../protocol/channels.ts';
 import { parseOperation } from '../../../protocol/client/command.ts';
 import { partitionBySize } from '../../../protocol/client/multi-request.ts';
+import type { ParsedOperation } from '../../../protocol/client/operations.ts';
 import { errorReply, type Reply, type Request } from '../../../protocol/client/request.ts';
-import { listHeader } from '../../../protocol/msgpack/map-writer.ts';
+import { ListWriter } from '../../../protocol/msgpack/map-writer.ts';
 import type { Raw } from '../../../protocol/msgpack/raw.ts';
 import type { Span } from '../../../protocol/msgpack/span.ts';
 import { Timer } from '../../timer.ts';
 import type { PendingRequest } from '../requests/pending.ts';
 import type { RequestContext } from '../requests/responder.ts';
 import type { ChannelMessages } from './messages.ts';
+import { PART_BYTES_MAX } from './paced-port.ts';
 
-/** The size of the values in one event, unless it has a single larger value. See `EVENT_BYTES`. */
-const PART_BYTES_MAX = 3900;
 /** The parts of the limits on pending requests that the sends of one client, and of all, may use. */
 const CLIENT_SHARE = 1 / 4;
 const TOTAL_SHARE = 1 / 2;
@@ -19,6 +20,10 @@ const TOTAL_SHARE = 1 / 2;
 export const LAZY_REPLY_MS = 40;
 
 const OK: Reply = { ok: true };
+const INVALID_OTHERS = errorReply(
+  'BAD_REQUEST',
+  'channel.send: others must be a list of [channel, count, number, moved] that leaves at least one value for channel',
+);
 const BACKLOG_FULL = errorReply(
   'BUSY',
   'too many messages are waiting to be published on this node; wait for replies and retry',
@@ -50,6 +55,8 @@ export class ChannelSends {
     const request = pending.request as Request;
     const parsed = parseOperation<'channel.send'>(request, limits);
     if ('ok' in parsed) return void responder.reply(pending, parsed);
+    const messages = toMessages(parsed, request.args.get('values') as Raw);
+    if (messages === null) return void responder.reply(pending, INVALID_OTHERS);
     const key = pending.requester.kind === 'client' ? pending.requester.key : '';
     const usage = this.#usage.get(key) ?? { count: 0, share: 0 };
     if (usage.share >= CLIENT_SHARE || this.#totalShare >= TOTAL_SHARE)
@@ -62,7 +69,7 @@ export class ChannelSends {
     };
     count(1);
     this.#usage.set(key, usage);
-    const { channel, values, sender, number, moved, lazy } = parsed;
+    const { values, lazy } = parsed;
     const valueCount = values.length;
     const onPublished = (): void => {
       count(-1);
@@ -72,8 +79,6 @@ export class ChannelSends {
       if (!lazy) this.#replyToPublished();
       else if (!this.#lazyTimer.isPending) this.#lazyTimer.start(LAZY_REPLY_MS);
     };
-    const parts = toParts(request.args.get('values') as Raw, values);
-    const messages = { channel, parts, sender, number, moved };
     this.#context.publish({ messages, onPublished });
   }
 
@@ -84,13 +89,42 @@ export class ChannelSends {
   }
 }
 
-/** @param list The encoded list of `values`. */
-function toParts(list: Raw, values: readonly Span[]): ChannelMessages['parts'] {
-  if (values.length === 1 || list.bytes.length <= PART_BYTES_MAX)
-    return [{ values: list.bytes, count: values.length }];
-  return partitionBySize(values, PART_BYTES_MAX, ({ length }) => length).map((part) => {
-    const { source, start } = part[0] as Span;
-    const encoded = source.subarray(start, (part.at(-1) as Span).end);
-    return { values: Buffer.concat([listHeader(part.length), encoded]), count: part.length };
+/**
+ * Divides the values among the channels of a request. Returns null if `others` is invalid.
+ * @param list The encoded list of all values.
+ */
+function toMessages(
+  parsed: ParsedOperation<'channel.send'>,
+  list: Raw,
+): readonly ChannelMessages[] | null {
+  const { channel, values, sender, number, moved, others } = parsed;
+  if (others === null && (values.length === 1 || list.bytes.length <= PART_BYTES_MAX))
+    return [
+      { channel, parts: [{ values: list.bytes, count: values.length }], sender, number, moved },
+    ];
+  const first = { channel, count: values.length, number, moved };
+  const shares: ChannelShare[] = [first];
+  for (const item of others ?? []) {
+    const share = decodeShare(item);
+    if (share === null || share.count >= first.count) return null;
+    first.count -= share.count;
+    shares.push(share);
+  }
+  let end = 0;
+  return shares.map(({ channel, count, number, moved }) => {
+    end += count;
+    const own = values.slice(end - count, end);
+    const parts =
+      count === 1
+        ? [toPart(own)]
+        : partitionBySize(own, PART_BYTES_MAX, ({ length }) => length).map(toPart);
+    return { channel, parts, sender, number, moved };
   });
+}
+
+function toPart(values: readonly Span[]): ChannelMessages['parts'][number] {
+  const { source, start } = values[0] as Span;
+  const encoded = source.subarray(start, (values.at(-1) as Span).end);
+  const count = values.length;
+  return { values: new ListWriter(count, encoded.length).encoded(encoded).finish(), count };
 }

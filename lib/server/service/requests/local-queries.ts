@@ -63,7 +63,7 @@ const HANDLERS: {
       ...buildStatusReply(context, status),
       ...(quorumId !== undefined && { quorumId }),
       ...(customWrites.length > 0 && { customWrites }),
-      ...(!isRouted(context.stateMachine, CHANNEL_SEND) && { channels: true }),
+      ...(!isRouted(context.stateMachine, CHANNEL_SEND) && { channels: true, bundles: true }),
     };
   },
   members: (context, status) => {

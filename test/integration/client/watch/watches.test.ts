@@ -132,10 +132,13 @@ const KEY_COUNT = 200;
  * Watches each of many keys, and then deletes them all in one log entry whose events are dropped.
  * The node announces a rotation of an hour, so the watches cannot recover by polling.
  */
-async function dropEvents(t: ExecutionContext) {
+async function dropEvents(t: ExecutionContext, isGrouped = false) {
   const socket = new XPublisher({ linger: 0, sendTimeout: 0, sendHighWaterMark: 0 });
   await socket.bind('tcp://127.0.0.1:*');
-  const keys = Array.from({ length: KEY_COUNT }, (_, i) => `k/${i}/`);
+  const keys = Array.from(
+    { length: KEY_COUNT },
+    (_, i) => `${isGrouped || i % 2 ? 'k' : 'l'}/${i}/`,
+  );
   const node = { rev: 0, round: 0, queries: 0 };
   const publish = (topic: string, fields: object): void => {
     const header = { node: 1, at: 0, seq: 1, rev: node.rev, every: 3_600_000, batches: true };
@@ -160,12 +163,12 @@ async function dropEvents(t: ExecutionContext) {
     socket.close();
   });
   const watches = keys.map((key) => manager.open({ key }));
-  // Each watch subscribes to two topics, and the client to one more.
-  for (let i = 0; i <= 2 * KEY_COUNT; i += 1) await socket.receive();
+  // Each watch or group subscribes to two topics, and the client to one more.
+  for (let i = 0; i <= 2 * (isGrouped ? 1 : KEY_COUNT); i += 1) await socket.receive();
   await Promise.all(watches.map(({ ready }) => ready));
   node.rev = 1;
   keys.unshift('other');
-  for (const key of keys) publish(progressTopic(key), { last: 0 });
+  for (const key of isGrouped ? ['k/'] : keys) publish(progressTopic(key), { last: 0 });
   await eventually(() => watches.every(({ rev }) => rev === 1));
   Object.assign(node, { rev: keys.length, queries: 0 });
   const expectDeletes = async (): Promise<void> => {
@@ -190,5 +193,11 @@ test('the changes that some watches fetch after dropped events also reach the ot
   const { keys, publish, expectDeletes } = await dropEvents(t);
   for (const [i, key] of keys.slice(0, KEY_COUNT / 2).entries())
     publish(progressTopic(key), { last: i + 1 });
+  await expectDeletes();
+});
+
+test('the watches of a group fetch their changes if its progress reveals dropped events', async (t) => {
+  const { node, publish, expectDeletes } = await dropEvents(t, true);
+  publish(progressTopic('k/'), { last: node.rev });
   await expectDeletes();
 });

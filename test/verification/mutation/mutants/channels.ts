@@ -19,8 +19,8 @@ export const CHANNELS = {
       ChannelPublisher: (Real) =>
         class extends Real {
           override send({ messages, onPublished }: Parameters<typeof Real.prototype.send>[0]) {
-            const parts = messages.parts.toReversed();
-            super.send({ messages: { ...messages, parts }, onPublished });
+            const reversed = messages.map((it) => ({ ...it, parts: it.parts.toReversed() }));
+            super.send({ messages: reversed, onPublished });
           }
         },
     },
@@ -42,6 +42,15 @@ export const CHANNELS = {
       return event && { ...event, after: 0 };
     },
   }),
+  'dropped-events-of-a-bundle-are-not-a-gap': replace(
+    () => import('../../../../lib/protocol/bundles.ts'),
+    {
+      decodeBundleEvent: (real, body, id) => {
+        const event = real(body, id);
+        return event && { ...event, own: 0, shared: 0 };
+      },
+    },
+  ),
   'gap-waits-for-the-next-message': replace(() => import('../../../../lib/protocol/channels.ts'), {
     decodeChannelEvent: (real, body) => {
       const event = real(body);

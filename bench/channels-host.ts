@@ -2,14 +2,19 @@
  * An application that runs the loads of `bench:channels`, with 100-byte values:
  *
  * - `send:N`: N messages are on their way to one subscriber. raftmq is one embedded node.
+ * - `spread:N`: the same, but each message has a channel of its own.
+ * - `leave:N` and `unwatch:N`: subscribers disconnect beside N channels or N watched prefixes. Only the
+ *   CPU time of the server counts. Redis watches with patterns.
  * - `put:N` and `get:N`: N writes or reads of a key are outstanding, on the same node.
  * - `fanout:N`: N messages are on their way to 100 subscribers, each of which is a client of its own.
  *   raftmq is three nodes, each with one sender. A message counts when all subscribers have it.
  */
+import { randomUUID } from 'node:crypto';
 import { createRequire } from 'node:module';
 import { createHistogram } from 'node:perf_hooks';
-import { type Client, connect } from '../lib/client/client.ts';
-import { startNode } from '../streams/index.ts';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { readCpuMicros } from '../lib/cli/bench/host-info.ts';
+import type { Client } from '../lib/client/client.ts';
 import { listProcesses } from './applications.ts';
 import type { HostSlice } from './host-process.ts';
 import type { RedisServer } from './redis-server.ts';
@@ -17,8 +22,9 @@ import { measureSlice, type Slice } from './slices.ts';
 
 type Pids = readonly (number | undefined)[];
 
+/** `dist` is the URL of the build that runs the embedded node and its client. */
 export type ChannelBackend =
-  | { readonly data: string }
+  | { readonly data: string; readonly dist: string }
   | { readonly endpoints: readonly string[]; readonly pids: Pids }
   | RedisServer;
 
@@ -30,6 +36,9 @@ type System = {
   /** @param slot Selects the sender, if there are several. */
   send(channel: string, value: string, slot: number): Promise<unknown>;
   subscribe(channel: string, onMessage: (value: string) => void): Promise<void>;
+  watch(prefix: string): Promise<unknown>;
+  /** Connects another subscriber, and resolves to the function that disconnects it. */
+  visit(): Promise<() => unknown>;
 };
 
 /** The part of ioredis that is used here, so that the build does not depend on its types. */
@@ -40,22 +49,35 @@ type Redis = new (
   set(key: string, value: string): Promise<unknown>;
   publish(channel: string, value: string): Promise<unknown>;
   subscribe(channel: string): Promise<unknown>;
+  psubscribe(pattern: string): Promise<unknown>;
+  disconnect(): void;
   on(event: 'message', listener: (channel: string, value: string) => void): unknown;
 };
 
 const VALUE_BYTES = 100;
 const FANOUT = 100;
+const VISITORS = 20;
+/** The time in which a server finishes its work for connections that have opened or closed. */
+const SETTLE_MS = 100;
 
 process.once('disconnect', () => process.exit());
 const backend: ChannelBackend = JSON.parse(process.argv[2] ?? '');
 const system = 'redis' in backend ? useRedis(backend) : await useRaftmq(backend);
-const subscribed = new Set<string>();
+let subscribing: Promise<readonly string[]> | undefined;
 let onMessage = (_: string): void => {};
 
 process.on('message', async (slice: HostSlice) => process.send?.(await runLoad(slice)));
 process.send?.({});
 
 async function useRaftmq(backend: Exclude<ChannelBackend, RedisServer>): Promise<System> {
+  const dist = 'dist' in backend ? backend.dist : new URL('..', import.meta.url).href;
+  const { connect }: typeof import('../lib/client/client.ts') = await import(
+    `${dist}lib/client/client.js`
+  );
+  const { startNode }: typeof import('../streams/index.ts') = await import(
+    `${dist}streams/index.js`
+  );
+  const target = 'data' in backend ? { data: backend.data } : { endpoints: backend.endpoints };
   const clients: readonly Client[] =
     'data' in backend
       ? [(await startNode({ data: backend.data })).client]
@@ -68,7 +90,7 @@ async function useRaftmq(backend: Exclude<ChannelBackend, RedisServer>): Promise
     put: (value) => clientAt(0).put('key', value),
     send: (channel, value, slot) => clientAt(slot).channel(channel).send(value),
     async subscribe(channel, onValue) {
-      const client = 'data' in backend ? clientAt(0) : connect({ endpoints: backend.endpoints });
+      const client = 'data' in backend ? clientAt(0) : connect(target);
       const onGap = (): never => {
         throw new Error('a subscriber may have missed messages, so the result would be wrong');
       };
@@ -76,31 +98,94 @@ async function useRaftmq(backend: Exclude<ChannelBackend, RedisServer>): Promise
       subscription.subscribe(onValue);
       await subscription.ready;
     },
+    watch: (prefix) => clientAt(0).watch({ prefix }).ready,
+    async visit() {
+      const client = connect(target);
+      await client.channel('visitors').subscribe().ready;
+      return () => client.close();
+    },
   };
 }
 
 function useRedis({ redis, pid }: RedisServer): System {
   const Redis: Redis = createRequire(import.meta.url)('ioredis');
   const sender = new Redis(redis);
+  let subscriber: InstanceType<Redis> | undefined;
   return {
     pids: [pid],
     get: () => sender.get('key'),
     put: (value) => sender.set('key', value),
     send: (channel, value) => sender.publish(channel, value),
     async subscribe(channel, onValue) {
-      const subscriber = new Redis(redis);
-      subscriber.on('message', (_, value) => onValue(value));
+      if (subscriber === undefined || channel === 'fanout') {
+        subscriber = new Redis(redis);
+        subscriber.on('message', (_, value) => onValue(value));
+      }
       await subscriber.subscribe(channel);
+    },
+    watch(prefix) {
+      subscriber ??= new Redis(redis);
+      return subscriber.psubscribe(`${prefix}*`);
+    },
+    async visit() {
+      const visitor = new Redis(redis);
+      await visitor.subscribe('visitors');
+      return () => visitor.disconnect();
     },
   };
 }
 
+/** Makes the subscriptions of a load, and returns their names. */
+async function subscribeAll(kind: string, count: number): Promise<readonly string[]> {
+  const onValue = (value: string): void => onMessage(value);
+  if (kind === 'put' || kind === 'get') return [];
+  if (kind === 'send' || kind === 'fanout') {
+    for (let i = kind === 'send' ? 1 : FANOUT; i > 0; i -= 1) await system.subscribe(kind, onValue);
+    return [kind];
+  }
+  const names = Array.from({ length: count }, () => `user/${randomUUID()}`);
+  await Promise.all(
+    names.map((name) =>
+      kind === 'unwatch' ? system.watch(name) : system.subscribe(name, onValue),
+    ),
+  );
+  return names;
+}
+
+/** The rate is that of a server that does nothing else, and the latency is that of the next read. */
+async function measureDisconnects(seconds: number): Promise<Slice> {
+  const servers = [...listProcesses(process.pid).slice(1), ...system.pids];
+  const readCpu = (): number => servers.reduce((sum: number, pid) => sum + readCpuMicros(pid), 0);
+  const latencies = createHistogram();
+  let cpuMicros = 0;
+  for (const endAt = performance.now() + seconds * 1000; performance.now() < endAt; ) {
+    const visitors = await Promise.all(Array.from({ length: VISITORS }, () => system.visit()));
+    await sleep(SETTLE_MS);
+    cpuMicros -= readCpu();
+    await Promise.all(visitors.map((leave) => leave()));
+    const leftAt = performance.now();
+    await system.get();
+    latencies.record(Math.ceil((performance.now() - leftAt) * 1000));
+    await sleep(SETTLE_MS);
+    await system.get();
+    cpuMicros += readCpu();
+  }
+  const micros = cpuMicros / (latencies.count * VISITORS);
+  return {
+    ops_per_s: 1e6 / micros,
+    p50_ms: latencies.percentile(50) / 1000,
+    p99_ms: latencies.percentile(99) / 1000,
+    server_us: micros,
+  };
+}
+
+/** A process runs only one load, because the subscriptions of one would affect the next. */
 async function runLoad({ load, seconds }: HostSlice): Promise<Slice> {
   const [kind = '', outstanding] = [load.split(':')[0], Number(load.split(':')[1])];
-  const subscribers = kind === 'fanout' ? FANOUT : Number(kind === 'send');
-  for (let i = subscribed.has(kind) ? subscribers : 0; i < subscribers; i += 1)
-    await system.subscribe(kind, (value) => onMessage(value));
-  subscribed.add(kind);
+  subscribing ??= subscribeAll(kind, outstanding);
+  const channels = await subscribing;
+  if (kind === 'leave' || kind === 'unwatch') return measureDisconnects(seconds);
+  const subscribers = kind === 'fanout' ? FANOUT : 1;
   if (kind === 'get') await system.put('m'.repeat(VALUE_BYTES));
   const latencies = createHistogram();
   // Each value starts with the number of its slot, which has one message on its way at a time.
@@ -116,7 +201,7 @@ async function runLoad({ load, seconds }: HostSlice): Promise<Slice> {
       new Promise((resolve, reject) => {
         slot.missing = subscribers;
         slot.resolve = resolve;
-        system.send(kind, value, i).catch(reject);
+        system.send(channels[i] ?? kind, value, i).catch(reject);
       });
     while (isRunning) {
       const startedAt = performance.now();

@@ -4,7 +4,7 @@
  * slices.ts for the method, and channels-host.ts for the loads.
  */
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { fileURLToPath, pathToFileURL } from 'node:url';
 import { matching } from '../config/values.ts';
 import type { Harness } from '../lib/cli/bench/harness.ts';
 import type { ChannelBackend } from './channels-host.ts';
@@ -14,9 +14,10 @@ import { compareInSlices, SLICE_DEFAULTS, SLICE_OPTIONS } from './slices.ts';
 import { runStandalone } from './standalone.ts';
 
 const HOST = fileURLToPath(new URL('./channels-host.js', import.meta.url));
-const LOADS = 'send:1,send:256,put:1,get:1,fanout:1,fanout:256';
-const LOAD_PATTERN = '(?:send|put|get|fanout):[1-9]\\d{0,3}';
-const { other: _, ...OPTIONS } = SLICE_OPTIONS;
+const DIST = new URL('..', import.meta.url).href;
+const LOADS =
+  'send:1,send:256,send:10000,spread:10000,leave:0,leave:10000,leave:100000,unwatch:10000,put:1,get:1,fanout:1,fanout:256';
+const LOAD_PATTERN = '(?:(?:send|spread|put|get|fanout|leave|unwatch):[1-9]\\d{0,5}|leave:0)';
 
 await runStandalone(
   {
@@ -24,38 +25,53 @@ await runStandalone(
     options: {
       loads: [
         'LIST',
-        `each is send:N, put:N, get:N or fanout:N, with N outstanding (default: ${LOADS})`,
+        `each is send:N, spread:N, put:N, get:N or fanout:N with N outstanding, or leave:N or unwatch:N beside N subscriptions (default: ${LOADS})`,
         matching(`a list such as ${LOADS}`, new RegExp(`^${LOAD_PATTERN}(?:,${LOAD_PATTERN})*$`)),
       ],
-      ...OPTIONS,
+      ...SLICE_OPTIONS,
     },
     defaults: SLICE_DEFAULTS,
     clientMode: () => 'library',
   },
-  async (harness, { loads = LOADS }) => {
+  async (harness, { loads = LOADS, other }) => {
     const server = await startRedis(harness);
-    const redis = server ? [await startHost(harness, 'redis', HOST, server)] : [];
-    const all = loads.split(',');
-    const groups = [
-      [all.filter((load) => !load.startsWith('fanout')), embedNode],
-      [all.filter((load) => load.startsWith('fanout')), startNodes],
-    ] as const;
-    for (const [group, start] of groups.filter(([{ length }]) => length > 0)) {
-      const hosts = [await startHost(harness, 'raftmq', HOST, await start(harness)), ...redis];
-      for (const load of group) {
-        const contenders = hosts.map(({ system, runSlice }) => ({
-          system,
-          runSlice: (seconds: number) => runSlice(load, seconds),
-        }));
-        await compareInSlices(harness, load, contenders);
+    let cluster: ChannelBackend | undefined;
+    for (const [i, load] of loads.split(',').entries()) {
+      const backends = new Map<string, ChannelBackend>();
+      const embed = (system: string, dist: string): void =>
+        void backends.set(system, {
+          data: join(harness.directory, `embedded-${i}-${backends.size}`),
+          dist,
+        });
+      if (load.startsWith('fanout')) {
+        cluster ??= await startNodes(harness);
+        backends.set('raftmq', cluster);
+      } else {
+        embed('raftmq', DIST);
+        for (const build of other?.split(',') ?? [])
+          embed(build, pathToFileURL(join(build, 'dist/')).href);
       }
+      if (server) backends.set('redis', server);
+      await compare(harness, load, backends);
     }
     return true;
   },
 );
 
-async function embedNode({ directory }: Harness): Promise<ChannelBackend> {
-  return { data: join(directory, 'embedded') };
+async function compare(
+  harness: Harness,
+  load: string,
+  backends: ReadonlyMap<string, ChannelBackend>,
+): Promise<void> {
+  const hosts = await Promise.all(
+    Array.from(backends, ([system, backend]) => startHost(harness, system, HOST, backend)),
+  );
+  const contenders = hosts.map(({ system, runSlice }) => ({
+    system,
+    runSlice: (seconds: number) => runSlice(load, seconds),
+  }));
+  await compareInSlices(harness, load, contenders);
+  for (const host of hosts) await host.close();
 }
 
 async function startNodes(harness: Harness): Promise<ChannelBackend> {

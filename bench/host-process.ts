@@ -10,6 +10,7 @@ export type HostSlice = { readonly load: string; readonly seconds: number };
 export type Host = {
   readonly system: string;
   runSlice(load: string, seconds: number): Promise<Slice>;
+  close(): Promise<void>;
 };
 
 /**
@@ -24,12 +25,11 @@ export async function startHost<Features extends object>(
 ): Promise<Host & Features> {
   const host = fork(program, [JSON.stringify(backend)]);
   const exited = once(host, 'exit');
-  harness.use({
-    async close() {
-      host.kill('SIGKILL');
-      await exited;
-    },
-  });
+  const close = async (): Promise<void> => {
+    host.kill('SIGKILL');
+    await exited;
+  };
+  harness.use({ close });
   const receive = async <Message>(): Promise<Message> => {
     const [message] = await Promise.race([once(host, 'message'), exited.then(() => [])]);
     if (message !== undefined) return message;
@@ -37,6 +37,7 @@ export async function startHost<Features extends object>(
   };
   return {
     system,
+    close,
     ...(await receive<Features>()),
     runSlice(load: string, seconds: number) {
       // If the process has exited, `receive` reports that.

@@ -62,7 +62,15 @@ test('bench:bullmq measures single jobs and a backlog on an embedded node', (t) 
 });
 
 test('bench:channels measures an embedded node and the subscribers of three nodes', (t) => {
-  const argv = ['--loads', 'send:2,fanout:3', '--rounds', '1', '--seconds', '0.2', '--json'];
+  const argv = [
+    '--loads',
+    'send:2,spread:20,leave:9,fanout:3',
+    '--rounds',
+    '1',
+    '--seconds',
+    '0.2',
+    '--json',
+  ];
   const data = temporaryDirectory(t);
   const { status, stdout, stderr } = runBenchScript('channels', ...argv, '--data', data);
   t.is(status, 0, stderr);
@@ -72,7 +80,7 @@ test('bench:channels measures an embedded node and the subscribers of three node
     .map((line) => JSON.parse(line));
   t.deepEqual(
     rows.filter(({ system }) => system === 'raftmq').map(({ load }) => load),
-    ['send:2', 'fanout:3'],
+    ['send:2', 'spread:20', 'leave:9', 'fanout:3'],
   );
 });
 

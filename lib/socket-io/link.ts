@@ -38,7 +38,7 @@ export class Link {
   #state: 'open' | 'closing' | 'closed' = 'open';
 
   constructor(channel: Channel, uid: string, listener: LinkListener) {
-    const { onError, onGap } = listener;
+    const { onError } = listener;
     this.#channel = channel;
     this.#uid = uid;
     this.#listener = listener;
@@ -47,7 +47,7 @@ export class Link {
       if (this.#state !== 'closed') await this.#pacer.wait(this.#order.replicas);
     };
     this.#outbox = new Outbox({ channel, uid, opened: this.#startup.canSend, pace, onError });
-    this.#subscription = channel.subscribe({ onGap });
+    this.#subscription = channel.subscribe({ onGap: () => this.#onGap() });
     this.#receive().catch(onError).then(listener.onEnd).catch(onError);
   }
 
@@ -90,7 +90,7 @@ export class Link {
   }
 
   async #receive(): Promise<void> {
-    // The loop gets the same error as `ready`, unless the subscription was merely closed.
+    // The loop gets the same error as `ready`, unless the subscription was merely closed or is late.
     this.#subscription.ready.then(
       () => this.#onSubscribed(),
       () => {},
@@ -109,6 +109,12 @@ export class Link {
     this.#startup.onSubscribed();
     // A replica that has stopped waiting has announced itself before it could hear the answers.
     if (this.#startup.isComplete) this.#listener.onGap();
+  }
+
+  /** If `ready` has timed out, the first gap says that the subscription has started. */
+  #onGap(): void {
+    if (!this.#startup.isSubscribed) this.#startup.onSubscribed();
+    this.#listener.onGap();
   }
 
   #onFrame(frame: Frame): void {

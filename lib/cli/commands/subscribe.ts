@@ -34,7 +34,7 @@ export async function run(args: ParsedArgs): Promise<number> {
   const subscription = client.channel(name).subscribe({ onGap });
   onStopSignal(() => subscription.close());
   warnIfUnreachable(client, target);
-  // An error also ends the stream, and is reported below.
+  // The client warns about a timeout. Any other error ends the stream, and is reported below.
   subscription.ready.then(
     () => warn(`raftmq: subscribed to ${toJson(name)}`),
     () => {},

@@ -20,7 +20,10 @@ export async function serveChannel(
   for (;;) {
     const subscription = channel.subscribe({ onGap: () => events?.mark(GAP) });
     closeOnInterrupt(call, subscription);
-    await subscription.ready.catch((error: unknown) => Promise.reject(call.interruption ?? error));
+    await subscription.ready.catch((error: unknown) => {
+      subscription.close(); // It would keep trying after a timeout.
+      throw call.interruption ?? error;
+    });
     // The previous subscription ended because the caller was too slow.
     events?.mark(GAP);
     const stream: EventStream = events ?? new EventStream(call, () => ': subscribed\n\n');

@@ -5,6 +5,9 @@ import { NO_OPTIONS, type RequestOptions } from '../request.ts';
 import type { Channels } from './channels.ts';
 import type { ChannelSubscription } from './subscription.ts';
 
+/** Applications often make a handle for each message, and checking its name is a good part of a send. */
+let lastValidName = 'channel';
+
 /** A handle for a channel (docs/channels.md). A channel needs no setup, and stores nothing. */
 export class Channel<Value = unknown> {
   readonly name: string;
@@ -12,7 +15,9 @@ export class Channel<Value = unknown> {
 
   /** @internal */
   constructor(channels: Channels, name: string) {
-    checkArgument('channel', 'name', name, OPERATIONS['channel.send'].args.channel);
+    if (name !== lastValidName)
+      checkArgument('channel', 'name', name, OPERATIONS['channel.send'].args.channel);
+    lastValidName = name;
     this.#channels = channels;
     this.name = name;
   }

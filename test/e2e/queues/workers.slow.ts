@@ -74,13 +74,22 @@ test('a job that throws and one that kills its worker become the only dead lette
       ledger.finish({ id: Number(id), value });
     }
   };
-  for (let crashes = 0; crashes < 5; crashes += 1) await recordOutput(startWorker());
-  const survivor = startWorker();
+  let [survivor, crashes] = [startWorker(), 0];
+  for (; ; survivor = startWorker(), crashes += 1) {
+    const { child } = survivor;
+    await eventually(
+      async () => child.signalCode !== null || (await ledger.queue.info()).crashed > 0,
+    );
+    if (child.signalCode === null) break;
+    await recordOutput(survivor);
+  }
+  // The crashes that other suspects have shared do not all count against the job.
+  t.true(crashes >= 5 && crashes <= 7, `${crashes} crashes`);
   await untilCounts(ledger.queue, { dead: 2, acknowledged: 22 });
   t.true(survivor.signal('SIGKILL'));
   await recordOutput(survivor);
   t.like(await collect(ledger.queue.deadLetters()), [
-    { value: 'kill', crashes: 5 },
+    { value: 'kill', crashes },
     { value: 'throw', attempts: 3 },
   ]);
   await ledger.verify(t);

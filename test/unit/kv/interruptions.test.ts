@@ -105,11 +105,36 @@ test('suspects run side by side until the next crash could end one', (t) => {
   t.deepEqual(rounds, [early, early, late, late, '3 suspects, 1 run']);
 });
 
-test('the only suspect is a dead letter after its fifth crash', (t) => {
-  const driver = new TimedDriver(8);
-  const id = driver.publish('fatal');
-  while (driver.crash().length > 0) driver.pass(LONG_MS);
-  t.like(driver.get(id), { state: 'dead', crashes: 5, deliveries: 5 });
+test('a fatal job dies at its fifth crash, or two later if others have shared its crashes', (t) => {
+  for (const [values, crashes] of [
+    [['fatal'], 5],
+    [['fatal', 'a', 'b'], 7],
+  ] as const) {
+    const driver = new TimedDriver(8);
+    driver.run('publish', { values });
+    for (let i = 0; i < crashes; i += 1) {
+      driver.pass(LONG_MS);
+      if (i === 4) driver.run('remove', { ids: [2, 3] });
+      driver.crash(9);
+    }
+    t.like(driver.get(1), { state: 'dead', crashes, deliveries: crashes });
+  }
+});
+
+test('a sound job with earlier crashes outlives a fatal one, in whatever order their leases end', (t) => {
+  for (const earlier of [1, 2]) {
+    for (let orders = 0; orders < 16; orders += 1) {
+      const driver = new TimedDriver(8);
+      const id = driver.publish('sound');
+      for (let i = 0; i < earlier; i += 1) driver.crash();
+      driver.publish('fatal', { queue: 'other' });
+      for (const bit of [1, 2, 4, 8]) {
+        driver.pass(LONG_MS);
+        driver.crash(1, orders & bit ? ['q', 'other'] : ['other', 'q']);
+      }
+      t.like(driver.get(id), { state: 'delayed', crashes: earlier + 4 });
+    }
+  }
 });
 
 test('a sound job outlives the fatal jobs that arrive beside it, with any number of attempts', (t) => {

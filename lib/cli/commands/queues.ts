@@ -207,9 +207,10 @@ function describePurge(purged: number, repeating: number): string {
 function describeRetry(retried: number, superseded: number): string {
   const done = `retried ${plural(retried, 'dead letter')}`;
   if (superseded === 0) return done;
-  const why = 'a later job has taken the key, and an older value must not run after a newer one';
+  const why =
+    'a later job has taken the key or its repeating job is gone, and an older value must not run after a newer one; publish the value again if you still want it';
   const later =
-    'a repeating job retries one failed run at a time, while it waits for its next tick';
+    'a repeating job accepts a limited number of retries at once, so repeat this command when it has run them';
   const remedy = 'to remove the remaining dead letters, use --purge --state dead';
   return `${done}\nskipped ${plural(superseded, 'superseded dead letter')}: ${why}\n${later}\n${remedy}`;
 }

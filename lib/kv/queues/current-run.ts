@@ -4,7 +4,7 @@
  *
  * - `refunds` counts the deliveries that `attempts` omits.
  * - `tickAt` is the tick of the run, if the schedule no longer points to that tick.
- * - `startedAt` is the time of the first delivery, once that delivery has ended.
+ * - `startedAt` is the time of the first delivery, once that delivery has ended. The schedule continues from it.
  */
 import { type Job, setExtras } from './job.ts';
 import type { KeyEntry } from './job-keys.ts';

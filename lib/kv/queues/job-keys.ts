@@ -22,7 +22,12 @@ export type TickQuery = {
   readonly cron: string;
   readonly timeZone: string;
   readonly afterMs: number;
+  /** Set if the expression was replaced at this time, so that a later tick does not count. */
+  readonly untilMs?: number;
 };
+
+/** A run that waits for the current one: a known tick, or one that a replaced expression may have had. */
+export type OwedRun = { readonly tickAt: number; readonly refunds: number } | TickQuery;
 
 /** What is stored for a job that has a key. */
 export type KeyEntry = {
@@ -40,9 +45,10 @@ export type KeyEntry = {
   readonly isListed: boolean;
   /** What the plan is for, unless that is the first tick of `repeat` after `tick`. */
   readonly query: TickQuery | null;
+  readonly owed: readonly OwedRun[];
 };
 
-const NO_SCHEDULE = { repeat: null, tick: 0, plan: 0, isListed: false, query: null };
+const NO_SCHEDULE = { repeat: null, tick: 0, plan: 0, isListed: false, query: null, owed: [] };
 const PRESENT = Buffer.from([1]);
 
 /**
@@ -72,8 +78,9 @@ export class JobKeys {
   /** The job must have a key. */
   read(id: number): KeyEntry {
     const fields = JSON.parse(this.#table.require(rowKey('keyEntry', [id])).toString());
-    const [queueId, key, repeat, tick, plan, successor, isListed = false, query = null] = fields;
-    return { queueId, key, repeat, tick, plan, successor, isListed, query };
+    const [queueId, key, repeat, tick, plan, successor, isListed = false, query = null, owed = []] =
+      fields;
+    return { queueId, key, repeat, tick, plan, successor, isListed, query, owed };
   }
 
   /** Stores the entry of a new job. @param holdsKey False if the job only shows the key. */
@@ -155,8 +162,8 @@ export class JobKeys {
   }
 
   #write(id: number, entry: KeyEntry): void {
-    const { queueId, key, repeat, tick, plan, successor, isListed, query } = entry;
-    const newer = isListed || query ? [isListed, query] : [];
+    const { queueId, key, repeat, tick, plan, successor, isListed, query, owed } = entry;
+    const newer = isListed || query || owed.length > 0 ? [isListed, query, owed] : [];
     const json = JSON.stringify([queueId, key, repeat, tick, plan, successor, ...newer]);
     this.#table.put(rowKey('keyEntry', [id]), Buffer.from(json));
   }

@@ -37,7 +37,8 @@ export function replaceWaiting(
     reasons.clear(queue, model);
     resetRun(model);
     model.publishedAt = publishedAt;
-    entry &&= keys.update(queue, model.id, entry, { repeat, tick: publishedAt, plan: 0, isListed });
+    const changes = { repeat, tick: publishedAt, plan: 0, isListed, owed: [] };
+    entry &&= keys.update(queue, model.id, entry, changes);
   }
   values.remove([row.run]);
   const [job] = values.add(model, [value]) as [Job];

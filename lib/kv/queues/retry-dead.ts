@@ -3,8 +3,10 @@ import { JOBS_PER_OPERATION_MAX } from '../../protocol/client/queue-operations.t
 import { countDeliveries, refundAttempts } from './current-run.ts';
 import { clearInterruptions } from './interruptions.ts';
 import { type Job, setExtras } from './job.ts';
+import type { KeyEntry } from './job-keys.ts';
 import type { ListRow } from './list-rows.ts';
-import { findKeyHolder } from './lookup.ts';
+import { type FoundJob, findKeyHolder } from './lookup.ts';
+import { OWED_RUNS_MAX } from './owed-runs.ts';
 import type { Queue } from './queue.ts';
 import { runEarly } from './repetition.ts';
 import { rowKey } from './rows.ts';
@@ -53,24 +55,42 @@ function retry(database: QueueDatabase, queue: Queue, row: ListRow): boolean {
     return true;
   }
   // A repeating job makes up for its failed run itself.
-  const waiting = findKeyHolder(queues, queue, key)?.row;
-  const entry = waiting && queues.keys.read(waiting.run.id);
-  if (!waiting || !entry?.repeat) return false;
-  if (isEnabled(database, 'runTicks')) {
-    const [tickAt, startedAt] = [findFailedTick(row.run, waiting.run), readWallTime(database)];
-    // The job has room for one run, and the dead letter is the only record of the other.
-    if (tickAt === 0 || entry.query || hasRunDue(database, waiting, entry, startedAt)) return false;
-    setExtras(waiting.run, { tickAt, startedAt, refunds: countDeliveries(row.run) });
-  }
+  const holder = findKeyHolder(queues, queue, key);
+  const entry = holder && queues.keys.read(holder.job.id);
+  if (!holder || !entry?.repeat) return false;
+  const hasTicks = isEnabled(database, 'runTicks');
+  if (hasTicks ? !canRepeat(row.run, holder.job, entry) : holder.claim) return false;
   queues.lists.remove(queue, row);
   queues.discard(queue, [row.run]);
-  runEarly(database, queue, waiting, entry);
+  if (hasTicks) repeatRun(database, queue, row.run, holder, entry);
+  else if (holder.row) runEarly(database, queue, holder.row, entry);
   return true;
 }
 
-/** Returns the tick of a dead letter, or 0 if it is not a run of a repeating job. */
-function findFailedTick({ id, publishedAt, extras }: Job, repeating: Job): number {
+/** Returns whether a dead letter is a run of a repeating job, and `job` has room for that run. */
+function canRepeat({ id, extras }: Job, job: Job, { successor, owed }: KeyEntry): boolean {
+  const isOlderCopy = id > job.id && extras.startedAt === 0;
+  const willEnd = successor?.repeat === null;
+  return (extras.tickAt > 0 || isOlderCopy) && !willEnd && owed.length < OWED_RUNS_MAX;
+}
+
+function repeatRun(
+  database: QueueDatabase,
+  queue: Queue,
+  dead: Job,
+  { job, row }: FoundJob,
+  entry: KeyEntry,
+): void {
   // A copy from before cluster version 8 has no tick, so the time of its failure identifies the run.
-  const isOlderCopy = id > repeating.id && publishedAt === repeating.publishedAt;
-  return extras.tickAt || (isOlderCopy ? extras.failedAt : 0);
+  const run = {
+    tickAt: dead.extras.tickAt || dead.extras.failedAt,
+    refunds: countDeliveries(dead),
+  };
+  const startedAt = readWallTime(database);
+  if (row === null || hasRunDue(database, row, entry, startedAt)) {
+    database.queues.keys.update(queue, job.id, entry, { owed: [...entry.owed, run] });
+    return;
+  }
+  setExtras(row.run, { ...run, startedAt });
+  runEarly(database, queue, row, entry);
 }

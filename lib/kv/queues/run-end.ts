@@ -4,8 +4,8 @@ import { clearInterruptions } from './interruptions.ts';
 import { type Job, setExtras, sliceRun } from './job.ts';
 import { allocateJobIds } from './job-ids.ts';
 import type { KeyEntry } from './job-keys.ts';
+import { startNextRun } from './owed-runs.ts';
 import type { Queue } from './queue.ts';
-import { scheduleNextRun } from './repetition.ts';
 import { applySuccessor } from './replacement.ts';
 import { dueAfter, schedule } from './scheduling.ts';
 import { isEnabled, type QueueDatabase, type QueueStore, readWallTime } from './store.ts';
@@ -68,7 +68,7 @@ function startAgain(run: Run, job: Job, entry: KeyEntry): void {
   clearInterruptions(job);
   resetRun(job);
   const row = entry.repeat
-    ? scheduleNextRun(database, queue, job, entry, startedAt)
+    ? startNextRun(database, queue, job, entry, startedAt)
     : schedule(database, queue, job, dueAfter(database, 0));
   applySuccessor(database, queue, row);
 }

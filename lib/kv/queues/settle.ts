@@ -96,7 +96,9 @@ function returnJobs(run: Run, jobs: readonly Job[], end: LeaseEnd): void {
     else if (crashes > 0) queues.interruptions.push({ ...report, crashes, isDead });
     queues.values.separate([job]);
     if (outcome.kind === 'dead') failPermanently(run, job, outcome.reason);
-    else delayJob(run, job, outcome.delayMs);
+    // Only its delay keeps a job that ends its process in an orderly way from blocking the others.
+    else if (end === 'revoked') delayJob(run, job, outcome.delayMs);
+    else delayJob(run, job, limitBackoff(database, queue, job, outcome.delayMs));
   }
 }
 

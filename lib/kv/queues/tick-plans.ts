@@ -3,6 +3,7 @@ import type { ParsedOperation } from '../../protocol/client/operations.ts';
 import { setExtras } from './job.ts';
 import type { KeyEntry } from './job-keys.ts';
 import { type FoundJob, findJob } from './lookup.ts';
+import { startNextRun } from './owed-runs.ts';
 import type { Queue } from './queue.ts';
 import { dueAt, isFromWrongClock, isUnplanned, scheduleTick, waitForTick } from './repetition.ts';
 import { schedule } from './scheduling.ts';
@@ -31,7 +32,6 @@ export function planTicks(
   return { planned };
 }
 
-/** If the entry has a query, `tick` is one of the schedule that was replaced at `entry.tick`. */
 function startWaiting(
   database: QueueDatabase,
   queue: Queue,
@@ -40,10 +40,11 @@ function startWaiting(
   tick: number,
 ): void {
   if (row) database.queues.lists.remove(queue, row);
-  if (entry.query && tick <= entry.tick) {
+  if (entry.query && tick <= Number(entry.query.untilMs)) {
     setExtras(job, { tickAt: tick });
     waitForTick(database, queue, job, entry, entry.tick, readWallTime(database));
-  } else if (entry.query || isFromWrongClock(database, entry.tick)) {
+  } else if (entry.query) startNextRun(database, queue, job, entry, job.extras.startedAt);
+  else if (isFromWrongClock(database, entry.tick)) {
     scheduleTick(database, queue, job, entry, entry.tick);
   } else waitForTick(database, queue, job, entry, tick);
 }

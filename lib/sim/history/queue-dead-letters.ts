@@ -11,6 +11,7 @@ import {
   type ModelState,
   NO_INTERRUPTIONS,
   NOT_RUN,
+  OWED_RUNS_MAX,
   stateOf,
 } from './queue-state.ts';
 import { estimateWallClock, hasOpenRun, runEarly, schedule } from './queue-times.ts';
@@ -33,8 +34,8 @@ export function retryDead(
 function revive(state: ModelState, queue: ModelQueue, job: ModelJob): boolean {
   const holder = job.key === null ? undefined : findByKey(queue, job.key);
   const hasRuns = hasFeature(state.version, 'runTicks');
+  if (holder?.repeat && hasRuns) return resumeRun(state, holder, job) && queue.jobs.delete(job.id);
   if (holder?.repeat && !holder.holder) {
-    if (hasRuns && !resumeRun(state, holder, job)) return false;
     queue.jobs.delete(job.id);
     if (stateOf(holder, state.now) === 'delayed') runEarly(state, holder);
     return true;
@@ -45,14 +46,17 @@ function revive(state: ModelState, queue: ModelQueue, job: ModelJob): boolean {
   return true;
 }
 
-/** Gives a repeating job the run of a dead letter. Returns false if it is busy with another. */
+/** Gives a repeating job the run of a dead letter. Returns false if it cannot have that run. */
 function resumeRun(state: ModelState, job: ModelJob, dead: ModelJob): boolean {
   const runStartedAt = Number(estimateWallClock(state));
-  const isOlderCopy = dead.id > job.id && dead.publishedAt === job.publishedAt;
-  const runTick = dead.runTick ?? (isOlderCopy ? dead.failedAt : null);
-  const isUndecided = job.plan !== null && job.expectedTick !== null;
-  if (runTick === null || isUndecided || hasOpenRun(state, job, runStartedAt)) return false;
-  Object.assign(job, { runTick, runStartedAt, spared: dead.attempts + dead.spared });
+  const isOlderCopy = dead.id > job.id && dead.runStartedAt === null;
+  const tick = dead.runTick ?? (isOlderCopy ? dead.failedAt : null);
+  if (tick === null || job.successor?.repeat === null || job.owed.length === OWED_RUNS_MAX)
+    return false;
+  const spared = dead.attempts + dead.spared;
+  if (job.holder || hasOpenRun(state, job, runStartedAt))
+    job.owed = [...job.owed, { tick, spared }];
+  else runEarly(state, Object.assign(job, { runTick: tick, runStartedAt, spared }));
   return true;
 }
 

@@ -15,6 +15,7 @@ import {
   type ModelQueue,
   type ModelState,
   NOT_RUN,
+  OWED_RUNS_MAX,
   type Replacement,
   stateOf,
   tickOf,
@@ -23,6 +24,7 @@ import {
 import {
   computeTick,
   createTimestamp,
+  endDelayBy,
   estimateWallClock,
   findDueTime,
   hasOpenRun,
@@ -31,6 +33,7 @@ import {
   requestPlan,
   schedule,
   scheduleAt,
+  scheduleNextRun,
   scheduleNextTick,
   timeAfter,
 } from './queue-times.ts';
@@ -125,7 +128,7 @@ export function replaceWaitingJob(
   if (repeat && job.repeat && hasFeature(state.version, 'runTicks'))
     return changeSchedule(state, job, replacement);
   const isReady = stateOf(job, state.now) === 'ready';
-  Object.assign(job, toContent(replacement), NOT_RUN, { plan: null });
+  Object.assign(job, toContent(replacement), NOT_RUN, { plan: null, owed: [] });
   if (repeat) return startRepeating(state, job);
   const keepsPlace =
     isReady && hasPassed(state, replacement) && hasFeature(state.version, 'jobKeys');
@@ -134,15 +137,25 @@ export function replaceWaitingJob(
 
 function changeSchedule(state: ModelState, job: ModelJob, replacement: Replacement): void {
   const [changedAt, runTick] = [Number(replacement.publishedAt), Number(tickOf(job))];
-  if (hasOpenRun(state, job, changedAt)) {
-    const tick = Math.max(changedAt, runTick);
-    return void Object.assign(job, toContent(replacement), { runTick, tick, plan: null });
-  }
-  const mayBeDue = isUnplanned(job) && (job.expectedTick !== null || job.tick < changedAt);
-  const oldTick = mayBeDue ? (job.expectedTick ?? computeTick(job)) : null;
-  Object.assign(job, toContent(replacement), { reason: null, tick: changedAt });
-  if (mayBeDue) requestPlan(state, job, oldTick);
-  else startRepeating(state, job);
+  const isOpen = hasOpenRun(state, job, changedAt);
+  if (job.runStartedAt !== null || isUnplanned(job)) oweMissedTick(job, changedAt);
+  Object.assign(job, toContent(replacement), { tick: changedAt });
+  if (!isOpen) return scheduleNextRun(state, Object.assign(job, { reason: null }), changedAt);
+  if (isUnplanned(job)) return;
+  Object.assign(job, { runTick, tick: Math.max(changedAt, runTick), plan: null });
+  if (job.repeat?.every) endDelayBy(state, job, computeTick(job));
+  else if (stateOf(job, state.now) === 'delayed') requestPlan(state, job, computeTick(job));
+}
+
+function oweMissedTick(job: ModelJob, untilMs: number): void {
+  const [{ repeat }, afterMs] = [job, Math.max(job.runStartedAt ?? 0, job.tick)];
+  if (afterMs >= untilMs || job.owed.length === OWED_RUNS_MAX) return;
+  const tick = computeTick({
+    repeat,
+    tick: afterMs - ((afterMs - job.tick) % (repeat?.every ?? 1)),
+  });
+  if (repeat?.cron) job.owed = [...job.owed, { tick, spared: 0, untilMs }];
+  else if (tick <= untilMs) job.owed = [...job.owed, { tick, spared: 0 }];
 }
 
 function startRepeating(state: ModelState, job: ModelJob): void {

@@ -127,7 +127,7 @@ function recordCrash(run: Run): void {
     countEvent(state, 'diedOfCrashes');
     failPermanently(run, `its worker crashed ${job.crashes} times while running it`);
   } else if (job.crashes >= SUSPECT_CRASHES)
-    schedule(state, job, findBackoff(queue, job.crashes - SUSPECT_CRASHES));
+    backOff(state, job, findBackoff(queue, job.crashes - SUSPECT_CRASHES));
 }
 
 function findBackoff({ options: { backoff } }: ModelQueue, doublings: number): number {
@@ -143,9 +143,17 @@ function failPermanently(run: Run, reason: string): void {
   if (!job.successor && !job.repeat) return void Object.assign(job, death);
   // The value that a successor replaces is already counted.
   if (job.successor || countBytes(queue) + job.bytes <= queue.options.maxBytes) {
-    const { attempts, spared, crashes, shutdowns } = job;
+    const { attempts, spared, crashes, shutdowns, runStartedAt } = job;
     const runTick = hasFeature(state.version, 'runTicks') ? tickOf(job) : null;
-    const failed = { attempts, spared, crashes, shutdowns, runTick, isSuperseded: true };
+    const failed = {
+      attempts,
+      spared,
+      crashes,
+      shutdowns,
+      runTick,
+      runStartedAt,
+      isSuperseded: true,
+    };
     const copy = createJob(++state.lastJobId, { ...job, repeat: null }, job.key);
     queue.jobs.set(copy.id, { ...copy, ...death, ...failed });
     countEvent(state, 'deadCopyMade');

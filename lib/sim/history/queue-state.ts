@@ -29,6 +29,9 @@ export type Holder = {
   readonly startedAt: number | null;
 };
 
+/** A run that waits for the current one. With `untilMs`, it needs a plan, and counts only up to that time. */
+export type OwedRun = { readonly tick: number; readonly spared: number; readonly untilMs?: number };
+
 export type ModelJob = JobContent &
   DueTime & {
     readonly id: number;
@@ -43,6 +46,9 @@ export type ModelJob = JobContent &
     plan: number | null;
     /** The tick that the leader must log, if the plan is for a backoff or for a replaced expression. */
     expectedTick: number | null;
+    /** When the expression of that tick was replaced. */
+    expectedUntil: number;
+    owed: readonly OwedRun[];
     /** The tick of the current run, if that is not `tick`. */
     runTick: number | null;
     /** When the first delivery of the current run started, once that delivery has ended. */
@@ -125,6 +131,7 @@ export type ModelState = {
 /** These repeat the figures of docs/queues.md, so that a wrong constant in lib/kv is detected. */
 const DEFAULT_OPTIONS = { maxAttempts: 5, maxBytes: 256 << 20, backoff: 1000 };
 
+export const OWED_RUNS_MAX = 32;
 export const NEW_RUN = { attempts: 0, spared: 0, runTick: null, runStartedAt: null } as const;
 
 /** The state of a job that has not run since it was published, replaced or retried. */
@@ -186,7 +193,7 @@ export function createQueue(): ModelQueue {
 
 export function createJob(id: number, content: JobContent, key: string | null): ModelJob {
   const times = { readyAt: 0, wallAt: 0, place: [], tick: 0, plan: null, expectedTick: null };
-  const unset = { unique: null, successor: null, holder: null };
+  const unset = { unique: null, successor: null, holder: null, expectedUntil: 0, owed: [] };
   return { id, key, ...toContent(content), ...times, ...unset, ...NOT_RUN, ...NO_INTERRUPTIONS };
 }
 

@@ -91,7 +91,7 @@ export function isUnplanned({ readyAt }: ModelJob): boolean {
 
 /** Returns whether a waiting repeating job has a run that has begun, or that was due at `wallMs`. */
 export function hasOpenRun(state: ModelState, job: ModelJob, wallMs: number): boolean {
-  if (isUnplanned(job)) return false;
+  if (isUnplanned(job)) return job.expectedTick !== null;
   if (job.attempts + job.spared > 0 || job.runTick !== null || job.tick <= wallMs) return true;
   return job.readyAt <= state.now && job.tick > Number(estimateWallClock(state));
 }
@@ -115,6 +115,15 @@ function isFarAhead(state: ModelState, wallMs: number): boolean {
 
 /** Delays a repeating job whose run has ended. The ticks since its start make one more run. */
 export function scheduleNextRun(state: ModelState, job: ModelJob, startedAt: number): void {
+  const [next, ...owed] = job.owed;
+  Object.assign(job, { owed, runStartedAt: next ? startedAt : null, plan: null });
+  if (next?.untilMs !== undefined) {
+    job.expectedUntil = next.untilMs;
+    requestPlan(state, job, next.tick);
+    return scheduleAt(state, job, { readyAt: NEVER, wallAt: 0 });
+  }
+  if (next)
+    return schedule(state, Object.assign(job, { runTick: next.tick, spared: next.spared }), 0);
   const wasSetBack = !hasFeature(state.version, 'runTicks') && job.tick - startedAt > EARLY_MS_MAX;
   scheduleNextTick(state, job, wasSetBack ? startedAt : Math.max(startedAt, job.tick));
 }
@@ -137,7 +146,7 @@ function toDueTime({ wallOffsetMs }: ModelState, tick: number): DueTime {
 }
 
 /** Returns the next tick of an unplanned job. */
-export function computeTick({ repeat, tick }: ModelJob): number {
+export function computeTick({ repeat, tick }: Pick<ModelJob, 'repeat' | 'tick'>): number {
   if (repeat?.every) return tick + repeat.every;
   return findNextTick(String(repeat?.cron), repeat?.timeZone ?? 'UTC', tick);
 }
@@ -161,16 +170,19 @@ export function planTicks(state: ModelState, { serials = [], times = [] }: Queue
   return planned;
 }
 
+export function endDelayBy(state: ModelState, job: ModelJob, tick: number): void {
+  const due = toDueTime(state, tick);
+  if (stateOf(job, state.now) === 'delayed' && due.readyAt < job.readyAt)
+    scheduleAt(state, job, due);
+}
+
 function applyPlan(state: ModelState, job: ModelJob, tick: number): void {
-  const [isOfOldSchedule, due] = [job.expectedTick !== null, toDueTime(state, tick)];
   job.plan = null;
-  if (!isUnplanned(job)) {
-    if (stateOf(job, state.now) === 'delayed' && due.readyAt < job.readyAt)
-      scheduleAt(state, job, due);
-  } else if (isOfOldSchedule && tick <= job.tick) {
-    job.runTick = tick;
-    schedule(state, job, 0);
-  } else if (isOfOldSchedule || isFarAhead(state, job.tick)) scheduleNextTick(state, job, job.tick);
+  if (!isUnplanned(job)) endDelayBy(state, job, tick);
+  else if (job.expectedTick !== null) {
+    if (tick <= job.expectedUntil) schedule(state, Object.assign(job, { runTick: tick }), 0);
+    else scheduleNextRun(state, job, Number(job.runStartedAt));
+  } else if (isFarAhead(state, job.tick)) scheduleNextTick(state, job, job.tick);
   else scheduleTick(state, job, tick);
 }
 

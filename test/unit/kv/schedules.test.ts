@@ -21,7 +21,7 @@ class Schedule extends TimedDriver {
 
   override run(verb: string, args?: object) {
     const reply = super.run(verb, args);
-    for (const _ of [1, 2])
+    while (this.machine.queues.unplannedCount > 0)
       for (const { serial, cron, timeZone, afterMs } of this.machine.queues.listUnplanned(0, 9))
         this.send({
           op: 'queue.plan',
@@ -59,6 +59,7 @@ for (const repeat of EACH_MINUTE) {
   test(`a schedule that changes while ${kind} runs affects only the ticks after the change`, (t) => {
     for (const [as, changedAfterMs, runs] of [
       ['interrupted', 1, ['1/2']],
+      ['interrupted', MINUTE + 1, ['1/2', '2/1']],
       ['ack', 1, []],
       ['ack', MINUTE + 1, ['2/1']],
     ] as const) {
@@ -91,13 +92,48 @@ for (const repeat of EACH_MINUTE) {
       driver.pass(MINUTE);
       driver.finish({ as: 'dead' });
     }
-    t.like(driver.run('retry'), { retried: 1, superseded: 1 });
-    t.deepEqual(driver.drain(), ['1/2']);
-    t.like(driver.run('retry'), { retried: 1, superseded: undefined });
+    t.like(driver.run('retry'), { retried: 2, superseded: undefined });
     driver.pass(MINUTE);
-    t.deepEqual(driver.drain(), ['2/2', '3/1']);
+    t.deepEqual(driver.drain(), ['1/2', '2/2', '3/1']);
+  });
+
+  test(`the retries of ${kind} wait for its current run, and those that do not fit stay dead`, (t) => {
+    const driver = new Schedule(repeat);
+    for (let i = 0; i <= 33; i += 1) {
+      driver.finish({ as: 'dead' });
+      driver.pass(MINUTE);
+    }
+    const { claim, ids } = driver.take(driver.lease);
+    t.like(driver.run('retry'), { retried: 32, superseded: 1 });
+    driver.run('ack', { claim, ids });
+    t.is(new Set(driver.drain()).size, 32);
+    t.is(driver.run('retry').retried, 1);
+    t.deepEqual(driver.drain(), ['33/2']);
+  });
+
+  test(`a long backoff ends at the first tick when its job becomes ${kind}, and after crashes`, (t) => {
+    const driver = new Schedule({ every: 60 * MINUTE });
+    driver.run('configure', { backoff: 60 * MINUTE });
+    driver.pass(60 * MINUTE);
+    driver.finish({ as: 'retry' });
+    driver.declare(repeat);
+    driver.pass(MINUTE);
+    t.deepEqual([driver.crash(), driver.crash()], [['a'], ['a']]);
+    t.is(driver.run('info').delayed, 1);
+    t.is(driver.get('k').readyAt, START_MS + 62 * MINUTE);
   });
 }
+
+test('a run that failed before the upgrade can be retried under another schedule', (t) => {
+  const driver = new TimedDriver(7);
+  driver.publish('a', { key: 'k', repeat: { every: MINUTE } });
+  driver.pass(MINUTE);
+  driver.finish({ as: 'dead' });
+  driver.publish('b', { key: 'k', repeat: DAILY, replace: true });
+  enableVersion(driver.machine, 8);
+  t.is(driver.run('retry').retried, 1);
+  t.like(driver.take(driver.lease).jobs, [{ value: 'b', tickAt: START_MS + MINUTE, delivery: 2 }]);
+});
 
 test('a dead letter whose key a repeating job has taken stays dead', (t) => {
   const driver = new TimedDriver(8);

@@ -13,6 +13,13 @@ import { Link } from './link.ts';
 /** The methods of Socket.IO's default adapter, which reach only the sockets of this replica. */
 const LOCAL = Adapter.prototype;
 
+/** The part of Socket.IO's class `Namespace` that the adapter uses. */
+export type Namespace = {
+  readonly name: string;
+  readonly adapter?: unknown;
+  use(middleware: (socket: unknown, next: () => void) => void): unknown;
+};
+
 /**
  * The adapter of one namespace. Its base class waits until a call is published before it applies the
  * call to the local sockets, which may have changed rooms by then. This class applies it at once.
@@ -21,8 +28,11 @@ export class ChannelAdapter extends ClusterAdapterWithHeartbeat {
   readonly #link: Link;
   #closed: Promise<void> | null = null;
 
-  constructor(namespace: object, channel: Channel, onError: (error: unknown) => void) {
-    super(namespace, {});
+  constructor(namespace: Namespace, channel: Channel, onError: (error: unknown) => void) {
+    // The link reports absent replicas, because the base class would also count the time of an outage.
+    super(namespace, { heartbeatTimeout: Infinity });
+    // Socket.IO does not close an adapter that it replaces.
+    if (namespace.adapter instanceof ChannelAdapter) void namespace.adapter.close();
     this.#link = new Link(channel, this.uid, {
       onMessage: (message) => this.onMessage(message as ClusterMessage),
       // A lost message may have announced a replica, so this asks all of them to announce themselves.
@@ -31,6 +41,8 @@ export class ChannelAdapter extends ClusterAdapterWithHeartbeat {
       onEnd: () => void this.close(),
       onError,
     });
+    // A dynamic namespace gets its adapter with its first socket, which must not miss events once it is connected.
+    namespace.use((_socket, next) => void this.#link.opened.then(next));
     super.init();
   }
 

@@ -4,7 +4,7 @@ import type { Adapter } from 'socket.io-adapter';
 import type { Client } from '../client/client.ts';
 import { throwConfigError } from '../util/config-errors.ts';
 import { describeValue } from '../util/describe-value.ts';
-import { ChannelAdapter } from './adapter.ts';
+import { ChannelAdapter, type Namespace } from './adapter.ts';
 
 /** The options of `createAdapter`. */
 export type AdapterOptions = {
@@ -40,7 +40,7 @@ export function createAdapter(client: Client, options: AdapterOptions = {}): typ
     }
   };
   return class RaftmqAdapter extends ChannelAdapter {
-    constructor(namespace: { readonly name: string }) {
+    constructor(namespace: Namespace) {
       // A browser can choose the name of a dynamic namespace, which may not be a valid channel name.
       const hash = createHash('sha256').update(namespace.name).digest('hex');
       super(namespace, client.channel(`${name}/${hash}`), report);

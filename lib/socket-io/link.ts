@@ -8,6 +8,7 @@ import { decodeFrame, encodeMessage, fromJsonMessage } from './codec.ts';
 import type { Frame, Message, Part, Probe } from './frames.ts';
 import { Outbox } from './outbox.ts';
 import { Pacer } from './pacer.ts';
+import { Presence } from './presence.ts';
 import { Startup } from './startup.ts';
 
 /** Waits are counted in checks instead of time, so that a blocked event loop does not use them up. */
@@ -32,6 +33,10 @@ export class Link {
   readonly #startup = new Startup();
   readonly #assembler = new Assembler();
   readonly #pacer = new Pacer((probe) => this.#sendProbe({ from: this.#uid, probe }));
+  readonly #presence = new Presence({
+    requestEcho: () => this.#sendProbe({ from: this.#uid, to: this.#uid, probe: 0 }),
+    onAbsent: (uid) => this.#deliver({ type: MessageType.ADAPTER_CLOSE, uid }),
+  });
   readonly #order: CausalOrder;
   readonly #outbox: Outbox;
   readonly #timer = setInterval(() => this.#check(), CHECK_MS);
@@ -66,6 +71,11 @@ export class Link {
         `${describeException(cause).reason}; check that JSON.stringify accepts the arguments and socket.data`;
       this.#listener.onError(new Error(text, { cause }));
     }
+  }
+
+  /** Resolves once the link receives messages, or has stopped waiting for that. */
+  get opened(): Promise<void> {
+    return this.#startup.canSend;
   }
 
   /** Waits until the other replicas have had time to announce themselves. Returns null if they have. */
@@ -119,10 +129,15 @@ export class Link {
 
   #onFrame(frame: Frame): void {
     if ('json' in frame) this.#onFrame(fromJsonMessage(frame));
-    else if (('uid' in frame ? frame.uid : frame.from) === this.#uid) this.#startup.onAnnounced();
+    else if (('uid' in frame ? frame.uid : frame.from) === this.#uid) this.#onEcho();
     else if ('uid' in frame) this.#order.receive(frame);
     else if ('bytes' in frame) this.#onPart(frame);
     else if ('probe' in frame) this.#onProbe(frame);
+  }
+
+  #onEcho(): void {
+    this.#startup.onAnnounced();
+    this.#presence.onEcho();
   }
 
   #onPart(part: Part): void {
@@ -146,6 +161,7 @@ export class Link {
 
   #deliver(message: Message): void {
     if (message.type === MessageType.ADAPTER_CLOSE) this.#pacer.stopWaitingFor(message.uid);
+    else this.#presence.onHeard(message.uid);
     try {
       if (this.#state === 'open') this.#listener.onMessage(message);
     } catch (error) {
@@ -156,6 +172,7 @@ export class Link {
   #check(): void {
     this.#assembler.check();
     this.#pacer.check();
+    if (this.#state === 'open') this.#presence.check();
     this.#order.check();
   }
 }

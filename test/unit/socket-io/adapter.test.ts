@@ -1,4 +1,5 @@
 import { PassThrough } from 'node:stream';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import type { Client } from '../../../lib/client/client.ts';
 import { unpackMap } from '../../../lib/protocol/msgpack/decode.ts';
@@ -12,10 +13,10 @@ function createNetwork(t: ExecutionContext) {
   const send = async (value: unknown): Promise<void> => {
     for (const receive of receivers) receive(unpackMap(pack(value)) as object);
   };
-  return () => {
+  return (namespace: object = {}, ready: Promise<void> = Promise.resolve()) => {
     const stream = new PassThrough({ objectMode: true });
     const subscription = Object.assign(stream, {
-      ready: Promise.resolve(),
+      ready,
       close: () => stream.end(),
     });
     const client = {
@@ -24,7 +25,13 @@ function createNetwork(t: ExecutionContext) {
     const [events, errors]: [unknown[], string[]] = [[], []];
     const Adapter = createAdapter(client, { onError: ({ message }) => errors.push(message) });
     const _onServerSideEmit = ([name]: unknown[]) => events.push(name);
-    const adapter = new Adapter({ name: '/', server: {}, _onServerSideEmit });
+    const adapter = new Adapter({
+      name: '/',
+      server: {},
+      use() {},
+      _onServerSideEmit,
+      ...namespace,
+    });
     t.teardown(() => adapter.close());
     const deliver = (frame: object): unknown => stream.writable && stream.write(frame);
     const replica = { adapter, events, errors, deliver, onFrame: deliver };
@@ -37,6 +44,25 @@ test('a new adapter counts the other replicas in its first request', async (t) =
   const start = createNetwork(t);
   start();
   t.is(await start().adapter.serverCount(), 2);
+});
+
+test('a socket connects only once its new namespace is subscribed', async (t) => {
+  let subscribe = (): void => {};
+  let isConnected = false;
+  const use = (admit: (socket: object, next: () => void) => void) =>
+    admit({}, () => (isConnected = true));
+  createNetwork(t)({ use }, new Promise((resolve) => (subscribe = resolve)));
+  await nextTurn();
+  t.false(isConnected);
+  subscribe();
+  await nextTurn();
+  t.true(isConnected);
+});
+
+test('an adapter that is replaced leaves the cluster', async (t) => {
+  const start = createNetwork(t);
+  const { adapter } = start();
+  t.is(await start({ adapter }).adapter.serverCount(), 1);
 });
 
 test('an answer that overtakes its question is delivered after it', async (t) => {

@@ -4,6 +4,7 @@ import { MessageType } from 'socket.io-adapter';
 import { CausalOrder } from '../../../lib/socket-io/causal-order.ts';
 import { Outbox } from '../../../lib/socket-io/outbox.ts';
 import { Pacer } from '../../../lib/socket-io/pacer.ts';
+import { Presence } from '../../../lib/socket-io/presence.ts';
 
 test('a crashed replica holds back others for three checks, and is reported later', (t) => {
   const [delivered, errors]: [string[], Error[]] = [[], []];
@@ -22,6 +23,26 @@ test('a crashed replica holds back others for three checks, and is reported late
   for (let n = 0; n < 200; n++) order.check();
   t.is(errors.length, 1);
   t.regex(`${errors}`, /has not heard from the replica a /);
+});
+
+test('a replica counts as absent only for silence while the messages of this one return', (t) => {
+  const absent: string[] = [];
+  let isCutOff = true;
+  const presence: Presence = new Presence({
+    requestEcho: () => isCutOff || presence.onEcho(),
+    onAbsent: (uid) => absent.push(uid),
+  });
+  presence.onHeard('crashed');
+  presence.onHeard('alive');
+  for (let n = 0; n < 100; n++) presence.check();
+  isCutOff = false;
+  presence.onEcho();
+  for (let n = 0; n < 10; n++) {
+    t.deepEqual(absent, []);
+    if (n === 5) presence.onHeard('alive');
+    presence.check();
+  }
+  t.deepEqual(absent, ['crashed']);
 });
 
 test('a stalled replica delays a burst once, and is awaited again after it confirms', async (t) => {

@@ -30,7 +30,7 @@ export function checkVersion(
   if (olderMember) {
     const hint =
       `Node ${olderMember.id} supports at most version ${olderMember.version}; ` +
-      'upgrade it, or restart it without the clusterVersion setting';
+      'upgrade it, or restart it with a higher clusterVersion setting';
     return { ...error, message: `${error.message}. ${hint}` };
   }
   const unreported = members.filter((member) => member.version === undefined).map(({ id }) => id);

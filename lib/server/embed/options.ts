@@ -136,8 +136,8 @@ function listGiven(options: AnyOptions, config: Config): NodeOptions {
   const given = {
     ...Object.fromEntries(paths.map((path) => [path, valueAt(config, path)])),
     ...(config.access.keys && { 'access.keys': resolve(config.access.keys) }),
-    // Otherwise an inherited value would return with the next keys, and admit clients without one.
-    ...(paths.includes('access.keys') && !config.access.keys && { 'access.plain': 'never' }),
+    // The two settings go together, because an inherited value would admit clients without a key.
+    ...(paths.includes('access.keys') && { 'access.plain': config.access.plain }),
     ...((members || listen) && { members: { members, listen, join }, autoJoin }),
     ...(typeof http === 'string' && {
       http: !http || http.includes('://') ? http : `http://${http}`,

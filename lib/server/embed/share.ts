@@ -153,10 +153,8 @@ class SharedNode implements NodeControl {
     }
     const own = await run(lock, options).catch((error: unknown) => {
       restoreEndpoints();
-      const { owner, signal } = options;
-      if (owner && error instanceof Error && !signal?.aborted) {
-        error.message += `. The node ran as the user ${owner.uid}, who owns ${path} and must be able to read Node.js, raftmq and the keys`;
-      }
+      if (error instanceof Error && !options.signal?.aborted)
+        error.message += this.#describeStart(options);
       throw error;
     });
     this.#own = own;
@@ -169,6 +167,15 @@ class SharedNode implements NodeControl {
     this.#claim.release();
     this.#onAvailable();
     return own;
+  }
+
+  /** Describes the circumstances of a failed start that the caller has not chosen. */
+  #describeStart(options: EmbeddedOptions): string {
+    const { owner } = options;
+    const names = this.#shared.listInherited(options).join(', ');
+    const inheritance = `. The node inherited ${names} from ${this.#path}; pass other values, such as http: '', to override them`;
+    const user = `. The node ran as the user ${owner?.uid}, who owns ${this.#path} and must be able to read Node.js, raftmq and the keys`;
+    return (names && inheritance) + (owner ? user : '');
   }
 
   #resolve(): EmbeddedOptions {

@@ -53,10 +53,17 @@ export class SharedOptions {
     return applyNodeOptions(this.#caller, options);
   }
 
+  listInherited({ given = {} }: EmbeddedOptions): readonly string[] {
+    const isOn = (name: string): boolean =>
+      name === 'access.plain' ? given[name] !== 'never' : Boolean(given[name]);
+    return Object.keys(given).filter((name) => !(name in this.#given) && isOn(name));
+  }
+
   /** Tells a caller what it has inherited, because it may have omitted that in order to remove it. */
-  warnOfInherited({ given = {}, logger }: EmbeddedOptions): void {
+  warnOfInherited(options: EmbeddedOptions): void {
+    const { logger } = options;
     const path = this.#path;
-    const inherited = Object.keys(given).filter((name) => !(name in this.#given) && given[name]);
+    const inherited = this.listInherited(options);
     if (inherited.includes('access.keys')) {
       logger.warn('shared.keys', { path, hasKeys: true });
     }

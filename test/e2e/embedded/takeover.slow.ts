@@ -96,6 +96,25 @@ test('new options apply before the start resolves, and an older caller keeps the
   t.like(find('shared.options'), { why: 'inherited', names: ['client.valueBytes'] });
 });
 
+test('a deployment that gives the keys without access.plain ends plaintext access', async (t) => {
+  const { start, observe } = await planService(t);
+  const keys = createKeys(t);
+  const old = await start({ settings: { ...keys, 'access.plain': 'listen' } });
+  t.like(await observe(old), { stranger: 'ok' });
+  t.like(await observe(await start({ settings: keys })), { stranger: 'UNAUTHORIZED' });
+});
+
+test('a start that fails on an inherited option names it, and can override it', async (t) => {
+  const { start, observe } = await planService(t);
+  const http = await freeAddress();
+  await (await start({ http })).stop();
+  const other = createServer().listen(Number(http.split(':')[1]), '127.0.0.1');
+  t.teardown(() => void other.close());
+  await once(other, 'listening');
+  await t.throwsAsync(start(), { message: /cannot listen on http.*inherited http from/s });
+  t.like(await observe(await start({ http: '' })), { http: null });
+});
+
 test('a caller restores an option that a start between two holders has dropped', async (t) => {
   const { data, common, start, observe, countStarts } = await planService(t);
   await start({ settings: SMALL_VALUES });

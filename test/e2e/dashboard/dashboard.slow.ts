@@ -177,7 +177,10 @@ browserTest('the page of a queue shows keys, times and workers, and finds a job'
     `${await readRows()}`,
     /Due .* \(in 3 h\) Published .* Key \d+, repeats every 3 h "second"/,
   );
-  t.regex(await page.innerText('#queue-page dl'), /--purge --state delayed --keep-repeating/);
+  t.regex(
+    String(await page.textContent('#queue-page dl')),
+    /--purge --state delayed --keep-repeating/,
+  );
   await page.getByRole('link', { name: 'Repeating 1' }).click(WAIT);
   await page.waitForURL(/state=repeating/, WAIT);
   t.regex(`${await readRows()}`, /^\d+ delayed .* "second"$/);

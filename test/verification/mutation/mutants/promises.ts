@@ -5,8 +5,11 @@ const outcomeModule = () => import('../../../../lib/client/queues/outcome.ts');
 
 export const QUEUE_PROMISES = {
   'single-attempt-returns-for-lack-of-space': replace(outcomeModule, {
-    decideSettlement: (decide, outcome, circumstances) =>
-      decide(outcome, patch(circumstances, { maxAttempts: 2 })),
+    // Without `isInterruption`, the node takes the worker's word that the job may run again.
+    decideSettlement: (decide, ...args) => {
+      const settlement = decide(...args);
+      return settlement.spaceError ? patch(settlement, { action: { as: 'unused' } }) : settlement;
+    },
   }),
   'shutdown-uses-an-attempt': replace(outcomeModule, {
     decideSettlement: (decide, ...args) => {

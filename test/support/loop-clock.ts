@@ -36,5 +36,7 @@ export function loopClock(speed = 1): ClientClock {
     let cancel = wait();
     return () => cancel();
   };
-  return { ...SYSTEM_CLOCK, now, after };
+  // The wall clock stops too, because a lease would take its lead for a suspend, and expire.
+  const wallOffsetMs = SYSTEM_CLOCK.wall() - read();
+  return { ...SYSTEM_CLOCK, now, after, wall: () => Math.round(wallOffsetMs + read()) };
 }

@@ -69,10 +69,17 @@ test.serial(
       {
         id: running.jobs[0]?.id,
         attempt: 1,
+        delivery: 2,
         value: 'running',
         publishedAt: records[0]?.publishedAt,
       },
-      { id: ready.id, attempt: 1, value: READY_VALUE, publishedAt: records[1]?.publishedAt },
+      {
+        id: ready.id,
+        attempt: 1,
+        delivery: 1,
+        value: READY_VALUE,
+        publishedAt: records[1]?.publishedAt,
+      },
     ]);
     t.true((await copy.publish('new')).id > delayed.id);
   },

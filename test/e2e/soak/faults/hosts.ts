@@ -8,8 +8,8 @@ import { MEMBERSHIP_WARNINGS } from './members.ts';
 
 /** A timeout that only a hang exceeds. */
 const LOG_TIMEOUT_MS = 60_000;
-/** The errors that the library and the host log when a node fails. */
-export const FAILURE_EVENTS: readonly string[] = ['fatal', 'host.failed'];
+/** What the library and the host log when a node fails, which may leave the host's leases behind. */
+export const FAILURE_EVENTS: readonly string[] = ['fatal', 'host.failed', 'stop.unreleased'];
 export const HOST_WARNINGS: readonly string[] = [
   'database.note',
   'members.absent',

@@ -110,11 +110,13 @@ test.serial(
     t.is(countSlow(), stalled.length);
     t.deepEqual(node.counted(), [`reject-requests ${stalled.length}`]);
     t.false(node.isSlow(healthy.route));
-    // ZeroMQ frees the queue of a closed connection only while the node is receiving.
-    node.requests.next().catch(() => {});
     for (const { socket } of stalled) socket.close();
     node.reply(healthy.route, 40);
-    await measureUntil(() => !node.isSlow(healthy.route));
+    // ZeroMQ frees the queue of a closed connection only while the node is receiving.
+    for (let i = 0; i < 100 && node.isSlow(healthy.route); i++) {
+      await Promise.all([node.requests.next(), healthy.socket.send('?')]);
+      await measure();
+    }
     t.false(node.isSlow(healthy.route));
   },
 );

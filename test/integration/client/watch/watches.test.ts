@@ -144,7 +144,8 @@ async function dropEvents(t: ExecutionContext, isGrouped = false) {
     const header = { node: 1, at: 0, seq: 1, rev: node.rev, every: 3_600_000, batches: true };
     void socket.send([topic, encodeEvent({ ...header, ...fields })]);
   };
-  const timer = setInterval(() => publish(NODE_PROGRESS_TOPIC, { round: ++node.round }), 20);
+  const publishRound = (): void => publish(NODE_PROGRESS_TOPIC, { round: ++node.round });
+  const timer = setInterval(publishRound, 20);
   const submit: SubmitRequest = async (op, { prefix, since }) => {
     if (op === 'members') return { members: [{ id: 1, events: socket.lastEndpoint }] };
     node.queries += 1;
@@ -166,6 +167,8 @@ async function dropEvents(t: ExecutionContext, isGrouped = false) {
   // Each watch or group subscribes to two topics, and the client to one more.
   for (let i = 0; i <= 2 * (isGrouped ? 1 : KEY_COUNT); i += 1) await socket.receive();
   await Promise.all(watches.map(({ ready }) => ready));
+  // A client can miss a round only after it has seen one.
+  publishRound();
   node.rev = 1;
   keys.unshift('other');
   for (const key of isGrouped ? ['k/'] : keys) publish(progressTopic(key), { last: 0 });

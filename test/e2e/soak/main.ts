@@ -71,7 +71,8 @@ async function startClusters(harness: Harness): Promise<Soak> {
   const machine = await harness.createCluster({ name: 'machine', binary: LEDGER_NODE, ...shape });
   const targets = { kv: await startTarget(kv), machine: await startTarget(machine) };
   const isThisBuild = flags.build === THIS_BUILD;
-  const hosts = await startHosts(harness, { binary, isThisBuild, nodes: shape.nodes, seed });
+  const { nodes } = shape;
+  const hosts = await startHosts(harness, { binary, isThisBuild, nodes, seed, recoveryTimeoutMs });
   const { clusterVersion = REQUIRED_VERSION } = await retryUntilDone(() => kv.client.status());
   const [load, jobCounts] = [new Load(report), new JobCounts()];
   return {

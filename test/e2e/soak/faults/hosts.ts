@@ -97,7 +97,8 @@ export const faults: readonly Fault[] = [
     const { error, reason } = await nextEvent(hosts, id, 'host.failed');
     assert.ok(error === 'IdentityError', `host ${id} failed with ${error}: ${reason}`);
     await untilChanged(() => cluster.client.removeMember(id));
-    await hosts.waitUntilReady(id);
+    // The node replays the whole log, like any new member.
+    await hosts.waitUntilReady(id, cluster.recoveryTimeoutMs);
     await cluster.waitForMembers();
   }),
 ];

@@ -24,11 +24,12 @@ export type HostOptions = {
   readonly isThisBuild: boolean;
   readonly nodes: number;
   readonly seed: number;
+  readonly recoveryTimeoutMs: number;
 };
 
 /** Starts the hosts, with the features that the build has. Returns null if it cannot run them. */
 export async function startHosts(harness: Harness, options: HostOptions): Promise<Hosts | null> {
-  const { binary, isThisBuild, nodes, seed } = options;
+  const { binary, isThisBuild, seed, ...shape } = options;
   const { report } = harness;
   const hasModule = (path: string): boolean =>
     isThisBuild || existsSync(new URL(`../../${path}`, pathToFileURL(binary)));
@@ -40,7 +41,7 @@ export async function startHosts(harness: Harness, options: HostOptions): Promis
   if (sharedIds.length === 0) report.print('skipping shared nodes, which this build does not have');
   process.env['SOAK_SEED'] = `${seed}`;
   process.env['SOAK_SHARED'] = sharedIds.join();
-  const cluster = await harness.createCluster({ name: 'hosts', binary: HOST, nodes });
+  const cluster = await harness.createCluster({ name: 'hosts', binary: HOST, ...shape });
   const hosts = new Hosts(report, cluster, sharedIds);
   harness.addCleanup(() => hosts.children.killAll());
   for (const id of cluster.members) hosts.start(id);
@@ -106,12 +107,12 @@ export class Hosts implements Target {
     await Promise.all(nodes.pids(id).map((pid) => nodes.signalProcess(pid, signal)));
   }
 
-  async waitUntilReady(id: number): Promise<void> {
+  async waitUntilReady(id: number, timeoutMs?: number): Promise<void> {
     const isReady = (): boolean => {
       const pids = this.cluster.nodes.pids(id);
       return pids.length > 0 && pids.every((pid) => this.#ready.has(pid));
     };
-    await eventually(isReady, `host ${id} did not become ready`);
+    await eventually(isReady, `host ${id} did not become ready`, timeoutMs);
   }
 
   /** Waits until exactly one node runs in the directory of a host, and returns the pid of its parent. */

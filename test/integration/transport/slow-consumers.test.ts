@@ -112,7 +112,7 @@ test.serial(
     t.false(node.isSlow(healthy.route));
     for (const { socket } of stalled) socket.close();
     node.reply(healthy.route, 40);
-    // ZeroMQ frees the queue of a closed connection only while the node is receiving.
+    // ZeroMQ frees the queue of a closed connection only in a receive, and each disconnect ends one.
     for (let i = 0; i < 100 && node.isSlow(healthy.route); i++) {
       await Promise.all([node.requests.next(), healthy.socket.send('?')]);
       await measure();

@@ -55,7 +55,11 @@ export class Calls {
     this.#updater = new Updater(random);
     this.#coordinator = coordinator;
     this.#cluster = { request: this.send, clusterVersion: () => coordinator.clusterVersion };
-    this.#ttlWriter = new TtlWriter(this.#cluster);
+    this.#ttlWriter = new TtlWriter({
+      ...this.#cluster,
+      request: (op, args, { timeoutMs, signal }) =>
+        coordinator.submit(op, args, { timeoutMs, signal, builtIn: true, isPart: true }),
+    });
   }
 
   /** Sends one request. `options` may include optional arguments of the operation. */
@@ -84,7 +88,8 @@ export class Calls {
 
   async putWithTtl(key: string, value: unknown, options: RequestOptions): Promise<Op.PutResult> {
     const args = prepareCall('put', { key, value }, options);
-    return await this.#ttlWriter.put(args, this.deadline('put', options));
+    const call = this.#ttlWriter.put(args, this.deadline('put', options));
+    return await this.#coordinator.ownWrites.during('put', args, call);
   }
 
   cas<Value>(
@@ -158,7 +163,7 @@ export class Calls {
     }
     const deadline = this.deadline(op, options);
     const request = (op: string, args: Arguments) => this.send(op, args, deadline.requestOptions());
-    return await deleteInParts(request, args);
+    return await this.#coordinator.ownWrites.during(op, args, deleteInParts(request, args));
   }
 
   async listLeases(options: RequestOptions): Promise<Op.LeaseSummary[]> {

@@ -131,6 +131,10 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
     this.#dispatcher.queue.scheduleFlush(); // Queued requests may have to fail now.
   }
 
+  get ownWrites(): Dispatcher['ownWrites'] {
+    return this.#dispatcher.ownWrites;
+  }
+
   get rawValues(): boolean {
     return this.#settings.rawValues;
   }

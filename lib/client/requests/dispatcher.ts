@@ -36,6 +36,7 @@ import {
   TIMEOUT_RANGE,
 } from '../request.ts';
 import { backoffMs } from '../retry.ts';
+import { OwnWrites } from './own-writes.ts';
 import { PendingLimits } from './pending-limits.ts';
 import {
   ClientRequest,
@@ -82,6 +83,7 @@ const REDIRECTS_MAX = 2;
 export class Dispatcher {
   /** The operations that are named like reads, but are writes of this cluster's state machine. */
   readonly customWrites = new Set<string>();
+  readonly ownWrites = new OwnWrites();
   readonly #platform: Platform;
   readonly #settings: ClientSettings;
   readonly #nodes: NodePool;
@@ -183,8 +185,20 @@ export class Dispatcher {
       this.#pending.add(pending, timeoutMs + spec.waitMs);
       this.#updateCounts(pending, 1);
       if (signal) this.#abortOnSignal(signal, pending);
+      const isOrdered = origin === 'application' && !options.isPart;
+      if (isOrdered) pending.writes = this.ownWrites.begin(op, args);
       if (mustWait) this.#session.wait(pending);
+      else if (isOrdered && spec.isLinearizableRead) this.#addAfterWrites(pending, args);
       else this.queue.add(pending);
+    });
+  }
+
+  #addAfterWrites(pending: ClientRequest, { key }: Arguments): void {
+    if (this.ownWrites.isEmpty || typeof key !== 'string') return this.queue.add(pending);
+    pending.isBehindWrite = true;
+    this.ownWrites.after(key, () => {
+      pending.isBehindWrite = false;
+      if (!pending.isSettled) this.queue.add(pending);
     });
   }
 
@@ -428,12 +442,18 @@ export class Dispatcher {
   }
 
   /** Names what has kept a request from being sent, although no node has reported an error. */
-  #explainUnsent({ spec, sessionFields }: ClientRequest): ClientErrorReply {
+  #explainUnsent({ spec, sessionFields, isBehindWrite }: ClientRequest): ClientErrorReply {
     const { timeoutMs } = spec;
     const needsSession =
       sessionFields === null && !spec.isRepeatable && takesSessionSeq(spec.op, spec.isBuiltIn);
     if (!this.#nodes.hasReplied(timeoutMs))
       return clientErrorReply('UNREACHABLE', this.#nodes.describeUnreachable(timeoutMs));
+    if (isBehindWrite) {
+      const message =
+        `the read waited ${timeoutMs} ms for an earlier write of the same key by this client; ` +
+        "check the outcome of that write, or pass { read: 'stale' }";
+      return clientErrorReply('TIMEOUT', message);
+    }
     const message =
       needsSession && this.#session.isOpening
         ? `the write was not sent: the cluster answers, but has not committed this client's session ` +
@@ -468,6 +488,7 @@ export class Dispatcher {
     this.#session.remove(pending, succeeded);
     if (pending.lastError !== null) this.#waitingForLeader.delete(pending);
     pending.cleanup?.();
+    this.ownWrites.end(pending.writes);
     this.queue.scheduleFlush();
   }
 }

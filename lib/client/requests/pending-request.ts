@@ -4,6 +4,7 @@ import type { Connection } from '../cluster/connection.ts';
 import { type ClientErrorReply, clientErrorReply } from '../error.ts';
 import { policyOf } from '../error-policy.ts';
 import type { Result } from '../request.ts';
+import type { WriteGroup } from './own-writes.ts';
 import type { QuorumCheck } from './quorum-read.ts';
 
 export type RequestSpec = {
@@ -62,6 +63,9 @@ export class ClientRequest {
   lastError: ClientErrorReply | null = null;
   /** The quorum check that accompanied the first attempt of a quorum read. */
   quorum: QuorumCheck | null = null;
+  /** What this write has recorded in `OwnWrites`, and whether this read waits there. */
+  writes: readonly WriteGroup[] | null = null;
+  isBehindWrite = false;
   /** Removes the abort listener when the request settles. */
   cleanup: (() => void) | null = null;
 

@@ -70,10 +70,15 @@ export async function checkLeasedCounter({ process, client }: Caller, key: strin
   invariant(!(await client.get(key)).found, `${key} outlived lease ${lease}`);
 }
 
-/** Checks that exactly one of several clients replaces a record that all of them expect by value. */
+/**
+ * Checks that a client reads a record whose write it has not awaited, and that exactly one of several
+ * clients replaces that record when all of them expect it by value.
+ */
 export async function checkRecordSwap(callers: readonly Caller[], key: string): Promise<void> {
   const value = { owners: [] };
-  await (callers[0] as Caller).client.put(key, value);
+  const { client } = callers[0] as Caller;
+  const [, { found }] = await Promise.all([client.put(key, value), client.get(key)]);
+  invariant(found, `a get overtook the same client's put of ${key}`);
   const swaps = callers.map(({ client }, i) => client.cas(key, { value }, { owners: [i] }));
   const { length } = (await Promise.all(swaps)).filter(({ swapped }) => swapped);
   invariant(length === 1, `${length} clients replaced the same record in ${key}`);

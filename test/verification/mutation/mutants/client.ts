@@ -27,6 +27,17 @@ export const CLIENT_CALLS = {
         }),
     },
   ),
+  'get-overtakes-own-write': replace(
+    () => import('../../../../lib/client/requests/own-writes.ts'),
+    {
+      OwnWrites: (Real) =>
+        class extends Real {
+          override after(_key: string, read: () => void): void {
+            read();
+          }
+        },
+    },
+  ),
   'update-overwrites-a-concurrent-write': replace(
     () => import('../../../../lib/client/calls/update.ts'),
     {

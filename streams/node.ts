@@ -23,7 +23,7 @@ import { IdleDetector } from '../lib/server/idle-detector.ts';
 import { PauseDetector } from '../lib/server/observability/pause-detector.ts';
 import { createActivityFilter } from '../lib/server/output-summary.ts';
 import { AddressBook } from '../lib/server/peers/address-book.ts';
-import { EventPublisher } from '../lib/server/service/events/publisher.ts';
+import { EventPublisher, hasObservers } from '../lib/server/service/events/publisher.ts';
 import { CapacitySampler } from '../lib/server/service/space/capacity-sampler.ts';
 import { TurnFilter } from '../lib/server/turn-filter.ts';
 import { withRecorder } from '../lib/server/turn-recorder.ts';
@@ -177,5 +177,6 @@ export function raftNode(initialState: RaftState, context: NodeContext): Observa
   const quorumId = context.stateMachine.isKeyValueDatabase
     ? context.identity.incarnation
     : undefined;
-  return raftLoop(initialState, context, createLocalService({ ...context, quorumId }));
+  const isWatched = (): boolean => hasObservers(context.network);
+  return raftLoop(initialState, context, createLocalService({ ...context, quorumId, isWatched }));
 }

@@ -3,6 +3,7 @@ import type { PeerMessage } from '../lib/protocol/peer/envelope.ts';
 import type { Input } from '../lib/raft/input.ts';
 import type { ServiceContext } from '../lib/server/context.ts';
 import type { OutputSummary } from '../lib/server/output-summary.ts';
+import type { ApplyDemand } from '../lib/server/service/apply-demand.ts';
 import type { Intake } from '../lib/server/service/requests/intake-queue.ts';
 import { RequestHandler } from '../lib/server/service/requests/request-handler.ts';
 import { RequestService } from '../lib/server/service/requests/request-service.ts';
@@ -36,6 +37,7 @@ export function serveRequests(
   context: ServiceContext,
   { peerMessage$, link$, output$, applied$ }: ServiceSources,
   managers: Pick<RequestContext, 'snapshotter' | 'spaceManager' | 'publish' | 'connectedPeers'>,
+  demand: ApplyDemand,
 ): Observable<Input> {
   return stage((out) => {
     const handler = new RequestHandler(context, {
@@ -44,6 +46,7 @@ export function serveRequests(
       fail: (reason) => out.error(reason),
     });
     const service = new RequestService(handler, context.clock, () => out.complete());
+    demand.hasWaitingRequests = () => handler.hasWaitingRequests;
     const handle = <T>(source$: Observable<T>, action: (value: T) => void): Observable<never> =>
       source$.pipe(
         effect((value) => {
@@ -54,9 +57,11 @@ export function serveRequests(
     return merge(
       handle(output$, (output) => handler.onOutput(output)),
       handle(applied$, (batch) => handler.onApplied(batch)),
-      handle(readClients(context), (intake) => service.onIntake(intake)).pipe(
-        keepRunningIf(() => service.hasDrained),
-      ),
+      handle(readClients(context), (intake) => {
+        if (!out.closed) demand.onClientMessages();
+        // A failure to apply has stopped the node, whose database may be in any state.
+        if (!out.closed || service.hasDrained) service.onIntake(intake);
+      }).pipe(keepRunningIf(() => service.hasDrained)),
       handle(peerMessage$, (message) => handler.onPeerMessage(message)),
       handle(link$, (link) => handler.onLink(link)),
       handle(fromShutdown(context.shutdown), () => service.onShutdown()),

@@ -22,6 +22,7 @@ import {
   type ApplyContext,
   type SnapshotInstaller,
 } from '../lib/server/service/applier.ts';
+import { ApplyDemand } from '../lib/server/service/apply-demand.ts';
 import type { ChannelSend } from '../lib/server/service/channels/messages.ts';
 import { ExpiryScheduler } from '../lib/server/service/expiry-scheduler.ts';
 import { requestClockEntry } from '../lib/server/service/queues/wall-clock-reports.ts';
@@ -56,7 +57,10 @@ export type ServiceSnapshots = Omit<SnapshotStage, 'run'>;
 /** Creates a client service that runs in the calling thread. */
 export function createLocalService(context: ServiceContext): ClientService {
   return (peerMessage$, link$, output$, snapshotter) => {
-    const applied$ = applyCommitted(context, output$, snapshotter?.install).pipe(share());
+    const demand = new ApplyDemand(context);
+    const applied$ = applyCommitted({ ...context, demand }, output$, snapshotter?.install).pipe(
+      share(),
+    );
     const changes = deriveStatusChanges(output$);
     const { peers, tracking$, ...tracked } = trackPeers(context, {
       ...changes,
@@ -68,7 +72,7 @@ export function createLocalService(context: ServiceContext): ClientService {
     const channelSend$ = new Subject<ChannelSend>();
     const publish = (send: ChannelSend): void => channelSend$.next(send);
     const managers = { snapshotter, spaceManager, publish, connectedPeers: peers.connected };
-    const request$ = serveRequests(context, sources, managers).pipe(share());
+    const request$ = serveRequests(context, sources, managers, demand).pipe(share());
     const background$ = merge(tracking$, scheduleExpiry(context, sources), space$);
     const serviceInput$ = merge(request$, background$.pipe(untilComplete(request$)));
     return { applied$, serviceInput$: serviceInput$.pipe(share()), channelSend$ };
@@ -90,7 +94,10 @@ export function applyCommitted(
 ): Observable<readonly Applied[]> {
   return stage((out) => {
     const applier = new Applier(context, out, install);
-    return output$.pipe(effect((output) => applier.onOutput(output)));
+    return output$.pipe(
+      effect((output) => applier.onOutput(output)),
+      finalize(() => applier.stop()),
+    );
   });
 }
 

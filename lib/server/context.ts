@@ -94,6 +94,8 @@ export type ServiceContext = CommonContext & {
    * state machines.
    */
   readonly quorumId?: number | undefined;
+  /** Returns whether anyone subscribes to this node's changes. If omitted, that is assumed. */
+  readonly isWatched?: () => boolean;
   /**
    * The first internal ID. A node numbers its pending requests with internal IDs, because the IDs
    * that clients choose are not unique. It is random for each process, and below 2^47.

@@ -52,6 +52,7 @@ export class ServiceHost {
   /** Set by `attach`, before any other method is called. */
   #stateMachine!: ServiceContext['stateMachine'];
   #isWatched = false;
+  #isObserved = false;
   #hasEnded = false;
   #lastProgress: RpcMessage<RaftMethods> | null = null;
   #subscription: Subscription | null = null;
@@ -74,8 +75,9 @@ export class ServiceHost {
   }
 
   readonly #methods: Partial<ServiceMethods> = {
-    output: ({ isWatched, transfers, configurationsId, ...summary }) => {
+    output: ({ isWatched, isObserved, transfers, configurationsId, ...summary }) => {
       this.#isWatched = isWatched;
+      this.#isObserved = isObserved;
       Object.assign(this.#transfers, transfers ?? new SnapshotTransfers());
       const output = deserializeOutput(summary);
       this.#output$.next({
@@ -144,6 +146,7 @@ export class ServiceHost {
       stateMachine,
       snapshots: { transfers: this.#transfers },
       peerStatus: this.#peerStatus,
+      isWatched: () => this.#isObserved,
       startedAt,
       shutdown: this.#shutdown,
     };

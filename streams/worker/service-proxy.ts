@@ -10,7 +10,7 @@ import {
   withoutEntries,
 } from '../../lib/server/output-summary.ts';
 import type { ChannelSend } from '../../lib/server/service/channels/messages.ts';
-import { hasWatchers } from '../../lib/server/service/events/publisher.ts';
+import { hasObservers, hasWatchers } from '../../lib/server/service/events/publisher.ts';
 import type { ChannelClock, ChannelPort } from '../../lib/server/worker/channel.ts';
 import {
   type ApplyProgress,
@@ -189,6 +189,7 @@ export class ServiceProxy implements RecoverableStateMachine {
       ...serializeOutput(summary),
       configurationsId: this.#identifyConfigurations(summary.status),
       isWatched: hasWatchers(network),
+      isObserved: hasObservers(network),
       transfers: hasTransfers ? transfers : null,
     };
     return { name: 'output', payload };

@@ -1,5 +1,6 @@
 import { type Entry, recordBytes } from '../../raft/log/entry.ts';
 import type { Snapshot } from '../../raft/log/snapshot.ts';
+import type { ApplyBatch } from '../../raft/output.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Index } from '../../raft/types.ts';
 import type { Applied, ApplyBudget, StateMachine } from '../../storage/state-machine.ts';
@@ -8,6 +9,8 @@ import { countWithin } from '../../util/count-within.ts';
 import { describeException } from '../../util/describe-exception.ts';
 import type { ServiceContext } from '../context.ts';
 import type { OutputSummary } from '../output-summary.ts';
+import { Timer } from '../timer.ts';
+import type { ApplyDemand } from './apply-demand.ts';
 import { isBuiltIn } from './requests/built-in.ts';
 
 /**
@@ -37,12 +40,17 @@ const SLICE_GROWTH = 4;
 const READ_BYTES = 1 << 20;
 /** The memory limit for queued entries, since the state machine may lag the log indefinitely. */
 const QUEUE_BYTES_MAX = 16 << 20;
+/**
+ * The limits on what a follower collects while nothing observes it (apply-demand.ts). They keep the
+ * batch short, because the next acknowledgement or request may have to wait for it.
+ */
+const COLLECT_MAX = { ms: 25, entries: 64, bytes: 32 << 10 } as const;
 
 export type ApplyContext = Pick<
   ServiceContext,
   'stateMachine' | 'log' | 'clock' | 'logger' | 'serviceMetrics'
 > &
-  Partial<Pick<ServiceContext, 'limits'>>;
+  Partial<Pick<ServiceContext, 'limits'>> & { readonly demand?: ApplyDemand };
 export type SnapshotInstaller = (snapshot: Snapshot) => Promise<void>;
 
 /** Receives the applier's results. An RxJS subscriber has this shape. */
@@ -56,7 +64,9 @@ type ApplyListener = {
 /**
  * Applies committed entries to the state machine in bounded batches.
  *
- * The first batch is applied immediately, and each further batch in a later event loop iteration.
+ * The first batch is applied immediately, unless `demand` allows a delay, and each further batch in a
+ * later event loop iteration.
+ *
  * Entries that are no longer in memory (after a restart, or when the state machine is far behind)
  * are read from the log. Committed entries never change, so they can be read at any time.
  */
@@ -66,6 +76,8 @@ export class Applier {
   readonly #installer: SnapshotInstaller | undefined;
   readonly #queue: Entry[][] = [];
   readonly #batchMs: number;
+  /** Pending while entries are being collected. */
+  readonly #collectTimer: Timer;
   #queuedBytes = 0;
   /** The index up to which entries are committed and must be applied. */
   #targetIndex: Index;
@@ -79,23 +91,53 @@ export class Applier {
     this.#installer = install;
     this.#batchMs = Math.min(BATCH_MS_MAX, context.limits?.applyMs ?? BATCH_MS_MAX);
     this.#targetIndex = context.stateMachine.applied;
+    this.#collectTimer = new Timer(context.clock, this.#advance);
+    if (context.demand) context.demand.catchUp = this.#endCollecting;
+  }
+
+  /** Cancels the timer, once the node has stopped. */
+  stop(): void {
+    this.#collectTimer.stop();
   }
 
   onOutput({ applyBatch, status }: OutputSummary): void {
-    if (!applyBatch) return;
+    if (applyBatch) this.#enqueue(applyBatch);
+    if (this.#isBusy || !(applyBatch || this.#collectTimer.isPending)) return;
+    if (!this.#mayCollect(status)) this.#start(status);
+    else if (!this.#collectTimer.isPending) this.#collectTimer.start(COLLECT_MAX.ms);
+  }
+
+  #enqueue(applyBatch: ApplyBatch): void {
     if (applyBatch.install) {
       this.#pendingSnapshot = applyBatch.install;
       this.#queue.length = 0;
       this.#queuedBytes = 0;
     }
     this.#targetIndex = applyBatch.upTo;
-    const bytes = recordBytes(applyBatch.entries);
-    if (bytes > 0 && this.#queuedBytes + bytes <= QUEUE_BYTES_MAX) {
-      this.#queue.push([...applyBatch.entries]);
-      this.#queuedBytes += bytes;
-    }
-    if (!this.#isBusy) this.#start(status);
+    const { entries } = applyBatch;
+    const bytes = recordBytes(entries);
+    if (bytes === 0 || this.#queuedBytes + bytes > QUEUE_BYTES_MAX) return;
+    this.#queuedBytes += bytes;
+    const collected = this.#collectTimer.isPending ? this.#queue.at(-1) : undefined;
+    if (collected?.at(-1)?.index === (entries[0] as Entry).index - 1) {
+      for (const entry of entries) collected.push(entry);
+    } else this.#queue.push([...entries]);
   }
+
+  #mayCollect(status: RaftStatus): boolean {
+    const { demand, stateMachine } = this.#context;
+    if (!demand?.allowsDelay(status) || this.#pendingSnapshot !== null) return false;
+    const count = this.#targetIndex - stateMachine.applied;
+    // Entries that have to be read from the log could not be applied at once for a client.
+    const areInMemory = this.#queue[0]?.length === count;
+    return areInMemory && count < COLLECT_MAX.entries && this.#queuedBytes < COLLECT_MAX.bytes;
+  }
+
+  readonly #endCollecting = (): void => {
+    if (!this.#collectTimer.isPending) return;
+    this.#collectTimer.stop();
+    this.#advance();
+  };
 
   /** Passes an error downstream, where it stops the node. */
   readonly fail = (reason: unknown): void => this.#listener.error(reason);
@@ -106,11 +148,14 @@ export class Applier {
    */
   #start({ role }: RaftStatus): void {
     const { log, clock } = this.#context;
+    // Collecting continues during the write, so that a client can still end it at once.
+    const isCollecting = this.#collectTimer.isPending;
+    const advance = isCollecting ? this.#endCollecting : this.#advance;
     const pendingWrite = role === 'leader' ? null : log.pendingCommit;
-    if (!pendingWrite) return this.#advance();
-    this.#isBusy = true;
+    if (!pendingWrite) return advance();
+    this.#isBusy = !isCollecting;
     // If the write fails, the persist stage reports the error.
-    const resume = (): void => clock.defer(this.#advance);
+    const resume = (): void => clock.defer(advance);
     pendingWrite.then(resume, resume);
   }
 

@@ -40,6 +40,8 @@ export type ServiceMethods = {
       readonly configurationsId: number;
       /** True if a client is watching keys, so the service must report key changes. */
       readonly isWatched: boolean;
+      /** True if a subscriber would notice it if the service delayed applying. */
+      readonly isObserved: boolean;
       /** The snapshot transfers in progress, for `status`, or null if there are none. */
       readonly transfers: SnapshotTransfers | null;
     },

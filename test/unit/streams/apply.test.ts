@@ -3,6 +3,7 @@ import { Subject } from 'rxjs';
 import type { Input } from '../../../lib/raft/input.ts';
 import { type Entry, makeEntry } from '../../../lib/raft/log/entry.ts';
 import type { Output } from '../../../lib/raft/output.ts';
+import { ApplyDemand } from '../../../lib/server/service/apply-demand.ts';
 import { MemoryDisk } from '../../../lib/sim/env/disk-memory.ts';
 import type { LogStore } from '../../../lib/storage/log-store.ts';
 import type { Applied, LogTime, StateMachine } from '../../../lib/storage/state-machine.ts';
@@ -60,6 +61,26 @@ function setUp(applied: number, onDisk: readonly Entry[] = []) {
       status: { role },
     } as unknown as Output);
   return { stateMachine, clock, logReads, log, output$, applied$, commit };
+}
+
+/** Runs the applier of voter 2, which has a key-value database and no clients. */
+function setUpQuietFollower() {
+  const clock = manualClock();
+  const stateMachine = Object.assign(new RecordingStateMachine(0), { isKeyValueDatabase: true });
+  const context = { stateMachine, clock, log: {}, identity: { node: 2 }, isWatched: () => false };
+  const demand = new ApplyDemand(context as never);
+  const status = {
+    role: 'follower',
+    leader: 1 as number | null,
+    configuration: { voters: [1, 2, 3] },
+  };
+  const output$ = new Subject<never>();
+  const subscription = applyCommitted({ ...context, demand } as never, output$).subscribe();
+  const turn = (...committed: readonly Entry[]): void => {
+    const upTo = committed.at(-1)?.index;
+    output$.next({ applyBatch: upTo ? { upTo, entries: committed } : null, status } as never);
+  };
+  return { stateMachine, clock, context, demand, status, subscription, turn };
 }
 
 const nextTick = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
@@ -366,5 +387,66 @@ for (const [commitMs, expected] of [
     if (expected > 0) applyClockEntry(commitMs, DAY_MS);
     clock.advance(59_999);
     t.is(requestCount(), expected, 'the usual interval applies afterwards');
+  });
+}
+
+test('a quiet follower collects entries for at most 25 ms, 64 entries or 32 KiB', (t) => {
+  const { stateMachine, clock, subscription, turn } = setUpQuietFollower();
+  turn(entry(1));
+  clock.advance(24);
+  turn(entry(2));
+  t.is(stateMachine.applied, 0);
+  clock.advance(1);
+  for (const next of noops(3, 67)) turn(next);
+  turn(makeEntry(68, 1, 'command', Buffer.alloc(32 << 10)));
+  turn(entry(69));
+  subscription.unsubscribe();
+  clock.advance(25);
+  t.deepEqual(
+    stateMachine.batches.map(({ length }) => length),
+    [2, 64, 2],
+  );
+  t.is(clock.firedCount(), 1);
+});
+
+for (const hasClient of [false, true]) {
+  const ending = hasClient ? 'unless a client arrives' : 'and is then applied';
+  test(`a full batch of collected entries waits for the log write, ${ending}`, async (t) => {
+    const { stateMachine, clock, context, demand, turn } = setUpQuietFollower();
+    turn(entry(1));
+    Object.assign(context.log, { pendingCommit: Promise.resolve() });
+    turn(...noops(2, 64));
+    if (hasClient) demand.onClientMessages();
+    t.is(stateMachine.applied, hasClient ? 64 : 0);
+    await nextTick();
+    clock.runDeferred();
+    t.deepEqual(
+      stateMachine.batches.map(({ length }) => length),
+      [64],
+    );
+  });
+}
+
+const DEMANDS: Record<string, (follower: ReturnType<typeof setUpQuietFollower>) => unknown> = {
+  'has a client': ({ demand }) => demand.onClientMessages(),
+  'has a waiting request': ({ demand }) =>
+    Object.assign(demand, { hasWaitingRequests: () => true }),
+  'is watched': ({ context }) => Object.assign(context, { isWatched: () => true }),
+  'is elected': ({ status }) => Object.assign(status, { role: 'leader' }),
+  'has lost its leader': ({ status }) => Object.assign(status, { leader: null }),
+  'is a learner': ({ status }) => Object.assign(status.configuration, { voters: [1, 3] }),
+  'runs a custom machine': ({ stateMachine }) =>
+    Object.assign(stateMachine, { isKeyValueDatabase: false }),
+};
+
+for (const [condition, cause] of Object.entries(DEMANDS)) {
+  test(`a follower that ${condition} does not collect entries`, (t) => {
+    const follower = setUpQuietFollower();
+    follower.turn(entry(1));
+    t.is(follower.stateMachine.applied, 0);
+    cause(follower);
+    follower.turn();
+    follower.turn(entry(2));
+    t.deepEqual(follower.stateMachine.batches, [[1], [2]]);
   });
 }

@@ -219,6 +219,11 @@ export function hasWatchers(network: RaftContext['network']): boolean {
   );
 }
 
+/** Returns whether a subscriber would notice late applying. `raft.commit` has the applied index. */
+export function hasObservers(network: RaftContext['network']): boolean {
+  return hasWatchers(network) || network.hasSubscriber('raft.commit');
+}
+
 function toKeyChange({ rev, key, value }: Change, continues: boolean): KeyChange {
   // Object literals are much faster than spreading, and one write can have thousands of changes.
   if (value === null)

@@ -70,6 +70,10 @@ export class ParkedTakes {
     this.#replies = new TakeReplies(context);
   }
 
+  get hasParked(): boolean {
+    return this.#parkedCount > 0;
+  }
+
   /**
    * Parks the waiting takes among admitted requests. Returns the other requests, followed by the
    * takes to wake. The leader wakes takes for a publish at once, so both share one commit.

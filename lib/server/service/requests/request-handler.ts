@@ -115,6 +115,10 @@ export class RequestHandler {
     return this.#context.pending.size === 0 && !this.#admin.isTransferring;
   }
 
+  get hasWaitingRequests(): boolean {
+    return this.#context.pending.size > 0 || this.#takes.hasParked;
+  }
+
   /** Sends the buffered replies. The caller must call it after any other method. */
   flush(): void {
     this.#context.replies.flush();

@@ -20,7 +20,7 @@ const LONG_TIMEOUT_MS = 10 * ELECTION_MS_MAX;
 /** Enough random messages to include every kind of invalid one. */
 const INVALID_MESSAGES = 60;
 const ATTEMPTS = 10;
-/** After this long without a request, every node counts as idle. */
+/** After this long without a client, a follower applies entries in batches. */
 const QUIET_MS = 2100;
 
 function stallDisks(cluster: ScriptedCluster, ids: readonly NodeId[], ms: number): void {
@@ -74,8 +74,26 @@ export const REQUEST_SCENARIOS: Readonly<Record<string, Scenario>> = {
     checkHistory(cluster);
   },
 
-  async 'a follower applies each entry at once, even without clients'(seed) {
+  async 'a follower delays applying only while no client could notice'(seed) {
     const { cluster, leader, followers } = await startCluster(3, seed);
+    const [follower] = followers as [NodeId];
+    await cluster.run(QUIET_MS);
+    expect(!(await appliesAtOnce(cluster, leader, follower)), 'a quiet follower collects entries');
+    const read = await cluster.request(follower, { op: 'get', key: 'k1', read: 'stale' });
+    const rev = cluster.node(leader).stateMachine?.rev;
+    expect(read.kind === 'ok' && read.reply['rev'] === rev, 'a stale read sees those entries');
+    expect(
+      await appliesAtOnce(cluster, leader, follower),
+      'a follower with a client does not wait',
+    );
+    await cluster.checkConverged(...cluster.ids);
+    checkHistory(cluster);
+  },
+
+  async 'a watched follower applies each entry at once'(seed) {
+    const { cluster, leader, followers } = await startCluster(3, seed, {
+      clients: { isWatched: true },
+    });
     await cluster.run(QUIET_MS);
     for (const id of followers)
       expect(await appliesAtOnce(cluster, leader, id), `n${id} does not wait`);

@@ -424,6 +424,26 @@ export const WATCH_PROGRESS = {
 
 /** Bugs in how long proposals wait for the batch in flight. */
 export const BATCHING = {
+  'client-does-not-end-delayed-applying': replace(
+    () => import('../../../../lib/server/service/apply-demand.ts'),
+    {
+      ApplyDemand: (ApplyDemand) =>
+        class extends ApplyDemand {
+          override onClientMessages(): void {}
+        },
+    },
+  ),
+  'watched-follower-delays-applying': replace(
+    () => import('../../../../lib/server/service/apply-demand.ts'),
+    {
+      ApplyDemand: (ApplyDemand) =>
+        class extends ApplyDemand {
+          constructor(...[context]: ConstructorParameters<typeof ApplyDemand>) {
+            super({ ...context, isWatched: () => false });
+          }
+        },
+    },
+  ),
   'proposals-never-wait': replace(() => import('../../../../lib/raft/input-priority.ts'), {
     maxDelayMs: (real, state, input) => (input.kind === 'Proposed' ? 0 : real(state, input)),
   }),

@@ -1,12 +1,11 @@
 import { html, nothing, type TemplateResult } from 'lit-html';
 import { repeat } from 'lit-html/directives/repeat.js';
 import type { JobRow } from '../protocol/dashboard-events.ts';
+import { SUSPECT_CRASHES } from '../protocol/suspects.ts';
 import { printable, unambiguous } from '../util/characters.ts';
 import { formatCount, formatDuration, formatInteger, formatTime } from './format.ts';
 
 const COLUMNS = ['ID', 'Priority', 'Attempts', 'Times', 'Value and last failure'];
-/** A job is a suspect from this crash on (docs/queues.md). */
-const SUSPECT_CRASHES = 2;
 const INTERVAL_UNITS = [
   [3_600_000, 'h'],
   [60_000, 'min'],

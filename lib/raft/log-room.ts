@@ -2,7 +2,12 @@ import { acceptLeader, appendEntries } from './follower.ts';
 import type { Input } from './input.ts';
 import { type Entry, recordBytes } from './log/entry.ts';
 import type { InputHandler, OutputBuilder } from './output.ts';
-import type { EntryCost, HeldAppend, LogRoom } from './state/capacity.ts';
+import {
+  type EntryCost,
+  type HeldAppend,
+  LARGE_WRITE_FACTOR,
+  type LogRoom,
+} from './state/capacity.ts';
 import { leaderOf, type RaftState } from './state/state.ts';
 import type { Index } from './types.ts';
 
@@ -92,9 +97,10 @@ function reserveRoom({ capacity }: RaftState, room: LogRoom, append: HeldAppend)
   for (const entry of entries) {
     const { bytes, addsData } = costOf(append, count);
     // Entries of an earlier term commit only together with a later one, so they cannot wait until
-    // their predecessors are applied. Their leader has checked that they fit on a quorum.
+    // their predecessors are applied. They count as one large write, and their leader has checked
+    // that they fit on a quorum.
     const isInherited = entry.term < term && entry.index > commit;
-    const needed = (isInherited ? used / 2 : used) + bytes / 2;
+    const needed = (isInherited ? used / LARGE_WRITE_FACTOR : used) + bytes / LARGE_WRITE_FACTOR;
     const fits = needed <= room.writable || (isNeeded && bytes > room.largestWrite);
     if (!fits && (room.isExhausted || addsData)) break;
     count += 1;

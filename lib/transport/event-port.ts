@@ -2,6 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type Context, XPublisher } from 'zeromq';
 import { SYNC_TOPIC_PREFIX } from '../protocol/channels.ts';
 import { HEARTBEAT_TOPIC } from '../protocol/events.ts';
+import { RESET_HOLD_MS } from '../protocol/reconnect.ts';
 import { type Logger, rateLimited } from '../util/logger.ts';
 import type { Authenticator } from './authenticator.ts';
 import { ListenError, listenAt } from './listen.ts';
@@ -16,8 +17,6 @@ import { PREFIXES_MAX, Subscriptions } from './subscriptions.ts';
 const UNREAD_BYTES_MAX = 64 << 20;
 /** When the port is reset, subscribers have this long to read the events that are queued. */
 const RESET_LINGER_MS = 250;
-/** New events then wait this long. By default, a SUB socket reconnects within 200 ms. */
-const RESUBSCRIBE_MS = 400;
 /** A small event may retain a shared buffer of up to this size. */
 const SHARED_BYTES_MAX = 16 << 10;
 /** The longest delay between attempts to bind the port again. */
@@ -119,7 +118,7 @@ export class EventPort {
     this.#report('reset-subscribers', { bytes });
     this.#isHolding = true;
     this.#reopening = this.#reopening
-      .then(() => this.#reopen(RESET_LINGER_MS, RESUBSCRIBE_MS))
+      .then(() => this.#reopen(RESET_LINGER_MS, RESET_HOLD_MS))
       .then(() => this.#stopHolding())
       .catch(this.#onError);
   }

@@ -1,11 +1,10 @@
 import { PULSE_INTERVAL_MS, PULSE_TOPIC } from '../../protocol/channels.ts';
 import { type DecodedEvent, decodeEvent } from '../../protocol/events.ts';
+import { RECONNECT_MS_MAX } from '../../protocol/reconnect.ts';
 import type { Subscription } from '../platform.ts';
 import type { FeedContext } from './context.ts';
 
 const MEMBERS_TOPIC = 'raft.members';
-/** A restarted node holds its messages back for longer than this. */
-const RECONNECT_MS_MAX = 200;
 
 /** The interval of `check`. Counting checks instead of time keeps a blocked event loop from using up a wait. */
 export const CHECK_MS = 1000;

@@ -37,7 +37,7 @@ export type ConsumerListener = DeliveryListener & {
 const WAIT_MS = { min: 1000, max: 10_000 };
 const WAITS_PER_TTL = 3;
 /** The time for aborted handlers to clean up and settle their jobs, before the lease is revoked. */
-const CLEANUP_MS = 600;
+export const CLEANUP_MS = 600;
 
 type TakeResult = {
   readonly claim: number | null;

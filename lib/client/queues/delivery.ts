@@ -1,4 +1,4 @@
-import { SUSPECT_CRASHES } from '../../protocol/client/queue-operations.ts';
+import { SUSPECT_CRASHES } from '../../protocol/suspects.ts';
 import { clientErrorReply, RaftmqError } from '../error.ts';
 import { clientError } from '../request.ts';
 import { DeliveredJob, type TakenJob } from './delivered-job.ts';

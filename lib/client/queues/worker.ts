@@ -4,7 +4,7 @@ import { waitAtMost } from '../clock.ts';
 import { hasCode } from '../error-policy.ts';
 import type { RecipeEnvironment } from '../recipes/environment.ts';
 import { clientError } from '../request.ts';
-import { Consumer, type ConsumerSpec } from './consumer.ts';
+import { CLEANUP_MS, Consumer, type ConsumerSpec } from './consumer.ts';
 import { resolveCloseWait } from './consumer-options.ts';
 import type { Delivery } from './delivery.ts';
 import type { Outcome } from './outcome.ts';
@@ -18,8 +18,10 @@ export type WorkerSpec = ConsumerSpec & {
 
 /** A `close` without a deadline says what it is waiting for after this time. */
 const SLOW_CLOSE_MS = 10_000;
+/** The time for the revocation of the lease, which follows the cleanup of aborted handlers. */
+const REVOKE_MS = 300;
 /** `close` resolves within a second after its deadline, even if the cluster does not reply. */
-const ABORT_WAIT_MS = 900;
+const ABORT_WAIT_MS = CLEANUP_MS + REVOKE_MS;
 const RETURNED: Outcome = { kind: 'returned' };
 
 /**

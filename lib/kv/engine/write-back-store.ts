@@ -5,6 +5,7 @@ import {
   HEADROOM_BYTES,
   isNoSpaceError,
   noSpaceError,
+  PAGE_OVERHEAD,
 } from '../../storage/space/volume.ts';
 import { assert } from '../../util/assert.ts';
 import { InvariantViolation, StorageError } from '../../util/errors.ts';
@@ -45,8 +46,6 @@ const FLUSH_RATIO = 8;
 /** A transaction is large if it writes this many times `WriteBackLimits.rows`. */
 const LARGE_TRANSACTION_FACTOR = 2;
 
-/** The ratio of the pages that rows occupy to the size of the rows, in the worst case. */
-export const PAGE_OVERHEAD = 2;
 /** The most that flushing one row adds to the file: its value, its leaf page and a page split. */
 const FLUSHED_ROW_BYTES = 20 << 10;
 

@@ -6,7 +6,7 @@
  * suspect, it is isolated: a process runs one such job at a time (take.ts). It can still be killed by a
  * job beside it, so each crash of a suspect that is not isolated yet clears the strikes of the others.
  */
-import { SUSPECT_CRASHES } from '../../protocol/client/queue-operations.ts';
+import { SUSPECT_CRASHES } from '../../protocol/suspects.ts';
 import type { Counters } from './catalog.ts';
 import { type Job, setExtras } from './job.ts';
 

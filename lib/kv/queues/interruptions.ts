@@ -1,5 +1,7 @@
 /** Decides what becomes of a running job whose lease ends (docs/queues.md#interruptions). */
-import { mayRunAgain, SUSPECT_CRASHES } from '../../protocol/client/queue-operations.ts';
+
+import { mayRunAgain } from '../../protocol/client/queue-operations.ts';
+import { SUSPECT_CRASHES } from '../../protocol/suspects.ts';
 import type { LeaseEnd } from './cleanup-tasks.ts';
 import { countCrash, ISOLATION_CRASHES, isSuspect } from './crashes.ts';
 import { refundAttempts } from './current-run.ts';

@@ -19,8 +19,6 @@ export type ReleaseKind = (typeof RELEASE_KINDS)[number];
 export const JOB_STATES = ['ready', 'delayed', 'running', 'dead'] as const;
 export type JobState = (typeof JOB_STATES)[number];
 export const PRIORITY_MAX = 9;
-/** The crash that makes a job a suspect. */
-export const SUSPECT_CRASHES = 2;
 /** Removing a job can split a row, which costs several times as much as any other change to a job. */
 export const REMOVE_IDS_MAX = 100;
 

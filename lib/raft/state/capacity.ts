@@ -18,6 +18,12 @@ export type Capacity = {
   delayedAcks: readonly DelayedAck[];
 };
 
+/**
+ * `writable` assumes small values. A large value needs no journal and fills its pages, so one write may
+ * be this many times as large.
+ */
+export const LARGE_WRITE_FACTOR = 2;
+
 /** The room that a disk has for the log. All sizes are in bytes. */
 export type LogRoom = {
   /** The size of the entries after `measuredIndex` that a follower may store. */

@@ -14,6 +14,9 @@ export const RESERVE_BYTES = 2 << 20;
  */
 export const HEADROOM_BYTES = 256 << 10;
 
+/** The ratio of the pages that rows occupy to the size of the rows, in the worst case. */
+export const PAGE_OVERHEAD = 2;
+
 /** The most of the space that each of these takes: the history, a log segment, and room for deletes. */
 export const MINOR_SHARE = 1 / 32;
 

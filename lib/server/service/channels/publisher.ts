@@ -2,6 +2,7 @@ import { parseBundleRequest } from '../../../protocol/bundles.ts';
 import { channelTopic, PULSE_TOPIC, parseSyncTopic } from '../../../protocol/channels.ts';
 import { pack } from '../../../protocol/msgpack/encode.ts';
 import { listHeader, type MapWriter } from '../../../protocol/msgpack/map-writer.ts';
+import { RESTART_HOLD_MS } from '../../../protocol/reconnect.ts';
 import type { LinkEvent } from '../../../transport/network.ts';
 import { Bundles } from './bundles.ts';
 import type { ChannelMessages, ChannelSend } from './messages.ts';
@@ -9,8 +10,6 @@ import { EVENT_BYTES, PacedPort, startEvent } from './paced-port.ts';
 import { ChannelPositions } from './positions.ts';
 import { Pulse, type PulseContext } from './pulse.ts';
 
-/** After a restart, messages wait this long, so that the subscribers can connect again. */
-const RESUBSCRIBE_MS = 500;
 const DONE = Promise.resolve();
 const NO_VALUES = listHeader(0);
 
@@ -50,7 +49,7 @@ export class ChannelPublisher {
     this.#bundles = new Bundles(context, this.#port);
     this.#pulse = new Pulse(context);
     this.#boot = Math.round(clock.wall());
-    this.#holdUntil = isRestart ? clock.now() + RESUBSCRIBE_MS : Number.NEGATIVE_INFINITY;
+    this.#holdUntil = isRestart ? clock.now() + RESTART_HOLD_MS : Number.NEGATIVE_INFINITY;
   }
 
   send(send: ChannelSend): void {

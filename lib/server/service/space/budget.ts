@@ -1,6 +1,12 @@
 /** The division of a node's disk space. docs/disk-space.md states the rule for each share. */
+import { LARGE_WRITE_FACTOR } from '../../../raft/state/capacity.ts';
 import type { StorageUsage } from '../../../storage/space/managed-storage.ts';
-import { HEADROOM_BYTES, MINOR_SHARE, RESERVE_BYTES } from '../../../storage/space/volume.ts';
+import {
+  HEADROOM_BYTES,
+  MINOR_SHARE,
+  PAGE_OVERHEAD,
+  RESERVE_BYTES,
+} from '../../../storage/space/volume.ts';
 import type { DiskUsage } from './node-space.ts';
 
 /**
@@ -12,10 +18,18 @@ const DATA_SHARE = 1 / 5;
 const LOG_SHARE = 1 / 8;
 /** Publishes end at this part of a limit, so that workers can still finish the jobs. */
 const PRODUCER_SHARE = 0.9;
+/** Less garbage than this part of the margin is not worth a copy of the database. */
+const GAIN_SHARE_MIN = 1 / 4;
+/** The reserve of the log, and as much free space, belong to no share. */
+const UNDIVIDED_BYTES = 2 * RESERVE_BYTES;
+/** A copy leaves room for both a new log segment and a transaction of the database. */
+const COPY_HEADROOM_BYTES = 2 * HEADROOM_BYTES;
+/** An installed snapshot is stored as a file and as the database. */
+const INSTALL_COPIES = 2;
 
 /**
  * The most space that a written byte takes in the log, the history, the journal, partly filled pages
- * and the next snapshot. A large value needs no journal and fills its pages, so it takes half of this.
+ * and the next snapshot. A large value takes less (`LARGE_WRITE_FACTOR`).
  */
 export const COPIES = 8;
 /** A node that can take this much more cannot run out of space between two ordinary checks. */
@@ -84,8 +98,7 @@ export function measureData({ usedBytes, historyBytes, journalBytes }: StorageUs
 }
 
 function computeShares(space: number) {
-  // The reserve of the log, and as much free space, are not divided.
-  const share = (part: number): number => Math.floor(Math.max(0, space - 2 * RESERVE_BYTES) * part);
+  const share = (part: number): number => Math.floor(Math.max(0, space - UNDIVIDED_BYTES) * part);
   return {
     dataLimit: share(DATA_SHARE),
     historyLimit: share(MINOR_SHARE),
@@ -113,8 +126,11 @@ export function computeBudget(
   const data = usage ? measureData(usage) : newestSnapshot;
   const unflushed = usage?.unflushedBytes ?? 0;
   // A trimmed history may keep one more value, and its pages may be half empty.
-  const history = Math.min(usage?.historyBytes ?? 0, 2 * limits.historyLimit + valueBytes);
-  const snapshot = data + history + unflushed / 2;
+  const history = Math.min(
+    usage?.historyBytes ?? 0,
+    PAGE_OVERHEAD * limits.historyLimit + valueBytes,
+  );
+  const snapshot = data + history + unflushed / PAGE_OVERHEAD;
   // An older snapshot can be removed first, and a copy in progress already holds its space.
   const reusable = disk.snapshots - newestSnapshot + (usage?.copyBytes ?? 0);
   const copy = Math.max(0, snapshot - reusable);
@@ -124,9 +140,10 @@ export function computeBudget(
   const writable = Math.max(0, Math.floor(headroom / COPIES));
 
   const steadyFree = space - totalFileBytes(disk);
-  const fitsCopy = (free: number): boolean => free >= copy + 2 * HEADROOM_BYTES;
+  const fitsCopy = (free: number): boolean => free >= copy + COPY_HEADROOM_BYTES;
   const canReclaim = fitsCopy(Math.max(disk.free, steadyFree));
-  const gain = (bytes: number): number => (canReclaim && bytes >= margin / 4 ? bytes : 0);
+  const gain = (bytes: number): number =>
+    canReclaim && bytes >= margin * GAIN_SHARE_MIN ? bytes : 0;
   const gains = {
     defragment: gain(usage ? usage.fileBytes - data - history : 0),
     snapshot: gain(disk.oldLog + Math.max(0, newestSnapshot - snapshot)),
@@ -134,7 +151,7 @@ export function computeBudget(
   const garbage = gain(unflushed) + gains.defragment + (canCompact ? gains.snapshot : 0);
   const isLow = garbage > headroom || writable <= valueBytes;
   const room = steadyFree - required + (isLow ? garbage : 0);
-  const largestWrite = Math.max(0, 2 * Math.floor(room / COPIES));
+  const largestWrite = Math.max(0, LARGE_WRITE_FACTOR * Math.floor(room / COPIES));
   const isFull = data >= limits.dataLimit || largestWrite === 0;
   return {
     ...limits,
@@ -152,11 +169,11 @@ export function computeBudget(
 export function computeInstallable(disk: DiskUsage, hasDatabase: boolean): number {
   const space = measureSpace(disk);
   const { dataLimit, historyLimit, margin } = computeShares(space);
-  const copies = hasDatabase ? 2 : 1;
+  const copies = hasDatabase ? INSTALL_COPIES : 1;
   // An older snapshot is removed first, and a partial download is either resumed or removed.
   const free = disk.free + disk.snapshots - disk.newestSnapshot;
   // The download may use the margin, because the node stores no entries meanwhile.
-  const download = free - 2 * HEADROOM_BYTES;
+  const download = free - COPY_HEADROOM_BYTES;
   const building = free + disk.database - margin;
   const afterwards = space - RESERVE_BYTES - dataLimit - historyLimit - margin;
   return Math.max(0, Math.floor(Math.min(download, building / copies, afterwards / copies)));

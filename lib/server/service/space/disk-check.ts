@@ -1,9 +1,11 @@
-import { DEFAULT_LIMITS, PAGE_OVERHEAD } from '../../../kv/engine/write-back-store.ts';
+import { DEFAULT_LIMITS } from '../../../kv/engine/write-back-store.ts';
 import type { ErrorReply } from '../../../protocol/client/request.ts';
 import type { SpaceReport } from '../../../protocol/peer/node-report.ts';
 import { isQuorum, quorumValue, votersOf } from '../../../raft/membership/quorum.ts';
+import { LARGE_WRITE_FACTOR } from '../../../raft/state/capacity.ts';
 import type { Millis, NodeId } from '../../../raft/types.ts';
 import { CHECK_MS } from '../../../storage/space/intervals.ts';
+import { PAGE_OVERHEAD } from '../../../storage/space/volume.ts';
 import type { ServiceContext } from '../../context.ts';
 import { LIMIT_REACHED_MS } from '../quota/quota.ts';
 import { measureData, publishLimit } from './budget.ts';
@@ -118,7 +120,7 @@ export class DiskCheck {
 
   #fitsNow(limits: SpaceLimits, report: SpaceReport, demand: Demand): boolean {
     if (usesReserve(report, demand)) return true;
-    const used = this.#ledger.bytesAfter(report.applied) + demand.bytes / 2;
+    const used = this.#ledger.bytesAfter(report.applied) + demand.bytes / LARGE_WRITE_FACTOR;
     if (used > report.writable || !fits(report, demand)) return false;
     if (demand.data === null) return true;
     // The writes that are not measured yet may exceed a limit by half of the workers' tenth. Without

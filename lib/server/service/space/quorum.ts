@@ -1,7 +1,7 @@
-import { PAGE_OVERHEAD } from '../../../kv/engine/write-back-store.ts';
 import type { SpaceReport } from '../../../protocol/peer/node-report.ts';
 import { isQuorum, isVoter } from '../../../raft/membership/quorum.ts';
 import type { Configuration, NodeId } from '../../../raft/types.ts';
+import { PAGE_OVERHEAD } from '../../../storage/space/volume.ts';
 import { publishLimit } from './budget.ts';
 
 /** What a node knows about the disks of its cluster. */

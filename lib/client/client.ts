@@ -138,7 +138,7 @@ export class Client {
     this.#coordinator = new Coordinator(platform, settings, closure);
     this.#calls = new Calls(this.#coordinator, platform);
     const { clock, stalls } = this.#coordinator;
-    const client = new UpkeepClient(this.#coordinator, this.#calls.queueTxns);
+    const client = new UpkeepClient(this.#coordinator, this.#calls.queueTxns, settings.session);
     const context = { client, clock, stalls, closure, processName: platform.processName };
     this.#contenders = new Contenders(context, settings.awaitStart);
     this.#leases = new HeldLeases(context);

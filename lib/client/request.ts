@@ -42,6 +42,8 @@ export type SubmitOptions = RawRequestOptions & {
    * request would get a new sequence number, which would leave the outcome of the first unknown.
    */
   readonly resendUntil?: AbortSignal | undefined;
+  /** If set, such a write is resent until its outcome is known, and this gets each of its timeouts. */
+  readonly onOverdue?: ((error: RaftmqError) => void) | undefined;
 };
 
 /** The default options. Requests that use this exact object skip option validation. */

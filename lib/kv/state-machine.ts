@@ -346,7 +346,7 @@ export class KvStateMachine implements NodeStateMachine {
           'raise client.sessions',
       );
     }
-    if (op === 'lease.grant' && this.#state.leases.count >= leases) {
+    if ((op === 'lease.grant' || op === 'lock.join') && this.#state.leases.count >= leases) {
       const message =
         `cannot grant a lease: the limit of ${leases} is reached; revoke unused leases or ` +
         'raise client.leases';

@@ -6,6 +6,7 @@ import { storedConditionHolds } from './conditions.ts';
 import { expiryTime, type KvDatabase, renewSession } from './expiry.ts';
 import { isInBounds } from './key-range.ts';
 import { findKeyStep, findStepError, KEY_STEPS, type KeyStepName } from './key-steps.ts';
+import { joinLock } from './lock-join.ts';
 import { onLeaseEnded } from './queues/cleanup.ts';
 import { findQueueStepError } from './queues/dry-run.ts';
 import { QUEUE_WRITE_HANDLERS } from './queues/writes.ts';
@@ -55,6 +56,7 @@ const WRITE_HANDLERS: WriteHandlers = {
     database.state.revokeLease(lease);
     onLeaseEnded(database, lease.id, unused ? 'unused' : 'revoked');
   }),
+  'lock.join': joinLock,
   ...QUEUE_WRITE_HANDLERS,
 };
 

@@ -1,11 +1,14 @@
-import { findOperation } from '../../protocol/client/operations.ts';
+import { findOperation, OPERATIONS } from '../../protocol/client/operations.ts';
 import type { Coordinator } from '../cluster/coordinator.ts';
+import { supportsLockJoin } from '../compat/versions.ts';
 import type { Change, LeaseResult, RevokeResult } from '../operations.ts';
 import type { WatchOptions } from '../options.ts';
 import type { RecipeRequests, UpkeepOptions } from '../recipes/environment.ts';
 import type { Arguments, RequestOptions, Result } from '../request.ts';
 import type { Watch } from '../watch/watch.ts';
 import type { QueueTxns } from './queue-txns.ts';
+
+const SESSION_TTL_MS = OPERATIONS['session.open'].args.ttl.defaultValue;
 
 /**
  * The client that locks, elections, leases, registrations and workers use. Its requests are exempt from the
@@ -14,8 +17,11 @@ import type { QueueTxns } from './queue-txns.ts';
 export class UpkeepClient implements RecipeRequests {
   readonly #coordinator: Coordinator;
   readonly #queueTxns: QueueTxns;
+  readonly #hasSession: boolean;
+  #firstStatus: Promise<unknown> | null = null;
 
-  constructor(coordinator: Coordinator, queueTxns: QueueTxns) {
+  constructor(coordinator: Coordinator, queueTxns: QueueTxns, hasSession: boolean) {
+    this.#hasSession = hasSession;
     this.#queueTxns = queueTxns;
     this.#coordinator = coordinator;
   }
@@ -25,7 +31,8 @@ export class UpkeepClient implements RecipeRequests {
   }
 
   request(op: string, args: Arguments, options: UpkeepOptions = {}): Promise<Result> {
-    const { timeoutMs, signal, resendUntil } = options;
+    const { timeoutMs, signal, resendUntil, onOverdue } = options;
+    if (op === 'lock.join') this.#coordinator.onLeaseRenewed(Number(args['ttl']));
     // Such a write needs no session, so a full session window cannot delay it. A recipe deletes only
     // a key that is named after its own lease, and a worker numbers its takes.
     const isRepeatable = findOperation(op, true)?.isRepeatable === true;
@@ -33,6 +40,7 @@ export class UpkeepClient implements RecipeRequests {
       timeoutMs,
       signal,
       resendUntil,
+      onOverdue,
       builtIn: true,
       isUpkeep: true,
       isRepeatable,
@@ -42,6 +50,19 @@ export class UpkeepClient implements RecipeRequests {
       this.#coordinator.closure?.revocations?.track(args['lease'], request, resend);
     }
     return op === 'txn' ? this.#queueTxns.track(args, request) : request;
+  }
+
+  async canJoinAtOnce(ttlMs: number): Promise<boolean> {
+    // Only a session can repeat a lost reply, without which the key blocks the lock until it expires.
+    if (!this.#hasSession || ttlMs > SESSION_TTL_MS) return false;
+    if (this.clusterVersion === 0) {
+      this.#firstStatus ??= this.request('status', {}).finally(() => {
+        this.#firstStatus = null;
+      });
+    }
+    // Later calls wait too, so that they join in order.
+    await this.#firstStatus;
+    return supportsLockJoin(this.clusterVersion);
   }
 
   async grantLease(ttl: number, options?: RequestOptions): Promise<LeaseResult> {

@@ -35,6 +35,10 @@ export function mayBeUpgraded(clusterVersion: number): boolean {
   return clusterVersion < NEWEST_VERSION;
 }
 
+export function supportsLockJoin(clusterVersion: number): boolean {
+  return hasFeature(clusterVersion, 'lockJoin');
+}
+
 /** Channels need no cluster version, but the release that added them also added this one. */
 export function supportsChannels({ version }: Member): boolean {
   return Number(version) >= FEATURES.jobKeys;

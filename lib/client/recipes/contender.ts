@@ -5,25 +5,22 @@ import type { RaftmqError } from '../error.ts';
 import { hasCode, isTransient } from '../error-policy.ts';
 import { clientError, type RequestOptions } from '../request.ts';
 import { retry } from '../retry.ts';
+import type { Stall } from '../stalls.ts';
 import type { RecipeEnvironment } from './environment.ts';
+import { type JoinSpec, joinAtOnce } from './join.ts';
 import { KeepAliveLease, LOST_LEASES_MAX, ttlTooShort } from './keep-alive-lease.ts';
 import { Lock, type LockState } from './lock.ts';
-import { type Position, QueueEntry } from './queue-entry.ts';
+import { type Position, QueueEntry, removeEntry } from './queue-entry.ts';
 
 export type ContenderState = 'waiting' | LockState;
 
-export type ContenderSpec = {
+export type ContenderSpec = JoinSpec & {
   /** The operation name in errors. */
   readonly op: string;
-  readonly prefix: string;
-  readonly value: unknown;
-  readonly ttlMs: number;
-  /** Whether to wait behind an older key. If false, the contender gives up instead. */
-  readonly waits: boolean;
   /** Whether to try again after an error. `hasJoined` is true once a lease was granted. */
   readonly retries: (reason: unknown, hasJoined: boolean) => boolean;
   /** Runs a join once few enough other joins of this queue are in flight. */
-  readonly limitJoin: (join: () => Promise<Position>) => Promise<Position>;
+  readonly limitJoin: <T>(join: () => Promise<T>) => Promise<T>;
 };
 
 /** An entry that was the oldest in its queue at revision `at`. */
@@ -143,36 +140,52 @@ export class Contender {
     const stall = { onProgress: tracked.onProgress, onFailure: () => tracked.onFailure(cause) };
     return await retry(clock, { stall, signal, retries }, async (onProgress) => {
       if (this.#entry?.lease.signal.aborted) await this.#resume(this.#entry);
-      for (;;) {
-        const { predecessor, at } = await (this.#entry?.findPosition() ??
-          this.#spec.limitJoin(() => this.#join()));
+      let position = await (this.#entry?.findPosition() ??
+        this.#spec.limitJoin(() => this.#join(tracked)));
+      while (position !== null) {
         const entry = this.#liveEntry();
-        if (predecessor === null) {
+        if (position.ahead.length === 0) {
           this.#state = 'holding';
-          return { entry, at };
+          return { entry, at: position.at };
         }
-        if (!this.#spec.waits) return null;
+        if (!this.#spec.waits) break;
         onProgress();
         this.#lostLeases = 0;
-        await entry.waitForDeletion(predecessor, at);
-        this.#liveEntry();
+        position = (await entry.advance(position)) ?? (await this.#liveEntry().findPosition());
       }
+      return null;
     });
   }
 
-  /** Adds a key with a new lease to the end of the queue. */
-  async #join(): Promise<Position> {
+  /**
+   * Adds a key with a new lease to the end of the queue, or returns null if the contender gives up
+   * without one. A grant is never canceled, because only its reply identifies the lease to revoke.
+   */
+  async #join(stall: Stall): Promise<Position | null> {
     const { client, clock } = this.#context;
-    const { prefix, value, ttlMs } = this.#spec;
-    this.#ended.signal.throwIfAborted();
-    // The grant is never canceled, because only its reply identifies the lease to revoke.
-    const lease = await KeepAliveLease.open(client, ttlMs, {}, clock);
-    const entry = new QueueEntry(this.#context, prefix, lease);
-    this.#entry = entry;
+    const { value, ttlMs, retries } = this.#spec;
+    const { signal } = this.#ended;
+    signal.throwIfAborted();
+    const isAtOnce = await client.canJoinAtOnce?.(ttlMs);
+    signal.throwIfAborted();
+    if (isAtOnce) {
+      const joined = await joinAtOnce(this.#context, this.#spec, {
+        onOverdue: (error) => (retries(error, true) ? stall.onFailure(error) : this.stop(error)),
+        onUnusable: (lease) => this.#remove(lease),
+      });
+      if (joined === null) return null;
+      return this.#enter(joined.lease).onJoined(joined.result);
+    }
+    const entry = this.#enter(await KeepAliveLease.open(client, ttlMs, {}, clock));
+    await entry.create(value);
+    return await entry.findPosition();
+  }
+
+  #enter(lease: KeepAliveLease): QueueEntry {
+    this.#entry = new QueueEntry(this.#context, this.#spec.prefix, lease);
     this.#hasJoined = true;
     if (this.#state !== 'waiting') this.#discardEntry(this.#ended.signal.reason);
-    await this.#liveEntry().create(value);
-    return await entry.findPosition();
+    return this.#liveEntry();
   }
 
   /**
@@ -262,7 +275,13 @@ export class Contender {
     if (entry === null) return;
     this.#entry = null;
     entry.lease.abandon(reason);
-    const removal = entry.remove().finally(() => this.#removals.delete(removal));
+    this.#remove(entry.lease.id);
+  }
+
+  #remove(lease: number): void {
+    const removal = removeEntry(this.#context, this.#spec.prefix, lease).finally(() =>
+      this.#removals.delete(removal),
+    );
     this.#removals.add(removal);
   }
 }

@@ -6,10 +6,12 @@ import { Contender, type ContenderSpec } from './contender.ts';
 import type { RecipeEnvironment } from './environment.ts';
 
 /**
- * The number of calls that one client lets join a queue at once. A waiter reads the keys of all
- * waiters that joined at the same time, so this bounds its work during a burst of calls.
+ * The number of calls that one client lets join a queue at once. Without `lock.join`, a waiter reads
+ * the keys of all waiters that joined at the same time, so this bounds its work during a burst of calls.
  */
 const JOINS_MAX = 64;
+/** The number of locks that a client remembers as taken. */
+const TAKEN_MAX = 1024;
 
 /** Tracks the contenders of one client, so that closing the client removes them from their queues. */
 export class Contenders {
@@ -17,6 +19,7 @@ export class Contenders {
   readonly #awaitStart: boolean;
   readonly #unfinished = new Set<Contender>();
   readonly #joins = new ConcurrencyLimit(JOINS_MAX);
+  readonly #taken = new Set<string>();
   #isClosed = false;
 
   /** @param awaitStart Whether a new waiter waits for a cluster that it cannot reach. */
@@ -46,6 +49,18 @@ export class Contenders {
     this.#unfinished.add(contender);
     void contender.finished.finally(() => this.#unfinished.delete(contender));
     return contender;
+  }
+
+  /** Returns whether the last `tryLock` found this queue occupied. */
+  wasTaken(prefix: string): boolean {
+    return this.#taken.has(prefix);
+  }
+
+  recordAttempt(prefix: string, isTaken: boolean): void {
+    const taken = this.#taken;
+    taken.delete(prefix);
+    if (isTaken) taken.add(prefix);
+    if (taken.size > TAKEN_MAX) taken.delete(taken.values().next().value as string);
   }
 
   #isRecoverable(reason: unknown, hasJoined: boolean): boolean {

@@ -1,18 +1,31 @@
 import type { ClientClock } from '../clock.ts';
 import type { Closure } from '../closure.ts';
-import type { Change } from '../operations.ts';
+import type { Change, LeaseResult } from '../operations.ts';
 import type { WatchOptions } from '../options.ts';
 import type { Arguments, Result, SubmitOptions } from '../request.ts';
 import type { StallReporter } from '../stalls.ts';
 import type { LeaseClient } from './keep-alive-lease.ts';
 
-export type UpkeepOptions = Pick<SubmitOptions, 'timeoutMs' | 'signal' | 'resendUntil'>;
+export type UpkeepOptions = Pick<
+  SubmitOptions,
+  'timeoutMs' | 'signal' | 'resendUntil' | 'onOverdue'
+>;
+
+/** The result of `lock.join` (docs/protocol.md). */
+export type JoinResult = Omit<LeaseResult, 'lease' | 'ttl'> & {
+  readonly lease?: number;
+  readonly ahead: readonly string[];
+  readonly more: boolean;
+  readonly rev: number;
+};
 
 /** The requests that locks, elections and registrations are built on. */
 export interface RecipeRequests extends LeaseClient {
   /** The highest cluster version that a node has reported, if any has. */
   readonly clusterVersion?: number;
   request(op: string, args: Arguments, options?: UpkeepOptions): Promise<Result>;
+  /** Resolves to whether a contender with this TTL can use `lock.join`. */
+  canJoinAtOnce?(ttlMs: number): Promise<boolean>;
   /** Sends the queued requests without waiting for the next iteration of the event loop. */
   flushNow?(): void;
   watch(options: WatchOptions): { batches(): AsyncIterable<readonly Change[]> };

@@ -1,3 +1,4 @@
+import { onAbort } from '../abort.ts';
 import { Deadline } from '../calls/deadline.ts';
 import { collect, readPages } from '../calls/pages.ts';
 import { expectSameKey, lacksReverseRanges } from '../compat/requests.ts';
@@ -13,13 +14,15 @@ import type {
 } from '../operations.ts';
 import { type Arguments, clientError, type RequestOptions } from '../request.ts';
 import { retry } from '../retry.ts';
-import type { RecipeEnvironment } from './environment.ts';
+import type { JoinResult, RecipeEnvironment } from './environment.ts';
 import type { KeepAliveLease } from './keep-alive-lease.ts';
 
-/** The place of an entry in its queue. `predecessor` is null if the entry is the oldest. */
+/** The place of an entry in its queue at revision `at`. */
 export type Position = {
-  /** An older key that existed at revision `at`. */
-  readonly predecessor: string | null;
+  /** Older keys, the nearest first. The list is empty only if the entry is the oldest. */
+  readonly ahead: readonly string[];
+  /** Whether there may be other older keys. */
+  readonly more: boolean;
   readonly at: number;
 };
 
@@ -27,6 +30,10 @@ type StoredKey = Pick<KeyValue, 'rev' | 'created'> & { readonly lease?: number |
 
 /** The number of keys to read from the head of a queue, or just ahead of an entry. */
 const SAMPLE_SIZE = 16;
+/** This many waiters watch the whole queue, which bounds the events that one change causes. */
+const FRONT_SIZE = 8;
+/** A waiter further back wakes this many places early, so that it reads while others hold the lock. */
+const EARLY_PLACES = 2;
 
 /**
  * One key in a wait queue, with the lease that keeps it alive.
@@ -75,27 +82,36 @@ export class QueueEntry {
     this.rev = rev;
   }
 
+  /** Records that `lock.join` has created the key. */
+  onJoined({ ahead, more, rev }: JoinResult): Position {
+    this.fence = rev;
+    this.rev = rev;
+    this.#isLeaseReported = true;
+    // This key is ASCII, so comparing it as a string gives the order of the bytes.
+    const [last = ''] = ahead;
+    this.#end = `${last > this.key ? last : this.key}\0`;
+    return { ahead, more, at: rev };
+  }
+
   /** @throws {RaftmqError} With code `LEASE_EXPIRED` if this entry is no longer in the queue. */
   async findPosition(): Promise<Position> {
     const { entries, more, at } = await this.#range({ to: this.#end, limit: SAMPLE_SIZE });
     if (more) {
-      const predecessor = await this.#searchLongQueue();
-      return { predecessor, at: predecessor === null ? await this.verify() : at };
+      const ahead = await this.#searchLongQueue();
+      const verifiedAt = await this.verify();
+      return { ahead, more, at: ahead.length === 0 ? verifiedAt : at };
     }
     this.#checkOwnKey(entries.find(({ key }) => key === this.key));
     this.#end ??= this.#findEnd(entries);
-    return { predecessor: this.#findNewestPredecessor(entries), at };
+    return { ahead: this.#listOlder(entries), more, at };
   }
 
-  async #searchLongQueue(): Promise<string | null> {
+  async #searchLongQueue(): Promise<readonly string[]> {
     // Only entries that joined at the same time as this one, or since, have later keys.
     const tail = this.#end === undefined ? await this.#scan({ from: this.key }) : [];
     this.#end ??= this.#findEnd(tail);
-    const neighbors = [...(await this.#readPrecedingKeys()), ...tail];
-    return (
-      this.#findNewestPredecessor(neighbors) ??
-      this.#findNewestPredecessor(await this.#scan({ to: this.#end }))
-    );
+    const neighbors = this.#listOlder([...(await this.#readPrecedingKeys()), ...tail]);
+    return neighbors.length > 0 ? neighbors : this.#listOlder(await this.#scan({ to: this.#end }));
   }
 
   /**
@@ -110,7 +126,7 @@ export class QueueEntry {
     );
     try {
       for await (const { entries } of pages)
-        if (this.#findNewestPredecessor(entries) !== null) return entries;
+        if (this.#listOlder(entries).length > 0) return entries;
     } catch (reason) {
       if (!lacksReverseRanges(reason)) throw reason;
     }
@@ -122,12 +138,11 @@ export class QueueEntry {
     return `${entries.findLast(({ created }) => created <= this.fence)?.key ?? this.key}\0`;
   }
 
-  #findNewestPredecessor(entries: readonly KeyValue[]): string | null {
-    let newest: KeyValue | undefined;
-    for (const entry of entries) {
-      if (entry.created < this.fence && entry.created > (newest?.created ?? 0)) newest = entry;
-    }
-    return newest?.key ?? null;
+  #listOlder(entries: readonly KeyValue[]): readonly string[] {
+    return entries
+      .filter(({ created }) => created < this.fence)
+      .sort((a, b) => b.created - a.created)
+      .map(({ key }) => key);
   }
 
   /**
@@ -153,10 +168,49 @@ export class QueueEntry {
     return clientError('lease', 'LEASE_EXPIRED', `the key ${this.key} ${cause}`);
   }
 
-  /** Resolves when `key` is deleted after revision `since`, or when this entry's lease ends. */
-  async waitForDeletion(key: string, since: number): Promise<void> {
-    for await (const changes of this.#watch(key, since)) {
-      if (changes.some(({ deleted }) => deleted)) return;
+  /**
+   * Waits until this entry has moved up, its key has changed or its lease has ended.
+   * @returns The new position, or null if that has to be read.
+   */
+  advance(position: Position): Promise<Position | null> {
+    const isAtFront = !position.more && position.ahead.length <= FRONT_SIZE;
+    return isAtFront ? this.#waitAtFront(position) : this.#waitAtBack(position);
+  }
+
+  /**
+   * One watch delivers the changes of all keys in order. It therefore proves that this key has
+   * outlasted the older ones, and the entry takes its turn without a read.
+   */
+  async #waitAtFront({ ahead, at }: Position): Promise<Position | null> {
+    const remaining = new Set(ahead);
+    const options = { prefix: this.#prefix, since: at, signal: this.lease.signal };
+    let latestRev = at;
+    for await (const changes of this.#context.client.watch(options).batches()) {
+      for (const { key, deleted, rev } of changes) {
+        if (key === this.key) return null;
+        if (deleted) remaining.delete(key);
+        latestRev = rev;
+      }
+      if (remaining.size === 0) return { ahead: [], more: false, at: latestRev };
+    }
+    return null;
+  }
+
+  /** Any older key will do, because all of them must be deleted before this entry's turn. */
+  async #waitAtBack({ ahead, at }: Position): Promise<null> {
+    const older = ahead[Math.min(EARLY_PLACES, ahead.length - 1)] as string;
+    const ended = new AbortController();
+    const stopListening = onAbort(this.lease.signal, () => ended.abort());
+    const waitForChange = async (key: string): Promise<void> => {
+      for await (const changes of this.#watch(key, at, ended.signal))
+        if (changes.some(({ deleted }) => deleted || key === this.key)) return;
+    };
+    try {
+      if (!this.lease.signal.aborted) await Promise.race([older, this.key].map(waitForChange));
+      return null;
+    } finally {
+      stopListening();
+      ended.abort(null);
     }
   }
 
@@ -194,26 +248,6 @@ export class QueueEntry {
     }
   }
 
-  /**
-   * Deletes the key and revokes the lease. Both are needed: an overwritten key may have no lease,
-   * and only a revocation stops a `create` that is still in flight. This keeps trying throughout an
-   * outage, because the lease may outlast it, and gives up when the client is closed.
-   */
-  async remove(): Promise<void> {
-    const { client, clock, stalls } = this.#context;
-    const stall = stalls.track('release', `the removal of the key ${this.key}`);
-    const requests = [
-      () => client.request('delete', { key: this.key }),
-      () => client.request('lease.revoke', { lease: this.lease.id }),
-    ];
-    const results = await Promise.allSettled(requests.map((send) => retry(clock, { stall }, send)));
-    for (const result of results) {
-      // After a permanent error the lease still expires, because it is no longer renewed.
-      if (result.status === 'rejected' && !(result.reason instanceof RaftmqError))
-        throw result.reason;
-    }
-  }
-
   #scan(bounds: Arguments): Promise<readonly KeyValue[]> {
     const pages = readPages(
       bounds,
@@ -235,7 +269,31 @@ export class QueueEntry {
     return this.#context.client.request(op, args, options) as Promise<T>;
   }
 
-  #watch(key: string, since: number) {
-    return this.#context.client.watch({ key, since, signal: this.lease.signal }).batches();
+  #watch(key: string, since: number, signal: AbortSignal = this.lease.signal) {
+    return this.#context.client.watch({ key, since, signal }).batches();
+  }
+}
+
+/**
+ * Deletes an entry's key and revokes its lease. Both are needed: an overwritten key may have no lease,
+ * and only a revocation stops a `create` that is still in flight. This keeps trying throughout an
+ * outage, because the lease may outlast it, and gives up when the client is closed.
+ */
+export async function removeEntry(
+  { client, clock, stalls }: RecipeEnvironment,
+  prefix: string,
+  lease: number,
+): Promise<void> {
+  const key = `${prefix}${lease}`;
+  const stall = stalls.track('release', `the removal of the key ${key}`);
+  const requests = [
+    () => client.request('delete', { key }),
+    () => client.request('lease.revoke', { lease }),
+  ];
+  const results = await Promise.allSettled(requests.map((send) => retry(clock, { stall }, send)));
+  for (const result of results) {
+    // After a permanent error the lease still expires, because it is no longer renewed.
+    if (result.status === 'rejected' && !(result.reason instanceof RaftmqError))
+      throw result.reason;
   }
 }

@@ -1,5 +1,6 @@
 import { describeValue } from '../../util/describe-value.ts';
 import { abortable, onAbort } from '../abort.ts';
+import { hasCode } from '../error-policy.ts';
 import type { RangeResult } from '../operations.ts';
 import { clientError } from '../request.ts';
 import { retry } from '../retry.ts';
@@ -12,7 +13,7 @@ export type { WaitOptions };
 
 /**
  * A fair queue for locks and elections. Each waiter creates a key, and the oldest key holds the
- * lock. A waiter watches only its predecessor, so that a release wakes one process instead of all.
+ * lock. Only the first few waiters watch the whole queue, so that a release does not wake them all.
  */
 export class WaitQueue {
   readonly prefix: string;
@@ -44,17 +45,38 @@ export class WaitQueue {
 
   /** Acquires the lock if the queue is empty. It retries in an outage only if it has `timeoutMs`. */
   async tryAcquire(options: WaitOptions): Promise<Lock | null> {
-    const { client, clock } = this.#contenders.context;
-    const { signal, dispose } = startWait(clock, this.#kind, options);
-    const retries = options.timeoutMs !== undefined;
-    const readHead = () => client.request('range', { prefix: this.prefix, limit: 1 }, { signal });
+    const { signal, dispose } = startWait(this.#contenders.context.clock, this.#kind, options);
     try {
-      // A read spares the cluster four writes when the lock is taken.
-      const head = retries ? retry(clock, { stall: null, signal }, readHead) : readHead();
-      if (((await abortable(head, signal)) as RangeResult).entries.length > 0) return null;
-      return await this.join(null, options.ttlMs, signal, { waits: false, retries }).acquired;
+      const lock = await this.#tryJoin(options, signal);
+      this.#contenders.recordAttempt(this.prefix, lock === null);
+      return lock;
     } finally {
       dispose();
+    }
+  }
+
+  async #tryJoin({ ttlMs, timeoutMs }: WaitOptions, signal: AbortSignal): Promise<Lock | null> {
+    const { client, clock } = this.#contenders.context;
+    const retries = timeoutMs !== undefined;
+    const readHead = () => client.request('range', { prefix: this.prefix, limit: 1 }, { signal });
+    const isTaken = async (): Promise<boolean> => {
+      const head = retries ? retry(clock, { stall: null, signal }, readHead) : readHead();
+      return ((await abortable(head, signal)) as RangeResult).entries.length > 0;
+    };
+    // If the lock is taken, a read spares the cluster a write for each poll, or four without
+    // `lock.join`. A new client has to wait for a reply anyway, to learn the cluster version.
+    const readsFirst =
+      this.#contenders.wasTaken(this.prefix) ||
+      !client.clusterVersion ||
+      !(await client.canJoinAtOnce?.(ttlMs ?? DEFAULT_TTL_MS));
+    if (readsFirst && (await isTaken())) return null;
+    try {
+      return await this.join(null, ttlMs, signal, { waits: false, retries }).acquired;
+    } catch (reason) {
+      // A cluster that has no room for a key or a lease can still report that the lock is taken.
+      const hasNoRoom = hasCode(reason, 'NO_SPACE') || hasCode(reason, 'BUSY');
+      if (hasNoRoom && (await isTaken())) return null;
+      throw reason;
     }
   }
 

@@ -173,6 +173,7 @@ export class Dispatcher {
         hasExplicitTimeout: isInternal || explicitTimeoutMs !== null,
         isLinearizableRead: target === null && isLinearizableKeyRead(op, args),
         resendUntil: options.resendUntil,
+        onOverdue: options.onOverdue,
         resolve,
       };
       const routing = sessionFields ?? (mustWait ? NO_ROUTING : this.#clusterIdFields(spec, args));
@@ -425,6 +426,7 @@ export class Dispatcher {
     if (outlastsDeadline(pending)) {
       this.#pending.setDeadline(pending, pending.spec.timeoutMs);
       if (pending.sentOn !== null) this.#resend(pending);
+      pending.spec.onOverdue?.(new RaftmqError(pending.spec.op, this.#deadlineError(pending)));
     } else if (pending.sentOn === null) this.#fail(pending, this.#deadlineError(pending));
     else if (pending.isOverdue) {
       const message = `no reply within ${pending.spec.timeoutMs} ms${this.#decodeErrorHint}`;

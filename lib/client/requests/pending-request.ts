@@ -3,7 +3,7 @@ import type { RequestRouting } from '../../protocol/client/request.ts';
 import type { Connection } from '../cluster/connection.ts';
 import { type ClientErrorReply, clientErrorReply } from '../error.ts';
 import { policyOf } from '../error-policy.ts';
-import type { Result } from '../request.ts';
+import type { Result, SubmitOptions } from '../request.ts';
 import type { WriteGroup } from './own-writes.ts';
 import type { QuorumCheck } from './quorum-read.ts';
 
@@ -37,6 +37,7 @@ export type RequestSpec = {
    */
   readonly isLinearizableRead: boolean;
   readonly resendUntil?: AbortSignal | undefined;
+  readonly onOverdue?: SubmitOptions['onOverdue'];
   readonly resolve: (result: Result | Promise<never>) => void;
 };
 
@@ -104,7 +105,8 @@ export function isInDoubt({ spec, mayHaveExecuted }: ClientRequest): boolean {
 export function outlastsDeadline(pending: ClientRequest): boolean {
   const { spec, sessionFields, sentOn, mayHaveExecuted } = pending;
   const isUnresolved = sentOn !== null || mayHaveExecuted;
-  return spec.resendUntil?.aborted === false && sessionFields !== null && isUnresolved;
+  const needsOutcome = spec.onOverdue !== undefined || spec.resendUntil?.aborted === false;
+  return needsOutcome && sessionFields !== null && isUnresolved;
 }
 
 /**

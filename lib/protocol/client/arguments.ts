@@ -40,6 +40,8 @@ import { type ErrorReply, errorReply, type Request, TOO_LARGE_ADVICE } from './r
 export const KEY_BYTES_MAX = 1024;
 /** A range bound may be one byte longer than a key, so it can start just after the longest key. */
 export const BOUND_BYTES_MAX = KEY_BYTES_MAX + 1;
+/** A lease ID has up to 15 digits. */
+const LOCK_PREFIX_BYTES_MAX = KEY_BYTES_MAX - 15;
 /** The maximum number of conditions in a txn, and of steps in each branch. */
 export const TXN_ITEMS_MAX = 128;
 /** The maximum number of changes in one `member.change` request. */
@@ -423,6 +425,8 @@ function findConflict(
     return 'a key has either a ttl or a lease; omit one of the two';
   if (op === 'channel.send' && (parsed['sender'] === null) !== (parsed['number'] === null))
     return 'sender and number identify a message together; give both or neither';
+  if (op === 'lock.join' && (parsed['prefix'] as Key).bytes.length > LOCK_PREFIX_BYTES_MAX)
+    return `prefix must have at most ${LOCK_PREFIX_BYTES_MAX} bytes, because the key also has a lease ID; use a shorter name`;
   if (op !== 'delete.range') return findQueueConflict(op, parsed, version);
   if (parsed['all']) return null;
   const { from, to, prefix } = parsed;

@@ -402,6 +402,17 @@ export const OPERATIONS = {
       ...READ_OPTIONS,
     },
   },
+  'lock.join': {
+    ...WRITE,
+    // The gateway cannot repeat a reply that its caller has lost, and the key would block the lock.
+    needs: null,
+    since: FEATURES.lockJoin,
+    mayGrow: true,
+    amplification: 'low',
+    renewsTtl: true,
+    touches: 'keys',
+    args: { prefix: KEY, value: VALUE, ttl: TTL, ifFree: FLAG },
+  },
   'session.open': {
     ...SESSION,
     since: 1,

@@ -92,6 +92,8 @@ export const FEATURES = {
   deliveries: 8,
   /** The run of a repeating job is independent of its schedule (see lib/kv/queues/repetition.ts). */
   runTicks: 8,
+  /** One write grants a lease and queues for a lock (see lib/kv/lock-join.ts). */
+  lockJoin: 8,
 } as const satisfies Record<string, number>;
 
 export type Feature = keyof typeof FEATURES;

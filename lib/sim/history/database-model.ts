@@ -33,6 +33,7 @@ type Session = Expiring & {
 };
 
 const REPLIES_MAX = 1024;
+const AHEAD_KEYS_MAX = 8;
 const READS: readonly string[] = ['get', 'range', 'changes', 'lease.get', 'lease.list'];
 
 /**
@@ -133,6 +134,7 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
   #apply(request: KvRequest, index: number): ReplyFields {
     const { op, session: id = 0 } = request;
     if (op === 'session.open' || op === 'lease.grant') return this.#open(request, index);
+    if (op === 'lock.join') return this.#joinLock(request, index);
     if (op === 'session.keep' || op === 'session.close') {
       const session = this.#sessions.get(id);
       if (!session) return errorReply('SESSION_EXPIRED');
@@ -169,6 +171,16 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
     }
     this.#sessions.set(id, { ...item, floor: 0, newest: 0, replies: new Map() });
     return { session: id, ttl, index };
+  }
+
+  #joinLock({ prefix = '', value, ttl = 0, ifFree }: KvRequest, index: number): ReplyFields {
+    const keys = this.#keysIn({ prefix }).reverse();
+    const queue = { ahead: keys.slice(0, AHEAD_KEYS_MAX), more: keys.length > AHEAD_KEYS_MAX };
+    if (ifFree && keys.length > 0) return { ...queue, rev: this.rev, index };
+    const granted = this.#open({ op: 'lease.grant', ttl }, index);
+    const lease = Number(granted['lease']);
+    this.#put(`${prefix}${lease}`, value, { lease });
+    return { ...granted, ...queue, rev: this.rev };
   }
 
   #expiryTime(ttl: number): number {

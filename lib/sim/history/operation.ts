@@ -33,6 +33,7 @@ export type KvRequest = {
   readonly withLeases?: boolean;
   readonly lease?: number | 'keep';
   readonly unused?: boolean;
+  readonly ifFree?: boolean;
   readonly ttl?: number;
   readonly session?: number;
   readonly seq?: number;

@@ -1,15 +1,16 @@
 import test, { type ExecutionContext } from 'ava';
 import { sleep } from '../../../lib/client/clock.ts';
 import { clientErrorReply, RaftmqError } from '../../../lib/client/error.ts';
+import type { KeyValue } from '../../../lib/client/operations.ts';
 import type { Lock } from '../../../lib/client/recipes/lock.ts';
 import { clientError } from '../../../lib/client/request.ts';
 import { MemoryCluster, track } from '../../unit/client/recipes-fixture.ts';
 
 const TTL = { ttlMs: 600 };
 
-const leaseOf = ({ key }: Lock): number => Number(key.split('/').at(-1));
+const leaseOf = ({ key }: Pick<Lock, 'key'>): number => Number(key.split('/').at(-1));
 
-const LOSSES: Record<string, (cluster: MemoryCluster, lock: Lock) => unknown> = {
+const LOSSES: Record<string, (cluster: MemoryCluster, lock: Pick<Lock, 'key'>) => unknown> = {
   'key is deleted': (cluster, { key }) => cluster.execute('delete', { key }),
   'key is overwritten': (cluster, { key }) => cluster.execute('put', { key, value: 1 }),
   'lease is revoked': (cluster, lock) => cluster.execute('lease.revoke', { lease: leaseOf(lock) }),
@@ -28,7 +29,73 @@ for (const [loss, inflict] of Object.entries(LOSSES)) {
     await lock.release();
     t.is(lock.state, 'lost');
   });
+
+  test(`a waiter rejoins at once from any place when its ${loss}`, async (t) => {
+    const cluster = new MemoryCluster();
+    for (let n = 0; n < 20; n += 1) track(cluster.connect().locks().acquire(null, {}));
+    await cluster.run();
+    for (const place of [1, 10, 19]) {
+      const entry = cluster.queue()[place] as KeyValue;
+      inflict(cluster, entry);
+      await cluster.run(50);
+      const keys = cluster.queue().map(({ key }) => key);
+      t.deepEqual([keys.length, keys.includes(entry.key)], [20, false], `place ${place}`);
+    }
+  });
+
+  test(`a waiter does not take its turn if its ${loss} just before the release`, async (t) => {
+    const cluster = new MemoryCluster();
+    const holder = await cluster.connect().locks().acquire(null, {});
+    const first = track(cluster.connect().locks().acquire(null, {}));
+    await cluster.run();
+    const second = track(cluster.connect().locks().acquire(null, {}));
+    await cluster.run();
+    inflict(cluster, cluster.queue()[1] as KeyValue);
+    cluster.execute('delete', { key: holder.key });
+    await cluster.run(50);
+    t.deepEqual([first, second.value?.state], [{}, 'holding']);
+  });
 }
+
+test('clients with and without lock.join hold a lock one at a time, in order of arrival', async (t) => {
+  const cluster = new MemoryCluster();
+  const waiters = Array.from({ length: 24 }, (_, n) =>
+    track(
+      cluster
+        .connect(undefined, n % 2 === 0)
+        .locks()
+        .acquire(null, {}),
+    ),
+  );
+  await cluster.run();
+  t.is(cluster.queue().length, waiters.length);
+  for (const { key, created } of cluster.queue()) {
+    const held = waiters.flatMap(({ value }) => (value?.state === 'holding' ? value : []));
+    t.deepEqual(
+      held.map((lock) => [lock.key, lock.fence]),
+      [[key, created]],
+    );
+    await held[0]?.release();
+    await cluster.run();
+  }
+});
+
+test('a slow join leaves no key if the renewal after it fails', async (t) => {
+  const cluster = new MemoryCluster();
+  const client = cluster.connect(async (op) => {
+    if (op === 'lock.join') await sleep(cluster.clock, TTL.ttlMs / 2);
+    if (op === 'lease.keep') throw clientError(op, 'UNREACHABLE', 'no node is up');
+  });
+  const attempt = track(client.locks().tryAcquire(TTL));
+  await cluster.run(TTL.ttlMs / 2 + 50);
+  t.deepEqual([attempt.error?.code, cluster.queue()], ['UNREACHABLE', []]);
+});
+
+test('the name of a lock may be as long as its key allows', async (t) => {
+  const client = new MemoryCluster().connect();
+  t.is((await client.locks('n'.repeat(1002)).acquire(null, {})).key.length, 1024);
+  await t.throwsAsync(client.locks('n'.repeat(1003)).acquire(null, {}), { code: 'BAD_REQUEST' });
+});
 
 test('a waiter rejoins the queue after an outage, and a canceled one leaves it', async (t) => {
   const cluster = new MemoryCluster();
@@ -95,18 +162,26 @@ test('a waiter keeps its place during an outage that its lease outlasts', async 
   t.is(waiter.value?.fence, holder.fence + 1);
 });
 
-for (const replies of ['late', 'lost']) {
-  test(`a waiter whose replies are always ${replies} lets the next one pass`, async (t) => {
+/** A handover needs no reply, so a waiter whose lease still lasts gets the lock, and then loses it. */
+const SLOW_WAITERS = [
+  ['late', 500, 'lost'],
+  ['lost', 500, 'lost'],
+  ['late', 650, undefined],
+  ['lost', 650, undefined],
+] as const;
+
+for (const [replies, heldMs, state] of SLOW_WAITERS) {
+  test(`a waiter whose replies are always ${replies} lets the next one pass after ${heldMs} ms`, async (t) => {
     const cluster = new MemoryCluster();
     const { holder, slow, next } = await queueSlowWaiter(cluster, async (op) => {
       await sleep(cluster.clock, 450);
       if (replies === 'lost')
         throw new RaftmqError(op, clientErrorReply('TIMEOUT', 'the reply was lost', 'unknown'));
     });
-    await cluster.run(500);
+    await cluster.run(heldMs);
     await holder.release();
     await cluster.run(3 * TTL.ttlMs);
-    t.deepEqual([slow, next.value?.state], [{}, 'holding']);
+    t.deepEqual([slow.value?.state, slow.error, next.value?.state], [state, undefined, 'holding']);
   });
 }
 
@@ -226,7 +301,7 @@ test('the work per waiter and per handover does not grow with the queue', async 
 async function runRandomCalls(t: ExecutionContext, seed: number): Promise<void> {
   const cluster = new MemoryCluster(seed, seed % 3 === 0);
   const { prng } = cluster;
-  const clients = [cluster.connect(), cluster.connect()];
+  const clients = [cluster.connect(), cluster.connect(undefined, false)];
   const elections = [...clients, ...clients].map((client) => client.election());
   const campaigns: ReturnType<typeof track<Lock>>[] = [];
   let fence = 0;

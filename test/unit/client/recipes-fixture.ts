@@ -43,7 +43,11 @@ export class MemoryCluster {
     this.prng = new Prng(seed);
     this.#isOld = isOld;
     // With a cluster ID, all lease IDs have the same number of digits.
-    const configuration = encodeConfiguration({ ...votersOnly([1]), version: 4, history: 7 });
+    const configuration = encodeConfiguration({
+      ...votersOnly([1]),
+      version: isOld ? 4 : 8,
+      history: 7,
+    });
     this.#machine.apply([makeEntry(1, 1, 'config', configuration)]);
   }
 
@@ -56,7 +60,8 @@ export class MemoryCluster {
       isReadOnly(op, true) ? read(this.#machine, fields) : apply(this.#machine, fields)[0]
     ) as Result;
     if (!reply['ok']) throw new RaftmqError(op, reply as ClientErrorReply);
-    if (!isReadOnly(op, true)) this.#notify(args['key']);
+    if (!isReadOnly(op, true))
+      this.#notify(op === 'lock.join' ? `${args['prefix']}${reply['lease']}` : args['key']);
     if (this.#isOld && isReadOnly(op, true)) {
       const entries = (reply['entries'] ?? [reply]) as { lease?: number }[];
       for (const entry of entries) delete entry.lease;
@@ -80,14 +85,18 @@ export class MemoryCluster {
     }
   }
 
-  /** @param onReply Can delay or fail the replies to this client. */
-  connect(onReply?: (op: string) => Promise<void>) {
+  /**
+   * @param onReply Can delay or fail the replies to this client.
+   * @param joinsAtOnce Whether the client uses `lock.join`.
+   */
+  connect(onReply?: (op: string) => Promise<void>, joinsAtOnce = !this.#isOld) {
     const request = (op: string, args: Arguments, options?: RequestOptions) => {
       const reply = this.#send(op, args, options?.signal) as Promise<never>;
       return onReply ? reply.finally(() => onReply(op)) : reply;
     };
     const client: RecipeRequests = {
       request,
+      ...(joinsAtOnce && { clusterVersion: 8, canJoinAtOnce: async () => true }),
       grantLease: (ttl) => request('lease.grant', { ttl }),
       renewLease: (lease) => request('lease.keep', { lease }),
       revokeLease: (lease) => request('lease.revoke', { lease }),
@@ -115,7 +124,8 @@ export class MemoryCluster {
     if (this.prng.happens(this.lossRate)) throw lost();
     const reply = this.execute(op, args);
     this.work += 1 + ((reply['entries'] as unknown[] | undefined)?.length ?? 0);
-    if (this.prng.happens(this.lossRate)) throw lost();
+    // A real client resends a join until its session repeats the reply.
+    if (op !== 'lock.join' && this.prng.happens(this.lossRate)) throw lost();
     return reply;
   }
 

@@ -194,13 +194,33 @@ const VERSION_7_EXAMPLES: typeof EXAMPLES = [
   ],
 ];
 
+const JOIN = { op: 'lock.join', prefix: 'l/', value: null, ttl: 9 };
+const VERSION_8_EXAMPLES: typeof EXAMPLES = [
+  [
+    { ...JOIN, ifFree: true },
+    { lease: 34, ttl: 9, ahead: [], more: false, rev: 9, index: 34 },
+  ],
+  [JOIN, { lease: 35, ttl: 9, ahead: ['l/34'], more: false, rev: 10, index: 35 }],
+  [
+    { ...JOIN, ifFree: true },
+    { ahead: ['l/35', 'l/34'], more: false, rev: 10, index: 36 },
+  ],
+];
+
 test('every operation returns the reply in its example', (t) => {
   const machine = createMemoryStateMachine();
-  const examples = [...EXAMPLES, ...LATER_EXAMPLES, ...VERSION_6_EXAMPLES, ...VERSION_7_EXAMPLES];
+  const examples = [
+    ...EXAMPLES,
+    ...LATER_EXAMPLES,
+    ...VERSION_6_EXAMPLES,
+    ...VERSION_7_EXAMPLES,
+    ...VERSION_8_EXAMPLES,
+  ];
   for (const [i, [fields, reply]] of examples.entries()) {
     if (i === EXAMPLES.length) enableVersion(machine, 5);
     if (fields === VERSION_6_EXAMPLES[0]?.[0]) enableVersion(machine, 6);
     if (fields === VERSION_7_EXAMPLES[0]?.[0]) enableVersion(machine, 7);
+    if (fields === VERSION_8_EXAMPLES[0]?.[0]) enableVersion(machine, 8);
     const actual =
       machine.route(fields.op) === 'read' ? read(machine, fields) : apply(machine, fields)[0];
     t.deepEqual(actual, { ok: true, ...reply }, fields.op);

@@ -1,4 +1,5 @@
 import type { Contender } from '../../../../lib/client/recipes/contender.ts';
+import type { Position } from '../../../../lib/client/recipes/queue-entry.ts';
 import { replace } from '../inject.ts';
 
 /** Bugs in the life cycle of locks and elections. */
@@ -19,8 +20,8 @@ export const LOCK_LIFE_CYCLE = {
     {
       QueueEntry: (QueueEntry) =>
         class extends QueueEntry {
-          override async findPosition() {
-            return { ...(await super.findPosition()), predecessor: null };
+          override async advance(position: Position) {
+            return { ...position, ahead: [] };
           }
         },
     },

@@ -1,0 +1,64 @@
+import test from 'ava';
+import type { Client } from '../../../lib/client/client.ts';
+import type { KvRequest } from '../../../lib/sim/history/operation.ts';
+import { complete, startApplication } from '../../../lib/sim/scenarios/library.ts';
+import { checkHistory, startCluster } from '../../../lib/sim/scenarios/scenario.ts';
+import { track } from '../../unit/client/recipes-fixture.ts';
+
+const TIMEOUT_MS = 500;
+const TTL = { ttlMs: 15_000 };
+
+/** Cuts a client off when its join commits, for several request timeouts but less than the TTL. */
+async function loseJoinReply<T>(call: (client: Client) => Promise<T>) {
+  const { cluster } = await startCluster(3, 1);
+  const { sim } = cluster;
+  const { process } = startApplication(cluster);
+  const client = process.connect({ session: true, timeoutMs: TIMEOUT_MS });
+  await complete(cluster, client.put('k', 0));
+  const { committed } = sim.checker.oracle;
+  const outcome = track(call(client));
+  await cluster.waitFor(
+    () => sim.committedAfter(committed).some(({ ask }) => (ask as KvRequest)?.op === 'lock.join'),
+    'the join is committed',
+  );
+  const ends = [...process.links].map((link) => link.refuse());
+  await cluster.run(4 * TIMEOUT_MS);
+  const duringOutage = { ...outcome };
+  for (const end of ends) end();
+  await cluster.run(4 * TIMEOUT_MS);
+  const { entries } = await complete(cluster, client.prefix('locks/'));
+  checkHistory(cluster);
+  return { duringOutage, outcome, keys: entries.map(({ key }) => key) };
+}
+
+test.serial('a waiter whose join lost its reply gets the lock with its only key', async (t) => {
+  const { duringOutage, outcome, keys } = await loseJoinReply((client) => client.lock('l', TTL));
+  t.deepEqual([duringOutage, keys], [{}, [outcome.value?.key]]);
+});
+
+const IMPATIENT_CALLS = {
+  tryLock: (client: Client) => client.tryLock('l', TTL),
+  'a limited wait': (client: Client) => client.lock('l', { ...TTL, timeoutMs: 100 }),
+};
+
+for (const [name, call] of Object.entries(IMPATIENT_CALLS)) {
+  test.serial(`${name} times out if its join loses its reply, and leaves no key`, async (t) => {
+    const { duringOutage, keys } = await loseJoinReply(call);
+    t.deepEqual([duringOutage.error?.code, keys], ['TIMEOUT', []]);
+  });
+}
+
+test.serial('a lock and its handover read no keys', async (t) => {
+  const { cluster } = await startCluster(3, 1);
+  const { client, process } = startApplication(cluster);
+  const ops: string[] = [];
+  process.onReply = ({ op }) => void ops.push(op);
+  const held = await complete(cluster, client.lock('l'));
+  const waiting = client.lock('l');
+  await cluster.run(200);
+  await complete(cluster, Promise.all([held.release(), waiting]));
+  t.deepEqual(
+    ops.filter((op) => ['lock.join', 'range', 'get'].includes(op)),
+    ['lock.join', 'lock.join'],
+  );
+});

@@ -63,12 +63,13 @@ export async function openTarget(
 /** Encodes a length-delimited protobuf field. */
 export function encodeBytesField(field: number, content: string | Buffer): Buffer {
   const bytes = typeof content === 'string' ? Buffer.from(content) : content;
-  const length: number[] = [];
-  for (let rest = bytes.length; ; rest >>>= 7) {
-    length.push(rest > 0x7f ? (rest & 0x7f) | 0x80 : rest);
-    if (rest <= 0x7f) break;
-  }
-  return Buffer.concat([Buffer.from([(field << 3) | 2, ...length]), bytes]);
+  return Buffer.concat([Buffer.from([(field << 3) | 2, ...encodeVarint(bytes.length)]), bytes]);
+}
+
+export function encodeVarint(value: number): readonly number[] {
+  return value < 0x80
+    ? [value]
+    : [0x80 + (value % 0x80), ...encodeVarint(Math.floor(value / 0x80))];
 }
 
 /** Returns an error code, or null. Every response starts with its header, which is field 1. */

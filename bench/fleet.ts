@@ -12,6 +12,7 @@ import { throwConfigError } from '../lib/util/config-errors.ts';
 import { detectEtcdVersion, startEtcd } from './etcd-cluster.ts';
 import { measureFailover } from './fleet-failover.ts';
 import { type FleetCluster, openFleetLoad } from './fleet-load.ts';
+import { openLockLoad } from './fleet-locks.ts';
 import { measureRollingRestart } from './fleet-restart.ts';
 import { startOtherBuilds } from './other-build.ts';
 import { compareInSlices, runRounds, SLICE_DEFAULTS, SLICE_OPTIONS } from './slices.ts';
@@ -19,10 +20,11 @@ import { runStandalone } from './standalone.ts';
 import { isZooKeeperInstalled, startZooKeeper } from './zookeeper-cluster.ts';
 
 /** `large` comes last, because a member restarts more slowly after it has stored its values. */
-const LOADS = 'put:1x256,put:256,put:16,put:1,txn:256,get:256,failover,freeze,restart,large:16';
+const LOADS =
+  'put:1x256,put:256,put:16,put:1,txn:256,get:256,lock:1,lock:16,lock:1x256,contend:2,contend:16,failover,freeze,restart,large:16';
 const SYSTEMS = 'raftmq,etcd,zookeeper';
 const LOAD_PATTERN =
-  '(?:(?:put|get|txn|large):[1-9]\\d{0,3}(?:x[1-9]\\d{0,3})?|failover|freeze|restart)';
+  '(?:(?:put|get|txn|large|lock|contend):[1-9]\\d{0,3}(?:x[1-9]\\d{0,3})?|failover|freeze|restart)';
 const SYSTEM_PATTERN = '(?:raftmq|etcd|zookeeper)';
 const RAFTMQ_TARGET = { targetModule: new URL('./zmtp-target.js', import.meta.url).href };
 /** ZooKeeper reaches its full speed only after about twenty seconds of load. */
@@ -39,7 +41,7 @@ await runStandalone(
     options: {
       loads: [
         'LIST',
-        `each is OP:CONNECTIONS, OP:CONNECTIONSxOUTSTANDING, failover, freeze or restart, and OP is put, get, txn, or large for puts of 100 kB (default: ${LOADS})`,
+        `each is OP:CONNECTIONS, OP:CONNECTIONSxOUTSTANDING, failover, freeze or restart, and OP is put, get, txn, large for puts of 100 kB, lock for a lock per caller, or contend for one shared lock (default: ${LOADS})`,
         matching('a list of loads, such as put:16,txn:1x256,failover', listOf(LOAD_PATTERN)),
       ],
       systems: [
@@ -94,9 +96,12 @@ async function compareLoad(
   load: string,
 ): Promise<void> {
   const clusters = all.filter(({ system }) => system !== 'zookeeper' || /^(put|txn)/.test(load));
-  const contenders = await Promise.all(clusters.map((it) => openFleetLoad(harness, it, load)));
+  const isLock = /^(lock|contend)/.test(load);
+  const contenders = await Promise.all(
+    clusters.map((it) => (isLock ? openLockLoad(it, load) : openFleetLoad(harness, it, load))),
+  );
   await compareInSlices(harness, load, contenders);
-  for (const contender of contenders) contender.close();
+  for (const contender of contenders) await contender.close();
 }
 
 function compareFailover(

@@ -22,18 +22,13 @@ export type StandaloneSpec<Options extends OptionTable> = {
   readonly defaults?: OptionValues<typeof BENCH>;
 };
 
-/** Runs an `npm run bench:*` script and exits the process. Invalid options give exit code 2. */
-export async function runStandalone<Options extends OptionTable>(
+/** Runs a benchmark that has its clusters on loopback, and exits the process. */
+export function runStandalone<Options extends OptionTable>(
   spec: StandaloneSpec<Options>,
   benchmark: (harness: Harness, values: OptionValues<Options>) => Promise<boolean>,
 ): Promise<never> {
-  const run = async (argv: readonly string[]): Promise<number> => {
-    const title = `Measures ${spec.measures}`;
-    if (argv.includes('--help') || argv.includes('-h')) {
-      process.stdout.write(`${title}.\n\n${formatOptions(spec.options, {})}`);
-      return 0;
-    }
-    const args = parseCommandLine(argv, spec.options);
+  const title = `Measures ${spec.measures}`;
+  return runScript(title, spec.options, async (args) => {
     const options = parseBenchOptions(args, spec.defaults);
     const values = parseOptionValues(args.options, spec.options);
     if (options.comparison !== null) {
@@ -45,6 +40,20 @@ export async function runStandalone<Options extends OptionTable>(
       harness.printHeader(title, spec.clientMode?.(values));
       return benchmark(harness, values);
     });
+  });
+}
+
+/** Runs an `npm run bench:*` script and exits the process. Invalid options give exit code 2. */
+export async function runScript(
+  title: string,
+  options: OptionTable,
+  main: (args: ReturnType<typeof parseCommandLine>) => Promise<number>,
+): Promise<never> {
+  const run = async (argv: readonly string[]): Promise<number> => {
+    if (!argv.includes('--help') && !argv.includes('-h'))
+      return await main(parseCommandLine(argv, options));
+    process.stdout.write(`${title}.\n\n${formatOptions(options, {})}`);
+    return 0;
   };
   const exitCode = await run(process.argv.slice(2)).catch((error: unknown) => {
     const problems = error instanceof ConfigError ? error.problems : [toErrorReport(error).reason];

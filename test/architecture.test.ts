@@ -108,7 +108,10 @@ test('each folder imports only from lower layers', (t) => {
   assertNoViolations(t, ({ path, folder, imports }) =>
     imports
       .filter((target) => target.startsWith('.'))
-      .map((target) => folderOf(normalize(join(dirname(path), target))))
+      .map((target) => normalize(join(dirname(path), target)))
+      // Benchmarks share the networks of the tests.
+      .filter((target) => folder !== 'bench' || dirname(target) !== 'test/e2e/conditions')
+      .map(folderOf)
       .filter((to) => to !== folder && !ALLOWED_IMPORTS[folder]?.includes(to))
       .map((to) => `${folder} may not import ${to}`),
   );

@@ -49,10 +49,11 @@ export abstract class Network {
   }
 
   /** Calls a method that the thread has passed to `serve`, after all earlier calls. */
-  protected call(method: string, ...args: readonly unknown[]): Promise<void> {
+  protected call<T = void>(method: string, ...args: readonly unknown[]): Promise<T> {
     const call = this.#lastCall.then(async () => {
       this.#thread.postMessage([method, args]);
-      await once(this.#thread, 'message');
+      const [result] = await once(this.#thread, 'message');
+      return result as T;
     });
     this.#lastCall = call;
     return call;
@@ -64,8 +65,7 @@ export function serve<Name extends string>(
   methods: Record<Name, (...args: never[]) => unknown>,
 ): void {
   parentPort?.on('message', async ([method, args]: [Name, never[]]) => {
-    await methods[method](...args);
-    parentPort?.postMessage(null);
+    parentPort?.postMessage(await methods[method](...args));
   });
 }
 

@@ -1,21 +1,20 @@
-import { execFile, spawnSync } from 'node:child_process';
+import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
 import { testIf } from '../../support/prerequisite.ts';
-import { isIsolated, isolate, PacketNetwork } from './packet-network.ts';
+import {
+  canIsolate,
+  ISOLATION_NEEDS,
+  isIsolated,
+  isolate,
+  PacketNetwork,
+} from './packet-network.ts';
 
 const AVA = fileURLToPath(new URL('../../../../node_modules/.bin/ava', import.meta.url));
 
-function canIsolate(): boolean {
-  const [program, ...args] = isolate(['sh', '-c', 'perl -e 1 <> /dev/net/tun']);
-  return spawnSync(program, args).status === 0;
-}
-
-export const testWithNamespaces = testIf(
-  isIsolated() || canIsolate(),
-  'root on Linux, /dev/net/tun, util-linux, iproute2 and Perl',
-  { isSerial: true },
-);
+export const testWithNamespaces = testIf(isIsolated() || canIsolate(), ISOLATION_NEEDS, {
+  isSerial: true,
+});
 
 /**
  * Declares a test that gets a `PacketNetwork`. A running process cannot enter a namespace, so the test

@@ -1,6 +1,7 @@
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import test from 'ava';
+import { testWithNamespaces } from '../../e2e/conditions/packet-test.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 /** Runs the script behind `npm run bench:NAME`. */
@@ -126,3 +127,24 @@ for (const load of ['freeze', 'restart']) {
     t.true(JSON.parse(stdout).gap_ms > 0);
   });
 }
+
+test('bench:fleet measures a contended lock', (t) => {
+  const argv = '--systems raftmq --loads contend:2 --rounds 1 --seconds 0.1 --json'.split(' ');
+  const { status, stdout, stderr } = runBenchScript(
+    'fleet',
+    ...argv,
+    '--data',
+    temporaryDirectory(t),
+  );
+  t.is(status, 0, stderr);
+  t.like(JSON.parse(stdout), { load: 'contend:2', system: 'raftmq' });
+});
+
+testWithNamespaces('bench:round-trips prints a table of the selected rows', (t) => {
+  const argv = '--systems raftmq --rows keys --from remote --samples 1'.split(' ');
+  const { status, stdout, stderr } = runBenchScript('round-trips/main', ...argv);
+  t.is(status, 0, stderr);
+  const [, put, get] = /\|\n\| Put \| (\S+) \|\n\| Get \| (\S+) \|\n$/.exec(stdout) ?? [];
+  // No host is fast enough to beat the delay of the links.
+  t.true(Number(put) >= 2 && Number(get) >= 1, stdout);
+});

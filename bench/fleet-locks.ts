@@ -1,0 +1,76 @@
+import { createHistogram } from 'node:perf_hooks';
+import { BenchError } from '../lib/cli/bench/errors.ts';
+import type * as Raftmq from '../lib/client/client.ts';
+import { THIS_BUILD } from './applications.ts';
+import { type Locks, openEtcdLocks } from './etcd-locks.ts';
+import type { FleetCluster } from './fleet-load.ts';
+import { Http2Connection } from './http2.ts';
+import { findLibrary } from './other-build.ts';
+import { type Contender, measureSlice } from './slices.ts';
+
+type Closable = { close(): Promise<unknown> | void };
+
+/**
+ * Opens a load whose callers acquire a lock and release it at once. With `lock:N` each caller has a
+ * lock of its own, and with `contend:N` they all share one.
+ */
+export async function openLockLoad(
+  cluster: FleetCluster,
+  load: string,
+): Promise<Contender & Closable> {
+  const [kind, shape = ''] = load.split(':');
+  const [connections = 1, outstanding = 1] = shape.split('x').map(Number);
+  const endpoint = await cluster.leaderEndpoint();
+  const open = () => (cluster.system === 'etcd' ? connectEtcd(endpoint) : connectRaftmq(cluster));
+  const clients = await Promise.all(Array.from({ length: connections }, open));
+  const callers = clients.flatMap((client) => Array<Locks>(outstanding).fill(client));
+  const pids = cluster.addresses.map(({ id }) => cluster.pid(id));
+  const latencies = createHistogram();
+  let isRunning = false;
+  const repeat = async (client: Locks, i: number): Promise<void> => {
+    while (isRunning) {
+      const startedAt = performance.now();
+      const lock = await client.lock(kind === 'lock' ? `${load}-${i}` : load);
+      await lock.release();
+      latencies.record(Math.ceil((performance.now() - startedAt) * 1000));
+    }
+  };
+  return {
+    system: cluster.system,
+    async runSlice(seconds) {
+      isRunning = true;
+      const measured = measureSlice(latencies, pids, seconds).finally(() => {
+        isRunning = false;
+      });
+      await Promise.race([Promise.all(callers.map(repeat)), cluster.crashed]);
+      return await measured;
+    },
+    close: () => Promise.all(clients.map((client) => client.close())),
+  };
+}
+
+/** Much of a lock is in the client library, so each build uses its own. */
+async function connectRaftmq(cluster: FleetCluster): Promise<Locks & Closable> {
+  const checkout = 'checkout' in cluster ? String(cluster.checkout) : THIS_BUILD;
+  const { connect }: typeof Raftmq = await import(findLibrary(checkout));
+  return connect({ endpoints: cluster.addresses.map(({ client }) => client) });
+}
+
+async function connectEtcd(endpoint: string): Promise<Locks & Closable> {
+  const { hostname, port } = new URL(endpoint);
+  const waiting = new Map<number, (response: Buffer | null) => void>();
+  const connection = await Http2Connection.open(hostname, Number(port), ({ id }, response) =>
+    waiting.get(id)?.(response),
+  );
+  let nextId = 0;
+  const call = async (path: string, message: Buffer): Promise<void> => {
+    const id = nextId++;
+    const response = await new Promise<Buffer | null>((resolve) => {
+      waiting.set(id, resolve);
+      connection.send([{ id, path, message }]);
+    });
+    waiting.delete(id);
+    if (response === null) throw new BenchError(`etcd rejected a call of ${path}`);
+  };
+  return { ...openEtcdLocks(call), close: () => connection.close() };
+}

@@ -5,8 +5,8 @@ import type { Target } from './connection-options.ts';
 import { readCondition } from './health/condition.ts';
 import { formatTable } from './terminal.ts';
 
-/** How long to wait for a node's status before reporting that it does not answer. */
-const STATUS_TIMEOUT_MS = 1000;
+/** The wait for a node that the cluster does not hear from either. Any other may only be far away. */
+const SILENT_NODE_TIMEOUT_MS = 1000;
 
 type Seeds = Pick<Target, 'endpoints' | 'connection'>;
 
@@ -65,10 +65,11 @@ async function findNodes(
   target: Seeds,
 ): Promise<readonly { readonly endpoint: string; readonly status: Status }[]> {
   const endpoints = new Set([...target.endpoints, ...members.map((member) => member.client)]);
+  const silent = members.filter(({ id }) => own.silent?.includes(id)).map(({ client }) => client);
   const replies = await Promise.all(
     [...endpoints].map(async (endpoint) => ({
       endpoint,
-      status: await fetchStatus(endpoint, target),
+      status: await fetchStatus(endpoint, target, silent.includes(endpoint)),
     })),
   );
   // Behind a forwarded port, an address may lead to another node or another cluster.
@@ -87,15 +88,21 @@ function describeUpgrade({ machine }: Status): readonly string[] {
 }
 
 /** Returns the status of the node at an endpoint, or null if none replies. */
-async function fetchStatus(endpoint: string, { connection }: Seeds): Promise<Status | null> {
+async function fetchStatus(
+  endpoint: string,
+  { connection }: Seeds,
+  isSilent: boolean,
+): Promise<Status | null> {
   await using client = connect({
     ...connection,
     endpoints: [endpoint],
     session: false,
     follow: false,
+    awaitStart: false,
   });
   try {
-    return await client.status({ timeoutMs: STATUS_TIMEOUT_MS });
+    // Without a timeout of its own, the call fails early if nothing is listening.
+    return await client.status(isSilent ? { timeoutMs: SILENT_NODE_TIMEOUT_MS } : {});
   } catch (reason) {
     if (!(reason instanceof RaftmqError)) throw reason;
     return null;

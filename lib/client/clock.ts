@@ -80,6 +80,8 @@ export function waitAtMost(
  * descriptors.
  */
 export const SOCKET_CLOSE_MS_MAX = 5000;
+/** The longest wait of a background task for one message. A proxy that fails in one direction looks like a slow link. */
+export const TRANSFER_MS_MAX = 120_000;
 /** The longest that a release waits for a key to be deleted. The deletion continues after that. */
 export const RELEASE_WAIT_MS_MAX = 5000;
 /** The time that closing a client waits for keys to be deleted: a base, and a share per key. */

@@ -31,6 +31,8 @@ export type RawRequestOptions = RequestOptions & {
 export type SubmitOptions = RawRequestOptions & {
   /** Set for the requests that keep locks, leases and watches alive (upkeep.ts). */
   readonly isUpkeep?: boolean;
+  /** Whether the request outlasts its timeout on a slow link, because its caller would only repeat it. */
+  readonly isPatient?: boolean;
   /** Set for the requests of a call that `OwnWrites` tracks as a whole, which must not wait for it. */
   readonly isPart?: boolean;
   /** Encodes the request in place of its arguments, which must then be empty. */

@@ -1,5 +1,6 @@
 import type { Raw } from '../protocol/msgpack/raw.ts';
 import { onAbort } from './abort.ts';
+import { BlockedTime, startTimeout } from './blocked-time.ts';
 import type { ClientClock } from './clock.ts';
 import { type ClientErrorReply, clientErrorReply, RaftmqError } from './error.ts';
 import { ABORTED_MESSAGE, type RequestOptions } from './request.ts';
@@ -20,6 +21,8 @@ export class WaitingCall<Result> {
   readonly value: Raw;
   readonly bytes: number;
   readonly createdAtMs: number;
+  /** The reading of `BlockedTime` at that time. */
+  readonly blockedMsAtStart: number;
   /** If it is set, the call has a timer of its own. Otherwise its sender enforces the default. */
   readonly timeoutMs: number | undefined;
   readonly result: Promise<Result>;
@@ -47,6 +50,7 @@ export class WaitingCall<Result> {
     this.bytes = bytes;
     this.timeoutMs = timeoutMs ?? undefined;
     this.createdAtMs = clock.now();
+    this.blockedMsAtStart = BlockedTime.of(clock).read(this.createdAtMs);
     this.#kind = kind;
     this.#limits = limits;
     limits.check(kind.op, bytes);
@@ -55,7 +59,12 @@ export class WaitingCall<Result> {
       this.#resolve = resolve;
       this.#reject = reject;
     });
-    if (timeoutMs) this.#cancelTimer = clock.after(timeoutMs, () => this.#onTimeout(clock));
+    if (timeoutMs) {
+      const isUnsent = (): boolean => !this.isSent;
+      this.#cancelTimer = startTimeout(clock, timeoutMs, () => this.#onTimeout(clock), {
+        isUnsent,
+      });
+    }
     if (signal?.aborted) this.fail(ABORTED);
     else if (signal) this.#stopListening = onAbort(signal, () => this.fail(ABORTED));
   }

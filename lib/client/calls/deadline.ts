@@ -1,5 +1,6 @@
 import { TIMEOUT_MS_DEFAULT } from '../../protocol/client/request.ts';
 import { onAbort } from '../abort.ts';
+import { BlockedTime, startTimeout } from '../blocked-time.ts';
 import type { ClientClock } from '../clock.ts';
 import type { RaftmqError } from '../error.ts';
 import { clientError, isTimeout, type RequestOptions, TIMEOUT_RANGE } from '../request.ts';
@@ -14,6 +15,10 @@ export class Deadline {
   readonly #timeoutMs: number | undefined;
   readonly #signal: AbortSignal | undefined;
   readonly #startedAtMs: number;
+  readonly #blocked: BlockedTime;
+  readonly #blockedMsAtStart: number;
+  /** Blocks count again after the first conflict, because the call has then had its attempt. */
+  #blockedMsAtConflict: number | null = null;
   #firstConflictAtMs: number | null = null;
   #conflictedKey: string | null = null;
 
@@ -26,6 +31,9 @@ export class Deadline {
       throw clientError(op, 'BAD_REQUEST', `timeout must be ${TIMEOUT_RANGE}`);
     this.clock = clock;
     this.#startedAtMs = clock.now();
+    this.#blocked = BlockedTime.of(clock);
+    if (timeoutMs != null) this.#blocked.measure();
+    this.#blockedMsAtStart = this.#blocked.read(this.#startedAtMs);
     this.#op = op;
     this.#timeoutMs = timeoutMs ?? undefined;
     this.#signal = signal ?? undefined;
@@ -47,7 +55,8 @@ export class Deadline {
     const signal = this.#signal;
     if (signal?.aborted) throw this.#abortError();
     if (this.#timeoutMs === undefined) return { signal };
-    const timeoutMs = Math.ceil(this.#timeoutMs - this.elapsedMs);
+    const blockedMs = (this.#blockedMsAtConflict ?? this.#blocked.read()) - this.#blockedMsAtStart;
+    const timeoutMs = Math.ceil(this.#timeoutMs - Math.max(0, this.elapsedMs - blockedMs));
     if (timeoutMs <= 0) throw this.#timeoutError();
     return { timeoutMs, signal };
   }
@@ -58,6 +67,7 @@ export class Deadline {
    */
   onConflict(key: string): void {
     this.#conflictedKey = key;
+    this.#blockedMsAtConflict ??= this.#blocked.read();
     this.#firstConflictAtMs ??= this.clock.now();
     const isOverdue = this.clock.now() - this.#firstConflictAtMs >= TIMEOUT_MS_DEFAULT;
     if (isOverdue && !this.hasTimeout) throw this.#timeoutError();
@@ -72,7 +82,9 @@ export class Deadline {
       promise.then(resolve, reject);
       const { timeoutMs, signal } = this.requestOptions();
       if (timeoutMs)
-        cancelTimer = this.clock.after(timeoutMs, () => reject(this.#timeoutError()), true);
+        cancelTimer = startTimeout(this.clock, timeoutMs, () => reject(this.#timeoutError()), {
+          keepsAlive: true,
+        });
       stopListening = signal && onAbort(signal, () => reject(this.#abortError()));
     }).finally(() => {
       cancelTimer?.();

@@ -74,6 +74,7 @@ export class UpkeepClient implements RecipeRequests {
   }
 
   async renewLease(lease: number, options?: RequestOptions): Promise<LeaseResult> {
+    this.#coordinator.beforeRenewal();
     const result = (await this.request('lease.keep', { lease }, options)) as LeaseResult;
     this.#coordinator.onLeaseRenewed(result.ttl);
     return result;

@@ -5,6 +5,7 @@ import {
   type SendArguments,
 } from '../../protocol/channels.ts';
 import { TIMEOUT_MS_DEFAULT } from '../../protocol/client/request.ts';
+import { BlockedTime } from '../blocked-time.ts';
 import { type ClientClock, sleep } from '../clock.ts';
 import { describeClosed } from '../closure.ts';
 import type { Connection } from '../cluster/connection.ts';
@@ -69,6 +70,7 @@ export class ChannelSender {
     if (line.isBusy) return void line.waiting.push(message);
     line.waiting = [message];
     line.isBusy = true;
+    if (!this.isBusy) BlockedTime.of(this.#clock).measure(this);
     this.#busyCount += 1;
     this.#continue(line);
   }
@@ -113,7 +115,7 @@ export class ChannelSender {
     this.#forgetIdleLines();
     if (lines.length === 0) return;
     if (this.#node === null || !canPublish(this.#node))
-      this.#node = this.#context.nodes.choose(canPublish);
+      this.#node = this.#context.nodes.chooseNear(canPublish);
     const node = this.#node;
     if (node === null) return this.#continueAfter(this.#waitForNode(lines), lines);
     const isShared = node.supportsBundles && lines.length > SEPARATE_REQUESTS_MAX;
@@ -146,15 +148,19 @@ export class ChannelSender {
     const now = this.#clock.now();
     const values: Uint8Array[] = [];
     const firstAttempts: OutgoingMessage[] = [];
+    let shortestMs = Number.POSITIVE_INFINITY;
     const shares = lines.map((line) => {
       const { channel, batch, number } = line;
       for (const message of batch) {
         values.push(message.value.bytes);
         if (!message.isSent) firstAttempts.push(message);
         message.isSent = true;
+        shortestMs = Math.min(shortestMs, message.timeoutMs ?? 0);
       }
       return { channel, count: batch.length, number, moved: line.measureMove(node, now) };
     });
+    // The request lasts as long as its calls allow, or a slow upload would start over and over.
+    const timeoutMs = shortestMs > this.#timeoutMs ? shortestMs : undefined;
     const only = lines.length === 1 ? lines[0] : undefined;
     // A reply costs as much as the message, and is needed only if the message does not return.
     const lazy = only !== undefined && this.#isListening(only.channel, node.id);
@@ -169,7 +175,7 @@ export class ChannelSender {
             resolve: resolve as () => void,
           });
         this.#context
-          .submit(CHANNEL_SEND, {}, { builtIn: true, isUpkeep: true, encode }, node)
+          .submit(CHANNEL_SEND, {}, { builtIn: true, isUpkeep: true, encode, timeoutMs }, node)
           .then(resolve, reject);
       });
     } catch (reason) {
@@ -219,6 +225,8 @@ export class ChannelSender {
     for (const message of line.waiting) {
       if (message.createdAtMs > cutoffMs) break;
       if (message.isSettled || message.timeoutMs !== undefined) continue;
+      const blockedMs = BlockedTime.of(this.#clock).read() - message.blockedMsAtStart;
+      if (!message.isSent && message.createdAtMs + blockedMs > cutoffMs) break;
       error ??= this.#explainTimeout(line);
       message.fail(error);
     }

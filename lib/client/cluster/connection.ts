@@ -2,10 +2,12 @@ import { packFrames } from '../../protocol/client/multi-request.ts';
 import { isReadOnly } from '../../protocol/client/operations.ts';
 import { type DecodedReply, decodeReplies } from '../../protocol/client/request.ts';
 import { decodeRepliesWithRawValues } from '../../protocol/client/stored-value.ts';
+import { BlockedTime } from '../blocked-time.ts';
 import type { ClientClock } from '../clock.ts';
-import type { NodeSocket, Platform } from '../platform.ts';
+import type { NodeSocket, NodeSocketListener, Platform } from '../platform.ts';
 import { countPlaces } from '../requests/send-window.ts';
 import type { ClientDialStrategy } from './auth.ts';
+import type { FailureDetector } from './failure-detector.ts';
 
 /** The identity of a cluster. `clusterId` is null until the cluster has committed one. */
 export type ClusterIdentity = { readonly name: string | null; readonly clusterId: number | null };
@@ -16,6 +18,9 @@ type OutgoingRequest = {
   readonly frame: Uint8Array;
   readonly isSettled: boolean;
   sentOn: Connection | null;
+  lastSentOn: Connection | null;
+  isWithdrawn: boolean;
+  blockedMsAtSend: number;
   sentInEpoch: number;
   sentAtMs: number;
   attempts: number;
@@ -28,6 +33,7 @@ type ReadQuorum = { addQuorumTo(frame: Uint8Array): Uint8Array };
 export type ConnectionListener = {
   /** Whether `onReply` receives the values of keys undecoded. */
   readonly rawValues: boolean;
+  readonly createDetector: (connection: Connection) => FailureDetector;
   readonly onUp: (connection: Connection) => void;
   readonly onDown: (connection: Connection) => void;
   /** Called after a disconnect, once no more replies can arrive for requests sent in `epoch`. */
@@ -129,9 +135,13 @@ export class Connection {
   inflightBytes = 0;
   /** The places in the send window of those that the application made. */
   inflightPlaces = 0;
+  /** Opens another socket to the node. */
+  readonly dial: (listener: NodeSocketListener) => NodeSocket;
+  #detector: FailureDetector | null = null;
+  #released: Promise<unknown> = Promise.resolve();
   readonly #strategy: ClientDialStrategy;
   readonly #clock: ClientClock;
-  readonly #socket: NodeSocket;
+  #socket: NodeSocket;
   readonly #listener: ConnectionListener;
 
   constructor(
@@ -144,11 +154,21 @@ export class Connection {
     this.#strategy = strategy;
     this.#listener = listener;
     this.#clock = platform.clock;
-    this.#socket = platform.dialNode(strategy, {
+    this.dial = (socketListener) => platform.dialNode(strategy, socketListener);
+    this.#socket = this.#open();
+  }
+
+  #open(): NodeSocket {
+    return this.dial({
       onMessage: (frames) => this.#onMessage(frames),
       onStateChange: (up) => (up ? this.#onUp() : this.#onDown()),
-      onConnectFailure: () => this.authError !== null && listener.onAuthRejected(),
+      onConnectFailure: () => this.authError !== null && this.#listener.onAuthRejected(),
     });
+  }
+
+  get detector(): FailureDetector {
+    this.#detector ??= this.#listener.createDetector(this);
+    return this.#detector;
   }
 
   get endpoint(): string {
@@ -205,8 +225,12 @@ export class Connection {
     quorum: ReadQuorum | null = null,
   ): Promise<boolean> {
     const now = this.#clock.now();
+    const blockedMs = BlockedTime.of(this.#clock).read(now);
     for (const request of batch) {
+      if (request.attempts === 0) request.blockedMsAtSend = blockedMs;
       request.sentOn = this;
+      request.lastSentOn = this;
+      request.isWithdrawn = false;
       request.sentAtMs = now;
       request.sentInEpoch = this.epoch;
       request.attempts += 1;
@@ -232,6 +256,17 @@ export class Connection {
     if (request.sentInEpoch === this.epoch) this.#countInflight(request, -1);
   }
 
+  /** Counts a withdrawn request as in flight again, if its reply can still arrive here. */
+  restore(request: OutgoingRequest): boolean {
+    const { isWithdrawn, isSettled, lastSentOn, sentInEpoch } = request;
+    if (!isWithdrawn || isSettled || lastSentOn !== this || sentInEpoch !== this.epoch)
+      return false;
+    request.isWithdrawn = false;
+    request.sentOn = this;
+    this.#countInflight(request, 1);
+    return true;
+  }
+
   #countInflight({ frame, spec }: OutgoingRequest, delta: 1 | -1): void {
     this.inflightBytes += delta * frame.length;
     if (spec.origin === 'application' && !spec.waitMs)
@@ -241,6 +276,13 @@ export class Connection {
   /** Disconnects and dials again, for a node that rejects every request on this connection. */
   redial(): void {
     this.#socket.redial(REDIAL_MS);
+  }
+
+  /** Replaces a connection that has broken without being closed. */
+  reconnect(): void {
+    this.#released = this.close();
+    this.#socket = this.#open();
+    this.#onDown();
   }
 
   /** Reconnects if the host name of the endpoint has moved to another address. */
@@ -255,8 +297,8 @@ export class Connection {
     await closed;
   }
 
-  close(): Promise<void> {
-    return this.#socket.close();
+  async close(): Promise<void> {
+    await Promise.all([this.#released, this.#detector?.reset(), this.#socket.close()]);
   }
 
   #onMessage(frames: readonly Buffer[]): void {
@@ -283,6 +325,7 @@ export class Connection {
   #onDown(): void {
     const { epoch } = this;
     this.isRestarting = true;
+    void this.#detector?.reset();
     this.#listener.onDown(this);
     this.#clock.after(DRAIN_MS, () => this.#listener.onLost(this, epoch));
   }

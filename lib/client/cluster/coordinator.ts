@@ -20,6 +20,7 @@ import type { WatchStatus } from '../watch/subscriber.ts';
 import { WatchManager } from '../watch/watches.ts';
 import { ClientAuth } from './auth.ts';
 import type { Connection, ConnectionListener } from './connection.ts';
+import { FailureDetector } from './failure-detector.ts';
 import { LeaderSearch, STALL_MS } from './leader-search.ts';
 import { NodePool } from './nodes.ts';
 import { detectOutage, type QuorumOutage } from './outage.ts';
@@ -29,11 +30,6 @@ import { StateTracker } from './state.ts';
 const REFRESH_COOLDOWN_MS = 100;
 /** A status reply is still accepted for this long after the node has been marked unresponsive. */
 const STATUS_GRACE_MS = 10_000;
-/**
- * The slowest rate at which a node is assumed to process requests. Large requests extend its
- * timeout accordingly.
- */
-const MIN_BYTES_PER_MS = 2000;
 /** The average interval at which an idle client polls one node, to keep its state accurate. */
 const IDLE_POLL_MS = 2000;
 /** An idle client with a watch polls when its node's next status event is this old. */
@@ -51,13 +47,13 @@ const OUTAGE_CHECK_MS = 300;
 /** The interval at which the data directory is read while one of its nodes is unavailable. */
 const DIRECTORY_POLL_MS = 100;
 const DRAIN_POLL_MS = 5;
-const UPKEEP: SubmitOptions = { isUpkeep: true };
+const WATCH_QUERY: SubmitOptions = { isUpkeep: true, isPatient: true };
 
 /**
  * Ties together the node pool, the dispatcher and the watches, and monitors the nodes with status
  * requests. It polls newly connected nodes to verify their identity, the serving node while
- * requests are being made, and all nodes when the leader may have changed. A node that does not
- * reply is marked unresponsive. An idle client polls less often, and hardly at all while
+ * requests are being made, and all nodes when the leader may have changed. A `FailureDetector`
+ * judges a node that does not reply. An idle client polls less often, and hardly at all while
  * the status events of its watches or subscriptions confirm what it knows.
  */
 export class Coordinator implements ConnectionListener, DispatcherContext {
@@ -110,7 +106,7 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
         auth,
         closure,
         stalls: this.stalls,
-        submit: (op, args) => this.#dispatcher.submit(op, args, UPKEEP),
+        submit: (op, args) => this.#dispatcher.submit(op, args, WATCH_QUERY),
         clusterId: () => this.#nodes.cluster.clusterId,
         locateEvents: (member) => this.#nodes.locateEvents(member),
         onStatus: (status) => this.#onStatusEvent(status, WATCH_STATUS_OVERDUE_MS),
@@ -152,6 +148,12 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
   /** Keeps the backlog of requests short enough for the renewals of a lease with this TTL. */
   onLeaseRenewed(ttlMs: number): void {
     this.#dispatcher.queue.window.onLeaseRenewed(ttlMs, this.clock.now());
+  }
+
+  /** Polls the serving node if a renewal may have to wait behind other requests, to notice that early. */
+  beforeRenewal(): void {
+    const node = this.#nodes.choose();
+    if (node !== null && node.inflightPlaces > 0) this.#requestStatus(node);
   }
 
   flushNow(): void {
@@ -216,6 +218,19 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
     await waitAtMost(this.clock, SOCKET_CLOSE_MS_MAX, closed);
   }
 
+  createDetector(connection: Connection): FailureDetector {
+    return new FailureDetector(connection, {
+      platform: this.#platform,
+      silenceMs: this.#settings.silenceMs,
+      isBusy: () => this.#dispatcher.isBusy,
+      listSent: () => this.#dispatcher.lastSentOn(connection),
+      onReply: (decoded) => this.onReply(connection, decoded),
+      roundTripSince: (sinceMs) => this.#nodes.roundTripSince(sinceMs),
+      onUnresponsive: () => this.#onUnresponsive(connection),
+      onAlive: () => this.#onAlive(connection),
+    });
+  }
+
   onUp(connection: Connection): void {
     this.#nodes.onAuthAccepted();
     this.#requestStatus(connection);
@@ -245,8 +260,13 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
 
   onMessage(connection: Connection): void {
     connection.lastContactAtMs = this.clock.now();
+    this.#onAlive(connection);
+  }
+
+  #onAlive(connection: Connection): void {
     if (!connection.isUnresponsive) return;
     connection.isUnresponsive = false;
+    this.#dispatcher.queue.restoreTo(connection);
     this.#dispatcher.queue.scheduleFlush();
   }
 
@@ -303,19 +323,27 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
     if (this.#isClosed || !connection.up || connection.polledInEpoch === epoch) return;
     connection.polledInEpoch = epoch;
     const isSameEpoch = (): boolean => connection.up && connection.epoch === epoch;
-    const cancelResponseTimer = this.#startResponseTimer(connection, isSameEpoch);
-    // The long timeout accepts a late reply, whether the node or this process was busy.
+    const poll = connection.detector.startPoll();
+    const allowNextPoll = (): void => {
+      if (connection.polledInEpoch === epoch) connection.polledInEpoch = null;
+    };
+    const cancelTimer = this.clock.after(this.#settings.silenceMs, allowNextPoll);
     this.#dispatcher
-      .submit('status', {}, { timeoutMs: this.#settings.silenceMs + STATUS_GRACE_MS }, connection)
+      .submit('status', { mark: poll.mark }, this.#pollOptions, connection)
       .finally(() => {
-        cancelResponseTimer();
-        if (connection.polledInEpoch === epoch) connection.polledInEpoch = null;
+        cancelTimer();
+        allowNextPoll();
       })
       .then(
-        (status) => isSameEpoch() && this.#onStatus(connection, status as Status),
+        (status) => {
+          if (!isSameEpoch()) return;
+          connection.detector.onAnswered(poll);
+          this.#onStatus(connection, status as Status);
+        },
         (reason: unknown) => {
           if (!(reason instanceof RaftmqError)) throw reason;
           if (!isSameEpoch() || reason.code === 'TIMEOUT') return;
+          connection.detector.onAnswered(poll);
           // Any authenticated client may request the status, so the node no longer accepts the
           // credentials of this connection.
           if (reason.code === 'UNAUTHORIZED') connection.redial();
@@ -326,22 +354,23 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
       .catch(this.#platform.onError);
   }
 
-  /** Starts a timer that marks the node unresponsive unless a message arrives from it first. */
-  #startResponseTimer(connection: Connection, isSameEpoch: () => boolean): () => void {
-    const startedAtMs = this.clock.now();
-    const check = (): void => {
-      connection.polledInEpoch = null; // Allow the next poll to send another request.
-      const isUnresponsive = isSameEpoch() && connection.lastContactAtMs < startedAtMs;
-      if (this.#isClosed || !isUnresponsive) return;
-      connection.isUnresponsive = true;
-      this.#dispatcher.onUnresponsive(connection);
-      this.#refreshLeader();
-      this.#updateState();
-    };
-    // The node must first read, and possibly persist, the requests that were sent earlier.
-    const timeoutMs = this.#settings.silenceMs + connection.inflightBytes / MIN_BYTES_PER_MS;
-    // If this process was busy, a reply may be waiting. The deferral lets it be read first.
-    return this.clock.after(timeoutMs, () => this.clock.defer(check));
+  /** The long timeout accepts a late reply, whether the node, the link or this process was slow. */
+  get #pollOptions(): SubmitOptions {
+    return { timeoutMs: this.#settings.silenceMs + STATUS_GRACE_MS };
+  }
+
+  #onUnresponsive(connection: Connection): void {
+    if (this.#isClosed) return;
+    // If the fault is in this client's own link, moving the requests would only add to its load.
+    const isInUse = (node: Connection): boolean => this.#dispatcher.lastSentOn(node).length > 0;
+    if (isInUse(connection)) {
+      for (const other of this.#nodes.connected())
+        if (other.detector.isSuspect && !isInUse(other)) other.isUnresponsive = true;
+    }
+    connection.isUnresponsive = true;
+    this.#dispatcher.onUnresponsive(connection);
+    this.#refreshLeader();
+    this.#updateState();
   }
 
   #requestStatuses(connections: Iterable<Connection>): void {
@@ -440,7 +469,7 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
 
   #requestMembers(connection: Connection): void {
     this.#dispatcher
-      .submit('members', {}, { timeoutMs: this.#settings.silenceMs }, connection)
+      .submit('members', {}, this.#pollOptions, connection)
       .then((reply) => {
         const { members, index, committed } = reply as MembersResult;
         if (committed === false) return; // An uncommitted change may be rolled back.

@@ -15,6 +15,8 @@ const DISCOVERED_MAX = 32;
 const COOLDOWN_MS = 500;
 /** After one node rejects the client's credentials, the others have this long to accept them. */
 const AUTH_GRACE_MS = 1000;
+/** A smaller difference between two round trips may only be noise. */
+const NEARER_MS = 20;
 
 /**
  * Tracks the nodes that the client knows and chooses one for each batch, preferably the leader.
@@ -205,6 +207,14 @@ export class NodePool {
     );
   }
 
+  /** Returns the shortest round trip of the nodes that have answered a poll since this time, or 0. */
+  roundTripSince(sinceMs: number): number {
+    const roundTrips = this.connected().flatMap(({ detector: { lastAnswer } }) =>
+      lastAnswer.atMs - lastAnswer.roundTripMs >= sinceMs ? lastAnswer.roundTripMs : [],
+    );
+    return roundTrips.length === 0 ? 0 : Math.min(...roundTrips);
+  }
+
   isLeader({ id }: Connection): boolean {
     return id !== null && id === this.#leaderId;
   }
@@ -238,6 +248,16 @@ export class NodePool {
       bestRank = rank;
     }
     return best;
+  }
+
+  /** Like `choose`, for requests that need no leader. It prefers a seed that is clearly nearer. */
+  chooseNear(isEligible: typeof isAvailable): Connection | null {
+    const best = this.choose(isEligible);
+    const distanceMs = (best?.detector.distanceMs ?? 0) - NEARER_MS;
+    const now = this.#platform.clock.now();
+    const isNearer = ({ isSeed, isRestarting, cooldownUntilMs, detector }: Connection): boolean =>
+      isSeed && !isRestarting && cooldownUntilMs <= now && detector.distanceMs < distanceMs;
+    return best && (this.chooseNear((node) => isEligible(node) && isNearer(node)) ?? best);
   }
 
   /** Prefers other nodes for a while, because this one reported that it cannot serve requests. */

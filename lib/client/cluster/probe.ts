@@ -76,7 +76,11 @@ async function exchange(endpoint: string, isComplete: (received: string) => bool
   if (typeof parsed === 'string') return { received: '', errorCode: '' };
   const { host, port } = parsed;
   const socket = connect({ host, port, autoSelectFamily: true });
-  socket.setEncoding('latin1').setTimeout(PROBE_TIMEOUT_MS, () => socket.destroy());
+  let hasConnectTimedOut = false;
+  socket.setEncoding('latin1').setTimeout(PROBE_TIMEOUT_MS, () => {
+    hasConnectTimedOut = socket.connecting;
+    socket.destroy();
+  });
   socket.write(ZMTP_GREETING.subarray(0, MECHANISM_FIELD.from));
   let received = '';
   try {
@@ -90,6 +94,7 @@ async function exchange(endpoint: string, isComplete: (received: string) => bool
     }
     return { received, errorCode: '' };
   } catch (reason) {
+    if (hasConnectTimedOut) return { received, errorCode: 'ETIMEDOUT' };
     // A name with several addresses fails with one error for each of them.
     const errors: NodeJS.ErrnoException[] =
       reason instanceof AggregateError ? reason.errors : [reason];

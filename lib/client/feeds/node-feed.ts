@@ -1,8 +1,10 @@
 import { PULSE_INTERVAL_MS, PULSE_TOPIC } from '../../protocol/channels.ts';
 import { type DecodedEvent, decodeEvent } from '../../protocol/events.ts';
 import { RECONNECT_MS_MAX } from '../../protocol/reconnect.ts';
+import { TRANSFER_MS_MAX } from '../clock.ts';
 import type { Subscription } from '../platform.ts';
 import type { FeedContext } from './context.ts';
+import { SideFeed } from './side-feed.ts';
 
 const MEMBERS_TOPIC = 'raft.members';
 
@@ -14,11 +16,13 @@ const UNANSWERED_CHECKS_MAX = 3;
 const PROBE_AFTER_CHECKS = (2 * PULSE_INTERVAL_MS) / CHECK_MS;
 /** It then allows TCP five retransmissions, which take over 6 s, before it replaces the connection. */
 const REDIAL_AFTER_CHECKS = PROBE_AFTER_CHECKS + 7;
+const SILENT_CHECKS_MAX = TRANSFER_MS_MAX / CHECK_MS;
 
 /**
  * The connection to the events port of one node. A subclass supplies the probe, whose answer verifies
  * the node's cluster. Only an event proves that the connection works, because a proxy acknowledges
- * TCP's keepalives even when it has lost the node.
+ * TCP's keepalives even when it has lost the node. One large event on a slow link is silence too, so
+ * the feed keeps waiting while a `SideFeed` shows that its probes reach the node.
  */
 export abstract class NodeFeed {
   /** Whether the node has answered on this connection, and is in the client's cluster. */
@@ -40,6 +44,9 @@ export abstract class NodeFeed {
   #released: Promise<unknown> = Promise.resolve();
   #unansweredChecks = 0;
   #silentChecks = 0;
+  /** The value of `#silentChecks` at the last answer on the side feed. */
+  #explainedChecks = 0;
+  #side: SideFeed | null = null;
 
   constructor(context: FeedContext, endpoint: string) {
     this.context = context;
@@ -63,11 +70,29 @@ export abstract class NodeFeed {
     if (!this.isConfirmed || this.isWaiting) this.#unansweredChecks += 1;
     if (this.#unansweredChecks >= UNANSWERED_CHECKS_MAX) this.isUnavailable = true;
     if (!this.isUp) return;
-    if (this.#silentChecks >= REDIAL_AFTER_CHECKS) this.#redial();
-    else if (this.needsProbe || this.#silentChecks >= PROBE_AFTER_CHECKS) this.probe();
+    const isBroken = this.#silentChecks - this.#explainedChecks >= REDIAL_AFTER_CHECKS;
+    if (isBroken || this.#silentChecks >= SILENT_CHECKS_MAX) return this.#redial();
+    if (this.needsProbe || this.#silentChecks >= PROBE_AFTER_CHECKS) this.probe();
+    if (this.#side !== null) this.#side.probe();
+    else if (this.isConfirmed && this.#silentChecks > PROBE_AFTER_CHECKS) this.#openSide();
+  }
+
+  #openSide(): void {
+    const main = { endpoint: this.#endpoint, source: this.#source, nonce: this.createNonce() };
+    this.#side = new SideFeed(this.context, main, () => {
+      this.#explainedChecks = this.#silentChecks;
+    });
+  }
+
+  #closeSide(): void {
+    if (this.#side === null) return;
+    this.#released = Promise.all([this.#released, this.#side.close()]).then(() => {});
+    this.#side = null;
+    this.#explainedChecks = 0;
   }
 
   async close(): Promise<void> {
+    this.#closeSide();
     await Promise.all([this.#released, this.#source.close()]);
   }
 
@@ -94,12 +119,14 @@ export abstract class NodeFeed {
     this.isUnavailable = false;
     this.#unansweredChecks = 0;
     this.#silentChecks = 0;
+    this.#closeSide();
   }
 
   protected lose(): void {
     const wasConfirmed = this.isConfirmed;
     this.isConfirmed = false;
     this.isUnavailable = true;
+    this.#closeSide();
     this.onLost(wasConfirmed);
   }
 

@@ -1,5 +1,6 @@
 import { OPERATIONS } from '../../protocol/client/operations.ts';
 import { onAbort } from '../abort.ts';
+import { startTimeout } from '../blocked-time.ts';
 import { checkArgument, checkOptions } from '../calls/validate.ts';
 import { type ClientClock, TIMER_MS_MAX } from '../clock.ts';
 import { clientError } from '../request.ts';
@@ -39,7 +40,7 @@ export function startWait(clock: ClientClock, op: string, options: WaitOptions):
     const message = `the wait timed out after ${timeoutMs} ms; try again, or raise the timeout`;
     controller.abort(clientError(op, 'TIMEOUT', message));
   };
-  const cancelTimer = timeoutMs === undefined ? undefined : clock.after(timeoutMs, timeOut);
+  const cancelTimer = timeoutMs === undefined ? undefined : startTimeout(clock, timeoutMs, timeOut);
   const dispose = (): void => {
     cancelListener?.();
     cancelTimer?.();

@@ -15,6 +15,7 @@ import {
   TIMEOUT_MS_DEFAULT,
 } from '../../protocol/client/request.ts';
 import { onAbort } from '../abort.ts';
+import { BlockedTime } from '../blocked-time.ts';
 import { toWireArguments } from '../calls/arguments.ts';
 import { describeEncodingError } from '../calls/validate.ts';
 import { type Closure, describeClosed } from '../closure.ts';
@@ -39,6 +40,7 @@ import { backoffMs } from '../retry.ts';
 import { OwnWrites } from './own-writes.ts';
 import { PendingLimits } from './pending-limits.ts';
 import {
+  awaitsTransfer,
   ClientRequest,
   createDeadlineError,
   isInDoubt,
@@ -174,6 +176,7 @@ export class Dispatcher {
         isLinearizableRead: target === null && isLinearizableKeyRead(op, args),
         resendUntil: options.resendUntil,
         onOverdue: options.onOverdue,
+        isPatient: options.isPatient,
         resolve,
       };
       const routing = sessionFields ?? (mustWait ? NO_ROUTING : this.#clusterIdFields(spec, args));
@@ -262,6 +265,14 @@ export class Dispatcher {
     return this.#pending.all.flatMap(({ sentOn }) => (sentOn?.up ? sentOn : []));
   }
 
+  /** Returns the pending requests whose last attempt used this connection, without the internal ones. */
+  lastSentOn(connection: Connection): ClientRequest[] {
+    return this.#pending.all.filter(
+      ({ lastSentOn, sentInEpoch, spec }) =>
+        lastSentOn === connection && sentInEpoch === connection.epoch && spec.origin !== 'internal',
+    );
+  }
+
   onReply(connection: Connection, decoded: DecodedReply | string): void {
     if (typeof decoded === 'string') {
       this.#decodeErrorHint = `; a reply from ${connection.endpoint} could not be decoded: ${decoded}`;
@@ -330,7 +341,8 @@ export class Dispatcher {
   onUnresponsive(connection: Connection): void {
     for (const pending of this.#pending.all) {
       if (pending.sentOn !== connection) continue;
-      if (isSafeToResend(pending)) this.#resend(pending);
+      pending.isWithdrawn = isSafeToResend(pending);
+      if (pending.isWithdrawn) this.#resend(pending);
       else if (pending.spec.target !== null && pending.spec.origin !== 'internal') {
         // The caller has chosen this node, and chooses the next one.
         const message = `the node at ${connection.endpoint} has stopped replying`;
@@ -412,7 +424,8 @@ export class Dispatcher {
     };
     const { clock, random } = this.#platform;
     const cancelTimer = clock.after(backoffMs(pending.attempts, random()), retry);
-    if (errorReply.code !== 'BUSY') this.#waitingForLeader.set(pending, cancelTimer);
+    if (errorReply.code === 'BUSY') connection.detector.onBusy(pending);
+    else this.#waitingForLeader.set(pending, cancelTimer);
   }
 
   /** Whether the client already knows a better node for a rejected request. */
@@ -428,8 +441,11 @@ export class Dispatcher {
       if (pending.sentOn !== null) this.#resend(pending);
       pending.spec.onOverdue?.(new RaftmqError(pending.spec.op, this.#deadlineError(pending)));
     } else if (pending.sentOn === null) this.#fail(pending, this.#deadlineError(pending));
+    else if (awaitsTransfer(pending, this.#platform.clock.now()))
+      this.#pending.setDeadline(pending, this.#settings.silenceMs);
     else if (pending.isOverdue) {
-      const message = `no reply within ${pending.spec.timeoutMs} ms${this.#decodeErrorHint}`;
+      const hint = this.#decodeErrorHint || describeCongestion(pending.sentOn);
+      const message = `no reply within ${pending.spec.timeoutMs} ms${hint}`;
       this.#fail(pending, clientErrorReply('TIMEOUT', message, 'unknown'));
     } else {
       // Wait a little longer for the node's reply, which may give a definite outcome.
@@ -444,7 +460,8 @@ export class Dispatcher {
   }
 
   /** Names what has kept a request from being sent, although no node has reported an error. */
-  #explainUnsent({ spec, sessionFields, isBehindWrite }: ClientRequest): ClientErrorReply {
+  #explainUnsent(pending: ClientRequest): ClientErrorReply {
+    const { spec, sessionFields, isBehindWrite, lastSentOn } = pending;
     const { timeoutMs } = spec;
     const needsSession =
       sessionFields === null && !spec.isRepeatable && takesSessionSeq(spec.op, spec.isBuiltIn);
@@ -455,6 +472,13 @@ export class Dispatcher {
         `the read waited ${timeoutMs} ms for an earlier write of the same key by this client; ` +
         "check the outcome of that write, or pass { read: 'stale' }";
       return clientErrorReply('TIMEOUT', message);
+    }
+    if (lastSentOn !== null && this.#nodes.choose() === null) {
+      const failure = `no reply within ${timeoutMs} ms: the node at ${lastSentOn.endpoint} has stopped replying`;
+      return clientErrorReply(
+        'TIMEOUT',
+        `${failure}, and no other is available; run raftmq health`,
+      );
     }
     const message =
       needsSession && this.#session.isOpening
@@ -478,7 +502,10 @@ export class Dispatcher {
   }
 
   #updateCounts({ spec, bytes }: ClientRequest, delta: 1 | -1): void {
-    if (spec.origin !== 'internal' && spec.waitMs === 0) this.#pendingCount += delta;
+    if (spec.origin !== 'internal' && spec.waitMs === 0) {
+      if (!this.isBusy) BlockedTime.of(this.#platform.clock).measure(this);
+      this.#pendingCount += delta;
+    }
     if (spec.origin === 'application') this.#limits.update(bytes, delta);
   }
 
@@ -493,6 +520,14 @@ export class Dispatcher {
     this.ownWrites.end(pending.writes);
     this.queue.scheduleFlush();
   }
+}
+
+function describeCongestion({ detector, endpoint }: Connection): string {
+  if (!detector.isCongested) return '';
+  return (
+    `; the node at ${endpoint} is running, but the link to it is too slow for the data in transit. ` +
+    'Transfer less at once, or raise the timeout'
+  );
 }
 
 /** Whether the request is a linearizable `get` or `range`. */

@@ -1,5 +1,6 @@
 import { isIdempotentOperation, isReadOnly } from '../../protocol/client/operations.ts';
 import type { RequestRouting } from '../../protocol/client/request.ts';
+import { TRANSFER_MS_MAX } from '../clock.ts';
 import type { Connection } from '../cluster/connection.ts';
 import { type ClientErrorReply, clientErrorReply } from '../error.ts';
 import { policyOf } from '../error-policy.ts';
@@ -38,6 +39,7 @@ export type RequestSpec = {
   readonly isLinearizableRead: boolean;
   readonly resendUntil?: AbortSignal | undefined;
   readonly onOverdue?: SubmitOptions['onOverdue'];
+  readonly isPatient?: boolean | undefined;
   readonly resolve: (result: Result | Promise<never>) => void;
 };
 
@@ -52,6 +54,12 @@ export class ClientRequest {
   isSettled = false;
   /** The connection that carries the current attempt, or null if no attempt is in flight. */
   sentOn: Connection | null = null;
+  lastSentOn: Connection | null = null;
+  /** Whether the request is queued again only because its node fell silent. */
+  isWithdrawn = false;
+  /** The readings of `BlockedTime` when the deadline was set, and at the first attempt. */
+  blockedMsAtStart = 0;
+  blockedMsAtSend = 0;
   sentInEpoch = 0;
   sentAtMs = 0;
   attempts = 0;
@@ -107,6 +115,12 @@ export function outlastsDeadline(pending: ClientRequest): boolean {
   const isUnresolved = sentOn !== null || mayHaveExecuted;
   const needsOutcome = spec.onOverdue !== undefined || spec.resendUntil?.aborted === false;
   return needsOutcome && sessionFields !== null && isUnresolved;
+}
+
+/** Whether a request stays pending past its deadline, because its reply is probably on a slow link. */
+export function awaitsTransfer({ spec, sentOn, sentAtMs }: ClientRequest, nowMs: number): boolean {
+  const mayWait = spec.isPatient === true && nowMs - sentAtMs < TRANSFER_MS_MAX;
+  return mayWait && sentOn?.detector.isCongested === true;
 }
 
 /**

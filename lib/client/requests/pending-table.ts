@@ -1,3 +1,4 @@
+import { BlockedTime } from '../blocked-time.ts';
 import { type ClientClock, TIMER_MS_MAX } from '../clock.ts';
 import { runOrWarn } from '../warning.ts';
 import type { ClientRequest } from './pending-request.ts';
@@ -17,12 +18,14 @@ export class PendingRequests {
   #lastId: number;
   readonly #onDeadline: (pending: ClientRequest) => void;
   readonly #clock: ClientClock;
+  readonly #blocked: BlockedTime;
   #cancelCheck: (() => void) | null = null;
   /** The time of the next check, or Infinity if none is scheduled. */
   #checkAtMs = Number.POSITIVE_INFINITY;
 
   constructor(clock: ClientClock, onDeadline: (pending: ClientRequest) => void, lastId = 0) {
     this.#clock = clock;
+    this.#blocked = BlockedTime.of(clock);
     this.#onDeadline = onDeadline;
     this.#lastId = lastId;
   }
@@ -64,8 +67,10 @@ export class PendingRequests {
 
   /** Sets the deadline to `delayMs` from now. It may fire up to one check interval late. */
   setDeadline(pending: ClientRequest, delayMs: number): void {
+    const now = this.#clock.now();
+    pending.blockedMsAtStart = this.#blocked.read(now);
     // V8 stores a small integer without allocating.
-    pending.deadlineMs = Math.ceil(this.#clock.now() + delayMs);
+    pending.deadlineMs = Math.ceil(now + delayMs);
     if (pending.deadlineMs + CHECK_INTERVAL_MS < this.#checkAtMs) this.#checkAt(pending.deadlineMs);
   }
 
@@ -88,6 +93,7 @@ export class PendingRequests {
     this.#checkAtMs = Number.POSITIVE_INFINITY;
     for (const pending of this.#slots) {
       if (pending === null) continue;
+      if (pending.deadlineMs <= now) this.#addBlockedTime(pending, now);
       if (pending.deadlineMs > now) nextMs = Math.min(nextMs, pending.deadlineMs);
       else {
         pending.deadlineMs = Number.POSITIVE_INFINITY; // The callback may set a new deadline.
@@ -95,6 +101,14 @@ export class PendingRequests {
       }
     }
     if (this.#size > 0 && nextMs < this.#checkAtMs) this.#checkAt(nextMs);
+  }
+
+  /** Extends a deadline by the time for which the event loop was blocked before the first attempt. */
+  #addBlockedTime(pending: ClientRequest, nowMs: number): void {
+    const blockedMs = pending.attempts === 0 ? this.#blocked.read(nowMs) : pending.blockedMsAtSend;
+    if (blockedMs <= pending.blockedMsAtStart) return;
+    pending.deadlineMs += blockedMs - pending.blockedMsAtStart;
+    pending.blockedMsAtStart = blockedMs;
   }
 
   #slotIndex(id: number): number {

@@ -87,6 +87,11 @@ export class SendQueue {
     if (!this.#isSending && this.#queue.length > 0) this.#sendBatch().catch(this.#onError);
   }
 
+  /** Takes back the requests that were withdrawn from a node, which would otherwise get them twice. */
+  restoreTo(connection: Connection): void {
+    if (connection.up) this.#queue = this.#queue.filter((pending) => !connection.restore(pending));
+  }
+
   #addForTarget(pending: ClientRequest, target: Connection): void {
     const earlier = this.#forTargets.get(target);
     if (earlier) return void earlier.push(pending);

@@ -5,13 +5,16 @@ const LATENCY_PER_TTL = 1 / 8;
 const IDLE_MS = 100;
 /** The size from which a put takes a whole place in the window. */
 const PUT_BYTES_PER_PLACE = 2048;
+/** A get is one lookup. A node limits the size of the replies, and a renewal can bypass them. */
+const GETS_PER_PLACE = 16;
 
 /**
  * Returns the places that a request takes in the window. The cost of a put follows from its size,
- * whereas any other request may be expensive. A burst of small puts therefore needs only one round
- * trip, and their prompt replies do not open the window for as many ranges.
+ * and a get is cheap, whereas any other request may be expensive. A burst of gets or small puts
+ * therefore needs only one round trip, and their prompt replies do not open the window for as many ranges.
  */
 export function countPlaces(op: string, bytes: number): number {
+  if (op === 'get') return 1 / GETS_PER_PLACE;
   return op === 'put' ? Math.min(1, bytes / PUT_BYTES_PER_PLACE) : 1;
 }
 

@@ -60,6 +60,7 @@ export type EventSubscriberOptions = {
 const PROGRESS_TIMEOUT_MS = 700;
 /** The time allowed for connecting and receiving the first progress notification. */
 const CONNECT_TIMEOUT_MS = 2000;
+const FAR_TIMEOUT_MS = 3 * CONNECT_TIMEOUT_MS;
 /**
  * The subscriber switches nodes when its node has not reached a known revision within this time.
  */
@@ -187,7 +188,9 @@ export class EventSubscriber {
     this.#dialCount += 1;
     this.#behind = null;
     this.#publisherRev = 0;
-    this.#deadlineMs = this.#options.platform.clock.now() + CONNECT_TIMEOUT_MS;
+    // If every node takes longer, they may all be far away, so later attempts get more time.
+    const timeoutMs = this.#dialCount > QUICK_DIALS_MAX ? FAR_TIMEOUT_MS : CONNECT_TIMEOUT_MS;
+    this.#deadlineMs = this.#options.platform.clock.now() + timeoutMs;
     this.#source = this.#options.platform.subscribe({
       endpoint: next.events,
       topics: this.#listTopics(),

@@ -54,6 +54,18 @@ export class ClientLink {
     return this.#toClient.block('blackhole');
   }
 
+  /** Drops all traffic from now on without closing the connection, as a NAT does that has forgotten it. */
+  forget(): void {
+    this.#toNode.block('blackhole');
+    this.#toClient.block('blackhole');
+  }
+
+  /** Limits the bandwidth of this connection in each direction. */
+  throttle(bytesPerMs: number): void {
+    this.#toNode.bytesPerMs = bytesPerMs;
+    this.#toClient.bytesPerMs = bytesPerMs;
+  }
+
   /** Identifies the current connection. It is null while there is none. */
   get epoch(): number | null {
     const isUp = this.#toNode.isUp && this.#toClient.isUp && !this.#isClosed;

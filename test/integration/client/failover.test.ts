@@ -220,9 +220,10 @@ test('large requests to a busy node are throttled and not resent', async (t) => 
   const [one, two] = cluster.nodes as [FakeNode, FakeNode];
   const held: number[] = [];
   const polled = new Promise<void>((resolve) => {
-    one.behaviour = ({ op, id }) => {
+    one.behaviour = ({ op, id, findMark }) => {
+      if (findMark !== undefined) return undefined;
       if (op === 'put') held.push(id);
-      // The node does not answer status requests until it has handled the writes.
+      // A poll on the main connection waits behind the writes.
       else if (held.length === 4) resolve();
       else return undefined;
       return 'silent';

@@ -179,7 +179,12 @@ export class FakeNode {
     this.#socket = null;
   }
 
-  /** Sends a reply, solicited or not, to the client that sent the last message. */
+  /** Identifies the connection of the last request. */
+  get route(): string {
+    return this.#route?.toString('hex') ?? '';
+  }
+
+  /** Sends a reply, solicited or not, to the client that sent the last message, on its main connection. */
   send(reply: FakeReply): void {
     this.sendRaw(packr.pack(reply));
   }
@@ -197,10 +202,10 @@ export class FakeNode {
   async #serve(socket: Router): Promise<void> {
     for await (const [route, ...frames] of socket) {
       if (route === undefined) continue;
-      this.#route = route;
       const requests = decodeRequests(frames);
       // A node from another test may dial a peer that once used this port.
       if (requests === null) continue;
+      if (!requests.some((request) => 'findMark' in request)) this.#route = route;
       if (!requests.some(isInternal)) this.messages.push(frames.length);
       const replies: Buffer[] = [];
       for (const request of requests) {

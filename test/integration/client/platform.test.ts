@@ -51,7 +51,9 @@ test('a worker, a watch and a stream of events say that they reach no node', asy
 });
 
 test('a cluster that answers but commits nothing is not reported as unreachable', async (t) => {
-  const { client } = await startFast(t, ({ op }) => (op === 'status' ? undefined : 'silent'));
+  const behaviour: Behaviour = ({ op }) => (op === 'status' ? undefined : 'silent');
+  // The request that opens the session must outlast the put, which a busy host prolongs.
+  const { client } = await startFast(t, behaviour, { timeoutMs: 600_000 });
   const error = await expectError(t, client.put('a', 1, { timeoutMs: 4000 }));
   t.like(error, { code: 'TIMEOUT', outcome: 'rejected' });
   t.regex(String(error?.message), /the cluster answers, but has not committed/);

@@ -2,8 +2,9 @@ import test, { type ExecutionContext } from 'ava';
 import type { ClientOptions } from '../../../lib/client/client.ts';
 import { SendWindow } from '../../../lib/client/requests/send-window.ts';
 import { SESSION_WINDOW } from '../../../lib/protocol/client/request.ts';
+import { eventually } from '../../support/wait.ts';
 import { expectError, start } from './client-fixture.ts';
-import type { FakeNode } from './fake-node.ts';
+import { type FakeNode, fakeErrorReply } from './fake-node.ts';
 
 /** Starts a node that serves leases and reads, and never replies to a put of the key `stuck`. */
 async function startStuck(t: ExecutionContext, options: Partial<ClientOptions> = {}) {
@@ -46,6 +47,27 @@ test('a lease holds a write back behind large puts, but not behind small ones', 
   flood(100, 'x'.repeat(2048));
   const error = await expectError(t, client.put('late', 1, { timeoutMs: 100 }));
   t.like(error, { code: 'TIMEOUT', outcome: 'rejected' });
+});
+
+test('a lease does not hold a write back behind a burst of gets', async (t) => {
+  const { client } = await startStuck(t);
+  await client.lease(3000);
+  for (let i = 0; i < 500; i += 1) client.get('stuck').catch(() => {});
+  t.like(await client.put('next', 1, { timeoutMs: 30_000 }), { rev: 2 });
+});
+
+test('a renewal takes another connection if the node rejects it as busy', async (t) => {
+  const { node, client } = await startStuck(t);
+  await client.lease(3000);
+  const { behaviour, route } = node;
+  let renewed: unknown;
+  node.behaviour = (request) => {
+    if (request.op === 'lease.keep' && node.route === route) return fakeErrorReply('BUSY');
+    if (request.op === 'lease.keep') renewed = request['lease'];
+    return behaviour(request);
+  };
+  await eventually(() => renewed !== undefined);
+  t.is(renewed, 7);
 });
 
 test('a request that times out behind a backlog does not blame the cluster', async (t) => {

@@ -20,6 +20,7 @@ import { AuditLog } from './audit-log.ts';
 import { isBuiltIn, metricName } from './built-in.ts';
 import { SHUTTING_DOWN, UNREAD_REPLIES } from './errors.ts';
 import { handleLocalQuery } from './local-queries.ts';
+import { Marks } from './marks.ts';
 import type { MessagePart, WholeMessage } from './message-parts.ts';
 import type { PendingRequest, RequestKind } from './pending.ts';
 import type { Requester } from './reply-buffer.ts';
@@ -50,6 +51,7 @@ const INTAKE_FULL = errorReply(
  */
 export class Admission {
   readonly #context: RequestContext;
+  readonly #marks = new Marks();
   readonly #authorizer: Authorizer;
   readonly #auditLog: AuditLog;
   readonly #admin: Pick<AdminRequests, 'isTransferring'>;
@@ -256,6 +258,7 @@ export class Admission {
         replyWithReport(request, stateMachine.deployment) ?? replyToCheck(stateMachine.digests)
       );
     }
+    if (reply?.ok && request.op === 'status') return this.#marks.onStatus(request, reply);
     if (reply) return reply;
     if (this.#isShuttingDownFor(requester)) return SHUTTING_DOWN;
     if (!pending.hasCapacityFor(request)) {

@@ -1,0 +1,83 @@
+import type { ClientClock } from './clock.ts';
+
+/** This much of each block still counts, so calls also time out in a process that never rests. */
+const SAMPLE_MS = 25;
+/** A longer time between two samples means that the event loop was blocked. */
+const SAMPLE_GAP_MS_MAX = 2 * SAMPLE_MS;
+
+const METERS = new WeakMap<ClientClock, BlockedTime>();
+
+type TimeoutOptions = { readonly isUnsent?: () => boolean; readonly keepsAlive?: boolean };
+type Activity = { readonly isBusy: boolean };
+
+/**
+ * Measures the time for which the event loop is blocked while calls are pending. The client can send
+ * nothing in that time, so it does not count against a call that has yet to make its first attempt.
+ */
+export class BlockedTime {
+  readonly #clock: ClientClock;
+  readonly #activities = new Set<Activity>();
+  #totalMs = 0;
+  /** Null while nothing is measured, so that an idle client does not wake its process. */
+  #sampledAtMs: number | null = null;
+
+  /** Returns the meter of the event loop on which `clock` runs. */
+  static of(clock: ClientClock): BlockedTime {
+    let meter = METERS.get(clock);
+    if (meter === undefined) {
+      meter = new BlockedTime(clock);
+      METERS.set(clock, meter);
+    }
+    return meter;
+  }
+
+  private constructor(clock: ClientClock) {
+    this.#clock = clock;
+  }
+
+  /** Returns the blocked time so far. It is an integer, which V8 stores without allocating. */
+  read(nowMs: number = this.#clock.now()): number {
+    const gapMs = nowMs - (this.#sampledAtMs ?? nowMs);
+    return this.#totalMs + (gapMs > SAMPLE_GAP_MS_MAX ? Math.floor(gapMs) - SAMPLE_MS : 0);
+  }
+
+  /** Measures from now until the first sample at which `activity` is not busy. */
+  measure(activity?: Activity): void {
+    if (activity) this.#activities.add(activity);
+    if (this.#sampledAtMs !== null) return;
+    this.#sampledAtMs = this.#clock.now();
+    this.#clock.after(SAMPLE_MS, () => this.#sample());
+  }
+
+  #sample(): void {
+    this.#totalMs = this.read();
+    this.#sampledAtMs = null;
+    for (const activity of this.#activities)
+      if (!activity.isBusy) this.#activities.delete(activity);
+    if (this.#activities.size > 0) this.measure();
+  }
+}
+
+/**
+ * Runs `task` after `ms`, and makes up for the time in which the event loop was blocked meanwhile. It
+ * does so once, and again as long as `isUnsent` returns true. Returns a function that cancels the task.
+ */
+export function startTimeout(
+  clock: ClientClock,
+  ms: number,
+  task: () => void,
+  { isUnsent, keepsAlive }: TimeoutOptions = {},
+): () => void {
+  const meter = BlockedTime.of(clock);
+  meter.measure();
+  const readUnblocked = (): number => clock.now() - meter.read();
+  const dueMs = readUnblocked() + ms;
+  const extend = (): void => {
+    const leftMs = dueMs - readUnblocked();
+    if (leftMs < 1) task();
+    else cancel = clock.after(Math.min(leftMs, ms), onExtensionEnded, keepsAlive);
+  };
+  const onExtensionEnded = (): void => (isUnsent?.() ? extend() : task());
+  let cancel = clock.after(ms, extend, keepsAlive);
+  return () => cancel();
+}

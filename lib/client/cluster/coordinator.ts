@@ -108,6 +108,11 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
         stalls: this.stalls,
         submit: (op, args) => this.#dispatcher.submit(op, args, WATCH_QUERY),
         clusterId: () => this.#nodes.cluster.clusterId,
+        distances: {
+          listNearest: (exceptId) => this.#nodes.listNearest(exceptId),
+          measure: (id) =>
+            this.#requestStatuses(this.#nodes.connected().filter((it) => it.id === id)),
+        },
         locateEvents: (member) => this.#nodes.locateEvents(member),
         onStatus: (status) => this.#onStatusEvent(status, WATCH_STATUS_OVERDUE_MS),
       },

@@ -260,6 +260,15 @@ export class NodePool {
     return best && (this.chooseNear((node) => isEligible(node) && isNearer(node)) ?? best);
   }
 
+  /** See `Distances.listNearest`. */
+  listNearest(exceptId?: number): readonly Connection[] {
+    const nodes = this.connected().filter(
+      (it) => isAvailable(it) && !it.isRestarting && it.id !== exceptId,
+    );
+    const limitMs = Math.min(...nodes.map(({ detector }) => detector.distanceMs)) + NEARER_MS;
+    return nodes.filter(({ detector }) => detector.distanceMs <= limitMs);
+  }
+
   /** Prefers other nodes for a while, because this one reported that it cannot serve requests. */
   coolDown(connection: Connection): void {
     connection.cooldownUntilMs = this.#platform.clock.now() + COOLDOWN_MS;

@@ -11,9 +11,9 @@ import {
   progressTopic,
   WATCH_STATUS_TOPIC,
 } from '../../protocol/events.ts';
-import { validateEndpoint } from '../../util/endpoint.ts';
 import type { ClientAuth } from '../cluster/auth.ts';
 import type { Platform, Subscription } from '../platform.ts';
+import { type Distances, type PublisherAddress, PublisherChoice } from './publisher-choice.ts';
 import {
   emptyRangeAt,
   extractPrefixRanges,
@@ -21,8 +21,6 @@ import {
   type RevisionRange,
 } from './revision-range.ts';
 import { DEFAULT_FEED, type FeedStatus } from './watch-state.ts';
-
-export type PublisherAddress = { readonly id: number; readonly events: string };
 
 /** An event on `WATCH_STATUS_TOPIC`. Its fields have not been validated. */
 export type WatchStatus = DecodedEvent['event'];
@@ -47,6 +45,7 @@ export type EventSubscriberOptions = {
   readonly rawValues?: boolean;
   /** Resolves to the nodes' event endpoints, or to an empty list if the cluster is unreachable. */
   readonly publishers: () => Promise<readonly PublisherAddress[]>;
+  readonly distances?: Distances | undefined;
   readonly onRange: (prefixRange: PrefixRange) => void;
   /** Called for each status of the node, with a range that applies to every prefix. */
   readonly onStatus?: (status: WatchStatus, range: RevisionRange) => void;
@@ -76,14 +75,15 @@ const CHECK_GAP_MS_MAX = 400;
 const NODE_TIMEOUT_MS = 1000;
 
 /**
- * Receives events from one healthy node for all watches of a client. The first node is chosen at
- * random to spread the load. Watches fetch any changes that are lost during a switch of nodes.
+ * Receives events from one healthy node for all watches of a client. Watches fetch any changes that
+ * are lost during a switch of nodes.
  *
  * The connection outlives the last watch, without any subscription, so that the next watch does not
  * have to wait for a new one.
  */
 export class EventSubscriber {
   readonly #options: EventSubscriberOptions;
+  readonly #choice: PublisherChoice;
   readonly #prefixes = new Set<string>();
   #source: Subscription | null = null;
   publisher: PublisherAddress | null = null;
@@ -109,6 +109,7 @@ export class EventSubscriber {
 
   constructor(options: EventSubscriberOptions) {
     this.#options = options;
+    this.#choice = new PublisherChoice(options.platform.random, options.distances);
   }
 
   subscribe(prefix: string): void {
@@ -139,7 +140,7 @@ export class EventSubscriber {
     if (rev > this.#publisherRev) this.#behind ??= { rev, atMs: nowMs };
   }
 
-  /** Switches to another node if this one is unresponsive or lagging. Call it periodically. */
+  /** Switches to another node if this one is unresponsive, lagging or far. Call it periodically. */
   checkPublisher(nowMs: number): void {
     // After a pause of this process, the overdue events may be waiting to be read.
     const wasPaused = nowMs - this.#checkedAtMs > CHECK_GAP_MS_MAX && this.#source !== null;
@@ -147,7 +148,9 @@ export class EventSubscriber {
     if (this.#prefixes.size === 0 || this.#isDialling || wasPaused) return;
     if (this.#behind && this.#behind.rev <= this.#publisherRev) this.#behind = null;
     const isBehind = this.#behind !== null && nowMs - this.#behind.atMs >= LAG_TIMEOUT_MS;
-    const shouldSwitch = this.#source === null || nowMs >= this.#deadlineMs || isBehind;
+    const isFar =
+      this.#isSameCluster && this.publisher && this.#choice.shouldLeave(this.publisher, nowMs);
+    const shouldSwitch = this.#source === null || nowMs >= this.#deadlineMs || isBehind || isFar;
     const doublings = Math.max(0, this.#dialCount - QUICK_DIALS_MAX);
     const intervalMs = Math.min(REDIAL_MS * 2 ** doublings, REDIAL_MS_MAX);
     if (shouldSwitch && nowMs - this.#dialledAtMs >= intervalMs)
@@ -177,11 +180,7 @@ export class EventSubscriber {
     this.feed = { everyMs: 0, isUnreachable: this.#dialCount > 0 };
     const previous = this.publisher;
     this.#disconnect();
-    const next = pickNextPublisher(
-      await this.#options.publishers(),
-      previous,
-      this.#options.platform.random,
-    );
+    const next = this.#choice.pick(await this.#options.publishers(), previous, this.#dialCount > 0);
     this.#isDialling = false;
     if (next === null || this.#isClosed) return;
     this.publisher = next;
@@ -283,18 +282,4 @@ export class EventSubscriber {
     this.#deadlineMs = this.#options.platform.clock.now() + timeoutMs;
     return true;
   }
-}
-
-/**
- * Returns the next node by ID that has a valid endpoint, or a random one for the first connection.
- */
-function pickNextPublisher(
-  known: readonly PublisherAddress[],
-  previous: PublisherAddress | null,
-  random: () => number,
-): PublisherAddress | null {
-  const usable = known.filter(({ events }) => validateEndpoint(events) === null);
-  const sortedById = usable.sort((a, b) => a.id - b.id);
-  if (previous === null) return sortedById[Math.floor(random() * sortedById.length)] ?? null;
-  return sortedById.find(({ id }) => id > previous.id) ?? sortedById[0] ?? null;
 }

@@ -11,9 +11,10 @@ import { type Arguments, clientError, type Result } from '../request.ts';
 import type { Stall, StallReporter } from '../stalls.ts';
 import type { AnyItem } from './items.ts';
 import { PrefixGroups } from './prefix-groups.ts';
+import type { Distances, PublisherAddress } from './publisher-choice.ts';
 import { type Bystander, QueryScheduler } from './query-scheduler.ts';
 import type { RevisionRange } from './revision-range.ts';
-import { EventSubscriber, type PublisherAddress, type WatchStatus } from './subscriber.ts';
+import { EventSubscriber, type WatchStatus } from './subscriber.ts';
 import { ActiveWatch, type Watch } from './watch.ts';
 import type { WatchQueryReply } from './watch-state.ts';
 
@@ -26,6 +27,7 @@ export type WatchContext = {
   readonly submit: SubmitRequest;
   readonly closure?: Closure | undefined;
   readonly clusterId: () => number | null;
+  readonly distances?: Distances;
   readonly locateEvents?: (member: Member) => string;
   /** Called for each status of the node whose events the watches receive. */
   readonly onStatus?: (status: WatchStatus) => void;
@@ -58,9 +60,10 @@ export class WatchManager {
   #isClosed = false;
 
   constructor(
-    { platform, auth, stalls, submit, clusterId, closure, locateEvents, onStatus }: WatchContext,
+    context: WatchContext,
     settings: Partial<Pick<ClientSettings, 'rawValues' | 'eventEndpoints'>> = {},
   ) {
+    const { platform, auth, stalls, submit, clusterId, closure, locateEvents, onStatus } = context;
     this.#clock = platform.clock;
     this.#stall = stalls.track('watch', 'a watch');
     this.#submit = submit;
@@ -77,6 +80,8 @@ export class WatchManager {
       rawValues: settings.rawValues ?? false,
       // If the request fails, the subscriber tries again on a later tick.
       publishers: () => this.#fetchPublishers(locateEvents).catch(() => []),
+      // Explicit endpoints have no node IDs.
+      distances: this.#eventEndpoints ? undefined : context.distances,
       onRange: (range) => this.#groups.divide(range),
       onStatus: (status, range) => {
         this.#onRange(this.#watches, range);

@@ -76,7 +76,7 @@ export class ParkedTakes {
 
   /**
    * Parks the waiting takes among admitted requests. Returns the other requests, followed by the
-   * takes to wake. The leader wakes takes for a publish at once, so both share one commit.
+   * takes to wake. A publish wakes takes at once, so both reach the log together and share one commit.
    */
   intercept(admitted: readonly PendingRequest[]): readonly PendingRequest[] {
     if (!isBuiltIn(this.#context.stateMachine) || !admitted.some(isTakeOrPublish)) return admitted;
@@ -217,17 +217,19 @@ export class ParkedTakes {
     );
   }
 
-  /** Returns the number of ready jobs that the leader is about to propose for each line. */
+  /**
+   * Returns the number of ready jobs that this node is about to propose or forward for each line,
+   * without those for which a follower has sent its own takes along.
+   */
   #countIncoming(requests: readonly PendingRequest[]): ReadonlyMap<WaitingLine, number> {
     const incoming = new Map<WaitingLine, number>();
-    if (this.#parkedCount === 0 || this.#context.getStatus()?.role !== 'leader') return incoming;
+    if (this.#parkedCount === 0) return incoming;
     for (const pending of requests) {
-      const request = pending.request as Request;
-      if (request.op !== 'queue.publish') continue;
-      const line = this.#lines.get(queueOf(request));
-      const [values, delay] = [request.args.get('values'), request.args.get('delay')];
-      if (!line || !values || (delay && readUint(delay)) || request.args.has('at')) continue;
-      incoming.set(line, (incoming.get(line) ?? 0) + readHeader(values.bytes, 0).length);
+      const line = isTakeOrPublish(pending) && this.#lines.get(queueOf(pending.request as Request));
+      if (!line) continue;
+      const count = (incoming.get(line) ?? 0) + countAddedJobs(pending);
+      if (count > 0) incoming.set(line, count);
+      else incoming.delete(line);
     }
     return incoming;
   }
@@ -343,6 +345,18 @@ export class ParkedTakes {
       this.#dropIfEmpty(line);
     }
   }
+}
+
+/** Returns the ready jobs of a publish, or the limit of a forwarded take as a negative number. */
+function countAddedJobs({ request, requester }: PendingRequest): number {
+  const { op, args } = request as Request;
+  if (op === 'queue.take') {
+    const limit = args.get('limit');
+    return requester.kind === 'node' ? -((limit && readUint(limit)) ?? 1) : 0;
+  }
+  const [values, delay] = [args.get('values'), args.get('delay')];
+  if (!values || (delay && readUint(delay)) || args.has('at')) return 0;
+  return readHeader(values.bytes, 0).length;
 }
 
 function toRouteKey({ route }: ClientRoute): string {

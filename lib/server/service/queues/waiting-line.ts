@@ -14,7 +14,7 @@ export type WaitingTake = {
   readonly command: ParsedOperation<'queue.take'>;
   /** The end of the wait. */
   until: Millis;
-  /** The number of ready jobs that the take is expected to get, once it is woken. */
+  /** The number of jobs that the take is expected to get, once it is woken. */
   share: number;
   cancelTimer: (() => void) | null;
 };
@@ -75,8 +75,9 @@ export class WaitingLine {
       const room = isOpen ? take.command.limit - ownIsolated : 0;
       const ownOrdinary = Math.min(room, ordinary);
       const ownExpected = Math.min(room - ownOrdinary, expected);
-      take.share = ownIsolated + ownOrdinary;
-      if (take.share + ownExpected === 0 && preview !== 'decided') {
+      // A publish may be applied a turn before the take that it woke, and must not wake another then.
+      take.share = ownIsolated + ownOrdinary + ownExpected;
+      if (take.share === 0 && preview !== 'decided') {
         hasSkipped = true;
         continue;
       }

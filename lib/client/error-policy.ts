@@ -30,6 +30,8 @@ export type ErrorPolicy = {
   readonly isResult?: true;
   /** One job can cause it for a whole batch, which is then split to find that job. */
   readonly splitsBatch?: true;
+  /** A batch that was sent behind another may succeed alone, so its jobs are sent again. */
+  readonly breaksChain?: true;
   /** There is no room, so a job that is no smaller would fail too. */
   readonly isFull?: true;
   /** The cluster could not serve the request, so the calls that waited behind it fail too. */
@@ -61,8 +63,8 @@ const ERROR_POLICIES: Readonly<Record<Code, ErrorPolicy>> = {
   BUSY: RESENT,
   UNREACHABLE: { recovery: 'transient', isOutage: true },
   CONNECTION_LOST: { recovery: 'transient' },
-  TOO_MANY_PENDING: { recovery: 'transient' },
-  SESSION_EXPIRED: { recovery: 'transient' },
+  TOO_MANY_PENDING: { recovery: 'transient', breaksChain: true },
+  SESSION_EXPIRED: { recovery: 'transient', breaksChain: true },
   COMPACTED: { recovery: 'transient' },
 
   NO_SPACE: NO_ROOM,

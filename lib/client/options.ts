@@ -6,6 +6,7 @@ import { ConfigError } from '../util/errors.ts';
 import type { Inlined } from '../util/inlined.ts';
 import { suggestion } from '../util/suggest.ts';
 import { BESIDE_NODE } from './beside-node.ts';
+import { QUICK_CLOSE } from './quick-close.ts';
 import { isTimeout, TIMEOUT_RANGE } from './request.ts';
 
 /** The options of `connect`. */
@@ -230,6 +231,8 @@ const WATCH_RULES = {
 export type ClientSettings = ResolvedOptions<typeof CLIENT_RULES> & {
   /** Whether the seeds run on this host. */
   readonly isBesideNode: boolean;
+  /** See `QUICK_CLOSE`. */
+  readonly closesQuickly: boolean;
   /** Empty if the nodes are found through `data`. */
   readonly endpoints: readonly string[];
 };
@@ -245,7 +248,8 @@ export function resolveClientOptions(options: ClientOptions | LocalOptions): Cli
       "an options object is required, such as { endpoints: ['tcp://10.0.0.1:7201'] }",
     ]);
   }
-  const settings = resolveOptions(options, CLIENT_RULES, ['endpoints']);
+  const closesQuickly = QUICK_CLOSE in options;
+  const settings = { ...resolveOptions(options, CLIENT_RULES, ['endpoints']), closesQuickly };
   const { endpoints } = options;
   if (settings.data === null)
     return {

@@ -27,6 +27,17 @@ export type RawRequestOptions = RequestOptions & {
   readonly builtIn?: boolean | undefined;
 };
 
+/**
+ * A series of writes, each of which is skipped unless the previous one has succeeded. The dispatcher
+ * sets its fields.
+ */
+export type WriteChain = {
+  /** Returns null while no write may be added. */
+  lastSeq?: () => number | null;
+  /** Each reply restarts the timeouts of the later writes, which wait behind it on a slow link. */
+  repliedAtMs?: number;
+};
+
 /** The options with which the library submits a request. */
 export type SubmitOptions = RawRequestOptions & {
   /** Set for the requests that keep locks, leases and watches alive (upkeep.ts). */
@@ -39,6 +50,7 @@ export type SubmitOptions = RawRequestOptions & {
   readonly encode?: (id: number, clusterId: number | null) => Uint8Array;
   /** Set for a write that may be applied twice, and therefore needs no session. */
   readonly isRepeatable?: boolean;
+  readonly chain?: WriteChain | undefined;
   /**
    * Until this signal aborts, a write whose outcome is unknown is resent beyond its timeout. A new
    * request would get a new sequence number, which would leave the outcome of the first unknown.

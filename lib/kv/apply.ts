@@ -8,6 +8,7 @@ import {
   type Request,
   STORED_NUMBER_MAX,
 } from '../protocol/client/request.ts';
+import { isOfferedId, readFollows } from '../protocol/client/sessions.ts';
 import { type Entry, payloadOf } from '../raft/log/entry.ts';
 import { decodeClock, decodeWallClock } from '../raft/log-clock.ts';
 import { decodeConfiguration } from '../raft/membership/codec.ts';
@@ -20,7 +21,7 @@ import { advanceWallClock, onConfiguration } from './queues/cleanup.ts';
 import { isErrorReply } from './reads.ts';
 import { applyClusterId, idForEntry } from './session-ids.ts';
 import { notAWrite, rewordForClient, sessionExpired } from './stored-errors.ts';
-import { cacheReply, findCachedReply } from './tables/sessions.ts';
+import { cacheReply, findCachedReply, hasSucceeded } from './tables/sessions.ts';
 import { executeWrite } from './writes.ts';
 
 /**
@@ -119,6 +120,17 @@ export function applyDecoded(
 }
 
 /**
+ * Like `applyDecoded`, for a fork that lacks the writes in progress. Those may open the session of this
+ * write or be the one that it follows, so the write must not seem to be free of cost without them.
+ */
+export function applyAhead(database: KvDatabase, request: Request, index: Index): void {
+  const { session: id } = request;
+  const awaitsSession = id !== null && isOfferedId(id) && database.sessions.find(id) === null;
+  if (awaitsSession || readFollows(request) !== null) applyRequest(database, request, index);
+  else applyDecoded(database, request, index);
+}
+
+/**
  * Applies a write that belongs to a session exactly once, however often it appears in the log. A
  * duplicate gets the cached reply (Raft thesis §6.3). Replies are cached per seq, so the writes of
  * a session may arrive in any order.
@@ -140,7 +152,9 @@ function applyDeduplicated(
   if (seq <= session.replies.floor) return replyEvictedError(id, seq);
   const cached = findCachedReply(session, seq);
   if (cached) return cached;
-  const reply = applyRequest(database, request, index);
+  const follows = readFollows(request);
+  const isSkipped = follows !== null && !hasSucceeded(session, follows);
+  const reply = applyRequest(database, request, index, isSkipped);
   cacheReply(session, seq, reply);
   return reply;
 }
@@ -153,11 +167,17 @@ function replyEvictedError(session: number, seq: number): ErrorReply {
   return errorReply('TIMEOUT', message);
 }
 
-function applyRequest(database: KvDatabase, request: Request, index: Index): Reply | ErrorReply {
+function applyRequest(
+  database: KvDatabase,
+  request: Request,
+  index: Index,
+  isSkipped = false,
+): Reply | ErrorReply {
   const command = parseCommand(request, undefined, parsingVersion(database));
   // The reply may be cached in a session, where older releases store no `requiresVersion`.
   if ('ok' in command) return errorReply(command.code, command.message);
   if (!isWrite(command)) return notAWrite(command.op);
+  if (isSkipped) return { ok: true, skipped: true, index };
   const result = executeWrite(database, command, idForEntry(database.clusterId, index));
   return isErrorReply(result) ? result : { ok: true, ...result, index };
 }

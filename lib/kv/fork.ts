@@ -1,7 +1,7 @@
 import type { Request } from '../protocol/client/request.ts';
 import type { Index } from '../raft/types.ts';
 import type { DatabaseFork, WriteCost } from '../storage/space/managed-storage.ts';
-import { applyDecoded } from './apply.ts';
+import { applyAhead, applyDecoded } from './apply.ts';
 import { ScratchTable, ScratchTables } from './engine/scratch-tables.ts';
 import type { Tables } from './engine/store.ts';
 import type { KvDatabase } from './expiry.ts';
@@ -44,9 +44,10 @@ export class KvFork implements DatabaseFork {
     this.#applied = applied;
   }
 
-  apply(request: Request): void {
+  apply(request: Request, isAhead = false): void {
     this.#applied += 1;
-    applyDecoded(this.#database, request, this.#applied);
+    if (isAhead) applyAhead(this.#database, request, this.#applied);
+    else applyDecoded(this.#database, request, this.#applied);
     this.#database.state.drainChanges();
   }
 

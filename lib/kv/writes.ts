@@ -39,10 +39,7 @@ type Handler<Command> = (
 
 const WRITE_HANDLERS: WriteHandlers = {
   txn,
-  'session.open'({ sessions, now }, { ttl }, id) {
-    sessions.open(id, ttl, expiryTime(now, ttl));
-    return { session: id, ttl };
-  },
+  'session.open': openSession,
   'session.keep': withSession((session, { now }) => renewSession(session, now)),
   'session.close': withSession((session, { sessions }) => sessions.remove(session)),
   'lease.grant'({ state, now }, { ttl }, id) {
@@ -80,6 +77,23 @@ function dispatch(
 ): ResultFields | ErrorReply {
   const handler = HANDLERS.get(command.op) as Handler<WriteCommand | TxnStep>;
   return handler(database, command, id);
+}
+
+/**
+ * An offered session cannot expire before its offer does. Otherwise a delayed copy of this request
+ * could open it again without its cached replies, and the copies of its writes would apply twice.
+ */
+function openSession(
+  { sessions, now }: KvDatabase,
+  { ttl, offer, offeredAt }: ParsedOperation<'session.open'>,
+  newId: number,
+): ResultFields | ErrorReply {
+  const [id, validFrom] = [offer ?? newId, offeredAt ?? now];
+  const existing = offer === null ? null : sessions.find(id);
+  if (existing) renewSession(existing, now);
+  else if (now >= validFrom + ttl) return sessionExpired(id);
+  else sessions.open(id, ttl, expiryTime(Math.max(now, validFrom), ttl));
+  return { session: id, ttl: existing?.ttlMs ?? ttl };
 }
 
 function withSession(change: (session: KvSession, database: KvDatabase) => void) {

@@ -133,6 +133,8 @@ function validateSessionRequest(
 ): ErrorReply | null {
   const command = parseCommand(request);
   if ('ok' in command) return command;
+  if (command.op === 'session.open' && command.offer !== null)
+    return errorReply('BAD_REQUEST', 'this cluster offers no sessions; omit offer and offeredAt');
   if (command.op !== 'session.open' || bookkeeping.sessions.size < sessionsMax) return null;
   const message = `the limit of ${sessionsMax} sessions is reached; close clients or raise client.sessions`;
   return { ...errorReply('BUSY', message), limit: 'client.sessions' };

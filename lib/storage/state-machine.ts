@@ -154,6 +154,8 @@ export type LogTime = {
   readsClock?(request: Request): boolean;
   /** Sets the function with which those reads get the real time since log time last advanced. */
   setLagSource?(lagMs: () => number): void;
+  /** @internal The key-value database exposes that function. */
+  lagMs?: () => number;
 };
 
 /** The part of a state machine that recovery and snapshots use. It may run in another thread. */

@@ -1,4 +1,5 @@
 import { type Client, connect } from '../../client/client.ts';
+import { QUICK_CLOSE } from '../../client/quick-close.ts';
 import type { ParsedArgs } from '../arguments.ts';
 import { parseTimeout, resolveTarget, type Target } from '../connection-options.ts';
 import { forwardLines } from '../input/forward-lines.ts';
@@ -27,7 +28,7 @@ export async function run(args: ParsedArgs): Promise<number> {
   checkBytesOption(bytes, text);
   const jobOptions = parseJobOptions(values, text !== undefined);
   const target = resolveTarget(args);
-  const options = { ...target.options, ...parseTimeout(args) };
+  const options = { ...target.options, [QUICK_CLOSE]: true, ...parseTimeout(args) };
   if (text === undefined) {
     await using client = connect(options);
     const { delay, at, priority, once, 'max-attempts': maxAttempts } = values;

@@ -1,4 +1,5 @@
 import { type Client, connect, RaftmqError, type Result } from '../../client/client.ts';
+import { QUICK_CLOSE } from '../../client/quick-close.ts';
 import { findOperation } from '../../protocol/client/operations.ts';
 import { TIMEOUT_MS_MAX } from '../../protocol/client/request.ts';
 import { StoredValue } from '../../protocol/client/stored-value.ts';
@@ -42,7 +43,7 @@ export async function runRequest(
   const kind = findOperation(op, request.isBuiltIn)?.kind;
   const follow = kind !== 'snapshot' && kind !== 'local';
   const isLong = kind === 'snapshot' && timeout.timeoutMs === undefined;
-  const options = { ...target.options, ...timeout };
+  const options = { ...target.options, ...timeout, [QUICK_CLOSE]: true };
   await using client = connect({ ...options, awaitStart: false, rawValues, follow });
   const isJson = cliArgs.options['json'] !== undefined;
   try {

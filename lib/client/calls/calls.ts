@@ -13,6 +13,7 @@ import {
   type RawRequestOptions,
   type RequestOptions,
   type Result,
+  type SubmitOptions,
 } from '../request.ts';
 import { checkRawArguments } from './arguments.ts';
 import { type CasRequests, casByValue, expectsContainer } from './cas-by-value.ts';
@@ -50,6 +51,10 @@ export class Calls {
       signal: options.signal,
       builtIn: true,
     });
+
+  /** Like `send`, for a write that may belong to a chain. */
+  readonly sendChained = (op: string, args: Arguments, options: SubmitOptions): Promise<Result> =>
+    this.#coordinator.submit(op, args, { ...options, builtIn: true });
 
   constructor(coordinator: Coordinator, { random }: Platform) {
     this.#updater = new Updater(random);

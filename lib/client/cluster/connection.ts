@@ -16,6 +16,7 @@ export type ClusterIdentity = { readonly name: string | null; readonly clusterId
 type OutgoingRequest = {
   readonly spec: { readonly op: string; readonly origin: string; readonly waitMs?: number };
   readonly frame: Uint8Array;
+  readonly sessionFields?: { readonly follows?: number } | null;
   readonly isSettled: boolean;
   sentOn: Connection | null;
   lastSentOn: Connection | null;
@@ -52,6 +53,12 @@ export type ConnectionListener = {
  */
 export const BATCH_MAX = 256;
 const BATCH_BYTES_MAX = 1024 * 1024;
+
+/**
+ * Beyond this size, a write that follows another starts a new message. A node receives only whole
+ * messages, and can then commit the earlier write while the later one is in transit.
+ */
+const CHAINED_BYTES_MAX = 8 * 1024;
 
 /**
  * The maximum total size of unanswered requests per node. Further requests stay queued and can
@@ -207,6 +214,7 @@ export class Connection {
         if (places >= capacity) break;
         if (inflight > 0 && inflight + length > INFLIGHT_BYTES_MAX) break;
         if (countedRequests === BATCH_MAX || (bytes > 0 && bytes + length > BATCH_BYTES_MAX)) break;
+        if (bytes > CHAINED_BYTES_MAX && request.sessionFields?.follows) break;
         // Writes in multi-request frames do not count toward `BATCH_MAX`.
         if (!this.supportsMultiRequest || isReadOnly(request.spec.op)) countedRequests += 1;
         batch.push(request);

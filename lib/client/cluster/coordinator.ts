@@ -1,5 +1,6 @@
 import { PULSE_INTERVAL_MS } from '../../protocol/channels.ts';
 import type { DecodedReply, ErrorReply } from '../../protocol/client/request.ts';
+import type { SessionOffer } from '../../protocol/client/sessions.ts';
 import { WATCH_STATUS_INTERVAL_MS } from '../../protocol/events.ts';
 import { type ClientClock, SOCKET_CLOSE_MS_MAX, sleep, waitAtMost } from '../clock.ts';
 import { type Closure, describeClosed } from '../closure.ts';
@@ -333,8 +334,11 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
       if (connection.polledInEpoch === epoch) connection.polledInEpoch = null;
     };
     const cancelTimer = this.clock.after(this.#settings.silenceMs, allowNextPoll);
+    const { queue, session } = this.#dispatcher;
+    const withOffer = (queue.firstContact.isPending && session.wantsOffer) || undefined;
+    const askedAtMs = this.clock.now();
     this.#dispatcher
-      .submit('status', { mark: poll.mark }, this.#pollOptions, connection)
+      .submit('status', { mark: poll.mark, withOffer }, this.#pollOptions, connection)
       .finally(() => {
         cancelTimer();
         allowNextPoll();
@@ -343,7 +347,7 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
         (status) => {
           if (!isSameEpoch()) return;
           connection.detector.onAnswered(poll);
-          this.#onStatus(connection, status as Status);
+          this.#onStatus(connection, status as Status, askedAtMs);
         },
         (reason: unknown) => {
           if (!(reason instanceof RaftmqError)) throw reason;
@@ -421,7 +425,7 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
     );
   }
 
-  #onStatus(connection: Connection, status: Status): void {
+  #onStatus(connection: Connection, status: Status, askedAtMs: number): void {
     connection.supportsMultiRequest = status.packed === true;
     connection.supportsChannels = status.channels === true;
     connection.supportsBundles = status.bundles === true;
@@ -443,8 +447,19 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
     // Queued requests may be able to proceed, or may have to fail.
     this.#dispatcher.queue.scheduleFlush();
     if (clusterMatch !== 'same') return;
+    this.#advanceFirstContact(status, askedAtMs);
     if (this.#nodes.isNewerMembership(status.membersIndex ?? -1)) this.#requestMembers(connection);
     this.watches.observeClusterRev(status.rev);
+  }
+
+  #advanceFirstContact(
+    { offer, offeredAt }: Status & Partial<SessionOffer>,
+    askedAtMs: number,
+  ): void {
+    const { queue, session } = this.#dispatcher;
+    if (queue.firstContact.isPending && offer !== undefined && offeredAt !== undefined)
+      session.acceptOffer({ offer, offeredAt });
+    queue.firstContact.onStatus(this.clock.now() - askedAtMs);
   }
 
   /** Moves waiting requests to a new leader, without waiting for a backoff or a node timeout. */

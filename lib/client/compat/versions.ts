@@ -39,6 +39,11 @@ export function supportsLockJoin(clusterVersion: number): boolean {
   return hasFeature(clusterVersion, 'lockJoin');
 }
 
+/** An older cluster cannot order the writes of a session, so each must await the previous one. */
+export function supportsChains(clusterVersion: number): boolean {
+  return hasFeature(clusterVersion, 'orderedWrites');
+}
+
 /** Channels need no cluster version, but the release that added them also added this one. */
 export function supportsChannels({ version }: Member): boolean {
   return Number(version) >= FEATURES.jobKeys;

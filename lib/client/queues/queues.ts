@@ -30,7 +30,7 @@ export class Queues implements SkipListener {
   /** The queues about which `Queue.idle` has warned. */
   readonly reportedAsStuck = new Set<string>();
   readonly #calls: Calls;
-  /** Waiting jobs have limits of their own, because the batch in flight counts as a request too. */
+  /** Waiting jobs have limits of their own, because the batches in flight count as requests too. */
   readonly #limits: PendingLimits;
   readonly #keyOrder = new KeyOrder();
   readonly #publishers: Publishers;
@@ -51,7 +51,7 @@ export class Queues implements SkipListener {
     this.environment = environment;
     this.#calls = calls;
     this.#limits = createValueLimits(settings, pendingMax);
-    const context = { clock: environment.clock, request: calls.send, timeoutMs };
+    const context = { clock: environment.clock, request: calls.sendChained, timeoutMs };
     this.#publishers = new Publishers({ ...context, keyOrder: this.#keyOrder });
     this.#scheduler = new Scheduler(environment, timeoutMs);
     this.#scheduleSizes = new ScheduleSizes(environment, settings.requestBytesMax);

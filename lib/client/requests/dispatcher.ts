@@ -18,10 +18,12 @@ import { onAbort } from '../abort.ts';
 import { BlockedTime } from '../blocked-time.ts';
 import { toWireArguments } from '../calls/arguments.ts';
 import { describeEncodingError } from '../calls/validate.ts';
+import { waitAtMost } from '../clock.ts';
 import { type Closure, describeClosed } from '../closure.ts';
 import type { Connection } from '../cluster/connection.ts';
 import type { NodePool } from '../cluster/nodes.ts';
 import { explainNewerArgument } from '../compat/newer-arguments.ts';
+import { supportsChains } from '../compat/versions.ts';
 import { type ClientErrorReply, clientErrorReply, RaftmqError } from '../error.ts';
 import { policyOf } from '../error-policy.ts';
 import type { ClientSettings } from '../options.ts';
@@ -67,6 +69,8 @@ export type DispatcherContext = {
 
 /** Extra time after the deadline for the node's own timeout reply to arrive. */
 const DEADLINE_GRACE_MS = 250;
+/** The time in which ZeroMQ writes `session.close` to the network, before a command exits. */
+const QUICK_CLOSE_MS = 10;
 /**
  * The number of redirects followed without backoff. The limit prevents a tight loop when two
  * nodes name each other as the leader.
@@ -145,7 +149,10 @@ export class Dispatcher {
     target: Connection | null = null,
   ): Promise<Result> {
     return new Promise((resolve) => {
-      const { signal } = options;
+      const { signal, chain } = options;
+      const follows = chain?.lastSeq?.() ?? null;
+      // If this write fails below, the next one must not follow its predecessor.
+      if (chain) chain.lastSeq = () => null;
       const isBuiltIn = options.builtIn === true;
       const args = toWireArguments(op, callerArgs, isBuiltIn);
       const explicitTimeoutMs = options.timeoutMs ?? args['timeout'] ?? this.#settings.timeoutMs;
@@ -160,7 +167,7 @@ export class Dispatcher {
       if (!isInternal) this.#context.wake();
       const isRepeatable = isInternal || options.isRepeatable === true;
       const usesSession = !isRepeatable && this.#session.covers(op, args, isBuiltIn);
-      const sessionFields = usesSession ? this.#session.allocateSeq() : null;
+      const sessionFields = usesSession ? this.#session.allocateSeq(follows) : null;
       const mustWait = usesSession && sessionFields === null;
       const id = this.#pending.nextId();
       const spec: RequestSpec = {
@@ -171,6 +178,7 @@ export class Dispatcher {
         customWrites: this.customWrites,
         target,
         timeoutMs,
+        chain,
         waitMs: findOperation(op, true)?.canWait && isTimeout(args['wait']) ? args['wait'] : 0,
         hasExplicitTimeout: isInternal || explicitTimeoutMs !== null,
         isLinearizableRead: target === null && isLinearizableKeyRead(op, args),
@@ -191,6 +199,7 @@ export class Dispatcher {
       if (signal) this.#abortOnSignal(signal, pending);
       const isOrdered = origin === 'application' && !options.isPart;
       if (isOrdered) pending.writes = this.ownWrites.begin(op, args);
+      if (chain) chain.lastSeq = () => this.#findSeqToFollow(pending);
       if (mustWait) this.#session.wait(pending);
       else if (isOrdered && spec.isLinearizableRead) this.#addAfterWrites(pending, args);
       else this.queue.add(pending);
@@ -240,6 +249,13 @@ export class Dispatcher {
     }
   }
 
+  #findSeqToFollow(pending: ClientRequest): number | null {
+    const isEnabled = supportsChains(this.#nodes.clusterVersion);
+    return isEnabled && this.#session.canFollow(pending)
+      ? Number(pending.sessionFields?.seq)
+      : null;
+  }
+
   #checkSize(op: string, bytes: number): void {
     const { requestBytesMax } = this.#settings;
     if (bytes > requestBytesMax) {
@@ -250,6 +266,10 @@ export class Dispatcher {
 
   #abortOnSignal(signal: AbortSignal, pending: ClientRequest): void {
     pending.cleanup = onAbort(signal, () => this.#cancel(pending, 'ABORTED', ABORTED_MESSAGE));
+  }
+
+  get session(): Pick<SessionManager, 'wantsOffer' | 'acceptOffer'> {
+    return this.#session;
   }
 
   get isBusy(): boolean {
@@ -309,6 +329,7 @@ export class Dispatcher {
 
   #resolve(pending: ClientRequest, result: Result): void {
     this.#remove(pending, true);
+    if (pending.spec.chain) pending.spec.chain.repliedAtMs = this.#platform.clock.now();
     // A request for a specific node needs no leader, so its success says nothing about one.
     if (pending.spec.origin !== 'internal' && pending.spec.target === null) this.successCount += 1;
     pending.spec.resolve(result);
@@ -392,7 +413,12 @@ export class Dispatcher {
     for (const pending of this.#pending.all) this.#cancel(pending, 'CLOSED', message);
     const sessionClosed = this.#session.close(this.#nodes.choose() !== null);
     this.#isClosed = true;
-    return sessionClosed.finally(() => this.#pending.close());
+    if (this.#settings.closesQuickly) this.queue.flushNow();
+    const { clock } = this.#platform;
+    const closed = this.#settings.closesQuickly
+      ? waitAtMost(clock, QUICK_CLOSE_MS, sessionClosed)
+      : sessionClosed;
+    return closed.finally(() => this.#pending.close());
   }
 
   /**
@@ -436,6 +462,9 @@ export class Dispatcher {
   }
 
   #onDeadline(pending: ClientRequest): void {
+    const { chain, timeoutMs } = pending.spec;
+    const leftMs = chain?.repliedAtMs && chain.repliedAtMs + timeoutMs - this.#platform.clock.now();
+    if (leftMs && leftMs > 0) return this.#pending.setDeadline(pending, leftMs);
     if (outlastsDeadline(pending)) {
       this.#pending.setDeadline(pending, pending.spec.timeoutMs);
       if (pending.sentOn !== null) this.#resend(pending);

@@ -4,7 +4,7 @@ import { TRANSFER_MS_MAX } from '../clock.ts';
 import type { Connection } from '../cluster/connection.ts';
 import { type ClientErrorReply, clientErrorReply } from '../error.ts';
 import { policyOf } from '../error-policy.ts';
-import type { Result, SubmitOptions } from '../request.ts';
+import type { Result, SubmitOptions, WriteChain } from '../request.ts';
 import type { WriteGroup } from './own-writes.ts';
 import type { QuorumCheck } from './quorum-read.ts';
 
@@ -24,6 +24,7 @@ export type RequestSpec = {
   /** If set, the request is sent once, to this node only, and bypasses the queue. */
   readonly target: Connection | null;
   readonly timeoutMs: number;
+  readonly chain?: WriteChain | undefined;
   /**
    * The time for which a node may park the request, in addition to its timeout. Such a request is
    * neither a backlog nor a sign of a stall.

@@ -47,7 +47,9 @@ export class QuorumReadPlanner {
         node !== leader && node.quorumId !== null && isAvailable(node) && !node.isRestarting,
     );
     const followersNeeded = Math.floor(voters.length / 2);
-    if (!leader.isVoter || followersNeeded === 0 || followers.length < followersNeeded) return null;
+    // Until the members are known, the seeds stand in for them. The leader checks the quorum anyway.
+    if (!voters.includes(leader) || followersNeeded === 0 || followers.length < followersNeeded)
+      return null;
     const fastest = followers
       .sort((a, b) => a.roundTripMs - b.roundTripMs)
       .slice(0, followersNeeded);

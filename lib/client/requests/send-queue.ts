@@ -1,5 +1,6 @@
 import { type ClientClock, sleep } from '../clock.ts';
 import { type Connection, RECONNECT_MS } from '../cluster/connection.ts';
+import { FirstContact } from '../cluster/first-contact.ts';
 import type { NodePool } from '../cluster/nodes.ts';
 import { type ClientErrorReply, clientErrorReply } from '../error.ts';
 import type { Platform } from '../platform.ts';
@@ -37,6 +38,7 @@ type SendQueueContext = {
 /** Sends requests in batches, in the next event loop iteration, to the best node at that time. */
 export class SendQueue {
   readonly window = new SendWindow();
+  readonly firstContact: FirstContact;
   readonly #clock: ClientClock;
   readonly #onError: Platform['onError'];
   readonly #nodes: NodePool;
@@ -54,6 +56,7 @@ export class SendQueue {
     this.#onError = platform.onError;
     this.#nodes = nodes;
     this.#fail = fail;
+    this.firstContact = new FirstContact(platform.clock, nodes, () => this.scheduleFlush());
     this.#quorumReads = new QuorumReadPlanner(platform.clock, nodes, requestStatus);
   }
 
@@ -141,6 +144,7 @@ export class SendQueue {
       this.#onNoNodeAvailable();
       return false;
     }
+    if (this.firstContact.isPending) return false;
     const capacity = this.window.capacity(connection.inflightPlaces, this.#clock.now());
     const batch = connection.dequeueBatch(this.#queue, capacity);
     if (batch.length === 0) return false;

@@ -4,12 +4,15 @@ import {
   type RequestRouting,
   SESSION_WINDOW,
 } from '../../protocol/client/request.ts';
+import type { SessionOffer } from '../../protocol/client/sessions.ts';
 import { pack } from '../../protocol/msgpack/encode.ts';
 import { scanMap } from '../../protocol/msgpack/scan.ts';
 import { every, TIMER_MS_MAX } from '../clock.ts';
 import { RaftmqError } from '../error.ts';
+import { hasCode, isTransient } from '../error-policy.ts';
 import type { Platform } from '../platform.ts';
 import type { Arguments, RequestOptions, Result } from '../request.ts';
+import { EarlyWrites } from './early-writes.ts';
 import type { ClientRequest } from './pending-request.ts';
 
 const RENEWALS_PER_TTL = 3;
@@ -48,8 +51,15 @@ export class SessionManager {
   readonly #context: SessionManagerContext;
   /** The writes that wait for a sequence number. The library's own are served first. */
   readonly #waiting = { upkeep: new Set<ClientRequest>(), application: new Set<ClientRequest>() };
+  readonly #early: EarlyWrites;
   #current: OpenSession | null = null;
-  #isOpening = false;
+  /** Set while a session is being opened. It cancels a request that an offer replaces. */
+  #opening: AbortController | null = null;
+  /**
+   * The offered session, and whether a copy of its `session.open` may still be on its way. If so, the
+   * session is left to expire: the copy could open it again after a close, and repeat its writes.
+   */
+  #offered: { readonly id: number; mayReopen: boolean } | null = null;
   /** False if sessions are disabled, or the cluster does not support them. */
   #isEnabled: boolean;
   #cancelOpenRetry: (() => void) | null = null;
@@ -57,6 +67,7 @@ export class SessionManager {
   constructor(isEnabled: boolean, context: SessionManagerContext) {
     this.#isEnabled = isEnabled;
     this.#context = context;
+    this.#early = new EarlyWrites(context.enqueue);
   }
 
   /** Whether the request needs a sequence number. One that already has session fields does not. */
@@ -67,7 +78,7 @@ export class SessionManager {
   }
 
   /** Allocates the next sequence number. Returns null if the write must `wait` for one. */
-  allocateSeq(): RequestRouting | null {
+  allocateSeq(follows: number | null = null): RequestRouting | null {
     const current = this.#current;
     if (current === null) {
       this.#open().catch(this.#context.onError);
@@ -76,9 +87,29 @@ export class SessionManager {
     const { id: session, reportedAcked, acked } = current;
     if (current.nextSeq > acked + SESSION_WINDOW) return null;
     const seq = current.nextSeq++;
+    if (follows !== null) return { session, seq, acked, follows };
     if (acked === reportedAcked) return { session, seq };
     current.reportedAcked = acked;
     return { session, seq, acked };
+  }
+
+  /** Whether the next write gets a sequence number at once, in the session of an unsettled write. */
+  canFollow({ sessionFields, isSettled }: ClientRequest): boolean {
+    const current = this.#current;
+    if (isSettled || current === null || current.id !== sessionFields?.session) return false;
+    return current.nextSeq <= current.acked + SESSION_WINDOW;
+  }
+
+  get wantsOffer(): boolean {
+    return this.#opening !== null && this.#offered === null;
+  }
+
+  /** Opens an offered session in place of the one whose request has not been sent yet. */
+  acceptOffer(offer: SessionOffer): void {
+    if (!this.wantsOffer) return;
+    this.#opening?.abort();
+    this.#opening = null;
+    this.#open(offer).catch(this.#context.onError);
   }
 
   /** Holds a write until a sequence number is available. */
@@ -103,11 +134,15 @@ export class SessionManager {
   /** Records why the session cannot be opened yet, for the waiting writes that time out. */
   onOpenRejected(errorReply: ErrorReply): void {
     for (const pending of this.#allWaiting()) pending.lastError = errorReply;
+    this.#early.onOpenRejected(errorReply);
   }
 
   remove(pending: ClientRequest, succeeded: boolean): void {
     this.#queueOf(pending).delete(pending);
+    this.#early.remove(pending);
     if (pending.sessionFields) this.settle(pending.sessionFields, succeeded);
+    else if (this.#offered && pending.spec.op === 'session.open')
+      this.#offered.mayReopen ||= pending.mayHaveExecuted || !succeeded;
   }
 
   /** Records that the write with this sequence number will not be resent. */
@@ -128,13 +163,14 @@ export class SessionManager {
 
   /**
    * Moves a write from an expired session to a new one. Returns false if that is unsafe because the
-   * write may have been applied.
+   * write may have been applied, or would lose its place behind another.
    */
   renumber(pending: ClientRequest): boolean {
     const { sessionFields, mayHaveExecuted, isOverdue } = pending;
     if (!sessionFields) return false;
+    if (this.#early.retry(pending)) return true;
     if (this.#current?.id === sessionFields.session) this.#discard();
-    if (mayHaveExecuted || isOverdue) return false;
+    if (mayHaveExecuted || isOverdue || sessionFields.follows !== undefined) return false;
     pending.sessionFields = null;
     pending.sentOn?.release(pending);
     pending.frame = rewriteFrame(pending.frame, ({ session, seq, acked, ...fields }) => fields);
@@ -150,10 +186,14 @@ export class SessionManager {
     this.#cancelOpenRetry?.();
     if (!current) return;
     this.#discard();
-    if (!isReachable) return;
+    if (!isReachable || this.#mayReopen(current)) return;
     const options = { timeoutMs: CLOSE_TIMEOUT_MS };
     // Errors are ignored, because the session expires on its own.
     await this.#context.submit('session.close', { session: current.id }, options).catch(() => {});
+  }
+
+  #mayReopen({ id }: OpenSession): boolean {
+    return this.#offered?.id === id && this.#offered.mayReopen;
   }
 
   #discard(): void {
@@ -187,20 +227,44 @@ export class SessionManager {
     return history === null ? frame : rewriteFrame(frame, (fields) => ({ history, ...fields }));
   }
 
-  async #open(): Promise<void> {
-    if (this.#isOpening || !this.#isEnabled) return;
-    this.#isOpening = true;
+  async #open(offer?: SessionOffer): Promise<void> {
+    if (this.#opening !== null || !this.#isEnabled) return;
+    this.#opening = new AbortController();
+    const { signal } = this.#opening;
     try {
-      const { session, ttl } = await this.#context.submit('session.open', {}, {});
-      if (this.#isEnabled) this.#start(Number(session), Number(ttl));
+      if (offer) await this.#openOffered(offer);
+      else this.#start(await this.#context.submit('session.open', {}, { signal }));
     } catch (reason) {
+      if (signal.aborted) return;
       if (!(reason instanceof RaftmqError)) throw reason;
       if (this.#isEnabled && reason.code !== 'UNKNOWN_OP') return this.#onOpenFailed(reason);
       this.#isEnabled = false;
     } finally {
-      this.#isOpening = false;
+      if (!signal.aborted) this.#opening = null;
+      if (offer) this.#early.onOpenEnded();
     }
     this.#assignWaiting();
+  }
+
+  /** Sends the waiting writes right behind `session.open`, so that they share its commit. */
+  async #openOffered(offer: SessionOffer): Promise<void> {
+    const request = (): Promise<Result> => this.#context.submit('session.open', offer, {});
+    this.#offered = { id: offer.offer, mayReopen: false };
+    let opened = request();
+    const early = [...this.#allWaiting()].slice(0, SESSION_WINDOW);
+    for (const [i, pending] of early.entries()) {
+      this.#early.add(pending);
+      this.#enqueue(pending, { session: offer.offer, seq: i + 1 });
+    }
+    for (; ; opened = request()) {
+      try {
+        return this.#start(await opened, early);
+      } catch (reason) {
+        // Only this session can tell the outcome of the writes that were sent in it.
+        const mayOpen = isTransient(reason) && !hasCode(reason, 'SESSION_EXPIRED');
+        if (!mayOpen || this.#early.isEmpty) throw reason;
+      }
+    }
   }
 
   #onOpenFailed({ reply }: RaftmqError): void {
@@ -214,13 +278,15 @@ export class SessionManager {
     this.#cancelOpenRetry = this.#context.clock.after(OPEN_RETRY_MS, () => this.#assignWaiting());
   }
 
-  #start(id: number, ttl: number): void {
+  #start(reply: Result, early: readonly ClientRequest[] = []): void {
+    if (!this.#isEnabled) return;
+    const [id, ttl] = [Number(reply['session']), Number(reply['ttl'])];
     const intervalMs = Math.min(Math.max(1, ttl / RENEWALS_PER_TTL), TIMER_MS_MAX);
     const renew = (): void => void this.#renewOrClose(current).catch(this.#context.onError);
     const settled = new Set<number>();
     const current: OpenSession = {
       id,
-      nextSeq: 1,
+      nextSeq: early.length + 1,
       acked: 0,
       reportedAcked: 0,
       settled,
@@ -228,6 +294,8 @@ export class SessionManager {
       stopRenewals: every(this.#context.clock, intervalMs, renew),
     };
     this.#current = current;
+    for (const { isSettled, sessionFields } of early)
+      if (isSettled && sessionFields) this.settle(sessionFields, true);
   }
 
   /**
@@ -240,6 +308,7 @@ export class SessionManager {
     if (wasUsed) return;
     const isIdle = acked === nextSeq - 1;
     if (isIdle) this.#discard();
+    if (isIdle && this.#mayReopen(current)) return;
     try {
       const op = isIdle ? 'session.close' : 'session.keep';
       await this.#context.submit(op, { session: current.id }, {});

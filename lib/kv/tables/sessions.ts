@@ -22,7 +22,7 @@ export type KvSession = {
 };
 
 /**
- * Stores client sessions (Raft thesis §6.3). Each session is a row, keyed by its ID (`idForEntry`):
+ * Stores client sessions (Raft thesis §6.3). Each session is a row, keyed by its ID (`idForEntry`, or an offer):
  *
  *     offset  0  u48 ttl    6  u48 expiresAt    12  u48 checkAt    18  u48 floor
  *            24  u48 newest seq    30  the cached replies (`ReplyCache`)
@@ -168,6 +168,14 @@ export function findCachedReply({ replies }: KvSession, seq: number): Reply | Er
   }
   if (reply['ok'] !== true) return reply as ErrorReply;
   return { ...Object.fromEntries(rawFields), ok: true };
+}
+
+/** Returns whether the cached reply for `seq` shows that the write was neither rejected nor skipped. */
+export function hasSucceeded({ replies }: KvSession, seq: number): boolean {
+  const found = replies.find(seq);
+  const fields = found && scanMap(found, MESSAGE_DEPTH_MAX);
+  if (fields === null || typeof fields === 'string') return false;
+  return !fields.has('outcome') && !fields.has('skipped');
 }
 
 export function cacheReply({ replies }: KvSession, seq: number, reply: Reply | ErrorReply): void {

@@ -423,6 +423,8 @@ function findConflict(
 ): string | null {
   if (parsed['ttl'] && parsed['lease'])
     return 'a key has either a ttl or a lease; omit one of the two';
+  if (op === 'session.open' && (parsed['offer'] === null) !== (parsed['offeredAt'] === null))
+    return 'offer and offeredAt come from one status reply; give both or neither';
   if (op === 'channel.send' && (parsed['sender'] === null) !== (parsed['number'] === null))
     return 'sender and number identify a message together; give both or neither';
   if (op === 'lock.join' && (parsed['prefix'] as Key).bytes.length > LOCK_PREFIX_BYTES_MAX)

@@ -1,4 +1,5 @@
 import type { MembershipChange } from '../../raft/membership/change.ts';
+import { FEATURES } from '../../raft/membership/cluster-version.ts';
 import type { Field } from '../msgpack/scan.ts';
 import { Span } from '../msgpack/span.ts';
 import { quote } from '../quote.ts';
@@ -15,6 +16,7 @@ import {
 } from './operations.ts';
 import { type ErrorReply, errorReply, type Request, type RequestLimits } from './request.ts';
 import { RequestArguments, type StepOutline } from './request-arguments.ts';
+import { readFollows } from './sessions.ts';
 
 /** A parsed database command. The same parser validates a request and applies its log entry. */
 export type Command = WriteCommand | ReadCommand;
@@ -79,7 +81,14 @@ export function parseOperation<Name extends OperationName>(
   const context = { id: request.id, session: request.session, valueBytesMax, version };
   try {
     requireVersion(context, operation.since, 'this operation');
-    const parsed = parseArguments(context, ownArguments(request), operation.args, op);
+    let fields = ownArguments(request);
+    const follows = op === 'txn' || op === 'queue.publish' ? readFollows(request) : null;
+    if (follows !== null) {
+      requireVersion(context, FEATURES.orderedWrites, 'the field follows');
+      if (follows === 0) throwInvalid('follows must be an integer from 1 that is below seq');
+      fields = fields.filter(({ name }) => name !== 'follows');
+    }
+    const parsed = parseArguments(context, fields, operation.args, op);
     const sessionError =
       operation.kind === 'write' ? validateSessionFields(request, operation) : null;
     return sessionError === null

@@ -15,6 +15,7 @@ import {
   type Repeat,
 } from './queue-operations.ts';
 import { READ_OPTIONS } from './read-options.ts';
+import { OFFERED_ID_COUNT } from './sessions.ts';
 
 /**
  * Describes one client operation (docs/protocol.md). Parsing, routing, authorization, retries and
@@ -152,6 +153,7 @@ const LEASE_OPTION = { type: 'leaseOption', optional: true } as const;
 const BOUND = { type: 'bound', optional: true } as const;
 const UINT = { type: 'uint', min: 0, max: Number.MAX_SAFE_INTEGER } as const;
 const POSITIVE_UINT = { ...UINT, min: 1 } as const;
+const OFFER = { type: 'uint', optional: true, since: FEATURES.sessionOffers } as const;
 const SESSION_TTL = { type: 'uint', min: 1, max: YEAR_MS } as const;
 const TTL = {
   ...SESSION_TTL,
@@ -417,7 +419,11 @@ export const OPERATIONS = {
     ...SESSION,
     since: 1,
     renewsTtl: true,
-    args: { ttl: { ...SESSION_TTL, optional: true, defaultValue: 60_000 } },
+    args: {
+      ttl: { ...SESSION_TTL, optional: true, defaultValue: 60_000 },
+      offer: { ...OFFER, min: OFFERED_ID_COUNT, max: 2 * OFFERED_ID_COUNT - 1 },
+      offeredAt: { ...OFFER, min: 0, max: 2 ** 47 },
+    },
   },
   'session.keep': {
     ...SESSION,

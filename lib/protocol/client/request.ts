@@ -270,6 +270,7 @@ export type RequestRouting = {
   readonly session?: number;
   readonly seq?: number;
   readonly acked?: number | undefined;
+  readonly follows?: number;
   readonly history?: number;
 };
 

@@ -90,6 +90,10 @@ export const FEATURES = {
   nodeReports: 7,
   /** Jobs count their deliveries and shutdowns, and queues have `redeliver` (see lib/kv/queues/interruptions.ts). */
   deliveries: 8,
+  /** The leader offers session IDs, so that a write can share a commit with `session.open`. */
+  sessionOffers: 8,
+  /** A publish or a `txn` in a session can depend on an earlier write, which it names in `follows`. */
+  orderedWrites: 8,
   /** The run of a repeating job is independent of its schedule (see lib/kv/queues/repetition.ts). */
   runTicks: 8,
   /** One write grants a lease and queues for a lock (see lib/kv/lock-join.ts). */

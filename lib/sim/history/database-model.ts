@@ -117,14 +117,19 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
   /** Applies the write at `index`, and returns its reply without the `ok` field. */
   apply(request: KvRequest, index: number): ReplyFields {
     this.#entry += 1;
-    const { session: id, seq, acked = 0 } = request;
+    const { session: id, seq, acked = 0, follows } = request;
     if (id === undefined || seq === undefined) return this.#apply(request, index);
     const session = this.#sessions.get(id);
     if (!session) return errorReply('SESSION_EXPIRED');
     session.expiresAt = this.#expiryTime(session.ttl);
     session.floor = Math.max(session.floor, acked);
     if (seq <= session.floor) return errorReply('TIMEOUT');
-    const reply = session.replies.get(seq) ?? this.#apply(request, index);
+    const earlier = follows && follows > session.floor ? session.replies.get(follows) : undefined;
+    const isSkipped =
+      follows !== undefined && (!earlier || 'code' in earlier || 'skipped' in earlier);
+    const reply =
+      session.replies.get(seq) ??
+      (isSkipped ? { skipped: true, index } : this.#apply(request, index));
     session.replies.set(seq, reply);
     session.newest = Math.max(session.newest, seq);
     session.floor = Math.max(session.floor, session.newest - REPLIES_MAX);
@@ -161,9 +166,11 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
     return typeof lease === 'number' && !this.#leases.has(lease);
   }
 
-  #open({ op, ttl = 0 }: KvRequest, index: number): ReplyFields {
-    const id = idForEntry(this.#clusterId, index);
-    const expiresAt = this.#expiryTime(ttl);
+  #open({ op, ttl = 0, offer, offeredAt = this.#now }: KvRequest, index: number): ReplyFields {
+    const id = offer ?? idForEntry(this.#clusterId, index);
+    if (this.#sessions.has(id)) return this.#apply({ op: 'session.keep', session: id }, index);
+    if (offer && this.#now >= offeredAt + ttl) return errorReply('SESSION_EXPIRED');
+    const expiresAt = this.#expiryTime(ttl) + Math.max(0, offeredAt - this.#now);
     const item = { ttl, expiresAt, checkAt: expiresAt };
     if (op === 'lease.grant') {
       this.#leases.set(id, item);

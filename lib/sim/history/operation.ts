@@ -38,6 +38,9 @@ export type KvRequest = {
   readonly session?: number;
   readonly seq?: number;
   readonly acked?: number;
+  readonly follows?: number;
+  readonly offer?: number;
+  readonly offeredAt?: number;
 };
 
 /** The fields of a reply, which may include `ok`. */

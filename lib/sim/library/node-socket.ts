@@ -109,7 +109,7 @@ export class SimNodeSocket implements NodeSocket {
     invariant(sent !== undefined, `request ${id} received two replies`);
     this.#unanswered.delete(id);
     sent.attempt.onReply(reply);
-    if (reply.ok) this.#owner.onReply(sent.request, reply, sent.sentAt);
+    if (reply.ok && !reply['skipped']) this.#owner.onReply(sent.request, reply, sent.sentAt);
     return withFields(frame, { id: sent.clientId });
   }
 

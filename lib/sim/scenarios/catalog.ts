@@ -19,6 +19,7 @@ import { runWorkersAtQuota } from './scripted/full-workers.ts';
 import { LINK_SCENARIOS } from './scripted/link.ts';
 import { MEMBERSHIP_SCENARIOS } from './scripted/membership.ts';
 import { OPERATOR_SCENARIOS } from './scripted/operator.ts';
+import { PIPELINING_SCENARIOS } from './scripted/pipelining.ts';
 import { POINTS_BY_TITLE } from './scripted/points.ts';
 import { QUEUE_SCENARIOS } from './scripted/queue.ts';
 import { QUORUM_READ_SCENARIOS } from './scripted/quorum-read.ts';
@@ -59,6 +60,7 @@ export const SCRIPTED_SUITES: Readonly<Record<string, readonly Entry[]>> = {
   requests: listScripted(REQUEST_SCENARIOS),
   'quorum-reads': listScripted(QUORUM_READ_SCENARIOS),
   client: listScripted(CLIENT_SCENARIOS),
+  pipelining: listScripted(PIPELINING_SCENARIOS),
   database: listScripted({ ...DATABASE_SCENARIOS, ...QUEUE_SCENARIOS }),
   space: listScripted(SPACE_SCENARIOS),
   'full-workers': [define('lack of space costs a job no attempt', runWorkersAtQuota)],

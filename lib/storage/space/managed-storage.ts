@@ -34,6 +34,8 @@ export type WriteCost = Inlined<{
 export type DatabaseFork = Inlined<{
   /** Applies a write to this fork only. */
   apply(request: Request): void;
+  /** @internal With `isAhead`, the fork lacks writes in progress, on which this one may depend. */
+  apply(request: Request, isAhead?: boolean): void;
   fork(): DatabaseFork;
   /** The cost of the writes that this fork has applied. */
   readonly cost: WriteCost;

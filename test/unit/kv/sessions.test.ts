@@ -3,6 +3,7 @@ import type { KvStateMachine } from '../../../lib/kv/state-machine.ts';
 import { LEASE_KEYS_MAX } from '../../../lib/kv/tables/leases.ts';
 import { REPLIES_BYTES_MAX } from '../../../lib/kv/tables/reply-cache.ts';
 import { SESSION_WINDOW } from '../../../lib/protocol/client/request.ts';
+import { enableVersion } from '../../../lib/sim/models/kv-driver.ts';
 import {
   advanceTime,
   apply,
@@ -76,6 +77,42 @@ test('a session stays open while it is renewed, until it is closed', (t) => {
   t.like(apply(machine, { op: 'session.close', session })[0], { ok: true, session });
   t.like(apply(machine, { op: 'session.close', session })[0], { code: 'SESSION_EXPIRED' });
   t.is(machine.logTime.next, null, 'no deadline remains');
+});
+
+const OFFER = 2 ** 46 + 7;
+
+test('an offered session outlives its offer, so that it cannot be opened twice', (t) => {
+  const machine = enableVersion(createMemoryStateMachine(), 8);
+  const open = { op: 'session.open', ttl: 1000, offer: OFFER, offeredAt: 5000 };
+  const write = inSession(OFFER, 1, put('a', 1));
+  t.like(apply(machine, open, write), [{ session: OFFER }, { rev: 1 }]);
+  advanceTime(machine, 5999);
+  t.like(apply(machine, open, write), [{ session: OFFER }, { rev: 1 }]);
+  advanceTime(machine, 1100);
+  t.like(apply(machine, open, write), [{ code: 'SESSION_EXPIRED' }, { code: 'SESSION_EXPIRED' }]);
+});
+
+test('a write is skipped for good unless the one that it follows has succeeded', (t) => {
+  const machine = enableVersion(createMemoryStateMachine(), 8);
+  const session = openSession(machine);
+  const write = (seq: number, follows?: number): TestRequest =>
+    inSession(session, seq, { ...txn([], [put('a', seq)]), follows });
+  const rejected = inSession(session, 5, { ...put('a', 5), lease: 99 });
+  const skipped = { ok: true, skipped: true };
+  t.like(apply(machine, write(2, 1), write(1), write(2, 1)), [skipped, { rev: 1 }, skipped]);
+  t.like(apply(machine, write(3, 2), write(4, 1)), [skipped, { rev: 2 }]);
+  t.like(apply(machine, rejected, write(6, 5)), [{ code: 'LEASE_EXPIRED' }, skipped]);
+  t.like(machine.check(request(write(7, 4)), 7), { requiresVersion: 8 });
+});
+
+test('a dry run counts a write whose session or predecessor may be in progress', (t) => {
+  const machine = enableVersion(createMemoryStateMachine(), 8);
+  const chained = inSession(openSession(machine), 2, { ...txn([], [put('a', 1)]), follows: 1 });
+  for (const write of [chained, inSession(OFFER, 1, put('a', 1))]) {
+    const fork = machine.accounting.fork();
+    fork.apply(request(write), true);
+    t.true(fork.cost.growth > 0);
+  }
 });
 
 test('the full digest includes sessions and their cached replies', (t) => {

@@ -65,8 +65,8 @@ for (const [op, args, command] of [
     { key: KEY_A, ...readDefaults, quorum: [1, 2 ** 47] },
   ],
   ['get', { key: 'a', session: 4 }, { key: KEY_A, ...readDefaults }],
-  ['session.open', {}, { ttl: 60_000 }],
-  ['session.open', { ttl: 5 }, { ttl: 5 }],
+  ['session.open', {}, { ttl: 60_000, offer: null, offeredAt: null }],
+  ['session.open', { ttl: 5 }, { ttl: 5, offer: null, offeredAt: null }],
   ['session.keep', { session: 4 }, { session: 4 }],
   ['session.close', { session: 4 }, { session: 4 }],
   ['lease.grant', { ttl: 5, session: 4, seq: 1 }, { ttl: 5 }],
@@ -175,6 +175,10 @@ test(rejects, 'put', { key: 'a', value: 1, lease: 0 }, 'lease must be an integer
 test(rejects, 'put', { key: 'a', value: 1, lease: 'x' }, 'an integer from 1, or "keep"');
 test(rejects, 'put', { key: 'a', value: 1, session: 4 }, 'a write in a session requires seq');
 test(rejects, 'session.open', { ttl: 0 }, 'ttl must be an integer from 1');
+test(rejects, 'session.open', { offer: 2 ** 47, offeredAt: 0 }, 'offer must be an integer from');
+test(rejects, 'session.open', { offer: 2 ** 46 }, 'give both or neither');
+test(rejects, 'txn', { session: 4, seq: 2, follows: 2 }, 'follows must be an integer');
+test(rejects, 'txn', { follows: 1 }, 'unknown argument "follows"');
 test(rejects, 'session.open', { session: 4 }, 'cannot open a session inside another session');
 test(rejects, 'session.keep', {}, 'argument session is missing');
 test(rejects, 'session.close', { session: 4, seq: 1 }, 'takes no seq');

@@ -104,6 +104,8 @@ const FIRST_DETECTOR: Readonly<Record<string, string>> = {
   'snapshot-has-fields-unknown-to-older-versions': 'membership',
   'older-binary-opens-newer-directory': 'membership',
   'queue-counts-are-flushed-only-once': 'queues',
+  'publish-overtakes-the-one-it-follows': 'pipelining',
+  'offer-of-a-session-never-expires': 'pipelining',
   'expiry-never-scheduled': 'database',
   'quorum-read-without-quorum': 'failover',
   'check-quorum-satisfied-by-one-follower': 'scenarios',

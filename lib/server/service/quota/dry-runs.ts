@@ -78,8 +78,8 @@ export class DryRuns {
     const isKnown = this.#ledger.totalAt(applied) >= this.#skippedUntil;
     const hasPending = this.#pending.length > 0;
     const base = isKnown && hasPending ? this.#replayPending(accounting, applied) : null;
-    const cost = this.#run((base ?? accounting).fork(), request);
     const isExact = isKnown && (base !== null || !hasPending);
+    const cost = this.#run((base ?? accounting).fork(), request, !isExact);
     return { ...cost, pendingGrowth: base?.cost.growth ?? 0, isExact };
   }
 
@@ -102,9 +102,9 @@ export class DryRuns {
     this.#replay = null;
   }
 
-  #run(fork: DatabaseFork, request: Request): WriteCost {
+  #run(fork: DatabaseFork, request: Request, isAhead = false): WriteCost {
     const before = fork.cost.accesses;
-    fork.apply(request);
+    fork.apply(request, isAhead);
     const { cost } = fork;
     if (this.#accesses === 0) {
       this.#context.clock.defer(() => {

@@ -8,6 +8,7 @@ import {
   type Request,
   type RequestId,
 } from '../../../protocol/client/request.ts';
+import { Span } from '../../../protocol/msgpack/span.ts';
 import type { Forward } from '../../../protocol/peer/envelope.ts';
 import type { ReceivedForwardedItem } from '../../../protocol/peer/forwarded-batch.ts';
 import type { Principal } from '../../../transport/authenticator.ts';
@@ -25,6 +26,7 @@ import type { MessagePart, WholeMessage } from './message-parts.ts';
 import type { PendingRequest, RequestKind } from './pending.ts';
 import type { Requester } from './reply-buffer.ts';
 import type { RequestContext } from './responder.ts';
+import { SessionOffers } from './session-offers.ts';
 import {
   type FramePart,
   readIds,
@@ -54,6 +56,7 @@ export class Admission {
   readonly #marks = new Marks();
   readonly #authorizer: Authorizer;
   readonly #auditLog: AuditLog;
+  readonly #offers: SessionOffers;
   readonly #admin: Pick<AdminRequests, 'isTransferring'>;
   /** What the first part of each large message has determined for the others. */
   readonly #firstParts = new WeakMap<
@@ -68,6 +71,7 @@ export class Admission {
     this.#context = context;
     this.#authorizer = new Authorizer(context);
     this.#auditLog = new AuditLog(context);
+    this.#offers = new SessionOffers(context);
     this.#admin = admin;
   }
 
@@ -258,7 +262,10 @@ export class Admission {
         replyWithReport(request, stateMachine.deployment) ?? replyToCheck(stateMachine.digests)
       );
     }
-    if (reply?.ok && request.op === 'status') return this.#marks.onStatus(request, reply);
+    if (reply?.ok && request.op === 'status') {
+      const offer = status && !this.isClosing && wantsOffer(request) && this.#offers.create(status);
+      return this.#marks.onStatus(request, offer ? { ...reply, ...offer } : reply);
+    }
     if (reply) return reply;
     if (this.#isShuttingDownFor(requester)) return SHUTTING_DOWN;
     if (!pending.hasCapacityFor(request)) {
@@ -278,6 +285,11 @@ export class Admission {
     if (!this.isClosing || kind === 'client') return this.isClosing;
     return !this.#admin.isTransferring && this.#context.getStatus()?.role === 'leader';
   }
+}
+
+function wantsOffer({ args }: Request): boolean {
+  const field = args.get('withOffer');
+  return field !== undefined && Span.of(field.bytes).readBoolean() === true;
 }
 
 function countRequests(parts: readonly FramePart[]): number {

@@ -33,6 +33,10 @@ export const QUEUE_PROMISES = {
         },
     },
   ),
+  'publish-overtakes-the-one-it-follows': replace(
+    () => import('../../../../lib/kv/tables/sessions.ts'),
+    { hasSucceeded: () => true },
+  ),
   'calls-for-a-key-do-not-wait': replace(
     () => import('../../../../lib/client/queues/key-order.ts'),
     {

@@ -1,0 +1,30 @@
+/** The parts of a session that let a client send a write before an earlier one has its reply. */
+import type { Raw } from '../msgpack/raw.ts';
+import { isNil, readUint } from '../msgpack/scan.ts';
+
+type SessionWrite = { readonly seq: number | null; readonly args: ReadonlyMap<string, Raw> };
+
+/** The fields of a `status` reply with which `session.open` opens a session whose ID is known. */
+export type SessionOffer = {
+  readonly offer: number;
+  /** The log time of the offer, from which it is valid for the TTL of the session. */
+  readonly offeredAt: number;
+};
+
+/** The number of IDs that leaders can offer, and the lowest of them. No log index yields one. */
+export const OFFERED_ID_COUNT = 2 ** 46;
+
+export function isOfferedId(session: number): boolean {
+  return session >= OFFERED_ID_COUNT && session < 2 * OFFERED_ID_COUNT;
+}
+
+/**
+ * Returns the `seq` that must have succeeded before this write, null if it names none, or 0 if the field
+ * is invalid. `follows` stays among the arguments, because a custom state machine may use that name.
+ */
+export function readFollows({ seq, args }: SessionWrite): number | null {
+  const field = seq === null ? undefined : args.get('follows');
+  if (field === undefined || isNil(field)) return null;
+  const follows = readUint(field) ?? 0;
+  return follows < Number(seq) ? follows : 0;
+}

@@ -72,10 +72,14 @@ export const RAFTMQ_OPERATIONS: Groups<Client> = {
   async channels(client, sample) {
     const { name, isFirst, time } = sample;
     const channel = client.channel(name);
-    const subscription = channel.subscribe({ onGap() {} });
-    await time(isFirst ? 'First subscription' : 'Next subscription', () => subscription.ready);
+    const first = channel.subscribe({ onGap() {} });
+    await (isFirst ? time('First subscription', () => first.ready) : first.ready);
+    const next = client.channel(`${name}/next`).subscribe({ onGap() {} });
+    await time('Next subscription', () => next.ready);
     await time('Send', () => channel.send(1));
     await timeBehindAnother(sample, 'Send behind another', () => channel.send(1));
+    first.close();
+    next.close();
   },
 };
 

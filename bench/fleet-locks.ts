@@ -8,7 +8,7 @@ import { Http2Connection } from './http2.ts';
 import { findLibrary } from './other-build.ts';
 import { type Contender, measureSlice } from './slices.ts';
 
-type Closable = { close(): Promise<unknown> | void };
+type Closable = { close(): unknown };
 
 /**
  * Opens a load whose callers acquire a lock and release it at once. With `lock:N` each caller has a

@@ -88,8 +88,7 @@ export class QueueEntry {
     this.rev = rev;
     this.#isLeaseReported = true;
     // This key is ASCII, so comparing it as a string gives the order of the bytes.
-    const [last = ''] = ahead;
-    this.#end = `${last > this.key ? last : this.key}\0`;
+    this.#end = `${ahead.find((key) => key > this.key) ?? this.key}\0`;
     return { ahead, more, at: rev };
   }
 

@@ -17,7 +17,7 @@ const times = (count: number, call: (i: number) => Promise<unknown>): Promise<un
 
 /** The commits of each operation. A `+` joins the entries of one commit. */
 const OPERATIONS: Record<string, readonly [commits: readonly string[], prepare: Prepare]> = {
-  'a first put': [['session.open', 'put'], (_, connect) => () => connect().put('k', 1)],
+  'a first put': [['session.open+put'], (_, connect) => () => connect().put('k', 1)],
   'a first get': [[], (_, connect) => () => connect().get('k')],
   'a put': [['put'], (client) => () => client.put('k', 1)],
   'a burst of puts': [['put+put+put'], (client) => () => times(3, (i) => client.put(`k${i}`, 1))],

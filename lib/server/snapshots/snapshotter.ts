@@ -31,6 +31,8 @@ export class Snapshotter {
   #inProgress: Promise<Snapshot | null> | null = null;
   /** The applied index at the last failed attempt. The thresholds are counted from there. */
   #failedAtIndex: Index = 0;
+  /** The index of the last snapshot that this node took because it was due. */
+  #scheduledIndex: Index | null = null;
   #cooldownUntil: Millis = Number.NEGATIVE_INFINITY;
   #nextReplaceAt: Millis = Number.NEGATIVE_INFINITY;
   /**
@@ -62,6 +64,7 @@ export class Snapshotter {
     const { clock, stateMachine, log, store, transfers, everyEntries, everyBytes } = this.#context;
     if (this.#inProgress || transfers.incoming) return;
     const previousIndex = Math.max(store.newest?.index ?? 0, this.#failedAtIndex);
+    const share = this.#computeShare();
     const newEntries = stateMachine.applied - previousIndex;
     if (newEntries <= 0) return;
     const newBytes = log.bytesAfter(previousIndex);
@@ -72,12 +75,32 @@ export class Snapshotter {
       Math.max(SMALL_LOG_BYTES, snapshotBytes / 4),
     );
     const { after } = computeLogLimits(snapshotBytes, this.#context.space?.gauges);
-    const isOverdue = newBytes >= Math.min(everyBytes, after);
-    if (!isOverdue && (newEntries < everyEntries || newBytes < requiredBytes)) return;
+    const isOverdue = newBytes >= share * Math.min(everyBytes, after);
+    if (!isOverdue && (newEntries < share * everyEntries || newBytes < share * requiredBytes))
+      return;
     if (stateMachine.deployment?.uncheckedReason) return;
     const cooldownMs = isOverdue ? 0 : this.#cooldownUntil - clock.now();
-    if (cooldownMs <= 0) this.take().catch(() => undefined);
+    if (cooldownMs <= 0) void this.#takeScheduled();
     else if (!this.#cooldownTimer.isPending) this.#cooldownTimer.start(cooldownMs);
+  }
+
+  async #takeScheduled(): Promise<void> {
+    const snapshot = await this.take().catch(() => null);
+    this.#scheduledIndex = snapshot?.index ?? this.#scheduledIndex;
+  }
+
+  /**
+   * Returns the share of the thresholds at which the next snapshot is due. All nodes apply the same
+   * log, so they would take their snapshots together and leave no fast quorum. Each voter therefore
+   * shortens one interval by a different amount, whenever it may have the same snapshot as the
+   * others: after a start, an install or a requested snapshot.
+   */
+  #computeShare(): number {
+    const { store, identity, getStatus } = this.#context;
+    if (store.newest?.index === this.#scheduledIndex) return 1;
+    const { voters } = getStatus().configuration;
+    if (voters.length <= 1) return 1;
+    return 1 - (voters.indexOf(identity.node) + 1) / (2 * voters.length);
   }
 
   /**

@@ -408,7 +408,7 @@ const MEBIBYTE = 1 << 20;
 const SNAPSHOT_MS = 1000;
 
 /** Creates a snapshotter whose newest snapshot has `bytes`, and whose entries have `entryBytes`. */
-function createSnapshotter(bytes: number, entryBytes: number) {
+function createSnapshotter(bytes: number, entryBytes: number, node = 1, voters = [1]) {
   const taken: number[] = [];
   const clock = manualClock();
   const stateMachine = { applied: 1000 };
@@ -425,6 +425,8 @@ function createSnapshotter(bytes: number, entryBytes: number) {
     stateMachine,
     log: { bytesAfter: (index: number) => (stateMachine.applied - index) * entryBytes },
     store,
+    identity: { node },
+    getStatus: () => ({ configuration: { voters } }),
     transfers: {},
     everyEntries: 100,
     everyBytes: 256 * MEBIBYTE,
@@ -456,6 +458,25 @@ test('the log growth that triggers a snapshot rises with the snapshot size', asy
   t.is(await entriesUntilTaken(800 * MEBIBYTE, MEBIBYTE / 10), 2000);
   // `everyBytes` triggers a snapshot of any size.
   t.is(await entriesUntilTaken(1e12, MEBIBYTE), 300);
+});
+
+test('voters take their snapshots at different indexes, and then at the usual interval', async (t) => {
+  const findIndexes = async (node: number): Promise<readonly number[]> => {
+    const { taken, context, apply } = createSnapshotter(0, 10, node, [1, 2, 3]);
+    const { store, stateMachine } = context;
+    const { create } = store;
+    store.create = () => {
+      store.newest = { index: stateMachine.applied, bytes: 0 };
+      return create();
+    };
+    for (let i = 0; i < 20; i += 1) await apply(10);
+    return taken;
+  };
+  t.deepEqual(await Promise.all([1, 2, 3].map(findIndexes)), [
+    [90, 190],
+    [70, 170],
+    [50, 150],
+  ]);
 });
 
 test('a large snapshot starts a cooldown of nine times its duration, and the next one starts when it ends', async (t) => {

@@ -61,7 +61,6 @@ function* findNodeConflicts(nodes: readonly NodeAddress[]): Iterable<Conflict> {
 type SizeRule = readonly [inner: SettingPath, outer: SettingPath, reason: string, overhead: number];
 
 const VALUE_CONTAINERS: readonly SettingPath[] = [
-  'raft.messageBytes',
   'raft.uncommittedBytes',
   'wal.segmentBytes',
   'client.pendingBytes',

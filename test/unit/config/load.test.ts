@@ -206,13 +206,21 @@ testRejections([
   [flag(HEARTBEAT, '101'), 'raft.election starts at 300 ms', 'less than 3 heartbeats of 101 ms'],
   [flag('raft.election', '300,300'), 'the second number must be greater than the first'],
   [flag('raft.inflightBytes', '1048576'), 'must be at least raft.messageBytes (2097152)'],
-  [flag('raft.messageBytes', '1052671'), 'must be at least client.valueBytes (1048576 plus 4096'],
+  [
+    flag('raft.uncommittedBytes', '1052671'),
+    'must be at least client.valueBytes (1048576 plus 4096',
+  ],
   [flag('wal.segmentBytes', '1048576'), 'must be at least client.valueBytes (1048576 plus 4096'],
 ]);
 
 test('settings exactly at the limit of a rule do not conflict', (t) => {
   t.notThrows(() => load({ flags: { 'raft.heartbeat': '100', 'raft.election': '300,301' } }));
-  t.notThrows(() => load({ flags: { 'raft.messageBytes': '1052672' } }));
+  t.notThrows(() => load({ flags: { 'raft.uncommittedBytes': '1052672' } }));
+});
+
+test('the limits for a narrow link may be smaller than the largest value', (t) => {
+  const flags = { 'raft.messageBytes': '65536', 'raft.inflightBytes': '65536' };
+  t.like(load({ flags }).raft, { messageBytes: 65_536, inflightBytes: 65_536 });
 });
 
 test('the errors of all sources are reported together, in order of precedence', (t) => {

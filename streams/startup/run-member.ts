@@ -21,7 +21,7 @@ import {
 } from './run-node.ts';
 
 /** Runs a node that may have to join. start.ts has the contract of this public function. */
-export async function runMember(options: MemberOptions): Promise<RunningNode> {
+export async function runMember(options: Options): Promise<RunningNode> {
   checkPlatform();
   await checkNotBesideData(options);
   return await runCheckedMember(options);

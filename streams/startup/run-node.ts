@@ -111,6 +111,8 @@ export type InternalOptions = {
   readonly mayMove?: boolean | undefined;
   /** True if the node's ports have just been chosen, so that no former cluster can know them. */
   readonly hasNewAddress?: boolean | undefined;
+  /** Replaces the shutdown of a removed node, for a caller that stops the node with a deadline. */
+  readonly onRemoved?: () => void;
   readonly joinProgress?: RaftContext['joinProgress'];
 };
 
@@ -176,6 +178,7 @@ async function start(options: NodeOptions, cleanup: CleanupStack): Promise<Runni
 
   const recorder = await startRecorder(setup, cleanup);
   const shutdown = new ShutdownSignal();
+  const { onRemoved = () => shutdown.request() } = options;
   const common = {
     clock: options.clock,
     log: recovered.log.store,
@@ -196,7 +199,7 @@ async function start(options: NodeOptions, cleanup: CleanupStack): Promise<Runni
     startedAt: realClock.now(),
     shutdown,
     isJoining: joinOptions.isJoining && (joinOptions.wasRemoved || !findMember(members, id)),
-    persistIdentity: createIdentityWriter(directory, logger, () => shutdown.request()),
+    persistIdentity: createIdentityWriter(directory, { ...options, logger }, onRemoved),
   };
   if (keyringWatcher) cleanup.add(keyringWatcher);
   const { onLoopStart, submit } = createInputRelay();

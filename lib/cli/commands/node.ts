@@ -54,7 +54,8 @@ export async function run(args: ParsedArgs): Promise<number> {
     const starting = new AbortController();
     const { signal } = starting;
     void signals.stopRequested.then(() => starting.abort());
-    return await runMember({ config, id, logger, signal, ...endpointOptions }).catch(
+    const internal = { onRemoved: () => signals.requestStop('the node was removed') };
+    return await runMember({ config, id, logger, signal, internal, ...endpointOptions }).catch(
       (error: unknown) => (error === signal.reason ? null : Promise.reject(error)),
     );
   };

@@ -87,21 +87,29 @@ export function logMemberDifference(
   logger.info('members.differ', { configured: configuredIds, members: memberIds });
 }
 
+/** A node is often removed because its disk hangs, so it waits only this long to record that. */
+const REMOVAL_WRITE_TIMEOUT_MS = 5000;
+
 /**
  * Returns the context's `persistIdentity` function, which also shuts down a removed node. A failed
  * write is only logged, because the same facts are reported again after the next start.
  */
 export function createIdentityWriter(
   directory: DataDirectory,
-  logger: Logger,
+  { logger, clock }: Pick<RaftContext, 'logger' | 'clock'>,
   onRemoved: () => void,
 ): RaftContext['persistIdentity'] {
   return async (changes) => {
-    await directory.change(changes).catch((reason) => {
+    const written = directory.change(changes).catch((reason) => {
       logger.error('log.note', { note: String(reason?.message ?? reason) });
     });
-    if (changes.removed === undefined) return;
+    if (changes.removed === undefined) return await written;
+    await new Promise<void>((resolve) => {
+      const cancel = clock.after(REMOVAL_WRITE_TIMEOUT_MS, resolve);
+      void written.then(cancel).then(resolve);
+    });
     logger.warn('removed', { index: changes.removed });
     onRemoved();
+    await written;
   };
 }

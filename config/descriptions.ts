@@ -22,12 +22,14 @@ const DESCRIPTIONS: Readonly<Record<SettingPath, string>> = {
     'The maximum number of unacknowledged append messages from the leader to one follower.',
   'raft.inflightBytes':
     'The maximum total size of unacknowledged entries from the leader to one follower.',
-  'raft.messageBytes': 'The maximum total size of the entries in one append message.',
+  'raft.messageBytes':
+    'The maximum total size of the entries in one append message. A larger entry is sent alone.',
   'raft.windowBytes':
     'The size of the in-memory cache of recent entries. The leader reads older entries from disk when a follower needs them.',
   'raft.uncommittedBytes':
     'The maximum total size of uncommitted entries on the leader. Above it, writes are rejected with BUSY.',
-  'raft.diskStall': 'The leader steps down when a disk write takes longer than this.',
+  'raft.diskStall':
+    'The leader steps down when a disk write takes longer than this, if the other voters are much faster and form a majority.',
   'raft.clockDrift':
     "How much faster one node's clock may run than another's. Lease reads depend on this bound.",
   'wal.segmentBytes': 'The size of one write-ahead log segment. Segments are preallocated.',

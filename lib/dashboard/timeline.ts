@@ -172,7 +172,7 @@ const STEP_DOWN_REASONS: Readonly<Record<string, string>> = {
 /** Explanations for the `why` field of a follower's `leader.lost` event. */
 const LEADER_LOST_REASONS: Readonly<Record<string, string>> = {
   gone: 'all connections to it closed (process or host failure)',
-  silent: 'it was connected but unresponsive (overloaded, paused or waiting for its disk)',
+  silent: 'it was connected but unresponsive (overloaded, paused or cut off by the network)',
   paused: 'a follower was paused and missed its heartbeats',
 };
 

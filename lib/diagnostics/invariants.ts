@@ -1,7 +1,7 @@
 import { recordBytes } from '../raft/log/entry.ts';
 import type { Log } from '../raft/log/log.ts';
 import { enabledVersion } from '../raft/membership/cluster-version.ts';
-import { isMember, peersOf } from '../raft/membership/quorum.ts';
+import { isMember, isQuorum, peersOf } from '../raft/membership/quorum.ts';
 import { REQUIRES_SYNC } from '../raft/message.ts';
 import type { LogWrite, Output } from '../raft/output.ts';
 import { buildStatus } from '../raft/state/build-status.ts';
@@ -43,6 +43,7 @@ export function summarizeState(state: RaftState) {
     applyingIndex,
     electionDeadline,
     unpersistedSince,
+    transferRound: state.transfer?.round ?? null,
     isReplicationStalled: state.status.isReplicationStalled,
     base,
     persisted,
@@ -133,10 +134,11 @@ const STATE_INVARIANTS = Object.entries<Invariant<[RaftState]>>({
     now,
     electionDeadline,
     runningPeers,
+    congestedUntil,
     settings,
   }) => {
     const isLeaderRunning = role.name === 'follower' && runningPeers.includes(role.leader ?? 0);
-    const graceMs = isLeaderRunning ? 2 * settings.electionMsMax : 0;
+    const graceMs = isLeaderRunning || now < congestedUntil ? 2 * settings.electionMsMax : 0;
     return role.name === 'leader' || electionDeadline + graceMs > now;
   },
   'entries are held only for the current leader, and only while room is limited': ({
@@ -370,6 +372,14 @@ const TURN_INVARIANTS = Object.entries<Invariant<[Output, before: StateSummary]>
     state,
   }) =>
     !heartbeat?.withoutLease || enabledVersion(committedConfiguration(state).configuration) >= 4,
+  'TimeoutNow counts hand-overs only after cluster version 8 is committed': ({ messages, state }) =>
+    !messages.some(({ message }) => message.kind === 'TimeoutNow' && message.handOvers) ||
+    enabledVersion(committedConfiguration(state).configuration) >= 8,
+  'a sole voter never steps down within its term': ({ state }, before) =>
+    before.role !== 'leader' ||
+    state.role.name === 'leader' ||
+    state.hard.term > before.hard.term ||
+    !isQuorum(state.configuration, (id) => id === state.id),
   'no proposal is accepted during a leadership transfer': rejectsProposalsDuringTransfer,
   'the next turn is due at a finite time in the future': ({ wakeAt, state }) =>
     wakeAt > state.now && wakeAt < Number.POSITIVE_INFINITY,
@@ -409,6 +419,12 @@ const LEADERSHIP_INVARIANTS = Object.entries<
     }),
   "no read on the leader waits for the leader's disk": ({ readable, state }) =>
     readable.every(({ index }) => index <= state.applyingIndex),
+  'a slow leader starts a hand-over only if the other voters form a quorum': ({ state }, before) =>
+    !state.transfer?.handOvers ||
+    before.transferRound !== null ||
+    state.configurations.some(({ configuration }) =>
+      isQuorum(configuration, (id) => id !== state.id),
+    ),
   'the heartbeat round never decreases': (_output, before, role) => before.round <= role.round,
   'a leader commits by counting replicas only for entries of its own term': ({ state }, before) =>
     state.commit === before.commit || hasCommittedInTerm(state),
@@ -420,9 +436,13 @@ const LEADERSHIP_INVARIANTS = Object.entries<
  * Checks that a leader accepts no proposals during a leadership transfer, except in the turn that
  * starts the transfer.
  */
-function rejectsProposalsDuringTransfer({ accepted, state }: Output): boolean {
+function rejectsProposalsDuringTransfer(
+  { accepted, state }: Output,
+  before: StateSummary,
+): boolean {
   const { transfer, settings, now } = state;
   if (transfer === null || accepted.length === 0) return true;
+  if (transfer.handOvers > 0) return transfer.round !== before.transferRound;
   return transfer.deadline - settings.electionMsMax >= now;
 }
 

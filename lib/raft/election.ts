@@ -1,11 +1,24 @@
-import { canFailOver, endFailover, onFailoverPreVote } from './failover.ts';
+import { fraction } from '../util/random.ts';
+import { forgetCongestion } from './busy-peers.ts';
+import { canFailOver, endFailover, hasHeadStart, onFailoverPreVote } from './failover.ts';
 import { becomeLeader } from './leader.ts';
 import { isVoter, tally, votersOf } from './membership/quorum.ts';
 import type { Message } from './message.ts';
 import type { MessageHandler, OutputBuilder } from './output.ts';
 import { rejectReads } from './read-index.ts';
-import { isElectable, leaderOf, type RaftState, restartElectionTimer } from './state/state.ts';
+import {
+  isElectable,
+  leaderOf,
+  type RaftState,
+  rememberHandOvers,
+  restartElectionTimer,
+} from './state/state.ts';
 import { isUpToDate, type NodeId, type Term } from './types.ts';
+
+/** A voter may have to finish one sync before it starts the one with its vote. */
+const SYNCS_PER_VOTE = 2;
+/** A longer sync, in maximum election timeouts, was probably a stall that will not recur. */
+const SYNC_TIMEOUTS_MAX = 2;
 
 /**
  * Starts the pre-vote phase, which asks the voters whether this node could win an election. No node
@@ -25,11 +38,12 @@ export function preCampaign(state: RaftState, out: OutputBuilder): void {
  * §3.10). The pre-vote phase is skipped, since the leader has already brought this node's log up to
  * date. A learner ignores the message.
  */
-export function onTimeoutNow(state: RaftState, out: OutputBuilder): void {
+export const onTimeoutNow: MessageHandler<'TimeoutNow'> = (state, _from, m, out) => {
   const { role, configuration, id } = state;
   if (role.name !== 'follower' && role.name !== 'precandidate') return;
+  if (m.handOvers) rememberHandOvers(state, m.handOvers);
   if (isVoter(configuration, id)) campaign(state, out, true);
-}
+};
 
 /**
  * Starts an election in a new term (thesis §3.4). The candidate votes for itself, but that vote
@@ -39,6 +53,7 @@ function campaign(state: RaftState, out: OutputBuilder, isTransfer = false): voi
   state.hard = { term: state.hard.term + 1, vote: state.id };
   state.role = { name: 'candidate', votes: new Map() };
   endFailover(state);
+  forgetCongestion(state);
   restartElectionTimer(state);
   const { term } = state.hard;
   const request = { kind: 'RequestVote', term, last: state.log.last } as const;
@@ -59,11 +74,15 @@ function sendToVoters(
  *
  * If two nodes are in the pre-vote phase at the same time, both could succeed and then split the
  * real vote. To break the tie, the node with the higher ID returns to the follower role. During a
- * fast failover, so does a node whose log is behind.
+ * fast failover, so does a node whose log is behind, and a node with a head start does not.
  */
 export const onPreVote: MessageHandler<'PreVote'> = (state, from, m, out) => {
   const { term } = state.hard;
-  const granted = m.term > term && isElectable(state, m.last) && !hasRecentLeader(state, from);
+  const granted =
+    m.term > term &&
+    isElectable(state, m.last) &&
+    !hasRecentLeader(state, from) &&
+    !hasHeadStart(state, from, m);
   out.send(from, { kind: 'PreVoteReply', term: granted ? m.term : term, granted });
   const isRivalPrecandidate =
     state.role.name === 'precandidate' && isVoter(state.configuration, from);
@@ -115,6 +134,19 @@ export function countOwnVote(state: RaftState, persistedTerm: Term, out: OutputB
 }
 
 /**
+ * Extends the election timeout once a new term or vote is durable, because the syncs of the other
+ * nodes may take as long as this one did. The random part grows too, to keep split votes rare.
+ */
+export function allowForSyncs(state: RaftState, persistedTerm: Term): void {
+  const { hardStateSince, hard, now, settings } = state;
+  if (hardStateSince === null || persistedTerm !== hard.term) return;
+  state.hardStateSince = null;
+  if (leaderOf(state) !== null) return;
+  const syncMs = Math.min(now - hardStateSince, SYNC_TIMEOUTS_MAX * settings.electionMsMax);
+  state.electionDeadline += SYNCS_PER_VOTE * syncMs * (1 + fraction(state.random));
+}
+
+/**
  * Records a vote or pre-vote. Winning the pre-vote starts an election, winning the election makes
  * this node the leader, and losing either makes it a follower.
  */
@@ -141,7 +173,10 @@ export function becomeFollower(
   out: OutputBuilder,
 ): void {
   const previous = state.role;
-  if (term !== state.hard.term) state.hard = { term, vote: null };
+  if (term !== state.hard.term) {
+    state.hard = { term, vote: null };
+    forgetCongestion(state);
+  }
   // Keep the last contact time across terms: the previous leader may still hold a lease that relies
   // on this node not voting for another candidate.
   const previousContactAt =

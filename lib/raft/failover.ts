@@ -4,7 +4,7 @@ import { isQuorum, votersOf } from './membership/quorum.ts';
 import type { Message } from './message.ts';
 import { committedConfiguration } from './state/configurations.ts';
 import { isElectable, type RaftState } from './state/state.ts';
-import type { Millis, NodeId } from './types.ts';
+import { isUpToDate, type Millis, type NodeId } from './types.ts';
 
 /**
  * Fast failover. When a leader's process dies, its connections close at once, so its followers
@@ -24,6 +24,8 @@ import type { Millis, NodeId } from './types.ts';
 const FIRST_DELAY_FRACTION = 1 / 25;
 /** Each further candidate waits this fraction of a heartbeat interval for the one before it. */
 const RANK_DELAY_FRACTION = 1 / 5;
+/** A pre-vote that arrives this fraction of a heartbeat interval after the loss has come from afar. */
+const FAR_FRACTION = 2 / 5;
 /**
  * A link that returns within this fraction of the minimum election timeout was only reset, because
  * a process takes longer to restart.
@@ -112,6 +114,22 @@ export function takeFailoverAttempt(state: RaftState): boolean {
   const isCurrent = lostLink?.term === hard.term && now < lostLink.at + settings.electionMsMin;
   failover.campaignAt = isCurrent ? now + settings.heartbeatMs : Number.POSITIVE_INFINITY;
   return isCurrent && canFailOver(state);
+}
+
+/**
+ * Returns true if this node should win the tie-break against a rival with a lower ID. A rival whose
+ * pre-vote arrives late is far from the former leader, and so probably from the clients. Rejecting it
+ * costs no round trip, because it is about to grant the pre-vote that completes this node's quorum.
+ */
+export function hasHeadStart(state: RaftState, rival: NodeId, m: Message<'PreVote'>): boolean {
+  const { role, failover, configuration, hard, id, log, now, settings } = state;
+  if (role.name !== 'precandidate' || role.votes.has(rival) || rival > id) return false;
+  if (!canFailOver(state) || !failover.connected.includes(rival)) return false;
+  const elapsedMs = now - (failover.lostLink?.at ?? now);
+  const isLate =
+    elapsedMs >= FAR_FRACTION * settings.heartbeatMs && elapsedMs < settings.electionMsMin;
+  const canWin = m.term === hard.term + 1 && isUpToDate(log.last, m.last);
+  return isLate && canWin && isQuorum(configuration, (voter) => voter === id || voter === rival);
 }
 
 /**

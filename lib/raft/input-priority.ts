@@ -85,8 +85,9 @@ export function isIdleAndAlone(state: RaftState): boolean {
 }
 
 /** Returns true if an election, an apply or a commit is waiting for this node's disk. */
-function isWaitingForDisk({ role, commit, log, configuration, id }: RaftState): boolean {
-  if (commit > log.persisted) return true;
+function isWaitingForDisk(state: RaftState): boolean {
+  const { role, commit, log, configuration, id, hardStateSince } = state;
+  if (commit > log.persisted || hardStateSince !== null) return true;
   if (role.name !== 'leader') return role.name !== 'follower';
   const quorumIndex = quorumValue(configuration, (node) =>
     node === id ? log.last.index : trustedMatch(role.progress.get(node)),

@@ -1,4 +1,4 @@
-import { quorumGraceMs } from './busy-peers.ts';
+import { isCongested, quorumGraceMs } from './busy-peers.ts';
 import { isFastFailoverEnabled } from './failover.ts';
 import { isVoter, quorumValue } from './membership/quorum.ts';
 import type { Leader, LeaderLease, RaftState } from './state/state.ts';
@@ -67,8 +67,11 @@ export function confirmedRound(state: RaftState, leader: Leader): number {
 /** Returns the time of the last contact with a quorum, or of the election if that is later. */
 export function lastQuorumContactAt(state: RaftState, leader: Leader): Millis {
   const { electedAt, confirmedAt } = leader.lease;
+  // On a congested link, every reply is old when it arrives.
+  const repliedAt = (id: NodeId): Millis =>
+    isCongested(state) ? (leader.progress.get(id)?.lastContactAt ?? confirmedAt) : confirmedAt;
   // A leader that is a quorum by itself is always in contact.
-  const contactAt = (id: NodeId): Millis => (id === state.id ? state.now : confirmedAt);
+  const contactAt = (id: NodeId): Millis => (id === state.id ? state.now : repliedAt(id));
   return Math.max(electedAt, quorumValue(state.configuration, contactAt));
 }
 

@@ -6,6 +6,7 @@ import { advanceMembership, initFollowers } from './membership/reconfigure.ts';
 import type { MessageHandler, OutputBuilder } from './output.ts';
 import { confirmReads, dropFromFastQuorum, startReadRound } from './read-index.ts';
 import { replicate, sendEmptyAppend } from './replication.ts';
+import { createPace, HAND_OVER_TRIAL_TIMEOUTS } from './state/pace.ts';
 import {
   hasAckedEntries,
   type Progress,
@@ -27,11 +28,13 @@ const SLOW_TRANSFER_BYTES = 16 << 10;
  * terms, or serve reads, until it has committed an entry of its own term (thesis §3.6.2, §6.4).
  */
 export function becomeLeader(state: RaftState): void {
-  const { log, hard, commit } = state;
+  const { log, hard, commit, handOvers, now, settings } = state;
   const leader = createLeaderState(state);
   log.append(hard.term, 'noop', [{ payload: new Uint8Array(0) }]);
   leader.uncommittedBytes = log.cachedBytes(commit + 1, log.last.index);
   state.role = leader;
+  const trialEndsAt = now + HAND_OVER_TRIAL_TIMEOUTS * settings.electionMsMax;
+  state.handOvers = { ...handOvers, forgetAt: Math.min(handOvers.forgetAt, trialEndsAt) };
 }
 
 /** Creates the state of a newly elected leader, whose first heartbeat is due immediately. */
@@ -56,6 +59,7 @@ export function createLeaderState(state: RaftState): Leader {
     },
     sentTimeoutNow: false,
     linkCheck: { round: 0, sentAt: state.now },
+    pace: createPace(state.now, state.log.last.index),
   };
 }
 

@@ -76,8 +76,11 @@ type Messages = {
     result: 'continue' | 'resume' | 'complete';
   };
 
-  /** Makes the target of a leadership transfer start an election immediately (§3.10). */
-  TimeoutNow: unknown;
+  /**
+   * Makes the target of a leadership transfer start an election immediately (§3.10). A slow leader
+   * adds the number of consecutive `handOvers`, including this one (see slow-leader.ts).
+   */
+  TimeoutNow: { handOvers?: number };
 };
 
 /** Any Raft message, or a message of one kind, such as `Message<'Heartbeat'>`. */

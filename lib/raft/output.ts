@@ -109,6 +109,7 @@ export class OutputBuilder {
     const base = this.#installedSnapshot && log.base;
     if (!hardStateChanged && !base && entries.length === 0) return null;
     state.unpersistedSince ??= state.now;
+    if (hardStateChanged) state.hardStateSince ??= state.now;
     const onPersisted = { kind: 'LogPersisted', term: hard.term, last: last.index, epoch } as const;
     const write = { hard: hardStateChanged ? hard : null, entries, onPersisted };
     return base ? { base, ...write } : write;

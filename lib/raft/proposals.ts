@@ -2,6 +2,10 @@ import type { Proposal } from './input.ts';
 import { encodedBytes } from './log/entry.ts';
 import { appendClockBeforeProposals } from './log-clock.ts';
 import type { InputHandler } from './output.ts';
+import { diskWaitMs } from './state/state.ts';
+
+/** A leader that nobody can replace stays on a stalled disk, so the queue for that disk needs a limit. */
+const STALLED_ENTRIES_MAX = 1 << 15;
 
 /**
  * Appends client commands to the leader's log. They are persisted and replicated at the end of the
@@ -23,6 +27,9 @@ export const onProposed: InputHandler<'Proposed'> = (state, { proposals }, out) 
   if (uncommittedBytesAfter > settings.uncommittedBytesMax && log.hasCommandAfter(state.commit)) {
     return out.reject(requestIds, 'Busy');
   }
+  const isQueueFull = log.last.index - log.persisted >= STALLED_ENTRIES_MAX;
+  if (isQueueFull && diskWaitMs(state) >= settings.diskStallMs)
+    return out.reject(requestIds, 'Busy', "the leader's disk has stalled; retry with backoff");
   appendClockBeforeProposals(state, role, proposals);
   const first = log.last.index + 1;
   const { term } = state.hard;

@@ -17,7 +17,10 @@ export type RaftSettings = {
    * It must be shorter than `electionMsMin` by a margin that covers clock drift (thesis §6.4.1).
    */
   readonly leaseMs: Millis;
-  /** A node whose disk has completed no write for this long steps down and does not campaign. */
+  /**
+   * A node whose disk has completed no write for this long does not campaign. As a leader, it steps
+   * down if the others are faster.
+   */
   readonly diskStallMs: Millis;
   /** The maximum number of unacknowledged AppendEntries messages per follower. */
   readonly inflightMessagesMax: number;

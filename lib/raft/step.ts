@@ -1,6 +1,6 @@
 import { unreachable } from '../util/assert.ts';
 import { checkBootstrap, forgetEmptyPeer } from './bootstrap.ts';
-import { onPeerSteppedDown, onPingChanged } from './busy-peers.ts';
+import { detectCongestion, onPeerSteppedDown, onPingChanged } from './busy-peers.ts';
 import * as election from './election.ts';
 import { onLinkChanged } from './failover.ts';
 import * as follower from './follower.ts';
@@ -34,6 +34,7 @@ import type { NodeId } from './types.ts';
  *     election.ts, timeouts.ts            leader election, pre-vote     §3.4, §9.6
  *     failover.ts                         elections on a closed link
  *     busy-peers.ts                       no elections for a busy node
+ *     slow-leader.ts                      hand-over by a slow leader
  *     bootstrap.ts                        the first election
  *     leader.ts, replication.ts,
  *     follower.ts, heartbeat.ts           log replication               §3.5
@@ -104,12 +105,13 @@ const MESSAGE_HANDLERS: { readonly [Kind in Message['kind']]: MessageHandler<Kin
   HeartbeatReply: leader.onHeartbeatReply,
   InstallSnapshot: snapshots.onInstallSnapshot,
   InstallSnapshotReply: snapshots.onInstallSnapshotReply,
-  TimeoutNow: (state, _from, _m, out) => election.onTimeoutNow(state, out),
+  TimeoutNow: election.onTimeoutNow,
 };
 
 function onReceived(state: RaftState, input: Input<'Received'>, out: OutputBuilder): void {
   const { from, message } = input;
   if (!checkBootstrap(state, from, message) || !checkTerm(state, from, message, out)) return;
+  detectCongestion(state, from);
   if (holdEntries(state, input, out)) return;
   const handle = MESSAGE_HANDLERS[message.kind] ?? unreachable(message as never);
   handle(state, from, message as never, out);
@@ -158,4 +160,5 @@ function onLogPersisted(state: RaftState, ack: Input<'LogPersisted'>, out: Outpu
     state.log.persisted === state.log.last.index && ack.term === state.hard.term;
   state.unpersistedSince = isAllPersisted ? null : state.now;
   election.countOwnVote(state, ack.term, out);
+  election.allowForSyncs(state, ack.term);
 }

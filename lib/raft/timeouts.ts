@@ -5,8 +5,15 @@ import { heartbeatDueAt } from './heartbeat.ts';
 import { lastQuorumContactAt, renewLease } from './leader-lease.ts';
 import { allowForLateCheck, replicationDeadline } from './link-check.ts';
 import type { OutputBuilder } from './output.ts';
+import { checkPace } from './slow-leader.ts';
 import { mayCampaign } from './state/configurations.ts';
-import { isElectable, type Leader, type RaftState, restartElectionTimer } from './state/state.ts';
+import {
+  diskWaitMs,
+  isElectable,
+  type Leader,
+  type RaftState,
+  restartElectionTimer,
+} from './state/state.ts';
 import type { Millis } from './types.ts';
 
 /**
@@ -22,10 +29,10 @@ const CAMPAIGN_DELAY_TIMEOUTS = 3;
  */
 export function checkTimeouts(state: RaftState, out: OutputBuilder): void {
   const { role, now } = state;
-  if (role.name === 'leader') return checkQuorum(state, role, out);
+  if (role.name === 'leader') return checkLeader(state, role, out);
   const isTimedOut = now >= campaignDeadline(state);
   if (!takeFailoverAttempt(state) && !isTimedOut) return;
-  const canCampaign = mayCampaign(state) && now < diskStallDeadline(state);
+  const canCampaign = mayCampaign(state) && isDiskReady(state);
   if (canCampaign && isElectable(state, state.log.last)) return preCampaign(state, out);
   if (!isTimedOut) return;
   // This node cannot campaign, but it must still forget the leader that has gone silent.
@@ -34,10 +41,10 @@ export function checkTimeouts(state: RaftState, out: OutputBuilder): void {
   if (canCampaign) warnIfStuck(state, out);
 }
 
-function checkQuorum(state: RaftState, leader: Leader, out: OutputBuilder): void {
+function checkLeader(state: RaftState, leader: Leader, out: OutputBuilder): void {
   renewLease(state, leader);
   allowForLateCheck(state, leader);
-  if (state.now < stepDownDeadline(state, leader)) return;
+  if (state.now < stepDownDeadline(state, leader)) return checkPace(state, leader, out);
   const isStalled = state.now >= replicationDeadline(state, leader);
   becomeFollower(state, state.hard.term, null, out);
   if (isStalled) state.electionDeadline += CAMPAIGN_DELAY_TIMEOUTS * state.settings.electionMsMax;
@@ -78,19 +85,20 @@ function campaignDeadline(state: RaftState): Millis {
 
 /**
  * Returns the time at which the leader must step down: when no quorum has replied for the maximum
- * election timeout (check-quorum, thesis §6.2), when its entries do not reach a quorum, or when its
- * disk has stalled. In each case it would only keep clients waiting.
+ * election timeout (check-quorum, thesis §6.2), or when its entries do not reach a quorum. In either
+ * case it would only keep clients waiting.
  */
 function stepDownDeadline(state: RaftState, leader: Leader): Millis {
   return Math.min(
     lastQuorumContactAt(state, leader) + state.settings.electionMsMax + quorumGraceMs(state),
     replicationDeadline(state, leader),
-    diskStallDeadline(state),
   );
 }
 
-/** Returns the time at which the disk counts as stalled, or Infinity if no write is pending. */
-function diskStallDeadline(state: RaftState): Millis {
-  if (state.unpersistedSince === null) return Number.POSITIVE_INFINITY;
-  return state.unpersistedSince + state.settings.diskStallMs;
+/**
+ * Returns false while this node's disk is stalled, or is still storing its part in the last election.
+ * A further election would only interrupt that one, and then wait for the same disk.
+ */
+function isDiskReady(state: RaftState): boolean {
+  return state.hardStateSince === null && diskWaitMs(state) < state.settings.diskStallMs;
 }

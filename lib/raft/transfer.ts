@@ -1,12 +1,16 @@
 import { becomeFollower } from './election.ts';
 import { sendHeartbeatIfDue } from './heartbeat.ts';
 import { appendClockBeforeTransfer, onExpiryDue } from './log-clock.ts';
+import { isFeatureEnabled } from './membership/cluster-version.ts';
 import type { InputHandler, OutputBuilder, RaftRejectionReason } from './output.ts';
 import { replicate } from './replication.ts';
-import { hasLostVote } from './state/configurations.ts';
+import { committedConfiguration, hasLostVote } from './state/configurations.ts';
 import { trustedMatch } from './state/progress.ts';
 import { type Leader, type LeadershipTransfer, leaderOf, type RaftState } from './state/state.ts';
 import type { NodeId } from './types.ts';
+
+/** A hand-over may take this many maximum election timeouts, because each turn of its leader is late. */
+const HAND_OVER_TIMEOUTS = 5;
 
 /**
  * Starts a leadership transfer (thesis §3.10). A request for the target of the current transfer
@@ -36,21 +40,36 @@ export const onTransferRequested: InputHandler<'TransferRequested'> = (
   startTransfer(state, role, to, [requestId]);
 };
 
+/** Starts the transfer of a slow leader, which is the last of `handOvers` in a row. */
+export function startHandOver(state: RaftState, leader: Leader, handOvers: number): void {
+  appendClockBeforeTransfer(state, leader);
+  startTransfer(state, leader, null, [], handOvers);
+}
+
 /**
  * Records a new transfer and schedules an immediate heartbeat, which the target must acknowledge.
  *
- * @param requestIds Empty if the leader starts the transfer itself because it is no longer a voter.
+ * @param requestIds Empty if the leader starts the transfer itself.
  */
 function startTransfer(
   state: RaftState,
   leader: Leader,
   to: NodeId | null,
   requestIds: number[],
+  handOvers = 0,
 ): void {
   const { hard, now, settings } = state;
-  const deadline = now + settings.electionMsMax;
+  const deadline = now + (handOvers > 0 ? HAND_OVER_TIMEOUTS : 1) * settings.electionMsMax;
   const round = leader.round + 1;
-  state.transfer = { to, requestIds, term: hard.term, deadline, round, sentTimeoutNow: false };
+  state.transfer = {
+    to,
+    requestIds,
+    term: hard.term,
+    deadline,
+    round,
+    handOvers,
+    sentTimeoutNow: false,
+  };
   leader.nextHeartbeatAt = now;
 }
 
@@ -72,7 +91,10 @@ export function advanceTransfer(state: RaftState, out: OutputBuilder): void {
   transfer.to = to;
   transfer.sentTimeoutNow = true;
   role.sentTimeoutNow = true;
-  out.send(to, { kind: 'TimeoutNow', term: hard.term });
+  const { handOvers } = transfer;
+  const hasCount =
+    handOvers > 0 && isFeatureEnabled(committedConfiguration(state).configuration, 'handOverCount');
+  out.send(to, { kind: 'TimeoutNow', term: hard.term, ...(hasCount && { handOvers }) });
 }
 
 /**
@@ -80,7 +102,7 @@ export function advanceTransfer(state: RaftState, out: OutputBuilder): void {
  * returns the first voter that is ready.
  */
 function findReadyTarget(
-  { log, commit, configuration }: RaftState,
+  { log, commit, configuration, id: self }: RaftState,
   leader: Leader,
   transfer: LeadershipTransfer,
 ) {
@@ -90,7 +112,10 @@ function findReadyTarget(
     const progress = leader.progress.get(id);
     return trustedMatch(progress) === log.last.index && (progress?.round ?? 0) >= transfer.round;
   };
-  return candidates.find(isReady) ?? null;
+  const ready = candidates.filter(isReady);
+  // Hand-overs go up the IDs, so that two slow nodes do not just choose each other.
+  const higher = transfer.handOvers > 0 ? ready.find((id) => id > self) : undefined;
+  return higher ?? ready[0] ?? null;
 }
 
 /** Reports the result of a transfer after this node has stepped down, as soon as it is known. */

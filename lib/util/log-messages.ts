@@ -122,9 +122,9 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
     otherwise: 'became {role} in term {term}',
   },
   leader: 'following node {leader}, the leader of term {term}',
-  'leader.lost': ({ former }) =>
+  'leader.lost': ({ former, silence }) =>
     typeof former === 'number'
-      ? LEADER_LOST
+      ? describeLostLeader(silence)
       : { by: 'former', otherwise: 'no known leader in term {term}' },
   'leader.left': {
     by: 'why',
@@ -150,10 +150,16 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
       'waiting for a leader, although a majority of the nodes {voters} is reachable; ' +
       'check their logs, and that they can connect to this node',
   },
-  'link.slow':
-    'the round trip to node {peer} takes {ms} ms, so elections may fail with ' +
-    'raft.election = [{now}]; set raft.heartbeat = {heartbeat} and ' +
-    'raft.election = [{election}] on all nodes',
+  'link.slow': {
+    by: 'why',
+    congested:
+      'the round trip to node {peer} takes {ms} ms while entries are queued for it; unless that node ' +
+      'is overloaded, the link is full, so lower raft.inflightBytes and raft.messageBytes on all nodes',
+    otherwise:
+      'the round trip to node {peer} takes {ms} ms, so elections may fail with ' +
+      'raft.election = [{now}]; set raft.heartbeat = {heartbeat} and ' +
+      'raft.election = [{election}] on all nodes',
+  },
   members: {
     by: 'outgoing',
     undefined: 'membership at entry {index}: voters {voters}',
@@ -439,15 +445,22 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
   },
 };
 
-const LEADER_LOST: Variants = {
+const SILENCE_CAUSES: Readonly<Record<string, string>> = {
+  busy: 'it answers pings, so its event loop is probably blocked',
+  congested: 'the link to it is congested, so lower raft.inflightBytes and raft.messageBytes',
+  interrupted: 'it has stepped down, or the network was interrupted',
+  unreachable: 'it answers no pings, so the network or its host has failed, or it is frozen',
+};
+
+const describeLostLeader = (silence: unknown): Variants => ({
   by: 'why',
   term: 'lost leader node {former}: term {term} has started and has no known leader yet',
   silent:
     'lost leader node {former} in term {term}: it is connected but sent no heartbeat in time; ' +
-    'its process or disk may be overloaded or paused',
+    (SILENCE_CAUSES[String(silence)] ?? 'check its process and the network'),
   paused: 'lost leader node {former} in term {term}: this process was paused for {pausedMs} ms',
   otherwise: 'lost leader node {former} in term {term}',
-};
+});
 
 export const LOG_EVENTS: readonly string[] = Object.keys(TEMPLATES);
 

@@ -11,6 +11,7 @@ import { add } from '../unit/raft/membership-fixture.ts';
 import { proposed } from '../unit/raft/test-node.ts';
 import { elect, run, ScenarioCluster, settle } from './commands.ts';
 import { formatEnvelope, formatNode } from './format.ts';
+import { LoadRun } from './load.ts';
 import { ModelNode } from './model-node.ts';
 import {
   createFilter,
@@ -64,6 +65,7 @@ import {
  *
  *     wait 300 [n2 n3]       advance clocks by 300 ms without running turns
  *     run 300 [n2 n3]        run for 300 ms with instant messages and disks; print leader changes
+ *     load 900 n1.disk=300   run for 900 ms with writes and with slow parts (see load.ts)
  *     elect n1 n2 n3         elect n1 with the votes of n2 and n3; its first messages are queued,
  *                            and its no-op entry is not durable yet
  *     settle [n1 n2]         deliver messages and sync disks until idle, then print the nodes
@@ -275,6 +277,7 @@ const COMMANDS: Readonly<Record<string, CommandHandler>> = {
     run(runner.cluster, Number(ms), runner.parseNodes(ids));
     return leadershipChanges.slice(start);
   },
+  load: ({ cluster }, { args, options }) => new LoadRun(cluster, options).run(Number(args[0])),
   elect: (runner, { args }) => {
     const [id, ...voters] = args.map(parseNodeId) as [NodeId, ...NodeId[]];
     if (!elect(runner.cluster, id, voters)) throw new Error(`n${id} was not elected`);

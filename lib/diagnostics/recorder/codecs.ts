@@ -17,6 +17,7 @@ import {
   type LogRoom,
 } from '../../raft/state/capacity.ts';
 import { createFailoverState, type SavedState } from '../../raft/state/init.ts';
+import { createPace, NO_HAND_OVERS, type Pace } from '../../raft/state/pace.ts';
 import type { FailoverState, Leader, RaftRole } from '../../raft/state/state.ts';
 import { type NodeId, ORIGIN } from '../../raft/types.ts';
 import { ENTRIES, ENTRIES_MAX, zeroFilled } from './entry-runs.ts';
@@ -64,6 +65,18 @@ export function encodeState(state: SavedState, format: number): readonly unknown
   STATE.encode(fields, state);
   return fields;
 }
+
+const TIMED_WRITE = is.orNull(is.struct({ index: is.number, startedAt: is.number }));
+
+const PACE = is.struct<Pace>({
+  loopLagMs: is.number,
+  diskLagMs: is.number,
+  sampledAt: is.number,
+  lastIndex: is.number,
+  ownWrite: TIMED_WRITE,
+  othersWrite: TIMED_WRITE,
+  othersMs: is.number,
+});
 
 const LEADER = is.struct<Omit<Leader, 'name'>>({
   round: is.number,
@@ -131,6 +144,7 @@ const LEADER = is.struct<Omit<Leader, 'name'>>({
     round: 0,
     sentAt: 0,
   }),
+  pace: sinceFormat(12, PACE, createPace(0, 0)),
 });
 
 const FAILOVER = is.struct<FailoverState>({
@@ -141,6 +155,8 @@ const FAILOVER = is.struct<FailoverState>({
   campaignAt: is.number,
   suspendedUntil: is.number,
 });
+
+const MISSED_PING = is.struct({ peer: is.number, at: is.number, congestedAt: is.millisOrNull });
 
 const ROOM = is.orNull(
   is.struct<LogRoom>({
@@ -226,6 +242,7 @@ export const STATE = is.struct<SavedState>({
       round: is.number,
       sentTimeoutNow: is.boolean,
       requestIds: is.list(is.number),
+      handOvers: sinceFormat(12, is.number, 0),
     }),
   ),
   log: is.struct({
@@ -248,6 +265,10 @@ export const STATE = is.struct<SavedState>({
   mayLeaderBeBusy: sinceFormat(11, is.boolean, false),
   emptyPeers: sinceFormat(11, is.orNull(is.list(is.number)), null),
   capacity: sinceFormat(11, CAPACITY, createCapacity()),
+  hardStateSince: sinceFormat(12, is.millisOrNull, null),
+  handOvers: sinceFormat(12, is.struct({ count: is.number, forgetAt: is.number }), NO_HAND_OVERS),
+  missedPing: sinceFormat(12, is.orNull(MISSED_PING), null),
+  congestedUntil: sinceFormat(12, is.number, Number.NEGATIVE_INFINITY),
   retentionIndex: is.trailing(is.number, 0),
 });
 

@@ -39,10 +39,13 @@ function addState(hash: Hash, state: RaftState): void {
     .ids(state.runningPeers)
     .add(state.mayLeaderBeBusy)
     .ids(state.emptyPeers ?? undefined);
+  hash.add(state.hardStateSince).add(state.handOvers.count).add(state.handOvers.forgetAt);
+  hash.add(state.missedPing?.peer).add(state.missedPing?.at).add(state.missedPing?.congestedAt);
+  hash.add(state.congestedUntil);
   addCapacity(hash, state.capacity);
   if (transfer) {
     hash.add(transfer.to).ids(transfer.requestIds).add(transfer.term).add(transfer.deadline);
-    hash.add(transfer.round).add(transfer.sentTimeoutNow);
+    hash.add(transfer.round).add(transfer.sentTimeoutNow).add(transfer.handOvers);
   }
   hash.tag(role.name);
   if (role.name === 'follower') hash.add(role.leader).add(role.lastContactAt);
@@ -62,7 +65,7 @@ function addCapacity(hash: Hash, capacity: Capacity): void {
 }
 
 function addLeader(hash: Hash, leader: Leader): void {
-  const { reads, lease, change, linkCheck } = leader;
+  const { reads, lease, change, linkCheck, pace } = leader;
   hash.add(leader.round).add(leader.nextHeartbeatAt).add(leader.lastHeartbeatAt);
   hash.add(leader.announcedCommit).add(leader.uncommittedBytes).add(leader.sentTimeoutNow);
   hash.add(change?.requestId).add(change?.index).add(linkCheck.round).add(linkCheck.sentAt);
@@ -70,6 +73,9 @@ function addLeader(hash: Hash, leader: Leader): void {
   hash.add(reads.inflight?.round).add(reads.inflight?.index).ids(reads.inflight?.requestIds);
   hash.add(lease.electedAt).add(lease.confirmedAt).add(lease.confirmedRound);
   hash.add(lease.firstRound).add(lease.lastReadAt);
+  hash.add(pace.loopLagMs).add(pace.diskLagMs).add(pace.sampledAt).add(pace.lastIndex);
+  hash.add(pace.ownWrite?.index).add(pace.ownWrite?.startedAt).add(pace.othersMs);
+  hash.add(pace.othersWrite?.index).add(pace.othersWrite?.startedAt);
   for (const { round, sentAt } of lease.unconfirmed) hash.add(round).add(sentAt);
   for (const [id, progress] of leader.progress) addProgress(hash.add(id), progress);
   for (const [id, until] of leader.departing) hash.add(id).add(until);
@@ -168,6 +174,6 @@ function addMessage(hash: Hash, m: Message): Hash {
     case 'InstallSnapshotReply':
       return hash.add(m.index).add(m.checksum).add(m.offset).add(m.granted).tag(m.result);
     case 'TimeoutNow':
-      return hash;
+      return hash.add(m.handOvers);
   }
 }

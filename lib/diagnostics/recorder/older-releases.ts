@@ -13,6 +13,7 @@ import { step } from '../../raft/step.ts';
 export function stepOlder(state: RaftState, recorded: Turn, format: number): Output {
   const { role } = state;
   const turn = format < 8 ? assumeOldestVersion(state, recorded) : recorded;
+  if (format < 12) ignoreSlowness(state);
   if (role.name === 'leader') {
     acceptLaterRounds(state, role, turn);
     if (format < 8) assumeWorkingLinks(role, turn);
@@ -36,6 +37,15 @@ function acceptLaterRounds(state: RaftState, leader: Leader, { inputs }: Turn): 
     leader.announcedCommit = durableCommitIndex(state);
     recordHeartbeatSent(state, leader);
   }
+}
+
+/** Before format 12, no leader handed over, and no node waited for a slow vote or a congested link. */
+function ignoreSlowness(state: RaftState): void {
+  state.hardStateSince = null;
+  state.missedPing = null;
+  if (state.role.name !== 'leader') return;
+  state.role.pace.loopLagMs = 0;
+  state.role.pace.diskLagMs = 0;
 }
 
 /** Before format 8, a leader sent no link checks, so it would step down here for lack of replies. */

@@ -21,7 +21,7 @@ import { encodeState, STATE } from './codecs.ts';
  * Numbers outside msgpack are little-endian. Blocks are appended and never synced. A killed process
  * leaves complete blocks and no end block. A power failure may leave a partial block.
  */
-export const FORMAT = 11;
+export const FORMAT = 12;
 /**
  * The oldest readable format. The later formats differ as follows:
  * - Format 4 added fields to the state.
@@ -31,6 +31,7 @@ export const FORMAT = 11;
  * - In format 9, a leader lease needs a quorum of the current configuration, and the digest is new.
  * - Format 10 added the readiness of learners, and a limit on the log that is kept for a follower.
  * - Format 11 added pings, the room for the log, delayed acknowledgements and `bootstrap: all`.
+ * - Format 12 added the hand-over by a slow leader, congested links and the wait for a durable vote.
  */
 const FORMAT_MIN = 3;
 const MAGIC = 'raftmq flight ';

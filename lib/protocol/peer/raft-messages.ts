@@ -136,7 +136,8 @@ export function createRaftMessageCodecs(
       granted: is.index,
       result: is.oneOf('continue', 'resume', 'complete'),
     }),
-    TimeoutNow: TERM,
+    // `handOvers` is sent only when it is set, which requires cluster version 8.
+    TimeoutNow: is.struct({ term: is.term, handOvers: is.trailing(is.index) }),
   };
 }
 

@@ -88,6 +88,8 @@ export const FEATURES = {
   longTtl: 7,
   /** Nodes report on their disks, their health and their machines with `NodeReport`. */
   nodeReports: 7,
+  /** `TimeoutNow` carries the number of hand-overs by slow leaders (see slow-leader.ts). */
+  handOverCount: 8,
   /** Jobs count their deliveries and shutdowns, and queues have `redeliver` (see lib/kv/queues/interruptions.ts). */
   deliveries: 8,
   /** The leader offers session IDs, so that a write can share a commit with `session.open`. */

@@ -5,6 +5,7 @@ import { type Index, type Millis, ORIGIN } from '../types.ts';
 import { buildStatus } from './build-status.ts';
 import { createCapacity } from './capacity.ts';
 import { latestConfiguration } from './configurations.ts';
+import { NO_HAND_OVERS } from './pace.ts';
 import { type FailoverState, type RaftState, restartElectionTimer } from './state.ts';
 
 /**
@@ -55,11 +56,15 @@ export function createState(initial: InitialState): RaftState {
     role: { name: 'follower', leader: null, lastContactAt },
     electionDeadline: Number.POSITIVE_INFINITY,
     unpersistedSince: null,
+    hardStateSince: null,
     clockAt: now,
     transfer: null,
+    handOvers: NO_HAND_OVERS,
     failover: createFailoverState(lastContactAt),
     runningPeers: [],
     mayLeaderBeBusy: false,
+    missedPing: null,
+    congestedUntil: Number.NEGATIVE_INFINITY,
     emptyPeers: initial.needsAllVoters ? [] : null,
     capacity: createCapacity(),
   });

@@ -14,6 +14,7 @@ import type {
 } from '../types.ts';
 import { isUpToDate } from '../types.ts';
 import type { Capacity } from './capacity.ts';
+import { countHandOvers, HAND_OVER_MEMORY_TIMEOUTS, type HandOvers, type Pace } from './pace.ts';
 import type { CatchUp, Progress } from './progress.ts';
 import type { RaftStatus } from './status.ts';
 
@@ -67,15 +68,22 @@ export type RaftState = {
    * write restarts the wait.
    */
   unpersistedSince: Millis | null;
+  /** The start of the wait for a new term or vote to become durable, or null if there is none. */
+  hardStateSince: Millis | null;
   /** The local time from which the next clock entry counts elapsed time (see log-clock.ts). */
   clockAt: Millis;
   /** The leadership transfer that this node started, kept until its result is known. */
   transfer: LeadershipTransfer | null;
+  handOvers: HandOvers;
   readonly failover: FailoverState;
   /** The peers whose process answers pings (see busy-peers.ts). */
   runningPeers: readonly NodeId[];
   /** False if the leader has stepped down or missed a ping since its last message. */
   mayLeaderBeBusy: boolean;
+  /** The last ping between this node and its leader or a follower that timed out, until one succeeds. */
+  missedPing: MissedPing | null;
+  /** Until this time, the leader's links count as congested (see busy-peers.ts). */
+  congestedUntil: Millis;
   /**
    * The peers that are known to be present with an empty log, or null if the first election does not
    * wait for them (see bootstrap.ts).
@@ -85,6 +93,9 @@ export type RaftState = {
   /** The status at the end of the last turn. */
   status: RaftStatus;
 };
+
+/** `congestedAt` is set if a message after this ping was the first sign of congestion. */
+type MissedPing = Readonly<{ peer: NodeId; at: Millis; congestedAt: Millis | null }>;
 
 /** What a node needs to replace a leader before its election timeout (see failover.ts). */
 export type FailoverState = {
@@ -151,6 +162,7 @@ export type Leader = {
   sentTimeoutNow: boolean;
   /** The heartbeat round and the send time of the latest link check (see link-check.ts). */
   linkCheck: { readonly round: number; readonly sentAt: Millis };
+  readonly pace: Pace;
 };
 
 /**
@@ -219,6 +231,8 @@ export type LeadershipTransfer = {
   readonly deadline: Millis;
   /** The first heartbeat round after the request. The target must acknowledge it. */
   readonly round: number;
+  /** For a slow leader's hand-over, its number among consecutive ones. It is 0 for other transfers. */
+  readonly handOvers: number;
   /** True once TimeoutNow has been sent. The transfer can no longer be cancelled. */
   sentTimeoutNow: boolean;
 };
@@ -232,6 +246,20 @@ export type LeadershipTransfer = {
  */
 export function durableCommitIndex({ commit, log }: Pick<RaftState, 'commit' | 'log'>): Index {
   return Math.min(commit, log.persisted);
+}
+
+/** Returns how long the disk has completed no write although one is pending. */
+export function diskWaitMs({ now, unpersistedSince }: RaftState): Millis {
+  return now - (unpersistedSince ?? now);
+}
+
+/** Records that slow leaders have handed over at least `count` times in a row (see slow-leader.ts). */
+export function rememberHandOvers(state: RaftState, count: number): void {
+  const { handOvers, now, settings } = state;
+  state.handOvers = {
+    count: Math.max(count, countHandOvers(handOvers, now)),
+    forgetAt: now + HAND_OVER_MEMORY_TIMEOUTS * settings.electionMsMax,
+  };
 }
 
 /** The maximum factor by which repeated failed elections extend the election timeout. */

@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
+import { isCongested } from '../../raft/busy-peers.ts';
 import type { Output } from '../../raft/output.ts';
-import type { RaftState } from '../../raft/state/state.ts';
+import { diskWaitMs, type RaftState } from '../../raft/state/state.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { NodeId, Term } from '../../raft/types.ts';
 import type { LinkEvent } from '../../transport/network.ts';
@@ -94,14 +95,23 @@ export class StateLogger {
     const { connected } = state.failover;
     const pausedMs = this.#pauses.recentPauseMs(this.#context.clock.now());
     if (pausedMs > 0) return { why: 'paused', pausedMs };
-    if (leader !== id) return { why: connected.includes(leader as NodeId) ? 'silent' : 'gone' };
-    const { now, unpersistedSince, settings } = state;
-    if (now - (unpersistedSince ?? now) >= settings.diskStallMs) return { why: 'disk' };
+    if (leader !== null && leader !== id) {
+      if (!connected.includes(leader)) return { why: 'gone' };
+      return { why: 'silent', silence: explainSilence(leader, state) };
+    }
+    if (diskWaitMs(state) >= state.settings.diskStallMs) return { why: 'disk' };
     if (previous.isReplicationStalled) return { why: 'replication' };
     const { voters } = configuration;
     const reachable = voters.filter((voter) => voter === id || connected.includes(voter));
     return { why: reachable.length >= majority(voters.length) ? 'silent' : 'gone' };
   }
+}
+
+/** Uses the pings to tell a fault of the leader from one of the network (see busy-peers.ts). */
+function explainSilence(leader: NodeId, state: RaftState): string {
+  if (isCongested(state)) return 'congested';
+  if (!state.runningPeers.includes(leader)) return 'unreachable';
+  return state.mayLeaderBeBusy ? 'busy' : 'interrupted';
 }
 
 /** Logs the snapshots that this node starts to send or to install. */

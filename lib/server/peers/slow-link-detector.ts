@@ -5,8 +5,12 @@ import type { RaftContext } from '../context.ts';
 
 /** The send times of this many heartbeat rounds are kept, which covers at least a second. */
 const TRACKED_ROUNDS = 256;
-/** The round-trip time is the minimum of this many samples, since a busy process delays some. */
+/** The round-trip time is the minimum of at least this many samples, since a busy process delays some. */
 const SAMPLE_COUNT = 50;
+/** The samples span at least this time, so that one pause of a peer cannot delay them all. */
+const WINDOW_MS = 2500;
+/** A heartbeat may have to wait behind this much data. */
+const QUEUED_BYTES_MIN = 16 << 10;
 /**
  * The election timeout must last at least this many round trips. An election takes two round trips
  * and two fsyncs, and it should finish before the next candidate starts.
@@ -20,17 +24,24 @@ const ROUNDING_MS = 10;
 type HeartbeatOutput = Pick<Output, 'heartbeat' | 'status' | 'state'>;
 type DetectorContext = Pick<RaftContext, 'logger' | 'clock'>;
 
+type Heartbeat = { readonly round: number; readonly sentAt: Millis; readonly isQueued: boolean };
+/** Consecutive samples of one link, of which `queued` were taken behind entries. */
+type Window = { readonly startedAt: Millis; count: number; queued: number; minMs: Millis };
+
 /**
- * Measures round-trip times from the leader's heartbeats and their replies. Warns once, with
- * recommended settings, if the link to a voter is too slow for the election timeouts.
+ * Keeps measuring round-trip times from the leader's heartbeats and their replies, and warns if the
+ * link to a voter is too slow for the election timeouts. A long link needs longer timeouts, whereas a
+ * full one needs less data in flight. Each warning is repeated only if the time has doubled.
  */
 export class SlowLinkDetector {
   readonly #context: DetectorContext;
-  readonly #heartbeats = new Map<number, { readonly round: number; readonly sentAt: Millis }>();
-  readonly #samples = new Map<NodeId, { readonly minMs: Millis; readonly count: number }>();
+  readonly #heartbeats = new Map<number, Heartbeat>();
+  readonly #windows = new Map<NodeId, Window>();
+  readonly #warnedMs = { latency: 0, congested: 0 };
   /** The output of the latest heartbeat, or null if this node is not the leader. */
   #latestOutput: HeartbeatOutput | null = null;
-  #hasWarned = false;
+  /** If no further heartbeat is sent by then, this node is blocked, and reads the replies late. */
+  #overdueAt: Millis = 0;
 
   constructor(context: DetectorContext) {
     this.#context = context;
@@ -38,45 +49,71 @@ export class SlowLinkDetector {
 
   /** Discards the measurements of the previous term. */
   reset(): void {
-    this.#samples.clear();
+    this.#windows.clear();
     this.#latestOutput = null;
   }
 
   onHeartbeatSent(output: HeartbeatOutput): void {
     if (!output.heartbeat) return;
+    const sentAt = this.#context.clock.now();
+    if (sentAt > this.#overdueAt) this.#heartbeats.clear();
+    this.#overdueAt = sentAt + 2 * output.state.settings.heartbeatMs;
     this.#latestOutput = output;
     const { round } = output.heartbeat;
-    this.#heartbeats.set(round % TRACKED_ROUNDS, { round, sentAt: this.#context.clock.now() });
+    this.#heartbeats.set(round % TRACKED_ROUNDS, { round, sentAt, isQueued: hasQueue(output) });
   }
 
   onHeartbeatReply({ from, message }: Input<'Received'>): void {
     const latest = this.#latestOutput;
-    if (this.#hasWarned || message.kind !== 'HeartbeatReply') return;
-    if (message.term !== latest?.status.term) return;
+    if (message.kind !== 'HeartbeatReply' || message.term !== latest?.status.term) return;
     const heartbeat = this.#heartbeats.get(message.round % TRACKED_ROUNDS);
     // Heartbeat rounds that confirm reads may be sent directly instead of being published. Those
     // rounds are not timed.
     if (heartbeat?.round !== message.round) return;
-    const previous = this.#samples.get(from);
-    const roundTripMs = this.#context.clock.now() - heartbeat.sentAt;
-    const minMs = Math.min(previous?.minMs ?? Number.POSITIVE_INFINITY, roundTripMs);
-    const count = (previous?.count ?? 0) + 1;
-    this.#samples.set(from, { minMs, count });
-    if (count === SAMPLE_COUNT) this.#warnIfSlow(from, minMs, latest);
+    const now = this.#context.clock.now();
+    if (now > this.#overdueAt) return;
+    const ms = now - heartbeat.sentAt;
+    const window = this.#windows.get(from) ?? { startedAt: now, count: 0, queued: 0, minMs: ms };
+    this.#windows.set(from, window);
+    window.minMs = Math.min(window.minMs, ms);
+    if (heartbeat.isQueued) window.queued += 1;
+    window.count += 1;
+    if (window.count < SAMPLE_COUNT || now - window.startedAt < WINDOW_MS) return;
+    this.#windows.delete(from);
+    this.#warnIfSlow(from, window, latest);
   }
 
-  #warnIfSlow(peer: NodeId, roundTripMs: Millis, { state, status }: HeartbeatOutput): void {
+  #warnIfSlow(
+    peer: NodeId,
+    { minMs, count, queued }: Window,
+    { state, status }: HeartbeatOutput,
+  ): void {
     const { heartbeatMs, electionMsMin, electionMsMax } = state.settings;
     const isVoter = status.configuration.voters.includes(peer);
-    if (!isVoter || roundTripMs * MIN_ROUND_TRIPS <= electionMsMin) return;
-    this.#hasWarned = true;
-    const roundedMs = Math.round(roundTripMs / ROUNDING_MS) * ROUNDING_MS;
+    const isQueued = queued > count / 2;
+    const why = isQueued ? 'congested' : 'latency';
+    // A queue drains once its leader is gone, so it does not slow down an election. It only has to
+    // let the heartbeats through.
+    const limitMs = isQueued ? electionMsMin : electionMsMin / MIN_ROUND_TRIPS;
+    if (!isVoter || minMs <= Math.max(limitMs, 2 * this.#warnedMs[why])) return;
+    this.#warnedMs[why] = minMs;
+    const roundedMs = Math.round(minMs / ROUNDING_MS) * ROUNDING_MS;
+    const now = [electionMsMin, electionMsMax];
     this.#context.logger.warn('link.slow', {
       peer,
-      ms: Math.round(roundTripMs),
-      now: [electionMsMin, electionMsMax],
-      heartbeat: Math.max(heartbeatMs, roundedMs),
-      election: RECOMMENDED_ROUND_TRIPS.map((count) => roundedMs * count),
+      why,
+      ms: Math.round(minMs),
+      now,
+      heartbeat: isQueued ? heartbeatMs : Math.max(heartbeatMs, roundedMs),
+      election: isQueued ? now : RECOMMENDED_ROUND_TRIPS.map((trips) => roundedMs * trips),
     });
   }
+}
+
+/** The followers share the leader's uplink, so the entries for any of them can delay a heartbeat. */
+function hasQueue({ state: { role } }: HeartbeatOutput): boolean {
+  if (role.name !== 'leader') return false;
+  for (const { bytesInTransit } of role.progress.values())
+    if (bytesInTransit >= QUEUED_BYTES_MIN) return true;
+  return false;
 }

@@ -26,6 +26,7 @@ import { QUORUM_READ_SCENARIOS } from './scripted/quorum-read.ts';
 import { RAFT_SCENARIOS } from './scripted/raft.ts';
 import { RECOVERY_SCENARIOS } from './scripted/recovery.ts';
 import { REQUEST_SCENARIOS } from './scripted/request.ts';
+import { SLOW_LEADER_SCENARIOS } from './scripted/slow-leader.ts';
 import { SPACE_SCENARIOS } from './scripted/space.ts';
 import { runSituation, SITUATIONS } from './situations.ts';
 
@@ -124,6 +125,7 @@ const RANDOM_SUITES: Readonly<Record<string, Entry | readonly Entry[]>> = {
   'stored-bytes': define('the stored total against a recount', checkStoredBytes, 2),
   admission: define('quota decisions against their model', checkAdmission, 2),
   watches: define('the watch protocol against a model cluster', checkWatchModel),
+  'slow-leader': listScripted(SLOW_LEADER_SCENARIOS),
 };
 
 /** The scenarios of `raftmq simulate`. Each suite is also a detector of the mutation tests. */

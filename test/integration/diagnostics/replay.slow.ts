@@ -319,13 +319,18 @@ test('a format 9 recording is shown to its end, with the promotion of a learner'
   t.deepEqual(replayed.at(-1)?.state.configuration.voters, [1, 2]);
 });
 
-test('a format 10 recording is shown to its end, with a leadership transfer', (t) => {
-  const segment = olderSegment(t, 'recording-10.flight.gz') as RecordingSegment;
-  const replayed = [...replay([segment])];
-  t.deepEqual([segment.format, replayed.length], [10, segment.turns.length]);
-  t.true(replayed.every(({ result, isOlder }) => 'outcome' in result && isOlder));
-  t.like(replayed.at(-1)?.state.status, { role: 'follower', term: 2, commit: 25 });
-});
+for (const [format, commit] of [
+  [10, 25],
+  [11, 51],
+]) {
+  test(`a format ${format} recording is shown to its end, with a leadership transfer`, (t) => {
+    const segment = olderSegment(t, `recording-${format}.flight.gz`) as RecordingSegment;
+    const replayed = [...replay([segment])];
+    t.deepEqual([segment.format, replayed.length], [format, segment.turns.length]);
+    t.true(replayed.every(({ result, isOlder }) => 'outcome' in result && isOlder));
+    t.like(replayed.at(-1)?.state.status, { role: 'follower', term: 2, commit });
+  });
+}
 
 test('the state of a leader in format 5 is decoded although fields were added later', (t) => {
   const segment = olderSegment(t, 'recording-5.flight.gz');

@@ -67,6 +67,7 @@ test('a candidate that has become a follower ignores its own vote when the write
 test('a candidate ignores pre-votes and votes from an earlier term', (t) => {
   const n1 = new TestNode(1);
   n1.campaign();
+  n1.sync();
   n1.campaign();
   n1.sync();
   t.is(n1.status.term, 2);
@@ -196,6 +197,8 @@ test('a pre-candidate adopts a higher term from a rejection and retries from tha
   const n1 = new TestNode(1, { log: '1 1 1' });
   n1.timeout();
   t.like(n1.receive(2, preVoteReply(5, false)).status, { term: 5, role: 'follower' });
+  t.deepEqual(n1.timeout().messages, [], 'it waits until that term is durable');
+  n1.sync();
   t.like(n1.timeout().messages[0]?.message, { kind: 'PreVote', term: 6 });
 });
 
@@ -230,6 +233,7 @@ test('a candidate restarts its election timer when its own vote is durable, and 
   t.true(n1.output.wakeAt - n1.now >= 300);
   for (const backoff of [2, 3, 4, 4]) {
     n1.campaign();
+    n1.sync();
     const ms = n1.output.wakeAt - n1.now;
     t.true(ms >= 300 * backoff && ms <= 600 * backoff);
   }
@@ -267,6 +271,7 @@ for (const [log, term, lastEntry] of CAMPAIGNS) {
   test(`a node with log [${log}] requests votes in term ${term} with last entry ${lastEntry}`, (t) => {
     const n1 = new TestNode(1);
     n1.receive(2, append(term - 1, '0/0', log));
+    n1.sync();
     n1.campaign();
     t.like(n1.sentTo(2), [{ kind: 'RequestVote', term, last: entryId(lastEntry) }]);
   });

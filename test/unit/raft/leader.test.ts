@@ -247,10 +247,13 @@ test('a single-voter leader never loses its quorum', (t) => {
   t.is(leader({ voters: [1] }).after(100_000).status.role, 'leader');
 });
 
-test('a leader steps down when its disk completes no write for diskStallMs', (t) => {
+test('a leader steps down when only its own disk completes no write for diskStallMs', (t) => {
   const n1 = stableLeader({ settings: { diskStallMs: 400 } });
   n1.propose(7);
   n1.propose(8);
+  const { term, last: index } = n1.status;
+  for (const id of [2, 3])
+    n1.after(0, from(id, { kind: 'AppendEntriesReply', term, result: 'matched', index }));
   runHeartbeats(n1, 390, 2, 3);
   n1.sync(1);
   runHeartbeats(n1, 390, 2, 3);
@@ -260,6 +263,16 @@ test('a leader steps down when its disk completes no write for diskStallMs', (t)
   t.deepEqual(n1.timeout().messages, [], 'it does not campaign while its disk is stalled');
   n1.sync();
   t.is(n1.timeout().status.role, 'precandidate', 'it campaigns once its disk has recovered');
+});
+
+test('a sole voter limits the entries that wait for its stalled disk', (t) => {
+  const n1 = leader({ voters: [1], settings: { uncommittedBytesMax: 1 << 26 } });
+  const ends = Array.from({ length: 1 << 15 }, (_, i) => i + 1);
+  const proposals = [{ requestId: 10, payload: new Uint8Array(ends.length), ends }];
+  n1.after(0, { kind: 'Proposed', proposals });
+  t.deepEqual(n1.propose(7).rejected, []);
+  n1.after(2000);
+  t.like(n1.propose(8).rejected[0], { reason: 'Busy' });
 });
 
 test('a turn handles inputs before timeouts, and ignores a clock that goes backward', (t) => {

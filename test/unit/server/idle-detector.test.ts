@@ -85,10 +85,11 @@ test('a single voter keeps sending heartbeats to a learner', (t) => {
   t.is(startLeader([2]).run(1000), 20);
 });
 
-test('an idle single node steps down if its disk stalls during the next write', (t) => {
+test('an idle single node keeps leading and taking turns if its disk stalls during a write', (t) => {
   const { state, world, submit, run } = startLeader();
   world.isDiskStalled = true;
   submit(PROPOSAL);
   run(state.settings.diskStallMs + 10);
-  t.not(state.status.role, 'leader');
+  t.is(state.status.role, 'leader');
+  t.is(run(1000), 20);
 });

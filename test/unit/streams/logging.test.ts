@@ -13,11 +13,20 @@ import { idleOutput } from '../../support/idle-output.ts';
 import { manualClock } from '../../support/manual-clock.ts';
 
 /** Node 1's previous leader, what happened, and the expected log event and cause. */
-type Case = readonly [number, { gone?: number[]; lateMs?: number; term?: number }, string, string];
+type Case = readonly [number, Situation, event: string, why: string, silence?: string];
+type Situation = { gone?: number[]; lateMs?: number; term?: number } & Partial<Output['state']>;
 
 const CASES: Readonly<Record<string, Case>> = {
   'the leader disconnected': [3, { gone: [3] }, 'leader.lost', 'gone'],
-  'the leader is connected but silent': [3, {}, 'leader.lost', 'silent'],
+  'the leader is connected but silent': [3, {}, 'leader.lost', 'silent', 'unreachable'],
+  'the leader answers only pings': [
+    3,
+    { runningPeers: [3], mayLeaderBeBusy: true },
+    'leader.lost',
+    'silent',
+    'busy',
+  ],
+  'the link is congested': [3, { congestedUntil: 1e9 }, 'leader.lost', 'silent', 'congested'],
   'this process was paused': [3, { lateMs: 400 }, 'leader.lost', 'paused'],
   'another node started an election': [3, { term: 9 }, 'leader.lost', 'term'],
   'this node was the leader and lost its majority': [1, { gone: [2, 3] }, 'leader.left', 'gone'],
@@ -25,7 +34,7 @@ const CASES: Readonly<Record<string, Case>> = {
 
 for (const [
   description,
-  [leader, { gone = [], lateMs = 0, term = 8 }, event, why],
+  [leader, { gone = [], lateMs = 0, term = 8, ...changes }, event, why, silence],
 ] of Object.entries(CASES)) {
   test(`a node logs why it lost its leader when ${description}`, (t) => {
     const clock = manualClock();
@@ -50,8 +59,9 @@ for (const [
     pauses.onTimerFired(lateMs, clock.now());
     const { state, ...output } = idleOutput({ leader: null, term });
     const failover = { ...state.failover, connected: [2, 3].filter((id) => !gone.includes(id)) };
-    output$.next({ ...output, state: { ...state, failover } });
+    output$.next({ ...output, state: { ...state, ...changes, failover } });
     t.is(new Map(logged).get(event)?.['why'], why);
+    t.is(new Map(logged).get(event)?.['silence'], silence);
   });
 }
 
@@ -68,7 +78,11 @@ test('a restarted node does not report a version change that was already in its 
 });
 
 /** Returns a leader's warnings for a round-trip time of `ms` to voter 2 and learner 3. */
-function slowLinkWarnings(ms: number, lateMs = 0): readonly (LogFields | undefined)[] {
+function slowLinkWarnings(
+  ms: number,
+  lateMs = 0,
+  { bytesInTransit = 0, fastRounds = 0, intervalMs = 10 } = {},
+): readonly (LogFields | undefined)[] {
   const clock = manualClock();
   const logged: (LogFields | undefined)[] = [];
   const warn = (_: string, fields?: LogFields): void => void logged.push(fields);
@@ -80,9 +94,11 @@ function slowLinkWarnings(ms: number, lateMs = 0): readonly (LogFields | undefin
     ...idle.status,
     configuration: { ...idle.status.configuration, voters: [1, 2] },
   };
-  for (let round = 1; round <= 400; round += 1) {
-    output$.next({ ...idle, status, heartbeat: { round } } as unknown as Output);
-    clock.after(ms + (round % 2) * lateMs, () => {
+  const role = { name: 'leader', progress: new Map([[2, { bytesInTransit }]]) };
+  const state = { ...idle.state, role };
+  for (let round = 1; round <= 400 + 2 * fastRounds; round += 1) {
+    output$.next({ ...idle, state, status, heartbeat: { round } } as unknown as Output);
+    clock.after(round <= fastRounds ? 1 : ms + (round % 2) * lateMs, () => {
       for (const [from, term] of [
         [2, 8],
         [3, 8],
@@ -92,7 +108,7 @@ function slowLinkWarnings(ms: number, lateMs = 0): readonly (LogFields | undefin
         peerMessage$.next({ kind: 'Received', from, message } as Input<'Received'>);
       }
     });
-    clock.advance(10);
+    clock.advance(intervalMs);
   }
   return logged;
 }
@@ -103,4 +119,14 @@ test('a leader recommends timeouts once when a link is too slow for the election
   t.deepEqual(others, []);
   t.deepEqual(slowLinkWarnings(10), []);
   t.deepEqual(slowLinkWarnings(10, 500), [], 'a busy process is not mistaken for a slow link');
+});
+
+test('a leader reports a link that becomes slow later in its term', (t) => {
+  t.like(slowLinkWarnings(190, 0, { fastRounds: 300 })[0], { why: 'latency', ms: 190 });
+});
+
+test('a leader recommends no longer timeouts for a full link, or when it is blocked itself', (t) => {
+  const [warning] = slowLinkWarnings(490, 0, { bytesInTransit: 1 << 20 });
+  t.like(warning, { why: 'congested', ms: 490, election: warning?.['now'] });
+  t.deepEqual(slowLinkWarnings(400, 0, { intervalMs: 400 }), []);
 });

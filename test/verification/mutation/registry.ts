@@ -5,7 +5,7 @@ import { DEPLOYMENTS } from './mutants/deployments.ts';
 import { HEALTH } from './mutants/health.ts';
 import { JOB_CONTROL, JOB_DELIVERY } from './mutants/job-control.ts';
 import { JOB_KEYS, JOB_LIFE_CYCLE, WALL_CLOCK } from './mutants/job-keys.ts';
-import { FAST_FAILOVER, LINKS } from './mutants/links.ts';
+import { FAST_FAILOVER, LINKS, SLOW_LEADER } from './mutants/links.ts';
 import { MEMORY } from './mutants/memory.ts';
 import {
   BATCHING,
@@ -48,6 +48,7 @@ const GROUPS: readonly (readonly [
   ['reads', 'fast-failover sim', READS],
   ['quorum-reads', 'quorum-reads', QUORUM_READS],
   ['links', 'links sim', LINKS],
+  ['slow-leader', 'slow-leader', SLOW_LEADER],
   ['fast-failover', 'fast-failover sim', FAST_FAILOVER],
   ['membership', 'scenarios membership sim', MEMBERSHIP],
   ['snapshots', 'scenarios membership sim', SNAPSHOTS],

@@ -20,7 +20,14 @@ const CLUSTER_EVENTS: readonly string[] = [
   'stopping',
 ];
 /** Fields whose text comes from a fixed set, in any event. */
-const FIXED_FIELDS: ReadonlySet<string> = new Set(['action', 'op', 'outcome', 'plain', 'why']);
+const FIXED_FIELDS: ReadonlySet<string> = new Set([
+  'action',
+  'op',
+  'outcome',
+  'plain',
+  'silence',
+  'why',
+]);
 const HIDDEN = '(log in to see this)';
 
 /**

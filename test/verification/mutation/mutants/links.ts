@@ -169,3 +169,24 @@ export const FAST_FAILOVER = {
     },
   ),
 };
+
+/** Bugs in the treatment of slow nodes. */
+export const SLOW_LEADER = {
+  'slow-leader-stays': replace(() => import('../../../../lib/raft/transfer.ts'), {
+    startHandOver: () => {},
+  }),
+  'leadership-circles': replace(() => import('../../../../lib/raft/state/pace.ts'), {
+    countHandOvers: () => 0,
+  }),
+  'other-disks-count-as-fast': replace(() => import('../../../../lib/raft/slow-leader.ts'), {
+    checkPace: (real, state, leader, out) => {
+      Object.assign(leader.pace, { othersMs: 0, othersWrite: null });
+      real(state, leader, out);
+    },
+  }),
+  'election-ignores-slow-syncs': replace(() => import('../../../../lib/raft/election.ts'), {
+    allowForSyncs: (_real, state) => {
+      state.hardStateSince = null;
+    },
+  }),
+};

@@ -1,9 +1,11 @@
 import test from 'ava';
-import { runChannels } from '../../../lib/sim/scenarios/channel-run.ts';
+import { findScenarios } from '../../../lib/sim/scenarios/catalog.ts';
+import { type CatalogEntry, runScenario } from '../../../lib/sim/scenarios/run.ts';
 
 test('channels keep their order and report every loss, although nodes and subscribers fail', async (t) => {
-  const { violation, checker } = await runChannels(1);
+  const scenario = findScenarios('channels')[0] as CatalogEntry;
+  const { violation, coverage } = await runScenario({ ...scenario, rounds: 1 }, 1);
   t.is(violation, null);
   for (const point of ['channelLoss', 'channelMoved', 'channelQueueFull', 'channelCalm'] as const)
-    t.true(checker.coverage[point] > 0, point);
+    t.true(coverage[point] > 0, point);
 });

@@ -5,8 +5,7 @@ import { validateEndpoint } from '../util/endpoint.ts';
 import { ConfigError } from '../util/errors.ts';
 import type { Inlined } from '../util/inlined.ts';
 import { suggestion } from '../util/suggest.ts';
-import { BESIDE_NODE } from './beside-node.ts';
-import { QUICK_CLOSE } from './quick-close.ts';
+import { BESIDE_NODE, QUICK_CLOSE } from './internal-options.ts';
 import { isTimeout, TIMEOUT_RANGE } from './request.ts';
 
 /** The options of `connect`. */

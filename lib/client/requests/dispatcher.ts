@@ -44,14 +44,13 @@ import { PendingLimits } from './pending-limits.ts';
 import {
   awaitsTransfer,
   ClientRequest,
-  createDeadlineError,
   isInDoubt,
   isSafeToResend,
   outlastsDeadline,
   type RequestSpec,
-  withFinalOutcome,
 } from './pending-request.ts';
 import { PendingRequests } from './pending-table.ts';
+import { createDeadlineError, explainUnsent, withFinalOutcome } from './request-errors.ts';
 import { needsClusterId, shouldResend } from './resend.ts';
 import { SendQueue } from './send-queue.ts';
 import { SessionManager } from './session.ts';
@@ -194,16 +193,26 @@ export class Dispatcher {
         this.#encode(id, spec, args, routing, options.encode),
         sessionFields,
       );
-      this.#pending.add(pending, timeoutMs + spec.waitMs);
-      this.#updateCounts(pending, 1);
-      if (signal) this.#abortOnSignal(signal, pending);
-      const isOrdered = origin === 'application' && !options.isPart;
-      if (isOrdered) pending.writes = this.ownWrites.begin(op, args);
-      if (chain) chain.lastSeq = () => this.#findSeqToFollow(pending);
-      if (mustWait) this.#session.wait(pending);
-      else if (isOrdered && spec.isLinearizableRead) this.#addAfterWrites(pending, args);
-      else this.queue.add(pending);
+      this.#start(pending, args, options, mustWait);
     });
+  }
+
+  #start(
+    pending: ClientRequest,
+    args: Arguments,
+    { signal, chain, isPart }: SubmitOptions,
+    needsSeq: boolean,
+  ): void {
+    const { spec } = pending;
+    this.#pending.add(pending, spec.timeoutMs + spec.waitMs);
+    this.#updateCounts(pending, 1);
+    if (signal) this.#abortOnSignal(signal, pending);
+    const isOrdered = spec.origin === 'application' && !isPart;
+    if (isOrdered) pending.writes = this.ownWrites.begin(spec.op, args);
+    if (chain) chain.lastSeq = () => this.#findSeqToFollow(pending);
+    if (needsSeq) this.#session.wait(pending);
+    else if (isOrdered && spec.isLinearizableRead) this.#addAfterWrites(pending, args);
+    else this.queue.add(pending);
   }
 
   #addAfterWrites(pending: ClientRequest, { key }: Arguments): void {
@@ -484,38 +493,9 @@ export class Dispatcher {
   }
 
   #deadlineError(pending: ClientRequest): ClientErrorReply {
-    const explain = (): ClientErrorReply => this.#explainUnsent(pending);
+    const explain = (): ClientErrorReply =>
+      explainUnsent(pending, this.#nodes, this.#session.isOpening);
     return createDeadlineError(pending, explain, this.#context.outage(), this.#decodeErrorHint);
-  }
-
-  /** Names what has kept a request from being sent, although no node has reported an error. */
-  #explainUnsent(pending: ClientRequest): ClientErrorReply {
-    const { spec, sessionFields, isBehindWrite, lastSentOn } = pending;
-    const { timeoutMs } = spec;
-    const needsSession =
-      sessionFields === null && !spec.isRepeatable && takesSessionSeq(spec.op, spec.isBuiltIn);
-    if (!this.#nodes.hasReplied(timeoutMs))
-      return clientErrorReply('UNREACHABLE', this.#nodes.describeUnreachable(timeoutMs));
-    if (isBehindWrite) {
-      const message =
-        `the read waited ${timeoutMs} ms for an earlier write of the same key by this client; ` +
-        "check the outcome of that write, or pass { read: 'stale' }";
-      return clientErrorReply('TIMEOUT', message);
-    }
-    if (lastSentOn !== null && this.#nodes.choose() === null) {
-      const failure = `no reply within ${timeoutMs} ms: the node at ${lastSentOn.endpoint} has stopped replying`;
-      return clientErrorReply(
-        'TIMEOUT',
-        `${failure}, and no other is available; run raftmq health`,
-      );
-    }
-    const message =
-      needsSession && this.#session.isOpening
-        ? `the write was not sent: the cluster answers, but has not committed this client's session ` +
-          `within ${timeoutMs} ms. Its leader may lack a majority that can write; run raftmq health`
-        : `the request was not sent within ${timeoutMs} ms, because it waited behind a backlog of ` +
-          'earlier requests of this client; start fewer at once, or raise timeoutMs';
-    return clientErrorReply('TIMEOUT', message);
   }
 
   #cancel(pending: ClientRequest, code: 'ABORTED' | 'CLOSED', message: string): void {

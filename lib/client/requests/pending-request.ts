@@ -2,8 +2,7 @@ import { isIdempotentOperation, isReadOnly } from '../../protocol/client/operati
 import type { RequestRouting } from '../../protocol/client/request.ts';
 import { TRANSFER_MS_MAX } from '../clock.ts';
 import type { Connection } from '../cluster/connection.ts';
-import { type ClientErrorReply, clientErrorReply } from '../error.ts';
-import { policyOf } from '../error-policy.ts';
+import type { ClientErrorReply } from '../error.ts';
 import type { Result, SubmitOptions, WriteChain } from '../request.ts';
 import type { WriteGroup } from './own-writes.ts';
 import type { QuorumCheck } from './quorum-read.ts';
@@ -122,48 +121,4 @@ export function outlastsDeadline(pending: ClientRequest): boolean {
 export function awaitsTransfer({ spec, sentOn, sentAtMs }: ClientRequest, nowMs: number): boolean {
   const mayWait = spec.isPatient === true && nowMs - sentAtMs < TRANSFER_MS_MAX;
   return mayWait && sentOn?.detector.isCongested === true;
-}
-
-/**
- * Sets the outcome to `unknown` if the write is in doubt, because an error reply describes only the
- * last attempt. An error that is the result of applying the write holds for every attempt.
- */
-export function withFinalOutcome(
-  pending: ClientRequest,
-  errorReply: ClientErrorReply,
-): ClientErrorReply {
-  const isCertain = !isInDoubt(pending) || policyOf(errorReply.code).isResult;
-  return isCertain ? errorReply : { ...errorReply, outcome: 'unknown' };
-}
-
-/**
- * Creates the error for a request that reaches its deadline with no attempt in flight.
- * `explainUnsent` is used if the request never received an error reply.
- */
-export function createDeadlineError(
-  pending: ClientRequest,
-  explainUnsent: () => ClientErrorReply,
-  outage: ClientErrorReply | null,
-  hint: string,
-): ClientErrorReply {
-  const { attempts, spec } = pending;
-  const { timeoutMs } = spec;
-  // An error other than NO_LEADER is more specific than the outage, so it takes precedence.
-  const isOutageLikely = pending.lastError === null || pending.lastError.code === 'NO_LEADER';
-  const lastError = (isOutageLikely ? outage : null) ?? pending.lastError;
-  if (isInDoubt(pending)) {
-    const detail = lastError === null ? hint : `; last error: ${lastError.message}`;
-    const message =
-      `request timed out after ${timeoutMs} ms (attempts: ${attempts}); ` +
-      `it may still take effect${detail}`;
-    return clientErrorReply('TIMEOUT', message, 'unknown');
-  }
-  if (lastError === null) return explainUnsent();
-  if (lastError === outage) return outage;
-  if (attempts > 0) {
-    const message = `${lastError.message} (attempts: ${attempts} in ${timeoutMs} ms)`;
-    return { ...lastError, message };
-  }
-  const code = lastError.outcome === 'rejected' ? lastError.code : 'TIMEOUT';
-  return clientErrorReply(code, `cannot open a session for the write: ${lastError.message}`);
 }

@@ -1,7 +1,8 @@
 /** Creates the client of an embedded node. The library is loaded while the node starts. */
-import { BESIDE_NODE } from '../../client/beside-node.ts';
+
 import type { Client } from '../../client/client.ts';
 import { explainClose, trackRevocations } from '../../client/closure.ts';
+import { BESIDE_NODE } from '../../client/internal-options.ts';
 import type { ClientOptions, LocalOptions } from '../../client/options.ts';
 import type { Revocations } from '../../client/revocations.ts';
 import { toLocalEndpoint } from '../../util/endpoint.ts';

@@ -57,7 +57,7 @@ export const CLIENT_CALLS = {
     { isSafeToResend: (_, { spec }) => spec.target === null },
   ),
   'outcome-describes-only-the-last-attempt': replace(
-    () => import('../../../../lib/client/requests/pending-request.ts'),
+    () => import('../../../../lib/client/requests/request-errors.ts'),
     {
       withFinalOutcome: (_real, _pending, reply) => reply,
       createDeadlineError: (real, pending, ...rest) =>

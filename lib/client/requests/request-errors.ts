@@ -1,0 +1,80 @@
+import { takesSessionSeq } from '../../protocol/client/operations.ts';
+import type { NodePool } from '../cluster/nodes.ts';
+import { type ClientErrorReply, clientErrorReply } from '../error.ts';
+import { policyOf } from '../error-policy.ts';
+import { type ClientRequest, isInDoubt } from './pending-request.ts';
+
+/**
+ * Creates the error for a request that reaches its deadline with no attempt in flight.
+ * `explain` is used if the request never received an error reply.
+ */
+export function createDeadlineError(
+  pending: ClientRequest,
+  explain: () => ClientErrorReply,
+  outage: ClientErrorReply | null,
+  hint: string,
+): ClientErrorReply {
+  const { attempts, spec } = pending;
+  const { timeoutMs } = spec;
+  // An error other than NO_LEADER is more specific than the outage, so it takes precedence.
+  const isOutageLikely = pending.lastError === null || pending.lastError.code === 'NO_LEADER';
+  const lastError = (isOutageLikely ? outage : null) ?? pending.lastError;
+  if (isInDoubt(pending)) {
+    const detail = lastError === null ? hint : `; last error: ${lastError.message}`;
+    const message =
+      `request timed out after ${timeoutMs} ms (attempts: ${attempts}); ` +
+      `it may still take effect${detail}`;
+    return clientErrorReply('TIMEOUT', message, 'unknown');
+  }
+  if (lastError === null) return explain();
+  if (lastError === outage) return outage;
+  if (attempts > 0) {
+    const message = `${lastError.message} (attempts: ${attempts} in ${timeoutMs} ms)`;
+    return { ...lastError, message };
+  }
+  const code = lastError.outcome === 'rejected' ? lastError.code : 'TIMEOUT';
+  return clientErrorReply(code, `cannot open a session for the write: ${lastError.message}`);
+}
+
+/** Names what has kept a request from being sent, although no node has reported an error. */
+export function explainUnsent(
+  pending: ClientRequest,
+  nodes: NodePool,
+  isOpeningSession: boolean,
+): ClientErrorReply {
+  const { spec, sessionFields, isBehindWrite, lastSentOn } = pending;
+  const { timeoutMs } = spec;
+  const needsSession =
+    sessionFields === null && !spec.isRepeatable && takesSessionSeq(spec.op, spec.isBuiltIn);
+  if (!nodes.hasReplied(timeoutMs))
+    return clientErrorReply('UNREACHABLE', nodes.describeUnreachable(timeoutMs));
+  if (isBehindWrite) {
+    const message =
+      `the read waited ${timeoutMs} ms for an earlier write of the same key by this client; ` +
+      "check the outcome of that write, or pass { read: 'stale' }";
+    return clientErrorReply('TIMEOUT', message);
+  }
+  if (lastSentOn !== null && nodes.choose() === null) {
+    const failure = `no reply within ${timeoutMs} ms: the node at ${lastSentOn.endpoint} has stopped replying`;
+    return clientErrorReply('TIMEOUT', `${failure}, and no other is available; run raftmq health`);
+  }
+  const message =
+    needsSession && isOpeningSession
+      ? `the write was not sent: the cluster answers, but has not committed this client's session ` +
+        `within ${timeoutMs} ms. Its leader may lack a majority that can write; run raftmq health`
+      : `the request was not sent within ${timeoutMs} ms, because it waited behind a backlog of ` +
+        'earlier requests of this client; start fewer at once, or raise timeoutMs';
+  return clientErrorReply('TIMEOUT', message);
+}
+
+/**
+ * Sets the outcome to `unknown` if the write is in doubt, because an error reply describes only the
+ * last attempt. An error that is the result of applying the write holds for every attempt.
+ */
+export function withFinalOutcome(
+  pending: ClientRequest,
+  errorReply: ClientErrorReply,
+): ClientErrorReply {
+  const isCertain = !isInDoubt(pending) || policyOf(errorReply.code).isResult;
+  return isCertain ? errorReply : { ...errorReply, outcome: 'unknown' };
+}

@@ -271,9 +271,19 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
 
   #onAlive(connection: Connection): void {
     if (!connection.isUnresponsive) return;
-    connection.isUnresponsive = false;
-    this.#dispatcher.queue.restoreTo(connection);
-    this.#dispatcher.queue.scheduleFlush();
+    const resume = (): void => {
+      connection.isUnresponsive = false;
+      this.#dispatcher.queue.restoreTo(connection);
+      this.#dispatcher.queue.scheduleFlush();
+    };
+    // When this client's own link recovers, its connections do so in any order.
+    const awaited = this.#nodes.connected().filter((it) => it.isUnresponsive && this.#isInUse(it));
+    if (awaited.length === 0 || awaited.includes(connection)) resume();
+    else this.clock.after(STALL_MS, resume);
+  }
+
+  #isInUse(connection: Connection): boolean {
+    return this.#dispatcher.lastSentOn(connection).length > 0;
   }
 
   onErrorReply(connection: Connection, { code, leader }: ErrorReply): void {
@@ -371,10 +381,9 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
   #onUnresponsive(connection: Connection): void {
     if (this.#isClosed) return;
     // If the fault is in this client's own link, moving the requests would only add to its load.
-    const isInUse = (node: Connection): boolean => this.#dispatcher.lastSentOn(node).length > 0;
-    if (isInUse(connection)) {
+    if (this.#isInUse(connection)) {
       for (const other of this.#nodes.connected())
-        if (other.detector.isSuspect && !isInUse(other)) other.isUnresponsive = true;
+        if (other.detector.isSuspect && !this.#isInUse(other)) other.isUnresponsive = true;
     }
     connection.isUnresponsive = true;
     this.#dispatcher.onUnresponsive(connection);

@@ -10,8 +10,8 @@ const VALUE = 'x'.repeat(40_000);
 const BYTES_PER_MS = 10;
 const PATIENT = { timeoutMs: 30_000 };
 
-async function start(size: number, options: Partial<ClientOptions> = {}) {
-  const cluster = new ScriptedCluster(size, { seed: 1 });
+async function start(size: number, options: Partial<ClientOptions> = {}, seed = 1) {
+  const cluster = new ScriptedCluster(size, { seed });
   cluster.start(...cluster.ids);
   const leader = await cluster.leader();
   const process = new LibraryProcess(cluster.sim, 500, 60_000);
@@ -75,11 +75,14 @@ test('a timeout names a slow link, and the abandoned reply delays no later call'
 });
 
 test('a request is not repeated if one queue delays every connection of the client', async (t) => {
-  const { cluster, client, process, count, time } = await start(3);
-  const untilMs = cluster.now + 3000;
-  process.lagMs = (to) => (to === 'toClient' ? Math.max(0, untilMs - cluster.now) : 0);
-  await time(Promise.all([client.put('a', 1), client.get('large', { read: 'stale' })]));
-  t.deepEqual(['get', 'put'].map(count), [1, 1]);
+  // The seed decides which connection recovers first.
+  for (let seed = 1; seed <= 6; seed++) {
+    const { cluster, client, process, count, time } = await start(3, {}, seed);
+    const untilMs = cluster.now + 3000;
+    process.lagMs = (to) => (to === 'toClient' ? Math.max(0, untilMs - cluster.now) : 0);
+    await time(Promise.all([client.put('a', 1), client.get('large', { read: 'stale' })]));
+    t.deepEqual(['get', 'put'].map(count), [1, 1], `seed ${seed}`);
+  }
 });
 
 test('a client leaves a frozen follower after the node timeout, also during an upload', async (t) => {

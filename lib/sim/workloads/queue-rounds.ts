@@ -6,7 +6,7 @@ import { findMissedQueuePoints } from '../queue-coverage.ts';
 /** The number of requests that are sent at once, and the pause in which leases can expire. */
 const BURST = { requests: 3, pauseMs: 3 };
 const BURSTS_PER_ROUND = 100;
-const ROUNDS_MAX = 12;
+const ROUNDS_MAX = 24;
 
 /**
  * Sends random requests until the run has reached every coverage point of work queues. The fault phase

@@ -43,6 +43,7 @@ for (const runtime of ['async', 'threaded'] as const) {
     async (t) => {
       const { client, backUp } = await startNode(t, runtime);
       t.like(await client.request('backup'), { count: 1 }, 'the machine keeps its operation names');
+      t.like(await client.request('status', { mark: 7, findMark: 7 }), { markFound: true });
       const out = join(temporaryDirectory(t), 'backup');
       const denied = await backUp(out, 'write').finish();
       t.is(denied.code, 1);

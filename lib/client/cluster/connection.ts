@@ -142,6 +142,8 @@ export class Connection {
   inflightBytes = 0;
   /** The places in the send window of those that the application made. */
   inflightPlaces = 0;
+  /** An older node does so if its custom state machine accepts every operation. */
+  rejectsPollArguments = false;
   /** Opens another socket to the node. */
   readonly dial: (listener: NodeSocketListener) => NodeSocket;
   #detector: FailureDetector | null = null;
@@ -333,6 +335,7 @@ export class Connection {
   #onDown(): void {
     const { epoch } = this;
     this.isRestarting = true;
+    this.rejectsPollArguments = false;
     void this.#detector?.reset();
     this.#listener.onDown(this);
     this.#clock.after(DRAIN_MS, () => this.#listener.onLost(this, epoch));

@@ -346,9 +346,9 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
     const cancelTimer = this.clock.after(this.#settings.silenceMs, allowNextPoll);
     const { queue, session } = this.#dispatcher;
     const withOffer = (queue.firstContact.isPending && session.wantsOffer) || undefined;
-    const askedAtMs = this.clock.now();
+    const args = connection.rejectsPollArguments ? {} : { mark: poll.mark, withOffer };
     this.#dispatcher
-      .submit('status', { mark: poll.mark, withOffer }, this.#pollOptions, connection)
+      .submit('status', args, this.#pollOptions, connection)
       .finally(() => {
         cancelTimer();
         allowNextPoll();
@@ -357,12 +357,13 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
         (status) => {
           if (!isSameEpoch()) return;
           connection.detector.onAnswered(poll);
-          this.#onStatus(connection, status as Status, askedAtMs);
+          this.#onStatus(connection, status as Status, poll.sentAtMs);
         },
         (reason: unknown) => {
           if (!(reason instanceof RaftmqError)) throw reason;
           if (!isSameEpoch() || reason.code === 'TIMEOUT') return;
           connection.detector.onAnswered(poll);
+          if (reason.code === 'BAD_REQUEST') connection.rejectsPollArguments = true;
           // Any authenticated client may request the status, so the node no longer accepts the
           // credentials of this connection.
           if (reason.code === 'UNAUTHORIZED') connection.redial();

@@ -23,6 +23,7 @@ type MainConnection = {
   readonly up: boolean;
   readonly clusterMatch: string | null;
   readonly isUnresponsive: boolean;
+  readonly rejectsPollArguments: boolean;
   readonly lastContactAtMs: number;
   readonly inflightBytes: number;
   readonly dial: (listener: NodeSocketListener) => NodeSocket;
@@ -210,7 +211,8 @@ export class FailureDetector {
     const sent = this.#context.listSent();
     // Idle clients leave a broken connection to TCP, so that they do not all dial a busy node.
     if (this.#context.isBusy() || sent.length > 0) this.#keepSideOpen();
-    if (this.#side?.up && this.#wait) this.#side.findMark(this.#wait.sought.mark);
+    const mark = this.#connection.rejectsPollArguments ? undefined : this.#wait?.sought.mark;
+    if (this.#side?.up && this.#wait) this.#side.findMark(mark);
     this.#copyRenewals(sent);
   }
 

@@ -53,7 +53,7 @@ export class SideConnection {
   }
 
   /** Asks whether the node has received a mark, unless the previous question is unanswered. */
-  findMark(mark: number): void {
+  findMark(mark: number | undefined): void {
     if (this.#askedAtMs !== null) return;
     this.#askedAtMs = this.#clock.now();
     this.send([encodeRequest(QUESTION_ID, 'status', { findMark: mark })]);

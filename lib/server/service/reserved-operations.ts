@@ -21,6 +21,8 @@ const RESERVED: ReadonlySet<string> = new Set([
   'member.update',
   'member.change',
 ]);
+/** The client library adds these to `status`. */
+const POLL_ARGUMENTS: readonly string[] = ['mark', 'findMark', 'withOffer'];
 
 /**
  * Wraps a function that opens a custom state machine, to report operations with reserved names.
@@ -50,8 +52,8 @@ export function checkReservedName(
   if (!RESERVED.has(op) || !isRouted(stateMachine, op)) return null;
   // The steps of a backup are requests for `snapshot` with arguments of their own.
   if (op === 'snapshot' && args.has('backup')) return null;
-  const known = findOperation(op)?.args ?? {};
-  const unknown = [...args.keys()].find((name) => !Object.hasOwn(known, name));
+  const known = op === 'status' ? POLL_ARGUMENTS : Object.keys(findOperation(op)?.args ?? {});
+  const unknown = [...args.keys()].find((name) => !known.includes(name));
   if (unknown === undefined) return null;
   return errorReply('BAD_REQUEST', `cannot pass ${quote(unknown)} to ${op}, ${ADVICE}`);
 }

@@ -302,3 +302,14 @@ test('a node that is connected but does not answer is reported as slow', async (
   await one.nextRequest('status');
   await t.throwsAsync(client.status({ timeoutMs: 20 }), { message: /running but slow/ });
 });
+
+test('a client works with an older node that rejects the arguments of status', async (t) => {
+  const { nodes, client } = await start(t, 1, { session: true });
+  for (const node of nodes) {
+    node.behaviour = ({ id: _, op, timeout: __, ...args }) =>
+      op === 'status' && Object.keys(args).length > 0
+        ? fakeErrorReply('BAD_REQUEST', 'cannot pass arguments to status')
+        : undefined;
+  }
+  t.like(await client.put('a', 1), { rev: 1 });
+});

@@ -721,7 +721,7 @@ export class Client {
   async #close(): Promise<void> {
     this.#coordinator.states.close();
     const released = Promise.all([
-      this.#contenders.close(),
+      this.#contenders.close(() => this.#coordinator.awaitsOutcome('lock.join')),
       this.#leases.close(),
       this.#queues.close(),
     ]);

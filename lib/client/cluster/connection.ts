@@ -35,6 +35,7 @@ export type ConnectionListener = {
   /** Whether `onReply` receives the values of keys undecoded. */
   readonly rawValues: boolean;
   readonly createDetector: (connection: Connection) => FailureDetector;
+  readonly beforeUpload: (connection: Connection) => void;
   readonly onUp: (connection: Connection) => void;
   readonly onDown: (connection: Connection) => void;
   /** Called after a disconnect, once no more replies can arrive for requests sent in `epoch`. */
@@ -235,6 +236,8 @@ export class Connection {
     quorum: ReadQuorum | null = null,
   ): Promise<boolean> {
     const now = this.#clock.now();
+    const bytes = batch.reduce((sum, { frame }) => sum + frame.length, 0);
+    if (this.detector.claimPollBefore(bytes, now)) this.#listener.beforeUpload(this);
     const blockedMs = BlockedTime.of(this.#clock).read(now);
     for (const request of batch) {
       if (request.attempts === 0) request.blockedMsAtSend = blockedMs;

@@ -162,6 +162,10 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
     if (node !== null && node.inflightPlaces > 0) this.#requestStatus(node);
   }
 
+  awaitsOutcome(op: string): boolean {
+    return this.#dispatcher.awaitsOutcome(op);
+  }
+
   flushNow(): void {
     this.#dispatcher.queue.flushNow();
   }
@@ -235,6 +239,10 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
       onUnresponsive: () => this.#onUnresponsive(connection),
       onAlive: () => this.#onAlive(connection),
     });
+  }
+
+  beforeUpload(connection: Connection): void {
+    this.#requestStatus(connection);
   }
 
   onUp(connection: Connection): void {

@@ -11,6 +11,8 @@ const CHECK_MS_MAX = 250;
 const ANSWER_ROUND_TRIPS = HANDSHAKE_ROUND_TRIPS + 3;
 /** TCP sends this much without waiting (RFC 6928), so only a larger upload can hold a poll back. */
 const INITIAL_WINDOW_BYTES = 14_600;
+/** A series of uploads needs no poll before each of them. */
+const UPLOAD_POLL_MS = 50;
 /** One answer proves nothing, because a node that resumes may read the question before the poll. */
 const DENIALS_MIN = 2;
 /** The side connection stays open this long, because one transfer usually follows another. */
@@ -81,8 +83,8 @@ type Wait = {
  * side connection:
  *
  *     no answer                                     the node is frozen or cut off: leave it
- *     the poll has arrived, or is behind an upload  a transfer is under way: wait
- *     the poll has not arrived                      the connection is broken: replace it
+ *     the poll is behind an upload or a download    a transfer is under way: wait
+ *     neither                                       the connection is broken: replace it
  *
  * The side connection also carries copies of lease renewals, which the transfer would hold up.
  */
@@ -96,6 +98,7 @@ export class FailureDetector {
   readonly #clock: ClientClock;
   readonly #checkMs: number;
   readonly #copied = new WeakSet<SentRequest>();
+  #uploadPolledAtMs = Number.NEGATIVE_INFINITY;
   #wait: Wait | null = null;
   #side: SideConnection | null = null;
   #cancelCheck: (() => void) | null = null;
@@ -117,6 +120,16 @@ export class FailureDetector {
   /** Whether half of the node timeout has passed without a sign of life. */
   get isSuspect(): boolean {
     return (this.#wait?.silentMs ?? 0) >= this.#context.silenceMs / 2;
+  }
+
+  /** Returns whether a poll should precede a message, which would otherwise excuse a broken connection. */
+  claimPollBefore(bytes: number, nowMs: number): boolean {
+    const { inflightBytes } = this.#connection;
+    const startsUpload =
+      inflightBytes <= INITIAL_WINDOW_BYTES && inflightBytes + bytes > INITIAL_WINDOW_BYTES;
+    if (!startsUpload || nowMs - this.#uploadPolledAtMs < UPLOAD_POLL_MS) return false;
+    this.#uploadPolledAtMs = nowMs;
+    return true;
   }
 
   /** Records a poll that is about to be sent. */
@@ -150,6 +163,7 @@ export class FailureDetector {
     this.lastAnswer = { roundTripMs: now - poll.sentAtMs, atMs: now };
     this.distanceMs = Math.min(this.distanceMs, now - poll.sentAtMs);
     if (this.#wait?.latest === poll) this.#endWait();
+    else if (this.#wait?.sought === poll) this.#wait.sought = this.#wait.latest;
   }
 
   /** A node rejects all requests on a connection with many unread replies, so a renewal takes another. */
@@ -242,7 +256,7 @@ export class FailureDetector {
     this.#side = null;
   }
 
-  #onSideStatus(wait: Wait, { node, markFound }: Result): void {
+  #onSideStatus(wait: Wait, { node, markFound, largeReplyAge }: Result): void {
     const connection = this.#connection;
     const sent = this.#context.listSent();
     // A transfer is worth waiting for only while a request from the start of the silence is pending.
@@ -250,7 +264,10 @@ export class FailureDetector {
     const isAwaited = sent.some(({ sentAtMs }) => sentAtMs <= sinceMs + this.#context.silenceMs);
     // Behind a load balancer, another node may answer. It knows nothing of the poll.
     if (node !== connection.id) return this.#closeSide();
-    if (isAwaited && (markFound === true || wait.sought.isBehindUpload)) {
+    // The answer to a poll shows that all earlier replies have arrived.
+    const { atMs, roundTripMs } = this.lastAnswer;
+    const isBehindDownload = this.#clock.now() - Number(largeReplyAge) >= atMs - roundTripMs;
+    if (isAwaited && (markFound === true ? isBehindDownload : wait.sought.isBehindUpload)) {
       if (markFound === true) wait.sought = wait.latest;
       wait.explainedAtMs = this.#clock.now();
       return this.#context.onAlive();

@@ -1,4 +1,4 @@
-import { waitForCleanup } from '../clock.ts';
+import { RELEASE_WAIT_MS_MAX, waitAtMost, waitForCleanup } from '../clock.ts';
 import { describeClosed } from '../closure.ts';
 import { hasCode, isTransient } from '../error-policy.ts';
 import { clientError } from '../request.ts';
@@ -12,6 +12,9 @@ import type { RecipeEnvironment } from './environment.ts';
 const JOINS_MAX = 64;
 /** The number of locks that a client remembers as taken. */
 const TAKEN_MAX = 1024;
+const UNANSWERED_JOIN =
+  'the client was closed before the cluster answered its request for a lock or an election, which may ' +
+  'stay taken until its ttlMs has passed; run raftmq health';
 
 /** Tracks the contenders of one client, so that closing the client removes them from their queues. */
 export class Contenders {
@@ -69,17 +72,19 @@ export class Contenders {
   }
 
   /** Releases all contenders, and waits a bounded time for their keys to be deleted. */
-  async close(): Promise<void> {
+  async close(isJoining: () => boolean = () => false): Promise<void> {
     this.#isClosed = true;
     const reason = clientError('lock', 'CLOSED', 'the client was closed');
     // Waiters leave first, newest first, so that none of them moves to the head of its queue.
     const contenders = [...this.#unfinished].reverse();
     for (const contender of contenders) if (contender.state === 'waiting') contender.stop(reason);
     for (const contender of contenders) contender.stop(reason);
-    await waitForCleanup(
-      this.context.clock,
-      contenders.map(({ finished }) => finished),
-    );
+    const { clock, stalls } = this.context;
+    const ends = contenders.map(({ finished }) => finished);
+    await waitForCleanup(clock, ends);
+    // A deletion goes on without this client, but only the reply to a join names the key to delete.
+    if (isJoining()) await waitAtMost(clock, RELEASE_WAIT_MS_MAX, Promise.allSettled(ends));
+    if (isJoining()) stalls.warn(UNANSWERED_JOIN);
   }
 }
 

@@ -285,6 +285,13 @@ export class Dispatcher {
     return this.#pendingCount > 0;
   }
 
+  /** Returns whether a pending write of this operation may have taken effect. */
+  awaitsOutcome(op: string): boolean {
+    return this.#pending.all.some(
+      (it) => it.spec.op === op && (it.sentOn !== null || isInDoubt(it)),
+    );
+  }
+
   get isWaitingForLeader(): boolean {
     return this.#waitingForLeader.size > 0;
   }
@@ -534,8 +541,8 @@ export class Dispatcher {
 function describeCongestion({ detector, endpoint }: Connection): string {
   if (!detector.isCongested) return '';
   return (
-    `; the node at ${endpoint} is running, but the link to it is too slow for the data in transit. ` +
-    'Transfer less at once, or raise the timeout'
+    `; the node at ${endpoint} is running, but the link to it is too slow for the data in transit, ` +
+    'or broke during the transfer. Retry, transfer less at once, or raise the timeout'
   );
 }
 

@@ -4,9 +4,12 @@ import { Raw } from '../../../lib/protocol/msgpack/raw.ts';
 import { MARKS_KEPT, Marks } from '../../../lib/server/service/requests/marks.ts';
 
 test('a node remembers only recent and short marks', (t) => {
-  const marks = new Marks();
+  const marks = new Marks({ now: () => 0 });
+  const client = { route: Buffer.from('a') };
   const send = (name: string, value: unknown): unknown =>
-    marks.onStatus({ args: new Map([[name, new Raw(pack(value))]]) }, { ok: true })['markFound'];
+    marks.onStatus(client, { args: new Map([[name, new Raw(pack(value))]]) }, { ok: true })[
+      'markFound'
+    ];
   const long = 'x'.repeat(100);
   for (let mark = 0; mark <= 2 * MARKS_KEPT; mark += 1) send('mark', mark);
   send('mark', long);

@@ -48,6 +48,25 @@ for (const [name, call] of Object.entries(IMPATIENT_CALLS)) {
   });
 }
 
+test.serial('a client that is closed while its join awaits the reply leaves no key', async (t) => {
+  const { cluster } = await startCluster(3, 1);
+  const { client: other, process } = startApplication(cluster);
+  const client = process.connect({ session: true });
+  await complete(cluster, client.put('k', 0));
+  const untilMs = cluster.now + 3000;
+  process.lagMs = (to) => (to === 'toClient' ? Math.max(0, untilMs - cluster.now) : 0);
+  const outcome = track(client.lock('l', TTL));
+  await cluster.run(200);
+  await complete(cluster, client.close());
+  await cluster.run(3000);
+  t.is(outcome.error?.code, 'CLOSED');
+  const { changes } = await complete(cluster, other.changes(0, { prefix: 'locks/' }));
+  t.deepEqual(
+    changes.map(({ deleted }) => deleted === true),
+    [false, true],
+  );
+});
+
 test.serial('a lock and its handover read no keys', async (t) => {
   const { cluster } = await startCluster(3, 1);
   const { client, process } = startApplication(cluster);

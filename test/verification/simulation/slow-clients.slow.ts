@@ -59,6 +59,19 @@ for (const size of [1, 3]) {
     t.is(lock.signal.reason, undefined);
   });
 
+  test(`an upload does not hide that a NAT forgot the connection, in a cluster of ${size}`, async (t) => {
+    const { client, links, time } = await start(size);
+    await time(client.put('a', 1));
+    for (const link of links) link.forget();
+    t.true((await time(client.put('a', VALUE))) < 2000);
+  });
+
+  test(`a client leaves a connection that loses only replies, in a cluster of ${size}`, async (t) => {
+    const { client, links, time } = await start(size);
+    for (const link of links) link.sendToClient = () => {};
+    t.true((await time(client.increment('n'))) < 2000);
+  });
+
   test(`a client replaces the connections that a NAT forgot, in a cluster of ${size}`, async (t) => {
     const { client, links, time } = await start(size);
     for (const link of links) link.forget();

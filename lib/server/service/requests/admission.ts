@@ -21,7 +21,6 @@ import { AuditLog } from './audit-log.ts';
 import { isBuiltIn, metricName } from './built-in.ts';
 import { SHUTTING_DOWN, UNREAD_REPLIES } from './errors.ts';
 import { handleLocalQuery } from './local-queries.ts';
-import { Marks } from './marks.ts';
 import type { MessagePart, WholeMessage } from './message-parts.ts';
 import type { PendingRequest, RequestKind } from './pending.ts';
 import type { Requester } from './reply-buffer.ts';
@@ -53,7 +52,6 @@ const INTAKE_FULL = errorReply(
  */
 export class Admission {
   readonly #context: RequestContext;
-  readonly #marks = new Marks();
   readonly #authorizer: Authorizer;
   readonly #auditLog: AuditLog;
   readonly #offers: SessionOffers;
@@ -262,9 +260,10 @@ export class Admission {
         replyWithReport(request, stateMachine.deployment) ?? replyToCheck(stateMachine.digests)
       );
     }
-    if (reply?.ok && request.op === 'status') {
+    if (reply?.ok && request.op === 'status' && requester.kind === 'client') {
       const offer = status && !this.isClosing && wantsOffer(request) && this.#offers.create(status);
-      return this.#marks.onStatus(request, offer ? { ...reply, ...offer } : reply);
+      const { marks } = this.#context.replies;
+      return marks.onStatus(requester.client, request, offer ? { ...reply, ...offer } : reply);
     }
     if (reply) return reply;
     if (this.#isShuttingDownFor(requester)) return SHUTTING_DOWN;

@@ -11,6 +11,7 @@ import type { NodeId } from '../../../raft/types.ts';
 import type { ClientRoute } from '../../../transport/network.ts';
 import { type Logger, rateLimited } from '../../../util/logger.ts';
 import type { ServiceContext } from '../../context.ts';
+import { Marks } from './marks.ts';
 
 /** The source of a request: a client of this node, or a node that forwarded it. */
 export type Requester = ClientRequester | NodeRequester;
@@ -64,6 +65,7 @@ const HELD_MESSAGE_BYTES = 64 << 10;
 
 type ClientReplies = Pick<ClientRequester, 'client' | 'isMultiRequest'> & {
   readonly frames: Uint8Array[];
+  bytes: number;
 };
 
 /**
@@ -71,8 +73,9 @@ type ClientReplies = Pick<ClientRequester, 'client' | 'isMultiRequest'> & {
  * one message. A message costs far more than an additional frame.
  */
 export class ReplyBuffer {
+  readonly marks: Marks;
   readonly #context: ReplyBufferContext;
-  readonly #toClients = new Map<string, ClientReplies & { bytes: number }>();
+  readonly #toClients = new Map<string, ClientReplies>();
   readonly #toNodes = new Map<NodeId, ForwardedItem[]>();
   readonly #retryQueues = new Map<NodeId, (readonly Uint8Array[])[]>();
   /** The size of the replies in `#toNodes`. */
@@ -83,6 +86,7 @@ export class ReplyBuffer {
 
   constructor(context: ReplyBufferContext) {
     this.#context = context;
+    this.marks = new Marks(context.clock);
     this.#logger = rateLimited(context.logger, { by: ['peer'], now: context.clock.now });
   }
 
@@ -119,7 +123,7 @@ export class ReplyBuffer {
       this.#heldBytes += frame.length;
       if (reqSocketReplies.remaining === 0) {
         this.#heldBytes -= reqSocketReplies.bytes;
-        this.#sendToClient({ client, isMultiRequest, frames: reqSocketReplies.frames });
+        this.#sendToClient({ client, isMultiRequest, ...reqSocketReplies });
       }
       return;
     }
@@ -152,7 +156,8 @@ export class ReplyBuffer {
     return this.#context.network.isSlowClient?.(client, unsent?.bytes ?? 0, resultBytes) === true;
   }
 
-  #sendToClient({ client, isMultiRequest, frames }: ClientReplies): void {
+  #sendToClient({ client, isMultiRequest, frames, bytes }: ClientReplies): void {
+    this.marks.onSent(client, bytes);
     this.#context.network.toClient(client, isMultiRequest ? packFrames(frames) : frames);
   }
 

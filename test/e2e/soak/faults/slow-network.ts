@@ -20,5 +20,11 @@ async function runPreset({ binary, clusterVersion }: Soak, random: Prng): Promis
 }
 
 export const faults: readonly Fault[] = [
-  { name: 'slow leader on lossy links', lane: 'links', inject: runPreset },
+  {
+    name: 'slow leader on lossy links',
+    lane: 'links',
+    isExclusive: true,
+    // On saturated cores, every node would be slow, and any election would pass for a hand-over.
+    inject: (soak, random) => soak.load.hold(() => runPreset(soak, random)),
+  },
 ];

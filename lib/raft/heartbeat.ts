@@ -18,6 +18,8 @@ const MISSED_HEARTBEATS_MAX = 3;
  * this value again, so that followers learn of an isolated write promptly.
  */
 const COMMIT_NOTIFY_DIVISOR = 5;
+/** A long heartbeat interval, as for one far node, must not delay the watchers of the near ones. */
+const COMMIT_NOTIFY_MS_MAX = 20;
 /**
  * The load counts as light while at most this many committed entries are unannounced. Above that,
  * another AppendEntries is likely to follow.
@@ -132,7 +134,8 @@ export function heartbeatDueAt(state: RaftState, leader: Leader): Millis {
   const unannouncedEntries = commit - announcedCommit;
   // While entries are in flight, another commit is about to follow.
   if (unannouncedEntries === 0 || commit < state.log.last.index) return dueAt;
-  const notifyMs = state.settings.heartbeatMs / COMMIT_NOTIFY_DIVISOR;
+  const { heartbeatMs } = state.settings;
+  const notifyMs = Math.min(heartbeatMs / COMMIT_NOTIFY_DIVISOR, COMMIT_NOTIFY_MS_MAX);
   const sentAt = lastAppendSentAt(leader);
   // A client that writes one value at a time sends the next only after the commit. If the short wait
   // began with the AppendEntries, the sync would use it up, and each write would wake followers twice.

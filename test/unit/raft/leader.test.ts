@@ -170,6 +170,12 @@ test('a leader announces a new commit index after a fifth of a heartbeat interva
   t.like(n1.after(0.1).heartbeat, { commit: entryId('1/1') });
 });
 
+test('a long heartbeat interval does not delay the announcement of a commit', (t) => {
+  const n1 = leader({ settings: { heartbeatMs: 300, electionMsMin: 3000, electionMsMax: 6000 } });
+  n1.receiveAck(2);
+  t.like(n1.after(20).heartbeat, { commit: entryId('1/1') });
+});
+
 test('sequential writes each carry the previous commit, and a heartbeat announces the last one', (t) => {
   const n1 = stableLeader({ log: '1' });
   n1.after(50);

@@ -57,7 +57,7 @@ export type DetectorContext = {
   readonly onReply: (decoded: DecodedReply) => void;
   /** Returns the shortest round trip of the nodes that have answered a poll since this time, or 0. */
   readonly roundTripSince: (sinceMs: number) => number;
-  /** Called once for each node timeout that passes without a sign of life. */
+  /** Called once for each node timeout that passes without a reply. */
   readonly onUnresponsive: () => void;
   /** Called when the node has shown that a silent connection is only slow. */
   readonly onAlive: () => void;
@@ -78,12 +78,12 @@ type Wait = {
 };
 
 /**
- * Tells a slow connection from a dead node. ZeroMQ shows nothing of a message until all of it has
+ * Distinguishes a slow connection from a dead node. ZeroMQ shows nothing of a message until all of it has
  * arrived, so both are silent. When a poll is overdue, the detector asks the node about it over a
  * side connection:
  *
  *     no answer                                     the node is frozen or cut off: leave it
- *     the poll is behind an upload or a download    a transfer is under way: wait
+ *     the poll is behind an upload or a download    a transfer is in progress: wait
  *     neither                                       the connection is broken: replace it
  *
  * The side connection also carries copies of lease renewals, which the transfer would hold up.
@@ -117,7 +117,7 @@ export class FailureDetector {
     return Number.isFinite(this.#wait?.explainedAtMs) && !this.#connection.isUnresponsive;
   }
 
-  /** Whether half of the node timeout has passed without a sign of life. */
+  /** Whether half of the node timeout has passed without a reply. */
   get isSuspect(): boolean {
     return (this.#wait?.silentMs ?? 0) >= this.#context.silenceMs / 2;
   }

@@ -82,7 +82,7 @@ export class Contenders {
     const { clock, stalls } = this.context;
     const ends = contenders.map(({ finished }) => finished);
     await waitForCleanup(clock, ends);
-    // A deletion goes on without this client, but only the reply to a join names the key to delete.
+    // A deletion completes without this client, but only the reply to a join names the key to delete.
     if (isJoining()) await waitAtMost(clock, RELEASE_WAIT_MS_MAX, Promise.allSettled(ends));
     if (isJoining()) stalls.warn(UNANSWERED_JOIN);
   }

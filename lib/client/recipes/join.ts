@@ -11,7 +11,7 @@ export type JoinSpec = {
 };
 
 type JoinListener = {
-  /** Called at each timeout of the request, which goes on until its outcome is known. */
+  /** Called at each timeout of the request, which is resent until its outcome is known. */
   readonly onOverdue: (error: RaftmqError) => void;
   /** Called with a lease that has a key, but could not be kept alive. */
   readonly onUnusable: (lease: number) => void;

@@ -260,7 +260,7 @@ export class SessionManager {
       try {
         return this.#start(await opened, early);
       } catch (reason) {
-        // Only this session can tell the outcome of the writes that were sent in it.
+        // Only this session has the cached replies to the writes that were sent in it.
         const mayOpen = isTransient(reason) && !hasCode(reason, 'SESSION_EXPIRED');
         if (!mayOpen || this.#early.isEmpty) throw reason;
       }

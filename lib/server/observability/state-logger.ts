@@ -107,7 +107,7 @@ export class StateLogger {
   }
 }
 
-/** Uses the pings to tell a fault of the leader from one of the network (see busy-peers.ts). */
+/** Uses the pings to distinguish a fault of the leader from one of the network (see busy-peers.ts). */
 function explainSilence(leader: NodeId, state: RaftState): string {
   if (isCongested(state)) return 'congested';
   if (!state.runningPeers.includes(leader)) return 'unreachable';

@@ -145,6 +145,6 @@ testWithNamespaces('bench:round-trips prints a table of the selected rows', (t) 
   const { status, stdout, stderr } = runBenchScript('round-trips/main', ...argv);
   t.is(status, 0, stderr);
   const [, put, get] = /\|\n\| Put \| (\S+) \|\n\| Get \| (\S+) \|\n$/.exec(stdout) ?? [];
-  // No host is fast enough to beat the delay of the links.
+  // The delay of the links is a lower bound on any host.
   t.true(Number(put) >= 2 && Number(get) >= 1, stdout);
 });

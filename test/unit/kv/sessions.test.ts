@@ -92,7 +92,7 @@ test('an offered session outlives its offer, so that it cannot be opened twice',
   t.like(apply(machine, open, write), [{ code: 'SESSION_EXPIRED' }, { code: 'SESSION_EXPIRED' }]);
 });
 
-test('a write is skipped for good unless the one that it follows has succeeded', (t) => {
+test('a write is permanently skipped unless the one that it follows has succeeded', (t) => {
   const machine = enableVersion(createMemoryStateMachine(), 8);
   const session = openSession(machine);
   const write = (seq: number, follows?: number): TestRequest =>

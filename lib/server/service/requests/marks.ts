@@ -15,7 +15,7 @@ type Route = Pick<ClientRoute, 'route'>;
 /**
  * Remembers the marks of the latest status requests. A client whose request is unanswered asks over
  * another connection whether it has arrived, and whether a large reply may be ahead of its answer. That
- * tells a slow connection from a broken one.
+ * distinguishes a slow connection from a broken one.
  */
 export class Marks {
   readonly #clock: Pick<Clock, 'now'>;

@@ -4,6 +4,11 @@ import { describeSettings } from '../../../config/descriptions.ts';
 import { LINE_COMMANDS, usage } from '../../../lib/cli/request-parser.ts';
 import { LOG_EVENTS } from '../../../lib/util/log-messages.ts';
 
+/** Returns the names that a piece of Markdown formats as code. */
+function findCode(markdown: string): readonly string[] {
+  return markdown.match(/(?<=`)[\w.-]+(?=`)/g) ?? [];
+}
+
 test('docs/api/settings.md lists the default, description and valid values of every setting', (t) => {
   const manual = readFileSync('docs/api/settings.md', 'utf8');
   const [, table = ''] = manual.split('| Setting | Default | Description |');
@@ -14,10 +19,12 @@ test('docs/api/settings.md lists the default, description and valid values of ev
   t.deepEqual(rows, expectedRows);
 });
 
-test('docs/logging.md has a row for every log event', (t) => {
-  const logs = readFileSync('docs/logging.md', 'utf8');
-  for (const event of LOG_EVENTS)
-    t.regex(logs, new RegExp(`^\\| .*\`${event}\`.* \\|`, 'm'), event);
+test('docs/logging.md gives the meaning of every log event, and lists no others', (t) => {
+  const explained = readFileSync('docs/logging.md', 'utf8')
+    .split('\n')
+    .map((line) => line.split('|'))
+    .flatMap(([, events = '', , , meaning = '']) => (meaning.trim() ? findCode(events) : []));
+  t.deepEqual(explained.sort(), LOG_EVENTS.toSorted());
 });
 
 test('docs/commands.md lists every command of the client and the shell', (t) => {

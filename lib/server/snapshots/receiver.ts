@@ -100,7 +100,7 @@ export class SnapshotReceiver {
     if (!space) return true;
     const disk = space.measure();
     const installable = computeInstallable(disk, isBuiltInMachine === true);
-    space.gauges.set({ awaitedSnapshot: bytes > installable ? bytes : 0 });
+    space.gauges.awaitedSnapshot.set({ bytes: bytes > installable ? bytes : null });
     // The room includes that of the previous snapshot.
     if (bytes + disk.snapshots > installable) await store.removeFallback();
     if (bytes <= installable) return true;
@@ -146,7 +146,7 @@ export class SnapshotReceiver {
   #clear(): void {
     this.#current = null;
     this.#context.transfers.incoming = null;
-    this.#context.space?.gauges.set({ awaitedSnapshot: 0 });
+    this.#context.space?.gauges.awaitedSnapshot.set({ bytes: null });
   }
 
   #reply(

@@ -19,7 +19,7 @@ export function computeLogLimits(
   snapshotBytes: number,
   gauges?: SpaceGauges,
 ): { readonly before: number; readonly after: number } {
-  const half = (gauges?.get('logLimit') || Number.POSITIVE_INFINITY) / 2;
+  const half = (gauges?.disk.logLimit ?? Number.POSITIVE_INFINITY) / 2;
   const bytes = Math.max(SMALL_LOG_BYTES, snapshotBytes);
   return { before: Math.min(half, bytes / 2), after: Math.min(half, 2 * bytes) };
 }
@@ -31,7 +31,7 @@ export function computeRetention(
   keepBytes: number,
   gauges?: SpaceGauges,
 ): { readonly retentionIndex: Index; readonly limitIndex: Index } {
-  if (gauges?.get('isReclaiming') === 1) return { retentionIndex: index, limitIndex: index };
+  if (gauges?.reclaimer.isReclaiming) return { retentionIndex: index, limitIndex: index };
   const { before } = computeLogLimits(bytes, gauges);
   const limitBytes = keepBytes + CATCH_UP_SNAPSHOTS * Math.max(SMALL_LOG_BYTES, bytes);
   return {

@@ -167,10 +167,9 @@ export class Snapshotter {
     const startedAt = clock.now();
     // A node that is short of space keeps neither an older snapshot nor the log before the new one.
     const gauges = this.#context.space?.gauges;
-    const isReclaiming = gauges?.get('isReclaiming') === 1;
+    const isReclaiming = gauges?.reclaimer.isReclaiming;
     // The free space that a node keeps for a snapshot includes that of the older one.
-    const needsRoom =
-      gauges && gauges.get('free') < gauges.get('required') + (previous?.bytes ?? 0);
+    const needsRoom = gauges && gauges.disk.free < gauges.disk.required + (previous?.bytes ?? 0);
     try {
       if (isReclaiming || needsRoom) await store.removeFallback();
       const snapshot = await store.create((index) => configurationAt(getStatus(), index));

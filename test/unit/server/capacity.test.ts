@@ -25,9 +25,9 @@ const ENTRY_BYTES = 100_000;
 const PUT = pack({ id: 1, op: 'put', key: 'a', value: Buffer.alloc(ENTRY_BYTES) });
 const DELETE = pack({ id: 2, op: 'delete', key: 'a' });
 
-function setUpFollower(values: Parameters<SpaceGauges['set']>[0]) {
+function setUpFollower(values: Parameters<SpaceGauges['room']['set']>[0]) {
   const [clock, gauges, delivered] = [manualClock(), new SpaceGauges(), [] as number[]];
-  gauges.set(values);
+  gauges.room.set(values);
   const [state, output$, stateMachine] = [
     createNode(2),
     new Subject<Output>(),
@@ -61,7 +61,7 @@ test('a follower receives as many entries as fit, and the rest in order once it 
   append(3, 3);
   clock.advance(1000);
   t.deepEqual(delivered, [1, 2]);
-  gauges.set({ writable: 10 * ENTRY_BYTES, measuredIndex: 2 });
+  gauges.room.set({ writable: 10 * ENTRY_BYTES, measuredIndex: 2 });
   clock.advance(100);
   t.deepEqual(delivered, [1, 2, 3, 4, 5]);
 });
@@ -69,7 +69,7 @@ test('a follower receives as many entries as fit, and the rest in order once it 
 test('a full follower receives deletes until its reserve is used up', (t) => {
   const { gauges, delivered, append } = setUpFollower({ writable: 0 });
   append(1, 2, { payload: DELETE });
-  gauges.set({ isExhausted: 1 });
+  gauges.room.set({ isExhausted: true });
   append(3, 1, { payload: DELETE });
   t.deepEqual(delivered, [1, 2]);
 });
@@ -81,7 +81,7 @@ test('a follower takes more entries of an earlier term, which cannot commit on t
 });
 
 test('a full voter that the quorum needs receives new entries, but no backlog', (t) => {
-  const { delivered, append } = setUpFollower({ writable: 0, isNeeded: 1 });
+  const { delivered, append } = setUpFollower({ writable: 0, isNeeded: true });
   append(1, 1, { commit: 0 });
   append(2, 1);
   t.deepEqual(delivered, [1]);
@@ -90,17 +90,17 @@ test('a full voter that the quorum needs receives new entries, but no backlog', 
 test('a node in a later term no longer waits for the space of held entries', (t) => {
   const { gauges, receive, append } = setUpFollower({ writable: 0 });
   append(1, 1);
-  t.true(gauges.get('awaitedEntry') > ENTRY_BYTES);
+  t.true((gauges.awaitedEntry.bytes ?? 0) > ENTRY_BYTES);
   receive({ kind: 'RequestVoteReply', term: 2, granted: true });
-  t.is(gauges.get('awaitedEntry'), 0);
+  t.is(gauges.awaitedEntry.bytes, null);
 });
 
 test('the ready index is the applied index, as far as the disk is known to have room', (t) => {
-  const { stateMachine, gauges, sampler } = setUpFollower({ writable: Infinity, roomAtIndex: 9 });
+  const { stateMachine, gauges, sampler } = setUpFollower({ isAmple: true, readyIndex: 9 });
   const sample = () => sampler.sample({ now: 0, inputs: [] }).inputs;
   stateMachine.applied = 10;
   t.deepEqual(sample(), [{ kind: 'ReadyIndexChanged', index: 9 }]);
-  gauges.set({ roomAtIndex: Infinity });
+  gauges.room.set({ readyIndex: Infinity });
   t.deepEqual(sample(), [{ kind: 'ReadyIndexChanged', index: 10 }]);
 });
 
@@ -110,7 +110,7 @@ test('a recording replays held entries alike, although it has no commands', (t) 
   const copy = restoreState(
     decodeFields(STATE, new FieldReader([...encodeState(state, FORMAT)], FORMAT)),
   );
-  gauges.set({ writable: 0.6 * ENTRY_BYTES, measuredIndex: 1 });
+  gauges.room.set({ writable: 0.6 * ENTRY_BYTES, measuredIndex: 1 });
   const entries = [DELETE, PUT].map((payload, i) => makeEntry(3 + i, 1, 'command', payload));
   const input = from(1, {
     kind: 'AppendEntries',

@@ -176,13 +176,13 @@ test('a node that waits to bootstrap names the missing nodes', (t) => {
 test('a node with a full disk is ready and healthy only while it stores entries', (t) => {
   const { gauges, isHealthy, turn, attach, failures } = createFixture();
   attach();
-  gauges.set({ fullNode: 1 });
+  gauges.limits.set({ fullNode: 1 });
   turn({ now: 9900 });
   t.deepEqual(failures(), []);
   for (const now of [4000, 5000, 9950]) turn({ now, ...(now > 4000 && COMMITTED) });
   t.is(failures().at(-1), 'disk: the disk is full, and has stored only 0 of 9 committed entries');
   t.false(isHealthy());
-  gauges.set({ fullNode: 3 });
+  gauges.limits.set({ fullNode: 3 });
   t.regex(failures().join(), /^database: [^,]*$/, 'the disk of another node is not to blame');
   t.true(isHealthy());
 });

@@ -154,7 +154,7 @@ test('a follower without room gets no chunk until it has room, and reports that 
   };
   for (let i = 0; i < 5; i += 1) await probe();
   t.deepEqual([logged, from.sendResults], [['snapshot.no-space'], []]);
-  t.is(gauges.get('awaitedSnapshot'), snapshot.bytes);
+  t.is(gauges.awaitedSnapshot.bytes, snapshot.bytes);
 
   // The leader moves on to a newer snapshot, so that it can compact its log.
   const newer = source.add(createSnapshotFile(20, 1000));
@@ -162,7 +162,7 @@ test('a follower without room gets no chunk until it has room, and reports that 
   t.deepEqual(from.sendResults, [false]);
   disk.free = 1 << 30;
   t.like(await exchange(createSender(source, newer), to), [{ kind: 'received' }]);
-  t.is(gauges.get('awaitedSnapshot'), 0);
+  t.is(gauges.awaitedSnapshot.bytes, null);
 });
 
 test('a snapshot sender never exceeds the credit granted by the follower', async (t) => {

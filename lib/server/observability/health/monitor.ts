@@ -90,8 +90,8 @@ export class HealthMonitor {
 
   #findLimit(id: NodeId): MemberFacts['limit'] {
     const gauges = this.#context.space?.gauges;
-    if (gauges?.get('fullNode') === id) return 'disk';
-    return gauges?.get('overQuotaNode') === id ? 'quota' : null;
+    if (gauges?.limits.fullNode === id) return 'disk';
+    return gauges?.limits.overQuotaNode === id ? 'quota' : null;
   }
 
   #collectLocalFacts(state: RaftState, now: Millis): LocalFacts {

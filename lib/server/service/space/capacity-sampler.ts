@@ -44,9 +44,10 @@ export class CapacitySampler {
   /** Reports what the core is waiting for to the space manager, which may run in another thread. */
   onTurn(state: RaftState): void {
     this.#state = state;
-    const awaitedEntry = awaitedBytes(state);
-    if (awaitedEntry !== this.#awaitedBytes) this.#context.space?.gauges.set({ awaitedEntry });
-    this.#awaitedBytes = awaitedEntry;
+    const bytes = awaitedBytes(state);
+    if (bytes === this.#awaitedBytes) return;
+    this.#awaitedBytes = bytes;
+    this.#context.space?.gauges.awaitedEntry.set({ bytes: bytes > 0 ? bytes : null });
   }
 
   get isWaitingForRoom(): boolean {
@@ -62,19 +63,14 @@ export class CapacitySampler {
 
   get #readyIndex(): Index {
     const { stateMachine, space } = this.#context;
-    return Math.min(stateMachine.applied, space?.gauges.get('roomAtIndex') ?? Infinity);
+    return Math.min(stateMachine.applied, space ? (space.gauges.room.readyIndex ?? 0) : Infinity);
   }
 
   #measureRoom(): LogRoom | null {
-    const gauges = this.#context.space?.gauges;
-    if (!gauges || gauges.get('writable') === Infinity) return null;
-    return {
-      writable: gauges.get('writable'),
-      measuredIndex: gauges.get('measuredIndex'),
-      largestWrite: gauges.get('largestWrite'),
-      isExhausted: gauges.get('isExhausted') === 1,
-      isNeeded: gauges.get('isNeeded') === 1,
-    };
+    const room = this.#context.space?.gauges.room;
+    if (!room || room.isAmple) return null;
+    const { writable, measuredIndex, largestWrite, isExhausted, isNeeded } = room;
+    return { writable, measuredIndex, largestWrite, isExhausted, isNeeded };
   }
 
   readonly #withCosts = (input: Input): Input => {

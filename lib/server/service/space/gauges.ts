@@ -1,5 +1,12 @@
 import type { NodeId } from '../../../raft/types.ts';
 import type { MetricValues } from '../../../util/metrics.ts';
+import {
+  BOOLEAN,
+  createSharedRecords,
+  NUMBER,
+  NUMBER_OR_NULL,
+  type RecordOf,
+} from '../../../util/shared-record.ts';
 
 /** A limit that a node has reached. */
 export type SpaceLimit = 'disk' | 'quota';
@@ -21,94 +28,117 @@ export type SpaceStatus = {
   readonly node: NodeId | null;
 };
 
-const GAUGES = [
-  'free',
-  'required',
-  'data',
-  'dataLimit',
-  'stored',
-  'quota',
-  /** The ID of a node whose disk is full, or 0. */
-  'fullNode',
-  /** The ID of this node if its quota is reached, or 0. */
-  'overQuotaNode',
-  /** 1 while snapshots must keep as little of the log as possible. */
-  'isReclaiming',
-  /** The highest applied index at which the disk is known to have room. */
-  'roomAtIndex',
-  /** The share of the log, or 0 while no snapshot fits that would compact it. */
-  'logLimit',
-  /** The size of the entries after `measuredIndex` that a follower may store. */
-  'writable',
-  'measuredIndex',
-  'largestWrite',
-  /** 1 if the log has used up its reserve. */
-  'isExhausted',
-  /** 1 if this node is a voter, and no quorum has room without it. */
-  'isNeeded',
-  /** The size of the entry, and of the snapshot, that waits for room. The Raft thread sets these. */
-  'awaitedEntry',
-  'awaitedSnapshot',
-  'fileBytes',
-  'usedBytes',
-  'defragmentations',
-] as const;
-type Gauge = (typeof GAUGES)[number];
+/** The latest measurement of this node's disk. `SpaceManager` writes it. */
+const DISK = {
+  free: NUMBER,
+  required: NUMBER,
+  data: NUMBER,
+  dataLimit: NUMBER,
+  /** The share of the log, or null while no snapshot fits that would compact it. */
+  logLimit: NUMBER_OR_NULL,
+  fileBytes: NUMBER,
+  usedBytes: NUMBER,
+};
+
+/** What the log may store (see `LogRoom`). `SpaceManager` writes it. */
+const ROOM = {
+  /** Whether the disk has so much room that the Raft core need not count the entries. */
+  isAmple: BOOLEAN,
+  writable: NUMBER,
+  measuredIndex: NUMBER,
+  largestWrite: NUMBER,
+  isExhausted: BOOLEAN,
+  isNeeded: BOOLEAN,
+  /** The highest applied index at which the disk is known to have room, or null if it has none. */
+  readyIndex: NUMBER_OR_NULL,
+};
+
+/** The limits that reject writes. `SpaceManager` writes it. */
+const LIMITS = {
+  /** A node whose disk is full. */
+  fullNode: NUMBER_OR_NULL,
+  /** This node, if it has reached its quota. */
+  overQuotaNode: NUMBER_OR_NULL,
+  stored: NUMBER,
+  quota: NUMBER_OR_NULL,
+};
+
+/** `Reclaimer` writes it. */
+const RECLAIMER = {
+  /** Whether snapshots must keep as little of the log as possible. */
+  isReclaiming: BOOLEAN,
+  defragmentations: NUMBER,
+};
+
+/** The size of what waits for room, or null if nothing does. */
+const AWAITED = { bytes: NUMBER_OR_NULL };
+
+const LAYOUT = {
+  disk: DISK,
+  room: ROOM,
+  limits: LIMITS,
+  reclaimer: RECLAIMER,
+  awaitedEntry: AWAITED,
+  awaitedSnapshot: AWAITED,
+};
 
 /**
- * The results of the latest space check. They are in shared memory, because the client service
- * writes them and the Raft thread reads them.
+ * The state of a node's disk space, in records with one writer each. They are in shared memory,
+ * because the client service and the Raft core may run on different threads. Sizes are in bytes.
  */
 export class SpaceGauges {
   readonly memory: SharedArrayBuffer;
-  readonly #values: Float64Array;
+  readonly disk: RecordOf<typeof DISK>;
+  readonly room: RecordOf<typeof ROOM>;
+  readonly limits: RecordOf<typeof LIMITS>;
+  readonly reclaimer: RecordOf<typeof RECLAIMER>;
+  /** `CapacitySampler` writes it. */
+  readonly awaitedEntry: RecordOf<typeof AWAITED>;
+  /** `SnapshotReceiver` writes it. */
+  readonly awaitedSnapshot: RecordOf<typeof AWAITED>;
 
   /** @param memory The `memory` of an instance on another thread, to share its values. */
-  constructor(memory = new SharedArrayBuffer(GAUGES.length * Float64Array.BYTES_PER_ELEMENT)) {
-    this.memory = memory;
-    this.#values = new Float64Array(memory);
-  }
-
-  get(name: Gauge): number {
-    return this.#values[GAUGES.indexOf(name)] as number;
-  }
-
-  set(values: Partial<Record<Gauge, number>>): void {
-    for (const [name, value] of Object.entries(values)) {
-      this.#values[GAUGES.indexOf(name as Gauge)] = value;
-    }
+  constructor(memory?: SharedArrayBuffer) {
+    const records = createSharedRecords(LAYOUT, memory);
+    this.memory = records.memory;
+    this.disk = records.disk;
+    this.room = records.room;
+    this.limits = records.limits;
+    this.reclaimer = records.reclaimer;
+    this.awaitedEntry = records.awaitedEntry;
+    this.awaitedSnapshot = records.awaitedSnapshot;
   }
 
   get status(): SpaceStatus {
-    const [free, quota] = [this.get('free'), this.get('quota')];
-    const [fullNode, overQuotaNode] = [this.get('fullNode'), this.get('overQuotaNode')];
+    const { free, required, data, dataLimit } = this.disk;
+    const { fullNode, overQuotaNode, stored, quota } = this.limits;
     return {
       ...(Number.isFinite(free) && { free }),
-      required: this.get('required'),
-      data: this.get('data'),
-      dataLimit: this.get('dataLimit'),
-      ...(quota > 0 && { stored: this.get('stored'), quota }),
-      limit: (fullNode > 0 && 'disk') || (overQuotaNode > 0 && 'quota') || null,
-      node: fullNode || overQuotaNode || null,
+      required,
+      data,
+      dataLimit,
+      ...(quota !== null && { stored, quota }),
+      limit: (fullNode !== null && 'disk') || (overQuotaNode !== null && 'quota') || null,
+      node: fullNode ?? overQuotaNode,
     };
   }
 
   /** @param self This node's ID. Each node reports only the limits that it has reached itself. */
   metrics(self: NodeId): MetricValues {
-    const quota = this.get('quota');
+    const { disk, limits, reclaimer } = this;
     return {
       raftmq_no_space: [
-        [{ limit: 'disk' }, this.get('fullNode') === self ? 1 : 0],
-        [{ limit: 'quota' }, this.get('overQuotaNode') === self ? 1 : 0],
+        [{ limit: 'disk' }, limits.fullNode === self ? 1 : 0],
+        [{ limit: 'quota' }, limits.overQuotaNode === self ? 1 : 0],
       ],
-      raftmq_disk_required_bytes: this.get('required'),
-      raftmq_disk_data_bytes: this.get('data'),
-      raftmq_disk_data_limit_bytes: this.get('dataLimit'),
-      raftmq_database_file_bytes: this.get('fileBytes'),
-      raftmq_database_in_use_bytes: this.get('usedBytes'),
-      raftmq_database_defragmentations_total: this.get('defragmentations'),
-      raftmq_database_quota_bytes: quota,
-      raftmq_database_stored_bytes: this.get('stored'),
+      raftmq_disk_required_bytes: disk.required,
+      raftmq_disk_data_bytes: disk.data,
+      raftmq_disk_data_limit_bytes: disk.dataLimit,
+      raftmq_database_file_bytes: disk.fileBytes,
+      raftmq_database_in_use_bytes: disk.usedBytes,
+      raftmq_database_defragmentations_total: reclaimer.defragmentations,
+      raftmq_database_quota_bytes: limits.quota ?? 0,
+      raftmq_database_stored_bytes: limits.stored,
     };
   }
 }

@@ -173,7 +173,8 @@ export class SpaceManager {
     });
     const { required, dataLimit, canCopy } = budget;
     const isStuck =
-      gauges.get('awaitedEntry') > budget.largestWrite || gauges.get('awaitedSnapshot') > 0;
+      (gauges.awaitedEntry.bytes ?? 0) > budget.largestWrite ||
+      gauges.awaitedSnapshot.bytes !== null;
     const { writable, largestWrite } = isStuck ? { writable: 0, largestWrite: 0 } : budget;
     const installable = isStuck ? computeInstallable(disk, !!managedStorage) : 0;
     const free = Math.min(disk.free, Number.MAX_SAFE_INTEGER);
@@ -201,16 +202,22 @@ export class SpaceManager {
   }
 
   #setGauges({ disk, budget, report }: Check): void {
-    const { required, data, dataLimit, writable, largestWrite, logLimit } = budget;
+    const { required, data, dataLimit, writable, largestWrite } = budget;
     const { applied, isFull } = report;
     const { gauges } = this.#context.space;
     const { fileBytes = 0, usedBytes = 0 } = this.#usage ?? {};
-    gauges.set({ free: disk.free, required, data, dataLimit, fileBytes, usedBytes });
-    gauges.set({ logLimit: budget.canCopy ? logLimit : 0, largestWrite });
-    gauges.set({ writable: this.#isTight ? writable : Infinity, measuredIndex: applied });
-    gauges.set({ isExhausted: disk.isExhausted ? 1 : 0 });
-    if (isFull) gauges.set({ roomAtIndex: 0 });
-    else gauges.set({ roomAtIndex: this.#isTight ? applied : Infinity });
+    const logLimit = budget.canCopy && budget.logLimit > 0 ? budget.logLimit : null;
+    gauges.disk.set({ free: disk.free, required, data, dataLimit, logLimit, fileBytes, usedBytes });
+    const isAmple = !this.#isTight;
+    const readyIndex = isAmple ? Number.POSITIVE_INFINITY : applied;
+    gauges.room.set({
+      largestWrite,
+      writable,
+      measuredIndex: applied,
+      isAmple,
+      isExhausted: disk.isExhausted,
+      readyIndex: isFull ? null : readyIndex,
+    });
   }
 
   #collectLimits({ disk, budget, report }: Check): SpaceLimits {
@@ -236,13 +243,13 @@ export class SpaceManager {
     this.guard.update(limits);
     this.#transferTo(findSuccessors(limits, { bytes: 1, data, isPublish: false }));
     const limiting = this.guard.disks.findLimitingNode(limits);
-    const [fullNode = 0] = [...reports].find(([id, it]) => it.isFull || id === limiting) ?? [];
-    space.gauges.set({
-      isNeeded: isNeeded(limits, this.#status?.leader ?? null) ? 1 : 0,
+    const [fullNode = null] = [...reports].find(([id, it]) => it.isFull || id === limiting) ?? [];
+    space.gauges.room.set({ isNeeded: isNeeded(limits, this.#status?.leader ?? null) });
+    space.gauges.limits.set({
       fullNode,
-      stored: storage?.storedBytes ?? space.gauges.get('stored'),
-      quota: storage ? space.quotaBytes : 0,
-      overQuotaNode: this.guard.quota.isReached ? self : 0,
+      stored: storage?.storedBytes ?? space.gauges.limits.stored,
+      quota: storage && space.quotaBytes > 0 ? space.quotaBytes : null,
+      overQuotaNode: this.guard.quota.isReached ? self : null,
     });
     this.#signals.update();
   }

@@ -72,13 +72,13 @@ export class Reclaimer {
     const { disk, budget, needsExactData, follower } = measurement;
     const { stateMachine, space } = this.#context;
     const { applied, managedStorage: storage } = stateMachine;
-    const isLow = budget.isLow || space.gauges.get('awaitedSnapshot') > 0;
+    const isLow = budget.isLow || space.gauges.awaitedSnapshot.bytes !== null;
     if (this.#requestedRounds === 0) {
       const forFollower = follower ? (follower.installable - budget.data) / 2 : Infinity;
       const { unflushedBytes = 0, historyBytes = 0 } = storage?.usage ?? {};
       const forData = space.historyFor?.(budget.data + unflushedBytes, historyBytes) ?? Infinity;
       storage?.limitHistory(Math.min(budget.historyLimit, forData, forFollower));
-      space.gauges.set({ isReclaiming: isLow || follower ? 1 : 0 });
+      space.gauges.reclaimer.set({ isReclaiming: isLow || follower !== null });
     }
     if (this.#rounds > 0) return;
     const round = [
@@ -105,7 +105,7 @@ export class Reclaimer {
     this.#requestedRounds += 1;
     return this.#run(async () => {
       try {
-        space.gauges.set({ isReclaiming: 1 });
+        space.gauges.reclaimer.set({ isReclaiming: true });
         if (dropHistory) stateMachine.managedStorage?.limitHistory(0);
         await this.#flush();
         const result = await this.#defragmentFile();
@@ -248,7 +248,7 @@ export class Reclaimer {
     const before = storage?.usage?.fileBytes;
     if (before === undefined || !(await storage?.defragment())) return null;
     const result = { before, after: storage?.usage?.fileBytes ?? 0 };
-    space.gauges.set({ defragmentations: space.gauges.get('defragmentations') + 1 });
+    space.gauges.reclaimer.set({ defragmentations: space.gauges.reclaimer.defragmentations + 1 });
     logger.info('database.defragmented', result);
     return result;
   }

@@ -18,19 +18,20 @@ export class SpaceSignals {
   }
 
   update(): void {
-    const [logger, gauges] = [this.#logger, this.#gauges];
-    const [data, limit] = [gauges.get('data'), gauges.get('dataLimit')];
-    const disk = { data, limit, free: gauges.get('free'), required: gauges.get('required') };
+    const logger = this.#logger;
+    const { data, dataLimit: limit, free, required } = this.#gauges.disk;
+    const { fullNode, overQuotaNode, stored, quota } = this.#gauges.limits;
+    const disk = { data, limit, free, required };
     if (this.#hasNeared('space.low', data, limit)) logger.warn('space.low', { data, limit });
-    const isFull = gauges.get('fullNode') === this.#self;
+    const isFull = fullNode === this.#self;
     if (this.#hasChanged('space.full', isFull)) {
       if (isFull) logger.error('space.full', disk);
       else logger.info('space.available', disk);
     }
-    const sizes = { stored: gauges.get('stored'), quota: gauges.get('quota') };
-    const { stored, quota } = sizes;
-    if (quota > 0 && this.#hasNeared('quota.low', stored, quota)) logger.warn('quota.low', sizes);
-    const isReached = gauges.get('overQuotaNode') > 0;
+    if (quota === null) return;
+    const sizes = { stored, quota };
+    if (this.#hasNeared('quota.low', stored, quota)) logger.warn('quota.low', sizes);
+    const isReached = overQuotaNode !== null;
     if (this.#hasChanged('quota.reached', isReached)) {
       if (isReached) logger.error('quota.reached', sizes);
       else logger.info('quota.available', sizes);

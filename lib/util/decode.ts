@@ -13,8 +13,10 @@ const UTF8_ADVICE = 'save it as UTF-8';
 export function decodeText(bytes: Uint8Array): DecodedText {
   const encoding = sniffEncoding(bytes);
   if (encoding === 'UTF-8') {
-    if (isUtf8(bytes)) return { text: decodeUtf8(bytes).replace(/^\ufeff/, '') };
-    return findInvalidLine(bytes);
+    const text = decodeUtf8(bytes);
+    // Each invalid sequence has become U+FFFD, which is rare in valid text.
+    if (text.includes('\ufffd') && !isUtf8(bytes)) return findInvalidLine(bytes);
+    return { text: text.startsWith('\ufeff') ? text.slice(1) : text };
   }
   try {
     return { text: new TextDecoder(encoding, { fatal: true }).decode(bytes) };
@@ -39,14 +41,16 @@ function findInvalidLine(bytes: Uint8Array): Undecodable {
  * Guesses the encoding from the first four bytes. Notepad's "Unicode" and PowerShell's `>` write
  * UTF-16.
  */
-function sniffEncoding([a, b, c, d]: Uint8Array): string {
-  const prefixHex = Buffer.from([a ?? 1, b ?? 1, c ?? 1, d ?? 1]).toString('hex');
-  if (prefixHex === 'fffe0000' || prefixHex === '0000feff') return 'UTF-32';
-  if (prefixHex.startsWith('fffe') || /^(?!00)..00/.test(prefixHex)) return 'UTF-16LE';
-  return prefixHex.startsWith('feff') || /^00(?!00)/.test(prefixHex) ? 'UTF-16BE' : 'UTF-8';
+function sniffEncoding({ 0: a, 1: b, 2: c, 3: d }: Uint8Array): string {
+  const hasLittleEndianMark = a === 0xff && b === 0xfe;
+  if (hasLittleEndianMark && c === 0 && d === 0) return 'UTF-32';
+  if (a === 0 && b === 0) return c === 0xfe && d === 0xff ? 'UTF-32' : 'UTF-8';
+  if (hasLittleEndianMark || b === 0) return 'UTF-16LE';
+  return (a === 0xfe && b === 0xff) || a === 0 ? 'UTF-16BE' : 'UTF-8';
 }
 
 function decodeUtf8(bytes: Uint8Array): string {
+  if (Buffer.isBuffer(bytes)) return bytes.toString();
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString();
 }
 

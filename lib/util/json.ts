@@ -17,8 +17,8 @@ const EXPECT_NAME = 'a double-quoted name';
 const EXPECT_NAME_OR_END = 'a double-quoted name or "}"';
 const EXPECT_END = 'the end of the text';
 
-/** Matches text that may contain a number that JSON.parse would round. */
-const LONG_NUMBER = /\d{16}|\d[eE]/;
+/** Matches the start of a number that JSON.parse may round, but not a UUID or a hash in a string. */
+const LONG_NUMBER = /(?:^|[:,[\s])-?(?:\d{16}|[\d.]+[eE])/;
 /**
  * Matches the end of a field name. It can also match inside a string, which only forces the slow
  * path.
@@ -31,23 +31,25 @@ const NAME_ENDS = /"[ \t\r\n]*:/g;
  * 2, column 7: found …`.
  *
  * @param columnOffset the number of characters that precede `text` on its first line.
+ * @param allowsFloatDigits accepts an integer beyond 64 bits that is a float as JavaScript and Go print it.
  */
 export function readJson(
   text: string,
   columnOffset = 0,
+  allowsFloatDigits = false,
 ): { readonly value: unknown } | Undecodable {
   // Fast path: JSON.parse is several times faster, and is exact without long numbers or duplicate
   // names.
   if (!LONG_NUMBER.test(text) && !isTooDeep(text)) {
     try {
       const value: unknown = JSON.parse(text);
-      if (countFields(value) === (text.match(NAME_ENDS)?.length ?? 0)) return { value };
+      if (countFields(value) === countNameEnds(text)) return { value };
     } catch {
       // Parse it again below to locate the error.
     }
   }
   try {
-    return { value: new Reader(text, columnOffset).read() };
+    return { value: new Reader(text, columnOffset, allowsFloatDigits).read() };
   } catch (reason) {
     if (!(reason instanceof JsonSyntaxError)) throw reason;
     const { line, column } = locate(text, reason.offset, columnOffset);
@@ -86,6 +88,12 @@ function isTooDeep(text: string): boolean {
   return false;
 }
 
+function countNameEnds(text: string): number {
+  let count = 0;
+  while (NAME_ENDS.test(text)) count += 1;
+  return count;
+}
+
 /** Counts the fields of all objects in a value. */
 function countFields(value: unknown): number {
   if (typeof value !== 'object' || value === null) return 0;
@@ -98,14 +106,16 @@ function countFields(value: unknown): number {
 class Reader {
   readonly #text: string;
   readonly #columnOffset: number;
+  readonly #allowsFloatDigits: boolean;
   /** The start and end offsets of the current token. */
   #start = 0;
   #end = 0;
   #depth = 0;
 
-  constructor(text: string, columnOffset: number) {
+  constructor(text: string, columnOffset: number, allowsFloatDigits: boolean) {
     this.#text = text;
     this.#columnOffset = columnOffset;
+    this.#allowsFloatDigits = allowsFloatDigits;
   }
 
   read(): unknown {
@@ -143,7 +153,7 @@ class Reader {
     if (punctuation === '[' || punctuation === '{') return this.#nested(punctuation);
     if (punctuation !== undefined) return this.#fail(expected);
     if (number === undefined) return JSON.parse(text ?? word ?? 'null');
-    const value = parseNumber(number);
+    const value = parseNumber(number, this.#allowsFloatDigits);
     if (typeof value === 'string') throw new JsonSyntaxError(this.#start, value);
     return value;
   }
@@ -214,7 +224,7 @@ const SPACE = /[ \t\r\n]*/y;
 const [INT64_MIN, UINT64_MAX] = [-(2n ** 63n), 2n ** 64n - 1n];
 
 /** Parses a number without rounding integers, or returns an error message. */
-function parseNumber(literal: string): number | bigint | string {
+function parseNumber(literal: string, allowsFloatDigits: boolean): number | bigint | string {
   const number = Number(literal);
   if (Number.isSafeInteger(number)) return number;
   if (!/^-?\d+$/.test(literal)) {
@@ -226,7 +236,7 @@ function parseNumber(literal: string): number | bigint | string {
     const integer = BigInt(literal);
     // A float that holds such an integer exactly would still be printed with other digits.
     if (integer >= INT64_MIN && integer <= UINT64_MAX) return integer;
-    if (BigInt(number) === integer) return number;
+    if (BigInt(number) === integer || (allowsFloatDigits && `${number}` === literal)) return number;
   }
   return `${literal} does not fit in 64 bits; quote it to use it as a string`;
 }

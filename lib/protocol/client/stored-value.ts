@@ -1,8 +1,8 @@
 import { blankFields } from '../msgpack/blank.ts';
-import { isObject, unpack } from '../msgpack/decode.ts';
+import { isObject } from '../msgpack/decode.ts';
 import { readHeader } from '../msgpack/header.ts';
 import { Raw } from '../msgpack/raw.ts';
-import { MESSAGE_DEPTH_MAX, valueEnd } from '../msgpack/walk.ts';
+import { asBuffer, decodeName, MESSAGE_DEPTH_MAX, valueEnd } from '../msgpack/walk.ts';
 import { type DecodedReply, decodeReplies } from './request.ts';
 
 /** The value of a key in its stored encoding, as a client with the option `rawValues` returns it. */
@@ -18,40 +18,37 @@ export function decodeRepliesWithRawValues(frame: Buffer): readonly (DecodedRepl
   const replies = decodeReplies(blankFields(frame, { fields: VALUE_FIELDS, lists: LIST_FIELDS }));
   let at = 0;
   for (const decoded of replies) {
-    const end = valueEnd(frame, at, MESSAGE_DEPTH_MAX);
-    if (typeof decoded !== 'string') restoreValues(decoded.reply, frame.subarray(at, end));
-    at = end;
+    if (typeof decoded !== 'string') restoreInMap(decoded.reply, frame, at);
+    at = valueEnd(frame, at, MESSAGE_DEPTH_MAX);
   }
   return replies;
 }
 
 /** Replaces the values of keys in a reply or an event that was decoded from `bytes`, in place. */
 export function restoreValues(decoded: Record<string, unknown>, bytes: Uint8Array): void {
-  const items = splitItems(bytes, 'map');
-  for (let i = 0; i < items.length; i += 2) {
-    const [key, encoded] = [unpack(items[i] as Uint8Array), items[i + 1] as Uint8Array];
-    const name = typeof key === 'string' ? null : key.value;
-    if (typeof name !== 'string') continue;
-    const field = decoded[name];
+  restoreInMap(decoded, asBuffer(bytes), 0);
+}
+
+function restoreInMap(decoded: Record<string, unknown>, source: Buffer, mapAt: number): void {
+  const { type, start, length } = readHeader(source, mapAt);
+  if (type !== 'map') return;
+  for (let i = 0, at = start; i < length; i += 1) {
+    const key = readHeader(source, at);
+    const valueAt = valueEnd(source, at, MESSAGE_DEPTH_MAX);
+    at = valueEnd(source, valueAt, MESSAGE_DEPTH_MAX);
+    const name = key.type === 'str' ? decodeName(source, key.start, valueAt) : null;
+    if (name === null) continue;
     // The copy keeps a small value from retaining the whole frame.
-    if (VALUE_FIELDS.includes(name)) decoded[name] = new StoredValue(Buffer.from(encoded));
-    else if (LIST_FIELDS.includes(name) && Array.isArray(field)) {
-      for (const [index, item] of splitItems(encoded, 'array').entries()) {
-        if (isObject(field[index])) restoreValues(field[index], item);
-      }
-    }
+    if (VALUE_FIELDS.includes(name))
+      decoded[name] = new StoredValue(Buffer.from(source.subarray(valueAt, at)));
+    else if (LIST_FIELDS.includes(name)) restoreInList(decoded[name], source, valueAt);
   }
 }
 
-/** Returns the encoded items of a valid array, or the alternating keys and values of a valid map. */
-function splitItems(bytes: Uint8Array, expected: 'array' | 'map'): readonly Uint8Array[] {
-  const { type, start } = readHeader(bytes, 0);
-  const items: Uint8Array[] = [];
-  if (type !== expected) return items;
-  for (let at = start; at < bytes.length; ) {
-    const end = valueEnd(bytes, at, MESSAGE_DEPTH_MAX);
-    items.push(bytes.subarray(at, end));
-    at = end;
+function restoreInList(items: unknown, source: Buffer, listAt: number): void {
+  const { type, start, length } = readHeader(source, listAt);
+  if (type !== 'array' || !Array.isArray(items)) return;
+  for (let i = 0, at = start; i < length; i += 1, at = valueEnd(source, at, MESSAGE_DEPTH_MAX)) {
+    if (isObject(items[i])) restoreInMap(items[i], source, at);
   }
-  return items;
 }

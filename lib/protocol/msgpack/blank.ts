@@ -14,13 +14,14 @@ type Selection = {
 /**
  * Copies a sequence of maps, with nil in place of the selected values. Decoding a value can cost a
  * hundred times as much as skipping it, so a reader that wants its bytes decodes this copy instead.
- * Invalid input and maps with a key that is not a string are copied unchanged.
+ * Invalid input and maps with a key that is not a string stay unchanged.
  */
 export function blankFields(source: Buffer, selection: Selection): Buffer {
   const spans: Span[] = [];
   for (let at = 0; at < source.length && valueEnd(source, at, MESSAGE_DEPTH_MAX) > 0; ) {
     at = findInMap(source, at, selection, spans);
   }
+  if (spans.length === 0) return source;
   const parts: Buffer[] = [];
   let copiedTo = 0;
   for (const [start, end] of spans) {

@@ -1,6 +1,6 @@
 import type { IncomingMessage } from 'node:http';
 import { quote } from '../protocol/quote.ts';
-import { clearTimeout, setTimeout } from '../util/real-timers.ts';
+import { clearTimeout, setImmediate, setTimeout } from '../util/real-timers.ts';
 import { type Call, createBufferError } from './call.ts';
 import { type HttpError, rejection } from './errors.ts';
 import { BODY_BYTES_MAX, TRANSFER_MS_MAX } from './limits.ts';
@@ -8,12 +8,42 @@ import { hasBody } from './responder.ts';
 
 const EMPTY: Buffer = Buffer.alloc(0);
 
+let nextTurn: Promise<void> | null = null;
+
+/** Resolves once the event loop has read from every connection that has input. */
+function awaitNextTurn(): Promise<void> {
+  nextTurn ??= new Promise((resolve) =>
+    setImmediate(() => {
+      nextTurn = null;
+      resolve();
+    }),
+  );
+  return nextTurn;
+}
+
 /** @throws {HttpError} if the body is too large or too slow, or if the call is interrupted. */
-export function readBody(call: Call): Promise<Buffer> {
+export async function readBody(call: Call): Promise<Buffer> {
   const { request } = call.responder;
-  if (!hasBody(request)) return Promise.resolve(EMPTY);
+  if (!hasBody(request)) return EMPTY;
+  checkUnread(request);
+  checkHeaders(request);
+  // A listener of the application would consume the body during the wait below.
+  request.pause();
+  // A small body arrives with its headers, and then needs neither listeners nor a timer. Handling the
+  // requests of one turn together is also faster than alternating with the reads of the sockets.
+  await awaitNextTurn();
+  call.throwIfInterrupted();
+  checkUnread(request);
+  const length = request.readableLength;
+  if (!request.complete || length !== Number(request.headers['content-length']))
+    return await streamBody(call);
+  if (!call.tryHold(length)) throw createBufferError('rejected');
+  return request.read() ?? (await streamBody(call));
+}
+
+function streamBody(call: Call): Promise<Buffer> {
+  const { request } = call.responder;
   return new Promise((resolve, reject) => {
-    checkHeaders(request);
     let [buffer, length] = [EMPTY, 0];
     const finish = (error?: Error): void => {
       clearTimeout(timer);
@@ -40,14 +70,16 @@ export function readBody(call: Call): Promise<Buffer> {
   });
 }
 
-function checkHeaders({ headers, readableEnded, readableDidRead }: IncomingMessage): void {
-  if (readableEnded || readableDidRead) {
-    // The parser's result is not used, because it has rounded large integers.
-    const message =
-      'the server has already read the body; mount the gateway before body parsers such as ' +
-      'express.json(), or in an onRequest hook of Fastify';
-    throw rejection('INTERNAL_ERROR', message);
-  }
+function checkUnread({ readableEnded, readableDidRead }: IncomingMessage): void {
+  if (!readableEnded && !readableDidRead) return;
+  // The parser's result is not used, because it has rounded large integers.
+  const message =
+    'the server has already read the body; mount the gateway before body parsers such as ' +
+    'express.json(), or in an onRequest hook of Fastify';
+  throw rejection('INTERNAL_ERROR', message);
+}
+
+function checkHeaders({ headers }: IncomingMessage): void {
   const { 'content-length': length, 'content-encoding': encoding = 'identity' } = headers;
   if (Number(length) > BODY_BYTES_MAX) throw createSizeError(`${length}`);
   if (encoding === 'identity') return;

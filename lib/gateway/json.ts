@@ -11,7 +11,7 @@ import { throwBadRequest } from './errors.ts';
 /** The content type is ignored, because `curl -d` declares every body to be a form. */
 export function parseBody(body: Uint8Array): unknown {
   const decoded = decodeText(body);
-  const json = 'problem' in decoded ? decoded : readJson(decoded.text);
+  const json = 'problem' in decoded ? decoded : readJson(decoded.text, 0, true);
   return 'problem' in json
     ? throwBadRequest(`the body is not valid JSON: ${json.problem}`)
     : json.value;
@@ -37,12 +37,20 @@ export function formatValue(value: unknown, isTyped: boolean): string {
 /** Like `toJson`, but a large integer stays a number. */
 function formatPlain(value: unknown): string {
   if (typeof value === 'string') return JSON.stringify(value);
-  if (typeof value === 'number' && !Number.isFinite(value)) return `"${value}"`;
-  if (typeof value !== 'object' || value === null)
-    return Object.is(value, -0) ? '-0.0' : `${value ?? null}`;
+  if (typeof value === 'number') return formatNumber(value);
+  if (typeof value !== 'object' || value === null) return `${value ?? null}`;
   if (value instanceof Map) return `{"$map":${formatPlain([...value])}}`;
   const isOpaque = ArrayBuffer.isView(value) || value instanceof Date || value instanceof Raw;
   return isOpaque ? toJson(value) : formatContainer(value, formatPlain);
+}
+
+function formatNumber(value: number): string {
+  if (Object.is(value, -0)) return '-0.0';
+  const text = `${value}`;
+  if (Math.abs(value) <= Number.MAX_SAFE_INTEGER) return text;
+  if (!Number.isFinite(value)) return `"${text}"`;
+  // Without an exponent, the rounded digits of a large float would be read as another integer.
+  return text.includes('e') || text === `${BigInt(value)}` ? text : value.toExponential();
 }
 
 function formatContainer(
@@ -50,9 +58,12 @@ function formatContainer(
   format: (part: unknown, name?: string) => string,
 ): string {
   if (Array.isArray(container)) return `[${container.map((item) => format(item)).join()}]`;
-  const fields: string[] = [];
-  for (const [name, part] of Object.entries(container)) {
-    if (part !== undefined) fields.push(`${JSON.stringify(name)}:${format(part, name)}`);
+  let fields = '';
+  for (const name of Object.keys(container)) {
+    const part = (container as Record<string, unknown>)[name];
+    if (part === undefined) continue;
+    const quoted = /^\w*$/.test(name) ? `"${name}"` : JSON.stringify(name);
+    fields += `${fields && ','}${quoted}:${format(part, name)}`;
   }
-  return `{${fields.join()}}`;
+  return `{${fields}}`;
 }

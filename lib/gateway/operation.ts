@@ -1,5 +1,6 @@
 /** Turns a caller's JSON into an operation that is valid, and that its token may request. */
 import type { Arguments } from '../client/request.ts';
+import { KEY_BYTES_MAX } from '../protocol/client/arguments.ts';
 import { parseOperation } from '../protocol/client/command.ts';
 import {
   type ArgumentTable,
@@ -17,7 +18,7 @@ import { scanFields } from '../protocol/msgpack/scan.ts';
 import { Span } from '../protocol/msgpack/span.ts';
 import { quote } from '../protocol/quote.ts';
 import { fromTypedJson } from '../protocol/typed-json/parse.ts';
-import { authorizeOperation, denyLease } from './access/authorize.ts';
+import { authorize, authorizeOperation, denyLease } from './access/authorize.ts';
 import { verifyLease } from './access/leases.ts';
 import type { Token } from './access/tokens.ts';
 import { HttpError, throwBadRequest } from './errors.ts';
@@ -69,6 +70,34 @@ export function prepareOperation(
   return { parsed, args, options: { builtIn: true, timeoutMs: parseTimeout(timeout) } };
 }
 
+export type FastRequest = { readonly parsed: null; readonly args: Arguments };
+
+/** UTF-8 takes at most three bytes for each unit of a string. */
+const FAST_KEY_LENGTH_MAX = Math.floor(KEY_BYTES_MAX / 3);
+
+/**
+ * Prepares a valid `put` or `get` without options, and returns null for any other request. Its key
+ * has only one reading, so the request need not be encoded for the parser of the nodes.
+ *
+ * @throws {HttpError} if the value is invalid or the request is denied.
+ */
+export function prepareFastRequest(
+  token: Token,
+  op: string,
+  body: unknown,
+  isTyped: boolean,
+): FastRequest | null {
+  if ((op !== 'put' && op !== 'get') || !isObject(body)) return null;
+  const { key, value } = body;
+  const isPut = op === 'put';
+  if (Object.keys(body).length !== (isPut ? 2 : 1) || (isPut && value === undefined)) return null;
+  if (typeof key !== 'string' || key === '' || key.length > FAST_KEY_LENGTH_MAX) return null;
+  if (!key.isWellFormed() || (typeof value === 'string' && !value.isWellFormed())) return null;
+  if (isPut) body['value'] = convertValue(value, 'value', isTyped);
+  authorize(token, [{ kind: 'key', action: isPut ? 'write' : 'read', key }]);
+  return { parsed: null, args: body };
+}
+
 function parseTimeout(timeout: unknown): number | undefined {
   if (timeout === undefined || timeout === null) return undefined;
   const ms = Number.isInteger(timeout) ? (timeout as number) : 0;
@@ -104,13 +133,13 @@ function convertFields(
 ): Record<string, unknown> {
   for (const [name, field] of Object.entries(fields)) {
     const path = prefix + name;
-    if (name === 'value') fields[name] = convertValue(field, path, conversion);
+    if (name === 'value') fields[name] = convertValue(field, path, conversion.isTyped);
     else if (name === 'lease') fields[name] = convertLease(field, conversion);
     else if (isObject(field)) convertFields(field, `${path}.`, conversion);
     else if (Array.isArray(field)) {
       // The parser rejects a longer list, so encoding its items one by one would be wasted.
       for (const [i, item] of field.slice(0, JOBS_PER_OPERATION_MAX).entries()) {
-        if (name === 'values') field[i] = convertValue(item, `${path}[${i}]`, conversion);
+        if (name === 'values') field[i] = convertValue(item, `${path}[${i}]`, conversion.isTyped);
         else if (isObject(item)) convertFields(item, `${path}[${i}].`, conversion);
       }
     }
@@ -119,7 +148,7 @@ function convertFields(
 }
 
 /** A decoded object can take many times the size of its JSON, so only its encoding is kept. */
-function convertValue(json: unknown, path: string, { isTyped }: Conversion): unknown {
+function convertValue(json: unknown, path: string, isTyped: boolean): unknown {
   if (isTyped) return new Raw(fromTypedJson(json, path));
   return typeof json === 'object' && json !== null ? new Raw(encode(json, path)) : json;
 }

@@ -10,6 +10,7 @@ export const COMMON_QUERY = { typed: { type: 'boolean', optional: true } } as co
 /** `URLSearchParams` is not used, because it silently replaces invalid UTF-8. */
 export function parseQuery(text: string, table: ArgumentTable): Query {
   const query: Record<string, Query[string]> = {};
+  if (text === '') return query;
   for (const pair of text.replaceAll('+', ' ').split('&')) {
     if (pair === '') continue;
     const [name = '', ...parts] = pair.split('=').map(decodeUrlPart);
@@ -34,6 +35,7 @@ function parseParameter(name: string, text: string, { type }: Argument): Query[s
 }
 
 export function decodeUrlPart(text: string): string {
+  if (!/[%\x80-\xff]/.test(text)) return text;
   try {
     // Node.js passes on the unescaped bytes of a URL as Latin-1.
     return decodeURIComponent(

@@ -64,7 +64,7 @@ export class Responder {
     if (!this.isOpen) return;
     const { request, response } = this;
     const body = `${json}\n`;
-    const isEarly = !request.readableEnded && hasBody(request);
+    const isEarly = !request.complete && hasBody(request);
     if (isEarly) response.shouldKeepAlive = false;
     response.writeHead(status, {
       'Content-Type': 'application/json',
@@ -72,8 +72,13 @@ export class Responder {
       'X-Content-Type-Options': 'nosniff',
       ...headers,
     });
-    this.setDeadline(isEarly ? LINGER_MS : TRANSFER_MS_MAX);
-    if (!isEarly) return void response.end(body);
+    if (!isEarly) {
+      response.end(body);
+      // The operating system usually takes a reply at once, and then it needs no timer.
+      if (!response.writableFinished) this.setDeadline(TRANSFER_MS_MAX);
+      return;
+    }
+    this.setDeadline(LINGER_MS);
     // Closing a socket with unread input resets it, and the caller would not see the refusal.
     response.write(body);
     request.once('end', () => response.end()).resume();

@@ -1,5 +1,5 @@
 /** The format of the token file. It holds the hash of each token, and never the token itself. */
-import { createHash, randomBytes } from 'node:crypto';
+import { hash, randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { isObject } from '../../protocol/msgpack/decode.ts';
 import { quote } from '../../protocol/quote.ts';
@@ -23,7 +23,7 @@ export type TokenRecord = {
 
 /** A token has 256 random bits, so a fast hash without a salt is safe. */
 export function hashToken(secret: string): string {
-  return createHash('sha256').update(secret).digest('hex');
+  return hash('sha256', secret);
 }
 
 /** @throws {ConfigError} if the name or a grant is invalid. */

@@ -7,8 +7,15 @@ import { signLease } from '../access/leases.ts';
 import type { Token } from '../access/tokens.ts';
 import { readBody } from '../body.ts';
 import type { Call } from '../call.ts';
+import { rejectInexactExpectation } from '../inexact-values.ts';
 import { formatResult, parseBody } from '../json.ts';
-import { type Operation, OUTSIDE_SESSION, prepareOperation } from '../operation.ts';
+import {
+  type FastRequest,
+  type Operation,
+  OUTSIDE_SESSION,
+  prepareFastRequest,
+  prepareOperation,
+} from '../operation.ts';
 import type { RouteRequest, Services } from './context.ts';
 import { applyIdempotencyKey } from './idempotency-key.ts';
 
@@ -19,6 +26,10 @@ export async function serveOperation(
 ): Promise<void> {
   const { call, name: op, isTyped } = request;
   const operation = parseRequest(request, await readBody(call));
+  if (operation.parsed === null) {
+    const result = await client.request(op, operation.args);
+    return call.reply(formatResult(result, isTyped), op === 'get' ? 'rejected' : 'unknown');
+  }
   const { parsed, args, options } = operation;
   const format = (result: Result): string => formatResult(result, isTyped);
   if (parsed.op === 'queue.take') return await takes.serve(call, { ...operation, parsed }, format);
@@ -28,15 +39,22 @@ export async function serveOperation(
     op === 'lease.keep' ? { ...args, ...OUTSIDE_SESSION } : args,
     options,
   );
+  await rejectInexactExpectation(client, operation, result, isTyped);
   // Other results name the leases of keys, which may belong to anyone and must not be signed.
   const isOwnLease = findOperation(op, true)?.touches === 'leases' && 'lease' in result;
   const json = format(isOwnLease ? describeLease(call.token, result) : result);
   call.reply(json, isReadOnly(op, true) ? 'rejected' : 'unknown');
 }
 
-function parseRequest({ call, name, isTyped }: RouteRequest, body: Buffer): Operation {
+function parseRequest(
+  { call, name, isTyped }: RouteRequest,
+  body: Buffer,
+): FastRequest | Operation {
   const fields = applyIdempotencyKey(call, name, body.length === 0 ? {} : parseBody(body));
-  return prepareOperation(call.token, name, fields, isTyped);
+  return (
+    prepareFastRequest(call.token, name, fields, isTyped) ??
+    prepareOperation(call.token, name, fields, isTyped)
+  );
 }
 
 function describeLease(token: Token, result: Result): Result {

@@ -119,8 +119,7 @@ export type RequestLimits = Inlined<{
  * record, the overhead is 4 KiB.
  */
 export const REQUEST_OVERHEAD_BYTES = 4096 - RECORD_HEADER_BYTES;
-export const TOO_LARGE_ADVICE =
-  'send less, or raise client.valueBytes and raft.messageBytes on every node';
+export const TOO_LARGE_ADVICE = 'send less, or raise client.valueBytes on every node';
 export const TIMEOUT_MS_DEFAULT = 5_000;
 export const TIMEOUT_MS_MAX = 600_000;
 /**

@@ -208,7 +208,7 @@ test('a value that is too large fails alone in a request for many channels', asy
   const sends = channels.map((channel, i) => channel.send(i === 7 ? 'x'.repeat(200_000) : i));
   await t.throwsAsync(Promise.all(sends), {
     code: 'TOO_LARGE',
-    message: /client.valueBytes and raft.messageBytes/,
+    message: /raise client.valueBytes on every node/,
   });
   await channels[7]?.send(7);
   t.deepEqual((await Promise.all(records.map(({ until }, i) => until(i)))).flat(), sequence(20));

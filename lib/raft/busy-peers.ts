@@ -4,7 +4,7 @@ import { leaderOf, type RaftState } from './state/state.ts';
 import type { Millis, NodeId } from './types.ts';
 
 /**
- * Tells a busy node from a dead one. A node sends nothing while its event loop is blocked, as by a large
+ * Distinguishes busy from dead nodes. A node sends nothing while its event loop is blocked, as by a large
  * write, a garbage collection or the compiler. But ZeroMQ's I/O thread still answers pings, which a
  * process that is dead, frozen or cut off does not (see `Network.pings`).
  *

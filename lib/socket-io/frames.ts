@@ -32,7 +32,7 @@ export type Part = {
   readonly bytes: Uint8Array;
 };
 
-/** Asks every replica to confirm that it has read this far. A confirmation has the asker in `to`. */
+/** Asks every replica to confirm that it has read this far. A confirmation has the requester in `to`. */
 export type Probe = { readonly from: string; readonly probe: number; readonly to?: string };
 
 export type Frame = Message | JsonMessage | Part | Probe;

@@ -50,7 +50,7 @@ export class ActiveSubscription
     if (this.newest !== GAP) this.append(GAP);
   }
 
-  /** If `ready` was rejected, only a gap can tell the application that messages now arrive. */
+  /** If `ready` was rejected, only a gap can notify the application that messages now arrive. */
   override resolveReady(): void {
     if (this.isReadyRejected) this.pushGap();
     super.resolveReady();

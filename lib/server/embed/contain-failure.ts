@@ -18,7 +18,7 @@ class ObservedPromise<T> extends Promise<T> {
 /**
  * Returns a copy of `closed` whose rejection is never unhandled, which would end the application.
  * A failure is logged. If the application ignores it, its exit code becomes 1, because a program
- * that only the node kept alive would otherwise tell its supervisor that it had succeeded.
+ * that only the node kept alive would otherwise report success to its supervisor.
  */
 export function containFailure(closed: Promise<void>, logger: Logger): Promise<void> {
   const contained = new ObservedPromise<void>((resolve) => resolve(closed));

@@ -67,7 +67,7 @@ export function readPublishedOptions(path: string): NodeOptions | null {
 }
 
 /**
- * Tells clients the key of a node that is about to start. They read `endpoints` as soon as the
+ * Gives clients the key of a node that is about to start. They read `endpoints` as soon as the
  * directory is locked, and would otherwise first connect as the previous node required.
  *
  * @returns a function that restores the file, so that nothing is inherited from a failed start.

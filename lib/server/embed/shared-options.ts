@@ -59,7 +59,7 @@ export class SharedOptions {
     return Object.keys(given).filter((name) => !(name in this.#given) && isOn(name));
   }
 
-  /** Tells a caller what it has inherited, because it may have omitted that in order to remove it. */
+  /** Logs the inherited options, because the caller may have omitted them in order to remove them. */
   warnOfInherited(options: EmbeddedOptions): void {
     const { logger } = options;
     const path = this.#path;

@@ -44,8 +44,8 @@ async function planService(t: ExecutionContext) {
     const large = await client.put('large', Buffer.alloc(4096), PATIENT).then(() => 'ok', toCode);
     const [running] = findRunningNodes(data);
     await using keyless = connect({ endpoints: [String(running?.client)], ...PATIENT });
-    const stranger = await keyless.get('small').then(() => 'ok', toCode);
-    return { large, stranger, http: running?.http };
+    const withoutKey = await keyless.get('small').then(() => 'ok', toCode);
+    return { large, withoutKey, http: running?.http };
   };
   const countStarts = (): number =>
     plan.events.filter(({ event }) => event === 'node.start').length;
@@ -62,7 +62,7 @@ test('a script inherits keys, ports and limits, at a takeover and while the serv
   const { start, observe, members, countStarts } = await planService(t);
   const http = `http://${await freeAddress()}`;
   const settings = { cluster: 'mailer', client: { valueBytes: 2048 }, ...createKeys(t) };
-  const expected = { large: 'TOO_LARGE', stranger: 'UNAUTHORIZED', http };
+  const expected = { large: 'TOO_LARGE', withoutKey: 'UNAUTHORIZED', http };
   const service = await start({ members, http, settings });
   const script = await start();
   await service.stop();
@@ -84,7 +84,7 @@ test('new options apply before the start resolves, and an older caller keeps the
   const http = `http://${await freeAddress()}`;
   const options = { http, settings: { ...SMALL_VALUES, ...createKeys(t) } };
   const deployed = await Promise.all([start(options), start(options)]);
-  const expected = { large: 'TOO_LARGE', stranger: 'UNAUTHORIZED', http };
+  const expected = { large: 'TOO_LARGE', withoutKey: 'UNAUTHORIZED', http };
   t.deepEqual(await observe(old), expected);
   t.is(countStarts(), 2);
   await Promise.all(deployed.map((node) => node.stop()));
@@ -92,7 +92,7 @@ test('new options apply before the start resolves, and an older caller keeps the
   t.false(lock.signal.aborted, String(lock.signal.reason));
   events.length = 0;
   const open = await start({ http: '', settings: { 'access.keys': '' } });
-  t.deepEqual(await observe(open), { large: 'TOO_LARGE', stranger: 'ok', http: null });
+  t.deepEqual(await observe(open), { large: 'TOO_LARGE', withoutKey: 'ok', http: null });
   t.like(find('shared.options'), { why: 'inherited', names: ['client.valueBytes'] });
 });
 
@@ -100,8 +100,8 @@ test('a deployment that gives the keys without access.plain ends plaintext acces
   const { start, observe } = await planService(t);
   const keys = createKeys(t);
   const old = await start({ settings: { ...keys, 'access.plain': 'listen' } });
-  t.like(await observe(old), { stranger: 'ok' });
-  t.like(await observe(await start({ settings: keys })), { stranger: 'UNAUTHORIZED' });
+  t.like(await observe(old), { withoutKey: 'ok' });
+  t.like(await observe(await start({ settings: keys })), { withoutKey: 'UNAUTHORIZED' });
 });
 
 test('a start that fails on an inherited option names it, and can override it', async (t) => {
@@ -141,7 +141,7 @@ test('options that do not work fail only the start that gave them', async (t) =>
   // Only the node itself can find this mistake.
   const settings = { clusterVersion: 1, ...createKeys(t) };
   await t.throwsAsync(start({ settings }), { message: /version/ });
-  t.deepEqual(await observe(script), { large: 'TOO_LARGE', stranger: 'ok', http: null });
+  t.deepEqual(await observe(script), { large: 'TOO_LARGE', withoutKey: 'ok', http: null });
 });
 
 test('a holder that records no options passes on its keys and port, and delays a change', async (t) => {
@@ -152,7 +152,7 @@ test('a holder that records no options passes on its keys and port, and delays a
   const deployed = await start({ settings: SMALL_VALUES });
   t.like(await observe(deployed), { large: 'ok' });
   await old.stop();
-  t.deepEqual(await observe(deployed), { large: 'TOO_LARGE', stranger: 'UNAUTHORIZED', http });
+  t.deepEqual(await observe(deployed), { large: 'TOO_LARGE', withoutKey: 'UNAUTHORIZED', http });
 });
 
 test("a restart that turns on keys rejects no connection of the node's own client", async (t) => {

@@ -86,7 +86,7 @@ const emitEverywhere: Round = async (prng, hosts) => {
     events.sort((a, b) => Number(a[1]) - Number(b[1]));
 };
 
-/** Each replica emits when the previous one tells it to, which fixes an order across replicas. */
+/** Each replica emits at the request of the previous one, which fixes an order across replicas. */
 const relay: Round = async (prng, hosts) => {
   let host = prng.pick(hosts);
   for (let n = 0; n < 4; n++) {

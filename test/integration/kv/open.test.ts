@@ -176,7 +176,7 @@ test('a database writes no JSON file when it is reopened or rebuilt', async (t) 
   }
 });
 
-test('stamp.json tells the release of every older format to rebuild the database', async (t) => {
+test('stamp.json makes the release of every older format rebuild the database', async (t) => {
   const directory = await copyTemplate(t, 'closed');
   const levels: string[] = [];
   const stamp = JSON.parse(readFileSync(join(directory, 'stamp.json'), 'utf8'));

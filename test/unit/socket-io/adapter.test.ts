@@ -67,16 +67,16 @@ test('an adapter that is replaced leaves the cluster', async (t) => {
 
 test('an answer that overtakes its question is delivered after it', async (t) => {
   const start = createNetwork(t);
-  const [asker, answerer, reader] = [start(), start(), start()];
-  asker.adapter.serverSideEmit(['hello']);
+  const [requester, answerer, reader] = [start(), start(), start()];
+  requester.adapter.serverSideEmit(['hello']);
   await eventually(() => reader.events.length === 1);
   const frames: object[] = [];
   reader.onFrame = (frame) => frames.push(frame);
-  asker.adapter.serverSideEmit(['question']);
+  requester.adapter.serverSideEmit(['question']);
   await eventually(() => answerer.events.includes('question'));
   reader.onFrame = reader.deliver;
   answerer.adapter.serverSideEmit(['answer']);
-  await eventually(() => asker.events.includes('answer'));
+  await eventually(() => requester.events.includes('answer'));
   frames.forEach(reader.deliver);
   await eventually(() => reader.events.length === 3);
   t.deepEqual(reader.events, ['hello', 'question', 'answer']);

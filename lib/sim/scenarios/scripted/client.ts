@@ -48,7 +48,7 @@ function putAll(client: Client, count: number, value: unknown): Promise<unknown>
   return Promise.all(Array.from({ length: count }, (_, i) => client.put(`p/${1000 + i}`, value)));
 }
 
-/** Starts so many watches in the past at once that the library merges their queries. */
+/** Starts enough watches at past revisions at once for the library to merge their queries. */
 async function watchInBurst({ client, process }: Application): Promise<void> {
   const { rev: since } = await client.put('w/start', 0);
   const keys = ['w/a', 'w/b', 'w/c'];

@@ -47,7 +47,7 @@ export const MEMBERSHIP_SCENARIOS: Readonly<Record<string, Scenario>> = {
     const { cluster, followers } = await startCluster(3, seed);
     const [follower] = followers as [NodeId];
     await cluster.run(ELECTION_MS);
-    // Without peers, only the data directory can tell the node that it is too old.
+    // Without peers, only the data directory can show that the node is too old.
     cluster.crash(...cluster.ids);
     cluster.node(follower).version = OLDEST_VERSION;
     let hasOpenedData = false;

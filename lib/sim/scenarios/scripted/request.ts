@@ -148,7 +148,7 @@ export const REQUEST_SCENARIOS: Readonly<Record<string, Scenario>> = {
   async 'a restarted follower ignores the replies to its previous process'(seed) {
     const { cluster, leader, followers } = await startCluster(3, seed);
     const [follower, other] = followers as [NodeId, NodeId];
-    // Both processes forward their first request, so only the process tells the replies apart.
+    // Both processes forward their first request, so only the process distinguishes the replies.
     const forwardAfterRestart = async (): Promise<number> => {
       cluster.restart(follower);
       await cluster.run(ELECTION_MS / 2);

@@ -1,5 +1,5 @@
 /**
- * A worker that fails the first attempt of each job and never finishes the second. It tells its
+ * A worker that fails the first attempt of each job and never finishes the second. It notifies its
  * parent when it holds JOBS such jobs, and waits to be killed.
  *
  *     doomed-worker.js ENDPOINTS QUEUE JOBS

@@ -1,7 +1,8 @@
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import test from 'ava';
 import { describeSettings } from '../../../config/descriptions.ts';
 import { LINE_COMMANDS, usage } from '../../../lib/cli/request-parser.ts';
+import { Client } from '../../../lib/client/client.ts';
 import { LOG_EVENTS } from '../../../lib/util/log-messages.ts';
 
 /** Returns the names that a piece of Markdown formats as code. */
@@ -25,6 +26,30 @@ test('docs/logging.md gives the meaning of every log event, and lists no others'
     .map((line) => line.split('|'))
     .flatMap(([, events = '', , , meaning = '']) => (meaning.trim() ? findCode(events) : []));
   t.deepEqual(explained.sort(), LOG_EVENTS.toSorted());
+});
+
+test('docs/library.md lists every method of the client, except deprecated ones', (t) => {
+  const [, rest = ''] = readFileSync('docs/library.md', 'utf8').split('| Methods | Purpose |');
+  const [table = ''] = rest.split('\n\n');
+  const listed = table.split('\n').flatMap((row) => findCode(row.split('|')[1] ?? ''));
+  t.deepEqual(
+    [...listed, 'constructor', 'keepLease'].sort(),
+    Object.getOwnPropertyNames(Client.prototype).sort(),
+  );
+});
+
+test('architecture.svg names only files that exist, and functions that they define', (t) => {
+  const svg = readFileSync('docs/internals/architecture.svg', 'utf8');
+  const findPaths = (text: string): readonly string[] => text.match(/[\w/-]+\.ts\b/g) ?? [];
+  for (const path of findPaths(svg)) t.true(existsSync(path), path);
+  const boxes = svg.match(/<g .*?<\/g>/gs) ?? [];
+  t.true(boxes.length > 10, 'the boxes are found');
+  for (const box of boxes) {
+    const [name] = box.match(/(?<=class="name">)\w+/) ?? [];
+    const [path = ''] = findPaths(box);
+    const definition = new RegExp(`(function|class) ${name}\\b`);
+    t.true(definition.test(readFileSync(path, 'utf8')), `${path} must define ${name}`);
+  }
 });
 
 test('docs/commands.md lists every command of the client and the shell', (t) => {

@@ -323,6 +323,8 @@ export type ChangesResult<Value = unknown> = {
   readonly more: boolean;
   /** Set if every change without `continues` is known to be the last one of its log entry. */
   readonly boundaries?: true;
+  /** The jumps of the revision that restores have caused after `since`, if any. */
+  readonly gaps?: readonly (readonly [from: number, to: number])[];
 };
 
 /** The status of one node, and of the cluster as that node sees it. */

@@ -12,6 +12,7 @@ import { isOfferedId, readFollows } from '../protocol/client/sessions.ts';
 import { type Entry, payloadOf } from '../raft/log/entry.ts';
 import { decodeClock, decodeWallClock } from '../raft/log-clock.ts';
 import { decodeConfiguration } from '../raft/membership/codec.ts';
+import { decodeNoop } from '../raft/restore.ts';
 import type { Index } from '../raft/types.ts';
 import type { Applied, ApplyBudget } from '../storage/state-machine.ts';
 import { applyClusterVersion, hasApplied, parsingVersion } from './applied-version.ts';
@@ -77,8 +78,17 @@ function applyEntry(database: KvDatabase, entry: Entry): Applied {
   if (entry.kind === 'command') reply = applyCommand(database, entry);
   else if (entry.kind === 'clock') applyClock(database, payloadOf(entry));
   else if (entry.kind === 'config') applyConfiguration(database, entry);
+  else applyNoop(database, entry);
   if (reply?.ok === false) reply = rewordForClient(reply);
   return { index: entry.index, reply, changes: database.state.drainChanges() };
+}
+
+function applyNoop({ state, queues }: KvDatabase, entry: Entry): void {
+  const rev = decodeNoop(payloadOf(entry));
+  if (rev === null) return;
+  state.skipTo(rev);
+  // A backup may be too old to have a cluster ID, whose change would reveal the restore.
+  queues.catalog.counters.isRestored = 1;
 }
 
 function applyClock(database: KvDatabase, payload: Uint8Array): void {

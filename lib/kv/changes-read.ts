@@ -1,5 +1,6 @@
 import type { ParsedOperation } from '../protocol/client/operations.ts';
 import { type ErrorReply, errorReply, type Reply } from '../protocol/client/request.ts';
+import { describeGap, findGap, type RevisionGap } from '../protocol/client/revision-gaps.ts';
 import { Raw } from '../protocol/msgpack/raw.ts';
 import { assert } from '../util/assert.ts';
 import { MAX_REPLY_BYTES } from './key-range.ts';
@@ -38,10 +39,20 @@ export class ChangesRead {
 
   /** Reads more of the history. Returns the reply if it is complete, and otherwise null. */
   step(): Reply | ErrorReply | null {
+    const reply = this.#read();
+    // A client may use one reply for several watches, so it needs every later gap.
+    const gaps = this.#state.changeLog.gaps.filter(([, to]) => to > this.#command.since);
+    return reply && gaps.length > 0 ? { ...reply, gaps } : reply;
+  }
+
+  #read(): Reply | ErrorReply | null {
     const { rev, changeLog } = this.#state;
     const [changes, scan] = [this.#changes, this.#scan];
+    for (const [from, to] of changeLog.gaps) if (scan.next === from + 1) scan.next = to + 1;
     if (scan.next > rev) return this.#page(false);
     const oldest = changeLog.oldest(rev) - 1;
+    const gap = findGap(changeLog.gaps, this.#command.since);
+    if (gap) return gapError(gap, this.#command.since, oldest);
     if (scan.next <= oldest) return compactedError(this.#command.since, oldest);
     const first = scan.next;
     for (const change of changeLog.continueScan(scan, STEP_BYTES)) {
@@ -70,6 +81,11 @@ function compactedError(since: number, oldest: number): ErrorReply {
     `the changes after rev ${since} have been compacted; read the current keys, ` +
     'then resume from the rev of that read';
   return { ...errorReply('COMPACTED', message), oldest };
+}
+
+/** The code is the one after which clients of every release read the keys again. */
+function gapError(gap: RevisionGap, since: number, oldest: number): ErrorReply {
+  return { ...errorReply('COMPACTED', describeGap(gap, since)), oldest: Math.max(oldest, gap[1]) };
 }
 
 function describeChange(change: RetainedChange, withLease: boolean): Record<string, unknown> {

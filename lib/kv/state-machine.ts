@@ -47,7 +47,14 @@ import { ExpiryIndex } from './tables/expiry-index.ts';
 import { KeyDeadlines } from './tables/key-deadlines.ts';
 import { KEY_DRAFT_MERGER, KeyTable } from './tables/keys.ts';
 import { LeaseTable } from './tables/leases.ts';
-import { readMeta, readTtlKeyCount, writeMeta, writeTtlKeyCount } from './tables/meta.ts';
+import {
+  readGaps,
+  readMeta,
+  readTtlKeyCount,
+  writeGaps,
+  writeMeta,
+  writeTtlKeyCount,
+} from './tables/meta.ts';
 import { SessionTable } from './tables/sessions.ts';
 
 export type KvLimits = {
@@ -99,6 +106,7 @@ export function openKvStateMachine(tables: Tables, limits: KvLimits): KvStateMac
     limits.history,
     changeLogBytes,
     digests.sum,
+    readGaps(meta),
   );
   const state = new KvState(new KeyTable(keys), changeLog, leases, keyDeadlines, rev);
   const { appliedVersion, version4Rev } = readAppliedVersion(meta);
@@ -255,6 +263,7 @@ export class KvStateMachine implements NodeStateMachine {
       ...metaFields,
     });
     writeAppliedVersion(this.context.meta, this.#database);
+    writeGaps(this.context.meta, changeLog.gaps);
     writeTtlKeyCount(this.context.meta, state.keyDeadlines.count);
   };
 

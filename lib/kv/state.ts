@@ -45,7 +45,7 @@ export class KvState implements FastPath {
     this.#rev = rev;
   }
 
-  /** The current revision, which is the number of writes since the database was empty. */
+  /** The current revision, which grows by one with each write, and jumps after a restore. */
   get rev(): number {
     return this.#rev;
   }
@@ -56,6 +56,13 @@ export class KvState implements FastPath {
    */
   get isVersion4(): boolean {
     return this.version4Rev !== null;
+  }
+
+  /** Raises the revision after a restore. Stored keys keep theirs. */
+  skipTo(rev: number): void {
+    if (rev <= this.#rev) return;
+    this.changeLog.addGap([this.#rev, rev]);
+    this.#rev = rev;
   }
 
   find(key: Uint8Array, found: FastGetResult): boolean {

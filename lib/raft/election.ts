@@ -6,6 +6,7 @@ import { isVoter, tally, votersOf } from './membership/quorum.ts';
 import type { Message } from './message.ts';
 import type { MessageHandler, OutputBuilder } from './output.ts';
 import { rejectReads } from './read-index.ts';
+import { nextTerm } from './restore.ts';
 import {
   isElectable,
   leaderOf,
@@ -50,7 +51,7 @@ export const onTimeoutNow: MessageHandler<'TimeoutNow'> = (state, _from, m, out)
  * counts only once it is durable (see `countOwnVote`).
  */
 function campaign(state: RaftState, out: OutputBuilder, isTransfer = false): void {
-  state.hard = { term: state.hard.term + 1, vote: state.id };
+  state.hard = { term: nextTerm(state), vote: state.id };
   state.role = { name: 'candidate', votes: new Map() };
   endFailover(state);
   forgetCongestion(state);

@@ -6,6 +6,7 @@ import { advanceMembership, initFollowers } from './membership/reconfigure.ts';
 import type { MessageHandler, OutputBuilder } from './output.ts';
 import { confirmReads, dropFromFastQuorum, startReadRound } from './read-index.ts';
 import { replicate, sendEmptyAppend } from './replication.ts';
+import { encodeNoop } from './restore.ts';
 import { createPace, HAND_OVER_TRIAL_TIMEOUTS } from './state/pace.ts';
 import {
   hasAckedEntries,
@@ -30,7 +31,7 @@ const SLOW_TRANSFER_BYTES = 16 << 10;
 export function becomeLeader(state: RaftState): void {
   const { log, hard, commit, handOvers, now, settings } = state;
   const leader = createLeaderState(state);
-  log.append(hard.term, 'noop', [{ payload: new Uint8Array(0) }]);
+  log.append(hard.term, 'noop', [{ payload: encodeNoop(state) }]);
   leader.uncommittedBytes = log.cachedBytes(commit + 1, log.last.index);
   state.role = leader;
   const trialEndsAt = now + HAND_OVER_TRIAL_TIMEOUTS * settings.electionMsMax;

@@ -27,6 +27,7 @@ import {
   unknownNodeError,
 } from '../../lib/server/peers/join-options.ts';
 import { withMachineCheck } from '../../lib/server/peers/machine-identity.ts';
+import { isBackup } from '../../lib/server/peers/origin-check.ts';
 import { PeerStatus } from '../../lib/server/peers/peer-status.ts';
 import { createNodeSpace } from '../../lib/server/service/space/node-space.ts';
 import { ShutdownSignal } from '../../lib/server/shutdown-signal.ts';
@@ -266,6 +267,7 @@ async function recover(
       initialMembers,
       isNew: directory.isNew,
       hasNewAddress,
+      restoredAt: isBackup(identity.origin ?? null) ? Date.now() : null,
       ...createStartOptions(config),
     },
     recovered,

@@ -2,6 +2,7 @@ import { unpackMap } from '../../protocol/msgpack/decode.ts';
 import { toJson, toText } from '../../protocol/msgpack/to-text.ts';
 import { type Entry, payloadOf, RECORD_HEADER_BYTES } from '../../raft/log/entry.ts';
 import { decodeClock, decodeWallClock } from '../../raft/log-clock.ts';
+import { decodeNoop } from '../../raft/restore.ts';
 import { nodePaths } from '../../storage/data-dir/data-directory.ts';
 import { readOnlyDisk } from '../../storage/fs/node-disk.ts';
 import type { LogScan, ReplayedBatch } from '../../storage/wal/scan.ts';
@@ -300,7 +301,10 @@ const COMMAND_LENGTH_MAX = 100;
 
 /** Formats an entry's command as one short line of printable characters, such as `put a 1`. */
 export function formatCommand(entry: Entry): string {
-  if (entry.kind === 'noop') return 'start of term';
+  if (entry.kind === 'noop') {
+    const rev = decodeNoop(payloadOf(entry));
+    return rev === null ? 'start of term' : `start of term after a restore, skip to rev ${rev}`;
+  }
   if (entry.kind === 'config') return printable(`configuration ${payloadOf(entry)}`);
   if (entry.kind === 'clock') {
     const wallMs = decodeWallClock(payloadOf(entry));

@@ -141,7 +141,7 @@ function mergeQueries(queries: readonly WatchQuery[]): WatchQuery {
 
 /** Returns a function that extracts the page for one of `prefixes` from a merged reply. */
 function splitReply(
-  { changes, at, more, boundaries }: ChangesResult,
+  { changes, at, more, boundaries, gaps }: ChangesResult,
   prefixes: readonly string[],
 ): (prefix: string) => ChangesPage {
   const byPrefix = new Map(prefixes.map((prefix) => [prefix, [] as Change[]]));
@@ -166,6 +166,13 @@ function splitReply(
       const isLast = end < (own[i + 1]?.rev ?? Number.MAX_SAFE_INTEGER);
       return isLast ? plain : change;
     });
-    return { changes: marked, at, more, upTo, ...(boundaries && { boundaries }) };
+    return {
+      changes: marked,
+      at,
+      more,
+      upTo,
+      ...(boundaries && { boundaries }),
+      ...(gaps && { gaps }),
+    };
   };
 }

@@ -1,3 +1,4 @@
+import { describeGap, findGap, type RevisionGap } from '../../protocol/client/revision-gaps.ts';
 import { copyDecoded } from '../../protocol/msgpack/copy.ts';
 import { PAGE_ITEMS } from '../calls/pages.ts';
 import { type ClientErrorReply, clientErrorReply } from '../error.ts';
@@ -181,7 +182,7 @@ export class WatchState {
 
   /** Accepts changes that were fetched for other watches. */
   onSharedChanges(since: number, page: ChangesPage): void {
-    if (!this.canUseChanges(since)) return;
+    if (!this.canUseChanges(since) || findGap(page.gaps, this.deliveredRev ?? 0)) return;
     this.#accept(toRange(since, page));
     // Asking for the further pages lets this watch join the next merged query.
     if (page.more) this.#sequencer?.observeRev(page.at);
@@ -247,7 +248,9 @@ export class WatchState {
   }
 
   onQueryReply(query: WatchQuery, reply: WatchQueryReply, nowMs: number): void {
-    if (reply !== null && 'at' in reply) this.#onSuccess(query, reply, nowMs);
+    const gap = reply && 'gaps' in reply ? findGap(reply.gaps, this.deliveredRev ?? 0) : null;
+    if (gap) this.#onSkippedRev(gap);
+    else if (reply !== null && 'at' in reply) this.#onSuccess(query, reply, nowMs);
     else if (reply?.oldest !== undefined) this.#onCompacted(reply.oldest);
     else if (reply !== null && policyOf(reply.code).recovery === 'fatal') this.#fail(reply);
     else {
@@ -315,6 +318,12 @@ export class WatchState {
       'has been re-created or restored. Read the current keys and watch from that revision';
     if (this.#options.onCompacted === 'reread') this.#sequencer = null;
     this.#reread(at, clientErrorReply('OTHER_HISTORY', message));
+  }
+
+  /** Handles a position that the original cluster reached after the backup of this one was made. */
+  #onSkippedRev(gap: RevisionGap): void {
+    const message = describeGap(gap, this.deliveredRev ?? 0);
+    this.#reread(gap[1], clientErrorReply('OTHER_HISTORY', message));
   }
 
   #reread(oldest: number, errorReply: ClientErrorReply): void {

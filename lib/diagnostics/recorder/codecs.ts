@@ -269,6 +269,7 @@ export const STATE = is.struct<SavedState>({
   handOvers: sinceFormat(12, is.struct({ count: is.number, forgetAt: is.number }), NO_HAND_OVERS),
   missedPing: sinceFormat(12, is.orNull(MISSED_PING), null),
   congestedUntil: sinceFormat(12, is.number, Number.NEGATIVE_INFINITY),
+  restoredAt: sinceFormat(12, is.orNull(is.number), null),
   retentionIndex: is.trailing(is.number, 0),
 });
 

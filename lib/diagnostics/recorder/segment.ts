@@ -31,7 +31,8 @@ export const FORMAT = 12;
  * - In format 9, a leader lease needs a quorum of the current configuration, and the digest is new.
  * - Format 10 added the readiness of learners, and a limit on the log that is kept for a follower.
  * - Format 11 added pings, the room for the log, delayed acknowledgements and `bootstrap: all`.
- * - Format 12 added the hand-over by a slow leader, congested links and the wait for a durable vote.
+ * - Format 12 added the hand-over by a slow leader, congested links, the wait for a durable vote and
+ *   the time of a restore.
  */
 const FORMAT_MIN = 3;
 const MAGIC = 'raftmq flight ';

@@ -1,3 +1,4 @@
+import type { RevisionGap } from '../../protocol/client/revision-gaps.ts';
 import { checksum } from '../../util/checksum.ts';
 import type { ByteSlice } from '../engine/byte-slice.ts';
 import type { Table } from '../engine/store.ts';
@@ -26,8 +27,8 @@ export type RetainedChange = {
 
 /**
  * The most recent changes, in revision order. Changes are stored in blocks, which is much cheaper
- * than one row each. The key of a block is its first revision (u48). Revisions are consecutive, so
- * the value is just a sequence of
+ * than one row each. The key of a block is its first revision (u48). Its revisions are consecutive,
+ * so the value is just a sequence of
  *
  *     u16 flags and key length   u32 value length, or DELETED   [u48 lifetime]   key   value
  *
@@ -49,14 +50,33 @@ export class ChangeLog {
   #checksummedBytes = 0;
   /** The latest result of `oldest`, which never decreases. */
   #oldestEntryRev = 0;
+  #gaps: readonly RevisionGap[];
 
-  /** `bytes` and `sum` are the values of those getters when the table was last written. */
-  constructor(table: Table, limits: ChangeLogLimits, bytes: number, sum = 0) {
+  /** `bytes`, `sum` and `gaps` are the values of those getters when the table was last written. */
+  constructor(
+    table: Table,
+    limits: ChangeLogLimits,
+    bytes: number,
+    sum = 0,
+    gaps: readonly RevisionGap[] = [],
+  ) {
     this.#table = table;
     this.#limits = limits;
-    this.#bytes = bytes;
+    this.#gaps = gaps;
     this.#sum = sum;
     this.#blockFirstRevs = Array.from(table.keys(null, null), firstRev);
+    // A restore may have emptied the table, which leaves the stored size as it was.
+    this.#bytes = this.#blockFirstRevs.length === 0 ? 0 : bytes;
+  }
+
+  /** The revisions that restores have skipped, oldest first. The caller persists them. */
+  get gaps(): readonly RevisionGap[] {
+    return this.#gaps;
+  }
+
+  addGap(gap: RevisionGap): void {
+    if (this.#blockSize > 0) this.#writeBlock();
+    this.#gaps = [...this.#gaps, gap];
   }
 
   /** The size of all stored blocks. The caller persists it in the transaction that changes them. */
@@ -164,7 +184,12 @@ export class ChangeLog {
   }
 
   #oldestRevWithinLimit(rev: number): number {
-    return Math.max(rev - this.#limits.revs, 0) + 1;
+    // Skipped revisions have no changes, so they do not count toward the limit.
+    const since = this.#gaps.reduceRight(
+      (since, [from, to]) => (since < to ? since - (to - from) : since),
+      rev - this.#limits.revs,
+    );
+    return Math.max(since, 0) + 1;
   }
 
   #updateSum(): void {

@@ -1,3 +1,4 @@
+import type { RevisionGap } from '../../protocol/client/revision-gaps.ts';
 import { type EntryId, ORIGIN } from '../../raft/types.ts';
 import { StorageError } from '../../util/errors.ts';
 import { type DigestState, NO_DIGESTS } from '../digests.ts';
@@ -87,6 +88,26 @@ export function readTtlKeyCount(meta: Table): number {
   if (row === null) return 0;
   if (row.length === U48_BYTES) return readU48BE(row, 0);
   throw corrupt(`has a count of keys with a TTL of invalid length (${row.length} bytes)`);
+}
+
+/** The row that holds two u48 for each `RevisionGap`. It exists only after a restore. */
+const GAPS_KEY = Buffer.from('gaps');
+const GAP_BYTES = 2 * U48_BYTES;
+
+export function writeGaps(meta: Table, gaps: readonly RevisionGap[]): void {
+  if (gaps.length > 0) meta.put(GAPS_KEY, u48s(gaps.flat()));
+}
+
+/** @throws {StorageError} CORRUPT if the row is malformed. */
+export function readGaps(meta: Table): readonly RevisionGap[] {
+  const row = meta.get(GAPS_KEY);
+  if (row === null) return [];
+  if (row.length % GAP_BYTES !== 0)
+    throw corrupt(`has a list of skipped revisions of invalid length (${row.length} bytes)`);
+  return Array.from({ length: row.length / GAP_BYTES }, (_, i) => [
+    readU48BE(row, i * GAP_BYTES),
+    readU48BE(row, i * GAP_BYTES + U48_BYTES),
+  ]);
 }
 
 function corrupt(reason: string): StorageError {

@@ -50,6 +50,8 @@ export type ErrorReply = Inlined<{
   readonly leader?: LeaderAddress;
   /** For COMPACTED: the smallest `since` that is still available. */
   readonly oldest?: number;
+  /** For COMPACTED: the jumps of the revision that restores have caused after `since`, if any. */
+  readonly gaps?: readonly (readonly [from: number, to: number])[];
   /** For BUSY: the setting whose limit was reached, if backing off is unlikely to help. */
   readonly limit?: string;
   /** The cluster version that the request needs, if the node has not seen it enabled. */

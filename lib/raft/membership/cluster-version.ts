@@ -100,6 +100,8 @@ export const FEATURES = {
   runTicks: 8,
   /** One write grants a lease and queues for a lock (see lib/kv/lock-join.ts). */
   lockJoin: 8,
+  /** A restored cluster skips the terms and revisions that the original may have used (see restore.ts). */
+  revisionGaps: 8,
 } as const satisfies Record<string, number>;
 
 export type Feature = keyof typeof FEATURES;

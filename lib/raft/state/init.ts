@@ -31,6 +31,7 @@ export type InitialState = Readonly<
   readonly isUnknown?: boolean;
   /** True if every voter must be present to create a cluster, instead of a majority. */
   readonly needsAllVoters?: boolean;
+  readonly restoredAt?: RaftState['restoredAt'];
 };
 
 /** Creates the state of a node that has just started: a follower without a known leader. */
@@ -67,6 +68,7 @@ export function createState(initial: InitialState): RaftState {
     congestedUntil: Number.NEGATIVE_INFINITY,
     emptyPeers: initial.needsAllVoters ? [] : null,
     capacity: createCapacity(),
+    restoredAt: initial.restoredAt ?? null,
   });
   restartElectionTimer(state);
   if (canCampaignImmediately(state, initial.isUnknown)) state.electionDeadline = now + 1;

@@ -84,6 +84,8 @@ export type RaftState = {
   missedPing: MissedPing | null;
   /** Until this time, the leader's links count as congested (see busy-peers.ts). */
   congestedUntil: Millis;
+  /** The wall clock at the start of this process if the node was restored, or null (see restore.ts). */
+  readonly restoredAt: number | null;
   /**
    * The peers that are known to be present with an empty log, or null if the first election does not
    * wait for them (see bootstrap.ts).

@@ -95,6 +95,7 @@ type StartOptions = Readonly<ReturnType<typeof createStartOptions>> & {
   /** True if no node has run from this data directory before. */
   readonly isNew: boolean;
   readonly hasNewAddress?: boolean | undefined;
+  readonly restoredAt?: RaftState['restoredAt'];
 };
 
 /** Creates the Raft state from which a node resumes. */
@@ -104,6 +105,7 @@ export function createInitialState(
     initialMembers,
     isNew,
     hasNewAddress = false,
+    restoredAt = null,
     settings,
     keepBytes,
     needsAllVoters,
@@ -126,6 +128,7 @@ export function createInitialState(
     applied,
     now,
     needsAllVoters,
+    restoredAt,
     isUnknown: isNew && hasNewAddress,
     // A restarted node may have acknowledged a heartbeat without persisting its term, so it must
     // assume that it has just heard from a leader.

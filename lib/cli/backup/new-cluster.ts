@@ -1,4 +1,5 @@
 /** Decides which cluster `raftmq restore` and `raftmq recover` create, and says how to start it. */
+
 import type { Config } from '../../../config/schema.ts';
 import type { Configuration, Member } from '../../raft/types.ts';
 import { toInitialMembers } from '../../storage/data-dir/identity.ts';
@@ -7,6 +8,7 @@ import { isEmbedded, isOnOneHost } from '../../tools/backup/embedded-cluster.ts'
 import { isLoopback } from '../../util/endpoint.ts';
 import { isConfigured, type ParsedArgs, toArgv } from '../arguments.ts';
 import { formatInvocation } from '../program.ts';
+import { warn } from '../terminal.ts';
 
 /** The cluster that a backup or a surviving node belonged to. */
 type OldCluster = {
@@ -33,6 +35,10 @@ export function planCluster(args: ParsedArgs, config: Config, old: OldCluster): 
     maxSupportedVersion: config.clusterVersion,
     isEmbedded: keepsMembers,
   };
+}
+
+export function printWarning(message: string): void {
+  warn(`raftmq: warning: ${message}`);
 }
 
 /** @param ids the nodes whose directories were created. */

@@ -6,7 +6,12 @@ import { checkNoOtherNodes } from '../../tools/backup/restore-directories.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { checkPlatform } from '../../util/platform.ts';
 import { type ParsedArgs, resolveConfig } from '../arguments.ts';
-import { type ClusterPlan, describeStart, planCluster } from '../backup/new-cluster.ts';
+import {
+  type ClusterPlan,
+  describeStart,
+  planCluster,
+  printWarning,
+} from '../backup/new-cluster.ts';
 import { singlePositional } from '../node-paths.ts';
 import { withProgress } from '../progress.ts';
 import { printLine } from '../terminal.ts';
@@ -27,7 +32,9 @@ export async function run(args: ParsedArgs): Promise<number> {
   const plan = planCluster(args, config, old);
   const nodeIds = selectNodes(plan, id);
   if (plan.isEmbedded) checkNoOtherNodes(config.data, nodeIds, checksum);
-  await withProgress((progress) => restoreNodes(file, config.data, nodeIds, plan, progress));
+  await withProgress((progress) =>
+    restoreNodes(file, config.data, nodeIds, plan, progress, printWarning),
+  );
   if (plan.isEmbedded) hideFromGit(config.data);
   const { cluster } = plan;
   for (const node of nodeIds) {

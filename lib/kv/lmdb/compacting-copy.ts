@@ -1,6 +1,7 @@
 import { assert } from '../../util/assert.ts';
 import {
   buildMetaPages,
+  clearTree,
   FIRST_DATA_PAGE,
   kindOf,
   LEAF,
@@ -10,6 +11,7 @@ import {
   PageError,
   pageSpan,
   renumber,
+  TREE_VALUE,
 } from './page-format.ts';
 import { type PageReader, type PageSource, readPages } from './page-reader.ts';
 import { CHECKSUM_BYTES, parseTableName } from './row-checksum.ts';
@@ -32,19 +34,22 @@ export type OlderFormat = {
  * LMDB's own compacting copy (`mdb_env_copy2`) is not usable: lmdb 3.5.9 crashes on a write to such
  * a copy (see `FIRST_TRANSACTION` in page-format.ts), and making it would load all pages into
  * resident memory.
+ *
+ * @param emptied The tables whose rows are omitted.
  */
 export function copyFile(
   source: PageSource,
   write: WriteChunk,
   olderFormat: OlderFormat | null = null,
+  emptied: readonly string[] = [],
 ): Promise<void> {
   return readPages(source, async (reader) => {
     const walker = new TreeWalker(reader);
     const stored = await listTables(reader, walker);
     const tables = stored.filter((table) => olderFormat === null || isKept(table, olderFormat));
-    for (const table of tables) await verifyTable(walker, table);
+    for (const table of tables) if (!emptied.includes(table.name)) await verifyTable(walker, table);
     const plainTables = olderFormat && new Set(tables.map(({ name }) => name));
-    await new LmdbCopy(reader, walker.usedPages, plainTables).write(tables.length, write);
+    await new LmdbCopy(reader, walker.usedPages, plainTables, emptied).write(tables.length, write);
   });
 }
 
@@ -60,9 +65,16 @@ class LmdbCopy {
   readonly #newNumbers: Uint32Array;
   readonly #pageCount: number;
   readonly #original: Buffer;
+  readonly #emptied: readonly string[];
 
-  constructor(reader: PageReader, usedPages: Uint8Array, plainTables: ReadonlySet<string> | null) {
+  constructor(
+    reader: PageReader,
+    usedPages: Uint8Array,
+    plainTables: ReadonlySet<string> | null,
+    emptied: readonly string[],
+  ) {
     this.#reader = reader;
+    this.#emptied = emptied;
     this.#plainTables = plainTables;
     this.#original = Buffer.alloc(reader.pageBytes);
     this.#newNumbers = new Uint32Array(usedPages.length);
@@ -92,6 +104,7 @@ class LmdbCopy {
           const page = bytes.subarray(at, at + pageBytes);
           overflowPagesLeft = pageSpan(page);
           if (this.#plainTables) this.#removeChecksums(page, number === root);
+          if (this.#emptied.length > 0) this.#clearTables(page);
           renumber(page, this.#newNumber(number), this.#newNumber);
         }
         overflowPagesLeft -= 1;
@@ -100,6 +113,15 @@ class LmdbCopy {
       }
       await write(bytes.subarray(0, filled));
       first = this.#nextUsed(end);
+    }
+  }
+
+  #clearTables(page: Buffer): void {
+    if (kindOf(page) !== LEAF) return;
+    const node = new NodeReader(page);
+    for (let i = 0; i < node.count && node.moveTo(i).valueKind === TREE_VALUE; i += 1) {
+      if (this.#emptied.includes(parseTableName(node.key)?.name ?? ''))
+        clearTree(page, node.keyEnd);
     }
   }
 

@@ -242,6 +242,11 @@ export function renumber(page: Buffer, number: number, newNumber: (old: number) 
   }
 }
 
+/** Makes the record of a tree at `at` describe an empty tree. */
+export function clearTree(page: Buffer, at: number): void {
+  page.fill(0, at + DEPTH_AT, at + ROOT_AT).writeBigUInt64LE(NO_ROOT, at + ROOT_AT);
+}
+
 /** Rebuilds a leaf page from nodes that are added in key order. */
 export class LeafWriter {
   readonly #page: Buffer;

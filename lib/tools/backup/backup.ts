@@ -1,6 +1,12 @@
 import { type Snapshot, toSnapshotMembership } from '../../raft/log/snapshot.ts';
-import { isFeatureEnabled, NEWEST_VERSION } from '../../raft/membership/cluster-version.ts';
+import {
+  FEATURES,
+  hasFeature,
+  isFeatureEnabled,
+  NEWEST_VERSION,
+} from '../../raft/membership/cluster-version.ts';
 import { bootstrapConfiguration } from '../../raft/membership/quorum.ts';
+import { revisionAfterRestore } from '../../raft/restore.ts';
 import type { Configuration, Member } from '../../raft/types.ts';
 import { readIdentity } from '../../storage/data-dir/data-directory.ts';
 import type { Identity } from '../../storage/data-dir/identity.ts';
@@ -37,6 +43,26 @@ export function initialSnapshotInfo(
     configuration: bootstrapConfiguration(members, maxSupportedVersion),
   });
   return { cluster, snapshot: { index, term, rev, ...membership }, isReceived: true };
+}
+
+/** Receives a message about a problem that does not stop the command. */
+export type Warn = (message: string) => void;
+
+/** Warns if a new cluster whose data has the revision `rev` will not skip to a higher one. */
+export function checkFences(
+  { maxSupportedVersion = NEWEST_VERSION }: NewCluster,
+  rev: number,
+  warn: Warn,
+): void {
+  const problem = 'fencing tokens may go back, because';
+  const remedy = 'or reset the largest token that each protected resource has stored';
+  if (!hasFeature(maxSupportedVersion, 'revisionGaps')) {
+    const cause = `clusterVersion is ${maxSupportedVersion}`;
+    warn(`${problem} ${cause}; use version ${FEATURES.revisionGaps} or later, ${remedy}`);
+  } else if (revisionAfterRestore(Date.now()) <= rev) {
+    const cause = `the clock (${new Date().toISOString()}) is too early for rev ${rev}`;
+    warn(`${problem} ${cause}; correct it before you start the nodes, ${remedy}`);
+  }
 }
 
 /**

@@ -112,6 +112,21 @@ export function checkNoOtherNodes(
   );
 }
 
+/** Returns the size of the files of an interrupted run, which the next one removes first. */
+export function measureLeftovers(root: string): number {
+  return hasRestoreMarker(root) ? measureFiles(root, CONTENTS) : 0;
+}
+
+function measureFiles(directory: string, names: readonly string[]): number {
+  return names.reduce((sum, name) => {
+    const path = join(directory, name);
+    const stats = statSync(path, { throwIfNoEntry: false });
+    return (
+      sum + (stats?.isDirectory() ? measureFiles(path, listExisting(path)) : (stats?.size ?? 0))
+    );
+  }, 0);
+}
+
 function checkNotInUse(root: string): void {
   const holder = lockHolder(root);
   if (holder === null) return;

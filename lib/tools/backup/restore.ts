@@ -1,4 +1,5 @@
 import { basename, dirname, join, resolve } from 'node:path';
+import { copyWithoutHistory, measureContents } from '../../kv/lmdb/file-contents.ts';
 import type { Snapshot } from '../../raft/log/snapshot.ts';
 import { enabledVersion } from '../../raft/membership/cluster-version.ts';
 import type { NodeId } from '../../raft/types.ts';
@@ -24,10 +25,19 @@ import {
   writeSnapshot,
 } from '../../storage/snapshot/content.ts';
 import { readMetadata, type SnapshotMetadata } from '../../storage/snapshot/format.ts';
+import { formatBytes } from '../../util/bytes.ts';
 import { StorageError } from '../../util/errors.ts';
-import { countWrites, NO_PROGRESS, type Progress } from '../progress.ts';
-import { checkNewClusterName, initialSnapshotInfo, type NewCluster } from './backup.ts';
-import { fillDirectories } from './restore-directories.ts';
+import { countWrites, type Progress } from '../progress.ts';
+import {
+  checkFences,
+  checkNewClusterName,
+  initialSnapshotInfo,
+  type NewCluster,
+  type Warn,
+} from './backup.ts';
+import { isOnOneHost } from './embedded-cluster.ts';
+import { checkRestorable, fillDirectories } from './restore-directories.ts';
+import { checkSpace, findSmallestDisk, fitsHistory, type TargetDisk } from './target-space.ts';
 
 /**
  * Creates the data directories of several nodes from a backup: either all of them or none. The
@@ -40,12 +50,12 @@ export async function restoreNodes(
   data: string,
   nodes: readonly NodeId[],
   newCluster: NewCluster,
-  progress: Progress = NO_PROGRESS,
+  progress: Progress,
+  warn: Warn,
 ): Promise<Snapshot> {
   const backup = await openBackup(resolve(file), newCluster);
   const { snapshot } = backup.metadata;
   const origin = snapshot.checksum;
-  const source = countWrites(backup.source(initialSnapshotInfo(newCluster, snapshot)), progress);
   const targets = nodes.map((node) => ({ node, root: join(data, `${node}`) }));
   // A run that was killed while it removed the markers has completed some of the directories.
   const isResuming = targets.some(({ root }) => hasRestoreMarker(root));
@@ -59,14 +69,51 @@ export async function restoreNodes(
     if (!isComplete) remaining.push(target);
   }
   const roots = remaining.map(({ root }) => root);
+  for (const root of roots) checkRestorable(resolve(root));
+  const { source, bytes } = await fitToDisk(backup, newCluster, findSmallestDisk(roots), warn);
+  checkFences(newCluster, snapshot.rev, warn);
   await fillDirectories(roots, async () => {
     for (const { node, root } of remaining) {
-      progress.start(`restoring node ${node}`, snapshot.bytes);
-      await writeNodeFiles(root, node, newCluster, source, origin);
+      progress.start(`restoring node ${node}`, bytes);
+      await writeNodeFiles(root, node, newCluster, countWrites(source, progress), origin);
     }
     return { origin };
   });
   return snapshot;
+}
+
+/**
+ * Returns the first snapshot of the new nodes. Each node trims its history by its own disk, so nodes
+ * that are restored separately need not make the same choice.
+ *
+ * @throws {StorageError} FULL if even the data alone does not fit.
+ */
+async function fitToDisk(
+  backup: SnapshotFile,
+  newCluster: NewCluster,
+  disk: TargetDisk,
+  warn: Warn,
+): Promise<{ readonly source: SnapshotSource; readonly bytes: number }> {
+  const [{ snapshot }, { members }] = [backup.metadata, newCluster];
+  const whole = backup.source(initialSnapshotInfo(newCluster, snapshot));
+  const contents = await measureContents(backup.path);
+  const bytes = contents ? contents.data + contents.journal : snapshot.bytes;
+  const shortage = checkSpace(disk, bytes, contents !== null);
+  if (shortage !== null) warn(shortage);
+  // Later runs with --id may put the other members on the same disk.
+  const space = disk.free / (isOnOneHost(members) ? members.length : disk.nodes);
+  if (!contents || fitsHistory(contents, space)) return { source: whole, bytes: snapshot.bytes };
+  warn(
+    `the change history (${formatBytes(contents.history)}) is not restored, because it exceeds its ` +
+      `share of the disk; a watch that resumes before rev ${snapshot.rev} gets COMPACTED`,
+  );
+  const source: SnapshotSource = async (write) => {
+    // Only a pass over the whole file can verify its checksums.
+    const info = await whole(async () => {});
+    await copyWithoutHistory(backup.path, write);
+    return info;
+  };
+  return { source, bytes };
 }
 
 /** @throws {StorageError} if the file is unreadable or is not a backup. */

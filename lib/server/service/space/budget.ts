@@ -97,7 +97,12 @@ export function measureData({ usedBytes, historyBytes, journalBytes }: StorageUs
   return Math.max(0, usedBytes - historyBytes - journalBytes);
 }
 
-function computeShares(space: number) {
+/** Returns the space that the sizing rule of the manual gives a node with this much data. */
+export function recommendSpace(dataBytes: number): number {
+  return 6 * dataBytes + (12 << 20);
+}
+
+export function computeShares(space: number) {
   const share = (part: number): number => Math.floor(Math.max(0, space - UNDIVIDED_BYTES) * part);
   return {
     dataLimit: share(DATA_SHARE),

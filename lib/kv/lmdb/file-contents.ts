@@ -1,0 +1,56 @@
+import { statSync } from 'node:fs';
+import { copyFile } from './compacting-copy.ts';
+import { corruptionError } from './errors.ts';
+import { PageError } from './page-format.ts';
+import { readPages } from './page-reader.ts';
+import { headsName } from './row-checksum.ts';
+import { TreeWalker } from './tree-walker.ts';
+import { listTables } from './verify-file.ts';
+
+/** The size of the pages that each part of a database uses, in bytes. */
+export type FileContents = {
+  readonly data: number;
+  readonly history: number;
+  /** The recent writes to keys, which may either add to the data or replace some of it. */
+  readonly journal: number;
+};
+
+const HISTORY_TABLES = ['history', headsName('history')];
+const JOURNAL_TABLES = ['keys journal', headsName('keys journal')];
+/** Every release has these tables. A custom state machine may use LMDB with other ones. */
+const REQUIRED_TABLES = ['keys', 'history', 'meta', 'sessions', 'leased'];
+
+/**
+ * Measures a database file, or a snapshot or backup, which starts with one. It reads only the list of
+ * tables. Returns null if the file is missing, damaged or from another state machine.
+ */
+export async function measureContents(path: string): Promise<FileContents | null> {
+  if (!statSync(path, { throwIfNoEntry: false })?.size) return null;
+  try {
+    return await readPages({ path, damaged: (reason) => new PageError(reason) }, async (reader) => {
+      const tables = await listTables(reader, new TreeWalker(reader));
+      if (!REQUIRED_TABLES.every((name) => tables.some((it) => it.name === name))) return null;
+      const contents = { data: 0, history: 0, journal: 0 };
+      for (const { name, tree } of tables)
+        contents[classify(name)] += tree.pages * reader.pageBytes;
+      return contents;
+    });
+  } catch (error) {
+    if (error instanceof PageError) return null;
+    throw error;
+  }
+}
+
+function classify(table: string): keyof FileContents {
+  if (HISTORY_TABLES.includes(table)) return 'history';
+  return JOURNAL_TABLES.includes(table) ? 'journal' : 'data';
+}
+
+/** Streams a copy of such a file in which the change history is empty. It needs no disk space. */
+export function copyWithoutHistory(
+  path: string,
+  write: (bytes: Uint8Array) => Promise<void>,
+): Promise<void> {
+  const damaged = (reason: string): Error => corruptionError(path, reason);
+  return copyFile({ path, damaged }, write, null, HISTORY_TABLES);
+}

@@ -8,7 +8,7 @@ import { isNoSpaceError } from '../../storage/space/volume.ts';
 import { StorageError } from '../../util/errors.ts';
 import { recordDamage } from './damage-record.ts';
 import { MARKER_NAME, type ShutdownMarker, writeMarker } from './shutdown-marker.ts';
-import { LmdbStore } from './store.ts';
+import { LmdbStore, type StoreOptions } from './store.ts';
 import { WritebackPacer } from './writeback-pacer.ts';
 
 /**
@@ -22,8 +22,8 @@ export class CrashDetectingStore extends LmdbStore {
   readonly #pacer = new WritebackPacer(() => this.#syncInBackground());
   #isAbandoned = false;
 
-  constructor(disk: Disk, name: string, marker: ShutdownMarker) {
-    super(join(disk.path, name), (reason) => recordDamage(disk.path, reason));
+  constructor(disk: Disk, name: string, marker: ShutdownMarker, options?: StoreOptions) {
+    super(join(disk.path, name), (reason) => recordDamage(disk.path, reason), options);
     this.#disk = disk;
     this.#name = name;
     this.#marker = marker;

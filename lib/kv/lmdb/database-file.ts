@@ -15,10 +15,10 @@ import { CrashDetectingStore } from './crash-detecting-store.ts';
 import { COPY_NAMES, Defragmentation } from './defragment.ts';
 import { corruptionError } from './errors.ts';
 import { clearInPlace, prepareLockFile } from './in-place.ts';
-import { LmdbMaintenance, type OpenFile } from './maintenance.ts';
+import { holdsData, LmdbMaintenance, type OpenFile } from './maintenance.ts';
 import type { PageCacheId } from './page-cache.ts';
 import { discardMarker, FORMAT, type ShutdownMarker, writeMarker } from './shutdown-marker.ts';
-import { verifyFile } from './verify-file.ts';
+import { verifyAndMeasure } from './verify-file.ts';
 
 export const FILE_NAME = 'data.mdb';
 
@@ -66,9 +66,11 @@ export class LmdbDatabaseFile implements DatabaseFile {
     for (const name of COPY_NAMES) await removeFile(join(this.#directory, name));
     const marker = await this.#markOpening();
     const path = join(this.#directory, FILE_NAME);
-    await verifyFile({ path, damaged: (reason) => corruptionError(path, reason) });
+    const rowBytes = await verifyAndMeasure({ path, damaged: (reason) => corruptionError(path, reason) });
     prepareLockFile(path);
-    const file = new CrashDetectingStore(this.#disk, FILE_NAME, marker);
+    const file = new CrashDetectingStore(this.#disk, FILE_NAME, marker, {
+      rowBytesOf: (table) => (holdsData(table) ? (rowBytes.get(table) ?? 0) : null),
+    });
     const { volume, memtableBytes: generationBytes = DEFAULT_LIMITS.generationBytes } = this.#space;
     const limits = { ...DEFAULT_LIMITS, generationBytes };
     const tables = new WriteBackStore(file, limits, volume, setImmediate);

@@ -30,7 +30,7 @@ const STEP_BYTES = 4 << 20;
 type Write = { readonly table: string; readonly key: Buffer; readonly value: Buffer | null };
 
 /**
- * Replaces an LMDB file with a compacted copy, while writes continue. The writes that arrive during
+ * Replaces an LMDB file with a repacked copy, while writes continue. The writes that arrive during
  * the copy are repeated on it, so both files hold the same rows when one is renamed over the other.
  * Either is therefore valid after a process crash. After a host crash, the shutdown marker makes
  * the node rebuild the database, as it always does.
@@ -63,8 +63,9 @@ export class Defragmentation {
 
   /** @throws {Interrupted} also if writes arrive too fast; {StorageError} FULL, IO or CORRUPT. */
   async run(): Promise<void> {
-    const { usedBytes } = this.#file.measure();
-    this.#requireSpace(usedBytes, `copy the ${formatBytes(usedBytes)} in use of ${this.#path}`);
+    const { usedBytes, sparseBytes } = this.#file.measure();
+    const bytes = usedBytes - sparseBytes;
+    this.#requireSpace(bytes, `copy the ${formatBytes(bytes)} in use of ${this.#path}`);
     const directory = dirname(this.#path);
     // The last close of a large file frees its blocks, which must not block the event loop.
     const oldFile = await withStorageError('open', this.#path, open(this.#path, 'r'));
@@ -86,14 +87,14 @@ export class Defragmentation {
     try {
       let syncedBytes = 0;
       this.#file.observer = (table, key, value) => this.#record(table, key, value);
-      const write = async (bytes: Uint8Array): Promise<void> => {
-        copy.write(this.copyBytes, [bytes]);
+      const write = async (position: number, bytes: Uint8Array): Promise<void> => {
+        copy.write(position, [bytes]);
         this.copyBytes += bytes.length;
         if (this.copyBytes - syncedBytes < SYNC_BYTES) return;
         syncedBytes = this.copyBytes;
         await copy.sync();
       };
-      await this.#file.copy(write, { throwIfAborted: this.#throwIfAborted });
+      await this.#file.repack(write, this.#throwIfAborted);
       await copy.sync();
     } finally {
       await copy.close();
@@ -133,7 +134,13 @@ export class Defragmentation {
     if (count === 0) return;
     this.#requireSpace(bytes, `update the copy of ${this.#path}`);
     this.#backlogBytes -= bytes;
-    const writes = this.#backlog.splice(0, count).map((write) => {
+    // Only the last write of a row is repeated. Within one transaction, LMDB would keep the overflow
+    // pages of an earlier value for a shorter one.
+    const latest = new Map<string, Write>();
+    for (const write of this.#backlog.splice(0, count)) {
+      latest.set(`${write.table}/${write.key.toString('latin1')}`, write);
+    }
+    const writes = [...latest.values()].map((write) => {
       return { ...write, table: copy.open(write.table) };
     });
     copy.transaction(() => {

@@ -8,6 +8,14 @@ import { type KvLimits, type KvStateMachine, openKvStateMachine } from '../state
 import type { ChangeLogLimits } from '../tables/change-log.ts';
 import { KEY_METADATA_BYTES } from '../tables/keys.ts';
 
+const JOURNAL_TABLE = 'keys journal';
+const HISTORY_TABLE = 'history';
+
+/** Whether a table counts toward the limit of the data. */
+export function holdsData(table: string): boolean {
+  return table !== JOURNAL_TABLE && table !== HISTORY_TABLE;
+}
+
 /** Unwinds maintenance that must give way to other work. */
 export class Interrupted extends Error {}
 
@@ -23,6 +31,7 @@ export type FileCopy = {
 export type MeasuredFile = {
   measure(): Pick<StorageUsage, 'fileBytes' | 'usedBytes'> & {
     readonly tables: ReadonlyMap<string, number>;
+    readonly sparseBytes?: number;
   };
   /** Lets other work run between two steps of a long job. */
   pause(): Promise<void>;
@@ -63,12 +72,13 @@ export class LmdbMaintenance implements ManagedStorage {
     if (openFile === null || this.#isStopped) return null;
     const { bufferedBytes, journalBytes, memtableBytes, hasUnflushedDeletes } = openFile.tables;
     const { queues } = openFile.stateMachine.context.database;
-    const { fileBytes, usedBytes, tables } = openFile.file.measure();
+    const { fileBytes, usedBytes, tables, sparseBytes = 0 } = openFile.file.measure();
     return {
       fileBytes,
       usedBytes,
-      journalBytes: tables.get('keys journal') ?? 0,
-      historyBytes: tables.get('history') ?? 0,
+      sparseBytes,
+      journalBytes: tables.get(JOURNAL_TABLE) ?? 0,
+      historyBytes: tables.get(HISTORY_TABLE) ?? 0,
       // The journal has every write to a key, but only the last one is flushed.
       unflushedBytes: bufferedBytes + Math.min(journalBytes, memtableBytes) * PAGE_OVERHEAD,
       copyBytes: this.#defragmentation?.copyBytes ?? 0,

@@ -26,6 +26,7 @@ export const OVERFLOW = 4;
 const PAGE_TRANSACTION_AT = 8;
 
 const NODE_HEADER_BYTES = 8;
+const OFFSET_BYTES = 2;
 /** The kinds of value in a leaf. */
 export const INLINE_VALUE = 0;
 export const OVERFLOW_VALUE = 1;
@@ -37,7 +38,7 @@ export const TREE_BYTES = 48;
 const FLAGS_AT = 4;
 const DEPTH_AT = 6;
 /** The offsets of the numbers of branch, leaf and overflow pages. */
-const PAGE_COUNTS_AT = [8, 16, 24];
+const PAGE_COUNTS_AT = [8, 16, 24] as const;
 const ROWS_AT = 32;
 const ROOT_AT = 40;
 const NO_ROOT = 0xffff_ffff_ffff_ffffn;
@@ -45,7 +46,7 @@ const NO_ROOT = 0xffff_ffff_ffff_ffffn;
 const VERSION_AT = 28;
 const VERSION = 2;
 const FREE_TREE_AT = 48;
-const MAIN_TREE_AT = 96;
+export const MAIN_TREE_AT = 96;
 const LAST_PAGE_AT = 144;
 const TRANSACTION_AT = 152;
 
@@ -71,6 +72,15 @@ export type Tree = {
   readonly rows: number;
   readonly flags: number;
 };
+
+/** The fields of a tree's header that change when its rows move to other pages. */
+export type TreeShape = Readonly<Record<'root' | 'depth' | 'branches' | 'leaves', number>>;
+
+/** Consecutive pages. */
+export type PageRun = { readonly first: number; readonly count: number };
+
+/** A page that a branch refers to, and the lowest key below it. */
+export type Child = { readonly key: Buffer; readonly page: number };
 
 /** Whether the file that starts with `head` has the layout described above. */
 export function isSupportedLayout(head: Buffer): boolean {
@@ -111,6 +121,14 @@ export function readTree(page: Buffer, at: number): Tree {
   };
 }
 
+export function writeTreeShape(page: Buffer, at: number, shape: TreeShape): void {
+  const [branchesAt, leavesAt] = PAGE_COUNTS_AT;
+  page.writeUInt16LE(shape.depth, at + DEPTH_AT);
+  page.writeBigUInt64LE(BigInt(shape.branches), at + branchesAt);
+  page.writeBigUInt64LE(BigInt(shape.leaves), at + leavesAt);
+  page.writeBigUInt64LE(BigInt(shape.root), at + ROOT_AT);
+}
+
 /**
  * Builds the two meta pages of a file with `pages` pages, no free pages, and a main tree that
  * starts at `root` and lists `tables` tables.
@@ -141,6 +159,22 @@ export function buildMetaPages(
 
 export function kindOf(page: Buffer): number {
   return readU16(page, KIND_AT);
+}
+
+export function setKind(page: Buffer, kind: number): void {
+  page.writeUInt16LE(kind, KIND_AT);
+}
+
+/** Returns the space that a row takes in a leaf. A row of more than half a page overflows. */
+export function leafBytesOf(keyBytes: number, valueBytes: number, pageBytes: number): number {
+  const inline = nodeBytesOf(keyBytes + valueBytes);
+  const overflows = 2 * inline > pageBytes - HEADER_BYTES;
+  return overflows ? nodeBytesOf(keyBytes + OVERFLOW_REFERENCE_BYTES) : inline;
+}
+
+/** Returns the space that a node with a key and a value of this total size takes, with its offset. */
+export function nodeBytesOf(contentBytes: number): number {
+  return OFFSET_BYTES + ((NODE_HEADER_BYTES + contentBytes + 1) & ~1);
 }
 
 /** Whether a page has the expected number and kind, and is not newer than the meta page. */
@@ -201,7 +235,7 @@ export class NodeReader {
     return this.page.readUIntLE(this.at, 6);
   }
 
-  get overflowPages(): { readonly first: number; readonly count: number } {
+  get overflowPages(): PageRun {
     return { first: readU64(this.page, this.keyEnd), count: readU64(this.page, this.keyEnd + 16) };
   }
 
@@ -215,16 +249,30 @@ export class NodeReader {
     return this.page.length - HEADER_BYTES - readU16(this.page, LOWEST_NODE_AT);
   }
 
+  get bytesWithOffset(): number {
+    return this.bytes + OFFSET_BYTES;
+  }
+
+  /** The space that all nodes and their offsets take. */
+  get usedBytes(): number {
+    return this.totalBytes + OFFSET_BYTES * this.count;
+  }
+
   #checkInside(end: number): void {
     if (end <= this.page.length) return;
     throw new PageError(`a node ends at offset ${end} of a ${this.page.length}-byte page`);
   }
 }
 
+/** Numbers a page of a copy, in its header or in the reference to an overflow value at `at`. */
+export function setPageNumber(bytes: Buffer, at: number, number: number): void {
+  bytes.writeUIntLE(number, at, 6);
+  bytes.writeBigUInt64LE(FIRST_TRANSACTION, at + PAGE_TRANSACTION_AT);
+}
+
 /** Gives a page the number `number`, and replaces the page numbers that its nodes contain. */
 export function renumber(page: Buffer, number: number, newNumber: (old: number) => number): void {
-  page.writeUIntLE(number, 0, 6);
-  page.writeBigUInt64LE(FIRST_TRANSACTION, PAGE_TRANSACTION_AT);
+  setPageNumber(page, 0, number);
   const kind = kindOf(page);
   if (kind === OVERFLOW) return;
   const replace = (at: number): number =>
@@ -234,8 +282,7 @@ export function renumber(page: Buffer, number: number, newNumber: (old: number) 
     const { at, keyEnd, valueKind } = node.moveTo(i);
     if (kind === BRANCH) replace(at);
     else if (valueKind === OVERFLOW_VALUE) {
-      replace(keyEnd);
-      page.writeBigUInt64LE(FIRST_TRANSACTION, keyEnd + PAGE_TRANSACTION_AT);
+      setPageNumber(page, keyEnd, newNumber(page.readUIntLE(keyEnd, 6)));
     } else if (valueKind === TREE_VALUE && readTree(page, keyEnd).root !== null) {
       replace(keyEnd + ROOT_AT);
     }
@@ -250,13 +297,21 @@ export function clearTree(page: Buffer, at: number): void {
 /** Rebuilds a leaf page from nodes that are added in key order. */
 export class LeafWriter {
   readonly #page: Buffer;
-  #count = 0;
-  #lowest: number;
 
   /** @param page Keeps its number and kind, and loses its nodes. */
   constructor(page: Buffer) {
-    this.#page = page.fill(0, COUNT_AT);
-    this.#lowest = page.length;
+    this.#page = page;
+    removeNodes(page);
+  }
+
+  fits(node: NodeReader): boolean {
+    const freeBytes = readU16(this.#page, LOWEST_NODE_AT) - readU16(this.#page, COUNT_AT);
+    return node.bytesWithOffset <= freeBytes;
+  }
+
+  /** Copies a node as it is. */
+  copy(node: NodeReader): void {
+    node.page.copy(this.#page, allocateNode(this.#page, node.bytes), node.at, node.end);
   }
 
   /** Copies a node, optionally with another key, and without the last `trimmed` value bytes. */
@@ -264,25 +319,46 @@ export class LeafWriter {
     const page = this.#page;
     const valueEnd = node.valueKind === OVERFLOW_VALUE ? node.end : node.end - trimmed;
     const bytes = NODE_HEADER_BYTES + key.length + valueEnd - node.keyEnd;
-    const at = this.#lowest - ((bytes + 1) & ~1);
+    const at = allocateNode(page, bytes);
     page.writeUInt32LE(node.valueBytes - trimmed, at);
     page.writeUInt16LE(node.valueKind, at + 4);
     page.writeUInt16LE(key.length, at + 6);
     page.set(key, at + NODE_HEADER_BYTES);
     node.page.copy(page, at + NODE_HEADER_BYTES + key.length, node.keyEnd, valueEnd);
-    page.writeUInt16LE(at - HEADER_BYTES, HEADER_BYTES + 2 * this.#count);
-    this.#count += 1;
-    this.#lowest = at;
-    page.writeUInt16LE(2 * this.#count, COUNT_AT);
-    page.writeUInt16LE(at - HEADER_BYTES, LOWEST_NODE_AT);
   }
+}
+
+/** Replaces the nodes of a branch page. The key of the first child is implicit. */
+export function writeBranch(page: Buffer, children: readonly Child[]): void {
+  removeNodes(page);
+  for (const [i, child] of children.entries()) {
+    const keyBytes = i === 0 ? 0 : child.key.length;
+    const at = allocateNode(page, NODE_HEADER_BYTES + keyBytes);
+    page.writeUIntLE(child.page, at, 6);
+    page.writeUInt16LE(keyBytes, at + 6);
+    child.key.copy(page, at + NODE_HEADER_BYTES, 0, keyBytes);
+  }
+}
+
+function removeNodes(page: Buffer): void {
+  page.fill(0, COUNT_AT).writeUInt16LE(page.length - HEADER_BYTES, LOWEST_NODE_AT);
+}
+
+/** Makes room for a node that follows all others in key order, and returns its offset. */
+function allocateNode(page: Buffer, bytes: number): number {
+  const offsetsEnd = readU16(page, COUNT_AT);
+  const lowest = readU16(page, LOWEST_NODE_AT) - ((bytes + 1) & ~1);
+  page.writeUInt16LE(lowest, HEADER_BYTES + offsetsEnd);
+  page.writeUInt16LE(offsetsEnd + OFFSET_BYTES, COUNT_AT);
+  page.writeUInt16LE(lowest, LOWEST_NODE_AT);
+  return HEADER_BYTES + lowest;
 }
 
 /**
  * Yields the runs of pages in a value of the free page tree. The value is a count and that many
  * i64 entries. An entry is zero, a page, or the negated length of a run followed by its first page.
  */
-export function* freeRuns(value: Buffer): Iterable<{ first: number; count: number }> {
+export function* freeRuns(value: Buffer): Iterable<PageRun> {
   const entry = (index: number): number => {
     if (8 * index + 8 > value.length) throw new PageError('a list of free pages is truncated');
     return Number(value.readBigInt64LE(8 * index));

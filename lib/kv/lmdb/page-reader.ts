@@ -4,7 +4,7 @@ import type { DiskFile } from '../../storage/fs/disk.ts';
 import { withFile } from '../../storage/fs/files.ts';
 import { readOnlyDisk } from '../../storage/fs/node-disk.ts';
 import { findHeaderError, readMetaPage } from './file-checks.ts';
-import { PageError, pageCountOf } from './page-format.ts';
+import { PageError, type PageRun, pageCountOf } from './page-format.ts';
 
 /** The amount read at a time. Processing it takes a few milliseconds. */
 const CHUNK_BYTES = 1 << 20;
@@ -13,6 +13,8 @@ const CHUNK_BYTES = 1 << 20;
  * for an event loop iteration.
  */
 const MAX_GAP_PAGES = 32;
+/** The most reads that are started at once. The syncs of the log share the thread pool with them. */
+const CONCURRENT_READS = 32;
 
 /**
  * An LMDB file. LMDB may write to it while it is being read, but not to the pages that are in use
@@ -79,12 +81,17 @@ export class PageReader {
    * Reads pages into a buffer that is valid until the next read. LMDB may leave the last pages
    * unwritten, so data past the end of the file reads as zeros.
    */
-  async read(first: number, count: number): Promise<Buffer> {
-    this.#throwIfAborted();
+  read(first: number, count: number): Promise<Buffer> {
     const bytes = count * this.pageBytes;
     if (bytes > this.#chunk.length) this.#chunk = Buffer.allocUnsafeSlow(bytes);
-    const { length } = await this.#file.read(first * this.pageBytes, bytes, this.#chunk);
-    return this.#chunk.subarray(0, bytes).fill(0, length);
+    return this.readInto(this.#chunk.subarray(0, bytes), first);
+  }
+
+  /** Like `read`, but fills the caller's buffer. */
+  async readInto(target: Buffer, first: number): Promise<Buffer> {
+    this.#throwIfAborted();
+    const { length } = await this.#file.read(first * this.pageBytes, target.length, target);
+    return target.fill(0, length);
   }
 
   /**
@@ -113,6 +120,44 @@ export class PageReader {
         visit(run, first, runs.get(first) as Run);
       }
       i = next;
+    }
+  }
+}
+
+/** Reads runs of pages in a given order. They may be scattered, so it reads several at once. */
+export class RunReader {
+  readonly #reader: PageReader;
+  #buffer = Buffer.alloc(0);
+
+  constructor(reader: PageReader) {
+    this.#reader = reader;
+  }
+
+  /** Yields the runs in batches. The bytes of a batch are valid until the next one is read. */
+  async *read<Run extends PageRun>(
+    runs: readonly Run[],
+  ): AsyncIterable<readonly { readonly run: Run; readonly bytes: Buffer }[]> {
+    const { chunkPages, pageBytes } = this.#reader;
+    for (let next = 0; next < runs.length; ) {
+      const batch: { readonly run: Run; readonly at: number }[] = [];
+      const reads: { readonly first: number; count: number; readonly at: number }[] = [];
+      let pages = 0;
+      while (next < runs.length && pages < chunkPages && reads.length < CONCURRENT_READS) {
+        const [run, last] = [runs[next++] as Run, reads.at(-1)];
+        if (last && last.first + last.count === run.first) last.count += run.count;
+        else reads.push({ first: run.first, count: run.count, at: pages });
+        batch.push({ run, at: pages });
+        pages += run.count;
+      }
+      if (pages * pageBytes > this.#buffer.length) this.#buffer = Buffer.alloc(pages * pageBytes);
+      const slice = (at: number, count: number): Buffer =>
+        this.#buffer.subarray(at * pageBytes, (at + count) * pageBytes);
+      // The file is closed after a failure, so all reads must have ended by then.
+      const results = await Promise.allSettled(
+        reads.map(({ first, count, at }) => this.#reader.readInto(slice(at, count), first)),
+      );
+      for (const result of results) if (result.status === 'rejected') throw result.reason;
+      yield batch.map(({ run, at }) => ({ run, bytes: slice(at, run.count) }));
     }
   }
 }

@@ -6,6 +6,9 @@ import type { Row, Table, Tables } from '../engine/store.ts';
 import { copyFile, type OlderFormat } from './compacting-copy.ts';
 import { corruptionError, isSpuriousBadTxn, translateLmdbError } from './errors.ts';
 import { extendFile, findHeaderError } from './file-checks.ts';
+import { FILL_MIN, type FillPlan, PageFill } from './page-fill.ts';
+import type { PageSource } from './page-reader.ts';
+import { repackFile, type WriteAt } from './repacking-copy.ts';
 import { headsName, parseTableName, storedName } from './row-checksum.ts';
 import { RowReader } from './row-reader.ts';
 import { type LmdbDatabase, LmdbTable, type TableDatabases } from './table.ts';
@@ -34,6 +37,17 @@ type FileSize = {
   readonly usedBytes: number;
   /** The part of `usedBytes` that each table takes. */
   readonly tables: ReadonlyMap<string, number>;
+  /** The part of `usedBytes` that deletes have left unused within pages, and that `repack` frees. */
+  readonly sparseBytes: number;
+  readonly plans: ReadonlyMap<string, FillPlan>;
+};
+
+export type StoreOptions = {
+  /**
+   * Returns the space that the rows of a table took before the file was opened (see `verifyAndMeasure`), or
+   * null if its fill factor need not be tracked. Tracking costs a lookup for each write.
+   */
+  readonly rowBytesOf?: (table: string) => number | null;
 };
 
 export type CopyOptions = {
@@ -55,14 +69,16 @@ export type CopyOptions = {
 export class LmdbStore implements Tables {
   #env: RootDatabase<Buffer, Buffer>;
   readonly #tables = new Map<string, LmdbTable>();
+  readonly #fills = new Map<string, PageFill>();
   readonly #path: string;
+  readonly #options: StoreOptions;
   readonly #translateError: (error: unknown) => unknown;
   readonly #corruptionError: (reason: string) => StorageError;
   #isWriting = false;
   #isClosing = false;
   /** Reading it takes about a millisecond, and a light load changes the file only every few seconds. */
   #size: FileSize | null = null;
-  #copying: Promise<void> = Promise.resolve();
+  #copying: Promise<unknown> = Promise.resolve();
   /** It is removed if a transaction fails, because it has seen writes that were rolled back. */
   observer: WriteObserver | null = null;
 
@@ -71,17 +87,18 @@ export class LmdbStore implements Tables {
    * @param onCorruption Called before the error is thrown if the file is found to be corrupt.
    * @throws {StorageError} if the file cannot be opened as an LMDB file.
    */
-  constructor(path: string, onCorruption: (reason: string) => void) {
+  constructor(path: string, onCorruption: (reason: string) => void, options: StoreOptions = {}) {
     this.#path = path;
+    this.#options = options;
     this.#translateError = (error) => translateLmdbError(error, path, onCorruption);
     this.#corruptionError = (reason) => corruptionError(path, reason, onCorruption);
     try {
       const error = findHeaderError(path);
       if (error !== null) throw this.#corruptionError(error);
       // The type declarations of lmdb lack `permissionsMode`, which applies to both files.
-      const options = { path, noSubdir: true, noSync: true, permissionsMode: 0o600 };
+      const files = { path, noSubdir: true, noSync: true, permissionsMode: 0o600 };
       this.#env = open({
-        ...options,
+        ...files,
         maxDbs: MAX_DATABASES,
         ...FREE_LIST_LIMITS,
         ...BINARY_ENCODING,
@@ -99,17 +116,24 @@ export class LmdbStore implements Tables {
 
   #openTable(name: string): LmdbTable {
     assert(!this.#isWriting, 'cannot open a table inside a transaction');
-    const table =
-      this.#tables.get(name) ??
-      new LmdbTable(this.#openDatabases(name), {
-        translateError: this.#translateError,
-        damaged: (reason) => this.#corruptionError(`table ${name} has ${reason}`),
-        beforeWrite: (key, value) => {
-          // Outside a transaction, LMDB would write asynchronously on another thread.
-          assert(this.#isWriting, 'a write requires a transaction');
-          this.observer?.(name, key, value);
-        },
-      });
+    const opened = this.#tables.get(name);
+    if (opened) return opened;
+    const databases = this.#openDatabases(name);
+    const rowBytes = this.#options.rowBytesOf?.(name) ?? null;
+    if (rowBytes !== null) {
+      const { treeLeafPageCount, pageSize } = databases.rows.getStats() as TableStats;
+      this.#fills.set(name, new PageFill(rowBytes, treeLeafPageCount, pageSize));
+    }
+    const table = new LmdbTable(databases, {
+      fill: this.#fills.get(name) ?? null,
+      translateError: this.#translateError,
+      damaged: (reason) => this.#corruptionError(`table ${name} has ${reason}`),
+      beforeWrite: (key, value) => {
+        // Outside a transaction, LMDB would write asynchronously on another thread.
+        assert(this.#isWriting, 'a write requires a transaction');
+        this.observer?.(name, key, value);
+      },
+    });
     this.#tables.set(name, table);
     this.#size = null;
     return table;
@@ -161,20 +185,21 @@ export class LmdbStore implements Tables {
     try {
       const { root, lastPageNumber } = this.#env.getStats() as Stats;
       const tables = new Map<string, number>();
-      let usedBytes = 0;
+      const plans = new Map<string, FillPlan>();
+      let [usedBytes, sparseBytes] = [0, 0];
       for (const [name, { databases }] of this.#tables) {
-        let pages = 0;
-        for (const database of [databases.rows, databases.heads]) {
-          const stats = database.getStats() as TableStats;
-          pages += stats.treeBranchPageCount + stats.treeLeafPageCount + stats.overflowPages;
-        }
+        const rows = databases.rows.getStats() as TableStats;
+        const pages = countPages(rows) + countPages(databases.heads.getStats() as TableStats);
+        const plan = this.#fills.get(name)?.update(rows.treeLeafPageCount);
+        if (plan) plans.set(name, plan);
+        sparseBytes += (plan?.gain ?? 0) * root.pageSize;
         tables.set(name, pages * root.pageSize);
         usedBytes += pages * root.pageSize;
       }
       // A file that was rebuilt in place extends beyond its last page.
       const size = statSync(this.#path, { throwIfNoEntry: false })?.size ?? 0;
       const fileBytes = Math.max(size, (lastPageNumber + 1) * root.pageSize);
-      return { fileBytes, usedBytes, tables };
+      return { fileBytes, usedBytes, tables, sparseBytes, plans };
     } catch (error) {
       throw this.#translateError(error);
     }
@@ -207,6 +232,10 @@ export class LmdbStore implements Tables {
     assert(!this.#isWriting, 'transactions cannot be nested');
     this.#isWriting = true;
     let isWritten = false;
+    const counts = [...this.#fills.values()].map((fill) => ({ fill, rowBytes: fill.rowBytes }));
+    const rollBackCounts = (): void => {
+      for (const { fill, rowBytes } of counts) fill.rowBytes = rowBytes;
+    };
     const write = (): undefined => {
       work();
       flush?.();
@@ -218,9 +247,11 @@ export class LmdbStore implements Tables {
         this.#env.transactionSync(write);
       } catch (error) {
         if (!isWritten || !isSpuriousBadTxn(error)) throw error;
+        rollBackCounts();
         this.#env.transactionSync(write);
       }
     } catch (error) {
+      rollBackCounts();
       this.observer = null;
       throw this.#translateError(error);
     } finally {
@@ -240,6 +271,18 @@ export class LmdbStore implements Tables {
     write: (bytes: Uint8Array) => Promise<void>,
     { olderFormat, throwIfAborted }: CopyOptions = {},
   ): Promise<void> {
+    return this.#readFile((source) => copyFile(source, write, olderFormat), throwIfAborted);
+  }
+
+  /** Like `copy`, but also merges the pages that deletes have left sparse (see `repackFile`). */
+  async repack(write: WriteAt, throwIfAborted?: () => void): Promise<void> {
+    const { plans } = this.measure();
+    const fillOf = (table: string): number => plans.get(table)?.fill ?? FILL_MIN;
+    const leaves = await this.#readFile((it) => repackFile(it, write, fillOf), throwIfAborted);
+    for (const [name, plan] of plans) this.#fills.get(name)?.onCopied(plan, leaves.get(name) ?? 0);
+  }
+
+  #readFile<T>(read: (source: PageSource) => Promise<T>, throwIfAborted?: () => void): Promise<T> {
     assert(!this.#isWriting, 'cannot copy the store inside a transaction');
     const reader = this.#env.useReadTransaction();
     const source = {
@@ -250,7 +293,7 @@ export class LmdbStore implements Tables {
         throwIfAborted?.();
       },
     };
-    const copying = copyFile(source, write, olderFormat)
+    const copying = read(source)
       .catch((error: unknown) => {
         throw this.#translateError(error);
       })
@@ -280,8 +323,15 @@ function readFirstRows(database: LmdbDatabase): readonly Row[] {
   return rows;
 }
 
+function countPages(stats: TableStats): number {
+  return stats.treeBranchPageCount + stats.treeLeafPageCount + stats.overflowPages;
+}
+
 type Stats = { readonly root: { readonly pageSize: number }; readonly lastPageNumber: number };
 
 type TableStats = Readonly<
-  Record<'treeBranchPageCount' | 'treeLeafPageCount' | 'overflowPages' | 'entryCount', number>
+  Record<
+    'treeBranchPageCount' | 'treeLeafPageCount' | 'overflowPages' | 'entryCount' | 'pageSize',
+    number
+  >
 >;

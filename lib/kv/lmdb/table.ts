@@ -14,6 +14,8 @@ import {
   updateByCopy,
   type ValueHead,
 } from '../engine/store.ts';
+import type { PageFill } from './page-fill.ts';
+import { leafBytesOf } from './page-format.ts';
 import { CHECKSUM_BYTES, isIntact, withChecksum } from './row-checksum.ts';
 import type { RowReader } from './row-reader.ts';
 
@@ -29,6 +31,8 @@ export type TableDatabases = {
 };
 
 export type TableContext = {
+  /** Null if the fill factor of the table is not tracked. */
+  readonly fill: PageFill | null;
   readonly beforeWrite: (key: Uint8Array, value: Uint8Array | null) => void;
   readonly translateError: (error: unknown) => unknown;
   /** Creates the error to throw if the table is corrupt. */
@@ -248,15 +252,29 @@ export class LmdbTable implements Table {
     this.#scanned = null;
     const { rows, heads, hasHeads } = this.databases;
     try {
-      if (value === null) rows.removeSync(key as Buffer);
-      else rows.putSync(key as Buffer, withChecksum(key, value));
-      if (value !== null && value.length >= LONG_VALUE_BYTES) {
+      // The value may be in LMDB's scratch buffer, so it is copied before the old row is read.
+      const head = value && value.length >= LONG_VALUE_BYTES ? encodeHead(value) : null;
+      const stored = value && withChecksum(key, value);
+      if (this.#context.fill) this.#countWrite(this.#context.fill, key, stored);
+      if (stored === null) rows.removeSync(key as Buffer);
+      else rows.putSync(key as Buffer, stored);
+      if (head !== null) {
         this.databases.hasHeads = true;
-        heads.putSync(key as Buffer, withChecksum(key, encodeHead(value)));
+        heads.putSync(key as Buffer, withChecksum(key, head));
       } else if (hasHeads) heads.removeSync(key as Buffer);
     } catch (error) {
       throw this.#context.translateError(error);
     }
+  }
+
+  #countWrite(fill: PageFill, key: Uint8Array, stored: Buffer | null): void {
+    const { rows, heads, hasHeads } = this.databases;
+    const head = hasHeads ? this.#read(heads, key) : null;
+    const oldBytes = head
+      ? head.readUInt32LE(PEEK_BYTES) + CHECKSUM_BYTES
+      : rows.getBinaryFast(key as Buffer)?.length;
+    if (oldBytes !== undefined) fill.rowBytes -= leafBytesOf(key.length, oldBytes, fill.pageBytes);
+    if (stored !== null) fill.rowBytes += leafBytesOf(key.length, stored.length, fill.pageBytes);
   }
 }
 

@@ -35,6 +35,8 @@ const SLICE_PAGES = 1024;
 export class TreeWalker {
   /** 1 for each page that a tree uses. */
   readonly usedPages: Uint8Array;
+  /** The space that the rows of the last tree take in its leaves. */
+  rowBytes = 0;
   readonly #reader: PageReader;
   readonly #key = new ByteSlice();
   readonly #previousKey = new ByteSlice();
@@ -57,6 +59,7 @@ export class TreeWalker {
     hasIntegerKeys = false,
   ): Promise<void> {
     this.#tree = { depth, hasIntegerKeys, visit, rows: 0 };
+    this.rowBytes = 0;
     if (root !== null) {
       this.claim(root, 1);
       await this.#visitLevel(new Map([[root, { count: 1, low: null, high: null }]]), 1);
@@ -139,6 +142,7 @@ export class TreeWalker {
   #visitLeaf(node: NodeReader): void {
     const { page } = node;
     this.#tree.rows += node.count;
+    this.rowBytes += node.usedBytes;
     for (let i = 0; i < node.count; i += 1) {
       const { keyAt, keyEnd, end, valueKind } = node.moveTo(i);
       if (valueKind === OVERFLOW_VALUE) {

@@ -21,6 +21,9 @@ export type StoredTable = TableName & { readonly tree: Tree };
 /** Receives an intact row, without its checksum. The slices are valid only during the call. */
 export type OnRow = (table: string, key: ByteSlice, value: ByteSlice) => void;
 
+/** The space that the rows of each table take in its leaves. Tables without checksums are omitted. */
+export type RowBytes = ReadonlyMap<string, number>;
+
 /**
  * Verifies every page that is in use, every row, and the list of free pages. The file must not be
  * open in LMDB. A missing or empty file is valid.
@@ -28,13 +31,23 @@ export type OnRow = (table: string, key: ByteSlice, value: ByteSlice) => void;
  * @throws the error of `source.damaged`, or a StorageError if the file cannot be read.
  */
 export async function verifyFile(source: PageSource, onRow?: OnRow): Promise<void> {
+  await verifyAndMeasure(source, onRow);
+}
+
+/** Like `verifyFile`, and also measures the rows. */
+export async function verifyAndMeasure(source: PageSource, onRow?: OnRow): Promise<RowBytes> {
+  const rowBytes = new Map<string, number>();
   const stats = statSync(source.path, { throwIfNoEntry: false });
-  if (!stats || (stats.isFile() && stats.size === 0)) return;
+  if (!stats || (stats.isFile() && stats.size === 0)) return rowBytes;
   await readPages(source, async (reader) => {
     const walker = new TreeWalker(reader);
-    for (const table of await listTables(reader, walker)) await verifyTable(walker, table, onRow);
+    for (const table of await listTables(reader, walker)) {
+      await verifyTable(walker, table, onRow);
+      if (table.hasChecksums) rowBytes.set(table.name, walker.rowBytes);
+    }
     await verifyFreePages(reader, walker);
   });
+  return rowBytes;
 }
 
 /** LMDB would overwrite a page that is wrongly listed as free, or listed twice. */

@@ -10,6 +10,8 @@ export type StorageUsage = Inlined<{
   /** The parts of `usedBytes` that `flush` removes, and that `limitHistory` can reduce. */
   readonly journalBytes: number;
   readonly historyBytes: number;
+  /** @internal The part of the data that deletes have left unused, and that `defragment` frees. */
+  readonly sparseBytes?: number;
   /** An estimate of the space that flushing the buffered writes needs. */
   readonly unflushedBytes: number;
   /** The size of the copy that a defragmentation in progress has written so far. */

@@ -23,7 +23,7 @@ const GAIN_SHARE_MIN = 1 / 4;
 /** The reserve of the log, and as much free space, belong to no share. */
 const UNDIVIDED_BYTES = 2 * RESERVE_BYTES;
 /** A copy leaves room for both a new log segment and a transaction of the database. */
-const COPY_HEADROOM_BYTES = 2 * HEADROOM_BYTES;
+export const COPY_HEADROOM_BYTES = 2 * HEADROOM_BYTES;
 /** An installed snapshot is stored as a file and as the database. */
 const INSTALL_COPIES = 2;
 

@@ -31,6 +31,8 @@ export type SpaceLimits = ClusterSpace & {
 export type DiskCheckContext = Pick<ServiceContext, 'clock' | 'stateMachine'> & {
   /** Returns true while a flush is finding out what deletes have freed. */
   readonly isFlushing: () => boolean;
+  /** Asks for the space that deletes have left within pages. Returns true if some is on its way. */
+  readonly requestRepack: () => boolean;
   /** Transfers leadership to one of these voters. */
   readonly transferTo: (successors: readonly NodeId[]) => void;
 };
@@ -108,6 +110,7 @@ export class DiskCheck {
     const report = limits.reports.get(node) as SpaceReport;
     const hasRoom = demand.bytes <= report.largestWrite;
     if (hasRoom && (storage?.usage?.hasUnflushedDeletes || isFlushing())) return MEASURING;
+    if (hasRoom && this.#context.requestRepack()) return RECLAIMING;
     const successors = findSuccessors(limits, demand);
     if (successors.length > 0) {
       transferTo(successors);

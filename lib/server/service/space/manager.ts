@@ -80,6 +80,7 @@ export class SpaceManager {
       ...context,
       quotaBytes,
       isFlushing: () => this.#reclaimer.isFlushing,
+      requestRepack: () => this.#reclaimer.requestRepack(),
       transferTo: (successors) => this.#transferTo(successors),
       refresh: (now) => {
         if (now - this.#checkedAt > CHECK_MS.busy) this.check();
@@ -198,6 +199,7 @@ export class SpaceManager {
       budget.data + 2 * unflushedBytes >= warningLevel(budget.dataLimit) ||
       this.guard.disks.hasRejected ||
       (stuck.length > 0 && hasUnflushedDeletes);
+    if (stuck.length > 0) this.#reclaimer.requestRepack();
     this.#reclaimer.onMeasured({ disk, budget, needsExactData, follower });
   }
 

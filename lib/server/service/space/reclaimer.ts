@@ -5,11 +5,13 @@ import { HEADROOM_BYTES, isNoSpaceError } from '../../../storage/space/volume.ts
 import { SerialQueue } from '../../../util/serial-queue.ts';
 import type { ServiceContext } from '../../context.ts';
 import type { Snapshotter } from '../../snapshots/snapshotter.ts';
-import type { Budget, Gains } from './budget.ts';
+import { type Budget, COPY_HEADROOM_BYTES, type Gains, measureData } from './budget.ts';
 import type { DiskUsage, NodeSpace } from './node-space.ts';
 
 /** An idle node defragments its file once more than half of it, and this much, is free. */
 const IDLE_GAIN_BYTES_MIN = 16 << 20;
+/** Sparse pages are worth a copy of the database only if merging them frees this part of the data. */
+const REPACK_SHARE_MIN = 1 / 32;
 
 export type ReclaimerContext = Pick<ServiceContext, 'clock' | 'logger' | 'stateMachine'> & {
   readonly space: NodeSpace;
@@ -39,8 +41,8 @@ export type DefragResult = { readonly before: number; readonly after: number };
 
 /**
  * Returns unused space to the file system. Deleted data lingers in the change history, the journal,
- * the free pages of the database file, the log and the snapshots. The reclaimer works in rounds, one
- * at a time, for as long as the budget is low.
+ * the free and sparse pages of the database file, the log and the snapshots. The reclaimer works in
+ * rounds, one at a time, for as long as the budget is low.
  */
 export class Reclaimer {
   /** True while a flush is in progress, so that the data may look larger than it is. */
@@ -52,6 +54,11 @@ export class Reclaimer {
   /** The measurements that started the last round. Without a change, another would gain nothing. */
   #lastRound = '';
   #snapshotFailedAt: Millis = Number.NEGATIVE_INFINITY;
+  #repackFailedAt: Millis = Number.NEGATIVE_INFINITY;
+  /** Whether a write or a follower waits for the space in sparse pages. */
+  #isRepackRequested = false;
+  /** The free space at the last check, and what older snapshots and a copy in progress held then. */
+  #roomForCopy = 0;
   /** The index of the last snapshot that replaced the whole log. */
   #compactedIndex: Index = 0;
   #idleCheck: { readonly at: Millis; readonly usedBytes: number | undefined };
@@ -67,6 +74,24 @@ export class Reclaimer {
     return this.#context.clock.now() - this.#snapshotFailedAt < RETRY_MS;
   }
 
+  /**
+   * Makes the next round merge the pages that deletes have left sparse, if that is possible and
+   * worthwhile. Returns whether it is, which means that the data is about to shrink.
+   */
+  requestRepack(): boolean {
+    this.#isRepackRequested = this.#repackGain > 0;
+    return this.#isRepackRequested;
+  }
+
+  get #repackGain(): number {
+    const { clock, stateMachine } = this.#context;
+    const usage = stateMachine.managedStorage?.usage;
+    if (!usage?.sparseBytes || clock.now() - this.#repackFailedAt < RETRY_MS) return 0;
+    const { usedBytes, journalBytes, sparseBytes } = usage;
+    const fits = usedBytes - journalBytes - sparseBytes + COPY_HEADROOM_BYTES <= this.#roomForCopy;
+    return fits && sparseBytes >= measureData(usage) * REPACK_SHARE_MIN ? sparseBytes : 0;
+  }
+
   /** Applies the limits of the history and the log, and starts a round if one is due. */
   onMeasured(measurement: Measurement): void {
     const { disk, budget, needsExactData, follower } = measurement;
@@ -80,7 +105,13 @@ export class Reclaimer {
       storage?.limitHistory(Math.min(budget.historyLimit, forData, forFollower));
       space.gauges.reclaimer.set({ isReclaiming: isLow || follower !== null });
     }
+    const copyBytes = storage?.usage?.copyBytes ?? 0;
+    this.#roomForCopy = disk.free + disk.snapshots - disk.newestSnapshot + copyBytes;
     if (this.#rounds > 0) return;
+    if (this.#isRepackDue(budget)) {
+      this.#run(() => this.#repack(isLow)).catch(this.#context.onError);
+      return;
+    }
     const round = [
       applied,
       disk.free,
@@ -117,6 +148,19 @@ export class Reclaimer {
         this.#requestedRounds -= 1;
       }
     });
+  }
+
+  /** While nothing waits for it, a repack must double the room, so that repacks stay rare. */
+  #isRepackDue({ data, dataLimit, isFull }: Budget): boolean {
+    const room = isFull || this.#isRepackRequested ? 0 : Math.max(0, dataLimit - data);
+    this.#isRepackRequested = false;
+    return this.#repackGain > room;
+  }
+
+  async #repack(isLow: boolean): Promise<void> {
+    const { clock, snapshotter } = this.#context;
+    if (isLow) await snapshotter?.discardRetained();
+    if (!(await ignoreFullDisk(this.#defragmentFile()))) this.#repackFailedAt = clock.now();
   }
 
   #findWork(measurement: Measurement, isLow: boolean): (() => Promise<unknown>) | null {
@@ -247,6 +291,7 @@ export class Reclaimer {
     const { managedStorage: storage } = stateMachine;
     const before = storage?.usage?.fileBytes;
     if (before === undefined || !(await storage?.defragment())) return null;
+    this.#isRepackRequested = false;
     const result = { before, after: storage?.usage?.fileBytes ?? 0 };
     space.gauges.reclaimer.set({ defragmentations: space.gauges.reclaimer.defragmentations + 1 });
     logger.info('database.defragmented', result);

@@ -6,3 +6,10 @@ export const BESIDE_NODE: unique symbol = Symbol('beside node');
  * `session.close` without waiting for the commit. If that request is lost, the session expires.
  */
 export const QUICK_CLOSE: unique symbol = Symbol('quick close');
+
+/**
+ * An internal option of `request`, for the requests that the gateway relays. The gateway limits them for
+ * each token, so they must not use up `pendingMax` and `pendingBytesMax`, which all callers share with
+ * the application. The symbol is registered because the client may come from another copy of the package.
+ */
+export const RELAYED: unique symbol = Symbol.for('raftmq.relayed');

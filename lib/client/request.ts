@@ -1,5 +1,6 @@
 import { TIMEOUT_MS_MAX } from '../protocol/client/request.ts';
 import { type ClientErrorReply, clientErrorReply, RaftmqError } from './error.ts';
+import type { RELAYED } from './internal-options.ts';
 
 /** The named arguments of an operation, as listed in docs/protocol.md. */
 export type Arguments = { readonly [name: string]: unknown };
@@ -42,6 +43,7 @@ export type WriteChain = {
 export type SubmitOptions = RawRequestOptions & {
   /** Set for the requests that keep locks, leases and watches alive (upkeep.ts). */
   readonly isUpkeep?: boolean;
+  readonly [RELAYED]?: 'application' | 'upkeep';
   /** Whether the request outlasts its timeout on a slow link, because its caller would only repeat it. */
   readonly isPatient?: boolean;
   /** Set for the requests of a call that `OwnWrites` tracks as a whole, which must not wait for it. */

@@ -4,6 +4,7 @@ import type { Coordinator } from '../cluster/coordinator.ts';
 import { isUnsetFlag } from '../compat/requests.ts';
 import { TtlWriter } from '../compat/ttl-writer.ts';
 import { isEnabled, type VersionContext } from '../compat/versions.ts';
+import { RELAYED } from '../internal-options.ts';
 import type * as Op from '../operations.ts';
 import type { Platform } from '../platform.ts';
 import {
@@ -81,9 +82,10 @@ export class Calls {
     }
   }
 
-  request(op: string, args: Arguments, options: RawRequestOptions): Promise<Result> {
+  request(op: string, args: Arguments, options: SubmitOptions): Promise<Result> {
     try {
-      if (options !== NO_OPTIONS) checkOptions(String(op), options, RAW_OPTIONS);
+      if (options !== NO_OPTIONS && !options?.[RELAYED])
+        checkOptions(String(op), options, RAW_OPTIONS);
       checkRawArguments(op, args, options.builtIn === true);
       return this.#coordinator.submit(op, args, options);
     } catch (reason) {

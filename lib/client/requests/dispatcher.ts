@@ -26,6 +26,7 @@ import { explainNewerArgument } from '../compat/newer-arguments.ts';
 import { supportsChains } from '../compat/versions.ts';
 import { type ClientErrorReply, clientErrorReply, RaftmqError } from '../error.ts';
 import { policyOf } from '../error-policy.ts';
+import { RELAYED } from '../internal-options.ts';
 import type { ClientSettings } from '../options.ts';
 import type { Platform } from '../platform.ts';
 import {
@@ -148,7 +149,7 @@ export class Dispatcher {
     target: Connection | null = null,
   ): Promise<Result> {
     return new Promise((resolve) => {
-      const { signal, chain } = options;
+      const { signal, chain, [RELAYED]: relayed } = options;
       const follows = chain?.lastSeq?.() ?? null;
       // If this write fails below, the next one must not follow its predecessor.
       if (chain) chain.lastSeq = () => null;
@@ -161,8 +162,13 @@ export class Dispatcher {
       if (!isTimeout(timeoutMs))
         throw clientError(op, 'BAD_REQUEST', `timeout must be ${TIMEOUT_RANGE}`);
       const isInternal = (target !== null && !options.isUpkeep) || isSessionOperation(op);
-      const origin = isInternal ? 'internal' : options.isUpkeep ? 'upkeep' : 'application';
-      if (origin === 'application') this.#limits.check(op);
+      const origin = isInternal
+        ? 'internal'
+        : options.isUpkeep
+          ? 'upkeep'
+          : (relayed ?? 'application');
+      const isLimited = origin === 'application' && relayed === undefined;
+      if (isLimited) this.#limits.check(op);
       if (!isInternal) this.#context.wake();
       const isRepeatable = isInternal || options.isRepeatable === true;
       const usesSession = !isRepeatable && this.#session.covers(op, args, isBuiltIn);
@@ -173,6 +179,7 @@ export class Dispatcher {
         op,
         isBuiltIn,
         origin,
+        isLimited,
         isRepeatable,
         customWrites: this.customWrites,
         target,
@@ -237,7 +244,7 @@ export class Dispatcher {
 
   #encode(
     id: number,
-    { op, origin, timeoutMs }: RequestSpec,
+    { op, origin, isLimited, timeoutMs }: RequestSpec,
     args: Arguments,
     routing: RequestRouting,
     encode: SubmitOptions['encode'],
@@ -249,7 +256,7 @@ export class Dispatcher {
         (wireTimeoutMs === undefined ? this.#fastPath.encode(id, op, args, routing) : null);
       const frame = fastPathFrame ?? encodeRequest(id, op, args, wireTimeoutMs, routing);
       if (origin !== 'internal') this.#checkSize(op, frame.length);
-      if (origin === 'application') this.#limits.check(op, frame.length);
+      if (isLimited) this.#limits.check(op, frame.length);
       return frame;
     } catch (reason) {
       this.#session.settle(routing, false);
@@ -522,7 +529,7 @@ export class Dispatcher {
       if (!this.isBusy) BlockedTime.of(this.#platform.clock).measure(this);
       this.#pendingCount += delta;
     }
-    if (spec.origin === 'application') this.#limits.update(bytes, delta);
+    if (spec.isLimited) this.#limits.update(bytes, delta);
   }
 
   #remove(pending: ClientRequest, succeeded: boolean): void {

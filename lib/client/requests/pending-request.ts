@@ -16,6 +16,8 @@ export type RequestSpec = {
    * session. Only `application` requests are limited, and the others overtake those that wait.
    */
   readonly origin: 'application' | 'upkeep' | 'internal';
+  /** Whether the request counts against `pendingMax` and `pendingBytesMax`. */
+  readonly isLimited: boolean;
   /** Whether it does no harm if the request is executed twice. */
   readonly isRepeatable: boolean;
   /** The cluster's `customWrites`, which may become known only after the request was sent. */

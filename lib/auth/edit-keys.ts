@@ -1,9 +1,10 @@
-import { constants, copyFileSync, existsSync, mkdirSync, renameSync, rmSync } from 'node:fs';
+import { constants, copyFileSync, existsSync, mkdirSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Role } from '../protocol/client/operations.ts';
 import { throwConfigError, throwConfigErrorIf } from '../util/config-errors.ts';
 import { generateKeyPair, type KeyPair } from './curve.ts';
 import { readKeyFile, writeKeyFile } from './key-file.ts';
+import { removeKeyFile } from './key-removal.ts';
 import {
   CLIENTS_DIRECTORY,
   CLUSTER_KEY_NAME,
@@ -106,7 +107,7 @@ export function removeKeys(directory: string, name: string): string[] {
   const existing = paths.filter((path) => existsSync(path));
   const notFoundMessage = `no key named ${name} in ${directory}: run raftmq keys list to see the keys`;
   throwConfigErrorIf(existing.length === 0 && notFoundMessage);
-  for (const path of existing) rmSync(path);
+  for (const path of existing) removeKeyFile(path);
   return existing;
 }
 

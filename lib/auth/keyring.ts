@@ -13,6 +13,7 @@ import {
 import { ConfigError } from '../util/errors.ts';
 import type { KeyPair } from './curve.ts';
 import { checkPermissions, readKeyFile, readSecretFile } from './key-file.ts';
+import { isTombstone } from './key-removal.ts';
 
 /** The authorized keys, read from the `access.keys` directory. All nodes need the same keys. */
 export type Keyring = {
@@ -69,10 +70,7 @@ export function readKeyring(directory: string): Keyring {
   const clientPath = (name: string): string => join(directory, CLIENTS_DIRECTORY, `${name}.key`);
   const { cluster, rotationPairs, clientFiles } = parseAll({
     cluster: () => readClusterKeyPair(directory),
-    rotationPairs: () => {
-      const paths = ROTATION_KEY_NAMES.map((name) => join(directory, `${name}.key_secret`));
-      return paths.filter((path) => existsSync(path)).map(readKeyPair);
-    },
+    rotationPairs: () => listSecretFiles(directory, ROTATION_KEY_NAMES).map(readKeyPair),
     clientFiles: () => {
       const readers = listClientNames(directory).map((name) => {
         const problem = validateKeyName(name);
@@ -103,6 +101,22 @@ export function readKeyring(directory: string): Keyring {
     rotationPairs: rotationPairs.filter((pair) => pair.publicKey !== cluster.publicKey),
     clients,
   };
+}
+
+/** Returns the files of the keys that `raftmq keys remove` can revoke. */
+export function listRevocableFiles(directory: string): readonly string[] {
+  const clients = listClientNames(directory).map((name) =>
+    join(directory, CLIENTS_DIRECTORY, `${name}.key`),
+  );
+  return [...listSecretFiles(directory, ROTATION_KEY_NAMES), ...clients];
+}
+
+function listSecretFiles(directory: string, names: readonly string[]): readonly string[] {
+  return names.map((name) => join(directory, `${name}.key_secret`)).filter(hasKeyFile);
+}
+
+function hasKeyFile(path: string): boolean {
+  return existsSync(path) && !isTombstone(path);
 }
 
 function readClusterKeyPair(directory: string): KeyPair {
@@ -151,7 +165,7 @@ export function listClientNames(directory: string): readonly string[] {
   if (!existsSync(path)) return [];
   checkDirectory(path);
   return listDirectory(path)
-    .filter((file) => /^[^.].*\.key$/s.test(file))
+    .filter((file) => /^[^.].*\.key$/s.test(file) && !isTombstone(join(path, file)))
     .map((file) => file.slice(0, -'.key'.length))
     .sort();
 }
@@ -219,9 +233,7 @@ export function createKeyringPoller(path: string, keyring: Keyring) {
  */
 function withoutRevoked(keyring: Keyring, directory: string): Keyring {
   const names = unlessInvalid(() => listClientNames(directory));
-  const secrets = [CLUSTER_KEY_NAME, ...ROTATION_KEY_NAMES]
-    .map((name) => join(directory, `${name}.key_secret`))
-    .filter((path) => existsSync(path));
+  const secrets = listSecretFiles(directory, [CLUSTER_KEY_NAME, ...ROTATION_KEY_NAMES]);
   if (names === null || secrets.length === 0) return keyring;
   const clients = [...keyring.clients].flatMap(([key, { name, role }]) => {
     const path = join(directory, CLIENTS_DIRECTORY, `${name}.key`);
@@ -281,7 +293,7 @@ export function readClientCredentials(file: string): ClientCredentials {
   const { publicKey, secretKey, metadata } = readSecretFile(file);
   const readSiblingKey = (name: string): string | undefined => {
     const path = join(dirname(file), `${name}.key`);
-    return existsSync(path) ? readKeyFile(path).publicKey : undefined;
+    return hasKeyFile(path) ? readKeyFile(path).publicKey : undefined;
   };
   const remedy = "copy the cluster's cluster.key to the same directory";
   const serverKey =

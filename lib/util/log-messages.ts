@@ -251,6 +251,9 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
     ].join('; '),
   'access.fault':
     'cannot reload access.keys, so the previous keys stay in use, except those that were removed: {problem}',
+  'access.mounted':
+    '{path} is bind-mounted by itself, so this process keeps the old file if the host replaces or ' +
+    'deletes it; mount its directory instead, or revoke access only with raftmq {command} remove',
   'access.moving': {
     by: 'plain',
     listen:

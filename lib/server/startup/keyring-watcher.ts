@@ -3,6 +3,7 @@ import {
   computeKeyringDigest,
   createKeyringPoller,
   type Keyring,
+  listRevocableFiles,
   readKeyring,
 } from '../../auth/keyring.ts';
 import { AuthMetrics } from '../../transport/auth-metrics.ts';
@@ -10,6 +11,7 @@ import type { AuthOptions } from '../../transport/authenticator.ts';
 import type { KeyringTarget } from '../../transport/network.ts';
 import { ConfigError } from '../../util/errors.ts';
 import type { LogFields, Logger } from '../../util/logger.ts';
+import { findMountedFiles } from '../../util/mounts.ts';
 
 const POLL_INTERVAL_MS = 2000;
 
@@ -38,6 +40,8 @@ export class KeyringWatcher {
     this.access = { keyring: this.keyring, plain, counts: new AuthMetrics() };
     this.access.counts.keyringDigest = computeKeyringDigest(this.keyring);
     if (plain !== 'never') logger.warn('access.moving', { plain });
+    for (const path of findMountedFiles(listRevocableFiles(directory)))
+      logger.warn('access.mounted', { path, command: 'keys' });
   }
 
   /** Polls the key directory and passes each new keyring to `network`, until `close` is called. */

@@ -2,7 +2,7 @@ import type { IncomingMessage } from 'node:http';
 import { quote } from '../protocol/quote.ts';
 import { clearTimeout, setImmediate, setTimeout } from '../util/real-timers.ts';
 import { type Call, createBufferError } from './call.ts';
-import { type HttpError, rejection } from './errors.ts';
+import { type HttpError, HUNG_UP, rejection } from './errors.ts';
 import { BODY_BYTES_MAX, TRANSFER_MS_MAX } from './limits.ts';
 import { hasBody } from './responder.ts';
 
@@ -50,6 +50,8 @@ function streamBody(call: Call): Promise<Buffer> {
       call.onInterrupt = null;
       request.off('data', onData).off('end', finish);
       if (error) reject(error);
+      // HTTP/2 also emits `end` for a cancelled upload, whose first part may be valid JSON.
+      else if (request.aborted) reject(HUNG_UP);
       else resolve(buffer.subarray(0, length));
     };
     // One growing buffer, because a list of one-byte chunks would take a hundred times their size.

@@ -26,6 +26,10 @@ export class Call {
     token.usage.add('requests', 1);
   }
 
+  get isSmall(): boolean {
+    return this.#heldBytes <= RESERVED_BYTES;
+  }
+
   interrupt(reason: Error): void {
     if (this.interruption !== null) return;
     this.interruption = reason;

@@ -22,10 +22,17 @@ const EXPLANATIONS: Readonly<Partial<Record<Code, string>>> = {
   OTHER_HISTORY: 'the cluster was restored or replaced, so the gateway must be restarted',
 };
 
+/** The messages of these errors describe hosts and key files, so only the log gets them. */
+const PUBLIC_MESSAGES: Readonly<Partial<Record<Code, string>>> = {
+  ...EXPLANATIONS,
+  UNREACHABLE: 'the gateway cannot reach the cluster; retry, or use another gateway',
+};
+const ENDPOINT = /\b(?:tcp|ipc):\/\/[^\s,;)]*[^\s,;:.)]/g;
+
 /** A message may quote a part of the request, which can be as long as the body. */
 const MESSAGE_LENGTH_MAX = 2000;
 
-/** An error reply with its HTTP status. */
+/** An error reply with its HTTP status. The caller gets `reply`, and the log gets `message`. */
 export class HttpError extends Error {
   readonly reply: ClientErrorReply;
   readonly status: number;
@@ -34,9 +41,16 @@ export class HttpError extends Error {
     super(shorten(reply.message));
     // The address of the leader is of no use to a caller.
     const { leader: _, ...fields } = reply;
-    this.reply = { ...fields, message: this.message };
     this.status = reply.outcome === 'unknown' ? 504 : status;
+    this.reply = {
+      ...fields,
+      message: this.status < 500 ? this.message : hideAddresses(reply.code, this.message),
+    };
   }
+}
+
+function hideAddresses(code: Code, message: string): string {
+  return PUBLIC_MESSAGES[code] ?? message.replace(ENDPOINT, '[address]');
 }
 
 /** Removes the middle, because the remedy is at the end. */
@@ -50,6 +64,8 @@ function shorten(message: string): string {
 export function rejection(code: Code, message: string, status?: number): HttpError {
   return new HttpError(clientErrorReply(code, message), status);
 }
+
+export const HUNG_UP = rejection('ABORTED', 'the caller has closed the connection');
 
 export function throwBadRequest(message: string): never {
   throw rejection('BAD_REQUEST', message);

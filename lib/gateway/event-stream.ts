@@ -31,6 +31,7 @@ export class EventStream {
       'Cache-Control': 'no-store, no-transform',
       'X-Accel-Buffering': 'no',
     });
+    if (call.responder.request.method === 'HEAD') response.end();
     this.tryWrite(formatKeepAlive());
     const timer = setInterval(() => this.tryWrite(formatKeepAlive()), KEEP_ALIVE_MS);
     void ended.then(() => clearInterval(timer));

@@ -9,8 +9,8 @@ export const RELOAD_INTERVAL_MS = 1000;
 /** Returns a string that changes when the file is written, replaced or removed. */
 export function readFileVersion(path: string): string {
   try {
-    const { ino, size, ctimeMs, mtimeMs } = statSync(path);
-    return `${ino} ${size} ${ctimeMs} ${mtimeMs}`;
+    const { ino, nlink, size, ctimeMs, mtimeMs } = statSync(path);
+    return `${ino} ${nlink} ${size} ${ctimeMs} ${mtimeMs}`;
   } catch (error) {
     return String((error as NodeJS.ErrnoException).code);
   }

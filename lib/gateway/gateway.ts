@@ -7,7 +7,8 @@ import { type Logger, rateLimited } from '../util/logger.ts';
 import { clearInterval, setInterval } from '../util/real-timers.ts';
 import { type Token, Tokens } from './access/tokens.ts';
 import { Call } from './call.ts';
-import { HttpError, rejection, toHttpError } from './errors.ts';
+import { ClusterLimits } from './cluster-limits.ts';
+import { HttpError, HUNG_UP, rejection, toHttpError } from './errors.ts';
 import { RELOAD_INTERVAL_MS } from './file-version.ts';
 import { type Capacity, GATEWAY_CAPACITY, Usage } from './limits.ts';
 import { Responder } from './responder.ts';
@@ -15,6 +16,8 @@ import type { Services } from './routes/context.ts';
 import { route } from './routes/router.ts';
 import { Takes } from './routes/takes.ts';
 
+/** Kubernetes waits one second for a probe. */
+const PROBE_TIMEOUT_MS = 500;
 const STOPPING = rejection(
   'SHUTTING_DOWN',
   'the gateway is stopping; retry, or use another gateway',
@@ -23,7 +26,6 @@ const BUSY = rejection(
   'BUSY',
   'too many requests and streams are in flight; retry with backoff, and open fewer at once',
 );
-const HUNG_UP = rejection('ABORTED', 'the caller has closed the connection');
 /** The exception may have been thrown after the cluster applied the request. */
 const BUG = new HttpError(
   clientErrorReply('INTERNAL_ERROR', 'the gateway failed; report this bug with its log', 'unknown'),
@@ -51,7 +53,12 @@ export class Gateway {
   ) {
     this.#tokens = new Tokens(resolve(tokenFile), new Usage(capacity), logger);
     this.#limitedLogger = rateLimited(logger, { by: ['token', 'status'] });
-    this.#services = { client, logger, takes: new Takes(client, this.#limitedLogger) };
+    this.#services = {
+      client,
+      logger,
+      limits: new ClusterLimits(client),
+      takes: new Takes(client, this.#limitedLogger),
+    };
     this.#timer = setInterval(() => this.#checkTokens(), RELOAD_INTERVAL_MS).unref();
   }
 
@@ -62,6 +69,17 @@ export class Gateway {
     return this.#services.client.state === 'ready'
       ? null
       : 'the gateway cannot reach a leader; its log says why';
+  }
+
+  /** Returns why the gateway's key cannot serve the grants of its tokens, or null. */
+  async findKeyProblem(): Promise<string | null> {
+    if (!this.#tokens.grantsWrites) return null;
+    const { limits } = this.#services;
+    // `findProblem` reports an outage. After a slow reply, the last known role applies.
+    await limits.read(PROBE_TIMEOUT_MS).catch(() => {});
+    return limits.keyRole === 'read'
+      ? "the gateway's key has the role read, but its tokens may write; pass --keys with a key of the role write"
+      : null;
   }
 
   handle(request: IncomingMessage, response: ServerResponse): void {
@@ -106,7 +124,7 @@ export class Gateway {
   #sendError(responder: Responder, token: Token | null, cause: unknown): void {
     const error = toHttpError(cause) ?? BUG;
     const { status, message: reason } = error;
-    const fields = { token: token?.name ?? null, address: responder.request.socket?.remoteAddress };
+    const fields = { token: token?.name ?? null, ...responder.describeOrigin() };
     const concernsOperator = status === 401 || status === 403 || status >= 500;
     if (error === BUG)
       this.#limitedLogger.error('gateway.failed', { ...fields, ...describeException(cause) });
@@ -120,12 +138,8 @@ export class Gateway {
     if (this.#services.client.state === 'closed') return void this.close();
     this.#tokens.reload();
     for (const call of this.#calls.keys()) {
-      if (this.#tokens.isCurrent(call.token)) continue;
-      call.interrupt(
-        this.#tokens.explainInvalid(
-          `the token ${call.token.name} was removed, or its grants have changed`,
-        ),
-      );
+      if (!this.#tokens.isCurrent(call.token))
+        call.interrupt(this.#tokens.explainOutdated(call.token));
     }
   }
 }

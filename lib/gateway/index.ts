@@ -6,6 +6,7 @@ import { throwConfigError } from '../util/config-errors.ts';
 import { describeValue } from '../util/describe-value.ts';
 import type { Logger } from '../util/logger.ts';
 import { Gateway } from './gateway.ts';
+import { isForGateway } from './routes/router.ts';
 
 export type { Logger };
 
@@ -19,7 +20,10 @@ export type HttpHandlerOptions = {
 
 /** A request listener for `node:http`, which is also middleware for Express. */
 export type HttpHandler = {
-  /** Serves a request. If `next` is given, it receives the requests for paths outside `/v1/`. */
+  /**
+   * Serves a request. If `next` is given, it receives the requests for paths outside `/v1/`, and those that
+   * have neither a route nor a token of the gateway.
+   */
   (request: IncomingMessage, response: ServerResponse, next?: () => void): void;
   /**
    * Refuses new requests, ends streams and waiting takes, and waits for the other requests. Call it
@@ -47,7 +51,7 @@ export function createHttpHandler(client: Client, options: HttpHandlerOptions): 
         'the gateway needs the objects of node:http; with Fastify, pass request.raw and reply.raw',
       );
     }
-    if (typeof next === 'function' && !request.url?.startsWith('/v1/')) next();
+    if (typeof next === 'function' && !isForGateway(request)) next();
     else gateway.handle(request, response);
   };
   return Object.assign(handle, { close: () => gateway.close() });

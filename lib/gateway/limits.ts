@@ -12,6 +12,8 @@ export type Capacity = { readonly requests: number; readonly bytes: number };
 export const GATEWAY_CAPACITY: Capacity = { requests: 8192, bytes: 256 << 20 };
 /** One token gets only this part of the capacity, so that it cannot shut out the others. */
 const TOKEN_SHARE = 1 / 4;
+/** A token keeps this part of its share while others fill the gateway, so that its workers can renew. */
+const GUARANTEED_SHARE = 1 / 16;
 
 /** Counts what the requests of the gateway, or of one token, occupy. */
 export class Usage {
@@ -30,7 +32,8 @@ export class Usage {
   }
 
   hasRoom(unit: keyof Capacity): boolean {
-    return this.#used[unit] < this.#capacity[unit] && (this.#parent?.hasRoom(unit) ?? true);
+    const share = this.#used[unit] / this.#capacity[unit];
+    return share < GUARANTEED_SHARE || (share < 1 && (this.#parent?.hasRoom(unit) ?? true));
   }
 
   add(unit: keyof Capacity, amount: number): void {

@@ -1,5 +1,6 @@
 /** Turns a caller's JSON into an operation that is valid, and that its token may request. */
-import type { Arguments } from '../client/request.ts';
+import { RELAYED } from '../client/internal-options.ts';
+import type { Arguments, SubmitOptions } from '../client/request.ts';
 import { KEY_BYTES_MAX } from '../protocol/client/arguments.ts';
 import { parseOperation } from '../protocol/client/command.ts';
 import {
@@ -40,7 +41,7 @@ export type Operation<Name extends OperationName = OperationName> = {
   readonly parsed: ParsedOperation<Name>;
   /** The arguments to send, from whose encoding `parsed` was read. */
   readonly args: Arguments;
-  readonly options: { readonly builtIn: true; readonly timeoutMs: number | undefined };
+  readonly options: SubmitOptions;
 };
 
 /** @throws {HttpError} if the request is invalid or denied. */
@@ -67,7 +68,11 @@ export function prepareOperation(
   authorizeOperation(token, parsed, conversion.leases);
   // The protocol reads a missing TTL as null, but the library wants to see it.
   if (op === 'expire') args['ttl'] ??= null;
-  return { parsed, args, options: { builtIn: true, timeoutMs: parseTimeout(timeout) } };
+  return {
+    parsed,
+    args,
+    options: { builtIn: true, timeoutMs: parseTimeout(timeout), [RELAYED]: 'application' },
+  };
 }
 
 export type FastRequest = { readonly parsed: null; readonly args: Arguments };
@@ -165,3 +170,8 @@ function convertLease(field: unknown, { token, leases }: Conversion): unknown {
  * session, so a parked take would hold back their writes, and their writes would delay a renewal.
  */
 export const OUTSIDE_SESSION: Arguments = { session: undefined };
+
+/** Lets a request overtake those that wait in the client, as the library's own renewals do. */
+export function asUpkeep(options: SubmitOptions): SubmitOptions {
+  return { ...options, [RELAYED]: 'upkeep' };
+}

@@ -1,4 +1,5 @@
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
+import type { Http2ServerRequest } from 'node:http2';
 import type { Socket } from 'node:net';
 import { clearTimeout, setTimeout } from '../util/real-timers.ts';
 import type { HttpError } from './errors.ts';
@@ -6,6 +7,7 @@ import { TRANSFER_MS_MAX } from './limits.ts';
 
 /** How long a connection stays open after an early refusal, or after the last event of a stream. */
 const LINGER_MS = 2000;
+const FORWARDED_LENGTH_MAX = 256;
 
 /** Node.js does not report a closed connection to the responses of pipelined requests. */
 const closeListeners = new WeakMap<Socket, Set<() => void>>();
@@ -51,6 +53,16 @@ export class Responder {
 
   get isOpen(): boolean {
     return !this.#hasEnded && !this.response.writableEnded;
+  }
+
+  /** Returns log fields. Each proxy appends to its header, and the caller can forge what comes before. */
+  describeOrigin(): Readonly<Record<'address' | 'forwardedFor', string | undefined>> {
+    const { headers } = this.request;
+    const forwarded = headers['x-forwarded-for'] ?? headers['x-real-ip'] ?? headers.forwarded;
+    return {
+      address: this.#socket.remoteAddress,
+      forwardedFor: forwarded?.toString().slice(-FORWARDED_LENGTH_MAX),
+    };
   }
 
   /** Closes the connection unless the response ends within `ms`. Null cancels the deadline. */
@@ -99,6 +111,10 @@ export class Responder {
   }
 }
 
-export function hasBody({ headers }: IncomingMessage): boolean {
+export function hasBody(request: IncomingMessage | Http2ServerRequest): boolean {
+  // HTTP/2 needs no header to announce a body.
+  if (request.httpVersionMajor === 2)
+    return !(request as Http2ServerRequest).stream.endAfterHeaders;
+  const { headers } = request;
   return Number(headers['content-length']) > 0 || headers['transfer-encoding'] !== undefined;
 }

@@ -17,6 +17,11 @@ export function leaseExpired(lease: number): ErrorReply {
   return errorReply('LEASE_EXPIRED', `there is no lease ${lease}: it has ended, or never was`);
 }
 
+export function leaseShareUsed(count: number, max: number): ErrorReply {
+  const message = `cannot grant a lease: this token holds ${count}, which is its share of the limit of ${max}; reuse or revoke its leases, or raise client.leases`;
+  return { ...errorReply('BUSY', message), limit: 'client.leases' };
+}
+
 export function leaseFull(lease: number, maxKeys: number): ErrorReply {
   return errorReply('TOO_LARGE', `lease ${lease} would hold more than ${maxKeys} keys`);
 }

@@ -13,7 +13,13 @@ import { QUEUE_WRITE_HANDLERS } from './queues/writes.ts';
 import type { RangePage } from './range-page.ts';
 import { type ResultFields, readStepPage } from './reads.ts';
 import type { KvState } from './state.ts';
-import { leaseExpired, leaseFull, sessionExpired, txnReplyTooLarge } from './stored-errors.ts';
+import {
+  leaseExpired,
+  leaseFull,
+  leaseShareUsed,
+  sessionExpired,
+  txnReplyTooLarge,
+} from './stored-errors.ts';
 import { LEASE_KEYS_MAX, type Lease } from './tables/leases.ts';
 import type { KvSession } from './tables/sessions.ts';
 
@@ -42,8 +48,15 @@ const WRITE_HANDLERS: WriteHandlers = {
   'session.open': openSession,
   'session.keep': withSession((session, { now }) => renewSession(session, now)),
   'session.close': withSession((session, { sessions }) => sessions.remove(session)),
-  'lease.grant'({ state, now }, { ttl }, id) {
-    state.leases.grant(id, ttl, expiryTime(now, ttl));
+  'lease.grant'({ state: { leases }, now }, { ttl, owner, leasesMax }, id) {
+    // The limit is part of the request, because the setting may differ between nodes.
+    if (
+      owner !== null &&
+      leasesMax !== null &&
+      !leases.owners.hasRoom(owner, leases.count, leasesMax)
+    )
+      return leaseShareUsed(leases.owners.count(owner), leasesMax);
+    leases.grant(id, ttl, expiryTime(now, ttl), owner ?? 0);
     return { lease: id, ttl };
   },
   'lease.keep': withLease((lease, { state, now }) => {

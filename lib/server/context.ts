@@ -141,6 +141,8 @@ export type { Endpoints };
 
 /** Limits on the data that a node holds on behalf of clients and peers. */
 export type NodeLimits = Omit<Config['client'], 'sessions' | 'leases'> & {
+  /** The setting `client.leases`, which `status` reports and the database enforces. */
+  readonly leases?: number;
   /** The size of the largest log record accepted from a peer. */
   readonly recordBytes: number;
   /** The time after which a batch of entries ends early, so that heartbeats are not delayed. */

@@ -20,6 +20,8 @@ export interface QueueHooks {
   isWallClockStale(wallMs: number): boolean;
   /** Returns the number of jobs that can be delivered, and how many of them are isolated. */
   countReady(queue: string): { readonly ready: number; readonly isolated: number };
+  /** Returns whether a lease belongs to a caller of the HTTP gateway. */
+  hasOwner(lease: number): boolean;
   /** Predicts how a take would be applied now. */
   previewTake(take: ParsedOperation<'queue.take'>): TakePreview;
   /** Returns the jobs that a claim still holds, with their values. */

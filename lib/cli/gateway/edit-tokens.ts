@@ -3,13 +3,16 @@ import {
   existsSync,
   fchmodSync,
   fchownSync,
+  fstatSync,
   fsyncSync,
+  ftruncateSync,
   openSync,
   realpathSync,
   renameSync,
   rmSync,
   statSync,
   writeFileSync,
+  writeSync,
 } from 'node:fs';
 import { dirname } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -27,7 +30,7 @@ const LOCK_POLL_MS = 20;
 type Edit = (tokens: readonly TokenRecord[]) => readonly TokenRecord[];
 
 /**
- * Replaces the token file atomically. As in git, the new content is written to FILE.lock, which only
+ * Changes the token file. As in git, the new content is first written to FILE.lock, which only
  * one command can create. Otherwise an `add` could bring back a token that was removed meanwhile.
  */
 export async function editTokens(file: string, edit: Edit): Promise<void> {
@@ -36,8 +39,8 @@ export async function editTokens(file: string, edit: Edit): Promise<void> {
     const lockPath = `${path}.lock`;
     const fd = await createLock(lockPath);
     try {
-      writeEdited(fd, path, edit);
-      renameSync(lockPath, path);
+      if (tryOverwrite(path, writeEdited(fd, path, edit))) rmSync(lockPath);
+      else renameSync(lockPath, path);
     } catch (error) {
       rmSync(lockPath, { force: true });
       throw error;
@@ -62,22 +65,50 @@ async function createLock(path: string): Promise<number> {
     await sleep(LOCK_POLL_MS);
   }
   return throwConfigError(
-    `${path} exists; if no other raftmq tokens command is running, delete that file`,
+    `${path} exists; if no other raftmq tokens command is running, delete that file, or copy it over the token file if a crash has damaged that`,
   );
 }
 
-function writeEdited(fd: number, path: string, edit: Edit): void {
+function writeEdited(fd: number, path: string, edit: Edit): Buffer {
   try {
     const previous = statSync(path, { throwIfNoEntry: false });
     if (previous?.isFile() === false)
       throwConfigError(`${path} is not a regular file; name the token file`);
-    writeFileSync(fd, formatTokenFile(edit(previous ? readTokenFile(path) : [])));
+    const content = Buffer.from(formatTokenFile(edit(previous ? readTokenFile(path) : [])));
+    writeFileSync(fd, content);
     if (previous) {
       // The gateway must still be able to read a file that root has edited.
       fchownSync(fd, previous.uid, previous.gid);
       fchmodSync(fd, previous.mode);
     }
     fsyncSync(fd);
+    return content;
+  } finally {
+    closeSync(fd);
+  }
+}
+
+/**
+ * Writes the file in place, because a bind mount of it would not see a replacement. Trailing spaces keep
+ * it valid between the steps, and reserve the disk space. Returns false if it is missing or read-only.
+ */
+function tryOverwrite(path: string, content: Buffer): boolean {
+  let fd: number;
+  try {
+    fd = openSync(path, 'r+');
+  } catch {
+    return false;
+  }
+  try {
+    let { size } = fstatSync(fd);
+    // The last step always changes the size, because the time of a file is too coarse to show it.
+    const padded = Buffer.alloc(Math.max(size, content.length) + 1, ' ');
+    while (size < padded.length) size += writeSync(fd, padded, size, padded.length - size, size);
+    content.copy(padded);
+    writeFileSync(fd, padded);
+    ftruncateSync(fd, content.length);
+    fsyncSync(fd);
+    return true;
   } finally {
     closeSync(fd);
   }

@@ -4,6 +4,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { AddressInfo } from 'node:net';
 import type { Gateway } from '../../gateway/gateway.ts';
 import { GATEWAY_CAPACITY, TRANSFER_MS_MAX } from '../../gateway/limits.ts';
+import { readTarget } from '../../gateway/routes/router.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { withoutBrackets } from '../../util/endpoint.ts';
 import { type Logger, rateLimited } from '../../util/logger.ts';
@@ -62,9 +63,18 @@ export async function listen(
 }
 
 function serve(gateway: Gateway, request: IncomingMessage, response: ServerResponse): void {
-  const probe = /^\/(livez|readyz)(?:\?|$)/.exec(request.url ?? '')?.[1];
+  const probe = /^\/(livez|readyz)(?:\?|$)/.exec(readTarget(request))?.[1];
   if (probe === undefined) return gateway.handle(request, response);
-  const problem = probe === 'readyz' ? gateway.findProblem() : null;
+  void serveProbe(gateway, probe, response);
+}
+
+async function serveProbe(
+  gateway: Gateway,
+  probe: string,
+  response: ServerResponse,
+): Promise<void> {
+  const problem =
+    probe === 'readyz' ? (gateway.findProblem() ?? (await gateway.findKeyProblem())) : null;
   // A caller without a token must not keep a connection.
   response.writeHead(problem === null ? 200 : 503, {
     'Content-Type': 'text/plain',

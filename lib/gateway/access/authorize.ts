@@ -47,7 +47,7 @@ export function authorize(
 export function denyLease(token: Token): never {
   return deny(
     token,
-    'use this lease; pass the whole string that lease.grant returned to this token',
+    'use this lease; pass the whole string that lease.grant returned to this token, or "keep" to retain the lease of a key',
   );
 }
 

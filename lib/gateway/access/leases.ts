@@ -19,3 +19,8 @@ export function verifyLease(token: TokenRecord, text: string): number | null {
   const expected = signLease(token, Number(id));
   return timingSafeEqual(Buffer.from(expected), Buffer.from(text)) ? Number(id) : null;
 }
+
+/** Returns the `owner` of a token's leases and queues, which is the same on every gateway. */
+export function deriveOwner({ leaseKey }: TokenRecord): number {
+  return createHmac('sha256', leaseKey).update('owner').digest().readUIntBE(0, 6) || 1;
+}

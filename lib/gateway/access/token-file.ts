@@ -9,6 +9,8 @@ import { ConfigError } from '../../util/errors.ts';
 import { readJson } from '../../util/json.ts';
 import { parseGrant } from './grants.ts';
 
+/** The prefix lets secret scanners recognize a token. */
+export const TOKEN_PREFIX = 'raftmq_';
 const FORMAT = 1;
 const NAME = /^\w[\w.@-]{0,63}$/;
 const HEX_256 = /^[\da-f]{64}$/;
@@ -31,8 +33,7 @@ export function createToken(
   name: string,
   allow: readonly string[],
 ): { readonly secret: string; readonly record: TokenRecord } {
-  // The prefix lets secret scanners recognize a token.
-  const secret = `raftmq_${randomBytes(32).toString('base64url')}`;
+  const secret = `${TOKEN_PREFIX}${randomBytes(32).toString('base64url')}`;
   const leaseKey = randomBytes(32).toString('hex');
   return { secret, record: parseRecord({ name, allow, sha256: hashToken(secret), leaseKey }) };
 }
@@ -43,6 +44,11 @@ export function formatTokenFile(tokens: readonly TokenRecord[]): string {
 
 /** @throws {ConfigError} if the file is unreadable or invalid. An empty file has no tokens. */
 export function readTokenFile(path: string): readonly TokenRecord[] {
+  return readUnlessEmpty(path) ?? [];
+}
+
+/** Like `readTokenFile`, but returns null for an empty file, which may be in the middle of a rewrite. */
+export function readUnlessEmpty(path: string): readonly TokenRecord[] | null {
   try {
     return parseFile(readFileSync(path));
   } catch (error) {
@@ -54,10 +60,10 @@ export function readTokenFile(path: string): readonly TokenRecord[] {
   }
 }
 
-function parseFile(bytes: Uint8Array): readonly TokenRecord[] {
+function parseFile(bytes: Uint8Array): readonly TokenRecord[] | null {
   const decoded = decodeText(bytes);
   if ('problem' in decoded) throwConfigError(decoded.problem);
-  if (decoded.text.trim() === '') return [];
+  if (decoded.text.trim() === '') return null;
   const json = readJson(decoded.text);
   if ('problem' in json) throwConfigError(json.problem);
   const { format, tokens } = Object(json.value);

@@ -1,12 +1,20 @@
+import { statSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
+import { throwConfigError } from '../../util/config-errors.ts';
 import type { Logger } from '../../util/logger.ts';
+import { findMountedFiles } from '../../util/mounts.ts';
 import { rejection } from '../errors.ts';
 import { readFileVersion } from '../file-version.ts';
 import type { Usage } from '../limits.ts';
 import { type Grant, parseGrant } from './grants.ts';
-import { hashToken, readTokenFile, type TokenRecord } from './token-file.ts';
+import { deriveOwner } from './leases.ts';
+import { hashToken, readUnlessEmpty, type TokenRecord } from './token-file.ts';
 
-export type Token = TokenRecord & { readonly grants: readonly Grant[]; readonly usage: Usage };
+export type Token = TokenRecord & {
+  readonly grants: readonly Grant[];
+  readonly owner: number;
+  readonly usage: Usage;
+};
 
 const BEARER = /^Bearer +(\S+)$/i;
 
@@ -16,11 +24,13 @@ const BEARER = /^Bearer +(\S+)$/i;
  */
 export class Tokens {
   readonly #path: string;
+  readonly #isMounted: boolean;
   readonly #usage: Usage;
   readonly #logger: Logger;
   #byHash: ReadonlyMap<string, Token> = new Map();
   #version: string;
-  #problem: string | null = null;
+  #isReadable: boolean;
+  #loggedProblem: string | null = null;
 
   /** @throws {ConfigError} if the file is unreadable or invalid. */
   constructor(path: string, usage: Usage, logger: Logger) {
@@ -28,11 +38,21 @@ export class Tokens {
     this.#usage = usage;
     this.#logger = logger;
     this.#version = readFileVersion(path);
-    this.#load();
+    this.#isMounted = findMountedFiles([path]).length > 0;
+    if (this.#isMounted) logger.warn('access.mounted', { path, command: 'tokens' });
+    this.#isReadable = this.#load();
   }
 
   get isReadable(): boolean {
-    return this.#problem === null;
+    return this.#isReadable;
+  }
+
+  /** Whether any token has a grant for which the gateway needs the role `write`. */
+  get grantsWrites(): boolean {
+    const actions = [...this.#byHash.values()].flatMap(({ grants }) =>
+      grants.flatMap((grant) => grant.actions),
+    );
+    return actions.some((action) => action !== 'read' && action !== 'subscribe');
   }
 
   /** @throws {HttpError} unless the `Authorization` header has a valid token. */
@@ -45,10 +65,11 @@ export class Tokens {
     // The timing of this lookup can reveal only a hash.
     const hash = hashToken(secret);
     // A script may use a token as soon as it has added it.
-    if (this.isReadable && !this.#byHash.has(hash)) this.reload();
+    const isKnown = this.isReadable && this.#byHash.has(hash);
+    if (!isKnown && readFileVersion(this.#path) !== this.#version) this.reload();
     const token = this.#byHash.get(hash);
     if (token !== undefined && this.isReadable) return token;
-    throw this.explainInvalid(
+    throw this.#explainInvalid(
       'the token is unknown or was removed; create one with raftmq tokens add',
     );
   }
@@ -58,9 +79,19 @@ export class Tokens {
     return this.isReadable && this.#byHash.get(token.sha256) === token;
   }
 
-  explainInvalid(message: string): Error {
+  /** Returns the error for a call whose token is not current. Callers give up after 401, and retry after 503. */
+  explainOutdated({ name, sha256 }: Token): Error {
+    if (this.isReadable && this.#byHash.has(sha256))
+      return rejection('NOT_READY', `the grants of the token ${name} have changed; retry`);
+    return this.#explainInvalid(`the token ${name} was removed`);
+  }
+
+  #explainInvalid(message: string): Error {
     if (this.isReadable) return rejection('UNAUTHORIZED', message, 401);
-    return rejection('NOT_READY', 'the gateway cannot read its token file; see its log');
+    return rejection(
+      'NOT_READY',
+      'the gateway cannot read its token file; retry, and see its log if this lasts',
+    );
   }
 
   reload(): void {
@@ -68,24 +99,42 @@ export class Tokens {
     if (version === this.#version && this.isReadable) return;
     this.#version = version;
     try {
-      this.#load();
-      this.#problem = null;
+      if (!this.#load())
+        throwConfigError(`${this.#path} is empty; finish writing it, or run raftmq tokens add`);
+      this.#isReadable = true;
+      this.#loggedProblem = null;
       this.#logger.info('gateway.reloaded', { path: this.#path });
     } catch (error) {
       const reason = (error as Error).message;
-      if (reason !== this.#problem)
+      if (reason !== this.#loggedProblem)
         this.#logger.error('gateway.unreadable', { file: 'tokens', reason });
-      this.#problem = reason;
+      this.#isReadable = false;
+      this.#loggedProblem = reason;
     }
   }
 
-  #load(): void {
-    const tokens = readTokenFile(this.#path).map((record): Token => {
+  /** Returns false if the file is empty, as it is during `fetch-secret > tokens.json`. */
+  #load(): boolean {
+    if (this.#isMounted && statSync(this.#path).nlink === 0) {
+      throwConfigError(
+        `${this.#path} is a bind mount of a file that the host has replaced or deleted, so it may have ` +
+          'tokens that were removed; restart the container, and mount the directory instead',
+      );
+    }
+    const records = readUnlessEmpty(this.#path);
+    if (records === null) return false;
+    const tokens = records.map((record): Token => {
       const known = this.#byHash.get(record.sha256);
       const usage = known?.usage ?? this.#usage.createTokenShare();
-      const token = { ...record, grants: record.allow.map(parseGrant), usage };
+      const token = {
+        ...record,
+        grants: record.allow.map(parseGrant),
+        owner: deriveOwner(record),
+        usage,
+      };
       return known && isDeepStrictEqual(known, token) ? known : token;
     });
     this.#byHash = new Map(tokens.map((token) => [token.sha256, token]));
+    return true;
   }
 }

@@ -1,11 +1,17 @@
 import type { Client } from '../../client/client.ts';
 import type { Logger } from '../../util/logger.ts';
 import type { Call } from '../call.ts';
+import type { ClusterLimits } from '../cluster-limits.ts';
 import type { Query } from '../query.ts';
 import type { Takes } from './takes.ts';
 
 /** What the routes of one gateway share. */
-export type Services = { readonly client: Client; readonly logger: Logger; readonly takes: Takes };
+export type Services = {
+  readonly client: Client;
+  readonly logger: Logger;
+  readonly limits: ClusterLimits;
+  readonly takes: Takes;
+};
 
 export type RouteRequest = {
   readonly call: Call;

@@ -1,8 +1,13 @@
 import { isUtf8 } from 'node:buffer';
+import { createHmac } from 'node:crypto';
+import { KEY_BYTES_MAX } from '../../protocol/client/arguments.ts';
 import { isReadOnly } from '../../protocol/client/operations.ts';
 import { isObject } from '../../protocol/msgpack/decode.ts';
 import type { Call } from '../call.ts';
 import { throwBadRequest } from '../errors.ts';
+
+/** The IETF draft defines the header as a string of RFC 8941, but most callers omit the quotes. */
+const QUOTED = /^"((?:[^"\\]|\\["\\])*)"$/;
 
 /**
  * Turns the header `Idempotency-Key` into the `once` argument of a publish. Other writes are rejected,
@@ -20,7 +25,18 @@ export function applyIdempotencyKey(call: Call, op: string, fields: unknown): un
   }
   if (fields['once'] != null)
     throwBadRequest('Idempotency-Key and once are the same option; give only one');
+  // Another token cannot compute this key, so it cannot occupy it with an explicit `once` either.
+  const hmac = createHmac('sha256', call.token.leaseKey).update(`once/${parseKey(header)}`);
+  return { ...fields, once: `http/${hmac.digest().toString('base64url', 0, 16)}` };
+}
+
+function parseKey(header: string): string {
+  const bare = QUOTED.exec(header)?.[1]?.replace(/\\(.)/g, '$1') ?? header;
   // Node.js decodes headers as Latin-1, which is what Python sends. curl sends UTF-8.
-  const bytes = Buffer.from(header, 'latin1');
-  return { ...fields, once: isUtf8(bytes) ? bytes.toString() : header };
+  const bytes = Buffer.from(bare, 'latin1');
+  if (bytes.length === 0 || bytes.length > KEY_BYTES_MAX)
+    throwBadRequest(
+      `Idempotency-Key has ${bytes.length} bytes; send a key of 1 to ${KEY_BYTES_MAX} bytes`,
+    );
+  return isUtf8(bytes) ? bytes.toString() : bare;
 }

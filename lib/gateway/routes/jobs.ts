@@ -7,6 +7,7 @@ import { OFFERED_OPERATIONS, prepareOperation } from '../operation.ts';
 import { COMMON_QUERY } from '../query.ts';
 import type { RouteRequest, Services } from './context.ts';
 import { applyIdempotencyKey } from './idempotency-key.ts';
+import { relay } from './relay.ts';
 
 const OP = 'queue.publish';
 const {
@@ -20,7 +21,7 @@ const {
 export const JOB_QUERY: ArgumentTable = { ...OPTIONS, ...REPEAT_FIELDS, ...COMMON_QUERY };
 
 /** `POST /v1/queues/NAME/jobs` */
-export async function serveJob({ client }: Services, request: RouteRequest): Promise<void> {
+export async function serveJob(services: Services, request: RouteRequest): Promise<void> {
   const { call, name: queue, query, isTyped } = request;
   const { typed: _, cron, timeZone, every, ...others } = query;
   const repeat = (cron ?? timeZone ?? every) === undefined ? undefined : { cron, timeZone, every };
@@ -32,7 +33,7 @@ export async function serveJob({ client }: Services, request: RouteRequest): Pro
     values: [parseBody(body)],
     repeat,
   });
-  const { args, options } = prepareOperation(call.token, OP, fields, isTyped);
-  const { ids, added } = await client.request(OP, args, options);
+  const operation = prepareOperation(call.token, OP, fields, isTyped);
+  const { ids, added } = await relay(services, call, operation);
   call.reply(JSON.stringify({ id: (ids as readonly number[])[0], added }), 'unknown');
 }

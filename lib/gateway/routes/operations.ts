@@ -12,33 +12,27 @@ import { formatResult, parseBody } from '../json.ts';
 import {
   type FastRequest,
   type Operation,
-  OUTSIDE_SESSION,
   prepareFastRequest,
   prepareOperation,
 } from '../operation.ts';
 import type { RouteRequest, Services } from './context.ts';
 import { applyIdempotencyKey } from './idempotency-key.ts';
+import { FAST_OPTIONS, relay } from './relay.ts';
 
 /** `POST /v1/OPERATION` */
-export async function serveOperation(
-  { client, logger, takes }: Services,
-  request: RouteRequest,
-): Promise<void> {
+export async function serveOperation(services: Services, request: RouteRequest): Promise<void> {
+  const { client, logger, takes } = services;
   const { call, name: op, isTyped } = request;
   const operation = parseRequest(request, await readBody(call));
   if (operation.parsed === null) {
-    const result = await client.request(op, operation.args);
+    const result = await client.request(op, operation.args, FAST_OPTIONS);
     return call.reply(formatResult(result, isTyped), op === 'get' ? 'rejected' : 'unknown');
   }
-  const { parsed, args, options } = operation;
+  const { parsed } = operation;
   const format = (result: Result): string => formatResult(result, isTyped);
   if (parsed.op === 'queue.take') return await takes.serve(call, { ...operation, parsed }, format);
   audit(logger, call, operation);
-  const result = await client.request(
-    op,
-    op === 'lease.keep' ? { ...args, ...OUTSIDE_SESSION } : args,
-    options,
-  );
+  const result = await relay(services, call, operation);
   await rejectInexactExpectation(client, operation, result, isTyped);
   // Other results name the leases of keys, which may belong to anyone and must not be signed.
   const isOwnLease = findOperation(op, true)?.touches === 'leases' && 'lease' in result;
@@ -70,8 +64,8 @@ function audit(logger: Logger, { token, responder }: Call, { parsed }: Operation
   const log = (action: { readonly op: string }, txn?: string): void => {
     if (!findOperation(action.op, true)?.isAudited) return;
     const { op, ...args } = action;
-    const address = responder.request.socket.remoteAddress;
-    logger.info('gateway.audit', { token: token.name, op, args: formatArgs(args), address, txn });
+    const origin = responder.describeOrigin();
+    logger.info('gateway.audit', { token: token.name, op, args: formatArgs(args), ...origin, txn });
   };
   if (parsed.op !== 'txn') return log(parsed);
   for (const branch of ['then', 'else'] as const) {

@@ -1,6 +1,8 @@
+import type { IncomingMessage } from 'node:http';
 import { type ArgumentTable, findOperation } from '../../protocol/client/operations.ts';
 import { quote } from '../../protocol/quote.ts';
 import { suggestion } from '../../util/suggest.ts';
+import { TOKEN_PREFIX } from '../access/token-file.ts';
 import type { Call } from '../call.ts';
 import { rejection } from '../errors.ts';
 import { OFFERED_OPERATIONS } from '../operation.ts';
@@ -30,16 +32,36 @@ const ROUTES: readonly Route[] = [
   { method: 'GET', path: /^\/v1\/openapi\.json$/, query: COMMON_QUERY, serve: serveOpenApi },
 ];
 
+/** Returns the path and query. RFC 9112 requires a server to accept a whole URL as the target too. */
+export function readTarget({ url = '' }: IncomingMessage): string {
+  return url[0] === '/' ? url : url.replace(/^https?:\/\/[^/?]*/i, '');
+}
+
+/** Returns false for a request that may be meant for a route of the application, also under `/v1/`. */
+export function isForGateway(request: IncomingMessage): boolean {
+  const target = readTarget(request);
+  if (!target.startsWith('/v1/')) return false;
+  // The holder of a token gets an explanation for a misspelled route.
+  if (request.headers.authorization?.includes(` ${TOKEN_PREFIX}`)) return true;
+  const [path = ''] = target.split('?', 1);
+  return ROUTES.some((candidate) => allows(candidate, request.method) && candidate.path.test(path));
+}
+
+function allows(candidate: Route, method: string | undefined): boolean {
+  return method === candidate.method || (method === 'HEAD' && candidate.method === 'GET');
+}
+
 /** Serves a call until its response is written. It throws the error to send otherwise. */
 export function route(services: Services, call: Call): Promise<void> {
   const { request, response } = call.responder;
-  const { url = '', method } = request;
+  const { method } = request;
+  const url = readTarget(request);
   const [path = ''] = url.split('?', 1);
   for (const candidate of ROUTES) {
     const match = candidate.path.exec(path);
     if (match === null) continue;
-    if (method !== candidate.method) {
-      response.setHeader('Allow', candidate.method);
+    if (!allows(candidate, method)) {
+      response.setHeader('Allow', candidate.method === 'GET' ? 'GET, HEAD' : 'POST');
       const hint =
         candidate.serve === serveChannel ? '; to send a message, use POST /v1/channel.send' : '';
       throw rejection(

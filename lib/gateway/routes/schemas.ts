@@ -71,7 +71,7 @@ export function describeArgument(name: string, argument: Argument): object {
 
 /** @param others The schemas of further required fields. */
 export function describeArguments(table: ArgumentTable, others: object = {}): object {
-  const entries = Object.entries(table);
+  const entries = Object.entries(table).filter(([, { notOverHttp }]) => !notOverHttp);
   const properties = entries.map(([name, argument]) => [name, describeArgument(name, argument)]);
   // Only the gateway requires the `serial` of a take.
   const required = entries.filter(([name, { optional }]) => !optional || name === 'serial');

@@ -1,12 +1,10 @@
 import { type Client, RaftmqError, type Result } from '../../client/client.ts';
-import { hasCode } from '../../client/error-policy.ts';
-import { mayRunAgain } from '../../protocol/client/queue-operations.ts';
 import type { Logger } from '../../util/logger.ts';
 import { monotonicNow } from '../../util/real-timers.ts';
 import type { Call } from '../call.ts';
 import { HttpError, throwBadRequest } from '../errors.ts';
 import { WAIT_MS_MAX } from '../limits.ts';
-import { type Operation, OUTSIDE_SESSION } from '../operation.ts';
+import { asUpkeep, type Operation, OUTSIDE_SESSION } from '../operation.ts';
 
 /**
  * A node cancels a parked take only when its connection closes, and the gateway's stays open. A long
@@ -14,9 +12,9 @@ import { type Operation, OUTSIDE_SESSION } from '../operation.ts';
  */
 const PARK_MS_MAX = 1000;
 const NO_JOBS: Result = { ok: true, claim: null, jobs: [] };
-const RELEASE_OPTIONS = { builtIn: true, timeoutMs: WAIT_MS_MAX } as const;
+const RELEASE_OPTIONS = asUpkeep({ builtIn: true, timeoutMs: WAIT_MS_MAX });
 
-type ClaimedJob = { readonly id: number; readonly maxAttempts?: number };
+type ClaimedJob = { readonly id: number };
 
 type Take = {
   readonly call: Call;
@@ -30,9 +28,9 @@ type Take = {
 /**
  * Serves `queue.take`, and returns the jobs of a caller that has hung up before the reply.
  *
- * The takes of one lease run in turn. Otherwise a caller that repeats its serial after a hang-up could
- * receive the very jobs that the gateway is about to release. That caller can still receive them from
- * another gateway, so a job that must not run again stays with its lease.
+ * That caller may repeat its serial on any gateway, and receive the same jobs there. Only the cluster
+ * sees both takes, so it decides: a release that is `undelivered` has no effect after a repeat, and a
+ * repeat after the release gets no jobs. On one gateway, the takes of a lease run in turn.
  */
 export class Takes {
   readonly #client: Client;
@@ -82,7 +80,7 @@ export class Takes {
       // A caller that learns of an unknown outcome repeats its serial, and so gets the jobs.
       if (call.interruption === null) throw error;
     }
-    await this.#release(take);
+    if (!(await this.#release(take))) throw createKeptError(call.interruption);
     call.throwIfInterrupted();
   }
 
@@ -97,7 +95,7 @@ export class Takes {
         take.result = await this.#client.request(
           'queue.take',
           { ...args, ...OUTSIDE_SESSION, wait },
-          options,
+          asUpkeep(options),
         );
         if (take.result['claim'] !== null || isOver()) return take.result;
       } catch (error) {
@@ -108,39 +106,25 @@ export class Takes {
     }
   }
 
-  async #release({ call, operation, result }: Take): Promise<void> {
+  /** Returns false if the lease may still hold jobs of this take. */
+  async #release({ call, operation, result }: Take): Promise<boolean> {
     const { queue } = operation.parsed;
-    try {
-      // Repeating the serial returns the claim of an attempt whose outcome is unknown.
-      const taken =
-        result ??
-        (await this.#client.request('queue.take', { ...operation.args, wait: 0 }, RELEASE_OPTIONS));
-      const jobs = taken['jobs'] as readonly ClaimedJob[];
-      if (jobs.length === 0) return;
-      const limit = await this.#findMaxAttempts(queue, taken);
-      const redeliver = taken['redeliver'] === true;
-      const ids = jobs
-        .filter((job) => mayRunAgain(job.maxAttempts ?? limit, redeliver))
-        .map(({ id }) => id);
-      const args = { queue, claim: taken['claim'], ids, as: 'unused' };
-      if (ids.length > 0) await this.#client.request('queue.release', args, RELEASE_OPTIONS);
-      if (ids.length < jobs.length) throw createKeptError(call.interruption);
-    } catch (error) {
-      if (hasCode(error, 'LEASE_EXPIRED')) return;
-      if (!(error instanceof RaftmqError)) throw error;
-      this.#logger.warn('gateway.unreleased', {
-        token: call.token.name,
-        queue,
-        reason: error.message,
-      });
-      throw toUnknown(error);
+    let reason = 'the outcome of the take is unknown';
+    if (result !== null) {
+      const ids = (result['jobs'] as readonly ClaimedJob[]).map(({ id }) => id);
+      if (ids.length === 0) return true;
+      const args = { queue, claim: result['claim'], ids, as: 'unused', undelivered: true };
+      try {
+        const { lost } = await this.#client.request('queue.release', args, RELEASE_OPTIONS);
+        return (lost as readonly number[]).length === 0;
+      } catch (error) {
+        // An older cluster rejects `undelivered`, without which a release is not safe.
+        if (!(error instanceof RaftmqError)) throw error;
+        reason = error.message;
+      }
     }
-  }
-
-  /** An older cluster does not report the setting of the queue with a take. */
-  async #findMaxAttempts(queue: string, { maxAttempts }: Result): Promise<number> {
-    const readInfo = () => this.#client.request('queue.info', { queue }, RELEASE_OPTIONS);
-    return (maxAttempts ?? (await readInfo())['maxAttempts']) as number;
+    this.#logger.warn('gateway.unreleased', { token: call.token.name, queue, reason });
+    return false;
   }
 }
 

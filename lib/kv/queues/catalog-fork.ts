@@ -13,7 +13,7 @@ export class CatalogFork extends QueueCatalog {
   #copiedCount = 0;
 
   constructor(base: QueueCatalog) {
-    super(new ScratchTable(null));
+    super(new ScratchTable(null), base.owners);
     this.#base = base;
     Object.assign(this.counters, base.counters);
   }

@@ -1,11 +1,24 @@
+import type { ErrorReply } from '../../protocol/client/request.ts';
 import type { Table } from '../engine/store.ts';
 import { readU48BE, U48_BYTES, u48s } from '../engine/u48.ts';
+import { OwnerCounts } from '../owners.ts';
+import { queueShareUsed, tooManyQueues } from './errors.ts';
 import { NEW_QUEUE, QUEUE_FIELDS_MIN, type Queue, UNSTORED_FIELDS } from './queue.ts';
 import { rowKey, rowRange } from './rows.ts';
 import { QueueTotals } from './totals.ts';
 
 /** All queues are kept in memory, so their number is limited. */
 export const QUEUES_MAX = 10_000;
+
+/** Returns the error that creating a queue would produce, or null. */
+export function findCreationError(
+  { count, owners }: Pick<QueueCatalog, 'count' | 'owners'>,
+  { queue, owner }: { readonly queue: string; readonly owner: number | null },
+): ErrorReply | null {
+  if (count >= QUEUES_MAX) return tooManyQueues(queue, QUEUES_MAX);
+  if (!owner || owners.hasRoom(owner, count, QUEUES_MAX)) return null;
+  return queueShareUsed(queue, owners.count(owner), QUEUES_MAX);
+}
 
 /** The counters that all queues share, in the order of their row. */
 const NEW_COUNTERS = {
@@ -55,6 +68,7 @@ const COUNTERS_KEY = rowKey('counters', []);
  */
 export class QueueCatalog {
   readonly counters: Counters;
+  readonly owners: OwnerCounts;
   readonly #table: Table;
   readonly #byName = new Map<string, Queue>();
   readonly #byId = new Map<number, Queue>();
@@ -64,12 +78,14 @@ export class QueueCatalog {
   /** The queues whose changes `#totals` lacks. */
   readonly #uncounted = new Set<Queue>();
 
-  constructor(table: Table) {
+  constructor(table: Table, baseOwners?: OwnerCounts) {
+    this.owners = new OwnerCounts(baseOwners);
     this.#table = table;
     this.counters = decodeFields(NEW_COUNTERS, table.get(COUNTERS_KEY));
     for (const { key, value } of table.rows(...rowRange('queue'))) {
       const name = key.toString('utf8', 1);
-      this.add({ ...decodeFields(NEW_QUEUE, value), name, ...UNSTORED_FIELDS });
+      const queue = this.add({ ...decodeFields(NEW_QUEUE, value), name, ...UNSTORED_FIELDS });
+      this.owners.add(queue.owner, 1);
     }
   }
 
@@ -92,9 +108,10 @@ export class QueueCatalog {
     return this.#byId.get(id) ?? null;
   }
 
-  create(name: string): Queue {
+  create(name: string, owner = 0): Queue {
     const id = this.allocateNumber();
-    const queue = this.add({ ...NEW_QUEUE, id, lists: id, name, ...UNSTORED_FIELDS });
+    const queue = this.add({ ...NEW_QUEUE, id, lists: id, owner, name, ...UNSTORED_FIELDS });
+    this.owners.add(owner, 1);
     this.touch(queue);
     return queue;
   }
@@ -107,6 +124,7 @@ export class QueueCatalog {
   remove(queue: Queue): void {
     this.#byName.delete(queue.name);
     this.#byId.delete(queue.id);
+    this.owners.add(queue.owner, -1);
     this.#sortedNames = null;
     this.touch(queue);
   }

@@ -16,12 +16,21 @@ export type Worker = {
   /** The highest `serial` of a take that delivered jobs, or 0, and the claim of that take. */
   readonly serial: number;
   readonly claim: number;
+  /** Whether a second take has returned that claim. It is recorded only for a lease with an owner. */
+  readonly isRepeated: boolean;
   readonly holdsIsolatedJob: boolean;
   /** The `worker` of its takes, which names its process, or an empty string. */
   readonly name: string;
 };
 
-export const NEW_WORKER: Worker = { serial: 0, claim: 0, holdsIsolatedJob: false, name: '' };
+export const NEW_WORKER: Worker = {
+  serial: 0,
+  claim: 0,
+  isRepeated: false,
+  holdsIsolatedJob: false,
+  name: '',
+};
+const FLAGS = { holdsIsolatedJob: 1, isRepeated: 2 };
 const NAME_AT = 3 * U48_BYTES;
 const PRESENT = Buffer.from([1]);
 
@@ -30,7 +39,7 @@ const PRESENT = Buffer.from([1]);
  *
  *     claim           u48 queue ID    u48 claim    ─►  u48 lease, followed by the jobs (job.ts)
  *     claimOfLease    u48 lease       u48 claim    ─►  u48 queue ID    [u48 epoch ms of the take]
- *     worker          u48 lease                    ─►  the fields of `Worker` as u48, and its name
+ *     worker          u48 lease                    ─►  u48 serial    u48 claim    u48 flags    name
  *     suspectHolder   name    u8 0    u48 lease
  */
 export class Claims {
@@ -110,7 +119,9 @@ export class Claims {
     if (row === null) return null;
     const at = (i: number): number => readU48BE(row, i * U48_BYTES);
     const name = row.toString('utf8', NAME_AT);
-    return { serial: at(0), claim: at(1), holdsIsolatedJob: at(2) === 1, name };
+    const isRepeated = (at(2) & FLAGS.isRepeated) !== 0;
+    const holdsIsolatedJob = (at(2) & FLAGS.holdsIsolatedJob) !== 0;
+    return { serial: at(0), claim: at(1), isRepeated, holdsIsolatedJob, name };
   }
 
   /** Returns whether any lease of the process with this name holds a suspect. */
@@ -124,9 +135,11 @@ export class Claims {
     if (before.holdsIsolatedJob && before.name)
       this.#table.remove(suspectHolderKey(before.name, lease));
     if (after === null) return this.#table.remove(rowKey('worker', [lease]));
-    const { serial, claim, holdsIsolatedJob, name } = after;
+    const { serial, claim, isRepeated, holdsIsolatedJob, name } = after;
     if (holdsIsolatedJob && name) this.#table.put(suspectHolderKey(name, lease), PRESENT);
-    const row = u48s([serial, claim, holdsIsolatedJob ? 1 : 0], Buffer.byteLength(name));
+    const flags =
+      (holdsIsolatedJob ? FLAGS.holdsIsolatedJob : 0) | (isRepeated ? FLAGS.isRepeated : 0);
+    const row = u48s([serial, claim, flags], Buffer.byteLength(name));
     row.write(name, NAME_AT);
     this.#table.put(rowKey('worker', [lease]), row);
   }

@@ -1,15 +1,9 @@
 import type { OperationsWith, Step, TxnStep } from '../../protocol/client/operations.ts';
 import { TXN_REMOVALS_MAX } from '../../protocol/client/queue-operations.ts';
 import type { ErrorReply } from '../../protocol/client/request.ts';
-import { QUEUES_MAX } from './catalog.ts';
-import {
-  jobLost,
-  queueFull,
-  tooManyJobs,
-  tooManyQueues,
-  tooManyRemovals,
-  wallClockUnknown,
-} from './errors.ts';
+import { OwnerCounts } from '../owners.ts';
+import { findCreationError } from './catalog.ts';
+import { jobLost, queueFull, tooManyJobs, tooManyRemovals, wallClockUnknown } from './errors.ts';
 import { findUniqueJob } from './lookup.ts';
 import { findGrowth, lacksWallClock, measureReplaced, publish } from './publish.ts';
 import { NEW_QUEUE, type Queue } from './queue.ts';
@@ -117,6 +111,7 @@ class QueueDryRun {
   /** By queue and unique key, the size of the job that a step has published. */
   readonly #uniqueJobs = new Map<string, number>();
   #createdCount = 0;
+  #owners: OwnerCounts | null = null;
 
   constructor(queues: QueueStore) {
     this.#queues = queues;
@@ -138,8 +133,12 @@ class QueueDryRun {
       this.#onceKeys.add(key);
     }
     if (queue === null && !this.#growth.has(name)) {
+      this.#owners ??= new OwnerCounts(catalog.owners);
+      const count = catalog.count + this.#createdCount;
+      const error = findCreationError({ count, owners: this.#owners }, step);
+      if (error) return error;
       this.#createdCount += 1;
-      if (catalog.count + this.#createdCount > QUEUES_MAX) return tooManyQueues(name, QUEUES_MAX);
+      this.#owners.add(step.owner ?? 0, 1);
     }
     if (lacksWallClock(this.#queues, step)) return wallClockUnknown();
     const { bytes, maxBytes } = queue ?? NEW_QUEUE;

@@ -11,6 +11,11 @@ export function tooManyQueues(queue: string, max: number): ErrorReply {
   return errorReply('TOO_LARGE', message);
 }
 
+export function queueShareUsed(queue: string, count: number, max: number): ErrorReply {
+  const message = `cannot create the queue ${JSON.stringify(queue)}: this token has created ${count}, which is its share of the limit of ${max} queues; delete unused queues`;
+  return errorReply('TOO_LARGE', message);
+}
+
 export function wallClockUnknown(): ErrorReply {
   const message = 'the cluster has not recorded its wall clock yet, so it cannot convert at; retry';
   return errorReply('NOT_READY', message);

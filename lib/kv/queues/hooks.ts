@@ -33,6 +33,7 @@ export function createQueueHooks(database: QueueDatabase): QueueHooks {
       if (queue === null || queue.paused === 1) return { ready: 0, isolated: 0 };
       return { ready: queue.ready + queue.isolated, isolated: queue.isolated };
     },
+    hasOwner: (lease) => database.state.leases.hasOwner(lease),
     previewTake(take) {
       const { queue: name, lease, serial } = take;
       if (!database.state.leases.has(lease)) return 'decided';

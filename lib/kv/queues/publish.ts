@@ -1,8 +1,8 @@
 import type { ParsedOperation } from '../../protocol/client/operations.ts';
 import type { ErrorReply } from '../../protocol/client/request.ts';
 import type { Raw } from '../../protocol/msgpack/raw.ts';
-import { QUEUES_MAX } from './catalog.ts';
-import { queueFull, tooManyQueues, wallClockUnknown } from './errors.ts';
+import { findCreationError } from './catalog.ts';
+import { queueFull, wallClockUnknown } from './errors.ts';
 import { type Job, NO_EXTRAS } from './job.ts';
 import { allocateJobIds } from './job-ids.ts';
 import type { JobOptions } from './job-keys.ts';
@@ -25,7 +25,8 @@ export function publish(database: QueueDatabase, command: Publish): Published | 
   const existing = catalog.find(name);
   const earlier = existing && once && onceKeys.find(existing.id, once.bytes);
   if (earlier) return toResult(queues, earlier, false);
-  if (existing === null && catalog.count >= QUEUES_MAX) return tooManyQueues(name, QUEUES_MAX);
+  const creationError = existing === null && findCreationError(catalog, command);
+  if (creationError) return creationError;
   if (lacksWallClock(queues, command)) return wallClockUnknown();
   const holder = existing && findHolder(queues, existing, command);
   const { bytes, maxBytes } = existing ?? NEW_QUEUE;
@@ -35,7 +36,7 @@ export function publish(database: QueueDatabase, command: Publish): Published | 
   const growth = isUnchanged ? 0 : findGrowth(command, holder && measureReplaced(queues, holder));
   if (growth > 0 && bytes + growth > maxBytes) return queueFull(name, bytes, growth, maxBytes);
 
-  const queue = existing ?? catalog.create(name);
+  const queue = existing ?? catalog.create(name, command.owner ?? 0);
   const count = values.length;
   const ids = { first: holder?.job.id ?? allocateJobIds(database, count), count };
   if (holder === null) addJobs(database, queue, command, options, ids.first);

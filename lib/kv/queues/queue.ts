@@ -64,6 +64,8 @@ export const NEW_QUEUE = {
   /** The number of repeating jobs, and of the running ones. */
   repeating: 0,
   runningRepeating: 0,
+  /** The owner that created the queue (owners.ts). */
+  owner: 0,
 } as const;
 
 /** The number of fields that every row of a queue has. */

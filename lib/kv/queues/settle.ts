@@ -30,6 +30,8 @@ export function acknowledge(
 
 /** Returns jobs to their queue, or makes them dead letters. Neither can find the queue full. */
 export function release(database: QueueDatabase, command: Release): Settled {
+  if (command.undelivered && !wasTakenOnce(database, command))
+    return { lost: [...new Set(command.ids)] };
   return settle(database, command, (run, jobs) => {
     if (command.as === 'unused' && !command.delay) return returnJobs(run, jobs, 'unused');
     // Without a delay, an interrupted job can return even if there is no space for a row of its own.
@@ -37,6 +39,15 @@ export function release(database: QueueDatabase, command: Release): Settled {
     for (const job of jobs) releaseStarted(run, job, command);
     trimDeadLetters(database, run.queue, jobs.length + TRIM_SLACK);
   });
+}
+
+/** Returns whether only one reply has named a claim, so that its recipient knows who has the jobs. */
+function wasTakenOnce({ queues, state }: QueueDatabase, command: Release): boolean {
+  const queue = queues.catalog.find(command.queue);
+  const claim = queue && queues.claims.find(queue.id, command.claim);
+  if (!claim || !state.leases.hasOwner(claim.lease)) return false;
+  const worker = queues.claims.findWorker(claim.lease);
+  return worker?.claim === claim.id && !worker.isRepeated;
 }
 
 function releaseStarted(run: Run, job: Job, { as, delay, reason }: Release): void {

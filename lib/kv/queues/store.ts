@@ -34,7 +34,7 @@ export type QueueDatabase = {
   readonly now: number;
   readonly lagMs: () => number;
   readonly appliedVersion: number | null;
-  readonly state: { readonly leases: { has(id: number): boolean } };
+  readonly state: { readonly leases: { has(id: number): boolean; hasOwner(id: number): boolean } };
 };
 
 export type Versioned = Pick<QueueDatabase, 'appliedVersion'>;

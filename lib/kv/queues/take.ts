@@ -34,7 +34,10 @@ export function take(
   if (!state.leases.has(lease)) return leaseExpired(lease);
   const worker = queues.claims.findWorker(lease);
   if (worker && serial !== null && serial <= worker.serial) {
-    return serial < worker.serial ? outdatedSerial(serial, worker.serial) : { claim: worker.claim };
+    if (serial < worker.serial) return outdatedSerial(serial, worker.serial);
+    if (!worker.isRepeated && state.leases.hasOwner(lease))
+      queues.claims.updateWorker(lease, worker, { ...worker, isRepeated: true });
+    return { claim: worker.claim };
   }
   const queue = queues.catalog.find(name);
   if (queue === null) return { claim: null };
@@ -54,6 +57,7 @@ export function take(
   queues.claims.updateWorker(lease, before, {
     serial: serial ?? before.serial,
     claim: serial === null ? before.claim : id,
+    isRepeated: serial === null && before.isRepeated,
     holdsIsolatedJob: before.holdsIsolatedJob || (jobs[0] as Job).isIsolated,
     name: command.worker ?? before.name,
   });

@@ -1,9 +1,8 @@
 import type { ParsedOperation } from '../../protocol/client/operations.ts';
 import { JOBS_PER_OPERATION_MAX } from '../../protocol/client/queue-operations.ts';
 import type { ErrorReply } from '../../protocol/client/request.ts';
-import { QUEUES_MAX } from './catalog.ts';
+import { findCreationError } from './catalog.ts';
 import { startTask } from './cleanup.ts';
-import { tooManyQueues } from './errors.ts';
 import { publish } from './publish.ts';
 import { purge } from './purge.ts';
 import type { Queue } from './queue.ts';
@@ -27,8 +26,8 @@ export const QUEUE_WRITE_HANDLERS = {
   'queue.remove': removeJobs,
   'queue.plan': planTicks,
   'queue.purge': purge,
-  'queue.pause'({ queues }: QueueDatabase, { queue: name }: ParsedOperation<'queue.pause'>) {
-    const queue = findOrCreate(queues, name);
+  'queue.pause'({ queues }: QueueDatabase, command: ParsedOperation<'queue.pause'>) {
+    const queue = findOrCreate(queues, command);
     return 'ok' in queue ? queue : setPaused(queues, queue, true);
   },
   'queue.resume'({ queues }: QueueDatabase, { queue: name }: ParsedOperation<'queue.resume'>) {
@@ -47,10 +46,13 @@ export const QUEUE_WRITE_HANDLERS = {
   },
 };
 
-function findOrCreate({ catalog }: QueueStore, name: string): Queue | ErrorReply {
-  const existing = catalog.find(name);
+function findOrCreate(
+  { catalog }: QueueStore,
+  command: ParsedOperation<'queue.pause' | 'queue.configure'>,
+): Queue | ErrorReply {
+  const existing = catalog.find(command.queue);
   if (existing) return existing;
-  return catalog.count >= QUEUES_MAX ? tooManyQueues(name, QUEUES_MAX) : catalog.create(name);
+  return findCreationError(catalog, command) ?? catalog.create(command.queue, command.owner ?? 0);
 }
 
 function setPaused(queues: QueueStore, queue: Queue | null, paused: boolean) {
@@ -62,7 +64,7 @@ function setPaused(queues: QueueStore, queue: Queue | null, paused: boolean) {
 }
 
 function configure(database: QueueDatabase, command: ParsedOperation<'queue.configure'>) {
-  const queue = findOrCreate(database.queues, command.queue);
+  const queue = findOrCreate(database.queues, command);
   if ('ok' in queue) return queue;
   queue.maxAttempts = command.maxAttempts ?? queue.maxAttempts;
   queue.maxBytes = command.maxBytes ?? queue.maxBytes;

@@ -1,6 +1,7 @@
 import { STORED_NUMBER_MAX } from '../../protocol/client/request.ts';
 import type { Row, Table } from '../engine/store.ts';
 import { readU48BE, U48_BYTES, u48, u48s } from '../engine/u48.ts';
+import { OwnerCounts } from '../owners.ts';
 import type { ExpiryIndex } from './expiry-index.ts';
 
 /** The maximum number of keys per lease. It is limited because one log entry deletes them all. */
@@ -15,18 +16,21 @@ export type Lease = {
   readonly checkAt: number;
   /** The number of attached keys. */
   readonly keys: number;
+  /** See `OwnerCounts`. It is 0 until cluster version 8. */
+  readonly owner: number;
 };
 
 /**
  * Stores leases. A lease that is not renewed expires, and its keys are deleted with it. Each lease
  * is a row in the table `leases`, keyed by its ID (`idForEntry`):
  *
- *     offset  0  u48 ttl    6  u48 expiresAt    12  u48 checkAt    18  u48 key count
+ *     offset  0  u48 ttl    6  u48 expiresAt    12  u48 checkAt    18  u48 key count    [24  u48 owner]
  *
  * The table `leased` indexes the attached keys by the u48 lease ID followed by the key. The row of
  * each key also holds its lease ID (see `KeyTable`).
  */
 export class LeaseTable {
+  readonly owners: OwnerCounts;
   readonly #table: Table;
   readonly #leased: Table;
   readonly #deadlines: ExpiryIndex;
@@ -42,7 +46,9 @@ export class LeaseTable {
     this.#deadlines = deadlines;
     this.#count = base?.count ?? 0;
     this.#keyCount = base?.keyCount ?? 0;
-    for (const { keys } of base ? [] : this.from(0)) {
+    this.owners = new OwnerCounts(base?.owners);
+    for (const { keys, owner } of base ? [] : this.from(0)) {
+      this.owners.add(owner, 1);
       this.#count += 1;
       this.#keyCount += keys;
     }
@@ -69,6 +75,10 @@ export class LeaseTable {
     return true;
   }
 
+  hasOwner(id: number): boolean {
+    return Boolean(this.find(id)?.owner);
+  }
+
   /** Yields the leases whose ID is at least `first`, in ascending order. */
   *from(first: number): Iterable<Lease> {
     if (first > STORED_NUMBER_MAX) return;
@@ -82,8 +92,9 @@ export class LeaseTable {
     return Array.from(this.#leased.keys(u48(id), u48(id + 1)), (row) => row.subarray(U48_BYTES));
   }
 
-  grant(id: number, ttlMs: number, expiresAt: number): void {
-    this.#write({ id, ttlMs, expiresAt, checkAt: expiresAt, keys: 0 });
+  grant(id: number, ttlMs: number, expiresAt: number, owner = 0): void {
+    this.#write({ id, ttlMs, expiresAt, checkAt: expiresAt, keys: 0, owner });
+    this.owners.add(owner, 1);
     this.#deadlines.add({ kind: 'lease', id, at: expiresAt });
     this.#count += 1;
   }
@@ -107,6 +118,7 @@ export class LeaseTable {
     this.#table.remove(u48(id));
     this.#lastFound = 0;
     this.#count -= 1;
+    this.owners.add(lease.owner, -1);
     this.#keyCount -= lease.keys;
     const keys = this.keysOf(lease);
     for (const key of keys) this.#leased.remove(leasedKey(id, key));
@@ -137,8 +149,10 @@ export class LeaseTable {
     yield* this.#leased.rows(null, null);
   }
 
-  #write({ id, ttlMs, expiresAt, checkAt, keys }: Lease): void {
-    this.#table.put(u48(id), u48s([ttlMs, expiresAt, checkAt, keys]));
+  #write({ id, ttlMs, expiresAt, checkAt, keys, owner }: Lease): void {
+    const fields = [ttlMs, expiresAt, checkAt, keys];
+    if (owner !== 0) fields.push(owner);
+    this.#table.put(u48(id), u48s(fields));
   }
 }
 
@@ -147,7 +161,8 @@ const PRESENT = Buffer.from([1]);
 
 function readRow(id: number, row: Buffer): Lease {
   const at = (i: number): number => readU48BE(row, i * U48_BYTES);
-  return { id, ttlMs: at(0), expiresAt: at(1), checkAt: at(2), keys: at(3) };
+  const owner = row.length > 4 * U48_BYTES ? at(4) : 0;
+  return { id, ttlMs: at(0), expiresAt: at(1), checkAt: at(2), keys: at(3), owner };
 }
 
 function leasedKey(id: number, key: Uint8Array): Buffer {

@@ -8,8 +8,10 @@ import { MACHINE_OPERATIONS } from './machine-operations.ts';
 import * as needs from './needs.ts';
 import { PLAIN_READ, READ, WRITE } from './operation-kinds.ts';
 import {
+  GATEWAY_OPTION,
   type JobState,
   type KeepDead,
+  OWNER,
   QUEUE_OPERATIONS,
   type ReleaseKind,
   type Repeat,
@@ -139,7 +141,7 @@ export type Argument = {
   readonly inStep?: Argument;
   /** Set if a `txn` step cannot have this argument, because its result differs between nodes. */
   readonly notInStep?: true;
-  /** Set if only a client library has a use for this argument, so that the gateway rejects it. */
+  /** Set if only a client library or the gateway has a use for this argument, so that HTTP callers cannot set it. */
   readonly notOverHttp?: true;
   /** The nested arguments of an argument that is a map, such as a `node`. */
   readonly fields?: ArgumentTable;
@@ -354,7 +356,7 @@ export const OPERATIONS = {
     since: 1,
     mayGrow: true,
     renewsTtl: true,
-    args: { ttl: TTL },
+    args: { ttl: TTL, owner: OWNER, leasesMax: { ...UINT, ...GATEWAY_OPTION } },
     help: 'grant a lease that expires after TTL ms unless it is renewed',
   },
   'lease.keep': {

@@ -60,6 +60,13 @@ const JOB_KEY = { ...KEY_OPTION, type: 'key' } as const;
 const MAX_ATTEMPTS = { type: 'uint', optional: true, min: 1, max: 10_000 } as const;
 const SCHEDULE_OPTION = { optional: true, since: FEATURES.runTicks } as const;
 const TAKE_OPTION = { optional: true, since: FEATURES.crashCount } as const;
+/** An argument that the gateway adds to the request of a caller. */
+export const GATEWAY_OPTION = {
+  optional: true,
+  since: FEATURES.owners,
+  notOverHttp: true,
+} as const;
+export const OWNER = { ...ID, ...GATEWAY_OPTION } as const;
 
 export const REPEAT_FIELDS = {
   cron: { type: 'key', optional: true },
@@ -97,6 +104,7 @@ export const QUEUE_OPERATIONS = {
       key: JOB_KEY,
       repeat: { ...KEY_OPTION, type: 'repeat', fields: REPEAT_FIELDS },
       maxAttempts: { ...MAX_ATTEMPTS, since: FEATURES.jobTimes },
+      owner: OWNER,
     },
   },
   'queue.take': {
@@ -138,6 +146,7 @@ export const QUEUE_OPERATIONS = {
       as: { type: 'releaseKind' },
       delay: DELAY,
       reason: { type: 'reason', optional: true },
+      undelivered: { ...GATEWAY_OPTION, type: 'boolean' },
     },
   },
   'queue.configure': {
@@ -159,6 +168,7 @@ export const QUEUE_OPERATIONS = {
         fields: KEEP_DEAD_FIELDS,
       },
       redeliver: { type: 'boolean', optional: true, since: FEATURES.deliveries },
+      owner: OWNER,
     },
     isAudited: true,
   },
@@ -210,7 +220,7 @@ export const QUEUE_OPERATIONS = {
     // An operator must be able to stop the workers on a full disk. `QUEUES_MAX` bounds the growth.
     mayGrow: false,
     isIdempotent: true,
-    args: { queue: QUEUE },
+    args: { queue: QUEUE, owner: OWNER },
     isAudited: true,
   },
   'queue.resume': {

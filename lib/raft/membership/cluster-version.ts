@@ -102,6 +102,8 @@ export const FEATURES = {
   lockJoin: 8,
   /** A restored cluster skips the terms and revisions that the original may have used (see restore.ts). */
   revisionGaps: 8,
+  /** Leases and queues can have an owner, which gets only a share of them (see lib/kv/owners.ts). */
+  owners: 8,
 } as const satisfies Record<string, number>;
 
 export type Feature = keyof typeof FEATURES;

@@ -27,6 +27,7 @@ type Options = {
   rawValues?: boolean;
   nodes?: number;
   timeoutMs?: number;
+  pendingMax?: number;
   historyRevs?: number;
   settings?: Record<string, unknown>;
 };
@@ -48,9 +49,10 @@ export async function startGateway(t: ExecutionContext, options: Options = {}) {
   const cluster = await startInProcessCluster(t, nodes, historyRevs, settings);
   const [client, ownClient] = [
     cluster.client(),
-    cluster.client({ rawValues, ...(timeoutMs && { timeoutMs }) }),
+    cluster.client({ rawValues, pendingMax: options.pendingMax, ...(timeoutMs && { timeoutMs }) }),
   ];
-  await eventually(async () => (await client.status()).clusterVersion === NEWEST_VERSION);
+  const version = settings?.['clusterVersion'] ?? NEWEST_VERSION;
+  await eventually(async () => (await client.status()).clusterVersion === version);
   const file = join(temporaryDirectory(t), 'tokens.json');
   writeFileSync(file, '');
   const log: LogFields[] = [];
@@ -73,6 +75,12 @@ export async function startGateway(t: ExecutionContext, options: Options = {}) {
       file,
       formatTokenFile(readTokenFile(file).filter((token) => token.name !== name)),
     );
+  /** Starts another gateway with the same token file, and returns its port. */
+  const addGateway = () => {
+    const other = new Gateway(client, file, logger);
+    t.teardown(() => other.close());
+    return listen(t, (request, response) => other.handle(request, response));
+  };
   const root = addToken('root', ...EVERYTHING);
   return {
     cluster,
@@ -84,6 +92,7 @@ export async function startGateway(t: ExecutionContext, options: Options = {}) {
     counts,
     port,
     root,
+    addGateway,
     addToken,
     removeToken,
   };

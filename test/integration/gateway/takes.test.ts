@@ -3,11 +3,12 @@ import http2 from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { json } from 'node:stream/consumers';
 import test, { type ExecutionContext } from 'ava';
+import { HttpCaller } from '../../support/http-caller.ts';
 import { eventually } from '../../support/wait.ts';
 import { fail, interceptOnce, startGateway } from './fixture.ts';
 
-async function startWorker(t: ExecutionContext) {
-  const fixture = await startGateway(t);
+async function startWorker(t: ExecutionContext, settings = {}) {
+  const fixture = await startGateway(t, { settings });
   const { root, counts } = fixture;
   const { lease } = await root.ok('lease.grant', { ttl: 600_000 });
   const take = (serial: number, options = {}) =>
@@ -38,42 +39,51 @@ test('a take keeps waiting, and a repeated serial returns the same claim', async
   t.deepEqual((await root.ok('queue.ack', { queue: 'q', claim, ids: [jobs[0].id] })).lost, []);
 });
 
-for (const isKnown of [true, false]) {
-  test(`a job returns unused after a hang-up, if the outcome is ${isKnown ? 'known' : 'unknown'}`, async (t) => {
-    const { take, queue, ownClient, hangUp, signal } = await startWorker(t);
-    await queue.publish('job');
-    void interceptOnce(ownClient, 'queue.take', async (send) => {
-      const result = await send();
-      await hangUp();
-      return isKnown ? result : await fail('TIMEOUT', 'unknown');
+test('a job returns unused after a hang-up, and a later repeat does not get it', async (t) => {
+  const { take, queue, ownClient, hangUp, signal } = await startWorker(t);
+  await queue.publish('job', { maxAttempts: 1 });
+  void interceptOnce(ownClient, 'queue.take', (send) => send().finally(hangUp));
+  const releasing = interceptOnce(ownClient, 'queue.release');
+  await t.throwsAsync(take(1, { signal }));
+  await releasing;
+  t.deepEqual((await take(1)).json.jobs, []);
+  t.like((await take(2)).json.jobs, [{ value: 'job', attempt: 1 }]);
+});
+
+for (const clusterVersion of [7, 8]) {
+  test(`an interrupted take keeps a job that another gateway has delivered, at version ${clusterVersion}`, async (t) => {
+    const { take, queue, ownClient, gateway, addGateway, root, lease } = await startWorker(t, {
+      clusterVersion,
     });
-    let repeated: ReturnType<typeof take> | undefined;
-    const releasing = interceptOnce(ownClient, 'queue.release', async (send) => {
-      repeated = take(1);
-      await Promise.race([repeated, new Promise((resolve) => setTimeout(resolve, 300))]);
-      return await send();
-    });
-    await t.throwsAsync(take(1, { signal }));
-    await releasing;
-    t.deepEqual(
-      (await repeated)?.json.jobs,
-      [],
-      'a repeated serial must not get a job that is being released',
+    const other = new HttpCaller(await addGateway(), root.token);
+    await root.ok('queues/q/jobs', 1);
+    void interceptOnce(ownClient, 'queue.take', (send) =>
+      send().finally(async () => {
+        t.like(await other.ok('queue.take', { queue: 'q', lease, serial: 1 }), {
+          jobs: [{ value: 1 }],
+        });
+        void gateway.close();
+      }),
     );
-    t.like((await take(2)).json.jobs, [{ value: 'job', attempt: 1 }]);
+    t.like((await take(1)).json, { code: 'SHUTTING_DOWN', outcome: 'unknown' });
+    t.like(await queue.info(), { ready: 0, running: 1 });
   });
 }
 
-test('an interrupted take keeps a job with one attempt, which another gateway may deliver', async (t) => {
-  const { take, queue, ownClient, gateway } = await startWorker(t);
-  const { id } = await queue.publish('charge', { maxAttempts: 1 });
-  void interceptOnce(ownClient, 'queue.take', (send) => send().finally(() => void gateway.close()));
-  t.like((await take(1)).json, { code: 'SHUTTING_DOWN', outcome: 'unknown' });
-  t.like(await queue.get(id), { state: 'running' });
-  t.like(await queue.info(), { ready: 0, running: 1 });
+test('a job stays with its lease after a hang-up, if the outcome of the take is unknown', async (t) => {
+  const { take, queue, ownClient, hangUp, signal, log } = await startWorker(t);
+  await queue.publish('job');
+  void interceptOnce(ownClient, 'queue.take', (send) =>
+    send()
+      .then(hangUp)
+      .then(() => fail('TIMEOUT', 'unknown')),
+  );
+  await t.throwsAsync(take(1, { signal }));
+  await eventually(() => log.some(({ event }) => event === 'gateway.unreleased'));
+  t.like((await take(1)).json.jobs, [{ value: 'job', attempt: 1 }]);
 });
 
-test('a job that was delivered over HTTP/2 stays with its worker', async (t) => {
+test('a job that was delivered over HTTP/2 stays with its worker, and a cancelled upload adds none', async (t) => {
   const { queue, gateway, root, lease } = await startWorker(t);
   const server = http2.createServer(gateway.handle.bind(gateway) as never).listen(0, '127.0.0.1');
   t.teardown(() => void server.close());
@@ -82,9 +92,22 @@ test('a job that was delivered over HTTP/2 stays with its worker', async (t) => 
   t.teardown(() => session.destroy());
   await queue.publish('job');
   const body = JSON.stringify({ queue: 'q', lease, serial: 1 });
-  const headers = { authorization: `Bearer ${root.token}`, 'content-length': body.length };
+  const headers = { authorization: `Bearer ${root.token}` };
   const request = session.request({ ':method': 'POST', ':path': '/v1/queue.take', ...headers });
   t.like(await json(request.end(body)), { jobs: [{ value: 'job' }] });
+  const controller = new AbortController();
+  const upload = { ':method': 'POST', ':path': '/v1/queues/q/jobs', ...headers };
+  const closed = new Promise((resolve) =>
+    server.once('request', (incoming) =>
+      incoming.once('data', () => controller.abort()).once('close', resolve),
+    ),
+  );
+  session
+    .request(upload, { signal: controller.signal })
+    .on('error', () => {})
+    .write('12');
+  await closed;
+  await root.ok('get', { key: 'a' });
   await gateway.close();
   t.like(await queue.info(), { ready: 0, running: 1 });
 });

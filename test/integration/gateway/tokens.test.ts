@@ -117,6 +117,7 @@ test('removing a token ends its streams, takes and uploads, and no others', asyn
 
 for (const [problem, damage] of Object.entries({
   damaged: (file: string) => writeFileSync(file, '{'),
+  empty: (file: string) => writeFileSync(file, ''),
   missing: rmSync,
 })) {
   test(`no token works while the token file is ${problem}`, async (t) => {
@@ -136,7 +137,8 @@ for (const [problem, damage] of Object.entries({
 test("destructive requests are logged with the token's name, and never with the token", async (t) => {
   const { root, log, port } = await startGateway(t);
   await root.ok('put', { key: 'a', value: 1 });
-  await root.ok('queue.purge', { queue: 'q' });
+  await root.ok('queue.purge', { queue: 'q' }, { headers: { 'X-Forwarded-For': '192.0.2.7' } });
+  t.like(log.at(-1), { address: '127.0.0.1', forwardedFor: '192.0.2.7' });
   await root.ok('txn', { else: [{ op: 'delete.range', prefix: 'a\n' }] });
   await new HttpCaller(port, `${root.token}x`).call(`get?token=${root.token}`, {});
   t.deepEqual(

@@ -69,7 +69,7 @@ for (const [op, args, command] of [
   ['session.open', { ttl: 5 }, { ttl: 5, offer: null, offeredAt: null }],
   ['session.keep', { session: 4 }, { session: 4 }],
   ['session.close', { session: 4 }, { session: 4 }],
-  ['lease.grant', { ttl: 5, session: 4, seq: 1 }, { ttl: 5 }],
+  ['lease.grant', { ttl: 5, session: 4, seq: 1 }, { ttl: 5, owner: null, leasesMax: null }],
   ['lease.keep', { lease: 4 }, { lease: 4 }],
   ['lease.revoke', { lease: 4 }, { lease: 4, unused: false }],
   ['range', {}, { ...unbounded, limit: 1000, ...readDefaults }],

@@ -20,6 +20,8 @@ import type { RequestContext } from '../requests/responder.ts';
 import { queueOf, TakeReplies } from './take-replies.ts';
 import { WaitingLine, type WaitingTake } from './waiting-line.ts';
 
+/** The takes of the gateway's callers are parked only below this part of the limits. */
+const GATEWAY_SHARE = 1 / 2;
 const NO_JOBS: Reply = { ok: true, claim: null, jobs: [] };
 const TOO_MANY_WAITING = errorReply(
   'BUSY',
@@ -184,7 +186,7 @@ export class ParkedTakes {
     const command = parseOperation<'queue.take'>(request as Request);
     if ('ok' in command || command.wait === 0) return null;
     // Otherwise the idle workers of other queues could keep a worker from its jobs.
-    if (this.#isFull && !this.#needsToWait(command)) return null;
+    if (this.#isFullFor(command) && !this.#needsToWait(command)) return null;
     const until = receivedAt + command.wait;
     const route = toRouteKey(requester.client);
     return {
@@ -201,7 +203,7 @@ export class ParkedTakes {
   /** Counts a take as woken if a job is ready for it. That spares a worker with a backlog the parking. */
   #tryAtOnce(take: WaitingTake, pending: PendingRequest): boolean {
     const [{ queues, applied }, { queue }] = [this.#context.stateMachine, take.command];
-    if (!queues || this.#findObstacle()) return false;
+    if (!queues || this.#findObstacle(take)) return false;
     const line = this.#lines.get(queue) ?? new WaitingLine(queue);
     if (applied < line.settledAt || !line.admit(queues, take, pending)) return false;
     this.#lines.set(queue, line);
@@ -236,7 +238,7 @@ export class ParkedTakes {
 
   /** Returns the line of the take, or null if the take was rejected instead. */
   #park(take: WaitingTake): WaitingLine | null {
-    const error = this.#findObstacle();
+    const error = this.#findObstacle(take);
     if (error) {
       this.#context.responder.reply(this.#toPending(take), error);
       return null;
@@ -254,17 +256,21 @@ export class ParkedTakes {
     return line;
   }
 
-  #findObstacle(): ErrorReply | null {
+  #findObstacle({ command }: WaitingTake): ErrorReply | null {
     const { stateMachine, getStatus } = this.#context;
     if (this.#closedWith) return this.#closedWith;
     if (!stateMachine.queues) return INSTALLING;
     if (!getStatus()?.leader) return notLeader(null, null);
-    return this.#isFull ? TOO_MANY_WAITING : null;
+    return this.#isFullFor(command) ? TOO_MANY_WAITING : null;
   }
 
-  get #isFull(): boolean {
-    const { pendingRequests, pendingBytes } = this.#context.limits;
-    return this.#parkedCount >= pendingRequests || this.#parkedBytes >= pendingBytes;
+  #isFullFor({ lease }: WaitingTake['command']): boolean {
+    const { limits, stateMachine } = this.#context;
+    const used = Math.max(
+      this.#parkedCount / limits.pendingRequests,
+      this.#parkedBytes / limits.pendingBytes,
+    );
+    return used >= 1 || (used >= GATEWAY_SHARE && stateMachine.queues?.hasOwner(lease) === true);
   }
 
   #unpark(line: WaitingLine, take: WaitingTake): PendingRequest {

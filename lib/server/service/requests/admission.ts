@@ -261,7 +261,10 @@ export class Admission {
       );
     }
     if (reply?.ok && request.op === 'status' && requester.kind === 'client') {
-      const offer = status && !this.isClosing && wantsOffer(request) && this.#offers.create(status);
+      if (hasFlag(request, 'withLimits'))
+        return { ...reply, leasesMax: this.#context.limits.leases, keyRole: principal?.role };
+      const offer =
+        status && !this.isClosing && hasFlag(request, 'withOffer') && this.#offers.create(status);
       const { marks } = this.#context.replies;
       return marks.onStatus(requester.client, request, offer ? { ...reply, ...offer } : reply);
     }
@@ -286,8 +289,8 @@ export class Admission {
   }
 }
 
-function wantsOffer({ args }: Request): boolean {
-  const field = args.get('withOffer');
+function hasFlag({ args }: Request, name: string): boolean {
+  const field = args.get(name);
   return field !== undefined && Span.of(field.bytes).readBoolean() === true;
 }
 

@@ -1,0 +1,46 @@
+import type { Client } from '../client/client.ts';
+import { RELAYED } from '../client/internal-options.ts';
+import type { SubmitOptions } from '../client/request.ts';
+import { OPERATIONS, type Role } from '../protocol/client/operations.ts';
+import { monotonicNow } from '../util/real-timers.ts';
+
+/** A burst of requests uses one status, and a new cluster version or setting still applies promptly. */
+const FRESH_MS = 100;
+
+/** Older nodes report neither `leasesMax` nor `keyRole`. */
+type Limits = {
+  readonly clusterVersion?: number;
+  readonly leasesMax?: number;
+  readonly keyRole?: Role | null;
+};
+
+/** Finds out what the cluster allows the gateway and its callers. */
+export class ClusterLimits {
+  readonly #client: Client;
+  #limits: Limits = {};
+  #readAtMs = Number.NEGATIVE_INFINITY;
+  #supportsOwners = false;
+
+  constructor(client: Client) {
+    this.#client = client;
+  }
+
+  /** Whether any `read` has found that leases and queues can have owners. */
+  get supportsOwners(): boolean {
+    return this.#supportsOwners;
+  }
+
+  get keyRole(): Role | null {
+    return this.#limits.keyRole ?? null;
+  }
+
+  async read(timeoutMs?: number): Promise<Limits> {
+    if (monotonicNow() - this.#readAtMs < FRESH_MS) return this.#limits;
+    const options: SubmitOptions = { timeoutMs, [RELAYED]: 'upkeep' };
+    this.#limits = await this.#client.request('status', { withLimits: true }, options);
+    this.#readAtMs = monotonicNow();
+    this.#supportsOwners ||=
+      Number(this.#limits.clusterVersion) >= OPERATIONS['lease.grant'].args.owner.since;
+    return this.#limits;
+  }
+}

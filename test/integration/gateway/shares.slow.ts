@@ -1,0 +1,116 @@
+// biome-ignore-all lint/suspicious/noThenProperty: `then` is a branch of a transaction.
+import { readFileSync, writeFileSync } from 'node:fs';
+import test from 'ava';
+import { HttpCaller } from '../../support/http-caller.ts';
+import { eventually } from '../../support/wait.ts';
+import { interceptOnce, startGateway } from './fixture.ts';
+
+const LEASE = { ttl: 3_600_000 };
+const times = <T>(length: number, create: (i: number) => T) =>
+  Array.from({ length }, (_, i) => create(i));
+
+test('the share of leases holds for concurrent requests, a new gateway and a restarted node', async (t) => {
+  const { root, addToken, addGateway, cluster, client } = await startGateway(t, {
+    settings: { 'client.leases': 16 },
+  });
+  const replies = await Promise.all(times(40, () => root.call('lease.grant', LEASE)));
+  const leases = replies.flatMap(({ json }) => json.lease ?? []);
+  t.is(leases.length, 6);
+  await cluster.stop(1);
+  await cluster.boot(1);
+  const again = new HttpCaller(await addGateway(), root.token);
+  t.like(await again.call('lease.grant', LEASE), {
+    status: 503,
+    json: { code: 'BUSY', limit: 'client.leases' },
+  });
+  await again.ok('lease.revoke', { lease: leases[0] });
+  await again.ok('lease.grant', LEASE);
+  for (const name of 'abcdef') {
+    const caller = addToken(name, 'work:q');
+    await Promise.all(times(8, () => caller.call('lease.grant', LEASE)));
+  }
+  t.is((await client.listLeases()).length, 12);
+});
+
+test('a token creates only its share of the queues, with any operation', async (t) => {
+  const { root, addToken, client, cluster } = await startGateway(t);
+  const caller = addToken('tenant', 'manage:t-*', 'publish:named');
+  const publish = (queue: string, more = {}) => ({
+    op: 'queue.publish',
+    queue,
+    values: [1],
+    ...more,
+  });
+  for (let i = 0; i < 30; i++)
+    await caller.ok('txn', { then: times(125, (j) => publish(`t-${i}-${j}`)) });
+  await cluster.stop(1);
+  await cluster.boot(1);
+  for (const path of ['queues/t-new/jobs', 'queue.configure', 'queue.pause'])
+    t.regex((await caller.call(path, { queue: 't-new' })).json.message, /has created 3750/);
+  t.is((await caller.call('txn', { else: [publish('t-new', { owner: 1 })] })).status, 400);
+  await caller.ok('queue.delete', { queue: 't-0-0' });
+  for (const more of [{}, { key: 'k' }]) {
+    t.is((await caller.call('txn', { then: [publish('t-a', more), publish('t-b')] })).status, 413);
+    t.like(await caller.ok('queue.info', { queue: 't-a' }), { found: false });
+  }
+  for (const queue of ['t-new', 't-0-1', 'named']) await caller.ok(`queues/${queue}/jobs`, 1);
+  await root.ok('queues/other/jobs', 1);
+  await client.queue('own').publish(1);
+});
+
+test('waiting callers leave the application room for its takes', async (t) => {
+  const { root, client } = await startGateway(t, { settings: { 'client.pendingRequests': 8 } });
+  const take = (lease: number, wait: number) =>
+    client.request('queue.take', { queue: 'q', lease, wait }, { builtIn: true });
+  for (let i = 0; i < 8; i++) {
+    const { lease } = await root.ok('lease.grant', LEASE);
+    // Unlike the short takes of a gateway, these never free a place.
+    take(Number.parseInt(lease, 10), 600_000).catch(() => {});
+  }
+  t.like(await take((await client.grantLease(LEASE.ttl)).lease, 10), { claim: null });
+});
+
+test('a worker renews its lease while other tokens fill the gateway', async (t) => {
+  const { root, addToken } = await startGateway(t, { capacity: { requests: 8, bytes: 1 << 20 } });
+  const { lease } = await root.ok('lease.grant', LEASE);
+  for (const name of 'abcd') {
+    const caller = addToken(name, 'read:');
+    await Promise.all(times(2, () => caller.stream('watch')));
+  }
+  t.is((await root.call('lease.keep', { lease })).status, 200);
+});
+
+test.serial('the requests of a worker overtake waiting uploads', async (t) => {
+  const { root, ownClient } = await startGateway(t);
+  const { lease } = await root.ok('lease.grant', LEASE);
+  await root.ok('queue.publish', { queue: 'q', values: [1, 2, 3] });
+  const value = Buffer.alloc(1_000_000);
+  const overtake = async (op: string, body: object) => {
+    let uploads: Promise<{ index: number }>[] = [];
+    void interceptOnce(ownClient, op, (send) => {
+      uploads = times(12, () => ownClient.put('a', value));
+      return send();
+    });
+    const reply = await root.ok(op, body);
+    t.true(
+      (await Promise.all(uploads)).some(({ index }) => index > reply.index),
+      op,
+    );
+    return reply;
+  };
+  const { claim, jobs } = await overtake('queue.take', { queue: 'q', lease, serial: 1, limit: 3 });
+  const job = (i: number) => ({ queue: 'q', claim, ids: [jobs[i].id] });
+  await overtake('lease.keep', { lease });
+  await overtake('queue.ack', job(0));
+  await overtake('queue.release', { ...job(1), as: 'retry' });
+  await overtake('txn', { then: [{ op: 'queue.ack', ...job(2) }] });
+});
+
+test('a waiting worker is told to retry when its grants change', async (t) => {
+  const { root, file, counts } = await startGateway(t);
+  const { lease } = await root.ok('lease.grant', LEASE);
+  const taking = root.call('queue.take', { queue: 'q', lease, serial: 1, wait: 25_000 });
+  await eventually(() => counts.requests === 2);
+  writeFileSync(file, readFileSync(file, 'utf8').replace('send:*', 'send:news'));
+  t.is((await taking).status, 503);
+});

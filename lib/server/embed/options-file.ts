@@ -1,34 +1,16 @@
 /** Reads and writes the options with which the node of a directory last started. */
-import { closeSync, fstatSync, fsync, writeFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { closeSync, fsync } from 'node:fs';
+import { dirname } from 'node:path';
 import { isDeepStrictEqual, promisify } from 'node:util';
 import { ENDPOINTS_FILE, OPTIONS_FILE } from '../../storage/data-dir/file-names.ts';
-import { type EndpointsRecord, readInode, readObject } from '../../storage/data-dir/nodes.ts';
-import { openForOwner } from '../../storage/data-dir/owner.ts';
+import { type EndpointsRecord, readInode } from '../../storage/data-dir/nodes.ts';
+import { readRecord, writeRecord } from '../../storage/data-dir/records.ts';
 import { syncDirectory } from '../../storage/fs/node-disk.ts';
 import type { Logger } from '../../util/logger.ts';
 import { nodeCredentials } from '../startup/node-credentials.ts';
 import type { EmbeddedOptions, NodeOptions } from './options.ts';
 
 type OptionsRecord = { readonly format: 1; readonly inode: string; readonly options: NodeOptions };
-
-/** A copy of a directory must not take the addresses of the original, so its records do not count. */
-function readRecord<T extends { inode: string }>(path: string, name: string): Partial<T> | null {
-  const record = readObject<T>(join(path, name));
-  return record !== null && record.inode === readInode(path) ? record : null;
-}
-
-/** Writes in place, which needs no free space and keeps the lock on the file. Returns it open. */
-function writeRecord(path: string, name: string, record: object): number {
-  const fd = openForOwner(path, name);
-  try {
-    writeFileSync(fd, `${JSON.stringify(record).padEnd(fstatSync(fd).size - 1)}\n`);
-    return fd;
-  } catch (error) {
-    closeSync(fd);
-    throw error;
-  }
-}
 
 export function readOptions(path: string): NodeOptions | null {
   return readRecord<OptionsRecord>(path, OPTIONS_FILE)?.options ?? null;

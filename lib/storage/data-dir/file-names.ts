@@ -7,6 +7,8 @@ export const ENDPOINTS_FILE = 'endpoints';
 export const OPTIONS_FILE = 'options';
 /** An empty file, which is locked by the caller that will run a shared node next. */
 export const HANDOVER_FILE = 'handover';
+/** The other members on the node's file system, as JSON. */
+export const NEIGHBORS_FILE = 'neighbors';
 
 /** Returns true if `name` can be that of a node's directory. */
 export function isNodeId(name: string): boolean {

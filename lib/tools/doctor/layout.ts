@@ -13,6 +13,7 @@ import {
   ENDPOINTS_FILE,
   HANDOVER_FILE,
   isNodeId,
+  NEIGHBORS_FILE,
   OPTIONS_FILE,
 } from '../../storage/data-dir/file-names.ts';
 import { IDENTITY_FILE, IDENTITY_TEMP_FILE } from '../../storage/data-dir/identity.ts';
@@ -39,6 +40,7 @@ const KNOWN_FILES: Readonly<Record<string, readonly string[]>> = {
     ENDPOINTS_FILE,
     OPTIONS_FILE,
     HANDOVER_FILE,
+    NEIGHBORS_FILE,
     RESTORE_MARKER,
     RESTORE_RECORD,
     RESERVE_FILE,

@@ -28,6 +28,7 @@ import {
 } from './budget.ts';
 import type { SpaceLimits } from './disk-check.ts';
 import { SpaceGuard } from './guard.ts';
+import { Neighbors } from './neighbors.ts';
 import type { DiskUsage } from './node-space.ts';
 import { findSuccessors, isNeeded } from './quorum.ts';
 import { Reclaimer, type ReclaimerContext } from './reclaimer.ts';
@@ -50,6 +51,7 @@ export class SpaceManager {
   readonly #context: SpaceContext;
   readonly #reclaimer: Reclaimer;
   readonly #peers: PeerTable;
+  readonly #neighbors: Neighbors;
   readonly #signals: SpaceSignals;
   readonly #steadySpace = new SteadySpace();
   readonly #timer: Timer;
@@ -69,6 +71,7 @@ export class SpaceManager {
     const { quotaBytes, gauges } = space;
     this.#context = context;
     this.#peers = peers;
+    this.#neighbors = new Neighbors(space);
     this.#signals = new SpaceSignals(logger, gauges, identity.node);
     this.#reclaimer = new Reclaimer({
       ...context,
@@ -100,6 +103,7 @@ export class SpaceManager {
 
   onStatusChange({ previous, status }: StatusChange): void {
     this.#status = status;
+    this.#neighbors.onMembers(this.#peers.members);
     this.guard.onStatusChange(status);
     if (status.configuration !== previous?.configuration) this.#publish();
   }
@@ -161,9 +165,7 @@ export class SpaceManager {
     const { applied, managedStorage } = stateMachine;
     const disk = space.measure();
     const files = totalFileBytes(disk);
-    const neighbors = [...this.#peers.collect('space').values()]
-      .filter((report) => report.volume === volume)
-      .map((report) => report.files ?? files);
+    const neighbors = this.#neighbors.update(disk, this.#peers.collect('space'));
     this.#usage = managedStorage?.usage ?? this.#usage;
     const measured = { space: measureSpace(disk, neighbors), files: Math.max(files, ...neighbors) };
     const budget = computeBudget(disk, this.#usage, {

@@ -3,6 +3,7 @@ import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { readPageCacheId } from '../../../kv/lmdb/page-cache.ts';
 import { nodePaths } from '../../../storage/data-dir/data-directory.ts';
+import { NeighborsFile } from '../../../storage/data-dir/neighbors-file.ts';
 import { classifyFileName } from '../../../storage/snapshot/format.ts';
 import { Volume } from '../../../storage/space/volume.ts';
 import type { FileSize } from '../../../storage/space/volume-files.ts';
@@ -33,6 +34,7 @@ export type NodeSpace = {
   readonly historyFor?: (dataBytes: number, historyBytes: number) => number;
   /** Identifies the file system, so that nodes can detect that they share one. */
   readonly volumeId: string;
+  readonly neighborsFile?: Pick<NeighborsFile, 'read' | 'write'>;
   measure(): DiskUsage;
 };
 
@@ -56,7 +58,7 @@ export function createNodeSpace(
       listFiles(snapshotsPath),
       totalBytes(listFiles(dbPath)),
     );
-  return { ...settings, gauges: new SpaceGauges(memory), volumeId, measure };
+  return { ...settings, gauges: new SpaceGauges(memory), volumeId, neighborsFile: new NeighborsFile(path), measure };
 }
 
 /** The files of the log and of the snapshots must be sorted by name. */

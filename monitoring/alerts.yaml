@@ -233,13 +233,13 @@ groups:
             queues. For the limit disk, you can also free up space on that disk or enlarge it, and for the limit
             quota, raise db.quotaBytes on all nodes. The cluster recovers by itself. See docs/disk-space.md.
 
-      # Publishes end at 90% of a limit, and a node warns a tenth before that.
+      # Publishes end at 90% of a limit, and a node warns from 85%.
       - alert: RaftmqSpaceLow
         expr: |
           max by (job, instance, limit) (
             label_replace(raftmq_disk_data_bytes / (raftmq_disk_data_limit_bytes > 0), "limit", "disk", "", "")
               or label_replace(raftmq_database_stored_bytes / (raftmq_database_quota_bytes > 0), "limit", "quota", "", "")
-          ) >= 0.81
+          ) >= 0.85
         for: 5m
         labels: { severity: warning }
         annotations:

@@ -82,9 +82,9 @@ tests:
       - { series: 'raftmq_no_space{job="NoSpace2", limit="quota"}', values: '1x60' }
       - { series: 'raftmq_is_leader{job="NoSpace2"}', values: '1x60' }
 
-      - { series: 'raftmq_database_stored_bytes{job="SpaceLow"}', values: '82x60' }
+      - { series: 'raftmq_database_stored_bytes{job="SpaceLow"}', values: '86x60' }
       - { series: 'raftmq_database_quota_bytes{job="SpaceLow"}', values: '100x60' }
-      - { series: 'raftmq_disk_data_bytes{job="SpaceLow2"}', values: '82x60' }
+      - { series: 'raftmq_disk_data_bytes{job="SpaceLow2"}', values: '86x60' }
       - { series: 'raftmq_disk_data_limit_bytes{job="SpaceLow2"}', values: '100x60' }
 
       # These fire no alert: a large disk that is mostly in use but has room for the data, data below the
@@ -95,9 +95,9 @@ tests:
       - { series: 'raftmq_disk_size_bytes{job="roomy"}', values: '1000000x60' }
       - { series: 'raftmq_disk_required_bytes{job="roomy"}', values: '100x60' }
       - { series: 'raftmq_no_space{job="roomy", limit="disk"}', values: '0x60' }
-      - { series: 'raftmq_disk_data_bytes{job="below"}', values: '80x60' }
+      - { series: 'raftmq_disk_data_bytes{job="below"}', values: '84x60' }
       - { series: 'raftmq_disk_data_limit_bytes{job="below"}', values: '100x60' }
-      - { series: 'raftmq_database_stored_bytes{job="below"}', values: '80x60' }
+      - { series: 'raftmq_database_stored_bytes{job="below"}', values: '84x60' }
       - { series: 'raftmq_database_quota_bytes{job="below"}', values: '0x60' }
       - { series: 'raftmq_disk_data_bytes{job="burst"}', values: '0+5x60' }
       - { series: 'raftmq_disk_data_limit_bytes{job="burst"}', values: '1000x60' }

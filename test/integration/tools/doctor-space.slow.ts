@@ -56,7 +56,7 @@ test.serial(
     t.like(await measureDatabase(join(root, 'db', 'data.mdb'), true), { stored });
     t.regex(await checkSpace(root, 2 * stored), /^ok .* KiB of the quota of .* KiB$/);
     t.regex(
-      await checkSpace(root, 1.2 * stored),
+      await checkSpace(root, 1.15 * stored),
       /^warning .* \(db\.quotaBytes\), and publishes end/,
     );
     t.regex(await checkSpace(root, stored), /^warning .* \(db\.quotaBytes\), which leaves no room/);
@@ -71,7 +71,7 @@ smallDiskTest(
     const put = (): Promise<string> => outcomeOf(client.put(`key/${count++}`, VALUE));
     const { dataLimit } = await readSpace(client);
     t.regex(await checkSpace(root), new RegExp(`^ok .* its limit of ${formatBytes(dataLimit)}$`));
-    while (count * VALUE.length < 0.83 * dataLimit) t.is(await put(), 'ok');
+    while (count * VALUE.length < 0.85 * dataLimit) t.is(await put(), 'ok');
     await untilFinding(root, /^warning .* disk space\), and publishes end at/);
     while ((await put()) === 'ok') t.true(count < 1000);
     const pattern = /^warning .* disk space\), which leaves no room for more/;

@@ -19,10 +19,10 @@ function check(spaces: Record<number, object>) {
 test('health warns before the data reaches a limit, and still passes', (t) => {
   const below = check({ 2: { data: 80 * MIB } }).members[1];
   t.like(below, { data: 80 * MIB, dataLimit: 100 * MIB, warnings: { length: 0 } });
-  const { reason, members } = check({ 2: { data: 82 * MIB } });
+  const { reason, members } = check({ 2: { data: 86 * MIB } });
   t.is(reason, null);
   t.is(members[1]?.state, 'healthy');
-  t.regex(`${members[1]?.warnings}`, /82\.0 MiB of .* 100\.0 MiB .* publishes end at 90\.0 MiB/);
+  t.regex(`${members[1]?.warnings}`, /86\.0 MiB of .* 100\.0 MiB .* publishes end at 90\.0 MiB/);
   const quota = { stored: 95 * MIB, quota: 100 * MIB };
   const [leader] = check({ 1: quota, 2: quota, 3: quota }).members;
   t.regex(`${leader?.warnings}`, /\(db\.quotaBytes\), which leaves no room for publishes/);

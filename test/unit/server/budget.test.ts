@@ -56,12 +56,25 @@ test('garbage changes no limit, and never makes a disk of the advised size full'
     t.is(budget.dataLimit, dataLimit, context);
     t.true(data < publishLimit(dataLimit) && !budget.isFull, context);
     t.true(budget.largestWrite > MIB, context);
+    t.false(hasWarning(budget), context);
     if (budget.writable > 0) continue;
     waiting += 1;
     t.true(budget.isLow && budget.canCopy, context);
     t.true(budget.gains.snapshot + budget.gains.defragment > 0, context);
   }
   t.true(waiting > 500);
+});
+
+test('a defragmentation beside an older snapshot makes writes wait, and rejects none', (t) => {
+  const [size, data] = [612 * MIB, 100 * MIB];
+  const { disk, usage } = describeNode({ size, data, oldLog: 60 * MIB, freePages: 148.6 * MIB });
+  for (const copyBytes of [MIB, data / 2, data]) {
+    const files = { snapshots: 2 * data, database: disk.database + copyBytes };
+    const copying = { ...disk, ...files, free: disk.free - data - copyBytes };
+    const budget = computeBudget(copying, { ...usage, copyBytes }, OPTIONS);
+    t.like(budget, { writable: 0, isLow: true, isFull: false }, `${copyBytes} bytes copied`);
+    t.true(budget.largestWrite > MIB);
+  }
 });
 
 test('the history follows the size of the data only by default', (t) => {
@@ -80,7 +93,7 @@ test('a node warns before its data reaches its share', (t) => {
     const { budget } = describeNode({ data: Math.ceil(part * dataLimit) });
     return [hasWarning(budget), budget.isFull];
   };
-  t.deepEqual([0.8, 0.82, 0.99, 1].flatMap(judge), [
+  t.deepEqual([0.84, 0.86, 0.99, 1].flatMap(judge), [
     false,
     false,
     true,

@@ -27,3 +27,13 @@ for (const [condition, before, after] of [
     t.is(measure(steady, 100, after, 10), 100 + after);
   });
 }
+
+test('a replaced database file counts as space for as long as its defragmentation runs', (t) => {
+  const steady = new SteadySpace();
+  const update = (space: number, now: number, isReplacing: boolean): number =>
+    steady.update({ space, files: 6e7, free: 1e7 }, now, isReplacing);
+  update(1e8, 0, true);
+  for (const now of [1000, 2000, 3000]) t.is(update(7e7, now, true), 1e8);
+  update(7e7, 4000, false);
+  t.is(update(7e7, 5000, false), 7e7);
+});

@@ -18,6 +18,8 @@ const DATA_SHARE = 1 / 5;
 const LOG_SHARE = 1 / 8;
 /** Publishes end at this part of a limit, so that workers can still finish the jobs. */
 const PRODUCER_SHARE = 0.9;
+/** A node warns from this part of a limit. On a disk of six times its size, the data takes 5/6. */
+const WARNING_SHARE = 0.85;
 /** Less garbage than this part of the margin is not worth a copy of the database. */
 const GAIN_SHARE_MIN = 1 / 4;
 /** The reserve of the log, and as much free space, belong to no share. */
@@ -77,9 +79,9 @@ export function publishLimit(limit: number): number {
   return Math.floor(limit * PRODUCER_SHARE);
 }
 
-/** Returns the size from which a node warns, which is a tenth before publishes end. */
+/** Returns the size from which a node warns. */
 export function warningLevel(limit: number): number {
-  return publishLimit(publishLimit(limit));
+  return Math.floor(limit * WARNING_SHARE);
 }
 
 export function totalFileBytes({ log, snapshots, database }: DiskUsage): number {
@@ -136,8 +138,10 @@ export function computeBudget(
     PAGE_OVERHEAD * limits.historyLimit + valueBytes,
   );
   const snapshot = data + history + unflushed / PAGE_OVERHEAD;
-  // An older snapshot can be removed first, and a copy in progress already holds its space.
-  const reusable = disk.snapshots - newestSnapshot + (usage?.copyBytes ?? 0);
+  // A snapshot removes the older one first if it needs that space. A defragmentation does not, so
+  // the older one is only garbage meanwhile. A copy in progress already holds its space.
+  const [older, copyBytes] = [disk.snapshots - newestSnapshot, usage?.copyBytes ?? 0];
+  const [reusable, removable] = copyBytes > 0 ? [copyBytes, older] : [older, 0];
   const copy = Math.max(0, snapshot - reusable);
   // The snapshot replaces a smaller one, and there must be space for another one afterwards.
   const required = Math.ceil(unflushed + copy + Math.max(0, snapshot - newestSnapshot) + margin);
@@ -146,14 +150,14 @@ export function computeBudget(
 
   const steadyFree = space - totalFileBytes(disk);
   const fitsCopy = (free: number): boolean => free >= copy + COPY_HEADROOM_BYTES;
-  const canReclaim = fitsCopy(Math.max(disk.free, steadyFree));
+  const canReclaim = fitsCopy(Math.max(disk.free, steadyFree) + removable);
   const gain = (bytes: number): number =>
     canReclaim && bytes >= margin * GAIN_SHARE_MIN ? bytes : 0;
   const gains = {
     defragment: gain(usage ? usage.fileBytes - data - history : 0),
     snapshot: gain(disk.oldLog + Math.max(0, newestSnapshot - snapshot)),
   };
-  const garbage = gain(unflushed) + gains.defragment + (canCompact ? gains.snapshot : 0);
+  const garbage = removable + gain(unflushed) + gains.defragment + (canCompact ? gains.snapshot : 0);
   const isLow = garbage > headroom || writable <= valueBytes;
   const room = steadyFree - required + (isLow ? garbage : 0);
   const largestWrite = Math.max(0, LARGE_WRITE_FACTOR * Math.floor(room / COPIES));

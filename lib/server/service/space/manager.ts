@@ -168,9 +168,10 @@ export class SpaceManager {
     const neighbors = this.#neighbors.update(disk, this.#peers.collect('space'));
     this.#usage = managedStorage?.usage ?? this.#usage;
     const measured = { space: measureSpace(disk, neighbors), files: Math.max(files, ...neighbors) };
+    const isReplacing = (this.#usage?.copyBytes ?? 0) > 0;
     const budget = computeBudget(disk, this.#usage, {
       neighbors,
-      space: this.#steadySpace.update({ ...measured, free: disk.free }, clock.now()),
+      space: this.#steadySpace.update({ ...measured, free: disk.free }, clock.now(), isReplacing),
       valueBytes: limits.valueBytes,
       canCompact: snapshotter !== null && !this.#reclaimer.hasSnapshotFailed,
     });

@@ -15,14 +15,19 @@ export class SteadySpace {
   #current = NONE;
   #periodEnd: Millis = Number.NEGATIVE_INFINITY;
 
-  /** Adds a measurement, and returns the space. */
-  update(measured: Sizes & { readonly free: number }, now: Millis): number {
+  /**
+   * Adds a measurement, and returns the space.
+   *
+   * @param isReplacing whether a defragmentation is running. It keeps the replaced file open until
+   * the directory is synced, however long that takes.
+   */
+  update(measured: Sizes & { readonly free: number }, now: Millis, isReplacing = false): number {
     const recent = highest(highest(this.#previous, this.#current), measured);
     // A node never takes the last of the free space, and cannot hide more than its files. Another
     // program has then taken the space, and writes would wait for as long as the node doubts that.
     if (isFull({ freeBytes: measured.free }) || recent.space - measured.space > recent.files)
       [this.#previous, this.#current] = [NONE, NONE];
-    if (now >= this.#periodEnd) {
+    if (now >= this.#periodEnd && !isReplacing) {
       [this.#previous, this.#current] = [this.#current, NONE];
       this.#periodEnd = now + CHECK_MS.idle;
     }

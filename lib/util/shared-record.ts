@@ -13,6 +13,14 @@ export const NUMBER_OR_NULL: Field<number | null> = {
   decode: (cell) => (Number.isNaN(cell) ? null : cell),
 };
 
+export function oneOfOrNull<T>(values: readonly T[]): Field<T | null> {
+  return {
+    initial: null,
+    encode: (value) => (value === null ? -1 : values.indexOf(value)),
+    decode: (cell) => (cell < 0 ? null : (values[cell] as T)),
+  };
+}
+
 /**
  * A record in shared memory, which one thread writes and any thread reads. Reading a field returns
  * its current value. `set` is not atomic, so another thread may see only some of its fields changed.

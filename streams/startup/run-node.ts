@@ -193,7 +193,7 @@ async function start(options: NodeOptions, cleanup: CleanupStack): Promise<Runni
     configuredNodes: config.nodes,
     ...peerOptions,
     limits: computeLimits(config),
-    space: createNodeSpace(directory.path, computeSpaceSettings(config)),
+    space: setup.space,
     accessMetrics: keyringWatcher?.access.counts,
     ...adminServer?.metrics,
     version: version(),
@@ -245,7 +245,8 @@ async function openSetup(options: NodeOptions, cleanup: CleanupStack): Promise<N
   const { incarnation, history: clusterId, origin } = directory;
   const self = { cluster, node: id, incarnation, clusterId, origin };
   const identity = { ...self, version: maxVersion, processId: createProcessId() };
-  return { config, identity, logger, directory, customStateMachine, keyringWatcher };
+  const space = createNodeSpace(directory.path, computeSpaceSettings(config));
+  return { config, identity, logger, directory, space, customStateMachine, keyringWatcher };
 }
 
 /** Recovers the log, snapshots and state machine, and creates the Raft state from them. */

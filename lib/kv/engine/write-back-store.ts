@@ -94,6 +94,7 @@ export class WriteBackStore implements Tables {
   #failure: unknown = null;
   /** The size of the latest write-back if it ran out of space although it seemed to fit, or null. */
   #rejectedBytes: number | null = null;
+  #lastError: Error | null = null;
   #busyUntil: Promise<unknown> | null = null;
   #isCatchingUp = false;
   #isClosed = false;
@@ -120,6 +121,13 @@ export class WriteBackStore implements Tables {
 
   get isCatchingUp(): boolean {
     return this.#isCatchingUp;
+  }
+
+  /** The error of the write-back that the store keeps retrying while it holds up writes, or null. */
+  get writeError(): Error | null {
+    // Without enough free space there is no retry, and the free space explains the wait.
+    const isRetrying = this.#hasRunOut && this.#freeBytes >= this.#neededBytes(0);
+    return isRetrying && this.#isWaitingForSpace ? this.#lastError : null;
   }
 
   /** The size of the writes that are held only in memory. */
@@ -371,6 +379,7 @@ export class WriteBackStore implements Tables {
         callbacks = [...this.#tables.values()].map((each) => each.write(flushRows));
       });
     } catch (error) {
+      this.#lastError = error as Error;
       // Only the callbacks change the tables in memory, so the same writes can be tried again.
       this.#hasFailed = this.#space === null || !isNoSpaceError(error);
       if (this.#hasFailed) this.#failure = error;

@@ -17,7 +17,8 @@ export function translateLmdbError(
   const [name] = Object.entries(constants.errno).find(([, errno]) => errno === error.code) ?? [];
   // LMDB reports a partial write to a full disk as EIO.
   const code = name === 'EIO' && isFull(new Volume(dirname(path))) ? 'ENOSPC' : name;
-  return storageError('use', path, Object.assign(new Error(error.message), { code }));
+  const hint = code === 'EIO' ? ' (a disk quota or a file size limit can also cause this)' : '';
+  return storageError('use', path, Object.assign(new Error(error.message + hint), { code }));
 }
 
 /**

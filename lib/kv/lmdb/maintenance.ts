@@ -83,6 +83,7 @@ export class LmdbMaintenance implements ManagedStorage {
       unflushedBytes: bufferedBytes + Math.min(journalBytes, memtableBytes) * PAGE_OVERHEAD,
       copyBytes: this.#defragmentation?.copyBytes ?? 0,
       hasUnflushedDeletes: hasUnflushedDeletes || queues.values.hasDeletes,
+      writeError: openFile.tables.writeError,
     };
   }
 

@@ -55,6 +55,8 @@ const FIELDS = {
     canCopy: is.boolean,
     installable: is.safeUint,
   }),
+  /** Why the sender cannot use the free space of its file system, and what to do. */
+  spaceFailure: TEXT,
   /** Whether the sender could stand in for a voter that fails. */
   isSpare: is.boolean,
   machine: is.struct<MachineReport>({

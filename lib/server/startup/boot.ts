@@ -11,13 +11,16 @@ import type { DataDirectory } from '../../storage/data-dir/data-directory.ts';
 import { realDisk } from '../../storage/fs/node-disk.ts';
 import type { RecoveredLog } from '../../storage/log-store.ts';
 import { type RecoveredNode, recoverNode } from '../../storage/recover-node.ts';
+import { classifyFailure } from '../../storage/space/allocation-failure.ts';
 import { isNoSpaceError, leavingSpace, Volume } from '../../storage/space/volume.ts';
 import type { RecoverableStateMachine } from '../../storage/state-machine.ts';
+import type { AllocationListener } from '../../storage/wal/reserve.ts';
 import { RESERVE_FILE } from '../../storage/wal/segment.ts';
 import type { Logger } from '../../util/logger.ts';
 import { realClock } from '../clock.ts';
 import type { RaftContext } from '../context.ts';
 import { findMember } from '../peers/join-options.ts';
+import type { NodeSpace } from '../service/space/node-space.ts';
 import { computeRetentionIndex } from '../snapshots/retention.ts';
 import { SnapshotTransfers } from '../snapshots/transfers.ts';
 import type { KeyringWatcher } from './keyring-watcher.ts';
@@ -35,6 +38,7 @@ export type NodeSetup = {
   readonly identity: NodeIdentity;
   readonly logger: Logger;
   readonly directory: DataDirectory;
+  readonly space: NodeSpace;
   /** A custom state machine, as a function or a module URL, or null for the built-in database. */
   readonly customStateMachine: OpenStateMachine | URL | null;
   /** Null if authentication is disabled. */
@@ -43,19 +47,22 @@ export type NodeSetup = {
 
 /** Recovers the log, snapshots and state machine from the data directory, and logs any repairs. */
 export async function recoverFiles(
-  { config, directory, identity: owner, logger, customStateMachine }: NodeSetup,
+  { config, directory, identity: owner, logger, customStateMachine, space }: NodeSetup,
   openStateMachine: (logLast: Index) => Promise<RecoverableStateMachine>,
 ): Promise<RecoveredNode<RecoverableStateMachine>> {
   const { path, walDisk, snapshotsPath } = directory;
   const volume = new Volume(path);
   const snapshots = leavingSpace(realDisk(snapshotsPath), volume);
   const files = { wal: walDisk, snapshots, openStateMachine };
+  const onAllocation: AllocationListener = (file, error) =>
+    space.gauges.log.set({ [file]: classifyFailure(error) });
   const options = {
     owner,
     segmentBytes: config.wal.segmentBytes,
     tailBytes: Math.min(config.raft.windowBytes, TAIL_BYTES_MAX),
     timer: realClock,
     volume,
+    onAllocation,
   };
   const recovered = await recoverNode(files, options).catch(async (error: unknown) => {
     // Converting a database of an older format needs more blocks than its file has. The node cannot

@@ -5,7 +5,10 @@ import { readInode, readObject } from './nodes.ts';
 import { openForOwner } from './owner.ts';
 
 /** A copy of a directory has its own addresses and neighbors, so its records do not count. */
-export function readRecord<T extends { inode: string }>(path: string, name: string): Partial<T> | null {
+export function readRecord<T extends { inode: string }>(
+  path: string,
+  name: string,
+): Partial<T> | null {
   const record = readObject<T>(join(path, name));
   return record !== null && record.inode === readInode(path) ? record : null;
 }

@@ -221,7 +221,7 @@ export function storageError(action: string, path: string, error: unknown): Stor
   return new StorageError(isFull ? 'FULL' : 'IO', text, { cause: error });
 }
 
-function hasNoInodes(path: string): boolean {
+export function hasNoInodes(path: string): boolean {
   try {
     const { files, ffree } = fs.statfsSync(dirname(path));
     // A file system without a fixed number of inodes reports none at all.
@@ -238,6 +238,8 @@ const REMEDIES: Record<string, string> = {
   EEXIST: 'move the existing file away, or specify another path',
   ENOSPC: 'free up space on this disk, then try again',
   EDQUOT: 'raise the quota or free up space, then try again',
+  EFBIG:
+    'raise the file size limit (ulimit -f, or LimitFSIZE in systemd), or use a file system that allows larger files',
   EACCES: 'give this user read and write permission',
   EPERM: 'give this user read and write permission',
   EROFS:

@@ -18,6 +18,8 @@ export type StorageUsage = Inlined<{
   readonly copyBytes: number;
   /** Whether keys or jobs were deleted since the last `flush`, so that `usedBytes` may be too high. */
   readonly hasUnflushedDeletes: boolean;
+  /** @internal The error of the write that the database is retrying while it applies no entries. */
+  readonly writeError?: Error | null;
 }>;
 
 /** The effect of writes on the size of the database, in bytes. */

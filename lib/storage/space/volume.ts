@@ -49,8 +49,13 @@ export class Volume {
    * is for the writes in progress, for elections and for restarts, so no write may be accepted.
    */
   get isExhausted(): boolean {
+    return isFull(this) && this.isLogUsedUp;
+  }
+
+  /** Whether the log has nearly used up the blocks that it has. */
+  get isLogUsedUp(): boolean {
     try {
-      return isFull(this) && !hasAllocatedRoom(this.#files, RESERVE_BYTES / 4);
+      return !hasAllocatedRoom(this.#files, RESERVE_BYTES / 4);
     } catch {
       // The log has just renamed or removed a file. Lasting problems are reported by its next write.
       return false;

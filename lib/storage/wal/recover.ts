@@ -51,7 +51,9 @@ export type RecoverOptions = WalOptions & {
  * @see docs/internals/storage-format.md for each case, the action taken and why it is safe.
  */
 export async function recoverLog(disk: Disk, options: RecoverOptions): Promise<RecoveredLog> {
-  const reserve = options.volume ? new Reserve(disk, options.volume, options.timer) : null;
+  const reserve = options.volume
+    ? new Reserve(disk, options.volume, options.timer, options.onAllocation)
+    : null;
   const files = new SegmentFiles(disk, ownerChecksum(options.owner), reserve);
   try {
     const inspection = await inspectWal(files, options.snapshots ?? []);

@@ -9,6 +9,9 @@ import { RESERVE_FILE } from './segment.ts';
 /** Recovery treats this name like that of an unfinished segment. */
 const TEMPORARY_NAME = `${RESERVE_FILE}.wal.tmp`;
 
+/** Receives the error of each attempt to create a file that the log retries, or else null. */
+export type AllocationListener = (file: 'segment' | 'reserve', error: StorageError | null) => void;
+
 /**
  * A file that holds blocks for the log. When the disk has no space for a new segment, the file is
  * overwritten in place and renamed, so the node can still log deletes, votes and restarts. Its blocks
@@ -18,6 +21,7 @@ export class Reserve {
   readonly volume: FreeSpace;
   readonly #disk: Disk;
   readonly #timer: Scheduler;
+  readonly #onAllocation: AllocationListener | undefined;
   /** Each job expects that no other one renames the file. */
   readonly #jobs = new SerialQueue();
   /** True while the file is known to have its full size, or `refill` is working on that. */
@@ -25,10 +29,11 @@ export class Reserve {
   #isClosed = false;
   #stopTimer = (): void => {};
 
-  constructor(disk: Disk, volume: FreeSpace, timer: Scheduler) {
+  constructor(disk: Disk, volume: FreeSpace, timer: Scheduler, onAllocation?: AllocationListener) {
     this.#disk = disk;
     this.volume = volume;
     this.#timer = timer;
+    this.#onAllocation = onAllocation;
   }
 
   /** Gives the file its full size in the background, as soon as the disk has space. */
@@ -76,17 +81,18 @@ export class Reserve {
   async #tryRefill(): Promise<void> {
     // The reserve leaves as much space as it takes, for the writes in progress.
     const hasSpace = this.volume.freeBytes >= 2 * RESERVE_BYTES;
-    if (hasSpace && (await this.#jobs.run(() => this.#replace()))) return;
-    if (this.#isClosed) return;
+    const error = hasSpace ? await this.#jobs.run(() => this.#replace()) : null;
+    this.#onAllocation?.('reserve', error);
+    if ((hasSpace && error === null) || this.#isClosed) return;
     this.#stopTimer();
     this.#stopTimer = this.#timer.after(CHECK_MS.busy, () => void this.#tryRefill());
   }
 
-  /** Returns whether the file now has its full size. A larger one is replaced too. */
-  async #replace(): Promise<boolean> {
-    if (this.#isClosed) return false;
+  /** Gives the file its full size, or returns why it cannot. A larger one is replaced too. */
+  async #replace(): Promise<StorageError | null> {
+    if (this.#isClosed) return null;
     try {
-      if ((await this.#measure(RESERVE_FILE)) === RESERVE_BYTES) return true;
+      if ((await this.#measure(RESERVE_FILE)) === RESERVE_BYTES) return null;
       const file = await this.#disk.create(TEMPORARY_NAME);
       try {
         file.write(0, [Buffer.alloc(RESERVE_BYTES)]);
@@ -96,12 +102,12 @@ export class Reserve {
       }
       await this.#disk.rename(TEMPORARY_NAME, RESERVE_FILE);
       await this.#disk.syncDirectory();
-      return true;
+      return null;
     } catch (error) {
       if (!(error instanceof StorageError)) throw error;
       // The log works without a reserve, and its own writes report a failing disk.
       await this.#disk.remove(TEMPORARY_NAME).catch(() => {});
-      return false;
+      return error;
     }
   }
 

@@ -9,6 +9,7 @@ import { HEADROOM_BYTES, isNoSpaceError, MINOR_SHARE } from '../space/volume.ts'
 import { batchBytes } from './batch.ts';
 import { type BatchContent, type CoalescedWrite, coalesce, type WalWrite } from './coalesce.ts';
 import { PreallocatedSegment } from './preallocate.ts';
+import type { AllocationListener } from './reserve.ts';
 import { FIRST_BATCH_OFFSET, nextSegmentBytes, SECTOR_BYTES } from './segment.ts';
 import type { EncodedBatch, SegmentWriter } from './segment-writer.ts';
 
@@ -31,6 +32,7 @@ export type WalOptions = {
    * @default 50
    */
   readonly idleMs?: Millis;
+  readonly onAllocation?: AllocationListener;
 };
 
 const IN_THREAD_BYTES = 4096;
@@ -66,7 +68,12 @@ export class Wal implements LogStore {
   });
 
   constructor(writer: SegmentWriter, options: WalOptions) {
-    this.#options = { inThreadBytes: IN_THREAD_BYTES, idleMs: IDLE_MS, ...options };
+    this.#options = {
+      inThreadBytes: IN_THREAD_BYTES,
+      idleMs: IDLE_MS,
+      onAllocation: () => {},
+      ...options,
+    };
     this.#writer = writer;
     this.#preallocated = new PreallocatedSegment(writer.files, options.timer);
     // Callers need not observe `failed`, because their next call throws the same error.
@@ -211,14 +218,18 @@ export class Wal implements LogStore {
 
   /**
    * Creates a segment once the disk has space for it. Waiting is safe because no part of the batch
-   * has been written yet. The rest of the node sees the wait as a disk stall.
+   * has been written yet. The rest of the node sees the wait as a disk stall, and learns its cause
+   * from `onAllocation`.
    */
   async #withSpace<T>(create: () => Promise<T>): Promise<T> {
     for (;;) {
       try {
-        return await create();
+        const created = await create();
+        this.#options.onAllocation('segment', null);
+        return created;
       } catch (error) {
         if (!isNoSpaceError(error) || !this.#writer.files.reserve || this.#isClosing) throw error;
+        this.#options.onAllocation('segment', error);
       }
       await new Promise<void>((resolve) => this.#options.timer.after(CHECK_MS.busy, resolve));
     }

@@ -15,6 +15,7 @@ export const FULL_REPORT: ReportValues = {
     canCopy: true,
     installable: 8,
   },
+  spaceFailure: 'no inodes',
   isSpare: false,
   machine: {
     trust: 2,

@@ -1,5 +1,9 @@
 import type { Problem } from '../../../protocol/health.ts';
 import type { Index, Millis, NodeId } from '../../../raft/types.ts';
+import {
+  type AllocationFailure,
+  describeFailure,
+} from '../../../storage/space/allocation-failure.ts';
 import type { PeerConflict, PeerFindings } from '../../peers/peer-status.ts';
 
 /** How far a log or a database may lag behind the leader. Under load it always lags a little. */
@@ -48,6 +52,7 @@ export type LocalFacts = {
   readonly snapshot: Index;
   readonly threadBlockedMs: Millis;
   readonly diskWaitMs: Millis;
+  readonly diskFailure: AllocationFailure | null;
   readonly settings: { readonly diskStallMs: Millis; readonly electionMsMax: Millis };
 };
 
@@ -79,7 +84,7 @@ const CHECKS: Readonly<Record<string, readonly [Impact, (facts: MemberFacts) => 
   thread: ['serving', checkThread],
   disk: ['serving', checkDisk],
   replication: ['quorum', checkReplication],
-  space: ['space', ({ id, limit }) => (limit === 'disk' ? describeLimit(limit, id) : null)],
+  space: ['space', checkSpace],
   quota: ['none', ({ id, limit }) => (limit === 'quota' ? describeLimit(limit, id) : null)],
   digest: ['none', checkDigest],
   peers: ['none', (facts) => describeConflicts(facts, ['data', 'machine'])],
@@ -168,16 +173,23 @@ function checkThread({ local }: MemberFacts): string | null {
   return `the client service thread has been blocked for ${formatSeconds(local.threadBlockedMs)}`;
 }
 
+function checkSpace({ id, limit, local }: MemberFacts): string | null {
+  if (limit !== 'disk') return null;
+  if (!local?.diskFailure) return describeLimit(limit, id);
+  return `no space: node ${id} cannot write: ${describeFailure(local.diskFailure)}`;
+}
+
 function checkDisk({ limit, local }: MemberFacts): string | null {
   if (!local) return null;
-  const { diskWaitMs, settings, stalenessMs, persisted, commit } = local;
+  const { diskWaitMs, settings, stalenessMs, persisted, commit, diskFailure } = local;
+  const cause = diskFailure ? `: ${describeFailure(diskFailure)}` : '';
   if (diskWaitMs >= settings.diskStallMs) {
     const awaited = limit === 'disk' ? 'space on the full disk' : 'the disk';
-    return `a log write has been waiting for ${awaited} for ${formatSeconds(diskWaitMs)}`;
+    return `a log write has been waiting for ${awaited} for ${formatSeconds(diskWaitMs)}${cause}`;
   }
   // A full node that keeps up must stay ready, because clients need it in order to delete data.
   if (limit !== 'disk' || stalenessMs <= MAX_STALENESS_MS || persisted >= commit) return null;
-  return `the disk is full, and has stored only ${persisted} of ${commit} committed entries`;
+  return `the disk is full, and has stored only ${persisted} of ${commit} committed entries${cause}`;
 }
 
 function checkReplication({ replication }: MemberFacts): string | null {

@@ -114,6 +114,7 @@ export class HealthMonitor {
       snapshot: Math.max(status.snapshot, snapshots?.transfers.incoming?.index ?? 0),
       threadBlockedMs: 1000 * (serviceMetrics?.loops.service.stalledSeconds ?? 0),
       diskWaitMs: now - (state.unpersistedSince ?? now),
+      diskFailure: this.#context.space?.gauges.disk.failure ?? null,
       settings: state.settings,
     };
   }

@@ -148,7 +148,8 @@ export function computeBudget(
   const headroom = Math.min(disk.free, current - totalFileBytes(disk)) - required;
   const writable = Math.max(0, Math.floor(headroom / COPIES));
 
-  const steadyFree = space - totalFileBytes(disk);
+  // Without any free space, no neighbor can return what it holds beyond its part.
+  const steadyFree = disk.free === 0 ? 0 : space - totalFileBytes(disk);
   const fitsCopy = (free: number): boolean => free >= copy + COPY_HEADROOM_BYTES;
   const canReclaim = fitsCopy(Math.max(disk.free, steadyFree) + removable);
   const gain = (bytes: number): number =>
@@ -157,7 +158,8 @@ export function computeBudget(
     defragment: gain(usage ? usage.fileBytes - data - history : 0),
     snapshot: gain(disk.oldLog + Math.max(0, newestSnapshot - snapshot)),
   };
-  const garbage = removable + gain(unflushed) + gains.defragment + (canCompact ? gains.snapshot : 0);
+  const garbage =
+    removable + gain(unflushed) + gains.defragment + (canCompact ? gains.snapshot : 0);
   const isLow = garbage > headroom || writable <= valueBytes;
   const room = steadyFree - required + (isLow ? garbage : 0);
   const largestWrite = Math.max(0, LARGE_WRITE_FACTOR * Math.floor(room / COPIES));

@@ -9,7 +9,14 @@ import { PAGE_OVERHEAD } from '../../../storage/space/volume.ts';
 import type { ServiceContext } from '../../context.ts';
 import { LIMIT_REACHED_MS } from '../quota/quota.ts';
 import { measureData, publishLimit } from './budget.ts';
-import { dataLimitReached, diskFull, HANDING_OVER, MEASURING, RECLAIMING } from './errors.ts';
+import {
+  cannotAllocate,
+  dataLimitReached,
+  diskFull,
+  HANDING_OVER,
+  MEASURING,
+  RECLAIMING,
+} from './errors.ts';
 import type { WriteLedger } from './ledger.ts';
 import {
   type ClusterSpace,
@@ -26,6 +33,8 @@ export type SpaceLimits = ClusterSpace & {
   readonly data: number;
   /** Whether this node has no space for a write of any kind. */
   readonly isExhausted: boolean;
+  /** The cause and the remedy for each node that cannot use the free space of its file system. */
+  readonly failures?: ReadonlyMap<NodeId, string>;
 };
 
 export type DiskCheckContext = Pick<ServiceContext, 'clock' | 'stateMachine'> & {
@@ -116,6 +125,8 @@ export class DiskCheck {
       transferTo(successors);
       return HANDING_OVER;
     }
+    const failure = limits.failures?.get(node);
+    if (failure) return cannotAllocate(node, failure);
     if (!hasRoom) return diskFull(node, report, demand.bytes, storage?.accounting);
     this.#limitReached = { at: clock.now(), node, demand };
     return dataLimitReached(node, report, demand, storage?.accounting);

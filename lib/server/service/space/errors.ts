@@ -63,7 +63,13 @@ export function diskFull(
   return errorReply('NO_SPACE', `${disk}, ${need}; ${advice}`);
 }
 
-export function diskExhausted(node: NodeId): ErrorReply {
+/** @param failure the result of `describeFailure`. */
+export function cannotAllocate(node: NodeId, failure: string): ErrorReply {
+  return errorReply('NO_SPACE', `node ${node} cannot write: ${failure}`);
+}
+
+export function diskExhausted(node: NodeId, failure?: string): ErrorReply {
+  if (failure) return cannotAllocate(node, failure);
   return errorReply(
     'NO_SPACE',
     `the disk of node ${node} is full and its reserve is used up, so it cannot log any write, ` +

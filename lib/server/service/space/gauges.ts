@@ -1,10 +1,12 @@
 import type { NodeId } from '../../../raft/types.ts';
+import { ALLOCATION_FAILURES } from '../../../storage/space/allocation-failure.ts';
 import type { MetricValues } from '../../../util/metrics.ts';
 import {
   BOOLEAN,
   createSharedRecords,
   NUMBER,
   NUMBER_OR_NULL,
+  oneOfOrNull,
   type RecordOf,
 } from '../../../util/shared-record.ts';
 
@@ -28,8 +30,12 @@ export type SpaceStatus = {
   readonly node: NodeId | null;
 };
 
+const FAILURE = oneOfOrNull(ALLOCATION_FAILURES);
+
 /** The latest measurement of this node's disk. `SpaceManager` writes it. */
 const DISK = {
+  /** Why the node cannot use the free space of its file system. `free` is then 0. */
+  failure: FAILURE,
   free: NUMBER,
   required: NUMBER,
   data: NUMBER,
@@ -70,6 +76,9 @@ const RECLAIMER = {
   defragmentations: NUMBER,
 };
 
+/** Why the log cannot create each of these files. The log's `onAllocation` writes it. */
+const LOG = { segment: FAILURE, reserve: FAILURE };
+
 /** The size of what waits for room, or null if nothing does. */
 const AWAITED = { bytes: NUMBER_OR_NULL };
 
@@ -78,6 +87,7 @@ const LAYOUT = {
   room: ROOM,
   limits: LIMITS,
   reclaimer: RECLAIMER,
+  log: LOG,
   awaitedEntry: AWAITED,
   awaitedSnapshot: AWAITED,
 };
@@ -92,6 +102,7 @@ export class SpaceGauges {
   readonly room: RecordOf<typeof ROOM>;
   readonly limits: RecordOf<typeof LIMITS>;
   readonly reclaimer: RecordOf<typeof RECLAIMER>;
+  readonly log: RecordOf<typeof LOG>;
   /** `CapacitySampler` writes it. */
   readonly awaitedEntry: RecordOf<typeof AWAITED>;
   /** `SnapshotReceiver` writes it. */
@@ -105,6 +116,7 @@ export class SpaceGauges {
     this.room = records.room;
     this.limits = records.limits;
     this.reclaimer = records.reclaimer;
+    this.log = records.log;
     this.awaitedEntry = records.awaitedEntry;
     this.awaitedSnapshot = records.awaitedSnapshot;
   }

@@ -162,7 +162,9 @@ export class SpaceGuard {
   ): ErrorReply | null {
     if (limits.isExhausted) {
       const successors = findSuccessors(limits, { bytes, data: null, isPublish: false });
-      return successors.length > 0 ? HANDING_OVER : diskExhausted(limits.self);
+      return successors.length > 0
+        ? HANDING_OVER
+        : diskExhausted(limits.self, limits.failures?.get(limits.self));
     }
     const { stateMachine } = this.#context;
     const { frame } = request;

@@ -9,6 +9,11 @@ import type { SpaceReport } from '../../../protocol/peer/node-report.ts';
 import { votersOnly } from '../../../raft/membership/quorum.ts';
 import type { RaftStatus } from '../../../raft/state/status.ts';
 import type { Millis, NodeId } from '../../../raft/types.ts';
+import {
+  type AllocationFailure,
+  classifyFailure,
+  describeFailure,
+} from '../../../storage/space/allocation-failure.ts';
 import { CHECK_MS, RETRY_MS } from '../../../storage/space/intervals.ts';
 import type { StorageUsage } from '../../../storage/space/managed-storage.ts';
 import { isNoSpaceError } from '../../../storage/space/volume.ts';
@@ -39,7 +44,12 @@ export type SpaceContext = Pick<ServiceContext, 'identity' | 'limits'> &
   Omit<ReclaimerContext, 'measureBudget' | 'onReclaimed'>;
 
 /** The result of measuring this node's disk. */
-type Check = { readonly disk: DiskUsage; readonly budget: Budget; readonly report: SpaceReport };
+type Check = {
+  readonly disk: DiskUsage;
+  readonly budget: Budget;
+  readonly report: SpaceReport;
+  readonly failure: AllocationFailure | null;
+};
 
 /**
  * Keeps a node from filling its disk (docs/disk-space.md). It computes the budget, exchanges reports
@@ -86,7 +96,9 @@ export class SpaceManager {
       requestRepack: () => this.#reclaimer.requestRepack(),
       transferTo: (successors) => this.#transferTo(successors),
       refresh: (now) => {
-        if (now - this.#checkedAt > CHECK_MS.busy) this.check();
+        // The reserve of the log may last for less than the time between two checks.
+        const hasNewFailure = gauges.log.reserve !== null && this.#own?.failure === null;
+        if (now - this.#checkedAt > CHECK_MS.busy || hasNewFailure) this.check();
       },
       onRejected: ({ code }) => {
         if (code === 'BUSY') this.checkSoon();
@@ -103,7 +115,7 @@ export class SpaceManager {
 
   onStatusChange({ previous, status }: StatusChange): void {
     this.#status = status;
-    this.#neighbors.onMembers(this.#peers.members);
+    this.#neighbors.onMembers(status.configuration.members.map(({ id }) => id));
     this.guard.onStatusChange(status);
     if (status.configuration !== previous?.configuration) this.#publish();
   }
@@ -118,8 +130,10 @@ export class SpaceManager {
     return isLearner && this.#peers.get(id, 'space')?.isFull === true;
   }
 
-  onReport({ space }: ReceivedReport): void {
-    if (space !== undefined) this.#publish();
+  onReport({ from, space, spaceFailure }: ReceivedReport): void {
+    if (space === undefined) return;
+    if (spaceFailure === undefined) this.#peers.forget(from, 'spaceFailure');
+    this.#publish();
   }
 
   /** Brings the next check forward, because the disk usage has changed. */
@@ -148,7 +162,8 @@ export class SpaceManager {
     try {
       const own = this.#measure();
       this.#own = own;
-      this.#peers.send(this.#peers.connected, { space: own.report });
+      const failure = own.failure && { spaceFailure: describeFailure(own.failure) };
+      this.#peers.send(this.#peers.connected, { space: own.report, ...failure });
       this.#reclaim(own);
       this.#setGauges(own);
       this.#publish();
@@ -159,14 +174,23 @@ export class SpaceManager {
     this.#checkWithin(isShort ? CHECK_MS.busy : CHECK_MS.idle);
   }
 
+  /** The log and the database keep retrying what has failed, so a failure ends by itself. */
+  #findFailure(): AllocationFailure | null {
+    const { space } = this.#context;
+    if (space.lacksInodes?.()) return 'inodes';
+    const { segment, reserve } = space.gauges.log;
+    return segment ?? reserve ?? classifyFailure(this.#usage?.writeError);
+  }
+
   #measure(): Check {
     const { clock, space, stateMachine, snapshotter, limits } = this.#context;
     const { volumeId: volume, gauges } = space;
     const { applied, managedStorage } = stateMachine;
-    const disk = space.measure();
+    this.#usage = managedStorage?.usage ?? this.#usage;
+    const failure = this.#findFailure();
+    const disk = space.measure(failure === null);
     const files = totalFileBytes(disk);
     const neighbors = this.#neighbors.update(disk, this.#peers.collect('space'));
-    this.#usage = managedStorage?.usage ?? this.#usage;
     const measured = { space: measureSpace(disk, neighbors), files: Math.max(files, ...neighbors) };
     const isReplacing = (this.#usage?.copyBytes ?? 0) > 0;
     const budget = computeBudget(disk, this.#usage, {
@@ -184,7 +208,7 @@ export class SpaceManager {
     const free = Math.min(disk.free, Number.MAX_SAFE_INTEGER);
     const sizes = { free, required, writable, largestWrite, dataLimit, files, installable };
     const isFull = budget.isFull || isStuck;
-    return { disk, budget, report: { volume, applied, isFull, canCopy, ...sizes } };
+    return { disk, budget, failure, report: { volume, applied, isFull, canCopy, ...sizes } };
   }
 
   #reclaim({ disk, budget }: Check): void {
@@ -206,13 +230,22 @@ export class SpaceManager {
     this.#reclaimer.onMeasured({ disk, budget, needsExactData, follower });
   }
 
-  #setGauges({ disk, budget, report }: Check): void {
+  #setGauges({ disk, budget, report, failure }: Check): void {
     const { required, data, dataLimit, writable, largestWrite } = budget;
     const { applied, isFull } = report;
     const { gauges } = this.#context.space;
     const { fileBytes = 0, usedBytes = 0 } = this.#usage ?? {};
     const logLimit = budget.canCopy && budget.logLimit > 0 ? budget.logLimit : null;
-    gauges.disk.set({ free: disk.free, required, data, dataLimit, logLimit, fileBytes, usedBytes });
+    gauges.disk.set({
+      failure,
+      free: disk.free,
+      required,
+      data,
+      dataLimit,
+      logLimit,
+      fileBytes,
+      usedBytes,
+    });
     const isAmple = !this.#isTight;
     const readyIndex = isAmple ? Number.POSITIVE_INFINITY : applied;
     gauges.room.set({
@@ -225,14 +258,17 @@ export class SpaceManager {
     });
   }
 
-  #collectLimits({ disk, budget, report }: Check): SpaceLimits {
+  #collectLimits({ disk, budget, report, failure }: Check): SpaceLimits {
     const { identity } = this.#context;
     const configuration = this.#status?.configuration ?? votersOnly([]);
+    const failures = new Map(this.#peers.collect('spaceFailure'));
+    if (failure) failures.set(identity.node, describeFailure(failure));
     return {
       self: identity.node,
       configuration,
       running: new Set([identity.node, ...this.#peers.connected]),
       reports: new Map([[identity.node, report], ...this.#peers.collect('space')]),
+      failures,
       data: budget.data,
       isExhausted: disk.isExhausted,
     };

@@ -5,6 +5,7 @@ import { readPageCacheId } from '../../../kv/lmdb/page-cache.ts';
 import { nodePaths } from '../../../storage/data-dir/data-directory.ts';
 import { NeighborsFile } from '../../../storage/data-dir/neighbors-file.ts';
 import { classifyFileName } from '../../../storage/snapshot/format.ts';
+import { createInodeCheck } from '../../../storage/space/allocation-failure.ts';
 import { Volume } from '../../../storage/space/volume.ts';
 import type { FileSize } from '../../../storage/space/volume-files.ts';
 import { segmentId } from '../../../storage/wal/segment.ts';
@@ -35,7 +36,9 @@ export type NodeSpace = {
   /** Identifies the file system, so that nodes can detect that they share one. */
   readonly volumeId: string;
   readonly neighborsFile?: Pick<NeighborsFile, 'read' | 'write'>;
-  measure(): DiskUsage;
+  readonly lacksInodes?: () => boolean;
+  /** @param canAllocate false if the file system denies the node its free space, which is then 0. */
+  measure(canAllocate?: boolean): DiskUsage;
 };
 
 /**
@@ -51,14 +54,19 @@ export function createNodeSpace(
   // Containers on one host have different host names, but the same boot ID and device numbers.
   const volumeId = `${readPageCacheId(path).boot ?? hostname()}/${statSync(path).dev}`;
   const volume = new Volume(path);
-  const measure = (): DiskUsage =>
-    measureDisk(
-      volume,
-      listFiles(walPath),
-      listFiles(snapshotsPath),
-      totalBytes(listFiles(dbPath)),
-    );
-  return { ...settings, gauges: new SpaceGauges(memory), volumeId, neighborsFile: new NeighborsFile(path), measure };
+  const measure = (canAllocate = true): DiskUsage => {
+    const [log, snapshots] = [listFiles(walPath), listFiles(snapshotsPath)];
+    const disk = measureDisk(volume, log, snapshots, totalBytes(listFiles(dbPath)));
+    return canAllocate ? disk : { ...disk, free: 0, isExhausted: volume.isLogUsedUp };
+  };
+  return {
+    ...settings,
+    gauges: new SpaceGauges(memory),
+    volumeId,
+    neighborsFile: new NeighborsFile(path),
+    lacksInodes: createInodeCheck(path),
+    measure,
+  };
 }
 
 /** The files of the log and of the snapshots must be sorted by name. */

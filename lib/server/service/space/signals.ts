@@ -1,4 +1,8 @@
 import type { NodeId } from '../../../raft/types.ts';
+import {
+  type AllocationFailure,
+  describeFailure,
+} from '../../../storage/space/allocation-failure.ts';
 import type { Logger } from '../../../util/logger.ts';
 import { publishLimit, warningLevel } from './budget.ts';
 import type { SpaceGauges } from './gauges.ts';
@@ -10,6 +14,7 @@ export class SpaceSignals {
   readonly #self: NodeId;
   /** The warnings and errors that were logged last, and still hold. */
   readonly #raised = new Set<string>();
+  #failure: AllocationFailure | null = null;
 
   constructor(logger: Logger, gauges: SpaceGauges, self: NodeId) {
     this.#logger = logger;
@@ -19,13 +24,17 @@ export class SpaceSignals {
 
   update(): void {
     const logger = this.#logger;
-    const { data, dataLimit: limit, free, required } = this.#gauges.disk;
+    const { data, dataLimit: limit, free, required, failure } = this.#gauges.disk;
     const { fullNode, overQuotaNode, stored, quota } = this.#gauges.limits;
     const disk = { data, limit, free, required };
-    if (this.#hasNeared('space.low', data, limit)) logger.warn('space.low', { data, limit });
+    if (!failure && this.#hasNeared('space.low', data, limit))
+      logger.warn('space.low', { data, limit });
     const isFull = fullNode === this.#self;
-    if (this.#hasChanged('space.full', isFull)) {
-      if (isFull) logger.error('space.full', disk);
+    const hasNewCause = failure !== this.#failure;
+    this.#failure = failure;
+    if (this.#hasChanged('space.full', isFull) || (isFull && hasNewCause)) {
+      const cause = failure && { reason: describeFailure(failure) };
+      if (isFull) logger.error('space.full', { ...disk, ...cause });
       else logger.info('space.available', disk);
     }
     if (quota === null) return;

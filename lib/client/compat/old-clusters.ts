@@ -52,9 +52,10 @@ export class OldClusters {
   }
 
   /** Returns the arguments for the next take that older versions reject. */
-  prepareTake(): Arguments {
+  prepareTake(mayPrefetch: boolean): Arguments {
     this.#versionAtTake = this.#version;
-    if (hasFeature(this.#versionAtTake, 'crashCount')) return this.#takeArguments;
+    if (hasFeature(this.#versionAtTake, 'crashCount'))
+      return mayPrefetch ? this.#takeArguments : { worker: this.#takeArguments['worker'] };
     if (this.#takeArguments['prefetch'] !== undefined) {
       const needs = `prefetch requires cluster version ${FEATURES.crashCount}`;
       this.#warnOnce('prefetch', `runs without prefetch until the cluster is upgraded: ${needs}`);

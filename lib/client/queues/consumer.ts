@@ -14,6 +14,7 @@ import { Delivery, type DeliveryListener } from './delivery.ts';
 import { type ErrorHandler, ErrorReporter } from './error-reporter.ts';
 import { withoutStack } from './reason.ts';
 import { Settler } from './settler.ts';
+import { Shortage } from './shortage.ts';
 import { StartPacer } from './start-pacer.ts';
 import { WorkerLease } from './worker-lease.ts';
 
@@ -59,6 +60,7 @@ export class Consumer {
   readonly #listener: ConsumerListener;
   readonly #oldClusters: OldClusters;
   readonly #settler: Settler;
+  readonly #shortage: Shortage;
   readonly #pacer: StartPacer;
   readonly #stall: Stall;
   readonly #stopped = new AbortController();
@@ -77,9 +79,23 @@ export class Consumer {
     this.#listener = listener;
     this.reporter = new ErrorReporter(environment, spec.queue, spec.onError);
     this.#oldClusters = new OldClusters(environment, spec.queue, spec.prefetch ?? 0);
-    this.#settler = new Settler(environment, spec.queue, this.reporter, this.#oldClusters);
+    this.#shortage = new Shortage(environment, spec.queue, {
+      concurrency: spec.concurrency,
+      signal: this.signal,
+      onLimitChange: () => {
+        if (this.#shortage.isPauseDue) this.#returnBuffered();
+        this.#wake();
+      },
+    });
+    this.#settler = new Settler(
+      environment,
+      spec.queue,
+      this.reporter,
+      this.#oldClusters,
+      this.#shortage,
+    );
     this.#pacer = new StartPacer(environment, {
-      canStart: () => this.#buffer.length > 0 && this.#occupied.size < spec.concurrency,
+      canStart: () => this.#buffer.length > 0 && this.#freeSlots > 0,
       startNext: () => this.#startNext(),
     });
     this.#stall = this.reporter.track('work', `the worker of the queue ${spec.queue}`);
@@ -91,12 +107,15 @@ export class Consumer {
     return this.#stopped.signal;
   }
 
+  get #freeSlots(): number {
+    return Math.min(this.#spec.concurrency, this.#shortage.jobsMax) - this.#occupied.size;
+  }
+
   freeSlot(delivery: Delivery): void {
     if (!this.#occupied.delete(delivery)) return;
     // Fast jobs follow each other before the settler sends its batch, so they share one request.
-    const continues = this.#buffer.length > 0 && !this.#settler.shortage.isPauseDue;
-    if (continues && this.#pacer.hasTime) this.#startNext();
-    if (this.#occupied.size < this.#spec.concurrency) this.#wake();
+    if (this.#buffer.length > 0 && this.#pacer.hasTime) this.#startNext();
+    if (this.#freeSlots > 0) this.#wake();
   }
 
   /** Takes no more jobs. Those that are running can still be settled. */
@@ -192,7 +211,8 @@ export class Consumer {
         await this.#waitForSlot();
         this.signal.throwIfAborted();
         if (lease.signal.aborted) throw leaseLost(lease.signal.reason);
-        if (this.#buffer.length > 0) await this.#pacer.yield();
+        if (this.#shortage.isPauseDue) await this.#shortage.pause();
+        else if (this.#buffer.length > 0) await this.#pacer.yield();
         else await this.#take(lease);
         await this.#pacer.run();
         onProgress();
@@ -203,14 +223,12 @@ export class Consumer {
 
   /** The deferral lets the jobs that finish together be settled first, and share the next take. */
   async #waitForSlot(): Promise<void> {
-    while (this.#occupied.size >= this.#spec.concurrency && !this.signal.aborted) {
+    while (this.#freeSlots <= 0 && !this.signal.aborted) {
       await new Promise<void>((resolve) => {
         this.#onSlotFreed = resolve;
       });
     }
     await new Promise<void>((resolve) => this.#environment.clock.next(resolve));
-    const { shortage } = this.#settler;
-    if (shortage.isPauseDue) await shortage.pause(this.signal);
   }
 
   #wake(): void {
@@ -219,10 +237,10 @@ export class Consumer {
   }
 
   async #take(lease: WorkerLease): Promise<void> {
-    const { queue, concurrency, ttlMs } = this.#spec;
-    const limit = Math.min(concurrency - this.#occupied.size, JOBS_PER_OPERATION_MAX);
+    const { queue, ttlMs } = this.#spec;
+    const limit = Math.min(this.#freeSlots, JOBS_PER_OPERATION_MAX);
     const wait = Math.min(Math.max(Math.floor(ttlMs / WAITS_PER_TTL), WAIT_MS.min), WAIT_MS.max);
-    const newer = this.#oldClusters.prepareTake();
+    const newer = this.#oldClusters.prepareTake(!Number.isFinite(this.#shortage.jobsMax));
     const args = { queue, lease: lease.id, limit, wait, serial: lease.serial, ...newer };
     lease.isTaking = true;
     const options = { signal: lease.signal };
@@ -235,7 +253,7 @@ export class Consumer {
     const claim = { id, lease, maxAttempts, redeliver };
     // All jobs are held before the first one runs, because its handler may close the worker.
     this.#buffer = jobs.map((job) => new Delivery(job, claim, this.#settler, this.#listener));
-    if (this.signal.aborted) this.#returnBuffered();
+    if (this.signal.aborted || this.#shortage.isPauseDue) this.#returnBuffered();
   }
 
   #startNext(): void {

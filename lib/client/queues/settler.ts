@@ -10,7 +10,7 @@ import type { Stall } from '../stalls.ts';
 import type { ErrorReporter } from './error-reporter.ts';
 import type { Release } from './outcome.ts';
 import { describeReason } from './reason.ts';
-import { Shortage } from './shortage.ts';
+import type { Shortage } from './shortage.ts';
 import type { WorkerLease } from './worker-lease.ts';
 
 /** The jobs of one take. */
@@ -58,12 +58,13 @@ export class Settler {
     queue: string,
     reporter: ErrorReporter,
     oldClusters: OldClusters,
+    shortage: Shortage,
   ) {
     this.reporter = reporter;
     this.#environment = environment;
     this.#queue = queue;
     this.oldClusters = oldClusters;
-    this.shortage = new Shortage(environment, queue);
+    this.shortage = shortage;
   }
 
   /** Acknowledges a job, or releases it if `release` is given. */
@@ -108,7 +109,7 @@ export class Settler {
           request,
           release && this.oldClusters.adaptRelease(release),
         );
-        if (release === null) this.shortage.onAcknowledged();
+        if (release === null) this.shortage.onSuccess();
         return { lost: (result['lost'] as number[] | undefined) ?? [], isInDoubt: doubt !== null };
       } catch (reason) {
         if (!(reason instanceof RaftmqError)) throw reason;
@@ -138,7 +139,8 @@ export class Settler {
 
   #findDelayMs(error: RaftmqError, failures: number): number {
     if (error.code !== 'NO_SPACE') return backoffMs(failures, 1);
-    this.shortage.slowDown();
+    // The retries of a release must not keep slowing down the jobs that free the space for it.
+    if (failures === 1) this.shortage.slowDown();
     this.shortage.warn(error);
     return this.shortage.delayMs;
   }
@@ -149,9 +151,11 @@ export class Settler {
     const [{ client }, options] = [this.#environment, { resendUntil: lease.signal }];
     if (release === null) return client.request(op, args, options);
     const { isSnooze, isInterruption: _, ...fields } = release;
-    return client.request(op, { ...args, ...fields }, options).catch((reason: unknown) => {
+    return client.request(op, { ...args, ...fields }, options).catch(async (reason: unknown) => {
       const smaller = !isSnooze && hasCode(reason, 'NO_SPACE') && reduceRelease(release);
       if (!smaller) throw reason;
+      // Without its delay, the job returns to the front, and would be the only one that is ever tried.
+      if (smaller.delay !== release.delay) await this.shortage.wait(this.shortage.delayMs);
       return this.#request(request, smaller);
     });
   }

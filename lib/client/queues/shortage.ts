@@ -1,12 +1,15 @@
+import { onAbort } from '../abort.ts';
 import { sleep } from '../clock.ts';
 import type { RaftmqError } from '../error.ts';
 import { policyOf } from '../error-policy.ts';
 import type { RecipeEnvironment } from '../recipes/environment.ts';
 
-/** The delay of a job that lacks space follows the length of the shortage, within these limits. */
-const DELAY_MS = { min: 1000, max: 5000 };
-/** A worker waits for this share of the delay before its next take. */
-const PAUSE_SHARE = 1 / 4;
+/** A worker pauses for half as long as the shortage has lasted, within these limits. */
+const PAUSE_MS = { min: 250, max: 10_000 };
+/** A job that lacks space waits for two pauses, so that another is tried first, and at least this long. */
+const DELAY_MS_MIN = 1000;
+/** This long without an error counts as a success, so that one long job does not hold up all others. */
+const QUIET_MS = 30_000;
 const WARN_EVERY_MS = 60_000;
 const CAUSES_MAX = 32;
 
@@ -30,31 +33,73 @@ export function findSpaceError(thrown: unknown): Error | null {
   return null;
 }
 
-/** Slows a worker down while its jobs lack space, and warns the application. */
+type ShortageListener = {
+  readonly concurrency: number;
+  /** Aborts when the worker stops. */
+  readonly signal: AbortSignal;
+  onLimitChange(): void;
+};
+
+/**
+ * Slows a worker down while its jobs lack space, and warns the application. A handler may have side
+ * effects before it fails, so the worker tries one job at a time, at growing intervals. Each success
+ * doubles the number of jobs again.
+ */
 export class Shortage {
+  /** The most jobs that the worker may hold, apart from its own settings. */
+  jobsMax = Number.POSITIVE_INFINITY;
   readonly #environment: RecipeEnvironment;
   readonly #queue: string;
-  /** The time of the first error since a job was last acknowledged, or null. */
+  readonly #worker: ShortageListener;
+  /** The time of the first error since the last success, or null. */
   #sinceMs: number | null = null;
+  #pausedUntilMs: number | null = null;
   #warnedAtMs = Number.NEGATIVE_INFINITY;
-  /** Whether an error has occurred since the last pause. */
-  isPauseDue = false;
+  #cancelQuietTimer: (() => void) | undefined;
 
-  constructor(environment: RecipeEnvironment, queue: string) {
+  constructor(environment: RecipeEnvironment, queue: string, worker: ShortageListener) {
     this.#environment = environment;
     this.#queue = queue;
+    this.#worker = worker;
+    onAbort(worker.signal, () => this.#cancelQuietTimer?.());
   }
 
-  /** The time to wait before trying again. */
+  /** Whether an error has occurred since the last pause. */
+  get isPauseDue(): boolean {
+    return this.#pausedUntilMs !== null;
+  }
+
+  /** The time to wait before trying the same job again. */
   get delayMs(): number {
+    return Math.max(2 * this.#pauseMs, DELAY_MS_MIN);
+  }
+
+  get #pauseMs(): number {
     const now = this.#environment.clock.now();
-    const elapsedMs = Math.round(now - (this.#sinceMs ?? now));
-    return Math.min(Math.max(elapsedMs, DELAY_MS.min), DELAY_MS.max);
+    const halfMs = Math.round((now - (this.#sinceMs ?? now)) / 2);
+    return Math.min(Math.max(halfMs, PAUSE_MS.min), PAUSE_MS.max);
   }
 
   slowDown(): void {
-    this.#sinceMs ??= this.#environment.clock.now();
-    this.isPauseDue = true;
+    const now = this.#environment.clock.now();
+    this.#sinceMs ??= now;
+    this.#pausedUntilMs = now + this.#pauseMs;
+    this.#setLimit(1);
+  }
+
+  onSuccess(): void {
+    if (this.jobsMax === Number.POSITIVE_INFINITY) return;
+    this.#sinceMs = null;
+    const isOver = this.jobsMax >= this.#worker.concurrency;
+    this.#setLimit(isOver ? Number.POSITIVE_INFINITY : 2 * this.jobsMax);
+  }
+
+  #setLimit(jobsMax: number): void {
+    this.jobsMax = jobsMax;
+    this.#cancelQuietTimer?.();
+    if (Number.isFinite(jobsMax) && !this.#worker.signal.aborted)
+      this.#cancelQuietTimer = this.#environment.clock.after(QUIET_MS, () => this.onSuccess());
+    this.#worker.onLimitChange();
   }
 
   warn({ message }: Error): void {
@@ -63,17 +108,20 @@ export class Shortage {
     if (now - this.#warnedAtMs < WARN_EVERY_MS) return;
     this.#warnedAtMs = now;
     stalls.warn(
-      `jobs of the queue ${this.#queue} are waiting for space, which uses no attempts: ${message}`,
+      `jobs of the queue ${this.#queue} are waiting for space, which uses no attempts: ${message}. The worker tries one job at a time until one succeeds`,
     );
   }
 
-  onAcknowledged(): void {
-    this.#sinceMs = null;
+  /** Waits for the end of the pause. Another one is due if a job has lacked space meanwhile. */
+  async pause(): Promise<void> {
+    const untilMs = this.#pausedUntilMs;
+    const leftMs = (untilMs ?? 0) - this.#environment.clock.now();
+    if (leftMs > 0) await this.wait(leftMs);
+    if (this.#pausedUntilMs === untilMs) this.#pausedUntilMs = null;
   }
 
-  /** Without this pause, a worker would run through its whole backlog, or repeat one job at once. */
-  async pause(signal: AbortSignal): Promise<void> {
-    await sleep(this.#environment.clock, this.delayMs * PAUSE_SHARE, signal);
-    this.isPauseDue = false;
+  /** Resolves after `ms`, or when the worker stops. */
+  wait(ms: number): Promise<void> {
+    return sleep(this.#environment.clock, ms, this.#worker.signal);
   }
 }

@@ -62,6 +62,7 @@ export class KvFork implements DatabaseFork {
     const replyGrowth = this.#database.sessions.storedBytes - this.#base.sessions.storedBytes;
     return {
       growth: keyGrowth + this.#catalog.growth + replyGrowth,
+      finishedBytes: this.#database.queues.finishedBytes,
       rowGrowth: tables.sum('addedBytes') + tables.sum('addedRows') * ROW_OVERHEAD_BYTES,
       writtenBytes: tables.sum('writtenBytes'),
       accesses: tables.sum('accesses'),

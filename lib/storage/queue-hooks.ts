@@ -12,6 +12,8 @@ export interface QueueHooks {
   readonly interruptions: readonly InterruptionReport[];
   /** The number of queues. */
   readonly count: number;
+  /** @internal */
+  readonly sizes: JobSizes;
   /** Whether there are queues, and they record the wall clock. */
   readonly usesWallClock: boolean;
   /** Whether a delayed job or a dead letter waits for a time on the wall clock. */
@@ -37,6 +39,17 @@ export interface QueueHooks {
   /** Returns up to `limit` queues in the order of their names, starting at `from`. */
   list(from: string, limit: number): readonly QueueSummary[];
 }
+
+/** @internal The space of jobs in bytes, as the quota counts it. */
+export type JobSizes = {
+  readonly stored: number;
+  /** The space that the running jobs will free if they finish, and their number. */
+  readonly running: number;
+  readonly runningCount: number;
+  /** The totals of the jobs that have stopped running, and finished, since the database was opened. */
+  readonly ended: number;
+  readonly finished: number;
+};
 
 /**
  * - `decided`: the result does not depend on the ready jobs, as for a repeat or an expired lease;

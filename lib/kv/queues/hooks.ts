@@ -17,6 +17,11 @@ export function createQueueHooks(database: QueueDatabase): QueueHooks {
     get count() {
       return catalog.count;
     },
+    get sizes() {
+      const { storedBytes: stored, runningBytes: running, running: runningCount } = catalog.totals;
+      const { endedBytes: ended, finishedBytes: finished } = queues;
+      return { stored, running, runningCount, ended, finished };
+    },
     get hasWallDeadlines() {
       return wallClock.hasDeadlines;
     },

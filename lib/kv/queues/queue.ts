@@ -122,3 +122,14 @@ export function countStoredBytes(queue: Queue): number {
   const jobBytes = bytes + countJobs(queue) * JOB_BYTES;
   return ownBytes + jobBytes + onceBytes + uniqueBytes + keyBytes + reasonBytes + retryReasonBytes;
 }
+
+/**
+ * Returns the part of the stored size that the running jobs free if they finish. A repeating job frees
+ * nothing. Only the number of those is known, so each is assumed to have the average size.
+ */
+export function countRunningBytes(queue: Queue): number {
+  const { running, runningRepeating, runningBytes, runningKeyBytes, runningReasonBytes } = queue;
+  if (running === 0) return 0;
+  const bytes = runningBytes + running * JOB_BYTES + runningKeyBytes + runningReasonBytes;
+  return Math.floor((bytes * (running - runningRepeating)) / running);
+}

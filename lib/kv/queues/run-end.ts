@@ -1,11 +1,11 @@
 /** Ends the run of a job that has left its claim. A job that repeats or has a successor continues. */
 import { findRunTick, resetRun } from './current-run.ts';
 import { clearInterruptions } from './interruptions.ts';
-import { type Job, setExtras, sliceRun } from './job.ts';
+import { JOB_BYTES, type Job, setExtras, sliceRun } from './job.ts';
 import { allocateJobIds } from './job-ids.ts';
 import type { KeyEntry } from './job-keys.ts';
 import { startNextRun } from './owed-runs.ts';
-import type { Queue } from './queue.ts';
+import { countStoredBytes, type Queue } from './queue.ts';
 import { applySuccessor } from './replacement.ts';
 import { dueAfter, schedule } from './scheduling.ts';
 import { isEnabled, type QueueDatabase, type QueueStore, readWallTime } from './store.ts';
@@ -21,6 +21,8 @@ export type Run = {
 export function succeed(run: Run, jobs: readonly Job[]): void {
   const { queues } = run.database;
   const ended: Job[] = [];
+  // The jobs have left their claim, so the queue no longer counts their records.
+  const bytesBefore = countStoredBytes(run.queue) + jobs.length * JOB_BYTES;
   for (const job of jobs) {
     const entry = findContinuation(queues, job);
     if (entry === null) ended.push(job);
@@ -32,6 +34,7 @@ export function succeed(run: Run, jobs: readonly Job[]): void {
     }
   }
   queues.discard(run.queue, ended);
+  queues.finishedBytes += Math.max(0, bytesBefore - countStoredBytes(run.queue));
   run.queue.acknowledged += jobs.length;
 }
 

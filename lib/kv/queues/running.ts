@@ -1,7 +1,7 @@
 import { isSuspect } from './crashes.ts';
 import type { Job } from './job.ts';
 import { measureEntry } from './job-keys.ts';
-import type { Queue } from './queue.ts';
+import { countRunningBytes, type Queue } from './queue.ts';
 import type { QueueStore } from './store.ts';
 
 /** Updates the counts of a queue for jobs that a lease has just taken (1) or no longer holds (-1). */
@@ -12,6 +12,7 @@ export function countRunning(
   jobs: readonly Job[],
   sign: 1 | -1,
 ): void {
+  const bytesBefore = countRunningBytes(queue);
   queue.running += sign * jobs.length;
   for (const job of jobs) {
     queue.runningBytes += sign * job.bytes;
@@ -24,5 +25,6 @@ export function countRunning(
     queue.runningKeyBytes += sign * measureEntry(entry);
     queue.runningBytes += sign * (entry.successor?.bytes ?? 0);
   }
+  queues.endedBytes += Math.max(0, bytesBefore - countRunningBytes(queue));
   queues.touch(queue, lease);
 }

@@ -83,6 +83,9 @@ export class QueueStore {
   readonly interruptions: InterruptionReport[] = [];
   /** The term of the entry that is being applied, for `interruptions`. */
   term = 0;
+  /** See `JobSizes`. These are not part of the replicated state. */
+  endedBytes = 0;
+  finishedBytes = 0;
   readonly #source: Pick<Tables, 'open'>;
   readonly #tables: readonly [index: SummedTable, values: SummedTable];
 

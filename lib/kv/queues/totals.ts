@@ -1,6 +1,6 @@
-import { countJobs, countStoredBytes, type Queue } from './queue.ts';
+import { countJobs, countRunningBytes, countStoredBytes, type Queue } from './queue.ts';
 
-const SUMS = ['jobs', 'running', 'ready', 'bytes', 'storedBytes'] as const;
+const SUMS = ['jobs', 'running', 'ready', 'bytes', 'storedBytes', 'runningBytes'] as const;
 
 /** What a queue has contributed to the totals. `dueAt` is null if it had no delayed job. */
 type Share = Readonly<Record<(typeof SUMS)[number], number>> & { readonly dueAt: number | null };
@@ -13,6 +13,8 @@ export class QueueTotals {
   bytes = 0;
   /** The size that counts against the quota. */
   storedBytes = 0;
+  /** The part of that size that the running jobs will free. */
+  runningBytes = 0;
   /** The queues that have delayed jobs, ordered by `dueAt` and then by `id`, as on every node. */
   readonly delaying: Queue[] = [];
   readonly #shares = new Map<Queue, Share>();
@@ -48,6 +50,7 @@ function measure(queue: Queue): Share {
     ready: queue.ready + queue.isolated,
     bytes: queue.bytes,
     storedBytes: countStoredBytes(queue),
+    runningBytes: countRunningBytes(queue),
     dueAt: queue.delayed > 0 ? queue.dueAt : null,
   };
 }

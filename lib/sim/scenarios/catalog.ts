@@ -12,6 +12,7 @@ import { runChannels } from './channel-run.ts';
 import * as focused from './focused.ts';
 import { type CatalogEntry, SCENARIO_CYCLE } from './run.ts';
 import type { Scenario } from './scenario.ts';
+import { BACKLOG_SCENARIOS } from './scripted/backlog.ts';
 import { CLIENT_SCENARIOS } from './scripted/client.ts';
 import { DATABASE_SCENARIOS } from './scripted/database.ts';
 import { FAILOVER_SCENARIOS } from './scripted/failover.ts';
@@ -126,6 +127,7 @@ const RANDOM_SUITES: Readonly<Record<string, Entry | readonly Entry[]>> = {
   admission: define('quota decisions against their model', checkAdmission, 2),
   watches: define('the watch protocol against a model cluster', checkWatchModel),
   'slow-leader': listScripted(SLOW_LEADER_SCENARIOS),
+  backlog: BACKLOG_SCENARIOS.map(([title, run]) => define(title, run)),
 };
 
 /** The scenarios of `raftmq simulate`. Each suite is also a detector of the mutation tests. */

@@ -26,6 +26,8 @@ export type StorageUsage = Inlined<{
 export type WriteCost = Inlined<{
   /** The change in `storedBytes`. */
   readonly growth: number;
+  /** @internal The space that acknowledged jobs have freed, which `growth` includes. */
+  readonly finishedBytes?: number;
   /** The change in the size of the rows, including their metadata and indexes. */
   readonly rowGrowth: number;
   /** The size of the rows that were written, including those that replaced others. */

@@ -73,6 +73,19 @@ test('publishes end a tenth before the quota, which workers can use', async (t) 
   t.is(offer(put('result', 'x'.repeat(4000))), 'ok');
 });
 
+test('above the quota, writes borrow the space of a running job until it finishes', async (t) => {
+  const { leader, driver, lease, offer } = await setUp(t);
+  driver.run('publish', { values: Array(2).fill('x'.repeat(1000)) });
+  leader.lead(100);
+  const write = (key: string) => [offer(put(key, 'x'.repeat(600))), leader.applyPending()][0];
+  t.is(write('idle/1'), 'NO_SPACE');
+  const { claim, ids } = driver.take(lease, 1);
+  t.deepEqual(['idle/2', 'results/1', 'other/1'].map(write), ['NO_SPACE', 'ok', 'NO_SPACE']);
+  driver.run('ack', { claim, ids });
+  driver.take(lease, 1);
+  t.deepEqual(['results/2', 'results/3'].map(write), ['ok', 'NO_SPACE']);
+});
+
 test('a full disk rejects takes while workers hold 10,000 jobs', async (t) => {
   const { leader, lease, offer, take } = await setUp(t, 11_000);
   const [{ claim, ids }] = Array.from({ length: 10 }, () => take({})) as [TestRequest];

@@ -25,7 +25,7 @@ import { ORIGINS } from './mutants/origins.ts';
 import { MACHINE_PROMISES, QUEUE_PROMISES, RECIPE_PROMISES } from './mutants/promises.ts';
 import { EXPIRY, QUEUE_OPERATIONS, QUEUES } from './mutants/queues.ts';
 import { QUORUM_READS } from './mutants/quorum-reads.ts';
-import { ADMISSION, SPARED_ATTEMPTS, STORED_BYTES } from './mutants/quota.ts';
+import { ADMISSION, DRAINING, SPARED_ATTEMPTS, STORED_BYTES } from './mutants/quota.ts';
 import { ELECTIONS, LOG, MEMBERSHIP, READS, REPLICATION, SNAPSHOTS } from './mutants/raft.ts';
 import { LOCK_LIFE_CYCLE } from './mutants/recipes.ts';
 import { SPACE } from './mutants/space.ts';
@@ -72,6 +72,7 @@ const GROUPS: readonly (readonly [
   ['job-delivery', 'workers queues', JOB_DELIVERY],
   ['stored-bytes', 'stored-bytes', STORED_BYTES],
   ['admission', 'admission', ADMISSION],
+  ['draining', 'backlog', DRAINING],
   ['spared-attempts', 'full-workers', SPARED_ATTEMPTS],
   ['expiry', 'expiry sim', EXPIRY],
   ['library', 'calls locks turns sim', CLIENT_CALLS],

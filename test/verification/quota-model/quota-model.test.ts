@@ -9,12 +9,15 @@ test.serial('the stored total equals a recount, and a dry run predicts each chan
     await t.notThrowsAsync(checkStoredBytes(seed, createDiskSource()));
 });
 
-test.serial('a write is admitted at the quota exactly if it fits or does not grow', async (t) => {
-  for (const seed of runLength([1], [1, 2])) {
-    const counts = await checkAdmission(seed, createDiskSource());
-    t.true(counts.acceptedAtQuota > 10 && counts.NO_SPACE > 10, JSON.stringify(counts));
-  }
-});
+test.serial(
+  'a write is admitted at the quota if it fits, does not grow or has credit',
+  async (t) => {
+    for (const seed of runLength([1], [1, 2])) {
+      const counts = await checkAdmission(seed, createDiskSource());
+      t.true(counts.acceptedAtQuota > 10 && counts.NO_SPACE > 10, JSON.stringify(counts));
+    }
+  },
+);
 
 test.serial('lack of space costs a job no attempt, however its handler meets it', async (t) => {
   await t.notThrowsAsync(checkAttemptsAtQuota());

@@ -21,6 +21,7 @@ import type { WriteLedger } from './ledger.ts';
 import {
   type ClusterSpace,
   type Demand,
+  findDrainRoom,
   findSuccessors,
   fits,
   limitFor,
@@ -135,7 +136,8 @@ export class DiskCheck {
   #fitsNow(limits: SpaceLimits, report: SpaceReport, demand: Demand): boolean {
     if (usesReserve(report, demand)) return true;
     const used = this.#ledger.bytesAfter(report.applied) + demand.bytes / LARGE_WRITE_FACTOR;
-    if (used > report.writable || !fits(report, demand)) return false;
+    const writable = Math.max(report.writable, findDrainRoom(report, demand));
+    if (used > writable || !fits(report, demand)) return false;
     if (demand.data === null) return true;
     // The writes that are not measured yet may exceed a limit by half of the workers' tenth. Without
     // that tolerance, the last writes before the limit would each have to wait for a flush.

@@ -1,5 +1,6 @@
 import { isPublish } from '../../../kv/growth.ts';
 import { amplifies } from '../../../protocol/client/amplification.ts';
+import { parseOperation } from '../../../protocol/client/command.ts';
 import type { FastPathBatch } from '../../../protocol/client/fast-batch.ts';
 import type { ErrorReply, Request } from '../../../protocol/client/request.ts';
 import { quorumValue } from '../../../raft/membership/quorum.ts';
@@ -12,6 +13,7 @@ import { Quota, type QuotaContext } from '../quota/quota.ts';
 import { AMPLE_BYTES, COPIES } from './budget.ts';
 import { DiskCheck, type DiskCheckContext, type SpaceLimits } from './disk-check.ts';
 import { DRY_RUN_DEFERRED, diskExhausted, HANDING_OVER, MEASURING } from './errors.ts';
+import { JobCredit } from './job-credit.ts';
 import { WriteLedger } from './ledger.ts';
 import { type Demand, findSuccessors } from './quorum.ts';
 
@@ -22,6 +24,8 @@ const WRITE_OVERHEAD_BYTES = 64;
  * its state, because it may be a delete.
  */
 const SMALL_REQUEST_BYTES = 1024;
+/** A lock up to this size needs no credit. It ends with its lease, and `client.leases` bounds those. */
+const SMALL_LOCK_BYTES = 256;
 
 export type GuardContext = Pick<ServiceContext, 'identity'> &
   DiskCheckContext &
@@ -37,7 +41,7 @@ export type GuardContext = Pick<ServiceContext, 'identity'> &
  *
  * A write gets `NO_SPACE`, which is final, if the live data is in its way. If it may fit once garbage
  * is reclaimed, once the writes in progress are measured, or under another leader, it gets `BUSY`,
- * which clients retry.
+ * which clients retry. A write that running jobs will make up for is exempt from the limits (`JobCredit`).
  *
  * The ledger charges a write the size of its request, or what a dry run writes if the operation
  * amplifies. Far from any limit, that sum is all that a write costs.
@@ -48,6 +52,7 @@ export class SpaceGuard {
   readonly #context: GuardContext;
   readonly #ledger = new WriteLedger();
   readonly #dryRuns: DryRuns;
+  #credit = new JobCredit();
   #limits: SpaceLimits | null = null;
   /** The term in which this node is the leader, or null. */
   #term: Term | null = null;
@@ -78,6 +83,7 @@ export class SpaceGuard {
     if (term === this.#term) return;
     this.#term = term;
     this.#ledger.reset(status.last);
+    this.#credit = new JobCredit();
     if (this.#limits) this.update(this.#limits);
   }
 
@@ -169,21 +175,70 @@ export class SpaceGuard {
     const { stateMachine } = this.#context;
     const { frame } = request;
     const mayGrow = stateMachine.mayGrow?.(request) ?? frame.length > SMALL_REQUEST_BYTES;
+    const isRelease = request.op === 'queue.release';
+    if (isRelease || request.op === 'queue.ack') this.#onSettlement(request, 0);
     if (!mayGrow && !cost) return null;
     let projection: Projection | null | undefined = cost;
     const project = (): Projection | null => (projection ??= this.#dryRuns.project(request));
     const addsNoData = !mayGrow && cost !== undefined && cost.growth <= 0;
-    const isRelease = request.op === 'queue.release';
     const rowsMax = COPIES * (frame.length + WRITE_OVERHEAD_BYTES);
     const demand = {
       bytes,
       data: this.disks.measureData(limits),
       isPublish: this.#canDryRun && isPublish(request),
       isSmallRelease: addsNoData && isRelease && cost.rowGrowth <= rowsMax,
+      isDraining: addsNoData && isRelease && this.#isReleaseNeeded(request),
     };
     // A transaction that only reads and deletes adds at most a reply, and sessions bound those.
     if (addsNoData && !isRelease) return this.quota.check(demand, project);
-    return this.#checkDisks(limits, demand, project) ?? this.quota.check(demand, project);
+    let error = this.#checkDisks(limits, demand, project) ?? this.quota.check(demand, project);
+    if (!mayGrow || !projection) return error;
+    if (error?.code === 'NO_SPACE' || error === MEASURING)
+      error = this.#checkDraining(limits, request, demand, projection, error);
+    const { growth, finishedBytes: freed = 0 } = projection;
+    if (error === null && freed > 0)
+      this.#onSettlement(request, Math.max(0, freed + Math.min(growth, 0)));
+    return error;
+  }
+
+  /**
+   * On a full disk, a worker keeps a failed job while others can free the space for its rows. That gains
+   * nothing if no job is ready, or if the job only returns to its place.
+   */
+  #isReleaseNeeded(request: Request): boolean {
+    const release = parseOperation<'queue.release'>(request);
+    if ('ok' in release) return false;
+    if (release.as === 'interrupted' && !release.delay) return true;
+    return this.#context.stateMachine.queues?.countReady(release.queue).ready === 0;
+  }
+
+  #onSettlement(request: Request, reusedBytes: number): void {
+    const jobs = this.#context.stateMachine.queues?.sizes;
+    if (jobs) this.#credit.onSettlement(request, reusedBytes, jobs);
+  }
+
+  /** Examines a write that a limit has rejected with `error`, and admits it if jobs make up for it. */
+  #checkDraining(
+    limits: SpaceLimits,
+    request: Request,
+    demand: Demand,
+    projection: Projection,
+    error: ErrorReply,
+  ): ErrorReply | null {
+    const { stateMachine, clock } = this.#context;
+    const { growth, finishedBytes = 0 } = projection;
+    const jobs = stateMachine.queues?.sizes;
+    if (!jobs || stateMachine.applied < this.#ledger.inheritedIndex) return error;
+    if (request.op === 'queue.take' || stateMachine.isDuplicate?.(request)) return error;
+    // An acknowledgement has already spent the space of its jobs.
+    if (finishedBytes > 0 && growth > 0) return error;
+    const draining = { ...demand, data: null, isDraining: true };
+    if (!this.disks.accepts(limits, draining))
+      return jobs.running > 0 ? this.disks.reject(limits, draining) : error;
+    const quotaError = growth > 0 ? null : this.quota.check(demand, () => projection);
+    if (quotaError || finishedBytes > 0) return quotaError;
+    const loan = { request, bytes: measureLoan(request, growth), isFinal: error !== MEASURING };
+    return this.#credit.borrow(loan, jobs, clock.now()) ? null : error;
   }
 
   /** The data limit does not apply to a write that adds no data, which only a dry run can show. */
@@ -202,4 +257,10 @@ export class SpaceGuard {
     const overwrite = { ...demand, data: null };
     return disks.accepts(limits, overwrite) ? null : disks.reject(limits, overwrite);
   }
+}
+
+function measureLoan({ op, args }: Request, growth: number): number {
+  if (op === 'lock.join' && growth <= SMALL_LOCK_BYTES) return 0;
+  // An overwrite needs credit only on a full disk, where its log entry is what takes space.
+  return growth > 0 ? growth : [...args.values()].reduce((sum, { bytes }) => sum + bytes.length, 0);
 }

@@ -1,8 +1,8 @@
 import type { SpaceReport } from '../../../protocol/peer/node-report.ts';
 import { isQuorum, isVoter } from '../../../raft/membership/quorum.ts';
 import type { Configuration, NodeId } from '../../../raft/types.ts';
-import { PAGE_OVERHEAD } from '../../../storage/space/volume.ts';
-import { publishLimit } from './budget.ts';
+import { HEADROOM_BYTES, PAGE_OVERHEAD } from '../../../storage/space/volume.ts';
+import { COPIES, publishLimit } from './budget.ts';
 
 /** What a node knows about the disks of its cluster. */
 export type ClusterSpace = {
@@ -23,6 +23,8 @@ export type Demand = {
   readonly isPublish: boolean;
   /** Whether the write releases so few jobs that the log's reserve bounds the rows that it adds. */
   readonly isSmallRelease?: boolean;
+  /** Whether a backlog needs the write in order to drain, and its jobs make up for it. */
+  readonly isDraining?: boolean;
 };
 
 /** Returns how much data a node may hold before it has no space for this write. */
@@ -39,10 +41,19 @@ export function usesReserve({ canCopy }: SpaceReport, { isSmallRelease }: Demand
   return isSmallRelease === true && !canCopy;
 }
 
+/**
+ * Returns the size of the draining writes that a disk takes although reclaiming cannot make room for
+ * them. Like acknowledgements, they may use the space of the next snapshot, because they make it smaller.
+ */
+export function findDrainRoom({ free, largestWrite }: SpaceReport, demand: Demand): number {
+  return demand.isDraining && demand.bytes > largestWrite ? (free - HEADROOM_BYTES) / COPIES : 0;
+}
+
 /** Returns whether a write fits on a node's disk, if necessary after it has reclaimed its garbage. */
 export function fits(report: SpaceReport | undefined, demand: Demand): boolean {
   if (!report || usesReserve(report, demand)) return true;
   const { bytes, data } = demand;
+  if (bytes < findDrainRoom(report, demand)) return true;
   return bytes <= report.largestWrite && (data === null || data < limitFor(report, demand));
 }
 

@@ -86,8 +86,8 @@ export type AdmissionCounts = Record<'acceptedAtQuota' | 'NO_SPACE' | 'BUSY', nu
 
 /**
  * Offers writes close to a quota, often before the earlier ones are applied, and checks that exactly
- * those are admitted that fit or do not grow. A second database that applies each write at once
- * provides the real growth.
+ * those are admitted that fit or do not grow, apart from those that running jobs cover. A second
+ * database that applies each write at once provides the real growth.
  *
  * @throws {AssertionError}
  */
@@ -135,8 +135,16 @@ function checkDecision(
   const change = `a ${write.op} that takes the total from ${before} to ${after} bytes`;
   const limit = isProducer(write) ? 0.9 * QUOTA_BYTES : QUOTA_BYTES;
   if (after <= Math.max(before, limit)) assert.equal(code, null, `${change} got ${code}`);
+  else if (code === null) assert.ok(mayBorrow(leader, write, after - before), `${change} got null`);
   else assert.ok(code === 'NO_SPACE' || (code === 'BUSY' && !isIdle), `${change} got ${code}`);
   return code as 'NO_SPACE' | 'BUSY' | null;
+}
+
+/** The scenarios in scripted/backlog.ts check the sum of such writes, and when they must be admitted. */
+function mayBorrow({ machine }: Leader, { op }: TestRequest, growth: number): boolean {
+  const running = machine.queues?.sizes.running ?? 0;
+  if (op === 'lock.join') return running > 0 && growth <= Math.max(running, 256);
+  return op !== 'queue.release' && growth <= running;
 }
 
 function isProducer(write: TestRequest): boolean {

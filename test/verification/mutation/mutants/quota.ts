@@ -84,3 +84,55 @@ export const SPARED_ATTEMPTS = {
     },
   ),
 };
+
+/** Bugs that keep a backlog from draining, or that let it do harm. */
+export const DRAINING = {
+  'running-jobs-give-no-credit': replace(
+    () => import('../../../../lib/server/service/space/job-credit.ts'),
+    {
+      JobCredit: (Real) =>
+        class extends Real {
+          override borrow(): boolean {
+            return false;
+          }
+        },
+    },
+  ),
+  'failed-jobs-repay-their-debt': replace(
+    () => import('../../../../lib/server/service/space/job-credit.ts'),
+    {
+      JobCredit: (Real) =>
+        class extends Real {
+          override borrow(...[loan, jobs, now]: Parameters<typeof Real.prototype.borrow>) {
+            return super.borrow(loan, { ...jobs, finished: jobs.ended }, now);
+          }
+          override onSettlement(
+            ...[request, bytes, jobs]: Parameters<typeof Real.prototype.onSettlement>
+          ) {
+            super.onSettlement(request, bytes, { ...jobs, finished: jobs.ended });
+          }
+        },
+    },
+  ),
+  'other-clients-use-up-the-credit': replace(
+    () => import('../../../../lib/server/service/space/job-credit.ts'),
+    {
+      JobCredit: (Real) =>
+        class extends Real {
+          override onSettlement(): void {}
+        },
+    },
+  ),
+  'worker-without-space-keeps-its-concurrency': replace(
+    () => import('../../../../lib/client/queues/shortage.ts'),
+    {
+      Shortage: (Real) =>
+        class extends Real {
+          override slowDown(): void {
+            super.slowDown();
+            this.jobsMax = Number.POSITIVE_INFINITY;
+          }
+        },
+    },
+  ),
+};

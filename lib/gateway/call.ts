@@ -49,11 +49,9 @@ export class Call {
     return true;
   }
 
-  release(bytes = this.#heldBytes): void {
-    // The callback of a write can run after the call has ended.
-    const released = Math.min(bytes, this.#heldBytes);
-    this.#heldBytes -= released;
-    this.token.usage.add('bytes', -released);
+  release(): void {
+    this.token.usage.add('bytes', -this.#heldBytes);
+    this.#heldBytes = 0;
   }
 
   /** @param outcome The outcome to report if there is no room for the reply. */

@@ -10,11 +10,12 @@ import { Call } from './call.ts';
 import { ClusterLimits } from './cluster-limits.ts';
 import { HttpError, HUNG_UP, rejection, toHttpError } from './errors.ts';
 import { RELOAD_INTERVAL_MS } from './file-version.ts';
-import { type Capacity, GATEWAY_CAPACITY, Usage } from './limits.ts';
+import { BACKLOG_SHARE, type Capacity, GATEWAY_CAPACITY, Usage } from './limits.ts';
 import { Responder } from './responder.ts';
 import type { Services } from './routes/context.ts';
 import { route } from './routes/router.ts';
 import { Takes } from './routes/takes.ts';
+import { Streams } from './streams/streams.ts';
 
 /** Kubernetes waits one second for a probe. */
 const PROBE_TIMEOUT_MS = 500;
@@ -58,6 +59,7 @@ export class Gateway {
       logger,
       limits: new ClusterLimits(client),
       takes: new Takes(client, this.#limitedLogger),
+      streams: new Streams(client, capacity.bytes * BACKLOG_SHARE),
     };
     this.#timer = setInterval(() => this.#checkTokens(), RELOAD_INTERVAL_MS).unref();
   }

@@ -8,12 +8,15 @@ export const WAIT_MS_MAX = 25_000;
 
 export type Capacity = { readonly requests: number; readonly bytes: number };
 
-/** The requests in flight, including streams, and the size of their bodies and unread output. */
+/** The requests in flight, including streams, and the size of their bodies and unread replies. */
 export const GATEWAY_CAPACITY: Capacity = { requests: 8192, bytes: 256 << 20 };
 /** One token gets only this part of the capacity, so that it cannot shut out the others. */
 const TOKEN_SHARE = 1 / 4;
 /** A token keeps this part of its share while others fill the gateway, so that its workers can renew. */
 const GUARANTEED_SHARE = 1 / 16;
+
+/** The unread events of streams have a separate limit, which is this fraction of the bytes. */
+export const BACKLOG_SHARE = 1 / 2;
 
 /** Counts what the requests of the gateway, or of one token, occupy. */
 export class Usage {

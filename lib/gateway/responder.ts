@@ -4,10 +4,12 @@ import type { Socket } from 'node:net';
 import { clearTimeout, setTimeout } from '../util/real-timers.ts';
 import type { HttpError } from './errors.ts';
 import { TRANSFER_MS_MAX } from './limits.ts';
+import { isEventSource, STREAM_HEADERS } from './streams/event-source.ts';
 
 /** How long a connection stays open after an early refusal, or after the last event of a stream. */
 const LINGER_MS = 2000;
 const FORWARDED_LENGTH_MAX = 256;
+const RETRY_AFTER_SECONDS = 1;
 
 /** Node.js does not report a closed connection to the responses of pipelined requests. */
 const closeListeners = new WeakMap<Socket, Set<() => void>>();
@@ -96,18 +98,31 @@ export class Responder {
     request.once('end', () => response.end()).resume();
   }
 
-  /** Sends the error as the response, or as the last event if a stream has begun. */
+  /**
+   * Sends the error as the response, or as the last event if a stream has begun. An EventSource also
+   * gets a temporary error as an event, so that it reconnects.
+   */
   sendError({ status, reply }: HttpError): void {
     const json = JSON.stringify(reply);
-    if (!this.response.headersSent) {
+    if (this.response.headersSent) this.#endStream(json);
+    else if ((status === 503 || status === 504) && isEventSource(this.request)) {
+      // An event has no Retry-After, so the delay paces a caller that reconnects at once.
+      setTimeout(() => this.#endStream(json), RETRY_AFTER_SECONDS * 1000);
+    } else {
       this.send(status, json, {
         ...(status === 401 && { 'WWW-Authenticate': 'Bearer' }),
-        ...((status === 429 || status === 503) && { 'Retry-After': 1 }),
+        ...((status === 429 || status === 503) && { 'Retry-After': RETRY_AFTER_SECONDS }),
       });
-    } else if (this.isOpen) {
-      this.setDeadline(LINGER_MS);
-      this.response.end(`event: error\ndata: ${json}\n\n`);
     }
+  }
+
+  #endStream(errorJson: string): void {
+    const { response } = this;
+    if (!this.isOpen) return;
+    response.shouldKeepAlive = false;
+    if (!response.headersSent) response.writeHead(200, STREAM_HEADERS);
+    this.setDeadline(LINGER_MS);
+    response.end(`event: error\ndata: ${errorJson}\n\n`);
   }
 }
 

@@ -60,7 +60,7 @@ export class HttpCaller {
   }
 }
 
-/** Collects the server-sent events that have data. */
+/** Collects the server-sent events that have data. A `progress` event only sets `lastId`. */
 export function collectEvents(response: IncomingMessage) {
   if (response.statusCode !== 200)
     throw new Error(`the stream has the status ${response.statusCode}`);
@@ -80,7 +80,7 @@ export function collectEvents(response: IncomingMessage) {
         block.split('\n').map((line) => line.split(/: (.*)/s, 2)),
       );
       stream.lastId = event.id ?? stream.lastId;
-      if (event.data !== undefined) stream.events.push(event);
+      if (event.data !== undefined && event.event !== 'progress') stream.events.push(event);
     }
   });
   return stream;

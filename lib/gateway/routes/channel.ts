@@ -1,13 +1,17 @@
 import { authorize } from '../access/authorize.ts';
-import { closeOnInterrupt, EventStream, interruptOnOutage } from '../event-stream.ts';
-import { formatValue } from '../json.ts';
+import { encodeBlocks } from '../streams/backlog.ts';
+import { GAP_EVENT } from '../streams/channel-feed.ts';
+import { EventStream } from '../streams/event-stream.ts';
+import { interruptOnOutage, waitUnlessInterrupted } from '../streams/interruptions.ts';
 import type { RouteRequest, Services } from './context.ts';
 
-const GAP = 'event: gap\ndata: null\n\n';
+const KEEP_ALIVE = ': subscribed\n\n';
+/** A channel cannot resume. The ID only lets `isEventSource` recognize a reconnection. */
+const OPENING = `${KEEP_ALIVE}:\nid: 0\n\n`;
 
 /** `GET /v1/channels/NAME`: one event for each message, and a `gap` where some may be missing. */
 export async function serveChannel(
-  { client }: Services,
+  { client, streams }: Services,
   { call, name, isTyped }: RouteRequest,
 ): Promise<void> {
   const channel = client.channel(name);
@@ -17,19 +21,23 @@ export async function serveChannel(
   // A channel needs no leader, so any node that answers is enough.
   interruptOnOutage(call, client, () => client.status());
   let events: EventStream | null = null;
-  for (;;) {
-    const subscription = channel.subscribe({ onGap: () => events?.mark(GAP) });
-    closeOnInterrupt(call, subscription);
-    await subscription.ready.catch((error: unknown) => {
-      subscription.close(); // It would keep trying after a timeout.
-      throw call.interruption ?? error;
-    });
-    // The previous subscription ended because the caller was too slow.
-    events?.mark(GAP);
-    const stream: EventStream = events ?? new EventStream(call, () => ': subscribed\n\n');
-    events = stream;
-    await stream.forward(subscription, (value) =>
-      stream.tryWrite(`data: ${formatValue(value, isTyped)}\n\n`),
-    );
+  let endsWithGap = false;
+  const feed = streams.openChannel(channel, isTyped);
+  feed.join(call, (blocks) => {
+    if (events === null) return;
+    const { isFull } = events;
+    // The gap stays queued while the stream is full, so the caller reads it after the last loss.
+    if (!isFull) events.write(blocks);
+    else if (!endsWithGap) events.write(encodeBlocks(GAP_EVENT));
+    endsWithGap = isFull;
+  });
+  try {
+    await waitUnlessInterrupted(call, feed.ready);
+    events = new EventStream(call.responder, streams.backlog, () => KEEP_ALIVE);
+    events.write(encodeBlocks(OPENING));
+    await waitUnlessInterrupted(call);
+  } finally {
+    feed.leave(call);
+    await events?.finish();
   }
 }

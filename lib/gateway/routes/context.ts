@@ -3,6 +3,7 @@ import type { Logger } from '../../util/logger.ts';
 import type { Call } from '../call.ts';
 import type { ClusterLimits } from '../cluster-limits.ts';
 import type { Query } from '../query.ts';
+import type { Streams } from '../streams/streams.ts';
 import type { Takes } from './takes.ts';
 
 /** What the routes of one gateway share. */
@@ -11,6 +12,7 @@ export type Services = {
   readonly logger: Logger;
   readonly limits: ClusterLimits;
   readonly takes: Takes;
+  readonly streams: Streams;
 };
 
 export type RouteRequest = {

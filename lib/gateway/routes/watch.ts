@@ -1,13 +1,14 @@
-import type { Client, Watch } from '../../client/client.ts';
+import type { Client } from '../../client/client.ts';
 import { KEY_BYTES_MAX } from '../../protocol/client/arguments.ts';
 import { readsPrefix } from '../../protocol/client/needs.ts';
 import { OPERATIONS } from '../../protocol/client/operations.ts';
 import { quote } from '../../protocol/quote.ts';
 import { authorize } from '../access/authorize.ts';
 import { rejection, throwBadRequest } from '../errors.ts';
-import { EventStream, interruptOnOutage } from '../event-stream.ts';
-import { formatResult } from '../json.ts';
 import { COMMON_QUERY } from '../query.ts';
+import { isEventSource } from '../streams/event-source.ts';
+import { interruptOnOutage } from '../streams/interruptions.ts';
+import { Watcher, type WatchStart } from '../streams/watcher.ts';
 import type { RouteRequest, Services } from './context.ts';
 
 export const WATCH_QUERY = {
@@ -16,47 +17,33 @@ export const WATCH_QUERY = {
   ...COMMON_QUERY,
 } as const;
 
-/** An event ID. A revision means something only in its own cluster. */
+/** The content of an event ID. */
 type Position = { readonly clusterId: number; readonly rev: number };
 
 /** `GET /v1/watch`: one event for each batch of changes. A slow reader misses none. */
-export async function serveWatch({ client }: Services, request: RouteRequest): Promise<void> {
-  const { call, query, isTyped } = request;
+export async function serveWatch(
+  { client, streams }: Services,
+  request: RouteRequest,
+): Promise<void> {
+  const { call, query } = request;
   const prefix = String(query['prefix'] ?? '');
   if (Buffer.byteLength(prefix) > KEY_BYTES_MAX)
     throwBadRequest(`prefix must have at most ${KEY_BYTES_MAX} bytes`);
   authorize(call.token, readsPrefix({ prefix }));
   const start = await findStart(client, prefix, request);
   interruptOnOutage(call, client, () => readRevision(client, prefix));
-  const formatId = (rev: number): string => `id: ${start.clusterId}:${rev}\n`;
-  let since = start.rev;
-  let watch: Watch | null = null;
-  // An ID without data moves the caller past the changes of other keys, before those are compacted.
-  const events = new EventStream(call, () => {
-    since = watch?.rev ?? since;
-    return `${formatId(since)}\n`;
-  });
-  for (;;) {
-    watch = client.watch({ prefix, since });
-    await events.forward(watch.batches(), (changes) => {
-      const rev = changes.at(-1)?.rev ?? since;
-      const isWritten = events.tryWrite(
-        `${formatId(rev)}data: ${formatResult(changes, isTyped)}\n\n`,
-      );
-      if (isWritten) since = rev;
-      else watch = null;
-      return isWritten;
-    });
-  }
+  call.throwIfInterrupted();
+  await new Watcher(streams, call, start).run();
 }
 
 /** Checks the starting point with ordinary reads, so that a failure gets an HTTP status. */
 async function findStart(
   client: Client,
   prefix: string,
-  { call, query }: RouteRequest,
-): Promise<Position> {
-  const resumed = parseEventId(call.responder.request.headers['last-event-id']);
+  { call, query, isTyped }: RouteRequest,
+): Promise<WatchStart> {
+  const { request } = call.responder;
+  const resumed = parseEventId(request.headers['last-event-id']);
   const at = await readRevision(client, prefix);
   const { history: clusterId } = await client.status();
   if (!clusterId) throw rejection('NOT_READY', 'the node does not know its cluster ID yet; retry');
@@ -68,7 +55,9 @@ async function findStart(
     throw rejection('OTHER_HISTORY', message, 410);
   }
   if (rev < at) await client.changes(rev, { prefix, limit: 1 });
-  return { clusterId, rev };
+  // An EventSource would repeat `since` even after a restore, which only an event ID reveals.
+  const canResume = resumed !== null || ('since' in query && !isEventSource(request));
+  return { target: { clusterId, prefix, isTyped }, since: rev, at, canResume };
 }
 
 async function readRevision(client: Client, prefix: string): Promise<number> {

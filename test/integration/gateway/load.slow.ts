@@ -22,7 +22,8 @@ test.serial('a slow reader misses no change of a watch', async (t) => {
 });
 
 test.serial('a slow reader of a channel gets a gap, also if no message follows', async (t) => {
-  const { root, client } = await startGateway(t);
+  // One stream may hold an eighth of these bytes.
+  const { root, client } = await startGateway(t, { capacity: { requests: 100, bytes: 32 << 20 } });
   const response = await root.open('channels/c');
   for (const i of NUMBERS) await client.channel('c').send([i, PADDING]);
   const { events } = collectEvents(response);

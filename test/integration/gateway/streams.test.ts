@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import test from 'ava';
 import type { ServerEvent } from '../../support/http-caller.ts';
 import { eventually } from '../../support/wait.ts';
@@ -48,4 +49,19 @@ test('a message cannot add events to a stream, which ends when the client closes
   await ownClient.close();
   await ended;
   t.is(events[3]?.event, 'error');
+});
+
+test('a watch starts with a progress event unless its caller can already resume', async (t) => {
+  const { root, client } = await startGateway(t);
+  const id = `${(await client.status()).history}:0`;
+  const progress = 'event: progress\ndata: []\n';
+  for (const [path, headers, event] of [
+    ['watch', {}, progress],
+    ['watch?since=0', { Accept: 'text/event-stream' }, progress],
+    ['watch?since=0', {}, ''],
+    ['watch', { 'Last-Event-ID': id }, ''],
+  ] as const) {
+    const [chunk] = await once(await root.open(path, undefined, { headers }), 'data');
+    t.is(String(chunk), `id: ${id}\n${event}\n`);
+  }
 });

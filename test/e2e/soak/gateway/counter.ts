@@ -53,8 +53,12 @@ export function startCounter({ load, kv }: Soak, { caller, call }: SoakGateway):
     const response = await caller.open(`watch?prefix=${KEY}`, undefined, {
       headers: { 'Last-Event-ID': position.id },
     });
-    if (response.statusCode === 200) stream = collectEvents(response);
-    else onError((await json(response)) as RaftmqError['reply']);
+    if (response.statusCode !== 200) return onError((await json(response)) as RaftmqError['reply']);
+    const opened = collectEvents(response);
+    stream = opened;
+    // A watch that resumes gets a temporary error as its first event.
+    await eventually(() => opened.lastId !== '' || opened.events.length > 0);
+    consume();
   };
   load.every('HTTP increments', INTERVALS_MS.increment, increment);
   load.every('HTTP watch', INTERVALS_MS.reconnect, reconnect);

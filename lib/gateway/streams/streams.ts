@@ -1,0 +1,52 @@
+import type { Channel, Client } from '../../client/client.ts';
+import { Backlog } from './backlog.ts';
+import { ChangeEncoder, type WatchTarget } from './change-events.ts';
+import { ChannelFeed } from './channel-feed.ts';
+import { History } from './history.ts';
+import { WatchFeed } from './watch-feed.ts';
+
+/**
+ * The state that the streams of one gateway share. A caller that opens a feed must join it at once.
+ *
+ *     subscription ─► ChannelFeed ─┐
+ *     watch ────────► WatchFeed ───┼─► blocks, counted in Backlog ─► one EventStream for each call
+ *     changes ──────► History ─────┘
+ */
+export class Streams {
+  readonly backlog: Backlog;
+  readonly history: History;
+  readonly #client: Client;
+  readonly #encoder = new ChangeEncoder();
+  readonly #channels = new Map<string, ChannelFeed>();
+  readonly #watches = new Map<string, WatchFeed>();
+
+  constructor(client: Client, backlogBytesMax: number) {
+    this.#client = client;
+    this.backlog = new Backlog(backlogBytesMax);
+    this.history = new History(client, this.#encoder);
+  }
+
+  openChannel(channel: Channel, isTyped: boolean): ChannelFeed {
+    const key = `${isTyped} ${channel.name}`;
+    return openFeed(this.#channels, key, () => new ChannelFeed(channel, isTyped));
+  }
+
+  /** @param at The current revision, after which a new feed starts. */
+  openWatch(target: WatchTarget, at: number): WatchFeed {
+    return openFeed(this.#watches, JSON.stringify(target), () => {
+      const watch = this.#client.watch({ prefix: target.prefix, since: at });
+      return new WatchFeed(watch, at, (batches) => this.#encoder.encode(target, batches));
+    });
+  }
+}
+
+function openFeed<T extends ChannelFeed | WatchFeed>(
+  feeds: Map<string, T>,
+  key: string,
+  create: () => T,
+): T {
+  const feed = feeds.get(key) ?? create();
+  feed.onClosed = () => feeds.delete(key);
+  feeds.set(key, feed);
+  return feed;
+}

@@ -1,15 +1,22 @@
-/** `npm run bench:gateway`: puts and linearizable gets through `raftmq gateway`, beside etcd's HTTP gateway. */
+/**
+ * `npm run bench:gateway`: puts and linearizable gets through `raftmq gateway`, beside etcd's HTTP
+ * gateway, and the CPU time of a large change for many watchers.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
+import { matching } from '../config/values.ts';
+import type { RaftmqCluster } from '../lib/cli/bench/cluster.ts';
 import { BenchError } from '../lib/cli/bench/errors.ts';
 import type { Harness } from '../lib/cli/bench/harness.ts';
 import { createToken, formatTokenFile } from '../lib/gateway/access/token-file.ts';
 import { detectEtcdVersion, startEtcd } from './etcd-cluster.ts';
 import { type LoadedSystem, openFleetLoad } from './fleet-load.ts';
+import { compareWatchers, type WatchedGateway } from './gateway-watchers.ts';
+import { findCommand, startOtherBuilds } from './other-build.ts';
 import { compareInSlices, SLICE_DEFAULTS, SLICE_OPTIONS } from './slices.ts';
 import { runStandalone } from './standalone.ts';
 
@@ -17,41 +24,63 @@ const MAIN = fileURLToPath(new URL('../lib/cli/main.js', import.meta.url));
 const targetModule = new URL('./http-target.js', import.meta.url).href;
 /** The gateway is listed like a node, so that its CPU time counts. */
 const GATEWAY_ID = 0;
-const { other: _, ...options } = SLICE_OPTIONS;
+const LOADS = 'requests,watchers';
 
 await runStandalone(
   {
-    measures: 'puts and gets over 64 HTTP connections',
-    options,
+    measures: 'puts and gets over 64 HTTP connections, and a 400 kB change for 200 watchers',
+    options: {
+      loads: [
+        'LIST',
+        `the loads to run (default: ${LOADS})`,
+        matching('requests, watchers or both', /^(requests|watchers)(,(requests|watchers))?$/),
+      ],
+      ...SLICE_OPTIONS,
+    },
     defaults: { ...SLICE_DEFAULTS, nodes: 3, keys: [1000] },
   },
-  async (harness) => {
-    const systems = [await startGateway(harness)];
-    const version = detectEtcdVersion();
-    harness.printInfo(
-      version === null ? 'etcd is not installed, so it is left out' : `etcd ${version}`,
-    );
-    if (version !== null) {
-      const etcd = harness.use(
-        await startEtcd(harness.options.nodes, join(harness.directory, 'etcd')),
+  async (harness, { loads = LOADS, other }) => {
+    const gateways = [await startGateway(harness, await harness.startCluster('raftmq'), MAIN)];
+    for (const cluster of await startOtherBuilds(harness, other))
+      gateways.push(await startGateway(harness, cluster, findCommand(cluster.checkout)));
+    if (loads.includes('requests'))
+      await compareRequests(
+        harness,
+        gateways.map(({ loaded }) => loaded),
       );
-      systems.push(Object.assign(etcd, { targetModule }));
-    }
-    // The puts write the keys that the gets must find.
-    for (const load of ['put:64', 'get:64']) {
-      const contenders = await Promise.all(
-        systems.map((system) => openFleetLoad(harness, system, load)),
-      );
-      await compareInSlices(harness, load, contenders);
-      for (const contender of contenders) contender.close();
-    }
+    if (loads.includes('watchers')) await compareWatchers(harness, gateways);
     return true;
   },
 );
 
-async function startGateway(harness: Harness): Promise<LoadedSystem> {
-  const cluster = await harness.startCluster('raftmq');
-  const tokens = join(harness.directory, 'tokens.json');
+async function compareRequests(harness: Harness, gateways: readonly LoadedSystem[]): Promise<void> {
+  const systems = [...gateways];
+  const version = detectEtcdVersion();
+  harness.printInfo(
+    version === null ? 'etcd is not installed, so it is left out' : `etcd ${version}`,
+  );
+  if (version !== null) {
+    const etcd = harness.use(
+      await startEtcd(harness.options.nodes, join(harness.directory, 'etcd')),
+    );
+    systems.push(Object.assign(etcd, { targetModule }));
+  }
+  // The puts write the keys that the gets must find.
+  for (const load of ['put:64', 'get:64']) {
+    const contenders = await Promise.all(
+      systems.map((system) => openFleetLoad(harness, system, load)),
+    );
+    await compareInSlices(harness, load, contenders);
+    for (const contender of contenders) contender.close();
+  }
+}
+
+async function startGateway(
+  harness: Harness,
+  cluster: RaftmqCluster,
+  main: string,
+): Promise<WatchedGateway & { readonly loaded: LoadedSystem }> {
+  const tokens = join(harness.directory, `tokens-${cluster.pid(1)}.json`);
   const { secret, record } = createToken('bench', ['write:bench/', 'read:greeting']);
   writeFileSync(tokens, formatTokenFile([record]));
   const flags = [
@@ -62,7 +91,7 @@ async function startGateway(harness: Harness): Promise<LoadedSystem> {
     '--endpoints',
     await cluster.leaderEndpoint(),
   ];
-  const child = spawn(process.execPath, [MAIN, 'gateway', ...flags], {
+  const child = spawn(process.execPath, [main, 'gateway', ...flags], {
     stdio: ['ignore', 'pipe', 'inherit'],
   });
   harness.use({ close: () => void child.kill('SIGKILL') });
@@ -71,12 +100,14 @@ async function startGateway(harness: Harness): Promise<LoadedSystem> {
   );
   const crashed = Promise.race([cluster.crashed, exited]);
   const [line] = await Promise.race([once(createInterface(child.stdout), 'line'), crashed]);
-  return {
+  const { url } = JSON.parse(line);
+  const loaded: LoadedSystem = {
     system: cluster.system,
     targetModule,
     crashed,
     addresses: [...cluster.addresses, { id: GATEWAY_ID }],
     pid: (id) => (id === GATEWAY_ID ? child.pid : cluster.pid(id)),
-    leaderEndpoint: async () => `${JSON.parse(line).url}#${secret}`,
+    leaderEndpoint: async () => `${url}#${secret}`,
   };
+  return { system: cluster.system, url, secret, pid: child.pid, crashed, loaded };
 }

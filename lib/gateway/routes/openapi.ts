@@ -1,12 +1,16 @@
-import { type ArgumentTable, findOperation } from '../../protocol/client/operations.ts';
+import {
+  type ArgumentTable,
+  findOperation,
+  type OperationName,
+} from '../../protocol/client/operations.ts';
 import { OFFERED_OPERATIONS } from '../operation.ts';
 import { COMMON_QUERY } from '../query.ts';
 import type { RouteRequest, Services } from './context.ts';
 import { JOB_QUERY } from './jobs.ts';
-import { describeArgument, describeArguments } from './schemas.ts';
+import { describeFields, NAMED_OBJECTS, RESULTS, refer } from './result-schemas.ts';
+import { describeArgument, describeArguments, TEXT } from './schemas.ts';
 import { WATCH_QUERY } from './watch.ts';
 
-const TEXT = { type: 'string' };
 const NAME_PARAMETER = { name: 'name', in: 'path', required: true, schema: TEXT };
 const EVENTS = { 'text/event-stream': { schema: TEXT } };
 
@@ -23,7 +27,7 @@ function describeApi(): object {
     `/v1/${op}`,
     { post: describeOperation(op, args) },
   ]);
-  const outcome = { ...TEXT, enum: ['rejected', 'unknown'] };
+  const schemas = Object.entries(NAMED_OBJECTS).map(([name, it]) => [name, describeFields(it)]);
   return {
     openapi: '3.1.0',
     info: { title: 'raftmq HTTP gateway', version: '1' },
@@ -32,12 +36,13 @@ function describeApi(): object {
     security: [{ token: [] }],
     paths: { ...Object.fromEntries(operations), ...describeOtherRoutes() },
     components: {
+      schemas: Object.fromEntries(schemas),
       securitySchemes: { token: { type: 'http', scheme: 'bearer' } },
       responses: {
         Error: {
           description:
             'With the outcome unknown, the status is 504 and the request may have taken effect.',
-          content: describeReply({ ok: { const: false }, code: TEXT, message: TEXT, outcome }),
+          content: describeJson(refer('ErrorReply')),
         },
       },
     },
@@ -45,33 +50,32 @@ function describeApi(): object {
 }
 
 function describeOperation(op: string, args: ArgumentTable): object {
+  const result = RESULTS[op as OperationName];
+  if (result === undefined) throw new Error(`the result of ${op} has no schema; add it to RESULTS`);
+  const headers = op === 'queue.publish' ? [describeHeader('Idempotency-Key')] : [];
   return {
     operationId: op.replace(/\.(\w)/, (_, letter: string) => letter.toUpperCase()),
     summary: `Run the operation ${op}`,
     tags: [findOperation(op, true)?.touches.replace(/^key$/, 'keys')],
-    parameters: describeQuery(COMMON_QUERY),
-    requestBody: {
-      required: true,
-      content: { 'application/json': { schema: describeArguments(args) } },
-    },
+    parameters: [...describeQuery(COMMON_QUERY), ...headers],
+    requestBody: { required: true, content: describeJson(describeArguments(args)) },
     responses: describeResponses(
-      'The result, whose fields docs/protocol.md lists.',
-      describeReply({ ok: { const: true } }),
+      'The result, whose fields docs/protocol.md explains.',
+      describeJson(describeFields({ ok: { type: 'boolean', const: true }, ...result })),
     ),
   };
 }
 
 function describeOtherRoutes(): object {
-  const describeHeader = (name: string): object => ({ name, in: 'header', schema: TEXT });
   const publishJob = {
     operationId: 'publishJob',
     summary: 'Publish one job',
     tags: ['queues'],
     parameters: [NAME_PARAMETER, describeHeader('Idempotency-Key'), ...describeQuery(JOB_QUERY)],
-    requestBody: { required: true, content: { 'application/json': { schema: {} } } },
+    requestBody: { required: true, content: describeJson({}) },
     responses: describeResponses(
       'The ID of the job, and whether this request added it.',
-      describeReply({ id: { type: 'integer', format: 'int64' }, added: { type: 'boolean' } }),
+      describeJson(refer('PublishedJob')),
     ),
   };
   const watch = {
@@ -79,7 +83,10 @@ function describeOtherRoutes(): object {
     summary: 'Watch the keys with a prefix',
     tags: ['keys'],
     parameters: [describeHeader('Last-Event-ID'), ...describeQuery(WATCH_QUERY)],
-    responses: describeResponses('Server-sent events, each with a list of changes.', EVENTS),
+    responses: describeResponses(
+      'Server-sent events, each with a list of Change objects, which is empty for the type progress.',
+      EVENTS,
+    ),
   };
   const subscribe = {
     operationId: 'subscribe',
@@ -106,14 +113,12 @@ function describeQuery(table: ArgumentTable): readonly object[] {
   }));
 }
 
-function describeReply(properties: object): object {
-  const schema = {
-    type: 'object',
-    properties,
-    required: Object.keys(properties),
-    additionalProperties: true,
-  };
+function describeJson(schema: object): object {
   return { 'application/json': { schema } };
+}
+
+function describeHeader(name: string): object {
+  return { name, in: 'header', schema: TEXT };
 }
 
 function describeResponses(description: string, content: object): object {

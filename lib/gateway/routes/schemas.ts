@@ -6,12 +6,16 @@ import {
   JOBS_PER_OPERATION_MAX,
   RELEASE_KINDS,
 } from '../../protocol/client/queue-operations.ts';
+import { WAIT_MS_MAX } from '../limits.ts';
 
-const TEXT = { type: 'string' };
+export const TEXT = { type: 'string' };
 const NAME = { ...TEXT, minLength: 1 };
-const VALUE = { description: 'Any JSON value.' };
+export const VALUE = { description: 'Any JSON value.' };
 const REVISION = { type: 'integer', format: 'int64', minimum: 1 };
-const LEASE = { ...TEXT, description: 'The string that lease.grant returned to this token.' };
+export const LEASE = {
+  ...TEXT,
+  description: 'The string that lease.grant returned to this token.',
+};
 const JOB_LIST = { type: 'array', minItems: 1, maxItems: JOBS_PER_OPERATION_MAX };
 const TXN_LIST = { type: 'array', maxItems: TXN_ITEMS_MAX };
 
@@ -66,7 +70,8 @@ export function describeArgument(name: string, argument: Argument): object {
   if (name === 'lease' && argument.type === 'uint') return LEASE;
   const describe = SCHEMAS[argument.type];
   if (describe === null) throw new Error(`the type ${argument.type} of ${name} has no schema`);
-  return { ...describe(argument), default: argument.defaultValue };
+  const limited = name === 'wait' ? { ...argument, max: WAIT_MS_MAX } : argument;
+  return { ...describe(limited), default: argument.defaultValue };
 }
 
 /** @param others The schemas of further required fields. */

@@ -1,0 +1,157 @@
+/** The JSON Schemas of the replies. They allow further fields, which a newer node may add. */
+import type { OperationName } from '../../protocol/client/operations.ts';
+import { JOB_STATES } from '../../protocol/client/queue-operations.ts';
+import { LEASE, TEXT, VALUE } from './schemas.ts';
+
+/** The schema of each field. A name that ends in `?` is optional, as in docs/protocol.md. */
+export type Fields = Readonly<Record<string, object>>;
+
+const INTEGER = { type: 'integer', format: 'int64' };
+const FLAG = { type: 'boolean' };
+const NULLABLE_INTEGER = { ...INTEGER, type: ['integer', 'null'] };
+const CURSOR = { type: ['string', 'null'], description: 'Pass it as after until it is null.' };
+const LEASE_ID = { ...INTEGER, description: 'The ID of a lease. Requests do not accept it.' };
+
+export function describeFields(fields: Fields): object {
+  const properties = Object.entries(fields).map(([name, it]) => [name.replace('?', ''), it]);
+  return {
+    type: 'object',
+    properties: Object.fromEntries(properties),
+    required: Object.keys(fields).filter((name) => !name.endsWith('?')),
+  };
+}
+
+export function refer(name: string): object {
+  return { $ref: `#/components/schemas/${name}` };
+}
+
+function listOf(items: object): object {
+  return { type: 'array', items };
+}
+
+function integers(...names: readonly string[]): Fields {
+  return Object.fromEntries(names.map((name) => [name, INTEGER]));
+}
+
+function makeOptional(fields: Fields): Fields {
+  return Object.fromEntries(
+    Object.entries(fields).map(([name, schema]) => [name.replace(/\??$/, '?'), schema]),
+  );
+}
+
+const KEY = { 'value?': VALUE, ...integers('rev', 'created', 'version'), 'lease?': LEASE_ID };
+const WRITTEN = integers('rev', 'index');
+const OWN_LEASE = { lease: LEASE, ttl: INTEGER };
+const SETTLED = { lost: listOf(INTEGER), index: INTEGER };
+
+const QUEUE_OPTIONS = {
+  ...integers('maxAttempts', 'maxBytes', 'backoff'),
+  'keepDead?': describeFields(integers('count?', 'age?')),
+  'redeliver?': FLAG,
+};
+const QUEUE = {
+  queue: TEXT,
+  ...integers('ready', 'running', 'delayed', 'dead', 'bytes', 'age', 'published', 'acknowledged'),
+  ...integers('suspects?', 'crashed?', 'repeating?'),
+  ...QUEUE_OPTIONS,
+  paused: FLAG,
+};
+const JOB = {
+  id: INTEGER,
+  value: VALUE,
+  'key?': TEXT,
+  ...integers('maxAttempts?', 'crashes?', 'publishedAt?', 'tickAt?'),
+};
+const STORED_JOB = { ...JOB, ...integers('attempts', 'deliveries?', 'shutdowns?', 'failedAt?') };
+
+/** The operations that a `txn` can also run as steps. */
+const STEP_RESULTS = {
+  put: WRITTEN,
+  get: { found: FLAG, ...makeOptional(KEY), ...integers('remaining?', 'at') },
+  delete: { deleted: FLAG, ...WRITTEN },
+  cas: { swapped: FLAG, 'current?': VALUE, ...WRITTEN },
+  increment: {
+    value: {
+      description: 'The sum. With ?typed, a sum beyond 2^53 is a typed value.',
+      anyOf: [INTEGER, { type: 'object', additionalProperties: TEXT }],
+    },
+    'remaining?': INTEGER,
+    ...WRITTEN,
+  },
+  expire: { found: FLAG, ...WRITTEN },
+  range: {
+    'entries?': listOf(refer('Entry')),
+    'more?': FLAG,
+    'count?': { ...INTEGER, description: 'With countOnly, it replaces entries and more.' },
+    at: INTEGER,
+  },
+  'delete.range': { deleted: INTEGER, ...WRITTEN },
+  'queue.publish': { ids: listOf(INTEGER), added: FLAG, index: INTEGER },
+  'queue.ack': SETTLED,
+  'queue.remove': integers('removed', 'index'),
+};
+
+/** The result of each operation that the gateway offers, without `ok`. */
+export const RESULTS: Readonly<Partial<Record<OperationName, Fields>>> = {
+  ...STEP_RESULTS,
+  txn: { succeeded: FLAG, results: listOf(refer('StepResult')), ...WRITTEN },
+  changes: { changes: listOf(refer('Change')), at: INTEGER, more: FLAG, 'boundaries?': FLAG },
+  'lease.grant': { ...OWN_LEASE, index: INTEGER },
+  'lease.keep': { ...OWN_LEASE, ...WRITTEN },
+  'lease.revoke': { ...OWN_LEASE, ...WRITTEN },
+  'lease.get': { ...OWN_LEASE, keys: listOf(TEXT), ...integers('remaining', 'at') },
+  'lease.list': { leases: listOf(refer('Lease')), more: FLAG, at: INTEGER },
+  'queue.take': {
+    claim: { ...NULLABLE_INTEGER, description: 'Add 1 to serial unless it is null.' },
+    jobs: listOf(refer('Job')),
+    'redeliver?': FLAG,
+    ...integers('maxAttempts?', 'index?'),
+  },
+  'queue.release': SETTLED,
+  'queue.configure': { ...QUEUE_OPTIONS, index: INTEGER },
+  'queue.retry': { next: NULLABLE_INTEGER, ...integers('retried', 'superseded?', 'index') },
+  'queue.purge': { 'next?': CURSOR, ...integers('purged', 'remaining?', 'repeating?', 'index') },
+  'queue.pause': { paused: FLAG, index: INTEGER },
+  'queue.resume': { paused: FLAG, index: INTEGER },
+  'queue.delete': { deleted: FLAG, index: INTEGER },
+  'queue.info': { found: FLAG, ...QUEUE },
+  'queue.list': { queues: listOf(refer('Queue')), more: FLAG },
+  'queue.dead': { jobs: listOf(refer('DeadLetter')), more: FLAG },
+  'queue.get': { job: { anyOf: [refer('JobRecord'), { type: 'null' }] } },
+  'queue.jobs': { jobs: listOf(refer('JobRecord')), next: CURSOR },
+  'channel.send': {},
+};
+
+const { index: _, ...STEP_FIELDS }: Fields = Object.assign({}, ...Object.values(STEP_RESULTS));
+
+/** The objects to which `refer` refers. Generators use these names for their types. */
+export const NAMED_OBJECTS: Readonly<Record<string, Fields>> = {
+  Entry: { key: TEXT, ...KEY },
+  Change: {
+    rev: INTEGER,
+    key: TEXT,
+    ...makeOptional({ value: VALUE, deleted: FLAG, lease: LEASE_ID, continues: FLAG }),
+  },
+  // A result does not name its operation, so generated code could not select from a union.
+  StepResult: makeOptional({ ...STEP_FIELDS, value: VALUE, deleted: { anyOf: [FLAG, INTEGER] } }),
+  Lease: { lease: LEASE_ID, ...integers('ttl', 'remaining') },
+  Queue: QUEUE,
+  Job: { ...JOB, ...integers('attempt', 'delivery?') },
+  DeadLetter: { ...STORED_JOB, reason: TEXT },
+  JobRecord: {
+    ...STORED_JOB,
+    state: { ...TEXT, enum: JOB_STATES },
+    ...integers('priority', 'readyAt?', 'startedAt?'),
+    ...makeOptional({ reason: TEXT, worker: TEXT, repeat: refer('Repeat') }),
+    'replacement?': describeFields({ value: VALUE, 'repeat?': refer('Repeat') }),
+  },
+  Repeat: makeOptional({ cron: TEXT, timeZone: TEXT, every: INTEGER }),
+  PublishedJob: { id: INTEGER, added: FLAG },
+  ErrorReply: {
+    ok: { ...FLAG, const: false },
+    code: TEXT,
+    message: TEXT,
+    outcome: { ...TEXT, enum: ['rejected', 'unknown'] },
+    ...makeOptional({ oldest: INTEGER, limit: TEXT, requiresVersion: INTEGER }),
+  },
+};

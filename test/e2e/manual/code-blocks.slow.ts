@@ -16,6 +16,8 @@ const EXECUTED_PAGES = ['README.md', 'docs/http-gateway.md', 'docs/tutorial.md']
 
 function isChecked({ page, language, code }: CodeBlock): boolean {
   if (language === 'js' && EXECUTED_PAGES.includes(page)) return false;
+  // check:package compiles this worker, after it has generated the types.
+  if (code.includes("from 'openapi-fetch'")) return false;
   // The example of a mutant imports the source code, not the package.
   return !(page === 'docs/internals/testing.md' && code.includes('replace(() => import('));
 }

@@ -1,11 +1,11 @@
 /** Uses the HTTP gateway of the installed package, as docs/http-gateway.md describes it. */
-import { equal, match, ok } from 'node:assert/strict';
+import { equal, match, ok, rejects } from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { HttpCaller } from '../../support/http-caller.ts';
 import type { Cluster } from './cluster.ts';
 import { readBlocks } from './manual-checks.ts';
-import type { Project } from './project.ts';
+import { Project } from './project.ts';
 import { Terminal } from './terminal.ts';
 
 const PAGE = 'docs/http-gateway.md';
@@ -45,6 +45,33 @@ export function checkHttpWorker(cluster: Cluster, python: string, file: string):
     await worker.printed(/sending to ada/);
     await worker.stop();
     await worker.succeeded();
+  });
+}
+
+/** The generator needs the compiler API of TypeScript 5, so it gets a project of its own. */
+const GENERATOR = ['openapi-typescript@7', 'openapi-fetch@0.17', 'typescript@5', '@types/node@20'];
+
+/** Compiles the page's worker with types that are generated from the description, and runs it. */
+export function checkGeneratedWorker(cluster: Cluster): Promise<void> {
+  return withGateway(cluster, 'generated', async (caller) => {
+    const project = new Project(`${cluster.project.path}-openapi`);
+    const save = (name: string, text: string) => writeFileSync(join(project.path, name), text);
+    const run = (tool: string, args: string) =>
+      project.spawn(join(project.path, 'node_modules/.bin', tool), args.split(' ')).succeeded();
+    const compile = (source: string) => {
+      save('worker.ts', source);
+      return run('tsc', '--strict --skipLibCheck --module nodenext --target es2022 worker.ts');
+    };
+    await project.install(...GENERATOR);
+    save('openapi.json', (await caller.call('openapi.json')).text);
+    await run('openapi-typescript', 'openapi.json -o raftmq.d.ts');
+    const code = readBlocks(PAGE).find(({ language }) => language === 'ts')?.code ?? '';
+    await rejects(compile(code.replaceAll('attempt', 'tries')), /'tries' does not exist/);
+    await compile(code.replace(':7500', `:${caller.port}`).replace("'emails'", "'generated'"));
+    await caller.ok('queue.publish', { queue: 'generated', values: ['a', 'b'] });
+    const worker = project.spawn(project.node, ['worker.js'], { env: { TOKEN: caller.token } });
+    equal(await worker.succeeded(), 'attempt 1: a\nattempt 1: b\n');
+    equal((await caller.ok('queue.info', { queue: 'generated' })).acknowledged, 2);
   });
 }
 

@@ -63,6 +63,9 @@ async function checkRunningCluster(cluster: Cluster): Promise<void> {
   await check('queue commands work', () => cli.checkQueueCommands(cluster));
   await check('channel commands work', () => cli.checkChannelCommands(cluster));
   await check('tokens and gateway work', () => gateway.checkGatewayCommands(cluster));
+  await check('a worker with types from OpenAPI compiles and runs', () =>
+    gateway.checkGeneratedWorker(cluster),
+  );
   await check('watch and events print a write', () => cli.checkStreamingCommands(cluster));
   await check('health and metrics routes answer', () => http.checkMonitoring(cluster));
   await check('every dashboard file is served', () => http.checkDashboardFiles(cluster.first.http));

@@ -4,8 +4,10 @@ import type { SubmitOptions } from '../client/request.ts';
 import { OPERATIONS, type Role } from '../protocol/client/operations.ts';
 import { monotonicNow } from '../util/real-timers.ts';
 
-/** A burst of requests uses one status, and a new cluster version or setting still applies promptly. */
-const FRESH_MS = 100;
+/** The time for which a status is reused. */
+const FRESH_MS = 5000;
+/** A new or upgraded cluster may enable owners at any moment, and callers have no shares until then. */
+const UPGRADE_FRESH_MS = 100;
 
 /** Older nodes report neither `leasesMax` nor `keyRole`. */
 type Limits = {
@@ -35,7 +37,8 @@ export class ClusterLimits {
   }
 
   async read(timeoutMs?: number): Promise<Limits> {
-    if (monotonicNow() - this.#readAtMs < FRESH_MS) return this.#limits;
+    const freshMs = this.#supportsOwners ? FRESH_MS : UPGRADE_FRESH_MS;
+    if (monotonicNow() - this.#readAtMs < freshMs) return this.#limits;
     const options: SubmitOptions = { timeoutMs, [RELAYED]: 'upkeep' };
     this.#limits = await this.#client.request('status', { withLimits: true }, options);
     this.#readAtMs = monotonicNow();

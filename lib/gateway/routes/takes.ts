@@ -2,7 +2,7 @@ import { type Client, RaftmqError, type Result } from '../../client/client.ts';
 import type { Logger } from '../../util/logger.ts';
 import { monotonicNow } from '../../util/real-timers.ts';
 import type { Call } from '../call.ts';
-import { HttpError, throwBadRequest } from '../errors.ts';
+import { HttpError, HUNG_UP, throwBadRequest } from '../errors.ts';
 import { WAIT_MS_MAX } from '../limits.ts';
 import { asUpkeep, type Operation, OUTSIDE_SESSION } from '../operation.ts';
 
@@ -130,7 +130,7 @@ export class Takes {
 
 /** A take whose lease keeps jobs has had an effect, so its interruption must not say `rejected`. */
 function createKeptError(interruption: Error | null): Error | null {
-  if (!(interruption instanceof HttpError)) return interruption;
+  if (interruption === HUNG_UP || !(interruption instanceof HttpError)) return interruption;
   return new HttpError({ ...interruption.reply, outcome: 'unknown' });
 }
 

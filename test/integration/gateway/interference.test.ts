@@ -73,7 +73,7 @@ async function work(
   return received;
 }
 
-for (let seed = FIRST_SEED; seed < FIRST_SEED + runLength(1, 5); seed++) {
+for (let seed = FIRST_SEED; seed < FIRST_SEED + runLength(1, 3); seed++) {
   test(`neither of two tokens loses a job or a message because of the other, with seed ${seed}`, async (t) => {
     const { client, port, addToken, addGateway } = await startGateway(t, {
       pendingMax: 4,

@@ -1,7 +1,9 @@
 import type { Client } from '../../client/client.ts';
+import { RaftmqError } from '../../client/error.ts';
 import { KEY_BYTES_MAX } from '../../protocol/client/arguments.ts';
 import { readsPrefix } from '../../protocol/client/needs.ts';
 import { OPERATIONS } from '../../protocol/client/operations.ts';
+import { findGap } from '../../protocol/client/revision-gaps.ts';
 import { quote } from '../../protocol/quote.ts';
 import { authorize } from '../access/authorize.ts';
 import { rejection, throwBadRequest } from '../errors.ts';
@@ -48,16 +50,27 @@ async function findStart(
   const { history: clusterId } = await client.status();
   if (!clusterId) throw rejection('NOT_READY', 'the node does not know its cluster ID yet; retry');
   const rev = resumed?.rev ?? Number(query['since'] ?? at);
-  if (rev > at || (resumed !== null && resumed.clusterId !== clusterId)) {
+  const isForeign = rev > at || (resumed !== null && resumed.clusterId !== clusterId);
+  if (isForeign || (rev < at && (await isSkippedByRestore(client, prefix, rev)))) {
     const message =
       `revision ${rev} belongs to another cluster, or to this one before a restore; ` +
       'read the keys with range, and watch since its at';
     throw rejection('OTHER_HISTORY', message, 410);
   }
-  if (rev < at) await client.changes(rev, { prefix, limit: 1 });
   // An EventSource would repeat `since` even after a restore, which only an event ID reveals.
   const canResume = resumed !== null || ('since' in query && !isEventSource(request));
   return { target: { clusterId, prefix, isTyped }, since: rev, at, canResume };
+}
+
+/** @throws {RaftmqError} COMPACTED if the cluster had this revision, but no longer has its changes. */
+async function isSkippedByRestore(client: Client, prefix: string, rev: number): Promise<boolean> {
+  try {
+    await client.changes(rev, { prefix, limit: 1 });
+    return false;
+  } catch (error) {
+    if (error instanceof RaftmqError && findGap(error.reply.gaps, rev)) return true;
+    throw error;
+  }
 }
 
 async function readRevision(client: Client, prefix: string): Promise<number> {

@@ -17,6 +17,7 @@ import { corruptionError } from './errors.ts';
 import { clearInPlace, prepareLockFile } from './in-place.ts';
 import { holdsData, LmdbMaintenance, type OpenFile } from './maintenance.ts';
 import type { PageCacheId } from './page-cache.ts';
+import { shrinkInPlace } from './shrink-in-place.ts';
 import { discardMarker, FORMAT, type ShutdownMarker, writeMarker } from './shutdown-marker.ts';
 import { verifyAndMeasure } from './verify-file.ts';
 
@@ -66,7 +67,11 @@ export class LmdbDatabaseFile implements DatabaseFile {
     for (const name of COPY_NAMES) await removeFile(join(this.#directory, name));
     const marker = await this.#markOpening();
     const path = join(this.#directory, FILE_NAME);
-    const rowBytes = await verifyAndMeasure({ path, damaged: (reason) => corruptionError(path, reason) });
+    if (this.#space.volume) await shrinkInPlace(path, this.#space.volume);
+    const rowBytes = await verifyAndMeasure({
+      path,
+      damaged: (reason) => corruptionError(path, reason),
+    });
     prepareLockFile(path);
     const file = new CrashDetectingStore(this.#disk, FILE_NAME, marker, {
       rowBytesOf: (table) => (holdsData(table) ? (rowBytes.get(table) ?? 0) : null),

@@ -5,7 +5,7 @@ import { PageError } from './page-format.ts';
 import { readPages } from './page-reader.ts';
 import { headsName } from './row-checksum.ts';
 import { TreeWalker } from './tree-walker.ts';
-import { listTables } from './verify-file.ts';
+import { listTables, type StoredTable } from './verify-file.ts';
 
 /** The size of the pages that each part of a database uses, in bytes. */
 export type FileContents = {
@@ -15,7 +15,7 @@ export type FileContents = {
   readonly journal: number;
 };
 
-const HISTORY_TABLES = ['history', headsName('history')];
+export const HISTORY_TABLES = ['history', headsName('history')];
 const JOURNAL_TABLES = ['keys journal', headsName('keys journal')];
 /** Every release has these tables. A custom state machine may use LMDB with other ones. */
 const REQUIRED_TABLES = ['keys', 'history', 'meta', 'sessions', 'leased'];
@@ -30,15 +30,18 @@ export async function measureContents(path: string): Promise<FileContents | null
     return await readPages({ path, damaged: (reason) => new PageError(reason) }, async (reader) => {
       const tables = await listTables(reader, new TreeWalker(reader));
       if (!REQUIRED_TABLES.every((name) => tables.some((it) => it.name === name))) return null;
-      const contents = { data: 0, history: 0, journal: 0 };
-      for (const { name, tree } of tables)
-        contents[classify(name)] += tree.pages * reader.pageBytes;
-      return contents;
+      return sumContents(tables, reader.pageBytes);
     });
   } catch (error) {
     if (error instanceof PageError) return null;
     throw error;
   }
+}
+
+export function sumContents(tables: readonly StoredTable[], pageBytes: number): FileContents {
+  const contents = { data: 0, history: 0, journal: 0 };
+  for (const { name, tree } of tables) contents[classify(name)] += tree.pages * pageBytes;
+  return contents;
 }
 
 function classify(table: string): keyof FileContents {

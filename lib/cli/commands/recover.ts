@@ -2,13 +2,22 @@ import { join } from 'node:path';
 import { computeDatabaseLimits } from '../../server/startup/limits.ts';
 import { toInitialMembers } from '../../storage/data-dir/identity.ts';
 import { hideFromGit } from '../../storage/data-dir/prepare.ts';
-import { checkRecoverable, forceNewCluster } from '../../tools/backup/force-new-cluster.ts';
+import {
+  checkRecoverable,
+  checkTarget,
+  forceNewCluster,
+} from '../../tools/backup/force-new-cluster.ts';
 import { checkNoOtherNodes } from '../../tools/backup/restore-directories.ts';
 import { inspectStoppedNode, type StoppedNode } from '../../tools/backup/stopped-node.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { checkPlatform } from '../../util/platform.ts';
 import { type ParsedArgs, resolveConfig } from '../arguments.ts';
-import { type ClusterPlan, describeStart, planCluster } from '../backup/new-cluster.ts';
+import {
+  type ClusterPlan,
+  describeStart,
+  planCluster,
+  printWarning,
+} from '../backup/new-cluster.ts';
 import { findNodeDirectory } from '../node-paths.ts';
 import { withProgress } from '../progress.ts';
 import { printLine } from '../terminal.ts';
@@ -38,6 +47,7 @@ export async function run(args: ParsedArgs): Promise<number> {
   const target = join(config.data, `${source.node}`);
   checkRecoverable(source, target, plan);
   if (plan.isEmbedded) checkNoOtherNodes(config.data, [source.node], null);
+  await checkTarget(source, target, plan, printWarning);
   printLine(formatPlan(source, plan, target));
   if (args.options['yes'] === undefined) {
     printLine('Nothing was changed. Run the command again with --yes to recover.');
@@ -45,7 +55,7 @@ export async function run(args: ParsedArgs): Promise<number> {
   }
   const limits = computeDatabaseLimits(config);
   const snapshot = await withProgress((progress) =>
-    forceNewCluster(source, config.data, plan, limits, progress),
+    forceNewCluster(source, config.data, plan, limits, progress, printWarning),
   );
   printLine(`Recovered: ${target} starts at entry ${snapshot.index}, rev ${snapshot.rev}.`);
   if (!plan.isEmbedded) return 0;

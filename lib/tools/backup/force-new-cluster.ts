@@ -1,20 +1,32 @@
 import { join, resolve } from 'node:path';
+import { DEFAULT_LIMITS } from '../../kv/engine/write-back-store.ts';
+import { measureContents } from '../../kv/lmdb/file-contents.ts';
 import type { KvLimits } from '../../kv/state-machine.ts';
 import type { Snapshot } from '../../raft/log/snapshot.ts';
+import { computeShares, measureData } from '../../server/service/space/budget.ts';
 import { checkVersionSupported } from '../../storage/data-dir/identity.ts';
 import { removeFile } from '../../storage/fs/node-disk.ts';
 import type { SnapshotSource } from '../../storage/snapshot/content.ts';
 import { StorageError } from '../../util/errors.ts';
-import { countWrites, NO_PROGRESS, type Progress } from '../progress.ts';
-import { checkNewClusterName, initialSnapshotInfo, type NewCluster } from './backup.ts';
+import { countWrites, type Progress } from '../progress.ts';
+import {
+  checkFences,
+  checkNewClusterName,
+  initialSnapshotInfo,
+  type NewCluster,
+  type Warn,
+} from './backup.ts';
 import { writeNodeFiles } from './restore.ts';
 import { checkRestorable, fillDirectories, REBUILD_DIRECTORY } from './restore-directories.ts';
 import {
   checkNotRunning,
+  estimateData,
+  type RebuildOptions,
   runsDatabase,
   type StoppedNode,
   withRebuiltDatabase,
 } from './stopped-node.ts';
+import { checkSpace, findSmallestDisk, fitsHistory, type TargetDisk } from './target-space.ts';
 
 /** Checks that `forceNewCluster` can recover a node into `target`, without changing anything. */
 export function checkRecoverable(
@@ -37,6 +49,22 @@ export function checkRecoverable(
 }
 
 /**
+ * Predicts problems of the new node, without changing anything.
+ *
+ * @throws {StorageError} FULL if the data does not fit on the disk of `target`.
+ */
+export async function checkTarget(
+  source: StoppedNode,
+  target: string,
+  newCluster: NewCluster,
+  warn: Warn,
+): Promise<void> {
+  const shortage = checkSpace(findSmallestDisk([target]), await estimateData(source));
+  if (shortage !== null) warn(shortage);
+  checkFences(newCluster, source.snapshot?.metadata.snapshot.rev ?? 0, warn);
+}
+
+/**
  * Creates the data directory of a new single-node cluster in `data`. It contains every entry that
  * the source node has, whether committed or not. The source directory is not modified.
  */
@@ -45,27 +73,46 @@ export async function forceNewCluster(
   data: string,
   newCluster: NewCluster,
   limits: KvLimits,
-  progress: Progress = NO_PROGRESS,
+  progress: Progress,
+  warn: Warn,
 ): Promise<Snapshot> {
   const target = resolve(data, `${source.node}`);
   checkRecoverable(source, target, newCluster);
-  const directory = join(target, REBUILD_DIRECTORY);
+  const disk = findSmallestDisk([target]);
+  const options = await planRebuild(source, disk, limits);
   const { snapshot } = await fillDirectories([target], async () => {
-    const written = await withRebuiltDatabase(
-      source,
-      { directory, limits },
-      progress,
-      (database) => {
-        const copy: SnapshotSource = async (write) => {
-          const { applied, rev } = await database.copy(write);
-          return initialSnapshotInfo(newCluster, { ...applied, rev });
-        };
-        progress.start('writing the snapshot');
-        return writeNodeFiles(target, source.node, newCluster, countWrites(copy, progress));
-      },
-    );
-    await removeFile(directory);
+    const written = await withRebuiltDatabase(source, options, progress, async (database) => {
+      // Only now is the exact size known. A failure still removes the new directory.
+      await database.managedStorage?.flush();
+      const usage = database.managedStorage?.usage;
+      const shortage = usage && checkSpace(disk, measureData(usage));
+      if (shortage) warn(shortage);
+      const copy: SnapshotSource = async (write) => {
+        const { applied, rev } = await database.copy(write);
+        return initialSnapshotInfo(newCluster, { ...applied, rev });
+      };
+      progress.start('writing the snapshot');
+      return writeNodeFiles(target, source.node, newCluster, countWrites(copy, progress));
+    });
+    await removeFile(options.directory);
     return written;
   });
   return snapshot;
+}
+
+/** Limits the history and the journal to a share of the new disk, which may be the smaller one. */
+async function planRebuild(
+  { snapshot }: StoppedNode,
+  { root, free }: TargetDisk,
+  limits: KvLimits,
+): Promise<RebuildOptions> {
+  const { historyLimit, margin } = computeShares(free);
+  const history = { ...limits.history, bytes: Math.min(limits.history.bytes, historyLimit) };
+  const contents = snapshot && (await measureContents(snapshot.path));
+  return {
+    directory: join(root, REBUILD_DIRECTORY),
+    limits: { ...limits, history },
+    memtableBytes: Math.min(DEFAULT_LIMITS.generationBytes, margin),
+    omitsHistory: contents !== null && !fitsHistory(contents, free),
+  };
 }

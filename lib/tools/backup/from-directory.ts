@@ -1,4 +1,6 @@
 import { join } from 'node:path';
+import { FILE_NAME } from '../../kv/lmdb/database-file.ts';
+import { measureContents } from '../../kv/lmdb/file-contents.ts';
 import type { KvLimits } from '../../kv/state-machine.ts';
 import { toSnapshotMembership } from '../../raft/log/snapshot.ts';
 import type { Index } from '../../raft/types.ts';
@@ -12,6 +14,7 @@ import { countWrites, type Progress } from '../progress.ts';
 import { requireIdentity } from './backup.ts';
 import type { BackupFile } from './backup-file.ts';
 import {
+  estimateData,
   hasCommandsAfterSnapshot,
   runsDatabase,
   type StoppedNode,
@@ -78,7 +81,9 @@ export async function backUpStoppedNode(
     );
   }
   // The work directory holds the database and its copy at the same time.
-  file.checkSpace(2 * (snapshot?.metadata.snapshot.bytes ?? 0));
+  const stored = await measureContents(join(nodePaths(root).dbPath, FILE_NAME));
+  const bytes = (await estimateData(source)) + Math.min(stored?.history ?? 0, limits.history.bytes);
+  file.checkSpace(Math.max(bytes, snapshot?.metadata.snapshot.bytes ?? 0) + bytes);
   const directory = join(file.workDirectory, 'db');
   return withRebuiltDatabase(source, { directory, limits }, progress, (database) => {
     const copy: SnapshotSource = async (write) => {

@@ -1,13 +1,15 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { FILE_NAME } from '../../kv/lmdb/database-file.ts';
+import { copyWithoutHistory, measureContents } from '../../kv/lmdb/file-contents.ts';
 import { STAMP_NAME } from '../../kv/lmdb/shutdown-marker.ts';
-import { openDatabase } from '../../kv/open.ts';
+import { type DatabaseOptions, openDatabase } from '../../kv/open.ts';
 import type { SnapshottableKvStateMachine } from '../../kv/snapshot-support.ts';
-import type { KvLimits } from '../../kv/state-machine.ts';
 import { snapshotConfiguration } from '../../raft/log/snapshot.ts';
 import { enabledVersion } from '../../raft/membership/cluster-version.ts';
 import { bootstrapConfiguration } from '../../raft/membership/quorum.ts';
 import { type ConfigurationAt, ORIGIN } from '../../raft/types.ts';
+import { measureData } from '../../server/service/space/budget.ts';
 import { nodePaths } from '../../storage/data-dir/data-directory.ts';
 import { lockHolder } from '../../storage/data-dir/lock.ts';
 import { readOnlyDisk } from '../../storage/fs/node-disk.ts';
@@ -15,6 +17,7 @@ import { findNewestIntact } from '../../storage/recover-node.ts';
 import type { SnapshotFile } from '../../storage/snapshot/content.ts';
 import { readEntries } from '../../storage/wal/segment-files.ts';
 import { StorageError } from '../../util/errors.ts';
+import { measureDatabase } from '../doctor/measure-database.ts';
 import { type ReadableLog, readLog } from '../doctor/read-log.ts';
 import { countReads, NO_PROGRESS, type Progress } from '../progress.ts';
 import { requireIdentity } from './backup.ts';
@@ -67,39 +70,68 @@ export async function hasCommandsAfterSnapshot({ root, snapshot, last }: Stopped
 }
 
 /**
+ * Estimates the size of the data that `withRebuiltDatabase` will produce. The node's own database
+ * has applied nearly the whole log. Without it, only the snapshot can be measured.
+ */
+export async function estimateData({ root, snapshot }: StoppedNode): Promise<number> {
+  const database = await measureDatabase(join(nodePaths(root).dbPath, FILE_NAME), true);
+  // `stored` includes the keys that are still in the journal.
+  if (database) return Math.max(measureData(database.usage), database.stored ?? 0);
+  return (snapshot && (await measureContents(snapshot.path)))?.data ?? 0;
+}
+
+export type RebuildOptions = Pick<DatabaseOptions, 'directory' | 'limits' | 'memtableBytes'> & {
+  /** Whether to load the snapshot without its change history. */
+  readonly omitsHistory?: boolean;
+};
+
+/**
  * Builds a database in `directory` from every entry that the node has, whether committed or not,
  * and passes it to `work`. The caller removes the directory.
  */
 export async function withRebuiltDatabase<T>(
   source: StoppedNode,
-  { directory, limits }: { readonly directory: string; readonly limits: KvLimits },
+  { omitsHistory, ...options }: RebuildOptions,
   progress: Progress,
   work: (database: SnapshottableKvStateMachine) => Promise<T>,
 ): Promise<T> {
-  const { machine } = await openDatabase({ directory, lastLogIndex: source.last.index, limits });
+  const { snapshot, last } = source;
+  const { machine } = await openDatabase({ ...options, lastLogIndex: last.index });
   try {
-    await rebuild(machine, source, progress);
+    if (snapshot !== null) {
+      progress.start('loading the snapshot');
+      await machine.install(omitsHistory ? readWithoutHistory(snapshot) : snapshot.content());
+    }
+    await applyLog(machine, source, progress);
     return await work(machine);
   } finally {
     await machine.close();
   }
 }
 
-async function rebuild(
+function readWithoutHistory({ path }: SnapshotFile): AsyncIterable<Uint8Array> {
+  const { readable, writable } = new TransformStream<Uint8Array, Uint8Array>();
+  const writer = writable.getWriter();
+  // The copy reuses its buffer. An error reaches the caller through the stream.
+  copyWithoutHistory(path, (bytes) => writer.write(Buffer.from(bytes)))
+    .then(() => writer.close())
+    .catch((error: unknown) => writer.abort(error));
+  return readable;
+}
+
+async function applyLog(
   database: SnapshottableKvStateMachine,
-  { root, snapshot, last }: StoppedNode,
+  { root, last }: StoppedNode,
   progress: Progress,
 ): Promise<void> {
-  if (snapshot !== null) {
-    progress.start('loading the snapshot');
-    await database.install(snapshot.content());
-  }
   const log = await openIntactLog(root, progress);
   try {
     if (log.scan === null) return;
     progress.start('applying the log', last.index - database.applied, 'entries');
     for await (const entries of readEntries(log.scan, database.applied + 1, last.index)) {
       database.apply(entries);
+      // The journal stays within its limit only if the flushes can keep up.
+      await database.applyPausedUntil;
       progress.advance(entries.length);
     }
   } finally {

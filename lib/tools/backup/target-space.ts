@@ -61,7 +61,7 @@ export function checkSpace(disk: TargetDisk, dataBytes: number, hasDatabase = tr
   );
 }
 
-export function describeShortage({ free, nodes }: TargetDisk, dataBytes: number): string {
+function describeShortage({ free, nodes }: TargetDisk, dataBytes: number): string {
   const subject = nodes === 1 ? 'a node needs' : `${nodes} nodes need`;
   return (
     `the disk has ${formatBytes(free)} free, but ${subject} ` +

@@ -1,6 +1,7 @@
 import { statSync } from 'node:fs';
 import { decodeBatch, REMOVED, WRITTEN_THROUGH } from '../../kv/engine/journal.ts';
 import { corruptionError } from '../../kv/lmdb/errors.ts';
+import { sumContents } from '../../kv/lmdb/file-contents.ts';
 import { readPages } from '../../kv/lmdb/page-reader.ts';
 import { TreeWalker } from '../../kv/lmdb/tree-walker.ts';
 import { listTables, type OnRow, verifyTable } from '../../kv/lmdb/verify-file.ts';
@@ -48,15 +49,12 @@ async function readSize(path: string, hasQuota: boolean): Promise<DatabaseSize |
   return readPages({ path, damaged: (reason) => corruptionError(path, reason) }, async (reader) => {
     const walker = new TreeWalker(reader);
     const tables = await listTables(reader, walker);
-    const bytesOf = (prefix: string): number =>
-      tables
-        .filter(({ name }) => name.startsWith(prefix))
-        .reduce((sum, { tree }) => sum + tree.pages * reader.pageBytes, 0);
+    const { data, history, journal } = sumContents(tables, reader.pageBytes);
     const usage = {
       fileBytes,
-      usedBytes: bytesOf(''),
-      journalBytes: bytesOf('keys journal'),
-      historyBytes: bytesOf('history'),
+      usedBytes: data + history + journal,
+      journalBytes: journal,
+      historyBytes: history,
       // Only the node knows its buffers, and it flushes them before it reaches a limit.
       ...{ unflushedBytes: 0, copyBytes: 0, hasUnflushedDeletes: false },
     };

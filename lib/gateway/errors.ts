@@ -25,7 +25,8 @@ const EXPLANATIONS: Readonly<Partial<Record<Code, string>>> = {
 /** The messages of these errors describe hosts and key files, so only the log gets them. */
 const PUBLIC_MESSAGES: Readonly<Partial<Record<Code, string>>> = {
   ...EXPLANATIONS,
-  UNREACHABLE: 'the gateway cannot reach the cluster; retry, or use another gateway',
+  UNREACHABLE:
+    'the gateway cannot reach the cluster; retry, or use another gateway. If the cluster was restored, restart the gateway',
 };
 const ENDPOINT = /\b(?:tcp|ipc):\/\/[^\s,;)]*[^\s,;:.)]/g;
 

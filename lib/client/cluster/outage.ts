@@ -58,7 +58,11 @@ function hasLeader(node: Connection, nowMs: number): boolean {
   return isAvailable(node) && node.leaderId !== null && !isDoubtful;
 }
 
-const OTHER_CLUSTER = { reason: 'the node at {at} belongs to another cluster', isCertain: false };
+const OTHER_CLUSTER = {
+  reason:
+    'the node at {at} belongs to another cluster (after a restore, restart this client or gateway)',
+  isCertain: false,
+};
 const NOT_SERVING = {
   reason: 'the node at {at} replies, but is not ready to serve',
   isCertain: false,

@@ -16,11 +16,14 @@ import { isNoSpaceError, leavingSpace, Volume } from '../../storage/space/volume
 import type { RecoverableStateMachine } from '../../storage/state-machine.ts';
 import type { AllocationListener } from '../../storage/wal/reserve.ts';
 import { RESERVE_FILE } from '../../storage/wal/segment.ts';
+import { formatBytes } from '../../util/bytes.ts';
+import { StorageError } from '../../util/errors.ts';
 import type { Logger } from '../../util/logger.ts';
 import { realClock } from '../clock.ts';
 import type { RaftContext } from '../context.ts';
 import { findMember } from '../peers/join-options.ts';
 import type { NodeSpace } from '../service/space/node-space.ts';
+import { createNodeSpace } from '../service/space/node-space.ts';
 import { computeRetentionIndex } from '../snapshots/retention.ts';
 import { SnapshotTransfers } from '../snapshots/transfers.ts';
 import type { KeyringWatcher } from './keyring-watcher.ts';
@@ -51,6 +54,7 @@ export async function recoverFiles(
   openStateMachine: (logLast: Index) => Promise<RecoverableStateMachine>,
 ): Promise<RecoveredNode<RecoverableStateMachine>> {
   const { path, walDisk, snapshotsPath } = directory;
+  if (customStateMachine === null) checkSpaceForDatabase(path);
   const volume = new Volume(path);
   const snapshots = leavingSpace(realDisk(snapshotsPath), volume);
   const files = { wal: walDisk, snapshots, openStateMachine };
@@ -73,6 +77,21 @@ export async function recoverFiles(
   });
   for (const note of recovered.notes) logger.info('log.note', { note });
   return recovered;
+}
+
+/** A node that has no database yet must not fill its disk with one that cannot fit. */
+function checkSpaceForDatabase(path: string): void {
+  const { free, log, database, newestSnapshot } = createNodeSpace(path, {
+    quotaBytes: 0,
+  }).measure();
+  // Recovery may free parts of the log.
+  if (database > 0 || newestSnapshot <= free + log) return;
+  throw new StorageError(
+    'FULL',
+    `cannot create the database in ${path}: its snapshot has ${formatBytes(newestSnapshot)}, but the ` +
+      `disk has ${formatBytes(free)} free; free up space. If it was just restored, move it away ` +
+      'and run raftmq restore on this disk, which omits a change history that does not fit',
+  );
 }
 
 /** Returns the `snapshots` field of the context, or no field if snapshots are unsupported. */

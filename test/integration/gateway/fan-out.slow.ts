@@ -68,7 +68,10 @@ test.serial('a full backlog disconnects the subscribers that have stalled longes
     await eventually(() => prompt.events.length === 2);
     t.deepEqual(listNumbers(prompt), range(2));
   }
-  t.deepEqual(pairs.map(([{ socket }]) => socket.destroyed), range(7).map((i) => i < 2));
+  t.deepEqual(
+    pairs.map(([{ socket }]) => socket.destroyed),
+    range(7).map((i) => i < 2),
+  );
 });
 
 test.serial(

@@ -65,7 +65,9 @@ async function compareRequests(harness: Harness, gateways: readonly LoadedSystem
     );
     systems.push(Object.assign(etcd, { targetModule }));
   }
-  // The puts write the keys that the gets must find.
+  // Random puts may miss a key that a get must find. Each request in flight needs a connection.
+  const preload = { workload: { op: 'put', connections: 64 }, concurrency: 64 } as const;
+  for (const system of systems) await harness.runLoad(system, { ...preload, timing: null });
   for (const load of ['put:64', 'get:64']) {
     const contenders = await Promise.all(
       systems.map((system) => openFleetLoad(harness, system, load)),

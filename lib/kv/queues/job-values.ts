@@ -7,11 +7,20 @@ import type { SummedTable } from './rows.ts';
 const SHARED_ROW_BYTES_MAX = 4000;
 const SHARED_ROW_JOBS_MAX = 255;
 const OFFSET_BYTES = 2;
+/**
+ * A row of more than half a page takes a whole one. So a shared row that has shrunk to this size is
+ * stored in pieces, which can share pages. The first piece has all the offsets.
+ */
+const SPLIT_ROW_BYTES_MAX = 3000;
+const PIECE_BYTES = SHARED_ROW_JOBS_MAX * OFFSET_BYTES;
 
 const SINGLE = 0;
 const SHARED = 1;
 const REMAINING = 2;
 const SUCCESSOR = 3;
+const SECOND_PIECE = 4;
+
+const ERASED = new Raw(Buffer.alloc(0));
 
 /**
  * The table `jobs`, which holds the values. A key is a u48 job ID and one of these bytes:
@@ -19,8 +28,10 @@ const SUCCESSOR = 3;
  * - `SINGLE`: the row is the value of that job.
  * - `SHARED`: the row holds consecutive jobs from that ID on: the u16 end offset of each value,
  *   followed by the values.
- * - `REMAINING`: the u8 number of jobs that still need the shared row, once some have finished.
+ * - `REMAINING`: the u8 number of jobs that still need the shared row, once some have finished. If that row
+ *   is in several pieces, their u8 number follows.
  * - `SUCCESSOR`: the value that replaces that of a running job when its run ends (job-keys.ts).
+ * - `SECOND_PIECE` and above: the rest of a shared row that is in pieces.
  */
 export class JobValues {
   readonly #table: SummedTable;
@@ -68,12 +79,9 @@ export class JobValues {
     let shared: { readonly id: number; readonly row: Buffer } | null = null;
     return jobs.map(({ id, slot, rowJobs }) => {
       if (rowJobs === 1) return new Raw(Buffer.from(this.#table.require(valueKey(id, SINGLE))));
-      if (shared?.id !== id - slot) {
-        const row = Buffer.from(this.#table.require(valueKey(id - slot, SHARED)));
-        shared = { id: id - slot, row };
-      }
-      const { row } = shared;
-      return new Raw(row.subarray(offsetOf(row, rowJobs, slot), offsetOf(row, rowJobs, slot + 1)));
+      if (shared?.id !== id - slot)
+        shared = { id: id - slot, row: this.#readRow(id - slot, rowJobs) };
+      return valueAt(shared.row, rowJobs, slot);
     });
   }
 
@@ -90,6 +98,46 @@ export class JobValues {
       else this.#leaveRow(rowId, job.rowJobs, count);
       count = 0;
     }
+  }
+
+  /**
+   * Erases the values of removed jobs from the rows that other jobs still need. Workers soon finish
+   * a whole row, but the neighbors of a job in the middle of a backlog may wait for long.
+   */
+  erase(jobs: readonly Job[]): void {
+    const rows = new Map<number, { readonly rowJobs: number; readonly slots: Set<number> }>();
+    for (const { id, slot, rowJobs } of jobs.filter((job) => job.rowJobs > 1)) {
+      const row = rows.get(id - slot) ?? { rowJobs, slots: new Set() };
+      rows.set(id - slot, row);
+      row.slots.add(slot);
+    }
+    for (const [rowId, { rowJobs, slots }] of rows) this.#eraseSlots(rowId, rowJobs, slots);
+  }
+
+  #eraseSlots(rowId: number, rowJobs: number, slots: ReadonlySet<number>): void {
+    const key = valueKey(rowId, REMAINING);
+    const [remaining, oldPieces = 1] = this.#table.get(key) ?? [];
+    if (remaining === undefined) return;
+    const old = this.#readRow(rowId, rowJobs);
+    const row = encodeRow(
+      Array.from({ length: rowJobs }, (_, i) => (slots.has(i) ? ERASED : valueAt(old, rowJobs, i))),
+    );
+    const step = row.length > SPLIT_ROW_BYTES_MAX ? row.length : PIECE_BYTES;
+    const pieces = Math.ceil(row.length / step);
+    for (let i = 0; i < pieces; i += 1) {
+      this.#table.put(pieceKey(rowId, i), row.subarray(i * step, (i + 1) * step));
+    }
+    for (let i = pieces; i < oldPieces; i += 1) this.#table.remove(pieceKey(rowId, i));
+    this.#table.put(key, encodeRemaining(remaining, pieces));
+  }
+
+  /** Returns a copy of a shared row. */
+  #readRow(rowId: number, rowJobs: number): Buffer {
+    let row = Buffer.from(this.#table.require(pieceKey(rowId, 0)));
+    for (let i = 1; row.length < offsetOf(row, rowJobs, rowJobs); i += 1) {
+      row = Buffer.concat([row, this.#table.require(pieceKey(rowId, i))]);
+    }
+    return row;
   }
 
   /**
@@ -123,11 +171,12 @@ export class JobValues {
 
   #leaveRow(rowId: number, rowJobs: number, count: number): void {
     const key = valueKey(rowId, REMAINING);
-    const stored = count === rowJobs ? undefined : this.#table.get(key)?.[0];
-    const remaining = (stored ?? rowJobs) - count;
-    if (remaining > 0) return this.#table.put(key, Buffer.from([remaining]));
-    if (stored !== undefined) this.#table.remove(key);
-    this.#table.remove(valueKey(rowId, SHARED));
+    const stored = count === rowJobs ? null : this.#table.get(key);
+    const remaining = (stored?.[0] ?? rowJobs) - count;
+    const pieces = stored?.[1] ?? 1;
+    if (remaining > 0) return this.#table.put(key, encodeRemaining(remaining, pieces));
+    if (stored !== null) this.#table.remove(key);
+    for (let i = 0; i < pieces; i += 1) this.#table.remove(pieceKey(rowId, i));
   }
 }
 
@@ -136,6 +185,14 @@ function valueKey(id: number, form: number): Buffer {
   writeU48BE(key, id, 0);
   key[U48_BYTES] = form;
   return key;
+}
+
+function pieceKey(rowId: number, piece: number): Buffer {
+  return valueKey(rowId, piece === 0 ? SHARED : SECOND_PIECE + piece - 1);
+}
+
+function encodeRemaining(jobs: number, pieces: number): Buffer {
+  return Buffer.from(pieces === 1 ? [jobs] : [jobs, pieces]);
 }
 
 /** Returns how many values, starting at `first`, go into one row. */
@@ -160,6 +217,10 @@ function encodeRow(values: readonly Raw[]): Buffer {
     SCRATCH_ROW.writeUInt16BE(at, slot * OFFSET_BYTES);
   }
   return SCRATCH_ROW.subarray(0, at);
+}
+
+function valueAt(row: Buffer, rowJobs: number, slot: number): Raw {
+  return new Raw(row.subarray(offsetOf(row, rowJobs, slot), offsetOf(row, rowJobs, slot + 1)));
 }
 
 function offsetOf(row: Buffer, rowJobs: number, slot: number): number {

@@ -3,25 +3,28 @@ import { JOBS_PER_OPERATION_MAX, type JobState } from '../../protocol/client/que
 import type { ErrorReply } from '../../protocol/client/request.ts';
 import type { Claim } from './claims.ts';
 import { startTask } from './cleanup.ts';
+import type { Job } from './job.ts';
 import { LANES } from './list-rows.ts';
 import { findUpgradeError } from './location-upgrade.ts';
 import { findJob, findKeyHolder } from './lookup.ts';
 import { PRIORITY_FIELDS, type Queue } from './queue.ts';
 import { setDeadline } from './retention.ts';
 import { detachJobs } from './settle.ts';
-import type { QueueDatabase, QueueStore } from './store.ts';
+import { isEnabled, type QueueDatabase, type QueueStore } from './store.ts';
 
 /** Removes jobs in any state. An ID or a key that the queue does not have is skipped. */
 export function removeJobs(
-  { queues }: QueueDatabase,
+  database: QueueDatabase,
   { op, queue: name, ids, key }: ParsedOperation<'queue.remove'>,
 ): { readonly removed: number } | ErrorReply {
+  const { queues } = database;
   const error = findUpgradeError(queues, op);
   if (error) return error;
   const queue = queues.catalog.find(name);
   if (queue === null) return { removed: 0 };
   const holder = key && findKeyHolder(queues, queue, key.text);
   const pending = new Set(holder ? [holder.job.id] : ids);
+  const waiting: Job[] = [];
   let removed = 0;
   for (const id of pending) {
     const found = findJob(queues, queue, id);
@@ -30,9 +33,11 @@ export function removeJobs(
     else if (found) {
       queues.lists.removeJob(queue, found.row, id);
       queues.discard(queue, [found.job]);
+      waiting.push(found.job);
       removed += 1;
     }
   }
+  if (isEnabled(database, 'erasedValues')) queues.values.erase(waiting);
   queues.touch(queue);
   return { removed };
 }

@@ -104,6 +104,8 @@ export const FEATURES = {
   revisionGaps: 8,
   /** Leases and queues can have an owner, which gets only a share of them (see lib/kv/owners.ts). */
   owners: 8,
+  /** Removing a job erases its value from a row that it shares (see lib/kv/queues/job-values.ts). */
+  erasedValues: 8,
 } as const satisfies Record<string, number>;
 
 export type Feature = keyof typeof FEATURES;

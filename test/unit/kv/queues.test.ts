@@ -190,6 +190,29 @@ test('a job that waits does not retain the values of its neighbors', (t) => {
   );
 });
 
+for (const version of [7, 8]) {
+  test(`scattered removals erase values from shared rows only from version 8, in ${version}`, (t) => {
+    const driver = new QueueDriver(enableVersion(createMemoryStateMachine(), version));
+    const table = driver.machine.context.tables.open('jobs');
+    const sizes = (): number[] => [...table.rows(null, null)].map(({ value }) => value.length);
+    const values = numbers(100).map((i) => `${i}`.padEnd(100 + i, '.'));
+    driver.run('publish', { values });
+    const before = sizes().reduce((a, b) => a + b);
+    // The rows first shrink, are then split into pieces, and then lose pieces.
+    for (const first of [1, 2, 4])
+      driver.run('remove', { ids: numbers(20).map((i) => first + 5 * i) });
+    const after = sizes().reduce((a, b) => a + b);
+    t.true(version === 7 ? after >= before : after < 0.45 * before && Math.max(...sizes()) < 1000);
+    const { claim, ids, jobs } = driver.take(grantLease(driver.machine, 1e9), 100);
+    t.deepEqual(
+      jobs.map((job: { value: string }) => job.value),
+      values.filter((_, i) => i % 5 === 2 || i % 5 === 4),
+    );
+    for (const id of ids) driver.run('ack', { claim, ids: [id] });
+    t.deepEqual(sizes(), []);
+  });
+}
+
 test('a purge and the end of a lease take effect in bounded steps', (t) => {
   const { driver, machine, lease } = setUp();
   const value = Buffer.alloc(2100);

@@ -20,12 +20,12 @@ const RANGE_KEYS_MAX = 10_000;
 const VALUE = 'v'.repeat(240);
 const LARGE_VALUE = 'v'.repeat(500_000);
 
-function keyOf(prefix: string, number: number): string {
+export function keyOf(prefix: string, number: number): string {
   return `${prefix}/${String(number).padStart(8, '0')}`;
 }
 
 /** Runs `count` requests, with `outstanding` of them at a time. */
-async function repeat(
+export async function repeat(
   count: number,
   request: (i: number) => Promise<unknown>,
   outstanding = OUTSTANDING,

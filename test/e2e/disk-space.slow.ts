@@ -94,6 +94,30 @@ smallDiskTest(
   },
 );
 
+smallDiskTest('writes resume in proportion to scattered deletes, without a defrag', async (t) => {
+  const { client } = await startOnSmallDisk(t, 1, 24);
+  const [keys, value] = [[] as string[], randomBytes(300)];
+  const fill = async (): Promise<number> => {
+    for (const { length } = keys; ; ) {
+      // Keys in order cannot use the gaps that the deletes leave.
+      const batch = Array.from({ length: 50 }, (_, i) => `keys/${1e6 + keys.length + i}`);
+      try {
+        await client.txn({ then: batch.map((key) => ({ op: 'put', key, value })) }, TIMEOUT);
+      } catch (error) {
+        if ((error as RaftmqError).code !== 'NO_SPACE') throw error;
+        return keys.length - length;
+      }
+      keys.push(...batch);
+    }
+  };
+  await fill();
+  const deleted = keys.filter((_, i) => i % 5 < 2);
+  await Promise.all(deleted.map((key) => client.delete(key, TIMEOUT)));
+  const added = await fill();
+  t.true(added > 0.6 * deleted.length, `${added} keys fit after ${deleted.length} deletes`);
+  t.is(await client.count('keys/', TIMEOUT), keys.length - deleted.length);
+});
+
 smallDiskTest('a leader with a small disk hands over, falls behind, and catches up', async (t) => {
   const started = await startOnSmallDisk(t, 3, 32, '3');
   const { cluster, client, disk } = started;

@@ -121,8 +121,8 @@ export class LmdbStore implements Tables {
     const databases = this.#openDatabases(name);
     const rowBytes = this.#options.rowBytesOf?.(name) ?? null;
     if (rowBytes !== null) {
-      const { treeLeafPageCount, pageSize } = databases.rows.getStats() as TableStats;
-      this.#fills.set(name, new PageFill(rowBytes, treeLeafPageCount, pageSize));
+      const stats = databases.rows.getStats() as TableStats;
+      this.#fills.set(name, new PageFill(rowBytes, stats, stats.pageSize));
     }
     const table = new LmdbTable(databases, {
       fill: this.#fills.get(name) ?? null,
@@ -190,7 +190,7 @@ export class LmdbStore implements Tables {
       for (const [name, { databases }] of this.#tables) {
         const rows = databases.rows.getStats() as TableStats;
         const pages = countPages(rows) + countPages(databases.heads.getStats() as TableStats);
-        const plan = this.#fills.get(name)?.update(rows.treeLeafPageCount);
+        const plan = this.#fills.get(name)?.update(rows);
         if (plan) plans.set(name, plan);
         sparseBytes += (plan?.gain ?? 0) * root.pageSize;
         tables.set(name, pages * root.pageSize);

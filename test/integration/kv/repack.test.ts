@@ -184,6 +184,24 @@ for (const { bytes, first, refill } of REFILLS.slice(0, runLength(1, REFILLS.len
   });
 }
 
+test('a defragmentation keeps the leaves of a table that has only grown', async (t) => {
+  const table = new CheckedTable(t);
+  table.write(Array.from({ length: 300 }, (_, i) => [`${2000 - i}`, 300]));
+  const { leaves } = table.plan;
+  await table.defragment();
+  t.is(table.plan.leaves, leaves);
+});
+
+test('a repack wins back the full pages that a few inserts have split', async (t) => {
+  const table = new CheckedTable(t);
+  table.write(Array.from({ length: 1000 }, (_, i) => [`${1000 + i}`, 100]));
+  const { leaves } = table.plan;
+  table.write(Array.from({ length: 70 }, (_, i) => [`${1000 + 14 * i}+`, 100]));
+  t.true(table.plan.leaves > 1.8 * leaves);
+  for (let i = 0; i < 3; i += 1) await table.defragment();
+  t.true(table.plan.leaves < 1.4 * leaves);
+});
+
 test('a repack is not proposed again if the remaining rows cannot share fewer pages', async (t) => {
   const table = new CheckedTable(t);
   // Two large rows fit in a page, with or without the small ones between them.

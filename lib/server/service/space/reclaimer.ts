@@ -1,3 +1,4 @@
+import { REPACK_SHARE_MIN } from '../../../kv/lmdb/page-fill.ts';
 import type { Input } from '../../../raft/input.ts';
 import type { Index, Millis } from '../../../raft/types.ts';
 import { CHECK_MS, RETRY_MS } from '../../../storage/space/intervals.ts';
@@ -10,8 +11,6 @@ import type { DiskUsage, NodeSpace } from './node-space.ts';
 
 /** An idle node defragments its file once more than half of it, and this much, is free. */
 const IDLE_GAIN_BYTES_MIN = 16 << 20;
-/** Sparse pages are worth a copy of the database only if merging them frees this part of the data. */
-const REPACK_SHARE_MIN = 1 / 32;
 
 export type ReclaimerContext = Pick<ServiceContext, 'clock' | 'logger' | 'stateMachine'> & {
   readonly space: NodeSpace;

@@ -74,6 +74,7 @@ export class LmdbDatabaseFile implements DatabaseFile {
     });
     prepareLockFile(path);
     const file = new CrashDetectingStore(this.#disk, FILE_NAME, marker, {
+      volume: this.#space.volume,
       rowBytesOf: (table) => (holdsData(table) ? (rowBytes.get(table) ?? 0) : null),
     });
     const { volume, memtableBytes: generationBytes = DEFAULT_LIMITS.generationBytes } = this.#space;

@@ -3,6 +3,7 @@ import { dirname } from 'node:path';
 import { storageError } from '../../storage/fs/node-disk.ts';
 import { isFull, Volume } from '../../storage/space/volume.ts';
 import { StorageError } from '../../util/errors.ts';
+import { PageError } from './page-format.ts';
 
 /** Converts LMDB and system errors to StorageErrors. Returns other errors unchanged. */
 export function translateLmdbError(
@@ -10,6 +11,7 @@ export function translateLmdbError(
   path: string,
   onCorruption: (reason: string) => void,
 ): unknown {
+  if (error instanceof PageError) return corruptionError(path, error.message, onCorruption);
   if (error instanceof StorageError || !(error instanceof Error) || !('code' in error))
     return error;
   if (typeof error.code === 'string') return storageError('use', path, error);

@@ -82,7 +82,7 @@ function readHeader(fd: number, offset: number): Buffer {
  * Fills `target`, or reads to the end of the file. A single read may return fewer bytes than
  * requested.
  */
-function readInto(fd: number, target: Buffer, offset: number): void {
+export function readInto(fd: number, target: Buffer, offset: number): void {
   let filled = 0;
   while (filled < target.length) {
     const bytes = readSync(fd, target, filled, target.length - filled, offset + filled);

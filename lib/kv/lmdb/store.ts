@@ -1,8 +1,10 @@
 import { renameSync, statSync } from 'node:fs';
 import { open, type RootDatabase } from 'lmdb';
+import type { FreeSpace } from '../../storage/space/volume.ts';
 import { assert } from '../../util/assert.ts';
 import { InvariantViolation, type StorageError } from '../../util/errors.ts';
 import type { Row, Table, Tables } from '../engine/store.ts';
+import { CommitCheck } from './commit-check.ts';
 import { copyFile, type OlderFormat } from './compacting-copy.ts';
 import { corruptionError, isSpuriousBadTxn, translateLmdbError } from './errors.ts';
 import { extendFile, findHeaderError } from './file-checks.ts';
@@ -43,6 +45,8 @@ type FileSize = {
 };
 
 export type StoreOptions = {
+  /** The disk of the file. If omitted, commits are attempted without checking for space. */
+  readonly volume?: FreeSpace | undefined;
   /**
    * Returns the space that the rows of a table took before the file was opened (see `verifyAndMeasure`), or
    * null if its fill factor need not be tracked. Tracking costs a lookup for each write.
@@ -72,6 +76,7 @@ export class LmdbStore implements Tables {
   readonly #fills = new Map<string, PageFill>();
   readonly #path: string;
   readonly #options: StoreOptions;
+  readonly #commitCheck: CommitCheck;
   readonly #translateError: (error: unknown) => unknown;
   readonly #corruptionError: (reason: string) => StorageError;
   #isWriting = false;
@@ -90,6 +95,7 @@ export class LmdbStore implements Tables {
   constructor(path: string, onCorruption: (reason: string) => void, options: StoreOptions = {}) {
     this.#path = path;
     this.#options = options;
+    this.#commitCheck = new CommitCheck(path, options.volume);
     this.#translateError = (error) => translateLmdbError(error, path, onCorruption);
     this.#corruptionError = (reason) => corruptionError(path, reason, onCorruption);
     try {
@@ -131,6 +137,7 @@ export class LmdbStore implements Tables {
       beforeWrite: (key, value) => {
         // Outside a transaction, LMDB would write asynchronously on another thread.
         assert(this.#isWriting, 'a write requires a transaction');
+        this.#commitCheck.onWrite(key, value);
         this.observer?.(name, key, value);
       },
     });
@@ -237,8 +244,10 @@ export class LmdbStore implements Tables {
       for (const { fill, rowBytes } of counts) fill.rowBytes = rowBytes;
     };
     const write = (): undefined => {
+      this.#commitCheck.onBegin();
       work();
       flush?.();
+      this.#commitCheck.requireSpace();
       isWritten = true;
       // Return nothing, because LMDB would defer the commit if it got a promise.
     };
@@ -251,6 +260,7 @@ export class LmdbStore implements Tables {
         this.#env.transactionSync(write);
       }
     } catch (error) {
+      this.#commitCheck.onFailure(error);
       rollBackCounts();
       this.observer = null;
       throw this.#translateError(error);

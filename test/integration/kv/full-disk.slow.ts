@@ -2,6 +2,7 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import type { ExecutionContext } from 'ava';
 import { openDatabase } from '../../../lib/kv/open.ts';
 import { isNoSpaceError } from '../../../lib/storage/space/volume.ts';
 import { smallDiskTest } from '../../e2e/small-disk.ts';
@@ -10,13 +11,32 @@ import { seededRandom } from '../../unit/storage/wal-fixture.ts';
 
 const DISK_BYTES = 48 << 20;
 
-smallDiskTest('LMDB stays intact if a disk that reports free space is full', async (t) => {
+function mountDisk(t: ExecutionContext): string {
   const disk = mkdtempSync(join(tmpdir(), 'raftmq-full-'));
   execFileSync('mount', ['-t', 'tmpfs', '-o', `size=${DISK_BYTES}`, 'none', disk]);
   t.teardown(() => {
     spawnSync('umount', ['-l', disk]);
     rmSync(disk, { recursive: true });
   });
+  return disk;
+}
+
+smallDiskTest("LMDB's message about a failed write leaves the next line of the log intact", (t) => {
+  const program = `
+    import { writeFileSync } from 'node:fs';
+    import { LmdbStore } from '${new URL('../../../lib/kv/lmdb/store.js', import.meta.url)}';
+    const store = new LmdbStore('db', () => {});
+    const table = store.open('rows');
+    try { writeFileSync('filler', Buffer.alloc(${DISK_BYTES})); } catch { /* The disk is full now. */ }
+    try { store.transaction(() => table.put(Buffer.from('a'), Buffer.alloc(600000))); }
+    catch ({ code }) { console.error(JSON.stringify({ code })); }`;
+  const options = { cwd: mountDisk(t), encoding: 'utf8' } as const;
+  const { stderr } = spawnSync(process.execPath, ['--input-type=module', '-e', program], options);
+  t.regex(stderr, /Write error.*\n\{"code":"FULL"\}\n/s);
+});
+
+smallDiskTest('LMDB stays intact if a disk that reports free space is full', async (t) => {
+  const disk = mountDisk(t);
   const [directory, filler] = [join(disk, 'db'), join(disk, 'filler')];
   const options = { directory, lastLogIndex: 1e9, limits: LIMITS, volume: { freeBytes: 2 ** 40 } };
   const { machine } = await openDatabase(options);

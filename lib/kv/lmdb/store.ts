@@ -28,6 +28,12 @@ const MAX_DATABASES = 32;
  */
 const FREE_LIST_LIMITS = { maxFreeSpaceToLoad: 3000, maxFreeSpaceToRetain: 3000 };
 
+/**
+ * A file can double, and grow by this much, before LMDB maps it again. LMDB keeps the earlier maps,
+ * and a page counts as resident memory once for each map through which it was read.
+ */
+const MAP_GROWTH_BYTES = 1 << 30;
+
 /** The limits of one step of the conversion of an older file. */
 const CONVERSION_STEP = { rows: 1024, bytes: 256 << 10 };
 
@@ -105,6 +111,7 @@ export class LmdbStore implements Tables {
       const files = { path, noSubdir: true, noSync: true, permissionsMode: 0o600 };
       this.#env = open({
         ...files,
+        mapSize: MAP_GROWTH_BYTES + 2 * (statSync(path, { throwIfNoEntry: false })?.size ?? 0),
         maxDbs: MAX_DATABASES,
         ...FREE_LIST_LIMITS,
         ...BINARY_ENCODING,

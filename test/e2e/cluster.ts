@@ -233,7 +233,7 @@ export class TestCluster {
   #spawn(id: number, log: string[], options: readonly string[] = []): ChildProcess {
     const config = options.includes('--config') ? [] : ['--config', this.configFile];
     const binary = this.#binaries.get(id) ?? this.#binary;
-    const runtime = ['--runtime', String(RUNTIMES[id % 2])];
+    const runtime = options.includes('--runtime') ? [] : ['--runtime', String(RUNTIMES[id % 2])];
     const args = [binary, 'node', '--id', String(id), ...runtime, ...config, ...options];
     const env = this.#slowProcesses.get(id)?.env;
     // The IPC channel makes the node stop when this process exits for any reason.

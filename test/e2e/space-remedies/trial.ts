@@ -1,0 +1,112 @@
+import assert from 'node:assert/strict';
+import { type Client, RaftmqError } from '../../../lib/client/client.ts';
+import { derivePrng } from '../../../lib/sim/prng.ts';
+import { retryUntilDone, type TestCluster } from '../cluster.ts';
+import { canMount } from '../filled-disk.ts';
+import { type Contents, Jobs, Keys } from './contents.ts';
+import { SharedDisk } from './disk.ts';
+import { MIB, type Plan } from './plan.ts';
+
+/** A timeout that only a hang exceeds. */
+const TIMEOUT_MS = 60_000;
+/** No disk of a plan holds this many batches. */
+const BATCHES_MAX = 5000;
+
+export type Builds = {
+  /** The main.js under test. It defaults to that of this build. */
+  readonly current?: string | undefined;
+  /** Returns the main.js of a release that let the data exceed today's share. */
+  readonly getOlder: () => string;
+};
+
+/** The cluster, the disk and the application of one seed. */
+export class Trial {
+  readonly plan: Plan;
+  readonly cluster: TestCluster;
+  readonly builds: Builds;
+  readonly disk: SharedDisk;
+  readonly contents: Contents;
+  #client: Client | null = null;
+
+  constructor(plan: Plan, cluster: TestCluster, builds: Builds) {
+    const { seed, hasJobs, isOrdered, valueBytes } = plan;
+    this.plan = plan;
+    this.cluster = cluster;
+    this.builds = builds;
+    this.disk = new SharedDisk(cluster.data);
+    this.contents = hasJobs
+      ? new Jobs(valueBytes)
+      : new Keys(derivePrng(seed, 'keys'), isOrdered, valueBytes);
+  }
+
+  get client(): Client {
+    assert(this.#client, 'the cluster has not started');
+    return this.#client;
+  }
+
+  connect(ids: readonly number[]): Client {
+    const endpoints = ids.map((id) => this.cluster.address(id).client);
+    const follow = ids.length === this.plan.nodes;
+    return this.cluster.connect({ endpoints, follow, timeoutMs: TIMEOUT_MS });
+  }
+
+  mount(bytesPerNode = this.plan.mebibytesPerNode * MIB): void {
+    const isExt4 = this.plan.fileSystem === 'ext4' && canMount('ext4');
+    this.disk.mount(isExt4 ? 'ext4' : 'tmpfs', this.plan.nodes * bytesPerNode);
+  }
+
+  async start(binary = this.builds.current): Promise<void> {
+    const { cluster, plan } = this;
+    for (const id of cluster.ids) {
+      cluster.setBinary(id, binary);
+      cluster.boot(id, '--runtime', plan.runtime);
+    }
+    for (const id of cluster.ids) {
+      await using node = this.connect([id]);
+      await retryUntilDone(() => node.queues());
+    }
+    this.#client = this.connect(cluster.ids);
+  }
+
+  async stop(signal: NodeJS.Signals): Promise<void> {
+    await this.client.close();
+    await Promise.all(this.cluster.ids.map((id) => this.cluster.signal(id, signal)));
+  }
+
+  async restart(signal: NodeJS.Signals): Promise<void> {
+    await this.stop(signal);
+    await this.start();
+  }
+
+  async measure(): Promise<{ readonly data: number; readonly dataLimit: number }> {
+    const { data, dataLimit } = (await this.client.status()).space ?? {};
+    assert(data !== undefined && dataLimit !== undefined, 'the status omits the data');
+    return { data, dataLimit };
+  }
+
+  /** Writes until the values take `bytes`. No write may fail. */
+  async growTo(bytes: number): Promise<void> {
+    const { contents, plan, client } = this;
+    while (contents.count * plan.valueBytes < bytes) await contents.grow(client);
+  }
+
+  /** Returns the message of a `NO_SPACE`, or null if the write is accepted. */
+  async tryGrow(): Promise<string | null> {
+    try {
+      await this.contents.grow(this.client);
+      return null;
+    } catch (error) {
+      if (error instanceof RaftmqError && error.code === 'NO_SPACE') return error.message;
+      throw error;
+    }
+  }
+
+  /** Writes until `NO_SPACE`, and returns its message. */
+  async fill(): Promise<string> {
+    for (let i = 0; i < BATCHES_MAX; i += 1) {
+      const message = await this.tryGrow();
+      if (message !== null) return message;
+    }
+    throw new Error(`none of ${BATCHES_MAX} writes was rejected`);
+  }
+}

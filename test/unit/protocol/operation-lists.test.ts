@@ -70,14 +70,14 @@ test('docs/protocol.md lists the operations that have reserved places on a busy 
 });
 
 test('docs/disk-space.md lists the writes that a full disk rejects and accepts', (t) => {
-  const rejected = /\| ([^|]*) \| Rejected\. [^|]*\| \| `txn` \|/;
+  const rejected = /Rejected at the limit:(.*?)\. The same goes for a `txn`/;
   const conditional = ['lease.grant', 'txn'];
   t.deepEqual(
     [...readList('docs/disk-space.md', rejected), ...conditional].sort(),
     listNames(({ mayGrow }) => mayGrow),
   );
   t.deepEqual(
-    readList('docs/disk-space.md', /\| ([^|]*) \| Accepted \|/),
+    readList('docs/disk-space.md', /Accepted at the limit:(.*?)\. So are `lease\.grant`/),
     listNames(({ kind, mayGrow }) => kind === 'write' && !mayGrow),
   );
 });

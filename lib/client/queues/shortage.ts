@@ -1,5 +1,5 @@
 import { onAbort } from '../abort.ts';
-import { sleep } from '../clock.ts';
+import { sleep, TIMER_MS_MAX } from '../clock.ts';
 import type { RaftmqError } from '../error.ts';
 import { policyOf } from '../error-policy.ts';
 import type { RecipeEnvironment } from '../recipes/environment.ts';
@@ -8,7 +8,10 @@ import type { RecipeEnvironment } from '../recipes/environment.ts';
 const PAUSE_MS = { min: 250, max: 10_000 };
 /** A job that lacks space waits for two pauses, so that another is tried first, and at least this long. */
 const DELAY_MS_MIN = 1000;
-/** This long without an error counts as a success, so that one long job does not hold up all others. */
+/**
+ * A worker also runs more jobs after this long without an error, so that one long job does not hold up
+ * all others. The length of the shortage is added, because slow jobs may take that long to fail.
+ */
 const QUIET_MS = 30_000;
 const WARN_EVERY_MS = 60_000;
 const CAUSES_MAX = 32;
@@ -75,9 +78,11 @@ export class Shortage {
   }
 
   get #pauseMs(): number {
-    const now = this.#environment.clock.now();
-    const halfMs = Math.round((now - (this.#sinceMs ?? now)) / 2);
-    return Math.min(Math.max(halfMs, PAUSE_MS.min), PAUSE_MS.max);
+    return Math.min(Math.max(Math.round(this.#elapsedMs / 2), PAUSE_MS.min), PAUSE_MS.max);
+  }
+
+  get #elapsedMs(): number {
+    return this.#sinceMs === null ? 0 : this.#environment.clock.now() - this.#sinceMs;
   }
 
   slowDown(): void {
@@ -88,8 +93,11 @@ export class Shortage {
   }
 
   onSuccess(): void {
-    if (this.jobsMax === Number.POSITIVE_INFINITY) return;
     this.#sinceMs = null;
+    if (Number.isFinite(this.jobsMax)) this.#raiseLimit();
+  }
+
+  #raiseLimit(): void {
     const isOver = this.jobsMax >= this.#worker.concurrency;
     this.#setLimit(isOver ? Number.POSITIVE_INFINITY : 2 * this.jobsMax);
   }
@@ -97,8 +105,9 @@ export class Shortage {
   #setLimit(jobsMax: number): void {
     this.jobsMax = jobsMax;
     this.#cancelQuietTimer?.();
+    const quietMs = Math.min(QUIET_MS + this.#elapsedMs, TIMER_MS_MAX);
     if (Number.isFinite(jobsMax) && !this.#worker.signal.aborted)
-      this.#cancelQuietTimer = this.#environment.clock.after(QUIET_MS, () => this.onSuccess());
+      this.#cancelQuietTimer = this.#environment.clock.after(quietMs, () => this.#raiseLimit());
     this.#worker.onLimitChange();
   }
 

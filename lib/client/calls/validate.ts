@@ -343,7 +343,9 @@ export function listOptions(op: OperationName): readonly string[] {
   let names = OPTION_NAMES.get(op);
   if (names === undefined) {
     const args = Object.entries<Argument>(OPERATIONS[op].args);
-    const own = args.flatMap(([name, { optional }]) => (optional ? libraryName(name) : []));
+    const own = args.flatMap(([name, { optional, notInLibrary }]) =>
+      optional && !notInLibrary ? libraryName(name) : [],
+    );
     names = [...own, ...REQUEST_OPTIONS, ...WIRE_FIELDS];
     OPTION_NAMES.set(op, names);
   }

@@ -143,6 +143,8 @@ export type Argument = {
   readonly notInStep?: true;
   /** Set if only a client library or the gateway has a use for this argument, so that HTTP callers cannot set it. */
   readonly notOverHttp?: true;
+  /** Set if the methods of the client do not offer this argument as an option. */
+  readonly notInLibrary?: true;
   /** The nested arguments of an argument that is a map, such as a `node`. */
   readonly fields?: ArgumentTable;
 };

@@ -65,6 +65,7 @@ export const GATEWAY_OPTION = {
   optional: true,
   since: FEATURES.owners,
   notOverHttp: true,
+  notInLibrary: true,
 } as const;
 export const OWNER = { ...ID, ...GATEWAY_OPTION } as const;
 

@@ -102,6 +102,7 @@ smallDiskTest('writes resume in proportion to scattered deletes, without a defra
       // Keys in order cannot use the gaps that the deletes leave.
       const batch = Array.from({ length: 50 }, (_, i) => `keys/${1e6 + keys.length + i}`);
       try {
+        // biome-ignore lint/suspicious/noThenProperty: the protocol defines this field name
         await client.txn({ then: batch.map((key) => ({ op: 'put', key, value })) }, TIMEOUT);
       } catch (error) {
         if ((error as RaftmqError).code !== 'NO_SPACE') throw error;

@@ -104,6 +104,24 @@ test('a write-back that runs out of space keeps its writes, and is repeated late
   t.is(`${backing.open('rows').get(key)}`, 'value');
 });
 
+test('a store reports the error that holds up its writes, until a retry succeeds', async (t) => {
+  const backing = new MemoryTables();
+  const commit = backing.transaction.bind(backing);
+  let error: Error | null = new StorageError('FULL', 'the disk quota is exceeded');
+  backing.transaction = (work) =>
+    commit(work, () => {
+      if (error) throw error;
+    });
+  const limits = { ...DEFAULT_LIMITS, rows: 1, deferredBytes: 1, sleep: () => setImmediate() };
+  const store = new WriteBackStore(backing, limits, { freeBytes: GIB });
+  const table = store.open('rows');
+  store.transaction(() => void table.put(Buffer.from('key'), Buffer.from('value')));
+  t.is(store.writeError, error);
+  error = null;
+  await store.busyUntil;
+  t.is(store.writeError, null);
+});
+
 test('a database is rebuilt in its own files while the disk is full', async (t) => {
   const { machine, storage, directory } = await open(t);
   apply(machine, put('kept', 100_000));

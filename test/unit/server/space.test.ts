@@ -219,6 +219,19 @@ test('the report of a full follower does not outlive its process', async (t) => 
   t.is(leader.offer(put('a')), 'ok');
 });
 
+test('the leader names the cause for which a follower cannot write, while it holds', async (t) => {
+  const { machine } = await open(t);
+  const leader = new Node(machine);
+  const follower = new Node(machine, { id: 2, leader });
+  const [during, after] = (['quota', null] as const).map((segment) => {
+    follower.gauges.log.set({ segment });
+    follower.setFree(0);
+    return JSON.stringify(leader.manager.guard.admit(request(put('a'))));
+  });
+  t.regex(`${during}`, /node 2 cannot write: .*EDQUOT/);
+  t.regex(`${after}`, /the disk of node 2 has 0 /);
+});
+
 test('writes are accepted while a quorum of the running voters has room', async (t) => {
   const { machine } = await open(t);
   const voters = [1, 2, 3];

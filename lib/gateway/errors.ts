@@ -28,6 +28,7 @@ const PUBLIC_MESSAGES: Readonly<Partial<Record<Code, string>>> = {
   UNREACHABLE:
     'the gateway cannot reach the cluster; retry, or use another gateway. If the cluster was restored, restart the gateway',
 };
+const UNKNOWN_REMEDY = 'Retry only if the request is safe to repeat';
 const ENDPOINT = /\b(?:tcp|ipc):\/\/[^\s,;)]*[^\s,;:.)]/g;
 
 /** A message may quote a part of the request, which can be as long as the body. */
@@ -43,9 +44,10 @@ export class HttpError extends Error {
     // The address of the leader is of no use to a caller.
     const { leader: _, ...fields } = reply;
     this.status = reply.outcome === 'unknown' ? 504 : status;
+    const message = this.status < 500 ? this.message : hideAddresses(reply.code, this.message);
     this.reply = {
       ...fields,
-      message: this.status < 500 ? this.message : hideAddresses(reply.code, this.message),
+      message: this.status === 504 ? `${message}. ${UNKNOWN_REMEDY}` : message,
     };
   }
 }

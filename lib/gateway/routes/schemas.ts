@@ -74,12 +74,24 @@ export function describeArgument(name: string, argument: Argument): object {
   return { ...describe(limited), default: argument.defaultValue };
 }
 
+/** Only the gateway requires the `serial` of a take. */
+function isRequired(name: string, { optional }: Argument): boolean {
+  return !optional || name === 'serial';
+}
+
+function allowNull(schema: { type?: string; enum?: readonly string[] }): object {
+  if (schema.type === undefined) return schema;
+  return { ...schema, type: [schema.type, 'null'], enum: schema.enum && [...schema.enum, null] };
+}
+
 /** @param others The schemas of further required fields. */
 export function describeArguments(table: ArgumentTable, others: object = {}): object {
   const entries = Object.entries(table).filter(([, { notOverHttp }]) => !notOverHttp);
-  const properties = entries.map(([name, argument]) => [name, describeArgument(name, argument)]);
-  // Only the gateway requires the `serial` of a take.
-  const required = entries.filter(([name, { optional }]) => !optional || name === 'serial');
+  const properties = entries.map(([name, argument]) => {
+    const schema = describeArgument(name, argument);
+    return [name, isRequired(name, argument) ? schema : allowNull(schema)];
+  });
+  const required = entries.filter(([name, argument]) => isRequired(name, argument));
   return {
     type: 'object',
     properties: { ...others, ...Object.fromEntries(properties) },

@@ -81,6 +81,23 @@ test('the optional fields of keys, queues and jobs match the description', async
   for (const keepRepeating of [true, false]) await run('queue.purge', { queue, keepRepeating });
 });
 
+test('an optional argument may be null, and a required one may not', async (t) => {
+  const { call, accepts } = await startCheckedGateway(t);
+  for (const [op, body, isValid] of [
+    ['expire', { key: 'a', ttl: null, timeout: null }, true],
+    ['get', { key: 'a', read: null }, true],
+    ['txn', { if: null, then: [{ op: 'put', key: 'a', value: 1, lease: null }] }, true],
+    [
+      'queue.publish',
+      { queue: 'q', values: [1], key: 'k', repeat: { every: 1e6, cron: null } },
+      true,
+    ],
+    ['queue.jobs', { queue: 'q', state: 'ready', after: null }, true],
+    ['lease.grant', { ttl: null }, false],
+  ] as const)
+    t.deepEqual([accepts(op, body), (await call(op, body)).ok], [isValid, isValid], op);
+});
+
 test("the description has the gateway's limit on wait, and Idempotency-Key", async (t) => {
   const { accepts, description } = await startCheckedGateway(t);
   const take = (wait: number) => accepts('queue.take', { queue: 'q', lease: '', serial: 1, wait });

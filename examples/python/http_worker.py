@@ -27,38 +27,65 @@ class LeaseExpired(Exception):
     pass
 
 
+class Rejected(Exception):
+    pass
+
+
 def handle(job):
     print("sending to", job["value"]["to"], flush=True)
 
 
-def call(op, arguments):
-    """Retries through an outage. Every request of this program is safe to repeat."""
+def post(op, arguments):
+    """Returns the reply, or None after an error that a retry may resolve."""
     headers = {"Authorization": f"Bearer {os.environ['TOKEN']}"}
     request = urllib.request.Request(f"{URL}/v1/{op}", json.dumps(arguments).encode(), headers)
-    while True:
+    try:
         try:
             with urllib.request.urlopen(request, timeout=15) as response:
                 return json.load(response)
         except urllib.error.HTTPError as error:
             if error.code == 410:
                 raise LeaseExpired from None
-            problem = error.read().decode().strip()
-            if error.code not in (502, 503, 504):
-                sys.exit(f"{op} failed: {problem}")
-        except (OSError, http.client.HTTPException) as error:
-            problem = error
-        print(f"{op} failed: {problem}", file=sys.stderr)
-        if stopping.wait(1):
-            sys.exit(1)
+            problem = error.read().decode(errors="replace").strip()
+            if error.code < 500 and error.code not in (408, 429):
+                raise Rejected(f"{op} failed: {problem}") from None
+    except (OSError, http.client.HTTPException) as error:
+        problem = error
+    print(f"{op} failed: {problem}", file=sys.stderr)
+    return None
+
+
+def call(op, arguments):
+    """Retries through an outage. Every request of this program is safe to repeat."""
+    deadline = time.monotonic() + TTL_MS / 1000
+    while True:
+        reply = post(op, arguments)
+        if reply is not None:
+            return reply
+        # A worker that is stopping still settles its jobs, for as long as its lease may last.
+        if stopping.is_set() and (op == "lease.grant" or time.monotonic() > deadline):
+            sys.exit(f"the worker stopped before {op} succeeded; any job that it holds runs again")
+        time.sleep(1)
 
 
 def renew(lease):
-    try:
-        while True:
-            time.sleep(TTL_MS / 3000)
-            call("lease.keep", {"lease": lease})
-    except LeaseExpired:
-        pass  # The next take reports it.
+    """Sends another renewal every second until one succeeds, because a gateway may hang."""
+    expired = threading.Event()
+
+    def keep(renewed):
+        try:
+            if post("lease.keep", {"lease": lease}) is not None:
+                renewed.set()
+        except LeaseExpired:
+            expired.set()  # The next take reports it.
+        except Rejected as error:
+            print(error, file=sys.stderr)
+
+    while not expired.wait(TTL_MS / 3000):
+        renewed = threading.Event()
+        while not renewed.is_set() and not expired.is_set():
+            threading.Thread(target=keep, args=[renewed], daemon=True).start()
+            renewed.wait(1)
 
 
 def run(job, claim):
@@ -92,3 +119,5 @@ while not stopping.is_set():
         work()
     except LeaseExpired:
         print("the lease has expired, so its jobs run again", file=sys.stderr)
+    except Rejected as error:
+        sys.exit(str(error))

@@ -38,6 +38,7 @@ function startNginx(
   t: ExecutionContext,
   directory: string,
   [port, first, second]: readonly number[],
+  connections: number,
 ) {
   execFileSync('openssl', CERTIFICATE_REQUEST.split(' '), { cwd: directory, stdio: 'ignore' });
   const site = adaptBlock({
@@ -51,13 +52,13 @@ function startNginx(
   );
   writeFileSync(
     join(directory, 'nginx.conf'),
-    `daemon off; master_process off; pid nginx.pid; error_log stderr; events {}
+    `daemon off; master_process off; pid nginx.pid; error_log stderr; events { worker_connections ${connections}; }
     http { access_log off; gzip on; ${paths.join(' ')}\n${site} }`,
   );
   startProcess(t, NGINX, ['-p', directory, '-c', 'nginx.conf']);
 }
 
-async function setUp(t: ExecutionContext) {
+async function setUp(t: ExecutionContext, connections = 512) {
   const cluster = await startInProcessCluster(t, 1);
   const directory = temporaryDirectory(t);
   const [file, certificate] = [join(directory, 'tokens.json'), join(directory, 'gateway.crt')];
@@ -77,6 +78,18 @@ async function setUp(t: ExecutionContext) {
     const outgoing = request(`${url}/v1/${route}`, options).end(JSON.stringify(body).padEnd(bytes));
     return JSON.parse(await text((await once(outgoing, 'response'))[0]));
   };
+  /** Resolves to the start of the stream, which stays open. */
+  const openWatch = async () => {
+    const headers = { Authorization: `Bearer ${secret}` };
+    const outgoing = request(`${url}/v1/watch?prefix=config/`, {
+      headers,
+      ca: readFileSync(certificate),
+    }).end();
+    outgoing.on('error', () => {});
+    t.teardown(() => void outgoing.destroy());
+    const [response] = await once(outgoing, 'response');
+    return `${response.statusCode} ${await once(response, 'data')}`;
+  };
   const startReader = (route: string) => {
     const code = adaptBlock({
       'https://mq.example.com/v1/watch?prefix=config/': `${url}/v1/${route}`,
@@ -91,10 +104,10 @@ async function setUp(t: ExecutionContext) {
       child[name].on('data', (it) => (printed[name] += it));
     return printed;
   };
-  startNginx(t, directory, ports);
+  startNginx(t, directory, ports, connections);
   const gateways = await Promise.all([startGateway(1), startGateway(2)]);
   await eventually(async () => (await post('queue.info', { queue: 'q' })).ok);
-  return { cluster, file, gateways, startGateway, post, startReader };
+  return { cluster, file, gateways, startGateway, post, openWatch, startReader };
 }
 
 /** Starts a watch and a subscription, whose output the returned functions examine. */
@@ -136,6 +149,7 @@ test('an EventSource outlasts a restart of both gateways and a rewrite of the to
   setup.gateways[0].signal('SIGTERM');
   setup.gateways[1].signal('SIGKILL');
   await readers.expectRefusal('UNREACHABLE');
+  t.like(await setup.post('queues/q/jobs', 1), { code: 'UNREACHABLE', outcome: 'unknown' });
   await readers.put('restart');
   await setup.startGateway(2);
   await readers.expectRecovery();
@@ -149,6 +163,14 @@ test('an EventSource outlasts a restart of both gateways and a rewrite of the to
   await readers.expectRecovery();
 });
 
+test('a stream gets an error event when nginx has no connection left', async (t) => {
+  // The listener uses one connection and each stream two, so the last caller gets none to a gateway.
+  const { openWatch } = await setUp(t, 20);
+  let start = '';
+  for (let i = 0; i < 10; i++) start = await openWatch();
+  t.regex(start, /^200 event: error\n.*nginx cannot reach a gateway/);
+});
+
 test('nginx passes waiting takes and large bodies, and an EventSource outlasts an outage', async (t) => {
   const setup = await setUp(t);
   const { cluster, post } = setup;
@@ -158,6 +180,7 @@ test('nginx passes waiting takes and large bodies, and an EventSource outlasts a
   t.is(empty.claim, null);
   const [taken] = await Promise.all([take(25_000), post('queues/q/jobs', 'job', BODY_BYTES_MAX)]);
   t.is(taken.jobs[0].value, 'job');
+  t.like(await post('queues/q/jobs', 'job', BODY_BYTES_MAX + 1), { code: 'TOO_LARGE' });
 
   await readers.put('before');
   await cluster.stop(1);

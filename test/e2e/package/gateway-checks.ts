@@ -107,14 +107,14 @@ export async function checkGatewayInFrameworks(project: Project): Promise<void> 
       const { client } = node;
       await node.ready;
       ${create.code}${mount}
-      app.get('${path}/own', (_, reply) => void reply.send('own route'));
+      app.get('${path}/v1/own', (_, reply) => void reply.send('own route'));
       ${listen}
       const headers = { Authorization: 'Bearer ${token.trim()}', 'Content-Type': 'application/json' };
       const base = 'http://127.0.0.1:' + server.address().port + '${path}';
       const call = (route, body) => fetch(base + route, { method: body ? 'POST' : 'GET', body, headers });
       const watch = await call('/v1/watch?prefix=a');
       await call('/v1/put', '{"key":"a","value":9007199254740993}');
-      const responses = [await call('/own'), await call('/v1/get', '{"key":"a"}'), watch];
+      const responses = [await fetch(base + '/v1/own'), await call('/v1/get', '{"key":"a"}'), watch];
       await gateway.close();
       for (const response of responses) console.log(await response.text());
       await new Promise((resolve) => server.close(resolve));

@@ -40,6 +40,7 @@ function makeOptional(fields: Fields): Fields {
 }
 
 const KEY = { 'value?': VALUE, ...integers('rev', 'created', 'version'), 'lease?': LEASE_ID };
+const GAPS = listOf(listOf(INTEGER));
 const WRITTEN = integers('rev', 'index');
 const OWN_LEASE = { lease: LEASE, ttl: INTEGER };
 const SETTLED = { lost: listOf(INTEGER), index: INTEGER };
@@ -95,7 +96,13 @@ const STEP_RESULTS = {
 export const RESULTS: Readonly<Partial<Record<OperationName, Fields>>> = {
   ...STEP_RESULTS,
   txn: { succeeded: FLAG, results: listOf(refer('StepResult')), ...WRITTEN },
-  changes: { changes: listOf(refer('Change')), at: INTEGER, more: FLAG, 'boundaries?': FLAG },
+  changes: {
+    changes: listOf(refer('Change')),
+    at: INTEGER,
+    more: FLAG,
+    'boundaries?': FLAG,
+    'gaps?': GAPS,
+  },
   'lease.grant': { ...OWN_LEASE, index: INTEGER },
   'lease.keep': { ...OWN_LEASE, ...WRITTEN },
   'lease.revoke': { ...OWN_LEASE, ...WRITTEN },
@@ -152,6 +159,6 @@ export const NAMED_OBJECTS: Readonly<Record<string, Fields>> = {
     code: TEXT,
     message: TEXT,
     outcome: { ...TEXT, enum: ['rejected', 'unknown'] },
-    ...makeOptional({ oldest: INTEGER, limit: TEXT, requiresVersion: INTEGER }),
+    ...makeOptional({ oldest: INTEGER, gaps: GAPS, limit: TEXT, requiresVersion: INTEGER }),
   },
 };

@@ -1,4 +1,5 @@
 import test from 'ava';
+import { getResult } from '../../../lib/sim/run-seed.ts';
 import { SPACE_SCENARIOS } from '../../../lib/sim/scenarios/scripted/space.ts';
 import { runOnSmallDisks } from '../../../lib/sim/small-disks/run.ts';
 
@@ -11,3 +12,11 @@ for (let seed = 1; seed <= 10; seed += 1) {
     t.is((await runOnSmallDisks(seed)).violation, null);
   });
 }
+
+test.serial('a run does not depend on the paths in stack traces', async (t) => {
+  const { hash } = getResult(await runOnSmallDisks(8));
+  const { stackTraceLimit } = Error;
+  t.teardown(() => void Object.assign(Error, { stackTraceLimit }));
+  Error.stackTraceLimit = 0;
+  t.is(getResult(await runOnSmallDisks(8)).hash, hash);
+});

@@ -1,7 +1,9 @@
 /** Backlogs whose data is beyond a limit (docs/queues.md, "When space runs out"). */
+
 import type { Client, Job, Worker } from '../../../client/client.ts';
 import type { Millis } from '../../../raft/types.ts';
 import type { SizedDisk } from '../../env/sized-disk.ts';
+import { rethrowWithoutStack } from '../../workloads/queues/rethrow.ts';
 import { ScriptedCluster } from '../cluster.ts';
 import { complete, getOutcome, startApplication } from '../library.ts';
 import { expect } from '../scenario.ts';
@@ -67,7 +69,9 @@ class Backlog {
     const run = async (job: Job): Promise<void> => {
       this.starts.push(this.cluster.now);
       await this.sleep(HANDLER_MS);
-      await handler(job, client).finally(() => this.#measure());
+      await handler(job, client)
+        .catch(rethrowWithoutStack)
+        .finally(() => this.#measure());
     };
     return client.queue(name).work(run, { concurrency: CONCURRENCY, onError: () => {} });
   }

@@ -1,4 +1,5 @@
 import type { Client, Job } from '../../../client/client.ts';
+import { rethrowWithoutStack } from '../../workloads/queues/rethrow.ts';
 import { ScriptedCluster } from '../cluster.ts';
 import { complete, expectEqual, getOutcome, startApplication } from '../library.ts';
 import { expect } from '../scenario.ts';
@@ -65,7 +66,7 @@ async function startJob(
   const attempts: number[] = [];
   const worker = queue.work((job) => {
     attempts.push(job.attempt);
-    return HANDLERS[name]?.(job, client);
+    return HANDLERS[name]?.(job, client).catch(rethrowWithoutStack);
   });
   return async () => {
     await queue.idle();

@@ -1,12 +1,12 @@
 import type { Client, Job } from '../../../client/client.ts';
 import { hasCode } from '../../../client/error-policy.ts';
-import { withoutStack } from '../../../client/queues/reason.ts';
 import type { Millis } from '../../../raft/types.ts';
 import type { AttemptChecker, JobHistory } from '../../checkers/attempts.ts';
 import { hasAccurateClocks } from '../../checkers/beliefs.ts';
 import { ISOLATION_CRASHES } from '../../history/queue-runs.ts';
 import type { LibraryProcess } from '../../library/process.ts';
 import { invariant } from '../../violation.ts';
+import { rethrowWithoutStack } from './rethrow.ts';
 
 export const INTERRUPTED_QUEUE = 'interrupted';
 /** No job fits into this queue. */
@@ -97,7 +97,7 @@ export class InterruptedWorker {
     this.#suspects.delete(job);
     if (job.signal.aborted) {
       // A handler can give up by throwing or by returning.
-      if (prng.happens(0.5)) throw job.signal.reason;
+      if (prng.happens(0.5)) rethrowWithoutStack(job.signal.reason);
     } else if (this.#context.isDraining) history.isDone = true;
     else await this.#finish(job, history);
   }
@@ -110,14 +110,14 @@ export class InterruptedWorker {
       const lacksSpace = hasCode(reason, 'QUEUE_FULL') || hasCode(reason, 'NO_SPACE');
       if (!lacksSpace) history.failures += 1;
       else if (history.maxAttempts === 1) sim.checker.coverage.singleAttemptLackedSpace += 1;
-      throw prng.happens(0.5) ? reason : withoutStack(new Error('wrapped', { cause: reason }));
+      rethrowWithoutStack(prng.happens(0.5) ? reason : new Error('wrapped', { cause: reason }));
     }
   }
 
   async #attemptLastStep(job: Job, history: JobHistory): Promise<void> {
     const [{ prng }, client] = [this.#process, this.#client];
     const step = prng.pick(['throw', 'snooze', 'publish', 'ack', 'put', 'put'] as const);
-    if (step === 'throw') throw withoutStack(new Error('the handler failed'));
+    if (step === 'throw') throw new Error('the handler failed');
     if (step === 'snooze') {
       history.snoozes += 1;
       return await job.snooze(1);

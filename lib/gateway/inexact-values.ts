@@ -1,6 +1,6 @@
 /**
  * Plain JSON shows some values inexactly, such as bytes and times. A caller that reads one and then expects
- * it in a `cas` would retry for ever, so that comparison gets an error instead of an ordinary failure.
+ * it in a `cas` would retry forever, so that comparison gets an error instead of an ordinary failure.
  */
 import type { Client, Result } from '../client/client.ts';
 import type { Expectation, Key, ParsedOperation } from '../protocol/client/operations.ts';

@@ -27,7 +27,7 @@ const STANDARD_ERROR = 2;
 
 /**
  * Keeps LMDB from attempting a commit that cannot fit, because it prints each failed write to standard
- * error, where the log goes. The number of free pages does not tell: a long value needs consecutive
+ * error, where the log goes. The number of free pages is not enough: a long value needs consecutive
  * ones, and those that the last commit freed are not available yet.
  */
 export class CommitCheck {

@@ -53,7 +53,7 @@ export class PageFill {
     const fullPages = this.#toPages(rowBytes);
     const bytes = rowBytes + overflowPages * this.pageBytes;
     // Growth lowers the aim only by the pages that the new rows account for. A few random inserts can
-    // split all pages that were filled in key order, and that must not double the data for good.
+    // split all pages that were filled in key order, and that must not double the data permanently.
     const added = Math.min(fullPages, this.#toPages(Math.max(0, bytes - this.#peakBytes)));
     const expected = (fullPages - added) / this.#peakFill + added / MERGE_FILL;
     this.#peakFill = fullPages / Math.min(leaves, expected);

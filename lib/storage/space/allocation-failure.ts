@@ -30,7 +30,7 @@ export function classifyFailure(error: Error | null | undefined): AllocationFail
   return code === 'ENOSPC' ? 'other' : null;
 }
 
-/** Returns a function that tells whether a lack of inodes prevents new files in `directory`. */
+/** Returns a function that checks whether a lack of inodes prevents new files in `directory`. */
 export function createInodeCheck(directory: string): () => boolean {
   const path = join(directory, PROBE_FILE);
   let isDisproved = false;

@@ -70,7 +70,8 @@ export async function restoreNodes(
   }
   const roots = remaining.map(({ root }) => root);
   for (const root of roots) checkRestorable(resolve(root));
-  const { source, bytes } = await fitToDisk(backup, newCluster, findSmallestDisk(roots), warn);
+  const disk = findSmallestDisk(roots, await findRestored(data, newCluster));
+  const { source, bytes } = await fitToDisk(backup, newCluster, disk, warn);
   checkFences(newCluster, snapshot.rev, warn);
   await fillDirectories(roots, async () => {
     for (const { node, root } of remaining) {
@@ -80,6 +81,20 @@ export async function restoreNodes(
     return { origin };
   });
   return snapshot;
+}
+
+/** Returns the directories in `data` of the members that earlier runs have completed. */
+async function findRestored(
+  data: string,
+  { cluster, members }: NewCluster,
+): Promise<readonly string[]> {
+  const roots: string[] = [];
+  for (const { id } of members) {
+    const root = join(data, `${id}`);
+    const identity = await readIdentity(root).catch(() => null);
+    if (identity?.cluster === cluster) roots.push(root);
+  }
+  return roots;
 }
 
 /**

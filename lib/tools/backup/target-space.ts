@@ -2,7 +2,13 @@
 import { existsSync, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import type { FileContents } from '../../kv/lmdb/file-contents.ts';
-import { computeShares, publishLimit, recommendSpace } from '../../server/service/space/budget.ts';
+import {
+  computeShares,
+  publishLimit,
+  recommendSpace,
+  totalFileBytes,
+} from '../../server/service/space/budget.ts';
+import { createNodeSpace } from '../../server/service/space/node-space.ts';
 import { RESERVE_BYTES, Volume } from '../../storage/space/volume.ts';
 import { formatBytes } from '../../util/bytes.ts';
 import { StorageError } from '../../util/errors.ts';
@@ -14,13 +20,22 @@ const SNAPSHOT_COPIES = 2;
 /** The file system of a new data directory. */
 export type TargetDisk = {
   readonly root: string;
+  /** The free space, plus the files of the nodes that an earlier run has restored there. */
   readonly free: number;
-  /** The number of new nodes that share it. */
+  /** The number of nodes that share it, including those. */
   readonly nodes: number;
+  readonly hasNeighbors?: boolean;
 };
 
-/** Returns the disk with the least space for each of its nodes. The directories need not exist. */
-export function findSmallestDisk(roots: readonly string[]): TargetDisk {
+/**
+ * Returns the disk with the least space for each of its nodes. The directories need not exist.
+ *
+ * @param neighbors the existing directories of other members.
+ */
+export function findSmallestDisk(
+  roots: readonly string[],
+  neighbors: readonly string[] = [],
+): TargetDisk {
   const byDevice = new Map<number, TargetDisk>();
   for (const root of roots) {
     let existing = resolve(root);
@@ -28,6 +43,15 @@ export function findSmallestDisk(roots: readonly string[]): TargetDisk {
     const { dev } = statSync(existing);
     const disk = byDevice.get(dev) ?? { root, free: new Volume(existing).freeBytes, nodes: 0 };
     byDevice.set(dev, { ...disk, free: disk.free + measureLeftovers(root), nodes: disk.nodes + 1 });
+  }
+  for (const path of neighbors) {
+    const { dev } = statSync(path);
+    const disk = byDevice.get(dev);
+    if (!disk) continue;
+    const files = totalFileBytes(createNodeSpace(path, { quotaBytes: 0 }).measure());
+    // Files beyond a neighbor's part are of no use to the new nodes.
+    const free = disk.free + Math.min(files, Math.floor(disk.free / disk.nodes));
+    byDevice.set(dev, { ...disk, free, nodes: disk.nodes + 1, hasNeighbors: true });
   }
   return [...byDevice.values()].reduce((a, b) => (b.free / b.nodes < a.free / a.nodes ? b : a));
 }
@@ -61,10 +85,11 @@ export function checkSpace(disk: TargetDisk, dataBytes: number, hasDatabase = tr
   );
 }
 
-function describeShortage({ free, nodes }: TargetDisk, dataBytes: number): string {
+function describeShortage({ free, nodes, hasNeighbors }: TargetDisk, dataBytes: number): string {
   const subject = nodes === 1 ? 'a node needs' : `${nodes} nodes need`;
+  const state = hasNeighbors ? 'free or in nodes that are already restored' : 'free';
   return (
-    `the disk has ${formatBytes(free)} free, but ${subject} ` +
+    `the disk has ${formatBytes(free)} ${state}, but ${subject} ` +
     `${formatBytes(nodes * recommendSpace(dataBytes))} for ${formatBytes(dataBytes)} of data; ` +
     'free up space or use a larger disk'
   );

@@ -77,6 +77,12 @@ smallDiskTest(
     }
     t.deepEqual([...readdirSync(data), ...readdirSync(tiny.data)], []);
 
+    const shared = await configureCluster(t, 'shared', { ids: [1, 2], data: mountDisk(t, 30) });
+    t.like(await shared.run('restore', backup, '--id', '1'), { code: 0 });
+    const second = await shared.run('restore', backup, '--id', '2');
+    t.regex(second.stderr, /already restored, but 2 nodes need .* Nothing was changed/);
+    t.deepEqual(readdirSync(shared.data), ['1']);
+
     const large = await configureCluster(t, 'large');
     t.like(await large.run('restore', backup), { code: 0 });
     const copy = mountDisk(t, 21);

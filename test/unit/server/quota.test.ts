@@ -1,5 +1,7 @@
 import test, { type ExecutionContext } from 'ava';
 import { ONCE_WINDOW_MS } from '../../../lib/kv/queues/once-keys.ts';
+import { makeEntry } from '../../../lib/raft/log/entry.ts';
+import { encodeClock } from '../../../lib/raft/log-clock.ts';
 import { Leader } from '../../../lib/sim/models/quota/leader.ts';
 import { createDiskSource } from '../../verification/quota-model/disk-source.ts';
 import { QueueDriver } from '../kv/queues-fixture.ts';
@@ -55,6 +57,22 @@ test('a full disk accepts small releases, unless they would take the room for a 
   leader.setWritable(0);
   t.is(offer({ ...one, ids: (release['ids'] as number[]).slice(1, 2) }), 'NO_SPACE');
   t.is(offer({ ...take({}), as: 'unused' }), 'ok');
+});
+
+test('a full disk accepts the declarations of a worker that restarts, but no new ones', async (t) => {
+  const { leader, offer } = await setUp(t);
+  const configure = { op: 'queue.configure', queue: 'q', maxAttempts: 3 };
+  const keyed = { op: 'queue.publish', queue: 'q', values: [1], key: 'a', replace: true };
+  const repeating = { ...keyed, key: 'b', repeat: { every: 60_000 } };
+  const wallClock = encodeClock(0, Date.UTC(2030, 0));
+  leader.machine.apply([makeEntry(leader.machine.applied + 1, 1, 'clock', wallClock)]);
+  apply(leader.machine, configure, keyed, repeating);
+  leader.lead();
+  leader.setWritable(0);
+  t.deepEqual([configure, repeating].map(offer), ['ok', 'ok']);
+  leader.applyPending();
+  const others = [{ ...configure, queue: 'new' }, { ...repeating, key: 'new' }, keyed];
+  t.deepEqual(others.map(offer), ['NO_SPACE', 'NO_SPACE', 'NO_SPACE']);
 });
 
 test('publishes end a tenth before the quota, which workers can use', async (t) => {

@@ -181,17 +181,17 @@ export class SpaceGuard {
     let projection: Projection | null | undefined = cost;
     const project = (): Projection | null => (projection ??= this.#dryRuns.project(request));
     const addsNoData = !mayGrow && cost !== undefined && cost.growth <= 0;
-    const rowsMax = COPIES * (frame.length + WRITE_OVERHEAD_BYTES);
     const demand = {
       bytes,
       data: this.disks.measureData(limits),
       isPublish: this.#canDryRun && isPublish(request),
-      isSmallRelease: addsNoData && isRelease && cost.rowGrowth <= rowsMax,
+      isSmallUpkeep: addsNoData && isRelease && addsFewRows(request, cost),
       isDraining: addsNoData && isRelease && this.#isReleaseNeeded(request),
     };
     // A transaction that only reads and deletes adds at most a reply, and sessions bound those.
     if (addsNoData && !isRelease) return this.quota.check(demand, project);
-    let error = this.#checkDisks(limits, demand, project) ?? this.quota.check(demand, project);
+    let error =
+      this.#checkDisks(limits, request, demand, project) ?? this.quota.check(demand, project);
     if (!mayGrow || !projection) return error;
     if (error?.code === 'NO_SPACE' || error === MEASURING)
       error = this.#checkDraining(limits, request, demand, projection, error);
@@ -244,19 +244,34 @@ export class SpaceGuard {
   /** The data limit does not apply to a write that adds no data, which only a dry run can show. */
   #checkDisks(
     limits: SpaceLimits,
+    request: Request,
     demand: Demand,
     project: () => Projection | null,
   ): ErrorReply | null {
     const { disks } = this;
-    if (disks.accepts(limits, { ...demand, isSmallRelease: false })) return null;
+    if (disks.accepts(limits, { ...demand, isSmallUpkeep: false })) return null;
     // The dry run of a new leader may miss the keys and jobs that the write refers to.
     if (this.#context.stateMachine.applied < this.#ledger.inheritedIndex) return MEASURING;
     const projection = this.#canDryRun ? project() : undefined;
     if (projection === null) return DRY_RUN_DEFERRED;
     if (!projection || projection.growth > 0) return disks.reject(limits, demand);
-    const overwrite = { ...demand, data: null };
+    const isUpkeep = isSmallDeclaration(request) && addsFewRows(request, projection);
+    const upkeep = isUpkeep && { isSmallUpkeep: true, isDraining: true };
+    const overwrite = { ...demand, ...upkeep, data: null };
     return disks.accepts(limits, overwrite) ? null : disks.reject(limits, overwrite);
   }
+}
+
+function addsFewRows({ frame }: Request, { rowGrowth }: Projection): boolean {
+  return rowGrowth <= COPIES * (frame.length + WRITE_OVERHEAD_BYTES);
+}
+
+/** Applications declare their queues and repeating jobs at every start, before they run workers. */
+function isSmallDeclaration(request: Request): boolean {
+  if (request.frame.length > SMALL_REQUEST_BYTES) return false;
+  if (request.op !== 'queue.publish') return request.op === 'queue.configure';
+  const publish = parseOperation<'queue.publish'>(request);
+  return !('ok' in publish) && publish.repeat !== null;
 }
 
 function measureLoan({ op, args }: Request, growth: number): number {

@@ -21,9 +21,9 @@ export type Demand = {
   /** The live data of the leader, or null if the write adds none. */
   readonly data: number | null;
   readonly isPublish: boolean;
-  /** Whether the write releases so few jobs that the log's reserve bounds the rows that it adds. */
-  readonly isSmallRelease?: boolean;
-  /** Whether a backlog needs the write in order to drain, and its jobs make up for it. */
+  /** Whether workers need the write, and it adds so few rows that the log's reserve bounds them. */
+  readonly isSmallUpkeep?: boolean;
+  /** Whether a backlog needs the write in order to drain, and it adds no data or jobs make up for it. */
   readonly isDraining?: boolean;
 };
 
@@ -34,11 +34,11 @@ export function limitFor({ dataLimit }: SpaceReport, { bytes, isPublish }: Deman
 }
 
 /**
- * A job that fails must not keep its worker from draining a disk that another program has filled. On
- * any other full disk, its rows would take the room that is left for a snapshot.
+ * A failed job or a restart must not keep a worker from draining a disk that another program has
+ * filled. On any other full disk, the rows would take the room that is left for a snapshot.
  */
-export function usesReserve({ canCopy }: SpaceReport, { isSmallRelease }: Demand): boolean {
-  return isSmallRelease === true && !canCopy;
+export function usesReserve({ canCopy }: SpaceReport, { isSmallUpkeep }: Demand): boolean {
+  return isSmallUpkeep === true && !canCopy;
 }
 
 /**

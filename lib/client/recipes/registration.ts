@@ -140,7 +140,8 @@ export class Registration {
   async #maintain(writtenRev: number): Promise<void> {
     const { clock, stalls } = this.#context;
     const { signal } = this;
-    const stall = stalls.track('register', `the registration of the key ${this.#spec.key}`);
+    const subject = `the registration of the key ${this.#spec.key}`;
+    const stall = stalls.track('register', subject);
     const options = { stall, signal, retries: canPass, delayMs: repairDelayMs };
     let since: number | null = writtenRev;
     try {
@@ -156,7 +157,11 @@ export class Registration {
         }
       });
     } catch (reason) {
-      if (!signal.aborted) await this.#end(reason);
+      if (signal.aborted) return;
+      // Few applications watch the signal, and the others would run on without their key.
+      if (reason instanceof Error && !hasCode(reason, 'CLOSED'))
+        stalls.warn(`${subject} has stopped: ${reason.message}`);
+      await this.#end(reason);
     }
   }
 

@@ -1,4 +1,5 @@
 import test from 'ava';
+import { clientError } from '../../../lib/client/request.ts';
 import { MemoryCluster, track } from './recipes-fixture.ts';
 
 const KEY = 'services/a';
@@ -87,4 +88,14 @@ test('closing a client deletes the keys of its leases and registrations', async 
     Array(3).fill({ code: 'CLOSED' }),
   );
   t.false(leases.isBusy);
+});
+
+test('a registration warns when a permanent error ends it', async (t) => {
+  const { cluster, registration } = await start();
+  cluster.execute = (op) => {
+    throw clientError(op, 'OTHER_HISTORY', 'the cluster was restored');
+  };
+  await cluster.run(3000);
+  t.like(registration.signal.reason, { code: 'OTHER_HISTORY' });
+  t.regex(cluster.warnings.join(), /registration of the key services\/a has stopped: .*restored/);
 });

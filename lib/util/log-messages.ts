@@ -205,12 +205,17 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
   'space.low':
     'the data takes {data:size} of the {limit:size} that are its share of the disk; publishes end at 90%, ' +
     'and other growing writes at 100%. Delete keys or jobs, free up space, or enlarge the disk',
-  'space.full': ({ reason }) =>
-    reason !== undefined
-      ? 'this node cannot write: {reason}'
-      : 'the disk is full (the data takes {data:size} of {limit:size}; {free:size} free, {required:size} ' +
-        'required), so this node may fall behind, and publishes or other growing writes get NO_SPACE unless a quorum has ' +
-        'space; delete keys or jobs, free up space, or enlarge the disk',
+  'space.full': ({ reason, free, required }) => {
+    if (reason !== undefined) return 'this node cannot write: {reason}';
+    const effect =
+      'so this node may fall behind, and publishes or other growing writes get NO_SPACE unless a quorum has space';
+    return Number(free) <= Number(required)
+      ? 'the disk is full ({free:size} free, but the log and snapshots need {required:size}; the data takes ' +
+          `{data:size} of {limit:size}), ${effect}; free up space on the disk, or enlarge it`
+      : "the data's share of the disk is full ({data:size} of {limit:size} without the writes in progress, and " +
+          `publishes end at 90%; {free:size} free, {required:size} required), ${effect}; delete keys or jobs, ` +
+          'free up space, or enlarge the disk';
+  },
   'space.available':
     'the disk has space again (the data takes {data:size} of {limit:size}; {free:size} free, ' +
     '{required:size} required)',

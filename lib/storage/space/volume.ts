@@ -105,6 +105,6 @@ export function leavingSpace(disk: Disk, volume: FreeSpace): Disk {
 export function noSpaceError(action: string, { freeBytes }: FreeSpace): StorageError {
   return new StorageError(
     'FULL',
-    `cannot ${action}: the disk has only ${formatBytes(freeBytes)} free; delete data or free up space on it`,
+    `cannot ${action}: the disk has only ${formatBytes(freeBytes)} free; free up space on it, or enlarge it`,
   );
 }

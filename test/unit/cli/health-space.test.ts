@@ -1,6 +1,7 @@
 import test from 'ava';
 import { describeMembers, findSpaceProblem } from '../../../lib/cli/health/report.ts';
 import type { Survey } from '../../../lib/cli/health/survey.ts';
+import { formatLogMessage } from '../../../lib/util/log-messages.ts';
 
 const MIB = 1 << 20;
 const ROOMY = { free: 400 * MIB, required: 20 * MIB, data: MIB, dataLimit: 100 * MIB };
@@ -58,4 +59,12 @@ test('health fails if the disks of both followers have made the leader reject a 
   const [leader, tight] = [{ limit: 'disk', node: 2 }, { data: 95 * MIB }];
   t.regex(`${check({ 1: leader, 2: tight, 3: tight }).reason}`, /disk of node 2 is full/);
   t.is(check({ 1: leader, 2: tight }).reason, null);
+});
+
+test('space.full tells a full share from a full disk, as health does', (t) => {
+  const sizes = { data: 89 * MIB, limit: 100 * MIB, required: 20 * MIB };
+  const format = (free: number): string => formatLogMessage('space.full', { ...sizes, free }).text;
+  t.regex(format(200 * MIB), /^the data's share of the disk is full .* 90%.*; delete keys/);
+  t.regex(format(0), /^the disk is full \(0 bytes free/);
+  t.notRegex(format(0), /delete/);
 });

@@ -114,12 +114,14 @@ function printHealth(
 }
 
 function describeDetails(member: MemberHealth): string {
-  const { id, state, leader, problems, warnings, data, dataLimit } = member;
+  const { id, state, leader, problems, warnings, data, dataLimit, stored = 0, quota } = member;
   if (state === 'unreachable') return `no reply to this host: ${problems.join('; ')}`;
   const details = [...problems, ...warnings.map((warning) => `warning: ${warning}`)];
   // A warning has the sizes that matter.
   if (warnings.length === 0 && data !== undefined && dataLimit)
     details.push(`data ${formatBytes(data)} of ${formatBytes(dataLimit)}`);
+  if (warnings.length === 0 && quota)
+    details.push(`quota ${formatBytes(stored)} of ${formatBytes(quota)}`);
   if (leader === null) return details.join('; ');
   return [leader === id ? 'leader' : `follows node ${leader}`, ...details].join('; ');
 }

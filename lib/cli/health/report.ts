@@ -25,6 +25,9 @@ export type MemberHealth = {
   /** The live data and its limit on the member's disk, in bytes. Both are omitted if unknown. */
   readonly data?: number;
   readonly dataLimit?: number;
+  /** The size that counts against `db.quotaBytes`, and that quota. Both are omitted without one. */
+  readonly stored?: number;
+  readonly quota?: number;
 };
 
 /** @param lagging The problem of each member that has not caught up with the leader. */
@@ -44,9 +47,9 @@ export function describeMembers(
     const state = problems.length === 0 ? 'healthy' : 'unhealthy';
     const warnings = listWarnings(contact.status, findLeader(survey));
     const { leader, space } = contact.status;
-    const { free, data, dataLimit } = space ?? {};
+    const { free, data, dataLimit, stored = 0, quota } = space ?? {};
     const isKnown = free !== undefined && data !== undefined && dataLimit !== undefined;
-    const sizes = isKnown ? { data, dataLimit } : {};
+    const sizes = { ...(isKnown && { data, dataLimit }), ...(quota && { stored, quota }) };
     return { id, role, endpoint, state, leader, problems, warnings, ...sizes };
   });
 }

@@ -61,10 +61,16 @@ test('health fails if the disks of both followers have made the leader reject a 
   t.is(check({ 1: leader, 2: tight }).reason, null);
 });
 
-test('space.full tells a full share from a full disk, as health does', (t) => {
+test('space.full distinguishes a full share from a full disk, as health does', (t) => {
   const sizes = { data: 89 * MIB, limit: 100 * MIB, required: 20 * MIB };
   const format = (free: number): string => formatLogMessage('space.full', { ...sizes, free }).text;
   t.regex(format(200 * MIB), /^the data's share of the disk is full .* 90%.*; delete keys/);
   t.regex(format(0), /^the disk is full \(0 bytes free/);
   t.notRegex(format(0), /delete/);
+});
+
+test('health reports a quota long before it is reached', (t) => {
+  const quota = { stored: MIB, quota: 10 * MIB };
+  t.like(check({ 1: quota }).members[0], { ...quota, warnings: { length: 0 } });
+  t.false(check({}).members.some((member) => 'quota' in member));
 });

@@ -52,6 +52,8 @@ const FLUSHED_ROW_BYTES = 20 << 10;
 /** The tables below the cache. Their file is reused before it grows, if they can measure it. */
 type Backing = Tables & {
   measure?(): { readonly fileBytes: number; readonly usedBytes: number };
+  /** Returns how much of the free space one step of a flush may take. By default, it may take all. */
+  findStepBytes?(freeBytes: number): number;
 };
 
 /**
@@ -338,7 +340,12 @@ export class WriteBackStore implements Tables {
 
   /** Returns how many of `rows` there is space to flush in one step. */
   #affordableRows(rows: number): number {
-    return Math.max(0, rows - Math.ceil(this.#missingBytes(rows) / FLUSHED_ROW_BYTES));
+    const fitting = Math.max(0, rows - Math.ceil(this.#missingBytes(rows) / FLUSHED_ROW_BYTES));
+    if (fitting === 0 || !this.#backing.findStepBytes) return fitting;
+    return Math.min(
+      fitting,
+      Math.floor(this.#backing.findStepBytes(this.#freeBytes) / FLUSHED_ROW_BYTES),
+    );
   }
 
   #requireSpace(flushRows: number): void {

@@ -6,6 +6,7 @@ import { InvariantViolation, type StorageError } from '../../util/errors.ts';
 import type { Row, Table, Tables } from '../engine/store.ts';
 import { CommitCheck } from './commit-check.ts';
 import { copyFile, type OlderFormat } from './compacting-copy.ts';
+import { CopyRoom } from './copy-room.ts';
 import { corruptionError, isSpuriousBadTxn, translateLmdbError } from './errors.ts';
 import { extendFile, findHeaderError } from './file-checks.ts';
 import { FILL_MIN, type FillPlan, PageFill } from './page-fill.ts';
@@ -83,6 +84,7 @@ export class LmdbStore implements Tables {
   readonly #path: string;
   readonly #options: StoreOptions;
   readonly #commitCheck: CommitCheck;
+  readonly #copyRoom = new CopyRoom();
   readonly #translateError: (error: unknown) => unknown;
   readonly #corruptionError: (reason: string) => StorageError;
   #isWriting = false;
@@ -213,6 +215,7 @@ export class LmdbStore implements Tables {
       // A file that was rebuilt in place extends beyond its last page.
       const size = statSync(this.#path, { throwIfNoEntry: false })?.size ?? 0;
       const fileBytes = Math.max(size, (lastPageNumber + 1) * root.pageSize);
+      this.#copyRoom.usedBytes = usedBytes;
       return { fileBytes, usedBytes, tables, sparseBytes, plans };
     } catch (error) {
       throw this.#translateError(error);
@@ -288,15 +291,27 @@ export class LmdbStore implements Tables {
     write: (bytes: Uint8Array) => Promise<void>,
     { olderFormat, throwIfAborted }: CopyOptions = {},
   ): Promise<void> {
-    return this.#readFile((source) => copyFile(source, write, olderFormat), throwIfAborted);
+    const counted: typeof write = (bytes) => {
+      this.#copyRoom.onCopied(bytes.length);
+      return write(bytes);
+    };
+    return this.#readFile((source) => copyFile(source, counted, olderFormat), throwIfAborted);
   }
 
   /** Like `copy`, but also merges the pages that deletes have left sparse (see `repackFile`). */
   async repack(write: WriteAt, throwIfAborted?: () => void): Promise<void> {
     const { plans } = this.measure();
     const fillOf = (table: string): number => plans.get(table)?.fill ?? FILL_MIN;
-    const leaves = await this.#readFile((it) => repackFile(it, write, fillOf), throwIfAborted);
+    const counted: WriteAt = (position, bytes) => {
+      this.#copyRoom.onCopied(bytes.length);
+      return write(position, bytes);
+    };
+    const leaves = await this.#readFile((it) => repackFile(it, counted, fillOf), throwIfAborted);
     for (const [name, plan] of plans) this.#fills.get(name)?.onCopied(plan, leaves.get(name) ?? 0);
+  }
+
+  findStepBytes(freeBytes: number): number {
+    return this.#copyRoom.findStepBytes(freeBytes);
   }
 
   #readFile<T>(read: (source: PageSource) => Promise<T>, throwIfAborted?: () => void): Promise<T> {
@@ -310,7 +325,9 @@ export class LmdbStore implements Tables {
         throwIfAborted?.();
       },
     };
+    this.#copyRoom.onCopyStart();
     const copying = read(source)
+      .finally(() => this.#copyRoom.onCopyEnd())
       .catch((error: unknown) => {
         throw this.#translateError(error);
       })

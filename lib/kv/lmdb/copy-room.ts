@@ -1,0 +1,35 @@
+import { HEADROOM_BYTES, RESERVE_BYTES } from '../../storage/space/volume.ts';
+
+/** A step of a flush may always take this part of the size of the data. Later steps reuse its pages. */
+const STEP_SHARE = 1 / 8;
+
+/**
+ * Keeps flushes from taking the room for a copy of the database, without which a node cannot reclaim
+ * space. The budget does not hold back deletes, but LMDB writes a new page for each scattered one, and
+ * reuses none while a copy is being read.
+ */
+export class CopyRoom {
+  /** The size of the pages in use, when they were last measured. */
+  usedBytes = 0;
+  /** What the copy in progress has yet to write, or null without one. */
+  #remainingBytes: number | null = null;
+
+  onCopyStart(): void {
+    this.#remainingBytes = this.usedBytes;
+  }
+
+  onCopied(bytes: number): void {
+    this.#remainingBytes &&= Math.max(0, this.#remainingBytes - bytes);
+  }
+
+  onCopyEnd(): void {
+    this.#remainingBytes = null;
+  }
+
+  /** Returns the space that one step of a flush may take. The other rows wait in the journal. */
+  findStepBytes(freeBytes: number): number {
+    const spare = freeBytes - RESERVE_BYTES;
+    if (this.#remainingBytes !== null) return Math.max(0, spare - this.#remainingBytes);
+    return Math.max(spare - this.usedBytes, STEP_SHARE * this.usedBytes, HEADROOM_BYTES);
+  }
+}

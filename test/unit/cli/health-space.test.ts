@@ -1,6 +1,7 @@
 import test from 'ava';
 import { describeMembers, findSpaceProblem } from '../../../lib/cli/health/report.ts';
 import type { Survey } from '../../../lib/cli/health/survey.ts';
+import { diskFull } from '../../../lib/server/service/space/errors.ts';
 import { formatLogMessage } from '../../../lib/util/log-messages.ts';
 
 const MIB = 1 << 20;
@@ -73,4 +74,12 @@ test('health reports a quota long before it is reached', (t) => {
   const quota = { stored: MIB, quota: 10 * MIB };
   t.like(check({ 1: quota }).members[0], { ...quota, warnings: { length: 0 } });
   t.false(check({}).members.some((member) => 'quota' in member));
+});
+
+test('NO_SPACE does not advise deleting data on a disk that is too small for an empty node', (t) => {
+  const report = { free: 4 * MIB, required: 2 * MIB, largestWrite: 0, canCopy: true };
+  const advise = (dataLimit: number) =>
+    diskFull(1, { ...report, dataLimit } as never, 1, null).message;
+  t.regex(advise(151_057), /need 2\.0 MiB for each node on it.*; free up space on that disk$/);
+  t.regex(advise(2 * MIB), /; delete /);
 });

@@ -1,9 +1,11 @@
 /** The replies with which the leader rejects a write for lack of space. */
+
 import { type ErrorReply, errorReply } from '../../../protocol/client/request.ts';
 import type { SpaceReport } from '../../../protocol/peer/node-report.ts';
 import type { NodeId } from '../../../raft/types.ts';
 import type { SpaceAccounting } from '../../../storage/space/managed-storage.ts';
 import { formatBytes } from '../../../util/bytes.ts';
+import { computeShares, recommendSpace } from './budget.ts';
 import type { Demand } from './quorum.ts';
 
 type Contents = SpaceAccounting | null | undefined;
@@ -46,7 +48,7 @@ export function dataLimitReached(
 
 export function diskFull(
   node: NodeId,
-  { free, required, largestWrite, canCopy }: SpaceReport,
+  { free, required, largestWrite, canCopy, dataLimit }: SpaceReport,
   bytes: number,
   contents: Contents,
 ): ErrorReply {
@@ -56,10 +58,13 @@ export function diskFull(
     const size = `which is too little for a write of ${formatBytes(bytes)}`;
     return errorReply('NO_SPACE', `${disk}, ${size}; write less at a time, or ${lastResort}`);
   }
-  const advice = canCopy
-    ? advise(contents, lastResort)
-    : `${lastResort}. Deleting data helps only once a copy of the remaining data fits`;
-  const need = `but the log and snapshots need ${formatBytes(required)}`;
+  // With less space than the sizing rule gives an empty node, deleting everything may not be enough.
+  const fitsWhenEmpty = dataLimit >= computeShares(recommendSpace(0)).dataLimit;
+  let advice = fitsWhenEmpty ? advise(contents, lastResort) : lastResort;
+  if (!canCopy)
+    advice = `${lastResort}. Deleting data helps only once a copy of the remaining data fits`;
+  const perNode = free > required ? ' for each node on it, besides new writes' : '';
+  const need = `but the log and snapshots need ${formatBytes(required)}${perNode}`;
   return errorReply('NO_SPACE', `${disk}, ${need}; ${advice}`);
 }
 

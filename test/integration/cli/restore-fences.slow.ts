@@ -81,7 +81,7 @@ test.serial(
     t.like(await readFirst(client.watch({ since: lost, onCompacted: 'reread' })), {
       reread: 'begin',
     });
-    // So many watches share one query, which starts at the lowest of their revisions.
+    // At this number, the watches share one query, which starts at the lowest of their revisions.
     const valid = Array.from({ length: 40 }, () => readFirst(client.watch({ since: kept })));
     await t.throwsAsync(readFirst(client.watch({ since: lost })), error);
     for (const change of await Promise.all(valid)) t.like(change, { rev, value: 'new' });

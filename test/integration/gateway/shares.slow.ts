@@ -106,7 +106,7 @@ test.serial('the requests of a worker overtake waiting uploads', async (t) => {
   await overtake('txn', { then: [{ op: 'queue.ack', ...job(2) }] });
 });
 
-test('a waiting worker is told to retry when its grants change', async (t) => {
+test('a waiting worker gets a retryable error when its grants change', async (t) => {
   const { root, file, counts } = await startGateway(t);
   const { lease } = await root.ok('lease.grant', LEASE);
   const taking = root.call('queue.take', { queue: 'q', lease, serial: 1, wait: 25_000 });

@@ -19,8 +19,6 @@ import {
 } from './page-format.ts';
 import { CHECKSUM_BYTES } from './row-checksum.ts';
 
-/** Every commit rewrites a page of a table, of the list of tables and of the list of free pages. */
-const COMMIT_PAGES_MIN = 3;
 /** A shorter value fits in one page of any size. */
 const ONE_PAGE_BYTES = 4096 - HEADER_BYTES;
 const STANDARD_ERROR = 2;
@@ -60,7 +58,7 @@ export class CommitCheck {
     if (!this.#volume || this.#bytes === 0) return;
     const space = { freeBytes: this.#volume.freeBytes };
     if (!isFull(space)) this.#failedBytes = Number.POSITIVE_INFINITY;
-    if (space.freeBytes >= HEADROOM_BYTES + PAGE_OVERHEAD * this.#bytes) return;
+    if (space.freeBytes >= estimateCommit(this.#bytes)) return;
     if (2 * this.#bytes <= this.#failedBytes && this.#mayFit(space)) return;
     throw noSpaceError(`write ${this.#path}`, space);
   }
@@ -92,8 +90,13 @@ export class CommitCheck {
       otherBytes -= bytes;
     }
     const pagesLeft = runs.reduce((sum, count) => sum + count);
-    return pagesLeft >= COMMIT_PAGES_MIN + Math.floor(otherBytes / meta.length);
+    return pagesLeft * meta.length >= estimateCommit(otherBytes);
   }
+}
+
+/** Even a commit of a few bytes copies a path of pages in each table, and in LMDB's own trees. */
+function estimateCommit(bytes: number): number {
+  return HEADROOM_BYTES + PAGE_OVERHEAD * bytes;
 }
 
 /** Returns the lengths of the runs of pages that a commit can use. The last is the end of the file. */

@@ -11,6 +11,7 @@ import { ClusterLimits } from './cluster-limits.ts';
 import { HttpError, HUNG_UP, rejection, toHttpError } from './errors.ts';
 import { RELOAD_INTERVAL_MS } from './file-version.ts';
 import { BACKLOG_SHARE, type Capacity, GATEWAY_CAPACITY, Usage } from './limits.ts';
+import { ParseQueue } from './parse-queue.ts';
 import { Responder } from './responder.ts';
 import type { Services } from './routes/context.ts';
 import { route } from './routes/router.ts';
@@ -58,6 +59,7 @@ export class Gateway {
       client,
       logger,
       limits: new ClusterLimits(client),
+      parseQueue: new ParseQueue(),
       takes: new Takes(client, this.#limitedLogger),
       streams: new Streams(client, capacity.bytes * BACKLOG_SHARE),
     };

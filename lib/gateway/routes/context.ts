@@ -2,6 +2,7 @@ import type { Client } from '../../client/client.ts';
 import type { Logger } from '../../util/logger.ts';
 import type { Call } from '../call.ts';
 import type { ClusterLimits } from '../cluster-limits.ts';
+import type { ParseQueue } from '../parse-queue.ts';
 import type { Query } from '../query.ts';
 import type { Streams } from '../streams/streams.ts';
 import type { Takes } from './takes.ts';
@@ -11,6 +12,7 @@ export type Services = {
   readonly client: Client;
   readonly logger: Logger;
   readonly limits: ClusterLimits;
+  readonly parseQueue: ParseQueue;
   readonly takes: Takes;
   readonly streams: Streams;
 };

@@ -25,7 +25,7 @@ export async function serveJob(services: Services, request: RouteRequest): Promi
   const { call, name: queue, query, isTyped } = request;
   const { typed: _, cron, timeZone, every, ...others } = query;
   const repeat = (cron ?? timeZone ?? every) === undefined ? undefined : { cron, timeZone, every };
-  const body = await readBody(call);
+  const body = await services.parseQueue.admit(call, await readBody(call));
   if (body.length === 0) throwBadRequest('the body is empty; send the value of the job as JSON');
   const fields = applyIdempotencyKey(call, OP, {
     ...others,

@@ -21,9 +21,9 @@ import { FAST_OPTIONS, relay } from './relay.ts';
 
 /** `POST /v1/OPERATION` */
 export async function serveOperation(services: Services, request: RouteRequest): Promise<void> {
-  const { client, logger, takes } = services;
+  const { client, logger, parseQueue, takes } = services;
   const { call, name: op, isTyped } = request;
-  const operation = parseRequest(request, await readBody(call));
+  const operation = parseRequest(request, await parseQueue.admit(call, await readBody(call)));
   if (operation.parsed === null) {
     const result = await client.request(op, operation.args, FAST_OPTIONS);
     return call.reply(formatResult(result, isTyped), op === 'get' ? 'rejected' : 'unknown');

@@ -3,11 +3,16 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import test from 'ava';
 import { HttpCaller } from '../../support/http-caller.ts';
 import { eventually } from '../../support/wait.ts';
-import { interceptOnce, startGateway } from './fixture.ts';
+import { formatHead, interceptOnce, sendRaw, startGateway } from './fixture.ts';
 
 const LEASE = { ttl: 3_600_000 };
 const times = <T>(length: number, create: (i: number) => T) =>
   Array.from({ length }, (_, i) => create(i));
+
+function formatPost(caller: HttpCaller, op: string, fields: object): string {
+  const body = JSON.stringify(fields);
+  return formatHead(caller, `POST /v1/${op}`, `Content-Length: ${body.length}`) + body;
+}
 
 test('the share of leases holds for concurrent requests, a new gateway and a restarted node', async (t) => {
   const { root, addToken, addGateway, cluster, client } = await startGateway(t, {
@@ -104,6 +109,40 @@ test.serial('the requests of a worker overtake waiting uploads', async (t) => {
   await overtake('queue.ack', job(0));
   await overtake('queue.release', { ...job(1), as: 'retry' });
   await overtake('txn', { then: [{ op: 'queue.ack', ...job(2) }] });
+});
+
+test.serial('requests do not wait until the uploads of another token are parsed', async (t) => {
+  const { root, addToken, ownClient, port, counts } = await startGateway(t);
+  const uploader = addToken('uploader', 'write:');
+  const { lease } = await root.ok('lease.grant', LEASE);
+  const value = 'x'.repeat(300_000);
+  const requests = [
+    ...times(12, () => formatPost(uploader, 'put', { key: 'upload', value })),
+    formatPost(root, 'put', { key: 'other', value }),
+    formatPost(root, 'lease.keep', { lease }),
+  ];
+  const connections = requests.map((text) => sendRaw(t, port, text.slice(0, -1)));
+  await eventually(() => counts.requests === 1 + requests.length);
+  await root.ok('put', { key: 'earlier', value });
+  const order: unknown[] = [];
+  const send = ownClient.request.bind(ownClient);
+  ownClient.request = (op, args, options) => {
+    order.push(args?.['key'] ?? op);
+    return send(op, args, options);
+  };
+  // All bodies end in the same turn of the event loop.
+  for (const { socket } of connections) socket.write('}');
+  await eventually(() => connections.every(({ received }) => received.startsWith('HTTP/1.1 200')));
+  t.deepEqual(order.slice(-6), Array(6).fill('upload'));
+});
+
+test('a pipelined request does not overtake the large one before it', async (t) => {
+  const { root, port, client } = await startGateway(t);
+  const values = ['x'.repeat(20_000), 'last'];
+  const text = values.map((value) => formatPost(root, 'put', { key: 'a', value })).join('');
+  const connection = sendRaw(t, port, text);
+  await eventually(() => connection.received.match(/HTTP\/1.1 200/g)?.length === 2);
+  t.like(await client.get('a'), { value: 'last' });
 });
 
 test('a waiting worker gets a retryable error when its grants change', async (t) => {

@@ -51,6 +51,8 @@ export class Watcher {
         await waitUnlessInterrupted(this.#call, behind);
       }
     } finally {
+      // The history may no longer reach back to the position of the last keep-alive.
+      this.#events.write(encodeBlocks(this.#formatProgress()));
       this.#onBehind = null;
       this.#feed.leave(this.#call);
       await this.#events.finish();

@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import test from 'ava';
-import type { ServerEvent } from '../../support/http-caller.ts';
+import { HttpCaller, type ServerEvent } from '../../support/http-caller.ts';
 import { eventually } from '../../support/wait.ts';
 import { startGateway } from './fixture.ts';
 
@@ -34,6 +34,26 @@ test('a watch sends a transaction as one event, and resumes from Last-Event-ID',
   t.is((await resume('4')).status, 400);
   for (const id of ['1:4', `${start}00`])
     t.like(await resume(id), { status: 410, json: { code: 'OTHER_HISTORY' } });
+});
+
+test('an idle watch resumes after a restart of the gateway, although its start is compacted', async (t) => {
+  const { root, client, ownClient, gateway, addGateway } = await startGateway(t, {
+    historyRevs: 2,
+  });
+  const startWatch = ownClient.watch.bind(ownClient);
+  let shared: ReturnType<typeof startWatch> | undefined;
+  ownClient.watch = ((options) => (shared = startWatch(options))) as typeof startWatch;
+  const first = await root.stream('watch?prefix=a');
+  for (let i = 0; i < 10; i++) await client.put('b', i);
+  await eventually(() => shared?.rev === 10);
+  await gateway.close();
+  await first.ended;
+  await client.put('a', 1);
+  const resumed = await new HttpCaller(await addGateway(), root.token).stream('watch?prefix=a', {
+    headers: { 'Last-Event-ID': first.lastId },
+  });
+  await eventually(() => resumed.lastId.endsWith(':11'));
+  t.deepEqual(listKeys(resumed.events), ['a']);
 });
 
 test('a message cannot add events to a stream, which ends when the client closes', async (t) => {

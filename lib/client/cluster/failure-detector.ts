@@ -17,7 +17,7 @@ const UPLOAD_POLL_MS = 50;
 const DENIALS_MIN = 2;
 /** The side connection stays open this long, because one transfer usually follows another. */
 const SIDE_IDLE_MS = 10_000;
-const RENEWALS_PER_MESSAGE = 256;
+const COPIES_PER_MESSAGE = 256;
 
 /** The parts of a connection that its detector uses. */
 type MainConnection = {
@@ -33,7 +33,9 @@ type MainConnection = {
 };
 
 type SentRequest = {
-  readonly spec: { readonly op: string; readonly origin: string };
+  readonly spec: { readonly op: string; readonly origin: string; readonly isRelayed: boolean };
+  readonly sessionFields: object | null;
+  mayHaveExecuted: boolean;
   readonly frame: Uint8Array;
   readonly sentAtMs: number;
   readonly sentOn: MainConnection | null;
@@ -86,7 +88,8 @@ type Wait = {
  *     the poll is behind an upload or a download    a transfer is in progress: wait
  *     neither                                       the connection is broken: replace it
  *
- * The side connection also carries copies of lease renewals, which the transfer would hold up.
+ * The side connection also carries copies of lease renewals and of the gateway's acknowledgements, which
+ * the transfer would hold up.
  */
 export class FailureDetector {
   /** The round trip of the last poll, and the time at which it ended. */
@@ -170,7 +173,7 @@ export class FailureDetector {
   onBusy(request: SentRequest): void {
     if (!isRenewal(request.spec) || !this.#connection.up) return;
     this.#keepSideOpen();
-    this.#copyRenewals([request]);
+    this.#sendCopies([request]);
   }
 
   /** Forgets the polls of a connection that has ended. Resolves when the side connection has closed. */
@@ -227,16 +230,20 @@ export class FailureDetector {
     if (this.#context.isBusy() || sent.length > 0) this.#keepSideOpen();
     const mark = this.#connection.rejectsPollArguments ? undefined : this.#wait?.sought.mark;
     if (this.#side?.up && this.#wait) this.#side.findMark(mark);
-    this.#copyRenewals(sent);
+    this.#sendCopies(sent);
   }
 
-  #copyRenewals(sent: readonly SentRequest[]): void {
+  #sendCopies(sent: readonly SentRequest[]): void {
     const side = this.#side;
     if (!side?.up) return;
-    const renewals = sent.filter((it) => isRenewal(it.spec) && !this.#copied.has(it));
-    for (const renewal of renewals) this.#copied.add(renewal);
-    while (renewals.length > 0)
-      side.send(renewals.splice(0, RENEWALS_PER_MESSAGE).map(({ frame }) => frame));
+    const requests = sent.filter((it) => mayCopy(it) && !this.#copied.has(it));
+    for (const request of requests) {
+      this.#copied.add(request);
+      // The node may apply the copy of a write, and reject the original.
+      if (request.sessionFields !== null) request.mayHaveExecuted = true;
+    }
+    while (requests.length > 0)
+      side.send(requests.splice(0, COPIES_PER_MESSAGE).map(({ frame }) => frame));
   }
 
   #keepSideOpen(): void {
@@ -278,6 +285,11 @@ export class FailureDetector {
     const isUnused = connection.isUnresponsive && sent.every(({ sentOn }) => sentOn === null);
     if (isUnused && wait.denials >= DENIALS_MIN) connection.reconnect();
   }
+}
+
+/** A caller of the gateway must not wait for the transfers of others. Its session applies a write once. */
+function mayCopy({ spec, sessionFields }: SentRequest): boolean {
+  return isRenewal(spec) || (spec.isRelayed && spec.origin === 'upkeep' && sessionFields !== null);
 }
 
 /** Whether the library has made this request to renew a lease. */

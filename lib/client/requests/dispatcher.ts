@@ -180,6 +180,7 @@ export class Dispatcher {
         isBuiltIn,
         origin,
         isLimited,
+        isRelayed: relayed !== undefined,
         isRepeatable,
         customWrites: this.customWrites,
         target,

@@ -18,6 +18,8 @@ export type RequestSpec = {
   readonly origin: 'application' | 'upkeep' | 'internal';
   /** Whether the request counts against `pendingMax` and `pendingBytesMax`. */
   readonly isLimited: boolean;
+  /** Whether the gateway has made the request for one of its callers. */
+  readonly isRelayed: boolean;
   /** Whether it does no harm if the request is executed twice. */
   readonly isRepeatable: boolean;
   /** The cluster's `customWrites`, which may become known only after the request was sent. */

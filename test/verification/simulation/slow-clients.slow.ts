@@ -1,5 +1,6 @@
 import test from 'ava';
 import type { Client, ClientOptions } from '../../../lib/client/client.ts';
+import { asUpkeep } from '../../../lib/gateway/operation.ts';
 import { createMember } from '../../../lib/sim/identity.ts';
 import { LibraryProcess } from '../../../lib/sim/library/process.ts';
 import { ScriptedCluster } from '../../../lib/sim/scenarios/cluster.ts';
@@ -57,6 +58,32 @@ for (const size of [1, 3]) {
     await complete(cluster, client.get('large', PATIENT));
     await complete(cluster, client.put('copy', VALUE, PATIENT));
     t.is(lock.signal.reason, undefined);
+  });
+
+  test(`a relayed acknowledgement overtakes a slow transfer, and applies once, in a cluster of ${size}`, async (t) => {
+    const { cluster, client, throttle, time } = await start(size);
+    const options = asUpkeep({ builtIn: true });
+    const relay = (op: string, args: Record<string, unknown>) => client.request(op, args, options);
+    const queue = 'jobs';
+    await complete(cluster, relay('queue.publish', { queue, values: [1, 2] }));
+    const { lease } = await complete(cluster, relay('lease.grant', { ttl: 60_000 }));
+    const { claim } = await complete(cluster, relay('queue.take', { queue, lease, limit: 2 }));
+    throttle();
+    const transfers = [
+      () => client.put('copy', VALUE, PATIENT),
+      () => client.get('large', PATIENT),
+    ];
+    for (const [i, transfer] of transfers.entries()) {
+      const transferred = transfer();
+      await cluster.run(100);
+      const acknowledged = relay('queue.ack', { queue, claim, ids: [i + 1] });
+      const counted = relay('increment', { key: 'count' });
+      t.true((await time(acknowledged)) < 2000);
+      t.like(await acknowledged, { lost: [] });
+      await time(Promise.all([transferred, counted]));
+    }
+    await cluster.run(1000);
+    t.like(await complete(cluster, client.get('count')), { value: 2 });
   });
 
   test(`an upload does not hide that a NAT forgot the connection, in a cluster of ${size}`, async (t) => {

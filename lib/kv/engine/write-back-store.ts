@@ -54,6 +54,8 @@ type Backing = Tables & {
   measure?(): { readonly fileBytes: number; readonly usedBytes: number };
   /** Returns how much of the free space one step of a flush may take. By default, it may take all. */
   findStepBytes?(freeBytes: number): number;
+  /** Returns whether writing this many rows now may take the space that a copy in progress needs. */
+  endangersCopy?(rows: number, freeBytes: number): boolean;
 };
 
 /**
@@ -68,7 +70,7 @@ type Backing = Tables & {
  * While the disk is too full for a write-back, up to `deferredBytes` of writes stay in memory, so
  * that the node keeps applying entries and serving reads. After that, backpressure lasts until the
  * disk has space. The same applies if a write-back runs out of space, because the backing store rolls
- * it back.
+ * it back, and while a copy of the backing store needs the remaining space.
  *
  * A transaction that throws is not rolled back. Instead, the store rejects all further writes and
  * writes nothing back.
@@ -263,7 +265,12 @@ export class WriteBackStore implements Tables {
 
   get #isWaitingForSpace(): boolean {
     const { generationBytes, deferredBytes = generationBytes } = this.#limits;
-    return this.#shared.bytes >= deferredBytes && (this.#hasRunOut || !this.#fits(0));
+    if (this.#shared.bytes < deferredBytes) return false;
+    return this.#hasRunOut || !this.#fits(0) || this.#endangersCopy;
+  }
+
+  get #endangersCopy(): boolean {
+    return this.#backing.endangersCopy?.(this.#shared.rows, this.#freeBytes) ?? false;
   }
 
   async #waitForSpace(): Promise<void> {
@@ -301,6 +308,7 @@ export class WriteBackStore implements Tables {
   #tryStep(rows: number): boolean {
     // The free pages were not enough, so only free space justifies another attempt.
     if (this.#hasRunOut ? this.#freeBytes < this.#neededBytes(0) : !this.#fits(0)) return false;
+    if (this.#endangersCopy) return false;
     const wanted = Math.min(this.#limits.rows, rows + (this.#journaled?.tombstoneCount ?? 0));
     const affordable = this.#affordableRows(wanted);
     return this.#tryWriteBack(affordable) && affordable > 0;

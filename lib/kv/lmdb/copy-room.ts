@@ -2,9 +2,10 @@ import { HEADROOM_BYTES, RESERVE_BYTES } from '../../storage/space/volume.ts';
 
 /** A step of a flush may always take this part of the size of the data. Later steps reuse its pages. */
 const STEP_SHARE = 1 / 8;
+const PAGE_BYTES = 4096;
 
 /**
- * Keeps flushes from taking the room for a copy of the database, without which a node cannot reclaim
+ * Keeps writes from taking the room for a copy of the database, without which a node cannot reclaim
  * space. The budget does not hold back deletes, but LMDB writes a new page for each scattered one, and
  * reuses none while a copy is being read.
  */
@@ -13,6 +14,10 @@ export class CopyRoom {
   usedBytes = 0;
   /** What the copy in progress has yet to write, or null without one. */
   #remainingBytes: number | null = null;
+
+  get isCopying(): boolean {
+    return this.#remainingBytes !== null;
+  }
 
   onCopyStart(): void {
     this.#remainingBytes = this.usedBytes;
@@ -24,6 +29,12 @@ export class CopyRoom {
 
   onCopyEnd(): void {
     this.#remainingBytes = null;
+  }
+
+  /** Returns whether the copy in progress still fits if each of these rows changes a page of its own. */
+  fitsRows(rows: number, freeBytes: number): boolean {
+    const spare = freeBytes - RESERVE_BYTES - (this.#remainingBytes ?? 0);
+    return Math.min(rows * PAGE_BYTES, this.usedBytes) <= spare;
   }
 
   /** Returns the space that one step of a flush may take. The other rows wait in the journal. */

@@ -314,6 +314,12 @@ export class LmdbStore implements Tables {
     return this.#copyRoom.findStepBytes(freeBytes);
   }
 
+  endangersCopy(rows: number, freeBytes: number): boolean {
+    // A defragmentation observes the writes until its copy has replaced the file.
+    const isCopying = this.#copyRoom.isCopying || this.observer !== null;
+    return isCopying && !this.#copyRoom.fitsRows(rows, freeBytes);
+  }
+
   #readFile<T>(read: (source: PageSource) => Promise<T>, throwIfAborted?: () => void): Promise<T> {
     assert(!this.#isWriting, 'cannot copy the store inside a transaction');
     const reader = this.#env.useReadTransaction();

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import type { Client } from '../../../lib/client/client.ts';
 import type { Prng } from '../../../lib/sim/prng.ts';
 import { eventually, until } from '../../support/wait.ts';
+import type { Plan } from './plan.ts';
 
 const BATCH_BYTES = 40_000;
 const BATCH_LENGTH_MAX = 100;
@@ -30,12 +31,14 @@ export class Keys implements Contents {
   readonly advice = /delete keys/;
   readonly #prng: Prng;
   readonly #isOrdered: boolean;
+  readonly #lifetime: { readonly ttlMs?: number };
   readonly #valueBytes: number;
   readonly #values = new Map<string, string>();
   #sequence = 0;
 
-  constructor(prng: Prng, isOrdered: boolean, valueBytes: number) {
+  constructor(prng: Prng, { isOrdered, valueBytes, hasTtl }: Plan) {
     this.#prng = prng;
+    this.#lifetime = hasTtl ? { ttlMs: 3_600_000 } : {};
     this.#isOrdered = isOrdered;
     this.#valueBytes = valueBytes;
   }
@@ -60,7 +63,8 @@ export class Keys implements Contents {
 
   async #put(client: Client, keys: readonly string[]): Promise<void> {
     const steps = keys.map((key) => {
-      return { op: 'put', key, value: `${this.#sequence++}`.padEnd(this.#valueBytes) } as const;
+      const value = `${this.#sequence++}`.padEnd(this.#valueBytes);
+      return { op: 'put', key, value, ...this.#lifetime } as const;
     });
     // biome-ignore lint/suspicious/noThenProperty: `then` is a field of the protocol
     await client.txn({ then: steps });

@@ -42,5 +42,7 @@ export function createPlan(seed: number) {
     signalAtLimit: prng.pick([null, null, 'SIGKILL', 'SIGTERM'] as const),
     signalAtEnd: prng.pick([null, 'SIGKILL'] as const),
     prefersShrinking: isFirstCycle || prng.happens(0.8),
+    /** A TTL adds a row to a table that has no journal. */
+    hasTtl: isSmall || prng.happens(0.3),
   } as const;
 }

@@ -29,14 +29,12 @@ export class Trial {
   #client: Client | null = null;
 
   constructor(plan: Plan, cluster: TestCluster, builds: Builds) {
-    const { seed, hasJobs, isOrdered, valueBytes } = plan;
+    const { seed, hasJobs, valueBytes } = plan;
     this.plan = plan;
     this.cluster = cluster;
     this.builds = builds;
     this.disk = new SharedDisk(cluster.data);
-    this.contents = hasJobs
-      ? new Jobs(valueBytes)
-      : new Keys(derivePrng(seed, 'keys'), isOrdered, valueBytes);
+    this.contents = hasJobs ? new Jobs(valueBytes) : new Keys(derivePrng(seed, 'keys'), plan);
   }
 
   get client(): Client {

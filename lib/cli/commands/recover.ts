@@ -47,7 +47,7 @@ export async function run(args: ParsedArgs): Promise<number> {
   const target = join(config.data, `${source.node}`);
   checkRecoverable(source, target, plan);
   if (plan.isEmbedded) checkNoOtherNodes(config.data, [source.node], null);
-  await checkTarget(source, target, plan, printWarning);
+  const hasWarned = await checkTarget(source, target, plan, printWarning);
   printLine(formatPlan(source, plan, target));
   if (args.options['yes'] === undefined) {
     printLine('Nothing was changed. Run the command again with --yes to recover.');
@@ -55,7 +55,14 @@ export async function run(args: ParsedArgs): Promise<number> {
   }
   const limits = computeDatabaseLimits(config);
   const snapshot = await withProgress((progress) =>
-    forceNewCluster(source, config.data, plan, limits, progress, printWarning),
+    forceNewCluster(
+      source,
+      config.data,
+      plan,
+      limits,
+      progress,
+      hasWarned ? () => {} : printWarning,
+    ),
   );
   printLine(`Recovered: ${target} starts at entry ${snapshot.index}, rev ${snapshot.rev}.`);
   if (!plan.isEmbedded) return 0;

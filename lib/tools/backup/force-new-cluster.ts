@@ -7,6 +7,8 @@ import { computeShares, measureData } from '../../server/service/space/budget.ts
 import { checkVersionSupported } from '../../storage/data-dir/identity.ts';
 import { removeFile } from '../../storage/fs/node-disk.ts';
 import type { SnapshotSource } from '../../storage/snapshot/content.ts';
+import { HEADROOM_BYTES, isNoSpaceError } from '../../storage/space/volume.ts';
+import { formatBytes } from '../../util/bytes.ts';
 import { StorageError } from '../../util/errors.ts';
 import { countWrites, type Progress } from '../progress.ts';
 import {
@@ -26,7 +28,13 @@ import {
   type StoppedNode,
   withRebuiltDatabase,
 } from './stopped-node.ts';
-import { checkSpace, findSmallestDisk, fitsHistory, type TargetDisk } from './target-space.ts';
+import {
+  checkSpace,
+  describeOmittedHistory,
+  findSmallestDisk,
+  fitsHistory,
+  type TargetDisk,
+} from './target-space.ts';
 
 /** Checks that `forceNewCluster` can recover a node into `target`, without changing anything. */
 export function checkRecoverable(
@@ -49,7 +57,7 @@ export function checkRecoverable(
 }
 
 /**
- * Predicts problems of the new node, without changing anything.
+ * Predicts problems of the new node, without changing anything. Returns whether it will reject writes.
  *
  * @throws {StorageError} FULL if the data does not fit on the disk of `target`.
  */
@@ -58,10 +66,28 @@ export async function checkTarget(
   target: string,
   newCluster: NewCluster,
   warn: Warn,
-): Promise<void> {
-  const shortage = checkSpace(findSmallestDisk([target]), await estimateData(source));
+): Promise<boolean> {
+  const disk = findSmallestDisk([target]);
+  const shortage = checkSpace(disk, await estimateData(source));
+  const contents = source.snapshot && (await measureContents(source.snapshot.path));
+  const rev = source.snapshot?.metadata.snapshot.rev ?? 0;
+  if (contents && contents.data + contents.journal + HEADROOM_BYTES > disk.free)
+    throw createRebuildError(disk);
   if (shortage !== null) warn(shortage);
-  checkFences(newCluster, source.snapshot?.metadata.snapshot.rev ?? 0, warn);
+  if (contents && !fitsHistory(contents, disk.free)) warn(describeOmittedHistory(contents, rev));
+  checkFences(newCluster, rev, warn);
+  return shortage !== null;
+}
+
+/** A rebuild also needs room for the data that later entries of the log delete. */
+function createRebuildError({ root, free }: TargetDisk, cause?: unknown): StorageError {
+  return new StorageError(
+    'FULL',
+    `not enough space for ${root}: the disk has ${formatBytes(free)} free, which is too little for ` +
+      'the data that the node held since its last snapshot; recover on a larger disk, and restore a ' +
+      'backup of the new cluster on this one. Nothing was changed',
+    { cause },
+  );
 }
 
 /**
@@ -80,8 +106,10 @@ export async function forceNewCluster(
   checkRecoverable(source, target, newCluster);
   const disk = findSmallestDisk([target]);
   const options = await planRebuild(source, disk, limits);
+  let isRebuilt = false;
   const { snapshot } = await fillDirectories([target], async () => {
     const written = await withRebuiltDatabase(source, options, progress, async (database) => {
+      isRebuilt = true;
       // Only now is the exact size known. A failure still removes the new directory.
       await database.managedStorage?.flush();
       const usage = database.managedStorage?.usage;
@@ -96,6 +124,8 @@ export async function forceNewCluster(
     });
     await removeFile(options.directory);
     return written;
+  }).catch((error: unknown) => {
+    throw !isRebuilt && isNoSpaceError(error) ? createRebuildError(disk, error) : error;
   });
   return snapshot;
 }

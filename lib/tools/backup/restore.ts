@@ -25,7 +25,6 @@ import {
   writeSnapshot,
 } from '../../storage/snapshot/content.ts';
 import { readMetadata, type SnapshotMetadata } from '../../storage/snapshot/format.ts';
-import { formatBytes } from '../../util/bytes.ts';
 import { StorageError } from '../../util/errors.ts';
 import { countWrites, type Progress } from '../progress.ts';
 import {
@@ -37,7 +36,13 @@ import {
 } from './backup.ts';
 import { isOnOneHost } from './embedded-cluster.ts';
 import { checkRestorable, fillDirectories } from './restore-directories.ts';
-import { checkSpace, findSmallestDisk, fitsHistory, type TargetDisk } from './target-space.ts';
+import {
+  checkSpace,
+  describeOmittedHistory,
+  findSmallestDisk,
+  fitsHistory,
+  type TargetDisk,
+} from './target-space.ts';
 
 /**
  * Creates the data directories of several nodes from a backup: either all of them or none. The
@@ -118,10 +123,7 @@ async function fitToDisk(
   // Later runs with --id may put the other members on the same disk.
   const space = disk.free / (isOnOneHost(members) ? members.length : disk.nodes);
   if (!contents || fitsHistory(contents, space)) return { source: whole, bytes: snapshot.bytes };
-  warn(
-    `the change history (${formatBytes(contents.history)}) is not restored, because it exceeds its ` +
-      `share of the disk; a watch that resumes before rev ${snapshot.rev} gets COMPACTED`,
-  );
+  warn(describeOmittedHistory(contents, snapshot.rev));
   const source: SnapshotSource = async (write) => {
     // Only a pass over the whole file can verify its checksums.
     const info = await whole(async () => {});

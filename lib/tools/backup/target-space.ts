@@ -62,6 +62,13 @@ export function fitsHistory({ data, history, journal }: FileContents, space: num
   return history <= historyLimit || data + history + journal <= dataLimit + historyLimit;
 }
 
+export function describeOmittedHistory({ history }: FileContents, rev: number): string {
+  return (
+    `the change history (${formatBytes(history)}) is not restored, because it exceeds its ` +
+    `share of the disk; a watch that resumes before rev ${rev} gets COMPACTED`
+  );
+}
+
 /**
  * Returns a warning if the nodes will run but reject writes, and null if they have room. The former
  * is no error, because a backup of a full node must fit a disk of the same size.

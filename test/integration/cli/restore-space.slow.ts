@@ -44,7 +44,7 @@ smallDiskTest(
       const argv = way === 'recover' ? ['recover', root, '--yes'] : ['restore', backup];
       const { code, stderr } = await cluster.run(...argv);
       t.is(code, 0, stderr);
-      t.regex(stderr, way === 'restore' ? /history \(.*\) is not restored/ : /^$/);
+      t.regex(stderr, way === 'copy' ? /^$/ : /history \(.*\) is not restored/);
       if (way === 'copy') cpSync(cluster.data, disk, { recursive: true });
       const { client, stop } = await cluster.start(disk);
       const { rev } = await client.put('new', Buffer.alloc(VALUE_BYTES));
@@ -97,3 +97,27 @@ smallDiskTest(
     await eventually(() => client.put('new', 1).catch(() => null));
   },
 );
+
+smallDiskTest('recover says so if data that was deleted later does not fit', async (t) => {
+  for (const isInSnapshot of [true, false]) {
+    const original = await configureCluster(t, 'original');
+    const { client, stop } = await original.start();
+    const queue = client.queue('jobs');
+    for (let i = 0; i < 24; i += 1) await queue.publish(Buffer.alloc(1_000_000));
+    if (isInSnapshot) await client.snapshot();
+    await queue.purge();
+    // The database applies the purge in the background, and a stop would take a snapshot.
+    await eventually(async () => {
+      await client.request('put', { key: 'flush', value: Buffer.alloc(600_000) });
+      return Number((await client.status()).space?.data) < 1 << 20;
+    });
+    const root = join(temporaryDirectory(t), '1');
+    cpSync(join(original.data, '1'), root, { recursive: true });
+    await stop();
+    const small = await configureCluster(t, 'small', { data: mountDisk(t, 21) });
+    const { code, stderr } = await small.run('recover', root, ...(isInSnapshot ? [] : ['--yes']));
+    t.is(code, 1);
+    t.regex(stderr, /too little for the data that the node held since its last snapshot/);
+    t.deepEqual(readdirSync(small.data), []);
+  }
+});

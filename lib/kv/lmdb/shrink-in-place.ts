@@ -31,10 +31,21 @@ export async function shrinkInPlace(path: string, volume: FreeSpace): Promise<vo
   const live = contents.data + contents.journal;
   const used = live + contents.history;
   if (free >= used) return;
-  const fitsTwice = (bytes: number): boolean => 2 * bytes <= free + fileBytes;
-  if (fitsTwice(used)) await overwrite(path, []);
-  else if (fitsTwice(live) && contents.history > live * HISTORY_RATIO_MAX)
+  if (fitsCopyAfterShrinking(used, fileBytes, volume)) await overwrite(path, []);
+  else if (
+    fitsCopyAfterShrinking(live, fileBytes, volume) &&
+    contents.history > live * HISTORY_RATIO_MAX
+  )
     await overwrite(path, HISTORY_TABLES);
+}
+
+/** Whether the disk has room for a copy of a file once `shrinkInPlace` has left `bytes` of it. */
+export function fitsCopyAfterShrinking(
+  bytes: number,
+  fileBytes: number,
+  volume: FreeSpace,
+): boolean {
+  return !isFull(volume) && 2 * bytes <= volume.freeBytes - RESERVE_BYTES + fileBytes;
 }
 
 /** The copy keeps the order of the pages, so it overwrites only those that it has already read. */

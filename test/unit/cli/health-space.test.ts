@@ -83,3 +83,13 @@ test('NO_SPACE does not advise deleting data on a disk that is too small for an 
   t.regex(advise(151_057), /need 2\.0 MiB for each node on it.*; free up space on that disk$/);
   t.regex(advise(2 * MIB), /; delete /);
 });
+
+test('NO_SPACE advises a restart only if compacting the file in place leaves room for a copy', (t) => {
+  const advise = (free: number, fileBytes: number) => {
+    const report = { free, required: 11 * MIB, largestWrite: 0, canCopy: false };
+    return diskFull(1, report as never, 1, null, { fileBytes, usedBytes: 6 * MIB }).message;
+  };
+  t.regex(advise(4 * MIB, 23 * MIB), /or restart the node/);
+  t.notRegex(advise(4 * MIB, 8 * MIB), /restart/);
+  t.notRegex(advise(0, 23 * MIB), /restart/);
+});

@@ -104,6 +104,26 @@ test('above the quota, writes borrow the space of a running job until it finishe
   t.deepEqual(['results/2', 'results/3'].map(write), ['ok', 'NO_SPACE']);
 });
 
+test('a full disk takes the large result of a job if its log entry fits', async (t) => {
+  const { leader, driver, lease, offer } = await setUp(t);
+  for (let i = 0; i < 2; i += 1) driver.run('publish', { values: ['x'.repeat(900_000)] });
+  const [first, second] = [1, 2].map((id) => {
+    const { claim, ids } = driver.take(lease, 1);
+    const ack = { op: 'queue.ack', queue: 'q', claim, ids };
+    return txn([], [ack, put(`results/${id}`, 'x'.repeat(500_000))]);
+  }) as [TestRequest, TestRequest];
+  const offerWith = (freeBytes: number, write: TestRequest): string => {
+    leader.freeBytes = freeBytes;
+    leader.setWritable(0);
+    return offer(write);
+  };
+  leader.lead();
+  t.is(offerWith(600_000, first), 'NO_SPACE');
+  t.is(offerWith(2_000_000, first), 'ok');
+  // The first write may take several times its size, so the next one waits for a measurement.
+  t.is(offer(second), 'BUSY');
+});
+
 test('a full disk rejects takes while workers hold 10,000 jobs', async (t) => {
   const { leader, lease, offer, take } = await setUp(t, 11_000);
   const [{ claim, ids }] = Array.from({ length: 10 }, () => take({})) as [TestRequest];

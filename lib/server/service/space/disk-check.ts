@@ -8,7 +8,7 @@ import { CHECK_MS } from '../../../storage/space/intervals.ts';
 import { PAGE_OVERHEAD } from '../../../storage/space/volume.ts';
 import type { ServiceContext } from '../../context.ts';
 import { LIMIT_REACHED_MS } from '../quota/quota.ts';
-import { measureData, publishLimit } from './budget.ts';
+import { COPIES, measureData, publishLimit } from './budget.ts';
 import {
   cannotAllocate,
   dataLimitReached,
@@ -128,16 +128,19 @@ export class DiskCheck {
     }
     const failure = limits.failures?.get(node);
     if (failure) return cannotAllocate(node, failure);
-    if (!hasRoom) return diskFull(node, report, demand.bytes, storage?.accounting);
+    const file = node === limits.self ? storage?.usage : null;
+    if (!hasRoom) return diskFull(node, report, demand.bytes, storage?.accounting, file);
     this.#limitReached = { at: clock.now(), node, demand };
     return dataLimitReached(node, report, demand, storage?.accounting);
   }
 
   #fitsNow(limits: SpaceLimits, report: SpaceReport, demand: Demand): boolean {
     if (usesReserve(report, demand)) return true;
-    const used = this.#ledger.bytesAfter(report.applied) + demand.bytes / LARGE_WRITE_FACTOR;
-    const writable = Math.max(report.writable, findDrainRoom(report, demand));
-    if (used > writable || !fits(report, demand)) return false;
+    const unmeasured = this.#ledger.bytesAfter(report.applied);
+    const hasRoom =
+      unmeasured + demand.bytes / LARGE_WRITE_FACTOR <= report.writable ||
+      COPIES * unmeasured + demand.bytes < findDrainRoom(report, demand);
+    if (!hasRoom || !fits(report, demand)) return false;
     if (demand.data === null) return true;
     // The writes that are not measured yet may exceed a limit by half of the workers' tenth. Without
     // that tolerance, the last writes before the limit would each have to wait for a flush.

@@ -1,9 +1,10 @@
 /** The replies with which the leader rejects a write for lack of space. */
 
+import { fitsCopyAfterShrinking } from '../../../kv/lmdb/shrink-in-place.ts';
 import { type ErrorReply, errorReply } from '../../../protocol/client/request.ts';
 import type { SpaceReport } from '../../../protocol/peer/node-report.ts';
 import type { NodeId } from '../../../raft/types.ts';
-import type { SpaceAccounting } from '../../../storage/space/managed-storage.ts';
+import type { SpaceAccounting, StorageUsage } from '../../../storage/space/managed-storage.ts';
 import { formatBytes } from '../../../util/bytes.ts';
 import { computeShares, recommendSpace } from './budget.ts';
 import type { Demand } from './quorum.ts';
@@ -46,11 +47,13 @@ export function dataLimitReached(
   );
 }
 
+/** @param file the size of the node's database file, if it is known. */
 export function diskFull(
   node: NodeId,
   { free, required, largestWrite, canCopy, dataLimit }: SpaceReport,
   bytes: number,
   contents: Contents,
+  file?: Pick<StorageUsage, 'fileBytes' | 'usedBytes'> | null,
 ): ErrorReply {
   const disk = `the disk of node ${node} has ${formatBytes(free)} free`;
   const lastResort = 'free up space on that disk';
@@ -61,8 +64,13 @@ export function diskFull(
   // With less space than the sizing rule gives an empty node, deleting everything may not be enough.
   const fitsWhenEmpty = dataLimit >= computeShares(recommendSpace(0)).dataLimit;
   let advice = fitsWhenEmpty ? advise(contents, lastResort) : lastResort;
-  if (!canCopy)
-    advice = `${lastResort}. Deleting data helps only once a copy of the remaining data fits`;
+  if (!canCopy) {
+    const canShrink =
+      file && fitsCopyAfterShrinking(file.usedBytes, file.fileBytes, { freeBytes: free });
+    advice = canShrink
+      ? `${lastResort}, or restart the node, which then compacts its database file (except on btrfs and ZFS)`
+      : `${lastResort}. Deleting data helps only once a copy of the remaining data fits`;
+  }
   const perNode = free > required ? ' for each node on it, besides new writes' : '';
   const need = `but the log and snapshots need ${formatBytes(required)}${perNode}`;
   return errorReply('NO_SPACE', `${disk}, ${need}; ${advice}`);

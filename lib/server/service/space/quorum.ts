@@ -2,7 +2,7 @@ import type { SpaceReport } from '../../../protocol/peer/node-report.ts';
 import { isQuorum, isVoter } from '../../../raft/membership/quorum.ts';
 import type { Configuration, NodeId } from '../../../raft/types.ts';
 import { HEADROOM_BYTES, PAGE_OVERHEAD } from '../../../storage/space/volume.ts';
-import { COPIES, publishLimit } from './budget.ts';
+import { publishLimit } from './budget.ts';
 
 /** What a node knows about the disks of its cluster. */
 export type ClusterSpace = {
@@ -42,11 +42,12 @@ export function usesReserve({ canCopy }: SpaceReport, { isSmallUpkeep }: Demand)
 }
 
 /**
- * Returns the size of the draining writes that a disk takes although reclaiming cannot make room for
- * them. Like acknowledgements, they may use the space of the next snapshot, because they make it smaller.
+ * Returns the space for draining writes on a disk where reclaiming cannot make room for them. Like
+ * acknowledgements, they may use the space of the next snapshot, because they make it smaller. One such
+ * write needs only its log entry, because the database can wait for the pages that the jobs free.
  */
 export function findDrainRoom({ free, largestWrite }: SpaceReport, demand: Demand): number {
-  return demand.isDraining && demand.bytes > largestWrite ? (free - HEADROOM_BYTES) / COPIES : 0;
+  return demand.isDraining && demand.bytes > largestWrite ? free - HEADROOM_BYTES : 0;
 }
 
 /** Returns whether a write fits on a node's disk, if necessary after it has reclaimed its garbage. */

@@ -23,6 +23,7 @@ export class Leader {
   #lastId = 0;
   /** False stands for a disk that another program has filled. */
   canCopy = false;
+  freeBytes = 0;
 
   static async open(source: DatabaseSource, version: number = NEWEST_VERSION): Promise<Leader> {
     return new Leader(source, enableVersion(await source.open(), version));
@@ -98,7 +99,7 @@ export class Leader {
 
   #measure(): void {
     const sizes = {
-      free: 0,
+      free: this.freeBytes,
       required: 0,
       dataLimit: AMPLE_BYTES,
       canCopy: this.canCopy,

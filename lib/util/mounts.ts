@@ -5,12 +5,23 @@ import { readFileSync, realpathSync } from 'node:fs';
  * keeps showing the old file after the host has replaced or deleted it. Only Linux reports its mounts.
  */
 export function findMountedFiles(paths: readonly string[]): readonly string[] {
+  return paths.filter((path) => readMountedName(path) !== null);
+}
+
+/**
+ * Returns the name that a bind-mounted file has on the host, or null if it is not mounted by itself.
+ * The name follows a rename, and ends with `//deleted` once the host has deleted or replaced the file.
+ */
+export function readMountedName(path: string): string | null {
   try {
-    const lines = readFileSync('/proc/self/mountinfo', 'utf8').split('\n');
-    const mountPoints = new Set(lines.map((line) => unescapeOctal(line.split(' ')[4] ?? '')));
-    return paths.filter((path) => mountPoints.has(realpathSync(path)));
+    const target = realpathSync(path);
+    const mounts = readFileSync('/proc/self/mountinfo', 'utf8')
+      .split('\n')
+      .map((line) => line.split(' '));
+    const source = mounts.findLast((fields) => unescapeOctal(fields[4] ?? '') === target)?.[3];
+    return source?.match(/[^/]*(?:\/\/deleted)?$/)?.[0] ?? null;
   } catch {
-    return [];
+    return null;
   }
 }
 

@@ -2,7 +2,7 @@ import { statSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
 import { throwConfigError } from '../../util/config-errors.ts';
 import type { Logger } from '../../util/logger.ts';
-import { findMountedFiles } from '../../util/mounts.ts';
+import { readMountedName } from '../../util/mounts.ts';
 import { rejection } from '../errors.ts';
 import { readFileVersion } from '../file-version.ts';
 import type { Usage } from '../limits.ts';
@@ -24,7 +24,8 @@ const BEARER = /^Bearer +(\S+)$/i;
  */
 export class Tokens {
   readonly #path: string;
-  readonly #isMounted: boolean;
+  /** The name of the file on the host when the gateway started, if it is bind-mounted. */
+  readonly #mountedName: string | null;
   readonly #usage: Usage;
   readonly #logger: Logger;
   #byHash: ReadonlyMap<string, Token> = new Map();
@@ -38,8 +39,8 @@ export class Tokens {
     this.#usage = usage;
     this.#logger = logger;
     this.#version = readFileVersion(path);
-    this.#isMounted = findMountedFiles([path]).length > 0;
-    if (this.#isMounted) logger.warn('access.mounted', { path, command: 'tokens' });
+    this.#mountedName = readMountedName(path);
+    if (this.#mountedName !== null) logger.warn('access.mounted', { path, command: 'tokens' });
     this.#isReadable = this.#load();
   }
 
@@ -113,11 +114,17 @@ export class Tokens {
     }
   }
 
+  /** An editor may keep the old file as a backup, which only its new name reveals. */
+  get #isStaleMount(): boolean {
+    if (this.#mountedName === null) return false;
+    return statSync(this.#path).nlink === 0 || readMountedName(this.#path) !== this.#mountedName;
+  }
+
   /** Returns false if the file is empty, as it is during `fetch-secret > tokens.json`. */
   #load(): boolean {
-    if (this.#isMounted && statSync(this.#path).nlink === 0) {
+    if (this.#isStaleMount) {
       throwConfigError(
-        `${this.#path} is a bind mount of a file that the host has replaced or deleted, so it may have ` +
+        `${this.#path} is a bind mount of a file that the host has replaced, renamed or deleted, so it may have ` +
           'tokens that were removed; restart the container, and mount the directory instead',
       );
     }

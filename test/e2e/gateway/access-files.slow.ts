@@ -59,6 +59,21 @@ async function createFiles(t: ExecutionContext) {
   return { directory, keys, file, port, addToken, startCluster };
 }
 
+testWithMounts('a gateway stops using a mounted token file that has become a backup', async (t) => {
+  const { directory, file, addToken, startCluster } = await createFiles(t);
+  const get = await addToken('old', 'read:');
+  const target = join(directory, 'mounted');
+  writeFileSync(target, '');
+  const argv = [...(await startCluster()), `--tokens=${target}`];
+  const gateway = startWithMount(t, file, target, argv);
+  await gateway.waitForStdout('connected to the cluster');
+  t.is(await get(), 200);
+  renameSync(file, `${file}.bak`);
+  copyFileSync(`${file}.bak`, file);
+  await gateway.waitForStdout('the host has replaced');
+  t.is(await get(), 503);
+});
+
 testWithMounts('a removed token stops working although its file is bind-mounted', async (t) => {
   const { directory, file, addToken, startCluster } = await createFiles(t);
   const getAsOld = await addToken('old', 'read:');

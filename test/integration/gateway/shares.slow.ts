@@ -73,6 +73,11 @@ test('waiting callers leave the application room for its takes', async (t) => {
     take(Number.parseInt(lease, 10), 600_000).catch(() => {});
   }
   t.like(await take((await client.grantLease(LEASE.ttl)).lease, 10), { claim: null });
+  const { lease } = await root.ok('lease.grant', LEASE);
+  t.like(await root.call('queue.take', { queue: 'q', lease, serial: 1, wait: 20_000 }), {
+    status: 503,
+    json: { code: 'BUSY', limit: 'client.pendingRequests' },
+  });
 });
 
 test('a worker renews its lease while other tokens fill the gateway', async (t) => {

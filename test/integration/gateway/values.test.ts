@@ -116,3 +116,13 @@ test('a put or get without options is judged like one with options', async (t) =
     );
   }
 });
+
+test('a put of bytes that are too large as text names ?typed, which accepts them', async (t) => {
+  const { root, client } = await startGateway(t);
+  await client.put('a', Buffer.alloc(900_000));
+  const { value } = await root.ok('get', { key: 'a' });
+  const { status, json } = await root.call('put', { key: 'b', value });
+  t.is(status, 413);
+  t.regex(json.message, /add \?typed/);
+  await root.ok('put?typed', { key: 'b', value });
+});

@@ -27,6 +27,8 @@ const TOO_MANY_WAITING = errorReply(
   'BUSY',
   'too many takes are waiting on this node; retry with backoff, or on another node',
 );
+/** `limit` keeps the gateway from retrying until the timeout, so that its caller learns the cause at once. */
+const SHARE_USED: ErrorReply = { ...TOO_MANY_WAITING, limit: 'client.pendingRequests' };
 /** Only a client that has sent an empty message by mistake can still receive this. */
 const CANCELLED = errorReply(
   'SHUTTING_DOWN',
@@ -261,7 +263,8 @@ export class ParkedTakes {
     if (this.#closedWith) return this.#closedWith;
     if (!stateMachine.queues) return INSTALLING;
     if (!getStatus()?.leader) return notLeader(null, null);
-    return this.#isFullFor(command) ? TOO_MANY_WAITING : null;
+    if (!this.#isFullFor(command)) return null;
+    return stateMachine.queues.hasOwner(command.lease) ? SHARE_USED : TOO_MANY_WAITING;
   }
 
   #isFullFor({ lease }: WaitingTake['command']): boolean {

@@ -137,9 +137,16 @@ export class Client {
     const closure = new Closure(this);
     this.#coordinator = new Coordinator(platform, settings, closure);
     this.#calls = new Calls(this.#coordinator, platform);
-    const { clock, stalls } = this.#coordinator;
+    const { clock, stalls, jobContext } = this.#coordinator;
     const client = new UpkeepClient(this.#coordinator, this.#calls.queueTxns, settings.session);
-    const context = { client, clock, stalls, closure, processName: platform.processName };
+    const context = {
+      client,
+      clock,
+      stalls,
+      jobContext,
+      closure,
+      processName: platform.processName,
+    };
     this.#contenders = new Contenders(context, settings.awaitStart);
     this.#leases = new HeldLeases(context);
     this.#queues = new Queues(this.#calls, context, settings, options.pendingMax);

@@ -137,6 +137,10 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
     return this.#dispatcher.ownWrites;
   }
 
+  get jobContext(): Dispatcher['jobContext'] {
+    return this.#dispatcher.jobContext;
+  }
+
   get rawValues(): boolean {
     return this.#settings.rawValues;
   }

@@ -44,6 +44,10 @@ export function supportsChains(clusterVersion: number): boolean {
   return hasFeature(clusterVersion, 'orderedWrites');
 }
 
+export function supportsJobWrites(clusterVersion: number): boolean {
+  return hasFeature(clusterVersion, 'jobWrites');
+}
+
 /** Channels need no cluster version, but the release that added them also added this one. */
 export function supportsChannels({ version }: Member): boolean {
   return Number(version) >= FEATURES.jobKeys;

@@ -107,6 +107,10 @@ export class Consumer {
     return this.#stopped.signal;
   }
 
+  get marksWrites(): boolean {
+    return this.#shortage.marksWrites;
+  }
+
   get #freeSlots(): number {
     return Math.min(this.#spec.concurrency, this.#shortage.jobsMax) - this.#occupied.size;
   }

@@ -1,5 +1,6 @@
 import { SUSPECT_CRASHES } from '../../protocol/suspects.ts';
 import { clientErrorReply, RaftmqError } from '../error.ts';
+import { hasCode } from '../error-policy.ts';
 import { clientError } from '../request.ts';
 import { DeliveredJob, type TakenJob } from './delivered-job.ts';
 import {
@@ -193,6 +194,7 @@ export class Delivery {
     if (!spaceError) return this.settle(action);
     const { shortage } = this.#settler;
     shortage.slowDown();
+    shortage.marksWrites ||= hasCode(spaceError, 'NO_SPACE');
     if (!isRefunded) return this.settle(action);
     shortage.warn(spaceError);
     // The delay lets the jobs behind this one run, which may free the space that it needs.

@@ -51,6 +51,11 @@ type ShortageListener = {
 export class Shortage {
   /** The most jobs that the worker may hold, apart from its own settings. */
   jobsMax = Number.POSITIVE_INFINITY;
+  /**
+   * Whether a handler has ever failed with `NO_SPACE`. Its writes then succeed only because they are marked
+   * (see `JobContext`), so no later success shows that the shortage is over.
+   */
+  marksWrites = false;
   readonly #environment: RecipeEnvironment;
   readonly #queue: string;
   readonly #worker: ShortageListener;

@@ -124,7 +124,8 @@ export class Worker {
     delivery.start();
     let outcome = RETURNED;
     try {
-      await this.#callHandler(delivery);
+      const context = this.consumer.marksWrites ? this.#environment.jobContext : undefined;
+      await (context?.run(() => this.#callHandler(delivery)) ?? this.#callHandler(delivery));
     } catch (reason) {
       outcome = { kind: 'threw', reason };
       // A handler that throws at once must not start the next job from within this call.

@@ -3,6 +3,7 @@ import type { Closure } from '../closure.ts';
 import type { Change, LeaseResult } from '../operations.ts';
 import type { WatchOptions } from '../options.ts';
 import type { Arguments, Result, SubmitOptions } from '../request.ts';
+import type { JobContext } from '../requests/job-context.ts';
 import type { StallReporter } from '../stalls.ts';
 import type { LeaseClient } from './keep-alive-lease.ts';
 
@@ -35,6 +36,7 @@ export type RecipeEnvironment = {
   readonly client: RecipeRequests;
   readonly clock: ClientClock;
   readonly stalls: StallReporter;
+  readonly jobContext?: JobContext;
   readonly closure?: Closure;
   /** See `Platform`. Without it, the cluster treats each lease of a worker as a process. */
   readonly processName?: string;

@@ -23,7 +23,7 @@ import { type Closure, describeClosed } from '../closure.ts';
 import type { Connection } from '../cluster/connection.ts';
 import type { NodePool } from '../cluster/nodes.ts';
 import { explainNewerArgument } from '../compat/newer-arguments.ts';
-import { supportsChains } from '../compat/versions.ts';
+import { supportsChains, supportsJobWrites } from '../compat/versions.ts';
 import { type ClientErrorReply, clientErrorReply, RaftmqError } from '../error.ts';
 import { policyOf } from '../error-policy.ts';
 import { RELAYED } from '../internal-options.ts';
@@ -40,6 +40,7 @@ import {
   TIMEOUT_RANGE,
 } from '../request.ts';
 import { backoffMs } from '../retry.ts';
+import { JobContext } from './job-context.ts';
 import { OwnWrites } from './own-writes.ts';
 import { PendingLimits } from './pending-limits.ts';
 import {
@@ -90,6 +91,7 @@ export class Dispatcher {
   /** The operations that are named like reads, but are writes of this cluster's state machine. */
   readonly customWrites = new Set<string>();
   readonly ownWrites = new OwnWrites();
+  readonly jobContext = new JobContext();
   readonly #platform: Platform;
   readonly #settings: ClientSettings;
   readonly #nodes: NodePool;
@@ -198,7 +200,13 @@ export class Dispatcher {
       const pending = new ClientRequest(
         id,
         spec,
-        this.#encode(id, spec, args, routing, options.encode),
+        this.#encode(
+          id,
+          spec,
+          usesSession ? this.#markJobWrite(args) : args,
+          routing,
+          options.encode,
+        ),
         sessionFields,
       );
       this.#start(pending, args, options, mustWait);
@@ -264,6 +272,11 @@ export class Dispatcher {
       if (reason instanceof RaftmqError) throw reason;
       throw clientError(op, 'BAD_REQUEST', describeEncodingError(reason));
     }
+  }
+
+  #markJobWrite(args: Arguments): Arguments {
+    const isMarked = this.jobContext.isInHandler && supportsJobWrites(this.#nodes.clusterVersion);
+    return isMarked ? { ...args, fromJob: true } : args;
   }
 
   #findSeqToFollow(pending: ClientRequest): number | null {

@@ -16,7 +16,7 @@ import {
 } from './operations.ts';
 import { type ErrorReply, errorReply, type Request, type RequestLimits } from './request.ts';
 import { RequestArguments, type StepOutline } from './request-arguments.ts';
-import { readFollows } from './sessions.ts';
+import { readFollows, readFromJob } from './sessions.ts';
 
 /** A parsed database command. The same parser validates a request and applies its log entry. */
 export type Command = WriteCommand | ReadCommand;
@@ -87,6 +87,10 @@ export function parseOperation<Name extends OperationName>(
       requireVersion(context, FEATURES.orderedWrites, 'the field follows');
       if (follows === 0) throwInvalid('follows must be an integer from 1 that is below seq');
       fields = fields.filter(({ name }) => name !== 'follows');
+    }
+    if (readFromJob(request) !== null) {
+      requireVersion(context, FEATURES.jobWrites, 'the field fromJob');
+      fields = fields.filter(({ name }) => name !== 'fromJob');
     }
     const parsed = parseArguments(context, fields, operation.args, op);
     const sessionError =

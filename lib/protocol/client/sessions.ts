@@ -1,6 +1,7 @@
-/** The parts of a session that let a client send a write before an earlier one has its reply. */
+/** The optional parts of a session: offers, and the fields that describe its writes. */
 import type { Raw } from '../msgpack/raw.ts';
 import { isNil, readUint } from '../msgpack/scan.ts';
+import { Span } from '../msgpack/span.ts';
 
 type SessionWrite = { readonly seq: number | null; readonly args: ReadonlyMap<string, Raw> };
 
@@ -27,4 +28,10 @@ export function readFollows({ seq, args }: SessionWrite): number | null {
   if (field === undefined || isNil(field)) return null;
   const follows = readUint(field) ?? 0;
   return follows < Number(seq) ? follows : 0;
+}
+
+/** Returns whether a job's handler makes this write, or null if the write has no valid `fromJob`. */
+export function readFromJob({ seq, args }: SessionWrite): boolean | null {
+  const field = seq === null ? undefined : args.get('fromJob');
+  return field === undefined ? null : Span.of(field.bytes).readBoolean();
 }

@@ -106,6 +106,8 @@ export const FEATURES = {
   owners: 8,
   /** Removing a job erases its value from a row that it shares (see lib/kv/queues/job-values.ts). */
   erasedValues: 8,
+  /** A write in a session can say that a job's handler makes it, with `fromJob`. */
+  jobWrites: 8,
 } as const satisfies Record<string, number>;
 
 export type Feature = keyof typeof FEATURES;

@@ -1,5 +1,6 @@
 import test, { type ExecutionContext } from 'ava';
 import { ONCE_WINDOW_MS } from '../../../lib/kv/queues/once-keys.ts';
+import { parseCommand } from '../../../lib/protocol/client/command.ts';
 import { makeEntry } from '../../../lib/raft/log/entry.ts';
 import { encodeClock } from '../../../lib/raft/log-clock.ts';
 import { Leader } from '../../../lib/sim/models/quota/leader.ts';
@@ -12,6 +13,7 @@ import {
   grantLease,
   openSession,
   put,
+  request,
   type TestRequest,
   txn,
 } from '../kv/state-machine-fixture.ts';
@@ -248,4 +250,22 @@ test('an unused job can be delayed from cluster version 6 on, and keeps its atte
   t.like(driver.counts(), { delayed: 1, ready: 0, running: 0 });
   advanceTime(leader.machine, 1000);
   t.like(driver.take(lease).jobs, [{ attempt: 1, value: 'job' }]);
+});
+
+test('fromJob is valid only in a session, and from cluster version 8', async (t) => {
+  for (const [version, code] of [
+    [7, 'BAD_REQUEST'],
+    [8, undefined],
+  ] as const) {
+    const { leader } = await setUp(t, 0, version);
+    const write = { ...put('a', 1), fromJob: true };
+    const session = openSession(leader.machine);
+    const parse = (fields: TestRequest) => {
+      const parsed = parseCommand(request(fields), undefined, version);
+      return 'ok' in parsed ? parsed.code : undefined;
+    };
+    t.is(parse({ ...write, session, seq: 1 }), code);
+    t.is(parse(write), 'BAD_REQUEST');
+    t.is(parse({ ...write, session, seq: 1, fromJob: 'yes' }), 'BAD_REQUEST');
+  }
 });

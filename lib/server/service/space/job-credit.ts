@@ -1,5 +1,6 @@
 import { parseCommand } from '../../../protocol/client/command.ts';
 import type { Request } from '../../../protocol/client/request.ts';
+import { readFromJob } from '../../../protocol/client/sessions.ts';
 import type { Millis } from '../../../raft/types.ts';
 import type { JobSizes } from '../../../storage/queue-hooks.ts';
 
@@ -11,6 +12,9 @@ const WRITE_OFF = { intervalMs: 1000, share: 1 / 100 };
 const TRACKED_MAX = 10_000;
 /** Matches `results/` in `results/17`, and nothing in a key that starts with an ID. */
 const KEY_PREFIX = /^\D{1,32}?[\W_]/;
+
+/** A write with `fromJob`, another write of a session that settles jobs, and any other write. */
+const RANKS = { handler: 0, worker: 1, other: 2 } as const;
 
 type Writer = {
   /** The total of its requests, as a position on the scale of `JobSizes.ended`. */
@@ -31,41 +35,43 @@ export type Loan = {
  * and finished jobs repay it, so the data does not grow on balance. Each term starts without debt.
  *
  * A write does not name its job, and may come from another process than the worker. Two rules therefore
- * keep other writers from using up the credit. The sessions that settle jobs are limited only by their
- * own debt. And a writer that asks for more than the jobs free is excluded, since it drains nothing.
+ * keep other writers from using up the credit. A write is limited only by the debt of those that are at
+ * least as likely to come from a job. And a writer that asks for more than the jobs free is excluded,
+ * since it drains nothing.
  */
 export class JobCredit {
-  readonly #totalDebt = new Debt();
-  readonly #workerDebt = new Debt();
+  /** One for each rank. Each includes the loans of the ranks before it. */
+  readonly #debts = [new Debt(), new Debt(), new Debt()] as const;
   readonly #workerSessions = new Map<number | null, true>();
   readonly #writers = new Map<string, Writer>();
 
   /** Records a write that settles jobs, and whose other steps use `reusedBytes` of their space. */
   onSettlement({ session }: Request, reusedBytes: number, jobs: JobSizes): void {
     if (session !== null) setMostRecent(this.#workerSessions, session, true);
-    this.#charge(session, reusedBytes, jobs);
+    this.#charge(session === null ? RANKS.other : RANKS.handler, reusedBytes, jobs);
   }
 
   /** Returns whether the running jobs cover a write, and charges it if they do. */
   borrow({ request, bytes, isFinal }: Loan, jobs: JobSizes, now: Millis): boolean {
     // One oversized result must not exclude the other jobs of its worker.
     if (jobs.running > 0 && (bytes === 0 || bytes > jobs.running)) return bytes === 0;
-    const name = identifyWriter(request);
+    const isFromJob = readFromJob(request) === true;
+    const name = `${isFromJob} ${identifyWriter(request)}`;
     const writer = this.#writers.get(name) ?? { askedUntil: 0, excludedUntil: now };
     setMostRecent(this.#writers, name, writer);
     const askedUntil = Math.max(writer.askedUntil, jobs.ended) + bytes;
     if (jobs.running === 0 || askedUntil > jobs.ended + jobs.running)
       writer.excludedUntil = now + EXCLUSION_MS;
-    const debt = this.#workerSessions.has(request.session) ? this.#workerDebt : this.#totalDebt;
-    const isGranted = now >= writer.excludedUntil && debt.makeRoom(bytes, jobs, now);
+    const unmarked = this.#workerSessions.has(request.session) ? RANKS.worker : RANKS.other;
+    const rank = isFromJob ? RANKS.handler : unmarked;
+    const isGranted = now >= writer.excludedUntil && this.#debts[rank].makeRoom(bytes, jobs, now);
     if (isGranted || isFinal) writer.askedUntil = Math.min(askedUntil, jobs.ended + jobs.running);
-    if (isGranted) this.#charge(request.session, bytes, jobs);
+    if (isGranted) this.#charge(rank, bytes, jobs);
     return isGranted;
   }
 
-  #charge(session: number | null, bytes: number, jobs: JobSizes): void {
-    this.#totalDebt.add(bytes, jobs);
-    if (this.#workerSessions.has(session)) this.#workerDebt.add(bytes, jobs);
+  #charge(rank: number, bytes: number, jobs: JobSizes): void {
+    for (const debt of this.#debts.slice(rank)) debt.add(bytes, jobs);
   }
 }
 

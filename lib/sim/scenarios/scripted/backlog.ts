@@ -157,11 +157,28 @@ async function drainBesideOwnWriter(seed: number, limit: Limit): Promise<void> {
   backlog.checkGrowth(CONCURRENCY);
 }
 
-/** No two keys of the other client have the same prefix, so it is never excluded. */
+/** The worker's own client keeps writing other keys, which look like the results or have no common prefix. */
+async function drainBesideApplication(seed: number, limit: Limit): Promise<void> {
+  for (const toKey of [(n: number) => `results/${1000 + n}`, toUnrelatedKey]) {
+    const backlog = await new Backlog(seed, 1).fill(limit);
+    void backlog.keepWriting(backlog.client, toKey);
+    await backlog.cluster.run(100);
+    backlog.work(putResult);
+    await backlog.checkDrains();
+    // The first jobs are not marked. Each of the three debts can reach the size of the running jobs.
+    backlog.checkCalls(JOBS + CONCURRENCY);
+    backlog.checkGrowth(3 * CONCURRENCY);
+  }
+}
+
+/** No two of these keys have the same prefix, so their writer is never excluded. */
+function toUnrelatedKey(count: number): string {
+  return `${[...`${count}`].map((digit) => 'abcdefghij'[+digit]).join('')}/visit`;
+}
+
 async function drainBesideOtherWriter(seed: number, limit: Limit): Promise<void> {
   const backlog = await new Backlog(seed, 1).fill(limit);
-  const toName = (count: number) => [...`${count}`].map((digit) => 'abcdefghij'[+digit]).join('');
-  void backlog.keepWriting(backlog.connect(), (count) => `${toName(count)}/visit`);
+  void backlog.keepWriting(backlog.connect(), toUnrelatedKey);
   backlog.work(async (job, client) => {
     await putResult(job, client);
     const then = [{ op: 'put', key: `done/${job.id}`, value: RESULT.repeat(2) }] as const;
@@ -212,6 +229,10 @@ export const BACKLOG_SCENARIOS: readonly (readonly [title: string, run: Run])[] 
     [
       `a backlog drains despite ${limit} and a busy writer in the handler's client`,
       (seed) => drainBesideOwnWriter(seed, limit),
+    ],
+    [
+      `a backlog drains despite ${limit} and the other writes of the worker's client`,
+      (seed) => drainBesideApplication(seed, limit),
     ],
     [
       `a backlog drains despite ${limit} and another busy client`,

@@ -123,6 +123,17 @@ export const DRAINING = {
         },
     },
   ),
+  'writes-of-handlers-are-not-marked': replace(
+    () => import('../../../../lib/client/requests/job-context.ts'),
+    {
+      JobContext: (Real) =>
+        class extends Real {
+          override get isInHandler(): boolean {
+            return false;
+          }
+        },
+    },
+  ),
   'worker-without-space-keeps-its-concurrency': replace(
     () => import('../../../../lib/client/queues/shortage.ts'),
     {

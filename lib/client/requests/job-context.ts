@@ -1,8 +1,8 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 
 /**
- * Recognizes the writes that a job's handler makes. Beyond a limit, only they may borrow the space of
- * running jobs, and the leader cannot distinguish them from the other writes of the same client.
+ * Recognizes the writes that a job's handler makes. Beyond a limit, they come first for the space of
+ * running jobs, but the leader alone cannot distinguish them from the other writes of the same client.
  */
 export class JobContext {
   readonly #storage = new AsyncLocalStorage<true>();

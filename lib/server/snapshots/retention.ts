@@ -1,6 +1,7 @@
 import type { Snapshot } from '../../raft/log/snapshot.ts';
 import type { Index } from '../../raft/types.ts';
 import { findTailBoundary, type LogStore } from '../../storage/log-store.ts';
+import type { StateMachine } from '../../storage/state-machine.ts';
 import type { SpaceGauges } from '../service/space/gauges.ts';
 
 /** A log of this size is cheap to keep and to replay, however small the data is. */
@@ -38,6 +39,17 @@ export function computeRetention(
     retentionIndex: computeRetentionIndex(index, log, Math.min(keepBytes, before)),
     limitIndex: computeRetentionIndex(index, log, limitBytes),
   };
+}
+
+/**
+ * Returns the index up to which any snapshot replaces the log. The application may have deleted the
+ * code of an earlier machine version, so a new member must start from the snapshot. The leader sends
+ * that once its log lacks the first entry.
+ */
+export function findMinRetentionIndex({
+  machineVersion = 1,
+}: Pick<StateMachine, 'machineVersion'>): Index {
+  return machineVersion > 1 ? 1 : 0;
 }
 
 /**

@@ -6,7 +6,12 @@ import { UnsupportedValueError } from '../../util/errors.ts';
 import { SerialQueue } from '../../util/serial-queue.ts';
 import { Timer } from '../timer.ts';
 import type { SnapshotContext } from './context.ts';
-import { computeLogLimits, computeRetention, SMALL_LOG_BYTES } from './retention.ts';
+import {
+  computeLogLimits,
+  computeRetention,
+  findMinRetentionIndex,
+  SMALL_LOG_BYTES,
+} from './retention.ts';
 
 /** A snapshot up to this size is cheap enough to take every `everyEntries` entries. */
 const SMALL_SNAPSHOT_BYTES = 4 << 20;
@@ -150,9 +155,11 @@ export class Snapshotter {
   }
 
   #announce(kind: 'taken' | 'retention', snapshot: Snapshot): void {
-    const { log, keepBytes, space, onEvent } = this.#context;
-    const retention = computeRetention(snapshot, log, keepBytes, space?.gauges);
-    onEvent({ kind, snapshot, inputs: [{ kind: 'SnapshotCreated', snapshot, ...retention }] });
+    const { log, keepBytes, space, stateMachine, onEvent } = this.#context;
+    const limits = computeRetention(snapshot, log, keepBytes, space?.gauges);
+    const retentionIndex = Math.max(limits.retentionIndex, findMinRetentionIndex(stateMachine));
+    const input = { kind: 'SnapshotCreated', snapshot, ...limits, retentionIndex } as const;
+    onEvent({ kind, snapshot, inputs: [input] });
   }
 
   async #createSnapshot(): Promise<Snapshot | null> {

@@ -24,7 +24,7 @@ import type { RaftContext } from '../context.ts';
 import { findMember } from '../peers/join-options.ts';
 import type { NodeSpace } from '../service/space/node-space.ts';
 import { createNodeSpace } from '../service/space/node-space.ts';
-import { computeRetentionIndex } from '../snapshots/retention.ts';
+import { computeRetentionIndex, findMinRetentionIndex } from '../snapshots/retention.ts';
 import { SnapshotTransfers } from '../snapshots/transfers.ts';
 import type { KeyringWatcher } from './keyring-watcher.ts';
 import type { OpenStateMachine } from './open-state-machine.ts';
@@ -138,9 +138,15 @@ export function createInitialState(
     seed,
     now,
   }: StartOptions,
-  { log, snapshot, stateMachine: { applied } }: RecoveredNode<RecoverableStateMachine>,
+  { log, snapshot, stateMachine }: RecoveredNode<RecoverableStateMachine>,
 ): RaftState {
   const { hard, base, last, terms, tail, store } = log;
+  const retentionIndex = snapshot
+    ? Math.max(
+        computeRetentionIndex(snapshot.index, store, keepBytes),
+        findMinRetentionIndex(stateMachine),
+      )
+    : 0;
   return createState({
     id,
     configurations: restoreConfigurations(bootstrapConfiguration(initialMembers), snapshot, log),
@@ -150,8 +156,8 @@ export function createInitialState(
     hard,
     log: { base, last, terms, tail },
     snapshot,
-    retentionIndex: snapshot ? computeRetentionIndex(snapshot.index, store, keepBytes) : 0,
-    applied,
+    retentionIndex,
+    applied: stateMachine.applied,
     now,
     needsAllVoters,
     restoredAt,

@@ -14,6 +14,7 @@ import {
 } from '../../../streams/index.ts';
 import { freeAddress, PATIENT, planCluster } from '../../integration/machine/embedding.ts';
 import { testIf } from '../../support/prerequisite.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 import { eventually, until } from '../../support/wait.ts';
 
 const v1 = defineMachine({
@@ -151,6 +152,35 @@ test.serial(
     t.deepEqual(totals, [10, 11, 12]);
   },
 );
+
+test.serial('a member that joins after a snapshot needs no code of earlier versions', async (t) => {
+  const { common, members } = await planCluster(t, 2);
+  const alone = { ...common, id: 1, members: { 1: members[1] ?? '' }, autoJoin: true };
+  const old = await started(t, replicate(v1, alone));
+  await old.commands.buy(10, PATIENT);
+  await old.stop();
+  const buy = (state: Old, n: number) => (state.total += 2 * n);
+  const v2 = defineMachine({ ...v1, version: 2, commands: { ...v1.commands, buy } });
+  const first = await started(t, replicate(v2, alone));
+  await eventually(async () => (await first.client.status()).machine?.enabled === 2);
+  await first.commands.buy(1, PATIENT);
+  await first.client.snapshot(PATIENT);
+  const joinAndRead = async () => {
+    const added = await started(
+      t,
+      replicate(v2, { ...alone, data: temporaryDirectory(t), id: 2, members }),
+    );
+    await added.ready;
+    const total = await firstValueFrom(added.select((state) => state.total));
+    await added.leave();
+    return total;
+  };
+  t.is(await joinAndRead(), 12);
+  // After a restart, the files of the log still begin with the first entry.
+  await first.stop();
+  await (await started(t, replicate(v2, alone))).ready;
+  t.is(await joinAndRead(), 12);
+});
 
 test.serial('an upgrade can remove a value that prevents a copy of the state', async (t) => {
   const { options } = await planCluster(t);

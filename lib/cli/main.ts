@@ -1,14 +1,25 @@
 #!/usr/bin/env node
 import { interceptSignals } from './signals.ts';
 
-interceptSignals(process.argv[2] ?? '');
+/**
+ * These commands may print without end, so they succeed when a reader such as head closes the pipe.
+ * Any other command finishes first, because its exit code reports the outcome of its work.
+ */
+const ENDS_WITH_READER: ReadonlySet<string> = new Set(
+  'bench events gateway log node queues replay shell simulate start subscribe watch work'.split(
+    ' ',
+  ),
+);
+
+const name = process.argv[2] ?? '';
+interceptSignals(name);
 // A static import would be loaded before the call above.
 const { runCommand } = await import('./run-command.ts');
 
 let exitCode: number | undefined;
-// It is not an error if the reader, such as head, closes the pipe early.
-process.stdout.on('error', (error: NodeJS.ErrnoException) => {
-  process.exit(exitCode ?? (error.code === 'EPIPE' ? 0 : 1));
+process.stdout.on('error', ({ code }: NodeJS.ErrnoException) => {
+  if (code === 'EPIPE' && !ENDS_WITH_READER.has(name)) return;
+  process.exit(exitCode ?? (code === 'EPIPE' ? 0 : 1));
 });
 // A failure to write diagnostics is not a reason to exit.
 process.stderr.on('error', () => {});

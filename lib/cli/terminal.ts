@@ -82,8 +82,9 @@ export class BufferedOutput {
     const block = this.#block;
     this.#block = '';
     clearStatusLine();
-    // If the reader closes the pipe, main.ts exits the process, so this cannot wait forever.
-    if (block !== '' && !process.stdout.write(block)) await once(process.stdout, 'drain');
+    if (block === '' || process.stdout.write(block)) return;
+    // A closed pipe ends the wait with an error, which main.ts handles.
+    await once(process.stdout, 'drain').catch(() => {});
   }
 }
 

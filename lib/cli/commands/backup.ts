@@ -69,7 +69,7 @@ function parseOut({ options: { out } }: ParsedArgs): string {
 }
 
 async function copyToStdout(file: BackupFile): Promise<void> {
-  // The listener of main.ts would exit with code 0 on a closed pipe, and leave the files behind.
+  // The listener of main.ts would ignore a closed pipe, or leave the files behind.
   process.stdout.prependListener('error', ({ message }: Error) => {
     file[Symbol.dispose]();
     warn(`raftmq: cannot write the backup to standard output: ${message}; the copy is incomplete`);

@@ -1,9 +1,11 @@
 import { connect } from '../../client/client.ts';
+import { isReadOnly } from '../../protocol/client/operations.ts';
 import { toJson } from '../../protocol/msgpack/to-text.ts';
-import { readLines } from '../../util/decode.ts';
+import { readLines, type Undecodable } from '../../util/decode.ts';
 import type { ParsedArgs } from '../arguments.ts';
 import { adviseOnce, parseTimeout, resolveTarget } from '../connection-options.ts';
 import { toSingleLine } from '../format/reply.ts';
+import { parseLine } from '../request-parser.ts';
 import { formatResult, type LineResult, runLines } from '../request-runner.ts';
 import { paintFor, warn } from '../terminal.ts';
 
@@ -13,7 +15,7 @@ import { paintFor, warn } from '../terminal.ts';
  *
  *     printf 'put a 1\nget a\n' | npm run -s client -- --json
  *
- * @returns 0 if every command succeeded, or 1 if any failed.
+ * @returns 0 if every command succeeded, or 1 if any failed or a closed output cut a series of writes short.
  * @throws {ConfigError} if an option is invalid.
  */
 export async function run(args: ParsedArgs): Promise<number> {
@@ -28,18 +30,52 @@ export async function run(args: ParsedArgs): Promise<number> {
   const isJson = args.options['json'] !== undefined;
   const paint = paintFor(process.stdout);
   if (process.stdin.isTTY) warn(HINT);
+  let hasWritten = false;
   const print = (result: LineResult): void => {
-    const { id, reply } = result;
+    const { id, op, isBuiltIn, reply } = result;
+    hasWritten ||= !isReadOnly(op, isBuiltIn);
     const line = isJson ? toJson({ id, ...reply }) : toSingleLine(formatResult(result, paint));
     process.stdout.write(`${line}\n`);
     advise(reply);
   };
+  const input = new ScriptInput();
   try {
-    const allSucceeded = await runLines(readLines(process.stdin), client, print, isTyped);
-    return allSucceeded ? 0 : 1;
+    const allSucceeded = await runLines(input.read(), client, print, isTyped);
+    // `head` routinely ends a series of reads.
+    return allSucceeded && !(input.isCutShort && hasWritten) ? 0 : 1;
   } finally {
     await client.close();
   }
+}
+
+/** Reads the lines of standard input, until it ends or the reader of the replies has left. */
+class ScriptInput {
+  isCutShort = false;
+
+  async *read(): AsyncGenerator<string | Undecodable> {
+    let [isOutputClosed, number] = [false, 0];
+    const onOutputError = (): void => {
+      isOutputClosed = true;
+    };
+    process.stdout.on('error', onOutputError);
+    try {
+      for await (const line of readLines(process.stdin)) {
+        number += 1;
+        this.isCutShort = isOutputClosed && parseLine(line).kind !== 'Blank';
+        if (this.isCutShort) return warn(describeSkippedLines(number));
+        yield line;
+      }
+    } finally {
+      process.stdout.off('error', onOutputError);
+    }
+  }
+}
+
+function describeSkippedLines(first: number): string {
+  return (
+    `raftmq: standard output was closed, so the commands from line ${first} on did not run; ` +
+    'to run all of them, redirect the output to a file'
+  );
 }
 
 const HINT =

@@ -59,7 +59,7 @@ async function publishLines(
     await output.line((isJson ? ids.map(format) : ids).join('\n'));
     await output.flush();
   });
-  // Other commands succeed if their reader leaves, but here that would hide unpublished lines.
+  // The input may have no end, so the command stops, and says which lines it has published.
   const onOutputError = ({ message }: Error): void => {
     warn(`raftmq: cannot print the IDs: ${message}\nraftmq: ${publisher.describeProgress()}`);
     process.exit(1);

@@ -51,16 +51,24 @@ export async function run(args: ParsedArgs): Promise<number> {
     printLine(
       `${target.endpoints.join(', ')}\nType help to list the commands. Press Ctrl-D to exit.`,
     );
+  process.stdout.prependListener('error', warnAboutClosedOutput);
   await runRepl(
     isTerminal ? openTerminal() : pipedLines(process.stdin),
     { client, isTerminal, advise: adviseOnce(target) },
     hasTypedValues,
   );
+  process.stdout.off('error', warnAboutClosedOutput);
   if (isTerminal) printLine('');
   await client.close();
   const problem = history.save(historyLines);
   if (problem !== null) warn(problem);
   return 0;
+}
+
+function warnAboutClosedOutput({ message }: Error): void {
+  warn(
+    `raftmq: cannot print: ${message}. Further commands do not run; redirect the output to a file`,
+  );
 }
 
 /**

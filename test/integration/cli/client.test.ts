@@ -107,7 +107,7 @@ test('client pipelines commands, and keeps replies and writes to the same key in
   t.is(code, 0);
 });
 
-test('client prints replies while stdin is open, and exits quietly when stdout closes', async (t) => {
+test('client prints replies while stdin is open, and reports the lines that a closed stdout cuts off', async (t) => {
   const { connection } = await startFakeNode(t);
   const { child, waitForStdout, finish } = raftmq(t, 'client', ...connection, '--json');
   child.stdin.write('put a 1\n');
@@ -117,8 +117,32 @@ test('client prints replies while stdin is open, and exits quietly when stdout c
 
   child.stdout.destroy();
   child.stdin.on('error', () => {}); // The process may exit before it has read all input.
-  const { code, stderr } = await finish('put b 1\n'.repeat(100));
-  t.deepEqual([code, stderr], [0, '']);
+  const { code, stderr } = await finish('put b 1\n'.repeat(1000));
+  t.is(code, 1);
+  t.regex(stderr, /^raftmq: standard output was closed, so the commands from line \d+ on did not/);
+});
+
+test('client succeeds with a closed stdout if it has run every line, or has only read', async (t) => {
+  const { connection } = await startFakeNode(t);
+  const run = (input: string) => {
+    const { child, finish } = raftmq(t, 'client', ...connection);
+    child.stdout.destroy();
+    child.stdin.on('error', () => {});
+    return finish(input);
+  };
+  t.like(await run('put a 1\nput b 2\n'), { code: 0, stderr: '' });
+  const { code, stderr } = await run('get a\n'.repeat(1000));
+  t.is(code, 0);
+  t.regex(stderr, /did not run/);
+});
+
+test('a closed stdout does not turn the failure of a command into a success', async (t) => {
+  const flags = ['--endpoints', await unusedEndpoint(), '--timeout', '200', '--json'];
+  for (const argv of [['health'], ['get', 'a']]) {
+    const { child, finish } = raftmq(t, ...argv, ...flags);
+    child.stdout.destroy();
+    t.is((await finish()).code, 1, argv[0]);
+  }
 });
 
 test('client fails every command at its timeout if the cluster is unreachable', async (t) => {

@@ -13,6 +13,8 @@ import uuid
 import msgpack
 import zmq
 
+from client import unpack
+
 CHANNEL = "example/news"
 endpoint = sys.argv[1] if len(sys.argv) > 1 else "tcp://127.0.0.1:7201"
 event_endpoints = sys.argv[2:] or ["tcp://127.0.0.1:7301"]
@@ -44,7 +46,7 @@ try:
     values = []
     while "goodbye" not in values:
         _, body = subscriber.recv_multipart()
-        event = msgpack.unpackb(body, strict_map_key=False)
+        event = unpack(body)
         values = event.get("values", [])
         for value in values:
             print(f"received {value} through node {event['node']}")

@@ -66,15 +66,55 @@ SESSION_WINDOW = 1024
 
 
 def keys_in(path):
-    """Returns the CURVE socket options from a key file, or no options if there is no path."""
-    if not path:
-        return {}
-    public, secret = zmq.auth.load_certificate(path)
-    with open(path, encoding="utf-8-sig") as file:
-        server = [line.split("=", 1)[1].strip(" \t\r\n\"'") for line in file if line.strip().startswith("server-key")]
-    if secret is None or not server:
-        sys.exit(f"{path} is not a NAME.key_secret file; create one with `raftmq keys add`")
-    return {"curve_publickey": public, "curve_secretkey": secret, "curve_serverkey": server[0].encode()}
+    """Returns the CURVE keys for a key file, or None if there is no path."""
+    return Keys(path) if path else None
+
+
+class Keys:
+    """A client's key pair. It reads the cluster's keys for each connection, and so follows a rotation."""
+
+    def __init__(self, path):
+        self.path = path
+        self.public, self.secret = zmq.auth.load_certificate(path)
+        if self.secret is None:
+            sys.exit(f"{path} is not a NAME.key_secret file; create one with `raftmq keys add`")
+        with open(path, encoding="utf-8-sig") as file:
+            lines = [line for line in file if line.strip().startswith("server-key")]
+        self.original = [line.split("=", 1)[1].strip(" \t\r\n\"'").encode() for line in lines]
+        if not (self.original or self.read_sibling("cluster.key")):
+            sys.exit(f"{path} has no server-key; copy the cluster's cluster.key to the same directory")
+
+    def read_sibling(self, name):
+        try:
+            return [zmq.auth.load_certificate(os.path.join(os.path.dirname(self.path), name))[0]]
+        except (OSError, ValueError):  # It is missing, or is being written.
+            return []
+
+    def choose_server_key(self, failed=None):
+        """Returns the cluster's key, or another valid one than `failed` if there is one."""
+        keys = (self.read_sibling("cluster.key") or self.original) + self.read_sibling("next.key")
+        return next((key for key in keys if key != failed), failed)
+
+    def apply(self, socket, server_key):
+        socket.curve_publickey, socket.curve_secretkey = self.public, self.secret
+        socket.curve_serverkey = server_key
+
+
+def unpack(frame):
+    """Decodes a reply or an event. Another client may have stored a value that Python has no type for."""
+
+    def freeze(key):
+        if isinstance(key, (list, tuple, dict)) and not isinstance(key, msgpack.ExtType):
+            return tuple(map(freeze, key.items() if isinstance(key, dict) else key))
+        return key
+
+    return msgpack.unpackb(
+        frame,
+        strict_map_key=False,
+        unicode_errors="surrogateescape",
+        object_pairs_hook=lambda pairs: {freeze(key): value for key, value in pairs},
+        ext_hook=lambda code, data: msgpack.ExtType(code, data) if code >= 0 else (code, data),
+    )
 
 
 def restore_integers(reply):
@@ -139,7 +179,7 @@ class Client:
     """
 
     def __init__(self, endpoints, keys=None):
-        self.keys = keys or {}
+        self.keys = keys
         self.seeds = list(endpoints)
         self.endpoints = list(endpoints)
         self.members_index = -1
@@ -324,6 +364,8 @@ class Channel:
     def __init__(self, endpoints, keys):
         self.keys = keys
         self.sockets = {}
+        # The cluster key of each socket, and when it was chosen.
+        self.server_keys = {}
         self.current = endpoints[0]
         self.last_id = 0
         self.followed = None
@@ -341,16 +383,29 @@ class Channel:
             self.current = endpoints[0]
 
     def connect(self, endpoint):
-        if endpoint in self.sockets:
-            return
+        if endpoint not in self.sockets:
+            self.open(endpoint, self.keys and self.keys.choose_server_key())
+
+    def try_other_key(self, endpoint):
+        """A node that does not complete the handshake may have restarted with another cluster key."""
+        key, since = self.server_keys[endpoint]
+        if self.keys and time.monotonic() - since > SILENCE_S:
+            other = self.keys.choose_server_key(failed=key)
+            self.server_keys[endpoint] = key, time.monotonic()
+            if other != key:
+                self.sockets[endpoint].close()
+                self.open(endpoint, other)
+
+    def open(self, endpoint, server_key):
         socket = zmq.Context.instance().socket(zmq.DEALER)
         socket.linger = 0
         socket.sndtimeo = 0
         socket.immediate = 1  # Sending to a disconnected node fails instead of queueing.
-        for option, value in self.keys.items():
-            setattr(socket, option, value)
+        if self.keys:
+            self.keys.apply(socket, server_key)
         socket.connect(endpoint)
         self.sockets[endpoint] = socket
+        self.server_keys[endpoint] = server_key, time.monotonic()
 
     def close(self):
         for socket in self.sockets.values():
@@ -363,11 +418,18 @@ class Channel:
         is_in_doubt = False
         last = Refused("UNREACHABLE", "rejected", f"cannot reach any node at {', '.join(self.sockets)}")
         pause, silence = 0.02, SILENCE_S
+        # The timeout of a take starts after its wait.
+        wait_ms = (request.get("wait") or 0) if request["op"] == "queue.take" else 0
+        wait_until, deadline = time.monotonic() + wait_ms / 1000, deadline + wait_ms / 1000
         while (left := deadline - time.monotonic()) > 0:
-            timeout = min(max(1, int(left * 1000)), 600_000)
+            wait = max(0, wait_until - time.monotonic())
+            timeout = min(max(1, int((left - wait) * 1000)), 600_000)
+            if wait_ms:
+                request = {**request, "wait": round(wait * 1000)}
             try:
                 self.sockets[self.current].send(msgpack.packb({"id": self.last_id, "timeout": timeout, **request}))
             except zmq.Again:
+                self.try_other_key(self.current)
                 self.switch_node()
                 time.sleep(0.01)
                 continue
@@ -400,7 +462,7 @@ class Channel:
             if not socket.poll(left * 1000):
                 break
             for frame in socket.recv_multipart():
-                reply = msgpack.unpackb(frame, strict_map_key=False)
+                reply = unpack(frame)
                 # Other IDs are late replies. A request that the node cannot read gets no ID.
                 if reply["id"] in (self.last_id, None):
                     return restore_integers(reply)
@@ -441,8 +503,10 @@ class Watch:
             self.socket.close()
         self.socket = zmq.Context.instance().socket(zmq.SUB)
         self.socket.linger = 0
-        for option, value in self.client.keys.items():
-            setattr(self.socket, option, value)
+        if keys := self.client.keys:
+            # During a rotation, a node may have either key. `catch_up` listens again if no events arrive.
+            first = keys.choose_server_key()
+            keys.apply(self.socket, random.choice([first, keys.choose_server_key(failed=first)]))
         self.socket.reconnect_ivl = -1  # After a reconnect, another cluster may be at this address.
         self.socket.subscribe(f"kv.{self.prefix}")
         self.socket.subscribe(f"mark.{self.prefix}")  # Enables progress notifications and `after`.
@@ -497,7 +561,7 @@ class Watch:
             if is_done():
                 return
             topic, body = self.socket.recv_multipart()
-            event = restore_integers(msgpack.unpackb(body, strict_map_key=False))
+            event = restore_integers(unpack(body))
             if topic.startswith(b"mark."):
                 self.is_ours = event.get("history") == self.client.history
             if self.is_ours:

@@ -32,6 +32,12 @@ try:
 except Refused as error:
     assert "99" in str(error), error
 
+# Map keys that Python cannot hash are read as tuples, and a take may wait for longer than the timeout.
+client.request("put", key="odd", value={(1, (2, 3)): "x"})
+assert client.prefix("odd")[0] == {"odd": {(1, (2, 3)): "x"}}
+lease = client.request("lease.grant", ttl=60_000)["lease"]
+assert client.request("queue.take", 2.0, queue="empty", lease=lease, serial=1, wait=2500)["claim"] is None
+
 # A holder whose key is deleted loses the lock, and a waiter whose lease ended rejoins the queue.
 holder, waiter = Lock("a", 60, client), Lock("a", 60, client)
 holder.acquire()

@@ -1,8 +1,14 @@
 import { execFile, spawnSync } from 'node:child_process';
+import { copyFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { ExecutionContext } from 'ava';
-import { addClient, createClusterKeys } from '../../lib/auth/edit-keys.ts';
+import {
+  addClient,
+  createClusterKeys,
+  removeKeys,
+  switchClusterKeys,
+} from '../../lib/auth/edit-keys.ts';
 import { freeAddress } from '../../lib/util/free-ports.ts';
 import { createConfig } from '../../streams/index.ts';
 import { startProcess } from '../integration/cli/process.ts';
@@ -162,6 +168,42 @@ python(
   },
 );
 
+python('the Python client follows a rotation of the cluster key without a restart', async (t) => {
+  const outputDirectory = temporaryDirectory(t);
+  const keys = join(outputDirectory, 'keys');
+  createClusterKeys(keys, 'cluster');
+  addClient(keys, 'alice', 'write', { publicFile: null, outputDirectory });
+  const cluster = await startInProcessCluster(t, 1);
+  const restart = async () => {
+    await cluster.stop(1);
+    await cluster.boot(1, { access: { keys, plain: 'never' } });
+  };
+  const handOut = (name: string) => copyFileSync(join(keys, name), join(outputDirectory, name));
+  await restart();
+  const { client: endpoint = '', events = '' } = cluster.config.nodes[0] ?? {};
+  const own = ['--keys', join(outputDirectory, 'alice.key_secret'), '--timeout', '60'];
+  const client = ['examples/python/client.py', '--endpoints', endpoint, '--events', events, ...own];
+  const watch = startProcess(t, PYTHON, [...client, 'watch']);
+  await watch.waitForStdout('watching from rev');
+  const writeAndWatch = async (key: string) => {
+    await promisify(execFile)(PYTHON, [...client, 'put', key, '1']);
+    await watch.waitForStdout(`${key} 1`);
+  };
+
+  createClusterKeys(keys, 'next');
+  handOut('next.key');
+  switchClusterKeys(keys);
+  await restart();
+  await writeAndWatch('switched');
+
+  handOut('cluster.key');
+  rmSync(join(outputDirectory, 'next.key'));
+  removeKeys(keys, 'previous');
+  await restart();
+  await writeAndWatch('finished');
+  t.is(watch.child.exitCode, null);
+});
+
 python(
   'the Python client runs its examples, and its lock interoperates with the TypeScript lock',
   async (t) => {
@@ -194,8 +236,8 @@ python(
   async (t) => {
     const cluster = await startInProcessCluster(t, 1);
     const client = cluster.client();
-    // The checks use reverse ranges.
-    await eventually(async () => ((await client.status()).clusterVersion ?? 0) >= 4);
+    // The checks use reverse ranges and a queue.
+    await eventually(async () => ((await client.status()).clusterVersion ?? 0) >= 5);
     const endpoints = cluster.config.nodes[0]?.client;
     const env = { ...process.env, RAFTMQ_ENDPOINTS: endpoints, PYTHONPATH: 'examples/python' };
     const argv = ['-B', 'test/e2e/python-checks.py'];

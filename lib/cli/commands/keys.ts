@@ -8,12 +8,7 @@ import {
   switchClusterKeys,
 } from '../../auth/edit-keys.ts';
 import { readKeyFile, shellQuote } from '../../auth/key-file.ts';
-import {
-  CLUSTER_KEY_NAME,
-  computeKeyringDigest,
-  ROTATION_KEY_NAMES,
-  readKeyring,
-} from '../../auth/keyring.ts';
+import { CLUSTER_KEY_NAME, ROTATION_KEY_NAMES, readKeyring } from '../../auth/keyring.ts';
 import { connect, RaftmqError } from '../../client/client.ts';
 import { ROLES, type Role } from '../../protocol/client/operations.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
@@ -21,6 +16,7 @@ import { suggestion } from '../../util/suggest.ts';
 import { type ParsedArgs, resolveConfig } from '../arguments.ts';
 import { listEndpoints, nodeCredentials } from '../connection-options.ts';
 import { findLocalNodes } from '../data-option.ts';
+import { describeKeyDifference } from '../key-difference.ts';
 import { formatTable, printLine } from '../terminal.ts';
 
 /** The key directory to use when `access.keys` is not set. */
@@ -83,7 +79,7 @@ async function compareWithNodes(
   endpoints: readonly string[],
   access: Config['access'],
 ): Promise<number> {
-  const digest = computeKeyringDigest(readKeyring(access.keys));
+  const keyring = readKeyring(access.keys);
   const checkNode = async (endpoint: string): Promise<string | null> => {
     await using client = connect({
       endpoints: [endpoint],
@@ -93,7 +89,7 @@ async function compareWithNodes(
     });
     try {
       const { keys } = await client.status();
-      return keys === digest ? null : `has different keys; copy ${access.keys} to this node`;
+      return describeKeyDifference(keyring, access.keys, keys);
     } catch (reason) {
       if (reason instanceof RaftmqError) return reason.message;
       throw reason;
@@ -148,7 +144,8 @@ const ACTIONS: Readonly<Record<string, (context: ActionContext) => readonly stri
     const files = removeKeys(directory, name);
     return [
       ...files.map((file) => `removed ${file}`),
-      'Remove it on every node too. Each node then rejects the key, even on open connections.',
+      'Remove it on every node too. Each node then rejects the key, even on open connections. ' +
+        'Also remove it from any other copy of the directory, or a later copy authorizes it again.',
     ];
   },
   list: ({ directory, names, args }) => {
@@ -163,7 +160,7 @@ const ACTIONS: Readonly<Record<string, (context: ActionContext) => readonly stri
     return [
       'Renamed cluster.key_secret to previous.key_secret, and next.key_secret to cluster.key_secret.',
       `Copy ${directory} to every node, and restart the nodes one at a time. ` +
-        'Then run: raftmq keys remove previous',
+        'Then run here and on every node: raftmq keys remove previous',
     ];
   },
 };

@@ -331,8 +331,15 @@ test('raftmq keys creates keys and lists which nodes use them', async (t) => {
   t.regex(await raftmq('others', 'remove', 'alice'), /^0 removed .*alice\.key\n/);
   t.regex(
     await raftmq('others', 'list', ...nodes),
-    /^1 .* different keys; copy .*others to this node\n$/s,
+    /^1 .* different keys than .*others; compare .* Remove each revoked key on both sides/s,
   );
+  // These directories still have a key that the node may have revoked, which a copy would restore.
+  for (const name of ['rotated', 'revoked'])
+    cpSync(keys, join(outputDirectory, name), { recursive: true });
+  createClusterKeys(join(outputDirectory, 'rotated'), 'next');
+  t.regex(await raftmq('rotated', 'list', ...nodes), /^1 .* run raftmq keys remove previous here/s);
+  addClient(join(outputDirectory, 'revoked'), 'bob', 'read', { publicFile: null, outputDirectory });
+  t.regex(await raftmq('revoked', 'list', ...nodes), /^1 .* run raftmq keys remove bob here/s);
   t.regex(await raftmq('new', 'new'), /^0 .*cluster\.key_secret\n.*Copy .* to every node/s);
   t.regex(await raftmq('new', 'list', ...nodes), /^1 .* cluster key mismatch/s);
 });

@@ -1,4 +1,5 @@
 /** Accounts for the events that callers have yet to read. All streams share one copy of an event. */
+import { unicodeEscape } from '../../util/characters.ts';
 
 const BLOCK_BYTES_MAX = 64 << 10;
 /** Roughly the memory that a block needs in addition to its bytes. */
@@ -8,6 +9,8 @@ const REFERENCE_BYTES = 16;
 const WRITE_BYTES_MAX = 512 << 10;
 /** This gives a stream 32 MiB, like a subscription of the client library. */
 const READER_SHARE = 1 / 4;
+/** Python's line readers also split at these. In an event, they occur only inside JSON strings. */
+const UNICODE_LINE_BREAKS = /[\u0085\u2028\u2029]/g;
 
 /** A part of the text of one or more events. `cost` is its size in memory. */
 export type Block = { readonly bytes: Buffer; readonly cost: number; references: number };
@@ -16,7 +19,7 @@ export type Block = { readonly bytes: Buffer; readonly cost: number; references:
 type Reader = { disconnect(): void };
 
 export function encodeBlocks(text: string): readonly Block[] {
-  const whole = Buffer.from(text);
+  const whole = Buffer.from(text.replace(UNICODE_LINE_BREAKS, unicodeEscape));
   const blocks: Block[] = [];
   for (let start = 0; start < whole.length; start += BLOCK_BYTES_MAX) {
     // A view would retain the whole text, or the buffer pool of Node.js.

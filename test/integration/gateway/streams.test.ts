@@ -71,6 +71,14 @@ test('a message cannot add events to a stream, which ends when the client closes
   t.is(events[3]?.event, 'error');
 });
 
+test('a stream escapes the characters that some readers take for the end of a line', async (t) => {
+  const { root } = await startGateway(t);
+  const { events } = await root.stream('channels/a');
+  await root.ok('channel.send', { channel: 'a', values: ['é\u0085\u2028\u2029'] });
+  await eventually(() => events.length > 0);
+  t.deepEqual(events, [{ data: '"é\\u0085\\u2028\\u2029"' }]);
+});
+
 test('a watch starts with a progress event unless its caller can already resume', async (t) => {
   const { root, client } = await startGateway(t);
   const id = `${(await client.status()).history}:0`;

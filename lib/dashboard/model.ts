@@ -26,7 +26,7 @@ const LATE_REPORT_MS = 1000;
 
 const NO_QUEUES: QueueListing = { count: 0, rows: [] };
 
-export type DisplayRole = 'leader' | 'follower' | 'learner' | 'candidate' | 'down';
+export type DisplayRole = 'leader' | 'follower' | 'learner' | 'precandidate' | 'candidate' | 'down';
 
 /** Why the node rejected the connection. `needsLogin` is true if the user needs a login link. */
 export type ConnectionError = { readonly message: string; readonly needsLogin: boolean };
@@ -154,7 +154,7 @@ export class DashboardModel {
     if (!this.isReachable(node)) return 'down';
     if (this.leader === node) return 'leader';
     if (node.report?.role === 'candidate' || node.report?.role === 'precandidate')
-      return 'candidate';
+      return node.report.role;
     return this.members.learners.includes(node.id) && !this.members.voters.includes(node.id)
       ? 'learner'
       : 'follower';

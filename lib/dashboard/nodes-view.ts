@@ -101,6 +101,7 @@ const ROLE_LABELS: Readonly<Record<DisplayRole, string>> = {
   leader: 'leader',
   follower: 'follower',
   learner: 'learner',
+  precandidate: 'pre-candidate',
   candidate: 'candidate',
   down: 'unreachable',
 };

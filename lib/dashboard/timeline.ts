@@ -65,9 +65,16 @@ function findLeaderships(
   const leaderships: Leadership[] = [];
   for (const { node, term, from } of findElections(events)) {
     const previous = leaderships.at(-1);
-    const lastHeartbeatAt = previous ? findLastHeartbeat(model, node, previous, from) : null;
+    const heardAt = previous ? findLastHeartbeat(model, node, previous, from) : null;
+    // The previous leader may have led on while the new one was down.
+    const wasDown = events.some(
+      (it) =>
+        it.event === 'node.start' && it.node === node && it.at > (heardAt ?? from) && it.at <= from,
+    );
+    const lastHeartbeatAt = wasDown ? null : heardAt;
     if (previous) {
-      previous.until = Math.max(previous.from, lastHeartbeatAt ?? from);
+      const lostAt = events.find((record) => isLeadershipLoss(record, previous))?.at ?? from;
+      previous.until = Math.max(previous.from, lastHeartbeatAt ?? Math.min(lostAt, from));
       previous.endReason = explainEnd(previous, from, events, model);
     }
     leaderships.push({

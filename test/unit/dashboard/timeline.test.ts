@@ -64,6 +64,22 @@ test('the timeline merges the events of several nodes into leaderships and outag
   );
 });
 
+test('a leadership does not end at the last heartbeat that a node saw before it was down', (t) => {
+  const dashboard = new DashboardModel();
+  const first: LogEvent[] = [
+    [1, 1000, 'info', 'role', { role: 'leader', term: 3 }],
+    [2, 8000, 'warn', 'leader.left', { term: 3, why: 'gone' }],
+  ];
+  const second: LogEvent[] = [
+    [1, 20_000, 'info', 'node.start', {}],
+    [2, 21_000, 'info', 'role', { role: 'leader', term: 4 }],
+  ];
+  const letters: TracedMessage[] = [[1100, 'from', 1, 'Heartbeat', 3, 1]];
+  dashboard.handleMessage({ node: 1, news: { happenings: first, letters: [] } }, 0);
+  dashboard.handleMessage({ node: 2, news: { happenings: second, letters } }, 0);
+  t.like(buildTimeline(dashboard).leaderships[0], { from: 1000, until: 8000 });
+});
+
 test('the election diagram corrects clock offsets and includes undelivered messages', (t) => {
   const dashboard = model();
   const { leaderships } = buildTimeline(dashboard);

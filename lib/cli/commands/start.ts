@@ -1,5 +1,6 @@
-import { resolve } from 'node:path';
+import { join, resolve } from 'node:path';
 import type { Config } from '../../../config/schema.ts';
+import { lockHolder } from '../../storage/data-dir/lock.ts';
 import { checkNotMisplaced } from '../../storage/data-dir/misplaced.ts';
 import { StorageError } from '../../util/errors.ts';
 import { checkPlatform } from '../../util/platform.ts';
@@ -50,7 +51,12 @@ export async function run(parsed: ParsedArgs): Promise<number> {
     output.print(`node ${leader} leads; the cluster is ready after ${seconds} s`);
     output.print(formatUsageHints(config, args, output));
   });
-  return await runNodes(plan, createNodeArgv(config, args, plan), { args, output, progress });
+  return await runNodes(plan, createNodeArgv(config, args, plan), {
+    args,
+    output,
+    progress,
+    data: resolve(config.data),
+  });
 }
 
 function nothingToStartError({ data }: Config, args: ParsedArgs, plan: StartPlan): StorageError {
@@ -75,14 +81,15 @@ function nothingToStartError({ data }: Config, args: ParsedArgs, plan: StartPlan
 /** Returns a function that gives the arguments of each node, apart from `--id`. */
 function createNodeArgv(config: Config, args: ParsedArgs, { joining }: StartPlan) {
   const members = config.nodes.filter(({ id }) => !joining.includes(id));
-  const join = `--join=${members.map(({ client }) => client).join(',')}`;
+  const joinFlag = `--join=${members.map(({ client }) => client).join(',')}`;
   const level = config.log.level === 'debug' ? 'debug' : 'info';
   const argv = toArgv(args, { 'log.format': 'json', 'log.level': level });
-  return (id: number) => (joining.includes(id) ? [join, ...argv] : argv);
+  return (id: number) => (joining.includes(id) ? [joinFlag, ...argv] : argv);
 }
 
 type StartContext = {
   readonly args: ParsedArgs;
+  readonly data: string;
   readonly output: StartConsole;
   readonly progress: ReturnType<typeof trackProgress>;
 };
@@ -98,14 +105,16 @@ function listenForSignals(output: StartConsole): StopSignals {
 
 /** Runs the nodes until all have exited, and stops them on a signal. */
 async function runNodes(
-  { starting, running: alreadyRunning }: StartPlan,
+  { starting }: StartPlan,
   nodeArgv: (id: number) => readonly string[],
-  { args, output, progress }: StartContext,
+  { args, data, output, progress }: StartContext,
 ): Promise<number> {
   const signals = listenForSignals(output);
-  const present = new Set([...starting, ...alreadyRunning.keys()]);
+  const running = new Set(starting);
+  // A child that is still starting has no lock yet, and another terminal may have restarted a node.
+  const isRunning = (id: number): boolean =>
+    running.has(id) || lockHolder(join(data, `${id}`)) !== null;
   const removed = new Set<number>();
-  let runningCount = starting.length;
   let isStopping = false;
   let hasFailed = false;
 
@@ -132,15 +141,14 @@ async function runNodes(
   });
   const exits = children.map(async ({ id, exited }) => {
     const exit = await exited;
-    runningCount--;
-    present.delete(id);
+    running.delete(id);
     hasFailed ||= isFailure(exit);
     if (isStopping && !isFailure(exit)) return;
     const summary = `node ${id} ${describeExit(exit)}`;
-    if (isStopping || runningCount === 0) return output.print(summary);
+    if (isStopping || running.size === 0) return output.print(summary);
     const restartCommand = formatInvocation('node', ['--id', String(id), ...toArgv(args)]);
     const advice = removed.has(id) ? '' : `. To restart it, run: ${restartCommand}`;
-    output.print(`${summary}; ${progress.describeQuorum(present)}${advice}`);
+    output.print(`${summary}; ${progress.describeQuorum(isRunning)}${advice}`);
   });
   await Promise.all(exits);
   signals.close();

@@ -39,8 +39,8 @@ export function trackProgress(
       print(describeMissing(voters.length, absent));
     },
     /** Describes whether the remaining nodes still form a quorum. */
-    describeQuorum(remaining: ReadonlySet<number>): string {
-      const alive = voters.filter((id) => remaining.has(id)).length;
+    describeQuorum(isRunning: (id: number) => boolean): string {
+      const alive = voters.filter(isRunning).length;
       const needed = majority(voters.length);
       if (alive >= needed) return 'the cluster still has a quorum';
       return `only ${alive} of ${plural(voters.length, 'voter')} ${alive === 1 ? 'is' : 'are'} running, and writes require ${needed}`;

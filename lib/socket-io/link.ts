@@ -15,6 +15,16 @@ import { Startup } from './startup.ts';
 const CHECK_MS = 1000;
 /** Socket.IO does not count a sender with this ID as a replica. */
 const EMITTER_UID = 'emitter';
+/** Socket.IO's timeout for a request. */
+const REQUEST_TIMEOUT_MS = 5000;
+/** These complete a request. A replica that leaves will not answer it. */
+const RESPONSES: ReadonlySet<MessageType> = new Set([
+  MessageType.FETCH_SOCKETS_RESPONSE,
+  MessageType.SERVER_SIDE_EMIT_RESPONSE,
+  MessageType.BROADCAST_CLIENT_COUNT,
+  MessageType.BROADCAST_ACK,
+  MessageType.ADAPTER_CLOSE,
+]);
 
 export type LinkListener = {
   readonly onMessage: (message: Message) => void;
@@ -47,7 +57,10 @@ export class Link {
     this.#channel = channel;
     this.#uid = uid;
     this.#listener = listener;
-    this.#order = new CausalOrder({ onMessage: (message) => this.#deliver(message), onError });
+    this.#order = new CausalOrder({
+      onMessage: (message) => this.#deliver(message),
+      onError: (error) => this.#state !== 'closed' && onError(error),
+    });
     const pace = async (): Promise<void> => {
       if (this.#state !== 'closed') await this.#pacer.wait(this.#order.replicas);
     };
@@ -95,8 +108,9 @@ export class Link {
     this.#startup.end();
     await this.#outbox.flushed;
     this.#state = 'closed';
-    this.#subscription.close();
     clearInterval(this.#timer);
+    // Socket.IO closes the adapter of an empty namespace before its listeners for `disconnect` make their requests.
+    setTimeout(() => this.#subscription.close(), REQUEST_TIMEOUT_MS).unref();
   }
 
   async #receive(): Promise<void> {
@@ -116,6 +130,7 @@ export class Link {
   }
 
   #onSubscribed(): void {
+    if (this.#state === 'closed') return;
     this.#startup.onSubscribed();
     // A replica that has stopped waiting has announced itself before it could hear the answers.
     if (this.#startup.isComplete) this.#listener.onGap();
@@ -123,6 +138,7 @@ export class Link {
 
   /** If `ready` has timed out, the first gap says that the subscription has started. */
   #onGap(): void {
+    if (this.#state === 'closed') return;
     if (!this.#startup.isSubscribed) this.#startup.onSubscribed();
     this.#listener.onGap();
   }
@@ -163,7 +179,7 @@ export class Link {
     if (message.type === MessageType.ADAPTER_CLOSE) this.#pacer.stopWaitingFor(message.uid);
     else this.#presence.onHeard(message.uid);
     try {
-      if (this.#state === 'open') this.#listener.onMessage(message);
+      if (this.#state === 'open' || RESPONSES.has(message.type)) this.#listener.onMessage(message);
     } catch (error) {
       this.#listener.onError(error); // A listener that throws must not hold back other messages.
     }

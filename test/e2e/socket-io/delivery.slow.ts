@@ -213,3 +213,13 @@ test.serial('an event after close arrives, but does not bring its replica back',
   await eventually(() => there.events.length === 1);
   t.is(await there.io.sockets.adapter.serverCount(), 1);
 });
+
+test.serial(
+  'a listener for disconnect can still make requests when its adapter has closed',
+  async (t) => {
+    const { here, errors } = await startPair(t);
+    await here.io.of('/').adapter.close();
+    t.is((await here.io.fetchSockets()).length, 2);
+    t.deepEqual(errors, []);
+  },
+);

@@ -7,9 +7,9 @@ import { temporaryDirectory } from '../../support/temporary.ts';
 import { findCodeBlocks } from './code-blocks.ts';
 
 /** Compiles the async functions in a page's `ts` blocks. The result binds them to a client. */
-export async function compileRecipes(t: ExecutionContext, page: string) {
+export async function compileRecipes(t: ExecutionContext, page: string, containing = '') {
   const blocks = findCodeBlocks(page, readFileSync(page, 'utf8'))
-    .filter(({ language }) => language === 'ts')
+    .filter(({ language, code }) => language === 'ts' && code.includes(containing))
     .map(({ code }) => code);
   const body = blocks.join('\n').replace(/^import .*$/gm, '');
   const names = [...body.matchAll(/^async function\*? (\w+)/gm)].map(([, name]) => name);

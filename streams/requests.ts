@@ -1,4 +1,4 @@
-import { finalize, merge, type Observable } from 'rxjs';
+import { finalize, merge, mergeMap, type Observable, take } from 'rxjs';
 import type { PeerMessage } from '../lib/protocol/peer/envelope.ts';
 import type { Input } from '../lib/raft/input.ts';
 import type { ServiceContext } from '../lib/server/context.ts';
@@ -54,10 +54,15 @@ export function serveRequests(
           service.flush();
         }),
       );
+    // Until the first turn, the node knows neither the cluster's version nor its ID, which requests are checked against.
+    const intake$ = output$.pipe(
+      take(1),
+      mergeMap(() => readClients(context)),
+    );
     return merge(
       handle(output$, (output) => handler.onOutput(output)),
       handle(applied$, (batch) => handler.onApplied(batch)),
-      handle(readClients(context), (intake) => {
+      handle(intake$, (intake) => {
         if (!out.closed) demand.onClientMessages();
         // A failure to apply has stopped the node, whose database may be in any state.
         if (!out.closed || service.hasDrained) service.onIntake(intake);

@@ -823,6 +823,17 @@ testBothRuntimes(
   WITH_CLUSTER_ID,
 );
 
+for (const isThreaded of [false, true]) {
+  const runtime = isThreaded ? 'two threads' : 'one thread';
+  test(`${runtime}: a request that arrives during the start is checked against the cluster's version and ID`, async (t) => {
+    const node = createNodeFixture({ configuration: { version: 4, history: 77 }, isThreaded });
+    const increment = encodeRequest(1, 'increment', { key: 'n' });
+    const early = await node.request(ALICE, increment, put(2, { history: 78 }));
+    assertReplies(t, early, [...rejected('OTHER_HISTORY', 2), ...rejected('NO_LEADER', 1)]);
+    node.running.stop();
+  });
+}
+
 testBothRuntimes(
   'an operation that needs a newer cluster version is rejected with the outdated node named',
   async (t, { becomeLeader, request }) => {

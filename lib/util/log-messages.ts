@@ -344,7 +344,8 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
   },
   'peer.foreign':
     'the address of node {id} belongs to a node of a different cluster, {cluster}, which rejects ' +
-    'this node; correct the address with member.update, or remove node {id}',
+    'this node. If that cluster has replaced this one, stop this node. Otherwise correct the address ' +
+    'with member.update, or remove node {id}',
   'peer.history':
     'cluster ID mismatch: node {id} belongs to a different cluster with the same name, and rejects ' +
     'this node. One of the two clusters was re-created, restored or recovered; give it a ' +

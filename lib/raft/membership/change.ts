@@ -58,7 +58,9 @@ export function applyChanges(
       ? undefined
       : remaining.find(sharesEndpointWith(member));
     if (conflicting)
-      return invalidChange(`node ${conflicting.id} already uses an address of node ${member.id}`);
+      return invalidChange(
+        `node ${conflicting.id} already uses an address of node ${member.id}; choose other addresses, or first remove node ${conflicting.id}`,
+      );
   }
   return pruneMembers({ ...next, outgoing: next.voters === current.voters ? [] : current.voters });
 }

@@ -16,7 +16,7 @@ export function describeRejection(
     case 'VersionUnsupported':
       return [describeUnsupportedVersion(rejection.version, maxSupported)];
     case 'IncarnationMismatch':
-      return advice`incarnation mismatch: node ${from} knows member ${self} with a different data directory. Either the directory was lost, along with the votes and entries it had acknowledged, or another process is using ID ${self}. Restart this node with its original directory. If that is lost, remove the member (${removeMember(self)}) and start this node with ${JOIN}, or give it a new ID.`;
+      return advice`incarnation mismatch: node ${from} knows member ${self} with a different data directory. Either the directory was lost, along with the votes and entries it had acknowledged, or another process is using ID ${self}. Restart this node with its original directory. If that is lost, remove the member (${removeMember(self)}) and start this node with ${JOIN}, or give it a new ID and other addresses.`;
     case 'LogRegression':
       return advice`acknowledged entries are missing: this node acknowledged entry ${index} to the leader (node ${from}), but its log does not contain that entry. Either the data directory was replaced with an older copy, or the disk lost writes in a power failure (check that it honors fsync). Put the current directory back. If that is lost, remove the member (${removeMember(self)}) and start this node with ${JOIN} and an empty data directory.`;
     case 'NotMember':
@@ -65,6 +65,10 @@ export function describeMachineMismatch(self: NodeId, { kind, problem }: Machine
 
 export function describeReplacedQuorum(self: NodeId): Advice {
   return advice`stale data directory: a majority of the members are running with different data than node ${self} has on record, so this node's data predates a re-creation, restore or recovery of the cluster. If the running cluster is the correct one, move the data directory of node ${self} aside and start it with ${JOIN}. If the running cluster lacks data that this node has, recover it first (raftmq recover).`;
+}
+
+export function describeRestoredVersion(self: NodeId, peer: NodeId, supported: number): Advice {
+  return advice`cluster version mismatch: node ${self} was restored for a newer cluster version than node ${peer} supports, whose cluster already runs from the same backup. Move the data directory of node ${self} aside, and restore the backup again with --clusterVersion ${supported}.`;
 }
 
 export function describeUnsupportedVersion(version: number, maxSupported: number): string {

@@ -106,7 +106,7 @@ export class Link {
   async close(): Promise<void> {
     this.#state = 'closing';
     this.#startup.end();
-    await this.#outbox.flushed;
+    await this.#outbox.flush();
     this.#state = 'closed';
     clearInterval(this.#timer);
     // Socket.IO closes the adapter of an empty namespace before its listeners for `disconnect` make their requests.

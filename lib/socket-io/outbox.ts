@@ -42,10 +42,9 @@ export type OutboxOptions = {
  * the outbox keeps within the client's limits on pending messages and the node's limit on values.
  */
 export class Outbox {
-  /** Resolves once no message is waiting. */
-  flushed: Promise<void> = Promise.resolve();
   readonly #options: OutboxOptions;
   readonly #entries: Entry[] = [];
+  readonly #flushes: { readonly lastId: number; readonly resolve: () => void }[] = [];
   #lastId = 0;
   #backlogBytes = 0;
   #isRunning = false;
@@ -63,7 +62,13 @@ export class Outbox {
     if (this.#backlogBytes >= BACKLOG_BYTES_MAX) return this.#reportOverflow();
     this.#backlogBytes += bytes.length + ENTRY_OVERHEAD_BYTES;
     this.#entries.push({ id: ++this.#lastId, bytes, offset: 0 });
-    if (!this.#isRunning) this.flushed = this.#run();
+    if (!this.#isRunning) void this.#run();
+  }
+
+  /** Resolves once the messages that are waiting now have left. Later ones may never stop coming. */
+  flush(): Promise<void> {
+    if (this.#entries.length === 0) return Promise.resolve();
+    return new Promise((resolve) => this.#flushes.push({ lastId: this.#lastId, resolve }));
   }
 
   #reportOverflow(): void {
@@ -87,6 +92,8 @@ export class Outbox {
       const attempts = await this.#sendBatch();
       for (const { size, error } of attempts) if (error === null) unpacedBytes += size;
       this.#settle(attempts, waitingCount);
+      const nextId = this.#entries[0]?.id ?? Infinity;
+      while ((this.#flushes[0]?.lastId ?? nextId) < nextId) this.#flushes.shift()?.resolve();
       if (attempts[0]?.error?.code === 'TOO_MANY_PENDING') await sleep(RETRY_MS);
     }
     this.#isRunning = false;

@@ -76,10 +76,29 @@ test('the outbox reports an overflow and an outage once each, and then recovers'
   });
   const bytes = Buffer.alloc(1 << 20);
   for (let n = 0; n < 300; n++) outbox.add(bytes);
-  await outbox.flushed;
+  await outbox.flush();
   outbox.add(bytes);
-  await outbox.flushed;
+  await outbox.flush();
   t.is(sendCount, 2);
   t.regex(`${errors.shift()}`, /dropping messages, because 256 MiB/);
   t.deepEqual(errors, [outage]);
+});
+
+test('a flush of the outbox does not wait for the messages that are added after it', async (t) => {
+  let sendCount = 0;
+  const outbox: Outbox = new Outbox({
+    channel: {
+      async send() {
+        await nextTurn();
+        if (++sendCount < 100) outbox.add(Buffer.alloc(1));
+      },
+    },
+    uid: 'a',
+    opened: Promise.resolve(),
+    pace: async () => {},
+    onError: (error) => t.fail(`${error}`),
+  });
+  outbox.add(Buffer.alloc(1));
+  await outbox.flush();
+  t.is(sendCount, 1);
 });

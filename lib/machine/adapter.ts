@@ -97,6 +97,7 @@ export class MachineAdapter implements StateMachine {
       pause,
       getExecutor,
       createInitialState,
+      hasPeers: () => this.deployment.peers.list().size > 0,
     });
     this.deployment = new MachineDeployment(machine, logger, {
       trial: this.trial,

@@ -1,6 +1,7 @@
 import { describeException } from '../util/describe-exception.ts';
 import { UnsupportedValueError } from '../util/errors.ts';
 import type { Logger } from '../util/logger.ts';
+import { ValueDigest } from './codec/digest.ts';
 import { ExactEncoder } from './codec/encoder.ts';
 import type { AnyMachine } from './definition.ts';
 import type { Executor } from './executor.ts';
@@ -22,6 +23,7 @@ type Context = {
   readonly pause: () => Promise<void>;
   readonly getExecutor: () => Executor;
   readonly createInitialState: () => unknown;
+  readonly hasPeers: () => boolean;
 };
 
 /**
@@ -54,16 +56,27 @@ export class UpgradeTrial {
    * Returns a copy of the state as `upgrade` converts it for this code. Returns null if the state cannot
    * be copied, because it holds an unsupported value. The upgrade may be what removes it.
    *
-   * @param onPassed Receives each older version on the way.
    * @throws any exception of `upgrade`, and an error if its result cannot be the state.
    */
-  async preview(onPassed?: (version: number) => void): Promise<{ readonly state: unknown } | null> {
-    const { machine, steps, pause, getExecutor, createInitialState } = this.#context;
-    const parts = await steps.run(encodeSnapshot(getExecutor())).catch((error: unknown) => {
+  async preview(): Promise<{ readonly state: unknown } | null> {
+    const parts = await this.#encodeState();
+    return parts && { state: (await this.#upgradeCopy(parts)).state };
+  }
+
+  #encodeState(): Promise<readonly Buffer[] | null> {
+    const { steps, getExecutor } = this.#context;
+    return steps.run(encodeSnapshot(getExecutor())).catch((error: unknown) => {
       if (error instanceof UnsupportedValueError) return null;
       throw error;
     });
-    if (parts === null) return null;
+  }
+
+  /** @param onPassed Receives each older version on the way. */
+  async #upgradeCopy(
+    parts: readonly Buffer[],
+    onPassed?: (version: number) => void,
+  ): Promise<{ readonly state: unknown; readonly sum: number }> {
+    const { machine, pause, createInitialState } = this.#context;
     const copy = await decodeSnapshot(machine.name, toAsyncIterable(parts), pause);
     const { version = 1 } = machine;
     let [{ state }, isPart] = [copy, false];
@@ -76,8 +89,25 @@ export class UpgradeTrial {
     }
     if (state !== copy.state) checkShape(state, createInitialState(), isPart);
     const encoder = new ExactEncoder(state, 'state', { isState: true });
-    for (; !encoder.isDone; await pause()) encoder.nextTokens();
-    return { state };
+    const digest = new ValueDigest();
+    for (; !encoder.isDone; await pause()) digest.add(encoder.nextTokens());
+    return { state, sum: digest.sum };
+  }
+
+  /** Upgrades two copies if there are other members, whose states must be equal afterwards. */
+  async #try(onPassed: (version: number) => void): Promise<void> {
+    const parts = await this.#encodeState();
+    if (parts === null) return;
+    const { sum } = await this.#upgradeCopy(parts, onPassed);
+    if (!this.#context.hasPeers()) return;
+    // This wait lets `Date.now()` advance. A timer could be a fake one that never fires.
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2);
+    if ((await this.#upgradeCopy(parts)).sum === sum) return;
+    onPassed(0);
+    throw new Error(
+      'upgrade gives different results for the same state, so the nodes would diverge; ' +
+        'fill new fields with constants, and set times and random values with a command afterwards',
+    );
   }
 
   async #run(version: number, now: () => number): Promise<void> {
@@ -85,7 +115,7 @@ export class UpgradeTrial {
     let passedVersion = 0;
     this.#repeatAtMs = Number.POSITIVE_INFINITY;
     try {
-      await this.preview((reached) => {
+      await this.#try((reached) => {
         passedVersion = reached;
       });
       [passedVersion, this.problem] = [version, null];

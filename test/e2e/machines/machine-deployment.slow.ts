@@ -153,6 +153,25 @@ test.serial(
   },
 );
 
+test.serial('an upgrade that reads the clock is never enabled on several nodes', async (t) => {
+  const { options, find } = await planCluster(t, 2);
+  const olds = await Promise.all([1, 2].map((id) => started(t, replicate(v1, options(id)))));
+  await Promise.all(olds.map(({ ready }) => ready));
+  await olds[0]?.commands.buy(10, PATIENT);
+  const upgrade = ({ total }: Old) => ({ total, extra: Date.now() });
+  const nodes = [];
+  for (const old of olds) {
+    await old.stop();
+    nodes.push(
+      await started(t, replicate(defineMachine({ ...v1, version: 2, upgrade }), options(old.id))),
+    );
+    await nodes.at(-1)?.ready;
+  }
+  await eventually(() => find('upgrade.failed') !== undefined);
+  t.regex(`${find('upgrade.failed')?.['reason']}`, /different results for the same state/);
+  t.is((await nodes[0]?.client.status())?.machine?.enabled, 1);
+});
+
 test.serial('a member that joins after a snapshot needs no code of earlier versions', async (t) => {
   const { common, members } = await planCluster(t, 2);
   const alone = { ...common, id: 1, members: { 1: members[1] ?? '' }, autoJoin: true };

@@ -45,7 +45,7 @@ IDEMPOTENT = {
 # These are sent in a session, so that they take effect only once however often they are sent.
 SESSION_WRITES = {"put", "delete", "cas", "increment", "expire", "delete.range", "txn", "lease.grant", "lease.revoke", "call", "queue.publish"}
 # A node sends integers above 32 bits as floats. These fields are converted back, and values are not.
-INTEGER_FIELDS = {"session", "lease", "history", "ttl", "remaining", "rev", "created", "at", "index", "oldest"}
+INTEGER_FIELDS = {"session", "lease", "history", "ttl", "remaining", "rev", "created", "at", "index", "oldest", "claim"}
 LIST_FIELDS = {"entries", "changes", "results", "leases"}
 # `id` identifies the request on the wire, so a member ID is sent as `node`. Python reserves the other names.
 WIRE_NAMES = {"id": "node", "from_": "from", "if_": "if", "else_": "else"}
@@ -59,6 +59,8 @@ SILENCE_S = 1.0
 REPLY_GRACE_S = 0.25
 # The timeout of a watch's requests, in seconds. It is short, so that a watch can end during an outage.
 WATCH_REQUEST_S = 1.5
+# A page of changes may need longer on a slow link, so its timeout doubles up to this many seconds.
+WATCH_REQUEST_MAX_S = 48.0
 # A client that is in use looks for membership changes at this interval, in seconds.
 STATUS_INTERVAL_S = 10.0
 # The cluster keeps the replies to this many writes of a session.
@@ -457,15 +459,16 @@ class Channel:
 
     def receive(self, deadline):
         """Returns the reply to the last request, or None on a timeout. A message may hold several replies."""
-        socket = self.sockets[self.current]
+        current, poller = self.sockets[self.current], zmq.Poller()
+        for socket in self.sockets.values():
+            poller.register(socket, zmq.POLLIN)
         while (left := deadline - time.monotonic()) > 0:
-            if not socket.poll(left * 1000):
-                break
-            for frame in socket.recv_multipart():
-                reply = unpack(frame)
-                # Other IDs are late replies. A request that the node cannot read gets no ID.
-                if reply["id"] in (self.last_id, None):
-                    return restore_integers(reply)
+            for socket, _ in poller.poll(left * 1000):
+                for reply in map(unpack, socket.recv_multipart()):
+                    # Other IDs are late replies. A request that the node cannot read gets no ID.
+                    # The node of an earlier attempt may only have been slow, so its result counts too.
+                    if reply["id"] in (self.last_id, None) and (socket is current or reply["ok"]):
+                        return restore_integers(reply)
         return None
 
     def switch_node(self, leader=None):
@@ -491,6 +494,7 @@ class Watch:
         self.rev = since
         self.prefix = prefix
         self.socket = None
+        self.timeout = WATCH_REQUEST_S
         # Each watch starts at a random node, to spread the load.
         self.turn = random.randrange(1000)
 
@@ -530,6 +534,9 @@ class Watch:
                 except Refused as error:
                     if not error.is_transient and error.code != "CLOSED":
                         raise
+                    if error.code == "TIMEOUT":
+                        print(f"the watch of {self.prefix!r} tries again: {error}", file=sys.stderr)
+                        self.timeout = min(2 * self.timeout, WATCH_REQUEST_MAX_S)
                     time.sleep(0.05)
         finally:
             if self.socket is not None:
@@ -542,12 +549,16 @@ class Watch:
             self.listen()
         while True:
             # The read is linearizable, so a node that is cut off from the leader cannot serve it.
-            reply = self.client.upkeep("changes", WATCH_REQUEST_S, since=self.rev, prefix=self.prefix)
+            reply = self.client.upkeep("changes", self.timeout, since=self.rev, prefix=self.prefix)
+            if reply["at"] < self.rev:
+                message = f"rev {self.rev} is ahead of the cluster's rev {reply['at']}, so it is from another cluster; read the keys again"
+                raise Refused("OTHER_HISTORY", "rejected", message)
             for change in reply["changes"]:
                 self.rev = change["rev"]
                 yield change
             if not reply["more"]:
-                self.rev = max(self.rev, reply["at"])
+                self.rev = reply["at"]
+                self.timeout = WATCH_REQUEST_S
                 return
 
     def follow_events(self, is_done):

@@ -38,6 +38,12 @@ assert client.prefix("odd")[0] == {"odd": {(1, (2, 3)): "x"}}
 lease = client.request("lease.grant", ttl=60_000)["lease"]
 assert client.request("queue.take", 2.0, queue="empty", lease=lease, serial=1, wait=2500)["claim"] is None
 
+# A revision that the cluster has not reached comes from another cluster.
+try:
+    assert not next(client.watch("", 1_000_000))
+except Refused as error:
+    assert error.code == "OTHER_HISTORY", error
+
 # A holder whose key is deleted loses the lock, and a waiter whose lease ended rejoins the queue.
 holder, waiter = Lock("a", 60, client), Lock("a", 60, client)
 holder.acquire()

@@ -17,6 +17,7 @@ import { InProcessCluster, startInProcessCluster } from '../support/in-process-c
 import { testIf } from '../support/prerequisite.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
 import { eventually } from '../support/wait.ts';
+import { ProxyNetwork } from './conditions/proxy-network.ts';
 
 /** The system interpreter, which is the one that Debian's Python packages are installed for. */
 const PYTHON = '/usr/bin/python3';
@@ -127,6 +128,26 @@ python('the Python client receives each watched change once and in order', async
     revs,
     Array.from({ length: 25 }, (_, i) => 2 * i + 2),
   );
+});
+
+python('a watch of the Python client catches up over a slow link', async (t) => {
+  const cluster = await startInProcessCluster(t, 1);
+  const client = cluster.client();
+  await Promise.all(['a', 'b', 'c'].map((key) => client.put(key, 'x'.repeat(300_000))));
+  const network = new ProxyNetwork();
+  t.teardown(() => network.close());
+  const { client: endpoint } = await freeAddress(1);
+  await network.forward(endpoint, cluster.config.nodes[0]?.client ?? '');
+  await network.impair({ bitsPerSecond: 3_500_000 });
+  const program = `
+import sys, time, client
+c = client.Client([sys.argv[1]])
+c.next_status_at = time.monotonic() + 1000  # It must not learn the node's direct address.
+print(next(c.watch("", 0))["rev"])`;
+  const env = { ...process.env, PYTHONPATH: 'examples/python' };
+  const argv = ['-B', '-c', program, endpoint];
+  const { stdout } = await promisify(execFile)(PYTHON, argv, { env, timeout: 90_000 });
+  t.is(stdout, '1\n');
 });
 
 /** The connection code that docs/security.md describes for third-party clients. */

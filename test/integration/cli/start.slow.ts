@@ -35,6 +35,7 @@ async function start(t: ExecutionContext, nodes: number, ...argv: string[]) {
   return {
     ...run(...argv),
     config,
+    file,
     /** Runs `raftmq start` again with the same configuration. */
     again: run,
     /** Returns the PID of a node, from its lock file. */
@@ -45,7 +46,7 @@ async function start(t: ExecutionContext, nodes: number, ...argv: string[]) {
 test.serial(
   'start prints the endpoints and the leader, reports nodes that exit, and stops all on Ctrl-C',
   async (t) => {
-    const { signal, config, again, pidOf, waitForStdout, finish } = await start(t, 4);
+    const { signal, config, file, again, pidOf, waitForStdout, finish } = await start(t, 4);
     await waitForStdout(/^raftmq │ node \d leads; the cluster is ready after \d+\.\d s$/);
     const client = connect({ endpoints: config.nodes.map((node) => node.client) });
     t.teardown(() => client.close());
@@ -66,6 +67,14 @@ test.serial(
       /^raftmq │ node 2 was killed by SIGKILL; the cluster still has a quorum/,
     );
     t.regex(exitMessage, /To restart it, run: .*node .*--id 2 --config=/);
+    const restarted = raftmqInTerminal(t, 'node', '--id', '2', '--config', file);
+    await restarted.waitForStdout(/starting raftmq/);
+    process.kill(pidOf(3), 'SIGTERM');
+    t.regex(
+      await waitForStdout(/^raftmq │ node 3 has stopped/),
+      /the cluster still has a quorum/,
+      'a node in another terminal counts',
+    );
 
     signal('SIGINT'); // A terminal signals the whole process group.
     const { code, stdout } = await finish();

@@ -34,3 +34,12 @@ test("the dashboard shows each node's problems, and the failures that the leader
 test('the dashboard counts the reachable voters if the leader runs an older release', (t) => {
   t.is(createModel({}).failuresTolerated, 1);
 });
+
+test('the dashboard distinguishes a pre-candidate, whose term does not rise, from a candidate', (t) => {
+  const model = createModel({});
+  for (const role of ['precandidate', 'candidate']) {
+    const node = model.nodes.get(2) as NodeModel;
+    model.handleMessage({ node: 2, report: { ...node.report, role } as NodeReport }, 0);
+    t.is<string, string>(model.role(node), role);
+  }
+});

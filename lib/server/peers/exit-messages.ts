@@ -42,8 +42,12 @@ export function describeOriginMismatch(
   if (self.origin === peer.origin) return null;
   const join = advice`move the data directory of node ${self.id} aside and start it with ${JOIN}`;
   if (isBackup(self.origin)) {
-    const other = isBackup(peer.origin) ? 'a different one' : 'no backup';
-    const remedy = isBackup(peer.origin) ? `, or restore their backup on node ${self.id}` : '';
+    const other = isBackup(peer.origin)
+      ? 'a different one, or at another cluster version'
+      : 'no backup';
+    const remedy = isBackup(peer.origin)
+      ? `, or restore their backup on node ${self.id} with the release and the clusterVersion that restored them`
+      : '';
     return advice`origin mismatch: node ${self.id} was restored from a backup, but the cluster of node ${peer.id} started from ${other}. The data of node ${self.id} is unchanged. To join the other nodes, ${join}${remedy}. To use this node's backup instead, restore it on every node into new data directories, and keep the current ones: they may hold acknowledged writes.`;
   }
   if (!isBackup(peer.origin)) return null;
@@ -65,10 +69,6 @@ export function describeMachineMismatch(self: NodeId, { kind, problem }: Machine
 
 export function describeReplacedQuorum(self: NodeId): Advice {
   return advice`stale data directory: a majority of the members are running with different data than node ${self} has on record, so this node's data predates a re-creation, restore or recovery of the cluster. If the running cluster is the correct one, move the data directory of node ${self} aside and start it with ${JOIN}. If the running cluster lacks data that this node has, recover it first (raftmq recover).`;
-}
-
-export function describeRestoredVersion(self: NodeId, peer: NodeId, supported: number): Advice {
-  return advice`cluster version mismatch: node ${self} was restored for a newer cluster version than node ${peer} supports, whose cluster already runs from the same backup. Move the data directory of node ${self} aside, and restore the backup again with --clusterVersion ${supported}.`;
 }
 
 export function describeUnsupportedVersion(version: number, maxSupported: number): string {

@@ -1,4 +1,4 @@
-import type { ClusterInfo, Hello, PeerRejection } from '../../protocol/peer/handshake.ts';
+import type { ClusterInfo, PeerRejection } from '../../protocol/peer/handshake.ts';
 import { enabledVersion } from '../../raft/membership/cluster-version.ts';
 import { isQuorum } from '../../raft/membership/quorum.ts';
 import { committedConfiguration } from '../../raft/state/configurations.ts';
@@ -24,7 +24,6 @@ import {
   describeOriginMismatch,
   describeRejection,
   describeReplacedQuorum,
-  describeRestoredVersion,
   describeUnsupportedVersion,
 } from './exit-messages.ts';
 import type { MachineMismatch } from './machine-check.ts';
@@ -99,21 +98,6 @@ export class ExitPolicy {
     const { maxSupported } = this.#context.versions;
     if (version <= maxSupported) return;
     throw new UnsupportedVersionError(describeUnsupportedVersion(version, maxSupported));
-  }
-
-  /**
-   * A restore enables a cluster version without asking any member. If the other restored nodes already
-   * run without it, they may hold acknowledged writes, and a rejection would make them exit.
-   *
-   * @param supported The highest version of the sender, which is below this node's cluster version.
-   * @throws {IdentityError} if the sender's cluster has started from the same backup without this node.
-   */
-  onOutdatedPeer(hello: Hello, supported: number): void {
-    const { clusterIds, identity } = this.#context;
-    const report = clusterIds.findReport(hello);
-    if (clusterIds.clusterId !== null || report === null || report.clusterId === null) return;
-    if (!isBackup(report.origin) || report.origin !== clusterIds.origin) return;
-    throw createIdentityError(describeRestoredVersion(identity.node, hello.from, supported));
   }
 
   /** @throws {IdentityError} if a quorum of the members has been replaced by another cluster. */

@@ -211,7 +211,6 @@ export class Handshake {
     const version = this.#versions.consumeAdvertisement(hello);
     if (version === null) return;
     if (this.#isTooOld(version)) {
-      this.#exitPolicy.onOutdatedPeer(hello, version);
       this.#logRejection(hello, 'VersionUnsupported', {
         version,
         switched: this.#versions.clusterVersion,

@@ -8,7 +8,7 @@ import type { AddressBook } from './address-book.ts';
 /**
  * An origin says how a cluster's log began:
  *
- * - Below `STARTED_EMPTY`, it is the checksum of the snapshot that was restored or recovered.
+ * - Below `STARTED_EMPTY`, it is derived from the checksum of the snapshot that was restored or recovered.
  * - `STARTED_EMPTY` means that the log began at entry 1.
  * - Above that, it also holds a checksum of the initial members' IDs. A node reports this form once
  *   its cluster has recorded it, because until then it may still be added to another cluster.

@@ -1,7 +1,11 @@
 import { basename, dirname, join, resolve } from 'node:path';
 import { copyWithoutHistory, measureContents } from '../../kv/lmdb/file-contents.ts';
 import type { Snapshot } from '../../raft/log/snapshot.ts';
-import { enabledVersion } from '../../raft/membership/cluster-version.ts';
+import {
+  enabledVersion,
+  hasFeature,
+  NEWEST_VERSION,
+} from '../../raft/membership/cluster-version.ts';
 import type { NodeId } from '../../raft/types.ts';
 import {
   createIncarnation,
@@ -60,7 +64,7 @@ export async function restoreNodes(
 ): Promise<Snapshot> {
   const backup = await openBackup(resolve(file), newCluster);
   const { snapshot } = backup.metadata;
-  const origin = snapshot.checksum;
+  const origin = computeOrigin(snapshot.checksum, newCluster);
   const targets = nodes.map((node) => ({ node, root: join(data, `${node}`) }));
   // A run that was killed while it removed the markers has completed some of the directories.
   const isResuming = targets.some(({ root }) => hasRestoreMarker(root));
@@ -86,6 +90,19 @@ export async function restoreNodes(
     return { origin };
   });
   return snapshot;
+}
+
+/**
+ * A restore enables a cluster version without asking any member, so nodes that were restored at
+ * different versions begin with different states. Releases before version 8 use the checksum alone.
+ */
+function computeOrigin(
+  checksum: number,
+  { maxSupportedVersion = NEWEST_VERSION }: NewCluster,
+): number {
+  return hasFeature(maxSupportedVersion, 'revisionGaps')
+    ? (checksum ^ maxSupportedVersion) >>> 0
+    : checksum;
 }
 
 /** Returns the directories in `data` of the members that earlier runs have completed. */
@@ -164,20 +181,20 @@ async function openBackup(path: string, newCluster: NewCluster): Promise<Snapsho
  * Writes the snapshot, identity and log of a node that starts a new cluster. Call it within
  * `fillDirectories`, which locks and marks the directory.
  *
- * @param backupChecksum becomes `Identity.origin`. Defaults to the checksum of the new snapshot.
+ * @param backupOrigin becomes `Identity.origin`. Defaults to the checksum of the new snapshot.
  */
 export async function writeNodeFiles(
   root: string,
   node: NodeId,
   { cluster, members }: NewCluster,
   source: SnapshotSource,
-  backupChecksum?: number,
+  backupOrigin?: number,
 ): Promise<{ readonly snapshot: Snapshot; readonly origin: number }> {
   const { path, walPath, snapshotsPath } = nodePaths(root);
   await withStorageError('create', snapshotsPath, makeDirectory(snapshotsPath));
   const { snapshot } = await writeSnapshot(realDisk(snapshotsPath), null, source);
   await createDirectories(path, walPath);
-  const origin = backupChecksum ?? snapshot.checksum;
+  const origin = backupOrigin ?? snapshot.checksum;
   const disk = realDisk(path);
   const expected = { cluster, node, members, origin };
   const identity = await ensureIdentity(disk, realDisk(walPath), expected, createIncarnation());

@@ -349,6 +349,19 @@ test('restore completes the last directory of a run, but never replaces one that
   t.deepEqual(await recoverNode(data, 2, [1, 2]), expectedState(SNAPSHOT_INDEX, [1, 2]));
 });
 
+test('nodes that are restored at different cluster versions get different origins', async (t) => {
+  const backup = await backUp(t, await createOldNode(t));
+  const restore = async (version: number): Promise<number> => {
+    const { file, data } = newCluster(t, [1]);
+    await command('restore', backup, '--config', file, '--clusterVersion', `${version}`).finish();
+    return JSON.parse(readFileSync(join(data, '1', 'identity.json'), 'utf8')).origin;
+  };
+  const [six, seven, eight] = [await restore(6), await restore(7), await restore(8)];
+  t.is(seven, six, 'released commands use the checksum of the backup');
+  t.not(eight, seven);
+  t.is(await restore(8), eight);
+});
+
 test('the identity that doctor suggests for a restored node includes its origin', async (t) => {
   const root = await createOldNode(t);
   const identity = join(root, 'identity.json');

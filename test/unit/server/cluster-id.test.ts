@@ -106,22 +106,6 @@ test('a restored node drops messages from a peer until that peer reports its bac
   );
 });
 
-test('a late restored node exits instead of rejecting a running cluster of an older version', (t) => {
-  const meet = (identity: object, clusterId: number | null) => {
-    const node = setUp({ enabledVersion: 8, version: 8, identity: { origin: 7, ...identity } });
-    node.link$.next({ peer: 2, up: true });
-    for (const message of [versionInfo(2, 7), clusterInfo(2, { origin: 7, clusterId }), hello(2)])
-      node.peerMessage$.next(message);
-    const isRejected = JSON.stringify(node.sent()).includes('VersionUnsupported');
-    return { isRejected, errors: node.errors.map(String).join() };
-  };
-  const late = meet({}, 5);
-  t.false(late.isRejected);
-  t.regex(late.errors, /cluster version mismatch: node 1 .* --clusterVersion 7/);
-  t.deepEqual(meet({}, null), { isRejected: true, errors: '' }, 'no cluster has started yet');
-  t.deepEqual(meet({ clusterId: 5 }, 5), { isRejected: true, errors: '' }, 'the peer is outdated');
-});
-
 test('a cluster ID report is received even from a peer marked as belonging to another cluster', async (t) => {
   const { context, addressBook, network } = setUp({ identity: { origin: 7 }, enabledVersion: 3 });
   addressBook.recordClusterCheck(2, 22, true);

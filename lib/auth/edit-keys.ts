@@ -24,9 +24,12 @@ export function createClusterKeys(
   const pair = generateKeyPair();
   const metadata = { name: CLUSTER_KEY_NAME };
   const files = [`${path}.key_secret`, `${path}.key`] as const;
+  if (name === 'next' && isNextKeyInUse(directory)) removeKeys(directory, name);
   const existing = files.find((file) => existsSync(file));
   const hint =
-    name === CLUSTER_KEY_NAME ? '; to rotate the cluster key, run raftmq keys new --next' : '';
+    name === CLUSTER_KEY_NAME
+      ? '; to rotate the cluster key, run raftmq keys new --next'
+      : '; continue that rotation, or abandon it with raftmq keys remove next';
   throwConfigErrorIf(!!existing && `${existing} already exists and was not overwritten${hint}`);
   // The file includes server-key because a node also connects to other nodes as a client.
   writeKeyFile(
@@ -36,6 +39,15 @@ export function createClusterKeys(
   );
   writeKeyFile(files[1], { ...pair, secretKey: null, metadata });
   return [...files];
+}
+
+/** Copying a directory after its switch leaves `next` behind in the target, where it is the cluster key. */
+function isNextKeyInUse(directory: string): boolean {
+  const [next, current] = ['next', CLUSTER_KEY_NAME].map((name) => {
+    const path = join(directory, `${name}.key_secret`);
+    return existsSync(path) ? readKeyFile(path).publicKey : null;
+  });
+  return next !== null && next === current;
 }
 
 /**
@@ -123,6 +135,10 @@ export function switchClusterKeys(directory: string): void {
   const previous = path('previous', 'key_secret');
   const remedy = 'when no node needs it any longer, run raftmq keys remove previous';
   throwConfigErrorIf(existsSync(previous) && `${previous} still exists: ${remedy}`);
+  throwConfigErrorIf(
+    isNextKeyInUse(directory) &&
+      `the next key in ${directory} is already the cluster key: run raftmq keys new --next to create another`,
+  );
   for (const extension of ['key_secret', 'key']) {
     if (!existsSync(path('next', extension))) continue;
     if (existsSync(path(CLUSTER_KEY_NAME, extension)))

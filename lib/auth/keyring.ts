@@ -281,13 +281,13 @@ export type ClientCredentials = {
   /** The client's name according to its key file. Nodes use the name in their own keyring. */
   readonly name: string;
   readonly pair: KeyPair;
-  /** The cluster's public key, and the next one during a rotation. Either is accepted. */
+  /** The cluster's public key, and the next or previous one during a rotation. Each is accepted. */
   readonly serverKeys: readonly string[];
 };
 
 /**
  * Reads a client's NAME.key_secret file. A `cluster.key` in the same directory overrides the file's
- * `server-key`, and a `next.key` there is accepted as well.
+ * `server-key`, and a `next.key` or `previous.key` there is accepted as well.
  */
 export function readClientCredentials(file: string): ClientCredentials {
   const { publicKey, secretKey, metadata } = readSecretFile(file);
@@ -300,10 +300,10 @@ export function readClientCredentials(file: string): ClientCredentials {
     readSiblingKey(CLUSTER_KEY_NAME) ??
     metadata['server-key'] ??
     throwConfigError(`${file} has no server-key to identify the cluster: ${remedy}`);
-  const next = readSiblingKey('next');
+  const rotationKeys = ROTATION_KEY_NAMES.flatMap((name) => readSiblingKey(name) ?? []);
   return {
     name: metadata['name'] ?? basename(file).replace(/\.key_secret$/, ''),
     pair: { publicKey, secretKey },
-    serverKeys: [...new Set([serverKey, ...(next === undefined ? [] : [next])])],
+    serverKeys: [...new Set([serverKey, ...rotationKeys])],
   };
 }

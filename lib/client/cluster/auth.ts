@@ -182,7 +182,7 @@ const KEY_REQUIRED =
   'the cluster requires a key: pass the NAME.key_secret file created for this client ' +
   '(--keys FILE, or the keys option of connect)';
 const KEYS_NOT_ENABLED =
-  'the cluster does not use keys: omit the key, or add --plain (plain: true in connect) ' +
+  'the cluster does not use keys: omit the key, or add --plain (plain: true in connect, or --access.plain dial with --access.keys) ' +
   'while the cluster is being migrated to keys';
 
 function formatUnknownKey({ name }: ClientCredentials, file: string): string {

@@ -265,6 +265,11 @@ test('the keyring is valid at every step of a cluster key rotation', (t) => {
   t.deepEqual(readClientCredentials(clientFile).serverKeys, [before.publicKey, next?.publicKey]);
   switchClusterKeys(keys);
   t.deepEqual(readKeyring(keys), { ...readKeyring(keys), cluster: next, rotationPairs: [before] });
+  // Until it restarts, a node listens with the previous key, and commands must still reach it.
+  t.deepEqual(readClientCredentials(join(keys, 'cluster.key_secret')).serverKeys, [
+    next?.publicKey,
+    before.publicKey,
+  ]);
   removeKeys(keys, 'previous');
   t.deepEqual(readKeyring(keys).rotationPairs, []);
   t.deepEqual(readdirSync(keys).sort(), ['clients', 'cluster.key', 'cluster.key_secret']);
@@ -310,6 +315,18 @@ zmq.auth.create_certificates(directory + '/py', 'bob')`;
     name: 'bob',
     role: 'admin',
   });
+});
+
+test('a next key that an earlier rotation has left behind is not switched to again', (t) => {
+  const { keys } = createKeys(t);
+  const before = readKeyring(keys).cluster;
+  for (const extension of ['key', 'key_secret'])
+    copyFileSync(join(keys, `cluster.${extension}`), join(keys, `next.${extension}`));
+  t.throws(() => switchClusterKeys(keys), { message: /is already the cluster key/ });
+  createClusterKeys(keys, 'next');
+  t.throws(() => createClusterKeys(keys, 'next'), { message: /continue that rotation/ });
+  switchClusterKeys(keys);
+  t.notDeepEqual(readKeyring(keys).cluster, before);
 });
 
 test('raftmq keys creates keys and lists which nodes use them', async (t) => {

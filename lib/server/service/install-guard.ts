@@ -7,19 +7,24 @@ import {
 import type { Entry } from '../../raft/log/entry.ts';
 import type { Index } from '../../raft/types.ts';
 import type { ManagedStorage } from '../../storage/space/managed-storage.ts';
+import { isNoSpaceError } from '../../storage/space/volume.ts';
 import type {
   Applied,
   ApplyBudget,
   NodeStateMachine,
+  SnapshotPoint,
   StateMachine,
 } from '../../storage/state-machine.ts';
 import type { ReadSteps } from '../../storage/state-machine-hooks.ts';
-import { InvariantViolation } from '../../util/errors.ts';
+import { describeException } from '../../util/describe-exception.ts';
+import { InvariantViolation, UnsupportedValueError } from '../../util/errors.ts';
 
 /** A state machine as the node holds it. */
 export type GuardedStateMachine = NodeStateMachine & {
   /** True while a snapshot replaces the state. */
   readonly isInstalling?: boolean;
+  /** Why the last `copy` of an application's own state machine failed, or null. */
+  readonly copyProblem?: string | null;
 };
 
 /** The members that may use the state. */
@@ -49,6 +54,7 @@ class InstallGuard implements GuardedStateMachine {
   declare readonly isDuplicate?: (request: Request) => boolean;
   declare readonly copy?: NonNullable<StateMachine['copy']>;
   declare readonly install?: NonNullable<StateMachine['install']>;
+  copyProblem: string | null = null;
   readonly #real: NodeStateMachine;
   #current: StateAccess;
   readonly #deferredChecks = new WeakMap<Request, () => ErrorReply | null>();
@@ -66,7 +72,7 @@ class InstallGuard implements GuardedStateMachine {
     if (real.mayGrow) this.mayGrow = (request) => this.#current.mayGrow?.(request) ?? true;
     if (real.isDuplicate)
       this.isDuplicate = (request) => this.#current.isDuplicate?.(request) ?? true;
-    if (real.copy) this.copy = async (write) => this.#current.copy?.(write) ?? throwInstalling();
+    if (real.copy) this.copy = (write) => this.#copy(write);
     if (real.install) this.install = (content) => (this.#installing = this.#install(content));
   }
 
@@ -157,6 +163,26 @@ class InstallGuard implements GuardedStateMachine {
       }
     } finally {
       if (!this.isInstalling) steps.return(undefined);
+    }
+  }
+
+  /** The log still holds the state, so an exception of the application must not stop every node. */
+  async #copy(write: (bytes: Uint8Array) => Promise<void>): Promise<SnapshotPoint> {
+    if (this.isInstalling || this.isKeyValueDatabase || this.deployment)
+      return this.#current.copy?.(write) ?? throwInstalling();
+    let hasWriteFailed = false;
+    const writeAndNote = (bytes: Uint8Array): Promise<void> =>
+      write(bytes).catch((error: unknown) => {
+        hasWriteFailed = true;
+        throw error;
+      });
+    this.copyProblem = null;
+    try {
+      return await (this.#real.copy?.(writeAndNote) ?? throwInstalling());
+    } catch (cause) {
+      if (hasWriteFailed || isNoSpaceError(cause)) throw cause;
+      this.copyProblem = `copy() of the state machine threw: ${describeException(cause).reason}; the log grows until it succeeds`;
+      throw new UnsupportedValueError(this.copyProblem, { cause });
     }
   }
 

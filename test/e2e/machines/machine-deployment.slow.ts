@@ -3,6 +3,7 @@ import test, { type ExecutionContext } from 'ava';
 import { firstValueFrom } from 'rxjs';
 import { formatMemberTable } from '../../../lib/cli/member-table.ts';
 import { connect } from '../../../lib/client/client.ts';
+import { freeAddress as freeNodeAddress } from '../../../lib/util/free-ports.ts';
 import {
   createConfig,
   defineMachine,
@@ -16,6 +17,7 @@ import { freeAddress, PATIENT, planCluster } from '../../integration/machine/emb
 import { testIf } from '../../support/prerequisite.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { eventually, until } from '../../support/wait.ts';
+import { openStateMachine as openBlobMachine } from '../blob-machine.ts';
 
 const v1 = defineMachine({
   name: 'shop',
@@ -199,6 +201,32 @@ test.serial('a member that joins after a snapshot needs no code of earlier versi
   await first.stop();
   await (await started(t, replicate(v2, alone))).ready;
   t.is(await joinAndRead(), 12);
+});
+
+test.serial('an exception in copy fails the snapshot, and not the node', async (t) => {
+  const { http: _, ...address } = await freeNodeAddress(1);
+  const config = createConfig({ data: temporaryDirectory(t), nodes: [address] });
+  let isLocked = true;
+  const node = await started(
+    t,
+    runNode(config, 1, SILENT, async (...args) => {
+      const machine = await openBlobMachine(...args);
+      const { copy } = machine;
+      machine.copy = async (write) =>
+        isLocked || !copy ? Promise.reject(new Error('locked')) : copy(write);
+      return machine;
+    }),
+  );
+  const client = connect({ endpoints: [address.client], ...PATIENT });
+  t.teardown(() => client.close());
+  await client.request('add', {});
+  await t.throwsAsync(client.snapshot(), {
+    code: 'FAILED',
+    message: /copy\(\) .* threw: .*locked/,
+  });
+  isLocked = false;
+  t.true((await client.snapshot()).index > 0);
+  await node.stop();
 });
 
 test.serial('an upgrade can remove a value that prevents a copy of the state', async (t) => {

@@ -88,7 +88,7 @@ export class SnapshotRequests {
         `cannot take a snapshot: ${unchecked}; retry when it is ready`,
       );
     const snapshot = await (step === 'open' ? snapshots.openDownload() : snapshots.take());
-    const problem = stateMachine.deployment?.snapshotProblem;
+    const problem = stateMachine.deployment?.snapshotProblem ?? stateMachine.copyProblem;
     if (snapshot === null && problem) {
       const message = `node ${identity.node} cannot take a snapshot: ${problem}`;
       return { ...errorReply('FAILED', message), outcome: 'rejected' };

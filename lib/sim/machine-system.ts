@@ -5,6 +5,7 @@ import { digestNow } from '../machine/codec/digest.ts';
 import type { AnyMachine } from '../machine/definition.ts';
 import { encodeInitialState } from '../machine/initial-state.ts';
 import { encodeInput } from '../machine/messages.ts';
+import { requireSynchronous } from '../machine/synchronous.ts';
 import {
   decodeReply,
   decodeRequest,
@@ -50,6 +51,7 @@ export type Rollout = {
 };
 
 const UPGRADE_PROBABILITY = 0.05;
+const DRAWS_MAX = 1000;
 
 /** Makes a machine a system under test. A replay of the committed log is its model. */
 export function createMachineSystem(
@@ -91,6 +93,25 @@ function createOptions({ version = 1 }: AnyMachine, logger: Logger) {
   return { logger, sessionsMax: SESSIONS_MAX, commonVersion: () => version };
 }
 
+/** An input that `check` refuses never reaches the log, and its error would look like an outage. */
+function drawAcceptedCall(
+  { check = {} }: AnyMachine,
+  generate: MachineChecks['generate'],
+  prng: Prng,
+): GeneratedCall {
+  for (let draw = 0; draw < DRAWS_MAX; draw += 1) {
+    const call = generate(prng) ?? {};
+    try {
+      if (!Object.hasOwn(check, call.name) || check[call.name]?.(call.input) !== false) return call;
+    } catch {
+      // An exception refuses the input too.
+    }
+  }
+  throw new TypeError(
+    `check has refused ${DRAWS_MAX} inputs in a row; make generate return valid ones`,
+  );
+}
+
 function createWorkload(
   machine: AnyMachine,
   { generate }: MachineChecks,
@@ -111,7 +132,7 @@ function createWorkload(
       // Once the newest version is in effect, this request is a barrier.
       if (newestVersion > version && prng.happens(UPGRADE_PROBABILITY))
         return { op: enable.op, machine: machineName, version: newestVersion };
-      const { name, input } = generate(prng) ?? {};
+      const { name, input } = drawAcceptedCall(machine, generate, prng);
       const isCommand = Object.hasOwn(commands, name);
       if (!isCommand && !Object.hasOwn(queries, name)) {
         throw new TypeError(
@@ -204,7 +225,7 @@ function isSameReply(expected: Reply | ErrorReply | null, actual: object): boole
 
 function checkInvariant(invariant: MachineChecks['invariant'], state: unknown): string | null {
   try {
-    return invariant?.(state) === false ? 'the invariant does not hold' : null;
+    return requireSynchronous(invariant?.(state)) === false ? 'the invariant does not hold' : null;
   } catch (error) {
     return `the invariant does not hold: ${describeException(error).reason}`;
   }

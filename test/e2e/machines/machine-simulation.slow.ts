@@ -30,6 +30,15 @@ test.serial('the simulation reports a broken invariant with its seed and command
   await t.throwsAsync(run, { message: /seed 1: .*'book'.*the invariant does not hold/ });
 });
 
+test.serial('the simulation skips inputs that check refuses, but no async invariant', async (t) => {
+  const checked = defineMachine({ ...bank, check: { book: ({ amount }) => amount > 0 } });
+  await simulateMachine(checked, { generate, seeds: 1 });
+  const invariant = (async () => false) as never;
+  await t.throwsAsync(simulateMachine(bank, { generate, invariant, seeds: 1 }), {
+    message: /must be synchronous/,
+  });
+});
+
 test.serial('the simulation reports a handler that uses Math.random()', async (t) => {
   const dice = defineMachine({
     name: 'dice',

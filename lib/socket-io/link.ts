@@ -1,5 +1,6 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import { MessageType } from 'socket.io-adapter';
-import type { Channel, ChannelSubscription } from '../client/client.ts';
+import type { Channel, ChannelSubscription, RaftmqError } from '../client/client.ts';
 import { Raw } from '../protocol/msgpack/raw.ts';
 import { describeException } from '../util/describe-exception.ts';
 import { Assembler } from './assembler.ts';
@@ -13,6 +14,7 @@ import { Startup } from './startup.ts';
 
 /** Waits are counted in checks instead of time, so that a blocked event loop does not use them up. */
 const CHECK_MS = 1000;
+const RESUBSCRIBE_MS = 2000;
 /** Socket.IO does not count a sender with this ID as a replica. */
 const EMITTER_UID = 'emitter';
 /** Socket.IO's timeout for a request. */
@@ -29,7 +31,7 @@ const RESPONSES: ReadonlySet<MessageType> = new Set([
 export type LinkListener = {
   readonly onMessage: (message: Message) => void;
   readonly onGap: () => void;
-  /** It is called when the subscription has ended, as when the client is closed. */
+  /** It is called when the link receives no more messages, because it or the client is closed. */
   readonly onEnd: () => void;
   readonly onError: (error: unknown) => void;
 };
@@ -39,7 +41,7 @@ export class Link {
   readonly #channel: Channel;
   readonly #uid: string;
   readonly #listener: LinkListener;
-  readonly #subscription: ChannelSubscription;
+  #subscription: ChannelSubscription;
   readonly #startup = new Startup();
   readonly #assembler = new Assembler();
   readonly #pacer = new Pacer((probe) => this.#sendProbe({ from: this.#uid, probe }));
@@ -66,7 +68,7 @@ export class Link {
     };
     this.#outbox = new Outbox({ channel, uid, opened: this.#startup.canSend, pace, onError });
     this.#subscription = channel.subscribe({ onGap: () => this.#onGap() });
-    this.#receive().catch(onError).then(listener.onEnd).catch(onError);
+    this.#keepReceiving().catch(onError).then(listener.onEnd).catch(onError);
   }
 
   /** Encodes the message at once, because the caller may change its values afterwards. */
@@ -111,6 +113,21 @@ export class Link {
     clearInterval(this.#timer);
     // Socket.IO closes the adapter of an empty namespace before its listeners for `disconnect` make their requests.
     setTimeout(() => this.#subscription.close(), REQUEST_TIMEOUT_MS).unref();
+  }
+
+  /** An error such as `UNAUTHORIZED` ends a subscription, but an operator can remove its cause. */
+  async #keepReceiving(): Promise<void> {
+    for (;;) {
+      try {
+        return await this.#receive();
+      } catch (error) {
+        if (this.#state !== 'open' || (error as RaftmqError).code === 'CLOSED') throw error;
+        this.#listener.onError(error);
+      }
+      await sleep(RESUBSCRIBE_MS, undefined, { ref: false });
+      if (this.#state !== 'open') return;
+      this.#subscription = this.#channel.subscribe({ onGap: () => this.#onGap() });
+    }
   }
 
   async #receive(): Promise<void> {

@@ -1,6 +1,7 @@
 import { PassThrough } from 'node:stream';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
+import { MessageType } from 'socket.io-adapter';
 import type { Client } from '../../../lib/client/client.ts';
 import { unpackMap } from '../../../lib/protocol/msgpack/decode.ts';
 import { pack } from '../../../lib/protocol/msgpack/encode.ts';
@@ -109,4 +110,25 @@ test('createAdapter rejects a wrong client and wrong options', (t) => {
   t.throws(() => createAdapter(client, { key: 'a' } as object), { message: /unknown option key/ });
   t.throws(() => createAdapter(client, { name: 1 } as object), { message: /name must be/ });
   t.throws(() => createAdapter(client, { onError: 1 } as object), { message: /onError must be/ });
+});
+
+test('an adapter subscribes again after an error has ended its subscription', async (t) => {
+  const streams: PassThrough[] = [];
+  const subscribe = () => {
+    const stream = new PassThrough({ objectMode: true });
+    streams.push(stream);
+    return Object.assign(stream, { ready: Promise.resolve(), close: () => stream.end() });
+  };
+  const client = { channel: () => ({ send: async () => {}, subscribe }) } as unknown as Client;
+  const [events, errors]: [unknown[], string[]] = [[], []];
+  const Adapter = createAdapter(client, { onError: ({ message }) => errors.push(message) });
+  const _onServerSideEmit = ([name]: unknown[]) => events.push(name);
+  const adapter = new Adapter({ name: '/', server: {}, use() {}, _onServerSideEmit });
+  t.teardown(() => adapter.close());
+  streams[0]?.destroy(Object.assign(new Error('unknown key'), { code: 'UNAUTHORIZED' }));
+  await eventually(() => streams.length === 2);
+  const type = MessageType.SERVER_SIDE_EMIT;
+  streams[1]?.write({ type, uid: 'other', nsp: '/', data: { packet: ['hello'] } });
+  await eventually(() => events.length > 0);
+  t.deepEqual([events, errors], [['hello'], ['unknown key']]);
 });

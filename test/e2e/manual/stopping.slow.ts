@@ -8,7 +8,7 @@ import { compileRecipes } from './compile-recipes.ts';
 const PAGE = 'docs/embedded-nodes.md';
 
 test('the recipe for stopping every replica lets the last running job be acknowledged', async (t) => {
-  const { shutDown } = (await compileRecipes(t, PAGE, 'async function shutDown'))();
+  const { waitForJobs } = (await compileRecipes(t, PAGE, 'async function waitForJobs'))();
   const { common, members } = await planCluster(t, 3);
   const startAll = () =>
     Promise.all(
@@ -30,7 +30,13 @@ test('the recipe for stopping every replica lets the last running job be acknowl
   }));
   await replicas[0]?.node.client.queue('emails').publish('ada', PATIENT);
   await started.opened;
-  await Promise.all(replicas.map(({ node, worker }) => shutDown(node, worker)));
+  await Promise.all(
+    replicas.map(async ({ node, worker }) => {
+      await worker.close();
+      await waitForJobs([node.client.queue('other'), node.client.queue('emails')], 60_000);
+      await node.stop();
+    }),
+  );
 
   const [node] = await startAll();
   t.like(await node?.client.queue('emails').info(PATIENT), { acknowledged: 1, running: 0 });

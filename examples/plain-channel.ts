@@ -9,7 +9,14 @@ import { Dealer, Subscriber } from 'zeromq';
 const [endpoint = 'tcp://127.0.0.1:7201', ...given] = process.argv.slice(2);
 const eventEndpoints = given.length > 0 ? given : ['tcp://127.0.0.1:7301'];
 const channel = 'example/news';
-const subscriber = new Subscriber({ receiveTimeout: 7000, linger: 0 });
+// A SUB socket never sends, so only keepalive probes reveal a connection that an outage has broken.
+const keepalive = {
+  tcpKeepalive: 1,
+  tcpKeepaliveIdle: 5,
+  tcpKeepaliveInterval: 1,
+  tcpKeepaliveCount: 7,
+} as const;
+const subscriber = new Subscriber({ receiveTimeout: 7000, linger: 0, ...keepalive });
 const dealer = new Dealer({ immediate: true, sendTimeout: 2000, receiveTimeout: 7000, linger: 0 });
 
 try {

@@ -9,11 +9,18 @@ import { Subscriber } from 'zeromq';
 const [endpoint = 'tcp://127.0.0.1:7301', ...prefixes] = process.argv.slice(2);
 // These omit raft.heartbeat and raft.commit, which arrive many times a second.
 const DEFAULT_PREFIXES = ['kv.', 'raft.role', 'raft.leader', 'raft.members', 'peer.', 'node.'];
+// A SUB socket never sends, so only keepalive probes reveal a connection that an outage has broken.
+const KEEPALIVE = {
+  tcpKeepalive: 1,
+  tcpKeepaliveIdle: 5,
+  tcpKeepaliveInterval: 1,
+  tcpKeepaliveCount: 7,
+} as const;
 
 /** Opens a socket for each subscription, and closes it when the subscription ends. */
 function receive(topics: readonly string[]): Observable<Buffer[]> {
   return defer(() => {
-    const socket = new Subscriber({ connectTimeout: 2000, linger: 0 });
+    const socket = new Subscriber({ connectTimeout: 2000, linger: 0, ...KEEPALIVE });
     socket.events.on('handshake', () => console.error(`connected to ${endpoint}`));
     // ZeroMQ reconnects silently forever. Only its socket events reveal that the node is down.
     const failure$ = fromEvent(socket.events, 'connect:retry').pipe(

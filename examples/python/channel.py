@@ -13,17 +13,15 @@ import uuid
 import msgpack
 import zmq
 
-from client import unpack
+from client import open_socket, unpack
 
 CHANNEL = "example/news"
 endpoint = sys.argv[1] if len(sys.argv) > 1 else "tcp://127.0.0.1:7201"
 event_endpoints = sys.argv[2:] or ["tcp://127.0.0.1:7301"]
 
-context = zmq.Context()
-context.setsockopt(zmq.LINGER, 0)
-context.setsockopt(zmq.RCVTIMEO, 7000)
-subscriber = context.socket(zmq.SUB)
-dealer = context.socket(zmq.DEALER)
+# These sockets have TCP keepalive. Without it, a SUB socket never recovers from a network outage.
+subscriber, dealer = open_socket(zmq.SUB), open_socket(zmq.DEALER)
+subscriber.rcvtimeo = dealer.rcvtimeo = 7000
 
 try:
     # The zero byte ends the name. Each node answers the sync topic once it has both subscriptions.
@@ -53,4 +51,5 @@ try:
 except zmq.Again:
     sys.exit("no answer; are the nodes running?")
 finally:
-    context.destroy()
+    subscriber.close()
+    dealer.close()

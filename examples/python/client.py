@@ -40,6 +40,7 @@ RETRY_CODES = {
 # These can be sent any number of times.
 IDEMPOTENT = {
     "get", "range", "changes", "status", "members", "lease.get", "lease.list", "query",
+    "queue.info", "queue.list", "queue.dead", "queue.get", "queue.jobs",
     "lease.keep", "session.open", "session.keep", "session.close",
 }
 # These are sent in a session, so that they take effect only once however often they are sent.
@@ -102,6 +103,16 @@ class Keys:
         socket.curve_serverkey = server_key
 
 
+def open_socket(kind):
+    """Returns a socket that reconnects after its connection has broken silently, as in a partition."""
+    socket = zmq.Context.instance().socket(kind)
+    socket.linger = 0
+    socket.tcp_keepalive, socket.tcp_keepalive_idle, socket.tcp_keepalive_intvl, socket.tcp_keepalive_cnt = 1, 5, 1, 7
+    socket.tcp_maxrt = 12_000  # TCP sends no keepalive probes while data is unacknowledged.
+    socket.connect_timeout = 5_000
+    return socket
+
+
 def unpack(frame):
     """Decodes a reply or an event. Another client may have stored a value that Python has no type for."""
 
@@ -144,6 +155,10 @@ class Refused(Exception):
         self.outcome = outcome
         self.message = message
         self.limit = limit
+
+    def __reduce__(self):
+        """Lets `multiprocessing` pass the error to the parent process."""
+        return Refused, (self.code, self.outcome, self.message, self.limit)
 
     @property
     def is_transient(self):
@@ -399,8 +414,7 @@ class Channel:
                 self.open(endpoint, other)
 
     def open(self, endpoint, server_key):
-        socket = zmq.Context.instance().socket(zmq.DEALER)
-        socket.linger = 0
+        socket = open_socket(zmq.DEALER)
         socket.sndtimeo = 0
         socket.immediate = 1  # Sending to a disconnected node fails instead of queueing.
         if self.keys:
@@ -505,8 +519,7 @@ class Watch:
             endpoints = [member["events"] for member in self.client.upkeep("members", WATCH_REQUEST_S)["members"]]
         if self.socket is not None:
             self.socket.close()
-        self.socket = zmq.Context.instance().socket(zmq.SUB)
-        self.socket.linger = 0
+        self.socket = open_socket(zmq.SUB)
         if keys := self.client.keys:
             # During a rotation, a node may have either key. `catch_up` listens again if no events arrive.
             first = keys.choose_server_key()

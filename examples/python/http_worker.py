@@ -5,7 +5,9 @@
 The token needs the grant work:QUEUE. docs/http-gateway.md explains the steps.
 """
 
+import asyncio
 import http.client
+import inspect
 import json
 import os
 import signal
@@ -91,7 +93,9 @@ def renew(lease):
 def run(job, claim):
     target = {"queue": QUEUE, "claim": claim, "ids": [job["id"]]}
     try:
-        handle(job)
+        result = handle(job)
+        if inspect.iscoroutine(result):  # An `async def` has not run yet.
+            asyncio.run(result)
     except Exception as error:
         print(f"job {job['id']} failed: {error!r}", file=sys.stderr)
         call("queue.release", {**target, "as": "retry", "reason": repr(error)[:250]})
@@ -114,6 +118,9 @@ def work():
 
 for number in (signal.SIGINT, signal.SIGTERM):
     signal.signal(number, lambda *_: stopping.set())
+# A child of `multiprocessing` would inherit that handler, and `terminate` would then wait forever.
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=lambda: signal.signal(signal.SIGTERM, signal.SIG_DFL))
 while not stopping.is_set():
     try:
         work()

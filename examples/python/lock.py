@@ -7,6 +7,7 @@ docs/locks.md describes the states and the algorithm, which are those of the Typ
 """
 
 import math
+import os
 import sys
 import threading
 import time
@@ -158,6 +159,7 @@ class Entry:
         self.prefix = prefix
         self.ttl = ttl
         self.deadline = deadline
+        self.pid = os.getpid()
         self.fence = None
         # All older keys, and this one, sort before this bound.
         self.bound = None
@@ -174,7 +176,8 @@ class Entry:
         self.ended.set()
 
     def is_alive(self):
-        if self.remaining() <= 0:
+        # A forked child neither renews the lease nor learns of a release.
+        if self.remaining() <= 0 or self.pid != os.getpid():
             self.end()
         return not self.ended.is_set()
 

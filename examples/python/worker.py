@@ -4,7 +4,9 @@
     RAFTMQ_ENDPOINTS=tcp://127.0.0.1:7201 python3 worker.py
 """
 
+import asyncio
 import contextlib
+import inspect
 import os
 import socket
 import sys
@@ -15,7 +17,7 @@ import traceback
 from client import Refused, connect
 
 RETRY_S = 0.2
-# The client moves to another node after a second of silence, so a take waits for less than that.
+# The worker checks `stop` between two takes, so a take waits only briefly.
 WAIT_MS = 500
 REASON_BYTES_MAX = 1024
 # Clusters below this version reject the name of a worker.
@@ -50,7 +52,9 @@ def run_jobs(client, queue, handler, stop, lease):
         for job in reply["jobs"]:
             held = {"queue": queue, "claim": reply["claim"], "ids": [job["id"]]}
             try:
-                handler(job["value"])
+                result = handler(job["value"])
+                if inspect.iscoroutine(result):  # An `async def` has not run yet.
+                    asyncio.run(result)
             except Exception:
                 text = traceback.format_exc()
                 print(f"job {job['id']} failed on attempt {job['attempt']}: {text}", file=sys.stderr)
@@ -76,7 +80,7 @@ def insist(client, stop, op, **arguments):
 def hold_lease(client, ttl):
     """Renews a lease in a thread. If this process dies, its jobs return when the lease expires."""
     lease = client.request("lease.grant", ttl=int(ttl * 1000))["lease"]
-    ended = threading.Event()
+    ended, pid = threading.Event(), os.getpid()
 
     def renew():
         while not ended.wait(ttl / 4):
@@ -88,8 +92,9 @@ def hold_lease(client, ttl):
         yield lease
     finally:
         ended.set()
-        with contextlib.suppress(Refused):
-            client.upkeep("lease.revoke", lease=lease)
+        if os.getpid() == pid:  # A child that the handler has forked also exits through here.
+            with contextlib.suppress(Refused):
+                client.upkeep("lease.revoke", lease=lease)
 
 
 def main():

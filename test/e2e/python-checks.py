@@ -1,10 +1,14 @@
 """Checks the Python client and lock against the cluster in RAFTMQ_ENDPOINTS. python.slow.ts runs it."""
 
+import os
+import pickle
+import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
 from client import Refused, connect
 from lock import Lock
+from worker import work
 
 client = connect()
 pool = ThreadPoolExecutor(8)
@@ -43,6 +47,23 @@ try:
     assert not next(client.watch("", 1_000_000))
 except Refused as error:
     assert error.code == "OTHER_HISTORY", error
+    assert pickle.loads(pickle.dumps(error)).message == error.message
+
+# A worker runs a coroutine before it acknowledges the job, and a forked child does not hold its parent's lock.
+stop, forked = threading.Event(), Lock("forked", 60, client)
+
+
+async def handle(_):
+    with forked:
+        if (child := os.fork()) == 0:
+            os._exit(forked.is_held())
+        assert os.waitpid(child, 0)[1] == 0 and forked.is_held()
+    stop.set()
+
+
+client.request("queue.publish", queue="async", values=[1])
+work(client, "async", handle, stop)
+assert client.request("queue.info", queue="async")["acknowledged"] == 1
 
 # A holder whose key is deleted loses the lock, and a waiter whose lease ended rejoins the queue.
 holder, waiter = Lock("a", 60, client), Lock("a", 60, client)

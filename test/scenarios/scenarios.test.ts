@@ -12,10 +12,10 @@ const TITLE = /^# Scenario: (.*(?:\n# .*)*)/;
 // Run with `ACCEPT=1` to rewrite the expected output, and then review the diff.
 for (const name of readdirSync(SCENARIO_DIRECTORY).filter((file) => file.endsWith('.txt'))) {
   const path = join(SCENARIO_DIRECTORY, name);
-  const scenarios = readFileSync(path, 'utf8').split(/\n(?=# Scenario: )/);
+  const read = (): string[] => readFileSync(path, 'utf8').split(/\n(?=# Scenario: )/);
   const transcribe = (scenario: string): string => new ScenarioRunner().transcribe(scenario);
-  if (process.env['ACCEPT']) writeFileSync(path, scenarios.map(transcribe).join('\n'));
-  for (const scenario of scenarios) {
+  if (process.env['ACCEPT']) writeFileSync(path, read().map(transcribe).join('\n'));
+  for (const scenario of read()) {
     const [, title = ''] = TITLE.exec(scenario) ?? [];
     test(title.replaceAll('\n# ', ' '), (t) => t.is(transcribe(scenario), scenario));
   }

@@ -13,15 +13,18 @@ import uuid
 import msgpack
 import zmq
 
-from client import open_socket, unpack
-
 CHANNEL = "example/news"
 endpoint = sys.argv[1] if len(sys.argv) > 1 else "tcp://127.0.0.1:7201"
 event_endpoints = sys.argv[2:] or ["tcp://127.0.0.1:7301"]
 
-# These sockets have TCP keepalive. Without it, a SUB socket never recovers from a network outage.
-subscriber, dealer = open_socket(zmq.SUB), open_socket(zmq.DEALER)
-subscriber.rcvtimeo = dealer.rcvtimeo = 7000
+context = zmq.Context()
+context.setsockopt(zmq.LINGER, 0)
+context.setsockopt(zmq.RCVTIMEO, 7000)
+subscriber = context.socket(zmq.SUB)
+# A SUB socket never sends, so only keepalive probes reveal a connection that an outage has broken.
+subscriber.tcp_keepalive, subscriber.tcp_keepalive_idle = 1, 5
+subscriber.tcp_keepalive_intvl, subscriber.tcp_keepalive_cnt = 1, 7
+dealer = context.socket(zmq.DEALER)
 
 try:
     # The zero byte ends the name. Each node answers the sync topic once it has both subscriptions.
@@ -44,12 +47,11 @@ try:
     values = []
     while "goodbye" not in values:
         _, body = subscriber.recv_multipart()
-        event = unpack(body)
+        event = msgpack.unpackb(body, strict_map_key=False)
         values = event.get("values", [])
         for value in values:
             print(f"received {value} through node {event['node']}")
 except zmq.Again:
     sys.exit("no answer; are the nodes running?")
 finally:
-    subscriber.close()
-    dealer.close()
+    context.destroy()

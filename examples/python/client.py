@@ -69,47 +69,49 @@ SESSION_WINDOW = 1024
 
 
 def keys_in(path):
-    """Returns the CURVE keys for a key file, or None if there is no path."""
-    return Keys(path) if path else None
+    """Returns the CURVE socket options from a key file, or no options if there is no path."""
+    return KeyFile(path) if path else {}
 
 
-class Keys:
-    """A client's key pair. It reads the cluster's keys for each connection, and so follows a rotation."""
+class KeyFile(dict):
+    """The socket options of a client's key file. The files beside it can name newer keys of the cluster."""
 
     def __init__(self, path):
-        self.path = path
-        self.public, self.secret = zmq.auth.load_certificate(path)
-        if self.secret is None:
+        self.directory = os.path.dirname(os.path.abspath(path))
+        public, secret = zmq.auth.load_certificate(path)
+        if secret is None:
             sys.exit(f"{path} is not a NAME.key_secret file; create one with `raftmq keys add`")
         with open(path, encoding="utf-8-sig") as file:
-            lines = [line for line in file if line.strip().startswith("server-key")]
-        self.original = [line.split("=", 1)[1].strip(" \t\r\n\"'").encode() for line in lines]
-        if not (self.original or self.read_sibling("cluster.key")):
+            own = [line.split("=", 1)[1].strip(" \t\r\n\"'") for line in file if line.strip().startswith("server-key")]
+        server = self.read_sibling("cluster.key") or [key.encode() for key in own]
+        if not server:
             sys.exit(f"{path} has no server-key; copy the cluster's cluster.key to the same directory")
+        super().__init__(curve_publickey=public, curve_secretkey=secret, curve_serverkey=server[0])
 
     def read_sibling(self, name):
         try:
-            return [zmq.auth.load_certificate(os.path.join(os.path.dirname(self.path), name))[0]]
+            return [zmq.auth.load_certificate(os.path.join(self.directory, name))[0]]
         except (OSError, ValueError):  # It is missing, or is being written.
             return []
 
-    def choose_server_key(self, failed=None):
-        """Returns the cluster's key, or another valid one than `failed` if there is one."""
-        keys = (self.read_sibling("cluster.key") or self.original) + self.read_sibling("next.key")
-        return next((key for key in keys if key != failed), failed)
 
-    def apply(self, socket, server_key):
-        socket.curve_publickey, socket.curve_secretkey = self.public, self.secret
-        socket.curve_serverkey = server_key
+def list_key_choices(keys):
+    """Returns the socket options for each key that a node may have now. There are two during a rotation."""
+    if not isinstance(keys, KeyFile):
+        return [keys]
+    current = keys.read_sibling("cluster.key") or [keys["curve_serverkey"]]
+    return [{**keys, "curve_serverkey": key} for key in current + keys.read_sibling("next.key")]
 
 
-def open_socket(kind):
+def open_socket(kind, keys):
     """Returns a socket that reconnects after its connection has broken silently, as in a partition."""
     socket = zmq.Context.instance().socket(kind)
     socket.linger = 0
     socket.tcp_keepalive, socket.tcp_keepalive_idle, socket.tcp_keepalive_intvl, socket.tcp_keepalive_cnt = 1, 5, 1, 7
     socket.tcp_maxrt = 12_000  # TCP sends no keepalive probes while data is unacknowledged.
     socket.connect_timeout = 5_000
+    for option, value in keys.items():
+        setattr(socket, option, value)
     return socket
 
 
@@ -196,7 +198,7 @@ class Client:
     """
 
     def __init__(self, endpoints, keys=None):
-        self.keys = keys
+        self.keys = keys or {}
         self.seeds = list(endpoints)
         self.endpoints = list(endpoints)
         self.members_index = -1
@@ -381,8 +383,8 @@ class Channel:
     def __init__(self, endpoints, keys):
         self.keys = keys
         self.sockets = {}
-        # The cluster key of each socket, and when it was chosen.
-        self.server_keys = {}
+        # The keys of each socket, and when they were last checked.
+        self.chosen_keys = {}
         self.current = endpoints[0]
         self.last_id = 0
         self.followed = None
@@ -401,27 +403,25 @@ class Channel:
 
     def connect(self, endpoint):
         if endpoint not in self.sockets:
-            self.open(endpoint, self.keys and self.keys.choose_server_key())
+            self.open(endpoint, list_key_choices(self.keys)[0])
 
     def try_other_key(self, endpoint):
         """A node that does not complete the handshake may have restarted with another cluster key."""
-        key, since = self.server_keys[endpoint]
-        if self.keys and time.monotonic() - since > SILENCE_S:
-            other = self.keys.choose_server_key(failed=key)
-            self.server_keys[endpoint] = key, time.monotonic()
-            if other != key:
-                self.sockets[endpoint].close()
-                self.open(endpoint, other)
+        keys, since = self.chosen_keys[endpoint]
+        if time.monotonic() - since < SILENCE_S:
+            return
+        self.chosen_keys[endpoint] = keys, time.monotonic()
+        if others := [choice for choice in list_key_choices(self.keys) if choice != keys]:
+            self.sockets[endpoint].close()
+            self.open(endpoint, others[0])
 
-    def open(self, endpoint, server_key):
-        socket = open_socket(zmq.DEALER)
+    def open(self, endpoint, keys):
+        socket = open_socket(zmq.DEALER, keys)
         socket.sndtimeo = 0
         socket.immediate = 1  # Sending to a disconnected node fails instead of queueing.
-        if self.keys:
-            self.keys.apply(socket, server_key)
         socket.connect(endpoint)
         self.sockets[endpoint] = socket
-        self.server_keys[endpoint] = server_key, time.monotonic()
+        self.chosen_keys[endpoint] = keys, time.monotonic()
 
     def close(self):
         for socket in self.sockets.values():
@@ -519,11 +519,8 @@ class Watch:
             endpoints = [member["events"] for member in self.client.upkeep("members", WATCH_REQUEST_S)["members"]]
         if self.socket is not None:
             self.socket.close()
-        self.socket = open_socket(zmq.SUB)
-        if keys := self.client.keys:
-            # During a rotation, a node may have either key. `catch_up` listens again if no events arrive.
-            first = keys.choose_server_key()
-            keys.apply(self.socket, random.choice([first, keys.choose_server_key(failed=first)]))
+        # If the node has another key, no events arrive, and `catch_up` listens again.
+        self.socket = open_socket(zmq.SUB, random.choice(list_key_choices(self.client.keys)))
         self.socket.reconnect_ivl = -1  # After a reconnect, another cluster may be at this address.
         self.socket.subscribe(f"kv.{self.prefix}")
         self.socket.subscribe(f"mark.{self.prefix}")  # Enables progress notifications and `after`.

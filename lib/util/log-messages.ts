@@ -278,7 +278,7 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
     'so other nodes cannot connect to it; restart it now',
   'access.plain':
     'accepted a plaintext connection from {address} on the {port} port; ' +
-    'give that client or node a key before setting access.plain = dial',
+    'check that this client or node has a key before you set access.plain = dial',
   'access.refused': {
     by: 'reason',
     'unknown-key':

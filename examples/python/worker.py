@@ -20,6 +20,8 @@ RETRY_S = 0.2
 # The worker checks `stop` between two takes, so a take waits only briefly.
 WAIT_MS = 500
 REASON_BYTES_MAX = 1024
+# A reason of this size needs no space.
+SHORT_REASON_BYTES = 64
 # Clusters below this version reject the name of a worker.
 WORKER_NAME_VERSION = 7
 
@@ -58,10 +60,25 @@ def run_jobs(client, queue, handler, stop, lease):
             except Exception:
                 text = traceback.format_exc()
                 print(f"job {job['id']} failed on attempt {job['attempt']}: {text}", file=sys.stderr)
-                reason = text.encode(errors="replace")[-REASON_BYTES_MAX:].decode(errors="ignore")
-                insist(client, stop, "queue.release", **held, reason=reason, **{"as": "retry"})
+                report_failure(client, stop, held, text)
             else:
                 insist(client, stop, "queue.ack", **held)
+
+
+def report_failure(client, stop, held, text):
+    """Releases a failed job. If space has run out, it shortens the reason, and then waits for space."""
+    size = REASON_BYTES_MAX
+    while True:
+        reason = text.encode(errors="replace")[-size:].decode(errors="ignore")
+        try:
+            return insist(client, stop, "queue.release", **held, reason=reason, **{"as": "retry"})
+        except Refused as error:
+            if error.code != "NO_SPACE" or stop.is_set():
+                raise
+            if size == SHORT_REASON_BYTES:
+                print(f"the failure cannot be recorded yet: {error}", file=sys.stderr)
+                time.sleep(1)
+            size = SHORT_REASON_BYTES
 
 
 def insist(client, stop, op, **arguments):

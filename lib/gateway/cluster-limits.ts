@@ -1,6 +1,7 @@
 import type { Client } from '../client/client.ts';
 import { RELAYED } from '../client/internal-options.ts';
 import type { SubmitOptions } from '../client/request.ts';
+import { findEntryOfId } from '../protocol/client/entry-ids.ts';
 import { OPERATIONS, type Role } from '../protocol/client/operations.ts';
 import { monotonicNow } from '../util/real-timers.ts';
 
@@ -8,10 +9,14 @@ import { monotonicNow } from '../util/real-timers.ts';
 const FRESH_MS = 5000;
 /** A new or upgraded cluster may enable owners at any moment, and callers have no shares until then. */
 const UPGRADE_FRESH_MS = 100;
+/** A fresh status lags behind the leader by far fewer entries. */
+const STATUS_LAG_MAX = 2 ** 32;
 
 /** Older nodes report neither `leasesMax` nor `keyRole`. */
 type Limits = {
   readonly clusterVersion?: number;
+  readonly history?: number | null;
+  readonly commit?: number;
   readonly leasesMax?: number;
   readonly keyRole?: Role | null;
 };
@@ -34,6 +39,14 @@ export class ClusterLimits {
 
   get keyRole(): Role | null {
     return this.#limits.keyRole ?? null;
+  }
+
+  /** Returns whether a lease was granted before the cluster was restored or recovered. */
+  async isRestoredLease(lease: number, timeoutMs?: number): Promise<boolean> {
+    const isBeyondLog = ({ history, commit = 0 }: Limits): boolean =>
+      !!history && findEntryOfId(history, lease) > commit + STATUS_LAG_MAX;
+    if (this.#limits.history && !isBeyondLog(this.#limits)) return false;
+    return isBeyondLog(await this.read(timeoutMs));
   }
 
   async read(timeoutMs?: number): Promise<Limits> {

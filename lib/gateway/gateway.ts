@@ -55,12 +55,13 @@ export class Gateway {
   ) {
     this.#tokens = new Tokens(resolve(tokenFile), new Usage(capacity), logger);
     this.#limitedLogger = rateLimited(logger, { by: ['token', 'status'] });
+    const limits = new ClusterLimits(client);
     this.#services = {
       client,
       logger,
-      limits: new ClusterLimits(client),
+      limits,
       parseQueue: new ParseQueue(),
-      takes: new Takes(client, this.#limitedLogger),
+      takes: new Takes(client, limits, this.#limitedLogger),
       streams: new Streams(client, capacity.bytes * BACKLOG_SHARE),
     };
     this.#timer = setInterval(() => this.#checkTokens(), RELOAD_INTERVAL_MS).unref();

@@ -1,13 +1,6 @@
+import { FIRST_ID, ID_COUNT } from '../protocol/client/entry-ids.ts';
 import type { Configuration, Index } from '../raft/types.ts';
 import type { KvDatabase } from './expiry.ts';
-
-/**
- * The lowest session or lease ID in a cluster that has a cluster ID. Other clusters use log indexes
- * as IDs, which are lower.
- */
-const FIRST_ID = 2 ** 47;
-/** Keeps the largest ID below 2^48 - 1. */
-const ID_COUNT = 2 ** 47 - 1;
 
 /**
  * Returns the ID of the session or lease that the entry at `index` creates.

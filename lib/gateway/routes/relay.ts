@@ -1,6 +1,8 @@
-import type { Result } from '../../client/client.ts';
+import { type Arguments, RaftmqError, type Result } from '../../client/client.ts';
 import { RELAYED } from '../../client/internal-options.ts';
+import { describeReason } from '../../client/queues/reason.ts';
 import type { SubmitOptions } from '../../client/request.ts';
+import { SHORT_REASON_BYTES } from '../../protocol/client/queue-operations.ts';
 import { addOwner } from '../access/owners.ts';
 import type { Call } from '../call.ts';
 import { asUpkeep, type Operation, OUTSIDE_SESSION } from '../operation.ts';
@@ -26,11 +28,23 @@ export async function relay(
 ): Promise<Result> {
   const { op } = operation.parsed;
   const { args, options } = await addOwner(limits, call.token, operation);
-  return await client.request(
-    op,
-    op === 'lease.keep' ? { ...args, ...OUTSIDE_SESSION } : args,
-    isUpkeep(call, operation) ? asUpkeep(options) : options,
-  );
+  const send = (fields: Arguments): Promise<Result> =>
+    client.request(op, fields, isUpkeep(call, operation) ? asUpkeep(options) : options);
+  try {
+    return await send(op === 'lease.keep' ? { ...args, ...OUTSIDE_SESSION } : args);
+  } catch (error) {
+    const reason = op === 'queue.release' ? shortenReason(args['reason'], error) : null;
+    if (reason === null) throw error;
+    return await send({ ...args, reason });
+  }
+}
+
+/** A long reason needs space, and a worker that waited for it could not drain the jobs that free some. */
+function shortenReason(reason: unknown, error: unknown): string | null {
+  const isFull =
+    error instanceof RaftmqError && error.code === 'NO_SPACE' && error.outcome === 'rejected';
+  const isLong = typeof reason === 'string' && Buffer.byteLength(reason) > SHORT_REASON_BYTES;
+  return isFull && isLong ? describeReason(reason, SHORT_REASON_BYTES) : null;
 }
 
 function isUpkeep(call: Call, { parsed }: Operation): boolean {

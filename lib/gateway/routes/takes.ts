@@ -2,7 +2,8 @@ import { type Client, RaftmqError, type Result } from '../../client/client.ts';
 import type { Logger } from '../../util/logger.ts';
 import { monotonicNow } from '../../util/real-timers.ts';
 import type { Call } from '../call.ts';
-import { HttpError, HUNG_UP, throwBadRequest } from '../errors.ts';
+import type { ClusterLimits } from '../cluster-limits.ts';
+import { HttpError, HUNG_UP, rejection, throwBadRequest } from '../errors.ts';
 import { WAIT_MS_MAX } from '../limits.ts';
 import { asUpkeep, type Operation, OUTSIDE_SESSION } from '../operation.ts';
 
@@ -34,11 +35,13 @@ type Take = {
  */
 export class Takes {
   readonly #client: Client;
+  readonly #limits: ClusterLimits;
   readonly #logger: Logger;
   readonly #latestByLease = new Map<number, Take>();
 
-  constructor(client: Client, logger: Logger) {
+  constructor(client: Client, limits: ClusterLimits, logger: Logger) {
     this.#client = client;
+    this.#limits = limits;
     this.#logger = logger;
   }
 
@@ -71,6 +74,7 @@ export class Takes {
 
   async #run(take: Take, endMs: number, format: (result: Result) => string): Promise<void> {
     const { call } = take;
+    await this.#endRestoredLease(take.operation);
     call.throwIfInterrupted();
     try {
       const result = await this.#wait(take, endMs);
@@ -82,6 +86,19 @@ export class Takes {
     }
     if (!(await this.#release(take))) throw createKeptError(call.interruption);
     call.throwIfInterrupted();
+  }
+
+  /**
+   * A restored lease holds the jobs that ran during the backup. Its worker has settled them long ago,
+   * so they would stay taken for as long as it renews the lease.
+   */
+  async #endRestoredLease({ parsed: { lease }, options }: Take['operation']): Promise<void> {
+    if (!(await this.#limits.isRestoredLease(lease, options.timeoutMs))) return;
+    await this.#client.request('lease.revoke', { lease }, RELEASE_OPTIONS);
+    throw rejection(
+      'LEASE_EXPIRED',
+      `the lease ${lease} predates a restore of the cluster, and has been revoked; get a new lease`,
+    );
   }
 
   async #wait(take: Take, endMs: number): Promise<Result> {

@@ -133,3 +133,36 @@ test('closing the gateway ends takes and streams, and finishes a write', async (
   }
   t.regex(stream.events[0]?.data ?? '', /SHUTTING_DOWN/);
 });
+
+test('a take revokes a lease from before a restore, so that its jobs return', async (t) => {
+  const { root, client, ownClient, addGateway } = await startGateway(t);
+  const queue = client.queue('q');
+  await queue.publish('job');
+  const { lease } = await root.ok('lease.grant', { ttl: 600_000 });
+  await root.ok('queue.take', { queue: 'q', lease, serial: 1 });
+  // To a new gateway, the cluster now has another ID, as after a restore.
+  const request = client.request.bind(client);
+  client.request = async (op, ...rest) => {
+    const result = await request(op, ...rest);
+    return op === 'status' ? { ...result, history: Number(result['history']) + 2 ** 40 } : result;
+  };
+  const restarted = new HttpCaller(await addGateway(), root.token);
+  const { status, json } = await restarted.call('queue.take', { queue: 'q', lease, serial: 2 });
+  t.is(status, 410);
+  t.regex(json.message, /predates a restore/);
+  t.like(await ownClient.queue('q').info(), { ready: 1, running: 0 });
+});
+
+test('a release at the quota gets a shorter reason, so that the worker can go on', async (t) => {
+  const { root, client, take, queue } = await startWorker(t, { 'db.quotaBytes': 1 << 20 });
+  const { id } = await queue.publish('job', { maxAttempts: 1 });
+  const { claim } = (await take(1)).json;
+  let key = 0;
+  for (const bytes of [100_000, 2000, 50])
+    while (await client.put(`${key++}`, 'x'.repeat(bytes)).catch(() => null));
+  const reason = 'the mail server rejected the address; '.repeat(20);
+  await root.ok('queue.release', { queue: 'q', claim, ids: [id], as: 'retry', reason });
+  const job = await queue.get(id);
+  t.is(job?.state, 'dead');
+  t.regex(job?.reason ?? '', /^the mail server rejected the address.{0,28}$/);
+});

@@ -92,6 +92,22 @@ test.serial('raftmq lock forwards signals, and ends the command if the lock is l
   t.regex(stderr, /the lock "a" may be lost, sending SIGTERM: .* was deleted/);
 });
 
+test.serial(
+  'raftmq lock keeps the lock for the step of a script that a signal has ended',
+  async (t) => {
+    const { client, lock } = await startCli(t);
+    const step = 'sh -c "echo started; exec sleep 600"; echo next';
+    const { child, waitForStdout, waitForStderr, finish } = lock('a', '--', 'sh', '-c', step);
+    await waitForStdout('started');
+    child.kill('SIGTERM');
+    await waitForStderr('the lock is held until they exit');
+    t.is(await client.tryLock('a'), null);
+    child.kill('SIGTERM');
+    t.is((await finish()).code, 143);
+    t.is(await countKeys(client), 0);
+  },
+);
+
 test.serial('raftmq lock leaves every argument after the command to the command', async (t) => {
   const { endpoints, nodes, lock } = await startCli(t);
   const args = ['--try', '-h', '--', '--ttl', '5'];

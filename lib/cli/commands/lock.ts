@@ -24,6 +24,8 @@ const EXIT_NOT_ACQUIRED = 75;
 
 const CONNECT_TIMEOUT_MS = 5000;
 const EXIT_POLL_MS = 50;
+/** A step can take hours, and each poll reads the whole process table. */
+const STEP_POLL_MS = 250;
 
 /**
  * `raftmq lock`: runs a command while holding a distributed lock.
@@ -104,6 +106,7 @@ async function runJob(
   }
   relay.job = job;
   await abortable(job.exited, lock.signal).catch(() => {});
+  if (!lock.signal.aborted) await waitForSteps(job, lock.signal);
   // Reading the signal checks the clock, so this also notices a loss while this process was paused.
   const isLost = lock.signal.aborted;
   if (isLost) {
@@ -114,6 +117,18 @@ async function runJob(
   const { code, signal } = await job.exited;
   if (code === 0 && isLost) return EXIT_LOCK_LOST;
   return code ?? exitCodeOf(signal as NodeJS.Signals);
+}
+
+/** A signal ends a shell script at once, but not its current step, which still relies on the lock. */
+async function waitForSteps(job: Job, lockSignal: AbortSignal): Promise<void> {
+  const { signal } = await job.exited;
+  // A shell waits for its step after SIGINT, and what remains then runs in the background.
+  if (signal === null || signal === 'SIGINT' || !job.isRunning) return;
+  warn(
+    `raftmq: ${signal} has ended the command, but processes that it started are still running; ` +
+      'the lock is held until they exit, and a further signal goes to them',
+  );
+  while (job.isRunning && !lockSignal.aborted) await sleep(STEP_POLL_MS);
 }
 
 async function terminate(job: Job, killAfterMs: number | undefined): Promise<void> {

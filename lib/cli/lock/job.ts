@@ -59,8 +59,13 @@ export class Job {
     return listProcesses().some((it) => it.pid === pid && it.group === pid);
   }
 
-  signalCommand(signal: NodeJS.Signals): void {
-    this.#child.kill(signal);
+  /** Signals the command or, once that has exited, the processes that it has left behind. */
+  forward(signal: NodeJS.Signals): void {
+    // The search remembers the command's children, which the signal may turn into orphans.
+    this.#findProcesses();
+    const { exitCode, signalCode } = this.#child;
+    if (exitCode === null && signalCode === null) this.#child.kill(signal);
+    else this.signalAll(signal);
   }
 
   /** Signals every process of the job. They are paused first, so that none escapes by forking. */
@@ -74,7 +79,7 @@ export class Job {
         signalIfPossible(pid, 'SIGSTOP');
       }
     }
-    this.signalCommand(signal);
+    this.#child.kill(signal);
     for (const pid of paused) if (pid !== this.#child.pid) signalIfPossible(pid, signal);
     for (const pid of paused) signalIfPossible(pid, 'SIGCONT');
   }

@@ -53,7 +53,7 @@ export class SignalRelay {
     if (signal === 'SIGINT') this.#wasGroupInterrupted = wasSentToGroup;
     const { job } = this;
     if (job === null) this.#interruption.abort(signal);
-    else if (!(await wasSentToGroup) || job.hasOwnGroup) job.signalCommand(signal);
+    else if (!(await wasSentToGroup) || job.hasOwnGroup) job.forward(signal);
   }
 }
 

@@ -4,6 +4,7 @@ import {
   InvariantViolation,
   StorageError,
   TransportError,
+  UnsupportedValueError,
 } from '../../util/errors.ts';
 import { type ChannelClock, type ChannelPort, WorkerChannel } from './channel.ts';
 
@@ -114,6 +115,7 @@ const ERROR_CLASSES = {
   InvariantViolation,
   StorageError,
   TransportError,
+  UnsupportedValueError,
 };
 
 /** An error in transit. Structured cloning keeps only the message, stack and cause of `error`. */

@@ -13,6 +13,7 @@ import {
   InvariantViolation,
   StorageError,
   TransportError,
+  UnsupportedValueError,
 } from '../../../lib/util/errors.ts';
 import { manualClock } from '../../support/manual-clock.ts';
 import { eventually } from '../../support/wait.ts';
@@ -156,6 +157,7 @@ const ERRORS: readonly Error[] = [
   new TransportError('cannot listen', { cause: new TransportError('deeper') }),
   new ConfigError(['one', 'two']),
   new InvariantViolation('impossible state'),
+  new UnsupportedValueError('copy() threw', { cause: new Error('locked') }),
   new RangeError('a built-in error'),
 ];
 

@@ -180,7 +180,7 @@ export class ExitPolicy {
   }
 
   #createOtherClusterError(sender: ClusterInfo | PeerRejection): IdentityError {
-    const { clusterIds, identity } = this.#context;
+    const { addressBook, clusterIds, identity } = this.#context;
     const self = { id: identity.node, origin: clusterIds.origin };
     const report = clusterIds.findReport(sender);
     // Once this node has a cluster ID, that is the evidence, and the peer's origin may be unknown.
@@ -188,6 +188,9 @@ export class ExitPolicy {
       report && clusterIds.clusterId === null
         ? describeOriginMismatch(self, { id: sender.from, origin: report.origin })
         : null;
+    // An empty node has nothing to lose, so `autoJoin` may start it again to join the restored cluster.
+    if (message && !isBackup(self.origin) && addressBook.status.last === 0)
+      return createAdvisedError((text) => new NotMemberError(text), message);
     return createIdentityError(message ?? describeClusterIdMismatch(self.id, sender.from));
   }
 

@@ -5,6 +5,7 @@ import { bootstrapConfiguration } from '../../../lib/raft/membership/quorum.ts';
 import type { Message } from '../../../lib/raft/message.ts';
 import { withMachineCheck } from '../../../lib/server/peers/machine-identity.ts';
 import { STARTED_EMPTY } from '../../../lib/server/peers/origin-check.ts';
+import { NotMemberError } from '../../../lib/util/errors.ts';
 import { SILENT } from '../../../lib/util/logger.ts';
 import { clusterInfo, hello, member, rejection, setUp, versionInfo } from './handshake-fixture.ts';
 
@@ -138,6 +139,11 @@ for (const [title, options, origin, message] of [
     greet(fixture, 3, { origin, hasLeader: false });
     t.regex(String(fixture.errors[0]), message);
     t.deepEqual(String(fixture.errors[0]).match(/directory of node \d/g), ['directory of node 1']);
+    t.is(
+      fixture.errors[0] instanceof NotMemberError,
+      options === EMPTY,
+      'autoJoin starts it again',
+    );
   });
 }
 

@@ -25,6 +25,7 @@ import {
 import { ApplyDemand } from '../lib/server/service/apply-demand.ts';
 import type { ChannelSend } from '../lib/server/service/channels/messages.ts';
 import { ExpiryScheduler } from '../lib/server/service/expiry-scheduler.ts';
+import { ClockWarning } from '../lib/server/service/queues/clock-warning.ts';
 import { requestClockEntry } from '../lib/server/service/queues/wall-clock-reports.ts';
 import { SpaceManager } from '../lib/server/service/space/manager.ts';
 import type { Applied } from '../lib/storage/state-machine.ts';
@@ -73,7 +74,9 @@ export function createLocalService(context: ServiceContext): ClientService {
     const publish = (send: ChannelSend): void => channelSend$.next(send);
     const managers = { snapshotter, spaceManager, publish, connectedPeers: peers.connected };
     const request$ = serveRequests(context, sources, managers, demand).pipe(share());
-    const background$ = merge(tracking$, scheduleExpiry(context, sources), space$);
+    const clockWarning = new ClockWarning(context);
+    const warning$ = applied$.pipe(effect(() => clockWarning.onApplied()));
+    const background$ = merge(tracking$, scheduleExpiry(context, sources), space$, warning$);
     const serviceInput$ = merge(request$, background$.pipe(untilComplete(request$)));
     return { applied$, serviceInput$: serviceInput$.pipe(share()), channelSend$ };
   };

@@ -18,6 +18,8 @@ export interface QueueHooks {
   readonly usesWallClock: boolean;
   /** Whether a delayed job or a dead letter waits for a time on the wall clock. */
   readonly hasWallDeadlines: boolean;
+  /** @internal The wall clock of the leader in the latest clock entry, or 0. */
+  readonly recordedWallMs: number;
   /** Returns whether the database uses the wall clock, and its estimate is too far from `wallMs`. */
   isWallClockStale(wallMs: number): boolean;
   /** Returns the number of jobs that can be delivered, and how many of them are isolated. */

@@ -398,6 +398,9 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
       'check whether a job makes its worker exit, or let workers wait longer when they close'
     );
   },
+  'clock.differs':
+    "a leader's clock was {ms} ms ahead of this node's, which shifts delayed and repeating jobs; " +
+    'synchronize the clocks of all hosts, for example with NTP',
   'queue.unplanned':
     'cannot plan the next run of the repeating job {key} of the queue {queue}: {reason}; ' +
     'update Node.js on this node, transfer leadership, or replace the job',

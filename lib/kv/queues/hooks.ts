@@ -25,6 +25,9 @@ export function createQueueHooks(database: QueueDatabase): QueueHooks {
     get hasWallDeadlines() {
       return wallClock.hasDeadlines;
     },
+    get recordedWallMs() {
+      return wallClock.recordedMs;
+    },
     get usesWallClock() {
       return queues.hasJobControl && catalog.count > 0;
     },

@@ -40,6 +40,10 @@ export class WallClock {
     return this.#counters.wallDeadlines > 0;
   }
 
+  get recordedMs(): number {
+    return this.#counters.wallMs;
+  }
+
   /** The log time at which the next deadline is expected, or infinity. */
   get next(): number {
     const { wallDueAt, wallMs, wallLogTime } = this.#counters;

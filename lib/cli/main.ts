@@ -17,8 +17,10 @@ interceptSignals(name);
 const { runCommand } = await import('./run-command.ts');
 
 let exitCode: number | undefined;
-process.stdout.on('error', ({ code }: NodeJS.ErrnoException) => {
+process.stdout.on('error', ({ code, message }: NodeJS.ErrnoException) => {
   if (code === 'EPIPE' && !ENDS_WITH_READER.has(name)) return;
+  if (code !== 'EPIPE')
+    process.stderr.write(`raftmq: cannot write to standard output: ${message}\n`);
   process.exit(exitCode ?? (code === 'EPIPE' ? 0 : 1));
 });
 // A failure to write diagnostics is not a reason to exit.

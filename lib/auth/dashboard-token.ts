@@ -19,8 +19,8 @@ const SIGNATURE_BYTES = 16;
 type Claims = {
   readonly kind: 'ticket' | 'session';
   /**
-   * The client's name in a ticket, or its public key in a session token. Null if authentication is
-   * disabled.
+   * The client's public key, or null if authentication is disabled. A name would pass from a revoked
+   * key to its successor.
    */
   readonly client: string | null;
   readonly expiresAt: number;
@@ -31,7 +31,7 @@ type Claims = {
 
 /**
  * Creates a single-use ticket for the dashboard of `node`.
- * @param client the name of the client's key, or null if authentication is disabled.
+ * @param client the client's public key, or null if authentication is disabled.
  */
 export function createTicket(secret: Uint8Array, node: number, client: string | null): string {
   const nonce = randomBytes(12).toString('base64url');
@@ -57,8 +57,8 @@ export function createTicketRedeemer(secret: Uint8Array, node: number) {
       if (expiresAt < now) expiryByUsedNonce.delete(nonce);
     if (!claims?.nonce || claims.node !== node || expiryByUsedNonce.has(claims.nonce)) return null;
     expiryByUsedNonce.set(claims.nonce, claims.expiresAt);
-    const client = keyring && findPublicKey(keyring, claims.client);
-    if (client === undefined) return null;
+    const { client } = claims;
+    if (!isAuthorized(client, keyring)) return null;
     return sign(secret, { kind: 'session', client, expiresAt: now + SESSION_TTL_MS });
   };
 }
@@ -70,10 +70,14 @@ export function isSessionValid(
   keyring: Keyring | null,
 ): boolean {
   const claims = verify(secret, session, 'session');
-  if (claims === null || keyring === null) return claims !== null;
+  return claims !== null && isAuthorized(claims.client, keyring);
+}
+
+function isAuthorized(key: string | null, keyring: Keyring | null): boolean {
+  if (keyring === null) return true;
   const { cluster, rotationPairs, clients } = keyring;
-  const isNode = [cluster, ...rotationPairs].some(({ publicKey }) => publicKey === claims.client);
-  return isNode || (claims.client !== null && clients.has(claims.client));
+  const isNode = [cluster, ...rotationPairs].some(({ publicKey }) => publicKey === key);
+  return isNode || (key !== null && clients.has(key));
 }
 
 function sign(secret: Uint8Array, { kind, client, expiresAt, node, nonce }: Claims): string {
@@ -99,14 +103,6 @@ function verify(secret: Uint8Array, token: string, expectedKind: Claims['kind'])
 function computeSignature(secret: Uint8Array, body: string): string {
   const hmac = createHmac('sha256', secret).update(body).digest();
   return hmac.toString('base64url', 0, SIGNATURE_BYTES);
-}
-
-/** The principal name of a connection that authenticated with a cluster key. */
-export const NODE_PRINCIPAL_NAME = 'a node of the cluster';
-
-function findPublicKey({ cluster, clients }: Keyring, name: string | null): string | undefined {
-  if (name === NODE_PRINCIPAL_NAME) return cluster.publicKey;
-  return [...clients].find(([, client]) => client.name === name)?.[0];
 }
 
 /**

@@ -1,7 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { capability } from 'zeromq';
 import type { KeyPair } from '../auth/curve.ts';
-import { NODE_PRINCIPAL_NAME } from '../auth/dashboard-token.ts';
 import type { Keyring } from '../auth/keyring.ts';
 import type { Role } from '../protocol/client/operations.ts';
 import { ConfigError } from '../util/errors.ts';
@@ -18,6 +17,8 @@ export type Principal = {
   readonly name: string | null;
   /** Null if the key is revoked or unknown. Such a connection may not do anything. */
   readonly role: Role | null;
+  /** The public key, unless it is revoked or unknown. */
+  readonly key?: string;
 };
 
 /** The cluster key pair with which to dial a peer, or null for a plaintext connection. */
@@ -40,8 +41,14 @@ type KeyEntry = { principal: Principal; readonly tag: Buffer };
 
 const TAG_BYTES = 16;
 const ADDRESS_OFFSET = TAG_BYTES + 4;
-const NODE_PRINCIPAL: Principal = { name: NODE_PRINCIPAL_NAME, role: 'admin' };
+/** No client can have this name, because it contains spaces. */
+const NODE_NAME = 'a node of the cluster';
 const ANONYMOUS: Principal = { name: null, role: null };
+
+/** A revoked cluster key keeps its name, but has no role. */
+function isNode({ name, role }: Principal): boolean {
+  return name === NODE_NAME && role !== null;
+}
 
 /**
  * Authenticates connections and identifies the sender of each message.
@@ -88,8 +95,10 @@ export class Authenticator {
   setKeyring({ cluster, rotationPairs, clients }: Keyring): boolean {
     const pairs = [cluster, ...rotationPairs];
     this.dialCredentials = this.plain === 'never' ? pairs : [...pairs, null];
-    const principals = new Map<string, Principal>(clients);
-    for (const { publicKey } of pairs) principals.set(publicKey, NODE_PRINCIPAL);
+    const principals = new Map<string, Principal>();
+    for (const [key, client] of clients) principals.set(key, { ...client, key });
+    for (const { publicKey: key } of pairs)
+      principals.set(key, { name: NODE_NAME, role: 'admin', key });
     let hasRevoked = false;
     for (const [key, entry] of this.#byKey) {
       if (principals.has(key) || entry.principal.role === null) continue;
@@ -121,7 +130,7 @@ export class Authenticator {
   authenticate(port: Port, key: string, address: string): Buffer | Principal {
     const entry = this.#byKey.get(key);
     if (!entry || entry.principal.role === null) return ANONYMOUS;
-    if (port === 'peer' && entry.principal !== NODE_PRINCIPAL) return entry.principal;
+    if (port === 'peer' && !isNode(entry.principal)) return entry.principal;
     // A socket that listens on both families reports an IPv4 address in its IPv6 form.
     const host = Buffer.from(address.replace(/^::ffff:(?=\d+\.)/, ''), 'latin1');
     const routingId = Buffer.concat([entry.tag, Buffer.alloc(4), host]);
@@ -139,7 +148,7 @@ export class Authenticator {
   }
 
   isNode(routingId: Buffer): boolean {
-    return this.findPrincipal(routingId) === NODE_PRINCIPAL;
+    return isNode(this.findPrincipal(routingId));
   }
 
   /** Counts and logs a rejected incoming connection. */

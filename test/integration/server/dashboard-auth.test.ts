@@ -119,6 +119,23 @@ test('with authentication, the dashboard needs a single-use link and a valid cli
   t.is(await hello(t, page, { authorization }), 401);
 });
 
+test('a login or a link ends with its own cluster key, although another one remains', async (t) => {
+  const keys = join(temporaryDirectory(t), 'keys');
+  createClusterKeys(keys, 'cluster');
+  createClusterKeys(keys, 'next');
+  const { page, endpoint } = await start(t, { 'access.keys': keys });
+  const own = join(keys, 'next.key_secret');
+  const client = connect({ endpoints: [endpoint], keys: own, timeoutMs: 30_000 });
+  t.teardown(() => client.close());
+  const requestLink = async () => String((await client.request('page'))['link']);
+  const [used, unused] = [await requestLink(), await requestLink()];
+  const headers = { authorization: `Bearer ${(await logIn(used)).session}` };
+  t.like(await hello(t, page, headers), { seesKeys: true });
+  removeKeys(keys, 'next');
+  await eventually(async () => (await hello(t, page, headers)) === 401);
+  t.is((await logIn(unused)).session, undefined);
+});
+
 async function logIn(
   link: string,
 ): Promise<{ readonly session?: string; readonly error?: string }> {

@@ -83,7 +83,7 @@ const HANDLERS: {
         'BAD_REQUEST',
         `node ${node} has no dashboard; set an "http" address for it in the configuration`,
       );
-    const ticket = createTicket(auth.secret, node, principal?.name ?? null);
+    const ticket = createTicket(auth.secret, node, principal?.key ?? null);
     return { ok: true, link: `${auth.http}/#${ticket}`, ttl: TICKET_TTL_MS };
   },
 };

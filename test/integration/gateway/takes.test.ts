@@ -153,7 +153,7 @@ test('a take revokes a lease from before a restore, so that its jobs return', as
   t.like(await ownClient.queue('q').info(), { ready: 1, running: 0 });
 });
 
-test('a release at the quota gets a shorter reason, so that the worker can go on', async (t) => {
+test('a release at the quota gets a shorter reason, so that the worker continues', async (t) => {
   const { root, client, take, queue } = await startWorker(t, { 'db.quotaBytes': 1 << 20 });
   const { id } = await queue.publish('job', { maxAttempts: 1 });
   const { claim } = (await take(1)).json;

@@ -1,6 +1,7 @@
 // biome-ignore-all lint/suspicious/noThenProperty: `then` is a branch of a transaction.
 import { once } from 'node:events';
 import type { Socket } from 'node:net';
+import { isDeepStrictEqual } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
 import type { Change, Watch } from '../../../lib/client/client.ts';
 import { Prng } from '../../../lib/sim/prng.ts';
@@ -159,14 +160,19 @@ test.serial('a gateway that stops never writes its error into another event', as
   const { root, gateway, openStalled } = await startSmallGateway(t);
   const [slow, dead] = [await openStalled('channels/c'), await openStalled('channels/c')];
   const prompt = await root.stream('channels/c');
-  await root.ok('channel.send', { channel: 'c', values: range(8).map(() => LARGE) });
-  await eventually(() => prompt.events.length === 8);
+  // A stalled stream writes only a part of this event. Several smaller ones could arrive in separate
+  // turns, and the stream would then stop between two events and report a gap.
+  const message = LARGE.repeat(8);
+  await root.ok('channel.send', { channel: 'c', values: [message] });
+  await eventually(() => prompt.events.length === 1);
   const closed = gateway.close();
   await prompt.ended;
   slow.socket.uncork();
   await Promise.all([closed, slow.ended, dead.ended]);
-  t.like(parse(prompt).at(-1), { code: 'SHUTTING_DOWN' });
-  t.true(parse(slow).every((value) => value === LARGE || value.code === 'SHUTTING_DOWN'));
+  t.true(parse(prompt)[0] === message);
+  t.like(parse(prompt)[1], { code: 'SHUTTING_DOWN' });
+  // The gateway disconnects a caller that does not read the remaining events in time.
+  t.true(slow.events.every((event, i) => isDeepStrictEqual(event, prompt.events[i])));
 });
 
 test.serial('only an EventSource gets a temporary error as an event', async (t) => {

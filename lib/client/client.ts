@@ -146,6 +146,7 @@ export class Client {
       jobContext,
       closure,
       processName: platform.processName,
+      omitsStackFrames: platform.omitsStackFrames,
     };
     this.#contenders = new Contenders(context, settings.awaitStart);
     this.#leases = new HeldLeases(context);

@@ -10,6 +10,8 @@ export type Platform = {
   readonly clock: ClientClock;
   /** Names this process to the cluster, which gives it one suspect job at a time. */
   readonly processName: string;
+  /** Keeps stack frames out of the reasons of jobs, because their paths differ between computers. */
+  readonly omitsStackFrames?: boolean;
   /** Returns a number in [0, 1). */
   readonly random: () => number;
   readonly dialNode: (strategy: ClientDialStrategy, listener: NodeSocketListener) => NodeSocket;

@@ -9,7 +9,7 @@ import { backoffMs } from '../retry.ts';
 import type { Stall } from '../stalls.ts';
 import type { ErrorReporter } from './error-reporter.ts';
 import type { Release } from './outcome.ts';
-import { describeReason } from './reason.ts';
+import { describeReason, removeFrames } from './reason.ts';
 import type { Shortage } from './shortage.ts';
 import type { WorkerLease } from './worker-lease.ts';
 
@@ -67,8 +67,12 @@ export class Settler {
     this.shortage = shortage;
   }
 
-  /** Acknowledges a job, or releases it if `release` is given. */
-  settle(claim: Claim, id: number, release: Release | null): Promise<Settled> {
+  /** Acknowledges a job, or releases it if `requested` is given. */
+  settle(claim: Claim, id: number, requested: Release | null): Promise<Settled> {
+    const release =
+      requested?.reason && this.#environment.omitsStackFrames
+        ? { ...requested, reason: removeFrames(requested.reason) }
+        : requested;
     const key = release === null ? claim.id : JSON.stringify([claim.id, release]);
     const batch = this.#batches.get(key) ?? this.#startBatch(key, claim, release);
     if (batch.ids.push(id) === BATCH_IDS_MAX) this.#batches.delete(key);

@@ -40,4 +40,6 @@ export type RecipeEnvironment = {
   readonly closure?: Closure;
   /** See `Platform`. Without it, the cluster treats each lease of a worker as a process. */
   readonly processName?: string;
+  /** See `Platform.omitsStackFrames`. */
+  readonly omitsStackFrames?: boolean | undefined;
 };

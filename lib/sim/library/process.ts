@@ -87,6 +87,7 @@ export class LibraryProcess implements SocketOwner {
     return {
       clock: host.clock,
       processName: `sim:${host.id}`,
+      omitsStackFrames: true,
       random: () => prng.between(0, 1),
       dialNode: ({ endpoint }, listener) =>
         keep(new SimNodeSocket(this, name(), parseAddress(endpoint), listener)),

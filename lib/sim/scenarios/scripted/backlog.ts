@@ -3,7 +3,6 @@
 import type { Client, Job, Worker } from '../../../client/client.ts';
 import type { Millis } from '../../../raft/types.ts';
 import type { SizedDisk } from '../../env/sized-disk.ts';
-import { rethrowWithoutStack } from '../../workloads/queues/rethrow.ts';
 import { ScriptedCluster } from '../cluster.ts';
 import { complete, getOutcome, startApplication } from '../library.ts';
 import { expect } from '../scenario.ts';
@@ -69,9 +68,7 @@ class Backlog {
     const run = async (job: Job): Promise<void> => {
       this.starts.push(this.cluster.now);
       await this.sleep(HANDLER_MS);
-      await handler(job, client)
-        .catch(rethrowWithoutStack)
-        .finally(() => this.#measure());
+      await handler(job, client).finally(() => this.#measure());
     };
     return client.queue(name).work(run, { concurrency: CONCURRENCY, onError: () => {} });
   }

@@ -1,7 +1,6 @@
 import type { Client, TxnOp } from '../../../client/client.ts';
 import { LEASE_KEYS_MAX } from '../../../kv/tables/leases.ts';
 import type { HealedCluster } from '../../checkers/healed-cluster.ts';
-import { rethrowWithoutStack } from '../../workloads/queues/rethrow.ts';
 import { ELECTION_MS, type ScriptedCluster } from '../cluster.ts';
 import {
   type Application,
@@ -75,7 +74,7 @@ async function controlJobs({ client, process }: Application): Promise<void> {
   const runs: number[] = [];
   const worker = queue.work(({ value }) => {
     runs.push(value);
-    if (value === 1) rethrowWithoutStack(new Error('the handler failed'));
+    if (value === 1) throw new Error('the handler failed');
   });
   expectEqual(
     await getOutcome(queue.idle({ timeoutMs: 500 })),

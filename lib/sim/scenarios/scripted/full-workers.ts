@@ -1,5 +1,4 @@
 import type { Client, Job } from '../../../client/client.ts';
-import { rethrowWithoutStack } from '../../workloads/queues/rethrow.ts';
 import { ScriptedCluster } from '../cluster.ts';
 import { complete, expectEqual, getOutcome, startApplication } from '../library.ts';
 import { expect } from '../scenario.ts';
@@ -66,7 +65,7 @@ async function startJob(
   const attempts: number[] = [];
   const worker = queue.work((job) => {
     attempts.push(job.attempt);
-    return HANDLERS[name]?.(job, client).catch(rethrowWithoutStack);
+    return HANDLERS[name]?.(job, client);
   });
   return async () => {
     await queue.idle();

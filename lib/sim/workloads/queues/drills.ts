@@ -4,7 +4,6 @@
  * lives under faults, where no progress is promised.
  */
 import type { Job, Queue } from '../../../client/client.ts';
-import { withoutStack } from '../../../client/queues/reason.ts';
 import { CRASHES_TO_DIE } from '../../checkers/attempts.ts';
 import { ISOLATION_CRASHES } from '../../history/queue-runs.ts';
 import type { LibraryProcess } from '../../library/process.ts';
@@ -63,7 +62,7 @@ async function crashDuringRetries(context: QueueContext): Promise<void> {
     const running = new Set<Job>();
     const handler = async (job: Job): Promise<unknown> => {
       if (!String(job.value).startsWith('long')) return finished.add(job.value);
-      if (job.attempt === 1) throw withoutStack(new Error('the first attempt fails'));
+      if (job.attempt === 1) throw new Error('the first attempt fails');
       const isAlone = [...running].every(({ signal }) => signal.aborted);
       sim.observe(() =>
         invariant(!areIsolated || isAlone, 'a process runs two isolated jobs at once'),

@@ -6,7 +6,6 @@ import { hasAccurateClocks } from '../../checkers/beliefs.ts';
 import { ISOLATION_CRASHES } from '../../history/queue-runs.ts';
 import type { LibraryProcess } from '../../library/process.ts';
 import { invariant } from '../../violation.ts';
-import { rethrowWithoutStack } from './rethrow.ts';
 
 export const INTERRUPTED_QUEUE = 'interrupted';
 /** No job fits into this queue. */
@@ -97,7 +96,7 @@ export class InterruptedWorker {
     this.#suspects.delete(job);
     if (job.signal.aborted) {
       // A handler can give up by throwing or by returning.
-      if (prng.happens(0.5)) rethrowWithoutStack(job.signal.reason);
+      if (prng.happens(0.5)) throw job.signal.reason;
     } else if (this.#context.isDraining) history.isDone = true;
     else await this.#finish(job, history);
   }
@@ -110,7 +109,7 @@ export class InterruptedWorker {
       const lacksSpace = hasCode(reason, 'QUEUE_FULL') || hasCode(reason, 'NO_SPACE');
       if (!lacksSpace) history.failures += 1;
       else if (history.maxAttempts === 1) sim.checker.coverage.singleAttemptLackedSpace += 1;
-      rethrowWithoutStack(prng.happens(0.5) ? reason : new Error('wrapped', { cause: reason }));
+      throw prng.happens(0.5) ? reason : new Error('wrapped', { cause: reason });
     }
   }
 

@@ -1,5 +1,4 @@
 import type { Job, Queue } from '../../../client/client.ts';
-import { withoutStack } from '../../../client/queues/reason.ts';
 import { KeyedJobChecker } from '../../checkers/keyed-jobs.ts';
 import { ignoreRequestError, type LibraryProcess } from '../../library/process.ts';
 import { invariant } from '../../violation.ts';
@@ -129,8 +128,7 @@ export class KeyedJobs {
     sim.observe(() => this.#checker.onStarted(job, process.host, this.#periodsMs[job.key ?? '']));
     await process.sleep(1 / 2);
     this.#checker.onFinished(job);
-    if (!isDraining && process.prng.happens(0.3))
-      throw withoutStack(new Error('the handler failed'));
+    if (!isDraining && process.prng.happens(0.3)) throw new Error('the handler failed');
     await job.ack();
     this.#checker.onAcknowledged(job);
   }

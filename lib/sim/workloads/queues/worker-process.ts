@@ -1,6 +1,5 @@
 import { type Job, type Queue, RaftmqError, type TxnOp } from '../../../client/client.ts';
 import { hasCode } from '../../../client/error-policy.ts';
-import { withoutStack } from '../../../client/queues/reason.ts';
 import type { KvRequest, ReplyFields } from '../../history/operation.ts';
 import type { TakenJob } from '../../history/queue-request.ts';
 import type { LibraryProcess } from '../../library/process.ts';
@@ -69,7 +68,7 @@ export class WorkerProcess {
     const prefetch = this.#process.prng.pick([0, 0, 3]);
     const handler = async (job: Job): Promise<void> => {
       await this.#work(job).catch((reason: unknown) => sim.fail(reason));
-      if (this.#varies()) throw withoutStack(new Error('the handler failed'));
+      if (this.#varies()) throw new Error('the handler failed');
       if (!this.#varies()) await this.#settle(job);
     };
     const worker = queue.work(handler, { ...this.#options, timeoutMs, prefetch });

@@ -10,7 +10,6 @@ import type { TestCluster } from './cluster.ts';
 const MAIN_URL = new URL('../../lib/cli/main.js', import.meta.url);
 /** The user and group `nobody`, who cannot use the blocks that ext4 keeps for root. */
 const NOBODY = 65_534;
-const DISK_SIZE = '128m';
 
 export type FileSystem = 'ext4' | 'tmpfs';
 
@@ -49,7 +48,12 @@ const RUNAWAY_LOGGER = `
  *
  * @returns a function that lets a program of root fill the disk. It resolves to one that stops it.
  */
-export function mountDisk(t: ExecutionContext, cluster: TestCluster, fileSystem: FileSystem) {
+export function mountDisk(
+  t: ExecutionContext,
+  cluster: TestCluster,
+  fileSystem: FileSystem,
+  mibs = 128,
+) {
   const { directory, data } = cluster;
   let stopLogger = async (): Promise<void> => {};
   t.teardown(async () => {
@@ -61,9 +65,9 @@ export function mountDisk(t: ExecutionContext, cluster: TestCluster, fileSystem:
   mkdirSync(data);
   if (fileSystem === 'ext4') {
     const image = join(directory, 'image');
-    execFileSync('mkfs.ext4', ['-q', '-b', '4096', '-m', '5', image, DISK_SIZE]);
+    execFileSync('mkfs.ext4', ['-q', '-b', '4096', '-m', '5', image, `${mibs}m`]);
     execFileSync('mount', ['-o', 'loop', image, data]);
-  } else execFileSync('mount', ['-t', 'tmpfs', '-o', `size=${DISK_SIZE}`, 'none', data]);
+  } else execFileSync('mount', ['-t', 'tmpfs', '-o', `size=${mibs}m`, 'none', data]);
   chmodSync(data, 0o777);
   runAsNobody(cluster);
 

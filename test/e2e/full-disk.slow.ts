@@ -12,12 +12,12 @@ const KEYS = 3000;
 const VALUE = 'x'.repeat(500);
 
 /** Starts a cluster that holds `KEYS` keys and a snapshot, on a disk that is not yet full. */
-async function start(t: ExecutionContext, fileSystem: FileSystem, nodes: number) {
+async function start(t: ExecutionContext, fileSystem: FileSystem, nodes: number, mibs?: number) {
   const raft = nodes > 1 ? { election: [1500, 3000], diskStall: 20_000 } : { diskStall: 20_000 };
   // Small segments make the log run into the full disk after a few hundred deletes.
   const settings = { raft, wal: { segmentBytes: 65_536 }, client: { valueBytes: 4096 } };
   const cluster = await TestCluster.start({ nodes, settings, deferStart: true });
-  const fill = mountDisk(t, cluster, fileSystem);
+  const fill = mountDisk(t, cluster, fileSystem, mibs);
   const client = cluster.ensureRunning().client();
   await retryUntilDone(() => client.put('stock', 12, TIMEOUT));
   const keys = Array.from({ length: KEYS }, (_, i) => `key/${i}`);
@@ -40,6 +40,15 @@ async function start(t: ExecutionContext, fileSystem: FileSystem, nodes: number)
   };
   const reserve = join(cluster.dataOf(1), 'wal', 'reserve');
   return { cluster, client, fill, readAndDelete, reserve };
+}
+
+/** Restarts node 1 as if its host had lost power. */
+async function reboot(cluster: TestCluster): Promise<void> {
+  await cluster.kill(1);
+  const marker = join(cluster.dataOf(1), 'db', 'shutdown-marker');
+  const rebooted = readFileSync(marker, 'utf8').replace(/"boot":"./, '"boot":"x');
+  writeFileSync(marker, rebooted, { flag: 'r+' });
+  cluster.boot(1);
 }
 
 for (const fileSystem of ['ext4', 'tmpfs'] as const) {
@@ -75,11 +84,25 @@ for (const fileSystem of ['ext4', 'tmpfs'] as const) {
     const { cluster, fill, readAndDelete } = await start(t, fileSystem, 1);
     await fill();
     await readAndDelete(50);
-    await cluster.kill(1);
-    const marker = join(cluster.dataOf(1), 'db', 'shutdown-marker');
-    const rebooted = readFileSync(marker, 'utf8').replace(/"boot":"./, '"boot":"x');
-    writeFileSync(marker, rebooted, { flag: 'r+' });
-    cluster.boot(1);
+    await reboot(cluster);
+    await readAndDelete(50);
+    t.regex(cluster.log(1), /discarded the database/);
+  });
+
+  diskTest(`a node rebuilds a database that has shrunk while ${fileSystem} is full`, async (t) => {
+    const { cluster, client, fill, readAndDelete } = await start(t, fileSystem, 1, 512);
+    for (let batch = 0; batch < 20; batch += 1) {
+      const keys = Array.from({ length: 500 }, (_, i) => `bulk/${batch}/${i}`);
+      await Promise.all(keys.map((key) => client.put(key, VALUE.repeat(7), TIMEOUT)));
+    }
+    await client.request('defrag', {}, TIMEOUT);
+    const { length } = cluster.log(1);
+    await client.request('delete.range', { prefix: 'bulk/' }, TIMEOUT);
+    await eventually(() =>
+      /database\.defragmented.*snapshot\.taken/s.test(cluster.log(1).slice(length)),
+    );
+    await fill();
+    await reboot(cluster);
     await readAndDelete(50);
     t.regex(cluster.log(1), /discarded the database/);
   });

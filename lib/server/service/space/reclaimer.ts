@@ -60,6 +60,11 @@ export class Reclaimer {
   #roomForCopy = 0;
   /** The index of the last snapshot that replaced the whole log. */
   #compactedIndex: Index = 0;
+  /**
+   * Whether the database file may have shrunk below the size of the newest snapshot. After a power
+   * failure on a full disk, a node can rebuild its database only from a snapshot that fits that file.
+   */
+  #maySnapshotExceedFile = true;
   #idleCheck: { readonly at: Millis; readonly usedBytes: number | undefined };
 
   constructor(context: ReclaimerContext) {
@@ -178,7 +183,9 @@ export class Reclaimer {
     const isUncertain = usage.unflushedBytes > 0 || usage.hasUnflushedDeletes;
     if (isUncertain && needsExactData) return () => this.#flush();
     // A busy node soon reuses the pages that flushes and trimming free.
-    return this.#isMostlyFree(budget.logLimit) ? () => this.#defragmentFile() : null;
+    if (this.#isMostlyFree(budget.logLimit)) return () => this.#defragmentFile();
+    this.#maySnapshotExceedFile &&= disk.newestSnapshot > usage.fileBytes;
+    return this.#maySnapshotExceedFile && budget.canCopy ? () => this.#takeSnapshot() : null;
   }
 
   #findIdleWork({ isFull, canCopy }: Budget): (() => Promise<unknown>) | null {
@@ -263,8 +270,11 @@ export class Reclaimer {
   }
 
   async #attemptSnapshot(): Promise<Index | null> {
-    const { clock, snapshotter } = this.#context;
+    const { clock, snapshotter, stateMachine } = this.#context;
     const snapshot = await snapshotter?.take();
+    const fileBytes = stateMachine.managedStorage?.usage?.fileBytes ?? 0;
+    // A failure is not retried for this reason, because its cause may last, as a disk quota does.
+    if (!snapshot || snapshot.bytes <= fileBytes) this.#maySnapshotExceedFile = false;
     this.#snapshotFailedAt = snapshot ? Number.NEGATIVE_INFINITY : clock.now();
     return snapshot?.index ?? null;
   }
@@ -291,6 +301,7 @@ export class Reclaimer {
     const before = storage?.usage?.fileBytes;
     if (before === undefined || !(await storage?.defragment())) return null;
     this.#isRepackRequested = false;
+    this.#maySnapshotExceedFile = true;
     const result = { before, after: storage?.usage?.fileBytes ?? 0 };
     space.gauges.reclaimer.set({ defragmentations: space.gauges.reclaimer.defragmentations + 1 });
     logger.info('database.defragmented', result);

@@ -81,6 +81,22 @@ export const SPACE_SCENARIOS: Readonly<Record<string, Scenario>> = {
     }
   },
 
+  async 'a node whose database has shrunk survives a power failure on a full disk'(seed) {
+    const cluster = await start(seed, [192]);
+    const node = cluster.sim.node(1);
+    while (cluster.dataBytes < 20 * MIB) await episodes.load(cluster);
+    cluster.sim.clients.sendAndForget(1, 'defrag', {});
+    await cluster.run(1500);
+    const snapshotBytes = node.storage.snapshots.bytes;
+    await episodes.deleteData(cluster);
+    await cluster.run(20_000);
+    expect(node.storage.databaseBytes < snapshotBytes, 'the idle node defragments its database');
+    (node.storage.sized as SizedDisk).isRunaway = true;
+    node.losePower({ kept: 0, torn: 0 });
+    await episodes.startAll(cluster);
+    await cluster.checkServes();
+  },
+
   async 'a cluster whose disks another program has filled restarts, reads and deletes'(seed) {
     const cluster = await start(seed, [16, 16, 16]);
     await cluster.send([{ op: 'put', key: 'bulk/1', value: 1 }], true);

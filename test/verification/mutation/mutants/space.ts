@@ -22,6 +22,17 @@ export const SPACE = {
         },
     },
   ),
+  'snapshot-stays-larger-than-the-database-file': replace(
+    () => import('../../../../lib/server/service/space/reclaimer.ts'),
+    {
+      Reclaimer: (Real) =>
+        class extends Real {
+          override onMeasured(measurement: Measurement): void {
+            super.onMeasured({ ...measurement, disk: { ...measurement.disk, newestSnapshot: 0 } });
+          }
+        },
+    },
+  ),
   'log-is-kept-for-a-follower-without-limit': replace(
     () => import('../../../../lib/server/snapshots/retention.ts'),
     { computeRetention: (real, ...args) => ({ ...real(...args), limitIndex: 0 }) },

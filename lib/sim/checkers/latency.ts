@@ -1,5 +1,5 @@
 import { committedVersion } from '../../raft/state/configurations.ts';
-import type { Millis } from '../../raft/types.ts';
+import type { Index, Millis } from '../../raft/types.ts';
 import type { SimNode } from '../env/node.ts';
 import type { Plan } from '../plan.ts';
 import { derivePrng, type Prng } from '../prng.ts';
@@ -32,6 +32,8 @@ const WAVE_REQUESTS = 16;
 const SPACED_REQUESTS = 4;
 /** The approximate size of an entry without its value. */
 const ENTRY_BYTES = 80;
+/** From this limit on uncommitted bytes, any request fits beside a command of the leader. */
+const TWO_COMMANDS_BYTES = 4000;
 /** A log segment of this size or smaller holds only one batch. */
 const ONE_BATCH_BYTES = 2048;
 /** The number of extra fsyncs that starting a new segment takes. */
@@ -139,7 +141,8 @@ async function checkRequestsSucceed(
   count: number,
   maxGapMs = 0,
 ): Promise<void> {
-  const { clients, plan } = cluster.sim;
+  const { clients, plan, checker } = cluster.sim;
+  const committedBefore = checker.oracle.committed;
   const operationsBefore = clients.operations.length;
   const pendingBefore = clients.pendingCount;
   const version = Math.min(
@@ -162,7 +165,10 @@ async function checkRequestsSucceed(
   const leaderErrors = plan.network.parts.deaf ? ['NO_LEADER'] : [];
   // The queries of watches can fill a small limit on pending requests by themselves.
   const overlapping = pendingBefore + clients.operations.length - operationsBefore;
-  const mayBeBusy = count > 1 || overlapping > plan.clients.pendingRequests;
+  const mayBeBusy =
+    count > 1 ||
+    overlapping > plan.clients.pendingRequests ||
+    mayHaveReachedUncommittedLimit(cluster, committedBefore);
   const allowed = [...EXPECTED_ERRORS, ...leaderErrors, ...(mayBeBusy ? ['BUSY'] : [])];
   for (const { id, ask, answer } of clients.operations.slice(operationsBefore)) {
     const codes = [...allowed, ...expectedErrors(ask, version)];
@@ -171,6 +177,18 @@ async function checkRequestsSucceed(
     const result = JSON.stringify(answer);
     throw new Violation('service', `request ${id} ended with ${result} in a healthy cluster`);
   }
+}
+
+/**
+ * A rejected request was not alone if the log has a command after `index`: the leader proposes
+ * commands of its own, such as `queue.plan`, and these count against `raft.uncommittedBytes`.
+ */
+function mayHaveReachedUncommittedLimit({ sim }: HealedCluster, index: Index): boolean {
+  if (sim.plan.settings.uncommittedBytesMax >= TWO_COMMANDS_BYTES) return false;
+  return (
+    sim.checker.oracle.log.entries.slice(index).some(({ kind }) => kind === 'command') ||
+    sim.leaders.some(({ state }) => state?.log.hasCommandAfter(state.commit))
+  );
 }
 
 /** Kills a follower that has forwarded requests, and forwards new ones from its next process. */

@@ -21,10 +21,12 @@ function reportMembers(
 }
 
 async function repeatUntilServedBy(node: FakeNode, request: () => Promise<unknown>): Promise<void> {
-  const before = node.requests.length;
+  // The client asks for the members on its own, and such a request can arrive at any time.
+  const count = () => node.requests.filter(({ op }) => op !== 'members').length;
+  const before = count();
   await eventually(async () => {
     await request();
-    return node.requests.length > before;
+    return count() > before;
   });
 }
 
@@ -58,14 +60,14 @@ test('a client with one seed prefers that node, and fails over when it stops', a
 test('a removed member receives no requests', async (t) => {
   const { nodes, client } = await start(t, 2, { known: 2, silenceMs: 50 });
   const [one, two] = nodes as [FakeNode, FakeNode];
-  one.behaviour = reportMembers(one, [one], 7);
-  two.behaviour = reportMembers(two, nodes, 5);
-  await one.nextRequest('members');
+  // Without a leader, the client would prefer its first seed.
+  one.behaviour = reportMembers(one, nodes, 5);
+  two.behaviour = reportMembers(two, [two], 7);
+  await Promise.all([one.nextRequest('status'), two.nextRequest('members')]);
   // Replies are ordered, so a later reply means that the membership has been processed.
-  await repeatUntilServedBy(one, () => client.get('a'));
-  const before = two.requests.length;
-  for (let i = 0; i < 10; i += 1) await client.get('a');
-  t.is(two.requests.length, before);
+  await repeatUntilServedBy(two, () => client.get('a'));
+  for (let i = 0; i < 10; i += 1) await client.get('later');
+  t.false(one.requests.some(({ key }) => key === 'later'));
 });
 
 test('a read in flight to a removed member is retried on another node', async (t) => {

@@ -58,6 +58,8 @@ export class SimStorage {
   sized: SizedDisk | null = null;
   /** True if the database was closed cleanly, and is therefore durable. */
   #isClosed = false;
+  /** True if a power failure has invalidated the database. Its file stays until a process opens it. */
+  #isInvalid = false;
   #faults = NO_FAULTS;
   /** The latencies that the active `slowDisk` faults add. */
   readonly #delaysMs: Millis[] = [];
@@ -122,6 +124,8 @@ export class SimStorage {
 
   /** Opens the database, which clears its clean-shutdown marker. */
   openTables(): MemoryTables {
+    if (this.#isInvalid) this.#tables.abandon();
+    this.#isInvalid = false;
     this.#isClosed = false;
     return this.#tables;
   }
@@ -144,9 +148,10 @@ export class SimStorage {
     this.disk = this.disk.crash(random, crash, this.#options());
     this.snapshots = this.snapshots.crash(random, crash, this.#options());
     if (this.#isClosed) return;
-    const { retainedBytes } = this.#tables;
+    const { fileBytes } = this.#tables;
     this.#tables = this.#createTables();
-    this.#tables.fileBytes = retainedBytes;
+    this.#tables.fileBytes = fileBytes;
+    this.#isInvalid = true;
   }
 
   get isFull(): boolean {

@@ -2,6 +2,7 @@
 import test from 'ava';
 import { findScenarios } from '../../../lib/sim/scenarios/catalog.ts';
 import { type CatalogEntry, runScenario } from '../../../lib/sim/scenarios/run.ts';
+import { runOnSmallDisks } from '../../../lib/sim/small-disks/run.ts';
 
 const run = (name: string, seed: number) =>
   runScenario(findScenarios(name)[0] as CatalogEntry, seed);
@@ -12,3 +13,7 @@ test.serial(
     t.is((await run('queues', 792_154)).violation, null);
   },
 );
+
+test.serial('a node starts if its disk has filled up since a power failure', async (t) => {
+  t.is((await runOnSmallDisks(792_176)).violation, null);
+});

@@ -1,3 +1,4 @@
+import { CLOCK_STEP_MS } from '../../raft/log-clock.ts';
 import { NEWEST_VERSION, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import { isMember } from '../../raft/membership/quorum.ts';
 import { committedVersion } from '../../raft/state/configurations.ts';
@@ -150,8 +151,10 @@ async function checkExpiry({ sim, leader }: HealedCluster): Promise<void> {
   // A state machine may return a copy, which does not advance.
   const current = () => leader.stateMachine?.logTime ?? time;
   const { drift, settings } = sim.plan;
+  // The leader leaves this step between two clock entries, and it can exceed an election timeout.
+  const untilEntryMs = Math.max(due - time.now, CLOCK_STEP_MS);
   await sim.waitFor(
-    (due - time.now) * (1 + drift) + settings.electionMsMax,
+    untilEntryMs * (1 + drift) + settings.electionMsMax,
     () => (current().next ?? Infinity) > due,
     () => `a TTL due at log time ${due} has not expired; log time is ${current().now}`,
   );

@@ -1,5 +1,6 @@
 /** Seeds of long campaigns that reach a situation for which no script exists. */
 import test from 'ava';
+import { runSeed } from '../../../lib/sim/run-seed.ts';
 import { findScenarios } from '../../../lib/sim/scenarios/catalog.ts';
 import { type CatalogEntry, runScenario } from '../../../lib/sim/scenarios/run.ts';
 import { runOnSmallDisks } from '../../../lib/sim/small-disks/run.ts';
@@ -16,4 +17,8 @@ test.serial(
 
 test.serial('a node starts if its disk has filled up since a power failure', async (t) => {
   t.is((await runOnSmallDisks(792_176)).violation, null);
+});
+
+test.serial('a TTL that is due just after a clock entry expires with the next one', async (t) => {
+  t.is((await runSeed(792_222)).violation, null);
 });

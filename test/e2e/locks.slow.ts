@@ -108,6 +108,28 @@ test.serial(
   },
 );
 
+const STEP = 'sh -c "echo started; exec sleep 200"';
+for (const [name, script, signal, target] of [
+  ['a trap', `trap "exit 0" TERM; ${STEP} & wait`, 'SIGTERM', 'process'],
+  ['Ctrl-C', `${STEP} & wait`, 'SIGINT', 'group'],
+  ['a signal that misses its group', `timeout 200 ${STEP}; :`, 'SIGTERM', 'group'],
+] as const) {
+  // Only Linux reveals the environment of an orphan.
+  const run = process.platform === 'linux' ? test.serial : test.serial.skip;
+  run(`raftmq lock keeps the lock for a step that outlives ${name}`, async (t) => {
+    const { client, endpoints } = await startCli(t);
+    const job = raftmqInTerminal(t, 'lock', '--endpoints', endpoints, 'a', 'sh', '-c', script);
+    const send = () => (target === 'group' ? job.signal(signal) : job.child.kill(signal));
+    await job.waitForStdout('started');
+    send();
+    await job.waitForStderr('the lock is held until they exit');
+    t.is(await client.tryLock('a'), null);
+    send();
+    await job.finish();
+    t.is(await countKeys(client), 0);
+  });
+}
+
 test.serial('raftmq lock leaves every argument after the command to the command', async (t) => {
   const { endpoints, nodes, lock } = await startCli(t);
   const args = ['--try', '-h', '--', '--ttl', '5'];

@@ -106,7 +106,7 @@ async function runJob(
   }
   relay.job = job;
   await abortable(job.exited, lock.signal).catch(() => {});
-  if (!lock.signal.aborted) await waitForSteps(job, lock.signal);
+  if (!lock.signal.aborted) await waitForSteps(job, relay, lock.signal);
   // Reading the signal checks the clock, so this also notices a loss while this process was paused.
   const isLost = lock.signal.aborted;
   if (isLost) {
@@ -120,12 +120,12 @@ async function runJob(
 }
 
 /** A signal ends a shell script at once, but not its current step, which still relies on the lock. */
-async function waitForSteps(job: Job, lockSignal: AbortSignal): Promise<void> {
-  const { signal } = await job.exited;
-  // A shell waits for its step after SIGINT, and what remains then runs in the background.
-  if (signal === null || signal === 'SIGINT' || !job.isRunning) return;
+async function waitForSteps(job: Job, relay: SignalRelay, lockSignal: AbortSignal): Promise<void> {
+  const signal = (await job.exited).signal ?? relay.stopSignal;
+  if (signal === null || !job.isRunning) return;
+  relay.isWaitingForSteps = true;
   warn(
-    `raftmq: ${signal} has ended the command, but processes that it started are still running; ` +
+    `raftmq: the command has exited after ${signal}, but processes that it started are still running; ` +
       'the lock is held until they exit, and a further signal goes to them',
   );
   while (job.isRunning && !lockSignal.aborted) await sleep(STEP_POLL_MS);

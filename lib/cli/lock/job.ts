@@ -2,7 +2,7 @@ import { type ChildProcess, type StdioOptions, spawn } from 'node:child_process'
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { warn } from '../terminal.ts';
-import { hasVariable, listProcesses, type ProcessInfo } from './process-table.ts';
+import { hasVariable, listProcesses, type ProcessInfo, signalIfPossible } from './process-table.ts';
 
 export type Exit = { readonly code: number | null; readonly signal: NodeJS.Signals | null };
 
@@ -84,15 +84,18 @@ export class Job {
     for (const pid of paused) signalIfPossible(pid, 'SIGCONT');
   }
 
-  /** Returns the command, the background processes that it left in its group, and their descendants. */
+  /**
+   * Returns the command, the processes that it left in its session, and their descendants. A daemon
+   * leaves the session, whereas a step under `timeout` leaves only the process group.
+   */
   #findProcesses(): readonly number[] {
     const all = listProcesses();
     const { pid: commandPid, exitCode, signalCode } = this.#child;
-    const groups = [all.find(({ pid }) => pid === process.pid)?.group, commandPid];
-    const isRoot = ({ pid, group, startedAt }: ProcessInfo): boolean =>
+    const sessions = [all.find(({ pid }) => pid === process.pid)?.session, commandPid];
+    const isRoot = ({ pid, session, startedAt }: ProcessInfo): boolean =>
       (pid === commandPid && exitCode === null && signalCode === null) ||
       this.#known.get(pid) === startedAt ||
-      (groups.includes(group) && hasVariable(pid, this.#marker));
+      (sessions.includes(session) && hasVariable(pid, this.#marker));
     const found = new Set(all.filter(isRoot));
     // A `Set` iterator also visits the entries that are added during the loop.
     for (const { pid, startedAt } of found) {
@@ -100,14 +103,6 @@ export class Job {
       for (const other of all) if (other.parent === pid) found.add(other);
     }
     return [...found].map(({ pid }) => pid);
-  }
-}
-
-function signalIfPossible(pid: number, signal: NodeJS.Signals): void {
-  try {
-    process.kill(pid, signal);
-  } catch {
-    // The process has exited, or belongs to another user.
   }
 }
 

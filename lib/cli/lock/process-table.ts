@@ -5,6 +5,8 @@ export type ProcessInfo = {
   readonly pid: number;
   readonly parent: number;
   readonly group: number;
+  /** Only Linux reveals the session. Elsewhere, this is the group. */
+  readonly session: number;
   /** Distinguishes the process from a later one with the same ID. */
   readonly startedAt: string;
 };
@@ -23,14 +25,22 @@ export function hasVariable(pid: number, assignment: string): boolean {
   return readIfPossible(`/proc/${pid}/environ`).split('\0').includes(assignment);
 }
 
+export function signalIfPossible(pid: number, signal: NodeJS.Signals): void {
+  try {
+    process.kill(pid, signal);
+  } catch {
+    // The process has exited, or belongs to another user.
+  }
+}
+
 function readProc(): readonly ProcessInfo[] {
   return readdirSync('/proc').flatMap((name) => {
     const stat = /^\d+$/.test(name) ? readIfPossible(`/proc/${name}/stat`) : '';
     // The fields follow the name of the program, which may contain spaces and parentheses.
     const [state = '', parent, group, ...rest] = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
     if (state === '' || state === 'Z') return [];
-    const startedAt = rest[16] ?? '';
-    return { pid: Number(name), parent: Number(parent), group: Number(group), startedAt };
+    const [session, startedAt] = [Number(rest[0]), rest[16] ?? ''];
+    return { pid: Number(name), parent: Number(parent), group: Number(group), session, startedAt };
   });
 }
 
@@ -46,6 +56,7 @@ function runPs(): readonly ProcessInfo[] {
       pid: Number(pid),
       parent: Number(parent),
       group: Number(group),
+      session: Number(group),
       startedAt: time.join(' '),
     };
   });

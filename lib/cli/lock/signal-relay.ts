@@ -1,12 +1,10 @@
 import { spawn } from 'node:child_process';
 import type { Job } from './job.ts';
 
+const STOP_SIGNALS: readonly NodeJS.Signals[] = ['SIGHUP', 'SIGINT', 'SIGQUIT', 'SIGTERM'];
 /** The signals whose default action would end this process and leave the command without its lock. */
 const FORWARDED_SIGNALS: readonly NodeJS.Signals[] = [
-  'SIGHUP',
-  'SIGINT',
-  'SIGQUIT',
-  'SIGTERM',
+  ...STOP_SIGNALS,
   'SIGUSR1',
   'SIGUSR2',
   'SIGALRM',
@@ -23,6 +21,10 @@ const FORWARDED_SIGNALS: readonly NodeJS.Signals[] = [
  */
 export class SignalRelay {
   job: Job | null = null;
+  /** The latest request to stop. The exit status of a script that traps it does not show it. */
+  stopSignal: NodeJS.Signals | null = null;
+  /** True while the lock is held only for the processes that the command has left behind. */
+  isWaitingForSteps = false;
   readonly #interruption = new AbortController();
   #witness = startWitness();
   /** Resolves to whether SIGINT was sent to the whole process group, as by Ctrl-C. */
@@ -51,8 +53,11 @@ export class SignalRelay {
     const wasSentToGroup = this.#witness().then((received) => received === signal);
     this.#witness = startWitness();
     if (signal === 'SIGINT') this.#wasGroupInterrupted = wasSentToGroup;
+    if (STOP_SIGNALS.includes(signal)) this.stopSignal = signal;
     const { job } = this;
     if (job === null) this.#interruption.abort(signal);
+    // The background processes of a script ignore SIGINT.
+    else if (this.isWaitingForSteps) job.signalAll(signal === 'SIGINT' ? 'SIGTERM' : signal);
     else if (!(await wasSentToGroup) || job.hasOwnGroup) job.forward(signal);
   }
 }

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Exit } from '../lock/job.ts';
-import { listProcesses } from '../lock/process-table.ts';
+import { listProcesses, signalIfPossible } from '../lock/process-table.ts';
 
 export type ProcessSpec = {
   readonly program: string;
@@ -18,8 +18,8 @@ export type ProcessSpec = {
 const EXIT_POLL_MS = 50;
 
 /**
- * The command of one job. It has a process group of its own, so that Ctrl-C reaches only the worker,
- * and so that one signal stops the command and everything that it has started.
+ * The command of one job. It has a session of its own, so that Ctrl-C reaches only the worker,
+ * and so that the worker can find the command and everything that it has started.
  */
 export class JobProcess {
   readonly exited: Promise<Exit>;
@@ -53,18 +53,20 @@ export class JobProcess {
     this.signal('SIGTERM');
     const deadlineMs = performance.now() + killAfterMs;
     await Promise.race([this.exited, sleep(killAfterMs, null, { ref: false })]);
-    const isRunning = (): boolean => listProcesses().some(({ group }) => group === this.#pid);
+    const isRunning = (): boolean => this.#listGroups().length > 0;
     while (performance.now() < deadlineMs && isRunning()) await sleep(EXIT_POLL_MS);
     this.signal('SIGKILL');
     await this.exited;
   }
 
   signal(signal: NodeJS.Signals): void {
-    try {
-      process.kill(-this.#pid, signal);
-    } catch {
-      // The processes have exited, or belong to another user.
-    }
+    for (const group of new Set([this.#pid, ...this.#listGroups()]))
+      signalIfPossible(-group, signal);
+  }
+
+  /** A step of a script may move to a process group of its own, as `timeout` does. */
+  #listGroups(): readonly number[] {
+    return listProcesses().flatMap(({ session, group }) => (session === this.#pid ? [group] : []));
   }
 }
 

@@ -72,6 +72,18 @@ test.serial('work kills a command that exceeds --timeout, with its children', as
   t.deepEqual(await listReasons(queue), ['timed out after 2000 ms']);
 });
 
+const testOnLinux = process.platform === 'linux' ? test.serial : test.serial.skip;
+
+testOnLinux('work stops a step that has moved to a process group of its own', async (t) => {
+  const { queue, work } = await setUp(t, 1);
+  await queue.configure({ maxAttempts: 1 });
+  const script = `timeout 400 sh -c 'echo "child $$"; exec sleep 400'; :`;
+  const worker = work('--timeout', '2000', 'sh', '-c', script);
+  await waitForExit(await worker.waitForStdout('child'));
+  await waitForCount(queue, 'dead', 1);
+  t.deepEqual(await listReasons(queue), ['timed out after 2000 ms']);
+});
+
 test.serial('work stops a command whose lease has ended, and continues', async (t) => {
   const { client, queue, work, directory } = await setUp(t, 1);
   const script = 'if mkdir "$0/seen"; then echo "pid $$"; exec sleep 100; fi';

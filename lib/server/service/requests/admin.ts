@@ -47,10 +47,8 @@ export class AdminRequests {
     }
     const changes = parseMembershipChanges(request as Request);
     if (changes === null || 'ok' in changes) return;
-    const full = changes.find((change) => {
-      return change.kind === 'promote' && this.#context.spaceManager?.isFullLearner(change.id);
-    });
-    if (full) return this.#settle(requestId, LEARNER_FULL);
+    const spaceError = this.#context.spaceManager?.checkMembershipChanges(changes);
+    if (spaceError) return this.#settle(requestId, spaceError);
     for (const change of changes) {
       const error = change.kind === 'update' && this.#checkUpdate(change.member);
       if (error) return this.#settle(requestId, error);
@@ -131,8 +129,4 @@ export class AdminRequests {
 const CHANGE_TIMED_OUT = errorReply(
   'CONFIG_IN_PROGRESS',
   'the membership change timed out waiting for other changes to finish; retry it',
-);
-const LEARNER_FULL = errorReply(
-  'NOT_READY',
-  'cannot promote a learner whose disk is full; free up space on that disk, and retry',
 );

@@ -110,4 +110,23 @@ export const SPACE_SCENARIOS: Readonly<Record<string, Scenario>> = {
     await episodes.deleteData(cluster);
     await cluster.checkServes();
   },
+
+  async 'a voter stays if the quorum would then need a full follower'(seed) {
+    const cluster = await start(seed, [4096, 4096, 14], [3]);
+    while (cluster.dataBytes < 7 * MIB) await episodes.load(cluster);
+    cluster.sim.node(3).start();
+    await cluster.run(4000);
+    const node = cluster.prng.pick([1, 2]);
+    const remove = async (): Promise<boolean> => {
+      cluster.sim.clients.sendAndForget(cluster.leader?.id ?? node, 'member.remove', { node });
+      await cluster.run(3000);
+      await cluster.send([{ op: 'delete', key: 'absent' }], true);
+      return cluster.leader?.state?.configuration.voters.includes(node) === false;
+    };
+    expect(!(await remove()), 'the removal is rejected');
+    await episodes.deleteData(cluster);
+    await cluster.checkCatchesUp();
+    await cluster.run(1500);
+    expect(await remove(), 'the removal succeeds once the follower has caught up');
+  },
 };

@@ -33,6 +33,10 @@ export const SPACE = {
         },
     },
   ),
+  'quorum-may-depend-on-a-full-follower': replace(
+    () => import('../../../../lib/server/service/space/quorum.ts'),
+    { findStuckVoter: () => null },
+  ),
   'log-is-kept-for-a-follower-without-limit': replace(
     () => import('../../../../lib/server/snapshots/retention.ts'),
     { computeRetention: (real, ...args) => ({ ...real(...args), limitIndex: 0 }) },

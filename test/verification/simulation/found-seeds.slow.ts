@@ -10,3 +10,10 @@ test.serial('a node starts if its disk has filled up since a power failure', asy
 test.serial('a TTL that is due just after a clock entry expires with the next one', async (t) => {
   t.is((await runSeed(792_222)).violation, null);
 });
+
+test.serial(
+  'a worker that dies after it has returned its jobs does not isolate them',
+  async (t) => {
+    t.is((await runSeed(795_195)).violation, null);
+  },
+);

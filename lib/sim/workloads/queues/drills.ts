@@ -56,8 +56,9 @@ async function crashDuringRetries(context: QueueContext): Promise<void> {
   await publishAll(operator, queue, ['long 1', 'long 2']);
   const finished = new Set<unknown>();
   let isReleased = false;
-  for (let crashes = 0; crashes <= ISOLATION_CRASHES; crashes += 1) {
-    const areIsolated = crashes === ISOLATION_CRASHES;
+  let crashes = 0;
+  for (let kills = 0; kills <= ISOLATION_CRASHES; kills += 1) {
+    const [isLast, areIsolated] = [kills === ISOLATION_CRASHES, crashes === ISOLATION_CRASHES];
     const process = context.startProcess();
     const running = new Set<Job>();
     const handler = async (job: Job): Promise<unknown> => {
@@ -71,12 +72,14 @@ async function crashDuringRetries(context: QueueContext): Promise<void> {
       return holdUntil(process, job, () => isReleased).finally(() => running.delete(job));
     };
     process.connect().queue('retried').work(handler, { concurrency: 3, ttlMs });
-    await operator.waitUntil(() => running.size >= (areIsolated ? 1 : 2));
-    const others = Array.from({ length: OTHER_JOBS }, (_, i) => `other ${crashes}.${i}`);
+    await operator.waitUntil(() => running.size >= (isLast ? 1 : 2));
+    const others = Array.from({ length: OTHER_JOBS }, (_, i) => `other ${kills}.${i}`);
     await publishAll(operator, queue, others);
     await operator.waitUntil(() => others.every((value) => finished.has(value)));
-    isReleased = areIsolated;
+    isReleased = isLast;
     if (isReleased) await operator.insist(() => queue.idle());
+    // A worker whose renewal was late has returned its jobs, so its death is no crash for them.
+    if ([...running].filter(({ signal }) => !signal.aborted).length === 2) crashes += 1;
     process.kill();
   }
   await checkDeadLetters(operator, queue, () => false);

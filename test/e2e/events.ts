@@ -1,5 +1,6 @@
 import { Subscriber } from 'zeromq';
 import { decodeEvent } from '../../lib/protocol/events.ts';
+import { receiveMessages } from '../../lib/transport/receive.ts';
 
 type Event = Readonly<Record<string, unknown>>;
 type Waiter = {
@@ -21,7 +22,7 @@ export class EventWaiter {
   }
 
   async #loop(): Promise<void> {
-    for await (const [topic, body] of this.#socket) {
+    for await (const [topic, body] of receiveMessages(this.#socket, (it: Buffer[]) => it)) {
       if (!topic || !body) throw new Error('an event must have two frames');
       const decoded = decodeEvent(topic, body);
       if (typeof decoded === 'string') throw new Error(decoded);

@@ -10,6 +10,7 @@ import {
 } from '../../protocol/client/request.ts';
 import { pack } from '../../protocol/msgpack/encode.ts';
 import { Raw } from '../../protocol/msgpack/raw.ts';
+import { receiveMessages } from '../../transport/receive.ts';
 import { BenchError } from './errors.ts';
 import type { BenchRequest, OnComplete, Target } from './target.ts';
 import { type BenchWorkload, createValue } from './workload.ts';
@@ -86,7 +87,7 @@ async function send(
 }
 
 async function receive(socket: Dealer, onComplete: OnComplete): Promise<void> {
-  for await (const frames of socket) {
+  for await (const frames of receiveMessages(socket, (message: Buffer[]) => message)) {
     for (const decoded of frames.flatMap(decodeReplies)) {
       if (typeof decoded === 'string' || decoded.id === null) onComplete(-1, 'UNREADABLE');
       else onComplete(decoded.id, errorCode(decoded.reply));

@@ -3,12 +3,12 @@ import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { Packr } from 'msgpackr';
 import { Router } from 'zeromq';
 import { encodeZ85 } from '../../../lib/auth/curve.ts';
 import { addClient, createClusterKeys } from '../../../lib/auth/edit-keys.ts';
 import { readKeyring } from '../../../lib/auth/keyring.ts';
 import { type ClientOptions, connect } from '../../../lib/client/client.ts';
+import { receiveMessages } from '../../../lib/transport/receive.ts';
 import { ConfigError } from '../../../lib/util/errors.ts';
 import { eventually } from '../../support/wait.ts';
 import { expectError } from './client-fixture.ts';
@@ -34,13 +34,18 @@ addClient(ours, 'eve', 'write', { publicFile: null, outputDirectory: root });
 const zapHandler = new Router({ linger: 0 });
 test.before(async () => {
   await zapHandler.bind('inproc://zeromq.zap.01');
-  void (async () => {
-    for await (const [route, , version, id, , , , , key] of zapHandler) {
-      const status = known.has(encodeZ85(key ?? Buffer.alloc(0))) ? '200' : '400';
-      await zapHandler.send([route ?? '', '', version ?? '', id ?? '', status, '', '', '']);
-    }
-  })();
+  void authenticate();
 });
+
+async function authenticate(): Promise<void> {
+  const requests = receiveMessages(zapHandler, (message: Buffer[]) => message);
+  for await (const [route, , version, id, , , , , key] of requests) {
+    const status = known.has(encodeZ85(key ?? Buffer.alloc(0))) ? '200' : '400';
+    // A request can still arrive while the socket closes.
+    if (zapHandler.closed) return;
+    await zapHandler.send([route ?? '', '', version ?? '', id ?? '', status, '', '', '']);
+  }
+}
 
 type Kind = 'keyed' | 'plain';
 
@@ -70,8 +75,6 @@ function connectTo(
   return client;
 }
 
-const packr = new Packr({ useRecords: false, int64AsType: 'number' });
-
 /** A long timeout, to show that an authentication error is reported well before the deadline. */
 const DEADLINE_MS = 30_000;
 
@@ -80,12 +83,17 @@ const failsEarly = test.macro({
     const nodes = await open(t, kinds);
     const client = connectTo(t, nodes, { timeoutMs: DEADLINE_MS, session: true, ...options });
     const startMs = performance.now();
-    const error = await expectError(t, client.get('a'));
+    const read = await expectError(t, client.get('a'));
     const written = await expectError(t, client.put('a', 1));
-    t.is(written?.message.slice('put'.length), error?.message.slice('get'.length));
-    t.is(error?.code, 'UNAUTHORIZED');
-    t.is(error?.outcome, 'rejected');
-    t.regex(error?.message ?? '', cause);
+    for (const error of [read, written]) {
+      const message = error?.message ?? '';
+      t.like(error, { code: 'UNAUTHORIZED', outcome: 'rejected' });
+      t.regex(message, cause);
+      t.true(nodes.some(({ endpoint }) => message.includes(endpoint)));
+    }
+    // A message lists the nodes that have rejected the client so far, and that list can grow.
+    const withoutNodes = (message = '') => message.replace(/^(get|put)|\(tcp:.*?\)/g, '');
+    t.is(withoutNodes(written?.message), withoutNodes(read?.message));
     t.true(performance.now() - startMs < DEADLINE_MS / 2);
   },
   title: (name = '') => `a request fails early with the cause when ${name}`,
@@ -158,27 +166,13 @@ test('a client reconnects after a node enables keys, and after the cluster key i
 });
 
 test('a client redials when the node rejects every request on a connection', async (t) => {
-  const store = new FakeStore();
-  const router = new Router({ linger: 0 });
-  await router.bind('tcp://127.0.0.1:*');
-  t.teardown(() => router.close());
+  const [node] = (await open(t, ['plain'])) as [FakeNode];
   const routes: string[] = [];
-  void (async () => {
-    for await (const [route = Buffer.alloc(0), ...frames] of router) {
-      const name = route.toString('hex');
-      if (!routes.includes(name)) routes.push(name);
-      const replies = frames.map((frame) => {
-        const request = packr.unpack(frame);
-        const isKnown = name !== routes[0];
-        const reply = isKnown ? store.execute(request, 1) : fakeErrorReply('UNAUTHORIZED');
-        return packr.pack({ id: request.id, ...reply });
-      });
-      await router.send([route, ...replies]);
-    }
-  })();
-  const endpoints = [router.lastEndpoint ?? ''];
-  const client = connect({ endpoints, session: false, timeoutMs: DEADLINE_MS });
-  t.teardown(() => client.close());
+  node.behaviour = () => {
+    if (!routes.includes(node.route)) routes.push(node.route);
+    return node.route === routes[0] ? fakeErrorReply('UNAUTHORIZED') : undefined;
+  };
+  const client = connectTo(t, [node], { timeoutMs: DEADLINE_MS });
   t.false((await client.get('a')).found);
   t.is(routes.length, 2);
 });

@@ -2,6 +2,7 @@ import { EventEmitter, once } from 'node:events';
 import { setTimeout } from 'node:timers/promises';
 import { Packr } from 'msgpackr';
 import { Router } from 'zeromq';
+import { receiveMessages } from '../../../lib/transport/receive.ts';
 import { freePorts } from '../../../lib/util/free-ports.ts';
 
 /** An independent codec, so that the client's codec is not tested against itself. */
@@ -200,7 +201,7 @@ export class FakeNode {
   }
 
   async #serve(socket: Router): Promise<void> {
-    for await (const [route, ...frames] of socket) {
+    for await (const [route, ...frames] of receiveMessages(socket, (it: Buffer[]) => it)) {
       if (route === undefined) continue;
       const requests = decodeRequests(frames);
       // A node from another test may dial a peer that once used this port.

@@ -1,8 +1,10 @@
 import { fileURLToPath } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
+import { listProcesses, signalIfPossible } from '../../lib/cli/lock/process-table.ts';
 import type { Client } from '../../lib/client/client.ts';
 import { raftmq, raftmqInTerminal, startProcess } from '../integration/cli/process.ts';
 import { startInProcessCluster } from '../support/in-process-cluster.ts';
+import { testIf } from '../support/prerequisite.ts';
 import { eventually } from '../support/wait.ts';
 import { testCluster } from './cluster.ts';
 
@@ -108,15 +110,17 @@ test.serial(
   },
 );
 
+/** Only Linux reveals the environment of an orphan. */
+const testOnLinux = testIf(process.platform === 'linux', 'Linux', { isSerial: true });
+
 const STEP = 'sh -c "echo started; exec sleep 200"';
 for (const [name, script, signal, target] of [
   ['a trap', `trap "exit 0" TERM; ${STEP} & wait`, 'SIGTERM', 'process'],
+  ['a hangup', `trap "exit 0" HUP; timeout 200 ${STEP} & wait`, 'SIGHUP', 'group'],
   ['Ctrl-C', `${STEP} & wait`, 'SIGINT', 'group'],
   ['a signal that misses its group', `timeout 200 ${STEP}; :`, 'SIGTERM', 'group'],
 ] as const) {
-  // Only Linux reveals the environment of an orphan.
-  const run = process.platform === 'linux' ? test.serial : test.serial.skip;
-  run(`raftmq lock keeps the lock for a step that outlives ${name}`, async (t) => {
+  testOnLinux(`raftmq lock keeps the lock for a step that outlives ${name}`, async (t) => {
     const { client, endpoints } = await startCli(t);
     const job = raftmqInTerminal(t, 'lock', '--endpoints', endpoints, 'a', 'sh', '-c', script);
     const send = () => (target === 'group' ? job.signal(signal) : job.child.kill(signal));
@@ -129,6 +133,56 @@ for (const [name, script, signal, target] of [
     t.is(await countKeys(client), 0);
   });
 }
+
+const SERVICE = 'sleep 200 > /dev/null 2>&1 & echo "service $!"';
+const WAIT = 'echo ready; for i in $(seq 900); do [ "$done" ] || sleep 0.1; done';
+
+/** Returns a function that tells whether the process of `SERVICE` is still running. */
+async function watchService(t: ExecutionContext, job: ReturnType<typeof raftmq>) {
+  const pid = Number((await job.waitForStdout('service')).split(' ')[1]);
+  t.teardown(() => signalIfPossible(pid, 'SIGKILL'));
+  return () => listProcesses().some((it) => it.pid === pid);
+}
+
+for (const [name, script, signal] of [
+  ['after a reload', `trap done=1 HUP; ${SERVICE}; ${WAIT}`, 'SIGHUP'],
+  ['that a trap starts', `trap '${SERVICE}; exit 0' TERM; ${WAIT}`, 'SIGTERM'],
+] as const) {
+  test.serial(`raftmq lock does not wait for a service ${name}`, async (t) => {
+    const { client, lock } = await startCli(t);
+    const job = lock('a', 'sh', '-c', script);
+    await job.waitForStdout('ready');
+    job.child.kill(signal);
+    const isRunning = await watchService(t, job);
+    await eventually(async () => (await countKeys(client)) === 0);
+    t.like(await job.finish(), { code: 0, stderr: '' });
+    t.true(isRunning());
+  });
+}
+
+test.serial('a lost lock spares a daemon that has left the process group', async (t) => {
+  const { client, lock } = await startCli(t);
+  const script = `trap "echo reloaded" HUP; bash -c 'set -m; ${SERVICE}'; echo "$RAFTMQ_LOCK_KEY"; ${WAIT}`;
+  const job = lock('a', '--kill-after', '20000', 'sh', '-c', script);
+  const isRunning = await watchService(t, job);
+  const key = await job.waitForStdout('locks/a/');
+  job.child.kill('SIGHUP');
+  await job.waitForStdout('reloaded');
+  await client.delete(key);
+  t.is((await job.finish()).code, 143);
+  t.true(isRunning());
+});
+
+testOnLinux('a lost lock stops the step that raftmq lock is waiting for', async (t) => {
+  const { client, lock } = await startCli(t);
+  const job = lock('a', 'sh', '-c', `echo "$RAFTMQ_LOCK_KEY"; timeout 200 ${SERVICE}; wait`);
+  const isRunning = await watchService(t, job);
+  job.child.kill('SIGTERM');
+  await job.waitForStderr('the lock is held until they exit');
+  await client.delete(await job.waitForStdout('locks/a/'));
+  t.regex((await job.finish()).stderr, /may be lost/);
+  await eventually(() => !isRunning());
+});
 
 test.serial('raftmq lock leaves every argument after the command to the command', async (t) => {
   const { endpoints, nodes, lock } = await startCli(t);

@@ -121,14 +121,17 @@ async function runJob(
 
 /** A signal ends a shell script at once, but not its current step, which still relies on the lock. */
 async function waitForSteps(job: Job, relay: SignalRelay, lockSignal: AbortSignal): Promise<void> {
-  const signal = (await job.exited).signal ?? relay.stopSignal;
-  if (signal === null || !job.isRunning) return;
-  relay.isWaitingForSteps = true;
+  const exit = await job.exited;
+  // The signal may have gone only to the command.
+  if (exit.signal !== null) job.rememberSteps();
+  const signal = exit.signal ?? (await relay.stopSignal);
+  if (signal === null || !job.hasSteps) return;
+  job.isWaitingForSteps = true;
   warn(
     `raftmq: the command has exited after ${signal}, but processes that it started are still running; ` +
       'the lock is held until they exit, and a further signal goes to them',
   );
-  while (job.isRunning && !lockSignal.aborted) await sleep(STEP_POLL_MS);
+  while (job.hasSteps && !lockSignal.aborted) await sleep(STEP_POLL_MS);
 }
 
 async function terminate(job: Job, killAfterMs: number | undefined): Promise<void> {

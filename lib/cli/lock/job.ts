@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { warn } from '../terminal.ts';
 import { hasVariable, listProcesses, type ProcessInfo, signalIfPossible } from './process-table.ts';
+import { ProcessTree } from './process-tree.ts';
 
 export type Exit = { readonly code: number | null; readonly signal: NodeJS.Signals | null };
 
@@ -16,11 +17,14 @@ const SEARCHES_MAX = 20;
  */
 export class Job {
   readonly exited: Promise<Exit>;
+  /** True once the lock is held only for the steps that the command has left behind. */
+  isWaitingForSteps = false;
   readonly #child: ChildProcess;
   /** A variable that only this job's processes inherit, as `NAME=value`. */
   readonly #marker: string;
-  /** The start times of the processes found so far, which may have lost their parents since. */
-  readonly #known = new Map<number, string>();
+  readonly #processes = new ProcessTree();
+  /** The processes that a signal has interrupted. They exclude what a trap starts afterwards. */
+  readonly #steps = new ProcessTree();
 
   /**
    * @param variables Added to the environment. The first one must be unique to this job.
@@ -53,28 +57,44 @@ export class Job {
     return this.#findProcesses().length > 0;
   }
 
+  /** Whether a process that `rememberSteps` found, or one of its descendants, is left. */
+  get hasSteps(): boolean {
+    return this.#steps.update(listProcesses()).length > 0;
+  }
+
   /** Whether the command has moved to a process group of its own, as `timeout` does. */
   get hasOwnGroup(): boolean {
     const { pid } = this.#child;
     return listProcesses().some((it) => it.pid === pid && it.group === pid);
   }
 
-  /** Signals the command or, once that has exited, the processes that it has left behind. */
-  forward(signal: NodeJS.Signals): void {
-    // The search remembers the command's children, which the signal may turn into orphans.
-    this.#findProcesses();
-    const { exitCode, signalCode } = this.#child;
-    if (exitCode === null && signalCode === null) this.#child.kill(signal);
-    else this.signalAll(signal);
+  /** Searches the whole session, because a step under `timeout` leaves the process group. */
+  rememberSteps(): void {
+    const all = listProcesses();
+    this.#steps.update(all, this.#findRoots(all, 'session'));
   }
 
-  /** Signals every process of the job. They are paused first, so that none escapes by forking. */
+  /** Signals the command or, once that has exited, the steps that it has left behind. */
+  forward(signal: NodeJS.Signals): void {
+    if (!this.#hasExited) this.#child.kill(signal);
+    else this.#signalEach(() => this.#steps.update(listProcesses()), signal);
+  }
+
   signalAll(signal: NodeJS.Signals): void {
+    this.#signalEach(() => this.#findProcesses(), signal);
+  }
+
+  get #hasExited(): boolean {
+    return this.#child.exitCode !== null || this.#child.signalCode !== null;
+  }
+
+  /** The processes are paused first, so that none escapes by forking. */
+  #signalEach(find: () => readonly ProcessInfo[], signal: NodeJS.Signals): void {
     const paused = new Set<number>();
     for (let search = 0; search < SEARCHES_MAX; search += 1) {
-      const found = this.#findProcesses().filter((pid) => !paused.has(pid));
+      const found = find().filter(({ pid }) => !paused.has(pid));
       if (found.length === 0) break;
-      for (const pid of found) {
+      for (const { pid } of found) {
         paused.add(pid);
         signalIfPossible(pid, 'SIGSTOP');
       }
@@ -84,25 +104,22 @@ export class Job {
     for (const pid of paused) signalIfPossible(pid, 'SIGCONT');
   }
 
-  /**
-   * Returns the command, the processes that it left in its session, and their descendants. A daemon
-   * leaves the session, whereas a step under `timeout` leaves only the process group.
-   */
-  #findProcesses(): readonly number[] {
+  /** Returns the processes that must stop if the lock is lost. A daemon has left the process group. */
+  #findProcesses(): readonly ProcessInfo[] {
     const all = listProcesses();
-    const { pid: commandPid, exitCode, signalCode } = this.#child;
-    const sessions = [all.find(({ pid }) => pid === process.pid)?.session, commandPid];
-    const isRoot = ({ pid, session, startedAt }: ProcessInfo): boolean =>
-      (pid === commandPid && exitCode === null && signalCode === null) ||
-      this.#known.get(pid) === startedAt ||
-      (sessions.includes(session) && hasVariable(pid, this.#marker));
-    const found = new Set(all.filter(isRoot));
-    // A `Set` iterator also visits the entries that are added during the loop.
-    for (const { pid, startedAt } of found) {
-      this.#known.set(pid, startedAt);
-      for (const other of all) if (other.parent === pid) found.add(other);
-    }
-    return [...found].map(({ pid }) => pid);
+    const steps = this.isWaitingForSteps ? this.#steps.update(all) : [];
+    return this.#processes.update(all, [...this.#findRoots(all, 'group'), ...steps]);
+  }
+
+  /** Returns the command, and the processes that it has left in its process group or session. */
+  #findRoots(all: readonly ProcessInfo[], scope: 'group' | 'session'): readonly ProcessInfo[] {
+    const { pid: commandPid } = this.#child;
+    const scopes = [all.find(({ pid }) => pid === process.pid)?.[scope], commandPid];
+    return all.filter(
+      (it) =>
+        (it.pid === commandPid && !this.#hasExited) ||
+        (scopes.includes(it[scope]) && hasVariable(it.pid, this.#marker)),
+    );
   }
 }
 

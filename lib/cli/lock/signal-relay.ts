@@ -1,10 +1,13 @@
 import { spawn } from 'node:child_process';
 import type { Job } from './job.ts';
 
-const STOP_SIGNALS: readonly NodeJS.Signals[] = ['SIGHUP', 'SIGINT', 'SIGQUIT', 'SIGTERM'];
+const STOP_SIGNALS: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM'];
+/** From a terminal, these end the process group. Sent to one process, they often mean a reload or a dump. */
+const GROUP_STOP_SIGNALS: readonly NodeJS.Signals[] = ['SIGHUP', 'SIGQUIT'];
 /** The signals whose default action would end this process and leave the command without its lock. */
 const FORWARDED_SIGNALS: readonly NodeJS.Signals[] = [
   ...STOP_SIGNALS,
+  ...GROUP_STOP_SIGNALS,
   'SIGUSR1',
   'SIGUSR2',
   'SIGALRM',
@@ -22,9 +25,7 @@ const FORWARDED_SIGNALS: readonly NodeJS.Signals[] = [
 export class SignalRelay {
   job: Job | null = null;
   /** The latest request to stop. The exit status of a script that traps it does not show it. */
-  stopSignal: NodeJS.Signals | null = null;
-  /** True while the lock is held only for the processes that the command has left behind. */
-  isWaitingForSteps = false;
+  stopSignal: Promise<NodeJS.Signals | null> = Promise.resolve(null);
   readonly #interruption = new AbortController();
   #witness = startWitness();
   /** Resolves to whether SIGINT was sent to the whole process group, as by Ctrl-C. */
@@ -53,12 +54,17 @@ export class SignalRelay {
     const wasSentToGroup = this.#witness().then((received) => received === signal);
     this.#witness = startWitness();
     if (signal === 'SIGINT') this.#wasGroupInterrupted = wasSentToGroup;
-    if (STOP_SIGNALS.includes(signal)) this.stopSignal = signal;
-    const { job } = this;
-    if (job === null) this.#interruption.abort(signal);
+    const { job, stopSignal: previous } = this;
+    this.stopSignal = wasSentToGroup.then((toGroup) => {
+      const isStop =
+        STOP_SIGNALS.includes(signal) || (toGroup && GROUP_STOP_SIGNALS.includes(signal));
+      return isStop ? signal : previous;
+    });
+    if (job === null) return this.#interruption.abort(signal);
     // The background processes of a script ignore SIGINT.
-    else if (this.isWaitingForSteps) job.signalAll(signal === 'SIGINT' ? 'SIGTERM' : signal);
-    else if (!(await wasSentToGroup) || job.hasOwnGroup) job.forward(signal);
+    if (job.isWaitingForSteps) return job.forward(signal === 'SIGINT' ? 'SIGTERM' : signal);
+    job.rememberSteps();
+    if (!(await wasSentToGroup) || job.hasOwnGroup) job.forward(signal);
   }
 }
 

@@ -145,7 +145,7 @@ export class ClientDialStrategy implements Dial.DialStrategy {
       return REDIAL_MS.nextKey;
     }
     if (keys === null) {
-      if (code !== 'ERR_ZMTP_MECHANISM_MISMATCH') return REDIAL_MS.starting;
+      if (!(await this.#requiresKey(code))) return REDIAL_MS.starting;
       return this.#recordAuthError(KEY_REQUIRED);
     }
     if (status !== undefined) return this.#recordAuthError(formatUnknownKey(keys, file));
@@ -158,6 +158,12 @@ export class ClientDialStrategy implements Dial.DialStrategy {
     this.#keyIndex = (this.#keyIndex + 1) % keys.serverKeys.length;
     if (this.#earlyCloses < EARLY_CLOSES_MAX * keys.serverKeys.length) return REDIAL_MS.nextKey;
     return this.#recordAuthError(formatClusterKeyMismatch(file));
+  }
+
+  /** A node with keys often closes a plaintext connection before it has named its own mechanism. */
+  async #requiresKey(code: string | undefined): Promise<boolean> {
+    if (code !== 'EPIPE' && code !== 'ECONNRESET') return code === 'ERR_ZMTP_MECHANISM_MISMATCH';
+    return (await probeMechanism(this.endpoint))?.mechanism === 'CURVE';
   }
 
   /** Switches between CURVE and plaintext to match the node. Returns the redial delay. */

@@ -8,6 +8,7 @@ import { encodeZ85 } from '../../../lib/auth/curve.ts';
 import { addClient, createClusterKeys } from '../../../lib/auth/edit-keys.ts';
 import { readKeyring } from '../../../lib/auth/keyring.ts';
 import { type ClientOptions, connect } from '../../../lib/client/client.ts';
+import { ClientAuth } from '../../../lib/client/cluster/auth.ts';
 import { receiveMessages } from '../../../lib/transport/receive.ts';
 import { ConfigError } from '../../../lib/util/errors.ts';
 import { eventually } from '../../support/wait.ts';
@@ -126,6 +127,20 @@ test('an authentication error is reported even if another node is down', async (
   gone.close();
   const client = connectTo(t, [node, gone], { timeoutMs: DEADLINE_MS });
   t.is((await expectError(t, client.get('a')))?.code, 'UNAUTHORIZED');
+});
+
+test('a client without a key finds out whether a node that closed the handshake needs one', async (t) => {
+  const [keyedNode, plainNode] = (await open(t, ['keyed', 'plain'])) as [FakeNode, FakeNode];
+  for (const code of ['EPIPE', 'ECONNRESET']) {
+    const diagnose = async ({ endpoint }: FakeNode) => {
+      const strategy = new ClientAuth().strategyFor(endpoint);
+      await strategy.onRejected({ code }, 1);
+      return strategy.authError;
+    };
+    // A probe can time out on a busy host, and the client then tries again.
+    t.regex(await eventually(async () => (await diagnose(keyedNode)) ?? false), /requires a key/);
+    t.is(await diagnose(plainNode), null);
+  }
 });
 
 const connects = test.macro({

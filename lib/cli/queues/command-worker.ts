@@ -11,6 +11,7 @@ import type { OptionValues } from '../options.ts';
 import { warn } from '../terminal.ts';
 import { JobProcess } from './job-process.ts';
 import type { WORK_OPTIONS } from './options.ts';
+import { readSessionTable } from './session-table.ts';
 import type { SpaceCheck } from './space-check.ts';
 
 export type CommandSpec = OptionValues<typeof WORK_OPTIONS> & {
@@ -68,7 +69,9 @@ export class CommandWorker {
 
   killAll(): void {
     this.#interrupt();
-    for (const running of this.#processes) running.signal('SIGKILL');
+    if (this.#processes.size === 0) return;
+    const table = readSessionTable();
+    for (const running of this.#processes) running.signal('SIGKILL', table);
   }
 
   async #handle(job: Job): Promise<void> {
@@ -85,8 +88,7 @@ export class CommandWorker {
     this.#processes.delete(running);
     // The library returns the job of a command that was stopped by the signal of that job.
     if (failure === null || job.signal.aborted) return;
-    if (failure === SNOOZE && this.#spec.snooze !== undefined)
-      return await job.snooze(this.#spec.snooze);
+    if (this.#isSnooze(failure)) return await job.snooze(this.#spec.snooze as number);
     if (BROKEN_PIPE.includes(failure) && [1, 2].some(isClosedPipe)) {
       this.isOutputClosed = true;
       this.close();
@@ -100,6 +102,10 @@ export class CommandWorker {
     warn(`raftmq: job ${job.id} failed on attempt ${job.attempt}: ${printable(failure)}`);
     // A job whose lease has ended is no longer this worker's to retry.
     await conclude(job, { kind: 'retried', reason: describeReason(failure) }).catch(() => {});
+  }
+
+  #isSnooze(failure: string): boolean {
+    return failure === SNOOZE && this.#spec.snooze !== undefined;
   }
 
   /** Every other job would fail in the same way, and none of them is at fault. */
@@ -142,7 +148,10 @@ export class CommandWorker {
     try {
       const exit = await abortable(Promise.race([running.exited, timedOut]), signal);
       if (exit.code === 0) return null;
-      return exit.code === null ? `killed by ${exit.signal}` : `${EXITED} ${exit.code}`;
+      const failure = exit.code === null ? `killed by ${exit.signal}` : `${EXITED} ${exit.code}`;
+      // The next attempt must not run beside a step of this one. A job may snooze to wait for one.
+      if (!this.#isSnooze(failure)) await running.stopSteps(killAfterMs);
+      return failure;
     } catch (reason) {
       await running.terminate(killAfterMs);
       return (reason as Error).message;

@@ -6,7 +6,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Exit } from '../lock/job.ts';
-import { listProcesses, signalIfPossible } from '../lock/process-table.ts';
+import { signalIfPossible } from '../lock/process-table.ts';
+import { pollSessionTable, type SessionTable } from './session-table.ts';
 
 export type ProcessSpec = {
   readonly program: string;
@@ -14,8 +15,6 @@ export type ProcessSpec = {
   readonly variables: Readonly<Record<string, string>>;
   readonly input: string | Uint8Array;
 };
-
-const EXIT_POLL_MS = 50;
 
 /**
  * The command of one job. It has a session of its own, so that Ctrl-C reaches only the worker,
@@ -50,23 +49,31 @@ export class JobProcess {
 
   /** Sends SIGTERM, and SIGKILL to the processes that are left after `killAfterMs`. */
   async terminate(killAfterMs: number): Promise<void> {
-    this.signal('SIGTERM');
+    this.signal('SIGTERM', await pollSessionTable());
     const deadlineMs = performance.now() + killAfterMs;
     await Promise.race([this.exited, sleep(killAfterMs, null, { ref: false })]);
-    const isRunning = (): boolean => this.#listGroups().length > 0;
-    while (performance.now() < deadlineMs && isRunning()) await sleep(EXIT_POLL_MS);
-    this.signal('SIGKILL');
+    this.signal('SIGKILL', await this.#waitForSession(deadlineMs));
     await this.exited;
   }
 
-  signal(signal: NodeJS.Signals): void {
-    for (const group of new Set([this.#pid, ...this.#listGroups()]))
-      signalIfPossible(-group, signal);
+  /** Stops what the command has left behind. A process such as `tee` first gets time to finish. */
+  async stopSteps(killAfterMs: number): Promise<void> {
+    const table = await this.#waitForSession(performance.now() + killAfterMs);
+    if (table.has(this.#pid)) await this.terminate(killAfterMs);
+  }
+
+  /** Waits until no process is left or the deadline has passed, and returns the latest table. */
+  async #waitForSession(deadlineMs: number): Promise<SessionTable> {
+    for (;;) {
+      const table = await pollSessionTable();
+      if (!table.has(this.#pid) || performance.now() >= deadlineMs) return table;
+    }
   }
 
   /** A step of a script may move to a process group of its own, as `timeout` does. */
-  #listGroups(): readonly number[] {
-    return listProcesses().flatMap(({ session, group }) => (session === this.#pid ? [group] : []));
+  signal(signal: NodeJS.Signals, table: SessionTable): void {
+    for (const group of new Set([this.#pid, ...(table.get(this.#pid) ?? [])]))
+      signalIfPossible(-group, signal);
   }
 }
 

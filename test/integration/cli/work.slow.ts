@@ -4,6 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import { listProcesses } from '../../../lib/cli/lock/process-table.ts';
 import { DUPLICATE_SIGNAL_MS } from '../../../lib/cli/processes.ts';
+import { pollSessionTable } from '../../../lib/cli/queues/session-table.ts';
 import type { Queue, QueueInfo } from '../../../lib/client/client.ts';
 import { startInProcessCluster } from '../../support/in-process-cluster.ts';
 import { testIf } from '../../support/prerequisite.ts';
@@ -83,6 +84,32 @@ testOnLinux('work stops a step that has moved to a process group of its own', as
   await waitForExit(await worker.waitForStdout('child'));
   await waitForCount(queue, 'dead', 1);
   t.deepEqual(await listReasons(queue), ['timed out after 2000 ms']);
+});
+
+for (const [end, reason] of [
+  ['exit 1', 'exited with code 1'],
+  ['kill $$', 'killed by SIGTERM'],
+]) {
+  test.serial(`work stops the steps of a command that ends with ${end}`, async (t) => {
+    const { queue, work } = await setUp(t, 1);
+    await queue.configure({ maxAttempts: 1 });
+    const worker = work(
+      'sh',
+      '-c',
+      `(sleep 0.2; echo flushed) & sleep 400 & echo "child $!"; ${end}`,
+    );
+    const child = Number((await worker.waitForStdout('child')).split(' ')[1]);
+    await waitForCount(queue, 'dead', 1);
+    t.false(listProcesses().some(({ pid }) => pid === child));
+    await worker.waitForStdout('flushed');
+    t.deepEqual(await listReasons(queue), [reason]);
+  });
+}
+
+test.serial('commands that stop together share each read of the process table', async (t) => {
+  const tables = await Promise.all(Array.from({ length: 500 }, pollSessionTable));
+  t.is(new Set(tables).size, 1);
+  t.not(await pollSessionTable(), tables[0]);
 });
 
 test.serial('work stops a command whose lease has ended, and continues', async (t) => {

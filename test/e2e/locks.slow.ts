@@ -102,7 +102,7 @@ test.serial(
     const { child, waitForStdout, waitForStderr, finish } = lock('a', '--', 'sh', '-c', step);
     await waitForStdout('started');
     child.kill('SIGTERM');
-    await waitForStderr('the lock is held until they exit');
+    await waitForStderr('the lock is held until they exit, and');
     t.is(await client.tryLock('a'), null);
     child.kill('SIGTERM');
     t.is((await finish()).code, 143);
@@ -117,7 +117,7 @@ const STEP = 'sh -c "echo started; exec sleep 200"';
 for (const [name, script, signal, target] of [
   ['a trap', `trap "exit 0" TERM; ${STEP} & wait`, 'SIGTERM', 'process'],
   ['a hangup', `trap "exit 0" HUP; timeout 200 ${STEP} & wait`, 'SIGHUP', 'group'],
-  ['Ctrl-C', `${STEP} & wait`, 'SIGINT', 'group'],
+  ['Ctrl-C', `timeout 200 ${STEP} & wait`, 'SIGINT', 'group'],
   ['a signal that misses its group', `timeout 200 ${STEP}; :`, 'SIGTERM', 'group'],
 ] as const) {
   testOnLinux(`raftmq lock keeps the lock for a step that outlives ${name}`, async (t) => {
@@ -129,7 +129,7 @@ for (const [name, script, signal, target] of [
     await job.waitForStderr('the lock is held until they exit');
     t.is(await client.tryLock('a'), null);
     send();
-    await job.finish();
+    t.notRegex((await job.finish()).stderr, /releasing the lock/);
     t.is(await countKeys(client), 0);
   });
 }
@@ -144,18 +144,31 @@ async function watchService(t: ExecutionContext, job: ReturnType<typeof raftmq>)
   return () => listProcesses().some((it) => it.pid === pid);
 }
 
-for (const [name, script, signal] of [
-  ['after a reload', `trap done=1 HUP; ${SERVICE}; ${WAIT}`, 'SIGHUP'],
-  ['that a trap starts', `trap '${SERVICE}; exit 0' TERM; ${WAIT}`, 'SIGTERM'],
+test.serial('raftmq lock does not wait for a service that a trap starts', async (t) => {
+  const { client, lock } = await startCli(t);
+  const job = lock('a', 'sh', '-c', `trap '${SERVICE}; exit 0' TERM; ${WAIT}`);
+  await job.waitForStdout('ready');
+  job.child.kill('SIGTERM');
+  const isRunning = await watchService(t, job);
+  await eventually(async () => (await countKeys(client)) === 0);
+  t.like(await job.finish(), { code: 0, stderr: '' });
+  t.true(isRunning());
+});
+
+for (const [name, trap, signal, target] of [
+  ['a reload', 'trap done=1 HUP', 'SIGHUP', 'process'],
+  ['Ctrl-C', ':', 'SIGINT', 'group'],
 ] as const) {
-  test.serial(`raftmq lock does not wait for a service ${name}`, async (t) => {
-    const { client, lock } = await startCli(t);
-    const job = lock('a', 'sh', '-c', script);
-    await job.waitForStdout('ready');
-    job.child.kill(signal);
+  testOnLinux(`a service does not keep the lock for good after ${name}`, async (t) => {
+    const { client, endpoints } = await startCli(t);
+    const script = `${trap}; nohup ${SERVICE}; sleep 1; ${WAIT}`;
+    const job = raftmqInTerminal(t, 'lock', '--endpoints', endpoints, 'a', 'sh', '-c', script);
     const isRunning = await watchService(t, job);
+    await job.waitForStdout('ready');
+    if (target === 'group') job.signal(signal);
+    else job.child.kill(signal);
     await eventually(async () => (await countKeys(client)) === 0);
-    t.like(await job.finish(), { code: 0, stderr: '' });
+    t.regex((await job.finish()).stderr, /releasing the lock while process \d+ is still running/);
     t.true(isRunning());
   });
 }

@@ -8,6 +8,7 @@ import { exitCodeOf, reportStartFailure } from '../exit-codes.ts';
 import { Job } from '../lock/job.ts';
 import { LOCK_OPTIONS } from '../lock/options.ts';
 import { SignalRelay } from '../lock/signal-relay.ts';
+import { waitForSteps } from '../lock/wait-for-steps.ts';
 import { type OptionValues, parseOptionValues } from '../options.ts';
 import { warn } from '../terminal.ts';
 
@@ -24,8 +25,6 @@ const EXIT_NOT_ACQUIRED = 75;
 
 const CONNECT_TIMEOUT_MS = 5000;
 const EXIT_POLL_MS = 50;
-/** A step can take hours, and each poll reads the whole process table. */
-const STEP_POLL_MS = 250;
 
 /**
  * `raftmq lock`: runs a command while holding a distributed lock.
@@ -117,21 +116,6 @@ async function runJob(
   const { code, signal } = await job.exited;
   if (code === 0 && isLost) return EXIT_LOCK_LOST;
   return code ?? exitCodeOf(signal as NodeJS.Signals);
-}
-
-/** A signal ends a shell script at once, but not its current step, which still relies on the lock. */
-async function waitForSteps(job: Job, relay: SignalRelay, lockSignal: AbortSignal): Promise<void> {
-  const exit = await job.exited;
-  // The signal may have gone only to the command.
-  if (exit.signal !== null) job.rememberSteps();
-  const signal = exit.signal ?? (await relay.stopSignal);
-  if (signal === null || !job.hasSteps) return;
-  job.isWaitingForSteps = true;
-  warn(
-    `raftmq: the command has exited after ${signal}, but processes that it started are still running; ` +
-      'the lock is held until they exit, and a further signal goes to them',
-  );
-  while (job.hasSteps && !lockSignal.aborted) await sleep(STEP_POLL_MS);
 }
 
 async function terminate(job: Job, killAfterMs: number | undefined): Promise<void> {

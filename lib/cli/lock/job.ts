@@ -23,7 +23,7 @@ export class Job {
   /** A variable that only this job's processes inherit, as `NAME=value`. */
   readonly #marker: string;
   readonly #processes = new ProcessTree();
-  /** The processes that a signal has interrupted. They exclude what a trap starts afterwards. */
+  /** The processes that a signal has interrupted. */
   readonly #steps = new ProcessTree();
 
   /**
@@ -57,9 +57,9 @@ export class Job {
     return this.#findProcesses().length > 0;
   }
 
-  /** Whether a process that `rememberSteps` found, or one of its descendants, is left. */
-  get hasSteps(): boolean {
-    return this.#steps.update(listProcesses()).length > 0;
+  /** The processes that `rememberSteps` found and their descendants, if they are still running. */
+  get steps(): readonly ProcessInfo[] {
+    return this.#steps.update(listProcesses());
   }
 
   /** Whether the command has moved to a process group of its own, as `timeout` does. */
@@ -74,10 +74,15 @@ export class Job {
     this.#steps.update(all, this.#findRoots(all, 'session'));
   }
 
-  /** Signals the command or, once that has exited, the steps that it has left behind. */
-  forward(signal: NodeJS.Signals): void {
-    if (!this.#hasExited) this.#child.kill(signal);
-    else this.#signalEach(() => this.#steps.update(listProcesses()), signal);
+  signalCommand(signal: NodeJS.Signals): void {
+    this.#child.kill(signal);
+  }
+
+  /** Signals the steps, except those that have already received the signal through this process group. */
+  signalSteps(signal: NodeJS.Signals, wasSentToGroup: boolean): void {
+    const ownGroup = listProcesses().find(({ pid }) => pid === process.pid)?.group;
+    const isMissed = ({ group }: ProcessInfo): boolean => !wasSentToGroup || group !== ownGroup;
+    this.#signalEach(() => this.steps.filter(isMissed), signal);
   }
 
   signalAll(signal: NodeJS.Signals): void {
@@ -99,7 +104,7 @@ export class Job {
         signalIfPossible(pid, 'SIGSTOP');
       }
     }
-    this.#child.kill(signal);
+    this.signalCommand(signal);
     for (const pid of paused) if (pid !== this.#child.pid) signalIfPossible(pid, signal);
     for (const pid of paused) signalIfPossible(pid, 'SIGCONT');
   }

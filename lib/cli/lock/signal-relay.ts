@@ -1,13 +1,14 @@
 import { spawn } from 'node:child_process';
 import type { Job } from './job.ts';
 
-const STOP_SIGNALS: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM'];
-/** From a terminal, these end the process group. Sent to one process, they often mean a reload or a dump. */
-const GROUP_STOP_SIGNALS: readonly NodeJS.Signals[] = ['SIGHUP', 'SIGQUIT'];
+export type ReceivedSignal = { readonly name: NodeJS.Signals; readonly wasSentToGroup: boolean };
+
 /** The signals whose default action would end this process and leave the command without its lock. */
 const FORWARDED_SIGNALS: readonly NodeJS.Signals[] = [
-  ...STOP_SIGNALS,
-  ...GROUP_STOP_SIGNALS,
+  'SIGHUP',
+  'SIGINT',
+  'SIGQUIT',
+  'SIGTERM',
   'SIGUSR1',
   'SIGUSR2',
   'SIGALRM',
@@ -24,8 +25,8 @@ const FORWARDED_SIGNALS: readonly NodeJS.Signals[] = [
  */
 export class SignalRelay {
   job: Job | null = null;
-  /** The latest request to stop. The exit status of a script that traps it does not show it. */
-  stopSignal: Promise<NodeJS.Signals | null> = Promise.resolve(null);
+  /** The exit status of a script that traps a signal does not show it. */
+  lastSignal: Promise<ReceivedSignal> | null = null;
   readonly #interruption = new AbortController();
   #witness = startWitness();
   /** Resolves to whether SIGINT was sent to the whole process group, as by Ctrl-C. */
@@ -54,17 +55,12 @@ export class SignalRelay {
     const wasSentToGroup = this.#witness().then((received) => received === signal);
     this.#witness = startWitness();
     if (signal === 'SIGINT') this.#wasGroupInterrupted = wasSentToGroup;
-    const { job, stopSignal: previous } = this;
-    this.stopSignal = wasSentToGroup.then((toGroup) => {
-      const isStop =
-        STOP_SIGNALS.includes(signal) || (toGroup && GROUP_STOP_SIGNALS.includes(signal));
-      return isStop ? signal : previous;
-    });
+    this.lastSignal = wasSentToGroup.then((wasSentToGroup) => ({ name: signal, wasSentToGroup }));
+    const { job } = this;
     if (job === null) return this.#interruption.abort(signal);
-    // The background processes of a script ignore SIGINT.
-    if (job.isWaitingForSteps) return job.forward(signal === 'SIGINT' ? 'SIGTERM' : signal);
+    if (job.isWaitingForSteps) return job.signalSteps(signal, await wasSentToGroup);
     job.rememberSteps();
-    if (!(await wasSentToGroup) || job.hasOwnGroup) job.forward(signal);
+    if (!(await wasSentToGroup) || job.hasOwnGroup) job.signalCommand(signal);
   }
 }
 

@@ -1,4 +1,4 @@
-import type { CatchUp } from '../state/progress.ts';
+import { type CatchUp, type Progress, trustedMatch } from '../state/progress.ts';
 import type { Leader, RaftState } from '../state/state.ts';
 import type { Index, NodeId } from '../types.ts';
 
@@ -37,9 +37,17 @@ export function isCaughtUp(state: RaftState, leader: Leader, id: NodeId): boolea
   return (
     progress !== undefined &&
     !leader.catchUps.some((catchUp) => catchUp.id === id) &&
-    progress.mode === 'replicate' &&
-    progress.next > state.commit &&
+    wasSentCommitted(state, progress) &&
     (progress.readyIndex >= progress.match || progress.readyAt > recently) &&
     progress.lastContactAt > recently
   );
+}
+
+/** Returns true if a follower lacks committed entries that are not even on their way to it. */
+export function isBehind(state: RaftState, progress: Progress): boolean {
+  return trustedMatch(progress) < state.commit && !wasSentCommitted(state, progress);
+}
+
+function wasSentCommitted(state: RaftState, progress: Progress): boolean {
+  return progress.mode === 'replicate' && progress.next > state.commit;
 }

@@ -9,7 +9,13 @@ import {
 import { createProgress } from '../state/progress.ts';
 import { hasCommitted, type Leader, type RaftState } from '../state/state.ts';
 import type { Configuration, NodeId } from '../types.ts';
-import { advanceCatchUps, CATCH_UP_ROUNDS_MAX, isCaughtUp, startCatchUp } from './catch-up.ts';
+import {
+  advanceCatchUps,
+  CATCH_UP_ROUNDS_MAX,
+  isBehind,
+  isCaughtUp,
+  startCatchUp,
+} from './catch-up.ts';
 import { applyChanges, leaveJoint, type MembershipChange, raiseClusterVersion } from './change.ts';
 import { generateClusterId, needsClusterId } from './cluster-id.ts';
 import { encodeConfiguration } from './codec.ts';
@@ -78,9 +84,9 @@ function checkNoChangeInProgress(
 }
 
 /**
- * Returns an error message if the responsive nodes would not form a quorum of `next`, or null if
- * they would. A configuration takes effect when it is appended, so one without a quorum would halt
- * the cluster and could not be undone.
+ * Returns an error message unless the nodes that reply and keep up would form a quorum of `next`.
+ * A configuration takes effect when it is appended, so one without a quorum would halt the cluster
+ * and could not be undone. A follower that is behind may never catch up, as when its disk is too small.
  */
 function checkQuorumReachable(
   state: RaftState,
@@ -96,7 +102,17 @@ function checkQuorumReachable(
     const hasReplied = progress.match > 0 || progress.round > 0;
     return hasReplied && progress.lastContactAt > contactCutoff;
   };
-  if (isQuorum(next, isResponsive)) return null;
+  const behind = votersOf(next).filter((id) => {
+    const progress = leader.progress.get(id);
+    return progress !== undefined && isResponsive(id) && isBehind(state, progress);
+  });
+  if (isQuorum(next, (id) => isResponsive(id) && !behind.includes(id))) return null;
+  if (isQuorum(next, isResponsive)) {
+    return (
+      `the new configuration would need node ${behind.join()} for a quorum, but that node is ` +
+      'behind; retry when it has caught up, free up space if its disk is full, or remove it first'
+    );
+  }
   const unresponsive = votersOf(next).filter((id) => !isResponsive(id));
   return (
     'the new configuration would have no reachable quorum; ' +

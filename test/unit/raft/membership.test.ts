@@ -62,6 +62,25 @@ test('a change of voters is reported once, when the final configuration is commi
   t.deepEqual(ackAll(n1, 3).reconfigured, []);
 });
 
+test('a voter stays while the new quorum would need a follower that is behind', (t) => {
+  const withLaggingFollower = (): TestNode => {
+    const n1 = leader();
+    ackAll(n1, 2);
+    advance(n1, 100);
+    n1.receiveHeartbeatReply(3);
+    return n1;
+  };
+  const n1 = withLaggingFollower();
+  for (const request of [remove(1), remove(2), { kind: 'demote', id: 2 } as const]) {
+    const [rejection] = change(n1, 7, request).rejected;
+    t.regex(`${rejection?.reason} ${rejection?.detail}`, /^NotReady .* node 3 .* is behind/);
+  }
+  ackAll(n1, 3);
+  change(n1, 8, remove(2));
+  t.is(members(n1), 'n1,n3<n1,n2,n3');
+  t.deepEqual(change(withLaggingFollower(), 9, remove(3)).rejected, []);
+});
+
 test('a learner is added without a joint configuration', (t) => {
   const n1 = stableLeader();
   t.deepEqual(change(n1, 7, add(4, 'learner')).reconfigured, []);

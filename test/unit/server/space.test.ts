@@ -238,7 +238,7 @@ test('writes are accepted while a quorum of the running voters has room', async 
   const leader = new Node(machine, { voters });
   const fill = (id: number): void => new Node(machine, { id, leader, voters }).setFree(MIB);
   fill(9);
-  t.is(leader.manager.checkMembershipChanges([{ kind: 'promote', id: 9 }])?.code, 'NOT_READY');
+  t.true(leader.manager.isFullLearner(9));
   fill(2);
   t.is(leader.offer(put('a')), 'ok');
   leader.onLink({ peer: 3, up: false });

@@ -47,8 +47,10 @@ export class AdminRequests {
     }
     const changes = parseMembershipChanges(request as Request);
     if (changes === null || 'ok' in changes) return;
-    const spaceError = this.#context.spaceManager?.checkMembershipChanges(changes);
-    if (spaceError) return this.#settle(requestId, spaceError);
+    const full = changes.find((change) => {
+      return change.kind === 'promote' && this.#context.spaceManager?.isFullLearner(change.id);
+    });
+    if (full) return this.#settle(requestId, LEARNER_FULL);
     for (const change of changes) {
       const error = change.kind === 'update' && this.#checkUpdate(change.member);
       if (error) return this.#settle(requestId, error);
@@ -129,4 +131,8 @@ export class AdminRequests {
 const CHANGE_TIMED_OUT = errorReply(
   'CONFIG_IN_PROGRESS',
   'the membership change timed out waiting for other changes to finish; retry it',
+);
+const LEARNER_FULL = errorReply(
+  'NOT_READY',
+  'cannot promote a learner whose disk is full; free up space on that disk, and retry',
 );

@@ -1,7 +1,7 @@
 import { DEFAULT_LIMITS } from '../../../kv/engine/write-back-store.ts';
 import type { ErrorReply } from '../../../protocol/client/request.ts';
 import type { SpaceReport } from '../../../protocol/peer/node-report.ts';
-import { quorumValue } from '../../../raft/membership/quorum.ts';
+import { isQuorum, quorumValue, votersOf } from '../../../raft/membership/quorum.ts';
 import { LARGE_WRITE_FACTOR } from '../../../raft/state/capacity.ts';
 import type { Millis, NodeId } from '../../../raft/types.ts';
 import { CHECK_MS } from '../../../storage/space/intervals.ts';
@@ -22,7 +22,6 @@ import {
   type ClusterSpace,
   type Demand,
   findDrainRoom,
-  findObstacle,
   findSuccessors,
   fits,
   limitFor,
@@ -158,4 +157,19 @@ export class DiskCheck {
     const inFlight = PAGE_OVERHEAD * this.#ledger.bytesAfter(applied);
     return this.measureData(limits) + unflushed + slack + inFlight;
   }
+}
+
+/** Returns a node that keeps the leader and a quorum from agreeing, or null. */
+function findObstacle(
+  { self, configuration, running, reports }: ClusterSpace,
+  test: (report: SpaceReport) => boolean,
+): NodeId | null {
+  const agrees = (id: NodeId): boolean => {
+    const report = reports.get(id);
+    return !report || test(report);
+  };
+  if (!agrees(self)) return self;
+  if (isQuorum(configuration, (id) => running.has(id) && agrees(id))) return null;
+  // If no disk is to blame, too few voters are running, which is not for this check to report.
+  return votersOf(configuration).find((id) => running.has(id) && !agrees(id)) ?? null;
 }

@@ -6,7 +6,6 @@ import {
   type Request,
 } from '../../../protocol/client/request.ts';
 import type { SpaceReport } from '../../../protocol/peer/node-report.ts';
-import type { MembershipChange } from '../../../raft/membership/change.ts';
 import { votersOnly } from '../../../raft/membership/quorum.ts';
 import type { RaftStatus } from '../../../raft/state/status.ts';
 import type { Millis, NodeId } from '../../../raft/types.ts';
@@ -34,7 +33,6 @@ import {
 } from './budget.ts';
 import type { SpaceLimits } from './disk-check.ts';
 import { SpaceGuard } from './guard.ts';
-import { checkMembershipChanges } from './membership-check.ts';
 import { Neighbors } from './neighbors.ts';
 import type { DiskUsage } from './node-space.ts';
 import { findSuccessors, isNeeded } from './quorum.ts';
@@ -127,8 +125,9 @@ export class SpaceManager {
     this.checkSoon();
   }
 
-  checkMembershipChanges(changes: readonly MembershipChange[]): ErrorReply | null {
-    return this.#own && checkMembershipChanges(this.#collectLimits(this.#own), changes);
+  isFullLearner(id: NodeId): boolean {
+    const isLearner = this.#status?.configuration.learners.includes(id) ?? false;
+    return isLearner && this.#peers.get(id, 'space')?.isFull === true;
   }
 
   onReport({ from, space, spaceFailure }: ReceivedReport): void {

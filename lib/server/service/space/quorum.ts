@@ -1,5 +1,5 @@
 import type { SpaceReport } from '../../../protocol/peer/node-report.ts';
-import { isQuorum, isVoter, quorumValue, votersOf } from '../../../raft/membership/quorum.ts';
+import { isQuorum, isVoter } from '../../../raft/membership/quorum.ts';
 import type { Configuration, NodeId } from '../../../raft/types.ts';
 import { HEADROOM_BYTES, PAGE_OVERHEAD } from '../../../storage/space/volume.ts';
 import { publishLimit } from './budget.ts';
@@ -77,33 +77,4 @@ export function isNeeded(cluster: ClusterSpace, leader: NodeId | null): boolean 
   const canStore = (id: NodeId): boolean =>
     id !== self && running.has(id) && (id === leader || reports.get(id)?.largestWrite !== 0);
   return isVoter(configuration, self) && !isQuorum(configuration, canStore);
-}
-
-/** Returns a node that keeps the leader and a quorum from agreeing, or null. */
-export function findObstacle(
-  { self, configuration, running, reports }: ClusterSpace,
-  test: (report: SpaceReport) => boolean,
-): NodeId | null {
-  const agrees = (id: NodeId): boolean => {
-    const report = reports.get(id);
-    return !report || test(report);
-  };
-  if (!agrees(self)) return self;
-  if (isQuorum(configuration, (id) => running.has(id) && agrees(id))) return null;
-  // If no disk is to blame, too few voters are running, which is not for this check to report.
-  return votersOf(configuration).find((id) => running.has(id) && !agrees(id)) ?? null;
-}
-
-/**
- * Returns a follower without which `next` has no quorum, and which has no room for the entries that
- * it lacks, or null. Reports are delayed, so they are compared with each other, not with the log.
- */
-export function findStuckVoter(cluster: ClusterSpace, next: Configuration): NodeId | null {
-  const { self, configuration, running, reports } = cluster;
-  const appliedBy = (id: NodeId): number => (running.has(id) ? (reports.get(id)?.applied ?? 0) : 0);
-  const applied = quorumValue(configuration, appliedBy);
-  return findObstacle(
-    { ...cluster, configuration: next },
-    (it) => it === reports.get(self) || it.largestWrite > 0 || it.applied >= applied,
-  );
 }

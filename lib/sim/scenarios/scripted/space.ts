@@ -26,6 +26,16 @@ function countSnapshotsSent({ sim }: SmallDiskCluster): number {
   return sim.checker.coverage.snapshotSent;
 }
 
+/** Retries the removal of a voter as a client does, and checks that deletes still work afterwards. */
+async function tryToRemove(cluster: SmallDiskCluster, node: number): Promise<boolean> {
+  for (let i = 0; i < 150; i += 1) {
+    cluster.sim.clients.sendAndForget(cluster.leader?.id ?? node, 'member.remove', { node });
+    await cluster.run(20);
+  }
+  await cluster.send([{ op: 'delete', key: 'absent' }], true);
+  return cluster.leader?.state?.configuration.voters.includes(node) === false;
+}
+
 export const SPACE_SCENARIOS: Readonly<Record<string, Scenario>> = {
   async 'a follower skips a backlog of data that was deleted and never fitted on its disk'(seed) {
     const cluster = await start(seed, [4096, 4096, 14], [3]);
@@ -117,16 +127,31 @@ export const SPACE_SCENARIOS: Readonly<Record<string, Scenario>> = {
     cluster.sim.node(3).start();
     await cluster.run(4000);
     const node = cluster.prng.pick([1, 2]);
-    const remove = async (): Promise<boolean> => {
-      cluster.sim.clients.sendAndForget(cluster.leader?.id ?? node, 'member.remove', { node });
-      await cluster.run(3000);
-      await cluster.send([{ op: 'delete', key: 'absent' }], true);
-      return cluster.leader?.state?.configuration.voters.includes(node) === false;
-    };
-    expect(!(await remove()), 'the removal is rejected');
+    expect(!(await tryToRemove(cluster, node)), 'the removal is rejected');
     await episodes.deleteData(cluster);
     await cluster.checkCatchesUp();
     await cluster.run(1500);
-    expect(await remove(), 'the removal succeeds once the follower has caught up');
+    expect(
+      await tryToRemove(cluster, node),
+      'the removal succeeds once the follower has caught up',
+    );
+  },
+
+  async 'a voter stays while a full follower holds committed entries only in memory'(seed) {
+    const cluster = await start(seed, [64, 64, 64]);
+    cluster.sim.node(3).storage.sized?.fill(1);
+    await cluster.run(4000);
+    await cluster.send([{ op: 'put', key: 'bulk/1', value: 'v'.repeat(60_000) }], true);
+    await cluster.run(2500);
+    expect(!(await tryToRemove(cluster, cluster.prng.pick([1, 2]))), 'the removal is rejected');
+  },
+
+  async 'a voter stays while a follower is about to find that a snapshot does not fit'(seed) {
+    const cluster = await start(seed, [4096, 4096, 14], [3]);
+    while (cluster.dataBytes < 14 * MIB) await episodes.load(cluster);
+    for (const id of [1, 2]) cluster.sim.clients.sendAndForget(id, 'defrag', {});
+    await cluster.run(1500);
+    cluster.sim.node(3).start();
+    expect(!(await tryToRemove(cluster, cluster.prng.pick([1, 2]))), 'the removal is rejected');
   },
 };

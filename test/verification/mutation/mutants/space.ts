@@ -33,9 +33,9 @@ export const SPACE = {
         },
     },
   ),
-  'quorum-may-depend-on-a-full-follower': replace(
-    () => import('../../../../lib/server/service/space/quorum.ts'),
-    { findStuckVoter: () => null },
+  'quorum-may-depend-on-a-follower-that-is-behind': replace(
+    () => import('../../../../lib/raft/membership/catch-up.ts'),
+    { isBehind: () => false },
   ),
   'log-is-kept-for-a-follower-without-limit': replace(
     () => import('../../../../lib/server/snapshots/retention.ts'),

@@ -1,4 +1,4 @@
-import { setTimeout as sleep } from 'node:timers/promises';
+import { setImmediate, setTimeout as sleep } from 'node:timers/promises';
 import { warn } from '../terminal.ts';
 import type { Job } from './job.ts';
 import type { SignalRelay } from './signal-relay.ts';
@@ -17,6 +17,8 @@ const CLEANUP_SECONDS = 10;
  */
 export async function waitForSteps(job: Job, relay: SignalRelay, lost: AbortSignal): Promise<void> {
   const { signal: killedBy } = await job.exited;
+  // The exit can be reported just before the signal to the process group that caused it.
+  await setImmediate();
   const received = await relay.lastSignal;
   const wasRelayed = killedBy === received?.name;
   if (killedBy !== null && !wasRelayed) job.rememberSteps();

@@ -150,7 +150,7 @@ export class CommandWorker {
       if (exit.code === 0) return null;
       const failure = exit.code === null ? `killed by ${exit.signal}` : `${EXITED} ${exit.code}`;
       // The next attempt must not run beside a step of this one. A job may snooze to wait for one.
-      if (!this.#isSnooze(failure)) await running.stopSteps(killAfterMs);
+      if (!this.#isSnooze(failure)) await abortable(running.stopSteps(killAfterMs), signal);
       return failure;
     } catch (reason) {
       await running.terminate(killAfterMs);

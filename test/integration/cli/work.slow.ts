@@ -106,6 +106,16 @@ for (const [end, reason] of [
   });
 }
 
+test.serial('work does not wait for the steps of a failed command beyond --wait', async (t) => {
+  const { work } = await setUp(t, 1);
+  const script = 'sleep 400 & echo "child $!"; echo "shell $$"; exit 1';
+  const worker = work('--wait', '100', '--kill-after', '400000', 'sh', '-c', script);
+  await waitForExit(await worker.waitForStdout('shell'));
+  worker.child.kill('SIGTERM');
+  await waitForExit(await worker.waitForStdout('child'));
+  t.is((await worker.finish()).code, 0);
+});
+
 test.serial('commands that stop together share each read of the process table', async (t) => {
   const tables = await Promise.all(Array.from({ length: 500 }, pollSessionTable));
   t.is(new Set(tables).size, 1);

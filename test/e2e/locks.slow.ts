@@ -173,6 +173,33 @@ for (const [name, trap, signal, target] of [
   });
 }
 
+test.serial('--grace limits the wait for a helper that never exits', async (t) => {
+  const { client, lock } = await startCli(t);
+  const job = lock('a', '--grace', '300', 'sh', '-c', `${SERVICE}; wait`);
+  const isRunning = await watchService(t, job);
+  job.child.kill('SIGTERM');
+  await eventually(async () => (await countKeys(client)) === 0);
+  t.regex((await job.finish()).stderr, /or 300 ms have passed.*raise --grace/s);
+  t.true(isRunning());
+});
+
+testOnLinux(
+  'raftmq lock notices a signal to its group before it has handled that signal',
+  async (t) => {
+    const { client, lock } = await startCli(t);
+    // Only the children of raftmq get the signal, which are the script and the witness.
+    const script = `trap 'exit 1' TERM; ${SERVICE}; wait`;
+    const job = lock('a', '--grace', '100000', 'sh', '-c', script);
+    await watchService(t, job);
+    const children = listProcesses().filter(({ parent }) => parent === job.child.pid);
+    job.child.kill('SIGSTOP');
+    for (const { pid } of children) process.kill(pid, 'SIGTERM');
+    job.child.kill('SIGCONT');
+    await job.waitForStderr('or 100000 ms have passed');
+    t.is(await client.tryLock('a'), null);
+  },
+);
+
 test.serial('a lost lock spares a daemon that has left the process group', async (t) => {
   const { client, lock } = await startCli(t);
   const script = `trap "echo reloaded" HUP; bash -c 'set -m; ${SERVICE}'; echo "$RAFTMQ_LOCK_KEY"; ${WAIT}`;

@@ -92,7 +92,7 @@ async function acquire(
 async function runJob(
   { name, program, argv }: JobSpec,
   lock: Lock,
-  { 'kill-after': killAfterMs }: LockOptions,
+  { 'kill-after': killAfterMs, grace: graceMs }: LockOptions,
   relay: SignalRelay,
 ): Promise<number> {
   lock.signal.throwIfAborted();
@@ -105,7 +105,7 @@ async function runJob(
   }
   relay.job = job;
   await abortable(job.exited, lock.signal).catch(() => {});
-  if (!lock.signal.aborted) await waitForSteps(job, relay, lock.signal);
+  if (!lock.signal.aborted) await waitForSteps(job, relay, lock.signal, graceMs);
   // Reading the signal checks the clock, so this also notices a loss while this process was paused.
   const isLost = lock.signal.aborted;
   if (isLost) {

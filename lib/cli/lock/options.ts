@@ -13,6 +13,11 @@ export const LOCK_OPTIONS = {
     DURATION_MS,
   ],
   ttl: ['MS', 'how long others wait if this process dies (default: 10000)', DURATION_MS],
+  grace: [
+    'MS',
+    'after a signal, hold the lock up to this long for processes that the command leaves behind',
+    integer(0, 2 ** 31 - 1),
+  ],
   'kill-after': [
     'MS',
     'if the lock is lost, send SIGKILL this long after SIGTERM (default: never)',

@@ -25,8 +25,7 @@ const FORWARDED_SIGNALS: readonly NodeJS.Signals[] = [
  */
 export class SignalRelay {
   job: Job | null = null;
-  /** The exit status of a script that traps a signal does not show it. */
-  lastSignal: Promise<ReceivedSignal> | null = null;
+  #lastSignal: Promise<ReceivedSignal> | null = null;
   readonly #interruption = new AbortController();
   #witness = startWitness();
   /** Resolves to whether SIGINT was sent to the whole process group, as by Ctrl-C. */
@@ -51,11 +50,24 @@ export class SignalRelay {
     process.kill(process.pid, 'SIGINT');
   }
 
+  /**
+   * Returns the latest signal. Any thread may handle a signal, so the exit of the command can be reported
+   * before the signal to the process group that caused it. The witness has that signal already.
+   */
+  async findLastSignal(): Promise<ReceivedSignal | null> {
+    const [witnessed, next] = [this.#witness(), startWitness()];
+    this.#witness = async () => (await next()) ?? witnessed;
+    const name = await witnessed;
+    if (name === null) return this.#lastSignal;
+    this.job?.rememberSteps();
+    return { name, wasSentToGroup: true };
+  }
+
   async #onSignal(signal: NodeJS.Signals): Promise<void> {
     const wasSentToGroup = this.#witness().then((received) => received === signal);
     this.#witness = startWitness();
     if (signal === 'SIGINT') this.#wasGroupInterrupted = wasSentToGroup;
-    this.lastSignal = wasSentToGroup.then((wasSentToGroup) => ({ name: signal, wasSentToGroup }));
+    this.#lastSignal = wasSentToGroup.then((wasSentToGroup) => ({ name: signal, wasSentToGroup }));
     const { job } = this;
     if (job === null) return this.#interruption.abort(signal);
     if (job.isWaitingForSteps) return job.signalSteps(signal, await wasSentToGroup);

@@ -150,7 +150,13 @@ export class CommandWorker {
       if (exit.code === 0) return null;
       const failure = exit.code === null ? `killed by ${exit.signal}` : `${EXITED} ${exit.code}`;
       // The next attempt must not run beside a step of this one. A job may snooze to wait for one.
-      if (!this.#isSnooze(failure)) await abortable(running.stopSteps(killAfterMs), signal);
+      if (this.#isSnooze(failure)) return failure;
+      const stepsEnded = Promise.race([running.waitForSteps(killAfterMs), timedOut]);
+      if (await abortable(stepsEnded, signal).catch(() => false)) return failure;
+      warn(
+        'raftmq: stopping the processes that a failed command has left behind; to keep one, start it with setsid -f',
+      );
+      await running.terminate(killAfterMs);
       return failure;
     } catch (reason) {
       await running.terminate(killAfterMs);

@@ -56,10 +56,10 @@ export class JobProcess {
     await this.exited;
   }
 
-  /** Stops what the command has left behind. A process such as `tee` first gets time to finish. */
-  async stopSteps(killAfterMs: number): Promise<void> {
-    const table = await this.#waitForSession(performance.now() + killAfterMs);
-    if (table.has(this.#pid)) await this.terminate(killAfterMs);
+  /** Gives what the command has left behind, such as `tee`, time to finish. Returns whether it did. */
+  async waitForSteps(waitMs: number): Promise<boolean> {
+    const table = await this.#waitForSession(performance.now() + waitMs);
+    return !table.has(this.#pid);
   }
 
   /** Waits until no process is left or the deadline has passed, and returns the latest table. */

@@ -102,6 +102,7 @@ for (const [end, reason] of [
     await waitForCount(queue, 'dead', 1);
     t.false(listProcesses().some(({ pid }) => pid === child));
     await worker.waitForStdout('flushed');
+    await worker.waitForStderr('stopping the processes that a failed command has left behind');
     t.deepEqual(await listReasons(queue), [reason]);
   });
 }

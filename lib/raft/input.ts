@@ -76,8 +76,14 @@ type Inputs = {
    * A client requested that all `changes` be applied to the membership atomically. The result
    * appears in `Output.reconfigured` or `Output.rejected`. If this node loses leadership first,
    * there is no result, and the client must read the configuration to find out what happened.
+   *
+   * With `minIndex`, the voters change only if a quorum of the new ones has stored that entry.
    */
-  ReconfigureRequested: { requestId: number; changes: readonly MembershipChange[] };
+  ReconfigureRequested: {
+    requestId: number;
+    changes: readonly MembershipChange[];
+    minIndex?: Index;
+  };
 };
 
 /** Any input, or an input of one kind, such as `Input<'Received'>`. */

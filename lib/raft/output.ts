@@ -194,6 +194,7 @@ export const REJECTION_MESSAGES = {
   Busy: 'the leader has reached its limit of uncommitted bytes; retry with backoff',
   Transferring: 'a leadership transfer is in progress; retry shortly',
   ConfigInProgress: 'another membership change is in progress; retry when it completes',
+  QuorumBehind: 'the new configuration would need a node that is behind; retry later',
   BadChange: 'the membership change is invalid',
   NotAMember: 'leadership can only be transferred to another voter',
   NotReady:

@@ -390,7 +390,11 @@ const INPUT = is.variant<Input, 'kind'>('kind', {
   EntriesLoaded: is.struct({ to: is.number, entries: ENTRIES }),
   Unreachable: is.struct({ peer: is.number }),
   TransferRequested: is.struct({ requestId: is.number, to: is.nodeOrNull }),
-  ReconfigureRequested: is.struct({ requestId: is.number, changes: CHANGES }),
+  ReconfigureRequested: is.struct({
+    requestId: is.number,
+    changes: CHANGES,
+    minIndex: is.trailing(is.number),
+  }),
   SnapshotCreated: is.struct({
     snapshot: SNAPSHOT,
     retentionIndex: is.trailing(is.number),

@@ -1,4 +1,4 @@
-import { type CatchUp, type Progress, trustedMatch } from '../state/progress.ts';
+import { type CatchUp, trustedMatch } from '../state/progress.ts';
 import type { Leader, RaftState } from '../state/state.ts';
 import type { Index, NodeId } from '../types.ts';
 
@@ -37,17 +37,15 @@ export function isCaughtUp(state: RaftState, leader: Leader, id: NodeId): boolea
   return (
     progress !== undefined &&
     !leader.catchUps.some((catchUp) => catchUp.id === id) &&
-    wasSentCommitted(state, progress) &&
+    progress.mode === 'replicate' &&
+    progress.next > state.commit &&
     (progress.readyIndex >= progress.match || progress.readyAt > recently) &&
     progress.lastContactAt > recently
   );
 }
 
-/** Returns true if a follower lacks committed entries that are not even on their way to it. */
-export function isBehind(state: RaftState, progress: Progress): boolean {
-  return trustedMatch(progress) < state.commit && !wasSentCommitted(state, progress);
-}
-
-function wasSentCommitted(state: RaftState, progress: Progress): boolean {
-  return progress.mode === 'replicate' && progress.next > state.commit;
+/** Returns true if a follower has not stored the entry at `index`, or its connection has failed. */
+export function isBehind(leader: Leader, id: NodeId, index: Index): boolean {
+  const progress = leader.progress.get(id);
+  return progress !== undefined && (trustedMatch(progress) < index || progress.hasSendFailed);
 }

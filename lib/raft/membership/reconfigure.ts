@@ -8,7 +8,7 @@ import {
 } from '../state/configurations.ts';
 import { createProgress } from '../state/progress.ts';
 import { hasCommitted, type Leader, type RaftState } from '../state/state.ts';
-import type { Configuration, NodeId } from '../types.ts';
+import type { Configuration, Index, NodeId } from '../types.ts';
 import {
   advanceCatchUps,
   CATCH_UP_ROUNDS_MAX,
@@ -32,7 +32,7 @@ import { isQuorum, isVoter, peersOf, votersOf } from './quorum.ts';
  */
 export const onReconfigureRequested: InputHandler<'ReconfigureRequested'> = (
   state,
-  { requestId, changes },
+  { requestId, changes, minIndex },
   out,
 ) => {
   const leader = state.role;
@@ -53,6 +53,9 @@ export const onReconfigureRequested: InputHandler<'ReconfigureRequested'> = (
   if ('reason' in next) return out.reject([requestId], next.reason, next.detail);
   const quorumError = checkQuorumReachable(state, leader, next);
   if (quorumError !== null) return out.reject([requestId], 'NotReady', quorumError);
+  const lagError =
+    minIndex === undefined ? null : checkQuorumCaughtUp(state, leader, next, minIndex);
+  if (lagError !== null) return out.reject([requestId], 'QuorumBehind', lagError);
   if (next !== current) appendConfiguration(state, leader, next);
   const { index } = latestConfiguration(state);
   if (next === current) out.reconfigured.push({ requestId, index });
@@ -84,9 +87,9 @@ function checkNoChangeInProgress(
 }
 
 /**
- * Returns an error message unless the nodes that reply and keep up would form a quorum of `next`.
- * A configuration takes effect when it is appended, so one without a quorum would halt the cluster
- * and could not be undone. A follower that is behind may never catch up, as when its disk is too small.
+ * Returns an error message if the responsive nodes would not form a quorum of `next`, or null if
+ * they would. A configuration takes effect when it is appended, so one without a quorum would halt
+ * the cluster and could not be undone.
  */
 function checkQuorumReachable(
   state: RaftState,
@@ -94,30 +97,40 @@ function checkQuorumReachable(
   next: Configuration,
 ): string | null {
   if (next.outgoing.length === 0) return null;
-  const contactCutoff = state.now - state.settings.electionMsMax;
-  const isResponsive = (id: NodeId): boolean => {
-    const progress = leader.progress.get(id);
-    if (!progress) return id === state.id;
-    // `lastContactAt` is initialized when replication starts, so it alone does not prove a reply.
-    const hasReplied = progress.match > 0 || progress.round > 0;
-    return hasReplied && progress.lastContactAt > contactCutoff;
-  };
-  const behind = votersOf(next).filter((id) => {
-    const progress = leader.progress.get(id);
-    return progress !== undefined && isResponsive(id) && isBehind(state, progress);
-  });
-  if (isQuorum(next, (id) => isResponsive(id) && !behind.includes(id))) return null;
-  if (isQuorum(next, isResponsive)) {
-    return (
-      `the new configuration would need node ${behind.join()} for a quorum, but that node is ` +
-      'behind; retry when it has caught up, free up space if its disk is full, or remove it first'
-    );
-  }
-  const unresponsive = votersOf(next).filter((id) => !isResponsive(id));
+  const unresponsive = votersOf(next).filter((id) => !isResponsive(state, leader, id));
+  if (isQuorum(next, (id) => !unresponsive.includes(id))) return null;
   return (
     'the new configuration would have no reachable quorum; ' +
     `start or remove node ${unresponsive.join()} first`
   );
+}
+
+/**
+ * Returns an error message if a quorum of `next` needs a follower that is behind, or null. Such a
+ * follower replies to heartbeats, but may never catch up, as when its disk is too small.
+ */
+function checkQuorumCaughtUp(
+  state: RaftState,
+  leader: Leader,
+  next: Configuration,
+  minIndex: Index,
+): string | null {
+  if (next.outgoing.length === 0) return null;
+  const responsive = votersOf(next).filter((id) => isResponsive(state, leader, id));
+  const behind = responsive.filter((id) => isBehind(leader, id, minIndex));
+  if (isQuorum(next, (id) => responsive.includes(id) && !behind.includes(id))) return null;
+  return (
+    `the new configuration would need node ${behind.join()} for a quorum, but that node is ` +
+    'behind; retry when it has caught up, free up space if its disk is full, or remove it first'
+  );
+}
+
+function isResponsive(state: RaftState, leader: Leader, id: NodeId): boolean {
+  const progress = leader.progress.get(id);
+  if (!progress) return id === state.id;
+  // `lastContactAt` is initialized when replication starts, so it alone does not prove a reply.
+  const hasReplied = progress.match > 0 || progress.round > 0;
+  return hasReplied && progress.lastContactAt > state.now - state.settings.electionMsMax;
 }
 
 function appendConfiguration(state: RaftState, leader: Leader, configuration: Configuration): void {

@@ -62,23 +62,39 @@ test('a change of voters is reported once, when the final configuration is commi
   t.deepEqual(ackAll(n1, 3).reconfigured, []);
 });
 
+function changeAfter(n1: TestNode, minIndex: number, ...changes: MembershipChange[]): string {
+  const [rejection] = n1.turn({
+    kind: 'ReconfigureRequested',
+    requestId: 7,
+    changes,
+    minIndex,
+  }).rejected;
+  return rejection ? `${rejection.reason} ${rejection.detail}` : 'accepted';
+}
+
+/** Returns a leader that has committed entry 2, which n3 has been sent but has not stored. */
+function withLaggingFollower(): TestNode {
+  const n1 = stableLeader();
+  change(n1, 1, add(4, 'learner'));
+  ackAll(n1, 2);
+  return n1;
+}
+
 test('a voter stays while the new quorum would need a follower that is behind', (t) => {
-  const withLaggingFollower = (): TestNode => {
-    const n1 = leader();
-    ackAll(n1, 2);
-    advance(n1, 100);
-    n1.receiveHeartbeatReply(3);
-    return n1;
-  };
   const n1 = withLaggingFollower();
-  for (const request of [remove(1), remove(2), { kind: 'demote', id: 2 } as const]) {
-    const [rejection] = change(n1, 7, request).rejected;
-    t.regex(`${rejection?.reason} ${rejection?.detail}`, /^NotReady .* node 3 .* is behind/);
-  }
+  for (const request of [remove(1), remove(2), { kind: 'demote', id: 2 } as const])
+    t.regex(changeAfter(n1, 2, request), /^QuorumBehind .* node 3 .* is behind/);
   ackAll(n1, 3);
-  change(n1, 8, remove(2));
-  t.is(members(n1), 'n1,n3<n1,n2,n3');
-  t.deepEqual(change(withLaggingFollower(), 9, remove(3)).rejected, []);
+  t.is(changeAfter(n1, 2, remove(2)), 'accepted');
+  t.is(changeAfter(withLaggingFollower(), 2, remove(3)), 'accepted');
+  t.is(changeAfter(withLaggingFollower(), 1, remove(2)), 'accepted', 'later entries do not count');
+});
+
+test('a voter stays if the connection to another one has just failed', (t) => {
+  const n1 = stableLeader();
+  n1.turn({ kind: 'Unreachable', peer: 3 });
+  t.regex(changeAfter(n1, 1, remove(2)), /^QuorumBehind .* node 3 /);
+  t.is(changeAfter(n1, 1, remove(3)), 'accepted');
 });
 
 test('a learner is added without a joint configuration', (t) => {

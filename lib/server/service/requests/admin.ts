@@ -10,6 +10,7 @@ import type { RejectedRequests } from '../../../raft/output.ts';
 import type { Member, Millis } from '../../../raft/types.ts';
 import type { OutputSummary } from '../../output-summary.ts';
 import { isSameEndpoints } from '../../peers/address-book.ts';
+import { CatchUpWait } from './catch-up-wait.ts';
 import { buildMembersReply } from './local-queries.ts';
 import { OWN_TRANSFER_ID, type PendingRequest } from './pending.ts';
 import type { RequestContext } from './responder.ts';
@@ -19,14 +20,16 @@ import type { RequestContext } from './responder.ts';
  *
  * Only one membership change runs at a time, and a second one from a client is rejected. A request
  * that is blocked only by the cluster's own brief work (promoting a learner, updating an address,
- * or committing the first entry of a term) is deferred and retried.
+ * or committing the first entry of a term) is deferred and retried. So is one whose new quorum has
+ * yet to store the committed entries.
  */
 export class AdminRequests {
   readonly #context: RequestContext;
   /** The IDs of the membership changes that have been submitted to the core. */
   readonly #submittedChanges = new Set<number>();
-  /** Membership changes that are waiting for a change that the leader started itself. */
+  /** Membership changes that are waiting for a change that the leader started, or for a follower. */
   readonly #deferredChanges: PendingRequest[] = [];
+  readonly #catchUpWait = new CatchUpWait();
   /** True while this node is transferring leadership in order to shut down. */
   isTransferring = false;
 
@@ -56,7 +59,9 @@ export class AdminRequests {
       if (error) return this.#settle(requestId, error);
     }
     this.#submittedChanges.add(requestId);
-    this.#context.submit({ kind: 'ReconfigureRequested', requestId, changes });
+    const { clock, getStatus } = this.#context;
+    const minIndex = this.#catchUpWait.startAttempt(getStatus()?.commit ?? 0, clock.now());
+    this.#context.submit({ kind: 'ReconfigureRequested', requestId, changes, minIndex });
   }
 
   /** A running member keeps listening where it is, so a new address would only cut its links. */
@@ -83,6 +88,7 @@ export class AdminRequests {
   onOutput({ reconfigured, transferred, status }: OutputSummary): void {
     for (const { requestId } of reconfigured) {
       if (this.#submittedChanges.delete(requestId)) {
+        this.#catchUpWait.reset();
         this.#settle(requestId, { ok: true, ...buildMembersReply(status) });
       }
     }
@@ -97,9 +103,14 @@ export class AdminRequests {
   /** Handles a rejection from the core. Returns true if the request will be retried instead. */
   deferIfBlocked(requestId: number, { reason }: RejectedRequests): boolean {
     if (requestId === OWN_TRANSFER_ID) this.isTransferring = false;
-    const isBlocked = this.#submittedChanges.delete(requestId) && reason === 'ConfigInProgress';
+    const isChange = this.#submittedChanges.delete(requestId);
     const pending = this.#context.pending.find(requestId);
-    if (!isBlocked || !pending || this.#submittedChanges.size > 0) return false;
+    if (!isChange || !pending || this.#submittedChanges.size > 0) return false;
+    const isBlocked =
+      reason === 'QuorumBehind'
+        ? this.#catchUpWait.onRejected(this.#context.clock.now())
+        : reason === 'ConfigInProgress';
+    if (!isBlocked) return false;
     this.#deferredChanges.push(pending);
     return true;
   }
@@ -130,7 +141,7 @@ export class AdminRequests {
 
 const CHANGE_TIMED_OUT = errorReply(
   'CONFIG_IN_PROGRESS',
-  'the membership change timed out waiting for other changes to finish; retry it',
+  'the membership change timed out waiting for other changes to finish or for a follower; retry it',
 );
 const LEARNER_FULL = errorReply(
   'NOT_READY',

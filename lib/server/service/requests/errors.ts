@@ -19,6 +19,7 @@ const ERROR_CODES: Readonly<Record<Exclude<RaftRejectionReason, 'NotLeader'>, Er
   Busy: 'BUSY',
   Transferring: 'TRANSFERRING',
   ConfigInProgress: 'CONFIG_IN_PROGRESS',
+  QuorumBehind: 'NOT_READY',
   BadChange: 'BAD_REQUEST',
   NotAMember: 'NOT_A_MEMBER',
   NotReady: 'NOT_READY',

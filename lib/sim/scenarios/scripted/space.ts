@@ -142,7 +142,6 @@ export const SPACE_SCENARIOS: Readonly<Record<string, Scenario>> = {
     cluster.sim.node(3).storage.sized?.fill(1);
     await cluster.run(4000);
     await cluster.send([{ op: 'put', key: 'bulk/1', value: 'v'.repeat(60_000) }], true);
-    await cluster.run(2500);
     expect(!(await tryToRemove(cluster, cluster.prng.pick([1, 2]))), 'the removal is rejected');
   },
 

@@ -4,7 +4,7 @@ import { listProcesses, signalIfPossible } from '../../lib/cli/lock/process-tabl
 import type { Client } from '../../lib/client/client.ts';
 import { raftmq, raftmqInTerminal, startProcess } from '../integration/cli/process.ts';
 import { startInProcessCluster } from '../support/in-process-cluster.ts';
-import { testIf } from '../support/prerequisite.ts';
+import { testOnLinux } from '../support/prerequisite.ts';
 import { eventually } from '../support/wait.ts';
 import { testCluster } from './cluster.ts';
 
@@ -110,9 +110,6 @@ test.serial(
   },
 );
 
-/** Only Linux reveals the environment of an orphan. */
-const testOnLinux = testIf(process.platform === 'linux', 'Linux', { isSerial: true });
-
 const STEP = 'sh -c "echo started; exec sleep 200"';
 for (const [name, script, signal, target] of [
   ['a trap', `trap "exit 0" TERM; ${STEP} & wait`, 'SIGTERM', 'process'],
@@ -137,7 +134,7 @@ for (const [name, script, signal, target] of [
 const SERVICE = 'sleep 200 > /dev/null 2>&1 & echo "service $!"';
 const WAIT = 'echo ready; for i in $(seq 900); do [ "$done" ] || sleep 0.1; done';
 
-/** Returns a function that tells whether the process of `SERVICE` is still running. */
+/** Waits for `SERVICE` to start, and returns a function that checks whether it is still running. */
 async function watchService(t: ExecutionContext, job: ReturnType<typeof raftmq>) {
   const pid = Number((await job.waitForStdout('service')).split(' ')[1]);
   t.teardown(() => signalIfPossible(pid, 'SIGKILL'));
@@ -159,7 +156,7 @@ for (const [name, trap, signal, target] of [
   ['a reload', 'trap done=1 HUP', 'SIGHUP', 'process'],
   ['Ctrl-C', ':', 'SIGINT', 'group'],
 ] as const) {
-  testOnLinux(`a service does not keep the lock for good after ${name}`, async (t) => {
+  testOnLinux(`the lock is released although a service keeps running after ${name}`, async (t) => {
     const { client, endpoints } = await startCli(t);
     const script = `${trap}; nohup ${SERVICE}; sleep 1; ${WAIT}`;
     const job = raftmqInTerminal(t, 'lock', '--endpoints', endpoints, 'a', 'sh', '-c', script);

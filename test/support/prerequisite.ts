@@ -10,3 +10,6 @@ export function testIf(
   const skip = (title: string): void => test.skip(`${title} (needs ${prerequisite})`, () => {});
   return skip as unknown as typeof test.serial;
 }
+
+/** Defines a serial test that needs `/proc`, such as to find the session of a process. */
+export const testOnLinux = testIf(process.platform === 'linux', 'Linux', { isSerial: true });

@@ -7,7 +7,7 @@ import { DUPLICATE_SIGNAL_MS } from '../../../lib/cli/processes.ts';
 import { pollSessionTable } from '../../../lib/cli/queues/session-table.ts';
 import type { Queue, QueueInfo } from '../../../lib/client/client.ts';
 import { startInProcessCluster } from '../../support/in-process-cluster.ts';
-import { testIf } from '../../support/prerequisite.ts';
+import { testOnLinux } from '../../support/prerequisite.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { eventually, until } from '../../support/wait.ts';
 import { type FakeNode, fakeCluster } from '../client/fake-node.ts';
@@ -73,8 +73,6 @@ test.serial('work kills a command that exceeds --timeout, with its children', as
   await waitForCount(queue, 'dead', 1);
   t.deepEqual(await listReasons(queue), ['timed out after 2000 ms']);
 });
-
-const testOnLinux = testIf(process.platform === 'linux', 'Linux', { isSerial: true });
 
 testOnLinux('work stops a step that has moved to a process group of its own', async (t) => {
   const { queue, work } = await setUp(t, 1);

@@ -4,7 +4,7 @@ import { connect } from '../../../lib/client/client.ts';
 import { sleep } from '../../../lib/client/clock.ts';
 import { eventually } from '../../support/wait.ts';
 import { CLOCK, expectError, start, waitForLeaderDiscovery } from './client-fixture.ts';
-import { FakeNode, FakeStore, fakeErrorReply } from './fake-node.ts';
+import { FakeNode, FakeStore, fakeErrorReply, unusedEndpoint } from './fake-node.ts';
 
 test('requests go to the leader once its status is known', async (t) => {
   const cluster = await start(t, 3);
@@ -182,7 +182,7 @@ test('the client uses an unresponsive node again once it replies', async (t) => 
 
 test('the client redials a port with the wrong socket type until a node listens there', async (t) => {
   const publisher = new Publisher();
-  await publisher.bind('tcp://127.0.0.1:*');
+  await publisher.bind(await unusedEndpoint());
   const endpoint = publisher.lastEndpoint ?? '';
   const handshakeFailed = new Promise((resolve) => {
     publisher.events.on('handshake:error:protocol', resolve);

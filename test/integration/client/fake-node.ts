@@ -168,7 +168,7 @@ export class FakeNode {
     const socket = Object.assign(new Router(), options);
     socket.linger = 0;
     socket.sendTimeout = 0;
-    await bind(socket, this.endpoint || 'tcp://127.0.0.1:*');
+    await bind(socket, this.endpoint || (await unusedEndpoint()));
     this.endpoint = socket.lastEndpoint ?? '';
     this.#socket = socket;
     void this.#serve(socket);

@@ -45,7 +45,7 @@ async function start(t: ExecutionContext, count: number, others: readonly object
   const nodes: FakePublisher[] = [];
   for (let id = 1; id <= count; id += 1) {
     const socket = new Publisher({ linger: 0 });
-    await socket.bind('tcp://127.0.0.1:*');
+    await socket.bind(await unusedEndpoint());
     nodes.push(new FakePublisher(id, socket));
   }
   const ranges: PrefixRange[] = [];

@@ -117,12 +117,12 @@ test('each folder imports only from lower layers', (t) => {
   );
 });
 
-test('only the compat folder of the client knows the cluster versions', (t) => {
+test('only the compat folders of the client know the cluster versions', (t) => {
   assertNoViolations(t, ({ path, folder, imports }) =>
     folder === 'lib/client' &&
-    !path.startsWith('lib/client/compat/') &&
+    !path.includes('/compat/') &&
     imports.some((target) => target.endsWith('/cluster-version.ts'))
-      ? ['move the fallback for older clusters to lib/client/compat']
+      ? ['move the fallback for older clusters to a compat folder']
       : [],
   );
 });

@@ -1,4 +1,4 @@
-import { RaftmqError } from '../client/error.ts';
+import { RaftmqError } from '../client/common/error.ts';
 import { ConfigError, IdentityError, StorageError, TransportError } from '../util/errors.ts';
 import { warn } from './terminal.ts';
 

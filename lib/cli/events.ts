@@ -1,6 +1,6 @@
 import type { Client } from '../client/client.ts';
-import type { ClientAuth } from '../client/cluster/auth.ts';
-import { EventSource } from '../client/watch/event-source.ts';
+import type { ClientAuth } from '../client/platform/auth.ts';
+import { EventSource } from '../client/platform/event-source.ts';
 import { type DecodedEvent, decodeEvent } from '../protocol/events.ts';
 import { toText } from '../protocol/msgpack/to-text.ts';
 import { printable, unambiguous } from '../util/characters.ts';

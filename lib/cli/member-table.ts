@@ -1,5 +1,5 @@
 import { type Client, connect, RaftmqError } from '../client/client.ts';
-import type { Member, Status } from '../client/operations.ts';
+import type { Member, Status } from '../client/common/operations.ts';
 import { printable } from '../util/characters.ts';
 import type { Target } from './connection-options.ts';
 import { readCondition } from './health/condition.ts';

@@ -1,7 +1,7 @@
 import { rethrowWithRemedy } from '../client/calls/delete-range.ts';
 import { type Arguments, type Client, RaftmqError, type Result } from '../client/client.ts';
-import type { ClientErrorReply } from '../client/error.ts';
-import { clientError } from '../client/request.ts';
+import type { ClientErrorReply } from '../client/common/error.ts';
+import { clientError } from '../client/common/request.ts';
 import { findOperation, isReadOnly } from '../protocol/client/operations.ts';
 import { toText } from '../protocol/msgpack/to-text.ts';
 import { unicodeEscape } from '../util/characters.ts';

@@ -5,17 +5,11 @@ import { brand } from '../util/brand.ts';
 import { ConfigError } from '../util/errors.ts';
 import { Calls } from './calls/calls.ts';
 import { createRemote, type RemoteOf } from './calls/remote-machine.ts';
-import { UpkeepClient } from './calls/upkeep.ts';
 import { checkCloseOptions } from './calls/validate.ts';
-import { Channel } from './channels/channel.ts';
-import { Channels } from './channels/channels.ts';
-import type { ChannelSubscription } from './channels/subscription.ts';
-import { Closure } from './closure.ts';
-import { Coordinator } from './cluster/coordinator.ts';
-import type { ClientState } from './cluster/state.ts';
-import { RaftmqError } from './error.ts';
-import type { ItemStream, WatchObserver } from './item-stream.ts';
-import type * as Op from './operations.ts';
+import { Closure } from './common/closure.ts';
+import { RaftmqError } from './common/error.ts';
+import type { ItemStream, WatchObserver } from './common/item-stream.ts';
+import type * as Op from './common/operations.ts';
 import {
   type ClientOptions,
   type EventsOptions,
@@ -23,41 +17,47 @@ import {
   resolveClientOptions,
   type SubscribeOptions,
   type WatchOptions,
-} from './options.ts';
-import type { Platform } from './platform.ts';
-import { rejectQueueSettings } from './queues/options.ts';
-import { listQueues, Queue, type QueueReadOptions } from './queues/queue.ts';
-import { Queues } from './queues/queues.ts';
-import type { QueueInfo } from './queues/types.ts';
-import { Contenders } from './recipes/contenders.ts';
-import { Election } from './recipes/election.ts';
-import { HeldLeases } from './recipes/held-leases.ts';
-import type { KeepAliveLease } from './recipes/keep-alive-lease.ts';
-import type { Lock } from './recipes/lock.ts';
-import { type Mirror, MirrorMap } from './recipes/mirror.ts';
-import type { RegisterOptions, Registration } from './recipes/registration.ts';
-import { type WaitOptions, WaitQueue } from './recipes/wait-queue.ts';
+} from './common/options.ts';
 import {
   type Arguments,
   NO_OPTIONS,
   type RawRequestOptions,
   type RequestOptions,
   type Result,
-} from './request.ts';
-import { SYSTEM_PLATFORM } from './system-platform.ts';
-import { TestClock } from './test-clock.ts';
-import type { ClusterEvent, EventStream } from './watch/events.ts';
-import type { AnyItem, Ready, Reread, WatchItem } from './watch/items.ts';
-import type { Watch } from './watch/watch.ts';
+} from './common/request.ts';
+import type { ClientState } from './connections/state.ts';
+import { Channel } from './features/channels/channel.ts';
+import { Channels } from './features/channels/channels.ts';
+import type { ChannelSubscription } from './features/channels/subscription.ts';
+import { HeldLeases } from './features/leases/held-leases.ts';
+import type { KeepAliveLease } from './features/leases/keep-alive-lease.ts';
+import type { RegisterOptions, Registration } from './features/leases/registration.ts';
+import { UpkeepClient } from './features/leases/upkeep.ts';
+import { Contenders } from './features/locks/contenders.ts';
+import { Election } from './features/locks/election.ts';
+import type { Lock } from './features/locks/lock.ts';
+import { type WaitOptions, WaitQueue } from './features/locks/wait-queue.ts';
+import { rejectQueueSettings } from './features/queues/options.ts';
+import { listQueues, Queue, type QueueReadOptions } from './features/queues/queue.ts';
+import { Queues } from './features/queues/queues.ts';
+import type { QueueInfo } from './features/queues/types.ts';
+import type { ClusterEvent, EventStream } from './features/watch/events.ts';
+import type { AnyItem, Ready, Reread, WatchItem } from './features/watch/items.ts';
+import { type Mirror, MirrorMap } from './features/watch/mirror.ts';
+import type { Watch } from './features/watch/watch.ts';
+import type { Platform } from './platform/platform.ts';
+import { SYSTEM_PLATFORM } from './platform/system-platform.ts';
+import { TestClock } from './platform/test-clock.ts';
+import { Coordinator } from './requests/coordinator.ts';
 
 export type { CommandOptions, QueryOptions, Remote, RemoteOf } from './calls/remote-machine.ts';
+export type * from './common/operations.ts';
 export type * from './deprecated.ts';
-export type * from './operations.ts';
-export type { Schedule } from './queues/schedule.ts';
-export type * from './queues/types.ts';
-export type { Worker } from './queues/worker.ts';
-export type { Election, ElectionLeader } from './recipes/election.ts';
-export type { LockState } from './recipes/lock.ts';
+export type { Election, ElectionLeader } from './features/locks/election.ts';
+export type { LockState } from './features/locks/lock.ts';
+export type { Schedule } from './features/queues/schedule.ts';
+export type * from './features/queues/types.ts';
+export type { Worker } from './features/queues/worker.ts';
 export type {
   Arguments,
   Channel,

@@ -1,7 +1,7 @@
 // Earlier names of the types that `raftmq` exports. They are kept for compatibility.
-import type * as Op from './operations.ts';
-import type { ElectionLeader } from './recipes/election.ts';
-import type { KeepAliveLease } from './recipes/keep-alive-lease.ts';
+import type * as Op from './common/operations.ts';
+import type { KeepAliveLease } from './features/leases/keep-alive-lease.ts';
+import type { ElectionLeader } from './features/locks/election.ts';
 
 /** @deprecated Use `MissingKeyResult`. */
 export type Absent = Op.MissingKeyResult;

@@ -1,4 +1,4 @@
-import { clientErrorReply } from '../client/error.ts';
+import { clientErrorReply } from '../client/common/error.ts';
 import type { RequestOutcome } from '../protocol/client/request.ts';
 import type { Token } from './access/tokens.ts';
 import { HttpError } from './errors.ts';

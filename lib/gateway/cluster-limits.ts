@@ -1,6 +1,6 @@
 import type { Client } from '../client/client.ts';
-import { RELAYED } from '../client/internal-options.ts';
-import type { SubmitOptions } from '../client/request.ts';
+import { RELAYED } from '../client/common/internal-options.ts';
+import type { SubmitOptions } from '../client/common/request.ts';
 import { findEntryOfId } from '../protocol/client/entry-ids.ts';
 import { OPERATIONS, type Role } from '../protocol/client/operations.ts';
 import { monotonicNow } from '../util/real-timers.ts';

@@ -1,4 +1,4 @@
-import { type ClientErrorReply, clientErrorReply, RaftmqError } from '../client/error.ts';
+import { type ClientErrorReply, clientErrorReply, RaftmqError } from '../client/common/error.ts';
 import { ConfigError } from '../util/errors.ts';
 
 type Code = ClientErrorReply['code'];

@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { resolve } from 'node:path';
 import type { Client } from '../client/client.ts';
-import { clientErrorReply } from '../client/error.ts';
+import { clientErrorReply } from '../client/common/error.ts';
 import { describeException } from '../util/describe-exception.ts';
 import { type Logger, rateLimited } from '../util/logger.ts';
 import { clearInterval, setInterval } from '../util/real-timers.ts';

@@ -1,6 +1,6 @@
 /** Turns a caller's JSON into an operation that is valid, and that its token may request. */
-import { RELAYED } from '../client/internal-options.ts';
-import type { Arguments, SubmitOptions } from '../client/request.ts';
+import { RELAYED } from '../client/common/internal-options.ts';
+import type { Arguments, SubmitOptions } from '../client/common/request.ts';
 import { KEY_BYTES_MAX } from '../protocol/client/arguments.ts';
 import { parseOperation } from '../protocol/client/command.ts';
 import {

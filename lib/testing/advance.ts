@@ -1,6 +1,6 @@
 import { setTimeout as sleep, setImmediate as yieldToEventLoop } from 'node:timers/promises';
 import { internalsOf, type RunningNode } from '../../streams/startup/run-node.ts';
-import type { TestClock } from '../client/test-clock.ts';
+import type { TestClock } from '../client/platform/test-clock.ts';
 import { CLOCK_STEP_MS } from '../raft/log-clock.ts';
 import type { LogTime, StateMachine } from '../storage/state-machine.ts';
 import type { BuiltInHooks } from '../storage/state-machine-hooks.ts';

@@ -10,7 +10,7 @@ import { startReplica } from '../../streams/embed/replica.ts';
 import type { Replica } from '../../streams/index.ts';
 import { type RunningNode, runNode } from '../../streams/startup/run-node.ts';
 import { type Client, connect } from '../client/client.ts';
-import { TestClock } from '../client/test-clock.ts';
+import { TestClock } from '../client/platform/test-clock.ts';
 import type { AdapterOptions, MachineAdapter } from '../machine/adapter.ts';
 import { Audit, AuditedAdapter } from '../machine/audit.ts';
 import { type AnyMachine, checkDefinition, type Machine } from '../machine/definition.ts';

@@ -1,4 +1,4 @@
-import type { TestClock } from '../client/test-clock.ts';
+import type { TestClock } from '../client/platform/test-clock.ts';
 
 /**
  * Runs `skip` while the clients of a cluster rest, and then lets them catch up. Otherwise the result

@@ -12,7 +12,7 @@ import {
   ReplaySubject,
   takeUntil,
 } from 'rxjs';
-import { clientErrorReply, RaftmqError } from '../../lib/client/error.ts';
+import { clientErrorReply, RaftmqError } from '../../lib/client/common/error.ts';
 import { type AdapterOptions, MachineAdapter } from '../../lib/machine/adapter.ts';
 import type { AnyMachine } from '../../lib/machine/definition.ts';
 import type { EmbeddedNode } from '../../lib/server/embed/embedded-node.ts';

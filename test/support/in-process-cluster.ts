@@ -1,6 +1,6 @@
 import { Client, type ClientOptions, connect } from '../../lib/client/client.ts';
-import type { ClientClock } from '../../lib/client/clock.ts';
-import { SYSTEM_PLATFORM } from '../../lib/client/system-platform.ts';
+import { SYSTEM_PLATFORM } from '../../lib/client/platform/system-platform.ts';
+import type { ClientClock } from '../../lib/client/time/clock.ts';
 import { freeAddress } from '../../lib/util/free-ports.ts';
 import {
   type Config,

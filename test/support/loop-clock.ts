@@ -1,4 +1,4 @@
-import { type ClientClock, SYSTEM_CLOCK } from '../../lib/client/clock.ts';
+import { type ClientClock, SYSTEM_CLOCK } from '../../lib/client/time/clock.ts';
 import { setInterval } from '../../lib/util/real-timers.ts';
 
 const TICK_MS = 10;

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { RaftmqError } from '../../lib/client/error.ts';
+import { RaftmqError } from '../../lib/client/common/error.ts';
 
 /** A timeout that only a hang exceeds. */
 const TIMEOUT_MS = 60_000;

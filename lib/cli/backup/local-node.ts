@@ -1,7 +1,7 @@
 import type { Config } from '../../../config/schema.ts';
 import { RaftmqError } from '../../client/client.ts';
-import { diagnoseEndpoint } from '../../client/cluster/probe.ts';
-import type { Status } from '../../client/operations.ts';
+import type { Status } from '../../client/common/operations.ts';
+import { diagnoseEndpoint } from '../../client/platform/probe.ts';
 import { isVoter } from '../../raft/membership/quorum.ts';
 import { computeDatabaseLimits } from '../../server/startup/limits.ts';
 import { nodePaths } from '../../storage/data-dir/data-directory.ts';

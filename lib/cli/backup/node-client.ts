@@ -1,5 +1,5 @@
 import { type Client, type ClientOptions, connect, RaftmqError } from '../../client/client.ts';
-import type { Status } from '../../client/operations.ts';
+import type { Status } from '../../client/common/operations.ts';
 import type { BackupFile } from '../../tools/backup/backup-file.ts';
 import type { Progress } from '../../tools/progress.ts';
 import { TransportError } from '../../util/errors.ts';

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client, RaftmqError } from '../../client/client.ts';
-import type { Status } from '../../client/operations.ts';
+import type { Status } from '../../client/common/operations.ts';
 import type { Index } from '../../raft/types.ts';
 import type { SnapshotMetadata } from '../../storage/snapshot/format.ts';
 import { copyNewestSnapshot } from '../../tools/backup/from-directory.ts';

@@ -1,5 +1,5 @@
 import { connect } from '../../client/client.ts';
-import { ClientAuth } from '../../client/cluster/auth.ts';
+import { ClientAuth } from '../../client/platform/auth.ts';
 import type { DecodedEvent } from '../../protocol/events.ts';
 import { toJson } from '../../protocol/msgpack/to-text.ts';
 import type { ParsedArgs } from '../arguments.ts';

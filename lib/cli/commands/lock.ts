@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { abortable } from '../../client/abort.ts';
 import { type Client, connect, type Lock, RaftmqError } from '../../client/client.ts';
+import { abortable } from '../../client/common/abort.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import type { ParsedArgs } from '../arguments.ts';
 import { resolveTarget, throwWithAdvice } from '../connection-options.ts';

@@ -4,7 +4,7 @@ import { setTimeout } from 'node:timers/promises';
 import type { Config } from '../../../config/schema.ts';
 import { isHttpAddress } from '../../../config/values.ts';
 import type { RunningNode } from '../../../streams/startup/run-node.ts';
-import { checkEndpoints } from '../../client/options.ts';
+import { checkEndpoints } from '../../client/common/options.ts';
 import { NODE_MAX } from '../../protocol/codec.ts';
 import type { Endpoints } from '../../server/context.ts';
 import type { MemberOptions } from '../../server/peers/join.ts';

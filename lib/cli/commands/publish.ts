@@ -1,5 +1,5 @@
 import { type Client, connect } from '../../client/client.ts';
-import { QUICK_CLOSE } from '../../client/internal-options.ts';
+import { QUICK_CLOSE } from '../../client/common/internal-options.ts';
 import type { ParsedArgs } from '../arguments.ts';
 import { parseTimeout, resolveTarget, type Target } from '../connection-options.ts';
 import { forwardLines } from '../input/forward-lines.ts';

@@ -1,5 +1,5 @@
 import { type Client, connect, RaftmqError, type Result } from '../../client/client.ts';
-import { QUICK_CLOSE } from '../../client/internal-options.ts';
+import { QUICK_CLOSE } from '../../client/common/internal-options.ts';
 import { findOperation } from '../../protocol/client/operations.ts';
 import { TIMEOUT_MS_MAX } from '../../protocol/client/request.ts';
 import { StoredValue } from '../../protocol/client/stored-value.ts';

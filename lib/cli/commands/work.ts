@@ -1,7 +1,7 @@
 import { once } from 'node:events';
-import { abortable } from '../../client/abort.ts';
 import { connect } from '../../client/client.ts';
-import { hasCode } from '../../client/error-policy.ts';
+import { abortable } from '../../client/common/abort.ts';
+import { hasCode } from '../../client/common/error-policy.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { plural } from '../../util/plural.ts';
 import type { ParsedArgs } from '../arguments.ts';

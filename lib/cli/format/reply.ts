@@ -1,6 +1,6 @@
 import type { Change, WatchItem } from '../../client/client.ts';
-import type { ClientErrorReply } from '../../client/error.ts';
-import type * as Op from '../../client/operations.ts';
+import type { ClientErrorReply } from '../../client/common/error.ts';
+import type * as Op from '../../client/common/operations.ts';
 import { findOperation, type OperationName } from '../../protocol/client/operations.ts';
 import { toText } from '../../protocol/msgpack/to-text.ts';
 import { OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';

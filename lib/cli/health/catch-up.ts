@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { RaftmqError } from '../../client/client.ts';
-import type { Status } from '../../client/operations.ts';
+import type { Status } from '../../client/common/operations.ts';
 import { readCondition } from './condition.ts';
 import { listReached } from './report.ts';
 import { compareKnowledge, isReached, type Survey, type Surveyor } from './survey.ts';

@@ -1,4 +1,4 @@
-import type { Status } from '../../client/operations.ts';
+import type { Status } from '../../client/common/operations.ts';
 import { type HealthReport, listProblems, type Problem } from '../../protocol/health.ts';
 import { deriveCondition } from '../../server/observability/health/condition.ts';
 

@@ -1,4 +1,4 @@
-import type { Member, Status } from '../../client/operations.ts';
+import type { Member, Status } from '../../client/common/operations.ts';
 import type { Problem } from '../../protocol/health.ts';
 import { hasFeature, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import { describeLimit } from '../../server/observability/health/condition.ts';

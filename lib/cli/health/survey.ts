@@ -1,5 +1,5 @@
 import { type Client, type ClientOptions, connect, RaftmqError } from '../../client/client.ts';
-import type { Member, Status } from '../../client/operations.ts';
+import type { Member, Status } from '../../client/common/operations.ts';
 
 /** A node that has replied. */
 export type Reached = {

@@ -1,10 +1,10 @@
 import { writeSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { abortable } from '../../client/abort.ts';
 import type { Client, Job, Worker } from '../../client/client.ts';
-import { conclude, returnUnused } from '../../client/queues/delivered-job.ts';
-import { describeReason, withoutStack } from '../../client/queues/reason.ts';
-import { clientError } from '../../client/request.ts';
+import { abortable } from '../../client/common/abort.ts';
+import { clientError } from '../../client/common/request.ts';
+import { conclude, returnUnused } from '../../client/features/queues/delivered-job.ts';
+import { describeReason, withoutStack } from '../../client/features/queues/reason.ts';
 import { toText } from '../../protocol/msgpack/to-text.ts';
 import { printable } from '../../util/characters.ts';
 import type { OptionValues } from '../options.ts';

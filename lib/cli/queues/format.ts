@@ -1,5 +1,5 @@
 import type { DeadLetter, JobRecord, QueueInfo, QueueSettings } from '../../client/client.ts';
-import { removeFrames } from '../../client/queues/reason.ts';
+import { removeFrames } from '../../client/features/queues/reason.ts';
 import { toText } from '../../protocol/msgpack/to-text.ts';
 import { printable } from '../../util/characters.ts';
 import { plural } from '../../util/plural.ts';

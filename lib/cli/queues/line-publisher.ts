@@ -1,5 +1,5 @@
 import { type Arguments, type Client, RaftmqError } from '../../client/client.ts';
-import { policyOf } from '../../client/error-policy.ts';
+import { policyOf } from '../../client/common/error-policy.ts';
 import { TXN_ITEMS_MAX } from '../../protocol/client/arguments.ts';
 import { JOBS_PER_OPERATION_MAX } from '../../protocol/client/queue-operations.ts';
 import { describeProgress, type LineSink } from '../input/forward-lines.ts';

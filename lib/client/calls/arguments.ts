@@ -1,5 +1,5 @@
 import { findOperation, takesMemberIdOnly } from '../../protocol/client/operations.ts';
-import { type Arguments, clientError } from '../request.ts';
+import { type Arguments, clientError } from '../common/request.ts';
 import { findOmission } from './validate.ts';
 
 /**

@@ -1,12 +1,7 @@
 import { OPERATIONS, type OperationName } from '../../protocol/client/operations.ts';
 import { describeValue } from '../../util/describe-value.ts';
-import type { Coordinator } from '../cluster/coordinator.ts';
-import { isUnsetFlag } from '../compat/requests.ts';
-import { TtlWriter } from '../compat/ttl-writer.ts';
-import { isEnabled, type VersionContext } from '../compat/versions.ts';
-import { RELAYED } from '../internal-options.ts';
-import type * as Op from '../operations.ts';
-import type { Platform } from '../platform.ts';
+import { RELAYED } from '../common/internal-options.ts';
+import type * as Op from '../common/operations.ts';
 import {
   type Arguments,
   clientError,
@@ -15,9 +10,14 @@ import {
   type RequestOptions,
   type Result,
   type SubmitOptions,
-} from '../request.ts';
+} from '../common/request.ts';
+import { isUnsetFlag } from '../compat/requests.ts';
+import { isEnabled, type VersionContext } from '../compat/versions.ts';
+import type { Platform } from '../platform/platform.ts';
+import type { Coordinator } from '../requests/coordinator.ts';
 import { checkRawArguments } from './arguments.ts';
 import { type CasRequests, casByValue, expectsContainer } from './cas-by-value.ts';
+import { TtlWriter } from './compat/ttl-writer.ts';
 import { Deadline } from './deadline.ts';
 import { deleteInParts, rethrowWithRemedy } from './delete-range.ts';
 import { collect, readPages } from './pages.ts';

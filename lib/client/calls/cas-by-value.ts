@@ -1,6 +1,6 @@
 import { pack } from '../../protocol/msgpack/encode.ts';
 import { Raw } from '../../protocol/msgpack/raw.ts';
-import type * as Op from '../operations.ts';
+import type * as Op from '../common/operations.ts';
 
 /** The requests that `casByValue` makes, bound to one key and to the caller's options. */
 export type CasRequests<Value> = {

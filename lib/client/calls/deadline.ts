@@ -1,9 +1,9 @@
 import { TIMEOUT_MS_DEFAULT } from '../../protocol/client/request.ts';
-import { onAbort } from '../abort.ts';
-import { BlockedTime, startTimeout } from '../blocked-time.ts';
-import type { ClientClock } from '../clock.ts';
-import type { RaftmqError } from '../error.ts';
-import { clientError, isTimeout, type RequestOptions, TIMEOUT_RANGE } from '../request.ts';
+import { onAbort } from '../common/abort.ts';
+import type { RaftmqError } from '../common/error.ts';
+import { clientError, isTimeout, type RequestOptions, TIMEOUT_RANGE } from '../common/request.ts';
+import { BlockedTime, startTimeout } from '../time/blocked-time.ts';
+import type { ClientClock } from '../time/clock.ts';
 
 /**
  * Applies one `timeoutMs` and one `signal` to a call that makes several requests. Its own errors

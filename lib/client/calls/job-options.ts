@@ -3,8 +3,8 @@ import { isDate } from 'node:util/types';
 import { DELAY_MS_MAX, EPOCH_MS_MAX } from '../../protocol/client/queue-operations.ts';
 import { findCronProblem } from '../../util/cron.ts';
 import { describeValue } from '../../util/describe-value.ts';
-import { findUnknownOptions } from '../options.ts';
-import type { Arguments } from '../request.ts';
+import { findUnknownOptions } from '../common/options.ts';
+import type { Arguments } from '../common/request.ts';
 
 export type WireRepeat =
   | { readonly cron: string; readonly timeZone?: string | undefined }

@@ -1,4 +1,4 @@
-import type { Arguments, Result } from '../request.ts';
+import type { Arguments, Result } from '../common/request.ts';
 
 /** Tracks the pending transactions that may publish a job, so that `Queue.idle` can wait for them. */
 export class QueueTxns {

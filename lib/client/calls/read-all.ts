@@ -1,6 +1,6 @@
-import { RaftmqError } from '../error.ts';
-import type * as Op from '../operations.ts';
-import type { Arguments, Result } from '../request.ts';
+import { RaftmqError } from '../common/error.ts';
+import type * as Op from '../common/operations.ts';
+import type { Arguments, Result } from '../common/request.ts';
 import { PAGE_ITEMS, readPages } from './pages.ts';
 
 export type ReadAllContext = {

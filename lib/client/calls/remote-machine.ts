@@ -1,14 +1,14 @@
 import type { Machine } from '../../machine/definition.ts';
 import { decodeResult, encodeInput, type Fields } from '../../machine/messages.ts';
 import { describeValue } from '../../util/describe-value.ts';
-import { RaftmqError } from '../error.ts';
+import { RaftmqError } from '../common/error.ts';
 import {
   type Arguments,
   clientError,
   type RawRequestOptions,
   type RequestOptions,
   type Result,
-} from '../request.ts';
+} from '../common/request.ts';
 import { checkOptions } from './validate.ts';
 
 /** The options of a call to a machine's command. */

@@ -1,5 +1,5 @@
-import type * as Op from '../operations.ts';
-import { type Arguments, clientError } from '../request.ts';
+import type * as Op from '../common/operations.ts';
+import { type Arguments, clientError } from '../common/request.ts';
 import { toWireRepeat, toWireTime } from './job-options.ts';
 import { DURATION_NAMES, roundUpTtl } from './validate.ts';
 

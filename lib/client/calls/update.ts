@@ -1,10 +1,10 @@
 import { TIMEOUT_MS_DEFAULT } from '../../protocol/client/request.ts';
+import { RaftmqError } from '../common/error.ts';
+import { policyOf } from '../common/error-policy.ts';
+import type * as Op from '../common/operations.ts';
+import type { Arguments, RequestOptions } from '../common/request.ts';
 import { swapWithLease } from '../compat/requests.ts';
 import { isEnabled, type VersionContext } from '../compat/versions.ts';
-import { RaftmqError } from '../error.ts';
-import { policyOf } from '../error-policy.ts';
-import type * as Op from '../operations.ts';
-import type { Arguments, RequestOptions } from '../request.ts';
 import { tryPack } from './cas-by-value.ts';
 import type { Deadline } from './deadline.ts';
 

@@ -37,8 +37,8 @@ import { appendFast } from '../../protocol/msgpack/fast-write.ts';
 import { Raw } from '../../protocol/msgpack/raw.ts';
 import { describeValue } from '../../util/describe-value.ts';
 import { validateEndpoint } from '../../util/endpoint.ts';
-import { findUnknownOptions, isAbortSignal, isOptionsObject } from '../options.ts';
-import { type Arguments, clientError, NO_OPTIONS } from '../request.ts';
+import { findUnknownOptions, isAbortSignal, isOptionsObject } from '../common/options.ts';
+import { type Arguments, clientError, NO_OPTIONS } from '../common/request.ts';
 import {
   findHint,
   findJobProblem,

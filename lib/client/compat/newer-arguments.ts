@@ -1,5 +1,5 @@
 import { findOperation } from '../../protocol/client/operations.ts';
-import type { ClientErrorReply } from '../error.ts';
+import type { ClientErrorReply } from '../common/error.ts';
 
 const UNKNOWN_ARGUMENT = /unknown argument "(\w+)"/;
 

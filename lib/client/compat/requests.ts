@@ -2,10 +2,10 @@
 
 import { formatVersionError } from '../../protocol/client/operations.ts';
 import { FEATURES, hasFeature } from '../../raft/membership/cluster-version.ts';
-import { clientErrorReply, RaftmqError } from '../error.ts';
-import { hasCode, hasPolicy } from '../error-policy.ts';
-import type { Expect } from '../operations.ts';
-import type { Arguments, Result } from '../request.ts';
+import { clientErrorReply, RaftmqError } from '../common/error.ts';
+import { hasCode, hasPolicy } from '../common/error-policy.ts';
+import type { Expect } from '../common/operations.ts';
+import type { Arguments, Result } from '../common/request.ts';
 
 const FLAG_OPTIONS = ['reverse', 'keysOnly', 'withTtl'];
 

@@ -5,8 +5,8 @@ import {
   hasFeature,
   NEWEST_VERSION,
 } from '../../raft/membership/cluster-version.ts';
-import type { Member, Status } from '../operations.ts';
-import type { Arguments, RequestOptions, Result } from '../request.ts';
+import type { Member, Status } from '../common/operations.ts';
+import type { Arguments, RequestOptions, Result } from '../common/request.ts';
 
 export type VersionContext = {
   readonly request: (op: string, args: Arguments, options: RequestOptions) => Promise<Result>;

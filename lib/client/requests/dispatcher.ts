@@ -14,21 +14,14 @@ import {
   type RequestRouting,
   TIMEOUT_MS_DEFAULT,
 } from '../../protocol/client/request.ts';
-import { onAbort } from '../abort.ts';
-import { BlockedTime } from '../blocked-time.ts';
 import { toWireArguments } from '../calls/arguments.ts';
 import { describeEncodingError } from '../calls/validate.ts';
-import { waitAtMost } from '../clock.ts';
-import { type Closure, describeClosed } from '../closure.ts';
-import type { Connection } from '../cluster/connection.ts';
-import type { NodePool } from '../cluster/nodes.ts';
-import { explainNewerArgument } from '../compat/newer-arguments.ts';
-import { supportsChains, supportsJobWrites } from '../compat/versions.ts';
-import { type ClientErrorReply, clientErrorReply, RaftmqError } from '../error.ts';
-import { policyOf } from '../error-policy.ts';
-import { RELAYED } from '../internal-options.ts';
-import type { ClientSettings } from '../options.ts';
-import type { Platform } from '../platform.ts';
+import { onAbort } from '../common/abort.ts';
+import { type Closure, describeClosed } from '../common/closure.ts';
+import { type ClientErrorReply, clientErrorReply, RaftmqError } from '../common/error.ts';
+import { policyOf } from '../common/error-policy.ts';
+import { RELAYED } from '../common/internal-options.ts';
+import type { ClientSettings } from '../common/options.ts';
 import {
   ABORTED_MESSAGE,
   type Arguments,
@@ -38,8 +31,15 @@ import {
   type Result,
   type SubmitOptions,
   TIMEOUT_RANGE,
-} from '../request.ts';
-import { backoffMs } from '../retry.ts';
+} from '../common/request.ts';
+import { explainNewerArgument } from '../compat/newer-arguments.ts';
+import { supportsChains, supportsJobWrites } from '../compat/versions.ts';
+import type { Connection } from '../connections/connection.ts';
+import type { NodePool } from '../connections/nodes.ts';
+import type { Platform } from '../platform/platform.ts';
+import { BlockedTime } from '../time/blocked-time.ts';
+import { waitAtMost } from '../time/clock.ts';
+import { backoffMs } from '../time/retry.ts';
 import { JobContext } from './job-context.ts';
 import { OwnWrites } from './own-writes.ts';
 import { PendingLimits } from './pending-limits.ts';

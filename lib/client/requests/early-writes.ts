@@ -1,4 +1,4 @@
-import { type ClientErrorReply, clientErrorReply } from '../error.ts';
+import { type ClientErrorReply, clientErrorReply } from '../common/error.ts';
 import type { ClientRequest } from './pending-request.ts';
 
 const NOT_OPEN = clientErrorReply(

@@ -1,5 +1,5 @@
 import { toBounds } from '../../protocol/client/key-bounds.ts';
-import type { Arguments } from '../request.ts';
+import type { Arguments } from '../common/request.ts';
 
 const KEY_WRITES: ReadonlySet<unknown> = new Set(['put', 'delete', 'cas', 'increment', 'expire']);
 

@@ -1,5 +1,5 @@
-import type { ClientSettings } from '../options.ts';
-import { clientError } from '../request.ts';
+import type { ClientSettings } from '../common/options.ts';
+import { clientError } from '../common/request.ts';
 
 type Limits = Pick<ClientSettings, 'pendingMax' | 'pendingBytesMax'>;
 

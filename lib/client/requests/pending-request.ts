@@ -1,9 +1,9 @@
 import { isIdempotentOperation, isReadOnly } from '../../protocol/client/operations.ts';
 import type { RequestRouting } from '../../protocol/client/request.ts';
-import { TRANSFER_MS_MAX } from '../clock.ts';
-import type { Connection } from '../cluster/connection.ts';
-import type { ClientErrorReply } from '../error.ts';
-import type { Result, SubmitOptions, WriteChain } from '../request.ts';
+import type { ClientErrorReply } from '../common/error.ts';
+import type { Result, SubmitOptions, WriteChain } from '../common/request.ts';
+import type { Connection } from '../connections/connection.ts';
+import { TRANSFER_MS_MAX } from '../time/clock.ts';
 import type { WriteGroup } from './own-writes.ts';
 import type { QuorumCheck } from './quorum-read.ts';
 

@@ -1,6 +1,6 @@
-import { BlockedTime } from '../blocked-time.ts';
-import { type ClientClock, TIMER_MS_MAX } from '../clock.ts';
-import { runOrWarn } from '../warning.ts';
+import { runOrWarn } from '../common/warning.ts';
+import { BlockedTime } from '../time/blocked-time.ts';
+import { type ClientClock, TIMER_MS_MAX } from '../time/clock.ts';
 import type { ClientRequest } from './pending-request.ts';
 
 const ID_MAX = 0xffff_ffff;

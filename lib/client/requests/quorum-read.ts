@@ -1,8 +1,8 @@
 import { packAfter } from '../../protocol/msgpack/encode.ts';
-import { type ClientClock, waitAtMost } from '../clock.ts';
-import type { Connection } from '../cluster/connection.ts';
-import { isAvailable, type NodePool } from '../cluster/nodes.ts';
-import type { Result } from '../request.ts';
+import type { Result } from '../common/request.ts';
+import type { Connection } from '../connections/connection.ts';
+import { isAvailable, type NodePool } from '../connections/nodes.ts';
+import { type ClientClock, waitAtMost } from '../time/clock.ts';
 
 /** Followers may take twice as long as the leader to reply, plus this margin. */
 const FOLLOWER_GRACE_MS = 5;

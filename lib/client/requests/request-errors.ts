@@ -1,7 +1,7 @@
 import { takesSessionSeq } from '../../protocol/client/operations.ts';
-import type { NodePool } from '../cluster/nodes.ts';
-import { type ClientErrorReply, clientErrorReply } from '../error.ts';
-import { policyOf } from '../error-policy.ts';
+import { type ClientErrorReply, clientErrorReply } from '../common/error.ts';
+import { policyOf } from '../common/error-policy.ts';
+import type { NodePool } from '../connections/nodes.ts';
 import { type ClientRequest, isInDoubt } from './pending-request.ts';
 
 /**

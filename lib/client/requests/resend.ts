@@ -1,6 +1,6 @@
 import { findOperation, isReadOnly } from '../../protocol/client/operations.ts';
 import type { ErrorReply } from '../../protocol/client/request.ts';
-import { policyOf } from '../error-policy.ts';
+import { policyOf } from '../common/error-policy.ts';
 
 /**
  * Whether to resend after an error reply. The error must be transient, and the request must either

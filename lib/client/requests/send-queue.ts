@@ -1,10 +1,10 @@
-import { type ClientClock, sleep } from '../clock.ts';
-import { type Connection, RECONNECT_MS } from '../cluster/connection.ts';
-import { FirstContact } from '../cluster/first-contact.ts';
-import type { NodePool } from '../cluster/nodes.ts';
-import { type ClientErrorReply, clientErrorReply } from '../error.ts';
-import type { Platform } from '../platform.ts';
-import type { Result } from '../request.ts';
+import { type ClientErrorReply, clientErrorReply } from '../common/error.ts';
+import type { Result } from '../common/request.ts';
+import type { Connection } from '../connections/connection.ts';
+import { FirstContact } from '../connections/first-contact.ts';
+import type { NodePool } from '../connections/nodes.ts';
+import { type Platform, RECONNECT_MS } from '../platform/platform.ts';
+import { type ClientClock, sleep } from '../time/clock.ts';
 import type { ClientRequest } from './pending-request.ts';
 import { QuorumReadPlanner } from './quorum-read.ts';
 import { SendWindow } from './send-window.ts';

@@ -7,11 +7,11 @@ import {
 import type { SessionOffer } from '../../protocol/client/sessions.ts';
 import { pack } from '../../protocol/msgpack/encode.ts';
 import { scanMap } from '../../protocol/msgpack/scan.ts';
-import { every, TIMER_MS_MAX } from '../clock.ts';
-import { RaftmqError } from '../error.ts';
-import { hasCode, isTransient } from '../error-policy.ts';
-import type { Platform } from '../platform.ts';
-import type { Arguments, RequestOptions, Result } from '../request.ts';
+import { RaftmqError } from '../common/error.ts';
+import { hasCode, isTransient } from '../common/error-policy.ts';
+import type { Arguments, RequestOptions, Result } from '../common/request.ts';
+import type { Platform } from '../platform/platform.ts';
+import { every, TIMER_MS_MAX } from '../time/clock.ts';
 import { EarlyWrites } from './early-writes.ts';
 import type { ClientRequest } from './pending-request.ts';
 

@@ -2,7 +2,7 @@
  * The cluster has a limited number of leases and queues. The gateway names the token as the `owner` of
  * those that it creates, and the cluster gives each owner a share (lib/kv/owners.ts).
  */
-import type { Arguments } from '../../client/request.ts';
+import type { Arguments } from '../../client/common/request.ts';
 import { OPERATIONS } from '../../protocol/client/operations.ts';
 import { monotonicNow } from '../../util/real-timers.ts';
 import type { ClusterLimits } from '../cluster-limits.ts';

@@ -1,7 +1,7 @@
 import { type Arguments, RaftmqError, type Result } from '../../client/client.ts';
-import { RELAYED } from '../../client/internal-options.ts';
-import { describeReason } from '../../client/queues/reason.ts';
-import type { SubmitOptions } from '../../client/request.ts';
+import { RELAYED } from '../../client/common/internal-options.ts';
+import type { SubmitOptions } from '../../client/common/request.ts';
+import { describeReason } from '../../client/features/queues/reason.ts';
 import { SHORT_REASON_BYTES } from '../../protocol/client/queue-operations.ts';
 import { addOwner } from '../access/owners.ts';
 import type { Call } from '../call.ts';

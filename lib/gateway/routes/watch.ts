@@ -1,5 +1,5 @@
 import type { Client } from '../../client/client.ts';
-import { RaftmqError } from '../../client/error.ts';
+import { RaftmqError } from '../../client/common/error.ts';
 import { KEY_BYTES_MAX } from '../../protocol/client/arguments.ts';
 import { readsPrefix } from '../../protocol/client/needs.ts';
 import { OPERATIONS } from '../../protocol/client/operations.ts';

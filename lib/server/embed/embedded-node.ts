@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client } from '../../client/client.ts';
-import { RaftmqError } from '../../client/error.ts';
+import { RaftmqError } from '../../client/common/error.ts';
 import { describeException } from '../../util/describe-exception.ts';
 import { removeSelf } from './leave.ts';
 import type { EmbeddedOptions } from './options.ts';

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client } from '../../client/client.ts';
-import { hasPolicy } from '../../client/error-policy.ts';
+import { hasPolicy } from '../../client/common/error-policy.ts';
 import type { NodeControl } from './node-control.ts';
 
 const RETRY_FOR_MS = 10_000;

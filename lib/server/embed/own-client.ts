@@ -1,10 +1,10 @@
 /** Creates the client of an embedded node. The library is loaded while the node starts. */
 
 import type { Client } from '../../client/client.ts';
-import { explainClose, trackRevocations } from '../../client/closure.ts';
-import { BESIDE_NODE } from '../../client/internal-options.ts';
-import type { ClientOptions, LocalOptions } from '../../client/options.ts';
-import type { Revocations } from '../../client/revocations.ts';
+import { explainClose, trackRevocations } from '../../client/common/closure.ts';
+import { BESIDE_NODE } from '../../client/common/internal-options.ts';
+import type { ClientOptions, LocalOptions } from '../../client/common/options.ts';
+import type { Revocations } from '../../client/common/revocations.ts';
 import { toLocalEndpoint } from '../../util/endpoint.ts';
 import { nodeCredentials } from '../startup/node-credentials.ts';
 import type { NodeControl, OwnNode } from './node-control.ts';

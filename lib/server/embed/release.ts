@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Revocations } from '../../client/revocations.ts';
+import type { Revocations } from '../../client/common/revocations.ts';
 import type { NodeControl } from './node-control.ts';
 
 /** The time for a shared node to come back, when its processes stop one after another. */

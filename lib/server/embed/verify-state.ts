@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client } from '../../client/client.ts';
-import { isTransient } from '../../client/error-policy.ts';
+import { isTransient } from '../../client/common/error-policy.ts';
 import type { MachineAdapter } from '../../machine/adapter.ts';
 import { TRUST } from '../../machine/reports.ts';
 import { judgeState, stateDiffersError } from '../../machine/start-check.ts';

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client } from '../../client/client.ts';
-import { RaftmqError } from '../../client/error.ts';
+import { RaftmqError } from '../../client/common/error.ts';
 import type { MachineAdapter } from '../../machine/adapter.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { NodeId } from '../../raft/types.ts';

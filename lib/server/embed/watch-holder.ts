@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client } from '../../client/client.ts';
-import { RaftmqError } from '../../client/error.ts';
+import { RaftmqError } from '../../client/common/error.ts';
 import { lockHolder } from '../../storage/data-dir/lock.ts';
 import { throwToApplication } from '../../util/advice.ts';
 import { rateLimited } from '../../util/logger.ts';

@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Config } from '../../../config/schema.ts';
 import type { Client } from '../../client/client.ts';
-import { clientErrorReply, RaftmqError } from '../../client/error.ts';
+import { clientErrorReply, RaftmqError } from '../../client/common/error.ts';
 import { hasFeature, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import { isVoter } from '../../raft/membership/quorum.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';

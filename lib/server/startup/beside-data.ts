@@ -1,7 +1,7 @@
 import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Config } from '../../../config/schema.ts';
-import type { Member } from '../../client/operations.ts';
+import type { Member } from '../../client/common/operations.ts';
 import { lockHolder } from '../../storage/data-dir/lock.ts';
 import { listStoredNodes, type StoredNode } from '../../storage/data-dir/nodes.ts';
 import { readOnlyDisk } from '../../storage/fs/node-disk.ts';

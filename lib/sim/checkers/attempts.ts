@@ -1,4 +1,4 @@
-import type { DeadLetter, Job } from '../../client/queues/types.ts';
+import type { DeadLetter, Job } from '../../client/features/queues/types.ts';
 import { invariant } from '../violation.ts';
 
 /** These repeat the figures of the manual. */

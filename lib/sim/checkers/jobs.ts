@@ -1,4 +1,4 @@
-import type { Job, QueueInfo } from '../../client/queues/types.ts';
+import type { Job, QueueInfo } from '../../client/features/queues/types.ts';
 import type { Millis } from '../../raft/types.ts';
 import type { SimContext } from '../context.ts';
 import type { TakenJob } from '../history/queue-request.ts';

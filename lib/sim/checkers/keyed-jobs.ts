@@ -1,4 +1,4 @@
-import type { Job } from '../../client/queues/types.ts';
+import type { Job } from '../../client/features/queues/types.ts';
 import { WALL_TOLERANCE_MS } from '../../kv/queues/wall-clock.ts';
 import type { Millis } from '../../raft/types.ts';
 import type { SimContext } from '../context.ts';

@@ -1,4 +1,4 @@
-import type { NodeSocket, NodeSocketListener } from '../../client/platform.ts';
+import type { NodeSocket, NodeSocketListener } from '../../client/platform/platform.ts';
 import { splitMaps } from '../../protocol/client/multi-request.ts';
 import { decodeReply } from '../../protocol/client/request.ts';
 import { unpackMap } from '../../protocol/msgpack/decode.ts';

@@ -5,9 +5,9 @@ import {
   type Queue,
   RaftmqError,
 } from '../../client/client.ts';
-import { sleep } from '../../client/clock.ts';
-import type { Platform } from '../../client/platform.ts';
-import { retry } from '../../client/retry.ts';
+import type { Platform } from '../../client/platform/platform.ts';
+import { sleep } from '../../client/time/clock.ts';
+import { retry } from '../../client/time/retry.ts';
 import type { Millis } from '../../raft/types.ts';
 import { SimHost } from '../env/host.ts';
 import type { KvRequest } from '../history/operation.ts';

@@ -1,4 +1,4 @@
-import type { Subscription, SubscriptionOptions } from '../../client/platform.ts';
+import type { Subscription, SubscriptionOptions } from '../../client/platform/platform.ts';
 import { SYNC_TOPIC_PREFIX } from '../../protocol/channels.ts';
 import type { NodeId } from '../../raft/types.ts';
 import { ClientLink, type LinkOwner } from './link.ts';

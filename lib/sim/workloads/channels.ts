@@ -1,6 +1,6 @@
-import { DIRECT_CHANNELS_MAX } from '../../client/channels/channel-feed.ts';
-import { SEPARATE_REQUESTS_MAX } from '../../client/channels/sender.ts';
 import type { Client, ClientOptions } from '../../client/client.ts';
+import { DIRECT_CHANNELS_MAX } from '../../client/features/channels/channel-feed.ts';
+import { SEPARATE_REQUESTS_MAX } from '../../client/features/channels/sender.ts';
 import type { Millis } from '../../raft/types.ts';
 import { ChannelChecker, type ChannelValue } from '../checkers/channels.ts';
 import { LIBRARY_TIMEOUTS_MS, type LibraryContext } from '../library/context.ts';

@@ -1,5 +1,5 @@
 import type { Client, Election, Lock } from '../../client/client.ts';
-import { hasCode, isTransient } from '../../client/error-policy.ts';
+import { hasCode, isTransient } from '../../client/common/error-policy.ts';
 import type { Millis } from '../../raft/types.ts';
 import type { LibraryContext } from '../library/context.ts';
 import { ignoreRequestError, LibraryProcess } from '../library/process.ts';

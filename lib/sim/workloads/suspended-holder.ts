@@ -1,5 +1,5 @@
 import { type Client, type Job, type Lock, RaftmqError } from '../../client/client.ts';
-import { hasCode } from '../../client/error-policy.ts';
+import { hasCode } from '../../client/common/error-policy.ts';
 import { isFeatureEnabled } from '../../raft/membership/cluster-version.ts';
 import type { Millis } from '../../raft/types.ts';
 import { LIBRARY_TIMEOUTS_MS, type LibraryContext } from '../library/context.ts';

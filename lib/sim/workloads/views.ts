@@ -1,6 +1,6 @@
 import { readAll } from '../../client/calls/read-all.ts';
 import type { Client, Mirror } from '../../client/client.ts';
-import type { Arguments } from '../../client/request.ts';
+import type { Arguments } from '../../client/common/request.ts';
 import type { Millis } from '../../raft/types.ts';
 import { LIBRARY_TIMEOUTS_MS, type LibraryContext } from '../library/context.ts';
 import { finishWithin } from '../library/finish.ts';

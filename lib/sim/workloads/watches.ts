@@ -1,11 +1,11 @@
 import type { WatchItem } from '../../client/client.ts';
-import { emptyRangeAt, extractPrefixRanges } from '../../client/watch/revision-range.ts';
+import { emptyRangeAt, extractPrefixRanges } from '../../client/features/watch/revision-range.ts';
 import {
   IDLE_POLL_MS,
   type WatchQuery,
   type WatchQueryReply,
   WatchState,
-} from '../../client/watch/watch-state.ts';
+} from '../../client/features/watch/watch-state.ts';
 import {
   batchTopic,
   type DecodedEvent,

@@ -1,7 +1,7 @@
 import test, { type ExecutionContext } from 'ava';
 import { Client } from '../../../lib/client/client.ts';
-import type { Platform } from '../../../lib/client/platform.ts';
-import { SYSTEM_PLATFORM } from '../../../lib/client/system-platform.ts';
+import type { Platform } from '../../../lib/client/platform/platform.ts';
+import { SYSTEM_PLATFORM } from '../../../lib/client/platform/system-platform.ts';
 import { sequence } from '../../support/channels.ts';
 import { eventually } from '../../support/wait.ts';
 import { retryUntilDone, type TestCluster, testCluster } from '../cluster.ts';

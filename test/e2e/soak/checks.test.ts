@@ -1,6 +1,6 @@
 import { setImmediate as nextTask } from 'node:timers/promises';
 import test from 'ava';
-import { clientError } from '../../../lib/client/request.ts';
+import { clientError } from '../../../lib/client/common/request.ts';
 import type { KvRequest, Operation, ReplyFields } from '../../../lib/sim/history/operation.ts';
 import { Prng } from '../../../lib/sim/prng.ts';
 import { computeCapacity } from './capacity.ts';

@@ -8,7 +8,7 @@ import { encodeZ85 } from '../../../lib/auth/curve.ts';
 import { addClient, createClusterKeys } from '../../../lib/auth/edit-keys.ts';
 import { readKeyring } from '../../../lib/auth/keyring.ts';
 import { type ClientOptions, connect } from '../../../lib/client/client.ts';
-import { ClientAuth } from '../../../lib/client/cluster/auth.ts';
+import { ClientAuth } from '../../../lib/client/platform/auth.ts';
 import { receiveMessages } from '../../../lib/transport/receive.ts';
 import { ConfigError } from '../../../lib/util/errors.ts';
 import { eventually } from '../../support/wait.ts';

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { setImmediate } from 'node:timers/promises';
 import { Worker } from 'node:worker_threads';
 import test from 'ava';
-import { ActiveSubscription } from '../../../lib/client/channels/subscription.ts';
+import { ActiveSubscription } from '../../../lib/client/features/channels/subscription.ts';
 import { pack } from '../../../lib/protocol/msgpack/encode.ts';
 
 function open() {
@@ -40,7 +40,7 @@ test('a callback that throws gets later items, and the end of its stream is repo
     const seen = [];
     for (const event of ['unhandledRejection', 'warning']) process.on(event, (it) => seen.push(it.message));
     process.once('beforeExit', () => require('node:worker_threads').parentPort.postMessage(seen));
-    import('${import.meta.resolve('../../../lib/client/item-stream.js')}').then(({ PullStream }) => {
+    import('${import.meta.resolve('../../../lib/client/common/item-stream.js')}').then(({ PullStream }) => {
       const fail = (message) => { throw new Error(message); };
       const items = ['bad', 'good'];
       const take = () => ({ value: items.shift() ?? fail('lost') });

@@ -1,6 +1,6 @@
 import type { ExecutionContext } from 'ava';
 import { Client, type ClientOptions, RaftmqError } from '../../../lib/client/client.ts';
-import { SYSTEM_PLATFORM } from '../../../lib/client/system-platform.ts';
+import { SYSTEM_PLATFORM } from '../../../lib/client/platform/system-platform.ts';
 import { loopClock } from '../../support/loop-clock.ts';
 import { eventually } from '../../support/wait.ts';
 import { type FakeNode, fakeCluster } from './fake-node.ts';

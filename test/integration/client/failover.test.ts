@@ -1,7 +1,7 @@
 import test from 'ava';
 import { Publisher } from 'zeromq';
 import { connect } from '../../../lib/client/client.ts';
-import { sleep } from '../../../lib/client/clock.ts';
+import { sleep } from '../../../lib/client/time/clock.ts';
 import { eventually } from '../../support/wait.ts';
 import { CLOCK, expectError, start, waitForLeaderDiscovery } from './client-fixture.ts';
 import { FakeNode, FakeStore, fakeErrorReply, unusedEndpoint } from './fake-node.ts';

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { Client, connect } from '../../../lib/client/client.ts';
-import type { NodeSocket, Platform } from '../../../lib/client/platform.ts';
-import { SYSTEM_PLATFORM } from '../../../lib/client/system-platform.ts';
+import type { NodeSocket, Platform } from '../../../lib/client/platform/platform.ts';
+import { SYSTEM_PLATFORM } from '../../../lib/client/platform/system-platform.ts';
 import { splitMaps } from '../../../lib/protocol/client/multi-request.ts';
 import { manualClock } from '../../support/manual-clock.ts';
 import { eventually } from '../../support/wait.ts';

@@ -1,7 +1,7 @@
 import { mock } from 'node:test';
 import test, { type ExecutionContext } from 'ava';
 import { Client, type ClientOptions } from '../../../lib/client/client.ts';
-import { SYSTEM_PLATFORM } from '../../../lib/client/system-platform.ts';
+import { SYSTEM_PLATFORM } from '../../../lib/client/platform/system-platform.ts';
 import { loopClock } from '../../support/loop-clock.ts';
 import { eventually } from '../../support/wait.ts';
 import { expectError, start } from './client-fixture.ts';

@@ -4,7 +4,7 @@ import { createRequire } from 'node:module';
 import { Worker } from 'node:worker_threads';
 import test from 'ava';
 import { connect } from '../../../lib/client/client.ts';
-import { SYSTEM_CLOCK } from '../../../lib/client/clock.ts';
+import { SYSTEM_CLOCK } from '../../../lib/client/time/clock.ts';
 import { start } from './client-fixture.ts';
 
 test('a client that was blocked sends no requests to a cluster that took over the endpoint meanwhile', async (t) => {

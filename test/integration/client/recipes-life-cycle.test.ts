@@ -1,9 +1,9 @@
 import test, { type ExecutionContext } from 'ava';
-import { sleep } from '../../../lib/client/clock.ts';
-import { clientErrorReply, RaftmqError } from '../../../lib/client/error.ts';
-import type { KeyValue } from '../../../lib/client/operations.ts';
-import type { Lock } from '../../../lib/client/recipes/lock.ts';
-import { clientError } from '../../../lib/client/request.ts';
+import { clientErrorReply, RaftmqError } from '../../../lib/client/common/error.ts';
+import type { KeyValue } from '../../../lib/client/common/operations.ts';
+import { clientError } from '../../../lib/client/common/request.ts';
+import type { Lock } from '../../../lib/client/features/locks/lock.ts';
+import { sleep } from '../../../lib/client/time/clock.ts';
 import { MemoryCluster, track } from '../../unit/client/recipes-fixture.ts';
 
 const TTL = { ttlMs: 600 };

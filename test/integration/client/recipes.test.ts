@@ -1,8 +1,8 @@
 import { setTimeout } from 'node:timers/promises';
 import test from 'ava';
 import { type Client, RaftmqError } from '../../../lib/client/client.ts';
-import type { AnyItem } from '../../../lib/client/watch/items.ts';
-import { WatchState } from '../../../lib/client/watch/watch-state.ts';
+import type { AnyItem } from '../../../lib/client/features/watch/items.ts';
+import { WatchState } from '../../../lib/client/features/watch/watch-state.ts';
 import { startInProcessCluster } from '../../support/in-process-cluster.ts';
 
 /** Blocks the event loop, as if the process were paused, so that no timer fires. */

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { clientErrorReply } from '../../../lib/client/error.ts';
+import { clientErrorReply } from '../../../lib/client/common/error.ts';
 import { HttpError } from '../../../lib/gateway/errors.ts';
 
 test('only an unknown outcome warns the caller against a retry', (t) => {

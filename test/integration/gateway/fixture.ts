@@ -5,7 +5,7 @@ import { type AddressInfo, connect } from 'node:net';
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { type Client, RaftmqError } from '../../../lib/client/client.ts';
-import { clientErrorReply } from '../../../lib/client/error.ts';
+import { clientErrorReply } from '../../../lib/client/common/error.ts';
 import {
   createToken,
   formatTokenFile,

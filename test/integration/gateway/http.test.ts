@@ -1,6 +1,6 @@
 import { text } from 'node:stream/consumers';
 import test from 'ava';
-import { clientErrorReply } from '../../../lib/client/error.ts';
+import { clientErrorReply } from '../../../lib/client/common/error.ts';
 import { HttpError } from '../../../lib/gateway/errors.ts';
 import { createHttpHandler } from '../../../lib/gateway/index.ts';
 import { SILENT } from '../../../lib/util/logger.ts';

@@ -1,6 +1,6 @@
 import type { ExecutionContext } from 'ava';
 import type { Dealer, Request } from 'zeromq';
-import { ClientAuth } from '../../../lib/client/cluster/auth.ts';
+import { ClientAuth } from '../../../lib/client/platform/auth.ts';
 import { unpackMap } from '../../../lib/protocol/msgpack/decode.ts';
 import { pack } from '../../../lib/protocol/msgpack/encode.ts';
 

@@ -4,7 +4,7 @@ import { isDeepStrictEqual } from 'node:util';
 import test from 'ava';
 import { Context, Dealer, Request, Router, Subscriber } from 'zeromq';
 import { generateKeyPair } from '../../../lib/auth/curve.ts';
-import { diagnoseEndpoint } from '../../../lib/client/cluster/probe.ts';
+import { diagnoseEndpoint } from '../../../lib/client/platform/probe.ts';
 import { AuthMetrics } from '../../../lib/transport/auth-metrics.ts';
 import { Authenticator } from '../../../lib/transport/authenticator.ts';
 import { warnAboutEndpoints } from '../../../lib/transport/bind-retry.ts';

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { deleteInParts } from '../../../lib/client/calls/delete-range.ts';
-import { RaftmqError } from '../../../lib/client/error.ts';
-import type { Arguments, Result } from '../../../lib/client/request.ts';
+import { RaftmqError } from '../../../lib/client/common/error.ts';
+import type { Arguments, Result } from '../../../lib/client/common/request.ts';
 import type { KvStateMachine } from '../../../lib/kv/state-machine.ts';
 import { type ErrorReply, errorReply } from '../../../lib/protocol/client/request.ts';
 import {

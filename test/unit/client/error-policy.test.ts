@@ -1,11 +1,11 @@
 import test from 'ava';
-import { clientErrorReply, RaftmqError } from '../../../lib/client/error.ts';
+import { clientErrorReply, RaftmqError } from '../../../lib/client/common/error.ts';
 import {
   type ErrorPolicy,
   isFatal,
   isTransient,
   policyOf,
-} from '../../../lib/client/error-policy.ts';
+} from '../../../lib/client/common/error-policy.ts';
 import { ERROR_CODES } from '../../../lib/protocol/client/request.ts';
 
 const CLIENT_CODES = ['UNREACHABLE', 'CONNECTION_LOST', 'TOO_MANY_PENDING', 'CLOSED', 'ABORTED'];

@@ -2,11 +2,11 @@ import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
 import type { Calls } from '../../../lib/client/calls/calls.ts';
 import { QueueTxns } from '../../../lib/client/calls/queue-txns.ts';
-import { resolveClientOptions } from '../../../lib/client/options.ts';
-import { Queue } from '../../../lib/client/queues/queue.ts';
-import { Queues } from '../../../lib/client/queues/queues.ts';
-import type { RecipeEnvironment } from '../../../lib/client/recipes/environment.ts';
-import { StallReporter } from '../../../lib/client/stalls.ts';
+import { resolveClientOptions } from '../../../lib/client/common/options.ts';
+import type { RecipeEnvironment } from '../../../lib/client/features/leases/environment.ts';
+import { Queue } from '../../../lib/client/features/queues/queue.ts';
+import { Queues } from '../../../lib/client/features/queues/queues.ts';
+import { StallReporter } from '../../../lib/client/time/stalls.ts';
 import { manualClock } from '../../support/manual-clock.ts';
 
 test('many calls of idle share their reads, and warn once when the queue is stuck', async (t) => {

@@ -1,12 +1,12 @@
 import test from 'ava';
+import { clientError } from '../../../lib/client/common/request.ts';
 import {
   type Circumstances,
   decideSettlement,
   type Outcome,
-} from '../../../lib/client/queues/outcome.ts';
-import { describeReason, withoutStack } from '../../../lib/client/queues/reason.ts';
-import { findSpaceError } from '../../../lib/client/queues/shortage.ts';
-import { clientError } from '../../../lib/client/request.ts';
+} from '../../../lib/client/features/queues/outcome.ts';
+import { describeReason, withoutStack } from '../../../lib/client/features/queues/reason.ts';
+import { findSpaceError } from '../../../lib/client/features/queues/shortage.ts';
 
 const FULL = withoutStack(clientError('put', 'QUEUE_FULL', 'full'));
 const RETURNED: Outcome = { kind: 'returned' };

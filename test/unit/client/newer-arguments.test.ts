@@ -1,6 +1,6 @@
 import test from 'ava';
+import { clientErrorReply } from '../../../lib/client/common/error.ts';
 import { explainNewerArgument } from '../../../lib/client/compat/newer-arguments.ts';
-import { clientErrorReply } from '../../../lib/client/error.ts';
 
 test('an argument that an older node does not know gets its cluster version in the error', (t) => {
   const explain = (op: string, name: string) => {

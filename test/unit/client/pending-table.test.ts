@@ -1,7 +1,7 @@
 import test from 'ava';
-import { SYSTEM_CLOCK } from '../../../lib/client/clock.ts';
 import type { ClientRequest } from '../../../lib/client/requests/pending-request.ts';
 import { PendingRequests } from '../../../lib/client/requests/pending-table.ts';
+import { SYSTEM_CLOCK } from '../../../lib/client/time/clock.ts';
 import { manualClock } from '../../support/manual-clock.ts';
 
 test('the pending table finds requests and keeps their order when it grows and IDs wrap around', (t) => {

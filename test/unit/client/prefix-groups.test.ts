@@ -1,6 +1,9 @@
 import test from 'ava';
-import { PrefixGroups, SEPARATE_PREFIXES_MAX } from '../../../lib/client/watch/prefix-groups.ts';
-import type { RevisionRange } from '../../../lib/client/watch/revision-range.ts';
+import {
+  PrefixGroups,
+  SEPARATE_PREFIXES_MAX,
+} from '../../../lib/client/features/watch/prefix-groups.ts';
+import type { RevisionRange } from '../../../lib/client/features/watch/revision-range.ts';
 import { Prng } from '../../../lib/sim/prng.ts';
 import { sequence } from '../../support/channels.ts';
 

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { PublisherChoice } from '../../../lib/client/watch/publisher-choice.ts';
+import { PublisherChoice } from '../../../lib/client/features/watch/publisher-choice.ts';
 
 const address = (id: number) => ({ id, events: `tcp://127.0.0.1:700${id}` });
 const KNOWN = [1, 2, 3].map(address);

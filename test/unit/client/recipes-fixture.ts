@@ -1,14 +1,18 @@
 import { setImmediate } from 'node:timers/promises';
-import { type ClientErrorReply, clientErrorReply, RaftmqError } from '../../../lib/client/error.ts';
-import type { Change, KeyValue } from '../../../lib/client/operations.ts';
-import type { WatchOptions } from '../../../lib/client/options.ts';
-import { Contenders } from '../../../lib/client/recipes/contenders.ts';
-import { Election } from '../../../lib/client/recipes/election.ts';
-import type { RecipeRequests } from '../../../lib/client/recipes/environment.ts';
-import { HeldLeases } from '../../../lib/client/recipes/held-leases.ts';
-import { WaitQueue } from '../../../lib/client/recipes/wait-queue.ts';
-import type { Arguments, RequestOptions, Result } from '../../../lib/client/request.ts';
-import { StallReporter } from '../../../lib/client/stalls.ts';
+import {
+  type ClientErrorReply,
+  clientErrorReply,
+  RaftmqError,
+} from '../../../lib/client/common/error.ts';
+import type { Change, KeyValue } from '../../../lib/client/common/operations.ts';
+import type { WatchOptions } from '../../../lib/client/common/options.ts';
+import type { Arguments, RequestOptions, Result } from '../../../lib/client/common/request.ts';
+import type { RecipeRequests } from '../../../lib/client/features/leases/environment.ts';
+import { HeldLeases } from '../../../lib/client/features/leases/held-leases.ts';
+import { Contenders } from '../../../lib/client/features/locks/contenders.ts';
+import { Election } from '../../../lib/client/features/locks/election.ts';
+import { WaitQueue } from '../../../lib/client/features/locks/wait-queue.ts';
+import { StallReporter } from '../../../lib/client/time/stalls.ts';
 import { isReadOnly } from '../../../lib/protocol/client/operations.ts';
 import { makeEntry } from '../../../lib/raft/log/entry.ts';
 import { encodeConfiguration } from '../../../lib/raft/membership/codec.ts';

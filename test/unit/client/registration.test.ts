@@ -1,5 +1,5 @@
 import test from 'ava';
-import { clientError } from '../../../lib/client/request.ts';
+import { clientError } from '../../../lib/client/common/request.ts';
 import { MemoryCluster, track } from './recipes-fixture.ts';
 
 const KEY = 'services/a';

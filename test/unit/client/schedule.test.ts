@@ -1,11 +1,11 @@
 import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
 import type { Calls } from '../../../lib/client/calls/calls.ts';
-import { resolveClientOptions } from '../../../lib/client/options.ts';
-import { Queues } from '../../../lib/client/queues/queues.ts';
-import type { RecipeEnvironment } from '../../../lib/client/recipes/environment.ts';
-import { type Arguments, clientError } from '../../../lib/client/request.ts';
-import { StallReporter } from '../../../lib/client/stalls.ts';
+import { resolveClientOptions } from '../../../lib/client/common/options.ts';
+import { type Arguments, clientError } from '../../../lib/client/common/request.ts';
+import type { RecipeEnvironment } from '../../../lib/client/features/leases/environment.ts';
+import { Queues } from '../../../lib/client/features/queues/queues.ts';
+import { StallReporter } from '../../../lib/client/time/stalls.ts';
 import { manualClock } from '../../support/manual-clock.ts';
 
 const [MINUTE_MS, HOUR_MS] = [60_000, 3_600_000];

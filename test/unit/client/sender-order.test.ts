@@ -1,5 +1,5 @@
 import test from 'ava';
-import { SenderOrder } from '../../../lib/client/channels/sender-order.ts';
+import { SenderOrder } from '../../../lib/client/features/channels/sender-order.ts';
 
 const READY_FOR_MS = 1000;
 type Event = [number: number, count: number, moved?: number];

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { SharedReads } from '../../../lib/client/queues/shared-reads.ts';
+import { SharedReads } from '../../../lib/client/features/queues/shared-reads.ts';
 
 test('callers that arrive during a read share the next one, also after a failure', async (t) => {
   let count = 0;

@@ -1,6 +1,6 @@
 import test from 'ava';
-import { clientError } from '../../../lib/client/request.ts';
-import { StallReporter } from '../../../lib/client/stalls.ts';
+import { clientError } from '../../../lib/client/common/request.ts';
+import { StallReporter } from '../../../lib/client/time/stalls.ts';
 import { manualClock } from '../../support/manual-clock.ts';
 import { MemoryCluster } from './recipes-fixture.ts';
 

@@ -1,11 +1,14 @@
 import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
-import { type ErrorHandler, ErrorReporter } from '../../../lib/client/queues/error-reporter.ts';
-import { describeReason } from '../../../lib/client/queues/reason.ts';
-import type { Job } from '../../../lib/client/queues/types.ts';
-import type { RecipeEnvironment } from '../../../lib/client/recipes/environment.ts';
-import { clientError } from '../../../lib/client/request.ts';
-import { StallReporter } from '../../../lib/client/stalls.ts';
+import { clientError } from '../../../lib/client/common/request.ts';
+import type { RecipeEnvironment } from '../../../lib/client/features/leases/environment.ts';
+import {
+  type ErrorHandler,
+  ErrorReporter,
+} from '../../../lib/client/features/queues/error-reporter.ts';
+import { describeReason } from '../../../lib/client/features/queues/reason.ts';
+import type { Job } from '../../../lib/client/features/queues/types.ts';
+import { StallReporter } from '../../../lib/client/time/stalls.ts';
 import { manualClock } from '../../support/manual-clock.ts';
 
 const JOB = { id: 7, attempt: 2 } as Job;

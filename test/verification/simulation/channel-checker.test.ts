@@ -1,6 +1,6 @@
 import test from 'ava';
 import { RaftmqError } from '../../../lib/client/client.ts';
-import { clientErrorReply } from '../../../lib/client/error.ts';
+import { clientErrorReply } from '../../../lib/client/common/error.ts';
 import { ChannelChecker } from '../../../lib/sim/checkers/channels.ts';
 
 /**

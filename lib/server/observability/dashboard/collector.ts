@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
-import type { ClientAuth } from '../../../client/cluster/auth.ts';
-import { EventSource } from '../../../client/watch/event-source.ts';
+import type { ClientAuth } from '../../../client/platform/auth.ts';
+import { EventSource } from '../../../client/platform/event-source.ts';
 import { BACKLOG_TOPIC_PREFIX } from '../../../protocol/dashboard-events.ts';
 import { type DecodedEvent, decodeEvent } from '../../../protocol/events.ts';
 import type { Member, NodeId } from '../../../raft/types.ts';

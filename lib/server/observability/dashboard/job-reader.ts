@@ -1,5 +1,5 @@
 import type { Client } from '../../../client/client.ts';
-import { RaftmqError } from '../../../client/error.ts';
+import { RaftmqError } from '../../../client/common/error.ts';
 import { QUEUE_OPERATIONS } from '../../../protocol/client/queue-operations.ts';
 import type { JobListing, JobQuery, JobRow } from '../../../protocol/dashboard-events.ts';
 import type { QueueSummary } from '../../../storage/queue-hooks.ts';

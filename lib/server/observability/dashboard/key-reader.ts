@@ -1,5 +1,5 @@
 import type { Client } from '../../../client/client.ts';
-import { RaftmqError } from '../../../client/error.ts';
+import { RaftmqError } from '../../../client/common/error.ts';
 import type {
   KeyDetails,
   KeyListing,

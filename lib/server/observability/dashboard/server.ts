@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import type { Config } from '../../../../config/schema.ts';
 import { createTicketRedeemer } from '../../../auth/dashboard-token.ts';
 import { type Client, type ClientOptions, connect } from '../../../client/client.ts';
-import { ClientAuth } from '../../../client/cluster/auth.ts';
+import { ClientAuth } from '../../../client/platform/auth.ts';
 import type {
   DashboardMessage,
   NodeReport,

@@ -1,6 +1,6 @@
 import type { Change, RangeResult } from '../../../client/client.ts';
-import { extractPrefixRanges } from '../../../client/watch/revision-range.ts';
-import type { WatchQuery, WatchQueryReply } from '../../../client/watch/watch-state.ts';
+import { extractPrefixRanges } from '../../../client/features/watch/revision-range.ts';
+import type { WatchQuery, WatchQueryReply } from '../../../client/features/watch/watch-state.ts';
 import { batchTopic, progressTopic } from '../../../protocol/events.ts';
 import { WatchProgress } from '../../../server/service/events/watch-progress.ts';
 

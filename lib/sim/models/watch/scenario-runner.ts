@@ -1,5 +1,9 @@
 import type { WatchItem } from '../../../client/client.ts';
-import { IDLE_POLL_MS, type WatchQuery, WatchState } from '../../../client/watch/watch-state.ts';
+import {
+  IDLE_POLL_MS,
+  type WatchQuery,
+  WatchState,
+} from '../../../client/features/watch/watch-state.ts';
 import { type Event, extractRanges, ModelCluster } from './model-cluster.ts';
 
 /** One step of a scenario. Omitted fields take their smallest value. */

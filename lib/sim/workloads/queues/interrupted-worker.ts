@@ -1,5 +1,5 @@
 import type { Client, Job } from '../../../client/client.ts';
-import { hasCode } from '../../../client/error-policy.ts';
+import { hasCode } from '../../../client/common/error-policy.ts';
 import type { Millis } from '../../../raft/types.ts';
 import type { AttemptChecker, JobHistory } from '../../checkers/attempts.ts';
 import { hasAccurateClocks } from '../../checkers/beliefs.ts';

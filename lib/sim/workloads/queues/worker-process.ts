@@ -1,5 +1,5 @@
 import { type Job, type Queue, RaftmqError, type TxnOp } from '../../../client/client.ts';
-import { hasCode } from '../../../client/error-policy.ts';
+import { hasCode } from '../../../client/common/error-policy.ts';
 import type { KvRequest, ReplyFields } from '../../history/operation.ts';
 import type { TakenJob } from '../../history/queue-request.ts';
 import type { LibraryProcess } from '../../library/process.ts';

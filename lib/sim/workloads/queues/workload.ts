@@ -1,4 +1,4 @@
-import { sleep } from '../../../client/clock.ts';
+import { sleep } from '../../../client/time/clock.ts';
 import { type Feature, isFeatureEnabled } from '../../../raft/membership/cluster-version.ts';
 import type { Millis } from '../../../raft/types.ts';
 import { hasAccurateClocks } from '../../checkers/beliefs.ts';

@@ -7,12 +7,12 @@ import {
   type Worker,
   type WorkOptions,
 } from '../../../../lib/client/client.ts';
-import { SYSTEM_CLOCK } from '../../../../lib/client/clock.ts';
-import { JobStream } from '../../../../lib/client/queues/job-stream.ts';
-import type { RecipeEnvironment } from '../../../../lib/client/recipes/environment.ts';
-import { clientError } from '../../../../lib/client/request.ts';
-import { StallReporter } from '../../../../lib/client/stalls.ts';
-import { SYSTEM_PLATFORM } from '../../../../lib/client/system-platform.ts';
+import { clientError } from '../../../../lib/client/common/request.ts';
+import type { RecipeEnvironment } from '../../../../lib/client/features/leases/environment.ts';
+import { JobStream } from '../../../../lib/client/features/queues/job-stream.ts';
+import { SYSTEM_PLATFORM } from '../../../../lib/client/platform/system-platform.ts';
+import { SYSTEM_CLOCK } from '../../../../lib/client/time/clock.ts';
+import { StallReporter } from '../../../../lib/client/time/stalls.ts';
 import { FEATURES } from '../../../../lib/raft/membership/cluster-version.ts';
 import type { Prng } from '../../../../lib/sim/prng.ts';
 import type { JobValue, TrackedJob } from '../checks/jobs.ts';

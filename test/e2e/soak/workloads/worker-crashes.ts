@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { fork } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Job, Queue } from '../../../../lib/client/client.ts';
-import { clientError } from '../../../../lib/client/request.ts';
+import { clientError } from '../../../../lib/client/common/request.ts';
 import { FEATURES } from '../../../../lib/raft/membership/cluster-version.ts';
 import { exit } from '../../cluster.ts';
 import { checkRate } from '../checks/job-runs.ts';

@@ -2,12 +2,12 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import { XPublisher } from 'zeromq';
 import type { Watch, WatchItem, WatchOptions } from '../../../../lib/client/client.ts';
-import { ClientAuth } from '../../../../lib/client/cluster/auth.ts';
-import { resolveWatchOptions } from '../../../../lib/client/options.ts';
-import { StallReporter } from '../../../../lib/client/stalls.ts';
-import { SYSTEM_PLATFORM } from '../../../../lib/client/system-platform.ts';
-import { extractPrefixRanges } from '../../../../lib/client/watch/revision-range.ts';
-import { type SubmitRequest, WatchManager } from '../../../../lib/client/watch/watches.ts';
+import { resolveWatchOptions } from '../../../../lib/client/common/options.ts';
+import { extractPrefixRanges } from '../../../../lib/client/features/watch/revision-range.ts';
+import { type SubmitRequest, WatchManager } from '../../../../lib/client/features/watch/watches.ts';
+import { ClientAuth } from '../../../../lib/client/platform/auth.ts';
+import { SYSTEM_PLATFORM } from '../../../../lib/client/platform/system-platform.ts';
+import { StallReporter } from '../../../../lib/client/time/stalls.ts';
 import {
   encodeEvent,
   NODE_PROGRESS_TOPIC,

@@ -3,7 +3,7 @@ import { replace } from '../inject.ts';
 /** Bugs in the order and the gaps of channels. */
 export const CHANNELS = {
   'resent-messages-are-delivered-again': replace(
-    () => import('../../../../lib/client/channels/sender-order.ts'),
+    () => import('../../../../lib/client/features/channels/sender-order.ts'),
     {
       SenderOrder: (Real) =>
         class extends Real {
@@ -26,7 +26,7 @@ export const CHANNELS = {
     },
   ),
   'loss-across-nodes-is-not-a-gap': replace(
-    () => import('../../../../lib/client/channels/sender-order.ts'),
+    () => import('../../../../lib/client/features/channels/sender-order.ts'),
     {
       SenderOrder: (Real) =>
         class extends Real {

@@ -1,11 +1,11 @@
-import type { KeepAliveLease } from '../../../../lib/client/recipes/keep-alive-lease.ts';
+import type { KeepAliveLease } from '../../../../lib/client/features/leases/keep-alive-lease.ts';
 import type { ClientRequest } from '../../../../lib/client/requests/pending-request.ts';
 import { replace } from '../inject.ts';
 
 /** Bugs in the requests, sessions and leases of the client library. */
 export const CLIENT_CALLS = {
   'lease-ttl-counts-from-the-reply': replace(
-    () => import('../../../../lib/client/recipes/keep-alive-lease.ts'),
+    () => import('../../../../lib/client/features/leases/keep-alive-lease.ts'),
     {
       KeepAliveLease: (Real) =>
         Object.assign(Object.create(Real), {
@@ -91,7 +91,7 @@ export const CLIENT_CALLS = {
 /** Bugs in the library's workers. */
 export const CLIENT_WORKERS = {
   'lost-job-counts-as-acknowledged': replace(
-    () => import('../../../../lib/client/queues/settler.ts'),
+    () => import('../../../../lib/client/features/queues/settler.ts'),
     {
       Settler: (Real) =>
         class extends Real {

@@ -88,7 +88,7 @@ export const JOB_DELIVERY = {
     },
   ),
   'each-process-publishes-each-tick': replace(
-    () => import('../../../../lib/client/queues/schedule-declaration.ts'),
+    () => import('../../../../lib/client/features/queues/schedule-declaration.ts'),
     {
       ScheduleDeclaration: (ScheduleDeclaration) => {
         let count = 0;

@@ -1,6 +1,6 @@
 import { concatMap, map, NEVER, of } from 'rxjs';
 import type { WaitOptions } from '../../../../lib/client/client.ts';
-import type { RevisionRange } from '../../../../lib/client/watch/revision-range.ts';
+import type { RevisionRange } from '../../../../lib/client/features/watch/revision-range.ts';
 import type { Envelope } from '../../../../lib/raft/message.ts';
 import type { KeyRevision } from '../../../../lib/server/service/events/watch-progress.ts';
 import type { PendingRequest } from '../../../../lib/server/service/requests/pending.ts';
@@ -343,7 +343,7 @@ export const SERVICE = {
 /** Bugs in the lock and election recipes. */
 export const RECIPES = {
   'lock-expiry-noticed-only-by-timer': replace(
-    () => import('../../../../lib/client/recipes/lock.ts'),
+    () => import('../../../../lib/client/features/locks/lock.ts'),
     {
       Lock: (Lock) =>
         class extends Lock {
@@ -355,7 +355,7 @@ export const RECIPES = {
     },
   ),
   'every-holder-has-the-same-fence': replace(
-    () => import('../../../../lib/client/recipes/wait-queue.ts'),
+    () => import('../../../../lib/client/features/locks/wait-queue.ts'),
     {
       WaitQueue: (WaitQueue) =>
         class extends WaitQueue {
@@ -368,7 +368,7 @@ export const RECIPES = {
     },
   ),
   'lease-ttl-multiplied-by-100': replace(
-    () => import('../../../../lib/client/recipes/keep-alive-lease.ts'),
+    () => import('../../../../lib/client/features/leases/keep-alive-lease.ts'),
     {
       KeepAliveLease: (KeepAliveLease) =>
         Object.create(KeepAliveLease, {
@@ -383,7 +383,7 @@ export const RECIPES = {
 
 /** Bugs that make a watch miss or reorder changes. */
 export const WATCH = {
-  'watch-ignores-gaps': replace(() => import('../../../../lib/client/watch/sequence.ts'), {
+  'watch-ignores-gaps': replace(() => import('../../../../lib/client/features/watch/sequence.ts'), {
     ChangeSequencer: (ChangeSequencer) =>
       class extends ChangeSequencer {
         override accept(range: RevisionRange) {
@@ -392,7 +392,7 @@ export const WATCH = {
       },
   }),
   'watch-range-starts-at-rev-0': replace(
-    () => import('../../../../lib/client/watch/revision-range.ts'),
+    () => import('../../../../lib/client/features/watch/revision-range.ts'),
     {
       extractPrefixRanges: (real, event, bytes) =>
         real(event, bytes).map(({ prefix, range }) => {
@@ -405,7 +405,7 @@ export const WATCH = {
 /** Bugs in the progress events, which a node does not repeat while nothing changes. */
 export const WATCH_PROGRESS = {
   'watch-status-reveals-no-loss': replace(
-    () => import('../../../../lib/client/watch/revision-range.ts'),
+    () => import('../../../../lib/client/features/watch/revision-range.ts'),
     { emptyRangeAt: (real) => real(0) },
   ),
   'watch-progress-is-repeated': replace(

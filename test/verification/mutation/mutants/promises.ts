@@ -1,7 +1,7 @@
 /** Bugs that leave every reply consistent with the log, so that only an application notices them. */
 import { patch, replace } from '../inject.ts';
 
-const outcomeModule = () => import('../../../../lib/client/queues/outcome.ts');
+const outcomeModule = () => import('../../../../lib/client/features/queues/outcome.ts');
 
 export const QUEUE_PROMISES = {
   'single-attempt-returns-for-lack-of-space': replace(outcomeModule, {
@@ -22,7 +22,7 @@ export const QUEUE_PROMISES = {
       decide(outcome, patch(circumstances, { hasReadSignal: false })),
   }),
   'publishes-are-sent-concurrently': replace(
-    () => import('../../../../lib/client/queues/publisher.ts'),
+    () => import('../../../../lib/client/features/queues/publisher.ts'),
     {
       Publisher: (Real) =>
         class extends Real {
@@ -38,7 +38,7 @@ export const QUEUE_PROMISES = {
     { hasSucceeded: () => true },
   ),
   'calls-for-a-key-do-not-wait': replace(
-    () => import('../../../../lib/client/queues/key-order.ts'),
+    () => import('../../../../lib/client/features/queues/key-order.ts'),
     {
       KeyOrder: (Real) =>
         class extends Real {
@@ -51,7 +51,7 @@ export const QUEUE_PROMISES = {
 };
 
 export const RECIPE_PROMISES = {
-  'guard-always-holds': replace(() => import('../../../../lib/client/recipes/lock.ts'), {
+  'guard-always-holds': replace(() => import('../../../../lib/client/features/locks/lock.ts'), {
     Lock: (Real) =>
       class extends Real {
         override readonly guard = { key: 'no such key', expect: { absent: true } } as const;
@@ -70,7 +70,7 @@ export const RECIPE_PROMISES = {
     },
   ),
   'mirror-applies-one-change-at-a-time': replace(
-    () => import('../../../../lib/client/recipes/mirror.ts'),
+    () => import('../../../../lib/client/features/watch/mirror.ts'),
     {
       MirrorMap: (Real) =>
         Object.assign(Object.create(Real), {
@@ -86,7 +86,7 @@ export const RECIPE_PROMISES = {
     },
   ),
   'registration-is-not-restored': replace(
-    () => import('../../../../lib/client/recipes/registration.ts'),
+    () => import('../../../../lib/client/features/leases/registration.ts'),
     {
       Registration: (Real) =>
         class extends Real {

@@ -63,7 +63,7 @@ export const QUEUES = {
     },
   ),
   'job-outlives-the-lease-of-its-worker': replace(
-    () => import('../../../../lib/client/queues/delivery.ts'),
+    () => import('../../../../lib/client/features/queues/delivery.ts'),
     {
       Delivery: (Delivery) =>
         class extends Delivery {

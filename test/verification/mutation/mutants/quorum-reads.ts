@@ -1,4 +1,4 @@
-import type { Connection } from '../../../../lib/client/cluster/connection.ts';
+import type { Connection } from '../../../../lib/client/connections/connection.ts';
 import type { QuorumCheck } from '../../../../lib/client/requests/quorum-read.ts';
 import { type Mutation, replace } from '../inject.ts';
 

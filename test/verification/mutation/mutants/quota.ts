@@ -73,7 +73,7 @@ export const ADMISSION = {
 /** Bugs that make a lack of space cost a job an attempt. */
 export const SPARED_ATTEMPTS = {
   'lack-of-space-uses-an-attempt': replace(
-    () => import('../../../../lib/client/queues/shortage.ts'),
+    () => import('../../../../lib/client/features/queues/shortage.ts'),
     { findSpaceError: () => null },
   ),
   'delayed-unused-job-uses-an-attempt': replace(
@@ -135,7 +135,7 @@ export const DRAINING = {
     },
   ),
   'worker-without-space-keeps-its-concurrency': replace(
-    () => import('../../../../lib/client/queues/shortage.ts'),
+    () => import('../../../../lib/client/features/queues/shortage.ts'),
     {
       Shortage: (Real) =>
         class extends Real {

@@ -1,14 +1,14 @@
-import type { Contender } from '../../../../lib/client/recipes/contender.ts';
-import type { Position } from '../../../../lib/client/recipes/queue-entry.ts';
+import type { Contender } from '../../../../lib/client/features/locks/contender.ts';
+import type { Position } from '../../../../lib/client/features/locks/lock-entry.ts';
 import { replace } from '../inject.ts';
 
 /** Bugs in the life cycle of locks and elections. */
 export const LOCK_LIFE_CYCLE = {
   'holder-ignores-deletion-of-its-key': replace(
-    () => import('../../../../lib/client/recipes/queue-entry.ts'),
+    () => import('../../../../lib/client/features/locks/lock-entry.ts'),
     {
-      QueueEntry: (QueueEntry) =>
-        class extends QueueEntry {
+      LockEntry: (LockEntry) =>
+        class extends LockEntry {
           override monitor(): Promise<void> {
             return new Promise(() => {});
           }
@@ -16,10 +16,10 @@ export const LOCK_LIFE_CYCLE = {
     },
   ),
   'waiter-ignores-its-predecessor': replace(
-    () => import('../../../../lib/client/recipes/queue-entry.ts'),
+    () => import('../../../../lib/client/features/locks/lock-entry.ts'),
     {
-      QueueEntry: (QueueEntry) =>
-        class extends QueueEntry {
+      LockEntry: (LockEntry) =>
+        class extends LockEntry {
           override async advance(position: Position) {
             return { ...position, ahead: [] };
           }
@@ -27,7 +27,7 @@ export const LOCK_LIFE_CYCLE = {
     },
   ),
   'waiting-candidate-cannot-resign': replace(
-    () => import('../../../../lib/client/recipes/contender.ts'),
+    () => import('../../../../lib/client/features/locks/contender.ts'),
     {
       Contender: (Contender) =>
         class extends Contender {
@@ -37,12 +37,15 @@ export const LOCK_LIFE_CYCLE = {
         },
     },
   ),
-  'waiter-does-not-rejoin': replace(() => import('../../../../lib/client/recipes/contender.ts'), {
-    Contender: (Real) =>
-      class extends Real {
-        constructor(...[context, spec]: ConstructorParameters<typeof Contender>) {
-          super(context, { ...spec, retries: () => false });
-        }
-      },
-  }),
+  'waiter-does-not-rejoin': replace(
+    () => import('../../../../lib/client/features/locks/contender.ts'),
+    {
+      Contender: (Real) =>
+        class extends Real {
+          constructor(...[context, spec]: ConstructorParameters<typeof Contender>) {
+            super(context, { ...spec, retries: () => false });
+          }
+        },
+    },
+  ),
 };

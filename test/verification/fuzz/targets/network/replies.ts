@@ -1,5 +1,5 @@
 import { deepStrictEqual } from 'node:assert/strict';
-import { extractPrefixRanges } from '../../../../../lib/client/watch/revision-range.ts';
+import { extractPrefixRanges } from '../../../../../lib/client/features/watch/revision-range.ts';
 import {
   decodeReplies,
   decodeReply,

@@ -1,0 +1,86 @@
+import { TIMEOUT_MS_MAX } from '../../protocol/client/request.ts';
+import { type ClientErrorReply, clientErrorReply, RaftmqError } from './error.ts';
+import type { RELAYED } from './internal-options.ts';
+
+/** The named arguments of an operation, as listed in docs/protocol.md. */
+export type Arguments = { readonly [name: string]: unknown };
+/** The fields of a successful reply, without the request ID. */
+export type Result = { readonly [field: string]: unknown };
+
+/** The options that every request accepts. */
+export type RequestOptions = {
+  /** The timeout for this request in milliseconds. It overrides the client's `timeoutMs`. */
+  readonly timeoutMs?: number | undefined;
+  /**
+   * Cancels the request, which then fails with `ABORTED`. Its outcome is `unknown` if it was sent.
+   */
+  readonly signal?: AbortSignal | undefined;
+};
+
+/** The options of `request`. */
+export type RawRequestOptions = RequestOptions & {
+  /**
+   * Declares that an operation added in cluster version 4 or later, such as `increment`, is the one of the
+   * key-value database, so that the client can retry it safely. Otherwise it is treated like an
+   * operation of a custom state machine, which may have the same name.
+   * @default false
+   */
+  readonly builtIn?: boolean | undefined;
+};
+
+/**
+ * A series of writes, each of which is skipped unless the previous one has succeeded. The dispatcher
+ * sets its fields.
+ */
+export type WriteChain = {
+  /** Returns null while no write may be added. */
+  lastSeq?: () => number | null;
+  /** Each reply restarts the timeouts of the later writes, which wait behind it on a slow link. */
+  repliedAtMs?: number;
+};
+
+/** The options with which the library submits a request. */
+export type SubmitOptions = RawRequestOptions & {
+  /** Set for the requests that keep locks, leases and watches alive (upkeep.ts). */
+  readonly isUpkeep?: boolean;
+  readonly [RELAYED]?: 'application' | 'upkeep';
+  /** Whether the request outlasts its timeout on a slow link, because its caller would only repeat it. */
+  readonly isPatient?: boolean;
+  /** Set for the requests of a call that `OwnWrites` tracks as a whole, which must not wait for it. */
+  readonly isPart?: boolean;
+  /** Encodes the request in place of its arguments, which must then be empty. */
+  readonly encode?: (id: number, clusterId: number | null) => Uint8Array;
+  /** Set for a write that may be applied twice, and therefore needs no session. */
+  readonly isRepeatable?: boolean;
+  readonly chain?: WriteChain | undefined;
+  /**
+   * Until this signal aborts, a write whose outcome is unknown is resent beyond its timeout. A new
+   * request would get a new sequence number, which would leave the outcome of the first unknown.
+   */
+  readonly resendUntil?: AbortSignal | undefined;
+  /** If set, such a write is resent until its outcome is known, and this gets each of its timeouts. */
+  readonly onOverdue?: ((error: RaftmqError) => void) | undefined;
+};
+
+/** The default options. Requests that use this exact object skip option validation. */
+export const NO_OPTIONS: RequestOptions = {};
+
+export const ABORTED_MESSAGE = 'the request was aborted by its signal';
+
+/** The valid range of a timeout, for error messages. */
+export const TIMEOUT_RANGE = `an integer from 1 to ${TIMEOUT_MS_MAX} ms`;
+
+export function isTimeout(timeoutMs: unknown): timeoutMs is number {
+  return (
+    Number.isInteger(timeoutMs) && Number(timeoutMs) >= 1 && Number(timeoutMs) <= TIMEOUT_MS_MAX
+  );
+}
+
+/** Creates a `rejected` error for a failure that the client detected itself. */
+export function clientError(
+  op: string,
+  code: ClientErrorReply['code'],
+  message: string,
+): RaftmqError {
+  return new RaftmqError(op, clientErrorReply(code, message));
+}

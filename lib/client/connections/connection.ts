@@ -1,0 +1,359 @@
+import { packFrames } from '../../protocol/client/multi-request.ts';
+import { isReadOnly } from '../../protocol/client/operations.ts';
+import { type DecodedReply, decodeReplies } from '../../protocol/client/request.ts';
+import { decodeRepliesWithRawValues } from '../../protocol/client/stored-value.ts';
+import type { ClientDialStrategy } from '../platform/auth.ts';
+import type { NodeSocket, NodeSocketListener, Platform } from '../platform/platform.ts';
+import { countPlaces } from '../requests/send-window.ts';
+import { BlockedTime } from '../time/blocked-time.ts';
+import type { ClientClock } from '../time/clock.ts';
+import type { FailureDetector } from './failure-detector.ts';
+
+/** The identity of a cluster. `clusterId` is null until the cluster has committed one. */
+export type ClusterIdentity = { readonly name: string | null; readonly clusterId: number | null };
+
+/** The fields of a pending request that a connection reads and updates. */
+type OutgoingRequest = {
+  readonly spec: { readonly op: string; readonly origin: string; readonly waitMs?: number };
+  readonly frame: Uint8Array;
+  readonly sessionFields?: { readonly follows?: number } | null;
+  readonly isSettled: boolean;
+  sentOn: Connection | null;
+  lastSentOn: Connection | null;
+  isWithdrawn: boolean;
+  blockedMsAtSend: number;
+  sentInEpoch: number;
+  sentAtMs: number;
+  attempts: number;
+};
+
+/** Adds the IDs of the nodes that confirm a quorum read to the frame of that read. */
+type ReadQuorum = { addQuorumTo(frame: Uint8Array): Uint8Array };
+
+/** Receives the events of a connection until it is closed. */
+export type ConnectionListener = {
+  /** Whether `onReply` receives the values of keys undecoded. */
+  readonly rawValues: boolean;
+  readonly createDetector: (connection: Connection) => FailureDetector;
+  readonly beforeUpload: (connection: Connection) => void;
+  readonly onUp: (connection: Connection) => void;
+  readonly onDown: (connection: Connection) => void;
+  /** Called after a disconnect, once no more replies can arrive for requests sent in `epoch`. */
+  readonly onLost: (connection: Connection, epoch: number) => void;
+  /** Called for every incoming message, before `onReply` is called for each reply in it. */
+  readonly onMessage: (connection: Connection) => void;
+  readonly onReply: (connection: Connection, decoded: DecodedReply | string) => void;
+  /** Called when the node rejects the client's credentials. See `Connection.authError`. */
+  readonly onAuthRejected: () => void;
+};
+
+/**
+ * The maximum number of requests in one message. Writes in multi-request frames are exempt, because
+ * a batch of writes stays together through replication and fsync. Reads are always limited, so that
+ * the node can answer the first ones while others are in transit.
+ */
+export const BATCH_MAX = 256;
+const BATCH_BYTES_MAX = 1024 * 1024;
+
+/**
+ * Beyond this size, a write that follows another starts a new message. A node receives only whole
+ * messages, and can then commit the earlier write while the later one is in transit.
+ */
+const CHAINED_BYTES_MAX = 8 * 1024;
+
+/**
+ * The maximum total size of unanswered requests per node. Further requests stay queued and can
+ * still fail over.
+ */
+const INFLIGHT_BYTES_MAX = 4 * 1024 * 1024;
+
+/** The delay before redialing a node that rejects every request on the current connection. */
+const REDIAL_MS = 1000;
+/** The time allowed after a disconnect for reading replies that had already arrived. */
+const DRAIN_MS = 20;
+
+/**
+ * A connection to one node over an anonymous DEALER socket. Requests are sent in batches. Under
+ * backpressure they wait in the client instead of in ZeroMQ, so that they can still be sent to
+ * another node.
+ *
+ * A different process may be listening after a reconnect, so each reconnect starts a new epoch, in
+ * which the node's identity is verified again.
+ */
+export class Connection {
+  /** Whether the endpoint came from the `endpoints` option instead of member discovery. */
+  readonly isSeed: boolean;
+  /** The node ID, or null until a status, a redirect or the membership reveals it. */
+  id: number | null = null;
+  /** The cluster that the node last reported. */
+  cluster: ClusterIdentity | null = null;
+  /**
+   * Whether the node belongs to the client's cluster. Null until it reports its status in this
+   * epoch.
+   */
+  clusterMatch: 'same' | 'different' | 'unknown' | null = null;
+  /** Whether a node of the client's cluster has ever replied at this endpoint. */
+  hasMatched = false;
+  /** The node's term and leader in its last status. */
+  term = 0;
+  leaderId: number | null = null;
+  /** The last time that the node rejected a request with `NO_LEADER`. */
+  noLeaderAtMs = Number.NEGATIVE_INFINITY;
+  /** The client endpoint that the node advertises. It differs from `endpoint` behind a tunnel. */
+  advertisedEndpoint: string | null = null;
+  /** Whether the node is connected but has stopped replying. */
+  isUnresponsive = false;
+  lastContactAtMs = Number.NEGATIVE_INFINITY;
+  /** The epoch of the status request in flight, or null if there is none. */
+  polledInEpoch: number | null = null;
+  /** The number of consecutive status requests that did not establish the node's identity. */
+  statusRetries = 0;
+  /** The node's start time on the client's monotonic clock, derived from its reported uptime. */
+  startedAtMs: number | null = null;
+  /** Until this time, other nodes are preferred because this one reported that it cannot serve. */
+  cooldownUntilMs = 0;
+  /**
+   * True from the time that the node announces its shutdown or disconnects, until its status shows
+   * that it can serve again. Other nodes are preferred meanwhile.
+   */
+  isRestarting = false;
+  /** Whether the node is a voter in the latest known membership. */
+  isVoter = false;
+  /** Whether the node has been removed from the cluster. It then receives no requests. */
+  isRemoved = false;
+  /** Increases each time the connection is established. */
+  epoch = 0;
+  /** Whether the node has reported, in this epoch, that it accepts multi-request frames. */
+  supportsMultiRequest = false;
+  /** Whether the node supported channels at the time of its last status. */
+  supportsChannels = false;
+  /** Whether it also accepted several channels in one request. */
+  supportsBundles = false;
+  /**
+   * The node's incarnation, which identifies it in the `quorum` argument of a read, or null if it
+   * cannot be part of a quorum.
+   */
+  quorumId: number | null = null;
+  /** The round-trip time of the node's last quorum check. */
+  roundTripMs = 0;
+  /** The total size of the unanswered requests sent in this epoch. */
+  inflightBytes = 0;
+  /** The places in the send window of those that the application made. */
+  inflightPlaces = 0;
+  /** An older node does so if its custom state machine accepts every operation. */
+  rejectsPollArguments = false;
+  /** Opens another socket to the node. */
+  readonly dial: (listener: NodeSocketListener) => NodeSocket;
+  #detector: FailureDetector | null = null;
+  #released: Promise<unknown> = Promise.resolve();
+  readonly #strategy: ClientDialStrategy;
+  readonly #clock: ClientClock;
+  #socket: NodeSocket;
+  readonly #listener: ConnectionListener;
+
+  constructor(
+    platform: Platform,
+    strategy: ClientDialStrategy,
+    isSeed: boolean,
+    listener: ConnectionListener,
+  ) {
+    this.isSeed = isSeed;
+    this.#strategy = strategy;
+    this.#listener = listener;
+    this.#clock = platform.clock;
+    this.dial = (socketListener) => platform.dialNode(strategy, socketListener);
+    this.#socket = this.#open();
+  }
+
+  #open(): NodeSocket {
+    return this.dial({
+      onMessage: (frames) => this.#onMessage(frames),
+      onStateChange: (up) => (up ? this.#onUp() : this.#onDown()),
+      onConnectFailure: () => this.authError !== null && this.#listener.onAuthRejected(),
+    });
+  }
+
+  get detector(): FailureDetector {
+    this.#detector ??= this.#listener.createDetector(this);
+    return this.#detector;
+  }
+
+  get endpoint(): string {
+    return this.#strategy.endpoint;
+  }
+
+  get up(): boolean {
+    return this.#socket.up;
+  }
+
+  get socketError(): string | null {
+    return this.#socket.openError;
+  }
+
+  /** The reason that the node rejects the client's credentials, or null if no failure is known. */
+  get authError(): string | null {
+    return this.#strategy.authError;
+  }
+
+  /**
+   * Removes the requests for one message from `queue`. While an in-flight limit is reached, it
+   * returns only those that the library made itself.
+   *
+   * @param capacity The free places in the send window.
+   */
+  dequeueBatch<Request extends OutgoingRequest>(queue: Request[], capacity: number): Request[] {
+    const batch: Request[] = [];
+    let bytes = 0;
+    let countedRequests = 0;
+    let places = 0;
+    let dequeued = 0;
+    for (const request of queue) {
+      if (!request.isSettled) {
+        const { length } = request.frame;
+        const inflight = this.inflightBytes + bytes;
+        if (places >= capacity) break;
+        if (inflight > 0 && inflight + length > INFLIGHT_BYTES_MAX) break;
+        if (countedRequests === BATCH_MAX || (bytes > 0 && bytes + length > BATCH_BYTES_MAX)) break;
+        if (bytes > CHAINED_BYTES_MAX && request.sessionFields?.follows) break;
+        // Writes in multi-request frames do not count toward `BATCH_MAX`.
+        if (!this.supportsMultiRequest || isReadOnly(request.spec.op)) countedRequests += 1;
+        batch.push(request);
+        bytes += length;
+        places += countPlaces(request.spec.op, length);
+      }
+      dequeued += 1;
+    }
+    queue.splice(0, dequeued);
+    return batch.length > 0 ? batch : dequeueUpkeep(queue);
+  }
+
+  /** Sends the batch as one atomic message. Returns false if ZeroMQ did not accept it. */
+  async send(
+    batch: readonly OutgoingRequest[],
+    quorum: ReadQuorum | null = null,
+  ): Promise<boolean> {
+    const now = this.#clock.now();
+    const bytes = batch.reduce((sum, { frame }) => sum + frame.length, 0);
+    if (this.detector.claimPollBefore(bytes, now)) this.#listener.beforeUpload(this);
+    const blockedMs = BlockedTime.of(this.#clock).read(now);
+    for (const request of batch) {
+      if (request.attempts === 0) request.blockedMsAtSend = blockedMs;
+      request.sentOn = this;
+      request.lastSentOn = this;
+      request.isWithdrawn = false;
+      request.sentAtMs = now;
+      request.sentInEpoch = this.epoch;
+      request.attempts += 1;
+      this.#countInflight(request, 1);
+    }
+    const frames = batch.map(({ frame }) => quorum?.addQuorumTo(frame) ?? frame);
+    try {
+      await this.#socket.send(this.supportsMultiRequest ? packFrames(frames) : frames);
+      return true;
+    } catch {
+      // EAGAIN: the send queue is full or the connection has just closed.
+      for (const request of batch) {
+        if (request.sentOn === this) this.release(request);
+        request.attempts -= 1;
+      }
+      return false;
+    }
+  }
+
+  /** Stops counting a request as in flight, because it has settled or will be resent. */
+  release(request: OutgoingRequest): void {
+    request.sentOn = null;
+    if (request.sentInEpoch === this.epoch) this.#countInflight(request, -1);
+  }
+
+  /** Counts a withdrawn request as in flight again, if its reply can still arrive here. */
+  restore(request: OutgoingRequest): boolean {
+    const { isWithdrawn, isSettled, lastSentOn, sentInEpoch } = request;
+    if (!isWithdrawn || isSettled || lastSentOn !== this || sentInEpoch !== this.epoch)
+      return false;
+    request.isWithdrawn = false;
+    request.sentOn = this;
+    this.#countInflight(request, 1);
+    return true;
+  }
+
+  #countInflight({ frame, spec }: OutgoingRequest, delta: 1 | -1): void {
+    this.inflightBytes += delta * frame.length;
+    if (spec.origin === 'application' && !spec.waitMs)
+      this.inflightPlaces += delta * countPlaces(spec.op, frame.length);
+  }
+
+  /** Disconnects and dials again, for a node that rejects every request on this connection. */
+  redial(): void {
+    this.#socket.redial(REDIAL_MS);
+  }
+
+  /** Replaces a connection that has broken without being closed. */
+  reconnect(): void {
+    this.#released = this.close();
+    this.#socket = this.#open();
+    this.#onDown();
+  }
+
+  /** Reconnects if the host name of the endpoint has moved to another address. */
+  checkAddress(): void {
+    this.#socket.checkAddress();
+  }
+
+  /** Closes the connection permanently and immediately reports its in-flight requests as lost. */
+  async remove(): Promise<void> {
+    const closed = this.close();
+    this.#listener.onLost(this, this.epoch);
+    await closed;
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([this.#released, this.#detector?.reset(), this.#socket.close()]);
+  }
+
+  #onMessage(frames: readonly Buffer[]): void {
+    this.#listener.onMessage(this);
+    const decode = this.#listener.rawValues ? decodeRepliesWithRawValues : decodeReplies;
+    for (const frame of frames) {
+      for (const decoded of decode(frame)) this.#listener.onReply(this, decoded);
+    }
+  }
+
+  #onUp(): void {
+    this.epoch += 1;
+    this.supportsMultiRequest = false;
+    this.quorumId = null;
+    this.inflightBytes = 0;
+    this.inflightPlaces = 0;
+    // A different process may be listening now, so verify its identity before sending requests.
+    this.clusterMatch = null;
+    this.statusRetries = 0;
+    this.isUnresponsive = false;
+    this.#listener.onUp(this);
+  }
+
+  #onDown(): void {
+    const { epoch } = this;
+    this.isRestarting = true;
+    this.rejectsPollArguments = false;
+    void this.#detector?.reset();
+    this.#listener.onDown(this);
+    this.#clock.after(DRAIN_MS, () => this.#listener.onLost(this, epoch));
+  }
+}
+
+function dequeueUpkeep<Request extends OutgoingRequest>(queue: Request[]): Request[] {
+  const batch: Request[] = [];
+  let bytes = 0;
+  let kept = 0;
+  for (const request of queue) {
+    if (request.isSettled) continue;
+    const hasRoom = batch.length < BATCH_MAX && bytes < BATCH_BYTES_MAX;
+    if (hasRoom && request.spec.origin !== 'application') {
+      batch.push(request);
+      bytes += request.frame.length;
+    } else queue[kept++] = request;
+  }
+  queue.length = kept;
+  return batch;
+}

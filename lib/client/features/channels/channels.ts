@@ -1,0 +1,90 @@
+import { CHANNEL_SEND } from '../../../protocol/channels.ts';
+import { checkOptions, encodeValue, REQUEST_OPTIONS } from '../../calls/validate.ts';
+import { type CallKind, WaitingCall } from '../../calls/waiting-call.ts';
+import { describeClosed } from '../../common/closure.ts';
+import { resolveSubscribeOptions, type SubscribeOptions } from '../../common/options.ts';
+import {
+  clientError,
+  isTimeout,
+  NO_OPTIONS,
+  type RequestOptions,
+  TIMEOUT_RANGE,
+} from '../../common/request.ts';
+import { createValueLimits, type PendingLimits } from '../../requests/pending-limits.ts';
+import type { FeedContext } from '../feeds/context.ts';
+import { ChannelSender } from './sender.ts';
+import { ChannelSubscriber } from './subscriber.ts';
+import { ActiveSubscription, type ChannelSubscription } from './subscription.ts';
+
+const SEND: CallKind = { op: CHANNEL_SEND, subject: 'the message', sentGraceMs: 0 };
+
+/** Holds the sender and the subscriptions of one client, which all handles of a channel share. */
+export class Channels {
+  readonly #context: FeedContext;
+  readonly #limits: PendingLimits;
+  #sender: ChannelSender | null = null;
+  #subscriber: ChannelSubscriber | null = null;
+  #hasWarnedAboutGap = false;
+  #isClosed = false;
+
+  /** @param pendingMax The option as the application set it. */
+  constructor(context: FeedContext, pendingMax: number | undefined) {
+    this.#context = context;
+    this.#limits = createValueLimits(context.settings, pendingMax);
+  }
+
+  get isSending(): boolean {
+    return this.#sender?.isBusy === true;
+  }
+
+  /** @throws {RaftmqError} If an argument is invalid, or too many messages are waiting. */
+  send(channel: string, value: unknown, options: RequestOptions): Promise<void> {
+    const { closure, platform } = this.#context;
+    if (this.#isClosed) throw clientError(CHANNEL_SEND, 'CLOSED', describeClosed(closure));
+    if (options !== NO_OPTIONS) checkOptions(CHANNEL_SEND, options, REQUEST_OPTIONS);
+    if (options.timeoutMs != null && !isTimeout(options.timeoutMs))
+      throw clientError(CHANNEL_SEND, 'BAD_REQUEST', `timeoutMs must be ${TIMEOUT_RANGE}`);
+    const encoded = encodeValue(CHANNEL_SEND, value);
+    const message = new WaitingCall<void>(SEND, encoded, options, this.#limits, platform.clock);
+    this.#sender ??= new ChannelSender(
+      this.#context,
+      (name, node) => this.#subscriber?.isListening(name, node) === true,
+    );
+    this.#sender.add(channel, message);
+    return message.result;
+  }
+
+  /** @throws {ConfigError} If an option is invalid. */
+  subscribe(channel: string, options: SubscribeOptions): ChannelSubscription<unknown> {
+    const { settings, closure } = this.#context;
+    const { signal, onGap } = resolveSubscribeOptions(options);
+    const subscription = new ActiveSubscription({
+      signal,
+      onGap: onGap ?? (() => this.#warnAboutGap(channel)),
+      rawValues: settings.rawValues,
+    });
+    if (this.#isClosed)
+      subscription.fail(clientError('subscribe', 'CLOSED', describeClosed(closure)));
+    if (subscription.hasEnded) return subscription;
+    this.#subscriber ??= new ChannelSubscriber(this.#context, (name, node, values) =>
+      this.#sender?.onReceived(name, node, values),
+    );
+    this.#subscriber.add(channel, subscription);
+    return subscription;
+  }
+
+  #warnAboutGap(channel: string): void {
+    if (this.#hasWarnedAboutGap) return;
+    this.#hasWarnedAboutGap = true;
+    this.#context.stalls.warn(
+      `a subscriber of the channel ${channel} may have missed messages; pass onGap to subscribe ` +
+        'to handle that. This warning is shown once',
+    );
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    this.#sender?.close();
+    await this.#subscriber?.close();
+  }
+}

@@ -1,0 +1,248 @@
+import {
+  CHANNEL_SEND,
+  encodeSendRequest,
+  type NumberedValues,
+  type SendArguments,
+} from '../../../protocol/channels.ts';
+import { TIMEOUT_MS_DEFAULT } from '../../../protocol/client/request.ts';
+import { describeClosed } from '../../common/closure.ts';
+import { type ClientErrorReply, clientErrorReply, RaftmqError } from '../../common/error.ts';
+import { policyOf } from '../../common/error-policy.ts';
+import type { SubmitOptions } from '../../common/request.ts';
+import type { Connection } from '../../connections/connection.ts';
+import { BlockedTime } from '../../time/blocked-time.ts';
+import { type ClientClock, sleep } from '../../time/clock.ts';
+import { backoffMs } from '../../time/retry.ts';
+import type { FeedContext } from '../feeds/context.ts';
+import { groupLines, Line, type OutgoingMessage } from './line.ts';
+import { canPublish, DISCOVERY_MS, UNSUPPORTED } from './support.ts';
+
+/** Up to this many channels get a request each, so that none waits for a slow subscriber of another. */
+export const SEPARATE_REQUESTS_MAX = 8;
+/** The number of idle channels whose numbering is always remembered. */
+const IDLE_LINES_KEPT = 10_000;
+/** The first pause while no node is available. It grows with the time waited. */
+const NODE_POLL_MS = 5;
+const NODE_POLL_MS_MAX = 100;
+
+/** Returns whether this client receives what a node publishes on a channel. */
+type IsListening = (channel: string, node: number | null) => boolean;
+
+/** Ends the wait for a batch in flight, whose last message has the number before `end`. */
+type Echo = { readonly node: number | null; readonly end: number; readonly resolve: () => void };
+
+/**
+ * Sends a client's messages. They keep their order because each channel has one request in flight, and
+ * the client stays with one node until that fails. Messages are numbered, so they can then be resent to
+ * another node: subscribers discard those that they already have, and those that were overtaken.
+ */
+export class ChannelSender {
+  readonly #context: FeedContext;
+  readonly #clock: ClientClock;
+  readonly #id: number;
+  readonly #isListening: IsListening;
+  readonly #timeoutMs: number;
+  readonly #lines = new Map<string, Line>();
+  #busyCount = 0;
+  /** By channel. */
+  readonly #echoes = new Map<string, Echo>();
+  /** The lines that continue in the next tick. */
+  readonly #due: Line[] = [];
+  /** The number of messages so far. A new line starts there, above any that it had earlier. */
+  #count = 0;
+  #node: Connection | null = null;
+
+  constructor(context: FeedContext, isListening: IsListening) {
+    this.#isListening = isListening;
+    this.#context = context;
+    this.#clock = context.platform.clock;
+    this.#id = Math.floor(context.platform.random() * 2 ** 52);
+    this.#timeoutMs = context.settings.timeoutMs ?? TIMEOUT_MS_DEFAULT;
+  }
+
+  get isBusy(): boolean {
+    return this.#busyCount > 0;
+  }
+
+  add(channel: string, message: OutgoingMessage): void {
+    const line = this.#lines.get(channel) ?? this.#createLine(channel);
+    this.#count += 1;
+    if (line.isBusy) return void line.waiting.push(message);
+    line.waiting = [message];
+    line.isBusy = true;
+    if (!this.isBusy) BlockedTime.of(this.#clock).measure(this);
+    this.#busyCount += 1;
+    this.#continue(line);
+  }
+
+  /** Takes the client's own messages, when its subscription receives them, as their acknowledgement. */
+  onReceived(
+    channel: string,
+    node: number | null,
+    { sender, number, count }: NumberedValues,
+  ): void {
+    const echo = sender === this.#id ? this.#echoes.get(channel) : null;
+    // The copy of an earlier attempt does not show that the current node has published the batch.
+    if (echo?.node === node && Number(number) + count >= echo.end) echo.resolve();
+  }
+
+  close(): void {
+    const reply = clientErrorReply('CLOSED', describeClosed(this.#context.closure));
+    for (const { waiting } of this.#lines.values())
+      for (const message of waiting) message.fail(reply);
+  }
+
+  #createLine(channel: string): Line {
+    const line = new Line(channel, this.#count);
+    this.#lines.set(channel, line);
+    return line;
+  }
+
+  /** Waiting for the next tick lets the calls of this one share a request. */
+  #continue(line: Line): void {
+    if (this.#due.push(line) === 1) this.#clock.next(() => this.#flush());
+  }
+
+  #flush(): void {
+    const cutoffMs = this.#clock.now() - this.#timeoutMs;
+    const lines: Line[] = [];
+    for (const line of this.#due.splice(0)) {
+      this.#expire(line, cutoffMs);
+      line.takeBatch();
+      if (line.batch.length > 0) lines.push(line);
+      else this.#rest(line);
+    }
+    this.#forgetIdleLines();
+    if (lines.length === 0) return;
+    if (this.#node === null || !canPublish(this.#node))
+      this.#node = this.#context.nodes.chooseNear(canPublish);
+    const node = this.#node;
+    if (node === null) return this.#continueAfter(this.#waitForNode(lines), lines);
+    const isShared = node.supportsBundles && lines.length > SEPARATE_REQUESTS_MAX;
+    for (const group of isShared ? groupLines(lines) : lines.map((line) => [line]))
+      this.#continueAfter(this.#send(group, node), group);
+  }
+
+  #continueAfter(task: Promise<void>, lines: readonly Line[]): void {
+    task.then(() => {
+      for (const line of lines) this.#continue(line);
+    }, this.#context.platform.onError);
+  }
+
+  #rest(line: Line): void {
+    line.failures = 0;
+    line.lastError = null;
+    line.isBusy = false;
+    this.#busyCount -= 1;
+  }
+
+  /** Forgetting many at once costs less than keeping the lines in the order of their use. */
+  #forgetIdleLines(): void {
+    if (this.#lines.size - this.#busyCount <= 2 * IDLE_LINES_KEPT) return;
+    const idle = [...this.#lines.values()].filter(({ isBusy }) => !isBusy);
+    idle.sort((a, b) => b.sentAtMs - a.sentAtMs);
+    for (const { channel } of idle.slice(IDLE_LINES_KEPT)) this.#lines.delete(channel);
+  }
+
+  async #send(lines: readonly Line[], node: Connection): Promise<void> {
+    const now = this.#clock.now();
+    const values: Uint8Array[] = [];
+    const firstAttempts: OutgoingMessage[] = [];
+    let shortestMs = Number.POSITIVE_INFINITY;
+    const shares = lines.map((line) => {
+      const { channel, batch, number } = line;
+      for (const message of batch) {
+        values.push(message.value.bytes);
+        if (!message.isSent) firstAttempts.push(message);
+        message.isSent = true;
+        shortestMs = Math.min(shortestMs, message.timeoutMs ?? 0);
+      }
+      return { channel, count: batch.length, number, moved: line.measureMove(node, now) };
+    });
+    // The request lasts as long as its calls allow, or a slow upload would start over and over.
+    const timeoutMs = shortestMs > this.#timeoutMs ? shortestMs : undefined;
+    const only = lines.length === 1 ? lines[0] : undefined;
+    // A reply costs as much as the message, and is needed only if the message does not return.
+    const lazy = only !== undefined && this.#isListening(only.channel, node.id);
+    const args: SendArguments = { shares, values, sender: this.#id, lazy };
+    const encode: SubmitOptions['encode'] = (id, history) => encodeSendRequest(id, args, history);
+    try {
+      await new Promise<unknown>((resolve, reject) => {
+        if (only)
+          this.#echoes.set(only.channel, {
+            node: node.id,
+            end: only.number + values.length,
+            resolve: resolve as () => void,
+          });
+        this.#context
+          .submit(CHANNEL_SEND, {}, { builtIn: true, isUpkeep: true, encode, timeoutMs }, node)
+          .then(resolve, reject);
+      });
+    } catch (reason) {
+      if (!(reason instanceof RaftmqError)) throw reason;
+      if (reason.outcome === 'rejected')
+        for (const message of firstAttempts) message.isSent = false;
+      return this.#onError(lines, node, reason.reply);
+    } finally {
+      if (only) this.#echoes.delete(only.channel);
+    }
+    for (const line of lines) line.onPublished(node, now);
+  }
+
+  async #onError(lines: readonly Line[], node: Connection, reply: ClientErrorReply): Promise<void> {
+    const { recovery, isResent, avoidsNode, splitsBatch } = policyOf(reply.code);
+    const messages = lines.flatMap(({ batch }) => batch);
+    if (splitsBatch && messages.length > 1)
+      for (const line of lines)
+        line.batchMax = Math.min(line.batchMax, Math.floor(messages.length / 2));
+    else if (recovery !== 'transient' && !isResent)
+      for (const message of messages) message.fail(reply);
+    else {
+      if (avoidsNode && this.#node === node) this.#node = null;
+      for (const line of lines) {
+        line.failures += 1;
+        line.lastError = reply;
+      }
+      const { failures } = lines[0] as Line;
+      await sleep(this.#clock, backoffMs(failures, this.#context.platform.random()));
+    }
+  }
+
+  async #waitForNode(lines: readonly Line[]): Promise<void> {
+    const { nodes } = this.#context;
+    const waitedMs =
+      this.#clock.now() - ((lines[0] as Line).batch[0] as OutgoingMessage).createdAtMs;
+    const isUnsupported = waitedMs >= DISCOVERY_MS && nodes.lacksChannels;
+    const error = nodes.fatalError ?? (isUnsupported ? UNSUPPORTED : null);
+    if (error === null)
+      await sleep(this.#clock, Math.min(NODE_POLL_MS + waitedMs / 10, NODE_POLL_MS_MAX));
+    else for (const { waiting } of lines) for (const message of waiting) message.fail(error);
+  }
+
+  /** Fails the messages that have waited for longer than the client's timeout. */
+  #expire(line: Line, cutoffMs: number): void {
+    let error: ClientErrorReply | undefined;
+    for (const message of line.waiting) {
+      if (message.createdAtMs > cutoffMs) break;
+      if (message.isSettled || message.timeoutMs !== undefined) continue;
+      const blockedMs = BlockedTime.of(this.#clock).read() - message.blockedMsAtStart;
+      if (!message.isSent && message.createdAtMs + blockedMs > cutoffMs) break;
+      error ??= this.#explainTimeout(line);
+      message.fail(error);
+    }
+  }
+
+  #explainTimeout({ lastError }: Line): ClientErrorReply {
+    const { nodes } = this.#context;
+    const failure = `the message was not published within ${this.#timeoutMs} ms`;
+    if (lastError) return { ...lastError, message: `${failure}: ${lastError.message}` };
+    if (nodes.lacksChannels) return UNSUPPORTED;
+    if (nodes.choose(canPublish) === null)
+      return clientErrorReply('UNREACHABLE', nodes.describeUnreachable(this.#timeoutMs));
+    const advice = 'await some calls of send before making more, or raise timeoutMs';
+    return clientErrorReply(
+      'TIMEOUT',
+      `${failure}, because it waited behind earlier ones; ${advice}`,
+    );
+  }
+}

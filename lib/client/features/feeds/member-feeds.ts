@@ -1,0 +1,159 @@
+import { TIMEOUT_MS_DEFAULT } from '../../../protocol/client/request.ts';
+import { validateEndpoint } from '../../../util/endpoint.ts';
+import type { RaftmqError } from '../../common/error.ts';
+import { isFatal } from '../../common/error-policy.ts';
+import type { Member, MembersResult } from '../../common/operations.ts';
+import { clientError } from '../../common/request.ts';
+import { isAvailable } from '../../connections/nodes.ts';
+import { every, SOCKET_CLOSE_MS_MAX, waitAtMost } from '../../time/clock.ts';
+import type { Stall } from '../../time/stalls.ts';
+import type { FeedContext } from './context.ts';
+import { CHECK_MS, type NodeFeed } from './node-feed.ts';
+
+/** A node that is down may have moved. The members are fetched at this many checks, and then that many apart. */
+const MEMBER_POLL_CHECKS = 5;
+
+/**
+ * Keeps one feed connected to every member. The feeds outlast the last subscription, so that the next one
+ * need not find out again which nodes are down.
+ */
+export abstract class MemberFeeds<Feed extends NodeFeed> {
+  protected readonly context: FeedContext;
+  /** By advertised endpoint. */
+  protected readonly feeds = new Map<string, Feed>();
+  protected members: readonly Member[] = [];
+  readonly #op: string;
+  readonly #stall: Stall;
+  #membersIndex = -1;
+  #isFetching = false;
+  #mustFetch = true;
+  /** The numbers of consecutive checks at which some feeds, and all feeds, were unconfirmed. */
+  #incompleteChecks = 0;
+  #unreachableChecks = 0;
+  #stopChecks: (() => void) | null = null;
+  #released: Promise<unknown> = Promise.resolve();
+
+  /** @param subject Names a subscription in a warning. */
+  constructor(context: FeedContext, op: string, subject: string) {
+    this.context = context;
+    this.#op = op;
+    this.#stall = context.stalls.track(op, subject);
+  }
+
+  protected abstract get isIdle(): boolean;
+  protected abstract createFeed(endpoint: string): Feed;
+  protected abstract listStreams(): Iterable<{ close(): void; fail(reason: unknown): void }>;
+  /** Resolves `ready` for the subscriptions that no longer wait for any feed. */
+  abstract checkReady(): void;
+  /** Rejects each pending `ready`, because the cluster answers but none of its events ports does. */
+  protected abstract onUnreachable(reason: RaftmqError): void;
+  protected onChecked?(): void;
+  protected onRemoved?(feed: Feed): void;
+
+  /** Call it for each new subscription. */
+  protected start(): void {
+    if (this.#stopChecks !== null) return;
+    this.#stopChecks = every(this.context.platform.clock, CHECK_MS, () => this.#check());
+    this.#refresh();
+  }
+
+  async close(): Promise<void> {
+    this.stop();
+    // Disconnecting first avoids cancelling each subscription separately.
+    for (const [endpoint, feed] of this.feeds) this.#remove(endpoint, feed);
+    for (const stream of this.listStreams()) stream.close();
+    await waitAtMost(this.context.platform.clock, SOCKET_CLOSE_MS_MAX, this.#released);
+  }
+
+  protected stop(): void {
+    this.#stopChecks?.();
+    this.#stopChecks = null;
+    this.#incompleteChecks = 0;
+    this.#unreachableChecks = 0;
+    this.#stall.onProgress();
+  }
+
+  #check(): void {
+    if (this.isIdle) return this.stop();
+    const feeds = [...this.feeds.values()];
+    for (const feed of feeds) feed.check();
+    this.checkReady();
+    this.onChecked?.();
+    this.#checkReachable(feeds);
+    const checks = feeds.every((it) => it.isConfirmed) ? 0 : this.#incompleteChecks + 1;
+    this.#incompleteChecks = checks;
+    const isDue = checks > 0 && (checks < MEMBER_POLL_CHECKS || checks % MEMBER_POLL_CHECKS === 0);
+    // The event that announces a change can be lost, or come before the answering node knows of it.
+    const isOutdated = this.context.nodes.membersIndex > this.#membersIndex;
+    if (this.#mustFetch || isOutdated || isDue || this.#unreachableChecks > 0) this.#refresh();
+  }
+
+  /** The client ports can be reachable while the events ports are not, as through a forwarded port. */
+  #checkReachable(feeds: readonly Feed[]): void {
+    const { nodes, settings } = this.context;
+    const isDeaf = feeds.length > 0 && !feeds.some((it) => it.isConfirmed);
+    if (!isDeaf || !nodes.connected().some(isAvailable)) {
+      this.#unreachableChecks = 0;
+      return;
+    }
+    this.#unreachableChecks += 1;
+    // The first check may come right after the node has started.
+    if (this.#unreachableChecks === 1) return;
+    const endpoints = [...this.feeds.keys()].join(', ');
+    const message = `no node sends events at ${endpoints}; open those ports, or set eventEndpoints`;
+    const reason = clientError(this.#op, 'UNREACHABLE', message);
+    this.#stall.onFailure(reason);
+    if (this.#unreachableChecks * CHECK_MS >= (settings.timeoutMs ?? TIMEOUT_MS_DEFAULT))
+      this.onUnreachable(reason);
+  }
+
+  #refresh(): void {
+    this.#mustFetch = true;
+    if (!this.#isFetching) this.#fetchMembers().catch(this.context.platform.onError);
+  }
+
+  async #fetchMembers(): Promise<void> {
+    this.#isFetching = true;
+    try {
+      while (this.#mustFetch && this.#stopChecks !== null) {
+        this.#mustFetch = false;
+        // The request also establishes the cluster ID, against which the nodes are checked.
+        const reply = await this.context.submit('members', {}, { isUpkeep: true });
+        if (this.#unreachableChecks === 0) this.#stall.onProgress();
+        if (this.#stopChecks !== null) this.#follow(reply as MembersResult);
+      }
+    } catch (reason) {
+      this.#mustFetch = true;
+      if (isFatal(reason)) for (const stream of this.listStreams()) stream.fail(reason);
+      else this.#stall.onFailure(reason);
+    } finally {
+      this.#isFetching = false;
+    }
+  }
+
+  #follow({ members, index }: MembersResult): void {
+    const { settings, nodes } = this.context;
+    const endpoints = settings.eventEndpoints ?? members.map(({ events }) => events);
+    this.members = members;
+    this.#membersIndex = index;
+    for (const [i, endpoint] of endpoints.entries()) {
+      if (this.feeds.has(endpoint) || validateEndpoint(endpoint) !== null) continue;
+      const target = settings.eventEndpoints ? endpoint : nodes.locateEvents(members[i] as Member);
+      const feed = this.createFeed(target);
+      feed.onMembersChanged = () => (this.#stopChecks ? this.#refresh() : this.start());
+      this.feeds.set(endpoint, feed);
+    }
+    for (const [endpoint, feed] of this.feeds) {
+      // A removed node may publish until it exits.
+      if (endpoints.includes(endpoint) || feed.isConfirmed) continue;
+      this.#remove(endpoint, feed);
+      this.onRemoved?.(feed);
+    }
+    this.checkReady();
+  }
+
+  #remove(endpoint: string, feed: Feed): void {
+    this.feeds.delete(endpoint);
+    this.#released = Promise.all([this.#released, feed.close()]).then(() => {});
+  }
+}

@@ -1,0 +1,177 @@
+import { PULSE_INTERVAL_MS, PULSE_TOPIC } from '../../../protocol/channels.ts';
+import { type DecodedEvent, decodeEvent } from '../../../protocol/events.ts';
+import { RECONNECT_MS_MAX } from '../../../protocol/reconnect.ts';
+import type { Subscription } from '../../platform/platform.ts';
+import { TRANSFER_MS_MAX } from '../../time/clock.ts';
+import type { FeedContext } from './context.ts';
+import { SideFeed } from './side-feed.ts';
+
+const MEMBERS_TOPIC = 'raft.members';
+
+/** The interval of `check`. Counting checks instead of time keeps a blocked event loop from using up a wait. */
+export const CHECK_MS = 1000;
+/** A node that owes an answer counts as unavailable after this many checks without any. */
+const UNANSWERED_CHECKS_MAX = 3;
+/** A feed probes its node after this many checks without an event. Older nodes have no pulse. */
+const PROBE_AFTER_CHECKS = (2 * PULSE_INTERVAL_MS) / CHECK_MS;
+/** It then allows TCP five retransmissions, which take over 6 s, before it replaces the connection. */
+const REDIAL_AFTER_CHECKS = PROBE_AFTER_CHECKS + 7;
+const SILENT_CHECKS_MAX = TRANSFER_MS_MAX / CHECK_MS;
+
+/**
+ * The connection to the events port of one node. A subclass supplies the probe, whose answer verifies
+ * the node's cluster. Only an event proves that the connection works, because a proxy acknowledges
+ * TCP's keepalives even when it has lost the node. One large event on a slow link is silence too, so
+ * the feed keeps waiting while a `SideFeed` shows that its probes reach the node.
+ */
+export abstract class NodeFeed {
+  /** Whether the node has answered on this connection, and is in the client's cluster. */
+  isConfirmed = false;
+  /** Whether the node is down, silent or in another cluster, so that `ready` does not wait for it. */
+  isUnavailable = false;
+  onMembersChanged = (): void => {};
+  protected readonly context: FeedContext;
+  protected isUp = false;
+  readonly #endpoint: string;
+  /** The number of users of each topic. */
+  readonly #topics = new Map([
+    [MEMBERS_TOPIC, 1],
+    [PULSE_TOPIC, 1],
+  ]);
+  readonly #noncePrefix: string;
+  #nonceCount = 0;
+  #source: Subscription;
+  #released: Promise<unknown> = Promise.resolve();
+  #unansweredChecks = 0;
+  #silentChecks = 0;
+  /** The value of `#silentChecks` at the last answer on the side feed. */
+  #explainedChecks = 0;
+  #side: SideFeed | null = null;
+
+  constructor(context: FeedContext, endpoint: string) {
+    this.context = context;
+    this.#endpoint = endpoint;
+    this.#noncePrefix = Math.floor(context.platform.random() * 2 ** 52).toString(36);
+    this.#source = this.#dial();
+  }
+
+  /** Whether the node owes an answer. */
+  protected abstract get isWaiting(): boolean;
+  /** Whether the next check must probe the node even if it is not silent. */
+  protected abstract get needsProbe(): boolean;
+  protected abstract probe(): void;
+  protected abstract onEvent(topic: string, body: Buffer): void;
+  /** Called when the connection has ended, or leads to another cluster. */
+  protected abstract onLost(wasConfirmed: boolean): void;
+  protected onPulse?(pulse: DecodedEvent['event']): void;
+
+  check(): void {
+    this.#silentChecks += 1;
+    if (!this.isConfirmed || this.isWaiting) this.#unansweredChecks += 1;
+    if (this.#unansweredChecks >= UNANSWERED_CHECKS_MAX) this.isUnavailable = true;
+    if (!this.isUp) return;
+    const isBroken = this.#silentChecks - this.#explainedChecks >= REDIAL_AFTER_CHECKS;
+    if (isBroken || this.#silentChecks >= SILENT_CHECKS_MAX) return this.#redial();
+    if (this.needsProbe || this.#silentChecks >= PROBE_AFTER_CHECKS) this.probe();
+    if (this.#side !== null) this.#side.probe();
+    else if (this.isConfirmed && this.#silentChecks > PROBE_AFTER_CHECKS) this.#openSide();
+  }
+
+  #openSide(): void {
+    const main = { endpoint: this.#endpoint, source: this.#source, nonce: this.createNonce() };
+    this.#side = new SideFeed(this.context, main, () => {
+      this.#explainedChecks = this.#silentChecks;
+    });
+  }
+
+  #closeSide(): void {
+    if (this.#side === null) return;
+    this.#released = Promise.all([this.#released, this.#side.close()]).then(() => {});
+    this.#side = null;
+    this.#explainedChecks = 0;
+  }
+
+  async close(): Promise<void> {
+    this.#closeSide();
+    await Promise.all([this.#released, this.#source.close()]);
+  }
+
+  addTopic(topic: string): void {
+    const count = this.#topics.get(topic) ?? 0;
+    this.#topics.set(topic, count + 1);
+    if (count === 0) this.#source.subscribe([topic]);
+  }
+
+  removeTopic(topic: string): void {
+    const count = this.#topics.get(topic) ?? 0;
+    if (count > 1) this.#topics.set(topic, count - 1);
+    else if (this.#topics.delete(topic)) this.#source.unsubscribe([topic]);
+  }
+
+  /** A node sees only the first subscriber of a topic, so the topic of a probe must be unique. */
+  protected createNonce(): string {
+    this.#nonceCount += 1;
+    return `${this.#noncePrefix}-${this.#nonceCount}`;
+  }
+
+  protected confirm(): void {
+    this.isConfirmed = true;
+    this.isUnavailable = false;
+    this.#unansweredChecks = 0;
+    this.#silentChecks = 0;
+    this.#closeSide();
+  }
+
+  protected lose(): void {
+    const wasConfirmed = this.isConfirmed;
+    this.isConfirmed = false;
+    this.isUnavailable = true;
+    this.#closeSide();
+    this.onLost(wasConfirmed);
+  }
+
+  #dial(): Subscription {
+    return this.context.platform.subscribe({
+      endpoint: this.#endpoint,
+      auth: this.context.auth,
+      topics: [...this.#topics.keys()],
+      reconnectMsMax: RECONNECT_MS_MAX,
+      onMessage: ([topic, body]) => topic && body && this.#onMessage(topic.toString(), body),
+      onUp: () => {
+        this.isUp = true;
+        this.#silentChecks = 0;
+        this.probe();
+      },
+      onDisconnected: () => this.#onDisconnected(),
+    });
+  }
+
+  #redial(): void {
+    this.#onDisconnected();
+    this.#released = this.close();
+    this.#source = this.#dial();
+  }
+
+  /** Each failed attempt to connect also calls it. */
+  #onDisconnected(): void {
+    if (!this.isUp && this.isUnavailable) return;
+    this.isUp = false;
+    this.lose();
+  }
+
+  #readPulse(body: Buffer): void {
+    const decoded = decodeEvent(Buffer.from(PULSE_TOPIC), body);
+    if (typeof decoded === 'string') return;
+    // A pulse does not show that the node receives subscriptions.
+    if (!this.isWaiting) this.confirm();
+    this.onPulse?.(decoded.event);
+    this.context.onPulse(decoded.event);
+  }
+
+  #onMessage(topic: string, body: Buffer): void {
+    if (this.isConfirmed && topic === PULSE_TOPIC) this.#readPulse(body);
+    else if (this.isConfirmed) this.confirm();
+    if (topic === MEMBERS_TOPIC) this.onMembersChanged();
+    this.onEvent(topic, body);
+  }
+}

@@ -1,0 +1,45 @@
+import type { Closure } from '../../common/closure.ts';
+import type { Change, LeaseResult } from '../../common/operations.ts';
+import type { WatchOptions } from '../../common/options.ts';
+import type { Arguments, Result, SubmitOptions } from '../../common/request.ts';
+import type { JobContext } from '../../requests/job-context.ts';
+import type { ClientClock } from '../../time/clock.ts';
+import type { StallReporter } from '../../time/stalls.ts';
+import type { LeaseClient } from './keep-alive-lease.ts';
+
+export type UpkeepOptions = Pick<
+  SubmitOptions,
+  'timeoutMs' | 'signal' | 'resendUntil' | 'onOverdue'
+>;
+
+/** The result of `lock.join` (docs/protocol.md). */
+export type JoinResult = Omit<LeaseResult, 'lease' | 'ttl'> & {
+  readonly lease?: number;
+  readonly ahead: readonly string[];
+  readonly more: boolean;
+  readonly rev: number;
+};
+
+/** The requests that locks, elections and registrations are built on. */
+export interface RecipeRequests extends LeaseClient {
+  /** The highest cluster version that a node has reported, if any has. */
+  readonly clusterVersion?: number;
+  request(op: string, args: Arguments, options?: UpkeepOptions): Promise<Result>;
+  /** Resolves to whether a contender with this TTL can use `lock.join`. */
+  canJoinAtOnce?(ttlMs: number): Promise<boolean>;
+  /** Sends the queued requests without waiting for the next iteration of the event loop. */
+  flushNow?(): void;
+  watch(options: WatchOptions): { batches(): AsyncIterable<readonly Change[]> };
+}
+
+export type RecipeEnvironment = {
+  readonly client: RecipeRequests;
+  readonly clock: ClientClock;
+  readonly stalls: StallReporter;
+  readonly jobContext?: JobContext;
+  readonly closure?: Closure;
+  /** See `Platform`. Without it, the cluster treats each lease of a worker as a process. */
+  readonly processName?: string;
+  /** See `Platform.omitsStackFrames`. */
+  readonly omitsStackFrames?: boolean | undefined;
+};

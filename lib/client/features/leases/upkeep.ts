@@ -1,0 +1,94 @@
+import { findOperation, OPERATIONS } from '../../../protocol/client/operations.ts';
+import type { QueueTxns } from '../../calls/queue-txns.ts';
+import type { Change, LeaseResult, RevokeResult } from '../../common/operations.ts';
+import type { WatchOptions } from '../../common/options.ts';
+import type { Arguments, RequestOptions, Result } from '../../common/request.ts';
+import { supportsLockJoin } from '../../compat/versions.ts';
+import type { Coordinator } from '../../requests/coordinator.ts';
+import type { Watch } from '../watch/watch.ts';
+import type { RecipeRequests, UpkeepOptions } from './environment.ts';
+
+const SESSION_TTL_MS = OPERATIONS['session.open'].args.ttl.defaultValue;
+
+/**
+ * The client that locks, elections, leases, registrations and workers use. Its requests are exempt from the
+ * limits on pending requests, and overtake the application's requests that have to wait.
+ */
+export class UpkeepClient implements RecipeRequests {
+  readonly #coordinator: Coordinator;
+  readonly #queueTxns: QueueTxns;
+  readonly #hasSession: boolean;
+  #firstStatus: Promise<unknown> | null = null;
+
+  constructor(coordinator: Coordinator, queueTxns: QueueTxns, hasSession: boolean) {
+    this.#hasSession = hasSession;
+    this.#queueTxns = queueTxns;
+    this.#coordinator = coordinator;
+  }
+
+  get clusterVersion(): number {
+    return this.#coordinator.clusterVersion;
+  }
+
+  request(op: string, args: Arguments, options: UpkeepOptions = {}): Promise<Result> {
+    const { timeoutMs, signal, resendUntil, onOverdue } = options;
+    if (op === 'lock.join') this.#coordinator.onLeaseRenewed(Number(args['ttl']));
+    // Such a write needs no session, so a full session window cannot delay it. A recipe deletes only
+    // a key that is named after its own lease, and a worker numbers its takes.
+    const isRepeatable = findOperation(op, true)?.isRepeatable === true;
+    const request = this.#coordinator.submit(op, args, {
+      timeoutMs,
+      signal,
+      resendUntil,
+      onOverdue,
+      builtIn: true,
+      isUpkeep: true,
+      isRepeatable,
+    });
+    if (op === 'lease.revoke') {
+      const resend = (timeoutMs: number): Promise<Result> => this.request(op, args, { timeoutMs });
+      this.#coordinator.closure?.revocations?.track(args['lease'], request, resend);
+    }
+    return op === 'txn' ? this.#queueTxns.track(args, request) : request;
+  }
+
+  async canJoinAtOnce(ttlMs: number): Promise<boolean> {
+    // Only a session can repeat a lost reply, without which the key blocks the lock until it expires.
+    if (!this.#hasSession || ttlMs > SESSION_TTL_MS) return false;
+    if (this.clusterVersion === 0) {
+      this.#firstStatus ??= this.request('status', {}).finally(() => {
+        this.#firstStatus = null;
+      });
+    }
+    // Later calls wait too, so that they join in order.
+    await this.#firstStatus;
+    return supportsLockJoin(this.clusterVersion);
+  }
+
+  async grantLease(ttl: number, options?: RequestOptions): Promise<LeaseResult> {
+    this.#coordinator.onLeaseRenewed(Number(ttl));
+    const result = await this.request('lease.grant', { ttl }, options);
+    // The last status may predate the first leader, and a lock's guard depends on the version.
+    this.#coordinator.refreshVersion();
+    return result as LeaseResult;
+  }
+
+  async renewLease(lease: number, options?: RequestOptions): Promise<LeaseResult> {
+    this.#coordinator.beforeRenewal();
+    const result = (await this.request('lease.keep', { lease }, options)) as LeaseResult;
+    this.#coordinator.onLeaseRenewed(result.ttl);
+    return result;
+  }
+
+  revokeLease(lease: number, options?: RequestOptions): Promise<RevokeResult> {
+    return this.request('lease.revoke', { lease }, options) as Promise<RevokeResult>;
+  }
+
+  flushNow(): void {
+    this.#coordinator.flushNow();
+  }
+
+  watch(options: WatchOptions): Watch<Change> {
+    return this.#coordinator.watches.open(options);
+  }
+}

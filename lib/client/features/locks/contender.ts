@@ -1,0 +1,287 @@
+import { SerialQueue } from '../../../util/serial-queue.ts';
+import { abortable, onAbort } from '../../common/abort.ts';
+import type { RaftmqError } from '../../common/error.ts';
+import { hasCode, isTransient } from '../../common/error-policy.ts';
+import { clientError, type RequestOptions } from '../../common/request.ts';
+import { RELEASE_WAIT_MS_MAX, sleep, waitAtMost } from '../../time/clock.ts';
+import { retry } from '../../time/retry.ts';
+import type { Stall } from '../../time/stalls.ts';
+import type { RecipeEnvironment } from '../leases/environment.ts';
+import { KeepAliveLease, LOST_LEASES_MAX, ttlTooShort } from '../leases/keep-alive-lease.ts';
+import { type JoinSpec, joinAtOnce } from './join.ts';
+import { Lock, type LockState } from './lock.ts';
+import { LockEntry, type Position, removeEntry } from './lock-entry.ts';
+
+export type ContenderState = 'waiting' | LockState;
+
+export type ContenderSpec = JoinSpec & {
+  /** The operation name in errors. */
+  readonly op: string;
+  /** Whether to try again after an error. `hasJoined` is true once a lease was granted. */
+  readonly retries: (reason: unknown, hasJoined: boolean) => boolean;
+  /** Runs a join once few enough other joins of this queue are in flight. */
+  readonly limitJoin: <T>(join: () => Promise<T>) => Promise<T>;
+};
+
+/** An entry that was the oldest in its queue at revision `at`. */
+type Holding = { readonly entry: LockEntry; readonly at: number };
+
+/**
+ * A failed wait is reported once its key is deleted, so that the caller finds no trace of it, but
+ * no later than this, so that an outage does not delay the caller.
+ */
+const CANCEL_WAIT_MS = 200;
+/** A holder starts to watch its key after this delay, so that a brief hold needs no subscription. */
+const MONITOR_DELAY_MS = 20;
+
+/**
+ * The life cycle of one call to `lock`, `tryLock` or `campaign`. docs/locks.md has the state table.
+ *
+ *     ┌─► waiting ──► holding ──► lost
+ *     └────┘  │          │
+ *     rejoin  └──────────┴──────► released
+ *
+ * Both `lost` and `released` are final, and both remove the key from the queue.
+ */
+export class Contender {
+  /** Resolves with the lock, or with null if the contender does not wait and the lock is taken. */
+  readonly acquired: Promise<Lock | null>;
+  /** Resolves once the contender has reached a final state and removed its keys. */
+  readonly finished: Promise<unknown>;
+  readonly #context: RecipeEnvironment;
+  readonly #spec: ContenderSpec;
+  /** Aborts on the transition to a final state. */
+  readonly #ended = new AbortController();
+  readonly #removals = new Set<Promise<void>>();
+  readonly #valueChanges = new SerialQueue();
+  #state: ContenderState = 'waiting';
+  #entry: LockEntry | null = null;
+  #hasJoined = false;
+  /** The number of consecutive attempts whose lease ran out although no request failed. */
+  #lostLeases = 0;
+
+  constructor(context: RecipeEnvironment, spec: ContenderSpec) {
+    this.#context = context;
+    this.#spec = spec;
+    const waiting = this.#wait();
+    this.finished = waiting
+      .then(
+        (holding) => (holding === null ? this.#whenEnded() : this.#monitor(holding)),
+        (reason: unknown) => this.stop(reason),
+      )
+      .then(() => Promise.all(this.#removals));
+    this.acquired = this.#report(waiting);
+  }
+
+  get state(): ContenderState {
+    // Reading the signal checks the clock, which ends a hold that expired during a pause.
+    void this.#entry?.lease.signal;
+    return this.#state;
+  }
+
+  /** Moves to `released`. A pending wait rejects with `reason`, and a lock's signal aborts with it. */
+  stop(reason: unknown): void {
+    if (this.state === 'waiting' || this.#state === 'holding') this.#end('released', reason);
+  }
+
+  /** Moves to `released`, and waits a bounded time for the key to be deleted. */
+  release(
+    reason: unknown = clientError(this.#spec.op, 'CLOSED', 'the lock was released'),
+  ): Promise<void> {
+    this.stop(reason);
+    const waitMs = Math.min(RELEASE_WAIT_MS_MAX, this.#spec.ttlMs);
+    return waitAtMost(this.#context.clock, waitMs, this.finished);
+  }
+
+  /**
+   * Replaces the value of the held key. Concurrent calls take effect in order.
+   * @returns False if the contender is not holding.
+   */
+  setValue(value: unknown, options: RequestOptions): Promise<boolean> {
+    return this.#valueChanges.run(async () => {
+      if (this.state !== 'holding') return false;
+      try {
+        await this.#entry?.setValue(value, options);
+        return true;
+      } catch (reason) {
+        if (hasCode(reason, 'LEASE_EXPIRED')) this.#lose(reason);
+        else throw reason;
+        return false;
+      }
+    });
+  }
+
+  async #report(waiting: Promise<Holding | null>): Promise<Lock | null> {
+    try {
+      const holding = await abortable(waiting, this.#ended.signal);
+      if (holding !== null) {
+        if (this.#state === 'released') throw this.#ended.signal.reason;
+        return new Lock(holding.entry, this);
+      }
+    } catch (reason) {
+      await waitAtMost(this.#context.clock, CANCEL_WAIT_MS, this.finished);
+      throw reason;
+    }
+    await this.release();
+    return null;
+  }
+
+  /** Runs the `waiting` state. Returns null if the contender does not wait and the lock is taken. */
+  async #wait(): Promise<Holding | null> {
+    const { clock, stalls } = this.#context;
+    const { signal } = this.#ended;
+    const tracked = stalls.track('wait', `the wait for ${this.#spec.prefix}`);
+    let cause: unknown;
+    const retries = (error: unknown): boolean => {
+      signal.throwIfAborted();
+      cause = this.#recover(error);
+      return true;
+    };
+    const stall = { onProgress: tracked.onProgress, onFailure: () => tracked.onFailure(cause) };
+    return await retry(clock, { stall, signal, retries }, async (onProgress) => {
+      if (this.#entry?.lease.signal.aborted) await this.#resume(this.#entry);
+      let position = await (this.#entry?.findPosition() ??
+        this.#spec.limitJoin(() => this.#join(tracked)));
+      while (position !== null) {
+        const entry = this.#liveEntry();
+        if (position.ahead.length === 0) {
+          this.#state = 'holding';
+          return { entry, at: position.at };
+        }
+        if (!this.#spec.waits) break;
+        onProgress();
+        this.#lostLeases = 0;
+        position = (await entry.advance(position)) ?? (await this.#liveEntry().findPosition());
+      }
+      return null;
+    });
+  }
+
+  /**
+   * Adds a key with a new lease to the end of the queue, or returns null if the contender gives up
+   * without one. A grant is never canceled, because only its reply identifies the lease to revoke.
+   */
+  async #join(stall: Stall): Promise<Position | null> {
+    const { client, clock } = this.#context;
+    const { value, ttlMs, retries } = this.#spec;
+    const { signal } = this.#ended;
+    signal.throwIfAborted();
+    const isAtOnce = await client.canJoinAtOnce?.(ttlMs);
+    signal.throwIfAborted();
+    if (isAtOnce) {
+      const joined = await joinAtOnce(this.#context, this.#spec, {
+        onOverdue: (error) => (retries(error, true) ? stall.onFailure(error) : this.stop(error)),
+        onUnusable: (lease) => this.#remove(lease),
+      });
+      if (joined === null) return null;
+      return this.#enter(joined.lease).onJoined(joined.result);
+    }
+    const entry = this.#enter(await KeepAliveLease.open(client, ttlMs, {}, clock));
+    await entry.create(value);
+    return await entry.findPosition();
+  }
+
+  #enter(lease: KeepAliveLease): LockEntry {
+    this.#entry = new LockEntry(this.#context, this.#spec.prefix, lease);
+    this.#hasJoined = true;
+    if (this.#state !== 'waiting') this.#discardEntry(this.#ended.signal.reason);
+    return this.#liveEntry();
+  }
+
+  /**
+   * Keeps the place of a waiter whose renewal was late, if the cluster still has its lease. Only
+   * a renewal that had no effect is tried again, or a waiter that gets no replies would block the queue.
+   */
+  async #resume(entry: LockEntry): Promise<void> {
+    try {
+      entry.lease = await entry.lease.resume(this.#ended.signal);
+    } catch (reason) {
+      if (isTransient(reason) && (reason as RaftmqError).outcome === 'rejected') throw reason;
+      this.#discardEntry(reason);
+    }
+    if (this.#state !== 'waiting') entry.lease.abandon(this.#ended.signal.reason);
+  }
+
+  /** Returns the current entry. Throws if the contender has ended or the lease may have expired. */
+  #liveEntry(): LockEntry {
+    this.#ended.signal.throwIfAborted();
+    const entry = this.#entry as LockEntry;
+    entry.lease.signal.throwIfAborted();
+    return entry;
+  }
+
+  /**
+   * Prepares the next attempt of a waiter after an error, or throws if there is to be none.
+   * @returns The cause of the error, which is the end of the lease if that has aborted a request.
+   */
+  #recover(error: unknown): unknown {
+    const leaseSignal = this.#entry?.lease.signal;
+    const reason: unknown = leaseSignal?.aborted ? leaseSignal.reason : error;
+    if (!this.#spec.retries(reason, this.#hasJoined)) throw reason;
+    this.#lostLeases =
+      hasCode(reason, 'LEASE_EXPIRED') && !isTransient(error) ? this.#lostLeases + 1 : 0;
+    if (this.#lostLeases === LOST_LEASES_MAX) throw ttlTooShort(this.#spec.op, this.#spec.ttlMs);
+    // A waiter keeps its place unless its key is gone or was not created with certainty. If its lease
+    // runs out twice in a row, it is too slow to take its turn, and lets the others pass.
+    const mustRejoin = leaseSignal?.aborted
+      ? this.#lostLeases > 1
+      : hasCode(error, 'LEASE_EXPIRED');
+    if (mustRejoin || this.#entry?.fence === 0) this.#discardEntry(reason);
+    return isTransient(error) ? error : reason;
+  }
+
+  /** Runs the `holding` state, until the lock is lost or released. */
+  async #monitor({ entry, at }: Holding): Promise<void> {
+    const { clock } = this.#context;
+    const { signal } = entry.lease;
+    if (signal.aborted) return this.#lose(signal.reason);
+    onAbort(signal, () => this.#lose(signal.reason));
+    await sleep(clock, MONITOR_DELAY_MS, signal);
+    let since = at;
+    while (!signal.aborted) {
+      try {
+        await entry.monitor(since);
+      } catch (reason) {
+        if (!isTransient(reason)) return this.#lose(reason);
+      }
+      // The watch has ended, for example because its changes were compacted. If the read keeps
+      // failing, the lease runs out, which the lock's signal reports.
+      try {
+        since = await retry(clock, { stall: null, signal }, () => entry.verify());
+      } catch (reason) {
+        this.#lose(reason);
+      }
+    }
+  }
+
+  #whenEnded(): Promise<void> {
+    const { signal } = this.#ended;
+    return new Promise((resolve) => (signal.aborted ? resolve() : onAbort(signal, resolve)));
+  }
+
+  #lose(reason: unknown): void {
+    if (this.#state === 'holding') this.#end('lost', reason);
+  }
+
+  #end(state: 'lost' | 'released', reason: unknown): void {
+    this.#state = state;
+    this.#ended.abort(reason);
+    this.#discardEntry(reason);
+  }
+
+  /** Aborts the signal of the current entry, and then removes the entry in the background. */
+  #discardEntry(reason: unknown): void {
+    const entry = this.#entry;
+    if (entry === null) return;
+    this.#entry = null;
+    entry.lease.abandon(reason);
+    this.#remove(entry.lease.id);
+  }
+
+  #remove(lease: number): void {
+    const removal = removeEntry(this.#context, this.#spec.prefix, lease).finally(() =>
+      this.#removals.delete(removal),
+    );
+    this.#removals.add(removal);
+  }
+}

@@ -1,0 +1,102 @@
+import { describeValue } from '../../../util/describe-value.ts';
+import { abortable, onAbort } from '../../common/abort.ts';
+import { hasCode } from '../../common/error-policy.ts';
+import type { RangeResult } from '../../common/operations.ts';
+import { clientError } from '../../common/request.ts';
+import { retry } from '../../time/retry.ts';
+import { DEFAULT_TTL_MS, startWait, type WaitOptions } from '../leases/wait-options.ts';
+import type { Contender } from './contender.ts';
+import type { Contenders } from './contenders.ts';
+import type { Lock } from './lock.ts';
+
+export type { WaitOptions };
+
+/**
+ * A fair queue for locks and elections. Each waiter creates a key, and the oldest key holds the
+ * lock. Only the first few waiters watch the whole queue, so that a release does not wake them all.
+ */
+export class WaitQueue {
+  readonly prefix: string;
+  readonly #contenders: Contenders;
+  /** The first segment of the keys, and the operation name in errors: `locks` or `elections`. */
+  readonly #kind: string;
+
+  /** @throws {RaftmqError} If `name` cannot be part of a key. */
+  constructor(contenders: Contenders, kind: string, name: string) {
+    if (typeof name !== 'string' || name === '' || !name.isWellFormed()) {
+      const message = `the name must be a non-empty, well-formed string, found ${describeValue(name)}`;
+      throw clientError(kind, 'BAD_REQUEST', message);
+    }
+    this.#contenders = contenders;
+    this.#kind = kind;
+    // Slashes are escaped, so the prefix of one name never matches the keys of another.
+    this.prefix = `${kind}/${encodeURIComponent(name)}/`;
+  }
+
+  /** Joins the queue with a key that holds `value`, and waits until that key is the oldest. */
+  async acquire(value: unknown, options: WaitOptions): Promise<Lock> {
+    const wait = startWait(this.#contenders.context.clock, this.#kind, options);
+    try {
+      return (await this.join(value, options.ttlMs, wait.signal).acquired) as Lock;
+    } finally {
+      wait.dispose();
+    }
+  }
+
+  /** Acquires the lock if the queue is empty. It retries in an outage only if it has `timeoutMs`. */
+  async tryAcquire(options: WaitOptions): Promise<Lock | null> {
+    const { signal, dispose } = startWait(this.#contenders.context.clock, this.#kind, options);
+    try {
+      const lock = await this.#tryJoin(options, signal);
+      this.#contenders.recordAttempt(this.prefix, lock === null);
+      return lock;
+    } finally {
+      dispose();
+    }
+  }
+
+  async #tryJoin({ ttlMs, timeoutMs }: WaitOptions, signal: AbortSignal): Promise<Lock | null> {
+    const { client, clock } = this.#contenders.context;
+    const retries = timeoutMs !== undefined;
+    const readHead = () => client.request('range', { prefix: this.prefix, limit: 1 }, { signal });
+    const isTaken = async (): Promise<boolean> => {
+      const head = retries ? retry(clock, { stall: null, signal }, readHead) : readHead();
+      return ((await abortable(head, signal)) as RangeResult).entries.length > 0;
+    };
+    // If the lock is taken, a read spares the cluster a write for each poll, or four without
+    // `lock.join`. A new client has to wait for a reply anyway, to learn the cluster version.
+    const readsFirst =
+      this.#contenders.wasTaken(this.prefix) ||
+      !client.clusterVersion ||
+      !(await client.canJoinAtOnce?.(ttlMs ?? DEFAULT_TTL_MS));
+    if (readsFirst && (await isTaken())) return null;
+    try {
+      return await this.join(null, ttlMs, signal, { waits: false, retries }).acquired;
+    } catch (reason) {
+      // A cluster that has no room for a key or a lease can still report that the lock is taken.
+      const hasNoRoom = hasCode(reason, 'NO_SPACE') || hasCode(reason, 'BUSY');
+      if (hasNoRoom && (await isTaken())) return null;
+      throw reason;
+    }
+  }
+
+  /** Starts a contender, which `signal` releases. The signal must not abort after it has acquired. */
+  join(
+    value: unknown,
+    ttlMs: number | undefined,
+    signal: AbortSignal,
+    { waits, retries } = { waits: true, retries: true },
+  ): Contender {
+    signal.throwIfAborted();
+    const spec = {
+      op: this.#kind,
+      prefix: this.prefix,
+      value,
+      ttlMs: ttlMs ?? DEFAULT_TTL_MS,
+      waits,
+    };
+    const contender = this.#contenders.start(spec, retries);
+    onAbort(signal, () => contender.stop(signal.reason));
+    return contender;
+  }
+}

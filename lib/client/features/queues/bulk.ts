@@ -1,0 +1,104 @@
+/** The changes to a queue that can take several requests. */
+import {
+  JOBS_PER_OPERATION_MAX,
+  type JobState,
+  QUEUE_OPERATIONS,
+  REMOVE_IDS_MAX,
+} from '../../../protocol/client/queue-operations.ts';
+import { plural } from '../../../util/plural.ts';
+import { checkArgument } from '../../calls/validate.ts';
+import { RaftmqError } from '../../common/error.ts';
+import type { Arguments, RequestOptions, Result } from '../../common/request.ts';
+import type { Queues } from './queues.ts';
+
+/** The field of each reply that counts the changed jobs. */
+const COUNT_FIELDS = {
+  'queue.retry': 'retried',
+  'queue.remove': 'removed',
+  'queue.purge': 'purged',
+} as const;
+
+const JOB_ID = QUEUE_OPERATIONS['queue.get'].args.job;
+
+type BulkOperation = keyof typeof COUNT_FIELDS;
+type Plan = (send: (args: Arguments) => Promise<Result>) => Promise<void>;
+
+/** Sends the requests of `plan` within one deadline, and returns the number of changed jobs. */
+export async function runInPages(
+  queues: Queues,
+  op: BulkOperation,
+  queue: string,
+  options: RequestOptions,
+  plan: Plan,
+): Promise<number> {
+  const deadline = queues.deadline(op, options);
+  let count = 0;
+  try {
+    await plan(async (args) => {
+      const result = await queues.call(op, { queue, ...args }, deadline.requestOptions());
+      count += Number(result[COUNT_FIELDS[op]]);
+      return result;
+    });
+  } catch (reason) {
+    if (count === 0 || !(reason instanceof RaftmqError)) throw reason;
+    // The outcome `rejected` would claim that the call had no effect.
+    const message = `${reason.reply.message}; it had ${COUNT_FIELDS[op]} ${plural(count, 'job')} before that`;
+    throw new RaftmqError(reason.op, { ...reason.reply, message, outcome: 'unknown' });
+  }
+  return count;
+}
+
+/** Checks all IDs before the first request is sent. */
+export function byIds(op: BulkOperation, ids: readonly number[]): Plan {
+  const argument = QUEUE_OPERATIONS['queue.remove'].args.ids;
+  if (!Array.isArray(ids)) checkArgument(op, 'ids', ids, argument);
+  const size = op === 'queue.remove' ? REMOVE_IDS_MAX : JOBS_PER_OPERATION_MAX;
+  const copy = [...ids];
+  for (const [i, id] of copy.entries()) checkArgument(op, `ids[${i}]`, id, JOB_ID);
+  return async (send) => {
+    for (let at = 0; at < copy.length; at += size) await send({ ids: copy.slice(at, at + size) });
+  };
+}
+
+const ALL_DEAD_LETTERS: Plan = async (send) => {
+  for (let from: unknown = 0; from !== null; ) from = (await send({ from }))['next'];
+};
+
+/** It stops after as many jobs as there were at first, so that fast producers cannot keep it going. */
+export async function purgeJobs(
+  queues: Queues,
+  queue: string,
+  args: { readonly state?: JobState; readonly keepRepeating?: true },
+  options: RequestOptions,
+): Promise<{ readonly purged: number; readonly repeating?: number }> {
+  let repeating = 0;
+  const purged = await runInPages(queues, 'queue.purge', queue, options, async (send) => {
+    let after: unknown;
+    for (let left = Number.POSITIVE_INFINITY; left > 0; ) {
+      const page = await send(after ? { ...args, after } : args);
+      left = Math.min(left - Number(page['purged']), Number(page['remaining'] ?? 0));
+      repeating += Number(page['repeating'] ?? 0);
+      after = page['next'];
+    }
+  });
+  return repeating > 0 ? { purged, repeating } : { purged };
+}
+
+/** Retries the given dead letters, or all of them. */
+export async function retryDeadLetters(
+  queues: Queues,
+  queue: string,
+  ids: readonly number[] | undefined,
+  options: RequestOptions,
+): Promise<{ readonly retried: number; readonly superseded?: number }> {
+  const plan = ids === undefined ? ALL_DEAD_LETTERS : byIds('queue.retry', ids);
+  let superseded = 0;
+  const retried = await runInPages(queues, 'queue.retry', queue, options, (send) =>
+    plan(async (args) => {
+      const result = await send(args);
+      superseded += Number(result['superseded'] ?? 0);
+      return result;
+    }),
+  );
+  return superseded > 0 ? { retried, superseded } : { retried };
+}

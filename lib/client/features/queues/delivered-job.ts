@@ -1,0 +1,106 @@
+import { renameStepTimes } from '../../calls/ttl.ts';
+import { checkCall, checkOptions, encodeValue } from '../../calls/validate.ts';
+import type { TxnOp } from '../../common/operations.ts';
+import { NO_OPTIONS } from '../../common/request.ts';
+import { resolveDelay } from './delay.ts';
+import type { Outcome, Release } from './outcome.ts';
+import { describeReason } from './reason.ts';
+import type { Job } from './types.ts';
+
+/** A job as `queue.take` returns it. */
+export type TakenJob = {
+  readonly id: number;
+  readonly attempt: number;
+  readonly value: unknown;
+  readonly delivery?: number;
+  readonly key?: string;
+  readonly tickAt?: number;
+  readonly maxAttempts?: number;
+  readonly publishedAt?: number;
+  readonly crashes?: number;
+};
+
+/** The methods of `Delivery` that a job uses. */
+type JobControl = {
+  readonly signal: AbortSignal;
+  readonly isOpen: boolean;
+  settle(release: Release | null, steps?: readonly unknown[]): Promise<void>;
+  conclude(outcome: Outcome): Promise<void>;
+  report(reason: unknown): void;
+};
+
+/** A job as the application sees it. Its methods are bound, so that a handler can destructure it. */
+export class DeliveredJob implements Job {
+  readonly id: number;
+  readonly value: unknown;
+  readonly attempt: number;
+  readonly delivery: Job['delivery'];
+  readonly key: Job['key'];
+  readonly tickAt: Job['tickAt'];
+  readonly maxAttempts: Job['maxAttempts'];
+  readonly publishedAt: Job['publishedAt'];
+  readonly #delivery: JobControl;
+
+  /** @param maxAttempts The setting of the queue, which older clusters do not report. */
+  constructor(taken: TakenJob, maxAttempts: number | undefined, delivery: JobControl) {
+    this.id = taken.id;
+    this.value = taken.value;
+    this.attempt = taken.attempt;
+    this.delivery = taken.delivery;
+    this.key = taken.key;
+    this.tickAt = taken.tickAt;
+    this.maxAttempts = taken.maxAttempts ?? maxAttempts;
+    this.publishedAt = taken.publishedAt;
+    this.#delivery = delivery;
+  }
+
+  static returnUnused(job: Job): Promise<void> {
+    return (job as DeliveredJob).#delivery.settle({ as: 'unused' });
+  }
+
+  static conclude(job: Job, outcome: Outcome): Promise<void> {
+    return (job as DeliveredJob).#delivery.conclude(outcome);
+  }
+
+  get signal(): AbortSignal {
+    return this.#delivery.signal;
+  }
+
+  readonly ack: Job['ack'] = (options) => {
+    return options === undefined ? this.#delivery.settle(null) : this.#ackWith(options);
+  };
+
+  readonly retry: Job['retry'] = async (options = {}) => {
+    checkOptions('queue.release', options, ['delayMs']);
+    const { delayMs } = options;
+    const delay = delayMs == null ? undefined : resolveDelay('queue.release', delayMs);
+    await this.#delivery.conclude({ kind: 'retried', delay });
+  };
+
+  readonly snooze: Job['snooze'] = async (delayMs) => {
+    // Without a delay, an unused job would return to the front of the queue.
+    const delay = Math.max(1, resolveDelay('snooze', delayMs));
+    await this.#delivery.settle({ as: 'unused', delay, isSnooze: true });
+  };
+
+  readonly fail: Job['fail'] = (reason) => {
+    const text = reason === undefined ? undefined : describeReason(reason);
+    const delivery = this.#delivery;
+    if (delivery.isOpen) delivery.report(reason ?? 'the worker failed the job');
+    return delivery.settle({ as: 'dead', reason: text });
+  };
+
+  async #ackWith(options: { readonly then?: readonly TxnOp[] | undefined }): Promise<void> {
+    checkOptions('queue.ack', options, ['then']);
+    checkCall('txn', options, NO_OPTIONS);
+    const steps = (renameStepTimes(options)['then'] ?? []) as readonly unknown[];
+    // The request may be sent again, when the caller may have changed the values.
+    await this.#delivery.settle(
+      null,
+      steps.map((step) => encodeValue('queue.ack', step)),
+    );
+  }
+}
+
+/** `raftmq work` returns a job whose command cannot start, and reports how the others end itself. */
+export const { returnUnused, conclude } = DeliveredJob;

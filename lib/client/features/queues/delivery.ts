@@ -1,0 +1,252 @@
+import { SUSPECT_CRASHES } from '../../../protocol/suspects.ts';
+import { clientErrorReply, RaftmqError } from '../../common/error.ts';
+import { hasCode } from '../../common/error-policy.ts';
+import { clientError } from '../../common/request.ts';
+import { DeliveredJob, type TakenJob } from './delivered-job.ts';
+import {
+  type Abort,
+  decideSettlement,
+  type Failure,
+  type Outcome,
+  type Release,
+  refundsAttempt,
+  type Settlement,
+} from './outcome.ts';
+import { withoutStack } from './reason.ts';
+import type { Claim, Settled, Settler } from './settler.ts';
+import { findSpaceError } from './shortage.ts';
+import type { Job } from './types.ts';
+
+/** Notifies the consumer of a job when it stops needing the worker's capacity. */
+export type DeliveryListener = {
+  /** Called when the job is being settled or has been aborted. It may be called again. */
+  onStopped?(delivery: Delivery): void;
+  /** Called once, when the job has been settled or can no longer be. */
+  onEnded?(delivery: Delivery): void;
+};
+
+/**
+ *     buffered ──> running ──> settling ──> ended
+ *        │            │          ↓  ↑         ↑
+ *        │            │        rejected ──────┤
+ *        │            └───────────────────────┤   (left to the end of the lease)
+ *        └──> returning ──────────────────────┘
+ */
+type State =
+  | { readonly name: 'buffered' | 'returning' | 'running' }
+  | { readonly name: 'settling'; readonly request: Promise<void> }
+  /** The cluster has rejected a settlement, so the job must be settled again. */
+  | ({ readonly name: 'rejected' } & Failure)
+  /** `failure` is set if the job was lost before its settlement took effect. */
+  | { readonly name: 'ended'; readonly failure?: Failure };
+
+const BUFFERED: State = { name: 'buffered' };
+const RUNNING: State = { name: 'running' };
+const ENDED: State = { name: 'ended' };
+
+/** A job that this process holds. The application sees only `job`. */
+export class Delivery {
+  readonly job: Job;
+  readonly #crashes: number;
+  readonly #claim: Claim;
+  readonly #settler: Settler;
+  readonly #listener: DeliveryListener;
+  readonly #signal = new LazySignal();
+  #state: State = BUFFERED;
+
+  constructor(taken: TakenJob, claim: Claim, settler: Settler, listener: DeliveryListener) {
+    this.#crashes = taken.crashes ?? 0;
+    this.#claim = claim;
+    this.#settler = settler;
+    this.#listener = listener;
+    this.job = new DeliveredJob(taken, claim.maxAttempts, this);
+    claim.lease.hold(this);
+  }
+
+  /** Whether the application has seen the job, and the job has not ended. */
+  get isActive(): boolean {
+    return this.isOpen || this.#state.name === 'settling';
+  }
+
+  /** Whether the application can settle the job. */
+  get isOpen(): boolean {
+    return this.#state.name === 'running' || this.#state.name === 'rejected';
+  }
+
+  /** Whether the job may go to another worker. Reading this checks the clock. */
+  get isAborted(): boolean {
+    return this.#claim.lease.signal.aborted || this.#signal.abort !== null;
+  }
+
+  get signal(): AbortSignal {
+    // The check of the clock aborts the job if its lease has run out.
+    void this.isAborted;
+    return this.#signal.read();
+  }
+
+  /** Must be called just before the application gets the job. */
+  start(): void {
+    this.#state = RUNNING;
+    if (this.#crashes >= SUSPECT_CRASHES) this.#settler.reporter.onSuspect(this.job, this.#crashes);
+  }
+
+  /** Returns the job if it has not started. If that fails, the job returns when its lease ends. */
+  returnUnused(): void {
+    if (this.#state.name !== 'buffered') return;
+    this.#state = { name: 'returning' };
+    const end = (): void => this.#end(ENDED, true);
+    this.#settler.settle(this.#claim, this.job.id, { as: 'unused' }).then(end, end);
+    this.#listener.onStopped?.(this);
+  }
+
+  abort(cause: Abort['cause'], reason: unknown): void {
+    this.#signal.trigger({ cause, reason });
+    this.#listener.onStopped?.(this);
+    // The application may have abandoned a job that lacks space, and nothing else would spare it.
+    const state = this.#state;
+    if (cause === 'shutdown' && state.name === 'rejected' && findSpaceError(state.reason))
+      this.finish({ kind: 'threw', reason: state.reason });
+  }
+
+  /** Acknowledges the job, or releases it if `release` is given. */
+  settle(release: Release | null, steps: readonly unknown[] = []): Promise<void> {
+    const op = release === null ? 'queue.ack' : 'queue.release';
+    const { id } = this.job;
+    if (!this.isOpen) {
+      const message = `job ${id} was already settled, or has timed out; settle each job once`;
+      return Promise.reject(clientError(op, 'JOB_LOST', message));
+    }
+    const sent =
+      steps.length > 0
+        ? this.#settler.acknowledgeWith(this.#claim, id, steps)
+        : this.#settler.settle(this.#claim, id, release);
+    const request = sent.then(
+      (settled) => this.#onReply(op, settled),
+      (reason: unknown) => this.#onError(reason),
+    );
+    this.#state = { name: 'settling', request };
+    this.#claim.lease.renewIfOverdue();
+    this.#listener.onStopped?.(this);
+    return request;
+  }
+
+  /** Settles the job as `decideSettlement` says. */
+  conclude(outcome: Outcome): Promise<void> {
+    const { maxAttempts } = this.job;
+    const settlement = this.#decide(outcome, maxAttempts ?? Number.POSITIVE_INFINITY);
+    if (maxAttempts !== undefined || !refundsAttempt(settlement) || !this.isOpen)
+      return this.#execute(settlement);
+    // An older cluster does not report the limit with the job, and only a refund could exceed it.
+    const state = this.#state;
+    const request = this.#settler.oldClusters
+      .readMaxAttempts(this.#claim.lease.signal)
+      .then((limit) => {
+        this.#state = state;
+        return this.#execute(this.#decide(outcome, limit));
+      });
+    this.#state = { name: 'settling', request };
+    return request;
+  }
+
+  /** Settles the job after its handler has ended, unless the handler has done so, and reports a failure. */
+  finish(outcome: Outcome): void {
+    const state = this.#state;
+    if (this.isOpen) {
+      // A job that cannot be settled was removed, or is delivered again because its lease has ended.
+      this.conclude(outcome).catch((reason: unknown) => this.#onFailure(reason));
+      return;
+    }
+    if (outcome.kind === 'threw') this.#onFailure(outcome.reason);
+    if (state.name === 'ended' && state.failure) this.#onFailure(state.failure.reason);
+    // The handler's own settlement may still fail.
+    if (state.name === 'settling')
+      state.request.catch((reason: unknown) => this.finish({ kind: 'threw', reason }));
+  }
+
+  /** Reports that this attempt has failed. Only the first call has an effect. */
+  report(reason: unknown, isRefunded = false): void {
+    this.#settler.reporter.onAttemptFailed(reason, this.job, isRefunded);
+  }
+
+  /** An error that follows a shutdown is not the fault of the job. */
+  #onFailure(reason: unknown): void {
+    if (this.#signal.abort?.cause !== 'shutdown') this.report(reason);
+  }
+
+  #decide(outcome: Outcome, maxAttempts: number): Settlement {
+    const hasReadSignal = this.#signal.isRead;
+    if (hasReadSignal) void this.isAborted;
+    const rejection = this.#state.name === 'rejected' ? this.#state : null;
+    const [{ abort }, { redeliver }] = [this.#signal, this.#claim];
+    return decideSettlement(outcome, { abort, hasReadSignal, rejection, maxAttempts, redeliver });
+  }
+
+  #execute(settlement: Settlement): Promise<void> {
+    const { action, failure, spaceError } = settlement;
+    const isRefunded = refundsAttempt(settlement);
+    if (failure) this.report(failure.reason, isRefunded);
+    if (action === 'ack') return this.settle(null);
+    if (action === 'leave') {
+      // `onError` may have settled the job.
+      if (this.isOpen) this.#end(ENDED, false);
+      return Promise.resolve();
+    }
+    if (!spaceError) return this.settle(action);
+    const { shortage } = this.#settler;
+    shortage.slowDown();
+    shortage.marksWrites ||= hasCode(spaceError, 'NO_SPACE');
+    if (!isRefunded) return this.settle(action);
+    shortage.warn(spaceError);
+    // The delay lets the jobs behind this one run, which may free the space that it needs.
+    return this.settle({ ...action, delay: action.delay ?? shortage.delayMs });
+  }
+
+  #onReply(op: string, { lost, isInDoubt }: Settled): void {
+    const { id } = this.job;
+    if (!lost.includes(id)) return this.#end(ENDED, true);
+    const message = isInDoubt
+      ? `job ${id} is no longer held by this worker. An earlier attempt, whose reply was lost, may have settled it; or its lease ended, it was removed, or its queue was deleted`
+      : `job ${id} is no longer held by this worker, so nothing was changed: its lease ended, it was removed, or its queue was deleted`;
+    const outcome = isInDoubt ? 'unknown' : 'rejected';
+    const reason = withoutStack(
+      new RaftmqError(op, clientErrorReply('JOB_LOST', message, outcome)),
+    );
+    this.#end({ name: 'ended', failure: { reason } }, true);
+    this.abort('lost', reason);
+    throw reason;
+  }
+
+  #onError(reason: unknown): never {
+    if (this.#claim.lease.signal.aborted) this.#end({ name: 'ended', failure: { reason } }, false);
+    else this.#state = { name: 'rejected', reason };
+    throw reason;
+  }
+
+  #end(state: State, isSettled: boolean): void {
+    this.#state = state;
+    this.#claim.lease.forget(this, isSettled);
+    this.#listener.onEnded?.(this);
+  }
+}
+
+/** Most handlers never read their signal, and a controller costs more than the rest of a job. */
+class LazySignal {
+  /** The first abort, which is the one that the signal shows. */
+  abort: Abort | null = null;
+  #controller: AbortController | null = null;
+
+  get isRead(): boolean {
+    return this.#controller !== null;
+  }
+
+  read(): AbortSignal {
+    this.#controller ??= new AbortController();
+    if (this.abort) this.#controller.abort(this.abort.reason);
+    return this.#controller.signal;
+  }
+
+  trigger(abort: Abort): void {
+    this.abort ??= abort;
+    this.#controller?.abort(this.abort.reason);
+  }
+}

@@ -1,0 +1,102 @@
+import type { QueueSummary } from '../../../storage/queue-hooks.ts';
+import { checkArgument, checkOptions, REQUEST_OPTIONS } from '../../calls/validate.ts';
+import { abortable, onAbort } from '../../common/abort.ts';
+import { describeClosed } from '../../common/closure.ts';
+import { clientError, type RequestOptions } from '../../common/request.ts';
+import { sleep, TIMER_MS_MAX } from '../../time/clock.ts';
+import { retry } from '../../time/retry.ts';
+import type { Queues } from './queues.ts';
+
+const TIMEOUT = { type: 'uint', min: 1, max: TIMER_MS_MAX } as const;
+/** The interval is a share of the time so far, so a short wait ends promptly and a long one is cheap. */
+const POLL = { share: 0.1, minMs: 2, maxMs: 1000 };
+/** A call without a timeout says what it is waiting for after this time without progress. */
+const STUCK_MS = 10_000;
+
+/** Resolves when a queue has no ready or running job. It outlasts outages. */
+export async function waitUntilIdle(
+  queues: Queues,
+  queue: string,
+  options: RequestOptions,
+): Promise<void> {
+  checkOptions('idle', options, REQUEST_OPTIONS);
+  const { timeoutMs, signal } = options;
+  if (timeoutMs != null) checkArgument('idle', 'timeoutMs', timeoutMs, TIMEOUT);
+  queues.checkOpen('idle');
+  const ended = new AbortController();
+  const end = (code: 'ABORTED' | 'CLOSED' | 'TIMEOUT', message: string): void =>
+    ended.abort(clientError('idle', code, message));
+  let last: QueueSummary | null = null;
+  const warnIfStuck = timeoutMs ? null : watchProgress(queues, queue);
+  const abort = (): void => end('ABORTED', 'the call was aborted by its signal');
+  const expire = (): void =>
+    end('TIMEOUT', `the queue ${queue} was not idle within ${timeoutMs} ms; ${explain(last)}`);
+  if (signal?.aborted) abort();
+  const cleanups = [
+    signal && onAbort(signal, abort),
+    onAbort(queues.closed, () => end('CLOSED', describeClosed(queues.environment.closure))),
+    timeoutMs ? queues.environment.clock.after(Number(timeoutMs), expire) : null,
+  ];
+  try {
+    const polling = poll(queues, queue, ended.signal, (summary) => {
+      last = summary;
+      warnIfStuck?.(summary);
+    });
+    await abortable(polling, ended.signal);
+  } finally {
+    for (const cleanup of cleanups) cleanup?.();
+  }
+}
+
+/**
+ * A handler may publish without waiting, so its acknowledgement can overtake the new job. The queue
+ * is therefore idle only if a second read, after this client's writes, shows that no job ran since.
+ */
+async function poll(
+  queues: Queues,
+  queue: string,
+  signal: AbortSignal,
+  onRead: (summary: QueueSummary) => void,
+): Promise<void> {
+  const { clock, stalls } = queues.environment;
+  const stall = stalls.track('idle', `waiting for the queue ${queue} to be idle`);
+  const startMs = clock.now();
+  let acknowledgedWhenIdle: number | null = null;
+  for (;;) {
+    await queues.drainWrites(queue);
+    signal.throwIfAborted();
+    const read = () => queues.infoReads.read(queue);
+    const summary = (await retry(clock, { stall, signal }, read)) as QueueSummary;
+    onRead(summary);
+    const isIdle = summary.ready + summary.running === 0;
+    if (isIdle && summary.acknowledged === acknowledgedWhenIdle) return;
+    acknowledgedWhenIdle = isIdle ? summary.acknowledged : null;
+    const intervalMs = Math.max(POLL.minMs, (clock.now() - startMs) * POLL.share);
+    if (!isIdle) await sleep(clock, Math.min(intervalMs, POLL.maxMs), signal);
+  }
+}
+
+/** Returns a function that takes each reading. A client warns once for each queue. */
+function watchProgress(queues: Queues, queue: string): (summary: QueueSummary) => void {
+  const { clock, stalls } = queues.environment;
+  let progress = { counts: '', atMs: 0 };
+  return (summary) => {
+    const { ready, running, acknowledged, dead } = summary;
+    const counts = [ready, running, acknowledged, dead].join();
+    if (counts !== progress.counts) progress = { counts, atMs: clock.now() };
+    const isStuck = ready + running > 0 && clock.now() - progress.atMs >= STUCK_MS;
+    if (!isStuck || queues.reportedAsStuck.has(queue)) return;
+    queues.reportedAsStuck.add(queue);
+    stalls.warn(
+      `idle() has seen no progress in the queue ${queue} for ${STUCK_MS / 1000} s: ${explain(summary)}; pass timeoutMs to set a deadline, and do not await idle() in a handler`,
+    );
+  };
+}
+
+function explain(summary: QueueSummary | null): string {
+  if (summary === null) return 'its counts could not be read in that time';
+  const { ready, running, paused } = summary;
+  const counts = `it has ${ready} ready and ${running} running jobs`;
+  if (paused && ready > 0) return `${counts}, and is paused`;
+  return ready > 0 && running === 0 ? `${counts}, so check that it has a worker` : counts;
+}

@@ -1,0 +1,346 @@
+import { QUEUE_OPERATIONS } from '../../../protocol/client/queue-operations.ts';
+import type { QueueSummary } from '../../../storage/queue-hooks.ts';
+import { describeValue } from '../../../util/describe-value.ts';
+import type { Inlined } from '../../../util/inlined.ts';
+import { collect, readPages } from '../../calls/pages.ts';
+import { checkArgument, checkOptions, REQUEST_OPTIONS } from '../../calls/validate.ts';
+import type { ItemStream } from '../../common/item-stream.ts';
+import type { ReadOptions } from '../../common/operations.ts';
+import { isOptionsObject } from '../../common/options.ts';
+import {
+  type Arguments,
+  clientError,
+  NO_OPTIONS,
+  type RequestOptions,
+} from '../../common/request.ts';
+import { byIds, purgeJobs, retryDeadLetters, runInPages } from './bulk.ts';
+import { resolveConsumerOptions, resolveJobTimeout } from './consumer-options.ts';
+import { waitUntilIdle } from './idle.ts';
+import { JobStream } from './job-stream.ts';
+import { rejectBareKey, resolveKey, resolveSettings } from './options.ts';
+import type { Queues } from './queues.ts';
+import { removeFrames } from './reason.ts';
+import { toJobRecord, toQueueInfo, toQueueSettings, type WireRecord } from './records.ts';
+import type { Schedule } from './schedule.ts';
+import type * as Types from './types.ts';
+import { Worker } from './worker.ts';
+
+export type QueueReadOptions = Inlined<RequestOptions & Pick<ReadOptions, 'read'>>;
+
+/** A handle for a durable work queue (docs/queues.md). The first publish creates the queue. */
+export class Queue<Value = unknown> {
+  readonly name: string;
+  readonly #queues: Queues;
+
+  /** @internal */
+  constructor(queues: Queues, name: string) {
+    checkArgument('queue', 'name', name, QUEUE_OPERATIONS['queue.info'].args.queue);
+    this.#queues = queues;
+    this.name = name;
+  }
+
+  /**
+   * Adds a job, and resolves once a majority of the nodes has stored it. A client's jobs of one
+   * priority enter the queue in the order of the calls, whether or not each call is awaited. Its calls
+   * of `publish`, `get` and `remove` with the same `key` also take effect in order.
+   * @example
+   * const { id } = await client.queue('reminders').publish({ to: 'ada' }, { delayMs: 60_000 });
+   */
+  publish(value: Value, options: Types.PublishOptions = NO_OPTIONS): Promise<Types.PublishResult> {
+    try {
+      return this.#queues.publish(this.name, value, options);
+    } catch (reason) {
+      return Promise.reject(reason);
+    }
+  }
+
+  /**
+   * Publishes `value` at each tick of a cron expression, while this client is open. However many
+   * processes declare the same `name`, each tick makes one job. It replaces this client's earlier
+   * schedule with that name. For a job that must survive restarts, use `publish` with `repeat`.
+   * @example
+   * const reports = client.queue('reports');
+   * const schedule = reports.schedule('daily', { cron: '0 6 * * *', timeZone: 'Europe/Berlin', value: 'sales' });
+   * await schedule.close();
+   */
+  schedule(name: string, options: Types.ScheduleOptions<Value>): Schedule {
+    return this.#queues.schedule(this.name, name, options);
+  }
+
+  /**
+   * Runs `handler` for each job. Returning acknowledges the job. Throwing retries it after a growing
+   * delay, and finally makes it a dead letter.
+   * @example
+   * const worker = client.queue('emails').work((job) => console.log(job.value), { concurrency: 8 });
+   * await worker.close();
+   */
+  work(
+    handler: (job: Types.Job<Value>) => unknown,
+    options: Types.WorkOptions<Value> = {},
+  ): Worker {
+    if (typeof handler !== 'function') {
+      const message = `the handler must be a function, found ${describeValue(handler)}`;
+      throw clientError('work', 'BAD_REQUEST', message);
+    }
+    const spec = resolveConsumerOptions(
+      'work',
+      this.name,
+      options as Types.WorkOptions,
+      'timeoutMs',
+    );
+    const timeoutMs = resolveJobTimeout(options as Types.WorkOptions);
+    this.#queues.checkOpen('work');
+    const run = handler as (job: Types.Job) => unknown;
+    const worker = new Worker(this.#queues.environment, { ...spec, timeoutMs, handler: run });
+    this.#queues.track(worker.consumer);
+    return worker;
+  }
+
+  /**
+   * Yields jobs while fewer than `concurrency` are unsettled. The caller must settle each one, even
+   * after the stream has ended.
+   * @example
+   * const reports = client.queue('reports');
+   * await reports.publish('daily');
+   * for await (const job of reports.jobs()) {
+   *   await job.ack();
+   *   break; // Leaving the loop closes the stream.
+   * }
+   */
+  jobs(options: Types.JobsOptions<Value> = {}): ItemStream<Types.Job<Value>> {
+    const spec = resolveConsumerOptions('jobs', this.name, options as Types.JobsOptions, 'signal');
+    this.#queues.checkOpen('jobs');
+    const stream = new JobStream(this.#queues.environment, spec, options.signal ?? undefined);
+    this.#queues.track(stream.consumer);
+    return stream as ItemStream<Types.Job> as ItemStream<Types.Job<Value>>;
+  }
+
+  /**
+   * Changes the given settings for all clients, creates the queue if necessary, and returns them all.
+   * `keepDead` replaces both of its limits, so `null` or `{}` keeps all dead letters.
+   * @example
+   * await client.queue('emails').configure({ maxAttempts: 10, backoffMs: 5000 });
+   */
+  async configure(
+    settings: {
+      readonly maxAttempts?: number | undefined;
+      readonly maxBytes?: number | undefined;
+      readonly backoffMs?: number | undefined;
+      readonly keepDead?: Types.QueueSettings['keepDead'] | null;
+      readonly redeliver?: boolean | undefined;
+    },
+    options: RequestOptions = NO_OPTIONS,
+  ): Promise<Types.QueueSettings> {
+    const args = resolveSettings(settings);
+    checkOptions('queue.configure', options, REQUEST_OPTIONS);
+    const result = await this.#call('queue.configure', { ...args, ...options });
+    return toQueueSettings(result as QueueSummary);
+  }
+
+  /**
+   * Returns the counts and settings. A queue that does not exist yet is reported as empty.
+   * @example
+   * const { ready, running, dead } = await client.queue('emails').info();
+   */
+  async info(options: QueueReadOptions = NO_OPTIONS): Promise<Types.QueueInfo> {
+    return toQueueInfo((await this.#call('queue.info', options)) as QueueSummary);
+  }
+
+  /**
+   * Resolves when no job is ready or running. It ignores delayed jobs, including those that wait for a
+   * retry, and it first waits for the jobs that this client is publishing. By default it has no timeout.
+   * A handler of this queue must not await it, because it waits for that handler.
+   * @example
+   * const emails = client.queue('emails');
+   * emails.work((job) => console.log(job.value));
+   * await emails.publish({ to: 'ada' });
+   * await emails.idle({ timeoutMs: 10_000 });
+   */
+  idle(options: RequestOptions = NO_OPTIONS): Promise<void> {
+    return waitUntilIdle(this.#queues, this.name, options);
+  }
+
+  /**
+   * Returns a job by its ID or key, or undefined once it has been acknowledged or removed. A key does
+   * not find a dead letter.
+   * @example
+   * const emails = client.queue('emails');
+   * const { id } = await emails.publish({ to: 'ada' });
+   * console.log((await emails.get(id))?.state);
+   */
+  async get(
+    id: number | { readonly key: string },
+    options: QueueReadOptions = NO_OPTIONS,
+  ): Promise<Types.JobRecord<Value> | undefined> {
+    const op = 'queue.get';
+    rejectBareKey(op, id);
+    if (!isOptionsObject(id)) checkArgument(op, 'id', id, QUEUE_OPERATIONS[op].args.job);
+    const { job } = await (isOptionsObject(id)
+      ? this.#queues.callByKey(op, this.name, resolveKey(op, id), options)
+      : this.#queues.call(op, { queue: this.name, job: id }, options));
+    return job == null ? undefined : toJobRecord(job as WireRecord<Value>);
+  }
+
+  /**
+   * Yields the jobs in a state, and ready jobs in the order of delivery. It reads them in pages, so it can
+   * miss or repeat a job whose state changes meanwhile. `timeoutMs` applies to each page.
+   * With `repeating: true` instead of a state, it yields every repeating job once.
+   * @example
+   * for await (const { id, reason } of client.queue('emails').list({ state: 'delayed' })) console.log(id, reason);
+   */
+  async *list(
+    options: QueueReadOptions &
+      ({ readonly state: Types.JobState } | { readonly repeating: true; readonly state?: never }),
+  ): AsyncGenerator<Types.JobRecord<Value>, void, undefined> {
+    checkOptions('queue.jobs', options, ['state', 'repeating', 'read', ...REQUEST_OPTIONS]);
+    type Page = { readonly jobs: WireRecord<Value>[]; readonly next: string | null };
+    const { state, repeating, ...others } = options as Arguments;
+    const isByState = repeating == null || repeating === false;
+    const wanted = isByState ? { state } : { repeating, ...(state != null && { state }) };
+    const read = (after: string | undefined) =>
+      this.#queues.call('queue.jobs', { queue: this.name, ...wanted }, {
+        ...others,
+        after,
+      } as object);
+    const pages = readPages<string | undefined, Page>(
+      undefined,
+      (after) => read(after) as Promise<Page>,
+      ({ next }) => next,
+    );
+    for await (const page of pages) yield* page.jobs.map(toJobRecord);
+  }
+
+  /**
+   * Yields the dead letters by ascending ID, with reasons that omit the stack. `timeoutMs` applies to each page.
+   * @example
+   * for await (const { id, reason } of client.queue('emails').deadLetters()) console.log(id, reason);
+   */
+  async *deadLetters(
+    options: QueueReadOptions = NO_OPTIONS,
+  ): AsyncGenerator<Types.DeadLetter<Value>, void, undefined> {
+    checkOptions('queue.dead', options, ['read', ...REQUEST_OPTIONS]);
+    type Page = { readonly jobs: Types.DeadLetter<Value>[]; readonly more: boolean };
+    const pages = readPages(
+      0,
+      (from) => this.#call('queue.dead', { ...options, from }) as Promise<Page>,
+      ({ jobs, more }) => (more ? (jobs.at(-1)?.id ?? 0) + 1 : null),
+    );
+    for await (const { jobs } of pages)
+      for (const job of jobs) yield { ...job, reason: removeFrames(job.reason) };
+  }
+
+  /**
+   * Makes the given dead letters, or all of them, ready again with all their attempts. One whose key a
+   * later job has taken stays dead, and is counted in `superseded`, which is absent if there are none.
+   * @example
+   * const { retried } = await client.queue('emails').retryDead();
+   */
+  async retryDead(
+    ids?: readonly number[],
+    options: RequestOptions = NO_OPTIONS,
+  ): Promise<{ readonly retried: number; readonly superseded?: number }> {
+    checkOptions('queue.retry', options, REQUEST_OPTIONS);
+    return await retryDeadLetters(this.#queues, this.name, ids, options);
+  }
+
+  /**
+   * Removes jobs in any state, and skips IDs that the queue does not have. The handler of a running job
+   * continues, but cannot acknowledge it. `{ key }` removes the ready, delayed or running job with that key.
+   * @example
+   * const emails = client.queue('emails');
+   * const { id } = await emails.publish({ to: 'ada' }, { delayMs: 60_000 });
+   * const { removed } = await emails.remove([id]);
+   */
+  async remove(
+    ids: readonly number[] | number | { readonly key: string },
+    options: RequestOptions = NO_OPTIONS,
+  ): Promise<{ readonly removed: number }> {
+    checkOptions('queue.remove', options, REQUEST_OPTIONS);
+    rejectBareKey('queue.remove', ids);
+    if (isOptionsObject(ids)) {
+      const key = resolveKey('queue.remove', ids);
+      const { removed } = await this.#queues.callByKey('queue.remove', this.name, key, options);
+      return { removed: removed as number };
+    }
+    const plan = byIds(
+      'queue.remove',
+      typeof ids === 'number' ? [ids] : (ids as readonly number[]),
+    );
+    return { removed: await runInPages(this.#queues, 'queue.remove', this.name, options, plan) };
+  }
+
+  /**
+   * Removes the jobs in `state`. Without one, it removes all that are not running. That ends the repeating
+   * jobs among them, unless `keepRepeating` is set. `repeating` counts those, and is absent if there are none.
+   * @example
+   * const { purged } = await client.queue('emails').purge({ state: 'dead' });
+   */
+  async purge(
+    options: RequestOptions & {
+      readonly state?: Types.JobState;
+      readonly keepRepeating?: boolean | undefined;
+    } = NO_OPTIONS,
+  ): Promise<{ readonly purged: number; readonly repeating?: number }> {
+    const op = 'queue.purge';
+    checkOptions(op, options, ['state', 'keepRepeating', ...REQUEST_OPTIONS]);
+    const [{ state, keepRepeating, ...others }, { args }] = [options, QUEUE_OPERATIONS[op]];
+    // A state that is undefined by mistake must not remove the jobs in every state.
+    if ('state' in options) checkArgument(op, 'state', state, args.state);
+    if (keepRepeating != null)
+      checkArgument(op, 'keepRepeating', keepRepeating, args.keepRepeating);
+    const wanted = { ...(state && { state }), ...(keepRepeating && { keepRepeating }) };
+    return await purgeJobs(this.#queues, this.name, wanted, others);
+  }
+
+  /**
+   * Stops the delivery of jobs to all workers. Running jobs continue, and new ones are accepted.
+   * @example
+   * await client.queue('emails').pause();
+   * await client.queue('emails').resume();
+   */
+  async pause(options: RequestOptions = NO_OPTIONS): Promise<void> {
+    await this.#call('queue.pause', options);
+  }
+
+  /**
+   * Ends a pause.
+   * @example
+   * await client.queue('emails').resume();
+   */
+  async resume(options: RequestOptions = NO_OPTIONS): Promise<void> {
+    await this.#call('queue.resume', options);
+  }
+
+  /**
+   * Removes the queue with all its jobs, settings and deduplication keys.
+   * @example
+   * const { deleted } = await client.queue('emails').delete();
+   */
+  async delete(options: RequestOptions = NO_OPTIONS): Promise<{ readonly deleted: boolean }> {
+    return { deleted: (await this.#call('queue.delete', options))['deleted'] as boolean };
+  }
+
+  #call(op: keyof typeof QUEUE_OPERATIONS, options: object): ReturnType<Queues['call']> {
+    return this.#queues.call(op, { queue: this.name }, options);
+  }
+}
+
+/** Lists all queues by name. `timeoutMs` applies to each page of them. */
+export async function listQueues(
+  queues: Queues,
+  options: QueueReadOptions,
+): Promise<Types.QueueInfo[]> {
+  checkOptions('queue.list', options, ['read', ...REQUEST_OPTIONS]);
+  type Page = { readonly queues: readonly QueueSummary[]; readonly more: boolean };
+  const deadline = queues.deadline('queue.list', options);
+  const read = (from: string) =>
+    queues.call(
+      'queue.list',
+      { from },
+      { ...options, ...deadline.requestOptions() },
+    ) as Promise<Page>;
+  const pages = readPages('', read, (page) =>
+    page.more ? `${page.queues.at(-1)?.queue}\0` : null,
+  );
+  return await collect(pages, (page) => page.queues.map(toQueueInfo));
+}

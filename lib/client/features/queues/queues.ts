@@ -1,0 +1,154 @@
+import type { OperationName } from '../../../protocol/client/operations.ts';
+import { TIMEOUT_MS_DEFAULT } from '../../../protocol/client/request.ts';
+import type { Calls } from '../../calls/calls.ts';
+import type { Deadline } from '../../calls/deadline.ts';
+import { encodeValue } from '../../calls/validate.ts';
+import { describeClosed } from '../../common/closure.ts';
+import type { ClientSettings } from '../../common/options.ts';
+import {
+  type Arguments,
+  clientError,
+  type RequestOptions,
+  type Result,
+} from '../../common/request.ts';
+import type { SkipListener } from '../../platform/test-clock.ts';
+import { createValueLimits, type PendingLimits } from '../../requests/pending-limits.ts';
+import { waitForCleanup } from '../../time/clock.ts';
+import type { RecipeEnvironment } from '../leases/environment.ts';
+import type { Consumer } from './consumer.ts';
+import { type KeyCall, KeyOrder } from './key-order.ts';
+import { resolvePublishOptions } from './options.ts';
+import { OutgoingJob } from './outgoing-job.ts';
+import { Publishers } from './publishers.ts';
+import type { Schedule } from './schedule.ts';
+import { ScheduleDeclaration } from './schedule-declaration.ts';
+import { ScheduleSizes } from './schedule-sizes.ts';
+import { Scheduler } from './scheduler.ts';
+import { SharedReads } from './shared-reads.ts';
+import type { PublishOptions, ScheduleOptions } from './types.ts';
+
+/** Holds the publishers, workers and schedules of one client, which all handles of a queue share. */
+export class Queues implements SkipListener {
+  readonly environment: RecipeEnvironment;
+  /** The polls of `Queue.idle`. */
+  readonly infoReads = new SharedReads((queue) => this.call('queue.info', { queue }, {}));
+  /** The queues about which `Queue.idle` has warned. */
+  readonly reportedAsStuck = new Set<string>();
+  readonly #calls: Calls;
+  /** Waiting jobs have limits of their own, because the batches in flight count as requests too. */
+  readonly #limits: PendingLimits;
+  readonly #keyOrder = new KeyOrder();
+  readonly #publishers: Publishers;
+  readonly #consumers = new Set<Consumer>();
+  readonly #scheduler: Scheduler;
+  readonly #scheduleSizes: ScheduleSizes;
+  readonly #closed = new AbortController();
+  #isClosed = false;
+
+  /** @param pendingMax The option as the application set it. */
+  constructor(
+    calls: Calls,
+    environment: RecipeEnvironment,
+    settings: ClientSettings,
+    pendingMax: number | undefined,
+  ) {
+    const timeoutMs = settings.timeoutMs ?? TIMEOUT_MS_DEFAULT;
+    this.environment = environment;
+    this.#calls = calls;
+    this.#limits = createValueLimits(settings, pendingMax);
+    const context = { clock: environment.clock, request: calls.sendChained, timeoutMs };
+    this.#publishers = new Publishers({ ...context, keyOrder: this.#keyOrder });
+    this.#scheduler = new Scheduler(environment, timeoutMs);
+    this.#scheduleSizes = new ScheduleSizes(environment, settings.requestBytesMax);
+  }
+
+  get isPublishing(): boolean {
+    return this.#publishers.isBusy;
+  }
+
+  /** Aborts when the client closes. */
+  get closed(): AbortSignal {
+    return this.#closed.signal;
+  }
+
+  get hasConsumers(): boolean {
+    return this.#consumers.size > 0;
+  }
+
+  call(op: OperationName, args: Arguments, options: object & RequestOptions): Promise<Result> {
+    return this.#calls.call(op, args, options);
+  }
+
+  deadline(op: OperationName, options: RequestOptions): Deadline {
+    return this.#calls.deadline(op, options);
+  }
+
+  /** @throws {RaftmqError} If the value cannot be encoded, or too many jobs are waiting. */
+  publish(queue: string, value: unknown, options: PublishOptions): OutgoingJob['result'] {
+    this.checkOpen('queue.publish');
+    const [encoded, args] = [encodeValue('queue.publish', value), resolvePublishOptions(options)];
+    const job = new OutgoingJob(encoded, args, options, this.#limits, this.environment.clock);
+    return this.#publishers.add(queue, job);
+  }
+
+  /** Sends a request about a key, after this client's earlier calls for that key have ended. */
+  async callByKey(
+    op: KeyCall,
+    queue: string,
+    key: string,
+    options: RequestOptions,
+  ): Promise<Result> {
+    const deadline = this.deadline(op, options);
+    const group = this.#keyOrder.enter(op, queue, key);
+    try {
+      if (group.blocked) await deadline.race(group.blocked);
+      return await this.call(op, { queue, key }, { ...options, ...deadline.requestOptions() });
+    } finally {
+      this.#keyOrder.leave(group);
+    }
+  }
+
+  /** Resolves when the requests so far that may add a job to one queue, or to any, have ended. */
+  async drainWrites(queue?: string): Promise<void> {
+    const ticks = this.#scheduler.publishers.drain(queue);
+    await Promise.all([this.#publishers.drain(queue), ticks, this.#calls.queueTxns.drain()]);
+  }
+
+  /** @throws {RaftmqError} If the declaration is invalid, in which case an earlier one continues. */
+  schedule(queue: string, name: string, options: ScheduleOptions): Schedule {
+    this.checkOpen('schedule');
+    const declaration = new ScheduleDeclaration(queue, name, options);
+    this.#scheduleSizes.check(declaration);
+    return this.#scheduler.add(declaration);
+  }
+
+  async prepareForSkip(skipped: Promise<void>): Promise<void> {
+    await Promise.all([...this.#consumers].map((consumer) => consumer.suspendIfIdle(skipped)));
+    await this.drainWrites();
+  }
+
+  async catchUp(): Promise<void> {
+    this.#scheduler.publishDueTicks();
+    await this.#scheduler.publishers.drain();
+  }
+
+  /** Keeps a consumer until it has ended, so that closing the client can abort it. */
+  track(consumer: Consumer): void {
+    this.#consumers.add(consumer);
+    void consumer.ended.then(() => this.#consumers.delete(consumer));
+  }
+
+  checkOpen(op: string): void {
+    if (this.#isClosed) throw clientError(op, 'CLOSED', describeClosed(this.environment.closure));
+  }
+
+  /** Returns the jobs of all workers to their queues, and waits a bounded time for that. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    this.#closed.abort();
+    this.#scheduler.close();
+    this.#publishers.close(describeClosed(this.environment.closure));
+    const aborted = [...this.#consumers].map((consumer) => consumer.abort());
+    await waitForCleanup(this.environment.clock, aborted);
+  }
+}

@@ -1,0 +1,37 @@
+/** Gives the replies about queues and jobs the names that the library uses. */
+import type { QueueSummary } from '../../../storage/queue-hooks.ts';
+import type { WireRepeat } from '../../calls/job-options.ts';
+import type { JobRecord, QueueInfo, QueueSettings } from './types.ts';
+
+export type WireRecord<Value> = Omit<JobRecord<Value>, 'repeat' | 'replacement'> & {
+  readonly repeat?: WireRepeat;
+  readonly replacement?: { readonly value: Value; readonly repeat?: WireRepeat };
+};
+
+export function toJobRecord<Value>(record: WireRecord<Value>): JobRecord<Value> {
+  const replacement = record.replacement && { replacement: renameInterval(record.replacement) };
+  return { ...renameInterval(record), ...replacement } as JobRecord<Value>;
+}
+
+function renameInterval(fields: { readonly repeat?: WireRepeat }): object {
+  const { repeat } = fields;
+  return repeat && 'every' in repeat ? { ...fields, repeat: { everyMs: repeat.every } } : fields;
+}
+
+export function toQueueSettings(summary: QueueSummary): QueueSettings {
+  const { maxAttempts, maxBytes, backoff: backoffMs, keepDead, redeliver } = summary;
+  const settings = { maxAttempts, maxBytes, backoffMs, ...(redeliver && { redeliver }) };
+  if (keepDead === undefined) return settings;
+  const { count, age: ageMs } = keepDead;
+  const limits = { ...(count != null && { count }), ...(ageMs != null && { ageMs }) };
+  return { ...settings, keepDead: limits };
+}
+
+export function toQueueInfo(summary: QueueSummary): QueueInfo {
+  const { queue: name, ready, running, delayed, dead, bytes, age: ageMs } = summary;
+  // Older clusters do not report the last three.
+  const { published, acknowledged, paused = false, suspects = 0, crashed = 0 } = summary;
+  const counts = { ready, running, delayed, dead, suspects, crashed };
+  const totals = { bytes, ageMs, published, acknowledged };
+  return { name, ...counts, ...totals, paused, ...toQueueSettings(summary) };
+}

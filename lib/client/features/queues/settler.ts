@@ -1,0 +1,175 @@
+import { SHORT_REASON_BYTES } from '../../../protocol/client/queue-operations.ts';
+import { RaftmqError } from '../../common/error.ts';
+import { hasCode, isFatal, isTransient } from '../../common/error-policy.ts';
+import type { Arguments } from '../../common/request.ts';
+import { sleep } from '../../time/clock.ts';
+import { backoffMs } from '../../time/retry.ts';
+import type { Stall } from '../../time/stalls.ts';
+import type { RecipeEnvironment } from '../leases/environment.ts';
+import type { OldClusters } from './compat/old-clusters.ts';
+import type { ErrorReporter } from './error-reporter.ts';
+import type { Release } from './outcome.ts';
+import { describeReason, removeFrames } from './reason.ts';
+import type { Shortage } from './shortage.ts';
+import type { WorkerLease } from './worker-lease.ts';
+
+/** The jobs of one take. */
+export type Claim = {
+  readonly id: number;
+  readonly lease: WorkerLease;
+  /** The settings of the queue at the time of the take. */
+  readonly maxAttempts: number | undefined;
+  readonly redeliver: boolean;
+};
+
+/** The result of a request that settles jobs. */
+export type Settled = {
+  /** The jobs that their claim no longer held. */
+  readonly lost: readonly number[];
+  /** Whether an earlier attempt, whose outcome is unknown, may have settled those jobs. */
+  readonly isInDoubt: boolean;
+};
+
+/** A request with this many IDs is accepted however low `client.valueBytes` is. */
+const BATCH_IDS_MAX = 256;
+
+type Request = {
+  readonly op: 'queue.ack' | 'queue.release' | 'txn';
+  /** The arguments, apart from those of the release. */
+  readonly args: Arguments;
+  readonly release: Release | null;
+  readonly ids: readonly number[];
+  readonly lease: WorkerLease;
+};
+
+type Batch = { readonly ids: number[]; readonly settled: Promise<Settled> };
+
+/** Acknowledges and releases the jobs of one worker. Those that are settled together share a request. */
+export class Settler {
+  readonly shortage: Shortage;
+  readonly reporter: ErrorReporter;
+  readonly oldClusters: OldClusters;
+  readonly #environment: RecipeEnvironment;
+  readonly #queue: string;
+  readonly #batches = new Map<number | string, Batch>();
+
+  constructor(
+    environment: RecipeEnvironment,
+    queue: string,
+    reporter: ErrorReporter,
+    oldClusters: OldClusters,
+    shortage: Shortage,
+  ) {
+    this.reporter = reporter;
+    this.#environment = environment;
+    this.#queue = queue;
+    this.oldClusters = oldClusters;
+    this.shortage = shortage;
+  }
+
+  /** Acknowledges a job, or releases it if `requested` is given. */
+  settle(claim: Claim, id: number, requested: Release | null): Promise<Settled> {
+    const release =
+      requested?.reason && this.#environment.omitsStackFrames
+        ? { ...requested, reason: removeFrames(requested.reason) }
+        : requested;
+    const key = release === null ? claim.id : JSON.stringify([claim.id, release]);
+    const batch = this.#batches.get(key) ?? this.#startBatch(key, claim, release);
+    if (batch.ids.push(id) === BATCH_IDS_MAX) this.#batches.delete(key);
+    return batch.settled;
+  }
+
+  /** Acknowledges a job in one transaction with `steps`. */
+  acknowledgeWith(claim: Claim, id: number, steps: readonly unknown[]): Promise<Settled> {
+    const ack = { op: 'queue.ack', queue: this.#queue, claim: claim.id, ids: [id] };
+    const then = [ack, ...steps];
+    return this.#send({ op: 'txn', args: { then }, release: null, ids: [id], lease: claim.lease });
+  }
+
+  #startBatch(key: number | string, claim: Claim, release: Release | null): Batch {
+    const ids: number[] = [];
+    const settled = new Promise<Settled>((resolve) => {
+      this.#environment.clock.next(() => {
+        this.#batches.delete(key);
+        const op = release ? 'queue.release' : 'queue.ack';
+        const args = { queue: this.#queue, claim: claim.id, ids };
+        resolve(this.#send({ op, args, release, ids, lease: claim.lease }));
+      });
+    });
+    const batch = { ids, settled };
+    this.#batches.set(key, batch);
+    return batch;
+  }
+
+  /** Keeps trying while the lease lasts, since the jobs would otherwise stay with it forever. */
+  async #send(request: Request): Promise<Settled> {
+    const { lease, release } = request;
+    /** The first error after which the request may have taken effect. */
+    let doubt: RaftmqError | null = null;
+    let stall: Stall | undefined;
+    for (let failures = 1; ; failures += 1) {
+      try {
+        const result = await this.#request(
+          request,
+          release && this.oldClusters.adaptRelease(release),
+        );
+        if (release === null) this.shortage.onSuccess();
+        return { lost: (result['lost'] as number[] | undefined) ?? [], isInDoubt: doubt !== null };
+      } catch (reason) {
+        if (!(reason instanceof RaftmqError)) throw reason;
+        if (reason.code === 'JOB_LOST') return { lost: request.ids, isInDoubt: doubt !== null };
+        if (reason.outcome === 'unknown') doubt ??= reason;
+        const recovery = this.#findRecovery(request, reason);
+        if (recovery === 'abandon') lease.abandon(reason);
+        if (recovery !== 'retry' || lease.signal.aborted) throw doubt ?? reason;
+        stall ??= this.reporter.track(
+          'settle',
+          `the settlement of a job of the queue ${this.#queue}`,
+        );
+        stall.onFailure(reason);
+        await sleep(this.#environment.clock, this.#findDelayMs(reason, failures));
+      }
+    }
+  }
+
+  /** After `reject`, the application can settle the job again. After `abandon`, only the lease's end can. */
+  #findRecovery({ op, release }: Request, error: RaftmqError): 'retry' | 'reject' | 'abandon' {
+    // The other errors of a transaction are due to the caller's steps.
+    if (op === 'txn') return isTransient(error) ? 'retry' : 'reject';
+    const tooOld = this.oldClusters.findTooOld(release, error);
+    if (tooOld !== null) return tooOld === 'node' ? 'retry' : 'reject';
+    return isFatal(error) ? 'abandon' : 'retry';
+  }
+
+  #findDelayMs(error: RaftmqError, failures: number): number {
+    if (error.code !== 'NO_SPACE') return backoffMs(failures, 1);
+    // The retries of a release must not keep slowing down the jobs that free the space for it.
+    if (failures === 1) this.shortage.slowDown();
+    this.shortage.warn(error);
+    return this.shortage.delayMs;
+  }
+
+  /** Sends a request. If there is no space for a release, it tries one that needs less. */
+  #request(request: Request, release: Release | null): Promise<Arguments> {
+    const { op, args, lease } = request;
+    const [{ client }, options] = [this.#environment, { resendUntil: lease.signal }];
+    if (release === null) return client.request(op, args, options);
+    const { isSnooze, isInterruption: _, ...fields } = release;
+    return client.request(op, { ...args, ...fields }, options).catch(async (reason: unknown) => {
+      const smaller = !isSnooze && hasCode(reason, 'NO_SPACE') && reduceRelease(release);
+      if (!smaller) throw reason;
+      // Without its delay, the job returns to the front, and would be the only one that is ever tried.
+      if (smaller.delay !== release.delay) await this.shortage.wait(this.shortage.delayMs);
+      return this.#request(request, smaller);
+    });
+  }
+}
+
+/** Returns a release that needs less space, or null if there is none. */
+function reduceRelease(release: Release): Release | null {
+  const { as, delay, reason } = release;
+  // A delayed job needs a row of its own for its value.
+  if (as !== 'retry' && delay !== undefined) return { ...release, delay: undefined };
+  if (reason === undefined || Buffer.byteLength(reason) <= SHORT_REASON_BYTES) return null;
+  return { ...release, reason: describeReason(reason, SHORT_REASON_BYTES) };
+}

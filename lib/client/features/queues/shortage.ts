@@ -1,0 +1,141 @@
+import { onAbort } from '../../common/abort.ts';
+import type { RaftmqError } from '../../common/error.ts';
+import { policyOf } from '../../common/error-policy.ts';
+import { sleep, TIMER_MS_MAX } from '../../time/clock.ts';
+import type { RecipeEnvironment } from '../leases/environment.ts';
+
+/** A worker pauses for half as long as the shortage has lasted, within these limits. */
+const PAUSE_MS = { min: 250, max: 10_000 };
+/** A job that lacks space waits for two pauses, so that another is tried first, and at least this long. */
+const DELAY_MS_MIN = 1000;
+/**
+ * A worker also runs more jobs after this long without an error, so that one long job does not hold up
+ * all others. The length of the shortage is added, because slow jobs may take that long to fail.
+ */
+const QUIET_MS = 30_000;
+const WARN_EVERY_MS = 60_000;
+const CAUSES_MAX = 32;
+
+/**
+ * Returns the error about a full disk, quota or queue that a handler has thrown or wrapped, or null.
+ * It checks the name, because the error may come from another copy of this package, and other libraries
+ * use the same codes.
+ */
+export function findSpaceError(thrown: unknown): Error | null {
+  const candidates = [thrown];
+  try {
+    for (let i = 0; i < Math.min(candidates.length, CAUSES_MAX); i += 1) {
+      const error = candidates[i] as (RaftmqError & { readonly errors?: unknown }) | null;
+      if (typeof error !== 'object' || error === null) continue;
+      if (error.name === 'RaftmqError' && policyOf(error.code).isFull) return error;
+      candidates.push(error.cause, ...(Array.isArray(error.errors) ? error.errors : []));
+    }
+  } catch {
+    // A value whose properties throw is an ordinary failure.
+  }
+  return null;
+}
+
+type ShortageListener = {
+  readonly concurrency: number;
+  /** Aborts when the worker stops. */
+  readonly signal: AbortSignal;
+  onLimitChange(): void;
+};
+
+/**
+ * Slows a worker down while its jobs lack space, and warns the application. A handler may have side
+ * effects before it fails, so the worker tries one job at a time, at growing intervals. Each success
+ * doubles the number of jobs again.
+ */
+export class Shortage {
+  /** The most jobs that the worker may hold, apart from its own settings. */
+  jobsMax = Number.POSITIVE_INFINITY;
+  /**
+   * Whether a handler has ever failed with `NO_SPACE`. Its writes then succeed only because they are marked
+   * (see `JobContext`), so no later success shows that the shortage is over.
+   */
+  marksWrites = false;
+  readonly #environment: RecipeEnvironment;
+  readonly #queue: string;
+  readonly #worker: ShortageListener;
+  /** The time of the first error since the last success, or null. */
+  #sinceMs: number | null = null;
+  #pausedUntilMs: number | null = null;
+  #warnedAtMs = Number.NEGATIVE_INFINITY;
+  #cancelQuietTimer: (() => void) | undefined;
+
+  constructor(environment: RecipeEnvironment, queue: string, worker: ShortageListener) {
+    this.#environment = environment;
+    this.#queue = queue;
+    this.#worker = worker;
+    onAbort(worker.signal, () => this.#cancelQuietTimer?.());
+  }
+
+  /** Whether an error has occurred since the last pause. */
+  get isPauseDue(): boolean {
+    return this.#pausedUntilMs !== null;
+  }
+
+  /** The time to wait before trying the same job again. */
+  get delayMs(): number {
+    return Math.max(2 * this.#pauseMs, DELAY_MS_MIN);
+  }
+
+  get #pauseMs(): number {
+    return Math.min(Math.max(Math.round(this.#elapsedMs / 2), PAUSE_MS.min), PAUSE_MS.max);
+  }
+
+  get #elapsedMs(): number {
+    return this.#sinceMs === null ? 0 : this.#environment.clock.now() - this.#sinceMs;
+  }
+
+  slowDown(): void {
+    const now = this.#environment.clock.now();
+    this.#sinceMs ??= now;
+    this.#pausedUntilMs = now + this.#pauseMs;
+    this.#setLimit(1);
+  }
+
+  onSuccess(): void {
+    this.#sinceMs = null;
+    if (Number.isFinite(this.jobsMax)) this.#raiseLimit();
+  }
+
+  #raiseLimit(): void {
+    const isOver = this.jobsMax >= this.#worker.concurrency;
+    this.#setLimit(isOver ? Number.POSITIVE_INFINITY : 2 * this.jobsMax);
+  }
+
+  #setLimit(jobsMax: number): void {
+    this.jobsMax = jobsMax;
+    this.#cancelQuietTimer?.();
+    const quietMs = Math.min(QUIET_MS + this.#elapsedMs, TIMER_MS_MAX);
+    if (Number.isFinite(jobsMax) && !this.#worker.signal.aborted)
+      this.#cancelQuietTimer = this.#environment.clock.after(quietMs, () => this.#raiseLimit());
+    this.#worker.onLimitChange();
+  }
+
+  warn({ message }: Error): void {
+    const { clock, stalls } = this.#environment;
+    const now = clock.now();
+    if (now - this.#warnedAtMs < WARN_EVERY_MS) return;
+    this.#warnedAtMs = now;
+    stalls.warn(
+      `jobs of the queue ${this.#queue} are waiting for space, which uses no attempts: ${message}. The worker tries one job at a time until one succeeds`,
+    );
+  }
+
+  /** Waits for the end of the pause. Another one is due if a job has lacked space meanwhile. */
+  async pause(): Promise<void> {
+    const untilMs = this.#pausedUntilMs;
+    const leftMs = (untilMs ?? 0) - this.#environment.clock.now();
+    if (leftMs > 0) await this.wait(leftMs);
+    if (this.#pausedUntilMs === untilMs) this.#pausedUntilMs = null;
+  }
+
+  /** Resolves after `ms`, or when the worker stops. */
+  wait(ms: number): Promise<void> {
+    return sleep(this.#environment.clock, ms, this.#worker.signal);
+  }
+}

@@ -1,0 +1,249 @@
+/** The argument and result types of work queues. See docs/queues.md. */
+
+import type { JobState } from '../../../protocol/client/queue-operations.ts';
+import type { RepeatOptions, TxnOp } from '../../common/operations.ts';
+import type { RequestOptions } from '../../common/request.ts';
+
+export type { JobState };
+
+/** The options of `Queue.publish`. */
+export type PublishOptions = RequestOptions & {
+  /** No worker gets the job until this many milliseconds have passed. */
+  readonly delayMs?: number | undefined;
+  /** No worker gets the job before this time, which may be in epoch milliseconds. It excludes `delayMs`. */
+  readonly at?: Date | number | undefined;
+  /**
+   * An integer from 0 to 9. Jobs with a higher priority are delivered first.
+   * @default 0
+   */
+  readonly priority?: number | undefined;
+  /**
+   * While a ready or delayed job has this key, the publish adds no job, and returns that job's ID.
+   * A job gives up the key when it first starts, and a retry does not take it back.
+   */
+  readonly unique?: string | undefined;
+  /**
+   * While a ready, delayed or running job has this key, the publish adds no job, and returns that job's
+   * ID. It excludes `unique`.
+   */
+  readonly key?: string | undefined;
+  /**
+   * Gives the job that has the `key` or the `unique` key the new value and options instead. A running job
+   * finishes first, and then runs once more.
+   */
+  readonly replace?: boolean | undefined;
+  /** A publish with the same key within 24 hours adds no job, and returns the first one's ID. */
+  readonly once?: string | undefined;
+  /** Keeps the job, and runs it at each tick until it is removed. It needs a `key`. */
+  readonly repeat?: RepeatOptions | undefined;
+  /** Overrides the queue's setting for this job. */
+  readonly maxAttempts?: number | undefined;
+};
+
+/** The result of `Queue.publish`. */
+export type PublishResult = {
+  readonly id: number;
+  /** False if `key`, `unique` or `once` has found an earlier job. */
+  readonly added: boolean;
+};
+
+/** The options of `Queue.schedule`. */
+export type ScheduleOptions<Value = unknown> = {
+  /** A cron expression with five fields, or six of which the first is the second, or a name such as `@daily`. */
+  readonly cron: string;
+  /**
+   * An IANA time zone, such as `Europe/Berlin`.
+   * @default 'UTC'
+   */
+  readonly timeZone?: string | undefined;
+  /** The value of each job. */
+  readonly value: Value;
+  /** As for `publish`. */
+  readonly priority?: number | undefined;
+};
+
+type ConsumerOptions<Value> = {
+  /**
+   * Called for each failed attempt, and before a job starts whose worker has crashed at least twice. It is
+   * called without a job when the worker cannot reach the cluster or loses its lease. By default, errors
+   * are written to standard error at a bounded rate.
+   */
+  readonly onError?: ((error: Error, job?: Job<Value>) => unknown) | undefined;
+  /**
+   * The most jobs that run at once.
+   * @default 1
+   */
+  readonly concurrency?: number | undefined;
+  /**
+   * How long the jobs of this worker wait after it has died, in milliseconds. It does not limit how
+   * long a job may run.
+   * @default 30000
+   */
+  readonly ttlMs?: number | undefined;
+};
+
+/** The options of `Queue.work`. */
+export type WorkOptions<Value = unknown> = ConsumerOptions<Value> & {
+  /** A job that runs for longer has its signal aborted and is retried. By default there is no limit. */
+  readonly timeoutMs?: number | undefined;
+  /**
+   * The most jobs that the worker holds beyond `concurrency`, up to 1,000. It makes short jobs much
+   * faster, but no other worker can start those jobs meanwhile. It needs cluster version 7.
+   * @default 0
+   */
+  readonly prefetch?: number | undefined;
+};
+
+/** The options of `Queue.jobs`. */
+export type JobsOptions<Value = unknown> = ConsumerOptions<Value> & {
+  /** Ends the stream. The jobs that it has yielded can still be settled. */
+  readonly signal?: AbortSignal | undefined;
+};
+
+/**
+ * One delivery of a job. It is settled by one call of `ack`, `retry`, `snooze` or `fail`. They reject
+ * with `JOB_LOST` if the job was already settled or removed, or may have gone to another worker.
+ */
+export type Job<Value = unknown> = {
+  readonly id: number;
+  readonly value: Value;
+  /** The number of this attempt, from 1. A delivery that ends in a shutdown or a crash does not count. */
+  readonly attempt: number;
+  /**
+   * The number of this delivery, from 1. It also counts interruptions and snoozes, so 1 means that no
+   * handler has started this run before. It is undefined below cluster version 8.
+   */
+  readonly delivery?: number | undefined;
+  /**
+   * The tick that this run of a repeating job serves, in epoch milliseconds. It is the same for every
+   * delivery of the run, and differs between runs. It is undefined below cluster version 8.
+   */
+  readonly tickAt?: number | undefined;
+  /** The `key` with which the job was published, if any. */
+  readonly key?: string | undefined;
+  /** The limit on the attempts of this job. It is undefined below cluster version 7. */
+  readonly maxAttempts?: number | undefined;
+  /** The time of the publish in epoch milliseconds, unless that was below cluster version 7. */
+  readonly publishedAt?: number | undefined;
+  /** Aborts before the job can go to another worker. */
+  readonly signal: AbortSignal;
+  /**
+   * Removes the job from the queue. The steps in `then` commit atomically with that. If one of them
+   * fails, nothing changes, and the job can be settled again.
+   */
+  readonly ack: (options?: { readonly then?: readonly TxnOp[] | undefined }) => Promise<void>;
+  /**
+   * Returns the job after `delayMs` or the queue's backoff. Without attempts left, it is dead. It uses
+   * no attempt if `ack` has just failed with `NO_SPACE` or `QUEUE_FULL`, unless it must never run twice.
+   */
+  readonly retry: (options?: { readonly delayMs?: number | undefined }) => Promise<void>;
+  /** Returns the job after `delayMs`, and uses no attempt. */
+  readonly snooze: (delayMs: number) => Promise<void>;
+  /** Makes the job a dead letter at once. `reason` is a string or an error. */
+  readonly fail: (reason?: unknown) => Promise<void>;
+};
+
+/** The settings of a queue, which all clients share. */
+export type QueueSettings = {
+  /**
+   * The number of failed attempts after which a job becomes a dead letter.
+   * @default 5
+   */
+  readonly maxAttempts: number;
+  /**
+   * The limit on the size of the values of all jobs, including dead letters. It is at most 1 GiB.
+   * @default 268435456
+   */
+  readonly maxBytes: number;
+  /**
+   * The delay before the first retry. It doubles with each attempt, up to an hour.
+   * @default 1000
+   */
+  readonly backoffMs: number;
+  /** The oldest dead letters beyond either limit are removed. It is absent if all are kept. */
+  readonly keepDead?: { readonly count?: number | undefined; readonly ageMs?: number | undefined };
+  /** If true, a job with one attempt runs again after an interruption, as in BullMQ. It is absent if false. */
+  readonly redeliver?: boolean;
+};
+
+/** The settings of a queue, and the number of its jobs in each state. */
+export type QueueInfo = QueueSettings & {
+  readonly name: string;
+  /** The number of jobs that wait for a worker. */
+  readonly ready: number;
+  /** The number of jobs that workers hold. */
+  readonly running: number;
+  /** The number of jobs that wait for a delay or a backoff. */
+  readonly delayed: number;
+  /** The number of dead letters. */
+  readonly dead: number;
+  /** The number of ready, delayed and running jobs whose worker has crashed at least twice. */
+  readonly suspects: number;
+  /** The number of dead letters that crashes have caused. */
+  readonly crashed: number;
+  /** The size that counts against `maxBytes`. */
+  readonly bytes: number;
+  /** How long the oldest ready job has been ready, or 0 if there is none. */
+  readonly ageMs: number;
+  /** The numbers of jobs since the queue was created. */
+  readonly published: number;
+  readonly acknowledged: number;
+  /** Whether the queue delivers no jobs, because of `pause`. */
+  readonly paused: boolean;
+};
+
+/**
+ * A job as `Queue.get` and `Queue.list` show it. Its times are epoch milliseconds on the leader's clock.
+ * The optional fields other than `reason` need cluster version 7, and older jobs may lack them.
+ */
+export type JobRecord<Value = unknown> = {
+  readonly id: number;
+  readonly state: JobState;
+  readonly value: Value;
+  /** The number of attempts that the job has used, including one that is running. */
+  readonly attempts: number;
+  readonly priority: number;
+  /** Describes the last failed attempt, if there was one. */
+  readonly reason?: string;
+  readonly key?: string;
+  /** The job's own limit, or else that of its queue. */
+  readonly maxAttempts?: number;
+  readonly repeat?: RepeatOptions;
+  /** How often a worker has crashed while running the job, if it has. */
+  readonly crashes?: number;
+  readonly publishedAt?: number;
+  /** When a delayed job becomes ready. */
+  readonly readyAt?: number;
+  /** When a running job was delivered. */
+  readonly startedAt?: number;
+  /** The process that runs the job, as `HOST:PID`. */
+  readonly worker?: string;
+  /** When the job became a dead letter. */
+  readonly failedAt?: number;
+  /** The number of deliveries of the current run. This and the next three fields need cluster version 8. */
+  readonly deliveries?: number;
+  /** How many shutdowns in a row have interrupted the job, if any have. */
+  readonly shutdowns?: number;
+  /** The tick that a repeating job serves or waits for, or for which its dead letter has failed. */
+  readonly tickAt?: number;
+  /** What a running job will be after its run, if it has been replaced. */
+  readonly replacement?: { readonly value: Value; readonly repeat?: RepeatOptions };
+};
+
+/** A job that has used all its attempts or was failed. `reason` describes its last failure. */
+export type DeadLetter<Value = unknown> = Pick<
+  JobRecord,
+  | 'key'
+  | 'maxAttempts'
+  | 'crashes'
+  | 'publishedAt'
+  | 'failedAt'
+  | 'deliveries'
+  | 'shutdowns'
+  | 'tickAt'
+> & {
+  readonly id: number;
+  readonly value: Value;
+  readonly attempts: number;
+  readonly reason: string;
+};

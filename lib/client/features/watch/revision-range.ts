@@ -1,0 +1,102 @@
+import { isUint } from '../../../protocol/codec.ts';
+import {
+  BATCH_TOPIC_PREFIX,
+  type DecodedEvent,
+  KEY_TOPIC_PREFIX,
+  parseBatchTopic,
+  parseProgressTopic,
+} from '../../../protocol/events.ts';
+import type { Change } from '../../common/operations.ts';
+
+/**
+ * The complete list of changes under a prefix for the revisions in (`after`, `upTo`]. Committed
+ * changes are immutable, so a range stays valid no matter which node sent it or how late it
+ * arrives.
+ */
+export type RevisionRange = {
+  readonly after: number;
+  readonly upTo: number;
+  readonly changes: readonly Change[];
+  /**
+   * The revisions in the range at which a log entry is known to end, in ascending order. No entry
+   * has changes under the prefix on both sides of such a revision. Older nodes reveal only some.
+   */
+  readonly ends: readonly number[];
+  /** The size of the event that carried the range. */
+  readonly bytes: number;
+};
+
+export type PrefixRange = { readonly prefix: string; readonly range: RevisionRange };
+
+/** Returns the revision range that an event establishes for each prefix it covers. */
+export function extractPrefixRanges(
+  { topic, event }: DecodedEvent,
+  bytes: number,
+): readonly PrefixRange[] {
+  const { after, rev, last, key, value, deleted, changes, boundaries } = event;
+  const prefix = parseProgressTopic(topic);
+  if (prefix !== null)
+    return createPrefixRange(prefix, last, rev, { changes: [], ends: [rev as number], bytes });
+  if (topic.startsWith(BATCH_TOPIC_PREFIX)) {
+    if (!Array.isArray(changes) || !changes.every(isChange)) return [];
+    const content = { ...extractEntryEnds(changes, boundaries === true), bytes };
+    return createPrefixRange(parseBatchTopic(topic), after, rev, content);
+  }
+  if (!topic.startsWith(KEY_TOPIC_PREFIX) || !Array.isArray(after) || typeof key !== 'string')
+    return [];
+  const change = (deleted === true ? { rev, key, deleted } : { rev, key, value }) as Change;
+  const content = { changes: [change], ends: [], bytes };
+  return after.flatMap((pair: unknown) => {
+    const [prefixBytes, afterRev] = Array.isArray(pair) ? pair : [];
+    return createPrefixRange(bytePrefix(key, prefixBytes), afterRev, rev, content);
+  });
+}
+
+/**
+ * Returns the empty range at `rev`, which is true for every prefix. It shows a watch at `rev` that
+ * its node is alive, and an earlier one that it has missed an event.
+ */
+export function emptyRangeAt(rev: number): RevisionRange {
+  return { after: rev, upTo: rev, changes: [], ends: [], bytes: 0 };
+}
+
+/**
+ * Removes the `continues` field from changes, and returns the ends of log entries that it implies.
+ * @param hasBoundaries Whether the node guarantees that it has set the field wherever it applies.
+ */
+export function extractEntryEnds(marked: readonly Change[], hasBoundaries: boolean) {
+  const ends: number[] = [];
+  const changes = marked.map((change): Change => {
+    if (change.continues === undefined) {
+      if (hasBoundaries) ends.push(change.rev);
+      return change;
+    }
+    const { continues, ...plain } = change;
+    return plain;
+  });
+  return { changes, ends };
+}
+
+function isChange(change: Partial<Change> | null): boolean {
+  return typeof change?.key === 'string' && isUint(change.rev);
+}
+
+function createPrefixRange(
+  prefix: string | null,
+  after: unknown,
+  upTo: unknown,
+  content: Omit<RevisionRange, 'after' | 'upTo'>,
+): readonly PrefixRange[] {
+  if (prefix === null || !isUint(after) || !isUint(upTo) || after > upTo) return [];
+  return [{ prefix, range: { after, upTo, ...content } }];
+}
+
+/** Returns the first `bytes` bytes of a key, or null if `bytes` is not a valid length. */
+function bytePrefix(key: string, bytes: unknown): string | null {
+  if (!isUint(bytes)) return null;
+  const start = key.slice(0, bytes);
+  // Fast path for ASCII, where each character is one byte.
+  return Buffer.byteLength(start) === bytes
+    ? start
+    : Buffer.from(key).subarray(0, bytes).toString('utf8');
+}

@@ -1,0 +1,285 @@
+import { restoreValues } from '../../../protocol/client/stored-value.ts';
+import { isUint } from '../../../protocol/codec.ts';
+import {
+  batchTopic,
+  type DecodedEvent,
+  decodeEvent,
+  exactProgressTopic,
+  keyTopic,
+  NODE_PROGRESS_TOPIC,
+  PROGRESS_TOPIC_PREFIX,
+  progressTopic,
+  WATCH_STATUS_TOPIC,
+} from '../../../protocol/events.ts';
+import type { ClientAuth } from '../../platform/auth.ts';
+import type { Platform, Subscription } from '../../platform/platform.ts';
+import { type Distances, type PublisherAddress, PublisherChoice } from './publisher-choice.ts';
+import {
+  emptyRangeAt,
+  extractPrefixRanges,
+  type PrefixRange,
+  type RevisionRange,
+} from './revision-range.ts';
+import { DEFAULT_FEED, type FeedStatus } from './watch-state.ts';
+
+/** An event on `WATCH_STATUS_TOPIC`. Its fields have not been validated. */
+export type WatchStatus = DecodedEvent['event'];
+
+/**
+ * The topics that a node supports. A connection starts with `marks`, which every release has. The
+ * node's first notifications then reveal whether it has `exact` progress, or is so old that it
+ * publishes each change as a separate event.
+ */
+type TopicSet = 'exact' | 'marks' | 'unbatched';
+
+const PREFIX_TOPICS: Readonly<Record<TopicSet, readonly ((prefix: string) => string)[]>> = {
+  exact: [batchTopic, exactProgressTopic],
+  marks: [batchTopic, progressTopic],
+  unbatched: [batchTopic, progressTopic, keyTopic],
+};
+
+export type EventSubscriberOptions = {
+  readonly platform: Platform;
+  readonly auth: ClientAuth;
+  /** Whether changes carry their values undecoded. */
+  readonly rawValues?: boolean;
+  /** Resolves to the nodes' event endpoints, or to an empty list if the cluster is unreachable. */
+  readonly publishers: () => Promise<readonly PublisherAddress[]>;
+  readonly distances?: Distances | undefined;
+  readonly onRange: (prefixRange: PrefixRange) => void;
+  /** Called for each status of the node, with a range that applies to every prefix. */
+  readonly onStatus?: (status: WatchStatus, range: RevisionRange) => void;
+  /** Called when the subscriber leaves a node, or finds that the node has dropped events. */
+  readonly onFeedLost?: () => void;
+  /** Returns the ID of the watched cluster. If it is null, events from any cluster are accepted. */
+  readonly clusterId: () => number | null;
+};
+
+/** The subscriber switches nodes when progress notifications are overdue by this long. */
+const PROGRESS_TIMEOUT_MS = 700;
+/** The time allowed for connecting and receiving the first progress notification. */
+const CONNECT_TIMEOUT_MS = 2000;
+const FAR_TIMEOUT_MS = 3 * CONNECT_TIMEOUT_MS;
+/**
+ * The subscriber switches nodes when its node has not reached a known revision within this time.
+ */
+const LAG_TIMEOUT_MS = 1000;
+/** The minimum interval between connection attempts. */
+const REDIAL_MS = 250;
+/** After this many failed attempts in a row, the interval doubles up to `REDIAL_MS_MAX`. */
+const QUICK_DIALS_MAX = 5;
+const REDIAL_MS_MAX = 4000;
+/** A longer time between two checks means that this process was busy or paused. */
+const CHECK_GAP_MS_MAX = 400;
+/** The subscriber switches nodes after this long without a status or the node's own progress. */
+const NODE_TIMEOUT_MS = 1000;
+
+/**
+ * Receives events from one healthy node for all watches of a client. Watches fetch any changes that
+ * are lost during a switch of nodes.
+ *
+ * The connection outlives the last watch, without any subscription, so that the next watch does not
+ * have to wait for a new one.
+ */
+export class EventSubscriber {
+  readonly #options: EventSubscriberOptions;
+  readonly #choice: PublisherChoice;
+  readonly #prefixes = new Set<string>();
+  #source: Subscription | null = null;
+  publisher: PublisherAddress | null = null;
+  feed: FeedStatus = DEFAULT_FEED;
+  /** Whether the node has confirmed the cluster ID. Until it has, its events are ignored. */
+  #isSameCluster = false;
+  #topicSet: TopicSet = 'marks';
+  /** The last round on `#nodeTopic`, or null if none has arrived. */
+  #round: number | null = null;
+  /** The number of connection attempts since the last progress notification. */
+  #dialCount = 0;
+  #checkedAtMs = Number.POSITIVE_INFINITY;
+  #closing: Promise<void> = Promise.resolve();
+  #isDialling = false;
+  #isClosed = false;
+  #dialledAtMs = Number.NEGATIVE_INFINITY;
+  /** The time by which the next progress notification must arrive. */
+  #deadlineMs = Number.POSITIVE_INFINITY;
+  /** The highest revision in the node's progress notifications. */
+  #publisherRev = 0;
+  /** A revision that the cluster had reached at `atMs` but this node had not. */
+  #behind: { readonly rev: number; readonly atMs: number } | null = null;
+
+  constructor(options: EventSubscriberOptions) {
+    this.#options = options;
+    this.#choice = new PublisherChoice(options.platform.random, options.distances);
+  }
+
+  subscribe(prefix: string): void {
+    if (this.#prefixes.has(prefix)) return;
+    if (this.#prefixes.size === 0) this.#resume();
+    this.#prefixes.add(prefix);
+    this.#source?.subscribe(this.#topicsFor(prefix));
+  }
+
+  unsubscribe(prefix: string): void {
+    if (!this.#prefixes.delete(prefix)) return;
+    this.#source?.unsubscribe(this.#topicsFor(prefix));
+    if (this.#prefixes.size > 0) return;
+    this.#source?.unsubscribe([this.#nodeTopic]);
+    if (this.#deadlineMs === 0) this.#disconnect();
+  }
+
+  #resume(): void {
+    this.#source?.subscribe([this.#nodeTopic]);
+    this.#round = null;
+    this.#behind = null;
+    const timeoutMs = this.#isSameCluster ? NODE_TIMEOUT_MS : CONNECT_TIMEOUT_MS;
+    this.#deadlineMs = this.#options.platform.clock.now() + timeoutMs;
+  }
+
+  /** Records a revision that some node reported in its status. */
+  observeClusterRev(rev: number, nowMs: number): void {
+    if (rev > this.#publisherRev) this.#behind ??= { rev, atMs: nowMs };
+  }
+
+  /** Switches to another node if this one is unresponsive, lagging or far. Call it periodically. */
+  checkPublisher(nowMs: number): void {
+    // After a pause of this process, the overdue events may be waiting to be read.
+    const wasPaused = nowMs - this.#checkedAtMs > CHECK_GAP_MS_MAX && this.#source !== null;
+    this.#checkedAtMs = nowMs;
+    if (this.#prefixes.size === 0 || this.#isDialling || wasPaused) return;
+    if (this.#behind && this.#behind.rev <= this.#publisherRev) this.#behind = null;
+    const isBehind = this.#behind !== null && nowMs - this.#behind.atMs >= LAG_TIMEOUT_MS;
+    const isFar =
+      this.#isSameCluster && this.publisher && this.#choice.shouldLeave(this.publisher, nowMs);
+    const shouldSwitch = this.#source === null || nowMs >= this.#deadlineMs || isBehind || isFar;
+    const doublings = Math.max(0, this.#dialCount - QUICK_DIALS_MAX);
+    const intervalMs = Math.min(REDIAL_MS * 2 ** doublings, REDIAL_MS_MAX);
+    if (shouldSwitch && nowMs - this.#dialledAtMs >= intervalMs)
+      this.#dial(nowMs).catch(this.#options.platform.onError);
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    this.#prefixes.clear();
+    this.#disconnect();
+    await this.#closing;
+  }
+
+  #disconnect(): void {
+    this.#closing = Promise.all([this.#closing, this.#source?.close()]).then(() => {});
+    this.#source = null;
+    this.publisher = null;
+    this.#isSameCluster = false;
+    this.#topicSet = 'marks';
+    this.#round = null;
+    this.#options.onFeedLost?.();
+  }
+
+  async #dial(nowMs: number): Promise<void> {
+    this.#isDialling = true;
+    this.#dialledAtMs = nowMs;
+    this.feed = { everyMs: 0, isUnreachable: this.#dialCount > 0 };
+    const previous = this.publisher;
+    this.#disconnect();
+    const next = this.#choice.pick(await this.#options.publishers(), previous, this.#dialCount > 0);
+    this.#isDialling = false;
+    if (next === null || this.#isClosed) return;
+    this.publisher = next;
+    this.#dialCount += 1;
+    this.#behind = null;
+    this.#publisherRev = 0;
+    // If every node takes longer, they may all be far away, so later attempts get more time.
+    const timeoutMs = this.#dialCount > QUICK_DIALS_MAX ? FAR_TIMEOUT_MS : CONNECT_TIMEOUT_MS;
+    this.#deadlineMs = this.#options.platform.clock.now() + timeoutMs;
+    this.#source = this.#options.platform.subscribe({
+      endpoint: next.events,
+      topics: this.#listTopics(),
+      auth: this.#options.auth,
+      onMessage: ([topic, body]) => topic && body && this.#onEvent(topic, body),
+      // Do not rely on a reconnect, because another cluster may be listening there by then.
+      onDisconnected: () => {
+        this.#deadlineMs = 0;
+        this.#isSameCluster = false;
+        if (this.#prefixes.size === 0) this.#disconnect();
+      },
+    });
+  }
+
+  #onEvent(topic: Buffer, body: Buffer): void {
+    const decoded = decodeEvent(topic, body);
+    if (typeof decoded === 'string') return; // Ignore malformed events.
+    if (decoded.topic === this.#nodeTopic) this.#onNodeEvent(decoded.event);
+    else if (decoded.topic.startsWith(PROGRESS_TOPIC_PREFIX)) this.#onMark(decoded.event);
+    if (!this.#isSameCluster) return;
+    // Progress notifications queue behind a burst of changes, which shows that the node is alive.
+    this.#deadlineMs = Math.max(
+      this.#deadlineMs,
+      this.#options.platform.clock.now() + PROGRESS_TIMEOUT_MS,
+    );
+    if (this.#options.rawValues) restoreValues(decoded.event, body);
+    for (const prefixRange of extractPrefixRanges(decoded, body.length)) {
+      if (this.#prefixes.has(prefixRange.prefix)) this.#options.onRange(prefixRange);
+    }
+  }
+
+  /** The topic on which the node shows that it is alive, however many prefixes are watched. */
+  get #nodeTopic(): string {
+    return this.#topicSet === 'exact' ? WATCH_STATUS_TOPIC : NODE_PROGRESS_TOPIC;
+  }
+
+  #topicsFor(prefix: string): readonly string[] {
+    return PREFIX_TOPICS[this.#topicSet].map((toTopic) => toTopic(prefix));
+  }
+
+  #listTopics(): readonly string[] {
+    const prefixTopics = [...this.#prefixes].flatMap((prefix) => this.#topicsFor(prefix));
+    return prefixTopics.length === 0 ? [] : [this.#nodeTopic, ...prefixTopics];
+  }
+
+  #switchTopics(topicSet: TopicSet): void {
+    if (topicSet === this.#topicSet) return;
+    const previous = new Set(this.#listTopics());
+    this.#topicSet = topicSet;
+    this.#round = null;
+    const added = this.#listTopics().filter((topic) => !previous.delete(topic));
+    // A node tracks a limited number of topics, so the old ones go first. The batch topics stay.
+    this.#source?.unsubscribe([...previous]);
+    this.#source?.subscribe(added);
+  }
+
+  #onNodeEvent(event: WatchStatus): void {
+    const { rev, notified, exact } = event;
+    const round = Number(event['round']);
+    const isConsecutive = this.#round !== null && round === this.#round + 1;
+    if (this.#round !== null && !isConsecutive) this.#options.onFeedLost?.();
+    this.#round = round;
+    if (!this.#onProgress(event)) return;
+    if (exact === true) return this.#switchTopics('exact');
+    // No notification is repeated, so after a possible loss every watch must reach `rev` by itself.
+    const expectedRev = isConsecutive ? notified : rev;
+    if (this.#topicSet === 'exact' && isUint(expectedRev))
+      this.#options.onStatus?.(event, emptyRangeAt(expectedRev));
+  }
+
+  #onMark(event: DecodedEvent['event']): void {
+    if (this.#onProgress(event) && event['batches'] !== true) this.#switchTopics('unbatched');
+  }
+
+  /** Returns whether the node belongs to the watched cluster. */
+  #onProgress({ rev, every, history }: DecodedEvent['event']): boolean {
+    const clusterId = this.#options.clusterId();
+    this.#isSameCluster = clusterId === null || history === clusterId;
+    if (!this.#isSameCluster) {
+      this.#deadlineMs = 0;
+      return false;
+    }
+    if (typeof rev === 'number') this.#publisherRev = Math.max(this.#publisherRev, rev);
+    const everyMs = typeof every === 'number' && every >= 0 ? every : 0;
+    this.#dialCount = 0;
+    this.feed = { everyMs, isUnreachable: false };
+    // The oldest nodes publish only the progress of each prefix.
+    const hasNodeTopic = this.#round !== null || this.#topicSet === 'exact';
+    const timeoutMs = hasNodeTopic ? NODE_TIMEOUT_MS : 3 * everyMs + PROGRESS_TIMEOUT_MS;
+    this.#deadlineMs = this.#options.platform.clock.now() + timeoutMs;
+    return true;
+  }
+}

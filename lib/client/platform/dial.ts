@@ -1,0 +1,93 @@
+import { Context, Dealer, type Socket, type SocketOptions, type Subscriber } from 'zeromq';
+import { Dial, type DialOptions, HANDSHAKE_TIMEOUT_MS } from '../../transport/dial.ts';
+import { createSocket } from '../../transport/sockets.ts';
+import { HostResolver } from '../../util/hosts.ts';
+import { warn } from '../common/warning.ts';
+import type { ClientDialStrategy } from './auth.ts';
+import { type NodeSocket, type NodeSocketListener, RECONNECT_MS } from './platform.ts';
+
+/** The context shared by all clients in this thread. The default one is limited to 1023 sockets. */
+let context: Context | null = null;
+
+const HOST_RESOLVER = new HostResolver(3);
+
+/**
+ * Dead nodes are detected with TCP keepalive. ZeroMQ heartbeats are not used, because they make
+ * libzmq 4.3.5 abort a node when a client dies while the node is not reading from it.
+ */
+const SOCKET_OPTIONS = {
+  linger: 0,
+  connectTimeout: 2000,
+  handshakeInterval: HANDSHAKE_TIMEOUT_MS,
+  tcpKeepalive: 1,
+  tcpKeepaliveIdle: 15,
+  tcpKeepaliveInterval: 5,
+  tcpKeepaliveCount: 3,
+  tcpMaxRetransmitTimeout: 5000,
+} as const;
+
+const DEALER_OPTIONS = {
+  sendTimeout: 0,
+  immediate: true, // Do not queue messages for a disconnected node.
+  sendHighWaterMark: 64,
+  receiveHighWaterMark: 0, // Unlimited, because replies are bounded by pending requests.
+  reconnectInterval: RECONNECT_MS,
+  reconnectMaxInterval: 200, // Find a restarted node quickly.
+} as const;
+
+/** Connects an anonymous DEALER socket to the client port of a node. */
+export function dialNode(strategy: ClientDialStrategy, listener: NodeSocketListener): NodeSocket {
+  const dialed = dial(strategy, Dealer, DEALER_OPTIONS, listener);
+  return {
+    get up() {
+      return dialed.up;
+    },
+    get openError() {
+      return dialed.openError;
+    },
+    // The socket exists while the connection is up.
+    send: (frames) => (dialed.socket as Dealer).send(frames),
+    redial: (afterMs) => dialed.redial(afterMs),
+    checkAddress: () => dialed.checkAddress(),
+    close: () => dialed.close(),
+  };
+}
+
+type DialCallbacks<S> = Pick<
+  DialOptions<S>,
+  'onStateChange' | 'onMessage' | 'onConnectFailure' | 'addressCheckMs'
+>;
+
+/**
+ * Opens a self-reconnecting client connection to a node.
+ * @param prepare Configures each new socket before it connects.
+ */
+export function dial<S extends Dealer | Subscriber>(
+  strategy: ClientDialStrategy,
+  SocketClass: new (options: SocketOptions<Socket>) => S,
+  options: Partial<S>,
+  callbacks: DialCallbacks<S>,
+  prepare = (_: S): void => {},
+): Dial<S> {
+  const { endpoint } = strategy;
+  context ??= new Context({ blocky: false, maxSockets: 65_535 });
+  const sharedContext = context;
+  return new Dial<S>({
+    ...callbacks,
+    endpoint,
+    strategy,
+    hosts: HOST_RESOLVER,
+    onError: warn,
+    createSocket: () => {
+      const socketOptions = {
+        ...SOCKET_OPTIONS,
+        ...strategy.credentials,
+        ...options,
+        ipv6: endpoint.includes('['),
+      };
+      const socket = createSocket<S>(SocketClass, sharedContext, socketOptions);
+      prepare(socket);
+      return socket;
+    },
+  });
+}

@@ -3,7 +3,12 @@
  * it in a `cas` would retry forever, so that comparison gets an error instead of an ordinary failure.
  */
 import type { Client, Result } from '../client/client.ts';
-import type { Expectation, Key, ParsedOperation } from '../protocol/client/operations.ts';
+import {
+  type Expectation,
+  isReadOnly,
+  type Key,
+  type ParsedOperation,
+} from '../protocol/client/operations.ts';
 import { pack } from '../protocol/msgpack/encode.ts';
 import { COMPARED_BYTES_MAX, sameValue } from '../protocol/msgpack/equal.ts';
 import { Raw } from '../protocol/msgpack/raw.ts';
@@ -31,7 +36,7 @@ export async function rejectInexactExpectation(
   if (parsed.op !== 'txn') return;
   const steps = listSteps(parsed, result);
   const isHarmless = ({ step, outcome }: (typeof steps)[number]): boolean =>
-    step.op === 'get' || step.op === 'range' || outcome?.['swapped'] === false;
+    isReadOnly(step.op, true) || outcome?.['swapped'] === false;
   // An error says that the request had no effect.
   if (!steps.every(isHarmless)) return;
   for (const { step, outcome } of steps)

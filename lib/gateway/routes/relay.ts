@@ -2,20 +2,12 @@ import { type Arguments, RaftmqError, type Result } from '../../client/client.ts
 import { RELAYED } from '../../client/common/internal-options.ts';
 import type { SubmitOptions } from '../../client/common/request.ts';
 import { describeReason } from '../../client/features/queues/reason.ts';
+import { findOperation } from '../../protocol/client/operations.ts';
 import { SHORT_REASON_BYTES } from '../../protocol/client/queue-operations.ts';
 import { addOwner } from '../access/owners.ts';
 import type { Call } from '../call.ts';
 import { asUpkeep, type Operation, OUTSIDE_SESSION } from '../operation.ts';
 import type { Services } from './context.ts';
-
-/** A worker loses its jobs if these are late. Their size is bounded, so they cannot delay the others much. */
-const UPKEEP_OPERATIONS: ReadonlySet<string> = new Set([
-  'lease.grant',
-  'lease.keep',
-  'lease.revoke',
-  'queue.ack',
-  'queue.release',
-]);
 
 /** The options of a plain `put` or `get`, which needs neither an owner nor priority. */
 export const FAST_OPTIONS: SubmitOptions = { [RELAYED]: 'application' };
@@ -48,9 +40,10 @@ function shortenReason(reason: unknown, error: unknown): string | null {
 }
 
 function isUpkeep(call: Call, { parsed }: Operation): boolean {
-  if (parsed.op !== 'txn') return UPKEEP_OPERATIONS.has(parsed.op);
-  return (
-    call.isSmall &&
-    [parsed.then, parsed.else].some((steps) => steps?.some(({ op }) => op === 'queue.ack'))
-  );
+  if (parsed.op !== 'txn') return isUpkeepOperation(parsed);
+  return call.isSmall && [parsed.then, parsed.else].some((steps) => steps?.some(isUpkeepOperation));
+}
+
+function isUpkeepOperation({ op }: { readonly op: string }): boolean {
+  return findOperation(op, true)?.isUpkeep === true;
 }

@@ -75,6 +75,13 @@ export type OperationSpec = {
    * does not make leases and sessions expire.
    */
   readonly usesReserve: boolean;
+  /**
+   * Set if a worker loses its jobs when the operation is late, so that the gateway sends it ahead of
+   * other requests. Its size must be bounded. A small `txn` is judged by its steps.
+   */
+  readonly isUpkeep?: true;
+  /** Set if the operation ends the delivery of jobs, which shows that workers drain a backlog. */
+  readonly settlesJobs?: true;
   /** Whether the argument `wait` is a time in ms that a node may add to the request's timeout. */
   readonly canWait: boolean;
   /**
@@ -105,6 +112,11 @@ export type OperationSpec = {
   readonly since: number;
   /** Set for a later operation that needs no cluster version, so that its name is not reserved. */
   readonly sharesName?: true;
+  /**
+   * Set if a node handles the operation even when a custom state machine defines its name. No new
+   * operation may set it, because existing state machines may use that name.
+   */
+  readonly overridesMachine?: true;
   /** Set if the operation may be a step of a `txn`. */
   readonly isStep?: true;
   /** The cluster version from which it may be a step, if that is later than `since`. */
@@ -211,7 +223,7 @@ const READ_KEYS = {
   isStep: true,
   amplification: 'low',
 } as const;
-const LEASE = { ...WRITE, touches: 'leases' } as const;
+const LEASE = { ...WRITE, touches: 'leases', isUpkeep: true } as const;
 /** Clients need a session in order to delete keys, and `client.sessions` bounds their space. */
 const SESSION = { ...WRITE, touches: 'sessions', mayGrow: false, needs: null } as const;
 const CHANGE = {
@@ -224,6 +236,8 @@ const CHANGE = {
   mayGrow: false,
   renewsTtl: false,
 } as const;
+/** The operations of the first release that concern nodes. See `overridesMachine`. */
+const RESERVED = { since: 1, overridesMachine: true } as const;
 const LOCAL_QUERY = {
   ...PLAIN_READ,
   kind: 'local',
@@ -463,8 +477,8 @@ export const OPERATIONS = {
       others: { type: 'valueSpans', optional: true, notOverHttp: true },
     },
   },
-  status: { ...LOCAL_QUERY, since: 1, help: 'show the status of one node' },
-  members: { ...LOCAL_QUERY, since: 1, help: 'list the members of the cluster' },
+  status: { ...LOCAL_QUERY, ...RESERVED, help: 'show the status of one node' },
+  members: { ...LOCAL_QUERY, ...RESERVED, help: 'list the members of the cluster' },
   digest: { ...LOCAL_QUERY, since: 3 },
   page: {
     ...LOCAL_QUERY,
@@ -473,34 +487,39 @@ export const OPERATIONS = {
   },
   'member.add': {
     ...CHANGE,
-    since: 1,
+    ...RESERVED,
     args: { node: NEW_NODE, learner: FLAG },
   },
   'member.promote': {
     ...CHANGE,
-    since: 1,
+    ...RESERVED,
     args: MEMBER_ARGS,
     help: 'promote learner ID to a voter',
   },
-  'member.demote': { ...CHANGE, since: 1, args: MEMBER_ARGS, help: 'demote voter ID to a learner' },
+  'member.demote': {
+    ...CHANGE,
+    ...RESERVED,
+    args: MEMBER_ARGS,
+    help: 'demote voter ID to a learner',
+  },
   'member.remove': {
     ...CHANGE,
-    since: 1,
+    ...RESERVED,
     args: MEMBER_ARGS,
     help: 'remove node ID from the cluster; the node then exits',
   },
-  'member.update': { ...CHANGE, since: 1, args: { node: EXISTING_NODE } },
-  'member.change': { ...CHANGE, since: 1, args: { changes: { type: 'changes' } } },
+  'member.update': { ...CHANGE, ...RESERVED, args: { node: EXISTING_NODE } },
+  'member.change': { ...CHANGE, ...RESERVED, args: { changes: { type: 'changes' } } },
   transfer: {
     ...CHANGE,
-    since: 1,
+    ...RESERVED,
     kind: 'transfer',
     args: { to: { ...MEMBER, optional: true } },
     help: 'transfer leadership to node ID, or to the first voter that is ready',
   },
   snapshot: {
     ...LOCAL_QUERY,
-    since: 1,
+    ...RESERVED,
     kind: 'snapshot',
     role: 'admin',
     isAudited: true,

@@ -82,6 +82,7 @@ export const KEEP_DEAD_FIELDS = {
 const QUEUE_WRITE = { ...WRITE, touches: 'queues', renewsTtl: false } as const;
 /** These writes record when a job becomes ready, so log time must be current. */
 const TIMED_WRITE = { ...QUEUE_WRITE, renewsTtl: true } as const;
+const SETTLEMENT = { settlesJobs: true, isUpkeep: true } as const;
 const QUEUE_READ = { ...PLAIN_READ, touches: 'queues' } as const;
 
 export const QUEUE_OPERATIONS = {
@@ -128,6 +129,7 @@ export const QUEUE_OPERATIONS = {
   },
   'queue.ack': {
     ...QUEUE_WRITE,
+    ...SETTLEMENT,
     needs: needs.works,
     since: FEATURES.queues,
     mayGrow: false,
@@ -136,6 +138,7 @@ export const QUEUE_OPERATIONS = {
   },
   'queue.release': {
     ...TIMED_WRITE,
+    ...SETTLEMENT,
     needs: needs.works,
     since: FEATURES.queues,
     mayGrow: false,

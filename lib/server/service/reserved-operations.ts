@@ -1,26 +1,16 @@
-import { findOperation } from '../../protocol/client/operations.ts';
+import { findOperation, OPERATIONS, type OperationSpec } from '../../protocol/client/operations.ts';
 import { type ErrorReply, errorReply, type Request } from '../../protocol/client/request.ts';
 import { quote } from '../../protocol/quote.ts';
 import type { StateMachine } from '../../storage/state-machine.ts';
 import { ConfigError } from '../../util/errors.ts';
 import type { OpenStateMachine } from '../startup/open-state-machine.ts';
 
-/**
- * The operations that a node handles itself, even if a custom state machine defines them. The list
- * is final: a state machine takes precedence over any operation that is added later.
- */
-const RESERVED: ReadonlySet<string> = new Set([
-  'status',
-  'members',
-  'snapshot',
-  'transfer',
-  'member.add',
-  'member.promote',
-  'member.demote',
-  'member.remove',
-  'member.update',
-  'member.change',
-]);
+/** The operations that a node handles itself, even if a custom state machine defines them. */
+const RESERVED: ReadonlySet<string> = new Set(
+  Object.entries<OperationSpec>(OPERATIONS).flatMap(([op, row]) =>
+    row.overridesMachine ? op : [],
+  ),
+);
 /** The client library adds these to `status`. */
 const POLL_ARGUMENTS: readonly string[] = ['mark', 'findMark', 'withOffer'];
 

@@ -88,3 +88,11 @@ test('docs/upgrading.md lists the operations of cluster version 4', (t) => {
     listNames(({ since }) => since === 4),
   );
 });
+
+test('only the ten reserved operations of the first release override a state machine', (t) => {
+  const changes = ['add', 'change', 'demote', 'promote', 'remove', 'update'];
+  t.deepEqual(
+    listNames(({ overridesMachine }) => overridesMachine === true),
+    [...changes.map((verb) => `member.${verb}`), 'members', 'snapshot', 'status', 'transfer'],
+  );
+});

@@ -14,7 +14,8 @@ export function metricName(
   stateMachine: BuiltInHooks & Pick<StateMachine, 'machineName'>,
   op: string,
 ): string {
-  if (op === 'call' || op === 'query') return stateMachine.machineName === undefined ? 'other' : op;
+  if (findOperation(op, true)?.touches === 'machine')
+    return stateMachine.machineName === undefined ? 'other' : op;
   return findOperation(op, isBuiltIn(stateMachine) || op === CHANNEL_SEND) ? op : 'other';
 }
 

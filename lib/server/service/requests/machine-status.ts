@@ -37,7 +37,8 @@ export function describeMachineVersions(context: Context, { configuration }: Raf
 /** The operations that clients resend after a failure, and whose names a state machine may use. */
 const RESENT = Object.entries<OperationSpec>(OPERATIONS)
   .filter(
-    ([op, { isIdempotent }]) => isIdempotent && !/^(session\.|status$|members$|snapshot$)/.test(op),
+    ([, { isIdempotent, touches, overridesMachine }]) =>
+      isIdempotent && touches !== 'sessions' && !overridesMachine,
   )
   .map(([op]) => op);
 

@@ -2,6 +2,7 @@ import { isPublish } from '../../../kv/growth.ts';
 import { amplifies } from '../../../protocol/client/amplification.ts';
 import { parseOperation } from '../../../protocol/client/command.ts';
 import type { FastPathBatch } from '../../../protocol/client/fast-batch.ts';
+import { findOperation } from '../../../protocol/client/operations.ts';
 import type { ErrorReply, Request } from '../../../protocol/client/request.ts';
 import { quorumValue } from '../../../raft/membership/quorum.ts';
 import type { RaftStatus } from '../../../raft/state/status.ts';
@@ -176,7 +177,7 @@ export class SpaceGuard {
     const { frame } = request;
     const mayGrow = stateMachine.mayGrow?.(request) ?? frame.length > SMALL_REQUEST_BYTES;
     const isRelease = request.op === 'queue.release';
-    if (isRelease || request.op === 'queue.ack') this.#onSettlement(request, 0);
+    if (findOperation(request.op, true)?.settlesJobs) this.#onSettlement(request, 0);
     if (!mayGrow && !cost) return null;
     let projection: Projection | null | undefined = cost;
     const project = (): Projection | null => (projection ??= this.#dryRuns.project(request));

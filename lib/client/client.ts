@@ -29,6 +29,7 @@ import type { ClientState } from './connections/state.ts';
 import { Channel } from './features/channels/channel.ts';
 import { Channels } from './features/channels/channels.ts';
 import type { ChannelSubscription } from './features/channels/subscription.ts';
+import { createFeedContext } from './features/feeds/context.ts';
 import { HeldLeases } from './features/leases/held-leases.ts';
 import type { KeepAliveLease } from './features/leases/keep-alive-lease.ts';
 import type { RegisterOptions, Registration } from './features/leases/registration.ts';
@@ -41,10 +42,13 @@ import { rejectQueueSettings } from './features/queues/options.ts';
 import { listQueues, Queue, type QueueReadOptions } from './features/queues/queue.ts';
 import { Queues } from './features/queues/queues.ts';
 import type { QueueInfo } from './features/queues/types.ts';
+import { EventFeeds } from './features/watch/event-feeds.ts';
 import type { ClusterEvent, EventStream } from './features/watch/events.ts';
 import type { AnyItem, Ready, Reread, WatchItem } from './features/watch/items.ts';
 import { type Mirror, MirrorMap } from './features/watch/mirror.ts';
+import { createWatchManager } from './features/watch/setup.ts';
 import type { Watch } from './features/watch/watch.ts';
+import type { WatchManager } from './features/watch/watches.ts';
 import type { Platform } from './platform/platform.ts';
 import { SYSTEM_PLATFORM } from './platform/system-platform.ts';
 import { TestClock } from './platform/test-clock.ts';
@@ -119,6 +123,8 @@ export class Client {
 
   readonly #coordinator: Coordinator;
   readonly #calls: Calls;
+  readonly #watches: WatchManager;
+  readonly #events: EventFeeds;
   readonly #contenders: Contenders;
   readonly #leases: HeldLeases;
   readonly #queues: Queues;
@@ -138,7 +144,15 @@ export class Client {
     this.#coordinator = new Coordinator(platform, settings, closure);
     this.#calls = new Calls(this.#coordinator, platform);
     const { clock, stalls, jobContext } = this.#coordinator;
-    const client = new UpkeepClient(this.#coordinator, this.#calls.queueTxns, settings.session);
+    const feedContext = createFeedContext(this.#coordinator, platform, settings);
+    this.#watches = createWatchManager(feedContext, this.#coordinator.monitor);
+    this.#events = new EventFeeds(feedContext);
+    const client = new UpkeepClient(
+      this.#coordinator,
+      this.#watches,
+      this.#calls.queueTxns,
+      settings.session,
+    );
     const context = {
       client,
       clock,
@@ -151,7 +165,7 @@ export class Client {
     this.#contenders = new Contenders(context, settings.awaitStart);
     this.#leases = new HeldLeases(context);
     this.#queues = new Queues(this.#calls, context, settings, options.pendingMax);
-    this.#channels = new Channels(this.#coordinator.feedContext, options.pendingMax);
+    this.#channels = new Channels(feedContext, options.pendingMax);
     testClock?.listen(this.#queues, this.#queues.closed);
   }
 
@@ -161,7 +175,7 @@ export class Client {
    * if (client.state === 'unavailable') console.log('mirrors and watches may be out of date');
    */
   get state(): ClientState {
-    return this.#coordinator.states.state;
+    return this.#coordinator.monitor.states.state;
   }
 
   /**
@@ -172,7 +186,7 @@ export class Client {
    * }
    */
   states(): ItemStream<ClientState> {
-    return this.#coordinator.states.openStream();
+    return this.#coordinator.monitor.states.openStream();
   }
 
   /**
@@ -564,7 +578,7 @@ export class Client {
   ): Watch<WatchItem<Value>>;
   watch<Value = unknown>(options?: WatchOptions): Watch<Op.Change<Value>>;
   watch(options: WatchOptions = {}): Watch<Op.Change> | Watch<AnyItem> {
-    return this.#coordinator.watches.open(options);
+    return this.#watches.open(options);
   }
 
   /**
@@ -580,7 +594,7 @@ export class Client {
    * }
    */
   events(topics: string | readonly string[] = [], options: EventsOptions = {}): EventStream {
-    return this.#coordinator.openEvents(topics, options);
+    return this.#events.open(topics, options);
   }
 
   /**
@@ -727,7 +741,7 @@ export class Client {
   }
 
   async #close(): Promise<void> {
-    this.#coordinator.states.close();
+    this.#coordinator.monitor.states.close();
     const released = Promise.all([
       this.#contenders.close(() => this.#coordinator.awaitsOutcome('lock.join')),
       this.#leases.close(),
@@ -738,7 +752,8 @@ export class Client {
     if (this.#contenders.isBusy || this.#leases.isBusy || this.#queues.hasConsumers) await released;
     const revocations = this.#coordinator.closure?.revocations;
     if (revocations?.size) await revocations.beforeDisconnect?.();
-    await Promise.all([this.#channels.close(), this.#coordinator.close()]);
+    const feeds = [this.#channels.close(), this.#watches.close(), this.#events.close()];
+    await this.#coordinator.close(Promise.all(feeds));
   }
 
   /** Calls `close`, for `await using`. */

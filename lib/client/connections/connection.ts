@@ -178,6 +178,11 @@ export class Connection {
     return this.#detector;
   }
 
+  /** The shortest round trip of a poll. */
+  get distanceMs(): number {
+    return this.detector.distanceMs;
+  }
+
   get endpoint(): string {
     return this.#strategy.endpoint;
   }

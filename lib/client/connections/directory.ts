@@ -4,6 +4,8 @@ import {
   findRunningNodes,
   type RunningNodeInfo,
 } from '../../storage/data-dir/nodes.ts';
+import { ConfigError } from '../../util/errors.ts';
+import type { ClientAuth } from '../platform/auth.ts';
 
 /**
  * The data directory through which a client finds its nodes. It is read again whenever one of them
@@ -11,6 +13,8 @@ import {
  */
 export class NodeDirectory {
   nodes: readonly RunningNodeInfo[] = [];
+  /** The reason why the key that the directory names cannot be used, or null. */
+  keyProblem: string | null = null;
   readonly #path: string;
 
   constructor(data: string) {
@@ -20,6 +24,21 @@ export class NodeDirectory {
 
   read(): void {
     this.nodes = findRunningNodes(this.#path);
+  }
+
+  /** Makes `auth` use a node's own key. Returns whether the key has changed. */
+  adoptCredentials(
+    auth: ClientAuth,
+    { keys, plain = false }: RunningNodeInfo['credentials'],
+  ): boolean {
+    try {
+      this.keyProblem = null;
+      return auth.replace({ file: keys ?? null, plain });
+    } catch (error) {
+      if (!(error instanceof ConfigError)) throw error;
+      this.keyProblem = `the cluster requires a key, and that of its node cannot be used (${error.message}); pass your own NAME.key_secret file (--keys FILE, or the keys option of connect)`;
+      return false;
+    }
   }
 
   get clusterId(): number | null {

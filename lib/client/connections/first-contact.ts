@@ -1,5 +1,6 @@
 import type { ClientClock } from '../time/clock.ts';
-import { isAvailable, type NodePool } from './nodes.ts';
+import { isAvailable } from './node-choice.ts';
+import type { NodePool } from './nodes.ts';
 
 const WAIT_MS_MAX = 100;
 

@@ -1,57 +1,45 @@
-import type { RunningNodeInfo } from '../../storage/data-dir/nodes.ts';
-import { parseEndpoint, replaceHost, validateEndpoint } from '../../util/endpoint.ts';
-import { ConfigError } from '../../util/errors.ts';
-import { type ClientErrorReply, clientErrorReply } from '../common/error.ts';
-import type { Member, Status } from '../common/operations.ts';
+import type { ClientErrorReply } from '../common/error.ts';
+import type { Status } from '../common/operations.ts';
 import type { ClientSettings } from '../common/options.ts';
 import type { ClientAuth } from '../platform/auth.ts';
 import type { Platform } from '../platform/platform.ts';
 import { type ClusterIdentity, Connection, type ConnectionListener } from './connection.ts';
+import { ConnectionSet } from './connection-set.ts';
+import { Diagnosis } from './diagnosis.ts';
 import { NodeDirectory } from './directory.ts';
+import {
+  type ClusterFacts,
+  chooseNearNode,
+  chooseNode,
+  isAvailable,
+  isIdentified,
+  listNearestNodes,
+} from './node-choice.ts';
 
-/** The maximum number of discovered nodes that a client connects to, in addition to its seeds. */
-const DISCOVERED_MAX = 32;
 /** How long other nodes are preferred after a node reports that it cannot serve requests. */
 const COOLDOWN_MS = 500;
-/** After one node rejects the client's credentials, the others have this long to accept them. */
-const AUTH_GRACE_MS = 1000;
-/** A smaller difference between two round trips may only be noise. */
-const NEARER_MS = 20;
 
-/**
- * Tracks the nodes that the client knows and chooses one for each batch, preferably the leader.
- * Unresponsive nodes are skipped, so that queued requests remain certain to have had no effect.
- */
-export class NodePool {
+/** Records what the nodes report about themselves and their cluster. node-choice.ts chooses from these facts. */
+export class NodePool implements ClusterFacts {
   /**
    * The cluster that this client belongs to: from the options, or else from the first node that
    * replies.
    */
   cluster: ClusterIdentity;
-  readonly #connections = new Set<Connection>();
-  /** Resolves when the sockets of removed nodes have closed. */
-  #closing: Promise<void> = Promise.resolve();
-  readonly #platform: Platform;
-  readonly #settings: ClientSettings;
-  readonly #auth: ClientAuth;
-  readonly #listener: ConnectionListener;
-  /** The source of the seeds, if the options name a data directory instead of endpoints. */
-  readonly #directory: NodeDirectory | null;
-  #seedCount: number;
-  /** The reason why the key that the data directory names cannot be used, or null. */
-  #keyProblem: string | null = null;
-  /** The time of the first authentication failure since the last successful connection. */
-  #authRejectedAtMs: number | null = null;
-  #leaderId: number | null = null;
+  readonly connections: ConnectionSet;
+  readonly diagnosis: Diagnosis;
+  leaderId: number | null = null;
   /** The highest term that a node of this cluster has reported. */
-  #term = 0;
+  term = 0;
   /** The highest term in which a leader is known to have been elected. */
   leaderTerm = 0;
   /** The highest cluster version that a node has reported, or 0. */
   clusterVersion = 0;
-  /** The log index of the latest known membership. */
-  membersIndex = -1;
-  #members: readonly Member[] = [];
+  readonly #platform: Platform;
+  readonly #settings: ClientSettings;
+  readonly #auth: ClientAuth;
+  /** The source of the seeds, if the options name a data directory instead of endpoints. */
+  readonly #directory: NodeDirectory | null;
 
   constructor(
     platform: Platform,
@@ -63,16 +51,54 @@ export class NodePool {
     this.#platform = platform;
     this.#settings = settings;
     this.#auth = auth;
-    this.#listener = listener;
     this.#directory = settings.data === null ? null : new NodeDirectory(settings.data);
-    this.#seedCount = settings.endpoints.length;
-    for (const endpoint of settings.endpoints) this.#add(endpoint, true);
+    this.diagnosis = new Diagnosis(platform.clock, this, this.#directory);
+    this.connections = new ConnectionSet(settings, {
+      open: (endpoint, isSeed) =>
+        new Connection(platform, auth.strategyFor(endpoint), isSeed, listener),
+      onRemoved: (connection) => this.clearLeader(connection),
+    });
+  }
+
+  /** Returns the best node for the next request, or null if none is available. */
+  choose(isEligible?: (node: Connection) => boolean): Connection | null {
+    return chooseNode(this.connections.all, this, this.#platform.clock.now(), isEligible);
+  }
+
+  /** Like `choose`, for requests that need no leader. */
+  chooseNear(isEligible: (node: Connection) => boolean): Connection | null {
+    return chooseNearNode(this.connected().filter(isEligible), this, this.#platform.clock.now());
+  }
+
+  /** See `Distances.listNearest`. */
+  listNearest(exceptId?: number): readonly Connection[] {
+    return listNearestNodes(this.connected().filter(({ id }) => id !== exceptId));
+  }
+
+  get seedCount(): number {
+    return this.connections.seedCount;
+  }
+
+  connected(): Connection[] {
+    return this.connections.connected();
+  }
+
+  voters(): readonly Connection[] {
+    return this.connections.voters();
+  }
+
+  get fatalError(): ClientErrorReply | null {
+    return this.diagnosis.fatalError;
+  }
+
+  describeUnreachable(withinMs: number): string {
+    return this.diagnosis.describeUnreachable(withinMs);
   }
 
   /** Whether the data directory may lead to a node that the client does not reach at present. */
   get awaitsDirectory(): boolean {
     if (this.#directory === null) return false;
-    const seeds = [...this.#connections].filter(({ isSeed }) => isSeed);
+    const seeds = [...this.connections.all].filter(({ isSeed }) => isSeed);
     return seeds.length === 0 || !seeds.every(isIdentified);
   }
 
@@ -82,15 +108,11 @@ export class NodePool {
     const [first] = directory?.nodes ?? [];
     // The next process usually has the same ports, so the connections stay while no node runs.
     if (!directory || !first) return;
-    const hasNewKeys = this.#adoptCredentials(first.credentials);
-    if (this.#keyProblem !== null) return;
+    const hasNewKeys =
+      this.#settings.keys === null && directory.adoptCredentials(this.#auth, first.credentials);
+    if (directory.keyProblem !== null) return;
     const endpoints = directory.nodes.map(({ client }) => client);
-    for (const connection of this.#connections) {
-      if (hasNewKeys || connection.isSeed !== endpoints.includes(connection.endpoint))
-        this.#drop(connection);
-    }
-    this.#seedCount = endpoints.length;
-    for (const endpoint of endpoints) if (!this.#byEndpoint(endpoint)) this.#add(endpoint, true);
+    this.connections.replaceSeeds(endpoints, hasNewKeys);
   }
 
   #readDirectory(): NodeDirectory | null {
@@ -101,62 +123,12 @@ export class NodePool {
     return directory;
   }
 
-  /** Uses the node's own key unless the options name one. Returns whether the key has changed. */
-  #adoptCredentials({ keys, plain = false }: RunningNodeInfo['credentials']): boolean {
-    if (this.#settings.keys !== null) return false;
-    try {
-      this.#keyProblem = null;
-      return this.#auth.replace({ file: keys ?? null, plain });
-    } catch (error) {
-      if (!(error instanceof ConfigError)) throw error;
-      this.#keyProblem = `the cluster requires a key, and that of its node cannot be used (${error.message}); pass your own NAME.key_secret file (--keys FILE, or the keys option of connect)`;
-      return false;
-    }
-  }
-
-  /**
-   * Returns the endpoint of a member's events. A node on this host is dialed where it listens, because
-   * behind NAT its advertised address may not be reachable from the inside.
-   */
-  locateEvents({ id, client, events }: Member): string {
-    const seed = [...this.#connections].find((it) => it.isSeed && it.id === id);
-    if (!this.#settings.isBesideNode || !seed || seed.endpoint === client) return events;
-    const local = parseEndpoint(seed.endpoint);
-    return typeof local === 'string' ? events : replaceHost(events, local.host);
-  }
-
-  /** Explains through the data directory why no node is available. Returns null without one. */
-  describeDirectory(): string | null {
-    return this.#directory?.describeUnreachable() ?? null;
-  }
-
-  #drop(connection: Connection): void {
-    this.#connections.delete(connection);
-    this.clearLeader(connection);
-    // The next list of members restores any other connection that is still needed.
-    this.membersIndex = -1;
-    this.#closing = Promise.all([this.#closing, connection.remove()]).then(() => {});
-  }
-
-  async close(): Promise<void> {
-    await Promise.all([
-      this.#closing,
-      ...[...this.#connections].map((connection) => connection.close()),
-    ]);
-  }
-
-  connected(): Connection[] {
-    return [...this.#connections].filter(({ up }) => up);
-  }
-
   /** Returns the connected nodes that are avoided until they reply to a status request. */
   unverified(): Connection[] {
     return this.connected().filter(
       ({ isUnresponsive, isRestarting, clusterMatch, term }) =>
         isUnresponsive ||
-        (clusterMatch === 'same'
-          ? isRestarting || term < this.#term
-          : clusterMatch !== 'different'),
+        (clusterMatch === 'same' ? isRestarting || term < this.term : clusterMatch !== 'different'),
     );
   }
 
@@ -167,33 +139,20 @@ export class NodePool {
   isConfirmedBy({ node, term, leader, membersIndex }: Readonly<Record<string, unknown>>): boolean {
     const preferred = this.choose();
     if (preferred === null || (preferred.id !== node && preferred.id !== leader)) return false;
-    const isSameLeader = leader !== null && leader === preferred.leaderId && term === this.#term;
-    const isSameMembership = !this.isNewerMembership(Number(membersIndex));
+    const isSameLeader = leader !== null && leader === preferred.leaderId && term === this.term;
+    const isSameMembership = !this.connections.isNewerMembership(Number(membersIndex));
     return isSameLeader && isSameMembership && this.unverified().length === 0;
-  }
-
-  /** Resolves the names of the connected nodes again if they are not the expected ones. */
-  checkAddresses(): void {
-    for (const connection of this.connected()) {
-      const { isUnresponsive, clusterMatch, endpoint, advertisedEndpoint, isSeed } = connection;
-      const isOtherNode = !isSeed && advertisedEndpoint !== endpoint;
-      if (isUnresponsive || clusterMatch === 'different' || isOtherNode) connection.checkAddress();
-    }
   }
 
   /** Whether nodes are available, but none that has ever replied supports channels. */
   get lacksChannels(): boolean {
-    const nodes = [...this.#connections];
+    const nodes = [...this.connections.all];
     return nodes.some(isAvailable) && !nodes.some(({ supportsChannels }) => supportsChannels);
-  }
-
-  get knowsLeader(): boolean {
-    return this.#leaderId !== null;
   }
 
   /** Whether some available node had a leader at the time of its last status. */
   get canReachLeader(): boolean {
-    for (const node of this.#connections)
+    for (const node of this.connections.all)
       if (isAvailable(node) && node.leaderId !== null) return true;
     return false;
   }
@@ -216,57 +175,7 @@ export class NodePool {
   }
 
   isLeader({ id }: Connection): boolean {
-    return id !== null && id === this.#leaderId;
-  }
-
-  onAuthAccepted(): void {
-    this.#authRejectedAtMs = null;
-  }
-
-  onAuthRejected(): void {
-    this.#authRejectedAtMs ??= this.#platform.clock.now();
-  }
-
-  /** Returns the best node for the next request, or null if none is available. */
-  choose(isEligible = isAvailable): Connection | null {
-    const now = this.#platform.clock.now();
-    let best: Connection | null = null;
-    let bestRank = -1;
-    for (const connection of this.#connections) {
-      if (!isEligible(connection)) continue;
-      const { isSeed, isRestarting, cooldownUntilMs, term } = connection;
-      // A client with a single seed prefers that node, and uses others only while it cannot serve.
-      const isPreferred = isSeed || this.#seedCount > 1;
-      // A node in an earlier term may be cut off from the others.
-      const rank =
-        (isRestarting ? 0 : 8) +
-        (cooldownUntilMs > now || term < this.#term ? 0 : 4) +
-        (isPreferred ? 2 : 0) +
-        (this.isLeader(connection) ? 1 : 0);
-      if (rank <= bestRank) continue;
-      best = connection;
-      bestRank = rank;
-    }
-    return best;
-  }
-
-  /** Like `choose`, for requests that need no leader. It prefers a seed that is clearly nearer. */
-  chooseNear(isEligible: typeof isAvailable): Connection | null {
-    const best = this.choose(isEligible);
-    const distanceMs = (best?.detector.distanceMs ?? 0) - NEARER_MS;
-    const now = this.#platform.clock.now();
-    const isNearer = ({ isSeed, isRestarting, cooldownUntilMs, detector }: Connection): boolean =>
-      isSeed && !isRestarting && cooldownUntilMs <= now && detector.distanceMs < distanceMs;
-    return best && (this.chooseNear((node) => isEligible(node) && isNearer(node)) ?? best);
-  }
-
-  /** See `Distances.listNearest`. */
-  listNearest(exceptId?: number): readonly Connection[] {
-    const nodes = this.connected().filter(
-      (it) => isAvailable(it) && !it.isRestarting && it.id !== exceptId,
-    );
-    const limitMs = Math.min(...nodes.map(({ detector }) => detector.distanceMs)) + NEARER_MS;
-    return nodes.filter(({ detector }) => detector.distanceMs <= limitMs);
+    return id !== null && id === this.leaderId;
   }
 
   /** Prefers other nodes for a while, because this one reported that it cannot serve requests. */
@@ -277,7 +186,7 @@ export class NodePool {
 
   /** Stops treating this node as the leader, because it has stepped down or is unreachable. */
   clearLeader({ id }: Connection): void {
-    if (id === this.#leaderId) this.#leaderId = null;
+    if (id === this.leaderId) this.leaderId = null;
   }
 
   /** Records a node's status. When nodes disagree about the leader, the later term wins. */
@@ -293,22 +202,22 @@ export class NodePool {
     connection.isRestarting =
       failsCheck(status, 'stop') || (connection.isRestarting && !canServe(status));
     connection.startedAtMs = this.#platform.clock.now() - uptime;
-    this.#applyMembership(connection);
+    this.connections.applyMembership(connection);
     this.clusterVersion = Math.max(this.clusterVersion, clusterVersion);
-    if (term > this.#term || (term === this.#term && leader !== null)) {
-      this.#term = term;
-      this.#leaderId = leader;
+    if (term > this.term || (term === this.term && leader !== null)) {
+      this.term = term;
+      this.leaderId = leader;
     }
     if (leader === null || term <= this.leaderTerm) return;
     this.leaderTerm = term;
-    for (const node of this.#connections) if (this.isLeader(node)) this.#prefer(node);
+    for (const node of this.connections.all) if (this.isLeader(node)) this.#prefer(node);
   }
 
   /** Forgets the reasons to avoid a node, because it has become the leader. */
   #prefer(leader: Connection): void {
     leader.cooldownUntilMs = 0;
     leader.isRestarting = false;
-    leader.term = this.#term;
+    leader.term = this.term;
   }
 
   /**
@@ -334,183 +243,11 @@ export class NodePool {
 
   /** Handles an error reply that names the leader, and connects to the leader if necessary. */
   followRedirect({ id, client }: { readonly id: number; readonly client: string }): void {
-    const leader = this.#byId(id) ?? this.#byEndpoint(client) ?? this.#connect(client);
+    const leader = this.connections.findOrConnect(id, client);
     if (leader === null) return;
-    this.#leaderId = id;
+    this.leaderId = id;
     if (!isIdentified(leader)) leader.id = id;
     if (leader.id === id) this.#prefer(leader);
-  }
-
-  isNewerMembership(index: number): boolean {
-    return this.#settings.follow && index > this.membersIndex;
-  }
-
-  /**
-   * Connects to new members and disconnects from removed ones. Seed endpoints stay connected,
-   * because the client may need them to find the cluster again.
-   */
-  updateMembers(members: readonly Member[], index: number): void {
-    if (!this.isNewerMembership(index) || members.length === 0) return;
-    this.membersIndex = index;
-    this.#members = members;
-    for (const { id, client } of members) this.#addMember(id, client);
-    for (const connection of this.#connections) {
-      this.#applyMembership(connection);
-      if (connection.isRemoved) this.clearLeader(connection);
-      if (connection.isRemoved && !connection.up) this.dropIfRemoved(connection);
-    }
-  }
-
-  #applyMembership(connection: Connection): void {
-    if (this.#members.length === 0) return;
-    const member = this.#members.find(({ id }) => id === connection.id);
-    const isListed = this.#members.some(({ client }) => client === connection.endpoint);
-    const isRemovable = !connection.isSeed || (connection.id !== null && member === undefined);
-    connection.isVoter = member?.role === 'voter';
-    connection.advertisedEndpoint = member?.client ?? null;
-    connection.isRemoved = !isListed && isRemovable;
-  }
-
-  #addMember(id: number, endpoint: string): void {
-    const sameId = this.#byId(id);
-    if (sameId?.endpoint === endpoint) return;
-    const sameEndpoint = this.#byEndpoint(endpoint);
-    if (sameId?.isSeed) {
-      // Do not open a second connection to a seed that is listed under a different address, unless
-      // that address has just changed: the seed is then about to move.
-      const isMoving = (sameId.advertisedEndpoint ?? endpoint) !== endpoint;
-      if (sameId.up && !isMoving && (!sameEndpoint || isIdentified(sameId))) return;
-      // The node has probably moved. If it is only down, its next status will restore the ID.
-      sameId.id = null;
-    }
-    const connection = sameEndpoint ?? this.#connect(endpoint);
-    // Behind a forwarded port, the advertised address of one node may lead to another.
-    if (connection !== null && !isIdentified(connection)) connection.id = id;
-  }
-
-  /** Stops redialing a disconnected node if it has been removed from the cluster. */
-  dropIfRemoved(connection: Connection): void {
-    const { isRemoved, isSeed } = connection;
-    if (!isRemoved || isSeed || !this.#connections.delete(connection)) return;
-    this.#closing = Promise.all([this.#closing, connection.remove()]).then(() => {});
-  }
-
-  /**
-   * The error for all requests when waiting cannot help, because most nodes belong to another
-   * cluster or none accepts the client's credentials. Otherwise null.
-   */
-  get fatalError(): ClientErrorReply | null {
-    if (this.#keyProblem !== null) return clientErrorReply('UNAUTHORIZED', this.#keyProblem);
-    const members = [...this.#connections].filter((it) => !it.isRemoved && isTrusted(it));
-    const authFailure = this.#authFailure(members);
-    if (authFailure !== null) return authFailure;
-    const foreign = this.#foreignNodes();
-    const isAnyMatching = members.some(({ up, clusterMatch }) => up && clusterMatch === 'same');
-    if (isAnyMatching || foreign.length * 2 <= members.length) return null;
-    // Another cluster has taken the ports, and the directory's next node will choose others.
-    const { clusterId } = this.cluster;
-    if (this.#directory && (this.#directory.clusterId ?? clusterId) === clusterId) return null;
-    const message =
-      `cluster mismatch: ${this.#describeClusterMismatch(foreign)}. Either the cluster was ` +
-      're-created or restored, or another cluster uses its addresses. No request was sent there. ' +
-      'To use that cluster, close this client and connect again; earlier sessions, leases and ' +
-      'revisions are not valid there';
-    return clientErrorReply('OTHER_HISTORY', message);
-  }
-
-  /** Returns an authentication error if every reachable node rejects the client's credentials. */
-  #authFailure(members: readonly Connection[]): ClientErrorReply | null {
-    const rejecting = members.filter(({ up, authError }) => !up && authError !== null);
-    const [first] = rejecting;
-    if (first === undefined || members.some(({ up }) => up)) return null;
-    const now = this.#platform.clock.now();
-    const elapsedMs = now - (this.#authRejectedAtMs ?? now);
-    if (rejecting.length < members.length && elapsedMs < AUTH_GRACE_MS) return null;
-    return clientErrorReply('UNAUTHORIZED', `${first.authError} (${formatEndpoints(rejecting)})`);
-  }
-
-  /** Returns the voters, or all known nodes until the membership is known. */
-  voters(): readonly Connection[] {
-    // A seed that has moved has two connections, but only one vote.
-    const voters = new Map<number | null, Connection>();
-    for (const node of this.#connections) {
-      const earlier = voters.get(node.id);
-      if (node.isVoter && !(earlier && isAvailable(earlier))) voters.set(node.id, node);
-    }
-    return [...(voters.size > 0 ? voters.values() : this.#connections)];
-  }
-
-  /** Describes the failure to reach any node, including the cause if it is known. */
-  describeUnreachable(withinMs: number): string {
-    const sinceMs = this.#platform.clock.now() - withinMs;
-    const unverified = this.connected().filter(
-      (node) => node.clusterMatch !== 'different' && node.lastContactAtMs > sinceMs,
-    );
-    if (unverified.length > 0) {
-      return (
-        `${formatEndpoints(unverified)} answered, but did not serve this client within ${withinMs} ms; ` +
-        'a node that is starting, has not joined or was removed does that, so run raftmq health'
-      );
-    }
-    if (this.#directory !== null) return this.#directory.describeUnreachable();
-    const [socketError] = [...this.#connections].flatMap(
-      (connection) => connection.socketError ?? [],
-    );
-    const foreign = this.#foreignNodes();
-    const reason =
-      socketError ?? (foreign.length > 0 ? this.#describeClusterMismatch(foreign) : '');
-    const outcome = this.connected().length > 0 ? 'answered' : 'could be reached';
-    const failure = `no node ${outcome} at ${formatEndpoints(this.#connections)}`;
-    const advice =
-      this.connected().length > foreign.length
-        ? 'the connection is open, so the node is running but slow; check the load on its host, or raise the timeout'
-        : 'the cluster is stopped, unreachable or too busy to accept a connection; check that it is running, or raise the timeout';
-    return `${failure}${reason && `: ${reason}`} within ${withinMs} ms; ${advice}`;
-  }
-
-  #foreignNodes(): readonly Connection[] {
-    return this.connected().filter(
-      (connection) =>
-        connection.clusterMatch === 'different' && !connection.isRemoved && isTrusted(connection),
-    );
-  }
-
-  /** Describes the cluster that the client expects and the ones that it found instead. */
-  #describeClusterMismatch(foreign: readonly Connection[]): string {
-    const found = groupEndpoints(
-      foreign.map((connection) => [
-        formatCluster(connection.cluster as ClusterIdentity),
-        connection.endpoint,
-      ]),
-    );
-    const descriptions = found.map(([name, endpoints]) => `found ${name} at ${endpoints}`);
-    return `this client expects ${formatCluster(this.cluster)}, but ${descriptions.join('; ')}`;
-  }
-
-  #connect(endpoint: string): Connection | null {
-    const connectionsMax = this.#seedCount + (this.#settings.follow ? DISCOVERED_MAX : 0);
-    if (this.#connections.size >= connectionsMax || validateEndpoint(endpoint) !== null)
-      return null;
-    return this.#add(endpoint, false);
-  }
-
-  #add(endpoint: string, isSeed: boolean): Connection {
-    const strategy = this.#auth.strategyFor(endpoint);
-    const connection = new Connection(this.#platform, strategy, isSeed, this.#listener);
-    this.#connections.add(connection);
-    return connection;
-  }
-
-  #byId(id: number | null): Connection | null {
-    if (id === null) return null;
-    return (
-      [...this.#connections].find((connection) => connection.id === id && !connection.isRemoved) ??
-      null
-    );
-  }
-
-  #byEndpoint(endpoint: string): Connection | null {
-    return [...this.#connections].find((connection) => connection.endpoint === endpoint) ?? null;
   }
 }
 
@@ -522,40 +259,4 @@ function failsCheck({ node: id, health }: Status, name: string): boolean {
 function canServe(status: Status): boolean {
   if (status.leader === status.node) return true;
   return status.leader !== null && !failsCheck(status, 'leader') && !failsCheck(status, 'database');
-}
-
-/** Whether the node's own status gave its ID, on the current connection. */
-function isIdentified({ up, clusterMatch }: Connection): boolean {
-  return up && clusterMatch === 'same';
-}
-
-/**
- * Whether the endpoint says anything about the client's cluster. A discovered address that has
- * never led there may mean something else on this host.
- */
-function isTrusted({ isSeed, hasMatched }: Connection): boolean {
-  return isSeed || hasMatched;
-}
-
-export function isAvailable({ up, clusterMatch, isRemoved, isUnresponsive }: Connection): boolean {
-  return up && clusterMatch === 'same' && !isRemoved && !isUnresponsive;
-}
-
-/** Groups endpoints by label, and joins each group into a comma-separated list. */
-export function groupEndpoints(
-  pairs: readonly (readonly [label: string, endpoint: string])[],
-): (readonly [label: string, endpoints: string])[] {
-  return [...new Set(pairs.map(([label]) => label))].map((label) => {
-    const matching = pairs.filter((pair) => pair[0] === label);
-    return [label, matching.map(([, endpoint]) => endpoint).join(', ')];
-  });
-}
-
-function formatEndpoints(connections: Iterable<Connection>): string {
-  return [...connections].map(({ endpoint }) => endpoint).join(', ');
-}
-
-function formatCluster({ name, clusterId }: ClusterIdentity): string {
-  const label = name === null ? 'a cluster' : `cluster ${JSON.stringify(name)}`;
-  return clusterId === null ? label : `${label} with ID ${clusterId}`;
 }

@@ -3,7 +3,9 @@ import { type ClientErrorReply, clientErrorReply } from '../common/error.ts';
 import type { Platform } from '../platform/platform.ts';
 import type { UnreachableReason } from '../platform/probe.ts';
 import type { Connection } from './connection.ts';
-import { groupEndpoints, isAvailable, type NodePool } from './nodes.ts';
+import { groupEndpoints } from './diagnosis.ts';
+import { isAvailable } from './node-choice.ts';
+import type { NodePool } from './nodes.ts';
 
 /** If a node started within this time, other nodes may be about to start too. */
 const STARTUP_GRACE_MS = 10_000;
@@ -38,7 +40,7 @@ export async function detectOutage(
       ...(explainByReplies(node, clock.now()) ?? (await diagnoseEndpoint(node.endpoint))),
     })),
   );
-  const local = available.length === 0 ? nodes.describeDirectory() : null;
+  const local = available.length === 0 ? nodes.diagnosis.describeDirectory() : null;
   const errorReply =
     local === null
       ? createOutageError(missing, voters.length, quorumSize)

@@ -1,7 +1,8 @@
 import { packAfter } from '../../protocol/msgpack/encode.ts';
 import type { Result } from '../common/request.ts';
 import type { Connection } from '../connections/connection.ts';
-import { isAvailable, type NodePool } from '../connections/nodes.ts';
+import { isAvailable } from '../connections/node-choice.ts';
+import type { NodePool } from '../connections/nodes.ts';
 import { type ClientClock, waitAtMost } from '../time/clock.ts';
 
 /** Followers may take twice as long as the leader to reply, plus this margin. */

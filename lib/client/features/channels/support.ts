@@ -1,7 +1,7 @@
 import { CHANNEL_SEND } from '../../../protocol/channels.ts';
 import { type ClientErrorReply, clientErrorReply } from '../../common/error.ts';
 import type { Connection } from '../../connections/connection.ts';
-import { isAvailable } from '../../connections/nodes.ts';
+import { isAvailable } from '../../connections/node-choice.ts';
 
 /** A new client needs a moment to find all members, one of which may support channels. */
 export const DISCOVERY_MS = 1000;

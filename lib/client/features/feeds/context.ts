@@ -6,6 +6,7 @@ import type { Connection } from '../../connections/connection.ts';
 import type { NodePool } from '../../connections/nodes.ts';
 import type { ClientAuth } from '../../platform/auth.ts';
 import type { Platform } from '../../platform/platform.ts';
+import type { Coordinator } from '../../requests/coordinator.ts';
 import type { StallReporter } from '../../time/stalls.ts';
 
 /** The parts of the client that channels and streams of events need. */
@@ -25,3 +26,21 @@ export type FeedContext = {
     target?: Connection,
   ) => Promise<Result>;
 };
+
+export function createFeedContext(
+  coordinator: Coordinator,
+  platform: Platform,
+  settings: ClientSettings,
+): FeedContext {
+  const { stalls, closure, auth, nodes, monitor } = coordinator;
+  return {
+    platform,
+    settings,
+    stalls,
+    closure,
+    auth,
+    nodes,
+    onPulse: (pulse) => monitor.schedule.onPulse(pulse),
+    submit: (op, args, options, target) => coordinator.submit(op, args, options, target),
+  };
+}

@@ -4,7 +4,7 @@ import type { RaftmqError } from '../../common/error.ts';
 import { isFatal } from '../../common/error-policy.ts';
 import type { Member, MembersResult } from '../../common/operations.ts';
 import { clientError } from '../../common/request.ts';
-import { isAvailable } from '../../connections/nodes.ts';
+import { isAvailable } from '../../connections/node-choice.ts';
 import { every, SOCKET_CLOSE_MS_MAX, waitAtMost } from '../../time/clock.ts';
 import type { Stall } from '../../time/stalls.ts';
 import type { FeedContext } from './context.ts';
@@ -84,7 +84,7 @@ export abstract class MemberFeeds<Feed extends NodeFeed> {
     this.#incompleteChecks = checks;
     const isDue = checks > 0 && (checks < MEMBER_POLL_CHECKS || checks % MEMBER_POLL_CHECKS === 0);
     // The event that announces a change can be lost, or come before the answering node knows of it.
-    const isOutdated = this.context.nodes.membersIndex > this.#membersIndex;
+    const isOutdated = this.context.nodes.connections.membersIndex > this.#membersIndex;
     if (this.#mustFetch || isOutdated || isDue || this.#unreachableChecks > 0) this.#refresh();
   }
 
@@ -138,7 +138,9 @@ export abstract class MemberFeeds<Feed extends NodeFeed> {
     this.#membersIndex = index;
     for (const [i, endpoint] of endpoints.entries()) {
       if (this.feeds.has(endpoint) || validateEndpoint(endpoint) !== null) continue;
-      const target = settings.eventEndpoints ? endpoint : nodes.locateEvents(members[i] as Member);
+      const target = settings.eventEndpoints
+        ? endpoint
+        : nodes.connections.locateEvents(members[i] as Member);
       const feed = this.createFeed(target);
       feed.onMembersChanged = () => (this.#stopChecks ? this.#refresh() : this.start());
       this.feeds.set(endpoint, feed);

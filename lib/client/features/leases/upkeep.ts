@@ -6,6 +6,7 @@ import type { Arguments, RequestOptions, Result } from '../../common/request.ts'
 import { supportsLockJoin } from '../../compat/versions.ts';
 import type { Coordinator } from '../../requests/coordinator.ts';
 import type { Watch } from '../watch/watch.ts';
+import type { WatchManager } from '../watch/watches.ts';
 import type { RecipeRequests, UpkeepOptions } from './environment.ts';
 
 const SESSION_TTL_MS = OPERATIONS['session.open'].args.ttl.defaultValue;
@@ -16,14 +17,21 @@ const SESSION_TTL_MS = OPERATIONS['session.open'].args.ttl.defaultValue;
  */
 export class UpkeepClient implements RecipeRequests {
   readonly #coordinator: Coordinator;
+  readonly #watches: WatchManager;
   readonly #queueTxns: QueueTxns;
   readonly #hasSession: boolean;
   #firstStatus: Promise<unknown> | null = null;
 
-  constructor(coordinator: Coordinator, queueTxns: QueueTxns, hasSession: boolean) {
+  constructor(
+    coordinator: Coordinator,
+    watches: WatchManager,
+    queueTxns: QueueTxns,
+    hasSession: boolean,
+  ) {
     this.#hasSession = hasSession;
     this.#queueTxns = queueTxns;
     this.#coordinator = coordinator;
+    this.#watches = watches;
   }
 
   get clusterVersion(): number {
@@ -89,6 +97,6 @@ export class UpkeepClient implements RecipeRequests {
   }
 
   watch(options: WatchOptions): Watch<Change> {
-    return this.#coordinator.watches.open(options);
+    return this.#watches.open(options);
   }
 }

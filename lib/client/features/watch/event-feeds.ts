@@ -1,8 +1,11 @@
 import { decodeEvent, progressTopic } from '../../../protocol/events.ts';
+import { describeClosed } from '../../common/closure.ts';
+import type { EventsOptions } from '../../common/options.ts';
+import { clientError } from '../../common/request.ts';
 import type { FeedContext } from '../feeds/context.ts';
 import { MemberFeeds } from '../feeds/member-feeds.ts';
 import { NodeFeed } from '../feeds/node-feed.ts';
-import type { ActiveEventStream } from './events.ts';
+import { ActiveEventStream, type EventStream } from './events.ts';
 
 /** The most events to hold for a node that has not confirmed its cluster yet. */
 const HELD_MAX = 1000;
@@ -14,12 +17,27 @@ export class EventFeeds extends MemberFeeds<EventFeed> {
   readonly #streams = new Set<ActiveEventStream>();
   /** The streams that are not ready, each with the `openedCount` that includes it. */
   readonly #unready = new Map<ActiveEventStream, number>();
+  #isClosed = false;
 
   constructor(context: FeedContext) {
     super(context, 'events', 'a stream of events');
   }
 
-  add(stream: ActiveEventStream): void {
+  /** @throws {ConfigError} If a topic or an option is invalid. */
+  open(topics: string | readonly string[], options: EventsOptions): EventStream {
+    const { settings, closure } = this.context;
+    const stream = new ActiveEventStream(topics, options, settings.rawValues);
+    if (this.#isClosed) stream.fail(clientError('events', 'CLOSED', describeClosed(closure)));
+    if (!stream.hasEnded) this.#add(stream);
+    return stream;
+  }
+
+  override async close(): Promise<void> {
+    this.#isClosed = true;
+    if (this.openedCount > 0) await super.close();
+  }
+
+  #add(stream: ActiveEventStream): void {
     this.openedCount += 1;
     this.#streams.add(stream);
     this.#unready.set(stream, this.openedCount);

@@ -1,0 +1,67 @@
+import test from 'ava';
+import {
+  chooseNearNode,
+  chooseNode,
+  listNearestNodes,
+  type NodeFacts,
+} from '../../../lib/client/connections/node-choice.ts';
+
+const NOW_MS = 1000;
+const HEALTHY: Omit<NodeFacts, 'id'> = {
+  up: true,
+  clusterMatch: 'same',
+  isRemoved: false,
+  isUnresponsive: false,
+  isRestarting: false,
+  isSeed: true,
+  cooldownUntilMs: 0,
+  term: 5,
+  distanceMs: 1,
+};
+const FOUND = { isSeed: false };
+const DOWN = { up: false };
+const FAR = { distanceMs: 80 };
+
+/** The facts are those of the nodes 1 to 3, of which node 2 leads. The other columns are the choices. */
+type Row = readonly [
+  situation: string,
+  facts: readonly Partial<NodeFacts>[],
+  requests: number | null,
+  channels: number | null,
+  watches: readonly number[],
+];
+
+const ROWS: readonly Row[] = [
+  ['all nodes are healthy', [{}, {}, {}], 2, 2, [1, 2, 3]],
+  ['the leader is down', [{}, DOWN, {}], 1, 1, [1, 3]],
+  ['the leader is silent', [{}, { isUnresponsive: true }, {}], 1, 1, [1, 3]],
+  ['the leader was removed', [{}, { isRemoved: true }, {}], 1, 1, [1, 3]],
+  ['the leader is not identified', [{}, { clusterMatch: null }, {}], 1, 1, [1, 3]],
+  ['the leader is stopping', [{}, { isRestarting: true }, {}], 1, 1, [1, 3]],
+  ['the leader has just refused', [{}, { cooldownUntilMs: NOW_MS + 1 }, {}], 1, 1, [1, 2, 3]],
+  ['the cooldown has ended', [{}, { cooldownUntilMs: NOW_MS }, {}], 2, 2, [1, 2, 3]],
+  ['the leader is far', [FAR, FAR, {}], 2, 3, [3]],
+  ['the distances differ little', [{}, { distanceMs: 21 }, {}], 2, 2, [1, 2, 3]],
+  ['a node is in an earlier term', [{ term: 4 }, DOWN, {}], 3, 3, [1, 3]],
+  ['two endpoints omit the leader', [{}, FOUND, {}], 2, 2, [1, 2, 3]],
+  ['the only endpoint is a follower', [FOUND, FOUND, {}], 3, 3, [1, 2, 3]],
+  ['the only endpoint is far', [FOUND, FOUND, FAR], 3, 3, [1, 2]],
+  ['the only endpoint is stopping', [FOUND, FOUND, { isRestarting: true }], 2, 2, [1, 2]],
+  ['the last node is stopping', [DOWN, DOWN, { isRestarting: true }], 3, 3, []],
+  ['only another cluster answers', [DOWN, DOWN, { clusterMatch: 'different' }], null, null, []],
+];
+
+for (const [situation, facts, requests, channels, watches] of ROWS) {
+  test(`the client chooses its nodes when ${situation}`, (t) => {
+    const nodes = facts.map((it, i) => ({ ...HEALTHY, id: i + 1, ...it }));
+    const cluster = { leaderId: 2, term: 5, seedCount: nodes.filter((it) => it.isSeed).length };
+    t.deepEqual(
+      {
+        requests: chooseNode(nodes, cluster, NOW_MS)?.id ?? null,
+        channels: chooseNearNode(nodes, cluster, NOW_MS)?.id ?? null,
+        watches: listNearestNodes(nodes).map(({ id }) => id),
+      },
+      { requests, channels, watches },
+    );
+  });
+}

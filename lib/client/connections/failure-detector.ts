@@ -2,6 +2,7 @@ import type { DecodedReply } from '../../protocol/client/request.ts';
 import type { Result } from '../common/request.ts';
 import type { NodeSocket, NodeSocketListener, Platform } from '../platform/platform.ts';
 import type { ClientClock } from '../time/clock.ts';
+import { DetectorClock } from '../time/detector-clock.ts';
 import { HANDSHAKE_ROUND_TRIPS, SideConnection } from './side-connection.ts';
 
 const CHECKS_PER_TIMEOUT = 4;
@@ -72,7 +73,7 @@ type Wait = {
   /** The poll whose arrival the node is asked to confirm. */
   sought: Poll;
   silentMs: number;
-  checkedAtMs: number;
+  readonly clock: DetectorClock;
   /** The last time that an answer on the side connection explained the silence. */
   explainedAtMs: number;
   /** The number of answers in a row that did not. */
@@ -152,7 +153,7 @@ export class FailureDetector {
         latest: poll,
         sought: poll,
         silentMs: 0,
-        checkedAtMs: now,
+        clock: new DetectorClock(2 * this.#checkMs, now),
         explainedAtMs: Number.NEGATIVE_INFINITY,
         denials: 0,
       };
@@ -198,10 +199,8 @@ export class FailureDetector {
   #check(wait: Wait): void {
     const now = this.#clock.now();
     const heardAtMs = Math.max(this.#connection.lastContactAtMs, wait.explainedAtMs);
-    if (heardAtMs > wait.checkedAtMs) [wait.silentMs, wait.denials] = [0, 0];
-    // The node could not be asked while this process was blocked.
-    wait.silentMs += Math.min(now - Math.max(heardAtMs, wait.checkedAtMs), 2 * this.#checkMs);
-    wait.checkedAtMs = now;
+    if (heardAtMs > wait.clock.checkedAtMs) [wait.silentMs, wait.denials] = [0, 0];
+    wait.silentMs += wait.clock.tick(now, heardAtMs);
     const timeoutMs = this.#computeTimeout(wait);
     const hasTimedOut = wait.silentMs >= timeoutMs;
     if (hasTimedOut) {

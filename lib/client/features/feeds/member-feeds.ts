@@ -6,6 +6,7 @@ import type { Member, MembersResult } from '../../common/operations.ts';
 import { clientError } from '../../common/request.ts';
 import { isAvailable } from '../../connections/node-choice.ts';
 import { every, SOCKET_CLOSE_MS_MAX, waitAtMost } from '../../time/clock.ts';
+import { DetectorClock } from '../../time/detector-clock.ts';
 import type { Stall } from '../../time/stalls.ts';
 import type { FeedContext } from './context.ts';
 import { CHECK_MS, type NodeFeed } from './node-feed.ts';
@@ -53,7 +54,9 @@ export abstract class MemberFeeds<Feed extends NodeFeed> {
   /** Call it for each new subscription. */
   protected start(): void {
     if (this.#stopChecks !== null) return;
-    this.#stopChecks = every(this.context.platform.clock, CHECK_MS, () => this.#check());
+    const { clock } = this.context.platform;
+    const checks = new DetectorClock(CHECK_MS, clock.now());
+    this.#stopChecks = every(clock, CHECK_MS, () => this.#check(checks.tick(clock.now())));
     this.#refresh();
   }
 
@@ -73,10 +76,10 @@ export abstract class MemberFeeds<Feed extends NodeFeed> {
     this.#stall.onProgress();
   }
 
-  #check(): void {
+  #check(elapsedMs: number): void {
     if (this.isIdle) return this.stop();
     const feeds = [...this.feeds.values()];
-    for (const feed of feeds) feed.check();
+    for (const feed of feeds) feed.check(elapsedMs);
     this.checkReady();
     this.onChecked?.();
     this.#checkReachable(feeds);

@@ -8,15 +8,15 @@ import { SideFeed } from './side-feed.ts';
 
 const MEMBERS_TOPIC = 'raft.members';
 
-/** The interval of `check`. Counting checks instead of time keeps a blocked event loop from using up a wait. */
+/** The interval of `check`. The limits below lie between two checks, because a timer can fire slightly early. */
 export const CHECK_MS = 1000;
-/** A node that owes an answer counts as unavailable after this many checks without any. */
-const UNANSWERED_CHECKS_MAX = 3;
-/** A feed probes its node after this many checks without an event. Older nodes have no pulse. */
-const PROBE_AFTER_CHECKS = (2 * PULSE_INTERVAL_MS) / CHECK_MS;
+/** A node that owes an answer counts as unavailable after this long without any. */
+const UNANSWERED_MS_MAX = 2500;
+/** A feed probes its node after this long without an event. Older nodes have no pulse. */
+const PROBE_AFTER_MS = 2 * PULSE_INTERVAL_MS - CHECK_MS / 2;
 /** It then allows TCP five retransmissions, which take over 6 s, before it replaces the connection. */
-const REDIAL_AFTER_CHECKS = PROBE_AFTER_CHECKS + 7;
-const SILENT_CHECKS_MAX = TRANSFER_MS_MAX / CHECK_MS;
+const REDIAL_AFTER_MS = PROBE_AFTER_MS + 7000;
+const SILENT_MS_MAX = TRANSFER_MS_MAX - CHECK_MS / 2;
 
 /**
  * The connection to the events port of one node. A subclass supplies the probe, whose answer verifies
@@ -42,10 +42,10 @@ export abstract class NodeFeed {
   #nonceCount = 0;
   #source: Subscription;
   #released: Promise<unknown> = Promise.resolve();
-  #unansweredChecks = 0;
-  #silentChecks = 0;
-  /** The value of `#silentChecks` at the last answer on the side feed. */
-  #explainedChecks = 0;
+  #unansweredMs = 0;
+  #silentMs = 0;
+  /** The value of `#silentMs` at the last answer on the side feed. */
+  #explainedMs = 0;
   #side: SideFeed | null = null;
 
   constructor(context: FeedContext, endpoint: string) {
@@ -65,22 +65,23 @@ export abstract class NodeFeed {
   protected abstract onLost(wasConfirmed: boolean): void;
   protected onPulse?(pulse: DecodedEvent['event']): void;
 
-  check(): void {
-    this.#silentChecks += 1;
-    if (!this.isConfirmed || this.isWaiting) this.#unansweredChecks += 1;
-    if (this.#unansweredChecks >= UNANSWERED_CHECKS_MAX) this.isUnavailable = true;
+  /** @param elapsedMs The time since the previous check, from a `DetectorClock`. */
+  check(elapsedMs: number): void {
+    this.#silentMs += elapsedMs;
+    if (!this.isConfirmed || this.isWaiting) this.#unansweredMs += elapsedMs;
+    if (this.#unansweredMs >= UNANSWERED_MS_MAX) this.isUnavailable = true;
     if (!this.isUp) return;
-    const isBroken = this.#silentChecks - this.#explainedChecks >= REDIAL_AFTER_CHECKS;
-    if (isBroken || this.#silentChecks >= SILENT_CHECKS_MAX) return this.#redial();
-    if (this.needsProbe || this.#silentChecks >= PROBE_AFTER_CHECKS) this.probe();
+    const isBroken = this.#silentMs - this.#explainedMs >= REDIAL_AFTER_MS;
+    if (isBroken || this.#silentMs >= SILENT_MS_MAX) return this.#redial();
+    if (this.needsProbe || this.#silentMs >= PROBE_AFTER_MS) this.probe();
     if (this.#side !== null) this.#side.probe();
-    else if (this.isConfirmed && this.#silentChecks > PROBE_AFTER_CHECKS) this.#openSide();
+    else if (this.isConfirmed && this.#silentMs >= PROBE_AFTER_MS + CHECK_MS) this.#openSide();
   }
 
   #openSide(): void {
     const main = { endpoint: this.#endpoint, source: this.#source, nonce: this.createNonce() };
     this.#side = new SideFeed(this.context, main, () => {
-      this.#explainedChecks = this.#silentChecks;
+      this.#explainedMs = this.#silentMs;
     });
   }
 
@@ -88,7 +89,7 @@ export abstract class NodeFeed {
     if (this.#side === null) return;
     this.#released = Promise.all([this.#released, this.#side.close()]).then(() => {});
     this.#side = null;
-    this.#explainedChecks = 0;
+    this.#explainedMs = 0;
   }
 
   async close(): Promise<void> {
@@ -117,8 +118,8 @@ export abstract class NodeFeed {
   protected confirm(): void {
     this.isConfirmed = true;
     this.isUnavailable = false;
-    this.#unansweredChecks = 0;
-    this.#silentChecks = 0;
+    this.#unansweredMs = 0;
+    this.#silentMs = 0;
     this.#closeSide();
   }
 
@@ -139,7 +140,7 @@ export abstract class NodeFeed {
       onMessage: ([topic, body]) => topic && body && this.#onMessage(topic.toString(), body),
       onUp: () => {
         this.isUp = true;
-        this.#silentChecks = 0;
+        this.#silentMs = 0;
         this.probe();
       },
       onDisconnected: () => this.#onDisconnected(),

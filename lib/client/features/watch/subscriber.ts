@@ -13,6 +13,7 @@ import {
 } from '../../../protocol/events.ts';
 import type { ClientAuth } from '../../platform/auth.ts';
 import type { Platform, Subscription } from '../../platform/platform.ts';
+import { DetectorClock } from '../../time/detector-clock.ts';
 import { type Distances, type PublisherAddress, PublisherChoice } from './publisher-choice.ts';
 import {
   emptyRangeAt,
@@ -95,7 +96,7 @@ export class EventSubscriber {
   #round: number | null = null;
   /** The number of connection attempts since the last progress notification. */
   #dialCount = 0;
-  #checkedAtMs = Number.POSITIVE_INFINITY;
+  readonly #checks: DetectorClock;
   #closing: Promise<void> = Promise.resolve();
   #isDialling = false;
   #isClosed = false;
@@ -109,6 +110,7 @@ export class EventSubscriber {
 
   constructor(options: EventSubscriberOptions) {
     this.#options = options;
+    this.#checks = new DetectorClock(CHECK_GAP_MS_MAX, options.platform.clock.now());
     this.#choice = new PublisherChoice(options.platform.random, options.distances);
   }
 
@@ -142,9 +144,8 @@ export class EventSubscriber {
 
   /** Switches to another node if this one is unresponsive, lagging or far. Call it periodically. */
   checkPublisher(nowMs: number): void {
-    // After a pause of this process, the overdue events may be waiting to be read.
-    const wasPaused = nowMs - this.#checkedAtMs > CHECK_GAP_MS_MAX && this.#source !== null;
-    this.#checkedAtMs = nowMs;
+    this.#checks.tick(nowMs);
+    const wasPaused = this.#checks.wasBlocked && this.#source !== null;
     if (this.#prefixes.size === 0 || this.#isDialling || wasPaused) return;
     if (this.#behind && this.#behind.rev <= this.#publisherRev) this.#behind = null;
     const isBehind = this.#behind !== null && nowMs - this.#behind.atMs >= LAG_TIMEOUT_MS;

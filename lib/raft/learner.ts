@@ -11,8 +11,8 @@ import type { RaftState } from './state/state.ts';
  *
  * A leader promotes a learner by its acknowledgements (thesis §4.2.1), so a learner delays each until
  * it has applied the committed entries that it covers, and still has disk space. Flow control and log
- * compaction must not wait for that, so a copy that is marked `notReady` leaves at once. A cluster of
- * an older version does not understand the mark, and gets no copy.
+ * compaction must not wait for that, so a copy that has the flag `notReady` leaves at once. A cluster of
+ * an older version does not understand the flag, and gets no copy.
  */
 export function paceLearnerAcks(state: RaftState, out: OutputBuilder): void {
   if (!isVoter(state.configuration, state.id)) {
@@ -28,14 +28,14 @@ function sendOrDelay(state: RaftState, { to, message: reply }: Envelope, out: Ou
   const { term, index } = reply;
   const dueIndex = Math.min(index, commit);
   if (dueIndex <= readyIndex) return out.send(to, reply);
-  const hasMark = hasFeature(committedVersion(state), 'learnerReadiness');
-  // The leader repeats its probe for as long as it gets no reply. With the mark, flow control does
+  const hasFlag = hasFeature(committedVersion(state), 'learnerReadiness');
+  // The leader repeats its probe for as long as it gets no reply. With the flag, flow control does
   // not limit the delayed messages, and the oldest and the newest are enough.
   const isRepeated = delayedAcks.at(-1)?.dueIndex === dueIndex;
-  const replacesLast = isRepeated || (hasMark && delayedAcks.length > 1);
+  const replacesLast = isRepeated || (hasFlag && delayedAcks.length > 1);
   const kept = replacesLast ? delayedAcks.slice(0, -1) : delayedAcks;
   capacity.delayedAcks = [...kept, { to, term, index, dueIndex }];
-  if (hasMark) out.send(to, { ...reply, notReady: true });
+  if (hasFlag) out.send(to, { ...reply, notReady: true });
 }
 
 export const onReadyIndexChanged: InputHandler<'ReadyIndexChanged'> = (state, { index }) => {

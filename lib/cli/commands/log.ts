@@ -156,7 +156,7 @@ function summarizeLog(path: string, log: ReadableLog) {
     bytes: segments.reduce((sum, { bytes }) => sum + bytes, 0),
     end: scan?.end ?? 0,
     batches: scan?.sequence ?? 0,
-    /** The number of batches without new data: durability marks, the first batch and segment terminators. */
+    /** The number of batches without new data: seals, the first batch and segment terminators. */
     empty: scan?.emptyBatches ?? 0,
     first: base.index + 1,
     last: last.index,
@@ -165,8 +165,8 @@ function summarizeLog(path: string, log: ReadableLog) {
     terms: terms.length,
     term: scan?.hard.term ?? 0,
     vote: scan?.hard.vote ?? null,
-    /** True if the last batch is a durability mark, which proves that all earlier batches were synced. */
-    marked: scan?.hasMark ?? false,
+    /** True if the last batch is a seal, which proves that all earlier batches were synced. */
+    marked: scan?.hasSeal ?? false,
     snapshots: log.snapshotFiles.map(summarizeSnapshot),
     torn,
     fault: fault?.message ?? null,
@@ -225,8 +225,8 @@ function describeEnd({ torn, fault, held_by }: LogSummary): string {
   return held_by === null ? 'clean' : 'still being written';
 }
 
-function summarizeBatch({ header, isMark }: ReplayedBatch, kept: number) {
-  const { position, bytes, sequence, first, count, previous, hard, mark, nextSegment } = header;
+function summarizeBatch({ header, isSeal }: ReplayedBatch, kept: number) {
+  const { position, bytes, sequence, first, count, previous, hard, durable, nextSegment } = header;
   return {
     kind: 'batch',
     ...position,
@@ -242,8 +242,8 @@ function summarizeBatch({ header, isMark }: ReplayedBatch, kept: number) {
     replaces: count > 0 && first <= previous.index ? previous.index : null,
     ...hard,
     /** The position up to which the log was durable when this batch was written. */
-    durable: mark,
-    mark: isMark,
+    durable,
+    mark: isSeal,
     /** The next segment if this batch is the last of its segment, or else null. */
     next: nextSegment === 0 ? null : nextSegment,
   };

@@ -299,12 +299,12 @@ class NodeChecker implements ObservedNode {
       this.#awaitingSync.shift();
       return this.#checker.oracle.checkSend(this, next);
     }
-    // An acknowledgement that is marked as not ready must be durable too, but need not be applied.
-    const marked = this.#awaitingApply.find(
+    // An acknowledgement that is flagged as not ready must be durable too, but need not be applied.
+    const flagged = this.#awaitingApply.find(
       ({ outgoing }) =>
         'notReady' in outgoing.envelope.message && isSent(outgoing, outgoing.version),
     );
-    if (marked) return this.#checker.oracle.checkSend(this, marked.outgoing);
+    if (flagged) return this.#checker.oracle.checkSend(this, flagged.outgoing);
     // It is encoded for the version of its own turn unless it was delayed.
     const at = this.#awaitingApply.findIndex(
       ({ outgoing }) =>

@@ -29,15 +29,15 @@ import { corruptLogError, type LogPosition, SECTOR_BYTES } from './segment.ts';
  *            44  u48  index of the first record; replaces any entries from that index on
  *            50  u48  term                56  u48  vote, or 0 for none
  *            62  u48  ID of the next segment if this batch ends its segment, otherwise 0
- *            68  u48  mark: segment       74  u48  mark: offset
- *            80  u48  mark: last index    86  u48  mark: last term
+ *            68  u48  durable: segment    74  u48  durable: offset
+ *            80  u48  durable: last index 86  u48  durable: last term
  *            92  u32  1 if the log starts with this batch and earlier ones are obsolete, otherwise 0
  *     footer  0  u32  CRC-32 of the batch up to the footer
  *             4  u48  sequence number     10  u16  zero
  *            12  u32  magic "RMQE"
  *
- * The mark is the position up to which the log was durable when this batch was written. An intact
- * header therefore shows that everything before its mark may have been acknowledged.
+ * `durable` is the position up to which the log was durable when this batch was written. An intact
+ * header therefore shows that everything before that position may have been acknowledged.
  */
 export type BatchHeader = {
   /** The result of `ownerChecksum` for the node that owns the log. */
@@ -55,9 +55,9 @@ export type BatchHeader = {
   readonly nextSegment: number;
   /**
    * Everything before this position was durable when the batch was written. A batch is written only
-   * after all earlier batches are durable, so `mark` equals `position`.
+   * after all earlier batches are durable, so `durable` equals `position`.
    */
-  readonly mark: LogPosition;
+  readonly durable: LogPosition;
   /** The last entry of the log before this batch was written. */
   readonly previous: EntryId;
   readonly startsLog: boolean;
@@ -76,7 +76,7 @@ export function batchBytes(entries: readonly Entry[]): number {
 }
 
 /** The header fields that cannot be derived from the entries or the position. */
-type NewHeader = Omit<BatchHeader, 'bytes' | 'count' | 'first' | 'mark'>;
+type NewHeader = Omit<BatchHeader, 'bytes' | 'count' | 'first' | 'durable'>;
 
 /** Encodes a batch into `into`, and returns its checksum for the next batch's header. */
 export function encodeBatch(header: NewHeader, entries: readonly Entry[], into: Buffer): number {
@@ -158,7 +158,7 @@ export function decodeHeader(
     first: readU48LE(bytes, offset + 44),
     hard: { term: readU48LE(bytes, offset + 50), vote: readU48LE(bytes, offset + 56) || null },
     nextSegment: readU48LE(bytes, offset + 62),
-    mark: { segment: readU48LE(bytes, offset + 68), offset: readU48LE(bytes, offset + 74) },
+    durable: { segment: readU48LE(bytes, offset + 68), offset: readU48LE(bytes, offset + 74) },
     previous: { index: readU48LE(bytes, offset + 80), term: readU48LE(bytes, offset + 86) },
     startsLog: readU32(bytes, offset + 92) === 1,
   };

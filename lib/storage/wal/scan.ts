@@ -19,8 +19,8 @@ export type ReplayedBatch = {
   /** The whole batch. The buffer is reused for the next batch. */
   readonly bytes: Buffer;
   readonly segment: WalSegment;
-  /** True if the batch is a mark: it has no entries and does not change the hard state. */
-  readonly isMark: boolean;
+  /** True if the batch is a seal: it has no entries and does not change the hard state. */
+  readonly isSeal: boolean;
 };
 
 type BatchVisitor = (batch: ReplayedBatch) => Promise<boolean>;
@@ -80,7 +80,7 @@ async function readBatches(
     const checksum = bytes.length === header.bytes ? verifyBatch(bytes) : null;
     if (checksum === null) return;
     scan.add(header, bytes, checksum);
-    if (!visit || (await visit({ header, bytes, segment, isMark: scan.hasMark }))) continue;
+    if (!visit || (await visit({ header, bytes, segment, isSeal: scan.hasSeal }))) continue;
     scan.nextSegment = 0;
     return;
   }
@@ -200,7 +200,7 @@ export class LogScan extends SegmentWriter {
     else for (const configuration of configurations) this.configurations.push(configuration);
     this.recordDurable({ hard, first, count, bytes, checksum });
     if (startsBeforeBase) this.entryIndex = new EntryIndex(this.entryIndex.last, segment.id);
-    if (this.hasMark) this.emptyBatches += 1;
+    if (this.hasSeal) this.emptyBatches += 1;
     this.sequence = sequence;
     this.lastBatch = { segment, offset: position.offset, bytes: header.bytes };
     this.nextSegment = header.nextSegment;

@@ -42,10 +42,10 @@ export class SegmentWriter {
   /** The checksum of the last batch. */
   checksum = 0;
   /**
-   * True if the last batch is a mark: an empty batch whose only purpose is to show that all earlier
+   * True if the last batch is a seal: an empty batch whose only purpose is to show that all earlier
    * batches are durable.
    */
-  hasMark = false;
+  hasSeal = false;
   /** The offset of the next batch in the active segment. */
   end = FIRST_BATCH_OFFSET;
   #buffer = Buffer.allocUnsafeSlow(0);
@@ -84,7 +84,7 @@ export class SegmentWriter {
   /** Updates the state with a batch that is durable. */
   recordDurable({ hard, first, count, bytes, checksum }: EncodedBatch): void {
     this.entryIndex.add(this.segment.id, this.end, bytes, first, count);
-    this.hasMark = count === 0 && hard.term === this.hard.term && hard.vote === this.hard.vote;
+    this.hasSeal = count === 0 && hard.term === this.hard.term && hard.vote === this.hard.vote;
     this.hard = hard;
     this.sequence += 1;
     this.checksum = checksum;
@@ -106,7 +106,7 @@ export class SegmentWriter {
     this.entryIndex = new EntryIndex(base, id);
     this.end = FIRST_BATCH_OFFSET;
     this.recordDurable({ hard, first: 0, count: 0, bytes: firstBatch, checksum });
-    this.hasMark = false;
+    this.hasSeal = false;
   }
 
   #header(

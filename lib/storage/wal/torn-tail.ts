@@ -117,7 +117,7 @@ async function searchSegment(file: DiskFile, owner: number, segment: number, fro
       const position = { segment, offset: at + i * SECTOR_BYTES };
       writtenTo = position.offset + SECTOR_BYTES;
       const header = decodeHeader(chunk, i * SECTOR_BYTES, owner, position);
-      if (header !== null && isBefore(from, header.mark)) return { writtenTo, later: position };
+      if (header !== null && isBefore(from, header.durable)) return { writtenTo, later: position };
     }
   }
   return { writtenTo, later: null };

@@ -27,7 +27,7 @@ export type WalOptions = {
    */
   readonly inThreadBytes?: number;
   /**
-   * The log writes a mark, an empty batch that shows that all earlier batches are durable, after it
+   * The log writes a seal, an empty batch that shows that all earlier batches are durable, after it
    * has been idle for between `idleMs` and twice `idleMs`.
    * @default 50
    */
@@ -51,14 +51,14 @@ export class Wal implements LogStore {
   readonly #preallocated: PreallocatedSegment;
   /** The error that every call throws once the log has failed or been closed. */
   #closeReason: Error | null = null;
-  /** True once `close` has been called. No commit may start before the final mark is written. */
+  /** True once `close` has been called. No commit may start before the final seal is written. */
   #isClosing = false;
   pendingCommit: Promise<void> | null = null;
   /**
-   * The write of a mark, if one is in progress. The promise never rejects; a failure is stored in
+   * The write of a seal, if one is in progress. The promise never rejects; a failure is stored in
    * `#closeReason`.
    */
-  #pendingMark: Promise<void> | null = null;
+  #pendingSeal: Promise<void> | null = null;
   #commitCount = 0;
   #stopTimer: (() => void) | null = null;
   #averageSyncMs = 0;
@@ -78,7 +78,7 @@ export class Wal implements LogStore {
     this.#preallocated = new PreallocatedSegment(writer.files, options.timer);
     // Callers need not observe `failed`, because their next call throws the same error.
     this.failed.catch(() => {});
-    if (!writer.hasMark) this.#startTimer();
+    if (!writer.hasSeal) this.#startTimer();
   }
 
   commit(writes: readonly WalWrite[]): Promise<void> | void {
@@ -117,7 +117,7 @@ export class Wal implements LogStore {
   }
 
   /**
-   * Waits for the commit in progress, writes a final mark unless the log has failed, and closes the
+   * Waits for the commit in progress, writes a final seal unless the log has failed, and closes the
    * files.
    */
   async close(): Promise<void> {
@@ -125,9 +125,9 @@ export class Wal implements LogStore {
     // Ignore a failed commit here. Its caller receives the error, and `#closeReason` stores it.
     await this.pendingCommit?.catch(() => {});
     this.#stopTimer?.();
-    await this.#pendingMark;
+    await this.#pendingSeal;
     try {
-      if (this.#closeReason === null && !this.#writer.hasMark)
+      if (this.#closeReason === null && !this.#writer.hasSeal)
         await this.#store(this.#emptyContent());
     } finally {
       this.#closeReason ??= new InvariantViolation('the log is closed');
@@ -138,7 +138,7 @@ export class Wal implements LogStore {
 
   async #commitAsync(content: CoalescedWrite): Promise<void> {
     try {
-      if (this.#pendingMark !== null) await this.#pendingMark;
+      if (this.#pendingSeal !== null) await this.#pendingSeal;
       if (content.base !== null) await this.#reset(content.hard, content.base);
       if (content.base === null || content.entries.length > 0) await this.#store(content);
     } finally {
@@ -264,7 +264,7 @@ export class Wal implements LogStore {
   #canSyncInThread(content: CoalescedWrite): boolean {
     return (
       content.base === null &&
-      this.#pendingMark === null &&
+      this.#pendingSeal === null &&
       this.#averageSyncMs <= IN_THREAD_MS_MAX &&
       content.entries.length <= IN_THREAD_ENTRIES_MAX &&
       batchBytes(content.entries) <= this.#options.inThreadBytes &&
@@ -281,7 +281,7 @@ export class Wal implements LogStore {
   }
 
   /**
-   * Writes a mark once the log is idle. A mark is an empty batch whose header shows that all
+   * Writes a seal once the log is idle. A seal is an empty batch whose header shows that all
    * earlier batches are durable. Without it, recovery could mistake a damaged last batch for a torn
    * tail, even if that batch was acknowledged long ago.
    */
@@ -292,11 +292,11 @@ export class Wal implements LogStore {
       this.#startTimer();
       return;
     }
-    this.#pendingMark = this.#store(this.#emptyContent()).then(
+    this.#pendingSeal = this.#store(this.#emptyContent()).then(
       () => {
-        this.#pendingMark = null;
+        this.#pendingSeal = null;
       },
-      // No caller awaits a mark, so report the failure. Otherwise the node would keep running with
+      // No caller awaits a seal, so report the failure. Otherwise the node would keep running with
       // a failed log.
       (error: unknown) => this.#reportFailure(error),
     );

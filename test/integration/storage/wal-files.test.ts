@@ -124,7 +124,7 @@ test('recovery reports the position of a torn tail and erases it durably', async
   t.true((await fileBytes(afterCrash, FIRST)).equals(before));
 });
 
-test('a flipped bit in a last batch that no mark follows either fails recovery or is harmless', async (t) => {
+test('a flipped bit in a last batch that no seal follows either fails recovery or is harmless', async (t) => {
   const files = await threeEntries(false);
   const allEntries = await tryRecover(files);
   let rejected = 0;
@@ -369,10 +369,10 @@ test('the log is written byte for byte in format 1', async (t) => {
       [batchOffset + 50, U48, 3, 'term'],
       [batchOffset + 56, U48, 2, 'vote'],
       [batchOffset + 62, U48, 0, 'next segment'],
-      [batchOffset + 68, U48, 1, 'mark: segment'],
-      [batchOffset + 74, U48, batchOffset, 'mark: offset'],
-      [batchOffset + 80, U48, 1, 'mark: last index'],
-      [batchOffset + 86, U48, 3, 'mark: last term'],
+      [batchOffset + 68, U48, 1, 'durable: segment'],
+      [batchOffset + 74, U48, batchOffset, 'durable: offset'],
+      [batchOffset + 80, U48, 1, 'durable: last index'],
+      [batchOffset + 86, U48, 3, 'durable: last term'],
       [
         batchOffset + 512 - 16,
         U32,

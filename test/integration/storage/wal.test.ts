@@ -95,7 +95,7 @@ test('a read returns about the requested number of bytes, and at least one entry
   t.deepEqual((await openLog(disk, { tailBytes: 99 })).tail, []);
 });
 
-test('the log writes exactly one mark after it becomes idle', async (t) => {
+test('the log writes exactly one seal after it becomes idle', async (t) => {
   const timer = new ManualTimer();
   let writes = 0;
   const fault = ({ kind }: DiskOperation): null => {
@@ -103,7 +103,7 @@ test('the log writes exactly one mark after it becomes idle', async (t) => {
     return null;
   };
   const { store } = await openLog(new MemoryDisk({ fault }), { timer });
-  t.is(timer.waiting, 0, 'a new log has nothing to mark');
+  t.is(timer.waiting, 0, 'a new log has nothing to seal');
   const countWritesDuring = async (ms: number): Promise<number> => {
     const before = writes;
     timer.advance(ms);
@@ -158,7 +158,7 @@ test('a write that would violate the Raft log invariants throws an InvariantViol
   await t.throwsAsync(store.read(3, 100), { instanceOf: InvariantViolation });
 });
 
-test('closing the log writes a final mark and rejects further commits and reads', async (t) => {
+test('closing the log writes a final seal and rejects further commits and reads', async (t) => {
   const disk = new MemoryDisk();
   const { store } = await openLog(disk);
   const inFlight = store.commit([write(entries(1, 1, 'a'), hard(1))]);
@@ -212,7 +212,7 @@ for (const [kind, fault, code] of [
     }
   });
 
-  test(`a failed ${kind} (${fault}) of a mark closes the log and rejects store.failed`, async (t) => {
+  test(`a failed ${kind} (${fault}) of a seal closes the log and rejects store.failed`, async (t) => {
     const timer = new ManualTimer();
     const { disk, arm } = createFailingDisk(kind, fault);
     const { store } = await openLog(disk, { timer });
@@ -296,7 +296,7 @@ test('a recovery that fails at any read leaves no timer that would write later',
   t.true(failingRead > 4);
 });
 
-test('no mark is written while recovery resets the log to a snapshot on a slow disk', async (t) => {
+test('no seal is written while recovery resets the log to a snapshot on a slow disk', async (t) => {
   const disk = new MemoryDisk();
   const { store } = await openLog(disk);
   await store.commit([write(entries(1, 1, 'a'), hard(1))]);

@@ -15,7 +15,7 @@ export type LogFiles = Record<string, Buffer>;
 
 /**
  * Returns a log with two 600-byte entries and a 5-byte one. If `close` is true, the log is closed,
- * which writes a mark after the last entry.
+ * which writes a seal after the last entry.
  */
 export async function threeEntries(close: boolean): Promise<LogFiles> {
   const disk = new MemoryDisk();

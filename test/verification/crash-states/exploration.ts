@@ -156,7 +156,7 @@ export class Exploration {
   }
 
   /**
-   * Injects bit flips, then writes a mark and injects faults that affect whole sectors and files.
+   * Injects bit flips, then writes a seal and injects faults that affect whole sectors and files.
    */
   async #injectCorruption(disk: MemoryDisk): Promise<void> {
     const emptyExpectation = { acknowledged: EMPTY_LOG, attempted: EMPTY_LOG };
@@ -177,7 +177,7 @@ export class Exploration {
       ([...enumerateCrashStates(logProcess.disk)] as [CrashState])[0].files;
     for (const corrupted of bitFlips(currentFiles()))
       await this.#checkCorrupted(logProcess.expected, corrupted);
-    await logProcess.do('mark', 0);
+    await logProcess.do('seal', 0);
     for (const corrupted of sectorFaults(currentFiles()))
       await this.#checkCorrupted(logProcess.expected, corrupted);
   }

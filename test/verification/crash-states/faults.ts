@@ -78,7 +78,7 @@ type Files = CrashState['files'];
 /** The files of a log with one injected fault. */
 export type CorruptedLog = { readonly describe: string; readonly files: Files };
 
-/** Yields logs with one flipped bit, which may be in a batch that no mark covers yet. */
+/** Yields logs with one flipped bit, which may be in a batch that no seal covers yet. */
 export function* bitFlips(files: Files): Generator<CorruptedLog> {
   yield* corruptSectors(files, (sector) =>
     FLIPPED_BYTES.map((byte) => [`bit ${byte * 8} flipped`, flipped(sector, byte)]),
@@ -86,7 +86,7 @@ export function* bitFlips(files: Files): Generator<CorruptedLog> {
 }
 
 /**
- * Yields logs with one lost or misdirected sector, or one missing file. A mark must cover the whole
+ * Yields logs with one lost or misdirected sector, or one missing file. A seal must cover the whole
  * log.
  */
 export function* sectorFaults(files: Files): Generator<CorruptedLog> {

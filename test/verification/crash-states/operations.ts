@@ -23,14 +23,14 @@ export type LogOperation =
   /** Replaces up to two entries with one entry of a new term. */
   | 'replace'
   /**
-   * Stores a vote, or a new term if the node has already voted. The write starts just as a mark is
+   * Stores a vote, or a new term if the node has already voted. The write starts just as a seal is
    * being written.
    */
   | 'vote'
   /** Two writes in one commit; the second replaces what the first appended. */
   | 'two'
-  /** Stays idle until the log writes a mark. */
-  | 'mark';
+  /** Stays idle until the log writes a seal. */
+  | 'seal';
 
 export const OPERATIONS: readonly LogOperation[] = [
   'small',
@@ -38,13 +38,13 @@ export const OPERATIONS: readonly LogOperation[] = [
   'replace',
   'vote',
   'two',
-  'mark',
+  'seal',
 ];
 
 const LARGE_BYTES = 900;
 
 /**
- * Returns the writes that `operation` commits to a log with the given contents. A mark has none.
+ * Returns the writes that `operation` commits to a log with the given contents. A seal has none.
  *
  * @param number the operation's position in the sequence, which makes its payload unique.
  */
@@ -67,7 +67,7 @@ export function createWrites(
       return [write([], vote === null ? hard(Math.max(1, term), 2) : hard(term + 1))];
     case 'two':
       return [append(model, letter), newLeader(length + 1, Math.max(1, term), letter, letter)];
-    case 'mark':
+    case 'seal':
       return [];
   }
 }
@@ -121,7 +121,7 @@ export type DiskObserver = (
   operation: DiskOperation | null,
 ) => DiskFault | null;
 
-/** Longer than the idle time after which the log writes a mark. */
+/** Longer than the idle time after which the log writes a seal. */
 const IDLE_MS = 60;
 
 type PendingSync = { readonly isPreallocation: boolean; readonly end: () => void };
@@ -177,7 +177,7 @@ export class LogProcess {
    */
   async do(operation: LogOperation, number: number): Promise<void> {
     if (operation === 'vote') this.#timer.advance(IDLE_MS);
-    if (operation === 'mark') await this.#idle();
+    if (operation === 'seal') await this.#idle();
     else await this.#commit(createWrites(operation, this.expected.acknowledged, number));
     this.#observe(this, null);
     const preallocatesNow = this.#setting.spare === 'between';

@@ -62,8 +62,8 @@ export class JobCredit {
     const askedUntil = Math.max(writer.askedUntil, jobs.ended) + bytes;
     if (jobs.running === 0 || askedUntil > jobs.ended + jobs.running)
       writer.excludedUntil = now + EXCLUSION_MS;
-    const unmarked = this.#workerSessions.has(request.session) ? RANKS.worker : RANKS.other;
-    const rank = isFromJob ? RANKS.handler : unmarked;
+    const sessionRank = this.#workerSessions.has(request.session) ? RANKS.worker : RANKS.other;
+    const rank = isFromJob ? RANKS.handler : sessionRank;
     const isGranted = now >= writer.excludedUntil && this.#debts[rank].makeRoom(bytes, jobs, now);
     if (isGranted || isFinal) writer.askedUntil = Math.min(askedUntil, jobs.ended + jobs.running);
     if (isGranted) this.#charge(rank, bytes, jobs);

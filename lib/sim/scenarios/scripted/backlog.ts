@@ -162,7 +162,7 @@ async function drainBesideApplication(seed: number, limit: Limit): Promise<void>
     await backlog.cluster.run(100);
     backlog.work(putResult);
     await backlog.checkDrains();
-    // The first jobs are not marked. Each of the three debts can reach the size of the running jobs.
+    // The first jobs are not flagged. Each of the three debts can reach the size of the running jobs.
     backlog.checkCalls(JOBS + CONCURRENCY);
     backlog.checkGrowth(3 * CONCURRENCY);
   }

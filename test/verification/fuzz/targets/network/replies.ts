@@ -124,14 +124,14 @@ export const subscriptions: FuzzTarget = {
         const matches = input[0] === 1 && topic.subarray(0, prefix.length).equals(prefix);
         deepStrictEqual(table.hasSubscriber(topic.toString()), matches);
       }
-      const marks = new WatchProgress(0);
-      marks.setSubscriptions(
+      const progress = new WatchProgress(0);
+      progress.setSubscriptions(
         table.startingWith(PROGRESS_TOPIC_PREFIX),
         table.startingWith(BATCH_TOPIC_PREFIX),
         table.startingWith(EXACT_PROGRESS_TOPIC_PREFIX),
       );
-      marks.record({ rev: 1, key: 'a/é' });
-      marks.drainBatches();
+      progress.record({ rev: 1, key: 'a/é' });
+      progress.drainBatches();
       table.startingWith(BATCH_TOPIC_PREFIX).map(parseBatchTopic);
       table.handleMessage(Buffer.concat([Buffer.of(0), input.subarray(1)]));
       deepStrictEqual(table.startingWith(''), []);

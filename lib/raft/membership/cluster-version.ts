@@ -14,7 +14,7 @@ import type { Configuration, Member, NodeId } from '../types.ts';
 /** The version assumed for a member or configuration that does not specify one. */
 export const OLDEST_VERSION = 1;
 /** The highest cluster version that this release supports. */
-export const NEWEST_VERSION = 8;
+export const NEWEST_VERSION = 9;
 
 /**
  * The cluster version that introduced each feature. Entries are never removed. Code asks for a
@@ -108,6 +108,8 @@ export const FEATURES = {
   erasedValues: 8,
   /** A write in a session can say that a job's handler makes it, with `fromJob`. */
   jobWrites: 8,
+  /** Any write in a session can name earlier writes that it must not overtake. */
+  keyOrder: 9,
 } as const satisfies Record<string, number>;
 
 export type Feature = keyof typeof FEATURES;

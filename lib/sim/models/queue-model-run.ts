@@ -3,7 +3,7 @@ import type { KvStateMachine } from '../../kv/state-machine.ts';
 import { unpack } from '../../protocol/msgpack/decode.ts';
 import { makeEntry } from '../../raft/log/entry.ts';
 import { encodeClock } from '../../raft/log-clock.ts';
-import { NEWEST_VERSION } from '../../raft/membership/cluster-version.ts';
+import { FEATURES, NEWEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import { EPOCH_MS } from '../env/epoch.ts';
 import { DatabaseModel } from '../history/database-model.ts';
 import { QUEUE_READS, readQueues } from '../history/queue-reads.ts';
@@ -18,9 +18,9 @@ const TTL_MS = 600;
 const MEMORY_STEPS = 1080;
 const WALL_ERRORS_MS = [...Array<number>(12).fill(0), 1500, 1500, -5000, 86_400_000];
 
-/** Runs a seed in memory. Two seeds in three start at an earlier cluster version. */
+/** Runs a seed in memory. Two seeds in three start with the queues of an earlier cluster version. */
 export function checkQueueModel(seed: number): void {
-  const run = new QueueModelRun(createMemoryStateMachine(), NEWEST_VERSION - (seed % 3), seed);
+  const run = new QueueModelRun(createMemoryStateMachine(), FEATURES.deliveries - (seed % 3), seed);
   for (let step = 1; step <= MEMORY_STEPS; step += 1) {
     if (step === MEMORY_STEPS / 3) run.enable(NEWEST_VERSION);
     run.step();

@@ -1,9 +1,12 @@
 import { execFileSync } from 'node:child_process';
-import { mkdirSync } from 'node:fs';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import type { Client, Queue } from '../../../lib/client/client.ts';
 import { NEWEST_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
+import { readOptions } from '../../../lib/server/embed/options-file.ts';
+import { NeighborsFile } from '../../../lib/storage/data-dir/neighbors-file.ts';
+import { readInode } from '../../../lib/storage/data-dir/nodes.ts';
 import { freeAddress } from '../../../lib/util/free-ports.ts';
 import { createConfig } from '../../../streams/index.ts';
 import { InProcessCluster } from '../../support/in-process-cluster.ts';
@@ -20,15 +23,20 @@ function record(id: number, state: string, attempts: number, fields: object = {}
   return { id, state, value: VALUES[id - 1], priority: 0, ...counts, ...fields };
 }
 
+function extractFixture(t: ExecutionContext, version: number): string {
+  const data = temporaryDirectory(t);
+  mkdirSync(join(data, '1'));
+  execFileSync('tar', ['-xzf', `test/fixtures/queues-${version}.tar.gz`, '-C', join(data, '1')]);
+  return data;
+}
+
 /** Starts a node from a fixture, runs `before` at the fixture's cluster version, and upgrades it. */
 async function upgrade(
   t: ExecutionContext,
   version: number,
   before?: (client: Client) => Promise<unknown>,
 ): Promise<Client> {
-  const data = temporaryDirectory(t);
-  mkdirSync(join(data, '1'));
-  execFileSync('tar', ['-xzf', `test/fixtures/queues-${version}.tar.gz`, '-C', join(data, '1')]);
+  const data = extractFixture(t, version);
   const { http: _, ...address } = await freeAddress(1);
   const cluster = new InProcessCluster(createConfig({ cluster: 'kept', data, nodes: [address] }));
   t.teardown(() => cluster.close());
@@ -173,6 +181,27 @@ test('the schedules, runs and suspects of release 0.6.0 survive the upgrade', as
     { value: 'e', attempt: 1, delivery: 3 },
   ]);
   for (const job of jobs) await job?.ack();
+});
+
+test('the jobs, locks and cached replies of release 0.7.0 survive the upgrade', async (t) => {
+  const client = await upgrade(t, 8);
+  const kept = client.queue('kept');
+  t.like(await kept.info(), { ready: 3, redeliver: true });
+  t.like(await kept.get(1), record(1, 'ready', 0, { maxAttempts: 1, deliveries: 1, shutdowns: 1 }));
+  t.like((await client.prefix('lock/')).entries, [{ value: 'holder' }, undefined]);
+  const resend = (seq: number) =>
+    client.request('queue.publish', { queue: 'kept', values: [0], session: 2 ** 46 + 12345, seq });
+  t.like([await resend(1), await resend(3)], [{ ids: [4] }, { skipped: true }]);
+  t.deepEqual(await drain(kept, 3), ['a', 'c', 'd']);
+});
+
+test('the options and neighbors that release 0.7.0 recorded are readable', (t) => {
+  const path = join(extractFixture(t, 8), '1');
+  // These files count only in the directory in which they were written.
+  for (const file of [join(path, 'options'), join(path, 'neighbors')])
+    writeFileSync(file, readFileSync(file, 'utf8').replace(/(?<="inode":")\d+/, readInode(path)));
+  t.like(readOptions(path), { cluster: 'kept', members: { members: { 1: '127.0.0.1:27101' } } });
+  t.deepEqual([...new NeighborsFile(path).read()], [[2, 65_536]]);
 });
 
 for (const [version, release, deadIds, isolatedQueue, isolatedId] of [

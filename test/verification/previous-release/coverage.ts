@@ -11,6 +11,8 @@ const ERRORS = 'QUEUE_FULL JOB_LOST LEASE_EXPIRED SESSION_EXPIRED TIMEOUT BAD_RE
 /** At version 6, only an isolated job can lose a later attempt in this way, and at version 7 none. */
 const LATER_EXPIRY = 'a later last attempt that expired';
 
+const SKIPPED = 'a skipped write';
+
 /** Recognizes an outcome by a request and its successful reply. It exists from the given version. */
 type Outcome = readonly [
   since: number,
@@ -89,6 +91,18 @@ const OUTCOMES: Readonly<Record<string, Outcome>> = {
   'a counter with its remaining time': [7, 'increment', (_, { remaining }) => remaining],
   'a key with a long TTL': [7, 'put', ({ ttl }) => ttl === LONG_TTL_MS],
   'a lease with a long TTL': [7, 'lease.grant', ({ ttl }) => ttl === LONG_TTL_MS],
+  'a free lock': [8, 'lock.join', (_, { ahead }) => ahead.length === 0],
+  'a wait for a lock': [8, 'lock.join', (_, { lease, ahead }) => lease && ahead.length > 0],
+  'a failed try of a lock': [8, 'lock.join', (_, { lease }) => !lease],
+  'a publish that follows another write': [
+    8,
+    'queue.publish',
+    ({ follows }, { ids }) => follows && ids,
+  ],
+  'an interrupted job': [8, 'queue.release', isReleased('interrupted', false)],
+  'a job with its shutdowns': [8, 'queue.jobs', lists('shutdowns')],
+  'a job with its tick': [8, 'queue.jobs', lists('tickAt')],
+  'a revision after a restore': [8, 'put', (_, { rev }) => rev > 2 ** 40],
 };
 
 /** The outcomes that take several observations to recognize, with their first versions. */
@@ -104,6 +118,7 @@ const SEQUENCES = {
   'a dead letter that expires': 7,
   'a prefetched job': 7,
   'a job that returns after its acknowledgement': 7,
+  [SKIPPED]: 8,
 } as const;
 
 export const UNFINISHED_UPGRADE = 'the error NOT_READY from queue.get';
@@ -132,6 +147,7 @@ function* describeReply(request: Fields, reply: Fields): Iterable<string> {
     yield* [`the error ${reply['code']}`, `the error ${reply['code']} from ${op}`];
     return;
   }
+  if (reply['skipped']) return yield SKIPPED;
   for (const name of Object.keys(request)) yield `${op} with ${name}`;
   const steps = op === 'txn' ? request[reply['succeeded'] ? 'then' : 'else'] : [];
   for (const step of steps) yield `the step ${step.op}`;

@@ -12,7 +12,7 @@ import { findChanges, judge, readJudgements } from './api-changes.ts';
 import { readReference } from './api-reference.ts';
 import { type Build, compileRelease, loadBuild } from './build.ts';
 import { listLogVersions, nameLog, runLog } from './random-log.ts';
-import { createRecord, formatObservation, readRecord, writeRecord } from './record.ts';
+import { createRecord, formatObservation, hashResults, readRecord, writeRecord } from './record.ts';
 import { RECORDED_RELEASES } from './releases.ts';
 
 const flags = parseFlags({
@@ -21,10 +21,12 @@ const flags = parseFlags({
   record: { type: 'boolean', default: false },
 });
 const seeds = parsePositive('--seeds', flags.seeds);
+const current = await loadBuild('.');
 
-function findDifference(previous: Build, current: Build): string | null {
+function findDifference(previous: Build): string | null {
   for (let seed = 1; seed <= seeds; seed += 1) {
     for (const versions of listLogVersions(previous.NEWEST_VERSION)) {
+      if (hashResults(previous, versions, seed) === hashResults(current, versions, seed)) continue;
       const expected = runLog(previous, versions, seed).map(formatObservation);
       const found = runLog(current, versions, seed).map(formatObservation);
       const i = expected.findIndex((line, at) => line !== found[at]);
@@ -44,7 +46,7 @@ function checkRecord(previous: Build): string | null {
 async function compareLogs(directory: string): Promise<void> {
   const previous = await loadBuild(directory);
   if (flags.record) writeRecord(createRecord(previous));
-  const problem = findDifference(previous, await loadBuild('.')) ?? checkRecord(previous);
+  const problem = findDifference(previous) ?? checkRecord(previous);
   const logs = seeds * listLogVersions(previous.NEWEST_VERSION).length;
   console.log(problem ?? `${logs} logs have the same results as in release ${previous.release}`);
   if (problem !== null) process.exitCode = 1;

@@ -11,6 +11,7 @@ import {
   pickRecent,
 } from './requests.ts';
 import { extendRequest } from './version-7.ts';
+import { extendSessionWrite, extendToVersion8 } from './version-8.ts';
 
 /** The cluster versions of the first and the second half of a log. */
 export type Versions = readonly [first: number, second: number];
@@ -20,6 +21,8 @@ export const LOG_VERSIONS: readonly Versions[] = [
   [6, 6],
   [6, 7],
   [7, 7],
+  [7, 8],
+  [8, 8],
 ];
 
 /** Returns the versions of the logs that a release can apply. */
@@ -61,7 +64,7 @@ class RandomLog {
   readonly #observations: Observation[] = [];
   readonly #sessionWrites: Fields[] = [];
   #version = 0;
-  #reachesVersion7 = false;
+  #lastVersion = 0;
   #clusterId = 1;
 
   constructor(replica: Replica, random: Prng) {
@@ -70,7 +73,7 @@ class RandomLog {
   }
 
   run([first, second]: Versions): readonly Observation[] {
-    this.#reachesVersion7 = second >= 7;
+    this.#lastVersion = second;
     this.#configure(first);
     this.#runHalf();
     const hasBacklog = this.#random.happens(0.25);
@@ -89,15 +92,17 @@ class RandomLog {
       this.#read({ op: 'queue.list' });
       this.#read(this.#extend(generateRead(random, this.#known)));
       if (this.#version >= 7 && random.happens(0.3)) this.#planTicks();
-      if (this.#reachesVersion7 && batch % BATCHES_PER_BURST === 0) {
+      if (this.#lastVersion >= 7 && batch % BATCHES_PER_BURST === 0) {
         this.#crashWorkers();
         this.#workJobs();
+        if (this.#version >= 8) this.#interruptJob();
       }
       if (batch % BATCHES_PER_DIGEST === 0)
         this.#observe({ kind: 'digest' }, this.#replica.digest());
       if (random.happens(0.02)) this.#replica.reopen();
-      if (!random.happens(0.002)) continue;
-      // A restore gives the cluster a new ID.
+      if (!random.happens(this.#version >= 8 ? 0.006 : 0.002)) continue;
+      // A restore gives the cluster a new ID, and from version 8 it first skips revisions.
+      if (this.#version >= 8) this.#apply([{ kind: 'noop', rev: this.#known.rev + 2 ** 40 }]);
       this.#clusterId += 1;
       this.#configure(this.#version);
     }
@@ -136,6 +141,22 @@ class RandomLog {
     this.#read({ op: 'queue.dead', queue });
   }
 
+  /** Ends the lease of a job with one attempt, which survives that only with `redeliver`. */
+  #interruptJob(): void {
+    const [random, known, queue] = [this.#random, this.#known, 'interrupted'];
+    this.#write({ op: 'queue.configure', queue, maxAttempts: 1, redeliver: random.happens(0.5) });
+    this.#write({ op: 'queue.publish', queue, values: [0] });
+    for (let i = 0; i < 3; i += 1) {
+      this.#write({ op: 'lease.grant', ttl: 300 });
+      const lease = known.leases.at(-1);
+      this.#write({ op: 'queue.take', queue, lease });
+      if (random.happens(0.5)) this.#write({ op: 'lease.revoke', lease });
+      this.#apply([{ kind: 'clock', ms: 500, wallMs: undefined }]);
+      this.#read({ op: 'queue.jobs', queue, state: 'ready' });
+    }
+    this.#read({ op: 'queue.dead', queue });
+  }
+
   /** Works one short queue, so that the same keys run, fail, repeat and are replaced again and again. */
   #workJobs(): void {
     const [random, known, queue] = [this.#random, this.#known, 'busy'];
@@ -165,11 +186,15 @@ class RandomLog {
     this.#write({ op: 'queue.plan', serials, times });
   }
 
-  /** Before the switch to version 7, its requests are only offered to the leader. */
   #extend(request: Fields): Fields {
-    if (!this.#reachesVersion7) return request;
-    const extended = extendRequest(this.#random, request);
-    if (this.#version >= 7) return extended;
+    return this.#extendTo(8, extendToVersion8, this.#extendTo(7, extendRequest, request));
+  }
+
+  /** Before the switch to `version`, its requests are only offered to the leader. */
+  #extendTo(version: number, extend: typeof extendRequest, request: Fields): Fields {
+    if (this.#lastVersion < version) return request;
+    const extended = extend(this.#random, request);
+    if (this.#version >= version) return extended;
     if (extended !== request) this.#check(extended);
     return request;
   }
@@ -189,7 +214,7 @@ class RandomLog {
       return { kind: 'command', request };
     const seq = this.#sessionWrites.length + 1;
     const acked = Math.max(0, seq - random.pick([1, 5, 50]));
-    const inSession = { ...request, session, seq, acked };
+    const inSession = this.#extendTo(8, extendSessionWrite, { ...request, session, seq, acked });
     this.#sessionWrites.push(inSession);
     return { kind: 'command', request: inSession };
   }
@@ -220,7 +245,7 @@ class RandomLog {
   #learn({ op, queue }: Fields, { lease, session, claim, ids = [], rev }: Fields): void {
     const known = this.#known;
     known.rev = rev ?? known.rev;
-    if (op === 'lease.grant') known.leases.push(lease);
+    if (op === 'lease.grant' || (op === 'lock.join' && lease)) known.leases.push(lease);
     if (op === 'session.open') known.sessions.push(session);
     for (const id of ids) known.jobs.push({ queue, id });
     if (!claim) return;

@@ -28,9 +28,22 @@ function hashLog(observations: readonly Observation[]): string {
   return hash.digest('hex').slice(0, 32);
 }
 
+const knownHashes = new Map<Build, Map<string, string>>();
+
+/** Returns the hash of a log's results. A build runs each log once, however often it is compared. */
+export function hashResults(build: Build, versions: Versions, seed: number): string {
+  const [hashes, name] = [
+    knownHashes.get(build) ?? new Map<string, string>(),
+    nameLog(versions, seed),
+  ];
+  const hash = hashes.get(name) ?? hashLog(runLog(build, versions, seed));
+  knownHashes.set(build, hashes.set(name, hash));
+  return hash;
+}
+
 export function createRecord(build: Build): ReleaseRecord {
   const logs = listLogVersions(build.NEWEST_VERSION).flatMap((versions) =>
-    RECORDED_SEEDS.map((seed) => [nameLog(versions, seed), hashLog(runLog(build, versions, seed))]),
+    RECORDED_SEEDS.map((seed) => [nameLog(versions, seed), hashResults(build, versions, seed)]),
   );
   const { release, NEWEST_VERSION: clusterVersion } = build;
   return { release, clusterVersion, logs: Object.fromEntries(logs) };

@@ -5,7 +5,11 @@ import { join } from 'node:path';
 import { removeDirectory } from '../../support/temporary.ts';
 
 /** The commits of the releases whose results are recorded in test/fixtures, oldest first. */
-export const RECORDED_RELEASES = { '0.5.0': '0581440b', '0.6.0': '10cb49af' } as const;
+export const RECORDED_RELEASES = {
+  '0.5.0': '0581440b',
+  '0.6.0': '10cb49af',
+  '0.7.0': '939d0b7b',
+} as const;
 
 /** Every released commit, oldest first. */
 export const RELEASED_COMMITS: readonly string[] = [

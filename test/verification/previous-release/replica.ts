@@ -1,3 +1,4 @@
+import { u48 } from '../../../lib/kv/engine/u48.ts';
 import type { KvStateMachine } from '../../../lib/kv/state-machine.ts';
 import {
   type ErrorReply,
@@ -17,6 +18,7 @@ export type Fields = { readonly [name: string]: any };
 export type Proposal =
   | { readonly kind: 'command'; readonly request: Fields }
   | { readonly kind: 'clock'; readonly ms: number; readonly wallMs: number | undefined }
+  | { readonly kind: 'noop'; readonly rev: number }
   | { readonly kind: 'config'; readonly version: number; readonly history: number };
 
 const LIMITS = {
@@ -34,6 +36,7 @@ function encode({ op, ...args }: Fields): Uint8Array {
 function encodeProposal(proposal: Proposal): Uint8Array {
   if (proposal.kind === 'command') return encode(proposal.request);
   if (proposal.kind === 'clock') return encodeClock(proposal.ms, proposal.wallMs);
+  if (proposal.kind === 'noop') return Buffer.from(u48(proposal.rev)).reverse();
   const { version, history } = proposal;
   return encodeConfiguration({ ...votersOnly([1]), version, history });
 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { ONCE_WINDOW_MS } from '../../../kv/queues/once-keys.ts';
 import { type KvStateMachine, openKvStateMachine } from '../../../kv/state-machine.ts';
-import { NEWEST_VERSION } from '../../../raft/membership/cluster-version.ts';
+import { FEATURES, NEWEST_VERSION } from '../../../raft/membership/cluster-version.ts';
 import { MemoryTables } from '../../env/tables-memory.ts';
 import { derivePrng } from '../../prng.ts';
 import { apply, LIMITS, measure, openSession, put, type TestRequest, txn } from '../kv-driver.ts';
@@ -26,8 +26,8 @@ export async function checkStoredBytes(
   source: DatabaseSource = createMemorySource(),
 ): Promise<void> {
   const random = derivePrng(seed, 'stored bytes');
-  // Half of the runs start with the jobs of the previous cluster version.
-  const firstVersion = NEWEST_VERSION - (seed % 2);
+  // Half of the runs start with the jobs of an earlier cluster version.
+  const firstVersion = seed % 2 === 0 ? NEWEST_VERSION : FEATURES.jobKeys;
   const leader = await Leader.open(source, firstVersion);
   try {
     const hog = fillReplyAllowance(leader.machine);

@@ -1,6 +1,6 @@
 import { Dealer } from 'zeromq';
-import { BATCH_MAX } from '../../client/connections/connection.ts';
 import { ClientAuth } from '../../client/platform/auth.ts';
+import { BATCH_MAX } from '../../client/requests/batches.ts';
 import { packFrames } from '../../protocol/client/multi-request.ts';
 import {
   decodeReplies,

@@ -2,7 +2,7 @@ import { TIMEOUT_MS_DEFAULT } from '../../protocol/client/request.ts';
 import { onAbort } from '../common/abort.ts';
 import type { RaftmqError } from '../common/error.ts';
 import { clientError, isTimeout, type RequestOptions, TIMEOUT_RANGE } from '../common/request.ts';
-import { BlockedTime, startTimeout } from '../time/blocked-time.ts';
+import { BlockedTime, CallClock, startTimeout } from '../time/blocked-time.ts';
 import type { ClientClock } from '../time/clock.ts';
 
 /**
@@ -15,10 +15,7 @@ export class Deadline {
   readonly #timeoutMs: number | undefined;
   readonly #signal: AbortSignal | undefined;
   readonly #startedAtMs: number;
-  readonly #blocked: BlockedTime;
-  readonly #blockedMsAtStart: number;
-  /** Blocks count again after the first conflict, because the call has then had its attempt. */
-  #blockedMsAtConflict: number | null = null;
+  readonly #callClock: CallClock;
   #firstConflictAtMs: number | null = null;
   #conflictedKey: string | null = null;
 
@@ -31,9 +28,9 @@ export class Deadline {
       throw clientError(op, 'BAD_REQUEST', `timeout must be ${TIMEOUT_RANGE}`);
     this.clock = clock;
     this.#startedAtMs = clock.now();
-    this.#blocked = BlockedTime.of(clock);
-    if (timeoutMs != null) this.#blocked.measure();
-    this.#blockedMsAtStart = this.#blocked.read(this.#startedAtMs);
+    const meter = BlockedTime.of(clock);
+    if (timeoutMs != null) meter.measure();
+    this.#callClock = new CallClock(meter, this.#startedAtMs);
     this.#op = op;
     this.#timeoutMs = timeoutMs ?? undefined;
     this.#signal = signal ?? undefined;
@@ -55,8 +52,8 @@ export class Deadline {
     const signal = this.#signal;
     if (signal?.aborted) throw this.#abortError();
     if (this.#timeoutMs === undefined) return { signal };
-    const blockedMs = (this.#blockedMsAtConflict ?? this.#blocked.read()) - this.#blockedMsAtStart;
-    const timeoutMs = Math.ceil(this.#timeoutMs - Math.max(0, this.elapsedMs - blockedMs));
+    const usedMs = this.#callClock.read(this.clock.now()) - this.#startedAtMs;
+    const timeoutMs = Math.ceil(this.#timeoutMs - Math.max(0, usedMs));
     if (timeoutMs <= 0) throw this.#timeoutError();
     return { timeoutMs, signal };
   }
@@ -67,7 +64,7 @@ export class Deadline {
    */
   onConflict(key: string): void {
     this.#conflictedKey = key;
-    this.#blockedMsAtConflict ??= this.#blocked.read();
+    this.#callClock.onAttempt(this.clock.now());
     this.#firstConflictAtMs ??= this.clock.now();
     const isOverdue = this.clock.now() - this.#firstConflictAtMs >= TIMEOUT_MS_DEFAULT;
     if (isOverdue && !this.hasTimeout) throw this.#timeoutError();

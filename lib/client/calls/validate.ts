@@ -38,7 +38,12 @@ import { Raw } from '../../protocol/msgpack/raw.ts';
 import { describeValue } from '../../util/describe-value.ts';
 import { validateEndpoint } from '../../util/endpoint.ts';
 import { findUnknownOptions, isAbortSignal, isOptionsObject } from '../common/options.ts';
-import { type Arguments, clientError, NO_OPTIONS } from '../common/request.ts';
+import {
+  type Arguments,
+  clientError,
+  describeEncodingError,
+  NO_OPTIONS,
+} from '../common/request.ts';
 import {
   findHint,
   findJobProblem,
@@ -415,10 +420,6 @@ export function encodeValue(op: string, value: unknown): Raw {
   } catch (reason) {
     throw clientError(op, 'BAD_REQUEST', describeEncodingError(reason));
   }
-}
-
-export function describeEncodingError(reason: unknown): string {
-  return `cannot encode the arguments as msgpack: ${(reason as Error).message}`;
 }
 
 function throwIf(op: string, problem: Problem): void {

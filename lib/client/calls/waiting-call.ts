@@ -3,7 +3,7 @@ import { onAbort } from '../common/abort.ts';
 import { type ClientErrorReply, clientErrorReply, RaftmqError } from '../common/error.ts';
 import { ABORTED_MESSAGE, type RequestOptions } from '../common/request.ts';
 import type { PendingLimits } from '../requests/pending-limits.ts';
-import { BlockedTime, startTimeout } from '../time/blocked-time.ts';
+import { BlockedTime, CallClock, startTimeout } from '../time/blocked-time.ts';
 import type { ClientClock } from '../time/clock.ts';
 
 const ABORTED = clientErrorReply('ABORTED', ABORTED_MESSAGE);
@@ -21,8 +21,7 @@ export class WaitingCall<Result> {
   readonly value: Raw;
   readonly bytes: number;
   readonly createdAtMs: number;
-  /** The reading of `BlockedTime` at that time. */
-  readonly blockedMsAtStart: number;
+  readonly callClock: CallClock;
   /** If it is set, the call has a timer of its own. Otherwise its sender enforces the default. */
   readonly timeoutMs: number | undefined;
   readonly result: Promise<Result>;
@@ -50,7 +49,7 @@ export class WaitingCall<Result> {
     this.bytes = bytes;
     this.timeoutMs = timeoutMs ?? undefined;
     this.createdAtMs = clock.now();
-    this.blockedMsAtStart = BlockedTime.of(clock).read(this.createdAtMs);
+    this.callClock = new CallClock(BlockedTime.of(clock), this.createdAtMs);
     this.#kind = kind;
     this.#limits = limits;
     limits.check(kind.op, bytes);

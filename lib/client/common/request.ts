@@ -84,3 +84,7 @@ export function clientError(
 ): RaftmqError {
   return new RaftmqError(op, clientErrorReply(code, message));
 }
+
+export function describeEncodingError(reason: unknown): string {
+  return `cannot encode the arguments as msgpack: ${(reason as Error).message}`;
+}

@@ -1,34 +1,13 @@
 import { packFrames } from '../../protocol/client/multi-request.ts';
-import { isReadOnly } from '../../protocol/client/operations.ts';
 import { type DecodedReply, decodeReplies } from '../../protocol/client/request.ts';
 import { decodeRepliesWithRawValues } from '../../protocol/client/stored-value.ts';
 import type { ClientDialStrategy } from '../platform/auth.ts';
 import type { NodeSocket, NodeSocketListener, Platform } from '../platform/platform.ts';
-import { countPlaces } from '../requests/send-window.ts';
-import { BlockedTime } from '../time/blocked-time.ts';
 import type { ClientClock } from '../time/clock.ts';
 import type { FailureDetector } from './failure-detector.ts';
 
 /** The identity of a cluster. `clusterId` is null until the cluster has committed one. */
 export type ClusterIdentity = { readonly name: string | null; readonly clusterId: number | null };
-
-/** The fields of a pending request that a connection reads and updates. */
-type OutgoingRequest = {
-  readonly spec: { readonly op: string; readonly origin: string; readonly waitMs?: number };
-  readonly frame: Uint8Array;
-  readonly sessionFields?: { readonly follows?: number } | null;
-  readonly isSettled: boolean;
-  sentOn: Connection | null;
-  lastSentOn: Connection | null;
-  isWithdrawn: boolean;
-  blockedMsAtSend: number;
-  sentInEpoch: number;
-  sentAtMs: number;
-  attempts: number;
-};
-
-/** Adds the IDs of the nodes that confirm a quorum read to the frame of that read. */
-type ReadQuorum = { addQuorumTo(frame: Uint8Array): Uint8Array };
 
 /** Receives the events of a connection until it is closed. */
 export type ConnectionListener = {
@@ -46,26 +25,6 @@ export type ConnectionListener = {
   /** Called when the node rejects the client's credentials. See `Connection.authError`. */
   readonly onAuthRejected: () => void;
 };
-
-/**
- * The maximum number of requests in one message. Writes in multi-request frames are exempt, because
- * a batch of writes stays together through replication and fsync. Reads are always limited, so that
- * the node can answer the first ones while others are in transit.
- */
-export const BATCH_MAX = 256;
-const BATCH_BYTES_MAX = 1024 * 1024;
-
-/**
- * Beyond this size, a write that follows another starts a new message. A node receives only whole
- * messages, and can then commit the earlier write while the later one is in transit.
- */
-const CHAINED_BYTES_MAX = 8 * 1024;
-
-/**
- * The maximum total size of unanswered requests per node. Further requests stay queued and can
- * still fail over.
- */
-const INFLIGHT_BYTES_MAX = 4 * 1024 * 1024;
 
 /** The delay before redialing a node that rejects every request on the current connection. */
 const REDIAL_MS = 1000;
@@ -200,92 +159,20 @@ export class Connection {
     return this.#strategy.authError;
   }
 
-  /**
-   * Removes the requests for one message from `queue`. While an in-flight limit is reached, it
-   * returns only those that the library made itself.
-   *
-   * @param capacity The free places in the send window.
-   */
-  dequeueBatch<Request extends OutgoingRequest>(queue: Request[], capacity: number): Request[] {
-    const batch: Request[] = [];
-    let bytes = 0;
-    let countedRequests = 0;
-    let places = 0;
-    let dequeued = 0;
-    for (const request of queue) {
-      if (!request.isSettled) {
-        const { length } = request.frame;
-        const inflight = this.inflightBytes + bytes;
-        if (places >= capacity) break;
-        if (inflight > 0 && inflight + length > INFLIGHT_BYTES_MAX) break;
-        if (countedRequests === BATCH_MAX || (bytes > 0 && bytes + length > BATCH_BYTES_MAX)) break;
-        if (bytes > CHAINED_BYTES_MAX && request.sessionFields?.follows) break;
-        // Writes in multi-request frames do not count toward `BATCH_MAX`.
-        if (!this.supportsMultiRequest || isReadOnly(request.spec.op)) countedRequests += 1;
-        batch.push(request);
-        bytes += length;
-        places += countPlaces(request.spec.op, length);
-      }
-      dequeued += 1;
-    }
-    queue.splice(0, dequeued);
-    return batch.length > 0 ? batch : dequeueUpkeep(queue);
+  /** Call it before a message of this size counts as in flight. */
+  beforeSend(bytes: number, nowMs: number): void {
+    if (this.detector.claimPollBefore(bytes, nowMs)) this.#listener.beforeUpload(this);
   }
 
-  /** Sends the batch as one atomic message. Returns false if ZeroMQ did not accept it. */
-  async send(
-    batch: readonly OutgoingRequest[],
-    quorum: ReadQuorum | null = null,
-  ): Promise<boolean> {
-    const now = this.#clock.now();
-    const bytes = batch.reduce((sum, { frame }) => sum + frame.length, 0);
-    if (this.detector.claimPollBefore(bytes, now)) this.#listener.beforeUpload(this);
-    const blockedMs = BlockedTime.of(this.#clock).read(now);
-    for (const request of batch) {
-      if (request.attempts === 0) request.blockedMsAtSend = blockedMs;
-      request.sentOn = this;
-      request.lastSentOn = this;
-      request.isWithdrawn = false;
-      request.sentAtMs = now;
-      request.sentInEpoch = this.epoch;
-      request.attempts += 1;
-      this.#countInflight(request, 1);
-    }
-    const frames = batch.map(({ frame }) => quorum?.addQuorumTo(frame) ?? frame);
+  /** Sends the frames as one atomic message. Returns false if ZeroMQ did not accept it. */
+  async send(frames: Uint8Array[]): Promise<boolean> {
     try {
       await this.#socket.send(this.supportsMultiRequest ? packFrames(frames) : frames);
       return true;
     } catch {
       // EAGAIN: the send queue is full or the connection has just closed.
-      for (const request of batch) {
-        if (request.sentOn === this) this.release(request);
-        request.attempts -= 1;
-      }
       return false;
     }
-  }
-
-  /** Stops counting a request as in flight, because it has settled or will be resent. */
-  release(request: OutgoingRequest): void {
-    request.sentOn = null;
-    if (request.sentInEpoch === this.epoch) this.#countInflight(request, -1);
-  }
-
-  /** Counts a withdrawn request as in flight again, if its reply can still arrive here. */
-  restore(request: OutgoingRequest): boolean {
-    const { isWithdrawn, isSettled, lastSentOn, sentInEpoch } = request;
-    if (!isWithdrawn || isSettled || lastSentOn !== this || sentInEpoch !== this.epoch)
-      return false;
-    request.isWithdrawn = false;
-    request.sentOn = this;
-    this.#countInflight(request, 1);
-    return true;
-  }
-
-  #countInflight({ frame, spec }: OutgoingRequest, delta: 1 | -1): void {
-    this.inflightBytes += delta * frame.length;
-    if (spec.origin === 'application' && !spec.waitMs)
-      this.inflightPlaces += delta * countPlaces(spec.op, frame.length);
   }
 
   /** Disconnects and dials again, for a node that rejects every request on this connection. */
@@ -345,20 +232,4 @@ export class Connection {
     this.#listener.onDown(this);
     this.#clock.after(DRAIN_MS, () => this.#listener.onLost(this, epoch));
   }
-}
-
-function dequeueUpkeep<Request extends OutgoingRequest>(queue: Request[]): Request[] {
-  const batch: Request[] = [];
-  let bytes = 0;
-  let kept = 0;
-  for (const request of queue) {
-    if (request.isSettled) continue;
-    const hasRoom = batch.length < BATCH_MAX && bytes < BATCH_BYTES_MAX;
-    if (hasRoom && request.spec.origin !== 'application') {
-      batch.push(request);
-      bytes += request.frame.length;
-    } else queue[kept++] = request;
-  }
-  queue.length = kept;
-  return batch;
 }

@@ -36,7 +36,6 @@ export class EarlyWrites {
   /** Handles `SESSION_EXPIRED`, and returns whether the write will be resent. */
   retry(pending: ClientRequest): boolean {
     if (!this.#unsettled.has(pending)) return false;
-    pending.sentOn?.release(pending);
     pending.lastError ??= NOT_OPEN;
     if (this.#held === null) this.#resend(pending);
     else this.#held.push(pending);

@@ -1,7 +1,6 @@
 import { toBounds } from '../../protocol/client/key-bounds.ts';
+import { findOperation } from '../../protocol/client/operations.ts';
 import type { Arguments } from '../common/request.ts';
-
-const KEY_WRITES: ReadonlySet<unknown> = new Set(['put', 'delete', 'cas', 'increment', 'expire']);
 
 /** Consecutive writes of one key, or one range delete, and the reads that were started after them. */
 export type WriteGroup = {
@@ -70,7 +69,9 @@ export class OwnWrites {
   #beginStep(op: unknown, args: Arguments): WriteGroup | null {
     const { key } = args;
     if (op === 'delete.range') return this.#beginRange(args);
-    if (typeof key !== 'string' || !KEY_WRITES.has(op)) return null;
+    const operation = findOperation(op as string, true);
+    if (typeof key !== 'string' || operation?.kind !== 'write' || operation.touches !== 'key')
+      return null;
     const newest = this.#newestByKey.get(key);
     if (newest?.readers === null) {
       newest.pendingCount += 1;

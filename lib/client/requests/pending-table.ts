@@ -1,5 +1,4 @@
 import { runOrWarn } from '../common/warning.ts';
-import { BlockedTime } from '../time/blocked-time.ts';
 import { type ClientClock, TIMER_MS_MAX } from '../time/clock.ts';
 import type { ClientRequest } from './pending-request.ts';
 
@@ -18,14 +17,12 @@ export class PendingRequests {
   #lastId: number;
   readonly #onDeadline: (pending: ClientRequest) => void;
   readonly #clock: ClientClock;
-  readonly #blocked: BlockedTime;
   #cancelCheck: (() => void) | null = null;
   /** The time of the next check, or Infinity if none is scheduled. */
   #checkAtMs = Number.POSITIVE_INFINITY;
 
   constructor(clock: ClientClock, onDeadline: (pending: ClientRequest) => void, lastId = 0) {
     this.#clock = clock;
-    this.#blocked = BlockedTime.of(clock);
     this.#onDeadline = onDeadline;
     this.#lastId = lastId;
   }
@@ -42,10 +39,10 @@ export class PendingRequests {
   }
 
   /** Adds a request with a deadline `delayMs` from now. Its ID must be the last result of `nextId`. */
-  add(pending: ClientRequest, delayMs: number): void {
+  add(pending: ClientRequest, delayMs: number, nowMs?: number): void {
     this.#slots[this.#slotIndex(pending.id)] = pending;
     this.#size += 1;
-    this.setDeadline(pending, delayMs);
+    this.setDeadline(pending, delayMs, nowMs);
   }
 
   find(id: number): ClientRequest | null {
@@ -66,12 +63,11 @@ export class PendingRequests {
   }
 
   /** Sets the deadline to `delayMs` from now. It may fire up to one check interval late. */
-  setDeadline(pending: ClientRequest, delayMs: number): void {
-    const now = this.#clock.now();
-    pending.blockedMsAtStart = this.#blocked.read(now);
+  setDeadline(pending: ClientRequest, delayMs: number, nowMs: number = this.#clock.now()): void {
     // V8 stores a small integer without allocating.
-    pending.deadlineMs = Math.ceil(now + delayMs);
-    if (pending.deadlineMs + CHECK_INTERVAL_MS < this.#checkAtMs) this.#checkAt(pending.deadlineMs);
+    pending.deadlineMs = Math.ceil(pending.callClock.read(nowMs) + delayMs);
+    const dueMs = Math.ceil(nowMs + delayMs);
+    if (dueMs + CHECK_INTERVAL_MS < this.#checkAtMs) this.#checkAt(dueMs);
   }
 
   close(): void {
@@ -93,22 +89,14 @@ export class PendingRequests {
     this.#checkAtMs = Number.POSITIVE_INFINITY;
     for (const pending of this.#slots) {
       if (pending === null) continue;
-      if (pending.deadlineMs <= now) this.#addBlockedTime(pending, now);
-      if (pending.deadlineMs > now) nextMs = Math.min(nextMs, pending.deadlineMs);
+      const leftMs = pending.deadlineMs - pending.callClock.read(now);
+      if (leftMs > 0) nextMs = Math.min(nextMs, now + leftMs);
       else {
         pending.deadlineMs = Number.POSITIVE_INFINITY; // The callback may set a new deadline.
         runOrWarn(() => this.#onDeadline(pending));
       }
     }
     if (this.#size > 0 && nextMs < this.#checkAtMs) this.#checkAt(nextMs);
-  }
-
-  /** Extends a deadline by the time for which the event loop was blocked before the first attempt. */
-  #addBlockedTime(pending: ClientRequest, nowMs: number): void {
-    const blockedMs = pending.attempts === 0 ? this.#blocked.read(nowMs) : pending.blockedMsAtSend;
-    if (blockedMs <= pending.blockedMsAtStart) return;
-    pending.deadlineMs += blockedMs - pending.blockedMsAtStart;
-    pending.blockedMsAtStart = blockedMs;
   }
 
   #slotIndex(id: number): number {

@@ -4,13 +4,12 @@ import type { Connection } from '../connections/connection.ts';
 import { isAvailable } from '../connections/node-choice.ts';
 import type { NodePool } from '../connections/nodes.ts';
 import { type ClientClock, waitAtMost } from '../time/clock.ts';
+import { FIXMAP_HEADER_MAX } from './frames.ts';
 
 /** Followers may take twice as long as the leader to reply, plus this margin. */
 const FOLLOWER_GRACE_MS = 5;
 /** After a failed quorum check, reads rely on the leader's own check for this long. */
 const COOLDOWN_MS = 1000;
-/** The header of the largest msgpack fixmap, whose size is stored in its first byte. */
-const FIXMAP_HEADER_MAX = 0x8f;
 
 type RequestStatus = (connection: Connection) => Promise<Result>;
 

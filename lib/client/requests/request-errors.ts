@@ -1,6 +1,7 @@
 import { takesSessionSeq } from '../../protocol/client/operations.ts';
-import { type ClientErrorReply, clientErrorReply } from '../common/error.ts';
+import { type ClientErrorReply, clientErrorReply, type RaftmqError } from '../common/error.ts';
 import { policyOf } from '../common/error-policy.ts';
+import type { Connection } from '../connections/connection.ts';
 import type { NodePool } from '../connections/nodes.ts';
 import { type ClientRequest, isInDoubt } from './pending-request.ts';
 
@@ -42,20 +43,20 @@ export function explainUnsent(
   nodes: NodePool,
   isOpeningSession: boolean,
 ): ClientErrorReply {
-  const { spec, sessionFields, isBehindWrite, lastSentOn } = pending;
+  const { spec, sessionFields, state, lastAttempt } = pending;
   const { timeoutMs } = spec;
   const needsSession =
     sessionFields === null && !spec.isRepeatable && takesSessionSeq(spec.op, spec.isBuiltIn);
   if (!nodes.hasReplied(timeoutMs))
     return clientErrorReply('UNREACHABLE', nodes.describeUnreachable(timeoutMs));
-  if (isBehindWrite) {
+  if (state.name === 'held') {
     const message =
       `the read waited ${timeoutMs} ms for an earlier write of the same key by this client; ` +
       "check the outcome of that write, or pass { read: 'stale' }";
     return clientErrorReply('TIMEOUT', message);
   }
-  if (lastSentOn !== null && nodes.choose() === null) {
-    const failure = `no reply within ${timeoutMs} ms: the node at ${lastSentOn.endpoint} has stopped replying`;
+  if (lastAttempt !== null && nodes.choose() === null) {
+    const failure = `no reply within ${timeoutMs} ms: the node at ${lastAttempt.connection.endpoint} has stopped replying`;
     return clientErrorReply('TIMEOUT', `${failure}, and no other is available; run raftmq health`);
   }
   const message =
@@ -77,4 +78,33 @@ export function withFinalOutcome(
 ): ClientErrorReply {
   const isCertain = !isInDoubt(pending) || policyOf(errorReply.code).isResult;
   return isCertain ? errorReply : { ...errorReply, outcome: 'unknown' };
+}
+
+/** Creates the error for a request that reaches its deadline with an attempt in flight. */
+export function createNoReplyError(
+  { spec }: ClientRequest,
+  connection: Connection,
+  hint: string,
+): ClientErrorReply {
+  const message = `no reply within ${spec.timeoutMs} ms${hint || describeCongestion(connection)}`;
+  return clientErrorReply('TIMEOUT', message, 'unknown');
+}
+
+function describeCongestion({ detector, endpoint }: Connection): string {
+  if (!detector.isCongested) return '';
+  return (
+    `; the node at ${endpoint} is running, but the link to it is too slow for the data in transit, ` +
+    'or broke during the transfer. Retry, transfer less at once, or raise the timeout'
+  );
+}
+
+/**
+ * Rejects with an error that was created in a socket callback. After two microtasks the caller is
+ * awaiting the promise, so V8 can include the caller in the async stack trace.
+ */
+export async function rejectWithAsyncStack(error: RaftmqError): Promise<never> {
+  await null;
+  await null;
+  Error.captureStackTrace(error);
+  throw error;
 }

@@ -5,8 +5,9 @@ import { FirstContact } from '../connections/first-contact.ts';
 import type { NodePool } from '../connections/nodes.ts';
 import { type Platform, RECONNECT_MS } from '../platform/platform.ts';
 import { type ClientClock, sleep } from '../time/clock.ts';
-import type { ClientRequest } from './pending-request.ts';
-import { QuorumReadPlanner } from './quorum-read.ts';
+import { dequeueBatch } from './batches.ts';
+import type { Attempt, ClientRequest } from './pending-request.ts';
+import { type QuorumCheck, QuorumReadPlanner } from './quorum-read.ts';
 import { SendWindow } from './send-window.ts';
 
 /**
@@ -31,6 +32,11 @@ const SEND_RETRY_MS = 5;
 
 type SendQueueContext = {
   readonly requestStatus: (node: Connection) => Promise<Result>;
+  readonly onSent: (pending: ClientRequest, attempt: Attempt) => void;
+  /** Called if ZeroMQ did not accept the message. Returns whether to keep the request in the queue. */
+  readonly onNotSent: (pending: ClientRequest, attempt: Attempt) => boolean;
+  /** Returns whether the request counts as sent on this connection again. */
+  readonly restore: (pending: ClientRequest, connection: Connection) => boolean;
   /** Settles a request that cannot be sent. */
   readonly fail: (pending: ClientRequest, reply: ClientErrorReply) => void;
 };
@@ -42,7 +48,7 @@ export class SendQueue {
   readonly #clock: ClientClock;
   readonly #onError: Platform['onError'];
   readonly #nodes: NodePool;
-  readonly #fail: SendQueueContext['fail'];
+  readonly #context: SendQueueContext;
   readonly #quorumReads: QuorumReadPlanner;
   #queue: ClientRequest[] = [];
   /** The requests for specific nodes that were made in this tick. */
@@ -51,13 +57,13 @@ export class SendQueue {
   #isSending = false;
   #flushedAtMs = Number.NEGATIVE_INFINITY;
 
-  constructor(platform: Platform, nodes: NodePool, { requestStatus, fail }: SendQueueContext) {
+  constructor(platform: Platform, nodes: NodePool, context: SendQueueContext) {
     this.#clock = platform.clock;
     this.#onError = platform.onError;
     this.#nodes = nodes;
-    this.#fail = fail;
+    this.#context = context;
     this.firstContact = new FirstContact(platform.clock, nodes, () => this.scheduleFlush());
-    this.#quorumReads = new QuorumReadPlanner(platform.clock, nodes, requestStatus);
+    this.#quorumReads = new QuorumReadPlanner(platform.clock, nodes, context.requestStatus);
   }
 
   /**
@@ -92,7 +98,8 @@ export class SendQueue {
 
   /** Takes back the requests that were withdrawn from a node, which would otherwise get them twice. */
   restoreTo(connection: Connection): void {
-    if (connection.up) this.#queue = this.#queue.filter((pending) => !connection.restore(pending));
+    if (connection.up)
+      this.#queue = this.#queue.filter((pending) => !this.#context.restore(pending, connection));
   }
 
   #addForTarget(pending: ClientRequest, target: Connection): void {
@@ -112,12 +119,14 @@ export class SendQueue {
   async #sendToTarget(requests: ClientRequest[], connection: Connection): Promise<void> {
     const { epoch } = connection;
     while (connection.up && connection.epoch === epoch && requests.length > 0) {
-      const batch = connection.dequeueBatch(requests, Number.POSITIVE_INFINITY);
-      if (batch.length === 0 || (await connection.send(batch))) continue;
-      requests.unshift(...batch);
+      const batch = dequeueBatch(requests, connection, Number.POSITIVE_INFINITY);
+      const unsent = batch.length === 0 ? null : await this.#send(batch, connection, null);
+      if (unsent === null) continue;
+      requests.unshift(...unsent);
       await sleep(this.#clock, SEND_RETRY_MS);
     }
-    for (const pending of requests) if (!pending.isSettled) this.#fail(pending, NODE_DISCONNECTED);
+    for (const pending of requests)
+      if (!pending.isSettled) this.#context.fail(pending, NODE_DISCONNECTED);
   }
 
   async #flush(): Promise<void> {
@@ -146,20 +155,36 @@ export class SendQueue {
     }
     if (this.firstContact.isPending) return false;
     const capacity = this.window.capacity(connection.inflightPlaces, this.#clock.now());
-    const batch = connection.dequeueBatch(this.#queue, capacity);
+    const batch = dequeueBatch(this.#queue, connection, capacity);
     if (batch.length === 0) return false;
     this.#isSending = true;
     const quorum = isQuorumReadBatch(batch) ? this.#quorumReads.selectQuorum(connection) : null;
-    const sent = connection.send(batch, quorum);
+    const sent = this.#send(batch, connection, quorum);
     this.window.onSent(connection.inflightPlaces);
     if (quorum !== null) for (const pending of batch) pending.quorum = quorum;
     quorum?.start();
-    const isSent = await sent;
+    const unsent = await sent;
     this.#isSending = false;
-    if (isSent) return true;
-    this.#queue.unshift(...batch);
+    if (unsent === null) return true;
+    this.#queue.unshift(...unsent);
     this.#clock.after(SEND_RETRY_MS, () => this.scheduleFlush());
     return false;
+  }
+
+  /** Sends one message. Resolves to null, or to the requests to send again if ZeroMQ refuses it. */
+  async #send(
+    batch: readonly ClientRequest[],
+    connection: Connection,
+    quorum: QuorumCheck | null,
+  ): Promise<ClientRequest[] | null> {
+    const sentAtMs = this.#clock.now();
+    const bytes = batch.reduce((sum, { frame }) => sum + frame.length, 0);
+    connection.beforeSend(bytes, sentAtMs);
+    const attempt: Attempt = { name: 'sent', connection, epoch: connection.epoch, sentAtMs };
+    for (const pending of batch) this.#context.onSent(pending, attempt);
+    const frames = batch.map(({ frame }) => quorum?.addQuorumTo(frame) ?? frame);
+    if (await connection.send(frames)) return null;
+    return batch.filter((pending) => this.#context.onNotSent(pending, attempt));
   }
 
   /**
@@ -169,7 +194,7 @@ export class SendQueue {
     const { fatalError } = this.#nodes;
     const queued = this.#queue.filter(({ isSettled }) => !isSettled);
     this.#queue = fatalError === null ? queued : [];
-    if (fatalError !== null) for (const pending of queued) this.#fail(pending, fatalError);
+    if (fatalError !== null) for (const pending of queued) this.#context.fail(pending, fatalError);
   }
 }
 

@@ -5,14 +5,13 @@ import {
   SESSION_WINDOW,
 } from '../../protocol/client/request.ts';
 import type { SessionOffer } from '../../protocol/client/sessions.ts';
-import { pack } from '../../protocol/msgpack/encode.ts';
-import { scanMap } from '../../protocol/msgpack/scan.ts';
 import { RaftmqError } from '../common/error.ts';
 import { hasCode, isTransient } from '../common/error-policy.ts';
 import type { Arguments, RequestOptions, Result } from '../common/request.ts';
 import type { Platform } from '../platform/platform.ts';
 import { every, TIMER_MS_MAX } from '../time/clock.ts';
 import { EarlyWrites } from './early-writes.ts';
+import { appendSessionFields, rewriteFrame } from './frames.ts';
 import type { ClientRequest } from './pending-request.ts';
 
 const RENEWALS_PER_TTL = 3;
@@ -172,7 +171,6 @@ export class SessionManager {
     if (this.#current?.id === sessionFields.session) this.#discard();
     if (mayHaveExecuted || isOverdue || sessionFields.follows !== undefined) return false;
     pending.sessionFields = null;
-    pending.sentOn?.release(pending);
     pending.frame = rewriteFrame(pending.frame, ({ session, seq, acked, ...fields }) => fields);
     this.wait(pending);
     this.#assignWaiting();
@@ -318,27 +316,4 @@ export class SessionManager {
       if (reason.code === 'SESSION_EXPIRED' && this.#current === current) this.#discard();
     }
   }
-}
-
-/** The header of the largest msgpack fixmap, whose size is stored in its first byte. */
-const FIXMAP_HEADER_MAX = 0x8f;
-
-/** Appends the session fields to an encoded request that has none. */
-function appendSessionFields(frame: Uint8Array, sessionFields: RequestRouting): Uint8Array {
-  const header = (frame[0] as number) + Object.keys(sessionFields).length;
-  if (header > FIXMAP_HEADER_MAX)
-    return rewriteFrame(frame, (fields) => ({ ...fields, ...sessionFields }));
-  const extended = Buffer.concat([frame, pack(sessionFields).subarray(1)]);
-  extended[0] = header;
-  return extended;
-}
-
-/**
- * Changes the fields of an encoded request. It starts from the frame instead of the arguments,
- * because the caller may have mutated those since.
- */
-function rewriteFrame(frame: Uint8Array, change: (fields: Arguments) => Arguments): Uint8Array {
-  const entries = scanMap(frame);
-  // A malformed frame is sent unchanged, so that the node reports the error.
-  return typeof entries === 'string' ? frame : pack(change(Object.fromEntries(entries)));
 }

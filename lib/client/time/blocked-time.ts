@@ -10,10 +10,7 @@ const METERS = new WeakMap<ClientClock, BlockedTime>();
 type TimeoutOptions = { readonly isUnsent?: () => boolean; readonly keepsAlive?: boolean };
 type Activity = { readonly isBusy: boolean };
 
-/**
- * Measures the time for which the event loop is blocked while calls are pending. The client can send
- * nothing in that time, so it does not count against a call that has yet to make its first attempt.
- */
+/** Measures the time for which the event loop is blocked while calls are pending. */
 export class BlockedTime {
   readonly #clock: ClientClock;
   readonly #activities = new Set<Activity>();
@@ -59,6 +56,31 @@ export class BlockedTime {
 }
 
 /**
+ * The clock on which one call times out. Until the call's first attempt, it stands still while the event
+ * loop is blocked, because the client can send nothing in that time.
+ */
+export class CallClock {
+  readonly #meter: BlockedTime;
+  readonly #blockedMsAtStart: number;
+  #blockedMsAtAttempt: number | null = null;
+
+  /** @param nowMs The reading of the client's clock, at which this one starts. */
+  constructor(meter: BlockedTime, nowMs: number) {
+    this.#meter = meter;
+    this.#blockedMsAtStart = meter.read(nowMs);
+  }
+
+  onAttempt(nowMs: number): void {
+    this.#blockedMsAtAttempt ??= this.#meter.read(nowMs);
+  }
+
+  /** Converts the current reading of the client's clock. */
+  read(nowMs: number): number {
+    return nowMs - ((this.#blockedMsAtAttempt ?? this.#meter.read(nowMs)) - this.#blockedMsAtStart);
+  }
+}
+
+/**
  * Runs `task` after `ms`, and makes up for the time in which the event loop was blocked meanwhile. It
  * does so once, and again as long as `isUnsent` returns true. Returns a function that cancels the task.
  */
@@ -70,10 +92,10 @@ export function startTimeout(
 ): () => void {
   const meter = BlockedTime.of(clock);
   meter.measure();
-  const readUnblocked = (): number => clock.now() - meter.read();
-  const dueMs = readUnblocked() + ms;
+  const callClock = new CallClock(meter, clock.now());
+  const dueMs = clock.now() + ms;
   const extend = (): void => {
-    const leftMs = dueMs - readUnblocked();
+    const leftMs = dueMs - callClock.read(clock.now());
     if (leftMs < 1) task();
     else cancel = clock.after(Math.min(leftMs, ms), onExtensionEnded, keepsAlive);
   };

@@ -4,11 +4,13 @@ import { PendingRequests } from '../../../lib/client/requests/pending-table.ts';
 import { SYSTEM_CLOCK } from '../../../lib/client/time/clock.ts';
 import { manualClock } from '../../support/manual-clock.ts';
 
+const callClock = { read: (nowMs: number) => nowMs };
+
 test('the pending table finds requests and keeps their order when it grows and IDs wrap around', (t) => {
   const table = new PendingRequests(SYSTEM_CLOCK, () => {}, 0xffff_ffff - 100);
   t.teardown(() => table.close());
   const add = (): ClientRequest => {
-    const pending = { id: table.nextId() } as ClientRequest;
+    const pending = { id: table.nextId(), callClock } as ClientRequest;
     table.add(pending, 1000);
     return pending;
   };
@@ -33,7 +35,7 @@ test('the pending table sleeps until the earliest deadline, also if that is adde
     expiredAt.push(clock.now());
   });
   for (const delayMs of [10_000, 3000, 200]) {
-    table.add({ id: table.nextId() } as ClientRequest, delayMs);
+    table.add({ id: table.nextId(), callClock } as ClientRequest, delayMs);
   }
   while (clock.now() < 20_000) clock.advance(5);
   t.deepEqual(expiredAt, [200, 3000, 10_000]);

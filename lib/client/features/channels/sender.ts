@@ -225,8 +225,8 @@ export class ChannelSender {
     for (const message of line.waiting) {
       if (message.createdAtMs > cutoffMs) break;
       if (message.isSettled || message.timeoutMs !== undefined) continue;
-      const blockedMs = BlockedTime.of(this.#clock).read() - message.blockedMsAtStart;
-      if (!message.isSent && message.createdAtMs + blockedMs > cutoffMs) break;
+      const usedMs = message.callClock.read(this.#clock.now()) - message.createdAtMs;
+      if (!message.isSent && usedMs < this.#timeoutMs) break;
       error ??= this.#explainTimeout(line);
       message.fail(error);
     }

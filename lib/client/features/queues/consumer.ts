@@ -107,8 +107,8 @@ export class Consumer {
     return this.#stopped.signal;
   }
 
-  get marksWrites(): boolean {
-    return this.#shortage.marksWrites;
+  get flagsWrites(): boolean {
+    return this.#shortage.flagsWrites;
   }
 
   get #freeSlots(): number {

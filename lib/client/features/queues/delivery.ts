@@ -194,7 +194,7 @@ export class Delivery {
     if (!spaceError) return this.settle(action);
     const { shortage } = this.#settler;
     shortage.slowDown();
-    shortage.marksWrites ||= hasCode(spaceError, 'NO_SPACE');
+    shortage.flagsWrites ||= hasCode(spaceError, 'NO_SPACE');
     if (!isRefunded) return this.settle(action);
     shortage.warn(spaceError);
     // The delay lets the jobs behind this one run, which may free the space that it needs.

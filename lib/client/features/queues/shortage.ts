@@ -52,10 +52,10 @@ export class Shortage {
   /** The most jobs that the worker may hold, apart from its own settings. */
   jobsMax = Number.POSITIVE_INFINITY;
   /**
-   * Whether a handler has ever failed with `NO_SPACE`. Its writes then succeed only because they are marked
+   * Whether a handler has ever failed with `NO_SPACE`. Its writes then succeed only because they are flagged
    * (see `JobContext`), so no later success shows that the shortage is over.
    */
-  marksWrites = false;
+  flagsWrites = false;
   readonly #environment: RecipeEnvironment;
   readonly #queue: string;
   readonly #worker: ShortageListener;

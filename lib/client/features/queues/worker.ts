@@ -124,7 +124,7 @@ export class Worker {
     delivery.start();
     let outcome = RETURNED;
     try {
-      const context = this.consumer.marksWrites ? this.#environment.jobContext : undefined;
+      const context = this.consumer.flagsWrites ? this.#environment.jobContext : undefined;
       await (context?.run(() => this.#callHandler(delivery)) ?? this.#callHandler(delivery));
     } catch (reason) {
       outcome = { kind: 'threw', reason };

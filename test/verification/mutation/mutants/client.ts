@@ -81,9 +81,12 @@ export const CLIENT_CALLS = {
     },
   ),
   'resent-write-outlives-its-deadline': replace(
-    () => import('../../../../lib/client/requests/pending-request.ts'),
+    () => import('../../../../lib/client/requests/deadlines.ts'),
     {
-      outlastsDeadline: (_, { sessionFields, sentOn }) => sessionFields !== null && sentOn !== null,
+      findExtension: (real, pending, ...rest) =>
+        pending.sessionFields !== null && pending.sentOn !== null
+          ? { reason: 'outcome' as const, ms: pending.spec.timeoutMs }
+          : real(pending, ...rest),
     },
   ),
 };

@@ -1,0 +1,43 @@
+/** Decides whether a request that has reached its deadline gets more time. */
+import { TRANSFER_MS_MAX } from '../time/clock.ts';
+import type { ClientRequest } from './pending-request.ts';
+
+/** Extra time after the deadline for the node's own timeout reply, which may give a definite outcome. */
+const GRACE_MS = 250;
+
+export type Extension = {
+  /**
+   * - `progress`: earlier requests or a transfer are still moving, so this one is only slow.
+   * - `outcome`: the caller must learn the outcome, so the write is resent.
+   * - `grace`: the last extension, for the reply to the attempt in flight.
+   */
+  readonly reason: 'progress' | 'outcome' | 'grace';
+  readonly ms: number;
+};
+
+/** Returns null if the request has timed out. */
+export function findExtension(
+  pending: ClientRequest,
+  nowMs: number,
+  silenceMs: number,
+): Extension | null {
+  const { state, spec, isOverdue } = pending;
+  const repliedAtMs = spec.options.chain?.repliedAtMs ?? Number.NEGATIVE_INFINITY;
+  const leftMs = repliedAtMs + spec.timeoutMs - nowMs;
+  if (leftMs > 0) return { reason: 'progress', ms: leftMs };
+  if (outlastsDeadline(pending)) return { reason: 'outcome', ms: spec.timeoutMs };
+  if (state.name !== 'sent') return null;
+  const isPatient = spec.options.isPatient === true && nowMs - state.sentAtMs < TRANSFER_MS_MAX;
+  if (isPatient && state.connection.detector.isCongested)
+    return { reason: 'progress', ms: silenceMs };
+  return isOverdue ? null : { reason: 'grace', ms: GRACE_MS };
+}
+
+/** Whether a write keeps its sequence number past its deadline, in order to learn its outcome. */
+function outlastsDeadline(pending: ClientRequest): boolean {
+  const { spec, sessionFields, sentOn, mayHaveExecuted } = pending;
+  const isUnresolved = sentOn !== null || mayHaveExecuted;
+  const needsOutcome =
+    spec.options.onOverdue !== undefined || spec.options.resendUntil?.aborted === false;
+  return needsOutcome && sessionFields !== null && isUnresolved;
+}

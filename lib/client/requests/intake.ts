@@ -1,0 +1,109 @@
+import { NO_ROUTING, type RequestRouting } from '../../protocol/client/request.ts';
+import type { ClientSettings } from '../common/options.ts';
+import type { Arguments } from '../common/request.ts';
+import { supportsChains, supportsJobWrites } from '../compat/versions.ts';
+import type { NodePool } from '../connections/nodes.ts';
+import { BlockedTime, CallClock } from '../time/blocked-time.ts';
+import type { ClientClock } from '../time/clock.ts';
+import { RequestEncoder } from './encoder.ts';
+import { JobContext } from './job-context.ts';
+import type { RequestLifecycle } from './lifecycle.ts';
+import { PendingLimits } from './pending-limits.ts';
+import { ClientRequest } from './pending-request.ts';
+import { isLimited, type RequestSpec } from './request-spec.ts';
+import { needsClusterId } from './resend.ts';
+
+/** Admits new requests within the client's limits, numbers and encodes them, and starts their life cycle. */
+export class Intake {
+  readonly jobContext = new JobContext();
+  readonly #clock: ClientClock;
+  readonly #blockedTime: BlockedTime;
+  readonly #nodes: NodePool;
+  readonly #lifecycle: RequestLifecycle;
+  readonly #encoder: RequestEncoder;
+  readonly #limits: PendingLimits;
+  /** The number of pending requests, without the internal and parked ones. */
+  #pendingCount = 0;
+
+  constructor(
+    clock: ClientClock,
+    settings: ClientSettings,
+    nodes: NodePool,
+    lifecycle: RequestLifecycle,
+  ) {
+    this.#clock = clock;
+    this.#blockedTime = BlockedTime.of(clock);
+    this.#nodes = nodes;
+    this.#lifecycle = lifecycle;
+    this.#encoder = new RequestEncoder(settings.requestBytesMax);
+    this.#limits = new PendingLimits(settings);
+  }
+
+  get isBusy(): boolean {
+    return this.#pendingCount > 0;
+  }
+
+  /**
+   * @param follows The sequence number of the previous write in the request's chain.
+   * @throws {RaftmqError} If the request exceeds a limit or cannot be encoded.
+   */
+  admit(spec: RequestSpec, args: Arguments, follows: number | null): void {
+    const { op, isBuiltIn, options } = spec;
+    const { session, table } = this.#lifecycle;
+    if (isLimited(spec)) this.#limits.check(op);
+    const usesSession = !spec.isRepeatable && session.covers(op, args, isBuiltIn);
+    const sessionFields = usesSession ? session.allocateSeq(follows) : null;
+    const id = table.nextId();
+    const frame = usesSession
+      ? this.#encode(id, spec, this.#flagJobWrite(args), sessionFields ?? NO_ROUTING)
+      : this.#encode(id, spec, args, this.#clusterIdFields(spec, args));
+    const nowMs = this.#clock.now();
+    const callClock = new CallClock(this.#blockedTime, nowMs);
+    const pending = new ClientRequest(id, spec, frame, sessionFields, callClock);
+    table.add(pending, spec.timeoutMs + spec.waitMs, nowMs);
+    this.#count(pending, 1);
+    if (options.chain) options.chain.lastSeq = () => this.#findSeqToFollow(pending);
+    this.#lifecycle.start(pending, args, usesSession && sessionFields === null);
+  }
+
+  onSettled(pending: ClientRequest): void {
+    this.#count(pending, -1);
+  }
+
+  #encode(id: number, spec: RequestSpec, args: Arguments, routing: RequestRouting): Uint8Array {
+    try {
+      const frame = this.#encoder.encode(id, spec, args, routing);
+      if (isLimited(spec)) this.#limits.check(spec.op, frame.length);
+      return frame;
+    } catch (reason) {
+      this.#lifecycle.session.settle(routing, false);
+      throw reason;
+    }
+  }
+
+  /** Returns the cluster ID field for a request that would mean something else in another cluster. */
+  #clusterIdFields({ op, isBuiltIn }: RequestSpec, args: Arguments): RequestRouting {
+    if (!needsClusterId(op, args, isBuiltIn) || 'history' in args) return NO_ROUTING;
+    const { clusterId } = this.#nodes.cluster;
+    return clusterId === null ? NO_ROUTING : { history: clusterId };
+  }
+
+  #flagJobWrite(args: Arguments): Arguments {
+    const isFromJob = this.jobContext.isInHandler && supportsJobWrites(this.#nodes.clusterVersion);
+    return isFromJob ? { ...args, fromJob: true } : args;
+  }
+
+  #findSeqToFollow(pending: ClientRequest): number | null {
+    const canFollow =
+      supportsChains(this.#nodes.clusterVersion) && this.#lifecycle.session.canFollow(pending);
+    return canFollow ? Number(pending.sessionFields?.seq) : null;
+  }
+
+  #count({ spec, bytes }: ClientRequest, delta: 1 | -1): void {
+    if (spec.origin !== 'internal' && spec.waitMs === 0) {
+      if (!this.isBusy) this.#blockedTime.measure(this);
+      this.#pendingCount += delta;
+    }
+    if (isLimited(spec)) this.#limits.update(bytes, delta);
+  }
+}

@@ -1,0 +1,264 @@
+import type { ErrorReply } from '../../protocol/client/request.ts';
+import { onAbort } from '../common/abort.ts';
+import { type ClientErrorReply, clientErrorReply, RaftmqError } from '../common/error.ts';
+import type { ClientSettings } from '../common/options.ts';
+import {
+  ABORTED_MESSAGE,
+  type Arguments,
+  NO_OPTIONS,
+  type Result,
+  type SubmitOptions,
+} from '../common/request.ts';
+import { explainNewerArgument } from '../compat/newer-arguments.ts';
+import type { Connection } from '../connections/connection.ts';
+import type { NodePool } from '../connections/nodes.ts';
+import type { Platform } from '../platform/platform.ts';
+import { backoffMs } from '../time/retry.ts';
+import { countInflight } from './batches.ts';
+import { findExtension } from './deadlines.ts';
+import { OwnWrites } from './own-writes.ts';
+import {
+  type Attempt,
+  type ClientRequest,
+  isSafeToResend,
+  type RequestState,
+} from './pending-request.ts';
+import { PendingRequests } from './pending-table.ts';
+import { rejectWithAsyncStack, withFinalOutcome } from './request-errors.ts';
+import { shouldResend, skipsBackoff } from './resend.ts';
+import { SendQueue } from './send-queue.ts';
+import { SessionManager } from './session.ts';
+
+type LifecycleContext = {
+  readonly submit: (
+    op: string,
+    args: Arguments,
+    options: SubmitOptions,
+    target?: Connection,
+  ) => Promise<Result>;
+  readonly onSettled: (pending: ClientRequest, succeeded: boolean) => void;
+  readonly explainTimeout: (pending: ClientRequest) => ClientErrorReply;
+};
+
+const AWAITING_SESSION: RequestState = { name: 'awaitingSession' };
+const QUEUED: RequestState = { name: 'queued', withdrawn: null };
+const SETTLED: RequestState = { name: 'settled' };
+
+/**
+ * The life of a request, as a state machine. Only this class changes the state of a request.
+ *
+ *     start ─► held ─► awaitingSession ─► queued ─► sent ─► settled
+ *                             ▲             ▲        │
+ *                             │             ├────────┤ lost connection, silent node or redirect
+ *                             │          backoff ◄───┤ transient error
+ *                             └──────────────────────┘ expired session
+ *
+ * A request skips the states that it does not need. Its deadline, its signal and closing the client
+ * settle it from any state.
+ */
+export class RequestLifecycle {
+  readonly table: PendingRequests;
+  readonly ownWrites = new OwnWrites();
+  readonly session: SessionManager;
+  readonly queue: SendQueue;
+  readonly #platform: Platform;
+  readonly #silenceMs: number;
+  readonly #context: LifecycleContext;
+  /** The requests that are backing off because no node could serve them. */
+  readonly #waitingForLeader = new Set<ClientRequest>();
+  /** The time at which the client last learned of a new leader. */
+  #electedAtMs = Number.NEGATIVE_INFINITY;
+
+  constructor(
+    platform: Platform,
+    settings: ClientSettings,
+    nodes: NodePool,
+    context: LifecycleContext,
+  ) {
+    const { clock, onError } = platform;
+    this.#platform = platform;
+    this.#silenceMs = settings.silenceMs;
+    this.#context = context;
+    this.table = new PendingRequests(clock, (pending) => this.#onDeadline(pending));
+    this.session = new SessionManager(settings.session, {
+      clock,
+      onError,
+      submit: context.submit,
+      enqueue: (pending) => this.#advance(pending),
+      clusterId: () => nodes.cluster.clusterId,
+    });
+    this.queue = new SendQueue(platform, nodes, {
+      requestStatus: (node) => context.submit('status', {}, NO_OPTIONS, node),
+      onSent: (pending, attempt) => this.#onSent(pending, attempt),
+      onNotSent: (pending, attempt) => this.#onNotSent(pending, attempt),
+      restore: (pending, connection) => this.#restore(pending, connection),
+      fail: (pending, reply) => this.fail(pending, reply),
+    });
+  }
+
+  get isWaitingForLeader(): boolean {
+    return this.#waitingForLeader.size > 0;
+  }
+
+  start(pending: ClientRequest, args: Arguments, needsSeq: boolean): void {
+    const { op, origin, isLinearizableRead, options } = pending.spec;
+    const { signal } = options;
+    if (signal)
+      pending.cleanup = onAbort(signal, () => this.cancel(pending, 'ABORTED', ABORTED_MESSAGE));
+    const isOrdered = origin === 'application' && !options.isPart;
+    if (isOrdered) pending.writes = this.ownWrites.begin(op, args);
+    const { key } = args;
+    if (needsSeq) {
+      this.#enter(pending, AWAITING_SESSION);
+      this.session.wait(pending);
+    } else if (
+      isOrdered &&
+      isLinearizableRead &&
+      !this.ownWrites.isEmpty &&
+      typeof key === 'string'
+    )
+      this.ownWrites.after(key, () => pending.isSettled || this.#advance(pending));
+    else this.#advance(pending);
+  }
+
+  #advance(pending: ClientRequest, queued: RequestState = QUEUED): void {
+    this.#enter(pending, queued);
+    this.queue.add(pending);
+  }
+
+  #onSent(pending: ClientRequest, attempt: Attempt): void {
+    pending.callClock.onAttempt(attempt.sentAtMs);
+    pending.attempts += 1;
+    pending.lastAttempt = attempt;
+    this.#enter(pending, attempt);
+  }
+
+  #onNotSent(pending: ClientRequest, attempt: Attempt): boolean {
+    pending.attempts -= 1;
+    if (pending.state !== attempt) return false;
+    this.#enter(pending, QUEUED);
+    return true;
+  }
+
+  /** The connection has closed, so the reply to the attempt in flight can no longer arrive. */
+  onConnectionLost(pending: ClientRequest, { connection }: Attempt): void {
+    if (isSafeToResend(pending)) return this.resend(pending);
+    const message = `the connection to ${connection.endpoint} was lost before the reply arrived`;
+    this.fail(pending, clientErrorReply('CONNECTION_LOST', message, 'unknown'));
+  }
+
+  /** The node has stopped replying. A request that cannot move keeps waiting for it. */
+  onNodeSilent(pending: ClientRequest, attempt: Attempt): void {
+    const { target, origin } = pending.spec;
+    if (isSafeToResend(pending)) this.resend(pending, { name: 'queued', withdrawn: attempt });
+    else if (target !== null && origin !== 'internal') {
+      // The caller has chosen this node, and chooses the next one.
+      const message = `the node at ${target.endpoint} has stopped replying`;
+      this.fail(pending, clientErrorReply('TIMEOUT', message, 'unknown'));
+    }
+  }
+
+  /** The silent node has recovered before the request went elsewhere, and should not get it twice. */
+  #restore(pending: ClientRequest, connection: Connection): boolean {
+    const attempt = pending.state.name === 'queued' ? pending.state.withdrawn : null;
+    if (attempt?.connection !== connection || attempt.epoch !== connection.epoch) return false;
+    this.#enter(pending, attempt);
+    return true;
+  }
+
+  /** Stops waiting for the attempt in flight. If that succeeds after all, its reply still counts. */
+  resend(pending: ClientRequest, queued: RequestState = QUEUED): void {
+    pending.mayHaveExecuted = true;
+    this.#advance(pending, queued);
+  }
+
+  /** The attempt in flight has ended with an error. */
+  onErrorReply(pending: ClientRequest, connection: Connection, reply: ErrorReply): void {
+    if (reply.code === 'SESSION_EXPIRED') {
+      this.#enter(pending, AWAITING_SESSION);
+      if (this.session.renumber(pending)) return;
+    }
+    const { op, target } = pending.spec;
+    if (target !== null || !shouldResend(reply, op, isSafeToResend(pending)))
+      return this.fail(pending, reply);
+    if (reply.outcome === 'unknown') pending.mayHaveExecuted = true;
+    pending.lastError = reply;
+    if (op === 'session.open') this.session.onOpenRejected(reply);
+    if (pending.isOverdue) {
+      // The attempt has ended, so the error must not describe it as unanswered.
+      this.#enter(pending, QUEUED);
+      this.fail(pending, this.#context.explainTimeout(pending));
+    } else if (skipsBackoff(pending, reply, this.#electedAtMs)) this.#advance(pending);
+    else this.#backOff(pending, connection, reply);
+  }
+
+  #backOff(pending: ClientRequest, connection: Connection, { code }: ErrorReply): void {
+    const { clock, random } = this.#platform;
+    const delayMs = backoffMs(pending.attempts, random());
+    const cancelTimer = clock.after(delayMs, () => this.#advance(pending));
+    this.#enter(pending, { name: 'backoff', cancelTimer });
+    if (code === 'BUSY') connection.detector.onBusy(pending);
+    else this.#waitingForLeader.add(pending);
+  }
+
+  /** Ends the backoff of the requests that are waiting for a leader. */
+  onLeaderElected(): void {
+    this.#electedAtMs = this.#platform.clock.now();
+    for (const pending of this.#waitingForLeader) this.#advance(pending);
+  }
+
+  #onDeadline(pending: ClientRequest): void {
+    const { explainTimeout } = this.#context;
+    const extension = findExtension(pending, this.#platform.clock.now(), this.#silenceMs);
+    if (extension === null) return this.fail(pending, explainTimeout(pending));
+    this.table.setDeadline(pending, extension.ms);
+    if (extension.reason === 'grace') pending.isOverdue = true;
+    else if (extension.reason === 'outcome') {
+      const { op, options } = pending.spec;
+      if (pending.state.name === 'sent') this.resend(pending);
+      options.onOverdue?.(new RaftmqError(op, explainTimeout(pending)));
+    }
+  }
+
+  succeed(pending: ClientRequest, result: Result): void {
+    const { options, resolve } = pending.spec;
+    this.#settle(pending, true);
+    if (options.chain) options.chain.repliedAtMs = this.#platform.clock.now();
+    resolve(result);
+  }
+
+  cancel(pending: ClientRequest, code: 'ABORTED' | 'CLOSED', message: string): void {
+    const outcome = pending.state.name === 'sent' ? 'unknown' : 'rejected';
+    this.fail(pending, clientErrorReply(code, message, outcome));
+  }
+
+  fail(pending: ClientRequest, errorReply: ClientErrorReply): void {
+    const { op, resolve } = pending.spec;
+    this.#settle(pending, false);
+    const reply = withFinalOutcome(pending, explainNewerArgument(op, errorReply));
+    resolve(rejectWithAsyncStack(new RaftmqError(op, reply)));
+  }
+
+  #settle(pending: ClientRequest, succeeded: boolean): void {
+    if (pending.isSettled) return;
+    this.#enter(pending, SETTLED);
+    this.table.remove(pending);
+    this.#context.onSettled(pending, succeeded);
+    this.session.remove(pending, succeeded);
+    pending.cleanup?.();
+    this.ownWrites.end(pending.writes);
+    this.queue.scheduleFlush();
+  }
+
+  /** Changes the state, and releases what the previous one has held. */
+  #enter(pending: ClientRequest, next: RequestState): void {
+    const { state } = pending;
+    if (state.name === 'sent') countInflight(pending, state, -1);
+    else if (state.name === 'backoff') {
+      state.cancelTimer();
+      this.#waitingForLeader.delete(pending);
+    }
+    pending.state = next;
+    if (next.name === 'sent') countInflight(pending, next, 1);
+  }
+}

@@ -24,6 +24,25 @@ const LAYERS = [
   'lib/testing',
 ];
 
+/** The layers of lib/client, lowest first. Every file belongs to one of them. */
+const CLIENT_LAYERS = [
+  'common/',
+  'time/',
+  'platform/',
+  'compat/',
+  'connections/',
+  'requests/',
+  'calls/',
+  'features/feeds/',
+  'features/watch/',
+  'features/leases/',
+  'features/locks/',
+  'features/queues/',
+  'features/channels/',
+  'deprecated.ts',
+  'client.ts',
+];
+
 /** The folders that each folder may import from, besides itself. */
 const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   ...Object.fromEntries(LAYERS.map((folder, index) => [folder, LAYERS.slice(0, index)])),
@@ -115,6 +134,22 @@ test('each folder imports only from lower layers', (t) => {
       .filter((to) => to !== folder && !ALLOWED_IMPORTS[folder]?.includes(to))
       .map((to) => `${folder} may not import ${to}`),
   );
+});
+
+function findClientLayer(path: string): number {
+  return CLIENT_LAYERS.findIndex((layer) => path.startsWith(`lib/client/${layer}`));
+}
+
+test('each file of the client is in a layer, and imports from no higher one', (t) => {
+  assertNoViolations(t, ({ path, folder, imports }) => {
+    if (folder !== 'lib/client') return [];
+    const layer = findClientLayer(path);
+    if (layer === -1) return ['move the file into one of the layers of the client'];
+    return imports
+      .map((target) => posix.join(posix.dirname(path), target))
+      .filter((target) => findClientLayer(target) > layer)
+      .map((target) => `${CLIENT_LAYERS[layer]} may not import ${target}`);
+  });
 });
 
 test('only the compat folders of the client know the cluster versions', (t) => {

@@ -109,8 +109,10 @@ export function connect(options: ClientOptions | LocalOptions): Client {
  * A raftmq client. It keeps one connection to each node, finds the leader and fails over
  * automatically.
  *
- * Concurrent requests are batched, so start many before awaiting them for the best throughput. They
- * may take effect in any order. The client retries a request until its deadline when that is safe,
+ * Concurrent requests are batched, so start many before awaiting them for the best throughput. Calls
+ * for the same key take effect in the order of the calls, and others in any order.
+ *
+ * The client retries a request until its deadline when that is safe,
  * and a retried write takes effect only once. A failed request rejects with a `RaftmqError`, whose
  * `outcome` indicates whether it may have taken effect.
  *

@@ -71,7 +71,12 @@ export function prepareOperation(
   return {
     parsed,
     args,
-    options: { builtIn: true, timeoutMs: parseTimeout(timeout), [RELAYED]: 'application' },
+    options: {
+      builtIn: true,
+      timeoutMs: parseTimeout(timeout),
+      [RELAYED]: 'application',
+      caller: token.name,
+    },
   };
 }
 

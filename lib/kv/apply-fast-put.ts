@@ -3,6 +3,7 @@ import type { Reply } from '../protocol/client/request.ts';
 import { type Entry, RECORD_HEADER_BYTES } from '../raft/log/entry.ts';
 import type { Index } from '../raft/types.ts';
 import type { Applied, Change } from '../storage/state-machine.ts';
+import { hasApplied } from './applied-version.ts';
 import { ByteSlice, hashKey } from './engine/byte-slice.ts';
 import { type KvDatabase, renewSession } from './expiry.ts';
 
@@ -38,17 +39,18 @@ export function readAhead({ state }: KvDatabase, entries: readonly Entry[], firs
  * The effect is the same as that of `applyEntry`.
  * @param slot The position of the entry among those that `readAhead` parsed.
  * @returns false, with no effect, if the entry is not a fast-path put, its session does not exist,
- * or it may be a duplicate.
+ * or it may be a duplicate or out of order.
  */
-export function applyFastPut(
-  { state, sessions, now }: KvDatabase,
-  { run, index }: Entry,
-  slot: number,
-): boolean {
+export function applyFastPut(database: KvDatabase, { run, index }: Entry, slot: number): boolean {
+  const { state, sessions, now } = database;
   const put = PARSED_PUTS[slot] as FastRequest;
   if (put.keyEnd === 0) return false;
   const session = put.session === 0 ? null : sessions.find(put.session);
   if (put.session !== 0 && (session === null || put.seq <= session.replies.newest)) return false;
+  if (put.behind !== 0) {
+    const isInOrder = put.behind > put.acked && session?.replies.has(put.behind);
+    if (!isInOrder || !hasApplied(database, 'keyOrder')) return false;
+  }
   SCRATCH_KEY.set(run, put.keyStart, put.keyEnd);
   SCRATCH_VALUE.set(run, put.valueStart, put.valueEnd);
   const rev = state.putSlice(SCRATCH_KEY, SCRATCH_VALUE);

@@ -8,7 +8,12 @@ import {
   type Request,
   STORED_NUMBER_MAX,
 } from '../protocol/client/request.ts';
-import { isOfferedId, readFollows } from '../protocol/client/sessions.ts';
+import {
+  isOfferedId,
+  REPLY_EVICTED,
+  readBehind,
+  readFollows,
+} from '../protocol/client/sessions.ts';
 import { type Entry, payloadOf } from '../raft/log/entry.ts';
 import { decodeClock, decodeWallClock } from '../raft/log-clock.ts';
 import { decodeConfiguration } from '../raft/membership/codec.ts';
@@ -123,27 +128,28 @@ export function applyDecoded(
   database: KvDatabase,
   request: Request,
   index: Index,
+  checksOrder = hasApplied(database, 'keyOrder'),
 ): Reply | ErrorReply {
   const { session, seq } = request;
   if (session === null || seq === null) return applyRequest(database, request, index);
-  return applyDeduplicated(database, request, session, seq, index);
+  return applyDeduplicated(database, request, session, seq, index, checksOrder);
 }
 
 /**
  * Like `applyDecoded`, for a fork that lacks the writes in progress. Those may open the session of this
- * write or be the one that it follows, so the write must not seem to be free of cost without them.
+ * write or be ahead of it, so the write must not seem to be free of cost without them.
  */
 export function applyAhead(database: KvDatabase, request: Request, index: Index): void {
   const { session: id } = request;
   const awaitsSession = id !== null && isOfferedId(id) && database.sessions.find(id) === null;
   if (awaitsSession || readFollows(request) !== null) applyRequest(database, request, index);
-  else applyDecoded(database, request, index);
+  else applyDecoded(database, request, index, false);
 }
 
 /**
  * Applies a write that belongs to a session exactly once, however often it appears in the log. A
  * duplicate gets the cached reply (Raft thesis §6.3). Replies are cached per seq, so the writes of
- * a session may arrive in any order.
+ * a session may arrive in any order, unless they name others in `behind` or `follows`.
  */
 function applyDeduplicated(
   database: KvDatabase,
@@ -151,6 +157,7 @@ function applyDeduplicated(
   id: number,
   seq: number,
   index: Index,
+  checksOrder: boolean,
 ): Reply | ErrorReply {
   const session = database.sessions.find(id);
   if (!session) return sessionExpired(id);
@@ -162,6 +169,9 @@ function applyDeduplicated(
   if (seq <= session.replies.floor) return replyEvictedError(id, seq);
   const cached = findCachedReply(session, seq);
   if (cached) return cached;
+  // This reply is not cached, so that the same seq can be applied once the earlier write has been.
+  const behind = checksOrder && readBehind(request)?.find((it) => !session.replies.has(it));
+  if (behind) return { ok: true, skipped: true, behind, index };
   const follows = readFollows(request);
   const isSkipped = follows !== null && !hasSucceeded(session, follows);
   const reply = applyRequest(database, request, index, isSkipped);
@@ -172,7 +182,7 @@ function applyDeduplicated(
 /** The reply to a write whose cached reply was evicted. The outcome of the original is unknown. */
 function replyEvictedError(session: number, seq: number): ErrorReply {
   const message =
-    `the reply to seq ${seq} of session ${session} is no longer cached, so the write was ` +
+    `the reply to seq ${seq} of session ${session} ${REPLY_EVICTED}, so the write was ` +
     'not repeated; an earlier attempt may have taken effect';
   return errorReply('TIMEOUT', message);
 }

@@ -8,6 +8,7 @@ import {
   type Request,
   SESSION_WINDOW,
 } from '../protocol/client/request.ts';
+import { REPLY_EVICTED } from '../protocol/client/sessions.ts';
 import type { Bookkeeping, MachineSession, StoredOutcome } from './replicated.ts';
 
 /** How long the outcome of a command with an idempotency key is kept. */
@@ -143,7 +144,7 @@ function sessionExpired(id: number): ErrorReply {
 function outcomeDiscarded(id: number, seq: number): ErrorReply {
   return errorReply(
     'TIMEOUT',
-    `the reply to seq ${seq} of session ${id} is no longer cached, so the command was not ` +
+    `the reply to seq ${seq} of session ${id} ${REPLY_EVICTED}, so the command was not ` +
       'repeated; an earlier attempt may have taken effect',
   );
 }

@@ -63,9 +63,14 @@ export class Calls {
     this.#cluster = { request: this.send, clusterVersion: () => coordinator.clusterVersion };
     this.#ttlWriter = new TtlWriter({
       ...this.#cluster,
-      request: (op, args, { timeoutMs, signal }) =>
-        coordinator.submit(op, args, { timeoutMs, signal, builtIn: true, isPart: true }),
+      request: this.#sendAs({ position: null }),
     });
+  }
+
+  /** Returns a `send` for the requests of a call that keeps its order as a whole. */
+  #sendAs(part: NonNullable<SubmitOptions['part']>): Calls['send'] {
+    return (op, args, { timeoutMs, signal }) =>
+      this.#coordinator.submit(op, args, { timeoutMs, signal, builtIn: true, part });
   }
 
   /** Sends one request. `options` may include optional arguments of the operation. */
@@ -95,8 +100,10 @@ export class Calls {
 
   async putWithTtl(key: string, value: unknown, options: RequestOptions): Promise<Op.PutResult> {
     const args = prepareCall('put', { key, value }, options);
-    const call = this.#ttlWriter.put(args, this.deadline('put', options));
-    return await this.#coordinator.ownWrites.during('put', args, call);
+    const deadline = this.deadline('put', options);
+    return await this.#coordinator.order.during('put', args, (position) =>
+      this.#ttlWriter.put(args, deadline, this.#sendAs({ position, isLast: true })),
+    );
   }
 
   cas<Value>(
@@ -117,14 +124,16 @@ export class Calls {
   ): Promise<Op.CasResult<Value>> {
     const args = prepareCall('cas', { key, expect, value }, options);
     const deadline = this.deadline('cas', options);
-    const send = <T>(op: string, fields: Arguments) =>
-      this.send(op, fields, deadline.requestOptions()) as Promise<T>;
-    const requests: CasRequests<Value> = {
-      cas: (expect, value) => send('cas', { ...args, expect, value }),
-      get: () => send('get', { key }),
-      onConflict: () => deadline.onConflict(key),
-    };
-    return await casByValue(requests, expect, value);
+    return await this.#coordinator.order.during('cas', args, (position) => {
+      const send = <T>(op: string, fields: Arguments) =>
+        this.#sendAs({ position })(op, fields, deadline.requestOptions()) as Promise<T>;
+      const requests: CasRequests<Value> = {
+        cas: (expect, value) => send('cas', { ...args, expect, value }),
+        get: () => send('get', { key }),
+        onConflict: () => deadline.onConflict(key),
+      };
+      return casByValue(requests, expect, value);
+    });
   }
 
   async update<Value>(
@@ -169,8 +178,10 @@ export class Calls {
       return await request.catch((reason) => rethrowWithRemedy(reason, 'pass { atomic: false }'));
     }
     const deadline = this.deadline(op, options);
-    const request = (op: string, args: Arguments) => this.send(op, args, deadline.requestOptions());
-    return await this.#coordinator.ownWrites.during(op, args, deleteInParts(request, args));
+    return await this.#coordinator.order.during(op, args, (position) => {
+      const send = this.#sendAs({ position });
+      return deleteInParts((op, args) => send(op, args, deadline.requestOptions()), args);
+    });
   }
 
   async listLeases(options: RequestOptions): Promise<Op.LeaseSummary[]> {

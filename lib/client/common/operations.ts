@@ -368,6 +368,8 @@ export type Status = {
   };
   /** The writes of a custom state machine whose names clients would take for reads. */
   readonly customWrites?: readonly string[];
+  /** Whether the cluster keeps one client's calls for a key in order. */
+  readonly keyOrder?: boolean;
   /** The nodes whose database differs from this node's. */
   readonly differing?: readonly number[];
   /** The peers that the node has rejected in the last 10 seconds. Absent if there are none. */

@@ -76,7 +76,8 @@ export type ClientOptions = {
   readonly follow?: boolean | undefined;
   /**
    * Whether to use a session, which makes writes safe to retry. If false, writes are slightly
-   * cheaper, but a write with an unknown outcome is not retried.
+   * cheaper, but a write with an unknown outcome is not retried, and each write waits for the reply
+   * to the previous one of its key.
    * @default true
    */
   readonly session?: boolean | undefined;

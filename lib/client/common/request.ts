@@ -46,8 +46,15 @@ export type SubmitOptions = RawRequestOptions & {
   readonly [RELAYED]?: 'application' | 'upkeep';
   /** Whether the request outlasts its timeout on a slow link, because its caller would only repeat it. */
   readonly isPatient?: boolean;
-  /** Set for the requests of a call that `OwnWrites` tracks as a whole, which must not wait for it. */
-  readonly isPart?: boolean;
+  /** The name of the gateway's token. A call keeps its order only among those of the same caller. */
+  readonly caller?: string;
+  /**
+   * Set for the requests of a call that keeps its order as a whole (see `CallOrder.during`). `isLast`
+   * promises that this write ends the call, so that later writes need not wait for its reply.
+   */
+  readonly part?: { readonly position: object | null; readonly isLast?: boolean };
+  /** Set if the request stands in for others, which already count against the limits on pending requests. */
+  readonly isUnlimited?: boolean;
   /** Encodes the request in place of its arguments, which must then be empty. */
   readonly encode?: (id: number, clusterId: number | null) => Uint8Array;
   /** Set for a write that may be applied twice, and therefore needs no session. */

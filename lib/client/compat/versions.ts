@@ -52,3 +52,15 @@ export function supportsJobWrites(clusterVersion: number): boolean {
 export function supportsChannels({ version }: Member): boolean {
   return Number(version) >= FEATURES.jobKeys;
 }
+
+/**
+ * Whether the cluster can keep writes in order while several are in flight. If it cannot, only gets wait
+ * for earlier calls, because each write would otherwise cost a round trip.
+ */
+export type OrderSupport = 'unknown' | 'none' | 'full';
+
+/** Returns what is known after this status. A new cluster enables its version only once it has a leader. */
+export function findOrderSupport(known: OrderSupport, { keyOrder, leader }: Status): OrderSupport {
+  if (known === 'full' || keyOrder === true) return 'full';
+  return leader === null ? known : 'none';
+}

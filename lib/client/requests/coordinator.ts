@@ -67,8 +67,8 @@ export class Coordinator {
     };
   }
 
-  get ownWrites(): Dispatcher['ownWrites'] {
-    return this.#dispatcher.ownWrites;
+  get order(): Dispatcher['order'] {
+    return this.#dispatcher.order;
   }
 
   get jobContext(): Dispatcher['jobContext'] {

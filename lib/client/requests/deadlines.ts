@@ -22,7 +22,7 @@ export function findExtension(
   silenceMs: number,
 ): Extension | null {
   const { state, spec, isOverdue } = pending;
-  const repliedAtMs = spec.options.chain?.repliedAtMs ?? Number.NEGATIVE_INFINITY;
+  const repliedAtMs = findProgress(pending) ?? Number.NEGATIVE_INFINITY;
   const leftMs = repliedAtMs + spec.timeoutMs - nowMs;
   if (leftMs > 0) return { reason: 'progress', ms: leftMs };
   if (outlastsDeadline(pending)) return { reason: 'outcome', ms: spec.timeoutMs };
@@ -31,6 +31,12 @@ export function findExtension(
   if (isPatient && state.connection.detector.isCongested)
     return { reason: 'progress', ms: silenceMs };
   return isOverdue ? null : { reason: 'grace', ms: GRACE_MS };
+}
+
+/** Returns the time of the last reply to a request for which this one has had to wait. */
+function findProgress({ spec, state, position }: ClientRequest): number | undefined {
+  if (position === null || spec.hasExplicitTimeout) return spec.options.chain?.repliedAtMs;
+  return state.name === 'held' ? position.line?.repliedAtMs : position.releasedAfterMs;
 }
 
 /** Whether a write keeps its sequence number past its deadline, in order to learn its outcome. */

@@ -5,8 +5,10 @@ import {
   type ErrorReply,
   isInvalid,
 } from '../../protocol/client/request.ts';
+import { isSkippedBehind } from '../../protocol/client/sessions.ts';
 import { type Closure, describeClosed } from '../common/closure.ts';
 import type { ClientErrorReply } from '../common/error.ts';
+import type { Status } from '../common/operations.ts';
 import type { ClientSettings } from '../common/options.ts';
 import {
   ABORTED_MESSAGE,
@@ -15,6 +17,8 @@ import {
   type Result,
   type SubmitOptions,
 } from '../common/request.ts';
+import { excuseLaggingNode } from '../compat/newer-arguments.ts';
+import { findOrderSupport } from '../compat/versions.ts';
 import type { Connection } from '../connections/connection.ts';
 import type { NodePool } from '../connections/nodes.ts';
 import type { Platform } from '../platform/platform.ts';
@@ -22,7 +26,7 @@ import { waitAtMost } from '../time/clock.ts';
 import { Intake } from './intake.ts';
 import type { JobContext } from './job-context.ts';
 import { RequestLifecycle } from './lifecycle.ts';
-import type { OwnWrites } from './own-writes.ts';
+import type { CallOrder } from './order/call-order.ts';
 import {
   type Attempt,
   type ClientRequest,
@@ -121,8 +125,8 @@ export class Dispatcher {
     return this.#lifecycle.session;
   }
 
-  get ownWrites(): OwnWrites {
-    return this.#lifecycle.ownWrites;
+  get order(): Pick<CallOrder, 'during'> {
+    return this.#lifecycle.order;
   }
 
   get jobContext(): JobContext {
@@ -174,7 +178,9 @@ export class Dispatcher {
     if (pending === null) return;
     if (pending.spec.origin === 'application' && pending.spec.waitMs === 0)
       this.queue.window.onReply(pending.sentAtMs, connection.lastContactAtMs);
-    if (reply.ok) {
+    if (reply.ok && pending.position?.line && isSkippedBehind(reply)) {
+      if (pending.sentOn === connection) this.#lifecycle.onSkipped(pending);
+    } else if (reply.ok) {
       if (pending.quorum !== null && 'term' in reply)
         this.#confirmQuorumRead(pending, reply).catch(this.#platform.onError);
       else {
@@ -182,8 +188,9 @@ export class Dispatcher {
         this.#lifecycle.succeed(pending, reply);
       }
     } else if (pending.sentOn === connection) {
-      this.#context.onErrorReply(connection, reply);
-      this.#lifecycle.onErrorReply(pending, connection, reply);
+      const error = excuseLaggingNode(reply, pending.sessionFields);
+      this.#context.onErrorReply(connection, error);
+      this.#lifecycle.onErrorReply(pending, connection, error);
     }
   }
 
@@ -217,6 +224,11 @@ export class Dispatcher {
     for (const [pending, attempt] of this.#inFlightOn(connection))
       this.#lifecycle.onNodeSilent(pending, attempt);
     this.queue.scheduleFlush();
+  }
+
+  /** Call it for each status of a node of the client's cluster. */
+  onStatus(status: Status): void {
+    this.#lifecycle.setOrderSupport(findOrderSupport(this.#lifecycle.order.support, status));
   }
 
   onLeaderElected(): void {

@@ -7,7 +7,7 @@ import type { Arguments } from '../common/request.ts';
 /** The header of the largest msgpack fixmap, whose size is stored in its first byte. */
 export const FIXMAP_HEADER_MAX = 0x8f;
 
-/** Appends the session fields to an encoded request that has none. */
+/** Appends session fields to an encoded request that lacks them. */
 export function appendSessionFields(frame: Uint8Array, sessionFields: RequestRouting): Uint8Array {
   const header = (frame[0] as number) + Object.keys(sessionFields).length;
   if (header > FIXMAP_HEADER_MAX)
@@ -28,4 +28,18 @@ export function rewriteFrame(
   const entries = scanMap(frame);
   // A malformed frame is sent unchanged, so that the node reports the error.
   return typeof entries === 'string' ? frame : pack(change(Object.fromEntries(entries)));
+}
+
+/** Updates the earlier writes that a numbered write names. It must not be in flight. */
+export function setBehind(
+  pending: { frame: Uint8Array; sessionFields: RequestRouting | null },
+  behind: RequestRouting['behind'],
+): void {
+  const previous = pending.sessionFields?.behind;
+  if (behind === previous || String(behind) === String(previous)) return;
+  pending.sessionFields = { ...pending.sessionFields, behind };
+  pending.frame =
+    previous === undefined
+      ? appendSessionFields(pending.frame, { behind })
+      : rewriteFrame(pending.frame, (fields) => ({ ...fields, behind }));
 }

@@ -9,7 +9,7 @@ import { RequestEncoder } from './encoder.ts';
 import { JobContext } from './job-context.ts';
 import type { RequestLifecycle } from './lifecycle.ts';
 import { PendingLimits } from './pending-limits.ts';
-import { ClientRequest } from './pending-request.ts';
+import { type CallPosition, ClientRequest } from './pending-request.ts';
 import { isLimited, type RequestSpec } from './request-spec.ts';
 import { needsClusterId } from './resend.ts';
 
@@ -49,36 +49,46 @@ export class Intake {
    */
   admit(spec: RequestSpec, args: Arguments, follows: number | null): void {
     const { op, isBuiltIn, options } = spec;
-    const { session, table } = this.#lifecycle;
+    const { order, session, table } = this.#lifecycle;
     if (isLimited(spec)) this.#limits.check(op);
     const usesSession = !spec.isRepeatable && session.covers(op, args, isBuiltIn);
-    const sessionFields = usesSession ? session.allocateSeq(follows) : null;
+    const position = order.enter(spec, args);
+    const sessionFields = usesSession ? this.#number(position, follows) : null;
     const id = table.nextId();
-    const frame = usesSession
-      ? this.#encode(id, spec, this.#flagJobWrite(args), sessionFields ?? NO_ROUTING)
-      : this.#encode(id, spec, args, this.#clusterIdFields(spec, args));
+    let frame: Uint8Array;
+    try {
+      frame = usesSession
+        ? this.#encoder.encode(id, spec, this.#flagJobWrite(args), sessionFields ?? NO_ROUTING)
+        : this.#encoder.encode(id, spec, args, this.#clusterIdFields(spec, args));
+      if (isLimited(spec)) this.#limits.check(op, frame.length);
+    } catch (reason) {
+      if (sessionFields) session.settle(sessionFields, false);
+      if (position) order.leave(position);
+      throw reason;
+    }
     const nowMs = this.#clock.now();
     const callClock = new CallClock(this.#blockedTime, nowMs);
     const pending = new ClientRequest(id, spec, frame, sessionFields, callClock);
+    pending.needsSeq = usesSession && sessionFields === null;
+    pending.position = position;
+    if (position && usesSession && (!options.part || options.part.isLast)) position.write = pending;
     table.add(pending, spec.timeoutMs + spec.waitMs, nowMs);
     this.#count(pending, 1);
     if (options.chain) options.chain.lastSeq = () => this.#findSeqToFollow(pending);
-    this.#lifecycle.start(pending, args, usesSession && sessionFields === null);
+    this.#lifecycle.start(pending);
   }
 
   onSettled(pending: ClientRequest): void {
     this.#count(pending, -1);
   }
 
-  #encode(id: number, spec: RequestSpec, args: Arguments, routing: RequestRouting): Uint8Array {
-    try {
-      const frame = this.#encoder.encode(id, spec, args, routing);
-      if (isLimited(spec)) this.#limits.check(spec.op, frame.length);
-      return frame;
-    } catch (reason) {
-      this.#lifecycle.session.settle(routing, false);
-      throw reason;
-    }
+  /** Returns the session fields of a write that can be queued at once, which saves encoding it again. */
+  #number(position: CallPosition | null, follows: number | null): RequestRouting | null {
+    const { order, session } = this.#lifecycle;
+    if (position === null) return session.allocateSeq(follows);
+    const fields = order.willHold(position) ? null : session.allocateSeq(follows);
+    const behind = fields && order.findBehind(position);
+    return behind ? { ...fields, behind } : fields;
   }
 
   /** Returns the cluster ID field for a request that would mean something else in another cluster. */

@@ -1,4 +1,5 @@
 import type { ErrorReply } from '../../protocol/client/request.ts';
+import { isReplyEvicted } from '../../protocol/client/sessions.ts';
 import { onAbort } from '../common/abort.ts';
 import { type ClientErrorReply, clientErrorReply, RaftmqError } from '../common/error.ts';
 import type { ClientSettings } from '../common/options.ts';
@@ -10,16 +11,19 @@ import {
   type SubmitOptions,
 } from '../common/request.ts';
 import { explainNewerArgument } from '../compat/newer-arguments.ts';
+import type { OrderSupport } from '../compat/versions.ts';
 import type { Connection } from '../connections/connection.ts';
 import type { NodePool } from '../connections/nodes.ts';
 import type { Platform } from '../platform/platform.ts';
 import { backoffMs } from '../time/retry.ts';
 import { countInflight } from './batches.ts';
 import { findExtension } from './deadlines.ts';
-import { OwnWrites } from './own-writes.ts';
+import { setBehind } from './frames.ts';
+import { CallOrder } from './order/call-order.ts';
 import {
   type Attempt,
   type ClientRequest,
+  HELD,
   isSafeToResend,
   type RequestState,
 } from './pending-request.ts';
@@ -47,18 +51,31 @@ const SETTLED: RequestState = { name: 'settled' };
 /**
  * The life of a request, as a state machine. Only this class changes the state of a request.
  *
- *     start ─► held ─► awaitingSession ─► queued ─► sent ─► settled
- *                             ▲             ▲        │
- *                             │             ├────────┤ lost connection, silent node or redirect
- *                             │          backoff ◄───┤ transient error
- *                             └──────────────────────┘ expired session
+ *     start ─► advance ─► held ─► awaitingSession ─► queued ─► sent ─► settled
+ *                 ▲                                             │
+ *                 ├─────────────────────────────────────────────┤ lost connection, silent node, redirect,
+ *                 │                                             │ skipped write or unusable number
+ *                 └────────────────── backoff ◄─────────────────┘ transient error, such as NO_LEADER
  *
- * A request skips the states that it does not need. Its deadline, its signal and closing the client
- * settle it from any state.
+ *     held              waits for earlier calls of this client for the same key (order/call-order.ts)
+ *     awaitingSession   waits for a sequence number, by which the cluster applies a write only once
+ *     queued            waits for a node that can serve, which is chosen when its batch is sent
+ *     sent              waits for the reply
+ *     backoff           waits for a timer, or for the news of a leader
+ *     settled           has a result, or an error with the outcome `rejected` or `unknown`
+ *
+ * `advance` is not a state: it puts a request into the first of the three that it needs. The deadline,
+ * the signal and closing the client settle a request from any state.
+ *
+ * When the leader dies, a put in flight loses its connection, and is queued again with the same sequence
+ * number. Another node forwards it to the new leader, or rejects it until there is one. If the first attempt
+ * was committed, the session repeats its reply. A later delete of the key names the put in `behind`, so
+ * the cluster skips the delete if that arrives first, and the client sends it again behind the put. If the
+ * deadline passes before any reply, the put fails with the outcome `unknown`, and the delete goes ahead.
  */
 export class RequestLifecycle {
   readonly table: PendingRequests;
-  readonly ownWrites = new OwnWrites();
+  readonly order: CallOrder;
   readonly session: SessionManager;
   readonly queue: SendQueue;
   readonly #platform: Platform;
@@ -80,6 +97,14 @@ export class RequestLifecycle {
     this.#silenceMs = settings.silenceMs;
     this.#context = context;
     this.table = new PendingRequests(clock, (pending) => this.#onDeadline(pending));
+    this.order = new CallOrder({
+      clock,
+      onError,
+      submit: context.submit,
+      advance: (pending) => this.#advance(pending),
+      succeed: (pending, result) => this.succeed(pending, result),
+      fail: (pending, reply) => this.fail(pending, reply),
+    });
     this.session = new SessionManager(settings.session, {
       clock,
       onError,
@@ -100,30 +125,32 @@ export class RequestLifecycle {
     return this.#waitingForLeader.size > 0;
   }
 
-  start(pending: ClientRequest, args: Arguments, needsSeq: boolean): void {
-    const { op, origin, isLinearizableRead, options } = pending.spec;
-    const { signal } = options;
+  start(pending: ClientRequest): void {
+    const { signal } = pending.spec.options;
     if (signal)
       pending.cleanup = onAbort(signal, () => this.cancel(pending, 'ABORTED', ABORTED_MESSAGE));
-    const isOrdered = origin === 'application' && !options.isPart;
-    if (isOrdered) pending.writes = this.ownWrites.begin(op, args);
-    const { key } = args;
-    if (needsSeq) {
-      this.#enter(pending, AWAITING_SESSION);
-      this.session.wait(pending);
-    } else if (
-      isOrdered &&
-      isLinearizableRead &&
-      !this.ownWrites.isEmpty &&
-      typeof key === 'string'
-    )
-      this.ownWrites.after(key, () => pending.isSettled || this.#advance(pending));
-    else this.#advance(pending);
+    this.#advance(pending);
   }
 
+  /** Moves a request toward its next attempt. `order` and `session` call it again when their wait ends. */
   #advance(pending: ClientRequest, queued: RequestState = QUEUED): void {
-    this.#enter(pending, queued);
-    this.queue.add(pending);
+    const { position } = pending;
+    if (position && this.order.hold(pending, position)) return this.#enter(pending, HELD);
+    if (pending.needsSeq) {
+      this.#enter(pending, AWAITING_SESSION);
+      this.session.assignSeq(pending);
+    } else {
+      this.#enter(pending, queued);
+      if (position && pending.sessionFields) setBehind(pending, this.order.findBehind(position));
+      this.queue.add(pending);
+    }
+    if (position && !pending.isSettled) this.order.onAdvanced(pending, position);
+  }
+
+  setOrderSupport(support: OrderSupport): void {
+    if (support === this.order.support) return;
+    this.order.support = support;
+    for (const pending of this.table.all) if (pending.state.name === 'held') this.#advance(pending);
   }
 
   #onSent(pending: ClientRequest, attempt: Attempt): void {
@@ -172,12 +199,16 @@ export class RequestLifecycle {
     this.#advance(pending, queued);
   }
 
+  /** The write has reached the log before one that it must not overtake, and has had no effect. */
+  onSkipped(pending: ClientRequest): void {
+    this.order.onSkipped(pending);
+    this.#advance(pending);
+  }
+
   /** The attempt in flight has ended with an error. */
   onErrorReply(pending: ClientRequest, connection: Connection, reply: ErrorReply): void {
-    if (reply.code === 'SESSION_EXPIRED') {
-      this.#enter(pending, AWAITING_SESSION);
-      if (this.session.renumber(pending)) return;
-    }
+    if (reply.code === 'SESSION_EXPIRED' || isReplyEvicted(reply))
+      return this.#onSeqUnusable(pending, reply);
     const { op, target } = pending.spec;
     if (target !== null || !shouldResend(reply, op, isSafeToResend(pending)))
       return this.fail(pending, reply);
@@ -190,6 +221,18 @@ export class RequestLifecycle {
       this.fail(pending, this.#context.explainTimeout(pending));
     } else if (skipsBackoff(pending, reply, this.#electedAtMs)) this.#advance(pending);
     else this.#backOff(pending, connection, reply);
+  }
+
+  /** The cluster has forgotten the session or the reply, so resending the same number would never help. */
+  #onSeqUnusable(pending: ClientRequest, reply: ErrorReply): void {
+    const isExpired = reply.code === 'SESSION_EXPIRED';
+    this.#enter(pending, AWAITING_SESSION);
+    if (isExpired && this.session.onExpired(pending)) return;
+    if (this.session.renumber(pending)) return this.#advance(pending);
+    // A publisher sends a skipped batch again, together with those behind it.
+    const isSkipped = !isExpired && !pending.mayHaveExecuted && pending.sessionFields?.follows;
+    if (isSkipped) this.succeed(pending, { ok: true, skipped: true });
+    else this.fail(pending, reply);
   }
 
   #backOff(pending: ClientRequest, connection: Connection, { code }: ErrorReply): void {
@@ -221,6 +264,7 @@ export class RequestLifecycle {
   }
 
   succeed(pending: ClientRequest, result: Result): void {
+    if (pending.isSettled) return;
     const { options, resolve } = pending.spec;
     this.#settle(pending, true);
     if (options.chain) options.chain.repliedAtMs = this.#platform.clock.now();
@@ -233,6 +277,7 @@ export class RequestLifecycle {
   }
 
   fail(pending: ClientRequest, errorReply: ClientErrorReply): void {
+    if (pending.isSettled) return;
     const { op, resolve } = pending.spec;
     this.#settle(pending, false);
     const reply = withFinalOutcome(pending, explainNewerArgument(op, errorReply));
@@ -240,13 +285,12 @@ export class RequestLifecycle {
   }
 
   #settle(pending: ClientRequest, succeeded: boolean): void {
-    if (pending.isSettled) return;
     this.#enter(pending, SETTLED);
     this.table.remove(pending);
     this.#context.onSettled(pending, succeeded);
     this.session.remove(pending, succeeded);
     pending.cleanup?.();
-    this.ownWrites.end(pending.writes);
+    if (pending.position) this.order.onSettled(pending, pending.position, succeeded);
     this.queue.scheduleFlush();
   }
 

@@ -7,7 +7,7 @@ import type { RequestRouting } from '../../protocol/client/request.ts';
 import type { ClientErrorReply } from '../common/error.ts';
 import type { Connection } from '../connections/connection.ts';
 import type { CallClock } from '../time/blocked-time.ts';
-import type { WriteGroup } from './own-writes.ts';
+import type { Position } from './order/position.ts';
 import type { QuorumCheck } from './quorum-read.ts';
 import type { RequestSpec } from './request-spec.ts';
 
@@ -33,6 +33,8 @@ export type Attempt = {
   readonly sentAtMs: number;
 };
 
+export type CallPosition = Position<ClientRequest>;
+
 export const HELD: RequestState = { name: 'held' };
 
 /** A request that has been submitted, with what it keeps through all of its states. */
@@ -46,6 +48,8 @@ export class ClientRequest {
   readonly bytes: number;
   /** The session ID and sequence number of a write, or null if it has none. */
   sessionFields: RequestRouting | null;
+  /** Whether it is a write that has yet to get them. */
+  needsSeq = false;
 
   attempts = 0;
   lastAttempt: Attempt | null = null;
@@ -61,8 +65,8 @@ export class ClientRequest {
   /** Whether the deadline has passed and only the grace period remains. */
   isOverdue = false;
 
-  /** What this write has recorded in `OwnWrites`. */
-  writes: readonly WriteGroup[] | null = null;
+  /** Null if the request names no key, or if the library has made it for a lock, a lease or a job. */
+  position: CallPosition | null = null;
   /** Removes the abort listener when the request settles. */
   cleanup: (() => void) | null = null;
 

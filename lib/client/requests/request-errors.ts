@@ -1,4 +1,4 @@
-import { takesSessionSeq } from '../../protocol/client/operations.ts';
+import { isReadOnly } from '../../protocol/client/operations.ts';
 import { type ClientErrorReply, clientErrorReply, type RaftmqError } from '../common/error.ts';
 import { policyOf } from '../common/error-policy.ts';
 import type { Connection } from '../connections/connection.ts';
@@ -43,16 +43,16 @@ export function explainUnsent(
   nodes: NodePool,
   isOpeningSession: boolean,
 ): ClientErrorReply {
-  const { spec, sessionFields, state, lastAttempt } = pending;
+  const { spec, needsSeq, state, lastAttempt } = pending;
   const { timeoutMs } = spec;
-  const needsSession =
-    sessionFields === null && !spec.isRepeatable && takesSessionSeq(spec.op, spec.isBuiltIn);
   if (!nodes.hasReplied(timeoutMs))
     return clientErrorReply('UNREACHABLE', nodes.describeUnreachable(timeoutMs));
   if (state.name === 'held') {
-    const message =
-      `the read waited ${timeoutMs} ms for an earlier write of the same key by this client; ` +
-      "check the outcome of that write, or pass { read: 'stale' }";
+    const message = isReadOnly(spec.op, true)
+      ? `the read waited ${timeoutMs} ms for an earlier write of the same key by this client; ` +
+        "check the outcome of that write, or pass { read: 'stale' }"
+      : `the write waited ${timeoutMs} ms for an earlier call for the same key by this client; ` +
+        'check the outcome of that call, or raise timeoutMs';
     return clientErrorReply('TIMEOUT', message);
   }
   if (lastAttempt !== null && nodes.choose() === null) {
@@ -60,7 +60,7 @@ export function explainUnsent(
     return clientErrorReply('TIMEOUT', `${failure}, and no other is available; run raftmq health`);
   }
   const message =
-    needsSession && isOpeningSession
+    needsSeq && isOpeningSession
       ? `the write was not sent: the cluster answers, but has not committed this client's session ` +
         `within ${timeoutMs} ms. Its leader may lack a majority that can write; run raftmq health`
       : `the request was not sent within ${timeoutMs} ms, because it waited behind a backlog of ` +

@@ -67,12 +67,15 @@ export function createSpec(
   const { isUpkeep, [RELAYED]: relayed } = options;
   const isInternal = (target !== null && !isUpkeep) || isSessionOperation(op);
   const operation = findOperation(op, true);
+  // A lease renewal needs no sequence number, so a stuck write cannot delay it.
+  const isRenewal =
+    options.builtIn === true && operation?.usesReserve === true && operation.isIdempotent;
   return {
     op,
     isBuiltIn: options.builtIn === true,
     origin: isInternal ? 'internal' : isUpkeep ? 'upkeep' : (relayed ?? 'application'),
     isRelayed: relayed !== undefined,
-    isRepeatable: isInternal || options.isRepeatable === true,
+    isRepeatable: isInternal || isRenewal || options.isRepeatable === true,
     customWrites: defaults.customWrites,
     target,
     timeoutMs,
@@ -90,6 +93,6 @@ function isLinearizable({ read }: Arguments): boolean {
 }
 
 /** Whether the request counts against `pendingMax` and `pendingBytesMax`. */
-export function isLimited({ origin, isRelayed }: RequestSpec): boolean {
-  return origin === 'application' && !isRelayed;
+export function isLimited({ origin, isRelayed, options }: RequestSpec): boolean {
+  return origin === 'application' && !isRelayed && !options.isUnlimited;
 }

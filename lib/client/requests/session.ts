@@ -15,6 +15,8 @@ import { appendSessionFields, rewriteFrame } from './frames.ts';
 import type { ClientRequest } from './pending-request.ts';
 
 const RENEWALS_PER_TTL = 3;
+/** After a run of the renewal timer, a session has at least two of its intervals left. */
+const TRUSTED_INTERVALS = 1.75;
 const OPEN_RETRY_MS = 50;
 /** The maximum time that closing the client waits for the session to close. */
 const CLOSE_TIMEOUT_MS = 500;
@@ -32,6 +34,11 @@ type OpenSession = {
   readonly settled: Set<number>;
   /** Whether a write has succeeded since the renewal timer last fired. */
   wasUsed: boolean;
+  /**
+   * The renewal timer has not run if the wall clock passes this time. The monotonic clock cannot show that,
+   * because it stops while a computer sleeps.
+   */
+  trustedUntilMs: number;
   readonly stopRenewals: () => void;
 };
 
@@ -48,8 +55,8 @@ export type SessionManagerContext = Pick<Platform, 'clock' | 'onError'> & {
  */
 export class SessionManager {
   readonly #context: SessionManagerContext;
-  /** The writes that wait for a sequence number. The library's own are served first. */
-  readonly #waiting = { upkeep: new Set<ClientRequest>(), application: new Set<ClientRequest>() };
+  /** The writes that wait for a sequence number. Those that others may be waiting for are served first. */
+  readonly #waiting = { urgent: new Set<ClientRequest>(), others: new Set<ClientRequest>() };
   readonly #early: EarlyWrites;
   #current: OpenSession | null = null;
   /** Set while a session is being opened. It cancels a request that an offer replaces. */
@@ -76,9 +83,10 @@ export class SessionManager {
     );
   }
 
-  /** Allocates the next sequence number. Returns null if the write must `wait` for one. */
+  /** Allocates the next sequence number. Returns null if the write must wait for one. */
   allocateSeq(follows: number | null = null): RequestRouting | null {
-    const current = this.#current;
+    // `canFollow` has just checked the session for a write in a chain, which must stay in it.
+    const current = follows === null ? this.#findLive() : this.#current;
     if (current === null) {
       this.#open().catch(this.#context.onError);
       return null;
@@ -92,9 +100,19 @@ export class SessionManager {
     return { session, seq, acked };
   }
 
+  /**
+   * Returns the session, unless it may have expired while the process slept. If a write found that out after
+   * a lost attempt, its outcome would be unknown.
+   */
+  #findLive(): OpenSession | null {
+    const current = this.#current;
+    if (current !== null && this.#context.clock.wall() >= current.trustedUntilMs) this.#discard();
+    return this.#current;
+  }
+
   /** Whether the next write gets a sequence number at once, in the session of an unsettled write. */
   canFollow({ sessionFields, isSettled }: ClientRequest): boolean {
-    const current = this.#current;
+    const current = this.#findLive();
     if (isSettled || current === null || current.id !== sessionFields?.session) return false;
     return current.nextSeq <= current.acked + SESSION_WINDOW;
   }
@@ -111,9 +129,9 @@ export class SessionManager {
     this.#open(offer).catch(this.#context.onError);
   }
 
-  /** Holds a write until a sequence number is available. */
-  wait(pending: ClientRequest): void {
-    this.#queueOf(pending).add(pending);
+  /** Numbers a write and passes it to `enqueue`, as soon as a sequence number is available. */
+  assignSeq(pending: ClientRequest): void {
+    if (!this.#tryAssign(pending)) this.#queueOf(pending).add(pending);
   }
 
   /** Whether writes are waiting for the session to open. */
@@ -121,13 +139,14 @@ export class SessionManager {
     return this.#isEnabled && this.#current === null;
   }
 
-  #queueOf({ spec }: ClientRequest): Set<ClientRequest> {
-    return spec.origin === 'application' ? this.#waiting.application : this.#waiting.upkeep;
+  #queueOf({ spec, attempts }: ClientRequest): Set<ClientRequest> {
+    const isUrgent = spec.origin !== 'application' || attempts > 0;
+    return isUrgent ? this.#waiting.urgent : this.#waiting.others;
   }
 
   *#allWaiting(): Generator<ClientRequest> {
-    yield* this.#waiting.upkeep;
-    yield* this.#waiting.application;
+    yield* this.#waiting.urgent;
+    yield* this.#waiting.others;
   }
 
   /** Records why the session cannot be opened yet, for the waiting writes that time out. */
@@ -160,20 +179,26 @@ export class SessionManager {
       void Promise.resolve().then(() => this.#assignWaiting());
   }
 
+  /** Handles `SESSION_EXPIRED`. Returns true if the session may still open, and the write will be resent. */
+  onExpired(pending: ClientRequest): boolean {
+    if (this.#early.retry(pending)) return true;
+    if (this.#current?.id === pending.sessionFields?.session) this.#discard();
+    return false;
+  }
+
   /**
-   * Moves a write from an expired session to a new one. Returns false if that is unsafe because the
-   * write may have been applied, or would lose its place behind another.
+   * Takes back the sequence number of a write, so that it can get another. Returns false if that is unsafe
+   * because the write may have been applied, or would lose its place in a chain.
    */
   renumber(pending: ClientRequest): boolean {
     const { sessionFields, mayHaveExecuted, isOverdue } = pending;
-    if (!sessionFields) return false;
-    if (this.#early.retry(pending)) return true;
-    if (this.#current?.id === sessionFields.session) this.#discard();
-    if (mayHaveExecuted || isOverdue || sessionFields.follows !== undefined) return false;
+    if (!sessionFields || mayHaveExecuted || isOverdue || sessionFields.follows) return false;
+    this.remove(pending, false);
     pending.sessionFields = null;
-    pending.frame = rewriteFrame(pending.frame, ({ session, seq, acked, ...fields }) => fields);
-    this.wait(pending);
-    this.#assignWaiting();
+    pending.needsSeq = true;
+    pending.frame = rewriteFrame(pending.frame, ({ session, seq, acked, ...fields }) =>
+      sessionFields.behind ? { ...fields, behind: undefined } : fields,
+    );
     return true;
   }
 
@@ -197,18 +222,24 @@ export class SessionManager {
   #discard(): void {
     this.#current?.stopRenewals();
     this.#current = null;
+    // Writes may have been waiting for a number of that session.
+    void Promise.resolve().then(() => this.#assignWaiting());
   }
 
   #assignWaiting(): void {
-    for (const pending of this.#allWaiting()) {
-      const sessionFields = this.#isEnabled ? this.allocateSeq() : null;
-      if (this.#isEnabled && sessionFields === null) return;
-      this.#enqueue(pending, sessionFields);
-    }
+    for (const pending of this.#allWaiting()) if (!this.#tryAssign(pending)) return;
+  }
+
+  #tryAssign(pending: ClientRequest): boolean {
+    const sessionFields = this.#isEnabled ? this.allocateSeq() : null;
+    if (this.#isEnabled && sessionFields === null) return false;
+    this.#enqueue(pending, sessionFields);
+    return true;
   }
 
   #enqueue(pending: ClientRequest, sessionFields: RequestRouting | null): void {
     this.#queueOf(pending).delete(pending);
+    pending.needsSeq = false;
     pending.sessionFields = sessionFields;
     pending.frame = sessionFields
       ? appendSessionFields(pending.frame, sessionFields)
@@ -280,7 +311,12 @@ export class SessionManager {
     if (!this.#isEnabled) return;
     const [id, ttl] = [Number(reply['session']), Number(reply['ttl'])];
     const intervalMs = Math.min(Math.max(1, ttl / RENEWALS_PER_TTL), TIMER_MS_MAX);
-    const renew = (): void => void this.#renewOrClose(current).catch(this.#context.onError);
+    const trustUntil = (): number => this.#context.clock.wall() + TRUSTED_INTERVALS * intervalMs;
+    const renew = (): void => {
+      if (this.#findLive() !== current) return;
+      current.trustedUntilMs = trustUntil();
+      this.#renewOrClose(current).catch(this.#context.onError);
+    };
     const settled = new Set<number>();
     const current: OpenSession = {
       id,
@@ -289,11 +325,12 @@ export class SessionManager {
       reportedAcked: 0,
       settled,
       wasUsed: false,
+      trustedUntilMs: trustUntil(),
       stopRenewals: every(this.#context.clock, intervalMs, renew),
     };
     this.#current = current;
-    for (const { isSettled, sessionFields } of early)
-      if (isSettled && sessionFields) this.settle(sessionFields, true);
+    for (const [i, { isSettled, sessionFields }] of early.entries())
+      if (isSettled || sessionFields === null) this.settle({ session: id, seq: i + 1 }, true);
   }
 
   /**

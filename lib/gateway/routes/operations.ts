@@ -17,7 +17,7 @@ import {
 } from '../operation.ts';
 import type { RouteRequest, Services } from './context.ts';
 import { applyIdempotencyKey } from './idempotency-key.ts';
-import { FAST_OPTIONS, relay } from './relay.ts';
+import { createFastOptions, relay } from './relay.ts';
 
 /** `POST /v1/OPERATION` */
 export async function serveOperation(services: Services, request: RouteRequest): Promise<void> {
@@ -25,7 +25,7 @@ export async function serveOperation(services: Services, request: RouteRequest):
   const { call, name: op, isTyped } = request;
   const operation = parseRequest(request, await parseQueue.admit(call, await readBody(call)));
   if (operation.parsed === null) {
-    const result = await client.request(op, operation.args, FAST_OPTIONS);
+    const result = await client.request(op, operation.args, createFastOptions(call));
     return call.reply(formatResult(result, isTyped), op === 'get' ? 'rejected' : 'unknown');
   }
   const { parsed } = operation;

@@ -9,8 +9,10 @@ import type { Call } from '../call.ts';
 import { asUpkeep, type Operation, OUTSIDE_SESSION } from '../operation.ts';
 import type { Services } from './context.ts';
 
-/** The options of a plain `put` or `get`, which needs neither an owner nor priority. */
-export const FAST_OPTIONS: SubmitOptions = { [RELAYED]: 'application' };
+/** Returns the options of a plain `put` or `get`, which needs neither an owner nor priority. */
+export function createFastOptions({ token }: Call): SubmitOptions {
+  return { [RELAYED]: 'application', caller: token.name };
+}
 
 /** Sends the operation of a caller to the cluster. */
 export async function relay(

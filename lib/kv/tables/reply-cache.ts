@@ -30,6 +30,8 @@ export class ReplyCache {
   #end: number;
   #floor: number;
   #newest: number;
+  /** Every seq from this one to the newest has been added, which spares `has` a search. */
+  #gaplessFrom: number;
   readonly #large: LargeReplies;
 
   /**
@@ -40,6 +42,7 @@ export class ReplyCache {
     this.#large = large;
     this.#floor = floor;
     this.#newest = newest;
+    this.#gaplessFrom = newest + 1;
     this.#bytes = Buffer.allocUnsafe(items.length + SPARE_BYTES);
     this.#bytes.set(items, 0);
     this.#start = 0;
@@ -77,6 +80,11 @@ export class ReplyCache {
     return at < this.#end && readU48BE(this.#bytes, at) === seq ? this.#replyAt(at) : null;
   }
 
+  has(seq: number): boolean {
+    if (seq <= this.#floor || seq > this.#newest) return false;
+    return seq >= this.#gaplessFrom || this.find(seq) !== null;
+  }
+
   /** Caches a reply. `seq` must be above the floor and not cached yet. */
   add(seq: number, reply: Uint8Array): void {
     const bytes = ITEM_HEADER_BYTES + reply.length;
@@ -106,6 +114,7 @@ export class ReplyCache {
     writeU48BE(this.#bytes, seq, at);
     this.#bytes.writeUInt32BE(bytes, at + U48_BYTES);
     this.#end += ITEM_HEADER_BYTES + bytes;
+    if (seq > this.#newest + 1) this.#gaplessFrom = seq;
     this.#newest = Math.max(this.#newest, seq);
     this.evictThrough(this.#newest - SESSION_WINDOW);
     while (this.#isOverLimit()) this.evictThrough(readU48BE(this.#bytes, this.#start));

@@ -16,7 +16,7 @@ import {
 } from './operations.ts';
 import { type ErrorReply, errorReply, type Request, type RequestLimits } from './request.ts';
 import { RequestArguments, type StepOutline } from './request-arguments.ts';
-import { readFollows, readFromJob } from './sessions.ts';
+import { BEHIND_MAX, readBehind, readFollows, readFromJob } from './sessions.ts';
 
 /** A parsed database command. The same parser validates a request and applies its log entry. */
 export type Command = WriteCommand | ReadCommand;
@@ -87,6 +87,15 @@ export function parseOperation<Name extends OperationName>(
       requireVersion(context, FEATURES.orderedWrites, 'the field follows');
       if (follows === 0) throwInvalid('follows must be an integer from 1 that is below seq');
       fields = fields.filter(({ name }) => name !== 'follows');
+    }
+    const behind = operation.kind === 'write' ? readBehind(request) : null;
+    if (behind !== null) {
+      requireVersion(context, FEATURES.keyOrder, 'the field behind');
+      if (behind.length === 0)
+        throwInvalid(
+          `behind must be the seq of another write, or a list of 1 to ${BEHIND_MAX} of them`,
+        );
+      fields = fields.filter(({ name }) => name !== 'behind');
     }
     if (readFromJob(request) !== null) {
       requireVersion(context, FEATURES.jobWrites, 'the field fromJob');

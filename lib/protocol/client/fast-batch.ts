@@ -14,6 +14,8 @@ export class FastPathBatch {
   readonly clusterId: number | null;
   readonly isInSession: boolean;
   readonly ids: number[] = [];
+  /** Whether a put has the field `behind`, which needs a cluster version. */
+  usesBehind = false;
   readonly #frame: Buffer;
   /** The offset of the first request in the frame. `#ends` is relative to it. */
   readonly #start: number;
@@ -77,8 +79,9 @@ export class FastPathBatch {
    * @param offset is subtracted from the request's offsets to make them relative to this batch's
    * frame.
    */
-  add({ isGet, id, keyStart, keyEnd }: FastRequest, end: number, offset = 0): void {
+  add({ isGet, id, behind, keyStart, keyEnd }: FastRequest, end: number, offset = 0): void {
     this.ids.push(id);
+    if (behind !== 0) this.usesBehind = true;
     this.#ends.push(end - offset - this.#start);
     if (isGet) this.#keyOffsets.push(keyStart - offset, keyEnd - offset);
   }

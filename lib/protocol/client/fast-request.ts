@@ -11,12 +11,13 @@ export class FastRequest {
   /** A get has no value, so `valueStart` and `valueEnd` do not apply to it. */
   isGet = false;
   id = 0;
-  /** `timeoutMs`, `clusterId`, `session`, `seq` and `acked` are 0 if the request omits them. */
+  /** `timeoutMs`, `clusterId`, `session`, `seq`, `acked` and `behind` are 0 if the request omits them. */
   timeoutMs = 0;
   clusterId = 0;
   session = 0;
   seq = 0;
   acked = 0;
+  behind = 0;
   keyStart = 0;
   keyEnd = 0;
   valueStart = 0;
@@ -33,10 +34,22 @@ const ACKED = 32;
 const OP = 64;
 const KEY = 128;
 const VALUE = 256;
+const BEHIND = 512;
 const REQUIRED_FIELDS = ID | OP | KEY;
-const SESSION_FIELDS = SESSION | SEQ | ACKED;
+const SESSION_FIELDS = SESSION | SEQ | ACKED | BEHIND;
 
-const FIELD_NAMES = ['id', 'timeout', 'history', 'session', 'seq', 'acked', 'op', 'key', 'value'];
+const FIELD_NAMES = [
+  'id',
+  'timeout',
+  'history',
+  'session',
+  'seq',
+  'acked',
+  'op',
+  'key',
+  'value',
+  'behind',
+];
 const NAME_LENGTH_MAX = 7;
 /** The field names, each padded with zeros to eight bytes. */
 const PADDED_NAMES = Buffer.from(FIELD_NAMES.map((name) => name.padEnd(8, '\0')).join(''));
@@ -78,6 +91,7 @@ export function readFastRequest(
   const tag = bytes[start] as number;
   if (limit > bytes.length || limit - start < 2 || (tag & 0xf0) !== 0x80) return -1;
   request.timeoutMs = request.clusterId = request.session = request.seq = request.acked = 0;
+  request.behind = 0;
   let seenFields = 0;
   let at = start + 1;
   for (let remainingFields = tag & 0x0f; remainingFields > 0; remainingFields -= 1) {
@@ -97,6 +111,7 @@ export function readFastRequest(
   )
     return -1;
   if (request.timeoutMs > TIMEOUT_MS_MAX) return -1;
+  if (request.behind !== 0 && (request.isGet || request.behind === request.seq)) return -1;
   const isSessionValid =
     (seenFields & SESSION_FIELDS) === 0 || (request.session > 0 && request.seq > request.acked);
   return isSessionValid ? at : -1;
@@ -154,6 +169,7 @@ function setNumber(request: FastRequest, fieldBit: number, value: number): boole
   if (fieldBit === TIMEOUT) request.timeoutMs = value;
   else if (fieldBit === CLUSTER_ID) request.clusterId = value;
   else if (fieldBit === SESSION) request.session = value;
+  else if (fieldBit === BEHIND) request.behind = value;
   else request.seq = value;
   return value > 0 && (fieldBit === CLUSTER_ID || value <= STORED_NUMBER_MAX);
 }
@@ -210,20 +226,23 @@ export class FastRequestEncoder {
     routing: RequestRouting,
   ): Buffer | null {
     const { key, value } = args;
-    const { session, seq, acked, history } = routing;
+    const { session, seq, acked, behind, history } = routing;
     const argumentCount = Object.keys(args).length;
     const isGet = op === 'get' && argumentCount === 1 && routing === NO_ROUTING;
     const isPut = op === 'put' && argumentCount === 2 && value !== undefined && acked === undefined;
     if (typeof key !== 'string' || !(isGet || isPut) || (seq ?? 0) > U32_MAX) return null;
     if (isPut && (session !== this.#routing.session || history !== this.#routing.history)) {
-      this.#putTemplate = createTemplate(op, routing);
+      this.#putTemplate = createTemplate(op, { ...routing, behind: undefined });
       this.#routing = routing;
     }
     const template = isGet ? this.#getTemplate : this.#putTemplate;
     template.writeUInt32BE(id, ID_OFFSET);
     if (seq !== undefined) template.writeUInt32BE(seq, template.length - SEQ_OFFSET_FROM_END);
     try {
-      return packAfter(template, isGet ? [key] : [key, 'value', value]);
+      if (behind === undefined) return packAfter(template, isGet ? [key] : [key, 'value', value]);
+      const frame = packAfter(template, [key, 'value', value, 'behind', behind]);
+      (frame[0] as number) += 1;
+      return frame;
     } catch {
       // The caller falls back to `encodeRequest`, which reports the error with its path.
       return null;

@@ -1,5 +1,6 @@
 import type { Raw } from '../msgpack/raw.ts';
 import { type Field, findField } from '../msgpack/scan.ts';
+import { Span } from '../msgpack/span.ts';
 
 /** What the leader needs to know about a step of a `txn` before it proposes the request. */
 export type StepOutline = { readonly op: string; readonly hasTtl: boolean };
@@ -57,4 +58,11 @@ export class RequestArguments implements ReadonlyMap<string, Raw> {
   [Symbol.iterator](): ReturnType<Map<string, Raw>['entries']> {
     return this.entries();
   }
+}
+
+/** Like `args.get`, but spares a request to the database the cost of a view. */
+export function findArgument(args: ReadonlyMap<string, Raw>, name: string): Span | undefined {
+  if (args instanceof RequestArguments) return findField(args.fields, name);
+  const raw = args.get(name);
+  return raw && Span.of(raw.bytes);
 }

@@ -272,6 +272,7 @@ export type RequestRouting = {
   readonly seq?: number;
   readonly acked?: number | undefined;
   readonly follows?: number;
+  readonly behind?: number | readonly number[] | undefined;
   readonly history?: number;
 };
 

@@ -1,7 +1,8 @@
 /** The optional parts of a session: offers, and the fields that describe its writes. */
 import type { Raw } from '../msgpack/raw.ts';
-import { isNil, readUint } from '../msgpack/scan.ts';
+import { isNil, readUint, scanArray } from '../msgpack/scan.ts';
 import { Span } from '../msgpack/span.ts';
+import { findArgument } from './request-arguments.ts';
 
 type SessionWrite = { readonly seq: number | null; readonly args: ReadonlyMap<string, Raw> };
 
@@ -28,6 +29,42 @@ export function readFollows({ seq, args }: SessionWrite): number | null {
   if (field === undefined || isNil(field)) return null;
   const follows = readUint(field) ?? 0;
   return follows < Number(seq) ? follows : 0;
+}
+
+/** The most writes that one write can name in `behind`. */
+export const BEHIND_MAX = 64;
+
+/**
+ * Returns the `seq` of each write that this one must not overtake, or null if it names none. The list is
+ * empty if the field is invalid.
+ */
+export function readBehind({ seq, args }: SessionWrite): readonly number[] | null {
+  const span = seq === null ? undefined : findArgument(args, 'behind');
+  if (span === undefined || span.isNil) return null;
+  const single = span.readUint();
+  if (single !== null) return single === 0 || single === seq ? [] : [single];
+  const items = scanArray(span, BEHIND_MAX);
+  const seqs = typeof items === 'string' ? [] : items.map((item) => item.readUint() ?? 0);
+  return seqs.includes(0) || seqs.includes(seq as number) ? [] : seqs;
+}
+
+/** Whether a write was skipped because of `behind`, so that it can be resent with the same `seq`. */
+export function isSkippedBehind({ skipped, behind }: Readonly<Record<string, unknown>>): boolean {
+  return skipped === true && behind !== undefined;
+}
+
+/** Every release has these words in the `TIMEOUT` for a `seq` that its session has left behind. */
+export const REPLY_EVICTED = 'is no longer cached';
+
+/** Whether every further attempt with the same `seq` would get this error too. */
+export function isReplyEvicted({
+  code,
+  message,
+}: {
+  readonly code: string;
+  readonly message: string;
+}): boolean {
+  return code === 'TIMEOUT' && message.includes(REPLY_EVICTED);
 }
 
 /** Returns whether a job's handler makes this write, or null if the write has no valid `fromJob`. */

@@ -1,7 +1,6 @@
 // biome-ignore-all lint/suspicious/noThenProperty: these are the branches of transactions.
 import test from 'ava';
 import type { Client } from '../../../lib/client/client.ts';
-import { OwnWrites } from '../../../lib/client/requests/own-writes.ts';
 import { startInProcessCluster } from '../../support/in-process-cluster.ts';
 import { expectError, start } from './client-fixture.ts';
 
@@ -41,20 +40,4 @@ test('an unanswered write holds only linearizable gets of its key, which say so'
   abort.abort();
   await write;
   t.is((await held).value, 2);
-});
-
-test('a read waits for all earlier writes of its key, and for no later one', (t) => {
-  const writes = new OwnWrites();
-  const reads: number[] = [];
-  const started = [0, 1, 2].map((i) => {
-    const write = writes.begin('put', { key: 'a' });
-    writes.after('a', () => reads.push(i));
-    return write;
-  });
-  const seen = [1, 0, 2].map((i) => {
-    writes.end(started[i] ?? null);
-    return [...reads];
-  });
-  t.deepEqual(seen, [[], [0, 1], [0, 1, 2]]);
-  t.true(writes.isEmpty);
 });

@@ -21,7 +21,12 @@ export class TtlWriter {
     this.#context = context;
   }
 
-  async put({ ttl, ...fields }: Arguments, deadline: Deadline): Promise<Op.PutResult> {
+  /** @param write Sends the put itself. */
+  async put(
+    { ttl, ...fields }: Arguments,
+    deadline: Deadline,
+    write: VersionContext['request'],
+  ): Promise<Op.PutResult> {
     const { request } = this.#context;
     // The caller may change the value while the other requests are made.
     const args = this.#support ? fields : { ...fields, value: encodeValue('put', fields['value']) };
@@ -29,11 +34,7 @@ export class TtlWriter {
     const expiry = this.#support
       ? { ttl }
       : { lease: (await request('lease.grant', { ttl }, deadline.requestOptions()))['lease'] };
-    return (await request(
-      'put',
-      { ...args, ...expiry },
-      deadline.requestOptions(),
-    )) as Op.PutResult;
+    return (await write('put', { ...args, ...expiry }, deadline.requestOptions())) as Op.PutResult;
   }
 
   get #support(): boolean | null {

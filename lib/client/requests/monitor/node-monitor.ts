@@ -190,6 +190,7 @@ export class NodeMonitor {
     // Queued requests may be able to proceed, or may have to fail.
     this.#dispatcher.queue.scheduleFlush();
     if (clusterMatch !== 'same') return;
+    this.#dispatcher.onStatus(status);
     this.#advanceFirstContact(status, askedAtMs);
     if (this.#nodes.connections.isNewerMembership(status.membersIndex ?? -1))
       this.poller.requestMembers(connection);

@@ -18,7 +18,7 @@ import { replyWithReport } from '../../compat/reports.ts';
 import { checkReservedName } from '../reserved-operations.ts';
 import type { AdminRequests } from './admin.ts';
 import { AuditLog } from './audit-log.ts';
-import { isBuiltIn, metricName } from './built-in.ts';
+import { isBuiltIn, keepsKeyOrder, metricName } from './built-in.ts';
 import { SHUTTING_DOWN, UNREAD_REPLIES } from './errors.ts';
 import { handleLocalQuery } from './local-queries.ts';
 import type { MessagePart, WholeMessage } from './message-parts.ts';
@@ -195,6 +195,7 @@ export class Admission {
     try {
       return (
         stateMachine.keys !== undefined &&
+        (!batch.usesBehind || keepsKeyOrder(stateMachine, status)) &&
         this.#context.pending.hasCapacity(ids.length, bytes) &&
         !this.#isShuttingDownFor(requester) &&
         !this.#context.replies.isSlowConsumer(requester) &&

@@ -16,6 +16,7 @@ import { checkVersion } from '../../compat/check-version.ts';
 import type { RaftContext, ServiceContext } from '../../context.ts';
 import { SnapshotTransfers } from '../../snapshots/transfers.ts';
 import { isRouted } from '../reserved-operations.ts';
+import { keepsKeyOrder } from './built-in.ts';
 import { describeMachineVersions, findMachineVersion, listCustomWrites } from './machine-status.ts';
 
 /**
@@ -63,6 +64,7 @@ const HANDLERS: {
       ...buildStatusReply(context, status),
       ...(quorumId !== undefined && { quorumId }),
       ...(customWrites.length > 0 && { customWrites }),
+      ...(keepsKeyOrder(context.stateMachine, status) && { keyOrder: true }),
       ...(!isRouted(context.stateMachine, CHANNEL_SEND) && { channels: true, bundles: true }),
     };
   },

@@ -81,7 +81,12 @@ function replyToRange(
   const reply = replyForIndex(applied, first);
   const position = first - pending.index;
   // For a retried write in a session, the reply is the cached result of an earlier entry.
-  if (pending.request instanceof FastPathBatch && reply?.ok && reply['index'] === first) {
+  if (
+    pending.request instanceof FastPathBatch &&
+    reply?.ok &&
+    reply['index'] === first &&
+    !reply['skipped']
+  ) {
     return responder.replyToPuts(pending, position, end - first, reply['rev'] as number);
   }
   try {

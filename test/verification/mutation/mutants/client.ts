@@ -28,14 +28,9 @@ export const CLIENT_CALLS = {
     },
   ),
   'get-overtakes-own-write': replace(
-    () => import('../../../../lib/client/requests/own-writes.ts'),
+    () => import('../../../../lib/client/requests/order/named-keys.ts'),
     {
-      OwnWrites: (Real) =>
-        class extends Real {
-          override after(_key: string, read: () => void): void {
-            read();
-          }
-        },
+      findNamedKeys: (real, op, args) => (op === 'get' ? null : real(op, args)),
     },
   ),
   'update-overwrites-a-concurrent-write': replace(

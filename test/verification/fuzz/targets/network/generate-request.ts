@@ -116,6 +116,7 @@ export function generateRequest(random: Prng): Buffer {
     ...(random.happens(0.05) && { history: number(7) }),
     ...(random.happens(0.35) && { session: number(SESSION), seq: number(random.integer(1, 5)) }),
     ...(random.happens(0.05) && { acked: number(0) }),
+    ...(random.happens(0.05) && { behind: number(random.integer(1, 5)) }),
     ...args,
   });
   // Any field can come last, where a parser is most likely to read past the end.
@@ -135,6 +136,7 @@ export function sampleFrames(): readonly Buffer[] {
     pack({ id: 1, op: 'get', key }),
     pack({ id: 300, op: 'put', value: { list: [1, 'x'] }, key }),
     pack({ key, value: 'v', op: 'put', timeout: 50, session: SESSION, seq: 2, acked: 1, id: 2 }),
+    pack({ id: 3, op: 'put', session: SESSION, seq: 3, key, value: 'v', behind: 2 }),
   ]);
   return [...fastPath, ...Array.from({ length: 30 }, () => generateFrame(random))];
 }

@@ -13,6 +13,7 @@ import {
   encodeRequest,
   TIMEOUT_MS_DEFAULT,
 } from '../../../../../lib/protocol/client/request.ts';
+import { readBehind } from '../../../../../lib/protocol/client/sessions.ts';
 import { makeEntries } from '../../../../../lib/raft/log/entry.ts';
 import { MemoryTables } from '../../../../../lib/sim/env/tables-memory.ts';
 import { type Applied, expandApplied } from '../../../../../lib/storage/state-machine.ts';
@@ -37,6 +38,7 @@ function parseFast(bytes: Buffer, start: number, end: number): object | null {
     timeoutMs: fast.timeoutMs || TIMEOUT_MS_DEFAULT,
     history: fast.clusterId || null,
     session: [fast.session || null, fast.seq || null, fast.acked],
+    behind: fast.behind ? [fast.behind] : null,
     key: bytes.toString('utf8', fast.keyStart, fast.keyEnd),
     value: fast.isGet ? null : bytes.subarray(fast.valueStart, fast.valueEnd),
   };
@@ -52,6 +54,7 @@ function parseGeneral(frame: Uint8Array, limits?: typeof PORT_LIMITS): Record<st
   const { id, op, timeoutMs, history, session, seq, acked } = request;
   return {
     ...{ length: frame.length, id, op, timeoutMs, history, session: [session, seq, acked] },
+    behind: readBehind(request),
     key: 'key' in command ? command.key?.text : null,
     value: 'value' in command ? command.value.bytes : null,
   };

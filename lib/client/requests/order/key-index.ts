@@ -1,0 +1,62 @@
+import { ALL_KEYS, type Bounds, type NamedKeys, toByteOrder } from './named-keys.ts';
+
+/**
+ * A range is compared with every entry. Beyond these numbers of entries it counts as all keys, and so
+ * replaces them, which keeps the cost of a burst linear.
+ */
+const RANGES_MAX = 64;
+const COMPARED_KEYS_MAX = 1024;
+
+/** Remembers the newest unfinished call for each key and range of keys. */
+export class KeyIndex<Call> {
+  /** A call here is newer than all ranges that contain its key. */
+  readonly #byKey = new Map<string, Call>();
+  #ranges: { readonly bounds: Bounds; readonly call: Call }[] = [];
+
+  /** Returns the newest call for a key, unless that names only a range. */
+  get(key: string): Call | undefined {
+    return this.#byKey.get(key);
+  }
+
+  /** Makes `call` the newest for its keys, and returns the calls that were. */
+  add(call: Call, { keys, ranges }: NamedKeys): Call[] {
+    const previous: Call[] = [];
+    for (const key of keys) {
+      const newest = this.#byKey.get(key);
+      if (newest !== undefined) previous.push(newest);
+      else if (this.#ranges.length > 0) this.#findRanges(toByteOrder(key), previous);
+      this.#byKey.set(key, call);
+    }
+    for (const bounds of ranges) this.#addRange(call, bounds, previous);
+    const mayRepeat = previous.length > 1 || ranges.length > 0;
+    return mayRepeat ? [...new Set(previous)].filter((it) => it !== call) : previous;
+  }
+
+  remove(call: Call, { keys, ranges }: NamedKeys): void {
+    for (const key of keys) if (this.#byKey.get(key) === call) this.#byKey.delete(key);
+    if (ranges.length > 0) this.#ranges = this.#ranges.filter((it) => it.call !== call);
+  }
+
+  #findRanges(key: string, found: Call[]): void {
+    for (const { bounds, call } of this.#ranges) if (contains(bounds, key)) found.push(call);
+  }
+
+  #addRange(call: Call, named: Bounds, previous: Call[]): void {
+    const isCrowded = this.#ranges.length >= RANGES_MAX || this.#byKey.size > COMPARED_KEYS_MAX;
+    const bounds = isCrowded ? ALL_KEYS : named;
+    for (const [key, other] of this.#byKey) {
+      if (!contains(bounds, toByteOrder(key))) continue;
+      previous.push(other);
+      this.#byKey.delete(key);
+    }
+    this.#ranges = this.#ranges.filter(({ bounds: { from, to }, call: other }) => {
+      if (from < bounds.to && bounds.from < to) previous.push(other);
+      return from < bounds.from || bounds.to < to;
+    });
+    this.#ranges.push({ bounds, call });
+  }
+}
+
+function contains({ from, to }: Bounds, key: string): boolean {
+  return from <= key && key < to;
+}

@@ -1,0 +1,230 @@
+// biome-ignore-all lint/suspicious/noThenProperty: these are the branches of transactions.
+import test from 'ava';
+import type { Client } from '../../../lib/client/client.ts';
+import { RELAYED } from '../../../lib/client/common/internal-options.ts';
+import type { SubmitOptions } from '../../../lib/client/common/request.ts';
+import { errorReply, SESSION_WINDOW } from '../../../lib/protocol/client/request.ts';
+import { Prng } from '../../../lib/sim/prng.ts';
+import { startInProcessCluster } from '../../support/in-process-cluster.ts';
+import { eventually } from '../../support/wait.ts';
+import { expectError } from './client-fixture.ts';
+import { connectThroughLink, startBehindLink } from './faulty-link.ts';
+
+const times = <T>(length: number, create: (i: number) => T): T[] =>
+  Array.from({ length }, (_, i) => create(i));
+
+/** Returns calls that each compare their result with that of a map, which has run them one by one. */
+function createCalls(
+  client: Client,
+  random: Prng,
+  expect: (call: Promise<object>, fields: object) => void,
+) {
+  const model = new Map<string, number>();
+  const pickKey = () => random.pick(['a/1', 'a/é', 'a/😀', 'b/1', 'b/2']);
+  const put = (options: object, key = pickKey(), value = random.integer(0, 1e6)) => {
+    model.set(key, value);
+    expect(client.put(key, value, options), { ok: true });
+  };
+  const add = (key: string) => ({ value: model.set(key, (model.get(key) ?? 0) + 1).get(key) });
+  const get = (options: object, key = pickKey()) =>
+    expect(client.get(key, options), { value: model.get(key) });
+  const clear = (atomic: boolean) => {
+    const deleted = [...model.keys()].filter((key) => key < 'b' && model.delete(key)).length;
+    expect(client.deletePrefix('a/', { atomic }), { deleted });
+  };
+  const rare = [
+    () => clear(true),
+    () => clear(false),
+    () => get({ withTtl: true }),
+    (key = pickKey()) => expect(client.cas(key, { value: {} }, 0), { current: model.get(key) }),
+    () =>
+      expect(
+        client.put(pickKey(), 0, { lease: 1 }).catch((error) => error),
+        { code: 'LEASE_EXPIRED' },
+      ),
+    () =>
+      expect(
+        client.request('put', { key: pickKey() }).catch((error) => error),
+        { code: 'BAD_REQUEST' },
+      ),
+  ];
+  return [
+    () => put({}),
+    () => put({ ttlMs: 600_000 }),
+    () => get({}),
+    () => get({ read: 'lease' }),
+    (key = pickKey()) => expect(client.increment(key), add(key)),
+    (key = pickKey()) => expect(client.delete(key), { deleted: model.delete(key) }),
+    (key = pickKey()) => expect(client.expire(key, null), { found: model.has(key) }),
+    (condition = pickKey(), key = pickKey()) => {
+      const steps = [{ op: 'increment' as const, key }];
+      const txn = client.txn({
+        if: [{ key: condition, expect: { absent: true } }],
+        then: steps,
+        else: steps,
+      });
+      expect(txn, { succeeded: !model.has(condition), results: [add(key)] });
+    },
+    () => random.pick(rare)(),
+  ];
+}
+
+for (const [seed, session] of [
+  [1, true],
+  [2, true],
+  [3, false],
+] as const) {
+  test(`calls for a key keep their order on a link that reorders and rejects them (seed ${seed}, session: ${session})`, async (t) => {
+    const { client, link } = await startBehindLink(t, { session });
+    const random = new Prng(seed);
+    link.forward = (requests, reply) => {
+      if (random.happens(0.1))
+        reply({ id: requests.shift()?.['id'], ...errorReply('BUSY', 'busy') });
+      return random.happens(0.5) ? requests.reverse() : requests;
+    };
+    const checks: Promise<unknown>[] = [];
+    const calls = createCalls(client, random, (call, fields) =>
+      checks.push(call.then((result) => t.like(result, fields))),
+    );
+    times(200, () => random.pick(calls)());
+    await Promise.all(checks);
+  });
+}
+
+test('the writes of one key share a message, also the first ones of a client', async (t) => {
+  const { client, link } = await startBehindLink(t);
+  const results = await Promise.all(times(256, () => client.increment('n')));
+  t.deepEqual(
+    results.map(({ value }) => value),
+    times(256, (i) => i + 1),
+  );
+  t.is(link.messages.filter((requests) => requests.some(({ key }) => key === 'n')).length, 1);
+});
+
+test('alternating writes and gets of one key do not take a round trip each', async (t) => {
+  const { client, link } = await startBehindLink(t);
+  const rounds = times(200, (i) =>
+    Promise.all([client.put('k', { i }), client.get('k'), client.get('k')]),
+  );
+  for (const [i, [{ rev }, first, second]] of (await Promise.all(rounds)).entries()) {
+    t.deepEqual<object, object>(first, {
+      ok: true,
+      found: true,
+      value: { i },
+      rev,
+      created: 1,
+      version: i + 1,
+      at: rev,
+    });
+    t.deepEqual(second, first);
+    t.not(second.value, first.value);
+  }
+  t.true(link.messages.length < 10, `${link.messages.length} messages`);
+});
+
+test('gets keep their order when the cluster has no space for logged reads', async (t) => {
+  const { client, link } = await startBehindLink(t);
+  link.forward = (requests, reply) =>
+    requests.filter(
+      ({ id, op }) => op !== 'txn' || reply({ id, ...errorReply('NO_SPACE', 'full') }),
+    );
+  const rounds = await Promise.all(
+    times(10, () => Promise.all([client.increment('n'), client.get('n')])),
+  );
+  t.deepEqual(
+    rounds.map(([, { value }]) => value),
+    times(10, (i) => i + 1),
+  );
+  t.true(link.messages.flat().some(({ op }) => op === 'txn'));
+});
+
+test('a stuck write delays the later calls for its key, and no other key or token', async (t) => {
+  const { client, link } = await startBehindLink(t);
+  link.forward = (requests) => requests.filter(({ value }) => value !== 'stuck');
+  const abort = new AbortController();
+  const put = (caller: string, key: string, value: string, more: SubmitOptions = {}) =>
+    client.request('put', { key, value }, {
+      [RELAYED]: 'application',
+      caller,
+      ...more,
+    } as SubmitOptions);
+  const stuck = expectError(t, put('a', 'k', 'stuck', { signal: abort.signal }));
+  const later = put('a', 'k', 'later');
+  await Promise.all([put('b', 'k', 'other token'), put('a', 'other key', '')]);
+  t.is((await client.get('k')).value, 'other token');
+  const error = await expectError(t, put('a', 'k', 'never', { timeoutMs: 1 }));
+  t.like(error, { code: 'TIMEOUT', outcome: 'rejected' });
+  t.regex(String(error?.message), /an earlier call for the same key/);
+  abort.abort();
+  await Promise.all([stuck, later]);
+  t.is((await client.get('k')).value, 'later');
+});
+
+test('a stuck write delays no lease renewal, even once the session has run out of numbers', async (t) => {
+  const { client, link } = await startBehindLink(t);
+  const { lease } = await client.grantLease(600_000);
+  link.forward = (requests) => requests.filter(({ key }) => key !== 'stuck');
+  const stuck = expectError(t, client.put('stuck', 0));
+  await Promise.all(times(SESSION_WINDOW - 1, (i) => client.put(`${i}`, i)));
+  t.like(await client.renewLease(lease), { lease });
+  await client.close();
+  t.like(await stuck, { code: 'CLOSED' });
+});
+
+test('a write is resent if a node has yet to learn that the cluster keeps the order', async (t) => {
+  const { client, link } = await startBehindLink(t);
+  const errors = [{ ...errorReply('BAD_REQUEST', 'too old'), requiresVersion: 9 }];
+  link.forward = (requests, reply) =>
+    requests.filter(
+      ({ id, behind }) => !behind || errors.length === 0 || reply({ id, ...errors.pop() }),
+    );
+  t.like(await Promise.all([client.increment('n'), client.increment('n')]), [
+    { value: 1 },
+    { value: 2 },
+  ]);
+  t.is(errors.length, 0);
+});
+
+test('at cluster version 8, writes do not wait for each other, and nodes reject behind', async (t) => {
+  const cluster = await startInProcessCluster(t, 1, undefined, { clusterVersion: 8 });
+  const other = cluster.client();
+  await eventually(async () => (await other.status()).clusterVersion === 8);
+  const { client, link } = connectThroughLink(t, {
+    endpoints: cluster.config.nodes.map((it) => it.client),
+  });
+  await Promise.all(times(100, (i) => (i % 2 ? client.get('n') : client.put('n', i))));
+  t.is(link.messages.filter((requests) => requests.some(({ op }) => op === 'put')).length, 1);
+  t.true(link.messages.length < 10, `${link.messages.length} messages`);
+  const { session } = await other.request('session.open');
+  const put = other.request('put', { key: 'n', value: 0, session, seq: 2, behind: 1 });
+  t.like(await expectError(t, put), { code: 'BAD_REQUEST', reply: { requiresVersion: 9 } });
+});
+
+test('a node skips a write until its session has a reply for each seq in behind', async (t) => {
+  const { other } = await startBehindLink(t);
+  const { session } = await other.request('session.open');
+  const put = (seq: number, fields: object = {}) =>
+    other.request('put', { key: 'k', value: seq, session, seq, ...fields });
+  t.like(await put(2, { behind: 1 }), { skipped: true, behind: 1 });
+  t.like(await expectError(t, put(1, { lease: 1 })), { code: 'LEASE_EXPIRED' });
+  t.like(await put(3), { rev: 1 });
+  t.like(await put(4, { behind: [1, 2, 3] }), { skipped: true, behind: 2 });
+  t.like(await put(2, { behind: 1 }), { rev: 2 });
+  t.like(await put(4, { behind: [1, 2, 3] }), { rev: 3 });
+  t.like(await put(4, { behind: 9 }), { rev: 3 });
+  t.like(await put(5, { behind: 4, acked: 4 }), { skipped: true, behind: 4 });
+  for (const behind of [0, 5, -1, 'x', [], [1, 'x'], times(65, () => 1)])
+    t.like(await expectError(t, put(5, { behind })), { code: 'BAD_REQUEST' });
+});
+
+test('a client that starts together with its cluster keeps the order of its first calls', async (t) => {
+  const client = (await startInProcessCluster(t, 1)).client();
+  for (const value of [1, 2, 3]) {
+    const [, read] = await Promise.all([
+      client.put('k', value),
+      client.get('k'),
+      client.delete('k'),
+    ]);
+    t.is(read.value, value);
+  }
+});

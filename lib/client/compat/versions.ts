@@ -4,6 +4,7 @@ import {
   type Feature,
   hasFeature,
   NEWEST_VERSION,
+  OLDEST_VERSION,
 } from '../../raft/membership/cluster-version.ts';
 import type { Member, Status } from '../common/operations.ts';
 import type { Arguments, RequestOptions, Result } from '../common/request.ts';
@@ -55,12 +56,15 @@ export function supportsChannels({ version }: Member): boolean {
 
 /**
  * Whether the cluster can keep writes in order while several are in flight. If it cannot, only gets wait
- * for earlier calls, because each write would otherwise cost a round trip.
+ * for earlier calls, because each write would otherwise cost a round trip. Until the client knows, all calls wait.
  */
 export type OrderSupport = 'unknown' | 'none' | 'full';
 
-/** Returns what is known after this status. A new cluster enables its version only once it has a leader. */
-export function findOrderSupport(known: OrderSupport, { keyOrder, leader }: Status): OrderSupport {
+/** Returns what is known after this status. A new cluster has the oldest version until all of its nodes have met. */
+export function findOrderSupport(
+  known: OrderSupport,
+  { keyOrder, clusterVersion }: Status,
+): OrderSupport {
   if (known === 'full' || keyOrder === true) return 'full';
-  return leader === null ? known : 'none';
+  return clusterVersion === OLDEST_VERSION ? known : 'none';
 }

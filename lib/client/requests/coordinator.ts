@@ -37,6 +37,7 @@ export class Coordinator {
       onErrorReply: (connection, reply) => this.monitor.onErrorReply(connection, reply),
       wake: () => this.monitor.onRequest(),
       onServed: (connection) => this.monitor.onServed(connection),
+      refreshVersion: () => this.refreshVersion(),
       outage: () => this.monitor.outage.errorReply,
     });
     this.monitor = new NodeMonitor({

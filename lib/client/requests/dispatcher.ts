@@ -48,6 +48,7 @@ export type DispatcherContext = {
   readonly wake: () => void;
   /** Called when a request succeeds that only a node with a leader could have served. */
   readonly onServed: (connection: Connection) => void;
+  readonly refreshVersion: () => void;
   /** Returns the error that describes a detected outage, or null if there is none. */
   readonly outage: () => ClientErrorReply | null;
 };
@@ -284,6 +285,9 @@ export class Dispatcher {
   #onSettled(pending: ClientRequest, succeeded: boolean): void {
     const { origin, target } = pending.spec;
     this.#intake.onSettled(pending);
+    // The writes of a key take turns until the version is known, so the next regular poll would be too late.
+    if (succeeded && pending.position?.hasLater && this.#lifecycle.order.support === 'unknown')
+      this.#context.refreshVersion();
     // A request for a specific node needs no leader, so its success says nothing about one.
     if (succeeded && origin !== 'internal' && target === null) this.successCount += 1;
   }

@@ -217,8 +217,9 @@ test('a node skips a write until its session has a reply for each seq in behind'
     t.like(await expectError(t, put(5, { behind })), { code: 'BAD_REQUEST' });
 });
 
-test('a client that starts together with its cluster keeps the order of its first calls', async (t) => {
-  const client = (await startInProcessCluster(t, 1)).client();
+test('calls keep their order in a new cluster that has not enabled its version yet', async (t) => {
+  // A new cluster stays at this version until all of its nodes have met.
+  const client = (await startInProcessCluster(t, 1, undefined, { clusterVersion: 1 })).client();
   for (const value of [1, 2, 3]) {
     const [, read] = await Promise.all([
       client.put('k', value),

@@ -8,6 +8,22 @@ import { isBuiltIn } from './built-in.ts';
 import type { RequestContext } from './responder.ts';
 
 const OFFERS_PER_TERM = 2 ** 26;
+const BLOCK_COUNT = OFFERED_ID_COUNT / OFFERS_PER_TERM;
+const LAP_OFFSET = 2 ** 20;
+
+/**
+ * Returns the ID of a term's offer number `count`. Terms take turns through a million blocks of IDs,
+ * because a restore jumps to a far higher term. Each lap starts further into the block, so even a
+ * session that outlives a million elections keeps its ID to itself, unless a term makes a million offers.
+ *
+ * The first lap must stay as it is, because leaders of release 0.7.0 use it. A restore closes all
+ * sessions, and its new cluster ID moves the blocks away from the IDs that clients still hold.
+ */
+export function computeOfferedId(clusterId: number, term: Term, count: number): number {
+  const position = (Math.floor(term / BLOCK_COUNT) * LAP_OFFSET + count) % OFFERS_PER_TERM;
+  const serial = (term % BLOCK_COUNT) * OFFERS_PER_TERM + position;
+  return OFFERED_ID_COUNT + ((clusterId + serial) % OFFERED_ID_COUNT);
+}
 
 /**
  * Offers session IDs to clients that are connecting, so that their first writes need not wait for a
@@ -31,10 +47,8 @@ export class SessionOffers {
     if (!this.#expectsToCommit(status)) return null;
     this.#count = status.term === this.#term ? this.#count + 1 : 0;
     this.#term = status.term;
-    const serial = this.#term * OFFERS_PER_TERM + this.#count;
-    if (this.#count >= OFFERS_PER_TERM || serial >= OFFERED_ID_COUNT) return null;
-    // A restored cluster repeats terms, but has another cluster ID.
-    const offer = OFFERED_ID_COUNT + ((clusterId + serial) % OFFERED_ID_COUNT);
+    if (this.#count >= OFFERS_PER_TERM) return null;
+    const offer = computeOfferedId(clusterId, this.#term, this.#count);
     return { offer, offeredAt: Math.floor(logTime.now + logTime.lagMs()) };
   }
 

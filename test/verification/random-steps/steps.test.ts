@@ -2,7 +2,7 @@ import test from 'ava';
 import { runLength } from '../../support/run-length.ts';
 import { runRandomSteps } from './run.ts';
 
-const SEEDS = runLength(4, 100);
+const SEEDS = runLength(20, 100);
 
 test('the Raft core stays safe under random inputs, and converges afterwards', (t) => {
   const reached = new Set<string>();

@@ -6,7 +6,13 @@ import { Prng } from '../../../lib/sim/prng.ts';
 import { computeCapacity } from './capacity.ts';
 import { checkLevels, checkMemoryGrowth } from './checks/levels.ts';
 import { LockHolders } from './checks/lock-holders.ts';
-import { checkElection, checkExit, checkLogEntry, parseLogLine } from './checks/logs.ts';
+import {
+  checkElection,
+  checkExit,
+  checkLogEntry,
+  isFullDiskOutput,
+  parseLogLine,
+} from './checks/logs.ts';
 import { checkRegisters } from './checks/registers.ts';
 import { findDifference } from './checks/replicas.ts';
 import { Sequence } from './checks/sequence.ts';
@@ -176,6 +182,13 @@ test('the log check reports errors, unexpected warnings and other output', (t) =
   t.true(isReported('{"level":"warn","event":"peer.down"}', []));
   t.true(isReported('{"level":"error","event":"alarm"}', ['alarm']));
   t.true(isReported('Segmentation fault', []));
+});
+
+test('only the line that LMDB prints for a full disk is recognized as such', (t) => {
+  const line = 'Write error: No space left on device position 8192, size 4096';
+  t.true(isFullDiskOutput(parseLogLine(line)));
+  t.false(isFullDiskOutput(parseLogLine(line.replace('No space left on device', 'I/O error'))));
+  t.false(isFullDiskOutput(parseLogLine(`${line}Segmentation fault`)));
 });
 
 test('the election check reports a candidate', (t) => {

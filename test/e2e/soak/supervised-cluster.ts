@@ -39,7 +39,7 @@ export class SupervisedCluster {
   /** The log events that may be warnings at present, or null if all may. */
   expectedWarnings: ReadonlySet<string> | null = null;
   /** Recognizes the log entries that a workload causes on purpose, in any phase. */
-  readonly intended: ((entry: LogEntry) => boolean)[] = [];
+  readonly intended: ((entry: LogEntry, id: number) => boolean)[] = [];
   /** For a node that a fault has set up to fail: its extra flags, and the errors that it may log. */
   readonly overrides = new Map<
     number,
@@ -83,7 +83,7 @@ export class SupervisedCluster {
   #onLine(id: number, line: string): void {
     this.#report.appendLog(`${this.name}-${id}`, line);
     const entry = parseLogLine(line);
-    const isIntended = this.intended.some((matches) => matches(entry));
+    const isIntended = this.intended.some((matches) => matches(entry, id));
     const problem = isIntended ? null : checkLogEntry(entry, this.expectedWarnings);
     if (problem !== null && !this.overrides.get(id)?.expectedErrors.has(entry.event)) {
       this.#report.fail(`log ${entry.event}`, `${this.name} node ${id} ${problem}`);

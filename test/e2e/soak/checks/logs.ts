@@ -31,6 +31,14 @@ export function checkLogEntry(
   return `logged ${JSON.stringify(entry)}`;
 }
 
+/** Recognizes the line that LMDB prints by itself if its disk fills during a commit. */
+export function isFullDiskOutput({ event, msg }: LogEntry): boolean {
+  return (
+    event === 'output' &&
+    /^(Write error: No space left on device position \d+, size \d+)+$/.test(String(msg))
+  );
+}
+
 /** Returns what is wrong with an exit, or null. Only a removed node may exit by itself. */
 export function checkExit({ code, signal, requested }: NodeExit, isMember: boolean): string | null {
   if (signal !== null && signal === requested) return null;

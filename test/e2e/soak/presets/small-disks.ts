@@ -15,6 +15,7 @@ import type { Client } from '../../../../lib/client/client.ts';
 import { derivePrng } from '../../../../lib/sim/prng.ts';
 import { until } from '../../../support/wait.ts';
 import { ChannelTraffic } from '../channels/traffic.ts';
+import { isFullDiskOutput, type LogEntry } from '../checks/logs.ts';
 import { findBinary, Harness, parseFlags } from '../harness.ts';
 import type { SupervisedCluster } from '../supervised-cluster.ts';
 
@@ -136,6 +137,10 @@ async function runRound(
   const { client, nodes } = cluster;
   const key = `delete/${fullIds}`;
   await expect('a write before the disks are filled', () => client.put(key, key));
+  // The line may be read after the disk is freed, so it is accepted until the node has caught up.
+  const isIntended = (entry: LogEntry, id: number): boolean =>
+    fullIds.includes(id) && isFullDiskOutput(entry);
+  cluster.intended.push(isIntended);
   const frees = fullIds.map((id) => fill(nodes.dataOf(id)));
   try {
     await runLoad(client);
@@ -145,6 +150,7 @@ async function runRound(
     for (const free of frees) free();
   }
   await checkCatchUp(cluster);
+  cluster.intended.splice(cluster.intended.indexOf(isIntended), 1);
 }
 
 await Harness.run(async (harness) => {

@@ -1,4 +1,5 @@
 import { finalize, merge, type Observable } from 'rxjs';
+import { parseWatchBundleRequest } from '../lib/protocol/watch-bundles.ts';
 import type { RaftStatus } from '../lib/raft/state/status.ts';
 import type { RaftContext } from '../lib/server/context.ts';
 import type { ChannelSend } from '../lib/server/service/channels/messages.ts';
@@ -14,7 +15,7 @@ import { fromSocket } from './operators/from-socket.ts';
  */
 export function publishChannels(
   { network, clock, identity }: RaftContext,
-  events: Pick<EventPublisher, 'nextHeader'>,
+  events: Pick<EventPublisher, 'nextHeader' | 'onBundleRequest'>,
   { channelSend$, link$ }: { channelSend$: Observable<ChannelSend>; link$: Observable<LinkEvent> },
   getStatus: () => RaftStatus,
 ): Observable<never> {
@@ -28,10 +29,16 @@ export function publishChannels(
       isRestart: getStatus().term > 0,
       onError: (reason) => out.error(reason),
     });
+    // The requests of watch bundles arrive in the same queue as those of channels.
+    const onSyncRequest = (topic: string): void => {
+      const request = parseWatchBundleRequest(topic);
+      if (request) events.onBundleRequest(request);
+      else publisher.sync(topic);
+    };
     return merge(
       channelSend$.pipe(effect((send) => publisher.send(send))),
       link$.pipe(effect((link) => publisher.onLink(link))),
-      fromSocket(network.syncRequests, clock).pipe(effect((topic) => publisher.sync(topic))),
+      fromSocket(network.syncRequests, clock).pipe(effect(onSyncRequest)),
     ).pipe(finalize(() => publisher.stop()));
   });
 }

@@ -2,6 +2,7 @@ import type { ParsedOperation } from '../protocol/client/operations.ts';
 import { type ErrorReply, errorReply, type Reply } from '../protocol/client/request.ts';
 import { describeGap, findGap, type RevisionGap } from '../protocol/client/revision-gaps.ts';
 import { Raw } from '../protocol/msgpack/raw.ts';
+import { SelectorMap } from '../protocol/selectors.ts';
 import { assert } from '../util/assert.ts';
 import { MAX_REPLY_BYTES } from './key-range.ts';
 import type { KvState } from './state.ts';
@@ -10,6 +11,8 @@ import { leaseOf } from './tables/lifetime.ts';
 
 /** The amount of history that one step reads, which takes a millisecond or two. */
 const STEP_BYTES = 2 << 20;
+/** A filter decodes each key, which is much slower than comparing a prefix. */
+const FILTERED_STEP_BYTES = STEP_BYTES / 8;
 
 /**
  * Collects one page of the `changes` operation in steps, between which writes continue. If few
@@ -26,7 +29,12 @@ export class ChangesRead {
     this.#state = state;
     this.#command = command;
     const prefix = Buffer.from(command.prefix ?? '');
-    this.#scan = { next: command.since + 1, prefix, isSameEntry: false };
+    this.#scan = {
+      next: command.since + 1,
+      prefix,
+      filter: createFilter(command),
+      isSameEntry: false,
+    };
   }
 
   /** Runs all remaining steps. */
@@ -55,7 +63,10 @@ export class ChangesRead {
     if (gap) return gapError(gap, this.#command.since, oldest);
     if (scan.next <= oldest) return compactedError(this.#command.since, oldest);
     const first = scan.next;
-    for (const change of changeLog.continueScan(scan, STEP_BYTES)) {
+    for (const change of changeLog.continueScan(
+      scan,
+      scan.filter ? FILTERED_STEP_BYTES : STEP_BYTES,
+    )) {
       // This comes first, because the entry may continue on the next page.
       const previous = changes.at(-1);
       if (previous && change.isSameEntry) previous['continues'] = true;
@@ -74,6 +85,13 @@ export class ChangesRead {
     const hasBoundaries = version4Rev !== null && Number(changes[0]?.['rev']) > version4Rev;
     return { ok: true, changes, at: rev, more, ...(hasBoundaries && { boundaries: true }) };
   }
+}
+
+function createFilter({ keys, prefixes }: ParsedOperation<'changes'>): ChangeScan['filter'] {
+  if (keys === null && prefixes === null) return null;
+  const [wantedKeys, wantedPrefixes] = [new Set(keys), new SelectorMap<true>()];
+  for (const prefix of prefixes ?? []) wantedPrefixes.set(prefix, true);
+  return (key) => wantedKeys.has(key) || wantedPrefixes.match(key).length > 0;
 }
 
 function compactedError(since: number, oldest: number): ErrorReply {

@@ -277,7 +277,9 @@ export class KvStateMachine implements NodeStateMachine {
   readInSteps(request: Request): ReadSteps | null {
     const { op, args } = request;
     const waits = op === 'range' && this.context.tables.isCatchingUp === true;
-    if (!waits && !args.has('countOnly') && !(op === 'changes' && args.has('prefix'))) return null;
+    const skipsChanges =
+      op === 'changes' && ['prefix', 'keys', 'prefixes'].some((it) => args.has(it));
+    if (!waits && !args.has('countOnly') && !skipsChanges) return null;
     const command = parseCommand(request);
     if ('ok' in command) return null;
     if (command.op === 'range' && command.countOnly) return this.#countInSteps(command);

@@ -10,6 +10,8 @@ import type { Raw } from './msgpack/raw.ts';
 import type { NodeIdentity } from './peer/envelope.ts';
 import { HEARTBEAT_CODEC } from './peer/raft-messages.ts';
 import { quote } from './quote.ts';
+import { decodeSelector, encodeSelector, type Selector, selectorText } from './selectors.ts';
+import type { BundleConfirmation } from './watch-bundles.ts';
 
 /**
  * The topic of heartbeats, which are the only events that peers act on. Clients may also subscribe.
@@ -57,10 +59,10 @@ export type SnapshotEventFields = {
 
 export type KeyTopic = `kv.${string}`;
 export type ProgressTopic = `mark.${string}`;
-/** Consists of `batch.`, the length of a key prefix in bytes, a dot, and the prefix. */
-export type BatchTopic = `batch.${number}.${string}`;
+/** Consists of `batch.` and an encoded selector. */
+export type BatchTopic = `batch.${string}`;
 /** Has the same form as a batch topic. */
-export type ExactProgressTopic = `progress.${number}.${string}`;
+export type ExactProgressTopic = `progress.${string}`;
 export type Topic = keyof EventFields;
 
 export type KeyChange = {
@@ -84,6 +86,7 @@ export type BatchFields = {
   readonly changes: readonly KeyChange[];
   /** Indicates that a change without `continues` ends its log entry. Older nodes omit it. */
   readonly boundaries: true;
+  readonly confirms?: BundleConfirmation;
 };
 
 /** A progress notification: no key with the prefix changed after revision `last`, up to `rev`. */
@@ -96,10 +99,11 @@ export type ProgressFields = {
   readonly batches: true;
   /** The cluster ID, once there is one. Revisions are only comparable within one cluster ID. */
   readonly history?: number;
+  readonly confirms?: BundleConfirmation;
 };
 
 /** The progress of the node as a whole. `every` is that of its notifications for each prefix. */
-export type NodeProgressFields = Omit<ProgressFields, 'last'> & {
+export type NodeProgressFields = Omit<ProgressFields, 'last' | 'confirms'> & {
   /** Counts these events. A gap shows that the node has dropped events for this subscriber. */
   readonly round: number;
   /** Indicates that the node supports exact progress topics and its status. Older nodes omit it. */
@@ -128,40 +132,36 @@ export const BATCH_TOPIC_PREFIX = 'batch.';
 
 /**
  * Returns the topic of progress notifications for `prefix`, published only while it has
- * subscribers.
+ * subscribers. Any other selector is treated as a prefix.
  */
-export function progressTopic(prefix: string): ProgressTopic {
-  return `${PROGRESS_TOPIC_PREFIX}${prefix}`;
+export function progressTopic(prefix: Selector): ProgressTopic {
+  return `${PROGRESS_TOPIC_PREFIX}${selectorText(prefix)}`;
+}
+
+/** Returns the topic of change batches for `selector`. */
+export function batchTopic(selector: Selector): BatchTopic {
+  return `${BATCH_TOPIC_PREFIX}${encodeSelector(selector)}`;
+}
+
+/** Returns the selector in a batch topic, or null if `topic` is not a valid batch topic. */
+export function parseBatchTopic(topic: string): Selector | null {
+  if (!topic.startsWith(BATCH_TOPIC_PREFIX)) return null;
+  return decodeSelector(topic.slice(BATCH_TOPIC_PREFIX.length));
 }
 
 /**
- * Returns the topic of change batches for `prefix`. ZeroMQ matches topics by prefix, so the length
- * keeps a subscriber of `a` from also receiving the batches of `ab`.
- */
-export function batchTopic(prefix: string): BatchTopic {
-  return `${BATCH_TOPIC_PREFIX}${Buffer.byteLength(prefix)}.${prefix}`;
-}
-
-/** Returns the key prefix in a batch topic, or null if `topic` is not a valid batch topic. */
-export function parseBatchTopic(topic: string): string | null {
-  const prefix = topic.slice(topic.indexOf('.', BATCH_TOPIC_PREFIX.length) + 1);
-  return batchTopic(prefix) === topic ? prefix : null;
-}
-
-/**
- * Returns the topic of progress notifications for `prefix` alone. Unlike `progressTopic`, it is
+ * Returns the topic of progress notifications for `selector` alone. Unlike `progressTopic`, it is
  * published only when the node's revision has advanced.
  */
-export function exactProgressTopic(prefix: string): ExactProgressTopic {
-  return `${EXACT_PROGRESS_TOPIC_PREFIX}${Buffer.byteLength(prefix)}.${prefix}`;
+export function exactProgressTopic(selector: Selector): ExactProgressTopic {
+  return `${EXACT_PROGRESS_TOPIC_PREFIX}${encodeSelector(selector)}`;
 }
 
-/** Returns the key prefix in either kind of progress topic, or null for any other topic. */
-export function parseProgressTopic(topic: string): string | null {
+/** Returns the selector in either kind of progress topic, or null for any other topic. */
+export function parseProgressTopic(topic: string): Selector | null {
   if (topic.startsWith(PROGRESS_TOPIC_PREFIX)) return topic.slice(PROGRESS_TOPIC_PREFIX.length);
   if (!topic.startsWith(EXACT_PROGRESS_TOPIC_PREFIX)) return null;
-  const prefix = topic.slice(topic.indexOf('.', EXACT_PROGRESS_TOPIC_PREFIX.length) + 1);
-  return exactProgressTopic(prefix) === topic ? prefix : null;
+  return decodeSelector(topic.slice(EXACT_PROGRESS_TOPIC_PREFIX.length));
 }
 
 /**

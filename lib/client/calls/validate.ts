@@ -109,6 +109,7 @@ const RULES: { readonly [Type in Argument['type']]: Rule } = {
     expected: `one of ${READ_MODES.join(', ')}`,
     accepts: (mode) => READ_MODES.includes(mode as string),
   },
+  filter: { expected: 'an array of strings', accepts: Array.isArray },
   quorum: { expected: 'an array of quorum IDs', accepts: Array.isArray },
   endpoint: {
     expected: 'an endpoint such as tcp://10.0.0.1:7101',

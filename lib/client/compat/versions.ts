@@ -49,6 +49,10 @@ export function supportsJobWrites(clusterVersion: number): boolean {
   return hasFeature(clusterVersion, 'jobWrites');
 }
 
+export function supportsWatchSelectors(clusterVersion: number): boolean {
+  return hasFeature(clusterVersion, 'watchSelectors');
+}
+
 /** Channels need no cluster version, but the release that added them also added this one. */
 export function supportsChannels({ version }: Member): boolean {
   return Number(version) >= FEATURES.jobKeys;

@@ -56,6 +56,7 @@ const SCHEMAS: Readonly<Record<Argument['type'], ((argument: Argument) => object
     return { ...TXN_LIST, items: { oneOf } };
   },
   quorum: null,
+  filter: null,
   member: null,
   endpoint: null,
   node: null,

@@ -212,6 +212,8 @@ export type ChangeScan = {
   /** The first revision that has not been scanned. */
   next: number;
   readonly prefix: Uint8Array;
+  /** Selects among the keys that have the prefix. Null selects all. */
+  readonly filter: ((key: string) => boolean) | null;
   /** Whether no log entry has started since the last change that was yielded. */
   isSameEntry: boolean;
 };
@@ -230,6 +232,7 @@ function* decodeBlock(
     const keyEnd = keyAt + (flags & KEY_LENGTH_MASK);
     if ((flags & SAME_ENTRY) === 0) scan.isSameEntry = false;
     if (!startsWith(block, keyAt, keyEnd, scan.prefix)) continue;
+    if (scan.filter?.(block.toString('utf8', keyAt, keyEnd)) === false) continue;
     const bytes = block.readUInt32BE(at + 2);
     yield {
       rev,

@@ -46,6 +46,8 @@ const LOCK_PREFIX_BYTES_MAX = KEY_BYTES_MAX - 15;
 export const TXN_ITEMS_MAX = 128;
 /** The maximum number of changes in one `member.change` request. */
 export const CHANGES_MAX = 64;
+/** The maximum number of `keys`, and of `prefixes`, in a `changes` request. */
+export const FILTER_ITEMS_MAX = 5000;
 export const READ_MODES = ['linearizable', 'lease', 'stale'];
 /** The maximum number of nodes in the `quorum` argument of a read. */
 const QUORUM_MAX = 64;
@@ -105,6 +107,15 @@ const ARGUMENT_TYPES: {
   bound: {
     expected: `a string of at most ${BOUND_BYTES_MAX} bytes`,
     read: (span) => readShortString(span, BOUND_BYTES_MAX),
+  },
+  filter: {
+    expected: `a list of at most ${FILTER_ITEMS_MAX} strings of at most ${KEY_BYTES_MAX} bytes`,
+    read(span) {
+      const items = scanArray(span, FILTER_ITEMS_MAX);
+      if (typeof items === 'string') return null;
+      const texts = items.map((item) => readShortString(item, KEY_BYTES_MAX));
+      return texts.every((text) => text !== null) ? texts : null;
+    },
   },
   uint: UINT,
   int64: {

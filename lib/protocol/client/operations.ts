@@ -179,6 +179,13 @@ const TTL = {
 const KEY_TTL = { ...TTL, optional: true, since: FEATURES.keyTtl } as const;
 const FLAG = { type: 'boolean', optional: true, defaultValue: false } as const;
 const V4_FLAG = { ...FLAG, since: 4 } as const;
+const FILTER = {
+  type: 'filter',
+  optional: true,
+  since: FEATURES.watchSelectors,
+  notOverHttp: true,
+  notInLibrary: true,
+} as const;
 const KEY_RANGE = { from: BOUND, to: BOUND, prefix: BOUND } as const;
 export const MEMBER = { type: 'member', min: 1, max: NODE_MAX } as const;
 const ENDPOINT = { type: 'endpoint' } as const;
@@ -362,6 +369,8 @@ export const OPERATIONS = {
       prefix: BOUND,
       limit: LIMIT,
       withLeases: { ...FLAG, since: FEATURES.leasesInReads },
+      keys: FILTER,
+      prefixes: FILTER,
       ...READ_OPTIONS,
     },
     help: 'list the changes after revision SINCE',
@@ -620,6 +629,7 @@ export type ArgumentValues = {
   readonly expect: Expectation;
   readonly leaseOption: NonNullable<LeaseOption>;
   /** A range bound or a key prefix. Unlike a key, it may be empty. */
+  readonly filter: readonly string[];
   readonly bound: string;
   readonly uint: number;
   readonly int64: bigint;

@@ -39,7 +39,7 @@ const VERSION_4_DEFAULTS: Readonly<Record<string, object>> = {
   cas: { ttl: null },
   get: { withTtl: false },
   range: { reverse: false, keysOnly: false, countOnly: false },
-  changes: { withLeases: false },
+  changes: { withLeases: false, keys: null, prefixes: null },
 };
 const CAS_ARGS = { key: 'a', value: 1 };
 const PARSED_CAS_ARGS = { key: KEY_A, value: raw(1), lease: null };

@@ -1,126 +1,128 @@
-import type { Change } from '../../common/operations.ts';
-import { estimateChangeBytes } from './items.ts';
+import type { Selector } from '../../../protocol/selectors.ts';
+import { type BundleContext, WatchBundle } from './bundle.ts';
+import { RangeDivider } from './range-divider.ts';
 import type { PrefixRange, RevisionRange } from './revision-range.ts';
 
 /** Once this many prefixes start with the same character, at least half of them form a group. */
 export const SEPARATE_PREFIXES_MAX = 128;
-/** A smaller group is not worth the changes of other keys that it receives. */
+/** A smaller group is dissolved, because topics of their own are cheap for so few. */
 const GROUP_SIZE_MIN = SEPARATE_PREFIXES_MAX / 8;
 
-type Subscriber = { subscribe(prefix: string): void; unsubscribe(prefix: string): void };
-type OnRange = (prefix: string, range: RevisionRange) => void;
+type Subscriber = { subscribe(selector: Selector): void; unsubscribe(selector: Selector): void };
+type OnRange = (selector: Selector, range: RevisionRange) => void;
+
+type Group = {
+  /** The string with which all members start. */
+  readonly start: string;
+  readonly members: Set<Selector>;
+  /** Null if the group subscribes to `start`, and so also receives the changes of other keys. */
+  readonly bundle: WatchBundle | null;
+  readonly divider: RangeDivider;
+};
 
 /**
- * Subscribes once to the common start of many watched prefixes, and divides its changes among them.
- * libzmq walks all subscribed topics whenever a connection closes, so thousands would block the node.
+ * Subscribes once for many similar prefixes and keys, and divides the changes among them. libzmq walks
+ * all subscribed topics whenever a connection closes, so thousands would block the node. The others
+ * keep their own topics, because a node encodes such an event once for all clients.
  */
 export class PrefixGroups {
   readonly #subscriber: Subscriber;
   readonly #onRange: OnRange;
-  /** The prefixes that have their own subscription, by their first character. */
-  readonly #separate = new Map<string, Set<string>>();
-  /** By the subscribed start. */
-  readonly #groups = new Map<string, Group>();
+  readonly #bundleContext: BundleContext | null;
+  /** The selectors that have their own subscription, by their first character. */
+  readonly #separate = new Map<string, Set<Selector>>();
+  /** By the subscribed selector. */
+  readonly #groups = new Map<Selector, Group>();
 
-  constructor(subscriber: Subscriber, onRange: OnRange) {
+  /** @param bundleContext Null if the cluster has no bundles of watches. */
+  constructor(
+    subscriber: Subscriber,
+    onRange: OnRange,
+    bundleContext: BundleContext | null = null,
+  ) {
     this.#subscriber = subscriber;
     this.#onRange = onRange;
+    this.#bundleContext = bundleContext;
   }
 
-  /** @param prefix It must not be present. */
-  add(prefix: string): void {
-    for (const [start, group] of this.#groups)
-      if (prefix.startsWith(start)) return group.add(prefix);
-    const [first = ''] = prefix;
-    const similar = (this.#separate.get(first) ?? new Set()).add(prefix);
+  /** @param selector It must not be present. */
+  add(selector: Selector): void {
+    for (const group of this.#groups.values())
+      if (selector.startsWith(group.start)) return addMember(group, selector);
+    const [first = ''] = selector;
+    const similar = (this.#separate.get(first) ?? new Set()).add(selector);
     this.#separate.set(first, similar);
-    this.#subscriber.subscribe(prefix);
+    this.#subscriber.subscribe(selector);
     if (similar.size >= SEPARATE_PREFIXES_MAX) this.#formGroup(similar);
   }
 
-  remove(prefix: string): void {
-    const [first = ''] = prefix;
-    if (this.#separate.get(first)?.delete(prefix)) return this.#subscriber.unsubscribe(prefix);
-    for (const [start, { members }] of this.#groups) {
-      if (!members.delete(prefix)) continue;
-      if (members.size >= GROUP_SIZE_MIN) return;
-      this.#groups.delete(start);
-      this.#subscriber.unsubscribe(start);
-      for (const member of members.keys()) this.add(member);
+  remove(selector: Selector): void {
+    const [first = ''] = selector;
+    if (this.#separate.get(first)?.delete(selector)) return this.#subscriber.unsubscribe(selector);
+    for (const [subscribed, { members, bundle, divider }] of this.#groups) {
+      if (!members.delete(selector)) continue;
+      divider.remove(selector);
+      if (members.size >= GROUP_SIZE_MIN) return bundle?.edit(selector, false);
+      this.#closeGroup(subscribed);
+      for (const member of members) this.add(member);
       return;
     }
   }
 
-  /** Passes on a range of a subscribed prefix. */
-  divide({ prefix, range }: PrefixRange): void {
-    const group = this.#groups.get(prefix);
-    if (group === undefined) this.#onRange(prefix, range);
-    else for (const part of group.divide(range)) this.#onRange(part.prefix, part.range);
+  /** Replaces the bundles, whose members the node of a new connection does not know. */
+  onConnected(): void {
+    for (const [subscribed, group] of [...this.#groups])
+      if (group.bundle) this.#replaceGroup(subscribed, group);
   }
 
-  #formGroup(similar: Set<string>): void {
-    const start = findStartOfHalf([...similar].sort());
-    const group = new Group();
-    this.#groups.set(start, group);
-    this.#subscriber.subscribe(start);
-    for (const prefix of similar) {
-      if (!prefix.startsWith(start)) continue;
-      similar.delete(prefix);
-      group.add(prefix);
-      if (prefix !== start) this.#subscriber.unsubscribe(prefix);
+  /** Passes on a range of a subscribed selector. */
+  divide({ prefix: subscribed, range, confirms }: PrefixRange): void {
+    const group = this.#groups.get(subscribed);
+    if (group === undefined) return this.#onRange(subscribed, range);
+    if (group.bundle && confirms) {
+      const [count, rev] = confirms;
+      const added = group.bundle.confirm(count);
+      if (added === null) return this.#replaceGroup(subscribed, group);
+      for (const selector of added) group.divider.add(selector, rev);
     }
+    for (const part of group.divider.divide(range)) this.#onRange(part.prefix, part.range);
+  }
+
+  #formGroup(similar: Set<Selector>): void {
+    const start = findStartOfHalf([...similar].sort());
+    const members = [...similar].filter((selector) => selector.startsWith(start));
+    this.#openGroup(start, members);
+    for (const selector of members) {
+      similar.delete(selector);
+      if (!this.#groups.has(selector)) this.#subscriber.unsubscribe(selector);
+    }
+  }
+
+  #openGroup(start: string, members: Iterable<Selector>): void {
+    const bundle = this.#bundleContext && new WatchBundle(this.#bundleContext);
+    const group: Group = { start, bundle, members: new Set(), divider: new RangeDivider() };
+    const subscribed = bundle?.selector ?? start;
+    this.#groups.set(subscribed, group);
+    this.#subscriber.subscribe(subscribed);
+    for (const selector of members) addMember(group, selector);
+  }
+
+  #replaceGroup(subscribed: Selector, { start, members }: Group): void {
+    this.#openGroup(start, members);
+    this.#closeGroup(subscribed);
+  }
+
+  #closeGroup(subscribed: Selector): void {
+    this.#groups.delete(subscribed);
+    this.#subscriber.unsubscribe(subscribed);
   }
 }
 
-class Group {
-  /** For each prefix, a revision after which the group has seen no change of it. */
-  readonly members = new Map<string, number>();
-  readonly #lengths = new Set<number>();
-  /** The group has seen every change in (`#after`, `#upTo`]. */
-  #after = 0;
-  #upTo = 0;
-
-  add(prefix: string): void {
-    this.members.set(prefix, this.#upTo);
-    this.#lengths.add(prefix.length);
-  }
-
-  /** A progress notification concerns every member, and a batch only those that it changes. */
-  divide({ after, upTo, changes, ends }: RevisionRange): readonly PrefixRange[] {
-    if (after > this.#upTo) this.#after = after;
-    this.#upTo = Math.max(this.#upTo, upTo);
-    const extend = (quietRev: number): number => Math.min(after, Math.max(this.#after, quietRev));
-    if (changes.length === 0)
-      return Array.from(this.members, ([prefix, quietRev]) => ({
-        prefix,
-        range: { after: extend(quietRev), upTo, changes, ends, bytes: 0 },
-      }));
-    return Array.from(this.#sort(changes, ends), ([prefix, part]) => {
-      const quietRev = this.members.get(prefix) as number;
-      this.members.set(prefix, Math.max(quietRev, upTo));
-      return { prefix, range: { after: extend(quietRev), upTo, ...part } };
-    });
-  }
-
-  /** Returns the changes of each member, with the ends of their log entries. */
-  #sort(changes: readonly Change[], ends: readonly number[]) {
-    const parts = new Map<string, { changes: Change[]; ends: number[]; bytes: number }>();
-    let endIndex = 0;
-    for (const change of changes) {
-      while (Number(ends[endIndex]) < change.rev) endIndex += 1;
-      const end = ends[endIndex];
-      for (const length of this.#lengths) {
-        const prefix = change.key.slice(0, length);
-        if (prefix.length < length || !this.members.has(prefix)) continue;
-        const part = parts.get(prefix) ?? { changes: [], ends: [], bytes: 0 };
-        parts.set(prefix, part);
-        part.changes.push(change);
-        part.bytes += estimateChangeBytes(change);
-        if (end !== undefined && end !== part.ends.at(-1)) part.ends.push(end);
-      }
-    }
-    return parts;
-  }
+/** The member of a bundle gets no range until the node has confirmed it. */
+function addMember({ members, bundle, divider }: Group, selector: Selector): void {
+  members.add(selector);
+  if (bundle) bundle.edit(selector, true);
+  else divider.add(selector, 0);
 }
 
 /** Returns the longest string with which more than half of the prefixes start. */

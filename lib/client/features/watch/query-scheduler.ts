@@ -1,43 +1,50 @@
-import type { Change, ChangesResult } from '../../common/operations.ts';
+import { FILTER_ITEMS_MAX } from '../../../protocol/client/arguments.ts';
+import type { Selector } from '../../../protocol/selectors.ts';
 import type { Arguments } from '../../common/request.ts';
 import { warn } from '../../common/warning.ts';
-import {
-  type ChangesPage,
-  readOptions,
-  type WatchQuery,
-  type WatchQueryReply,
-} from './watch-state.ts';
+import { filterQuery, mergeQueries, splitReply } from './merged-queries.ts';
+import type { ChangesPage, WatchQuery, WatchQueryReply } from './watch-state.ts';
 
 /** The query of one watch, with the function that receives its reply. */
 export type ScheduledQuery = {
   readonly query: WatchQuery;
+  readonly selector: Selector;
   readonly isCancelled: () => boolean;
   readonly onReply: (reply: WatchQueryReply) => void;
 };
 
-/** Sends a request, and resolves with its result or its error reply. */
-type Send = (op: string, args: Arguments) => Promise<WatchQueryReply>;
-
 /** A watch that did not ask for the changes in a merged reply, but can use them. */
-export type Bystander = { readonly prefix: string; readonly onPage: (page: ChangesPage) => void };
+export type Bystander = {
+  readonly selector: Selector;
+  readonly onPage: (page: ChangesPage) => void;
+};
 
-/** Returns the watches under `prefix` that can use the changes after `since`. */
-type FindBystanders = (prefix: string, since: number) => readonly Bystander[];
+type SchedulerContext = {
+  /** Sends a request, and resolves with its result or its error reply. */
+  readonly send: (op: string, args: Arguments) => Promise<WatchQueryReply>;
+  /** Returns whether a `changes` request may list keys and prefixes. */
+  readonly canFilter: () => boolean;
+  /** Returns the watches under `prefix` that can use the changes after `since`. */
+  readonly findBystanders: (prefix: string, since: number) => readonly Bystander[];
+};
 
 /** The number of queries in flight beyond which further ones wait. */
 const IN_FLIGHT_MAX = 16;
+/** The size of the keys and prefixes in one request. */
+const FILTER_BYTES_MAX = 256 << 10;
+/** A poll sends a longer filter only if the revision has advanced, so an idle client stays cheap. */
+const POLL_FILTER_ITEMS_MAX = 128;
 
 /**
  * Sends the queries of all watches of a client. A node scans its change log for each `changes`
- * request, so when many watches need changes at once, as after a reconnect, one request for their
- * common prefix serves them all.
+ * request, so when many watches need changes at once, as after a reconnect, one request serves them
+ * all. It lists their keys and prefixes.
  *
- * After a node has dropped events, the watches find out in groups. A merged reply therefore also
- * goes to those that have not asked yet. Otherwise each group would fetch the changes of all groups.
+ * If they are too many, or the cluster is older, it asks for their common prefix. That reply also goes
+ * to the watches that have not asked yet, because each would fetch the same changes again.
  */
 export class QueryScheduler {
-  readonly #send: Send;
-  readonly #findBystanders: FindBystanders;
+  readonly #context: SchedulerContext;
   #inFlight = 0;
   #isSendScheduled = false;
   /** Merged queries run one at a time, because concurrent ones would fetch the same changes. */
@@ -47,9 +54,8 @@ export class QueryScheduler {
   #changes: ScheduledQuery[] = [];
   readonly #others = new Set<ScheduledQuery>();
 
-  constructor(send: Send, findBystanders: FindBystanders) {
-    this.#send = send;
-    this.#findBystanders = findBystanders;
+  constructor(context: SchedulerContext) {
+    this.#context = context;
   }
 
   schedule(scheduled: ScheduledQuery): void {
@@ -70,7 +76,7 @@ export class QueryScheduler {
     const currentRevs = this.#currentRevs.splice(0).filter(isWanted);
     const [first] = currentRevs;
     if (first) {
-      this.#start(first.query, (reply) => {
+      this.#start(this.#send(first.query), (reply) => {
         for (const { onReply } of currentRevs) onReply(reply);
       });
     }
@@ -84,33 +90,52 @@ export class QueryScheduler {
     }
   }
 
-  #sendOne({ query, onReply }: ScheduledQuery): void {
-    this.#start(query, onReply);
+  #sendOne({ query, selector, onReply }: ScheduledQuery): void {
+    const isFiltered = query.kind === 'Changes' && this.#context.canFilter();
+    this.#start(this.#send(isFiltered ? filterQuery(query, [selector]) : query), onReply);
   }
 
-  #sendMerged(group: readonly ScheduledQuery[]): void {
+  #sendMerged(group: ScheduledQuery[]): void {
+    const isFiltered = group.length <= FILTER_ITEMS_MAX && this.#context.canFilter();
+    if (isFiltered) this.#changes.push(...group.splice(countFitting(group)));
     const merged = mergeQueries(group.map(({ query }) => query));
+    const selectors = group.map(({ selector }) => selector);
     this.#isMergedInFlight = true;
     const distribute = (reply: WatchQueryReply): void => {
       if (reply === null || !('changes' in reply)) {
         for (const { onReply } of group) onReply(reply);
         return;
       }
-      const bystanders = this.#findBystanders(merged.args.prefix, merged.args.since ?? 0);
-      const receivers = [...group.map(({ query }) => query.args), ...bystanders];
-      const pageFor = splitReply(
-        reply,
-        receivers.map(({ prefix }) => prefix),
-      );
-      for (const { query, onReply } of group) onReply(pageFor(query.args.prefix));
-      for (const { prefix, onPage } of bystanders) onPage(pageFor(prefix));
+      const { prefix, since = 0 } = merged.args;
+      const bystanders = isFiltered ? [] : this.#context.findBystanders(prefix, since);
+      const pageFor = splitReply(reply, [...selectors, ...bystanders.map((it) => it.selector)]);
+      for (const { selector, onReply } of group) onReply(pageFor(selector));
+      for (const { selector, onPage } of bystanders) onPage(pageFor(selector));
     };
-    this.#start(merged, distribute, true);
+    const reply = isFiltered ? this.#sendFiltered(merged, selectors) : this.#send(merged);
+    this.#start(reply, distribute, true);
   }
 
-  #start({ op, args }: WatchQuery, onReply: ScheduledQuery['onReply'], isMerged = false): void {
+  async #sendFiltered(query: WatchQuery, selectors: readonly Selector[]): Promise<WatchQueryReply> {
+    const { op, args, atLeast } = query;
+    if (atLeast === null && selectors.length > POLL_FILTER_ITEMS_MAX) {
+      const current = await this.#context.send(op, { ...args, since: Number.MAX_SAFE_INTEGER });
+      if (current === null || !('at' in current) || current.at === args.since) return current;
+    }
+    return this.#send(filterQuery(query, selectors));
+  }
+
+  #send({ op, args }: WatchQuery): Promise<WatchQueryReply> {
+    return this.#context.send(op, args);
+  }
+
+  #start(
+    reply: Promise<WatchQueryReply>,
+    onReply: ScheduledQuery['onReply'],
+    isMerged = false,
+  ): void {
     this.#inFlight += 1;
-    this.#send(op, args)
+    reply
       .then(onReply)
       .catch(warn)
       .finally(() => {
@@ -125,54 +150,12 @@ function isWanted({ isCancelled }: ScheduledQuery): boolean {
   return !isCancelled();
 }
 
-/** Returns one query that covers all of `queries`, which are of the kind `Changes`. */
-function mergeQueries(queries: readonly WatchQuery[]): WatchQuery {
-  const first = queries[0] as WatchQuery;
-  let { prefix, since = 0 } = first.args;
-  let { atLeast } = first;
-  for (const { args, atLeast: needed } of queries) {
-    while (!args.prefix.startsWith(prefix) || !prefix.isWellFormed()) prefix = prefix.slice(0, -1);
-    since = Math.min(since, args.since ?? 0);
-    atLeast = atLeast === null || needed === null ? null : Math.max(atLeast, needed);
+/** Returns how many of the first queries fit into one filter. */
+function countFitting(queries: readonly ScheduledQuery[]): number {
+  let bytes = 0;
+  for (const [i, { selector }] of queries.entries()) {
+    bytes += Buffer.byteLength(selector);
+    if (bytes > FILTER_BYTES_MAX) return i;
   }
-  const args = { since, prefix, limit: first.args['limit'], ...readOptions(atLeast) };
-  return { ...first, args, atLeast };
-}
-
-/** Returns a function that extracts the page for one of `prefixes` from a merged reply. */
-function splitReply(
-  { changes, at, more, boundaries, gaps }: ChangesResult,
-  prefixes: readonly string[],
-): (prefix: string) => ChangesPage {
-  const byPrefix = new Map(prefixes.map((prefix) => [prefix, [] as Change[]]));
-  const lengths = new Set([...byPrefix.keys()].map(({ length }) => length));
-  const entryEnds = new Map<Change, number>();
-  let entryEnd = Number.POSITIVE_INFINITY;
-  for (const change of changes.toReversed()) {
-    if (!change.continues) entryEnd = change.rev;
-    entryEnds.set(change, entryEnd);
-  }
-  for (const change of changes) {
-    for (const length of lengths)
-      if (length <= change.key.length) byPrefix.get(change.key.slice(0, length))?.push(change);
-  }
-  const upTo = more ? changes.at(-1)?.rev : undefined;
-  return (prefix) => {
-    const own = byPrefix.get(prefix) ?? [];
-    // `continues` refers to the common prefix, so recompute it for the prefix of this watch.
-    const marked = own.map((change, i): Change => {
-      const { continues, ...plain } = change;
-      const end = entryEnds.get(change) as number;
-      const isLast = end < (own[i + 1]?.rev ?? Number.MAX_SAFE_INTEGER);
-      return isLast ? plain : change;
-    });
-    return {
-      changes: marked,
-      at,
-      more,
-      upTo,
-      ...(boundaries && { boundaries }),
-      ...(gaps && { gaps }),
-    };
-  };
+  return queries.length;
 }

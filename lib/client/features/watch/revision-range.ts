@@ -3,9 +3,12 @@ import {
   BATCH_TOPIC_PREFIX,
   type DecodedEvent,
   KEY_TOPIC_PREFIX,
+  PROGRESS_TOPIC_PREFIX,
   parseBatchTopic,
   parseProgressTopic,
 } from '../../../protocol/events.ts';
+import { keySelector, type Selector } from '../../../protocol/selectors.ts';
+import type { BundleConfirmation } from '../../../protocol/watch-bundles.ts';
 import type { Change } from '../../common/operations.ts';
 
 /**
@@ -26,13 +29,27 @@ export type RevisionRange = {
   readonly bytes: number;
 };
 
-export type PrefixRange = { readonly prefix: string; readonly range: RevisionRange };
+export type PrefixRange = {
+  readonly prefix: Selector;
+  readonly range: RevisionRange;
+  readonly confirms?: BundleConfirmation;
+};
 
-/** Returns the revision range that an event establishes for each prefix it covers. */
-export function extractPrefixRanges(
-  { topic, event }: DecodedEvent,
-  bytes: number,
-): readonly PrefixRange[] {
+/** Returns the revision range that an event establishes for each selector it covers. */
+export function extractPrefixRanges(decoded: DecodedEvent, bytes: number): readonly PrefixRange[] {
+  const ranges = decodeRanges(decoded, bytes);
+  const { confirms } = decoded.event;
+  if (isConfirmation(confirms)) return ranges.map((range) => ({ ...range, confirms }));
+  if (!decoded.topic.startsWith(PROGRESS_TOPIC_PREFIX)) return ranges;
+  // A single key has no such topic, but it is unchanged if everything that starts with it is.
+  return ranges.flatMap((it) => [it, { ...it, prefix: keySelector(it.prefix) }]);
+}
+
+function isConfirmation(field: unknown): field is BundleConfirmation {
+  return Array.isArray(field) && isUint(field[0]) && isUint(field[1]);
+}
+
+function decodeRanges({ topic, event }: DecodedEvent, bytes: number): readonly PrefixRange[] {
   const { after, rev, last, key, value, deleted, changes, boundaries } = event;
   const prefix = parseProgressTopic(topic);
   if (prefix !== null)

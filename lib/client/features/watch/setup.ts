@@ -16,6 +16,7 @@ export function createWatchManager(context: FeedContext, monitor: NodeMonitor): 
       stalls,
       submit: (op, args) => submit(op, args, WATCH_QUERY),
       clusterId: () => nodes.cluster.clusterId,
+      clusterVersion: () => nodes.clusterVersion,
       distances: {
         listNearest: (exceptId) => nodes.listNearest(exceptId),
         measure: (id) =>

@@ -50,6 +50,8 @@ export type EventSubscriberOptions = {
   readonly onRange: (prefixRange: PrefixRange) => void;
   /** Called for each status of the node, with a range that applies to every prefix. */
   readonly onStatus?: (status: WatchStatus, range: RevisionRange) => void;
+  /** Called for each new connection, once `send` can use it. */
+  readonly onConnected?: () => void;
   /** Called when the subscriber leaves a node, or finds that the node has dropped events. */
   readonly onFeedLost?: () => void;
   /** Returns the ID of the watched cluster. If it is null, events from any cluster are accepted. */
@@ -129,6 +131,12 @@ export class EventSubscriber {
     if (this.#deadlineMs === 0) this.#disconnect();
   }
 
+  /** Sends a request in the form of a subscription. It is lost if there is no connection. */
+  send(requestTopic: string): void {
+    this.#source?.subscribe([requestTopic]);
+    this.#source?.unsubscribe([requestTopic]);
+  }
+
   #resume(): void {
     this.#source?.subscribe([this.#nodeTopic]);
     this.#round = null;
@@ -196,6 +204,7 @@ export class EventSubscriber {
       topics: this.#listTopics(),
       auth: this.#options.auth,
       onMessage: ([topic, body]) => topic && body && this.#onEvent(topic, body),
+      onUp: () => this.#options.onConnected?.(),
       // Do not rely on a reconnect, because another cluster may be listening there by then.
       onDisconnected: () => {
         this.#deadlineMs = 0;

@@ -24,6 +24,7 @@ export type WatchQuery = {
     readonly prefix: string;
     readonly since?: number;
     readonly from?: string | undefined;
+    readonly to?: string;
   };
   /** Any node that has reached this revision may reply. Null requires a linearizable read. */
   readonly atLeast: number | null;
@@ -51,10 +52,7 @@ export type WatchQueryReply =
   | null;
 
 export type WatchStateOptions = Omit<WatchSettings, 'prefix' | 'signal'> & {
-  /**
-   * The prefix to subscribe to. For a single key it is the key itself, and longer keys are filtered
-   * out.
-   */
+  /** For a single key it is the key itself. An older cluster also sends the longer keys. */
   readonly prefix: string;
   readonly deliver: (item: AnyItem, bytes: number) => void;
   /**
@@ -242,9 +240,10 @@ export class WatchState {
   }
 
   #createQuery(kind: WatchQuery['kind'], extra: Arguments, atLeast: number | null): WatchQuery {
-    const { prefix } = this.#options;
+    const { prefix, key } = this.#options;
     const args = { prefix, limit: PAGE_ITEMS, ...extra, ...readOptions(atLeast) };
-    return { kind, op: kind === 'Keys' || kind === 'Key' ? 'range' : 'changes', args, atLeast };
+    if (kind !== 'Keys' && kind !== 'Key') return { kind, op: 'changes', args, atLeast };
+    return { kind, op: 'range', args: key === null ? args : { ...args, to: `${key}\0` }, atLeast };
   }
 
   onQueryReply(query: WatchQuery, reply: WatchQueryReply, nowMs: number): void {

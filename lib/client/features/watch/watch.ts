@@ -1,3 +1,4 @@
+import { keySelector, type Selector } from '../../../protocol/selectors.ts';
 import { RaftmqError } from '../../common/error.ts';
 import { DONE, type ItemStream, PullStream } from '../../common/item-stream.ts';
 import type { Change } from '../../common/operations.ts';
@@ -48,6 +49,7 @@ type BufferedItem = {
 /** Implements `Watch`. It buffers items for the consumer and tracks the revision to resume from. */
 export class ActiveWatch extends PullStream<AnyItem> implements Watch<AnyItem> {
   readonly prefix: string;
+  readonly selector: Selector;
   readonly state: WatchState;
   readonly ready: Promise<number>;
   readonly #since: number | null;
@@ -79,6 +81,7 @@ export class ActiveWatch extends PullStream<AnyItem> implements Watch<AnyItem> {
   constructor(settings: WatchSettings, onConsumed: () => void) {
     super();
     this.prefix = settings.key ?? settings.prefix ?? '';
+    this.selector = settings.key === null ? this.prefix : keySelector(settings.key);
     this.#since = settings.since;
     this.#onConsumed = onConsumed;
     this.#rev = settings.since;

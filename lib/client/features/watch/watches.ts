@@ -1,3 +1,4 @@
+import type { Selector } from '../../../protocol/selectors.ts';
 import { onAbort } from '../../common/abort.ts';
 import { type Closure, describeClosed } from '../../common/closure.ts';
 import { RaftmqError } from '../../common/error.ts';
@@ -9,10 +10,13 @@ import {
   type WatchOptions,
 } from '../../common/options.ts';
 import { type Arguments, clientError, type Result } from '../../common/request.ts';
+import { ChangeFilters } from '../../compat/change-filters.ts';
+import { supportsWatchSelectors } from '../../compat/versions.ts';
 import type { ClientAuth } from '../../platform/auth.ts';
 import type { Platform } from '../../platform/platform.ts';
 import { type ClientClock, every } from '../../time/clock.ts';
 import type { Stall, StallReporter } from '../../time/stalls.ts';
+import type { BundleContext } from './bundle.ts';
 import type { AnyItem } from './items.ts';
 import { PrefixGroups } from './prefix-groups.ts';
 import type { Distances, PublisherAddress } from './publisher-choice.ts';
@@ -31,6 +35,8 @@ export type WatchContext = {
   readonly submit: SubmitRequest;
   readonly closure?: Closure | undefined;
   readonly clusterId: () => number | null;
+  /** The highest cluster version that a node has reported, or 0. */
+  readonly clusterVersion: () => number;
   readonly distances?: Distances;
   readonly locateEvents?: (member: Member) => string;
   /** Called for each status of the node whose events the watches receive. */
@@ -54,10 +60,14 @@ export class WatchManager {
   readonly #closure: Closure | undefined;
   readonly #eventEndpoints: readonly string[] | null;
   readonly #subscriber: EventSubscriber;
-  readonly #groups: PrefixGroups;
+  readonly #clusterVersion: () => number;
+  readonly #bundleContext: BundleContext;
+  #groups: PrefixGroups;
+  /** Whether the subscriptions use single keys and bundles. Otherwise they use only prefixes. */
+  #usesSelectors = false;
   readonly #queries: QueryScheduler;
   readonly #watches = new Set<ActiveWatch>();
-  readonly #byPrefix = new Map<string, Set<ActiveWatch>>();
+  readonly #bySelector = new Map<Selector, Set<ActiveWatch>>();
   /** The highest revision that a node has reported in its status since the last tick. */
   #clusterRev = 0;
   #stopTicks: (() => void) | null = null;
@@ -73,10 +83,15 @@ export class WatchManager {
     this.#submit = submit;
     this.#closure = closure;
     this.#eventEndpoints = settings.eventEndpoints ?? null;
-    this.#queries = new QueryScheduler(
-      (op, args) => this.#request(op, args) as Promise<WatchQueryReply>,
-      (prefix, since) => this.#findBystanders(prefix, since),
+    this.#clusterVersion = context.clusterVersion;
+    const filters = new ChangeFilters(context.clusterVersion, (op, args) =>
+      this.#request(op, args),
     );
+    this.#queries = new QueryScheduler({
+      send: (op, args) => filters.send(op, args) as Promise<WatchQueryReply>,
+      canFilter: () => filters.mayBeSupported,
+      findBystanders: (prefix, since) => this.#findBystanders(prefix, since),
+    });
     this.#subscriber = new EventSubscriber({
       platform,
       auth,
@@ -91,13 +106,34 @@ export class WatchManager {
         this.#onRange(this.#watches, range);
         onStatus?.(status);
       },
+      onConnected: () => this.#groups.onConnected(),
       onFeedLost: () => {
         for (const { state } of this.#watches) state.onFeedLost();
       },
     });
-    this.#groups = new PrefixGroups(this.#subscriber, (prefix, range) =>
-      this.#onRange(this.#byPrefix.get(prefix) ?? [], range),
+    this.#bundleContext = {
+      random: () => platform.random(),
+      defer: (task) => platform.clock.next(task),
+      send: (topic) => this.#subscriber.send(topic),
+    };
+    this.#groups = this.#createGroups();
+  }
+
+  #createGroups(): PrefixGroups {
+    return new PrefixGroups(
+      this.#subscriber,
+      (selector, range) => this.#onRange(this.#bySelector.get(selector) ?? [], range),
+      this.#usesSelectors ? this.#bundleContext : null,
     );
+  }
+
+  /** Subscribes again if the cluster version has changed the topics that its nodes have. */
+  #followClusterVersion(): void {
+    if (this.#usesSelectors === supportsWatchSelectors(this.#clusterVersion())) return;
+    for (const watch of this.#watches) this.#unsubscribe(watch);
+    this.#usesSelectors = !this.#usesSelectors;
+    this.#groups = this.#createGroups();
+    for (const watch of this.#watches) this.#subscribe(watch);
   }
 
   /** @throws {ConfigError} If an option is invalid. */
@@ -139,6 +175,7 @@ export class WatchManager {
   ): Promise<readonly PublisherAddress[]> {
     // The request also establishes the cluster ID, against which events are checked.
     const { members } = (await this.#submit('members', {})) as MembersResult;
+    this.#followClusterVersion();
     return (
       this.#eventEndpoints?.map((events, id) => ({ id, events })) ??
       members.map((member) => ({ id: member.id, events: locate(member) }))
@@ -153,11 +190,24 @@ export class WatchManager {
     await closed;
   }
 
+  #subscribe(watch: ActiveWatch): void {
+    const selector = this.#usesSelectors ? watch.selector : watch.prefix;
+    if (!this.#bySelector.has(selector)) this.#groups.add(selector);
+    this.#bySelector.set(selector, (this.#bySelector.get(selector) ?? new Set()).add(watch));
+  }
+
+  #unsubscribe(watch: ActiveWatch): void {
+    const selector = this.#usesSelectors ? watch.selector : watch.prefix;
+    const watches = this.#bySelector.get(selector);
+    if (!watches?.delete(watch) || watches.size > 0) return;
+    this.#bySelector.delete(selector);
+    this.#groups.remove(selector);
+  }
+
   #add(watch: ActiveWatch): void {
-    const { prefix } = watch;
+    this.#followClusterVersion();
     this.#watches.add(watch);
-    if (!this.#byPrefix.has(prefix)) this.#groups.add(prefix);
-    this.#byPrefix.set(prefix, (this.#byPrefix.get(prefix) ?? new Set()).add(watch));
+    this.#subscribe(watch);
     watch.resolveReadyIfKnown();
     if (this.#stopTicks === null) {
       this.#stopTicks = every(this.#clock, TICK_MS, () => this.#tick());
@@ -167,12 +217,8 @@ export class WatchManager {
   }
 
   #remove(watch: ActiveWatch): void {
-    const { prefix } = watch;
-    const watches = this.#byPrefix.get(prefix);
     this.#watches.delete(watch);
-    if (!watches?.delete(watch) || watches.size > 0) return;
-    this.#byPrefix.delete(prefix);
-    this.#groups.remove(prefix);
+    this.#unsubscribe(watch);
     if (this.isAnyOpen || this.#stopTicks === null) return;
     this.#stopTicks();
     this.#stall.onProgress();
@@ -181,6 +227,7 @@ export class WatchManager {
 
   #tick(): void {
     const now = this.#clock.now();
+    this.#followClusterVersion();
     this.#subscriber.checkPublisher(now);
     for (const watch of this.#watches) {
       watch.state.observeClusterRev(this.#clusterRev, now);
@@ -201,7 +248,7 @@ export class WatchManager {
     return [...this.#watches]
       .filter(({ prefix, state }) => prefix.startsWith(commonPrefix) && state.canUseChanges(since))
       .map((watch) => ({
-        prefix: watch.prefix,
+        selector: watch.selector,
         onPage: (page) => {
           watch.state.onSharedChanges(since, page);
           this.#sendNextQuery(watch);
@@ -214,6 +261,7 @@ export class WatchManager {
     if (query === null) return;
     this.#queries.schedule({
       query,
+      selector: watch.selector,
       isCancelled: () => watch.hasEnded,
       onReply: (reply) => {
         watch.state.onQueryReply(query, reply, this.#clock.now());

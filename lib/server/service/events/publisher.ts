@@ -1,7 +1,6 @@
 import { partitionBySize } from '../../../protocol/client/multi-request.ts';
 import {
   BATCH_TOPIC_PREFIX,
-  type BatchTopic,
   batchTopic,
   createHeartbeatFields,
   type EventFields,
@@ -15,6 +14,7 @@ import {
   type Topic,
 } from '../../../protocol/events.ts';
 import { Raw } from '../../../protocol/msgpack/raw.ts';
+import type { WatchBundleRequest } from '../../../protocol/watch-bundles.ts';
 import type { Snapshot } from '../../../raft/log/snapshot.ts';
 import type { Message } from '../../../raft/message.ts';
 import type { Output } from '../../../raft/output.ts';
@@ -28,6 +28,7 @@ import type { TurnFilter } from '../../turn-filter.ts';
 import { buildMembersReply } from '../requests/local-queries.ts';
 import { EventPacer } from './event-pacer.ts';
 import { ProgressPublisher } from './progress-publisher.ts';
+import type { Batch } from './watch-progress.ts';
 
 /** The minimum interval between two `raft.commit` events. */
 const COMMIT_INTERVAL_MS = 10;
@@ -35,6 +36,8 @@ const COMMIT_INTERVAL_MS = 10;
 const ANNOUNCE_START_TIMEOUT_MS = 5000;
 /** The maximum size of the keys and values in one batch event. */
 const BATCH_BYTES_MAX = 64 << 10;
+/** The size of the additional copies that bundles get of the changes that are applied together. */
+const COPIED_BYTES_MAX = 16 << 20;
 
 /** A change, with the rev of the last change that its log entry made. */
 type EntryChange = Change & { readonly entryEndRev: number };
@@ -177,9 +180,11 @@ export class EventPublisher {
       }
     }
     this.#pacer.advance();
-    for (const { prefix, after, changes } of prefixes.drainBatches()) {
-      this.#publishBatch(batchTopic(prefix), after, changes);
-    }
+    for (const drained of limitCopies(prefixes.drainBatches())) this.#publishBatch(drained);
+  }
+
+  onBundleRequest(request: WatchBundleRequest): void {
+    this.#progress.prefixes.editBundle(request);
   }
 
   #queueChange(change: EntryChange, after: PreviousRevs): void {
@@ -191,17 +196,17 @@ export class EventPublisher {
     });
   }
 
-  #publishBatch(topic: BatchTopic, since: number, all: readonly EntryChange[]): void {
+  #publishBatch({ prefix, after: since, changes: all, confirms }: Batch<EntryChange>): void {
+    const topic = batchTopic(prefix);
     let after = since;
     let nextIndex = 0;
-    const bytesOf = ({ key, value }: Change): number => key.length + (value?.length ?? 0);
-    for (const part of partitionBySize(all, BATCH_BYTES_MAX, bytesOf)) {
+    for (const part of partitionBySize(all, BATCH_BYTES_MAX, measureChange)) {
       const { rev } = part.at(-1) as Change;
       const changes = part.map((change) => {
         nextIndex += 1;
         return toKeyChange(change, all[nextIndex]?.entryEndRev === change.entryEndRev);
       });
-      this.publish(topic, { after, rev, changes, boundaries: true });
+      this.publish(topic, { after, rev, changes, boundaries: true, ...(confirms && { confirms }) });
       after = rev;
     }
   }
@@ -210,6 +215,28 @@ export class EventPublisher {
     this.#context.reporter?.onLinkChange();
     this.publish(up ? 'peer.up' : 'peer.down', { peer });
   }
+}
+
+/**
+ * Omits the batches of bundles once they have repeated too much, as when many clients watch one large
+ * value. The copies would overflow the event port, so those clients fetch the changes instead.
+ */
+export function limitCopies<C extends Change>(batches: readonly Batch<C>[]): readonly Batch<C>[] {
+  if (batches.length < 2) return batches;
+  const seen = new Set<C>();
+  let copiedBytes = 0;
+  return batches.filter(({ changes, confirms }) => {
+    if (confirms === undefined) return true;
+    const bytes = changes.reduce((sum, it) => sum + (seen.has(it) ? measureChange(it) : 0), 0);
+    if (copiedBytes + bytes > COPIED_BYTES_MAX) return false;
+    copiedBytes += bytes;
+    for (const change of changes) seen.add(change);
+    return true;
+  });
+}
+
+function measureChange({ key, value }: Change): number {
+  return key.length + (value?.length ?? 0);
 }
 
 /** Returns whether anyone subscribes to the changes of any key. */

@@ -8,6 +8,9 @@ import {
   parseProgressTopic,
   progressTopic,
 } from '../../../protocol/events.ts';
+import { type Selector, selectorKind } from '../../../protocol/selectors.ts';
+import type { BundleConfirmation, WatchBundleRequest } from '../../../protocol/watch-bundles.ts';
+import { WatchIndex } from './watch-index.ts';
 
 /** The interval between progress notifications for a watched prefix. */
 export const PROGRESS_INTERVAL_MS = 100;
@@ -33,12 +36,19 @@ type Notification = {
 type TopicKind = 'marks' | 'batches' | 'exact';
 
 /** All changes to keys with `prefix` that follow the rev `after`. */
-type Batch<C> = { readonly prefix: string; readonly after: number; readonly changes: C[] };
+export type Batch<C> = {
+  readonly prefix: Selector;
+  readonly after: number;
+  readonly changes: C[];
+  readonly confirms?: BundleConfirmation;
+};
 
 type WatchedPrefix<C> = {
-  readonly prefix: string;
-  /** The length of the prefix in UTF-8 bytes. */
-  readonly prefixBytes: number;
+  readonly selector: Selector;
+  /** The length of the prefix in UTF-8 bytes, or null for a single key or a bundle. */
+  readonly prefixBytes: number | null;
+  /** Null unless this is a bundle. */
+  confirms: BundleConfirmation | null;
   /** The rev of the last change to a key with this prefix, or a later rev if that is unknown. */
   lastRev: number;
   /** The value of `#skipCount` for which `lastRev` and `batch` are valid. */
@@ -57,7 +67,8 @@ type WatchedPrefix<C> = {
  * Such a client sees only some revs, so a gap does not imply a lost event. This class therefore
  * tracks the rev of the last change to each watched prefix. Each change event names the preceding
  * change, and each progress notification names the latest one. Both are facts about the
- * replicated change log, so they hold whichever node publishes them.
+ * replicated change log, so they hold whichever node publishes them. A single key or a bundle is
+ * tracked in the same way as a prefix.
  *
  * The work per change and per interval does not depend on the number of watched prefixes.
  */
@@ -71,8 +82,7 @@ export class WatchProgress<C extends KeyRevision> {
   /** The arguments of the last call to `setSubscriptions`. */
   #topics: Record<TopicKind, readonly string[]> = { marks: [], batches: [], exact: [] };
   readonly #watched = new Map<string, WatchedPrefix<C>>();
-  /** The number of watched prefixes of each string length. */
-  readonly #lengthCounts = new Map<number, number>();
+  readonly #index = new WatchIndex<WatchedPrefix<C>>();
   /** The position of the rotation in `#watched`. */
   #rotation: Iterator<WatchedPrefix<C>, undefined> | null = null;
   /** The revs at the start of the current rotation and of the last complete one. */
@@ -135,13 +145,15 @@ export class WatchProgress<C extends KeyRevision> {
     if (topicCounts.marks + topicCounts.batches + topicCounts.exact > 0) return;
     this.#watched.delete(prefix);
     this.#outOfTurn.delete(watched);
-    this.#countLength(prefix, -1);
+    this.#index.remove(watched);
   }
 
-  #watch(prefix: string): WatchedPrefix<C> {
-    const watched = {
-      prefix,
-      prefixBytes: Buffer.byteLength(prefix),
+  #watch(selector: Selector): WatchedPrefix<C> {
+    const kind = selectorKind(selector);
+    const watched: WatchedPrefix<C> = {
+      selector,
+      prefixBytes: kind === 'prefix' ? Buffer.byteLength(selector) : null,
+      confirms: kind === 'bundle' ? [0, this.#rev] : null,
       // Nothing is known about the changes made before the prefix was watched.
       lastRev: this.#rev,
       skipCount: this.#skipCount,
@@ -149,15 +161,18 @@ export class WatchProgress<C extends KeyRevision> {
       exactRev: null,
       batch: null,
     };
-    this.#watched.set(prefix, watched);
-    this.#countLength(prefix, 1);
+    this.#watched.set(selector, watched);
+    this.#index.add(watched);
     return watched;
   }
 
-  #countLength({ length }: string, delta: 1 | -1): void {
-    const count = (this.#lengthCounts.get(length) ?? 0) + delta;
-    if (count > 0) this.#lengthCounts.set(length, count);
-    else this.#lengthCounts.delete(length);
+  /** Applies the next request of a subscribed bundle. The bundle's next event confirms it. */
+  editBundle({ bundle, number, edits }: WatchBundleRequest): void {
+    const watched = this.#watched.get(bundle);
+    if (watched?.confirms?.[0] !== number - 1 || !this.#index.edit(watched, edits)) return;
+    watched.confirms = [number, this.#rev];
+    watched.exactRev = null;
+    this.#outOfTurn.add(watched);
   }
 
   /** Advances to `rev` without having seen the changes in between, as after a snapshot install. */
@@ -182,21 +197,29 @@ export class WatchProgress<C extends KeyRevision> {
     this.skipTo(rev - 1);
     this.#rev = rev;
     const after: (readonly [number, number])[] = [];
-    for (const length of this.#lengthCounts.keys()) {
-      const watched = length <= key.length && this.#watched.get(key.slice(0, length));
-      if (!watched) continue;
-      this.#applySkip(watched);
-      after.push([watched.prefixBytes, watched.lastRev]);
-      if (watched.topicCounts.batches > 0) this.#addToBatch(watched, change);
-      watched.lastRev = rev;
-      this.#outOfTurn.add(watched);
+    for (const matches of this.#index.match(key)) {
+      for (const watched of matches) {
+        this.#applySkip(watched);
+        // Several members of one bundle can include the key.
+        if (watched.lastRev === rev) continue;
+        if (watched.prefixBytes !== null) after.push([watched.prefixBytes, watched.lastRev]);
+        if (watched.topicCounts.batches > 0) this.#addToBatch(watched, change);
+        watched.lastRev = rev;
+        this.#outOfTurn.add(watched);
+      }
     }
     return after;
   }
 
   #addToBatch(watched: WatchedPrefix<C>, change: C): void {
     if (watched.batch === null) {
-      watched.batch = { prefix: watched.prefix, after: watched.lastRev, changes: [] };
+      const { selector, lastRev, confirms } = watched;
+      watched.batch = {
+        prefix: selector,
+        after: lastRev,
+        changes: [],
+        ...(confirms && { confirms }),
+      };
       this.#batches.push(watched.batch);
     }
     watched.batch.changes.push(change);
@@ -226,12 +249,18 @@ export class WatchProgress<C extends KeyRevision> {
     for (const watched of due) {
       this.#outOfTurn.delete(watched);
       this.#applySkip(watched);
-      const { prefix, topicCounts, lastRev } = watched;
-      const fields = { rev, last: lastRev, every, batches: true } as const;
-      if (topicCounts.marks > 0) notifications.push({ topic: progressTopic(prefix), fields });
+      const { selector, topicCounts, lastRev, confirms } = watched;
+      const fields = {
+        rev,
+        last: lastRev,
+        every,
+        batches: true,
+        ...(confirms && { confirms }),
+      } as const;
+      if (topicCounts.marks > 0) notifications.push({ topic: progressTopic(selector), fields });
       if (topicCounts.exact === 0 || watched.exactRev === rev) continue;
       watched.exactRev = rev;
-      notifications.push({ topic: exactProgressTopic(prefix), fields });
+      notifications.push({ topic: exactProgressTopic(selector), fields });
     }
     return notifications;
   }

@@ -36,6 +36,8 @@ function createManager(submit: SubmitRequest): WatchManager {
     submit,
     auth: new ClientAuth(),
     clusterId: () => null,
+    // The stub node has neither bundles nor topics for single keys.
+    clusterVersion: () => 8,
   });
 }
 

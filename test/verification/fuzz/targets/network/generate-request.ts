@@ -75,6 +75,7 @@ const PLAUSIBLE: Record<Argument['type'], (random: Prng, argument: Argument) => 
   int64: (random) => random.pick([1, -1, 2 ** 53 - 1, 2n ** 63n - 1n, -(2n ** 63n)]),
   boolean: (random) => random.happens(0.5),
   mode: (random) => random.pick(['linearizable', 'lease', 'stale']),
+  filter: (random) => listOf(random, () => random.pick(KEYS)),
   quorum: (random) => listOf(random, () => random.pick(NUMBERS)),
   member: (random) => random.integer(1, 3),
   endpoint: (random) => `tcp://node.invalid:${random.integer(0, 66_000)}`,

@@ -7,6 +7,8 @@ export type SimAddress = number;
 
 /** How an operator has set up a node, where that differs from the plan (see faults/origins.ts). */
 export type SimNodeSetup = {
+  /** The wall-clock time from which a restored node derives its term and revision. */
+  readonly restoredAt?: number;
   /** The IDs in the node's configuration file. An empty list makes the node join. */
   readonly initialMembers?: readonly NodeId[];
   readonly bootstrap?: Config['bootstrap'];

@@ -37,7 +37,12 @@ export async function runPlan(
   system: SystemUnderTest<unknown>,
   tracers: readonly Tracer[] = [],
 ) {
-  const sim = new Simulation(plan, system, tracers);
+  return runSimulation(new Simulation(plan, system, tracers));
+}
+
+/** Runs both phases of a simulation that has not started. */
+export async function runSimulation(sim: Simulation) {
+  const { plan, system } = sim;
   const injector = new FaultInjector(sim);
   try {
     sim.start();

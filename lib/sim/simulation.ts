@@ -4,6 +4,7 @@ import { type Entry, payloadOf } from '../raft/log/entry.ts';
 import { decodeClock, decodeWallClock } from '../raft/log-clock.ts';
 import { NEWEST_VERSION } from '../raft/membership/cluster-version.ts';
 import { decodeConfiguration } from '../raft/membership/codec.ts';
+import { decodeNoop } from '../raft/restore.ts';
 import type { Millis, NodeId } from '../raft/types.ts';
 import { IdentityError } from '../util/errors.ts';
 import { BeliefChecker } from './checkers/beliefs.ts';
@@ -17,7 +18,7 @@ import { SimNode } from './env/node.ts';
 import { isStorageError } from './env/storage.ts';
 import { EventQueue } from './event-queue.ts';
 import { createCounters, FAULTS } from './faults/kinds.ts';
-import type { CommittedEntry } from './history/operation.ts';
+import type { DecodedEntry } from './history/operation.ts';
 import { DUPLICATE_ID } from './identity.ts';
 import { Subscriptions } from './library/subscriptions.ts';
 import type { Plan } from './plan.ts';
@@ -104,11 +105,11 @@ export class Simulation implements SimContext {
     return this.nodes.find((node) => node.id === id) as SimNode;
   }
 
-  get committed(): readonly CommittedEntry<unknown>[] {
+  get committed(): readonly DecodedEntry<unknown>[] {
     return this.committedAfter(0);
   }
 
-  committedAfter(index: number): readonly CommittedEntry<unknown>[] {
+  committedAfter(index: number): readonly DecodedEntry<unknown>[] {
     return this.checker.oracle.log.entries.slice(index).map(decodeCommitted);
   }
 
@@ -243,9 +244,11 @@ export class Simulation implements SimContext {
 /**
  * Decodes a committed entry. The request comes from the log itself, not from the client's records.
  */
-function decodeCommitted(entry: Entry): CommittedEntry<unknown> {
+function decodeCommitted(entry: Entry): DecodedEntry<unknown> {
   const { index, kind } = entry;
   const none = { index, id: null, ask: null };
+  const skipsToRev = kind === 'noop' ? decodeNoop(payloadOf(entry)) : null;
+  if (skipsToRev !== null) return { ...none, skipsToRev };
   if (kind === 'clock') {
     const wallMs = decodeWallClock(payloadOf(entry));
     return { ...none, clockMs: decodeClock(payloadOf(entry)), ...(wallMs !== null && { wallMs }) };

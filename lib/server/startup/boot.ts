@@ -121,6 +121,8 @@ type StartOptions = Readonly<ReturnType<typeof createStartOptions>> & {
   /** True if no node has run from this data directory before. */
   readonly isNew: boolean;
   readonly hasNewAddress?: boolean | undefined;
+  /** The cluster version of an empty log. The simulator sets it, as the snapshot of a restore does. */
+  readonly initialVersion?: number;
   readonly restoredAt?: RaftState['restoredAt'];
 };
 
@@ -131,6 +133,7 @@ export function createInitialState(
     initialMembers,
     isNew,
     hasNewAddress = false,
+    initialVersion,
     restoredAt = null,
     settings,
     keepBytes,
@@ -149,7 +152,11 @@ export function createInitialState(
     : 0;
   return createState({
     id,
-    configurations: restoreConfigurations(bootstrapConfiguration(initialMembers), snapshot, log),
+    configurations: restoreConfigurations(
+      bootstrapConfiguration(initialMembers, initialVersion),
+      snapshot,
+      log,
+    ),
     wasMember: findMember(initialMembers, id) !== null,
     settings,
     seed,

@@ -1,6 +1,9 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Change, WatchItem } from '../../client/client.ts';
 import { unpack } from '../../protocol/msgpack/decode.ts';
+import { type Selector, selectorKind, selectorText } from '../../protocol/selectors.ts';
+import { type Entry, payloadOf } from '../../raft/log/entry.ts';
+import { decodeNoop } from '../../raft/restore.ts';
 import type { Applied } from '../../storage/state-machine.ts';
 import { invariant } from '../violation.ts';
 
@@ -9,12 +12,18 @@ export class CommittedChanges {
   readonly #changes: Change[] = [];
   /** The revs of the changes that are not the first of their log entry. */
   readonly #continuedRevs = new Set<number>();
+  readonly #byRev = new Map<number, Change>();
+  /** The revs to which a restore has skipped. */
+  readonly #skipTargets = new Set<number>();
 
+  /** The rev of the last change. */
   get rev(): number {
-    return this.#changes.length;
+    return this.#changes.at(-1)?.rev ?? 0;
   }
 
-  addApplied(results: readonly Applied[]): void {
+  addApplied(results: readonly Applied[], entries: readonly Entry[] = []): void {
+    for (const entry of entries)
+      if (entry.kind === 'noop') this.#skipTargets.add(decodeNoop(payloadOf(entry)) ?? 0);
     for (const { rev, key, value } of results.flatMap(({ changes }) => changes))
       this.add({
         rev,
@@ -39,35 +48,30 @@ export class CommittedChanges {
    */
   add(change: Change): void {
     const { rev } = change;
-    if (rev === this.#changes.length + 1) this.#changes.push(change);
-    else
-      invariant(
-        isSame(this.#changes[rev - 1], change),
-        `nodes applied different changes at rev ${rev}`,
-      );
+    if (rev === this.rev + 1 || (rev > this.rev && this.#skipTargets.has(rev - 1))) {
+      this.#changes.push(change);
+      this.#byRev.set(rev, change);
+    } else invariant(isSame(this.at(rev), change), `nodes applied different changes at rev ${rev}`);
   }
 
   at(rev: number): Change | null {
-    return this.#changes[rev - 1] ?? null;
+    return this.#byRev.get(rev) ?? null;
   }
 
-  /** Returns the first change after `rev` to a key with this prefix. */
-  next(rev: number, prefix: string): Change | null {
-    return (
-      this.#changes.find((change, position) => position >= rev && change.key.startsWith(prefix)) ??
-      null
-    );
+  /** Returns the first change after `rev` to a selected key. */
+  next(rev: number, selector: Selector): Change | null {
+    return this.#changes.find((it) => it.rev > rev && isSelected(it.key, selector)) ?? null;
   }
 
   isWrittenAfter(rev: number, key: string): boolean {
-    return this.#changes.slice(rev).some((change) => change.key === key);
+    return this.#changes.some((change) => change.rev > rev && change.key === key);
   }
 
-  /** Returns the latest change to each key with this prefix that exists at `rev`. */
-  stateAt(rev: number, prefix: string): ReadonlyMap<string, Change> {
+  /** Returns the latest change to each selected key that exists at `rev`. */
+  stateAt(rev: number, selector: Selector): ReadonlyMap<string, Change> {
     const stateAt = new Map<string, Change>();
-    for (const change of this.#changes.slice(0, rev)) {
-      if (!change.key.startsWith(prefix)) continue;
+    for (const change of this.#changes) {
+      if (change.rev > rev || !isSelected(change.key, selector)) continue;
       if (change.deleted) stateAt.delete(change.key);
       else stateAt.set(change.key, change);
     }
@@ -75,10 +79,16 @@ export class CommittedChanges {
   }
 }
 
+export function isSelected(key: string, selector: Selector): boolean {
+  return selectorKind(selector) === 'key'
+    ? key === selectorText(selector)
+    : key.startsWith(selector);
+}
+
 /** Checks that a watch delivers exactly the committed changes, in order. */
 export class WatchChecker {
   readonly #changes: CommittedChanges;
-  readonly #prefix: string;
+  readonly #selector: Selector;
   readonly #name: string;
   /** All changes up to this rev were delivered. Null until the watch knows its starting rev. */
   #deliveredRev: number | null;
@@ -90,9 +100,9 @@ export class WatchChecker {
   /** The keys that the last reread skipped, and that no change has provided since. */
   readonly #skippedKeys = new Set<string>();
 
-  constructor(changes: CommittedChanges, prefix: string, name: string, since: number | null) {
+  constructor(changes: CommittedChanges, selector: Selector, name: string, since: number | null) {
     this.#changes = changes;
-    this.#prefix = prefix;
+    this.#selector = selector;
     this.#name = name;
     this.#deliveredRev = since;
   }
@@ -119,7 +129,7 @@ export class WatchChecker {
     invariant(this.#reread === null, `${this.#name} ended a batch inside a reread`);
     invariant(skipped === undefined, `${this.#name} ended a batch without the key ${skipped}`);
     const rev = this.#lastChangeRev;
-    const next = rev === null ? null : this.#changes.next(rev, this.#prefix);
+    const next = rev === null ? null : this.#changes.next(rev, this.#selector);
     invariant(
       rev === null || next === null || !this.#changes.isSameEntry(rev, next.rev),
       `${this.#name} split a log entry between revs ${rev} and ${next?.rev}`,
@@ -127,7 +137,7 @@ export class WatchChecker {
   }
 
   #checkChange(change: Change): void {
-    const expected = this.#changes.next(this.#deliveredRev ?? 0, this.#prefix);
+    const expected = this.#changes.next(this.#deliveredRev ?? 0, this.#selector);
     const prefix = `${this.#name} delivered rev ${change.rev} after rev ${this.#deliveredRev}`;
     invariant(isSame(expected, change), `${prefix}, expected rev ${expected?.rev}`);
     this.#deliveredRev = change.rev;
@@ -154,7 +164,7 @@ export class WatchChecker {
     this.#deliveredRev = rev;
     this.#lastChangeRev = null;
     this.#skippedKeys.clear();
-    const stateAt = this.#changes.stateAt(rev, this.#prefix);
+    const stateAt = this.#changes.stateAt(rev, this.#selector);
     for (const [key, change] of keys) {
       invariant(
         stateAt.get(key)?.rev === change.rev,
@@ -171,7 +181,7 @@ export class WatchChecker {
   /** Describes what the watch has yet to deliver. Null if the watch has caught up. */
   get missing(): string | null {
     if (this.#reread) return `${this.#name} has not finished rereading`;
-    const next = this.#changes.next(this.#deliveredRev ?? 0, this.#prefix);
+    const next = this.#changes.next(this.#deliveredRev ?? 0, this.#selector);
     return next === null ? null : `${this.#name} has not delivered rev ${next.rev}`;
   }
 }

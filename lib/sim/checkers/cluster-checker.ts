@@ -65,6 +65,12 @@ export class ClusterChecker {
     this.oracle = new Oracle(this.#nodes, this.untrusted, this.initialConfiguration);
   }
 
+  /** Declares that the cluster starts at `version`, as after a restore. Call it before any node starts. */
+  startAtVersion(version: number): void {
+    // The logs of all nodes share this object.
+    this.oracle.versions.recordCommit(Object.assign(this.initialConfiguration, { version }));
+  }
+
   /** Returns the checker for a node, or null if the node is untrusted. */
   forNode(id: NodeId): NodeChecker | null {
     return this.untrusted.has(id) ? null : (this.#nodes.get(id) as NodeChecker);

@@ -65,7 +65,7 @@ export function instrumentStateMachine(
       sim.observe(() => {
         sim.counters.applied += entries.length;
         checker.forNode(id)?.checkApply(entries, results);
-        sim.watches.changes.addApplied(results);
+        sim.watches.changes.addApplied(results, entries);
         if (isCopyPending) recordState();
       });
       return results;

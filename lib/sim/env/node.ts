@@ -257,7 +257,12 @@ export class SimNode {
     const { keepBytes } = snapshots;
     const start = { id, initialMembers, isNew: !hasLog, settings, keepBytes, seed };
     const needsAllVoters = this.setup.bootstrap === 'all';
-    return createInitialState({ ...start, needsAllVoters, now: this.host.now() }, recovered);
+    const { restoredAt } = this.setup;
+    const restore = restoredAt === undefined ? {} : { restoredAt, initialVersion: NEWEST_VERSION };
+    return createInitialState(
+      { ...start, ...restore, needsAllVoters, now: this.host.now() },
+      recovered,
+    );
   }
 
   #createContext(

@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { idForEntry } from '../../kv/session-ids.ts';
 import { CLOCK_STEP_MS } from '../../raft/log-clock.ts';
 import type {
-  CommittedEntry,
+  DecodedEntry,
   Freshness,
   KvCondition,
   KvRequest,
@@ -48,6 +48,7 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
   readonly #details = new Map<number, ChangeDetails>();
   readonly #sessions = new Map<number, Session>();
   readonly #leases = new Map<number, Expiring>();
+  readonly #gaps: (readonly [from: number, to: number])[] = [];
   #now = 0;
   #clusterId = 0;
   #isVersion4 = false;
@@ -56,7 +57,7 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
   #entry = 0;
 
   get rev(): number {
-    return this.changes.length;
+    return Math.max(this.changes.at(-1)?.rev ?? 0, this.#gaps.at(-1)?.[1] ?? 0);
   }
 
   /** The log time. */
@@ -76,6 +77,11 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
   begin(clusterId: number): void {
     if (this.#clusterId !== 0 && this.#clusterId !== clusterId) this.#sessions.clear();
     this.#clusterId = clusterId;
+  }
+
+  skipTo(rev: number): void {
+    if (rev > this.rev) this.#gaps.push([this.rev, rev]);
+    this.queues.onRestored();
   }
 
   enable(version: number): void {
@@ -107,7 +113,9 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
   }
 
   /** Applies a log entry of any kind. Returns the reply if it is a request, and otherwise null. */
-  replay({ index, ask, clockMs, wallMs, history, version }: CommittedEntry): ReplyFields | null {
+  replay(entry: DecodedEntry): ReplyFields | null {
+    const { index, ask, clockMs, wallMs, history, version, skipsToRev } = entry;
+    if (skipsToRev !== undefined) this.skipTo(skipsToRev);
     if (clockMs !== undefined) this.pass(clockMs, wallMs);
     if (history !== undefined) this.begin(history);
     if (version !== undefined) this.enable(version);
@@ -217,7 +225,7 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
     const steps = (succeeded ? request.then : request.else) ?? [];
     if (steps.some((step) => this.#namesExpiredLease(step))) return errorReply('LEASE_EXPIRED');
     const undoQueues = steps.some(({ op }) => op.startsWith('queue.')) && this.queues.checkpoint();
-    const [keysBefore, revBefore] = [[...this.keys], this.rev];
+    const [keysBefore, changeCount] = [[...this.keys], this.changes.length];
     const results = steps.map((step) =>
       this.freshness(step) ? this.#readKeys(step, this.#isVersion4) : this.#write(step),
     );
@@ -225,7 +233,7 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
     if (!error) return { succeeded, results, rev: this.rev };
     this.keys.clear();
     for (const [key, stored] of keysBefore) this.keys.set(key, stored);
-    this.changes.length = revBefore;
+    this.changes.length = changeCount;
     if (undoQueues) undoQueues();
     return error;
   }
@@ -351,7 +359,7 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
   }
 
   #readChanges({ since = 0, prefix = '', limit = 100, withLeases }: KvRequest): ReplyFields {
-    const after = this.changes.slice(since).filter((change) => change.key.startsWith(prefix));
+    const after = this.changes.filter(({ rev, key }) => rev > since && key.startsWith(prefix));
     const detailsAt = (i: number) => this.#details.get(after[i]?.rev ?? 0);
     const changes = after.slice(0, limit).map((change, i) => {
       const { entry, lease } = detailsAt(i) ?? {};
@@ -359,7 +367,14 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
       return { ...change, ...(withLeases && lease && { lease }), ...(continues && { continues }) };
     });
     const boundaries = detailsAt(0) && { boundaries: true };
-    return { changes, at: this.rev, more: after.length > limit, ...boundaries };
+    const gaps = this.#gaps.filter(([, to]) => to > since);
+    return {
+      changes,
+      at: this.rev,
+      more: after.length > limit,
+      ...boundaries,
+      ...(gaps.length > 0 && { gaps }),
+    };
   }
 }
 

@@ -85,6 +85,9 @@ export type CommittedEntry<A = KvRequest> = {
   readonly ask: A | null;
 };
 
+/** In the simulator's own scenarios, a no-op entry can have the revision to which a restore skips. */
+export type DecodedEntry<A = KvRequest> = CommittedEntry<A> & { readonly skipsToRev?: number };
+
 /** The operations that clients observed in a run, and the committed log from index 1. */
 export type History<A = KvRequest> = {
   readonly operations: readonly Operation<A>[];

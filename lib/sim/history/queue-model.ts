@@ -46,6 +46,10 @@ export class QueueModel {
     return this.#state;
   }
 
+  onRestored(): void {
+    this.#state.isRestored = true;
+  }
+
   enable(version: number): void {
     this.#state.version = Math.max(this.#state.version, version);
   }

@@ -30,6 +30,7 @@ import {
   hasOpenRun,
   hasPassed,
   isUnplanned,
+  nextJobId,
   requestPlan,
   schedule,
   scheduleAt,
@@ -93,7 +94,7 @@ function addJob(
   { key, unique }: QueueRequest,
   delayMs: number,
 ): number {
-  const job = createJob(++state.lastJobId, content, key ?? null);
+  const job = createJob(nextJobId(state), content, key ?? null);
   job.unique = unique ?? null;
   supersedeDeadLetters(queue, job);
   queue.jobs.set(job.id, job);

@@ -17,7 +17,7 @@ import {
   runsAtMostOnce,
   tickOf,
 } from './queue-state.ts';
-import { backOff, createTimestamp, schedule, scheduleNextRun } from './queue-times.ts';
+import { backOff, createTimestamp, nextJobId, schedule, scheduleNextRun } from './queue-times.ts';
 
 export type LeaseEnd = 'expired' | 'revoked' | 'unused';
 
@@ -154,7 +154,7 @@ function failPermanently(run: Run, reason: string): void {
       runStartedAt,
       isSuperseded: true,
     };
-    const copy = createJob(++state.lastJobId, { ...job, repeat: null }, job.key);
+    const copy = createJob(nextJobId(state), { ...job, repeat: null }, job.key);
     queue.jobs.set(copy.id, { ...copy, ...death, ...failed });
     countEvent(state, 'deadCopyMade');
     queue.published += 1;

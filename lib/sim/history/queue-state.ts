@@ -117,6 +117,8 @@ export type ModelState = {
   now: number;
   /** The last recorded wall clock minus the log time of that record, or null. */
   wallOffsetMs: number | null;
+  /** True from a restore until a job ID has skipped ahead. */
+  isRestored: boolean;
   lastJobId: number;
   lastPlace: number;
   lastPlanSerial: number;
@@ -161,6 +163,7 @@ export function createState(): ModelState {
     version: 0,
     now: 0,
     wallOffsetMs: null,
+    isRestored: false,
     ...counters,
   };
 }

@@ -18,6 +18,7 @@ export const WALL_MARGIN_MS = CLOCK_STEP_MS + WALL_TOLERANCE_MS;
 /** A run that starts earlier than this before its tick shows that the wall clock has been set back. */
 const EARLY_MS_MAX = 3_600_000;
 
+const JOB_IDS_PER_MS = 64;
 const NEVER = Number.MAX_SAFE_INTEGER;
 
 export function timeAfter(now: number, delayMs: number): number {
@@ -27,6 +28,16 @@ export function timeAfter(now: number, delayMs: number): number {
 /** Returns null if no clock entry has recorded the wall clock yet. */
 export function estimateWallClock({ now, wallOffsetMs }: ModelState): number | null {
   return wallOffsetMs === null ? null : now + wallOffsetMs;
+}
+
+/** After a restore, job IDs continue from a number that grows with the wall clock. */
+export function nextJobId(state: ModelState): number {
+  const wallMs = estimateWallClock(state);
+  if (state.isRestored && wallMs !== null) {
+    state.lastJobId = Math.max(state.lastJobId, (wallMs - Date.UTC(2020, 0)) * JOB_IDS_PER_MS);
+    state.isRestored = false;
+  }
+  return ++state.lastJobId;
 }
 
 /** Returns the time for a field of a job, or null if the cluster stores no times. */

@@ -2,6 +2,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { assert } from '../../util/assert.ts';
 import {
   type CommittedEntry,
+  type DecodedEntry,
   type Freshness,
   formatRequest,
   type History,
@@ -93,7 +94,7 @@ class Witness<A> {
   /** The position of each operation. Operations that had no effect or are invalid have none. */
   readonly #ranges = new Map<number, LogRange>();
   readonly #operations: readonly Operation<A>[];
-  readonly #replay: ReplayModel<A>;
+  readonly #replay: ReplayModel<A> & { skipTo?(rev: number): void };
   /** The reads, sorted by the rev that they saw. Those before `#nextRead` have been checked. */
   readonly #reads: readonly ObservedRead<A>[];
   #nextRead = 0;
@@ -158,9 +159,10 @@ class Witness<A> {
   }
 
   #apply(
-    { index, id, ask: request, clockMs, wallMs, history, version }: CommittedEntry<A>,
+    { index, id, ask: request, clockMs, wallMs, history, version, skipsToRev }: DecodedEntry<A>,
     byId: ReadonlyMap<number, Operation<A>>,
   ): void {
+    if (skipsToRev !== undefined) this.#replay.skipTo?.(skipsToRev);
     if (clockMs !== undefined) this.#replay.pass?.(clockMs, wallMs);
     if (history !== undefined) this.#replay.begin?.(history);
     if (version !== undefined) this.#replay.enable?.(version);

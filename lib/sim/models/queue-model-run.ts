@@ -19,8 +19,11 @@ const MEMORY_STEPS = 1080;
 const WALL_ERRORS_MS = [...Array<number>(12).fill(0), 1500, 1500, -5000, 86_400_000];
 
 /** Runs a seed in memory. Two seeds in three start with the queues of an earlier cluster version. */
-export function checkQueueModel(seed: number): void {
-  const run = new QueueModelRun(createMemoryStateMachine(), FEATURES.deliveries - (seed % 3), seed);
+export function checkQueueModel(
+  seed: number,
+  machine: KvStateMachine = createMemoryStateMachine(),
+): void {
+  const run = new QueueModelRun(machine, FEATURES.deliveries - (seed % 3), seed);
   for (let step = 1; step <= MEMORY_STEPS; step += 1) {
     if (step === MEMORY_STEPS / 3) run.enable(NEWEST_VERSION);
     run.step();

@@ -5,11 +5,13 @@ import { kvSystem } from '../kv-system.ts';
 import { checkQueueModel } from '../models/queue-model-run.ts';
 import { checkAdmission, checkStoredBytes } from '../models/quota/checks.ts';
 import { checkStalledClients, STALL_SCENARIOS } from '../models/stalled-clients.ts';
+import { checkBundleModel } from '../models/watch/bundles.ts';
 import { checkWatchModel } from '../models/watch/check.ts';
 import { generatePlan } from '../plan.ts';
 import { QUEUE_COVERAGE_POINTS } from '../queue-coverage.ts';
 import { runChannels } from './channel-run.ts';
 import * as focused from './focused.ts';
+import { checkRestoredOffers, runRestored } from './restored.ts';
 import { type CatalogEntry, SCENARIO_CYCLE } from './run.ts';
 import type { Scenario } from './scenario.ts';
 import { BACKLOG_SCENARIOS } from './scripted/backlog.ts';
@@ -30,6 +32,7 @@ import { REQUEST_SCENARIOS } from './scripted/request.ts';
 import { SLOW_LEADER_SCENARIOS } from './scripted/slow-leader.ts';
 import { SPACE_SCENARIOS } from './scripted/space.ts';
 import { runSituation, SITUATIONS } from './situations.ts';
+import { checkStoredLog, checkStoredQueues } from './stored-state.ts';
 
 type Entry = Omit<CatalogEntry, 'name' | 'suite'>;
 
@@ -128,6 +131,15 @@ const RANDOM_SUITES: Readonly<Record<string, Entry | readonly Entry[]>> = {
   watches: define('the watch protocol against a model cluster', checkWatchModel),
   'slow-leader': listScripted(SLOW_LEADER_SCENARIOS),
   backlog: BACKLOG_SCENARIOS.map(([title, run]) => define(title, run)),
+  'watch-bundles': define('a bundle of watches whose members come and go', checkBundleModel),
+  restored: [
+    define('each leader of a restored cluster offers new sessions', checkRestoredOffers),
+    define('random faults with the terms and revisions of a restore', runRestored),
+  ],
+  'stored-state': [
+    define('queues in memory against their rows', checkStoredQueues),
+    define('sessions, leases and counters in memory against their rows', checkStoredLog),
+  ],
 };
 
 /** The scenarios of `raftmq simulate`. Each suite is also a detector of the mutation tests. */

@@ -29,6 +29,8 @@ import { ADMISSION, DRAINING, SPARED_ATTEMPTS, STORED_BYTES } from './mutants/qu
 import { ELECTIONS, LOG, MEMBERSHIP, READS, REPLICATION, SNAPSHOTS } from './mutants/raft.ts';
 import { LOCK_LIFE_CYCLE } from './mutants/recipes.ts';
 import { SPACE } from './mutants/space.ts';
+import { LARGE_NUMBERS, UNSTORED_CHANGES } from './mutants/state.ts';
+import { KEY_WATCHES, WATCH_BUNDLES } from './mutants/watches.ts';
 
 /** A named mutation, with its group and its detectors in the order in which they are tried. */
 export type Mutant = Mutation & {
@@ -83,6 +85,10 @@ const GROUPS: readonly (readonly [
   ['memory', 'stalled-clients', MEMORY],
   ['watch', 'watches sim', WATCH],
   ['watch', 'requests sim', WATCH_PROGRESS],
+  ['watch', 'watches', KEY_WATCHES],
+  ['watch', 'watch-bundles', WATCH_BUNDLES],
+  ['restored', 'restored', LARGE_NUMBERS],
+  ['stored-state', 'stored-state', UNSTORED_CHANGES],
   ['channels', 'channels sim', CHANNELS],
   ['service', 'service sim', SERVICE],
   ['space', 'space small-disks', SPACE],

@@ -1,3 +1,4 @@
+import { encodeSelector, keySelector, type Selector } from '../../../protocol/selectors.ts';
 import { CommittedChanges, WatchChecker } from '../../checkers/changes.ts';
 import { derivePrng, type Prng } from '../../prng.ts';
 import { Violation } from '../../violation.ts';
@@ -21,14 +22,19 @@ const STEPS = STEPS_BY_WEIGHT.flatMap(([weight, names]) =>
 /** Runs the production watch protocol against simple models of the nodes and the network. */
 export function checkWatchModel(seed: number): void {
   const prng = derivePrng(seed, 'watch model');
-  for (let i = 0; i < WATCHES; i += 1) checkWatch(prng);
+  for (let i = 0; i < WATCHES; i += 1) checkWatch(prng, prng.pick(PREFIXES));
+  for (let i = 0; i < WATCHES; i += 1) checkWatch(prng, keySelector(prng.pick(KEYS)));
 }
 
-function checkWatch(prng: Prng): void {
-  const prefix = prng.pick(PREFIXES);
+function checkWatch(prng: Prng, selector: Selector): void {
   const changes = new CommittedChanges();
-  const checker = new WatchChecker(changes, prefix, `the watch on ${JSON.stringify(prefix)}`, 0);
-  const runner = new ScenarioRunner(prefix, 0, prng.pick([1, 200, 100_000]), true);
+  const checker = new WatchChecker(
+    changes,
+    selector,
+    `the watch on ${encodeSelector(selector)}`,
+    0,
+  );
+  const runner = new ScenarioRunner(selector, 0, prng.pick([1, 200, 100_000]), true);
   const check = (): void => {
     for (const change of runner.cluster.changeLog.slice(changes.rev)) changes.add(change);
     for (const item of runner.consumed.splice(0)) checker.checkItem(item);

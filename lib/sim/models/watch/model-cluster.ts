@@ -2,7 +2,9 @@ import type { Change, RangeResult } from '../../../client/client.ts';
 import { extractPrefixRanges } from '../../../client/features/watch/revision-range.ts';
 import type { WatchQuery, WatchQueryReply } from '../../../client/features/watch/watch-state.ts';
 import { batchTopic, progressTopic } from '../../../protocol/events.ts';
+import { type Selector, selectorText } from '../../../protocol/selectors.ts';
 import { WatchProgress } from '../../../server/service/events/watch-progress.ts';
+import { isSelected } from '../../checkers/changes.ts';
 
 /** A published event. */
 export type Event = {
@@ -74,7 +76,7 @@ class ModelNode {
   }
 }
 
-function createEvent(topic: string, fields: object): Event {
+export function createEvent(topic: string, fields: object): Event {
   return { topic, event: { node: 1, at: 0, seq: 1, ...fields } };
 }
 
@@ -122,34 +124,37 @@ export class ModelCluster {
     });
   }
 
-  changes(prefix: string, since: number): readonly Change[] {
-    return this.changeLog.slice(since).filter(({ key }) => key.startsWith(prefix));
+  changes(selector: Selector, since: number): readonly Change[] {
+    return this.changeLog.slice(since).filter(({ key }) => isSelected(key, selector));
   }
 
   /** Returns the reply of node `id` to `query`, or null if the node has not reached `atLeast`. */
-  reply(id: number, query: WatchQuery, prefix: string, limit: number): WatchQueryReply {
+  reply(id: number, query: WatchQuery, selector: Selector, limit: number): WatchQueryReply {
     const { kind, args, atLeast } = query;
     // A linearizable read sees the latest state.
     const at = atLeast === null ? this.changeLog.length : this.node(id).rev;
     if (at < (atLeast ?? 0)) return null;
-    if (kind === 'Keys' || kind === 'Key') return this.#keys(args.from ?? '', prefix, at, limit);
+    if (kind === 'Keys' || kind === 'Key') return this.#keys(args, at, limit);
     const { since = 0 } = args;
     if (since < this.oldest) {
       const { oldest } = this;
       return { ok: false, code: 'COMPACTED', outcome: 'rejected', message: 'gone', oldest };
     }
-    const all = this.changes(prefix, since).filter(({ rev }) => rev <= at);
+    // An older node treats a single key as a prefix.
+    const served = this.node(id).isBatching ? selector : args.prefix;
+    const all = this.changes(served, since).filter(({ rev }) => rev <= at);
     const more = all.length > limit;
     if (!this.node(id).isBatching) return { changes: all.slice(0, limit), at, more };
     return { changes: this.markEntries(all).slice(0, limit), at, more, boundaries: true };
   }
 
-  #keys(from: string, prefix: string, at: number, limit: number): RangeResult {
+  #keys({ prefix, from = '', to }: WatchQuery['args'], at: number, limit: number): RangeResult {
     const last = new Map<string, Change>();
     for (const change of this.changes(prefix, 0))
       if (change.rev <= at) last.set(change.key, change);
     const all = [...last.values()]
       .filter((change) => change.deleted !== true && change.key >= from)
+      .filter(({ key }) => to === undefined || key < to)
       .sort((a, b) => (a.key < b.key ? -1 : 1))
       .map((change) => ({ ...change, value: change.rev, created: 1, version: 1 }));
     const entries = all.slice(0, limit).map(({ deleted: _, ...entry }) => entry);
@@ -157,9 +162,9 @@ export class ModelCluster {
   }
 }
 
-/** Returns the revision ranges that an event establishes for `prefix`. */
-export function extractRanges({ topic, event }: Event, prefix: string) {
+/** Returns the revision ranges that an event establishes for `selector`. */
+export function extractRanges({ topic, event }: Event, selector: Selector) {
   return extractPrefixRanges({ topic, event }, 10)
-    .filter((prefixRange) => prefixRange.prefix === prefix)
+    .filter(({ prefix }) => prefix === selector || prefix === selectorText(selector))
     .map(({ range }) => range);
 }

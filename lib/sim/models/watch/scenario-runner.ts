@@ -4,6 +4,7 @@ import {
   type WatchQuery,
   WatchState,
 } from '../../../client/features/watch/watch-state.ts';
+import { type Selector, selectorKind, selectorText } from '../../../protocol/selectors.ts';
 import { type Event, extractRanges, ModelCluster } from './model-cluster.ts';
 
 /** One step of a scenario. Omitted fields take their smallest value. */
@@ -32,21 +33,22 @@ export class ScenarioRunner {
   lostAt: number | null = null;
   waitingBytes = 0;
   peakBytes = 0;
-  readonly #prefix: string;
+  readonly #selector: Selector;
   readonly #waiting: Item[] = [];
   readonly #wire: Event[] = [];
   #listensTo = 0;
   #query: WatchQuery | null = null;
   #now = 0;
 
-  constructor(prefix: string, since: number | null, bufferBytes: number, rereads: boolean) {
-    this.#prefix = prefix;
-    for (const node of this.cluster.nodes) node.subscribe(['a', prefix]);
+  constructor(selector: Selector, since: number | null, bufferBytes: number, rereads: boolean) {
+    const prefix = selectorText(selector);
+    this.#selector = selector;
+    for (const node of this.cluster.nodes) node.subscribe(['a', selector]);
     // The starting revision must exist in this cluster.
     for (let rev = 1; rev <= (since ?? 0); rev += 1) this.cluster.write('a');
     this.state = new WatchState({
       prefix,
-      key: null,
+      key: selectorKind(selector) === 'key' ? prefix : null,
       since,
       initial: false,
       onCompacted: rereads ? 'reread' : 'fail',
@@ -121,7 +123,8 @@ export class ScenarioRunner {
 
   #receive(count: number): void {
     for (const event of this.#wire.splice(0, count)) {
-      for (const range of extractRanges(event, this.#prefix)) this.state.onRange(range, this.#now);
+      for (const range of extractRanges(event, this.#selector))
+        this.state.onRange(range, this.#now);
     }
     this.#pollQuery();
   }
@@ -130,7 +133,7 @@ export class ScenarioRunner {
     const query = this.#query;
     if (!query) return;
     this.#query = null;
-    const reply = id === null ? null : this.cluster.reply(id, query, this.#prefix, limit);
+    const reply = id === null ? null : this.cluster.reply(id, query, this.#selector, limit);
     this.state.onQueryReply(query, reply, this.#now);
     this.#pollQuery();
   }

@@ -1,0 +1,9 @@
+import test from 'ava';
+import { findScenarios } from '../../../lib/sim/scenarios/catalog.ts';
+import { runScenario } from '../../../lib/sim/scenarios/run.ts';
+
+for (const scenario of ['watches', 'watch-bundles', 'restored/1'].flatMap(findScenarios)) {
+  test.serial(`the scenario "${scenario.title}" violates no invariant`, async (t) => {
+    t.is((await runScenario(scenario, 1)).violation, null);
+  });
+}

@@ -86,9 +86,7 @@ export class Intake {
   #number(position: CallPosition | null, follows: number | null): RequestRouting | null {
     const { order, session } = this.#lifecycle;
     if (position === null) return session.allocateSeq(follows);
-    const fields = order.willHold(position) ? null : session.allocateSeq(follows);
-    const behind = fields && order.findBehind(position);
-    return behind ? { ...fields, behind } : fields;
+    return order.willHold(position) ? null : session.allocateSeq(null, order.findBehind(position));
   }
 
   /** Returns the cluster ID field for a request that would mean something else in another cluster. */

@@ -84,7 +84,10 @@ export class SessionManager {
   }
 
   /** Allocates the next sequence number. Returns null if the write must wait for one. */
-  allocateSeq(follows: number | null = null): RequestRouting | null {
+  allocateSeq(
+    follows: number | null = null,
+    behind?: RequestRouting['behind'],
+  ): RequestRouting | null {
     // `canFollow` has just checked the session for a write in a chain, which must stay in it.
     const current = follows === null ? this.#findLive() : this.#current;
     if (current === null) {
@@ -95,9 +98,9 @@ export class SessionManager {
     if (current.nextSeq > acked + SESSION_WINDOW) return null;
     const seq = current.nextSeq++;
     if (follows !== null) return { session, seq, acked, follows };
-    if (acked === reportedAcked) return { session, seq };
+    if (acked === reportedAcked) return behind ? { session, seq, behind } : { session, seq };
     current.reportedAcked = acked;
-    return { session, seq, acked };
+    return behind ? { session, seq, acked, behind } : { session, seq, acked };
   }
 
   /**

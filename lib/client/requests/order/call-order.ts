@@ -84,7 +84,7 @@ export class CallOrder {
       for (const other of position.earlier) if (other.isRead) this.#schedule(other);
       return position;
     }
-    const newest = index.get(named.keys[0] as string);
+    const newest = index.get(named as string);
     const position = newest?.isRead ? newest : new Position(index, named, true);
     position.mayBeLogged &&= position.earlier.length > 0 && isPlainGet(args);
     return position;

@@ -19,26 +19,29 @@ export class KeyIndex<Call> {
   }
 
   /** Makes `call` the newest for its keys, and returns the calls that were. */
-  add(call: Call, { keys, ranges }: NamedKeys): Call[] {
-    const previous: Call[] = [];
-    for (const key of keys) {
-      const newest = this.#byKey.get(key);
-      if (newest !== undefined) previous.push(newest);
-      else if (this.#ranges.length > 0) this.#findRanges(toByteOrder(key), previous);
-      this.#byKey.set(key, call);
-    }
-    for (const bounds of ranges) this.#addRange(call, bounds, previous);
-    const mayRepeat = previous.length > 1 || ranges.length > 0;
-    return mayRepeat ? [...new Set(previous)].filter((it) => it !== call) : previous;
+  add(call: Call, named: NamedKeys): Call[] {
+    if (typeof named === 'string') return this.#addKey(call, named);
+    const previous = named.keys.flatMap((key) => this.#addKey(call, key));
+    for (const bounds of named.ranges) this.#addRange(call, bounds, previous);
+    return [...new Set(previous)].filter((it) => it !== call);
   }
 
-  remove(call: Call, { keys, ranges }: NamedKeys): void {
-    for (const key of keys) if (this.#byKey.get(key) === call) this.#byKey.delete(key);
-    if (ranges.length > 0) this.#ranges = this.#ranges.filter((it) => it.call !== call);
+  remove(call: Call, named: NamedKeys): void {
+    if (typeof named !== 'string') {
+      for (const key of named.keys) this.remove(call, key);
+      if (named.ranges.length > 0) this.#ranges = this.#ranges.filter((it) => it.call !== call);
+    } else if (this.#byKey.get(named) === call) this.#byKey.delete(named);
   }
 
-  #findRanges(key: string, found: Call[]): void {
-    for (const { bounds, call } of this.#ranges) if (contains(bounds, key)) found.push(call);
+  #addKey(call: Call, key: string): Call[] {
+    const newest = this.#byKey.get(key);
+    this.#byKey.set(key, call);
+    if (newest !== undefined) return [newest];
+    return this.#ranges.length === 0 ? [] : this.#findRanges(toByteOrder(key));
+  }
+
+  #findRanges(key: string): Call[] {
+    return this.#ranges.filter(({ bounds }) => contains(bounds, key)).map(({ call }) => call);
   }
 
   #addRange(call: Call, named: Bounds, previous: Call[]): void {

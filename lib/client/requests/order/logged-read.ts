@@ -28,7 +28,7 @@ export async function readThroughLog(
 ): Promise<void> {
   const gets = [...(position.held ?? [])];
   const timeoutMs = gets.reduce((longest, { spec }) => Math.max(longest, spec.timeoutMs), 1);
-  const then = [{ op: 'get', key: position.named.keys[0] }];
+  const then = [{ op: 'get', key: position.named }];
   const options = { builtIn: true, timeoutMs, isUnlimited: true, part: { position, isLast: true } };
   try {
     const [result] = (await submit('txn', { then }, options))['results'] as [Result];

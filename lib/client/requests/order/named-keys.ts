@@ -5,12 +5,13 @@ import type { Arguments } from '../../common/request.ts';
 /** The keys from `from` up to but not including `to`. Both are results of `toByteOrder`. */
 export type Bounds = { readonly from: string; readonly to: string };
 
-export type NamedKeys = { readonly keys: readonly string[]; readonly ranges: readonly Bounds[] };
+/** Most calls name one key, which needs no lists. */
+export type NamedKeys =
+  | string
+  | { readonly keys: readonly string[]; readonly ranges: readonly Bounds[] };
 
 /** UTF-8 never contains the byte 0xff. */
 export const ALL_KEYS: Bounds = { from: '', to: '\xff' };
-
-const NO_RANGES: readonly Bounds[] = [];
 
 /**
  * Returns the keys for which a call keeps its order, or null if there are none. The arguments may be
@@ -20,7 +21,7 @@ export function findNamedKeys(op: string, args: Arguments): NamedKeys | null {
   const operation = findOperation(op, true);
   if (operation?.touches === 'key') {
     const { key, read } = args;
-    return typeof key === 'string' && read !== 'stale' ? { keys: [key], ranges: NO_RANGES } : null;
+    return typeof key === 'string' && read !== 'stale' ? key : null;
   }
   if (operation?.touches !== 'keys' || operation.kind !== 'write') return null;
   const keys = new Set<string>();

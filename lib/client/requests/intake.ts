@@ -86,7 +86,8 @@ export class Intake {
   #number(position: CallPosition | null, follows: number | null): RequestRouting | null {
     const { order, session } = this.#lifecycle;
     if (position === null) return session.allocateSeq(follows);
-    return order.willHold(position) ? null : session.allocateSeq(null, order.findBehind(position));
+    if (session.hasWaiting || order.willHold(position)) return null;
+    return session.allocateSeq(null, order.findBehind(position));
   }
 
   /** Returns the cluster ID field for a request that would mean something else in another cluster. */

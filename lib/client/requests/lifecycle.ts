@@ -22,6 +22,7 @@ import { setBehind } from './frames.ts';
 import { CallOrder } from './order/call-order.ts';
 import {
   type Attempt,
+  type CallPosition,
   type ClientRequest,
   HELD,
   isSafeToResend,
@@ -67,11 +68,14 @@ const SETTLED: RequestState = { name: 'settled' };
  * `advance` is not a state: it puts a request into the first of the three that it needs. The deadline,
  * the signal and closing the client settle a request from any state.
  *
- * When the leader dies, a put in flight loses its connection, and is queued again with the same sequence
- * number. Another node forwards it to the new leader, or rejects it until there is one. If the first attempt
- * was committed, the session repeats its reply. A later delete of the key names the put in `behind`, so
- * the cluster skips the delete if that arrives first, and the client sends it again behind the put. If the
- * deadline passes before any reply, the put fails with the outcome `unknown`, and the delete goes ahead.
+ * When the leader dies, a put in flight loses its connection. When it freezes, the failure detector reports
+ * it as silent. In both cases the put is queued again with the same sequence number, which makes it safe to
+ * resend. Another node forwards it to the new leader, or rejects it until there is one. If the first attempt
+ * was committed, the session repeats its reply. If the deadline comes first, the outcome is `unknown`.
+ *
+ * A later delete of the key is held while the put backs off. While the put is queued or sent, the delete is
+ * sent too, and names the put in `behind`. The cluster skips it if it arrives first, and it advances again.
+ * Once the put has settled, in whatever way, the next attempt of the delete no longer names it.
  */
 export class RequestLifecycle {
   readonly table: PendingRequests;
@@ -135,7 +139,7 @@ export class RequestLifecycle {
   /** Moves a request toward its next attempt. `order` and `session` call it again when their wait ends. */
   #advance(pending: ClientRequest, queued: RequestState = QUEUED): void {
     const { position } = pending;
-    if (position && this.order.hold(pending, position)) return this.#enter(pending, HELD);
+    if (position && this.order.hold(pending, position)) return this.#hold(pending, position);
     if (pending.needsSeq) {
       this.#enter(pending, AWAITING_SESSION);
       this.session.assignSeq(pending);
@@ -144,7 +148,15 @@ export class RequestLifecycle {
       if (position && pending.sessionFields) setBehind(pending, this.order.findBehind(position));
       this.queue.add(pending);
     }
-    if (position && !pending.isSettled) this.order.onAdvanced(pending, position);
+    if (position && !pending.isSettled) this.order.onMoved(pending, position);
+  }
+
+  #hold(pending: ClientRequest, position: CallPosition): void {
+    this.#enter(pending, HELD);
+    // Its number could keep the session from giving one to the write for which it waits.
+    const blocksEarlier =
+      pending.sessionFields && position.earlier.some(({ write }) => write?.needsSeq);
+    if (blocksEarlier && this.session.renumber(pending)) this.order.onMoved(pending, position);
   }
 
   setOrderSupport(support: OrderSupport): void {
@@ -276,6 +288,7 @@ export class RequestLifecycle {
     this.fail(pending, clientErrorReply(code, message, outcome));
   }
 
+  /** The outcome in `errorReply` is that of the last attempt. An unanswered earlier one makes it `unknown`. */
   fail(pending: ClientRequest, errorReply: ClientErrorReply): void {
     if (pending.isSettled) return;
     const { op, resolve } = pending.spec;

@@ -134,7 +134,12 @@ export class SessionManager {
 
   /** Numbers a write and passes it to `enqueue`, as soon as a sequence number is available. */
   assignSeq(pending: ClientRequest): void {
-    if (!this.#tryAssign(pending)) this.#queueOf(pending).add(pending);
+    if (this.hasWaiting || !this.#tryAssign(pending)) this.#queueOf(pending).add(pending);
+  }
+
+  /** Whether writes wait for numbers. One that overtook them could hold the window while it waits for them. */
+  get hasWaiting(): boolean {
+    return this.#waiting.urgent.size + this.#waiting.others.size > 0;
   }
 
   /** Whether writes are waiting for the session to open. */
@@ -316,8 +321,8 @@ export class SessionManager {
     const intervalMs = Math.min(Math.max(1, ttl / RENEWALS_PER_TTL), TIMER_MS_MAX);
     const trustUntil = (): number => this.#context.clock.wall() + TRUSTED_INTERVALS * intervalMs;
     const renew = (): void => {
-      if (this.#findLive() !== current) return;
-      current.trustedUntilMs = trustUntil();
+      if (this.#context.clock.wall() < current.trustedUntilMs)
+        current.trustedUntilMs = trustUntil();
       this.#renewOrClose(current).catch(this.#context.onError);
     };
     const settled = new Set<number>();

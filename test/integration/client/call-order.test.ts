@@ -229,3 +229,31 @@ test('calls keep their order in a new cluster that has not enabled its version y
     t.is(read.value, value);
   }
 });
+
+test('a write does not take the number for which an earlier write of its key is waiting', async (t) => {
+  const { client, link } = await startBehindLink(t);
+  await client.put('k', 0);
+  // The replies arrive together, and the caller of the get runs before the waiting writes are numbered.
+  link.forward = (requests, reply) => {
+    link.forward = (later) => later;
+    reply(...requests.map(({ id }) => ({ id, ok: true })));
+    return [];
+  };
+  const last = client.get('x').then(() => client.put('k', 2));
+  await Promise.all([
+    last,
+    ...times(3 * SESSION_WINDOW, (i) => client.put(`${i}`, i)),
+    client.put('k', 1),
+  ]);
+  t.is((await client.get('k')).value, 2);
+});
+
+test('gets of large values stay out of the log, where they would evict the replies to writes', async (t) => {
+  const { client, link } = await startBehindLink(t);
+  const values = times(8, (i) => `${i}`.repeat(100_000));
+  const rounds = await Promise.all(
+    values.map((value) => Promise.all([client.put('k', value), client.get('k')])),
+  );
+  t.true(rounds.every(([, { value }], i) => value === values[i]));
+  t.false(link.messages.flat().some(({ op }) => op === 'txn'));
+});

@@ -17,7 +17,7 @@ export function connectThroughLink(t: ExecutionContext, options: ClientOptions) 
     /** The requests of each message that the client has sent, without its polls. */
     messages: [] as Fields[][],
     /** Returns the requests that reach the node. */
-    forward: (requests: Fields[], _reply: (fields: Fields) => void): Fields[] => requests,
+    forward: (requests: Fields[], _reply: (...replies: Fields[]) => void): Fields[] => requests,
     losesReplies: false,
     /** The time by which the client's wall clock is ahead, as it is after a sleep. */
     sleptMs: 0,
@@ -40,7 +40,11 @@ export function connectThroughLink(t: ExecutionContext, options: ClientOptions) 
       if (requests.every(({ op }) => op === 'status' || op === 'members'))
         return await send(frames);
       link.messages.push(requests);
-      const reply = (fields: Fields) => void setImmediate(listener.onMessage, [pack(fields)]);
+      const reply = (...replies: Fields[]) =>
+        void setImmediate(
+          listener.onMessage,
+          replies.map((it) => pack(it)),
+        );
       const forwarded = link.forward([...requests], reply);
       if (forwarded.length > 0) await send(forwarded.map((request) => pack(request)));
     };

@@ -32,3 +32,10 @@ test('the key index keeps a key behind its range when it merges many ranges', (t
   for (const call of ahead) for (const other of earlier[call] ?? []) ahead.add(other);
   t.true(ahead.has(7));
 });
+
+test('a range delays no other key, however many keys are pending', (t) => {
+  const index = new KeyIndex<number>();
+  for (let i = 0; i < 2000; i += 1) index.add(i, key(`${i}`));
+  t.deepEqual(index.add(-1, range({ prefix: 'tmp/' })), []);
+  t.deepEqual(index.add(-2, key('other')), []);
+});

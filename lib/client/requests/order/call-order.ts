@@ -8,10 +8,12 @@ import type { RequestSpec } from '../request-spec.ts';
 import { KeyIndex } from './key-index.ts';
 import { isPlainGet, type LoggedReadContext, readThroughLog } from './logged-read.ts';
 import { findNamedKeys } from './named-keys.ts';
-import { Position } from './position.ts';
+import { type Line, Position } from './position.ts';
 
 /** A logged read costs a write, so up to this many gets between the writes of a key simply wait. */
 const WAITING_READS_MAX = 3;
+/** The values of logged reads in flight may take a quarter of the session's cache, which writes depend on. */
+const LOGGED_BYTES_MAX = 64 * 1024;
 
 /** The session of a request: its ID, `next` while it has yet to get one, or null if it uses none. */
 type Session = number | 'next' | null;
@@ -37,6 +39,7 @@ export class CallOrder {
   readonly #indexByCaller = new Map<string, KeyIndex<CallPosition>>();
   /** The positions to look at again, once the current batch of replies has been handled. */
   readonly #due = new Set<CallPosition>();
+  #loggedBytes = 0;
   #resuming: Promise<void> | null = null;
   /** The writes that were in flight at this time may be skipped too, so none is sent behind them. */
   #skippedAtMs = Number.NEGATIVE_INFINITY;
@@ -118,8 +121,8 @@ export class CallOrder {
     return earlier.length === 1 ? seqOf(earlier[0] as CallPosition) : earlier.map(seqOf);
   }
 
-  /** Records that a request is on its way to a node. */
-  onAdvanced(pending: ClientRequest, position: CallPosition): void {
+  /** Records that a request is no longer held, or has lost its number. Either concerns those behind it. */
+  onMoved(pending: ClientRequest, position: CallPosition): void {
     if (position.write === pending) this.#wakeLater(position);
     else if (position.isRead && this.support === 'none') {
       // The writes behind this get have not waited for it, so the gets behind those need not either.
@@ -135,6 +138,8 @@ export class CallOrder {
   onSettled(pending: ClientRequest, position: CallPosition, succeeded: boolean): void {
     if (succeeded && position.line) position.line.repliedAtMs = this.#context.clock.now();
     position.held?.delete(pending);
+    // The position may outlast the write, and must not retain its value.
+    if (!position.isRead) position.write = null;
     this.leave(position);
   }
 
@@ -194,8 +199,7 @@ export class CallOrder {
     for (const position of this.#due) {
       this.#due.delete(position);
       if (position.pendingCount === 0) this.#endIfFirst(position);
-      else if (this.#shouldLog(position)) this.#log(position);
-      else this.#release(position);
+      else if (!this.#shouldLog(position) || !this.#tryLog(position)) this.#release(position);
     }
   }
 
@@ -215,14 +219,25 @@ export class CallOrder {
     return isBacklog && this.#findBlocker(position, 'next') === null && earlier.length > 0;
   }
 
-  #log(position: CallPosition): void {
+  #tryLog(position: CallPosition): boolean {
+    const line = position.line as Line;
+    const bytes = Math.max(
+      line.valueBytes,
+      ...position.earlier.map(({ write }) => write?.bytes ?? 0),
+    );
+    line.valueBytes = bytes;
+    if (this.#loggedBytes + bytes > LOGGED_BYTES_MAX) return false;
+    this.#loggedBytes += bytes;
     position.mayBeLogged = false;
     readThroughLog(this.#context, position)
-      .then(() => {
+      .then((resultBytes) => {
+        this.#loggedBytes -= bytes;
+        line.valueBytes = resultBytes;
         position.write = null;
         this.#schedule(position);
       })
       .catch(this.#context.onError);
+    return true;
   }
 }
 

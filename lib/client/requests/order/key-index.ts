@@ -1,17 +1,17 @@
 import { ALL_KEYS, type Bounds, type NamedKeys, toByteOrder } from './named-keys.ts';
 
 /**
- * A range is compared with every entry. Beyond these numbers of entries it counts as all keys, and so
- * replaces them, which keeps the cost of a burst linear.
+ * A range is compared with every entry. After this many unfinished ones, the next counts as all keys and so
+ * replaces the entries, which keeps the cost of a burst linear.
  */
 const RANGES_MAX = 64;
-const COMPARED_KEYS_MAX = 1024;
 
 /** Remembers the newest unfinished call for each key and range of keys. */
 export class KeyIndex<Call> {
   /** A call here is newer than all ranges that contain its key. */
   readonly #byKey = new Map<string, Call>();
   #ranges: { readonly bounds: Bounds; readonly call: Call }[] = [];
+  #rangeCount = 0;
 
   /** Returns the newest call for a key, unless that names only a range. */
   get(key: string): Call | undefined {
@@ -29,6 +29,7 @@ export class KeyIndex<Call> {
   remove(call: Call, named: NamedKeys): void {
     if (typeof named !== 'string') {
       for (const key of named.keys) this.remove(call, key);
+      this.#rangeCount = Math.max(0, this.#rangeCount - named.ranges.length);
       if (named.ranges.length > 0) this.#ranges = this.#ranges.filter((it) => it.call !== call);
     } else if (this.#byKey.get(named) === call) this.#byKey.delete(named);
   }
@@ -45,7 +46,8 @@ export class KeyIndex<Call> {
   }
 
   #addRange(call: Call, named: Bounds, previous: Call[]): void {
-    const isCrowded = this.#ranges.length >= RANGES_MAX || this.#byKey.size > COMPARED_KEYS_MAX;
+    const isCrowded = this.#rangeCount >= RANGES_MAX;
+    this.#rangeCount = isCrowded ? 0 : this.#rangeCount + 1;
     const bounds = isCrowded ? ALL_KEYS : named;
     for (const [key, other] of this.#byKey) {
       if (!contains(bounds, toByteOrder(key))) continue;

@@ -21,11 +21,14 @@ export function isPlainGet({ key, read = 'linearizable', ...others }: Arguments)
   return (read === 'linearizable' || read === 'lease') && Object.keys(others).length === 0;
 }
 
-/** Settles the gets that are held at a position. If the cluster rejects the `txn`, they stay held. */
+/**
+ * Settles the gets that are held at a position. If the cluster rejects the `txn`, they stay held.
+ * @returns The size of the result, or 0 if there is none.
+ */
 export async function readThroughLog(
   { submit, succeed, fail }: LoggedReadContext,
   position: CallPosition,
-): Promise<void> {
+): Promise<number> {
   const gets = [...(position.held ?? [])];
   const timeoutMs = gets.reduce((longest, { spec }) => Math.max(longest, spec.timeoutMs), 1);
   const then = [{ op: 'get', key: position.named }];
@@ -34,10 +37,12 @@ export async function readThroughLog(
     const [result] = (await submit('txn', { then }, options))['results'] as [Result];
     for (const [i, get] of gets.entries())
       succeed(get, { ok: true, ...(i === 0 ? result : copy(result)) });
+    return pack(result).length;
   } catch (reason) {
     if (!(reason instanceof RaftmqError)) throw reason;
     // The later writes may have been applied, so an ordinary read could now return their value.
     if (reason.outcome === 'unknown') for (const get of gets) fail(get, reason.reply);
+    return 0;
   }
 }
 

@@ -2,9 +2,11 @@ import type { KeyIndex } from './key-index.ts';
 import type { NamedKeys } from './named-keys.ts';
 
 /** What the positions that stand behind each other have in common. */
-type Line = {
+export type Line = {
   /** The number of its unfinished positions that are gets behind a write. */
   readCount: number;
+  /** An estimate of the size of its values, from the writes and the logged reads so far. */
+  valueBytes: number;
   /** The time at which a request in it last succeeded. */
   repliedAtMs: number;
 };
@@ -44,7 +46,11 @@ export class Position<Request> {
     this.earlier = index.add(this, named);
     for (const other of this.earlier) {
       other.hasLater = true;
-      other.line ??= this.line ?? { readCount: 0, repliedAtMs: Number.NEGATIVE_INFINITY };
+      other.line ??= this.line ?? {
+        readCount: 0,
+        valueBytes: 0,
+        repliedAtMs: Number.NEGATIVE_INFINITY,
+      };
       this.line ??= other.line;
     }
     this.#countsAsRead = isRead && this.line !== null;

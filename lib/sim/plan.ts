@@ -202,6 +202,8 @@ function generateClients(prng: Prng, electionMsMax: number) {
     isWatched: prng.happens(0.4),
     /** Whether clients use channels. */
     hasChannels: false,
+    /** Whether clients make calls without awaiting them, and check their order. */
+    hasOrderedCalls: false,
   };
 }
 

@@ -50,6 +50,7 @@ export async function runSimulation(sim: Simulation) {
     sim.watches.start();
     for (const workload of sim.recipes) workload.start();
     sim.calls?.start();
+    sim.order?.start();
     sim.views?.start();
     sim.queues?.start();
     sim.channels?.start();

@@ -8,6 +8,7 @@ export type OptionalWorkload =
   | 'hasLeases'
   | 'hasPrograms'
   | 'hasChannels'
+  | 'hasOrderedCalls'
   | 'isWatched';
 
 /** What a seed is certain to run. */
@@ -28,8 +29,8 @@ export type SeedRole = {
  */
 const CYCLE: readonly SeedRole[] = [
   { system: 'database', hasSmallDisks: true },
-  { system: 'database', workloads: ['hasSessions', 'isWatched'] },
-  { system: 'database', workloads: ['hasChannels'] },
+  { system: 'database', workloads: ['hasSessions', 'isWatched', 'hasOrderedCalls'] },
+  { system: 'database', workloads: ['hasChannels', 'hasOrderedCalls'] },
   // A single node of an old version keeps the whole cluster from using the newest operations.
   { system: 'queues', without: ['upgrade'] },
   { system: 'database', workloads: ['hasPrograms'] },

@@ -30,6 +30,7 @@ import { CallWorkload } from './workloads/calls.ts';
 import { ChannelWorkload } from './workloads/channels.ts';
 import { SimClients } from './workloads/clients.ts';
 import { LeaderReads } from './workloads/leader-reads.ts';
+import { OrderWorkload } from './workloads/order/workload.ts';
 import { QueueWorkload } from './workloads/queues/workload.ts';
 import { RECIPE_KINDS, RecipeWorkload } from './workloads/recipes.ts';
 import { ViewWorkload } from './workloads/views.ts';
@@ -63,6 +64,7 @@ export class Simulation implements SimContext {
   readonly subscriptions = new Subscriptions();
   readonly beliefs = new BeliefChecker(this);
   readonly calls: CallWorkload | null;
+  readonly order: OrderWorkload | null;
   readonly views: ViewWorkload | null;
   readonly recipes: readonly RecipeWorkload[];
   readonly channels: ChannelWorkload | null;
@@ -95,6 +97,7 @@ export class Simulation implements SimContext {
     const hasRecipes = system.hasTurns && plan.clients.hasPrograms;
     this.recipes = hasRecipes ? RECIPE_KINDS.map((kind) => new RecipeWorkload(this, kind)) : [];
     this.calls = hasRecipes ? new CallWorkload(this) : null;
+    this.order = system.hasTurns && plan.clients.hasOrderedCalls ? new OrderWorkload(this) : null;
     this.views = hasRecipes ? new ViewWorkload(this) : null;
     this.channels = system.hasTurns && plan.clients.hasChannels ? new ChannelWorkload(this) : null;
     this.queues = system.hasQueues ? new QueueWorkload(this) : null;

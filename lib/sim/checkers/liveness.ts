@@ -78,6 +78,7 @@ export async function runLivenessPhase(
 async function checkLibraryWorkloads(sim: Simulation): Promise<void> {
   // Admission is not fair. Lease renewals alone can fill a tiny limit, and starve any other request.
   sim.isPendingLimitLifted = true;
+  await sim.order?.checkLiveness();
   await sim.queues?.checkLiveness();
   await sim.calls?.checkLiveness();
   await sim.views?.checkLiveness();

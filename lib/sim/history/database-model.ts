@@ -132,6 +132,9 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
     session.expiresAt = this.#expiryTime(session.ttl);
     session.floor = Math.max(session.floor, acked);
     if (seq <= session.floor) return errorReply('TIMEOUT');
+    const isMissing = (it: number): boolean => it <= session.floor || !session.replies.has(it);
+    const behind = [request.behind ?? []].flat().find(isMissing);
+    if (behind && isMissing(seq)) return { skipped: true, behind, index };
     const earlier = follows && follows > session.floor ? session.replies.get(follows) : undefined;
     const isSkipped =
       follows !== undefined && (!earlier || 'code' in earlier || 'skipped' in earlier);

@@ -39,6 +39,7 @@ export type KvRequest = {
   readonly seq?: number;
   readonly acked?: number;
   readonly follows?: number;
+  readonly behind?: number | readonly number[];
   readonly offer?: number;
   readonly offeredAt?: number;
 };

@@ -1,4 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
+import { isSkippedBehind } from '../../protocol/client/sessions.ts';
 import { assert } from '../../util/assert.ts';
 import {
   type CommittedEntry,
@@ -191,8 +192,11 @@ class Witness<A> {
         `is in the log twice, at index ${before.first} and ${index}`,
       );
     }
-    this.#ranges.set(id, { first: index, last: index });
     const { answer } = operation;
+    // A write that was skipped behind another has had no effect, so a later attempt can give the reply.
+    const isAnsweredLater = answer.kind === 'ok' && Number(answer.reply['index']) > index;
+    if (isAnsweredLater && isSkippedBehind(reply)) return;
+    this.#ranges.set(id, { first: index, last: index });
     if (answer.kind === 'ok')
       this.#compare(operation, answer.reply, reply, `replaying entry ${index} gives`);
     else if (answer.kind === 'rejected' && reply['code'] !== answer.code)

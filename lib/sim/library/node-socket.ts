@@ -16,6 +16,8 @@ export type SocketOwner = LinkOwner & {
   readonly sim: LibraryContext;
   /** Replaces a node's default, which is longer than a run. */
   readonly sessionTtlMs: number;
+  /** Returns true to lose one request, as when a follower forwards it over a broken link. */
+  dropsRequest(request: KvRequest): boolean;
   onRequest(request: KvRequest): void;
   onReply(request: KvRequest, reply: ReplyFields, sentAt: number): void;
 };
@@ -66,14 +68,15 @@ export class SimNodeSocket implements NodeSocket {
     const requests: KvRequest[] = [];
     const message = {
       client: { route: this.#route.id, envelope: [] },
-      frames: frames.map((frame) =>
-        Buffer.concat(splitMaps(frame).map((map) => this.#record(map, requests))),
-      ),
+      frames: frames
+        .map((frame) => Buffer.concat(splitMaps(frame).map((map) => this.#record(map, requests))))
+        .filter(({ length }) => length > 0),
     };
-    this.#link.sendToNode(
-      (onRead) => network.deliverRequest(this.#node, message, onRead),
-      countBytes(frames),
-    );
+    if (message.frames.length > 0)
+      this.#link.sendToNode(
+        (onRead) => network.deliverRequest(this.#node, message, onRead),
+        countBytes(frames),
+      );
     for (const request of requests) this.#owner.onRequest(request);
   }
 
@@ -87,6 +90,7 @@ export class SimNodeSocket implements NodeSocket {
     const attempt = sim.clients.recordAttempt(host.id, this.#node, request);
     this.#unanswered.set(attempt.id, { clientId, request, attempt, sentAt: sim.eventQueue.now });
     requests.push(request);
+    if (this.#owner.dropsRequest(request)) return Buffer.alloc(0);
     this.#hasTaken ||= request.op === 'queue.take';
     return withFields(frame, { id: attempt.id, ...extra });
   }

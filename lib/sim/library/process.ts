@@ -38,6 +38,7 @@ export class LibraryProcess implements SocketOwner {
   readonly links = new Set<ClientLink>();
   /** Observes the successful replies before the library does. */
   onReply: SocketOwner['onReply'] = () => {};
+  dropsRequest: SocketOwner['dropsRequest'] = () => false;
   readonly #ttlMs: Millis;
   readonly #sockets: { close(): Promise<void> }[] = [];
   #slowReplies = { untilMs: 0, lagMs: 0 };

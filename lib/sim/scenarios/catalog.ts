@@ -15,6 +15,8 @@ import { checkRestoredOffers, runRestored } from './restored.ts';
 import { type CatalogEntry, SCENARIO_CYCLE } from './run.ts';
 import type { Scenario } from './scenario.ts';
 import { BACKLOG_SCENARIOS } from './scripted/backlog.ts';
+import { BLOCKED_CALL_SCENARIOS } from './scripted/blocked-calls.ts';
+import { CALL_ORDER_SCENARIOS } from './scripted/call-order.ts';
 import { CLIENT_SCENARIOS } from './scripted/client.ts';
 import { DATABASE_SCENARIOS } from './scripted/database.ts';
 import { FAILOVER_SCENARIOS } from './scripted/failover.ts';
@@ -140,6 +142,13 @@ const RANDOM_SUITES: Readonly<Record<string, Entry | readonly Entry[]>> = {
     define('queues in memory against their rows', checkStoredQueues),
     define('sessions, leases and counters in memory against their rows', checkStoredLog),
   ],
+  'call-order': listScripted(CALL_ORDER_SCENARIOS),
+  'unawaited-calls': define(
+    'calls that are not awaited, under random faults',
+    focused.runOrderedCalls,
+    2,
+  ),
+  'blocked-calls': listScripted(BLOCKED_CALL_SCENARIOS),
 };
 
 /** The scenarios of `raftmq simulate`. Each suite is also a detector of the mutation tests. */

@@ -74,6 +74,7 @@ const FAULT_FREE_PLAN: Omit<Plan, 'size'> = {
     hasPrograms: false,
     isWatched: false,
     hasChannels: false,
+    hasOrderedCalls: false,
     pendingRequests: 10_000,
   },
 };

@@ -47,6 +47,20 @@ export async function runCalls(seed: number): Promise<void> {
   for (const workload of workloads) await workload.checkLiveness();
 }
 
+/** Runs calls that are not awaited on three nodes of the newest version, with little other traffic. */
+export async function runOrderedCalls(seed: number): Promise<void> {
+  const plan = generatePlan(seed, { size: 3, connections: 1, calm: 20, without: ['upgrade'] });
+  const clients = {
+    ...plan.clients,
+    hasOrderedCalls: true,
+    hasPrograms: false,
+    hasChannels: false,
+  };
+  // At the full rate of faults, few calls would find a leader.
+  const actions = plan.actions.map((action) => ({ ...action, at: 3 * action.at }));
+  await checkPlan({ ...plan, clients, actions, troubleMs: 3 * plan.troubleMs }, kvSystem);
+}
+
 /** Runs the queue workload on three nodes with accurate clocks and little other traffic. */
 export async function runQueues(seed: number): Promise<void> {
   const changes = { size: 3, connections: 1, calm: 20, without: ['jump', 'drift'] } as const;

@@ -1,5 +1,5 @@
 import { inspect, isDeepStrictEqual } from 'node:util';
-import { type Client, RaftmqError } from '../../client/client.ts';
+import { type Client, type ClientOptions, RaftmqError } from '../../client/client.ts';
 import { finishWithin } from '../library/finish.ts';
 import { LibraryProcess } from '../library/process.ts';
 import type { ScriptedCluster } from './cluster.ts';
@@ -13,10 +13,19 @@ const DEADLINE_MS = 60_000;
 export type Application = { readonly process: LibraryProcess; readonly client: Client };
 
 /** Starts a process whose client has a session and outlasts a failover. `index` must be unique. */
-export function startApplication({ sim }: ScriptedCluster, index: number = 0): Application {
+export function startApplication(
+  { sim }: ScriptedCluster,
+  index: number = 0,
+  changes: Partial<ClientOptions> = {},
+): Application {
   const process = new LibraryProcess(sim, FIRST_HOST_ID + index, TTL_MS);
   const options = { session: true, timeoutMs: DEADLINE_MS / 4, silenceMs: undefined };
-  return { process, client: process.connect(options) };
+  return { process, client: process.connect({ ...options, ...changes }) };
+}
+
+/** Resets every connection of a process, which loses the messages in transit. */
+export function resetLinks({ links }: LibraryProcess): void {
+  for (const link of [...links]) link.refuse()();
 }
 
 /** Runs the cluster until a call of the client library has returned. */

@@ -17,7 +17,7 @@ const PROCESSES = 3;
 /** The length of the process's faults, in maximum election timeouts. */
 const TTL_ELECTION_TIMEOUTS = 2;
 /** A call may end this long after its timeout: the library's grace period, and late timers. */
-const LATE_MS = 350;
+export const LATE_MS = 350;
 const DEADLINE_ELECTION_TIMEOUTS = 60;
 const LOST_REPLIES_PROBABILITY = 0.15;
 

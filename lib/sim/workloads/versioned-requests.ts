@@ -54,7 +54,9 @@ export function expectedErrors(request: unknown, version: number): readonly stri
   if (fields.op === 'machine.enable') return ['BAD_REQUEST'];
   const parts = Array.isArray(fields.then) ? fields.then : [fields];
   const isTooNew =
-    parts.some((part) => version < requiredVersion(part)) || isTooNewFor(fields, version);
+    parts.some((part) => version < requiredVersion(part)) ||
+    isTooNewFor(fields, version) ||
+    (fields.behind !== undefined && version < FEATURES.keyOrder);
   if (isTooNew) return ['NOT_READY', 'BAD_REQUEST'];
   const queueErrors = parts.flatMap(({ op }) => QUEUE_ERRORS[op] ?? []);
   if (queueErrors.length > 0) return queueErrors;

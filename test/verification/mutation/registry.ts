@@ -1,4 +1,5 @@
 import type { Mutation } from './inject.ts';
+import { BLOCKED_CALLS, CALL_ORDER } from './mutants/call-rules.ts';
 import { CHANNELS } from './mutants/channels.ts';
 import { CLIENT_CALLS, CLIENT_WORKERS } from './mutants/client.ts';
 import { DEPLOYMENTS } from './mutants/deployments.ts';
@@ -78,6 +79,8 @@ const GROUPS: readonly (readonly [
   ['spared-attempts', 'full-workers', SPARED_ATTEMPTS],
   ['expiry', 'expiry sim', EXPIRY],
   ['library', 'calls locks turns sim', CLIENT_CALLS],
+  ['call-order', 'call-order unawaited-calls', CALL_ORDER],
+  ['blocked-calls', 'blocked-calls', BLOCKED_CALLS],
   ['workers', 'workers queues', CLIENT_WORKERS],
   ['promises', 'workers queues', QUEUE_PROMISES],
   ['promises', 'locks turns', RECIPE_PROMISES],

@@ -1,0 +1,123 @@
+import type {
+  CallPosition,
+  ClientRequest,
+} from '../../../../lib/client/requests/pending-request.ts';
+import { patch, replace } from '../inject.ts';
+
+const loadOrder = () => import('../../../../lib/client/requests/order/call-order.ts');
+const loadNamedKeys = () => import('../../../../lib/client/requests/order/named-keys.ts');
+const loadSession = () => import('../../../../lib/client/requests/session.ts');
+const loadProtocol = () => import('../../../../lib/protocol/client/sessions.ts');
+
+/** Bugs in the rule that one client's calls for a key take effect in the order of the calls. */
+export const CALL_ORDER = {
+  'write-names-no-earlier-write': replace(loadOrder, {
+    CallOrder: (Real) =>
+      class extends Real {
+        override findBehind(): undefined {}
+      },
+  }),
+  'write-names-only-one-earlier-write': replace(loadOrder, {
+    CallOrder: (Real) =>
+      class extends Real {
+        override findBehind(position: CallPosition): number | undefined {
+          return [super.findBehind(position)].flat().at(-1);
+        }
+      },
+  }),
+  'cancelled-call-releases-the-later-ones': replace(loadOrder, {
+    CallOrder: (Real) =>
+      class extends Real {
+        override leave(position: CallPosition): void {
+          if (position.pendingCount === 1) position.earlier.length = 0;
+          super.leave(position);
+        }
+      },
+  }),
+  'call-of-several-requests-has-no-position': replace(loadOrder, {
+    CallOrder: (Real) =>
+      class extends Real {
+        override during<T>(
+          _op: string,
+          _args: unknown,
+          call: (position: null) => Promise<T>,
+        ): Promise<T> {
+          return call(null);
+        }
+      },
+  }),
+  'write-overtakes-own-get': replace(loadOrder, {
+    CallOrder: (Real) =>
+      class extends Real {
+        override hold(pending: ClientRequest, position: CallPosition): boolean {
+          const { earlier } = position;
+          earlier.splice(0, earlier.length, ...earlier.filter(({ isRead }) => !isRead));
+          return super.hold(pending, position);
+        }
+      },
+  }),
+  'conditions-of-a-txn-are-not-ordered': replace(loadNamedKeys, {
+    findNamedKeys: (real, op, args) => real(op, { ...args, if: [] }),
+  }),
+  'else-branch-is-not-ordered': replace(loadNamedKeys, {
+    findNamedKeys: (real, op, args) => real(op, { ...args, else: [] }),
+  }),
+  'range-delete-is-not-ordered': replace(loadNamedKeys, {
+    findNamedKeys: (real, op, args) => (op === 'delete.range' ? null : real(op, args)),
+  }),
+  'skipped-write-counts-as-applied': replace(loadProtocol, { isSkippedBehind: () => false }),
+  'node-takes-a-missing-write-for-applied': replace(
+    () => import('../../../../lib/kv/tables/reply-cache.ts'),
+    {
+      ReplyCache: (Real) =>
+        class extends Real {
+          override has(seq: number): boolean {
+            return seq <= this.newest;
+          }
+        },
+    },
+  ),
+  'renewal-waits-for-the-session-window': replace(
+    () => import('../../../../lib/client/requests/request-spec.ts'),
+    {
+      createSpec: (real, ...args) => {
+        const spec = real(...args);
+        return spec.op === 'lease.keep' ? patch(spec, { isRepeatable: false }) : spec;
+      },
+    },
+  ),
+};
+
+/** Bugs in the rule that no call can block the others forever. */
+export const BLOCKED_CALLS = {
+  'evicted-reply-is-requested-forever': replace(loadProtocol, { isReplyEvicted: () => false }),
+  'write-with-an-evicted-reply-is-repeated': replace(loadSession, {
+    SessionManager: (Real) =>
+      class extends Real {
+        override renumber(
+          ...[pending]: Parameters<InstanceType<typeof Real>['renumber']>
+        ): boolean {
+          pending.mayHaveExecuted = false;
+          return super.renumber(pending);
+        }
+      },
+  }),
+  'failed-write-keeps-its-place-in-the-window': replace(loadSession, {
+    SessionManager: (Real) =>
+      class extends Real {
+        override settle(
+          ...[fields, succeeded]: Parameters<InstanceType<typeof Real>['settle']>
+        ): void {
+          if (succeeded) super.settle(fields, succeeded);
+        }
+      },
+  }),
+  'session-is-trusted-after-a-sleep': replace(loadSession, {
+    SessionManager: (Real) =>
+      class extends Real {
+        constructor(...[isEnabled, context]: ConstructorParameters<typeof Real>) {
+          super(isEnabled, patch(context, { clock: patch(context.clock, { wall: () => 0 }) }));
+        }
+      },
+  }),
+};

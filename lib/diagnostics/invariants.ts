@@ -443,7 +443,8 @@ function rejectsProposalsDuringTransfer(
   const { transfer, settings, now } = state;
   if (transfer === null || accepted.length === 0) return true;
   if (transfer.handOvers > 0) return transfer.round !== before.transferRound;
-  return transfer.deadline - settings.electionMsMax >= now;
+  // This repeats the addition that gave the deadline, because a subtraction can round differently.
+  return transfer.deadline >= now + settings.electionMsMax;
 }
 
 /**

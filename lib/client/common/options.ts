@@ -14,8 +14,8 @@ export type ClientOptions = {
   readonly endpoints: readonly string[];
   /**
    * The event endpoints that watches, channels and `events` subscribe to instead of the advertised
-   * ones, such as forwarded ports. Channels need one for each node. Watches that cannot reach any
-   * event port poll for changes.
+   * ones, such as forwarded ports. Channels need one for each node, or a load balancer for all.
+   * Watches that cannot reach any event port poll for changes.
    */
   readonly eventEndpoints?: readonly string[] | undefined;
   /**

@@ -16,7 +16,9 @@ type ConnectionSetContext = {
 
 /** Keeps a connection to each seed, which is an endpoint from the options, and to each other member. */
 export class ConnectionSet {
-  seedCount = 0;
+  /** The only seed, or null if there are several. */
+  home: Connection | null = null;
+  #seedCount = 0;
   /** The log index of the latest known membership. */
   membersIndex = -1;
   #members: readonly Member[] = [];
@@ -29,8 +31,9 @@ export class ConnectionSet {
   constructor(settings: ClientSettings, context: ConnectionSetContext) {
     this.#settings = settings;
     this.#context = context;
-    this.seedCount = settings.endpoints.length;
+    this.#seedCount = settings.endpoints.length;
     for (const endpoint of settings.endpoints) this.#add(endpoint, true);
+    this.#findHome();
   }
 
   get all(): ReadonlySet<Connection> {
@@ -43,8 +46,29 @@ export class ConnectionSet {
       if (hasNewKeys || connection.isSeed !== endpoints.includes(connection.endpoint))
         this.#drop(connection);
     }
-    this.seedCount = endpoints.length;
+    this.#seedCount = endpoints.length;
     for (const endpoint of endpoints) if (!this.#byEndpoint(endpoint)) this.#add(endpoint, true);
+    this.#findHome();
+  }
+
+  #findHome(): void {
+    const seeds = [...this.#connections].filter(({ isSeed }) => isSeed);
+    this.home = seeds.length === 1 ? (seeds[0] as Connection) : null;
+    for (const seed of seeds) seed.isHome = seed === this.home;
+  }
+
+  /** Opens another connection to the endpoint of a seed. It gets no requests until `replace` adds it. */
+  openSpare({ endpoint }: Connection): Connection {
+    return this.#context.open(endpoint, true);
+  }
+
+  /** Puts a spare in the place of its seed, which the caller must close. */
+  replace(seed: Connection, spare: Connection): void {
+    this.#connections.delete(seed);
+    this.#connections.add(spare);
+    this.#findHome();
+    // The seed's node needs a connection of its own now, which the next list of members opens.
+    this.membersIndex = -1;
   }
 
   /** Returns the connection to a member, and opens one if the options allow that. */
@@ -157,7 +181,7 @@ export class ConnectionSet {
   }
 
   #connect(endpoint: string): Connection | null {
-    const connectionsMax = this.seedCount + (this.#settings.follow ? DISCOVERED_MAX : 0);
+    const connectionsMax = this.#seedCount + (this.#settings.follow ? DISCOVERED_MAX : 0);
     if (this.#connections.size >= connectionsMax || validateEndpoint(endpoint) !== null)
       return null;
     return this.#add(endpoint, false);

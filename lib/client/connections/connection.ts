@@ -76,6 +76,10 @@ export class Connection {
    * that it can serve again. Other nodes are preferred meanwhile.
    */
   isRestarting = false;
+  /** The time of the first status in a row that was not ready, or null if the node is ready. */
+  unreadySinceMs: number | null = null;
+  /** Whether this is the client's only seed. The application has then chosen the node. */
+  isHome = false;
   /** Whether the node is a voter in the latest known membership. */
   isVoter = false;
   /** Whether the node has been removed from the cluster. It then receives no requests. */
@@ -135,6 +139,11 @@ export class Connection {
   get detector(): FailureDetector {
     this.#detector ??= this.#listener.createDetector(this);
     return this.#detector;
+  }
+
+  /** Whether the node's last status showed that it has a leader and keeps up with it. */
+  get isReady(): boolean {
+    return this.unreadySinceMs === null;
   }
 
   /** The shortest round trip of a poll. */
@@ -220,6 +229,7 @@ export class Connection {
     // A different process may be listening now, so verify its identity before sending requests.
     this.clusterMatch = null;
     this.statusRetries = 0;
+    this.unreadySinceMs = null;
     this.isUnresponsive = false;
     this.#listener.onUp(this);
   }

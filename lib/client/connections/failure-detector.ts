@@ -18,6 +18,8 @@ const UPLOAD_POLL_MS = 50;
 const DENIALS_MIN = 2;
 /** The side connection stays open this long, because one transfer usually follows another. */
 const SIDE_IDLE_MS = 10_000;
+/** The number of side connections that a load balancer may lead to other nodes, during one wait. */
+const STRAYS_MAX = 8;
 const COPIES_PER_MESSAGE = 256;
 
 /** The parts of a connection that its detector uses. */
@@ -105,6 +107,8 @@ export class FailureDetector {
   #uploadPolledAtMs = Number.NEGATIVE_INFINITY;
   #wait: Wait | null = null;
   #side: SideConnection | null = null;
+  /** The side connections that reached other nodes. They stay open, so that the balancer picks differently. */
+  readonly #strays: SideConnection[] = [];
   #cancelCheck: (() => void) | null = null;
   #cancelSideTimer: (() => void) | null = null;
   #released: Promise<unknown> = Promise.resolve();
@@ -187,6 +191,7 @@ export class FailureDetector {
   #endWait(): void {
     this.#cancelCheck?.();
     this.#wait = null;
+    for (const stray of this.#strays.splice(0)) this.#release(stray);
   }
 
   #scheduleCheck(wait: Wait, delayMs: number): void {
@@ -217,7 +222,8 @@ export class FailureDetector {
   /** A transfer fills the buffers of the link, which lengthens every round trip. */
   #computeTimeout({ startedAtMs }: Wait): number {
     const { silenceMs, roundTripSince } = this.#context;
-    const roundTripMs = Math.max(roundTripSince(startedAtMs), this.#side?.roundTripMs ?? 0);
+    const sideMs = this.#side?.roundTripMs || (this.#strays.at(-1)?.roundTripMs ?? 0);
+    const roundTripMs = Math.max(roundTripSince(startedAtMs), sideMs);
     const answerMs = this.#checkMs + ANSWER_ROUND_TRIPS * Math.min(roundTripMs, silenceMs);
     return Math.max(silenceMs, answerMs);
   }
@@ -258,8 +264,22 @@ export class FailureDetector {
   #closeSide(): void {
     this.#cancelSideTimer?.();
     if (this.#side === null) return;
-    this.#released = Promise.all([this.#released, this.#side.close()]).then(() => {});
+    this.#release(this.#side);
     this.#side = null;
+  }
+
+  #release(side: SideConnection): void {
+    this.#released = Promise.all([this.#released, side.close()]).then(() => {});
+  }
+
+  /** Dials again, because only the node itself knows whether a transfer holds up the poll. */
+  #onOtherNode(wait: Wait): void {
+    if (this.#side === null || this.#strays.length === STRAYS_MAX) return;
+    this.#strays.push(this.#side);
+    this.#side = null;
+    // The node has not been asked yet.
+    wait.silentMs = 0;
+    this.#useSide();
   }
 
   #onSideStatus(wait: Wait, { node, markFound, largeReplyAge }: Result): void {
@@ -269,7 +289,7 @@ export class FailureDetector {
     const sinceMs = Math.max(wait.startedAtMs, connection.lastContactAtMs);
     const isAwaited = sent.some(({ sentAtMs }) => sentAtMs <= sinceMs + this.#context.silenceMs);
     // Behind a load balancer, another node may answer. It knows nothing of the poll.
-    if (node !== connection.id) return this.#closeSide();
+    if (node !== connection.id) return this.#onOtherNode(wait);
     // The answer to a poll shows that all earlier replies have arrived.
     const { atMs, roundTripMs } = this.lastAnswer;
     const isBehindDownload = this.#clock.now() - Number(largeReplyAge) >= atMs - roundTripMs;

@@ -11,7 +11,8 @@ export type NodeFacts = {
   readonly isRemoved: boolean;
   readonly isUnresponsive: boolean;
   readonly isRestarting: boolean;
-  readonly isSeed: boolean;
+  readonly isReady: boolean;
+  readonly isHome: boolean;
   readonly cooldownUntilMs: number;
   readonly term: number;
   readonly distanceMs: number;
@@ -22,7 +23,6 @@ export type ClusterFacts = {
   readonly leaderId: number | null;
   /** The highest term that a node has reported. */
   readonly term: number;
-  readonly seedCount: number;
 };
 
 /** Whether the node's own status gave its ID, on the current connection. */
@@ -33,6 +33,11 @@ export function isIdentified({ up, clusterMatch }: NodeFacts): boolean {
 /** Whether the node is a member that replies. Only such a node gets requests. */
 export function isAvailable(node: NodeFacts): boolean {
   return isIdentified(node) && !node.isRemoved && !node.isUnresponsive;
+}
+
+/** Whether the node can serve requests that need the cluster. Others get them only if no node can. */
+export function canServe(node: NodeFacts): boolean {
+  return isAvailable(node) && node.isReady && !node.isRestarting;
 }
 
 /** Returns the best eligible node, the first among equals, or null. It runs for every batch of requests. */
@@ -57,35 +62,36 @@ export function chooseNode<Node extends NodeFacts>(
 function rankNode(node: NodeFacts, cluster: ClusterFacts, nowMs: number): number {
   // A node in an earlier term may be cut off from the others.
   const isDoubtful = node.cooldownUntilMs > nowMs || node.term < cluster.term;
-  // A client with a single seed prefers that node, and uses others only while it cannot serve.
-  const isPreferred = node.isSeed || cluster.seedCount > 1;
   const isLeader = node.id !== null && node.id === cluster.leaderId;
   return (
-    (node.isRestarting ? 0 : 8) + (isDoubtful ? 0 : 4) + (isPreferred ? 2 : 0) + (isLeader ? 1 : 0)
+    (node.isRestarting ? 0 : 16) +
+    (node.isReady ? 8 : 0) +
+    (isDoubtful ? 0 : 4) +
+    (node.isHome ? 2 : 0) +
+    (isLeader ? 1 : 0)
   );
 }
 
-/** Like `chooseNode`, for requests that need no leader. It prefers a seed that is clearly nearer. */
+/** Like `chooseNode`, for channels. They need no leader, so distance counts before readiness. */
 export function chooseNearNode<Node extends NodeFacts>(
   nodes: readonly Node[],
   cluster: ClusterFacts,
   nowMs: number,
 ): Node | null {
-  const best = chooseNode(nodes, cluster, nowMs);
-  if (best === null) return null;
-  const nearer = nodes.filter(
-    ({ isSeed, isRestarting, cooldownUntilMs, distanceMs }) =>
-      isSeed &&
-      !isRestarting &&
-      cooldownUntilMs <= nowMs &&
-      distanceMs < best.distanceMs - NEARER_MS,
+  const usable = nodes.filter(
+    (it) => isAvailable(it) && !it.isRestarting && it.cooldownUntilMs <= nowMs,
   );
-  return chooseNearNode(nearer, cluster, nowMs) ?? best;
+  const home = usable.find(({ isHome }) => isHome);
+  return home ?? chooseNode(usable.length > 0 ? keepNearest(usable) : nodes, cluster, nowMs);
 }
 
-/** Returns the available nodes of which none is clearly nearer than another. */
+/** Returns the nodes that suit a watch: the nearest of those that can serve, or else of those that reply. */
 export function listNearestNodes<Node extends NodeFacts>(nodes: readonly Node[]): readonly Node[] {
   const usable = nodes.filter((it) => isAvailable(it) && !it.isRestarting);
-  const limitMs = Math.min(...usable.map(({ distanceMs }) => distanceMs)) + NEARER_MS;
-  return usable.filter(({ distanceMs }) => distanceMs <= limitMs);
+  return keepNearest(usable.some(canServe) ? usable.filter(canServe) : usable);
+}
+
+function keepNearest<Node extends NodeFacts>(nodes: readonly Node[]): readonly Node[] {
+  const limitMs = Math.min(...nodes.map(({ distanceMs }) => distanceMs)) + NEARER_MS;
+  return nodes.filter(({ distanceMs }) => distanceMs <= limitMs);
 }

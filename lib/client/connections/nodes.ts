@@ -9,12 +9,14 @@ import { Diagnosis } from './diagnosis.ts';
 import { NodeDirectory } from './directory.ts';
 import {
   type ClusterFacts,
+  canServe,
   chooseNearNode,
   chooseNode,
   isAvailable,
   isIdentified,
   listNearestNodes,
 } from './node-choice.ts';
+import { failsCheck, isReady } from './readiness.ts';
 
 /** How long other nodes are preferred after a node reports that it cannot serve requests. */
 const COOLDOWN_MS = 500;
@@ -75,8 +77,18 @@ export class NodePool implements ClusterFacts {
     return listNearestNodes(this.connected().filter(({ id }) => id !== exceptId));
   }
 
-  get seedCount(): number {
-    return this.connections.seedCount;
+  /**
+   * Returns the client's only seed if it replies, but is not ready. It can still serve the requests that
+   * are about the node itself, with which an operator diagnoses or repairs it.
+   */
+  get unreadyHome(): Connection | null {
+    const { home } = this.connections;
+    return home && !home.isReady && !home.isRestarting && isAvailable(home) ? home : null;
+  }
+
+  get hasServingNode(): boolean {
+    for (const node of this.connections.all) if (canServe(node)) return true;
+    return false;
   }
 
   connected(): Connection[] {
@@ -126,9 +138,11 @@ export class NodePool implements ClusterFacts {
   /** Returns the connected nodes that are avoided until they reply to a status request. */
   unverified(): Connection[] {
     return this.connected().filter(
-      ({ isUnresponsive, isRestarting, clusterMatch, term }) =>
+      ({ isUnresponsive, isRestarting, isReady, clusterMatch, term }) =>
         isUnresponsive ||
-        (clusterMatch === 'same' ? isRestarting || term < this.term : clusterMatch !== 'different'),
+        (clusterMatch === 'same'
+          ? isRestarting || !isReady || term < this.term
+          : clusterMatch !== 'different'),
     );
   }
 
@@ -199,8 +213,10 @@ export class NodePool implements ClusterFacts {
     connection.hasMatched = true;
     connection.term = term;
     connection.leaderId = leader;
+    if (isReady(status)) connection.unreadySinceMs = null;
+    else connection.unreadySinceMs ??= this.#platform.clock.now();
     connection.isRestarting =
-      failsCheck(status, 'stop') || (connection.isRestarting && !canServe(status));
+      failsCheck(status, 'stop') || (connection.isRestarting && !connection.isReady);
     connection.startedAtMs = this.#platform.clock.now() - uptime;
     this.connections.applyMembership(connection);
     this.clusterVersion = Math.max(this.clusterVersion, clusterVersion);
@@ -217,6 +233,7 @@ export class NodePool implements ClusterFacts {
   #prefer(leader: Connection): void {
     leader.cooldownUntilMs = 0;
     leader.isRestarting = false;
+    leader.unreadySinceMs = null;
     leader.term = this.term;
   }
 
@@ -249,14 +266,4 @@ export class NodePool implements ClusterFacts {
     if (!isIdentified(leader)) leader.id = id;
     if (leader.id === id) this.#prefer(leader);
   }
-}
-
-function failsCheck({ node: id, health }: Status, name: string): boolean {
-  return health?.problems.some(({ node, check }) => node === id && check === name) === true;
-}
-
-/** Whether a node that has started is the leader, or has reached the leader and caught up. */
-function canServe(status: Status): boolean {
-  if (status.leader === status.node) return true;
-  return status.leader !== null && !failsCheck(status, 'leader') && !failsCheck(status, 'database');
 }

@@ -1,3 +1,4 @@
+import { findOperation } from '../../protocol/client/operations.ts';
 import type { Closure } from '../common/closure.ts';
 import type { ClientSettings } from '../common/options.ts';
 import type { Arguments, Result, SubmitOptions } from '../common/request.ts';
@@ -117,6 +118,9 @@ export class Coordinator {
     options: SubmitOptions,
     target?: Connection,
   ): Promise<Result> {
+    const home = target ? null : this.nodes.unreadyHome;
+    if (home && isAboutNode(op, options) && home !== this.nodes.choose())
+      return this.#dispatcher.submit(op, args, { ...options, isUpkeep: true }, home);
     return this.#dispatcher.submit(op, args, options, target);
   }
 
@@ -131,7 +135,17 @@ export class Coordinator {
   async close(otherSockets: Promise<unknown>): Promise<void> {
     this.monitor.close();
     await this.#dispatcher.close();
-    const closed = Promise.all([otherSockets, this.nodes.connections.close()]);
+    const closed = Promise.all([
+      otherSockets,
+      this.nodes.connections.close(),
+      this.monitor.redialer?.close(),
+    ]);
     await waitAtMost(this.clock, SOCKET_CLOSE_MS_MAX, closed);
   }
+}
+
+/** Whether the application asks a node about itself, or for its maintenance. */
+function isAboutNode(op: string, { builtIn = false, isUpkeep }: SubmitOptions): boolean {
+  const kind = findOperation(op, builtIn)?.kind;
+  return !isUpkeep && (kind === 'local' || kind === 'snapshot');
 }

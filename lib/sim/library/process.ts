@@ -5,14 +5,21 @@ import {
   type Queue,
   RaftmqError,
 } from '../../client/client.ts';
-import type { Platform } from '../../client/platform/platform.ts';
+import type {
+  NodeSocket,
+  NodeSocketListener,
+  Platform,
+  Subscription,
+  SubscriptionOptions,
+} from '../../client/platform/platform.ts';
 import { sleep } from '../../client/time/clock.ts';
 import { retry } from '../../client/time/retry.ts';
-import type { Millis } from '../../raft/types.ts';
+import type { Millis, NodeId } from '../../raft/types.ts';
 import { SimHost } from '../env/host.ts';
 import type { KvRequest } from '../history/operation.ts';
 import { createMember, parseAddress, type SimAddress } from '../identity.ts';
 import { derivePrng, type Prng } from '../prng.ts';
+import { BALANCER, SimBalancer } from './balancer.ts';
 import type { LibraryContext } from './context.ts';
 import type { ClientLink } from './link.ts';
 import { SimNodeSocket, type SocketOwner } from './node-socket.ts';
@@ -36,6 +43,9 @@ export class LibraryProcess implements SocketOwner {
   readonly address: SimAddress;
   readonly sessionTtlMs: number;
   readonly links = new Set<ClientLink>();
+  readonly balancer: SimBalancer;
+  /** The warnings of the process's clients. */
+  readonly warnings: string[] = [];
   /** Observes the successful replies before the library does. */
   onReply: SocketOwner['onReply'] = () => {};
   dropsRequest: SocketOwner['dropsRequest'] = () => false;
@@ -53,6 +63,7 @@ export class LibraryProcess implements SocketOwner {
     const { seed, size, clients } = sim.plan;
     this.sim = sim;
     this.host = new SimHost(sim, id);
+    this.balancer = new SimBalancer(this.host.clock);
     this.prng = derivePrng(seed, 'library', id);
     this.address = size + this.prng.integer(1, clients.connections);
     this.sessionTtlMs = SESSION_TTLS * ttlMs;
@@ -85,21 +96,32 @@ export class LibraryProcess implements SocketOwner {
       this.#sockets.push(socket);
       return socket;
     };
+    const dial = (node: NodeId, listener: NodeSocketListener): NodeSocket =>
+      keep(new SimNodeSocket(this, name(), node, listener));
+    const subscribe = (node: NodeId, options: SubscriptionOptions): Subscription =>
+      keep(sim.subscriptions.open(this, name(), node, options));
     return {
       clock: host.clock,
       processName: `sim:${host.id}`,
       omitsStackFrames: true,
       random: () => prng.between(0, 1),
       dialNode: ({ endpoint }, listener) =>
-        keep(new SimNodeSocket(this, name(), parseAddress(endpoint), listener)),
+        endpoint === BALANCER
+          ? this.balancer.dialNode(listener, dial)
+          : dial(parseAddress(endpoint), listener),
       subscribe: (options) =>
-        keep(sim.subscriptions.open(this, name(), parseAddress(options.endpoint), options)),
+        options.endpoint === BALANCER
+          ? this.balancer.subscribe(options, subscribe)
+          : subscribe(parseAddress(options.endpoint), options),
       probeMechanism: async () => null,
       diagnoseEndpoint: async (endpoint) =>
         sim.node(parseAddress(endpoint))?.isUp
           ? { reason: '{at} does not reply', isCertain: false }
           : { reason: 'nothing is listening at {at}', isCertain: true },
-      warn: (message) => sim.trace('onClient', host.id, 1, () => `warns: ${message}`),
+      warn: (message) => {
+        this.warnings.push(message);
+        sim.trace('onClient', host.id, 1, () => `warns: ${message}`);
+      },
       printError: (text) => sim.trace('onClient', host.id, 1, () => `prints: ${text}`),
       onError: (reason) => sim.fail(reason),
     };

@@ -31,6 +31,7 @@ import { QUORUM_READ_SCENARIOS } from './scripted/quorum-read.ts';
 import { RAFT_SCENARIOS } from './scripted/raft.ts';
 import { RECOVERY_SCENARIOS } from './scripted/recovery.ts';
 import { REQUEST_SCENARIOS } from './scripted/request.ts';
+import { SERVING_SCENARIOS } from './scripted/serving.ts';
 import { SLOW_LEADER_SCENARIOS } from './scripted/slow-leader.ts';
 import { SPACE_SCENARIOS } from './scripted/space.ts';
 import { runSituation, SITUATIONS } from './situations.ts';
@@ -132,6 +133,7 @@ const RANDOM_SUITES: Readonly<Record<string, Entry | readonly Entry[]>> = {
   admission: define('quota decisions against their model', checkAdmission, 2),
   watches: define('the watch protocol against a model cluster', checkWatchModel),
   'slow-leader': listScripted(SLOW_LEADER_SCENARIOS),
+  serving: listScripted(SERVING_SCENARIOS),
   backlog: BACKLOG_SCENARIOS.map(([title, run]) => define(title, run)),
   'watch-bundles': define('a bundle of watches whose members come and go', checkBundleModel),
   restored: [

@@ -5,6 +5,8 @@ import {
   listNearestNodes,
   type NodeFacts,
 } from '../../../lib/client/connections/node-choice.ts';
+import { SERVING_CHECKS } from '../../../lib/client/connections/readiness.ts';
+import { READINESS_CHECKS } from '../../../lib/server/observability/health/condition.ts';
 
 const NOW_MS = 1000;
 const HEALTHY: Omit<NodeFacts, 'id'> = {
@@ -13,12 +15,14 @@ const HEALTHY: Omit<NodeFacts, 'id'> = {
   isRemoved: false,
   isUnresponsive: false,
   isRestarting: false,
-  isSeed: true,
+  isReady: true,
+  isHome: false,
   cooldownUntilMs: 0,
   term: 5,
   distanceMs: 1,
 };
-const FOUND = { isSeed: false };
+const HOME = { isHome: true };
+const UNREADY = { isReady: false };
 const DOWN = { up: false };
 const FAR = { distanceMs: 80 };
 
@@ -43,10 +47,12 @@ const ROWS: readonly Row[] = [
   ['the leader is far', [FAR, FAR, {}], 2, 3, [3]],
   ['the distances differ little', [{}, { distanceMs: 21 }, {}], 2, 2, [1, 2, 3]],
   ['a node is in an earlier term', [{ term: 4 }, DOWN, {}], 3, 3, [1, 3]],
-  ['two endpoints omit the leader', [{}, FOUND, {}], 2, 2, [1, 2, 3]],
-  ['the only endpoint is a follower', [FOUND, FOUND, {}], 3, 3, [1, 2, 3]],
-  ['the only endpoint is far', [FOUND, FOUND, FAR], 3, 3, [1, 2]],
-  ['the only endpoint is stopping', [FOUND, FOUND, { isRestarting: true }], 2, 2, [1, 2]],
+  ['the only endpoint is a follower', [{}, {}, HOME], 3, 3, [1, 2, 3]],
+  ['the only endpoint is far', [{}, {}, { ...HOME, ...FAR }], 3, 3, [1, 2]],
+  ['the only endpoint is stopping', [{}, {}, { ...HOME, isRestarting: true }], 2, 2, [1, 2]],
+  ['the only endpoint is not ready', [{}, {}, { ...HOME, ...UNREADY }], 2, 3, [1, 2]],
+  ['the near node is not ready', [FAR, FAR, UNREADY], 2, 3, [1, 2]],
+  ['no node is ready', [UNREADY, DOWN, { ...HOME, ...UNREADY }], 3, 3, [1, 3]],
   ['the last node is stopping', [DOWN, DOWN, { isRestarting: true }], 3, 3, []],
   ['only another cluster answers', [DOWN, DOWN, { clusterMatch: 'different' }], null, null, []],
 ];
@@ -54,7 +60,7 @@ const ROWS: readonly Row[] = [
 for (const [situation, facts, requests, channels, watches] of ROWS) {
   test(`the client chooses its nodes when ${situation}`, (t) => {
     const nodes = facts.map((it, i) => ({ ...HEALTHY, id: i + 1, ...it }));
-    const cluster = { leaderId: 2, term: 5, seedCount: nodes.filter((it) => it.isSeed).length };
+    const cluster = { leaderId: 2, term: 5 };
     t.deepEqual(
       {
         requests: chooseNode(nodes, cluster, NOW_MS)?.id ?? null,
@@ -65,3 +71,7 @@ for (const [situation, facts, requests, channels, watches] of ROWS) {
     );
   });
 }
+
+test('the client judges a node by the checks of /readyz', (t) => {
+  t.deepEqual(SERVING_CHECKS, READINESS_CHECKS);
+});

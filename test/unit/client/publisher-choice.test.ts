@@ -8,13 +8,13 @@ function createChoice(nearIds: number[], seedIds: number[] = [], random = 0) {
   const measured: number[] = [];
   const choice = new PublisherChoice(() => random, {
     listNearest: (exceptId) =>
-      nearIds.filter((id) => id !== exceptId).map((id) => ({ id, isSeed: seedIds.includes(id) })),
+      nearIds.filter((id) => id !== exceptId).map((id) => ({ id, isHome: seedIds.includes(id) })),
     measure: (id) => void measured.push(id),
   });
   return { choice, measured };
 }
 
-test('watches spread over the nearest nodes, and prefer the seeds among them', (t) => {
+test('watches spread over the nearest nodes, and prefer the only seed among them', (t) => {
   const pickAll = (nearIds: number[], seedIds: number[]) =>
     [0, 0.99].map((it) => createChoice(nearIds, seedIds, it).choice.pick(KNOWN, null, false)?.id);
   t.deepEqual(pickAll([1, 2], [3]), [1, 2]);

@@ -21,6 +21,7 @@ import {
   WATCH_PROGRESS,
   WIRE,
 } from './mutants/node.ts';
+import { NODE_CHOICE } from './mutants/node-choice.ts';
 import { KV_OPERATIONS } from './mutants/operations.ts';
 import { ORIGINS } from './mutants/origins.ts';
 import { MACHINE_PROMISES, QUEUE_PROMISES, RECIPE_PROMISES } from './mutants/promises.ts';
@@ -85,6 +86,7 @@ const GROUPS: readonly (readonly [
   ['promises', 'workers queues', QUEUE_PROMISES],
   ['promises', 'locks turns', RECIPE_PROMISES],
   ['promises', 'deployments sim', MACHINE_PROMISES],
+  ['node-choice', 'serving', NODE_CHOICE],
   ['memory', 'stalled-clients', MEMORY],
   ['watch', 'watches sim', WATCH],
   ['watch', 'requests sim', WATCH_PROGRESS],

@@ -41,8 +41,6 @@ export type FeedListener = {
  * subscription, and reveal dropped events that no message follows.
  */
 export class ChannelFeed extends NodeFeed {
-  /** The node's ID, while it is confirmed. */
-  nodeId: number | null = null;
   /** The nodes to which this one was connected at its last answer. */
   peers: readonly unknown[] = [];
   readonly #listener: FeedListener;
@@ -109,7 +107,6 @@ export class ChannelFeed extends NodeFeed {
     for (const channel of [...this.#direct].slice(DIRECT_CHANNELS_MAX)) this.unsubscribe(channel);
     this.#bundle?.close();
     this.#bundle = null;
-    this.nodeId = null;
     this.peers = [];
     this.#listener.onUnavailable(this, wasConfirmed);
   }
@@ -179,6 +176,7 @@ export class ChannelFeed extends NodeFeed {
 
   #onNodeSynced({ node, boot, drops, peers, hasBundles }: ChannelEvent): void {
     const [isNew, hasDropped] = [!this.isConfirmed, drops !== this.#drops];
+    if (isNew && !this.claimNode(node)) return;
     const list = peers && scanArray(peers, peers.length);
     this.peers = Array.isArray(list) ? list.map((id: Span) => id.readUint()) : [];
     this.nodeId = node;

@@ -76,6 +76,10 @@ export class Inbox {
     this.reportGap();
   }
 
+  forget(feed: NodeFeed): void {
+    this.#positions.delete(feed);
+  }
+
   reportGap(): void {
     if (this.isReady) for (const subscription of this.subscriptions) subscription.pushGap();
   }

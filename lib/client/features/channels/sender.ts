@@ -114,8 +114,9 @@ export class ChannelSender {
     }
     this.#forgetIdleLines();
     if (lines.length === 0) return;
-    if (this.#node === null || !canPublish(this.#node))
-      this.#node = this.#context.nodes.chooseNear(canPublish);
+    const { nodes } = this.#context;
+    if (this.#node === null || !canPublish(this.#node) || !nodes.connections.all.has(this.#node))
+      this.#node = nodes.chooseNear(canPublish);
     const node = this.#node;
     if (node === null) return this.#continueAfter(this.#waitForNode(lines), lines);
     const isShared = node.supportsBundles && lines.length > SEPARATE_REQUESTS_MAX;

@@ -107,6 +107,10 @@ export class ChannelSubscriber extends MemberFeeds<ChannelFeed> implements FeedL
     for (const inbox of this.#inboxes.values()) inbox.onFeedLost(feed, true);
   }
 
+  protected override onDuplicate(feed: ChannelFeed): void {
+    for (const inbox of this.#inboxes.values()) inbox.forget(feed);
+  }
+
   protected override onChecked(): void {
     const { lacksChannels } = this.context.nodes;
     for (const [inbox, previous] of this.#unready) {

@@ -10,6 +10,7 @@ import { DetectorClock } from '../../time/detector-clock.ts';
 import type { Stall } from '../../time/stalls.ts';
 import type { FeedContext } from './context.ts';
 import { CHECK_MS, type NodeFeed } from './node-feed.ts';
+import { SharedEndpoints } from './shared-endpoints.ts';
 
 /** A node that is down may have moved. The members are fetched at this many checks, and then that many apart. */
 const MEMBER_POLL_CHECKS = 5;
@@ -20,11 +21,12 @@ const MEMBER_POLL_CHECKS = 5;
  */
 export abstract class MemberFeeds<Feed extends NodeFeed> {
   protected readonly context: FeedContext;
-  /** By advertised endpoint. */
+  /** By advertised endpoint, or by a key of `SharedEndpoints.slots`. */
   protected readonly feeds = new Map<string, Feed>();
   protected members: readonly Member[] = [];
   readonly #op: string;
   readonly #stall: Stall;
+  readonly #shared: SharedEndpoints;
   #membersIndex = -1;
   #isFetching = false;
   #mustFetch = true;
@@ -38,6 +40,7 @@ export abstract class MemberFeeds<Feed extends NodeFeed> {
   constructor(context: FeedContext, op: string, subject: string) {
     this.context = context;
     this.#op = op;
+    this.#shared = new SharedEndpoints(context.settings.eventEndpoints);
     this.#stall = context.stalls.track(op, subject);
   }
 
@@ -50,6 +53,8 @@ export abstract class MemberFeeds<Feed extends NodeFeed> {
   protected abstract onUnreachable(reason: RaftmqError): void;
   protected onChecked?(): void;
   protected onRemoved?(feed: Feed): void;
+  /** Called for a feed that was closed because another one has its node. No event is lost by that. */
+  protected onDuplicate?(feed: Feed): void;
 
   /** Call it for each new subscription. */
   protected start(): void {
@@ -83,6 +88,8 @@ export abstract class MemberFeeds<Feed extends NodeFeed> {
     this.checkReady();
     this.onChecked?.();
     this.#checkReachable(feeds);
+    this.#shared.onCheck();
+    this.#fillSlots();
     const checks = feeds.every((it) => it.isConfirmed) ? 0 : this.#incompleteChecks + 1;
     this.#incompleteChecks = checks;
     const isDue = checks > 0 && (checks < MEMBER_POLL_CHECKS || checks % MEMBER_POLL_CHECKS === 0);
@@ -102,7 +109,7 @@ export abstract class MemberFeeds<Feed extends NodeFeed> {
     this.#unreachableChecks += 1;
     // The first check may come right after the node has started.
     if (this.#unreachableChecks === 1) return;
-    const endpoints = [...this.feeds.keys()].join(', ');
+    const endpoints = (settings.eventEndpoints ?? [...this.feeds.keys()]).join(', ');
     const message = `no node sends events at ${endpoints}; open those ports, or set eventEndpoints`;
     const reason = clientError(this.#op, 'UNREACHABLE', message);
     this.#stall.onFailure(reason);
@@ -139,22 +146,52 @@ export abstract class MemberFeeds<Feed extends NodeFeed> {
     const endpoints = settings.eventEndpoints ?? members.map(({ events }) => events);
     this.members = members;
     this.#membersIndex = index;
+    this.#shared.onMembers(members);
+    this.#fillSlots();
+    const { slots } = this.#shared;
     for (const [i, endpoint] of endpoints.entries()) {
-      if (this.feeds.has(endpoint) || validateEndpoint(endpoint) !== null) continue;
+      if (slots.has(endpoint) || this.feeds.has(endpoint) || validateEndpoint(endpoint) !== null)
+        continue;
       const target = settings.eventEndpoints
         ? endpoint
         : nodes.connections.locateEvents(members[i] as Member);
-      const feed = this.createFeed(target);
-      feed.onMembersChanged = () => (this.#stopChecks ? this.#refresh() : this.start());
-      this.feeds.set(endpoint, feed);
+      this.#open(endpoint, target);
     }
     for (const [endpoint, feed] of this.feeds) {
       // A removed node may publish until it exits.
-      if (endpoints.includes(endpoint) || feed.isConfirmed) continue;
+      if (endpoints.includes(endpoint) || slots.has(endpoint) || feed.isConfirmed) continue;
       this.#remove(endpoint, feed);
       this.onRemoved?.(feed);
     }
     this.checkReady();
+  }
+
+  #open(key: string, endpoint: string): void {
+    const feed = this.createFeed(endpoint);
+    feed.onMembersChanged = () => (this.#stopChecks ? this.#refresh() : this.start());
+    feed.claimNode = (id) => this.#claimNode(key, feed, id);
+    this.feeds.set(key, feed);
+  }
+
+  #fillSlots(): void {
+    if (!this.#shared.mayDial) return;
+    for (const [key, endpoint] of this.#shared.slots)
+      if (!this.feeds.has(key)) this.#open(key, endpoint);
+  }
+
+  /** Replaces a feed that has reached the same node as another, which would repeat its events. */
+  #claimNode(key: string, feed: Feed, id: number | null): boolean {
+    if (this.#shared.slots.size === 0) return true;
+    if (![...this.feeds.values()].some(({ nodeId }) => nodeId === id)) {
+      this.#shared.onNewNode(id);
+      return true;
+    }
+    this.#shared.onDuplicate();
+    this.#remove(key, feed);
+    this.onDuplicate?.(feed);
+    this.#fillSlots();
+    this.checkReady();
+    return false;
   }
 
   #remove(endpoint: string, feed: Feed): void {

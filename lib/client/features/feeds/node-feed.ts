@@ -29,6 +29,10 @@ export abstract class NodeFeed {
   isConfirmed = false;
   /** Whether the node is down, silent or in another cluster, so that `ready` does not wait for it. */
   isUnavailable = false;
+  /** The node's ID, while it is confirmed. */
+  nodeId: number | null = null;
+  /** Returns whether the feed may use the node that has answered. Otherwise its owner closes it. */
+  claimNode = (_id: number | null): boolean => true;
   onMembersChanged = (): void => {};
   protected readonly context: FeedContext;
   protected isUp = false;
@@ -126,6 +130,7 @@ export abstract class NodeFeed {
   protected lose(): void {
     const wasConfirmed = this.isConfirmed;
     this.isConfirmed = false;
+    this.nodeId = null;
     this.isUnavailable = true;
     this.#closeSide();
     this.onLost(wasConfirmed);

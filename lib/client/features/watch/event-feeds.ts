@@ -143,11 +143,13 @@ class EventFeed extends NodeFeed {
   #onAnswer(topic: string, body: Buffer, openedCount: number): void {
     const decoded = decodeEvent(Buffer.from(topic), body);
     if (typeof decoded === 'string') return;
-    const { history } = decoded.event;
+    const { history, node } = decoded.event;
     const { clusterId } = this.context.nodes.cluster;
     // A node that has not reached a leader since it started may not know the cluster ID.
     this.#isUnproven = clusterId !== null && history === undefined;
     if (clusterId !== null && !this.#isUnproven && history !== clusterId) return this.lose();
+    if (!this.isConfirmed && !this.claimNode(Number(node))) return;
+    this.nodeId = Number(node);
     this.#endProbe();
     this.confirm();
     this.confirmedCount = openedCount;

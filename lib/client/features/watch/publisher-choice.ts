@@ -4,10 +4,10 @@ export type PublisherAddress = { readonly id: number; readonly events: string };
 
 /** What the client's connections have shown about its distance to the nodes. */
 export type Distances = {
-  /** Returns the available nodes, other than `exceptId`, of which none is clearly nearer than another. */
+  /** Returns the suitable nodes, other than `exceptId`, of which none is clearly nearer than another. */
   listNearest(
     exceptId?: number,
-  ): readonly { readonly id: number | null; readonly isSeed: boolean }[];
+  ): readonly { readonly id: number | null; readonly isHome: boolean }[];
   /** Measures the round trip to a node again. */
   measure(id: number): void;
 };
@@ -41,8 +41,8 @@ export class PublisherChoice {
   ): PublisherAddress | null {
     const usable = known.filter(({ events }) => validateEndpoint(events) === null);
     const nearest = hasFailed ? [] : (this.#distances?.listNearest(previous?.id) ?? []);
-    // The only seed of an embedded client is its own node.
-    const preferred = nearest.some((it) => it.isSeed) ? nearest.filter((it) => it.isSeed) : nearest;
+    // The client's requests go to that node, so its status events can replace the client's polls.
+    const preferred = nearest.some((it) => it.isHome) ? nearest.filter((it) => it.isHome) : nearest;
     const near = usable.filter(({ id }) => preferred.some((it) => it.id === id));
     const sorted = (near.length > 0 ? near : usable).sort((a, b) => a.id - b.id);
     this.#farChecks = 0;

@@ -70,6 +70,8 @@ export class WatchManager {
   readonly #bySelector = new Map<Selector, Set<ActiveWatch>>();
   /** The highest revision that a node has reported in its status since the last tick. */
   #clusterRev = 0;
+  /** The revision in the last status event. */
+  #statusRev = 0;
   #stopTicks: (() => void) | null = null;
   #isClosed = false;
 
@@ -103,7 +105,11 @@ export class WatchManager {
       distances: this.#eventEndpoints ? undefined : context.distances,
       onRange: (range) => this.#groups.divide(range),
       onStatus: (status, range) => {
-        this.#onRange(this.#watches, range);
+        // A node that does not follow a leader cannot say that nothing has changed. Unless it makes
+        // progress, the watches ask the cluster, and warn if that fails.
+        const isStuck = status['leader'] === null && range.upTo === this.#statusRev;
+        this.#statusRev = range.upTo;
+        if (!isStuck) this.#onRange(this.#watches, range);
         onStatus?.(status);
       },
       onConnected: () => this.#groups.onConnected(),

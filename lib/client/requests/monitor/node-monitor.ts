@@ -6,7 +6,9 @@ import type { ClientSettings } from '../../common/options.ts';
 import type { Connection } from '../../connections/connection.ts';
 import { FailureDetector } from '../../connections/failure-detector.ts';
 import { LeaderSearch, STALL_MS } from '../../connections/leader-search.ts';
+import { canServe } from '../../connections/node-choice.ts';
 import type { NodePool } from '../../connections/nodes.ts';
+import { Redialer } from '../../connections/redialer.ts';
 import { StateTracker } from '../../connections/state.ts';
 import type { Platform } from '../../platform/platform.ts';
 import type { Dispatcher } from '../dispatcher.ts';
@@ -30,6 +32,8 @@ export class NodeMonitor {
   readonly poller: StatusPoller;
   readonly schedule: PollSchedule;
   readonly outage: OutageCheck;
+  /** Null for the client of a node on this host, which has no load balancer in between. */
+  readonly redialer: Redialer | null;
   /** Called with the revision in each status of a member. */
   onRevision = (_rev: number): void => {};
   readonly #platform: Platform;
@@ -51,6 +55,12 @@ export class NodeMonitor {
     this.poller = new StatusPoller(context, (...reply) => this.#onStatus(...reply));
     this.schedule = new PollSchedule(context, this.poller);
     this.outage = new OutageCheck(context);
+    this.redialer = settings.isBesideNode
+      ? null
+      : new Redialer(platform, nodes, {
+          moveRequests: (connection) => dispatcher.resendStalled(connection),
+          isInUse: (connection) => this.#isInUse(connection),
+        });
     this.#leaderSearch = new LeaderSearch(platform, {
       requests: this.#dispatcher,
       candidates: () =>
@@ -161,6 +171,7 @@ export class NodeMonitor {
   #updateState(): void {
     const { canReachLeader } = this.#nodes;
     this.states.update(canReachLeader);
+    this.redialer?.update();
     if (canReachLeader || this.#isClosed || this.states.state === 'unavailable') return;
     this.#cancelLeaderlessPoll ??= this.#platform.clock.after(LEADERLESS_POLL_MS, () => {
       this.#cancelLeaderlessPoll = null;
@@ -176,9 +187,10 @@ export class NodeMonitor {
     for (const op of status.customWrites ?? []) this.#dispatcher.customWrites.add(op);
     const previousClusterId = this.#nodes.cluster.clusterId;
     const previousTerm = this.#nodes.leaderTerm;
-    const hadLeader = connection.leaderId !== null;
+    const wasReady = connection.leaderId !== null && connection.isReady;
     this.#nodes.updateFromStatus(connection, status);
-    if (hadLeader && connection.leaderId === null) this.poller.refreshLeader();
+    this.redialer?.onStatus(connection);
+    if (wasReady && !connection.isReady) this.poller.refreshLeader();
     this.#updateState();
     if (this.#nodes.leaderTerm > previousTerm) this.#onLeaderElected(previousTerm > 0);
     const { clusterMatch } = connection;
@@ -191,10 +203,24 @@ export class NodeMonitor {
     this.#dispatcher.queue.scheduleFlush();
     if (clusterMatch !== 'same') return;
     this.#dispatcher.onStatus(status);
+    if (canServe(connection)) this.#leaveUnreadyNodes(askedAtMs);
     this.#advanceFirstContact(status, askedAtMs);
     if (this.#nodes.connections.isNewerMembership(status.membersIndex ?? -1))
       this.poller.requestMembers(connection);
     this.onRevision(status.rev);
+  }
+
+  /**
+   * Moves the requests that wait on nodes that are not ready, because another node could serve at this
+   * time. The nodes notice the loss of a leader one by one, so it must be clearly later.
+   */
+  #leaveUnreadyNodes(servingAtMs: number): void {
+    for (const node of this.#nodes.connections.all) {
+      const { unreadySinceMs } = node;
+      if (unreadySinceMs === null || servingAtMs - unreadySinceMs < STALL_MS) continue;
+      if (node.inflightBytes > 0 && node !== this.#nodes.choose())
+        this.#dispatcher.resendStalled(node);
+    }
   }
 
   #advanceFirstContact(

@@ -99,8 +99,8 @@ export class PollSchedule {
     const idleMs = Math.max(silenceMs, IDLE_POLL_MS * (0.75 + this.#platform.random() / 2));
     this.#schedulePoll(isBusy ? silenceMs : idleMs);
     this.#nodes.connections.checkAddresses();
-    const hasLeader = this.#nodes.choose()?.leaderId != null;
-    const pollsAll = !hasLeader || (isBusy && this.#nodes.leaderId === null);
+    const isServed = this.#nodes.choose()?.isReady === true;
+    const pollsAll = !isServed || (isBusy && this.#nodes.leaderId === null);
     this.#poller.requestStatuses(pollsAll ? this.#nodes.connected() : this.#nodesToPoll());
   }
 

@@ -49,14 +49,14 @@ export function splitReply(
   return (selector) => {
     const own = bySelector.get(selector) ?? [];
     // `continues` refers to the merged query, so recompute it for the keys of this watch.
-    const marked = own.map((change, i): Change => {
+    const flagged = own.map((change, i): Change => {
       const { continues, ...plain } = change;
       const end = entryEnds.get(change) as number;
       const isLast = end < (own[i + 1]?.rev ?? Number.MAX_SAFE_INTEGER);
       return isLast ? plain : change;
     });
     return {
-      changes: marked,
+      changes: flagged,
       at,
       more,
       upTo,

@@ -81,9 +81,9 @@ export function emptyRangeAt(rev: number): RevisionRange {
  * Removes the `continues` field from changes, and returns the ends of log entries that it implies.
  * @param hasBoundaries Whether the node guarantees that it has set the field wherever it applies.
  */
-export function extractEntryEnds(marked: readonly Change[], hasBoundaries: boolean) {
+export function extractEntryEnds(flagged: readonly Change[], hasBoundaries: boolean) {
   const ends: number[] = [];
-  const changes = marked.map((change): Change => {
+  const changes = flagged.map((change): Change => {
     if (change.continues === undefined) {
       if (hasBoundaries) ends.push(change.rev);
       return change;

@@ -27,15 +27,15 @@ import { DEFAULT_FEED, type FeedStatus } from './watch-state.ts';
 export type WatchStatus = DecodedEvent['event'];
 
 /**
- * The topics that a node supports. A connection starts with `marks`, which every release has. The
+ * The topics that a node supports. A connection starts with `periodic`, which every release has. The
  * node's first notifications then reveal whether it has `exact` progress, or is so old that it
  * publishes each change as a separate event.
  */
-type TopicSet = 'exact' | 'marks' | 'unbatched';
+type TopicSet = 'exact' | 'periodic' | 'unbatched';
 
 const PREFIX_TOPICS: Readonly<Record<TopicSet, readonly ((prefix: string) => string)[]>> = {
   exact: [batchTopic, exactProgressTopic],
-  marks: [batchTopic, progressTopic],
+  periodic: [batchTopic, progressTopic],
   unbatched: [batchTopic, progressTopic, keyTopic],
 };
 
@@ -93,7 +93,7 @@ export class EventSubscriber {
   feed: FeedStatus = DEFAULT_FEED;
   /** Whether the node has confirmed the cluster ID. Until it has, its events are ignored. */
   #isSameCluster = false;
-  #topicSet: TopicSet = 'marks';
+  #topicSet: TopicSet = 'periodic';
   /** The last round on `#nodeTopic`, or null if none has arrived. */
   #round: number | null = null;
   /** The number of connection attempts since the last progress notification. */
@@ -178,7 +178,7 @@ export class EventSubscriber {
     this.#source = null;
     this.publisher = null;
     this.#isSameCluster = false;
-    this.#topicSet = 'marks';
+    this.#topicSet = 'periodic';
     this.#round = null;
     this.#options.onFeedLost?.();
   }
@@ -218,7 +218,7 @@ export class EventSubscriber {
     const decoded = decodeEvent(topic, body);
     if (typeof decoded === 'string') return; // Ignore malformed events.
     if (decoded.topic === this.#nodeTopic) this.#onNodeEvent(decoded.event);
-    else if (decoded.topic.startsWith(PROGRESS_TOPIC_PREFIX)) this.#onMark(decoded.event);
+    else if (decoded.topic.startsWith(PROGRESS_TOPIC_PREFIX)) this.#onPrefixProgress(decoded.event);
     if (!this.#isSameCluster) return;
     // Progress notifications queue behind a burst of changes, which shows that the node is alive.
     this.#deadlineMs = Math.max(
@@ -270,7 +270,7 @@ export class EventSubscriber {
       this.#options.onStatus?.(event, emptyRangeAt(expectedRev));
   }
 
-  #onMark(event: DecodedEvent['event']): void {
+  #onPrefixProgress(event: DecodedEvent['event']): void {
     if (this.#onProgress(event) && event['batches'] !== true) this.#switchTopics('unbatched');
   }
 

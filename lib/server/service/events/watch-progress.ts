@@ -33,7 +33,7 @@ type Notification = {
 };
 
 /** The kinds of topics that make a prefix watched: `mark.`, `batch.` and `progress.`. */
-type TopicKind = 'marks' | 'batches' | 'exact';
+type TopicKind = 'periodic' | 'batches' | 'exact';
 
 /** All changes to keys with `prefix` that follow the rev `after`. */
 export type Batch<C> = {
@@ -80,7 +80,7 @@ export class WatchProgress<C extends KeyRevision> {
   /** The rev at the last call to `nextNotifications`. */
   #intervalRev: number;
   /** The arguments of the last call to `setSubscriptions`. */
-  #topics: Record<TopicKind, readonly string[]> = { marks: [], batches: [], exact: [] };
+  #topics: Record<TopicKind, readonly string[]> = { periodic: [], batches: [], exact: [] };
   readonly #watched = new Map<string, WatchedPrefix<C>>();
   readonly #index = new WatchIndex<WatchedPrefix<C>>();
   /** The position of the rotation in `#watched`. */
@@ -118,14 +118,14 @@ export class WatchProgress<C extends KeyRevision> {
 
   /** Updates the watched prefixes from the currently subscribed topics of each kind. */
   setSubscriptions(
-    marks: readonly string[],
+    periodic: readonly string[],
     batches: readonly string[],
     exact: readonly string[],
   ): void {
     const old = this.#topics;
-    if (marks === old.marks && batches === old.batches && exact === old.exact) return;
-    this.#topics = { marks, batches, exact };
-    const diffs = (['marks', 'batches', 'exact'] as const).map((kind) => {
+    if (periodic === old.periodic && batches === old.batches && exact === old.exact) return;
+    this.#topics = { periodic, batches, exact };
+    const diffs = (['periodic', 'batches', 'exact'] as const).map((kind) => {
       return { kind, ...diffTopics(old[kind], this.#topics[kind]) };
     });
     // Additions come first, so that a prefix that remains watched keeps its record.
@@ -142,7 +142,7 @@ export class WatchProgress<C extends KeyRevision> {
     topicCounts[kind] += delta;
     if (topicCounts.exact === 0) watched.exactRev = null;
     if (delta > 0) this.#outOfTurn.add(watched);
-    if (topicCounts.marks + topicCounts.batches + topicCounts.exact > 0) return;
+    if (topicCounts.periodic + topicCounts.batches + topicCounts.exact > 0) return;
     this.#watched.delete(prefix);
     this.#outOfTurn.delete(watched);
     this.#index.remove(watched);
@@ -157,7 +157,7 @@ export class WatchProgress<C extends KeyRevision> {
       // Nothing is known about the changes made before the prefix was watched.
       lastRev: this.#rev,
       skipCount: this.#skipCount,
-      topicCounts: { marks: 0, batches: 0, exact: 0 },
+      topicCounts: { periodic: 0, batches: 0, exact: 0 },
       exactRev: null,
       batch: null,
     };
@@ -257,7 +257,7 @@ export class WatchProgress<C extends KeyRevision> {
         batches: true,
         ...(confirms && { confirms }),
       } as const;
-      if (topicCounts.marks > 0) notifications.push({ topic: progressTopic(selector), fields });
+      if (topicCounts.periodic > 0) notifications.push({ topic: progressTopic(selector), fields });
       if (topicCounts.exact === 0 || watched.exactRev === rev) continue;
       watched.exactRev = rev;
       notifications.push({ topic: exactProgressTopic(selector), fields });

@@ -11,7 +11,7 @@ const PREFIXES = ['', 'a', 'ab', 'ä', 'c'];
 const STEPS_BY_WEIGHT: readonly (readonly [weight: number, names: readonly string[]])[] = [
   [6, ['write', 'apply']],
   [5, ['receive', 'reply']],
-  [3, ['transact', 'mark', 'drop', 'consume']],
+  [3, ['transact', 'notify', 'drop', 'consume']],
   [2, ['listen', 'duplicate', 'swap', 'fail', 'wait']],
   [1, ['install', 'restart', 'compact', 'status']],
 ];

@@ -19,8 +19,8 @@ class ModelNode {
   rev = 0;
   readonly #cluster: ModelCluster;
   readonly isBatching: boolean;
-  #marks = new WatchProgress<Change>(0);
-  #marked: readonly string[] = [];
+  #progress = new WatchProgress<Change>(0);
+  #progressTopics: readonly string[] = [];
   #batched: readonly string[] = [];
 
   /** @param isBatching False models an older node that publishes each change separately, and
@@ -31,21 +31,21 @@ class ModelNode {
   }
 
   subscribe(prefixes: readonly string[]): void {
-    this.#marked = prefixes.map(progressTopic);
+    this.#progressTopics = prefixes.map(progressTopic);
     this.#batched = prefixes.map(batchTopic);
   }
 
   /** Applies about `count` changes, as whole log entries, and returns the events for them. */
   apply(count: number): readonly Event[] {
-    this.#marks.setSubscriptions(this.#marked, this.#batched, []);
+    this.#progress.setSubscriptions(this.#progressTopics, this.#batched, []);
     const end = this.#cluster.entryEnd(this.rev + count);
     const each = this.#cluster.changeLog.slice(this.rev, end).map((change) => {
       this.rev = change.rev;
-      const after = this.#marks.record(change);
+      const after = this.#progress.record(change);
       return createEvent(`kv.${change.key}`, after.length === 0 ? change : { ...change, after });
     });
     // Each batch is split after its first change, as a large one would be.
-    const batches = this.#marks.drainBatches().flatMap(({ prefix, after, changes }) => {
+    const batches = this.#progress.drainBatches().flatMap(({ prefix, after, changes }) => {
       const [first, ...rest] = this.#cluster.markEntries(changes) as [Change, ...Change[]];
       const part = (after: number, changes: readonly Change[]): Event =>
         createEvent(batchTopic(prefix), {
@@ -66,13 +66,15 @@ class ModelNode {
 
   /** Restarts the node, which keeps its data but loses its progress tracking. */
   restart(): void {
-    this.#marks = new WatchProgress(this.rev);
+    this.#progress = new WatchProgress(this.rev);
   }
 
-  marks(): readonly Event[] {
-    this.#marks.setSubscriptions(this.#marked, this.#batched, []);
-    this.#marks.skipTo(this.rev);
-    return this.#marks.nextNotifications().map(({ topic, fields }) => createEvent(topic, fields));
+  notify(): readonly Event[] {
+    this.#progress.setSubscriptions(this.#progressTopics, this.#batched, []);
+    this.#progress.skipTo(this.rev);
+    return this.#progress
+      .nextNotifications()
+      .map(({ topic, fields }) => createEvent(topic, fields));
   }
 }
 

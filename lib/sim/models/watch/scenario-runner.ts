@@ -76,8 +76,8 @@ export class ScenarioRunner {
         return this.cluster.transact(step.keys ?? []);
       case 'apply':
         return this.#publish(id, node.apply(count));
-      case 'mark':
-        return this.#publish(id, node.marks());
+      case 'notify':
+        return this.#publish(id, node.notify());
       case 'install':
         return node.install();
       case 'restart':

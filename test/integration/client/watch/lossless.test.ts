@@ -146,7 +146,7 @@ test('progress notifications advance a watch whose keys do not change', (t) => {
   runner.run({ do: 'reply', node: 0, limit: 1 });
   for (let i = 0; i < 10; i += 1) runner.run({ do: 'write', key: 'a' });
   runner.run({ do: 'apply', node: 0, count: 10 });
-  runner.run({ do: 'mark', node: 0 });
+  runner.run({ do: 'notify', node: 0 });
   runner.run({ do: 'receive', count: 99 });
   t.is(runner.state.deliveredRev, 10);
 });

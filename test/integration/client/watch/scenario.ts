@@ -14,7 +14,7 @@ const step = fc.oneof(
     }),
   },
   { weight: 6, arbitrary: fc.record({ do: fc.constant('apply'), node, count: fc.nat(4) }) },
-  { weight: 3, arbitrary: fc.record({ do: fc.constant('mark'), node }) },
+  { weight: 3, arbitrary: fc.record({ do: fc.constant('notify'), node }) },
   { weight: 1, arbitrary: fc.record({ do: fc.constant('install'), node }) },
   { weight: 1, arbitrary: fc.record({ do: fc.constant('restart'), node }) },
   { weight: 2, arbitrary: fc.record({ do: fc.constant('listen'), node }) },

@@ -56,7 +56,7 @@ export class BlockedTime {
 }
 
 /**
- * The clock on which one call times out. Until the call's first attempt, it stands still while the event
+ * The clock on which one call times out. Until the call's first attempt, it pauses while the event
  * loop is blocked, because the client can send nothing in that time.
  */
 export class CallClock {

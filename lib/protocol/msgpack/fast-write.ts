@@ -13,12 +13,13 @@ const UINT_BYTES_MAX = 9;
 let chunk = Buffer.allocUnsafeSlow(CHUNK_BYTES);
 let usedBytes = 0;
 
-/** Returns `head` followed by `items`, or null unless all are small valid strings or Buffers. */
+/** Returns `head` followed by `items`, or null unless all are small valid strings, Buffers or 32-bit unsigned integers. */
 export function appendFast(head: Uint8Array, items: readonly unknown[]): Buffer | null {
   let bytesMax = head.length;
   for (const item of items) {
     if (typeof item === 'string') bytesMax += HEADER_BYTES_MAX + 3 * item.length;
     else if (item instanceof Uint8Array) bytesMax += HEADER_BYTES_MAX + item.length;
+    else if (typeof item === 'number' && item < 2 ** 32) bytesMax += UINT_BYTES_MAX;
     else return null;
   }
   if (!reserve(bytesMax)) return null;
@@ -26,7 +27,8 @@ export function appendFast(head: Uint8Array, items: readonly unknown[]): Buffer 
   chunk.set(head, start);
   let at = start + head.length;
   for (const item of items) {
-    at = typeof item === 'string' ? writeString(item, at) : writeBinary(item as Uint8Array, at);
+    if (typeof item === 'string') at = writeString(item, at);
+    else at = typeof item === 'number' ? writeUint(item, at) : writeBinary(item as Uint8Array, at);
     if (at < 0) return null;
   }
   usedBytes = at;

@@ -56,7 +56,15 @@ function writeShortest(family: string, number: bigint): Buffer {
 /** Writes an integer from -2^63 to 2^64 - 1 in its shortest format. */
 export function writeInteger(integer: bigint): Buffer {
   if (integer >= -32n && integer < 128n) return Buffer.of(Number(integer) & 0xff);
-  return writeShortest(integer < 0n ? 'int' : 'uint', integer);
+  if (integer < 0n || integer > 0xffff_ffffn)
+    return writeShortest(integer < 0n ? 'int' : 'uint', integer);
+  // Every node writes a counter for each increment, and trying the formats by name is slow.
+  const value = Number(integer);
+  const log2Bytes = value < 0x100 ? 0 : value < 0x1_0000 ? 1 : 2;
+  const bytes = Buffer.allocUnsafe(1 + (1 << log2Bytes));
+  bytes[0] = FORMATS.uint8 + log2Bytes;
+  bytes.writeUIntBE(value, 1, 1 << log2Bytes);
+  return bytes;
 }
 
 export function writeFloat(bits: number, number: number): Buffer {

@@ -53,7 +53,8 @@ export class Intake {
     if (isLimited(spec)) this.#limits.check(op);
     const usesSession = !spec.isRepeatable && session.covers(op, args, isBuiltIn);
     const position = order.enter(spec, args);
-    const sessionFields = usesSession ? this.#number(position, follows) : null;
+    const isDelayed = order.willDelay(spec, position);
+    const sessionFields = usesSession && !isDelayed ? this.#number(position, follows) : null;
     const id = table.nextId();
     let frame: Uint8Array;
     try {
@@ -75,7 +76,7 @@ export class Intake {
     table.add(pending, spec.timeoutMs + spec.waitMs, nowMs);
     this.#count(pending, 1);
     if (options.chain) options.chain.lastSeq = () => this.#findSeqToFollow(pending);
-    this.#lifecycle.start(pending);
+    this.#lifecycle.start(pending, isDelayed);
   }
 
   onSettled(pending: ClientRequest): void {
@@ -103,6 +104,8 @@ export class Intake {
   }
 
   #findSeqToFollow(pending: ClientRequest): number | null {
+    // A delayed write gets its number later, when it may be too late to follow this one.
+    if (!this.#lifecycle.order.delayed.isEmpty) return null;
     const canFollow =
       supportsChains(this.#nodes.clusterVersion) && this.#lifecycle.session.canFollow(pending);
     return canFollow ? Number(pending.sessionFields?.seq) : null;

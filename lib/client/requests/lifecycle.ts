@@ -58,7 +58,7 @@ const SETTLED: RequestState = { name: 'settled' };
  *                 │                                             │ skipped write or unusable number
  *                 └────────────────── backoff ◄─────────────────┘ transient error, such as NO_LEADER
  *
- *     held              waits for earlier calls of this client for the same key (order/call-order.ts)
+ *     held              waits for earlier calls of this client, mostly for the same key (order/call-order.ts)
  *     awaitingSession   waits for a sequence number, by which the cluster applies a write only once
  *     queued            waits for a node that can serve, which is chosen when its batch is sent
  *     sent              waits for the reply
@@ -129,11 +129,12 @@ export class RequestLifecycle {
     return this.#waitingForLeader.size > 0;
   }
 
-  start(pending: ClientRequest): void {
+  start(pending: ClientRequest, isDelayed: boolean): void {
     const { signal } = pending.spec.options;
     if (signal)
       pending.cleanup = onAbort(signal, () => this.cancel(pending, 'ABORTED', ABORTED_MESSAGE));
-    this.#advance(pending);
+    if (isDelayed) this.order.delay(pending);
+    else this.#advance(pending);
   }
 
   /** Moves a request toward its next attempt. `order` and `session` call it again when their wait ends. */
@@ -162,7 +163,8 @@ export class RequestLifecycle {
   setOrderSupport(support: OrderSupport): void {
     if (support === this.order.support) return;
     this.order.support = support;
-    for (const pending of this.table.all) if (pending.state.name === 'held') this.#advance(pending);
+    for (const pending of this.table.all)
+      if (pending.state.name === 'held' && !this.order.delayed.has(pending)) this.#advance(pending);
   }
 
   #onSent(pending: ClientRequest, attempt: Attempt): void {

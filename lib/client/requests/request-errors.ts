@@ -51,7 +51,7 @@ export function explainUnsent(
     const message = isReadOnly(spec.op, true)
       ? `the read waited ${timeoutMs} ms for an earlier write of the same key by this client; ` +
         "check the outcome of that write, or pass { read: 'stale' }"
-      : `the write waited ${timeoutMs} ms for an earlier call for the same key by this client; ` +
+      : `the write waited ${timeoutMs} ms for a get or an earlier call for the same key by this client; ` +
         'check the outcome of that call, or raise timeoutMs';
     return clientErrorReply('TIMEOUT', message);
   }

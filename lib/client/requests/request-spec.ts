@@ -1,4 +1,8 @@
-import { findOperation, isSessionOperation } from '../../protocol/client/operations.ts';
+import {
+  findOperation,
+  isSessionOperation,
+  type OperationSpec,
+} from '../../protocol/client/operations.ts';
 import { TIMEOUT_MS_DEFAULT } from '../../protocol/client/request.ts';
 import { RELAYED } from '../common/internal-options.ts';
 import {
@@ -67,15 +71,15 @@ export function createSpec(
   const { isUpkeep, [RELAYED]: relayed } = options;
   const isInternal = (target !== null && !isUpkeep) || isSessionOperation(op);
   const operation = findOperation(op, true);
-  // A lease renewal needs no sequence number, so a stuck write cannot delay it.
-  const isRenewal =
-    options.builtIn === true && operation?.usesReserve === true && operation.isIdempotent;
   return {
     op,
     isBuiltIn: options.builtIn === true,
     origin: isInternal ? 'internal' : isUpkeep ? 'upkeep' : (relayed ?? 'application'),
     isRelayed: relayed !== undefined,
-    isRepeatable: isInternal || isRenewal || options.isRepeatable === true,
+    isRepeatable:
+      isInternal ||
+      (options.builtIn === true && isRenewal(operation)) ||
+      options.isRepeatable === true,
     customWrites: defaults.customWrites,
     target,
     timeoutMs,
@@ -86,6 +90,11 @@ export function createSpec(
     options,
     resolve,
   };
+}
+
+/** A renewal is safe to repeat. It takes no sequence number and waits for no other write, which may be stuck. */
+export function isRenewal(operation: OperationSpec | undefined): boolean {
+  return operation?.usesReserve === true && operation.isIdempotent;
 }
 
 function isLinearizable({ read }: Arguments): boolean {

@@ -257,3 +257,57 @@ test('gets of large values stay out of the log, where they would evict the repli
   t.true(rounds.every(([, { value }], i) => value === values[i]));
   t.false(link.messages.flat().some(({ op }) => op === 'txn'));
 });
+
+test('a get does not let later writes, a publish or the release of a lock leave before a put', async (t) => {
+  const { client, link } = await startBehindLink(t);
+  for (const isBetweenWrites of [false, true]) {
+    const lock = await client.lock('l');
+    link.messages.length = 0;
+    await Promise.all([
+      isBetweenWrites && client.increment('k'),
+      client.get('k'),
+      client.put('k', 1),
+      client.put('flag', true, { ttlMs: 600_000 }),
+      client.queue('q').publish(1),
+      lock.release(),
+    ]);
+    const writes = link.messages
+      .flat()
+      .filter(({ op }) => /put|publish|delete|revoke/.test(`${op}`));
+    t.like(writes, [{ key: 'k' }, { key: 'flag' }]);
+    t.is(writes.length, 5);
+  }
+});
+
+test('a write that waits for a get delays no renewal, read or token, and nothing once it is aborted', async (t) => {
+  const { client, link } = await startBehindLink(t);
+  const { lease } = await client.grantLease(600_000);
+  link.forward = (requests) => requests.filter(({ key }) => key !== 'stuck');
+  const abort = new AbortController();
+  const get = expectError(t, client.get('stuck'));
+  const put = expectError(t, client.put('stuck', 0, { signal: abort.signal }));
+  const later = client.put('later', 0);
+  const relayed: SubmitOptions = { [RELAYED]: 'application', caller: 'a' };
+  await Promise.all([
+    client.renewLease(lease),
+    client.get('k'),
+    client.request('put', { key: 'k', value: 0 }, relayed),
+  ]);
+  abort.abort();
+  await later;
+  await client.close();
+  t.like(await Promise.all([get, put]), [
+    { code: 'CLOSED' },
+    { code: 'ABORTED', outcome: 'rejected' },
+  ]);
+});
+
+test('a backlog of gets and puts of a large value does not take a round trip for each', async (t) => {
+  const { client, link } = await startBehindLink(t);
+  const values = times(40, (i) => `${i}`.padEnd(70_000));
+  const rounds = await Promise.all(
+    values.map((value) => Promise.all([client.put('k', value), client.get('k')])),
+  );
+  t.true(rounds.every(([, { value }], i) => value === values[i]));
+  t.true(link.messages.length < 20, `${link.messages.length} messages`);
+});

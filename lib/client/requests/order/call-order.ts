@@ -5,15 +5,16 @@ import type { OrderSupport } from '../../compat/versions.ts';
 import type { Platform } from '../../platform/platform.ts';
 import type { CallPosition, ClientRequest } from '../pending-request.ts';
 import type { RequestSpec } from '../request-spec.ts';
+import { DelayedWrites } from './delayed-writes.ts';
 import { KeyIndex } from './key-index.ts';
 import { isPlainGet, type LoggedReadContext, readThroughLog } from './logged-read.ts';
 import { findNamedKeys } from './named-keys.ts';
 import { type Line, Position } from './position.ts';
 
-/** A logged read costs a write, so up to this many gets between the writes of a key simply wait. */
-const WAITING_READS_MAX = 3;
 /** The values of logged reads in flight may take a quarter of the session's cache, which writes depend on. */
 const LOGGED_BYTES_MAX = 64 * 1024;
+/** They may take more for a key with this many waiting gets, whose backlog would otherwise keep growing. */
+const BACKLOG_READS = 8;
 
 /** The session of a request: its ID, `next` while it has yet to get one, or null if it uses none. */
 type Session = number | 'next' | null;
@@ -33,6 +34,7 @@ type OrderContext = LoggedReadContext &
  */
 export class CallOrder {
   support: OrderSupport = 'unknown';
+  readonly delayed = new DelayedWrites();
   readonly #context: OrderContext;
   readonly #index = new KeyIndex<CallPosition>();
   /** Each token of a gateway has an order of its own, so that none waits for another. */
@@ -60,6 +62,7 @@ export class CallOrder {
   leave(position: CallPosition): void {
     position.pendingCount -= 1;
     if (position.pendingCount === 0) this.#endIfFirst(position);
+    if (!this.delayed.isEmpty) this.#scheduleResume();
   }
 
   /** Keeps one position for a call that makes several requests, which name it in the option `part`. */
@@ -97,6 +100,16 @@ export class CallOrder {
     const index = this.#indexByCaller.get(caller) ?? new KeyIndex();
     this.#indexByCaller.set(caller, index);
     return index;
+  }
+
+  /** Whether a new request has to start in `delay`. */
+  willDelay(spec: RequestSpec, position: CallPosition | null): boolean {
+    return this.support !== 'none' && this.delayed.mustWait(spec, position);
+  }
+
+  delay(pending: ClientRequest): void {
+    this.delayed.add(pending);
+    this.#scheduleResume();
   }
 
   /** Whether a new write at this position will be held, so that it should not take a sequence number. */
@@ -189,13 +202,26 @@ export class CallOrder {
 
   #schedule(position: CallPosition): void {
     this.#due.add(position);
+    this.#scheduleResume();
+  }
+
+  #scheduleResume(): void {
     this.#resuming ??= Promise.resolve()
-      .then(() => this.#resumeDue())
+      .then(() => this.#resume())
       .catch(this.#context.onError);
   }
 
-  #resumeDue(): void {
+  #resume(): void {
     this.#resuming = null;
+    this.#resumeDue();
+    for (const pending of this.delayed.takeReady()) {
+      this.#context.advance(pending);
+      // The next write may need a logged read behind this one.
+      this.#resumeDue();
+    }
+  }
+
+  #resumeDue(): void {
     for (const position of this.#due) {
       this.#due.delete(position);
       if (position.pendingCount === 0) this.#endIfFirst(position);
@@ -211,12 +237,11 @@ export class CallOrder {
     for (const pending of held) if (pending.state.name === 'held') this.#context.advance(pending);
   }
 
-  /** Whether the gets at this position hold up a backlog that could otherwise be sent now. */
+  /** Whether the gets at this position hold up a write that could otherwise be sent now. */
   #shouldLog(position: CallPosition): boolean {
-    const { mayBeLogged, hasLater, line, earlier } = position;
+    const { mayBeLogged, hasLater, earlier } = position;
     if (!mayBeLogged || !hasLater || this.support !== 'full') return false;
-    const isBacklog = Number(line?.readCount) > WAITING_READS_MAX;
-    return isBacklog && this.#findBlocker(position, 'next') === null && earlier.length > 0;
+    return this.#findBlocker(position, 'next') === null && earlier.length > 0;
   }
 
   #tryLog(position: CallPosition): boolean {
@@ -226,7 +251,8 @@ export class CallOrder {
       ...position.earlier.map(({ write }) => write?.bytes ?? 0),
     );
     line.valueBytes = bytes;
-    if (this.#loggedBytes + bytes > LOGGED_BYTES_MAX) return false;
+    if (this.#loggedBytes + bytes > LOGGED_BYTES_MAX && line.readCount <= BACKLOG_READS)
+      return false;
     this.#loggedBytes += bytes;
     position.mayBeLogged = false;
     readThroughLog(this.#context, position)

@@ -61,6 +61,12 @@ const FAULTS: Readonly<Record<string, (cluster: TestCluster) => unknown>> = {
   'a frozen leader': (cluster) => process.kill(cluster.pid(1) as number, 'SIGSTOP'),
   'a frozen follower': (cluster) => process.kill(cluster.pid(2) as number, 'SIGSTOP'),
   'a follower whose disk hangs': (cluster) => cluster.slow(2).delaySyncs(600_000),
+  // Node 2 has the threaded runtime, so it still replies. A sync that hangs in that thread does the same.
+  'a follower whose Raft thread hangs': (cluster) => cluster.slow(2).hangEventLoop(),
+  'a leader whose Raft thread hangs': async (cluster) => {
+    await eventually(() => cluster.client().transfer(2));
+    cluster.slow(2).hangEventLoop();
+  },
   'a node that is removed': (cluster) =>
     cluster.client().request('member.remove', { node: 2 }, PATIENT),
 };

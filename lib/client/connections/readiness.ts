@@ -13,10 +13,10 @@ export const SERVING_CHECKS: readonly string[] = [
 
 /**
  * Returns whether a node is ready for requests, by its own account. A slow leader counts as ready: other
- * nodes would only forward to it, and it steps down if it is stuck.
+ * nodes would only forward to it, and it steps down if it is stuck, unless its thread hangs.
  */
 export function isReady(status: Status): boolean {
-  if (status.leader === status.node) return true;
+  if (status.leader === status.node) return !failsCheck(status, 'thread');
   return status.leader !== null && !SERVING_CHECKS.some((name) => failsCheck(status, name));
 }
 

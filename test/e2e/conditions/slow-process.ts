@@ -33,6 +33,11 @@ export class SlowProcess {
     await eventually(() => !existsSync(`${this.#prefix}.block`), 'the process did not resume');
   }
 
+  /** Blocks the main thread for longer than any test runs. */
+  hangEventLoop(): void {
+    this.#write('block', 600_000);
+  }
+
   #write(name: string, ms: number): void {
     writeFileSync(`${this.#prefix}.next`, `${ms}`);
     renameSync(`${this.#prefix}.next`, `${this.#prefix}.${name}`);

@@ -1,4 +1,4 @@
-import type { Problem } from '../../../protocol/health.ts';
+import type { HealthReport, Problem } from '../../../protocol/health.ts';
 import type { Index, Millis, NodeId } from '../../../raft/types.ts';
 import {
   type AllocationFailure,
@@ -12,7 +12,7 @@ export const MAX_STALENESS_MS = 3000;
 /** How long a leader may wait for its next commit, unless elections are configured to be slower. */
 const MAX_COMMIT_WAIT_MS = 3000;
 
-/** How long the client service thread, if there is one, may be blocked. */
+/** How long either thread of the threaded runtime may be blocked. */
 const MAX_BLOCKED_MS = 3000;
 
 /** What an observer knows about a member. A check passes if the observer lacks its facts. */
@@ -171,6 +171,20 @@ function checkDatabase({ status, local }: MemberFacts): string | null {
 function checkThread({ local }: MemberFacts): string | null {
   if (!local || local.threadBlockedMs < MAX_BLOCKED_MS) return null;
   return `the client service thread has been blocked for ${formatSeconds(local.threadBlockedMs)}`;
+}
+
+/**
+ * The Raft thread derives the condition, so it cannot report that it is blocked, as it is by a sync that
+ * hangs. The service thread still replies to clients, and adds that problem to the last report.
+ */
+export function addRaftThreadCheck(
+  report: HealthReport,
+  node: NodeId,
+  blockedMs: Millis,
+): HealthReport {
+  if (blockedMs < MAX_BLOCKED_MS) return report;
+  const message = `the Raft thread has been blocked for ${formatSeconds(blockedMs)}`;
+  return { ...report, problems: [...report.problems, { node, check: 'thread', message }] };
 }
 
 function checkSpace({ id, limit, local }: MemberFacts): string | null {

@@ -14,6 +14,7 @@ import type { RaftStatus } from '../../../raft/state/status.ts';
 import type { Principal } from '../../../transport/authenticator.ts';
 import { checkVersion } from '../../compat/check-version.ts';
 import type { RaftContext, ServiceContext } from '../../context.ts';
+import { addRaftThreadCheck } from '../../observability/health/condition.ts';
 import { SnapshotTransfers } from '../../snapshots/transfers.ts';
 import { isRouted } from '../reserved-operations.ts';
 import { keepsKeyOrder } from './built-in.ts';
@@ -98,6 +99,8 @@ export function buildStatusReply(context: RaftContext | ServiceContext, status: 
   const { outgoing, incoming } = context.snapshots?.transfers ?? new SnapshotTransfers();
   const { conflicts = [], awaited = [], silent = [], health } = context.peerStatus?.current ?? {};
   const clusterId = committedClusterId(status) ?? identity.clusterId ?? null;
+  const loops = context.serviceMetrics?.loops;
+  const raftBlockedMs = loops?.service.isMonitored ? 1000 * loops.raft.stalledSeconds : 0;
   const machine = describeMachineVersions(context, status);
   return {
     node: identity.node,
@@ -122,7 +125,7 @@ export function buildStatusReply(context: RaftContext | ServiceContext, status: 
     ...(conflicts.length > 0 && { conflicts }),
     ...(awaited.length > 0 && { awaited }),
     ...(silent.length > 0 && { silent }),
-    ...(health && { health }),
+    ...(health && { health: addRaftThreadCheck(health, identity.node, raftBlockedMs) }),
     ...(context.space && { space: context.space.gauges.status }),
     uptime: Math.round(clock.now() - context.startedAt),
     version,

@@ -30,7 +30,10 @@ async function start(t: ExecutionContext, fileSystem: FileSystem, nodes: number,
 
   /** Checks that the keys are readable, deletes `count` of them one by one, and checks the rest. */
   const readAndDelete = async (count: number): Promise<void> => {
-    t.is((await retryUntilDone(() => client.get('stock', TIMEOUT)))?.value, 12);
+    const stock = await retryUntilDone(() => client.get('stock', TIMEOUT)).catch((cause) => {
+      throw new Error(`cannot read from the cluster:\n${cluster.allLogs()}`, { cause });
+    });
+    t.is(stock.value, 12);
     if (deleted > 0) t.false((await client.get(`key/${deleted - 1}`, TIMEOUT)).found);
     t.is((await client.get(`key/${deleted}`, TIMEOUT)).value, VALUE);
     for (const end = deleted + count; deleted < end; deleted += 1) {

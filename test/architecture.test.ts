@@ -162,6 +162,16 @@ test('only the compat folders of the client know the cluster versions', (t) => {
   );
 });
 
+test('only one file of the queues knows the cluster versions', (t) => {
+  assertNoViolations(t, ({ path, imports }) =>
+    path.startsWith('lib/kv/queues/') &&
+    !path.endsWith('/compat/versions.ts') &&
+    imports.some((target) => /(cluster|applied)-version\.ts$/.test(target))
+      ? ['add a rule to rule-types.ts, and its older form to the folder compat']
+      : [],
+  );
+});
+
 test('only checksum.ts uses zlib.crc32, which can lose its seed', (t) => {
   assertNoViolations(t, ({ path, folder, code }) =>
     folder !== 'test' && path !== 'lib/util/checksum.ts' && /\bcrc32\(/.test(code)

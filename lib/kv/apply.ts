@@ -23,7 +23,8 @@ import type { Applied, ApplyBudget } from '../storage/state-machine.ts';
 import { applyClusterVersion, hasApplied, parsingVersion } from './applied-version.ts';
 import { AppliedPuts, applyFastPut, READ_AHEAD_ENTRIES, readAhead } from './apply-fast-put.ts';
 import { advanceLogTime, type KvDatabase, renewSession } from './expiry.ts';
-import { advanceWallClock, onConfiguration } from './queues/cleanup.ts';
+import { advanceWallClock } from './queues/cleanup.ts';
+import { onConfiguration } from './queues/compat/versions.ts';
 import { isErrorReply } from './reads.ts';
 import { applyClusterId, idForEntry } from './session-ids.ts';
 import { notAWrite, rewordForClient, sessionExpired } from './stored-errors.ts';
@@ -108,12 +109,12 @@ function applyClock(database: KvDatabase, payload: Uint8Array): void {
 function applyConfiguration(database: KvDatabase, entry: Entry): void {
   const configuration = decodeConfiguration(payloadOf(entry));
   if (typeof configuration === 'string') return;
-  const { clusterId: previousId, appliedVersion } = database;
+  const previousId = database.clusterId;
   applyClusterId(database, configuration);
   applyClusterVersion(database, configuration);
   onConfiguration(
-    database,
-    { appliedVersion },
+    database.queues,
+    database.appliedVersion,
     previousId !== 0 && previousId !== database.clusterId,
   );
 }

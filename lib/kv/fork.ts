@@ -85,7 +85,7 @@ function forkDatabase(tables: ScratchTables, base: KvDatabase, catalog: CatalogF
     deadlines,
     sessions: new SessionTable(tables.open('sessions'), deadlines, base.sessions),
     state,
-    queues: new QueueStore(tables, base.queues.hasJobControl, {
+    queues: new QueueStore(tables, base.queues.rules, {
       catalog,
       nextOnceExpiry: base.queues.onceKeys.next,
     }),

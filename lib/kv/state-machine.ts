@@ -35,10 +35,11 @@ import type { Table, Tables } from './engine/store.ts';
 import { u48 } from './engine/u48.ts';
 import { isTimed, type KvDatabase, nextExpiry, readsClock } from './expiry.ts';
 import { checkCron } from './queues/check-cron.ts';
+import { findUpgradeError } from './queues/compat/location-upgrade.ts';
+import { findUnlistedError } from './queues/compat/repeating-upgrade.ts';
+import { chooseRules } from './queues/compat/versions.ts';
 import { createQueueHooks } from './queues/hooks.ts';
-import { findUpgradeError } from './queues/location-upgrade.ts';
-import { findUnlistedError } from './queues/repeating-upgrade.ts';
-import { isEnabled, QueueStore } from './queues/store.ts';
+import { QueueStore } from './queues/store.ts';
 import { executeRead } from './reads.ts';
 import { RunningCount } from './running-count.ts';
 import { KvState } from './state.ts';
@@ -115,7 +116,7 @@ export function openKvStateMachine(tables: Tables, limits: KvLimits): KvStateMac
     deadlines,
     sessions,
     state,
-    queues: new QueueStore(tables, isEnabled({ appliedVersion }, 'jobControl')),
+    queues: new QueueStore(tables, chooseRules(appliedVersion)),
     now: logTime,
     entries: 0,
     lagMs: () => 0,

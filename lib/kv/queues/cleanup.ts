@@ -1,17 +1,17 @@
 import type { CleanupTask, LeaseEnd } from './cleanup-tasks.ts';
-import { indexOlderJobs } from './location-upgrade.ts';
-import { listOlderRepeatingJobs } from './repeating-upgrade.ts';
+import { indexOlderJobs } from './compat/location-upgrade.ts';
+import { listOlderRepeatingJobs } from './compat/repeating-upgrade.ts';
 import { trimDeadLetters } from './retention.ts';
 import { returnClaim } from './settle.ts';
-import { isEnabled, type QueueDatabase, type QueueStore, type Versioned } from './store.ts';
+import type { QueueDatabase, QueueStore } from './store.ts';
 
 /**
  * The approximate number of jobs or runs that one entry handles for each kind of background work.
  * If work remains, the leader appends another clock entry at once.
  */
-const ROWS_PER_ENTRY = 1024;
+export const ROWS_PER_ENTRY = 1024;
 /** The jobs of consecutive deadlines are scattered, which makes each several times as dear. */
-const DEADLINES_PER_ENTRY = 256;
+export const DEADLINES_PER_ENTRY = 256;
 
 /** Does the work that is due after a clock entry. */
 export function advanceQueues(database: QueueDatabase): void {
@@ -43,12 +43,11 @@ function promoteDueJobs(queues: QueueStore, now: number): void {
 /** Records the leader's wall clock, and makes the jobs ready whose time it has reached. */
 export function advanceWallClock(database: QueueDatabase, wallMs: number): void {
   const { queues, now } = database;
-  if (!queues.hasJobControl) return;
+  if (!queues.rules.followsWallClock) return;
   const { wallClock, catalog, locations, lists } = queues;
   wallClock.record(now, wallMs);
   let trimBudget = ROWS_PER_ENTRY;
-  const limit = isEnabled(database, 'jobTimes') ? DEADLINES_PER_ENTRY : ROWS_PER_ENTRY;
-  for (const { lastId, queueId } of wallClock.removeDue(limit)) {
+  for (const { lastId, queueId } of wallClock.removeDue(queues.rules.wallDeadlinesPerEntry)) {
     const queue = catalog.findById(queueId);
     if (queue && lastId === 0) {
       queue.trimAt = 0;
@@ -64,27 +63,6 @@ export function advanceWallClock(database: QueueDatabase, wallMs: number): void 
     lists.addLast(queue, { ...row.run, readyAt: now }, { ...row.details, wallAt: 0 });
     queues.touch(queue);
   }
-}
-
-/**
- * Adapts the queues to a configuration entry that has been applied.
- *
- * @param before The version before the entry.
- * @param isRestored Whether the entry has replaced the cluster ID.
- */
-export function onConfiguration(
-  database: QueueDatabase,
-  before: Versioned,
-  isRestored: boolean,
-): void {
-  if (!isEnabled(database, 'jobControl')) return;
-  const { queues } = database;
-  if (isRestored) queues.catalog.counters.isRestored = 1;
-  if (isEnabled(database, 'runTicks') && !isEnabled(before, 'runTicks'))
-    listOlderRepeatingJobs(queues, DEADLINES_PER_ENTRY);
-  if (queues.hasJobControl) return;
-  queues.locations.isEnabled = true;
-  if (queues.catalog.isUsed) indexOlderJobs(queues, ROWS_PER_ENTRY);
 }
 
 /** Returns the jobs of a lease that has ended. */

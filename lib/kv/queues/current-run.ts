@@ -8,22 +8,22 @@
  */
 import { type Job, setExtras } from './job.ts';
 import type { KeyEntry } from './job-keys.ts';
-import { isEnabled, type Versioned } from './store.ts';
+import type { QueueDatabase } from './store.ts';
 
 export function countDeliveries({ attempts, extras }: Job): number {
   return attempts + extras.refunds;
 }
 
 /** Gives back attempts that have started, and so still count as deliveries. */
-export function refundAttempts(database: Versioned, job: Job, count: number): void {
+export function refundAttempts({ queues }: QueueDatabase, job: Job, count: number): void {
   job.attempts -= count;
-  if (isEnabled(database, 'deliveries')) setExtras(job, { refunds: job.extras.refunds + count });
+  queues.rules.updateRun(job, { refunds: job.extras.refunds + count });
 }
 
 /** Counts the deliveries that crashes have ended before the upgrade, so that the next is not the first. */
-export function countOlderCrashes(database: Versioned, job: Job): void {
-  if (job.hasExpired && job.extras.refunds === 0 && isEnabled(database, 'deliveries'))
-    setExtras(job, { refunds: job.extras.crashes });
+export function countOlderCrashes({ queues }: QueueDatabase, job: Job): void {
+  if (job.hasExpired && job.extras.refunds === 0)
+    queues.rules.updateRun(job, { refunds: job.extras.crashes });
 }
 
 /** Returns the tick that a job serves or waits for, or 0 if it has none. The job must not be unplanned. */
@@ -31,9 +31,8 @@ export function findRunTick({ extras }: Job, entry: KeyEntry | null): number {
   return extras.tickAt || (entry?.repeat ? entry.tick : 0);
 }
 
-export function rememberStart(database: Versioned, job: Job, startedAt: number): void {
-  if (job.extras.hasKey && job.extras.startedAt === 0 && isEnabled(database, 'runTicks'))
-    setExtras(job, { startedAt });
+export function rememberStart({ queues }: QueueDatabase, job: Job, startedAt: number): void {
+  if (job.extras.hasKey && job.extras.startedAt === 0) queues.rules.updateRun(job, { startedAt });
 }
 
 export function resetRun(job: Job): void {

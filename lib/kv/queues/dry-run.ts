@@ -66,8 +66,8 @@ function needsFork({ catalog }: QueueStore, steps: readonly QueueStep[]): boolea
 class ForkedDryRun {
   readonly #database: QueueDatabase;
 
-  constructor({ queues, now, lagMs, appliedVersion, state }: QueueDatabase) {
-    this.#database = { queues: queues.fork(), now, lagMs, appliedVersion, state };
+  constructor({ queues, now, lagMs, state }: QueueDatabase) {
+    this.#database = { queues: queues.fork(), now, lagMs, state };
   }
 
   predict(step: QueueStep): ErrorReply | null {

@@ -4,8 +4,7 @@ import { countDeliveries, findRunTick } from './current-run.ts';
 import { type Job, NO_EXTRAS } from './job.ts';
 import { summarizeQueue } from './reads.ts';
 import { findTickQuery } from './schedule-change.ts';
-import { isEnabled, type QueueDatabase, type QueueStore } from './store.ts';
-import { findEligibleJobs } from './take.ts';
+import type { QueueDatabase, QueueStore } from './store.ts';
 import { WALL_TOLERANCE_MS } from './wall-clock.ts';
 
 export function createQueueHooks(database: QueueDatabase): QueueHooks {
@@ -29,10 +28,10 @@ export function createQueueHooks(database: QueueDatabase): QueueHooks {
       return wallClock.recordedMs;
     },
     get usesWallClock() {
-      return queues.hasJobControl && catalog.count > 0;
+      return queues.rules.followsWallClock && catalog.count > 0;
     },
     isWallClockStale(wallMs) {
-      if (!queues.hasJobControl) return false;
+      if (!queues.rules.followsWallClock) return false;
       const estimate = wallClock.estimate(database.now + database.lagMs());
       return estimate === null || Math.abs(estimate - wallMs) > WALL_TOLERANCE_MS;
     },
@@ -47,17 +46,20 @@ export function createQueueHooks(database: QueueDatabase): QueueHooks {
       if (!database.state.leases.has(lease)) return 'decided';
       const worker = claims.findWorker(lease);
       if (worker && serial !== null && serial <= worker.serial) return 'decided';
-      return findEligibleJobs(database, catalog.find(name), take, worker);
+      return queues.rules.findEligibleJobs(database, catalog.find(name), take, worker);
     },
     readClaim(name, id) {
       const queue = catalog.find(name);
       const jobs = (queue && claims.find(queue.id, id))?.jobs ?? [];
       const found = values.read(jobs);
-      const hasRuns = isEnabled(database, 'deliveries');
-      return jobs.map((job, i) => toDeliveredJob(queues, job, found[i] as Raw, hasRuns));
+      return jobs.map((job, i) =>
+        queues.rules.omitNewerFields(toDeliveredJob(queues, job, found[i] as Raw)),
+      );
     },
-    findMaxAttempts: (name) =>
-      isEnabled(database, 'jobTimes') ? (catalog.find(name)?.maxAttempts ?? null) : null,
+    findMaxAttempts(name) {
+      const details = { maxAttempts: catalog.find(name)?.maxAttempts };
+      return queues.rules.omitNewerDetails(details).maxAttempts ?? null;
+    },
     redelivers: (name) => catalog.find(name)?.redeliver === 1,
     get unplannedCount() {
       return catalog.counters.unplanned;
@@ -69,24 +71,18 @@ export function createQueueHooks(database: QueueDatabase): QueueHooks {
   };
 }
 
-function toDeliveredJob(
-  { keys }: QueueStore,
-  job: Job,
-  value: Raw,
-  hasRuns: boolean,
-): DeliveredJob {
+function toDeliveredJob({ keys }: QueueStore, job: Job, value: Raw): DeliveredJob {
   const { id, attempts: attempt, publishedAt, extras } = job;
   const delivery = countDeliveries(job);
-  if (hasRuns && extras === NO_EXTRAS && publishedAt > 0)
-    return { id, attempt, value, publishedAt, delivery };
+  if (extras === NO_EXTRAS && publishedAt > 0) return { id, attempt, value, publishedAt, delivery };
   const common = publishedAt > 0 ? { id, attempt, value, publishedAt } : { id, attempt, value };
   const { hasKey, maxAttempts, crashes } = extras;
   const entry = hasKey ? keys.read(id) : null;
   return {
     ...common,
-    ...(hasRuns && { delivery }),
+    delivery,
     ...(entry && { key: entry.key }),
-    ...(hasRuns && entry?.repeat && { tickAt: findRunTick(job, entry) }),
+    ...(entry?.repeat && { tickAt: findRunTick(job, entry) }),
     ...(maxAttempts > 0 && { maxAttempts }),
     ...(crashes > 0 && { crashes }),
   };

@@ -8,7 +8,7 @@ import type { KeyEntry } from './job-keys.ts';
 import type { FoundJob } from './lookup.ts';
 import { findMaxAttempts, type Queue } from './queue.ts';
 import { isUnplanned } from './repetition.ts';
-import { isEnabled, type QueueDatabase } from './store.ts';
+import type { QueueDatabase } from './store.ts';
 import { WALL_MARGIN_MS } from './wall-clock.ts';
 
 export type JobDetails = {
@@ -29,7 +29,6 @@ export type JobDetails = {
 };
 
 export function describeJob(database: QueueDatabase, queue: Queue, found: FoundJob): JobDetails {
-  if (!isEnabled(database, 'jobTimes')) return {};
   const [{ keys, claims }, { job, row, claim }] = [database.queues, found];
   const entry = job.extras.hasKey ? keys.read(job.id) : null;
   const nextTick = entry && isUnplanned(job) ? predictTick(entry) : null;
@@ -45,13 +44,13 @@ export function describeJob(database: QueueDatabase, queue: Queue, found: FoundJ
     worker: claim && claims.findWorker(claim.lease)?.name,
     failedAt: job.extras.failedAt,
   };
-  if (!isEnabled(database, 'deliveries')) return omitUnset(fields);
   const ofRun = {
     shutdowns: job.extras.shutdowns,
     tickAt: nextTick ?? findRunTick(job, entry),
     replacement: entry && describeSuccessor(database, job, entry),
   };
-  return { ...omitUnset(fields), deliveries: countDeliveries(job), ...omitUnset(ofRun) };
+  const details = { ...omitUnset(fields), deliveries: countDeliveries(job), ...omitUnset(ofRun) };
+  return database.queues.rules.omitNewerDetails(details);
 }
 
 function omitUnset(fields: object): JobDetails {

@@ -3,6 +3,8 @@ import type { ParsedOperation } from '../../protocol/client/operations.ts';
 import type { JobState } from '../../protocol/client/queue-operations.ts';
 import type { ErrorReply } from '../../protocol/client/request.ts';
 import type { Raw } from '../../protocol/msgpack/raw.ts';
+import { findUpgradeError } from './compat/location-upgrade.ts';
+import { findUnlistedError } from './compat/repeating-upgrade.ts';
 import { describeJob, type JobDetails } from './job-details.ts';
 import {
   findLastDead,
@@ -14,10 +16,8 @@ import {
   parseCursor,
 } from './job-positions.ts';
 import { LANES } from './list-rows.ts';
-import { findUpgradeError } from './location-upgrade.ts';
 import { type FoundJob, findJob, findKeyHolder } from './lookup.ts';
 import type { Queue } from './queue.ts';
-import { findUnlistedError } from './repeating-upgrade.ts';
 import type { QueueDatabase, QueueStore } from './store.ts';
 import { CLAIM_BYTES_MAX } from './take.ts';
 

@@ -6,7 +6,7 @@ import { type Job, setExtras } from './job.ts';
 import type { KeyEntry } from './job-keys.ts';
 import type { ListRow } from './list-rows.ts';
 import type { Queue } from './queue.ts';
-import { scheduleNextRun, UNPLANNED } from './repetition.ts';
+import { UNPLANNED } from './repetition.ts';
 import { dueAfter, schedule } from './scheduling.ts';
 import type { QueueDatabase } from './store.ts';
 
@@ -25,9 +25,9 @@ export function startNextRun(
   entry: KeyEntry,
   startedAt: number,
 ): ListRow {
-  const [{ keys }, [next, ...owed]] = [database.queues, entry.owed];
+  const [{ keys, rules }, [next, ...owed]] = [database.queues, entry.owed];
   setExtras(job, { startedAt: next ? startedAt : 0 });
-  if (next === undefined) return scheduleNextRun(database, queue, job, entry, startedAt);
+  if (next === undefined) return rules.scheduleNextRun(database, queue, job, entry, startedAt);
   if ('cron' in next) {
     keys.update(queue, job.id, entry, { owed, plan: keys.allocatePlan(), query: next });
     return schedule(database, queue, job, UNPLANNED);

@@ -10,9 +10,9 @@ import { type FoundJob, findKeyHolder, findUniqueJob } from './lookup.ts';
 import { type IdRange, ONCE_WINDOW_MS } from './once-keys.ts';
 import { NEW_QUEUE, type Queue } from './queue.ts';
 import { scheduleTick } from './repetition.ts';
-import { isDeclaredAs, replaceWaiting, setSuccessor } from './replacement.ts';
+import { replaceWaiting, setSuccessor } from './replacement.ts';
 import { dueAfter, schedule, timeAfter } from './scheduling.ts';
-import { isEnabled, type QueueDatabase, type QueueStore, readWallTime } from './store.ts';
+import { type QueueDatabase, type QueueStore, readWallTime } from './store.ts';
 
 type Publish = ParsedOperation<'queue.publish'>;
 type Published = { readonly ids: readonly number[]; readonly added?: boolean };
@@ -32,7 +32,8 @@ export function publish(database: QueueDatabase, command: Publish): Published | 
   const { bytes, maxBytes } = existing ?? NEW_QUEUE;
   const [value, options] = [values[0] as Raw, resolveOptions(database, command)];
   // An application declares its schedules at every start, which must also work in a full queue.
-  const isUnchanged = holder !== null && isDeclaredAs(database, holder.job, value, options);
+  const isUnchanged =
+    holder !== null && queues.rules.isDeclaredAs(database, holder.job, value, options);
   const growth = isUnchanged ? 0 : findGrowth(command, holder && measureReplaced(queues, holder));
   if (growth > 0 && bytes + growth > maxBytes) return queueFull(name, bytes, growth, maxBytes);
 
@@ -45,9 +46,8 @@ export function publish(database: QueueDatabase, command: Publish): Published | 
     else setSuccessor(queues, queue, ids.first, value, options);
   }
   if (once) {
-    const isRemovable = isEnabled(database, 'onceKeyRemoval');
     const expiresAt = timeAfter(now, command.window ?? ONCE_WINDOW_MS);
-    onceKeys.add(queue.id, once.bytes, ids, expiresAt, isRemovable);
+    onceKeys.add(queue.id, once.bytes, ids, expiresAt, queues.rules.removesOnceKeys);
   }
   queues.touch(queue);
   return toResult(queues, ids, holder === null);
@@ -71,7 +71,7 @@ function addJobs(
   const entry = key && queues.keys.add(queue, id, key.text, true);
   for (const run of queues.values.add(createJob(id, options, key !== null), values)) {
     if (entry && repeat) {
-      const changes = { repeat, tick: publishedAt, isListed: isEnabled(database, 'runTicks') };
+      const changes = { repeat, tick: publishedAt, isListed: queues.rules.indexesRepeatingJobs };
       const repeating = queues.keys.update(queue, id, entry, changes);
       scheduleTick(database, queue, run, repeating, publishedAt);
     } else schedule(database, queue, run, options, true, unique?.bytes);
@@ -133,9 +133,8 @@ function countBytes({ values }: Publish): number {
   return bytes;
 }
 
-/** A session caches the result, so it has `added` only once every node would store that. */
 function toResult(queues: QueueStore, { first, count }: IdRange, added: boolean): Published {
   const ids: number[] = [];
   for (let i = 0; i < count; i += 1) ids.push(first + i);
-  return queues.hasJobControl ? { ids, added } : { ids };
+  return queues.rules.omitNewerFields({ ids, added });
 }

@@ -4,7 +4,7 @@ import { describeJob } from './job-details.ts';
 import { getJob, listJobs } from './job-records.ts';
 import { NEW_QUEUE, type Queue, UNSTORED_FIELDS } from './queue.ts';
 import { describeKeepDead } from './retention.ts';
-import { isEnabled, type QueueDatabase } from './store.ts';
+import type { QueueDatabase } from './store.ts';
 import { CLAIM_BYTES_MAX } from './take.ts';
 
 /** The implementation of each read of a queue. A queue that does not exist reads as an empty one. */
@@ -33,10 +33,15 @@ export function summarizeQueue(database: QueueDatabase, queue: Queue): QueueSumm
   const counts = { ready: queue.ready + queue.isolated, running, delayed, dead, bytes };
   const options = { maxAttempts, maxBytes, backoff, paused: queue.paused === 1 };
   const summary = { queue: queue.name, ...counts, age, published, acknowledged, ...options };
-  if (!isEnabled(database, 'crashCount')) return summary;
   const suspects = queue.isolated + queue.waitingSuspects + queue.runningSuspects;
-  const repeating = isEnabled(database, 'runTicks') && { repeating: queue.repeating };
-  return { ...summary, suspects, crashed: queue.crashed, ...repeating, ...describeOptions(queue) };
+  const { crashed, repeating } = queue;
+  return queues.rules.omitNewerFields({
+    ...summary,
+    suspects,
+    crashed,
+    repeating,
+    ...describeOptions(queue),
+  });
 }
 
 /** Returns the settings that replies omit while they have their defaults. */

@@ -3,14 +3,14 @@ import { JOBS_PER_OPERATION_MAX, type JobState } from '../../protocol/client/que
 import type { ErrorReply } from '../../protocol/client/request.ts';
 import type { Claim } from './claims.ts';
 import { startTask } from './cleanup.ts';
+import { findUpgradeError } from './compat/location-upgrade.ts';
 import type { Job } from './job.ts';
 import { LANES } from './list-rows.ts';
-import { findUpgradeError } from './location-upgrade.ts';
 import { findJob, findKeyHolder } from './lookup.ts';
 import { PRIORITY_FIELDS, type Queue } from './queue.ts';
 import { setDeadline } from './retention.ts';
 import { detachJobs } from './settle.ts';
-import { isEnabled, type QueueDatabase, type QueueStore } from './store.ts';
+import type { QueueDatabase, QueueStore } from './store.ts';
 
 /** Removes jobs in any state. An ID or a key that the queue does not have is skipped. */
 export function removeJobs(
@@ -37,7 +37,7 @@ export function removeJobs(
       removed += 1;
     }
   }
-  if (isEnabled(database, 'erasedValues')) queues.values.erase(waiting);
+  queues.rules.eraseValues(database, waiting);
   queues.touch(queue);
   return { removed };
 }

@@ -11,13 +11,13 @@ import type { KeyEntry } from './job-keys.ts';
 import type { ListRow } from './list-rows.ts';
 import type { Queue } from './queue.ts';
 import { type Due, dueAfter, schedule } from './scheduling.ts';
-import { isEnabled, type QueueDatabase, readWallTime } from './store.ts';
+import { type QueueDatabase, readWallTime } from './store.ts';
 import { WALL_MARGIN_MS, WALL_TOLERANCE_MS } from './wall-clock.ts';
 
 /** An unplanned job waits among the delayed ones, behind all others. */
 export const UNPLANNED: Due = { readyAt: 2 ** 47, wallAt: 0 };
 /** A run can start before its tick if clocks differ. If it is this early, the clock has been corrected. */
-const EARLY_MS_MAX = 3_600_000;
+export const EARLY_MS_MAX = 3_600_000;
 
 export function isUnplanned({ readyAt }: Job): boolean {
   return readyAt === UNPLANNED.readyAt;
@@ -31,23 +31,30 @@ export function scheduleTick(
   entry: KeyEntry,
   requestedMs: number,
 ): ListRow {
-  const { keys } = database.queues;
+  const { keys, rules } = database.queues;
   const afterMs = isFromWrongClock(database, requestedMs) ? readWallTime(database) : requestedMs;
   const { repeat } = entry;
   if (repeat === null || 'cron' in repeat) {
     keys.update(queue, job.id, entry, { tick: afterMs, plan: keys.allocatePlan() });
     return schedule(database, queue, job, UNPLANNED);
   }
-  const { every } = repeat;
-  if (!isEnabled(database, 'runTicks'))
-    return waitForTick(database, queue, job, entry, findIntervalTick(entry.tick, every, afterMs));
-  const tick = findIntervalTick(entry.tick, every, requestedMs);
+  const { tick, dueMs } = rules.findIntervalWait(database, entry.tick, repeat.every, requestedMs);
+  return waitForTick(database, queue, job, entry, tick, dueMs);
+}
+
+/** Returns the next tick of an interval, and when it is due. A job waits for one interval at most. */
+export function findIntervalWait(
+  database: QueueDatabase,
+  knownTick: number,
+  every: number,
+  afterMs: number,
+): { readonly tick: number; readonly dueMs?: number } {
+  const tick = findIntervalTick(knownTick, every, afterMs);
   const latest = readWallTime(database) + every;
-  if (tick <= latest + WALL_TOLERANCE_MS)
-    return waitForTick(database, queue, job, entry, tick, Math.min(tick, latest));
+  if (tick <= latest + WALL_TOLERANCE_MS) return { tick, dueMs: Math.min(tick, latest) };
   // The clock has been set back, so the interval starts again. Its ticks must differ from the earlier ones.
   const shiftMs = (tick - latest) % every === 0 ? 1 : 0;
-  return waitForTick(database, queue, job, entry, latest - shiftMs);
+  return { tick: latest - shiftMs };
 }
 
 /** Returns the first tick after `afterMs`, of an interval that has a tick at `knownTick`. */
@@ -68,9 +75,7 @@ export function scheduleNextRun(
   entry: KeyEntry,
   startedAt: number,
 ): ListRow {
-  const ignoresTick = !isEnabled(database, 'runTicks') && entry.tick - startedAt > EARLY_MS_MAX;
-  const afterMs = ignoresTick ? startedAt : Math.max(startedAt, entry.tick);
-  return scheduleTick(database, queue, job, entry, afterMs);
+  return scheduleTick(database, queue, job, entry, Math.max(startedAt, entry.tick));
 }
 
 /** Makes a repeating job ready outside its schedule. It still runs at the tick that it was waiting for. */
@@ -97,7 +102,7 @@ export function limitBackoff(
   backoffMs: number,
 ): number {
   const { keys } = database.queues;
-  const entry = job.extras.hasKey && isEnabled(database, 'runTicks') ? keys.read(job.id) : null;
+  const entry = job.extras.hasKey ? keys.read(job.id) : null;
   if (!entry?.repeat || backoffMs === 0) return backoffMs;
   const { repeat, tick } = entry;
   const afterMs = Math.max(tick, readWallTime(database));

@@ -9,7 +9,7 @@ import type { Queue } from './queue.ts';
 import { scheduleTick } from './repetition.ts';
 import { changeSchedule } from './schedule-change.ts';
 import { hasPassed, schedule } from './scheduling.ts';
-import { isEnabled, type QueueDatabase, type QueueStore } from './store.ts';
+import type { QueueDatabase, QueueStore } from './store.ts';
 
 /**
  * Replaces a ready or delayed job. It keeps its crashes, because an application that publishes a job at
@@ -22,7 +22,7 @@ export function replaceWaiting(
   value: Raw,
   options: JobOptions,
 ): void {
-  const { lists, values, keys, reasons } = database.queues;
+  const { lists, values, keys, reasons, rules } = database.queues;
   const { priority, maxAttempts, repeat, publishedAt } = options;
   lists.remove(queue, row);
   queue.bytes += value.bytes.length - (values.measure(row.run)[0] as number);
@@ -31,7 +31,7 @@ export function replaceWaiting(
   let entry = model.extras.hasKey ? keys.read(model.id) : null;
   // Declaring a schedule again must neither shift nor drop a tick.
   const keepsTick = repeat !== null && isSameRepeat(repeat, entry?.repeat ?? null);
-  const isListed = repeat !== null && isEnabled(database, 'runTicks');
+  const isListed = repeat !== null && rules.indexesRepeatingJobs;
   const changesSchedule = !keepsTick && isListed && entry?.repeat != null;
   if (!keepsTick && !changesSchedule) {
     reasons.clear(queue, model);
@@ -42,13 +42,15 @@ export function replaceWaiting(
   }
   values.remove([row.run]);
   const [job] = values.add(model, [value]) as [Job];
-  // Otherwise a job that is replaced often enough would never reach the front.
-  const staysReady = !repeat && row.list !== 'delayed' && hasPassed(database, options);
-  if (keepsTick || (staysReady && isEnabled(database, 'jobKeys')))
-    lists.addInPlaceOf(queue, row, job);
+  if (keepsTick || rules.keepsPlace(database, row, options)) lists.addInPlaceOf(queue, row, job);
   else if (changesSchedule) changeSchedule(database, queue, row, job, options);
   else if (entry?.repeat) scheduleTick(database, queue, job, entry, publishedAt);
   else schedule(database, queue, job, options, false, row.details.unique);
+}
+
+/** A job that stays ready keeps its place. If it is replaced often, it would otherwise never reach the front. */
+export function keepsPlace(database: QueueDatabase, row: ListRow, options: JobOptions): boolean {
+  return !options.repeat && row.list !== 'delayed' && hasPassed(database, options);
 }
 
 /** Returns whether a repeating job, or its successor if it has one, already has this value and these options. */
@@ -58,7 +60,7 @@ export function isDeclaredAs(
   value: Raw,
   options: JobOptions,
 ): boolean {
-  if (options.repeat === null || !isEnabled(database, 'runTicks')) return false;
+  if (options.repeat === null) return false;
   const { keys, values } = database.queues;
   const { repeat, successor } = keys.read(job.id);
   const stored = successor ?? {

@@ -12,7 +12,7 @@ import { runEarly } from './repetition.ts';
 import { rowKey } from './rows.ts';
 import { hasRunDue } from './schedule-change.ts';
 import { dueAfter, schedule } from './scheduling.ts';
-import { isEnabled, type QueueDatabase, readWallTime } from './store.ts';
+import { type QueueDatabase, readWallTime } from './store.ts';
 
 /**
  * Makes dead letters ready again, with all their attempts. Without `ids` it handles one page, and
@@ -58,12 +58,21 @@ function retry(database: QueueDatabase, queue: Queue, row: ListRow): boolean {
   const holder = findKeyHolder(queues, queue, key);
   const entry = holder && queues.keys.read(holder.job.id);
   if (!holder || !entry?.repeat) return false;
-  const hasTicks = isEnabled(database, 'runTicks');
-  if (hasTicks ? !canRepeat(row.run, holder.job, entry) : holder.claim) return false;
-  queues.lists.remove(queue, row);
-  queues.discard(queue, [row.run]);
-  if (hasTicks) repeatRun(database, queue, row.run, holder, entry);
-  else if (holder.row) runEarly(database, queue, holder.row, entry);
+  return queues.rules.retryRun(database, queue, row, holder, entry);
+}
+
+/** Replaces a dead letter with another run of its repeating job. Returns false if that is not possible. */
+export function retryRun(
+  database: QueueDatabase,
+  queue: Queue,
+  dead: ListRow,
+  holder: Pick<FoundJob, 'job' | 'row'>,
+  entry: KeyEntry,
+): boolean {
+  if (!canRepeat(dead.run, holder.job, entry)) return false;
+  database.queues.lists.remove(queue, dead);
+  database.queues.discard(queue, [dead.run]);
+  repeatRun(database, queue, dead.run, holder, entry);
   return true;
 }
 
@@ -78,7 +87,7 @@ function repeatRun(
   database: QueueDatabase,
   queue: Queue,
   dead: Job,
-  { job, row }: FoundJob,
+  { job, row }: Pick<FoundJob, 'job' | 'row'>,
   entry: KeyEntry,
 ): void {
   // A copy from before cluster version 8 has no tick, so the time of its failure identifies the run.

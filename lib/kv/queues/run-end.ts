@@ -8,7 +8,7 @@ import { startNextRun } from './owed-runs.ts';
 import { countStoredBytes, type Queue } from './queue.ts';
 import { applySuccessor } from './replacement.ts';
 import { dueAfter, schedule } from './scheduling.ts';
-import { isEnabled, type QueueDatabase, type QueueStore, readWallTime } from './store.ts';
+import { type QueueDatabase, type QueueStore, readWallTime } from './store.ts';
 
 /** Jobs that have stopped running together. */
 export type Run = {
@@ -49,7 +49,7 @@ export function failPermanently(run: Run, job: Job, reason: string): void {
   if (entry.successor || queue.bytes + job.bytes <= queue.maxBytes) {
     const model = sliceRun(job, 0, 1);
     model.id = allocateJobIds(database, 1);
-    if (isEnabled(database, 'runTicks')) setExtras(model, { tickAt: findRunTick(job, entry) });
+    queues.rules.updateRun(model, { tickAt: findRunTick(job, entry) });
     const [copy] = queues.values.add(model, queues.values.read([job])) as [Job];
     queues.keys.add(queue, copy.id, entry.key, false);
     queue.bytes += copy.bytes;
@@ -77,11 +77,14 @@ function startAgain(run: Run, job: Job, entry: KeyEntry): void {
 }
 
 function addDeadLetter({ database, queue }: Run, job: Job, reason: string): void {
-  const { lists, catalog } = database.queues;
+  const { lists, rules } = database.queues;
   job.isIsolated = false;
-  if (isEnabled(database, 'jobTimes')) {
-    catalog.counters.lastDeath += 1;
-    setExtras(job, { failedAt: readWallTime(database), deathNumber: catalog.counters.lastDeath });
-  }
+  rules.dateDeadLetter(database, job);
   lists.addDead(queue, job, reason);
+}
+
+export function dateDeadLetter(database: QueueDatabase, job: Job): void {
+  const { counters } = database.queues.catalog;
+  counters.lastDeath += 1;
+  setExtras(job, { failedAt: readWallTime(database), deathNumber: counters.lastDeath });
 }

@@ -49,6 +49,6 @@ export function schedule(
   const details = wallAt > 0 || unique ? { wallAt, unique, reason: null } : NO_DETAILS;
   run.readyAt = isDelayed ? due.readyAt : now;
   if (isDelayed) return queues.lists.add(queue, 'delayed', run, details);
-  if (isNew || !queues.hasJobControl) return queues.lists.add(queue, 'ready', run, details);
-  return queues.lists.addLast(queue, run, details);
+  if (isNew) return queues.lists.add(queue, 'ready', run, details);
+  return queues.rules.requeue(database, queue, run, details);
 }

@@ -2,11 +2,10 @@ import type { ParsedOperation } from '../../protocol/client/operations.ts';
 import type { Claim } from './claims.ts';
 import type { LeaseEnd } from './cleanup-tasks.ts';
 import { refundAttempts, rememberStart } from './current-run.ts';
-import { clearInterruptions, handleLeaseEnd, survivesInterruption } from './interruptions.ts';
+import { clearInterruptions, survivesInterruption } from './interruptions.ts';
 import type { Job } from './job.ts';
 import { findReadyList } from './list-rows.ts';
 import { findMaxAttempts, type Queue } from './queue.ts';
-import { limitBackoff } from './repetition.ts';
 import { applySuccessor } from './replacement.ts';
 import { trimDeadLetters } from './retention.ts';
 import { failPermanently, type Run, succeed } from './run-end.ts';
@@ -60,8 +59,12 @@ function releaseStarted(run: Run, job: Job, { as, delay, reason }: Release): voi
     queues.values.separate([job]);
     failPermanently(run, job, reason ?? cause);
   } else if (as === 'retry') {
-    if (queues.hasJobControl) queues.reasons.set(queue, job, reason);
-    delayJob(run, job, delay ?? limitBackoff(database, queue, job, backoffMs(queue, job.attempts)));
+    queues.rules.storeRetryReason(database, queue, job, reason);
+    delayJob(
+      run,
+      job,
+      delay ?? queues.rules.limitBackoff(database, queue, job, backoffMs(queue, job.attempts)),
+    );
   } else {
     refundAttempts(database, job, 1);
     if (delay) delayJob(run, job, delay);
@@ -95,8 +98,13 @@ function returnJobs(run: Run, jobs: readonly Job[], end: LeaseEnd): void {
   const { database, queue } = run;
   const { queues } = database;
   for (const job of jobs) {
-    if (end !== 'unused') rememberStart(database, job, run.startedAt);
-    const outcome = handleLeaseEnd(database, queue, job, end);
+    if (end === 'unused') {
+      job.attempts -= 1;
+      returnJob(run, job);
+      continue;
+    }
+    rememberStart(database, job, run.startedAt);
+    const outcome = queues.rules.handleLeaseEnd(database, queue, job, end);
     if (outcome.kind === 'return') {
       returnJob(run, job);
       continue;
@@ -109,7 +117,7 @@ function returnJobs(run: Run, jobs: readonly Job[], end: LeaseEnd): void {
     if (outcome.kind === 'dead') failPermanently(run, job, outcome.reason);
     // Only its delay keeps a job that ends its process in an orderly way from blocking the others.
     else if (end === 'revoked') delayJob(run, job, outcome.delayMs);
-    else delayJob(run, job, limitBackoff(database, queue, job, outcome.delayMs));
+    else delayJob(run, job, queues.rules.limitBackoff(database, queue, job, outcome.delayMs));
   }
 }
 

@@ -1,4 +1,3 @@
-import { type Feature, hasFeature } from '../../raft/membership/cluster-version.ts';
 import type { InterruptionReport } from '../../storage/queue-hooks.ts';
 import { ScratchTables } from '../engine/scratch-tables.ts';
 import type { Row, Tables } from '../engine/store.ts';
@@ -17,6 +16,7 @@ import { Locations } from './locations.ts';
 import { OnceKeys } from './once-keys.ts';
 import type { Queue } from './queue.ts';
 import { fieldOffset, rowRange, SummedTable } from './rows.ts';
+import type { Rules } from './rule-types.ts';
 import { WallClock } from './wall-clock.ts';
 
 export const QUEUE_TABLES = { index: 'queues', values: 'jobs' } as const;
@@ -33,21 +33,14 @@ export type QueueDatabase = {
   /** Log time in ms. */
   readonly now: number;
   readonly lagMs: () => number;
-  readonly appliedVersion: number | null;
   readonly state: { readonly leases: { has(id: number): boolean; hasOwner(id: number): boolean } };
 };
 
-export type Versioned = Pick<QueueDatabase, 'appliedVersion'>;
+export type QueueRules = Rules<QueueDatabase>;
 
-/** Returns whether the entries applied so far have enabled a feature (../applied-version.ts). */
-export function isEnabled({ appliedVersion }: Versioned, feature: Feature): boolean {
-  return appliedVersion !== null && hasFeature(appliedVersion, feature);
-}
-
-/** Returns the time to record for a job. It is 0 below cluster version 7, or if it is unknown. */
+/** Returns the time to record for a job, or 0 if it is unknown. */
 export function readWallTime(database: QueueDatabase): number {
-  if (!isEnabled(database, 'jobTimes')) return 0;
-  return database.queues.wallClock.estimate(database.now) ?? 0;
+  return database.queues.rules.readWallTime(database);
 }
 
 /**
@@ -65,6 +58,8 @@ export function readWallTime(database: QueueDatabase): number {
  * Jobs are not keys: they have no revision, and do not enter the change history.
  */
 export class QueueStore {
+  /** The rules for the next entry. Only compat/versions.ts chooses them. */
+  rules: QueueRules;
   readonly catalog: QueueCatalog;
   readonly values: JobValues;
   readonly lists: JobLists;
@@ -92,7 +87,7 @@ export class QueueStore {
   /** @param fork For a dry run, the state that is otherwise read from the tables. */
   constructor(
     tables: Pick<Tables, 'open'>,
-    hasJobControl: boolean,
+    rules: QueueRules,
     fork?: { readonly catalog: QueueCatalog; readonly nextOnceExpiry: number | null },
   ) {
     const table = tables.open(QUEUE_TABLES.index);
@@ -106,7 +101,8 @@ export class QueueStore {
     this.#tables = [index, values];
     this.values = new JobValues(values);
     this.index = index;
-    this.locations = new Locations(index, hasJobControl);
+    this.rules = rules;
+    this.locations = new Locations(index, rules.indexesLocations);
     this.reasons = new FailureReasons(index);
     this.wallClock = new WallClock(index, counters);
     this.lists = new JobLists(index, counters, this.locations, this.wallClock);
@@ -116,15 +112,10 @@ export class QueueStore {
     this.tasks = new CleanupTasks(index, counters);
   }
 
-  /** Whether the feature `jobControl` is enabled. Until then, every row is as older releases write it. */
-  get hasJobControl(): boolean {
-    return this.locations.isEnabled;
-  }
-
   /** Returns a copy-on-write view, on which writes can be tried. */
   fork(): QueueStore {
     const state = { catalog: new CatalogFork(this.catalog), nextOnceExpiry: this.onceKeys.next };
-    return new QueueStore(new ScratchTables(this.#source), this.hasJobControl, state);
+    return new QueueStore(new ScratchTables(this.#source), this.rules, state);
   }
 
   /**

@@ -11,7 +11,7 @@ import { type Job, sliceRun } from './job.ts';
 import { findPriorityLanes, ISOLATED_LANE, type Lane } from './list-rows.ts';
 import type { Queue } from './queue.ts';
 import { countRunning } from './running.ts';
-import { isEnabled, type QueueDatabase, type QueueStore, readWallTime } from './store.ts';
+import { type QueueDatabase, type QueueStore, readWallTime } from './store.ts';
 
 /** The values of one claim stay within this size, unless the first one alone exceeds it. */
 export const CLAIM_BYTES_MAX = 1 << 20;
@@ -43,7 +43,7 @@ export function take(
   if (queue === null) return { claim: null };
 
   const delivery: Delivery = { jobs: [], bytes: 0, isFull: false };
-  const eligible = findEligibleJobs(database, queue, command, worker);
+  const eligible = queues.rules.findEligibleJobs(database, queue, command, worker);
   if (eligible === 'any' || eligible === 'isolated')
     deliver(queues, queue, ISOLATED_LANE, ONE_JOB, delivery);
   if (eligible === 'any' || eligible === 'ordinary') {
@@ -72,14 +72,8 @@ export function findEligibleJobs(
   command: Take,
   worker: Worker | null,
 ): Exclude<TakePreview, 'decided'> {
-  const { claims, hasJobControl } = database.queues;
+  const { claims } = database.queues;
   if (queue?.paused) return 'none';
-  // At cluster version 6, an isolated job runs alone on its lease, and busy leases get nothing meanwhile.
-  if (hasJobControl && !isEnabled(database, 'crashCount')) {
-    if (worker?.holdsIsolatedJob) return 'none';
-    if (!queue?.isolated) return 'ordinary';
-    return claims.holdsJobs(command.lease) ? 'none' : 'isolated';
-  }
   if (!queue?.isolated || worker?.holdsIsolatedJob) return 'ordinary';
   const name = command.worker ?? worker?.name;
   return name && claims.runsSuspect(name) ? 'ordinary' : 'any';

@@ -11,7 +11,7 @@ import { purgeAll, removeJobs } from './removal.ts';
 import { setKeepDead, trimDeadLetters } from './retention.ts';
 import { retryDead } from './retry-dead.ts';
 import { acknowledge, release } from './settle.ts';
-import { isEnabled, type QueueDatabase, type QueueStore } from './store.ts';
+import type { QueueDatabase, QueueStore } from './store.ts';
 import { take } from './take.ts';
 import { planTicks } from './tick-plans.ts';
 
@@ -40,8 +40,7 @@ export const QUEUE_WRITE_HANDLERS = {
     purgeAll(database, queue);
     queues.catalog.remove(queue);
     startTask(database, { kind: 'claims', target: queue.id });
-    if (isEnabled(database, 'onceKeyRemoval'))
-      startTask(database, { kind: 'onceKeys', target: queue.id });
+    if (queues.rules.removesOnceKeys) startTask(database, { kind: 'onceKeys', target: queue.id });
     return { deleted: true };
   },
 };

@@ -110,6 +110,8 @@ export const FEATURES = {
   jobWrites: 8,
   /** Any write in a session can name earlier writes that it must not overtake. */
   keyOrder: 9,
+  /** Queues have `rateLimit` and `maxRunning`, and delayed jobs can be promoted. */
+  queueLimits: 9,
   /** Nodes publish single keys and bundles of watches, and `changes` accepts `keys` and `prefixes`. */
   watchSelectors: 9,
 } as const satisfies Record<string, number>;

@@ -98,14 +98,18 @@ export const JOB_KEYS = {
   'interruption-counts-no-delivery': replace(
     () => import('../../../../lib/kv/queues/current-run.ts'),
     {
-      refundAttempts: (refundAttempts, _, ...rest) =>
-        refundAttempts({ appliedVersion: 7 }, ...rest),
+      refundAttempts: (_refund, _database, job, count) => {
+        job.attempts -= count;
+      },
     },
   ),
   'new-schedule-drops-the-due-run': replace(replacementModule, {
     replaceWaiting: (replaceWaiting, database, queue, row, ...rest) => {
-      const older = row.list === 'ready' ? patch(database, { appliedVersion: 7 }) : database;
-      replaceWaiting(older, queue, row, ...rest);
+      const { queues } = database;
+      const { rules } = queues;
+      if (row.list === 'ready') queues.rules = { ...rules, indexesRepeatingJobs: false };
+      replaceWaiting(database, queue, row, ...rest);
+      queues.rules = rules;
     },
   }),
   'survived-run-keeps-its-crashes': replace(interruptionsModule, { clearInterruptions: () => {} }),

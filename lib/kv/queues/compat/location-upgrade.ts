@@ -2,11 +2,11 @@
  * Adds the jobs from before cluster version 6 to the index of locations. Clock entries do that in
  * pages while the queues are in use. A job that moves meanwhile gets its entry from that move.
  */
-import { type ErrorReply, errorReply } from '../../protocol/client/request.ts';
-import { decodeClaimJobs } from './claims.ts';
-import { decodeJob, lastIdOf } from './job.ts';
-import { ROW_KINDS, rowKey, rowRange } from './rows.ts';
-import type { QueueStore } from './store.ts';
+import { type ErrorReply, errorReply } from '../../../protocol/client/request.ts';
+import { decodeClaimJobs } from '../claims.ts';
+import { decodeJob, lastIdOf } from '../job.ts';
+import { ROW_KINDS, rowKey, rowRange } from '../rows.ts';
+import type { QueueStore } from '../store.ts';
 
 /** This row holds the key at which the next page starts. */
 const CURSOR_KEY = rowKey('upgradeCursor', []);

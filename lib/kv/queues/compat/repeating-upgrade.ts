@@ -2,13 +2,13 @@
  * Adds the repeating jobs from before cluster version 8 to their index (job-keys.ts). Clock entries do
  * that in pages while the queues are in use.
  */
-import type { Command } from '../../protocol/client/command.ts';
-import type { ErrorReply } from '../../protocol/client/request.ts';
-import { readU48BE } from '../engine/u48.ts';
+import type { Command } from '../../../protocol/client/command.ts';
+import type { ErrorReply } from '../../../protocol/client/request.ts';
+import { readU48BE } from '../../engine/u48.ts';
+import { findJob } from '../lookup.ts';
+import { fieldOffset, rowKey, rowRange } from '../rows.ts';
+import type { QueueStore } from '../store.ts';
 import { UPGRADING } from './location-upgrade.ts';
-import { findJob } from './lookup.ts';
-import { fieldOffset, rowKey, rowRange } from './rows.ts';
-import type { QueueStore } from './store.ts';
 
 /** Examines up to `limit` jobs that have keys. */
 export function listOlderRepeatingJobs(queues: QueueStore, limit: number): void {

@@ -1,0 +1,81 @@
+import type { ParsedOperation } from '../../protocol/client/operations.ts';
+import type { Raw } from '../../protocol/msgpack/raw.ts';
+import type { TakePreview } from '../../storage/queue-hooks.ts';
+import type { Worker } from './claims.ts';
+import type { LeaseEnd } from './cleanup-tasks.ts';
+import type { Extras, Job } from './job.ts';
+import type { JobOptions, KeyEntry } from './job-keys.ts';
+import type { Details, ListRow } from './list-rows.ts';
+import type { Queue } from './queue.ts';
+
+/** An interrupted job returns to its place in the line, is delayed, or becomes a dead letter. */
+export type Outcome =
+  | { readonly kind: 'return' }
+  | { readonly kind: 'delay'; readonly delayMs: number }
+  | { readonly kind: 'dead'; readonly reason: string };
+
+/**
+ * The behavior of queues that has changed between cluster versions. Every node must apply an entry by the
+ * rules of its version. rules.ts has the current ones, and the folder `compat` has the older ones.
+ *
+ * A new argument or setting needs no rule, because the parser rejects it at an older version.
+ */
+export type Rules<Database> = {
+  // Replies
+  /** Removes the fields that the replies of this version lack. Sessions store some replies. */
+  omitNewerFields<Reply extends object>(reply: Reply): Reply;
+  /** Like `omitNewerFields`, for the optional details of a job or a take. */
+  omitNewerDetails<Fields extends object>(details: Fields): Partial<Fields>;
+
+  // Stored rows
+  readonly indexesLocations: boolean;
+  readonly indexesRepeatingJobs: boolean;
+  /** Whether deleting a queue removes its deduplication keys. */
+  readonly removesOnceKeys: boolean;
+  /** Sets the fields of a job that belong to its current run (current-run.ts). */
+  updateRun(job: Job, changes: Partial<Extras>): void;
+  storeRetryReason(database: Database, queue: Queue, job: Job, reason: string | null): void;
+  eraseValues(database: Database, jobs: readonly Job[]): void;
+
+  // The wall clock
+  readonly followsWallClock: boolean;
+  readonly wallDeadlinesPerEntry: number;
+  readWallTime(database: Database): number;
+  dateDeadLetter(database: Database, job: Job): void;
+
+  // Delivery
+  findEligibleJobs(
+    database: Database,
+    queue: Queue | null,
+    command: ParsedOperation<'queue.take'>,
+    worker: Worker | null,
+  ): Exclude<TakePreview, 'decided'>;
+  handleLeaseEnd(database: Database, queue: Queue, job: Job, end: LeaseEnd): Outcome;
+  /** Makes a job ready again. */
+  requeue(database: Database, queue: Queue, job: Job, details: Details): ListRow;
+  keepsPlace(database: Database, row: ListRow, replacement: JobOptions): boolean;
+
+  // Repeating jobs
+  isDeclaredAs(database: Database, job: Job, value: Raw, options: JobOptions): boolean;
+  findIntervalWait(
+    database: Database,
+    knownTick: number,
+    everyMs: number,
+    afterMs: number,
+  ): { readonly tick: number; readonly dueMs?: number };
+  scheduleNextRun(
+    database: Database,
+    queue: Queue,
+    job: Job,
+    entry: KeyEntry,
+    startedAt: number,
+  ): ListRow;
+  limitBackoff(database: Database, queue: Queue, job: Job, backoffMs: number): number;
+  retryRun(
+    database: Database,
+    queue: Queue,
+    dead: ListRow,
+    holder: { readonly job: Job; readonly row: ListRow | null },
+    entry: KeyEntry,
+  ): boolean;
+};

@@ -61,6 +61,7 @@ async function publishLines(
   });
   // The input may have no end, so the command stops, and says which lines it has published.
   const onOutputError = ({ message }: Error): void => {
+    publisher.skipped.flush();
     warn(`raftmq: cannot print the IDs: ${message}\nraftmq: ${publisher.describeProgress()}`);
     process.exit(1);
   };
@@ -68,6 +69,7 @@ async function publishLines(
   try {
     return await forwardLines(publisher, target, isJson);
   } finally {
+    publisher.skipped.flush();
     process.stdout.off('error', onOutputError);
   }
 }

@@ -67,6 +67,6 @@ export function describeProgress(
   return [...done, unknown, `no later line was ${verb}`].join('; ');
 }
 
-function describeLines(first: number, last: number): string {
+export function describeLines(first: number, last: number): string {
   return first === last ? `line ${first}` : `lines ${first} to ${last}`;
 }

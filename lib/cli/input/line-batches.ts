@@ -1,6 +1,7 @@
 import type { Undecodable } from '../../util/decode.ts';
 import { ConfigError } from '../../util/errors.ts';
 import { parseJobValue } from '../tokenizer.ts';
+import { MixedLines } from './mixed-lines.ts';
 
 export type Line = {
   /** The position in the input, from 1. Empty lines count too. */
@@ -55,6 +56,7 @@ export class LineBatches {
 
   /** Returns the problem of the first invalid line, or null at the end of the input. */
   async #read(input: AsyncIterable<string | Undecodable>): Promise<string | null> {
+    const mixed = new MixedLines();
     let number = 0;
     for await (const text of input) {
       number += 1;
@@ -62,7 +64,9 @@ export class LineBatches {
       if (typeof text !== 'string') return text.problem;
       if (text.trim() === '') continue;
       try {
-        this.#batch.push({ number, value: parseJobValue({ text, quote: '', column: 1 }) });
+        const value = parseJobValue({ text, quote: '', column: 1 });
+        mixed.check(number, text, value);
+        this.#batch.push({ number, value });
       } catch (reason) {
         if (!(reason instanceof ConfigError)) throw reason;
         return `line ${number}: ${reason.message}`;

@@ -4,6 +4,7 @@ import { TXN_ITEMS_MAX } from '../../protocol/client/arguments.ts';
 import { JOBS_PER_OPERATION_MAX } from '../../protocol/client/queue-operations.ts';
 import { describeProgress, type LineSink } from '../input/forward-lines.ts';
 import type { Line } from '../input/line-batches.ts';
+import { SkippedLines } from './skipped-lines.ts';
 
 export type PublishSpec = {
   readonly queue: string;
@@ -14,6 +15,9 @@ export type PublishSpec = {
   readonly maxAttempts?: number | undefined;
 };
 
+/** A cluster reports `added` from version 6. */
+type Published = { readonly ids: number[]; readonly added?: boolean };
+
 export type OnPublished = (lines: readonly Line[], ids: readonly number[]) => Promise<void>;
 
 /**
@@ -23,6 +27,7 @@ export type OnPublished = (lines: readonly Line[], ids: readonly number[]) => Pr
 export class LinePublisher implements LineSink {
   /** The most lines that one request can hold. */
   readonly linesMax: number;
+  readonly skipped = new SkippedLines();
   readonly #client: Client;
   readonly #spec: PublishSpec;
   readonly #onPublished: OnPublished;
@@ -76,7 +81,11 @@ export class LinePublisher implements LineSink {
     const then = lines.map(({ number, value }) => {
       return { op: 'queue.publish', ...common, values: [value], once: `${once}/${number}` };
     });
-    const { results } = await send('txn', { then });
-    return (results as readonly { readonly ids: number[] }[]).flatMap(({ ids }) => ids);
+    const results = (await send('txn', { then }))['results'] as readonly Published[];
+    for (const [i, { number }] of lines.entries()) {
+      if (results[i]?.added === false) this.skipped.add(number);
+      else this.skipped.flush();
+    }
+    return results.flatMap(({ ids }) => ids);
   }
 }

@@ -117,6 +117,31 @@ test.serial('publish stops at the first line that does not fit, and --once resum
   t.deepEqual(await takeValues('full'), values);
 });
 
+test.serial('publish --once reports the lines that it skips, and nothing else', async (t) => {
+  const first = await run('publish skips --once k', 'a\n\nc\n\ne');
+  t.like(first, { code: 0, stderr: '' });
+  const repeated = await run('publish skips --once k', 'a\n\nc\n\ne');
+  t.like(repeated, { code: 0, stdout: first.stdout });
+  t.regex(repeated.stderr, /^raftmq: skipped 3 lines \(lines 1 to 5\), .*another key\n$/);
+  const { stderr } = await run('publish skips --once k', 'a\nb\nc\n\ne\nf');
+  t.deepEqual(stderr.match(/\(.*\)/g), ['(line 1)', '(lines 3 to 5)']);
+  t.deepEqual(await takeValues('skips'), ['a', 'c', 'e', 'b', 'f']);
+  // Several hosts run this from cron, which would mail any message.
+  for (const host of [1, 2]) t.is((await run(`publish skips ${host} --once daily`)).stderr, '');
+});
+
+test.serial('publish and send warn about plain text among JSON lines', async (t) => {
+  for (const name of ['publish', 'send']) {
+    const { code, stderr } = await run(`${name} mixed`, '```json\n{"a":1}\n# note\n[2]\n```');
+    t.deepEqual([code, stderr.match(/line \d+/g)], [0, ['line 1', 'line 3', 'line 5']]);
+  }
+  t.deepEqual(await takeValues('mixed'), ['```json', { a: 1 }, '# note', [2], '```']);
+  const { stderr } = await run('publish mixed', '{}\ntext\n'.repeat(20));
+  t.regex(stderr, /^(?:.*plain text.*\n){5}.*not reported\n$/);
+  for (const input of ['#a.jpg\n"[b].jpg"', '4521\nab12\nnull', '{}\n"text"\n7'])
+    t.like(await run('publish mixed', input), { code: 0, stderr: '' });
+});
+
 test.serial('publish names the lines whose outcome is unknown', async (t) => {
   const reply = { ok: false, code: 'TIMEOUT', outcome: 'unknown', message: 'no quorum' } as const;
   let requests = 0;

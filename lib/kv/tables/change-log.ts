@@ -160,14 +160,15 @@ export class ChangeLog {
   /**
    * Yields the next changes that match a scan, and advances it. Its next revision must be retained.
    *
-   * @param maxBytes The scan stops after the block with which it has read this much.
+   * @param maxBytes The scan stops after the block with which it has read this much, once it has advanced.
    */
   *continueScan(scan: ChangeScan, maxBytes: number): Iterable<RetainedChange> {
+    const first = scan.next;
     let bytes = 0;
-    for (const [block, blockFirst] of this.#blocksFrom(scan.next)) {
+    for (const [block, blockFirst] of this.#blocksFrom(first)) {
       yield* decodeBlock(block, blockFirst, scan);
       bytes += block.length;
-      if (bytes >= maxBytes) return;
+      if (bytes >= maxBytes && scan.next > first) return;
     }
   }
 
@@ -176,7 +177,7 @@ export class ChangeLog {
     return rev >= (this.#blockFirstRevs.at(-RECENT_BLOCKS) ?? 0);
   }
 
-  /** Yields the block that holds revision `first` and all later ones. */
+  /** Yields the last stored block that starts at or before revision `first`, and all later ones. */
   *#blocksFrom(first: number): Iterable<readonly [block: Buffer, firstRev: number]> {
     const start = this.#blockFirstRevs.findLast((block) => block <= first) ?? 0;
     for (const { key, value } of this.#table.rows(u48(start), null)) yield [value, firstRev(key)];

@@ -306,6 +306,29 @@ test('a changes read with a rare prefix scans the history in steps', (t) => {
   t.is(machine.readInSteps(request({ op: 'changes', since: 17, prefix: 'rare/' })), null);
 });
 
+test('a changes read can start at every revision among values that exceed a step', (t) => {
+  // This store leaves the newest changes in a block that has not been written.
+  const store = new WriteBackStore(
+    new MemoryTables(),
+    { ...STORE_LIMITS, bytes: 9 << 20 },
+    null,
+    setImmediate,
+  );
+  const history = { revs: 1000, bytes: 9 << 20 };
+  const machine = openKvStateMachine(store, { ...LIMITS, valueBytes: 4 << 20, history });
+  for (const [i, bytes] of [1, 300_000, 1, 1, 2_200_000, 1].entries()) {
+    apply(machine, put(bytes === 1 ? 'small' : 'large', 'v'.repeat(bytes)));
+    for (let since = 0; since <= i; since += 1) {
+      const expected = [1, 3, 4, 6].filter((rev) => rev > since && rev <= i + 1);
+      for (const filter of [{ keys: ['small'] }, { prefix: 's' }]) {
+        const changes = read(machine, { op: 'changes', since, ...filter })['changes'];
+        const revs = (changes as { rev: number }[]).map(({ rev }) => rev);
+        t.deepEqual(revs, expected);
+      }
+    }
+  }
+});
+
 test('a changes read fails if the history is compacted between its steps', (t) => {
   const { addNoise, steps } = createLongHistory();
   steps.next();

@@ -6,7 +6,7 @@ import {
   type Outcome,
 } from '../../../lib/client/features/queues/outcome.ts';
 import { describeReason, withoutStack } from '../../../lib/client/features/queues/reason.ts';
-import { findSpaceError } from '../../../lib/client/features/queues/shortage.ts';
+import { findSpaceError } from '../../../lib/client/features/queues/space-errors.ts';
 
 const FULL = withoutStack(clientError('put', 'QUEUE_FULL', 'full'));
 const RETURNED: Outcome = { kind: 'returned' };
@@ -104,7 +104,7 @@ test('only an error of raftmq shows a lack of space, whichever copy has made it'
     const foreign = Object.assign(new Error('full'), { code });
     const copy = Object.assign(new Error('full'), { code, name: 'RaftmqError' });
     t.is(findSpaceError(foreign), null);
-    t.is(findSpaceError(copy), copy);
-    t.is(findSpaceError(Object.assign(foreign, { cause: copy })), copy);
+    t.is<unknown, unknown>(findSpaceError(copy), copy);
+    t.is<unknown, unknown>(findSpaceError(Object.assign(foreign, { cause: copy })), copy);
   }
 });

@@ -112,11 +112,12 @@ export class Consumer {
   }
 
   get #freeSlots(): number {
-    return Math.min(this.#spec.concurrency, this.#shortage.jobsMax) - this.#occupied.size;
+    return Math.min(this.#spec.concurrency - this.#occupied.size, this.#shortage.freeSlots);
   }
 
   freeSlot(delivery: Delivery): void {
     if (!this.#occupied.delete(delivery)) return;
+    this.#shortage.onJobEnded(delivery);
     // Fast jobs follow each other before the settler sends its batch, so they share one request.
     if (this.#buffer.length > 0 && this.#pacer.hasTime) this.#startNext();
     if (this.#freeSlots > 0) this.#wake();
@@ -264,6 +265,7 @@ export class Consumer {
     const delivery = this.#buffer.shift() as Delivery;
     if (delivery.isAborted) return delivery.returnUnused();
     this.#occupied.add(delivery);
+    this.#shortage.onJobStarted(delivery);
     this.#listener.onDelivery(delivery);
   }
 

@@ -1,6 +1,5 @@
 import { SUSPECT_CRASHES } from '../../../protocol/suspects.ts';
 import { clientErrorReply, RaftmqError } from '../../common/error.ts';
-import { hasCode } from '../../common/error-policy.ts';
 import { clientError } from '../../common/request.ts';
 import { DeliveredJob, type TakenJob } from './delivered-job.ts';
 import {
@@ -14,7 +13,7 @@ import {
 } from './outcome.ts';
 import { withoutStack } from './reason.ts';
 import type { Claim, Settled, Settler } from './settler.ts';
-import { findSpaceError } from './shortage.ts';
+import { findFullQueueDelay, findSpaceError } from './space-errors.ts';
 import type { Job } from './types.ts';
 
 /** Notifies the consumer of a job when it stops needing the worker's capacity. */
@@ -53,6 +52,7 @@ export class Delivery {
   readonly #listener: DeliveryListener;
   readonly #signal = new LazySignal();
   #state: State = BUFFERED;
+  #startedAtMs = 0;
 
   constructor(taken: TakenJob, claim: Claim, settler: Settler, listener: DeliveryListener) {
     this.#crashes = taken.crashes ?? 0;
@@ -85,7 +85,8 @@ export class Delivery {
   }
 
   /** Must be called just before the application gets the job. */
-  start(): void {
+  start(nowMs: number): void {
+    this.#startedAtMs = nowMs;
     this.#state = RUNNING;
     if (this.#crashes >= SUSPECT_CRASHES) this.#settler.reporter.onSuspect(this.job, this.#crashes);
   }
@@ -193,12 +194,17 @@ export class Delivery {
     }
     if (!spaceError) return this.settle(action);
     const { shortage } = this.#settler;
-    shortage.slowDown();
-    shortage.flagsWrites ||= hasCode(spaceError, 'NO_SPACE');
+    // A full queue says nothing about the worker's other jobs, which may publish elsewhere.
+    const isQueueFull = spaceError.code === 'QUEUE_FULL';
+    if (!isQueueFull) {
+      shortage.slowDown(this.#startedAtMs);
+      shortage.flagsWrites = true;
+    }
     if (!isRefunded) return this.settle(action);
     shortage.warn(spaceError);
     // The delay lets the jobs behind this one run, which may free the space that it needs.
-    return this.settle({ ...action, delay: action.delay ?? shortage.delayMs });
+    const delayMs = isQueueFull ? findFullQueueDelay(this.job) : shortage.delayMs;
+    return this.settle({ ...action, delay: action.delay ?? delayMs });
   }
 
   #onReply(op: string, { lost, isInDoubt }: Settled): void {

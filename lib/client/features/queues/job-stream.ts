@@ -57,7 +57,7 @@ export class JobStream extends PullStream<Job> {
       if (delivery.isAborted) continue;
       this.#buffered.delete(delivery);
       this.#unsettled.add(delivery);
-      delivery.start();
+      delivery.start(this.#environment.clock.now());
       return { done: false, value: delivery.job };
     }
     return null;

@@ -1,6 +1,7 @@
 import { mayRunAgain, type ReleaseKind } from '../../../protocol/client/queue-operations.ts';
+import type { RaftmqError } from '../../common/error.ts';
 import { describeReason } from './reason.ts';
-import { findSpaceError } from './shortage.ts';
+import { findSpaceError } from './space-errors.ts';
 
 /** Wraps a thrown value, which may itself be null or undefined. */
 export type Failure = { readonly reason: unknown };
@@ -54,8 +55,8 @@ export type Settlement = {
   readonly action: 'ack' | 'leave' | Release;
   /** The failure to report to the application. */
   readonly failure?: Failure | undefined;
-  /** Set if the job lacks space. The worker then slows down, and delays the job if that returns. */
-  readonly spaceError?: Error;
+  /** Set if the job lacks space. It is then delayed if it returns. */
+  readonly spaceError?: RaftmqError;
 };
 
 const ACKNOWLEDGE: Settlement = { action: 'ack' };

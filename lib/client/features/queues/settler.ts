@@ -144,7 +144,7 @@ export class Settler {
   #findDelayMs(error: RaftmqError, failures: number): number {
     if (error.code !== 'NO_SPACE') return backoffMs(failures, 1);
     // The retries of a release must not keep slowing down the jobs that free the space for it.
-    if (failures === 1) this.shortage.slowDown();
+    if (failures === 1) this.shortage.slowDown(null);
     this.shortage.warn(error);
     return this.shortage.delayMs;
   }

@@ -1,6 +1,5 @@
 import { onAbort } from '../../common/abort.ts';
 import type { RaftmqError } from '../../common/error.ts';
-import { policyOf } from '../../common/error-policy.ts';
 import { sleep, TIMER_MS_MAX } from '../../time/clock.ts';
 import type { RecipeEnvironment } from '../leases/environment.ts';
 
@@ -10,31 +9,10 @@ const PAUSE_MS = { min: 250, max: 10_000 };
 const DELAY_MS_MIN = 1000;
 /**
  * A worker also runs more jobs after this long without an error, so that one long job does not hold up
- * all others. The length of the shortage is added, because slow jobs may take that long to fail.
+ * all others. It adds twice the time that a job has taken to fail, because the next may be as slow.
  */
-const QUIET_MS = 30_000;
+const QUIET_MS = 10_000;
 const WARN_EVERY_MS = 60_000;
-const CAUSES_MAX = 32;
-
-/**
- * Returns the error about a full disk, quota or queue that a handler has thrown or wrapped, or null.
- * It checks the name, because the error may come from another copy of this package, and other libraries
- * use the same codes.
- */
-export function findSpaceError(thrown: unknown): Error | null {
-  const candidates = [thrown];
-  try {
-    for (let i = 0; i < Math.min(candidates.length, CAUSES_MAX); i += 1) {
-      const error = candidates[i] as (RaftmqError & { readonly errors?: unknown }) | null;
-      if (typeof error !== 'object' || error === null) continue;
-      if (error.name === 'RaftmqError' && policyOf(error.code).isFull) return error;
-      candidates.push(error.cause, ...(Array.isArray(error.errors) ? error.errors : []));
-    }
-  } catch {
-    // A value whose properties throw is an ordinary failure.
-  }
-  return null;
-}
 
 type ShortageListener = {
   readonly concurrency: number;
@@ -44,12 +22,13 @@ type ShortageListener = {
 };
 
 /**
- * Slows a worker down while its jobs lack space, and warns the application. A handler may have side
+ * Slows a worker down while its jobs get `NO_SPACE`, and warns the application. A handler may have side
  * effects before it fails, so the worker tries one job at a time, at growing intervals. Each success
- * doubles the number of jobs again.
+ * doubles the number of jobs again. Only the jobs that start meanwhile count, since the others may
+ * run for hours.
  */
 export class Shortage {
-  /** The most jobs that the worker may hold, apart from its own settings. */
+  /** The most probes that the worker may run, apart from its own settings. */
   jobsMax = Number.POSITIVE_INFINITY;
   /**
    * Whether a handler has ever failed with `NO_SPACE`. Its writes then succeed only because they are flagged
@@ -59,6 +38,11 @@ export class Shortage {
   readonly #environment: RecipeEnvironment;
   readonly #queue: string;
   readonly #worker: ShortageListener;
+  /** The running jobs that count against `jobsMax`, which all started after `#probesSinceMs`. */
+  readonly #probes = new Set<object>();
+  #probesSinceMs = 0;
+  /** The longest time that a job has taken to fail in this shortage. */
+  #slowestFailureMs = 0;
   /** The time of the first error since the last success, or null. */
   #sinceMs: number | null = null;
   #pausedUntilMs: number | null = null;
@@ -70,6 +54,11 @@ export class Shortage {
     this.#queue = queue;
     this.#worker = worker;
     onAbort(worker.signal, () => this.#cancelQuietTimer?.());
+  }
+
+  /** The number of further jobs that may start. */
+  get freeSlots(): number {
+    return this.jobsMax - this.#probes.size;
   }
 
   /** Whether an error has occurred since the last pause. */
@@ -90,8 +79,25 @@ export class Shortage {
     return this.#sinceMs === null ? 0 : this.#environment.clock.now() - this.#sinceMs;
   }
 
-  slowDown(): void {
+  onJobStarted(job: object): void {
+    if (Number.isFinite(this.jobsMax)) this.#probes.add(job);
+  }
+
+  onJobEnded(job: object): void {
+    this.#probes.delete(job);
+  }
+
+  /** @param startedAtMs The start of the job that has failed, or null if a release has failed. */
+  slowDown(startedAtMs: number | null): void {
     const now = this.#environment.clock.now();
+    const isNew = !Number.isFinite(this.jobsMax);
+    // If each older job that fails made room for a probe, the worker would keep its concurrency.
+    if (isNew || (startedAtMs !== null && startedAtMs > this.#probesSinceMs)) {
+      this.#probes.clear();
+      this.#probesSinceMs = now;
+    }
+    const ranMs = now - (startedAtMs ?? now);
+    this.#slowestFailureMs = Math.max(isNew ? 0 : this.#slowestFailureMs, ranMs);
     this.#sinceMs ??= now;
     this.#pausedUntilMs = now + this.#pauseMs;
     this.#setLimit(1);
@@ -110,19 +116,23 @@ export class Shortage {
   #setLimit(jobsMax: number): void {
     this.jobsMax = jobsMax;
     this.#cancelQuietTimer?.();
-    const quietMs = Math.min(QUIET_MS + this.#elapsedMs, TIMER_MS_MAX);
+    const quietMs = Math.min(this.#pauseMs + QUIET_MS + 2 * this.#slowestFailureMs, TIMER_MS_MAX);
     if (Number.isFinite(jobsMax) && !this.#worker.signal.aborted)
       this.#cancelQuietTimer = this.#environment.clock.after(quietMs, () => this.#raiseLimit());
     this.#worker.onLimitChange();
   }
 
-  warn({ message }: Error): void {
+  warn({ code, message }: RaftmqError): void {
     const { clock, stalls } = this.#environment;
     const now = clock.now();
     if (now - this.#warnedAtMs < WARN_EVERY_MS) return;
     this.#warnedAtMs = now;
+    const effect =
+      code === 'QUEUE_FULL'
+        ? 'Each of these jobs is delayed and tried again'
+        : 'The worker tries one job at a time until one succeeds';
     stalls.warn(
-      `jobs of the queue ${this.#queue} are waiting for space, which uses no attempts: ${message}. The worker tries one job at a time until one succeeds`,
+      `jobs of the queue ${this.#queue} are waiting for space, which uses no attempts: ${message}. ${effect}`,
     );
   }
 

@@ -21,7 +21,7 @@ const SLOW_CLOSE_MS = 10_000;
 /** The time for the revocation of the lease, which follows the cleanup of aborted handlers. */
 const REVOKE_MS = 300;
 /** `close` resolves within a second after its deadline, even if the cluster does not reply. */
-const ABORT_WAIT_MS = CLEANUP_MS + REVOKE_MS;
+export const ABORT_WAIT_MS = CLEANUP_MS + REVOKE_MS;
 const RETURNED: Outcome = { kind: 'returned' };
 
 /**
@@ -121,7 +121,7 @@ export class Worker {
 
   async #processJob(delivery: Delivery): Promise<void> {
     this.#runningCount += 1;
-    delivery.start();
+    delivery.start(this.#environment.clock.now());
     let outcome = RETURNED;
     try {
       const context = this.consumer.flagsWrites ? this.#environment.jobContext : undefined;

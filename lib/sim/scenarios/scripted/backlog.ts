@@ -6,6 +6,7 @@ import type { SizedDisk } from '../../env/sized-disk.ts';
 import { ScriptedCluster } from '../cluster.ts';
 import { complete, getOutcome, startApplication } from '../library.ts';
 import { expect } from '../scenario.ts';
+import { FULL_QUEUE_SCENARIOS } from './full-queues.ts';
 
 const MIB = 1 << 20;
 const JOBS = 32;
@@ -218,6 +219,22 @@ async function probeWithoutSpace(seed: number): Promise<void> {
   expect(overlaps, 'the worker regains its concurrency');
 }
 
+/** Jobs that never end have started before the shortage, and one of the probes is such a job too. */
+async function probeBesideLongJobs(seed: number): Promise<void> {
+  const backlog = await new Backlog(seed, 1).fill('a lowered quota');
+  let [result, endless] = [RESULT.repeat(40), 2];
+  backlog.work(({ id }, client) =>
+    endless-- > 0 ? new Promise(() => {}) : client.put(`results/${id}`, result),
+  );
+  await backlog.cluster.run(15_000);
+  const probes = backlog.starts.length - CONCURRENCY;
+  expect(probes > 5, `the worker keeps trying jobs beside the long ones, but tried ${probes}`);
+  [result, endless] = [RESULT, 1];
+  await backlog.cluster.run(35_000);
+  const { acknowledged } = await complete(backlog.cluster, backlog.client.queue('backlog').info());
+  expect(acknowledged === JOBS - 3, `all ${JOBS - 3} short jobs finish, not ${acknowledged}`);
+}
+
 type Run = (seed: number) => Promise<void>;
 
 export const BACKLOG_SCENARIOS: readonly (readonly [title: string, run: Run])[] = [
@@ -241,4 +258,6 @@ export const BACKLOG_SCENARIOS: readonly (readonly [title: string, run: Run])[] 
     drainAfterFailures,
   ],
   ['a worker that lacks space tries one job at a time, at growing intervals', probeWithoutSpace],
+  ['long jobs do not keep a worker from recovering from a shortage', probeBesideLongJobs],
+  ...FULL_QUEUE_SCENARIOS,
 ];

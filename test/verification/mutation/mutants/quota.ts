@@ -73,7 +73,7 @@ export const ADMISSION = {
 /** Bugs that make a lack of space cost a job an attempt. */
 export const SPARED_ATTEMPTS = {
   'lack-of-space-uses-an-attempt': replace(
-    () => import('../../../../lib/client/features/queues/shortage.ts'),
+    () => import('../../../../lib/client/features/queues/space-errors.ts'),
     { findSpaceError: () => null },
   ),
   'delayed-unused-job-uses-an-attempt': replace(
@@ -139,8 +139,8 @@ export const DRAINING = {
     {
       Shortage: (Real) =>
         class extends Real {
-          override slowDown(): void {
-            super.slowDown();
+          override slowDown(startedAtMs: number | null): void {
+            super.slowDown(startedAtMs);
             this.jobsMax = Number.POSITIVE_INFINITY;
           }
         },

@@ -25,7 +25,7 @@ await node.ready;
 const emails = node.client.queue('emails');
 
 // Returning acknowledges a job. Throwing retries it after a delay, on any replica.
-const worker = emails.work(async ({ value, attempt, signal }) => {
+emails.work(async ({ value, attempt, signal }) => {
   console.log(`sending to ${value.to}, attempt ${attempt}`);
   await sleep(500, undefined, { signal }); // This stands for the mail server.
   if (value.to.startsWith('flaky') && attempt === 1) throw new Error('the mail server is busy');
@@ -69,8 +69,7 @@ server.listen(PORT, '127.0.0.1', () => console.log(`node ${node.id} is listening
 await new Promise((resolve) => {
   onSignal = resolve;
 });
-// Finish the requests, then the jobs, and stop the node last, because both need it.
+// Finish the requests first, because they need the node. It then waits for the running jobs.
 await new Promise((resolve) => server.close(resolve));
-await worker.close({ waitMs: 10_000 });
-await node.stop();
+await node.stop({ waitMs: 10_000 });
 console.log(`node ${node.id} has stopped`);

@@ -38,6 +38,7 @@ import { Contenders } from './features/locks/contenders.ts';
 import { Election } from './features/locks/election.ts';
 import type { Lock } from './features/locks/lock.ts';
 import { type WaitOptions, WaitQueue } from './features/locks/wait-queue.ts';
+import { finishJobs } from './features/queues/finish-jobs.ts';
 import { rejectQueueSettings } from './features/queues/options.ts';
 import { listQueues, Queue, type QueueReadOptions } from './features/queues/queue.ts';
 import { Queues } from './features/queues/queues.ts';
@@ -167,6 +168,7 @@ export class Client {
     this.#contenders = new Contenders(context, settings.awaitStart);
     this.#leases = new HeldLeases(context);
     this.#queues = new Queues(this.#calls, context, settings, options.pendingMax);
+    closure.finishJobs = (waitMs) => finishJobs(this.#queues, waitMs);
     this.#channels = new Channels(feedContext, options.pendingMax);
     testClock?.listen(this.#queues, this.#queues.closed);
   }

@@ -1,10 +1,13 @@
 import { Revocations } from './revocations.ts';
 
-/** Words the errors of a closed client. An application did not close the client of a failed node. */
+/** What an embedded node needs to close its client, which is not part of the client's public API. */
 export class Closure {
+  /** Words the errors of a closed client. An application did not close the client of a failed node. */
   reason: string | null = null;
   /** Only the client of an embedded node has these. */
   revocations: Revocations | null = null;
+  /** See features/queues/finish-jobs.ts. */
+  finishJobs: ((waitMs: number) => Promise<void>) | null = null;
 
   constructor(client: object) {
     closures.set(client, this);
@@ -25,6 +28,10 @@ export function trackRevocations(client: object): Revocations {
   const closure = closures.get(client);
   if (closure) closure.revocations = revocations;
   return revocations;
+}
+
+export async function finishJobsOf(client: object, waitMs: number): Promise<void> {
+  await closures.get(client)?.finishJobs?.(waitMs);
 }
 
 export function describeClosed(closure?: Closure, message = 'the client is closed'): string {

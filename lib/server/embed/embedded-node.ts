@@ -1,7 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client } from '../../client/client.ts';
-import { RaftmqError } from '../../client/common/error.ts';
+import { finishJobsOf } from '../../client/common/closure.ts';
+import { clientErrorReply, RaftmqError } from '../../client/common/error.ts';
 import { describeException } from '../../util/describe-exception.ts';
+import { describeValue } from '../../util/describe-value.ts';
 import { removeSelf } from './leave.ts';
 import type { EmbeddedOptions } from './options.ts';
 import type { NodeConnection } from './own-client.ts';
@@ -25,6 +27,12 @@ export type EmbeddedNode = {
    * ends only the caller's use, and any other caller keeps the node running.
    */
   stop(): Promise<void>;
+  /**
+   * First closes the workers of `client`, and waits for their jobs and for those that are running on
+   * other replicas, which may need this node's vote. After `waitMs`, it aborts its own jobs as
+   * `Worker.close` does.
+   */
+  stop(options: { readonly waitMs?: number | undefined }): Promise<void>;
   /** Removes the node from the cluster permanently, and stops it. */
   leave(): Promise<void>;
   /** Stops the node. */
@@ -96,8 +104,23 @@ export function embedNode(
     // The leader's notice may not have arrived, but the next start must know of the removal.
     await shutDown(true);
   };
-  const stop = (): Promise<void> => shutDown(false);
+  const stop = async (stopOptions?: StopOptions): Promise<void> => {
+    const waitMs = resolveStopWait(stopOptions);
+    if (waitMs !== null) await finishJobsOf(client, waitMs);
+    await shutDown(false);
+  };
   return { id, client, ready, closed, stop, leave, [Symbol.asyncDispose]: stop };
+}
+
+type StopOptions = { readonly waitMs?: unknown } | null;
+
+/** As a listener or a hook, `stop` gets arguments of any kind, so only `waitMs` is checked. */
+function resolveStopWait(options?: StopOptions): number | null {
+  const waitMs = options?.waitMs ?? null;
+  if (waitMs === null) return null;
+  if (typeof waitMs === 'number' && !Number.isNaN(waitMs)) return Math.max(0, waitMs);
+  const message = `waitMs must be a number, found ${describeValue(waitMs)}`;
+  throw new RaftmqError('stop', clientErrorReply('BAD_REQUEST', message));
 }
 
 /** Resolves once the node has applied every entry that was committed before the call. */

@@ -92,7 +92,7 @@ export class Queue<Value = unknown> {
     this.#queues.checkOpen('work');
     const run = handler as (job: Types.Job) => unknown;
     const worker = new Worker(this.#queues.environment, { ...spec, timeoutMs, handler: run });
-    this.#queues.track(worker.consumer);
+    this.#queues.track(worker.consumer, worker);
     return worker;
   }
 

@@ -13,7 +13,7 @@ import {
 } from '../../common/request.ts';
 import type { SkipListener } from '../../platform/test-clock.ts';
 import { createValueLimits, type PendingLimits } from '../../requests/pending-limits.ts';
-import { waitForCleanup } from '../../time/clock.ts';
+import { TIMER_MS_MAX, waitAtMost, waitForCleanup } from '../../time/clock.ts';
 import type { RecipeEnvironment } from '../leases/environment.ts';
 import type { Consumer } from './consumer.ts';
 import { type KeyCall, KeyOrder } from './key-order.ts';
@@ -26,6 +26,7 @@ import { ScheduleSizes } from './schedule-sizes.ts';
 import { Scheduler } from './scheduler.ts';
 import { SharedReads } from './shared-reads.ts';
 import type { PublishOptions, ScheduleOptions } from './types.ts';
+import type { Worker } from './worker.ts';
 
 /** Holds the publishers, workers and schedules of one client, which all handles of a queue share. */
 export class Queues implements SkipListener {
@@ -39,7 +40,8 @@ export class Queues implements SkipListener {
   readonly #limits: PendingLimits;
   readonly #keyOrder = new KeyOrder();
   readonly #publishers: Publishers;
-  readonly #consumers = new Set<Consumer>();
+  /** The consumer of a job stream has no worker. */
+  readonly #consumers = new Map<Consumer, Worker | null>();
   readonly #scheduler: Scheduler;
   readonly #scheduleSizes: ScheduleSizes;
   readonly #closed = new AbortController();
@@ -123,7 +125,9 @@ export class Queues implements SkipListener {
   }
 
   async prepareForSkip(skipped: Promise<void>): Promise<void> {
-    await Promise.all([...this.#consumers].map((consumer) => consumer.suspendIfIdle(skipped)));
+    await Promise.all(
+      [...this.#consumers.keys()].map((consumer) => consumer.suspendIfIdle(skipped)),
+    );
     await this.drainWrites();
   }
 
@@ -133,9 +137,20 @@ export class Queues implements SkipListener {
   }
 
   /** Keeps a consumer until it has ended, so that closing the client can abort it. */
-  track(consumer: Consumer): void {
-    this.#consumers.add(consumer);
+  track(consumer: Consumer, worker: Worker | null = null): void {
+    this.#consumers.set(consumer, worker);
     void consumer.ended.then(() => this.#consumers.delete(consumer));
+  }
+
+  /** Closes all workers and job streams, and aborts the jobs that are still running after `waitMs`. */
+  async closeConsumers(waitMs: number): Promise<void> {
+    const closing = [...this.#consumers].map(async ([consumer, worker]) => {
+      if (worker) return await worker.close({ waitMs });
+      consumer.stop();
+      await waitAtMost(this.environment.clock, Math.min(waitMs, TIMER_MS_MAX), consumer.ended);
+      await consumer.abort();
+    });
+    await Promise.all(closing);
   }
 
   checkOpen(op: string): void {
@@ -148,7 +163,7 @@ export class Queues implements SkipListener {
     this.#closed.abort();
     this.#scheduler.close();
     this.#publishers.close(describeClosed(this.environment.closure));
-    const aborted = [...this.#consumers].map((consumer) => consumer.abort());
+    const aborted = [...this.#consumers.keys()].map((consumer) => consumer.abort());
     await waitForCleanup(this.environment.clock, aborted);
   }
 }

@@ -1,6 +1,6 @@
 import { fileURLToPath } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
-import { listProcesses, signalIfPossible } from '../../lib/cli/lock/process-table.ts';
+import { listProcesses, signalIfPossible } from '../../lib/cli/supervision/process-table.ts';
 import type { Client } from '../../lib/client/client.ts';
 import { raftmq, raftmqInTerminal, startProcess } from '../integration/cli/process.ts';
 import { startInProcessCluster } from '../support/in-process-cluster.ts';
@@ -126,7 +126,7 @@ for (const [name, script, signal, target] of [
     await job.waitForStderr('the lock is held until they exit');
     t.is(await client.tryLock('a'), null);
     send();
-    t.notRegex((await job.finish()).stderr, /releasing the lock/);
+    t.notRegex((await job.finish()).stderr, /releasing the lock|stopping process/);
     t.is(await countKeys(client), 0);
   });
 }
@@ -152,33 +152,92 @@ test.serial('raftmq lock does not wait for a service that a trap starts', async 
   t.true(isRunning());
 });
 
-for (const [name, trap, signal, target] of [
-  ['a reload', 'trap done=1 HUP', 'SIGHUP', 'process'],
-  ['Ctrl-C', ':', 'SIGINT', 'group'],
+for (const signal of ['SIGHUP', 'SIGUSR2'] as const) {
+  test.serial(
+    `a service keeps running if its script exits after a reload by ${signal}`,
+    async (t) => {
+      const { lock } = await startCli(t);
+      const job = lock(
+        'a',
+        '--grace',
+        '0',
+        'sh',
+        '-c',
+        `trap done=1 HUP USR2; ${SERVICE}; ${WAIT}`,
+      );
+      const isRunning = await watchService(t, job);
+      job.child.kill(signal);
+      t.like(await job.finish(), { code: 0, stderr: '' });
+      t.true(isRunning());
+    },
+  );
+}
+
+const STUBBORN = `sh -c 'trap "" INT TERM; echo "service $$"; exec sleep 200'`;
+for (const [name, script, signal, target] of [
+  ['SIGTERM', `${STUBBORN} & wait`, 'SIGTERM', 'raftmq'],
+  ['a trap', `trap "exit 0" TERM; ${STUBBORN} & wait`, 'SIGTERM', 'raftmq'],
+  [
+    'SIGTERM and a reload',
+    `trap 'kill -HUP $PPID' TERM; trap exit HUP; ${STUBBORN} & wait; wait`,
+    'SIGTERM',
+    'raftmq',
+  ],
+  ['Ctrl-C', `${STUBBORN} & wait`, 'SIGINT', 'group'],
+  ['SIGTERM to the group', `timeout 200 ${STUBBORN}; :`, 'SIGTERM', 'group'],
+  ['a crash', `${STUBBORN} & wait`, 'SIGKILL', 'command'],
 ] as const) {
-  testOnLinux(`the lock is released although a service keeps running after ${name}`, async (t) => {
-    const { client, endpoints } = await startCli(t);
-    const script = `${trap}; nohup ${SERVICE}; sleep 1; ${WAIT}`;
-    const job = raftmqInTerminal(t, 'lock', '--endpoints', endpoints, 'a', 'sh', '-c', script);
+  testOnLinux(
+    `the next holder starts when the remaining processes are gone after ${name}`,
+    async (t) => {
+      const { client, endpoints } = await startCli(t);
+      const options = ['--endpoints', endpoints, '--grace', '100', '--kill-after', '200'];
+      const job = raftmqInTerminal(t, 'lock', ...options, 'a', 'sh', '-c', `echo $$; ${script}`);
+      const isRunning = await watchService(t, job);
+      const pid = job.child.pid as number;
+      const command = Number(await job.waitForStdout(/^\d+$/));
+      process.kill({ raftmq: pid, group: -pid, command }[target], signal);
+      await client.lock('a', { timeoutMs: 60_000 });
+      t.false(isRunning());
+      t.regex((await job.finish()).stderr, /SIGTERM in 100 ms\n.*stopping process/);
+    },
+  );
+}
+
+testOnLinux('a process finishes within the grace period, and so does its orphan', async (t) => {
+  const { client, lock } = await startCli(t);
+  const program = `echo started; read line; (read line <&3; echo finished) &`;
+  const job = lock('a', '--grace', '100000', 'sh', '-c', `sh -c '${program}' 3<&0; :`);
+  await job.waitForStdout('started');
+  job.child.kill('SIGTERM');
+  await job.waitForStderr('the lock is held until they exit');
+  job.child.stdin.write('\n');
+  await t.throwsAsync(client.lock('a', { timeoutMs: 1000 }), { code: 'TIMEOUT' });
+  t.like(await job.finish('\n'), { code: 143, lines: ['started', 'finished'] });
+});
+
+test.serial('the grace period does not limit a command that is still shutting down', async (t) => {
+  const { lock } = await startCli(t);
+  const script = `trap 'sleep 0.5 && exit 7' TERM; ${WAIT}`;
+  const job = lock('a', '--grace', '0', '--kill-after', '1', 'sh', '-c', script);
+  await job.waitForStdout('ready');
+  job.child.kill('SIGTERM');
+  t.like(await job.finish(), { code: 7, stderr: '' });
+});
+
+for (const [name, script, warning] of [
+  ['succeeds', SERVICE, /^$/],
+  ['fails, with a warning', `set -e; ${SERVICE}; false`, /has left process \d+ running/],
+  ['is killed, if it has used setsid', `setsid -w sh -c '${SERVICE}'; kill -9 $$`, /^$/],
+] as const) {
+  testOnLinux(`a service outlives a script that ${name}`, async (t) => {
+    const { lock } = await startCli(t);
+    const job = lock('a', '--grace', '0', 'sh', '-c', script);
     const isRunning = await watchService(t, job);
-    await job.waitForStdout('ready');
-    if (target === 'group') job.signal(signal);
-    else job.child.kill(signal);
-    await eventually(async () => (await countKeys(client)) === 0);
-    t.regex((await job.finish()).stderr, /releasing the lock while process \d+ is still running/);
+    t.regex((await job.finish()).stderr, warning);
     t.true(isRunning());
   });
 }
-
-test.serial('--grace limits the wait for a helper that never exits', async (t) => {
-  const { client, lock } = await startCli(t);
-  const job = lock('a', '--grace', '300', 'sh', '-c', `${SERVICE}; wait`);
-  const isRunning = await watchService(t, job);
-  job.child.kill('SIGTERM');
-  await eventually(async () => (await countKeys(client)) === 0);
-  t.regex((await job.finish()).stderr, /or 300 ms have passed.*raise --grace/s);
-  t.true(isRunning());
-});
 
 testOnLinux(
   'raftmq lock notices a signal to its group before it has handled that signal',
@@ -192,7 +251,7 @@ testOnLinux(
     job.child.kill('SIGSTOP');
     for (const { pid } of children) process.kill(pid, 'SIGTERM');
     job.child.kill('SIGCONT');
-    await job.waitForStderr('or 100000 ms have passed');
+    await job.waitForStderr('SIGTERM in 100000 ms');
     t.is(await client.tryLock('a'), null);
   },
 );

@@ -1,19 +1,19 @@
-import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client, connect, type Lock, RaftmqError } from '../../client/client.ts';
 import { abortable } from '../../client/common/abort.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import type { ParsedArgs } from '../arguments.ts';
 import { resolveTarget, throwWithAdvice } from '../connection-options.ts';
 import { exitCodeOf, reportStartFailure } from '../exit-codes.ts';
-import { Job } from '../lock/job.ts';
+import { LockedCommand } from '../lock/locked-command.ts';
 import { LOCK_OPTIONS } from '../lock/options.ts';
 import { SignalRelay } from '../lock/signal-relay.ts';
-import { waitForSteps } from '../lock/wait-for-steps.ts';
 import { type OptionValues, parseOptionValues } from '../options.ts';
+import { describeProcesses, listProcesses } from '../supervision/process-table.ts';
+import { type StopOptions, stopRemaining, terminate, waitForExit } from '../supervision/stop.ts';
 import { warn } from '../terminal.ts';
 
 type LockOptions = OptionValues<typeof LOCK_OPTIONS>;
-type JobSpec = {
+type CommandSpec = {
   readonly name: string;
   readonly program: string;
   readonly argv: readonly string[];
@@ -24,7 +24,10 @@ const EXIT_LOCK_LOST = 1;
 const EXIT_NOT_ACQUIRED = 75;
 
 const CONNECT_TIMEOUT_MS = 5000;
-const EXIT_POLL_MS = 50;
+/** The time that `docker stop` allows by default. */
+const GRACE_MS_DEFAULT = 10_000;
+/** A process such as `tee` ends right after its script, and needs no warning. */
+const FLUSH_MS = 250;
 
 /**
  * `raftmq lock`: runs a command while holding a distributed lock.
@@ -35,7 +38,7 @@ const EXIT_POLL_MS = 50;
  */
 export async function run(args: ParsedArgs): Promise<number> {
   const options = parseOptionValues(args.options, LOCK_OPTIONS);
-  const spec = parseJob(args);
+  const spec = parseCommand(args);
   const target = resolveTarget(args);
   const client = connect(target.options);
   const relay = new SignalRelay();
@@ -43,20 +46,21 @@ export async function run(args: ParsedArgs): Promise<number> {
   try {
     const lock = await acquire(client, spec.name, options, relay.interrupted);
     relay.interrupted.throwIfAborted();
-    exitCode = lock === null ? EXIT_NOT_ACQUIRED : await runJob(spec, lock, options, relay);
+    exitCode = lock === null ? EXIT_NOT_ACQUIRED : await runLocked(spec, lock, options, relay);
   } catch (reason) {
     if (!relay.interrupted.aborted) throwWithAdvice(target, reason);
     exitCode = exitCodeOf(relay.interrupted.reason);
   } finally {
     await client.close(); // This also releases the lock.
   }
-  const signal = relay.job === null ? relay.interrupted.reason : (await relay.job.exited).signal;
+  const signal =
+    relay.command === null ? relay.interrupted.reason : (await relay.command.exited).signal;
   if (signal === 'SIGINT') await relay.repeatInterrupt();
   return exitCode;
 }
 
 /** @throws {ConfigError} if the name or the command is missing. */
-function parseJob({ positionals }: ParsedArgs): JobSpec {
+function parseCommand({ positionals }: ParsedArgs): CommandSpec {
   const [name = '', program = '', ...argv] = positionals;
   if (name !== '' && program !== '') return { name, program, argv };
   const missing = name === '' ? 'lock name' : 'command';
@@ -89,40 +93,60 @@ async function acquire(
   }
 }
 
-async function runJob(
-  { name, program, argv }: JobSpec,
+async function runLocked(
+  { name, program, argv }: CommandSpec,
   lock: Lock,
-  { 'kill-after': killAfterMs, grace: graceMs }: LockOptions,
+  { 'kill-after': killAfterMs, grace: graceMs = GRACE_MS_DEFAULT }: LockOptions,
   relay: SignalRelay,
 ): Promise<number> {
   lock.signal.throwIfAborted();
   const variables = { RAFTMQ_LOCK_KEY: lock.key, RAFTMQ_FENCE: String(lock.fence) };
-  let job: Job;
+  let command: LockedCommand;
   try {
-    job = await Job.start(program, argv, variables);
+    command = await LockedCommand.start(program, argv, variables);
   } catch (reason) {
     return reportStartFailure(program, reason);
   }
-  relay.job = job;
-  await abortable(job.exited, lock.signal).catch(() => {});
-  if (!lock.signal.aborted) await waitForSteps(job, relay, lock.signal, graceMs);
+  relay.command = command;
+  await abortable(command.exited, lock.signal).catch(() => {});
+  const isUrgent = (): boolean => lock.signal.aborted;
+  if (!isUrgent()) await handleExit(command, relay, { graceMs, killAfterMs, isUrgent });
   // Reading the signal checks the clock, so this also notices a loss while this process was paused.
   const isLost = lock.signal.aborted;
   if (isLost) {
     const { message } = lock.signal.reason as Error;
     warn(`raftmq: the lock ${JSON.stringify(name)} may be lost, sending SIGTERM: ${message}`);
-    await terminate(job, killAfterMs);
+    if (killAfterMs === undefined) command.processes.signal('SIGTERM', listProcesses());
+    else await terminate(command.processes, killAfterMs);
   }
-  const { code, signal } = await job.exited;
+  const { code, signal } = await command.exited;
   if (code === 0 && isLost) return EXIT_LOCK_LOST;
   return code ?? exitCodeOf(signal as NodeJS.Signals);
 }
 
-async function terminate(job: Job, killAfterMs: number | undefined): Promise<void> {
-  job.signalAll('SIGTERM');
-  if (killAfterMs === undefined) return;
-  const deadlineMs = performance.now() + killAfterMs;
-  await Promise.race([job.exited, sleep(killAfterMs)]);
-  while (performance.now() < deadlineMs && job.isRunning) await sleep(EXIT_POLL_MS);
-  job.signalAll('SIGKILL');
+/** Stops the remaining processes if the command was killed or told to stop. */
+async function handleExit(
+  command: LockedCommand,
+  relay: SignalRelay,
+  options: StopOptions,
+): Promise<void> {
+  const { code, signal: killedBy } = await command.exited;
+  const stopSignal = await relay.findStopSignal();
+  if (killedBy !== null && killedBy !== stopSignal) command.recordProcesses();
+  const signal = killedBy ?? stopSignal;
+  const remaining = signal && command.trackRemaining();
+  if (remaining) {
+    warn(
+      `raftmq: the command has exited after ${signal}, but processes that it started are still running; ` +
+        `the lock is held until they exit, and they get SIGTERM in ${options.graceMs} ms`,
+    );
+    await stopRemaining(remaining, options);
+  }
+  if (code === 0) return;
+  const left = await waitForExit({ find: (table) => command.findInSession(table) }, FLUSH_MS);
+  if (left.length === 0) return;
+  warn(
+    `raftmq: releasing the lock although the failed command has left ${describeProcesses(left)} running; ` +
+      'make the script stop or wait for its background processes, as with trap wait EXIT',
+  );
 }

@@ -10,14 +10,13 @@ import { exitCodeOf, reportStartFailure } from '../exit-codes.ts';
 import { findProgramProblem } from '../find-program.ts';
 import { parseOptionValues } from '../options.ts';
 import { DUPLICATE_SIGNAL_MS } from '../processes.ts';
-import { CommandWorker } from '../queues/command-worker.ts';
+import { CommandWorker, STOP_SIGNALS } from '../queues/command-worker.ts';
 import { WORK_OPTIONS } from '../queues/options.ts';
 import { parseQueueName } from '../queues/queue-name.ts';
 import { SpaceCheck } from '../queues/space-check.ts';
 import { warn } from '../terminal.ts';
 
 const USAGE = 'work QUEUE -- COMMAND [ARG...]';
-const STOP_SIGNALS: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'];
 
 /**
  * `raftmq work`: runs a command for each job of a queue, until a signal stops it.

@@ -15,12 +15,12 @@ export const LOCK_OPTIONS = {
   ttl: ['MS', 'how long others wait if this process dies (default: 10000)', DURATION_MS],
   grace: [
     'MS',
-    'after a signal, hold the lock up to this long for processes that the command leaves behind',
+    'send SIGTERM to what a killed or stopped command leaves behind after this time (default: 10000)',
     integer(0, 2 ** 31 - 1),
   ],
   'kill-after': [
     'MS',
-    'if the lock is lost, send SIGKILL this long after SIGTERM (default: never)',
+    'send SIGKILL this long after SIGTERM (default: 5000, or never if the lock is lost)',
     DURATION_MS,
   ],
 } as const satisfies OptionTable;

@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process';
-import type { Job } from './job.ts';
+import type { LockedCommand } from './locked-command.ts';
 
-export type ReceivedSignal = { readonly name: NodeJS.Signals; readonly wasSentToGroup: boolean };
+const STOP_SIGNALS: readonly NodeJS.Signals[] = ['SIGINT', 'SIGQUIT', 'SIGTERM'];
 
 /** The signals whose default action would end this process and leave the command without its lock. */
 const FORWARDED_SIGNALS: readonly NodeJS.Signals[] = [
@@ -24,8 +24,9 @@ const FORWARDED_SIGNALS: readonly NodeJS.Signals[] = [
  * for the lock instead.
  */
 export class SignalRelay {
-  job: Job | null = null;
-  #lastSignal: Promise<ReceivedSignal> | null = null;
+  command: LockedCommand | null = null;
+  /** Resolves to the latest signal that has told the command to stop. */
+  #stopSignal: Promise<NodeJS.Signals | null> = Promise.resolve(null);
   readonly #interruption = new AbortController();
   #witness = startWitness();
   /** Resolves to whether SIGINT was sent to the whole process group, as by Ctrl-C. */
@@ -51,29 +52,36 @@ export class SignalRelay {
   }
 
   /**
-   * Returns the latest signal. Any thread may handle a signal, so the exit of the command can be reported
-   * before the signal to the process group that caused it. The witness has that signal already.
+   * Returns the signal that has told the command to stop, or null. Any thread may handle a signal, so the exit of the
+   * command can be reported before the signal to the process group that caused it. The witness has that signal already.
    */
-  async findLastSignal(): Promise<ReceivedSignal | null> {
+  async findStopSignal(): Promise<NodeJS.Signals | null> {
     const [witnessed, next] = [this.#witness(), startWitness()];
     this.#witness = async () => (await next()) ?? witnessed;
     const name = await witnessed;
-    if (name === null) return this.#lastSignal;
-    this.job?.rememberSteps();
-    return { name, wasSentToGroup: true };
+    if (name === null || !isStopRequest(name, true)) return this.#stopSignal;
+    this.command?.recordProcesses();
+    return name;
   }
 
   async #onSignal(signal: NodeJS.Signals): Promise<void> {
     const wasSentToGroup = this.#witness().then((received) => received === signal);
     this.#witness = startWitness();
     if (signal === 'SIGINT') this.#wasGroupInterrupted = wasSentToGroup;
-    this.#lastSignal = wasSentToGroup.then((wasSentToGroup) => ({ name: signal, wasSentToGroup }));
-    const { job } = this;
-    if (job === null) return this.#interruption.abort(signal);
-    if (job.isWaitingForSteps) return job.signalSteps(signal, await wasSentToGroup);
-    job.rememberSteps();
-    if (!(await wasSentToGroup) || job.hasOwnGroup) job.signalCommand(signal);
+    const earlier = this.#stopSignal;
+    this.#stopSignal = wasSentToGroup.then((toGroup) =>
+      isStopRequest(signal, toGroup) ? signal : earlier,
+    );
+    const { command } = this;
+    if (command === null) return this.#interruption.abort(signal);
+    command.recordProcesses();
+    command.forward(signal, await wasSentToGroup);
   }
+}
+
+/** A terminal that closes sends SIGHUP to the whole process group. For one process, that signal is a reload. */
+function isStopRequest(signal: NodeJS.Signals, wasSentToGroup: boolean): boolean {
+  return STOP_SIGNALS.includes(signal) || (signal === 'SIGHUP' && wasSentToGroup);
 }
 
 /**

@@ -3,15 +3,21 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client, Job, Worker } from '../../client/client.ts';
 import { abortable } from '../../client/common/abort.ts';
 import { clientError } from '../../client/common/request.ts';
-import { conclude, returnUnused } from '../../client/features/queues/delivered-job.ts';
+import {
+  abortForShutdown,
+  conclude,
+  returnUnused,
+} from '../../client/features/queues/delivered-job.ts';
 import { describeReason, withoutStack } from '../../client/features/queues/reason.ts';
 import { toText } from '../../protocol/msgpack/to-text.ts';
 import { printable } from '../../util/characters.ts';
+import { exitCodeOf } from '../exit-codes.ts';
 import type { OptionValues } from '../options.ts';
+import { listProcesses } from '../supervision/process-table.ts';
+import { type Exit, KILL_AFTER_MS_DEFAULT, stopRemaining, terminate } from '../supervision/stop.ts';
 import { warn } from '../terminal.ts';
 import { JobProcess } from './job-process.ts';
 import type { WORK_OPTIONS } from './options.ts';
-import { readSessionTable } from './session-table.ts';
 import type { SpaceCheck } from './space-check.ts';
 
 export type CommandSpec = OptionValues<typeof WORK_OPTIONS> & {
@@ -19,7 +25,9 @@ export type CommandSpec = OptionValues<typeof WORK_OPTIONS> & {
   readonly argv: readonly string[];
 };
 
-const KILL_AFTER_MS_DEFAULT = 5000;
+export const STOP_SIGNALS: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'];
+/** A supervisor signals one process after another, so a command can exit before the worker has its signal. */
+const SIGNAL_SKEW_MS = 250;
 const EXITED = 'exited with code';
 /** `EX_TEMPFAIL` of sysexits.h. */
 const SNOOZE = `${EXITED} 75`;
@@ -70,7 +78,7 @@ export class CommandWorker {
   killAll(): void {
     this.#interrupt();
     if (this.#processes.size === 0) return;
-    const table = readSessionTable();
+    const table = listProcesses();
     for (const running of this.#processes) running.signal('SIGKILL', table);
   }
 
@@ -84,7 +92,7 @@ export class CommandWorker {
       return await returnUnused(job);
     }
     this.#processes.add(running);
-    const failure = await this.#supervise(running, job.signal);
+    const failure = await this.#supervise(running, job);
     this.#processes.delete(running);
     // The library returns the job of a command that was stopped by the signal of that job.
     if (failure === null || job.signal.aborted) return;
@@ -138,8 +146,10 @@ export class CommandWorker {
    * Returns why the job failed, or null. The library's own `timeoutMs` is not used, because it would
    * retry the job and start the next one while the command may still be running.
    */
-  async #supervise(running: JobProcess, signal: AbortSignal): Promise<string | null> {
+  async #supervise(running: JobProcess, job: Job): Promise<string | null> {
+    const { signal } = job;
     const { timeout: timeoutMs, 'kill-after': killAfterMs = KILL_AFTER_MS_DEFAULT } = this.#spec;
+    const deadlineMs = performance.now() + (timeoutMs ?? Number.POSITIVE_INFINITY);
     let timer: NodeJS.Timeout | undefined;
     const timedOut = new Promise<never>((_, reject) => {
       if (timeoutMs === undefined) return;
@@ -149,21 +159,34 @@ export class CommandWorker {
       const exit = await abortable(Promise.race([running.exited, timedOut]), signal);
       if (exit.code === 0) return null;
       const failure = exit.code === null ? `killed by ${exit.signal}` : `${EXITED} ${exit.code}`;
-      // The next attempt must not run beside a step of this one. A job may snooze to wait for one.
+      // The next attempt must not run beside a process of this one. A job may snooze to wait for one.
       if (this.#isSnooze(failure)) return failure;
-      const stepsEnded = Promise.race([running.waitForSteps(killAfterMs), timedOut]);
-      if (await abortable(stepsEnded, signal).catch(() => false)) return failure;
-      warn(
-        'raftmq: stopping the processes that a failed command has left behind; to keep one, start it with setsid -f',
-      );
-      await running.terminate(killAfterMs);
+      const isUrgent = (): boolean => signal.aborted || performance.now() >= deadlineMs;
+      const [isShutdown] = await Promise.all([
+        this.#isShutdown(exit),
+        stopRemaining(running, { graceMs: this.#spec.grace ?? killAfterMs, killAfterMs, isUrgent }),
+      ]);
+      if (isShutdown)
+        abortForShutdown(
+          job,
+          withoutStack(
+            clientError('work', 'CLOSED', `${failure} while the worker was shutting down`),
+          ),
+        );
       return failure;
     } catch (reason) {
-      await running.terminate(killAfterMs);
+      await terminate(running, killAfterMs);
       return (reason as Error).message;
     } finally {
       clearTimeout(timer);
     }
+  }
+
+  /** Returns whether a stop signal has ended both the command and the worker, as systemd sends it by default. */
+  async #isShutdown({ code, signal }: Exit): Promise<boolean> {
+    if (!STOP_SIGNALS.some((name) => name === signal || exitCodeOf(name) === code)) return false;
+    if (!this.worker.signal.aborted) await sleep(SIGNAL_SKEW_MS);
+    return this.worker.signal.aborted;
   }
 }
 

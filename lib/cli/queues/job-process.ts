@@ -4,10 +4,8 @@ import { once } from 'node:events';
 import { type FileHandle, open, unlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
-import type { Exit } from '../lock/job.ts';
-import { signalIfPossible } from '../lock/process-table.ts';
-import { pollSessionTable, type SessionTable } from './session-table.ts';
+import { includeChild, type ProcessTable, signalIfPossible } from '../supervision/process-table.ts';
+import type { Exit, ProcessSet } from '../supervision/stop.ts';
 
 export type ProcessSpec = {
   readonly program: string;
@@ -20,9 +18,9 @@ export type ProcessSpec = {
  * The command of one job. It has a session of its own, so that Ctrl-C reaches only the worker,
  * and so that the worker can find the command and everything that it has started.
  */
-export class JobProcess {
+export class JobProcess implements ProcessSet {
   readonly exited: Promise<Exit>;
-  readonly #pid: number;
+  readonly #child: ChildProcess;
 
   /** @throws If the program cannot be started. */
   static async start({ program, argv, variables, input }: ProcessSpec): Promise<JobProcess> {
@@ -41,38 +39,25 @@ export class JobProcess {
   }
 
   private constructor(child: ChildProcess) {
-    this.#pid = child.pid as number;
+    this.#child = child;
     this.exited = new Promise((resolve) => {
       child.once('exit', (code, signal) => resolve({ code, signal }));
     });
   }
 
-  /** Sends SIGTERM, and SIGKILL to the processes that are left after `killAfterMs`. */
-  async terminate(killAfterMs: number): Promise<void> {
-    this.signal('SIGTERM', await pollSessionTable());
-    const deadlineMs = performance.now() + killAfterMs;
-    await Promise.race([this.exited, sleep(killAfterMs, null, { ref: false })]);
-    this.signal('SIGKILL', await this.#waitForSession(deadlineMs));
-    await this.exited;
+  find(table: ProcessTable): ProcessTable {
+    return includeChild(
+      table.filter(({ session }) => session === this.#child.pid),
+      this.#child,
+    );
   }
 
-  /** Gives what the command has left behind, such as `tee`, time to finish. Returns whether it did. */
-  async waitForSteps(waitMs: number): Promise<boolean> {
-    const table = await this.#waitForSession(performance.now() + waitMs);
-    return !table.has(this.#pid);
-  }
-
-  /** Waits until no process is left or the deadline has passed, and returns the latest table. */
-  async #waitForSession(deadlineMs: number): Promise<SessionTable> {
-    for (;;) {
-      const table = await pollSessionTable();
-      if (!table.has(this.#pid) || performance.now() >= deadlineMs) return table;
-    }
-  }
-
-  /** A step of a script may move to a process group of its own, as `timeout` does. */
-  signal(signal: NodeJS.Signals, table: SessionTable): void {
-    for (const group of new Set([this.#pid, ...(table.get(this.#pid) ?? [])]))
+  /** A process may move to a process group of its own, as `timeout` does. */
+  signal(signal: NodeJS.Signals, table: ProcessTable): void {
+    for (const group of new Set([
+      this.#child.pid as number,
+      ...this.find(table).map((it) => it.group),
+    ]))
       signalIfPossible(-group, signal);
   }
 }

@@ -90,6 +90,11 @@ export const WORK_OPTIONS = {
     'stop a command after this time, and retry its job (default: no limit)',
     integer(1, TIMER_MS_MAX),
   ],
+  grace: [
+    'MS',
+    'send SIGTERM to what a failed command leaves behind after this time (default: --kill-after)',
+    integer(0, TIMER_MS_MAX),
+  ],
   'kill-after': [
     'MS',
     'when stopping a command, send SIGKILL this long after SIGTERM (default: 5000)',

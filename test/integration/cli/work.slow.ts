@@ -2,9 +2,12 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
-import { listProcesses } from '../../../lib/cli/lock/process-table.ts';
 import { DUPLICATE_SIGNAL_MS } from '../../../lib/cli/processes.ts';
-import { pollSessionTable } from '../../../lib/cli/queues/session-table.ts';
+import {
+  listProcesses,
+  pollProcesses,
+  signalIfPossible,
+} from '../../../lib/cli/supervision/process-table.ts';
 import type { Queue, QueueInfo } from '../../../lib/client/client.ts';
 import { startInProcessCluster } from '../../support/in-process-cluster.ts';
 import { testOnLinux } from '../../support/prerequisite.ts';
@@ -100,7 +103,7 @@ for (const [end, reason] of [
     await waitForCount(queue, 'dead', 1);
     t.false(listProcesses().some(({ pid }) => pid === child));
     await worker.waitForStdout('flushed');
-    await worker.waitForStderr('stopping the processes that a failed command has left behind');
+    await worker.waitForStderr(`stopping process ${child}, which the command has left behind`);
     t.deepEqual(await listReasons(queue), [reason]);
   });
 }
@@ -115,10 +118,47 @@ test.serial('work does not wait for the steps of a failed command beyond --wait'
   t.is((await worker.finish()).code, 0);
 });
 
+test.serial(
+  '--grace 0 stops what a failed command has left without waiting for --kill-after',
+  async (t) => {
+    const { queue, work } = await setUp(t, 1);
+    work('--grace', '0', '--kill-after', '400000', 'sh', '-c', 'sleep 400 & exit 1');
+    await waitForCount(queue, 'dead', 1);
+    t.deepEqual(await listReasons(queue), ['exited with code 1']);
+  },
+);
+
+test.serial('a service that a successful command has started keeps running', async (t) => {
+  const { queue, work } = await setUp(t, 1);
+  const worker = work('--grace', '0', 'sh', '-c', 'sleep 400 & echo "$!"');
+  const service = Number(await worker.waitForStdout(/\d/));
+  t.teardown(() => signalIfPossible(service, 'SIGKILL'));
+  await waitForCount(queue, 'acknowledged', 1);
+  t.true(listProcesses().some(({ pid }) => pid === service));
+});
+
+const RETURNED = { state: 'ready', attempts: 0, shutdowns: 1 };
+for (const [outcome, trap, redeliver, expected] of [
+  ['returns the job of a killed command', '-', true, RETURNED],
+  ['returns the job after exit code 143', 'exit 143', true, RETURNED],
+  ['fails the job after another exit code', 'exit 1', true, { state: 'dead' }],
+  ['does not repeat a job that must run only once', '-', false, { state: 'dead' }],
+] as const) {
+  test.serial(`SIGTERM to both work and its command ${outcome}`, async (t) => {
+    const { queue, ids, work } = await setUp(t, 1);
+    await queue.configure({ maxAttempts: 1, redeliver });
+    const worker = work('sh', '-c', `sleep 100 & trap '${trap}' TERM; echo "$$"; wait`);
+    process.kill(-Number(await worker.waitForStdout(/\d/)), 'SIGTERM');
+    worker.signal('SIGTERM');
+    t.is((await worker.finish()).code, 0);
+    t.like(await queue.get(Number(ids[0])), expected);
+  });
+}
+
 test.serial('commands that stop together share each read of the process table', async (t) => {
-  const tables = await Promise.all(Array.from({ length: 500 }, pollSessionTable));
+  const tables = await Promise.all(Array.from({ length: 500 }, pollProcesses));
   t.is(new Set(tables).size, 1);
-  t.not(await pollSessionTable(), tables[0]);
+  t.not(await pollProcesses(), tables[0]);
 });
 
 test.serial('work stops a command whose lease has ended, and continues', async (t) => {

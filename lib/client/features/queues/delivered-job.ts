@@ -27,6 +27,7 @@ type JobControl = {
   settle(release: Release | null, steps?: readonly unknown[]): Promise<void>;
   conclude(outcome: Outcome): Promise<void>;
   report(reason: unknown): void;
+  abort(cause: 'shutdown', reason: unknown): void;
 };
 
 /** A job as the application sees it. Its methods are bound, so that a handler can destructure it. */
@@ -60,6 +61,10 @@ export class DeliveredJob implements Job {
 
   static conclude(job: Job, outcome: Outcome): Promise<void> {
     return (job as DeliveredJob).#delivery.conclude(outcome);
+  }
+
+  static abortForShutdown(job: Job, reason: unknown): void {
+    (job as DeliveredJob).#delivery.abort('shutdown', reason);
   }
 
   get signal(): AbortSignal {
@@ -103,4 +108,4 @@ export class DeliveredJob implements Job {
 }
 
 /** `raftmq work` returns a job whose command cannot start, and reports how the others end itself. */
-export const { returnUnused, conclude } = DeliveredJob;
+export const { returnUnused, conclude, abortForShutdown } = DeliveredJob;

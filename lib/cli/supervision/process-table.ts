@@ -1,5 +1,6 @@
-import { execFileSync } from 'node:child_process';
+import { type ChildProcess, execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
 
 export type ProcessInfo = {
   readonly pid: number;
@@ -11,6 +12,12 @@ export type ProcessInfo = {
   readonly startedAt: string;
 };
 
+export type ProcessTable = readonly ProcessInfo[];
+
+const POLL_MS = 20;
+
+let nextTable: Promise<ProcessTable> | null = null;
+
 /** Lists the running processes. The list is empty on a system that has neither /proc nor `ps`. */
 export function listProcesses(): readonly ProcessInfo[] {
   try {
@@ -18,6 +25,30 @@ export function listProcesses(): readonly ProcessInfo[] {
   } catch {
     return [];
   }
+}
+
+/**
+ * Reads the table shortly, once for all callers. A read for each job would block the event loop of a
+ * worker with hundreds of commands until its lease had expired.
+ */
+export function pollProcesses(): Promise<ProcessTable> {
+  nextTable ??= sleep(POLL_MS).then(() => {
+    nextTable = null;
+    return listProcesses();
+  });
+  return nextTable;
+}
+
+/** Adds a child that has not exited, so that it is stopped even if the table cannot be read. */
+export function includeChild(found: ProcessTable, child: ChildProcess): ProcessTable {
+  const pid = child.pid as number;
+  if ((child.exitCode ?? child.signalCode) !== null || found.some((it) => it.pid === pid))
+    return found;
+  return [...found, { pid, parent: process.pid, group: pid, session: pid, startedAt: '' }];
+}
+
+export function describeProcesses(processes: ProcessTable): string {
+  return `${processes.length === 1 ? 'process' : 'processes'} ${processes.map(({ pid }) => pid).join(', ')}`;
 }
 
 /** Returns whether a process was started with this `NAME=value`. Only Linux reveals that. */

@@ -1,0 +1,162 @@
+import { type ChildProcess, type StdioOptions, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync } from 'node:fs';
+import {
+  hasVariable,
+  includeChild,
+  listProcesses,
+  type ProcessTable,
+  signalIfPossible,
+} from '../supervision/process-table.ts';
+import { ProcessTree } from '../supervision/process-tree.ts';
+import type { Exit, ProcessSet } from '../supervision/stop.ts';
+import { warn } from '../terminal.ts';
+
+/** Bounds the search for new processes, in case one that cannot be paused keeps creating them. */
+const SEARCHES_MAX = 20;
+
+/**
+ * A command and the processes that it starts. As under `flock`, the command stays in the caller's
+ * process group, so that it keeps the terminal and job control. That group may also hold the caller's
+ * script, so a signal for all of those processes has to find them one by one.
+ */
+export class LockedCommand {
+  readonly exited: Promise<Exit>;
+  /** The processes that must stop if the lock is lost. A daemon has left the process group. */
+  readonly processes: ProcessSet = this.#createSet((table) =>
+    includeChild(this.#inGroup.update(table, this.#findRoots(table, 'group')), this.#child),
+  );
+  readonly #child: ChildProcess;
+  /** A variable that only this command's processes inherit, as `NAME=value`. */
+  readonly #marker: string;
+  readonly #inGroup = new ProcessTree();
+  /** The processes that were running when a signal arrived. */
+  readonly #interrupted = new ProcessTree();
+  #remaining: ProcessSet | null = null;
+
+  /**
+   * @param variables Added to the environment. The first one must be unique to this command.
+   * @throws If the program cannot be started.
+   */
+  static async start(
+    program: string,
+    argv: readonly string[],
+    variables: Readonly<Record<string, string>>,
+  ): Promise<LockedCommand> {
+    const env = { ...process.env, ...variables };
+    const child = spawn(program, argv, { stdio: inheritedDescriptors(argv), env });
+    const command = new LockedCommand(child, Object.entries(variables)[0]?.join('=') ?? '');
+    await once(child, 'spawn');
+    // A signal that cannot be delivered, as to a command run by sudo, must not end the hold early.
+    child.on('error', ({ message }) => warn(`raftmq: cannot signal the command: ${message}`));
+    return command;
+  }
+
+  private constructor(child: ChildProcess, marker: string) {
+    this.#child = child;
+    this.#marker = marker;
+    this.exited = new Promise((resolve) => {
+      child.once('exit', (code, signal) => resolve({ code, signal }));
+    });
+  }
+
+  /** Searches the whole session, because a process under `timeout` leaves the process group. */
+  findInSession(table: ProcessTable): ProcessTable {
+    return this.#findRoots(table, 'session');
+  }
+
+  /** Call it before a signal takes effect, because some processes are found only through their parents. */
+  recordProcesses(): void {
+    const table = listProcesses();
+    if (this.#remaining === null) this.#interrupted.update(table, this.findInSession(table));
+  }
+
+  /**
+   * Returns the recorded processes and those that they start, or null if none is left. It omits what the
+   * command has started since the signal, such as a service that a trap has restarted.
+   */
+  trackRemaining(): ProcessSet | null {
+    const atExit = listProcesses();
+    const interrupted = this.#interrupted.update(atExit);
+    if (interrupted.length === 0) return null;
+    const later = new ProcessTree();
+    later.update(atExit, omit(this.findInSession(atExit), interrupted));
+    this.#remaining = this.#createSet((table) =>
+      this.#interrupted.update(table, omit(this.findInSession(table), later.update(table))),
+    );
+    return this.#remaining;
+  }
+
+  /** Signals the command or its remaining processes, unless they have had the signal through this process group. */
+  forward(signal: NodeJS.Signals, wasSentToGroup: boolean): void {
+    const listReached = (table: ProcessTable): ProcessTable => {
+      const ownGroup = table.find(({ pid }) => pid === process.pid)?.group;
+      return table.filter(({ group }) => wasSentToGroup && group === ownGroup);
+    };
+    const remaining = this.#remaining;
+    if (remaining !== null)
+      return this.#signalEach((table) => omit(remaining.find(table), listReached(table)), signal);
+    if (wasSentToGroup && !this.#hasOwnGroup) return;
+    this.recordProcesses();
+    this.#child.kill(signal);
+  }
+
+  /** Whether the command has moved to a process group of its own, as `timeout` does. */
+  get #hasOwnGroup(): boolean {
+    const { pid } = this.#child;
+    return listProcesses().some((it) => it.pid === pid && it.group === pid);
+  }
+
+  get #hasExited(): boolean {
+    return this.#child.exitCode !== null || this.#child.signalCode !== null;
+  }
+
+  #createSet(find: ProcessSet['find']): ProcessSet {
+    return { find, signal: (signal) => this.#signalEach(find, signal) };
+  }
+
+  /** The processes are paused first, so that none escapes by forking. */
+  #signalEach(find: ProcessSet['find'], signal: NodeJS.Signals): void {
+    const paused = new Set<number>();
+    for (let search = 0; search < SEARCHES_MAX; search += 1) {
+      const found = find(listProcesses()).filter(({ pid }) => !paused.has(pid));
+      if (found.length === 0) break;
+      for (const { pid } of found) {
+        paused.add(pid);
+        signalIfPossible(pid, 'SIGSTOP');
+      }
+    }
+    this.#child.kill(signal);
+    for (const pid of paused) if (pid !== this.#child.pid) signalIfPossible(pid, signal);
+    for (const pid of paused) signalIfPossible(pid, 'SIGCONT');
+  }
+
+  /** Returns the command, and the processes that it has left in its process group or session. */
+  #findRoots(all: ProcessTable, scope: 'group' | 'session'): ProcessTable {
+    const { pid: commandPid } = this.#child;
+    const scopes = [all.find(({ pid }) => pid === process.pid)?.[scope], commandPid];
+    return all.filter(
+      (it) =>
+        (it.pid === commandPid && !this.#hasExited) ||
+        (scopes.includes(it[scope]) && hasVariable(it.pid, this.#marker)),
+    );
+  }
+}
+
+function omit(processes: ProcessTable, omitted: ProcessTable): ProcessTable {
+  return processes.filter((it) => !omitted.includes(it));
+}
+
+/** Passes on the standard descriptors, and those that a shell's `<(…)` names in an argument. */
+function inheritedDescriptors(argv: readonly string[]): StdioOptions {
+  const named = argv
+    .flatMap((arg) => /(?:^|=)\/dev\/fd\/(\d{1,3})$/.exec(arg)?.[1] ?? [])
+    .map(Number);
+  return Array.from({ length: Math.max(2, ...named) + 1 }, (_, fd) =>
+    fd <= 2 || (named.includes(fd) && isOpen(fd)) ? fd : 'ignore',
+  );
+}
+
+function isOpen(fd: number): boolean {
+  return existsSync(`/dev/fd/${fd}`);
+}

@@ -83,7 +83,8 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
     by: 'hasKeys',
     true:
       'the shared node in {path} requires keys, and this process inherits them because it has no ' +
-      "access.keys; pass that setting, or set it to '' to turn the keys off",
+      "access.keys; pass that setting, or set it to '' to turn the keys off once every process " +
+      'that gave them has ended',
     otherwise:
       'this process has access.keys, but the shared node in {path} accepts connections without a ' +
       'key; give every process the same settings',
@@ -91,8 +92,11 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
   'shared.options': {
     by: 'why',
     inherited:
-      'the shared node in {path} keeps {names}, which this process omits; to change an option, ' +
-      'pass its new value',
+      'the shared node in {path} keeps {names}, which this process omits; to remove an option, ' +
+      "pass its default, which is '' for http and is shown by raftmq help settings for a setting",
+    failed:
+      'the shared node in {path} did not start with the values of {names} that this process gave, ' +
+      'so it keeps its last ones; correct them, and restart this process: {reason}',
     pending:
       'the new values of {names} do not apply yet, because the process with pid {holder} has not ' +
       'handed over the node in {path}; stop that process',

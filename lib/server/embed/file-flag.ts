@@ -3,7 +3,7 @@ import { tryLock } from '../../storage/data-dir/lock.ts';
 import { openForOwner } from '../../storage/data-dir/owner.ts';
 
 /**
- * A flag that one caller of a shared node at a time can hold. It is a file lock, so it ends with
+ * A flag that a caller of a shared node can hold. It is a file lock, so it ends with
  * its process. The data is safe without it, so a file that cannot be opened counts as free.
  */
 export class FileFlag {
@@ -20,13 +20,13 @@ export class FileFlag {
     return this.#fd !== null;
   }
 
-  /** Returns false if another caller holds the flag. */
-  tryHold(): boolean {
+  /** Returns false if another caller holds the flag, unless both pass `isShared`. */
+  tryHold({ isShared = false } = {}): boolean {
     if (this.#fd !== null) return true;
     let isFree = true;
     try {
       this.#fd = openForOwner(this.#root, this.#name);
-      isFree = tryLock(this.#fd, true);
+      isFree = tryLock(this.#fd, !isShared);
       if (isFree) return true;
     } catch {
       // The disk is full, or the directory is gone, which the node reports.

@@ -1,5 +1,5 @@
 /** Reads and writes the options with which the node of a directory last started. */
-import { closeSync, fsync } from 'node:fs';
+import { closeSync, existsSync, fsync } from 'node:fs';
 import { dirname } from 'node:path';
 import { isDeepStrictEqual, promisify } from 'node:util';
 import { ENDPOINTS_FILE, OPTIONS_FILE } from '../../storage/data-dir/file-names.ts';
@@ -10,10 +10,21 @@ import type { Logger } from '../../util/logger.ts';
 import { nodeCredentials } from '../startup/node-credentials.ts';
 import type { EmbeddedOptions, NodeOptions } from './options.ts';
 
-type OptionsRecord = { readonly format: 1; readonly inode: string; readonly options: NodeOptions };
+type OptionsRecord = {
+  readonly format: 1;
+  readonly inode: string;
+  readonly options: NodeOptions;
+  /** The options that the holder did not give. Release 0.7 neither reads nor writes this list. */
+  readonly inherited: readonly string[];
+};
 
 export function readOptions(path: string): NodeOptions | null {
   return readRecord<OptionsRecord>(path, OPTIONS_FILE)?.options ?? null;
+}
+
+export function readInheritedNames(path: string): readonly string[] {
+  const names = readRecord<OptionsRecord>(path, OPTIONS_FILE)?.inherited;
+  return Array.isArray(names) ? names : [];
 }
 
 /** Returns false after an error, which it only logs, because a node must start on a full disk. */
@@ -21,10 +32,12 @@ export async function recordOptions(
   path: string,
   options: NodeOptions,
   logger: Logger,
+  inherited: readonly string[] = [],
 ): Promise<boolean> {
   try {
-    if (isDeepStrictEqual(readOptions(path) ?? {}, options)) return true;
-    const record: OptionsRecord = { format: 1, inode: readInode(path), options };
+    const recorded = [readOptions(path) ?? {}, readInheritedNames(path)];
+    if (isDeepStrictEqual(recorded, [options, inherited])) return true;
+    const record: OptionsRecord = { format: 1, inode: readInode(path), options, inherited };
     const fd = writeRecord(path, OPTIONS_FILE, record);
     await promisify(fsync)(fd).finally(() => closeSync(fd));
     await syncDirectory(path);
@@ -65,6 +78,9 @@ export function announceCredentials(path: string, { config }: EmbeddedOptions): 
       // The node writes the same file, and reports the error.
     }
   };
-  if (!isDeepStrictEqual(previous.credentials, credentials)) write({ ...previous, credentials });
+  // The start fails without its key, and the calls of other processes must not fail with it.
+  const isMissing = credentials.keys !== undefined && !existsSync(credentials.keys);
+  if (!isMissing && !isDeepStrictEqual(previous.credentials, credentials))
+    write({ ...previous, credentials });
   return () => write(previous);
 }

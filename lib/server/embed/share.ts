@@ -4,27 +4,28 @@
  * looks like a restart. A caller with new options asks the holder to hand the node over.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { HANDOVER_FILE, OPTIONS_FILE } from '../../storage/data-dir/file-names.ts';
+import {
+  HANDOVER_FILE,
+  KEYS_REQUIRED_FILE,
+  OPTIONS_FILE,
+} from '../../storage/data-dir/file-names.ts';
 import { lockHolder, releaseLock, tryAcquireLock } from '../../storage/data-dir/lock.ts';
 import { readStoredNode } from '../../storage/data-dir/nodes.ts';
 import { findOtherOwner } from '../../storage/data-dir/owner.ts';
 import { FileFlag } from './file-flag.ts';
 import type { NodeControl, OwnNode, RunNode } from './node-control.ts';
 import type { EmbeddedOptions } from './options.ts';
-import {
-  announceCredentials,
-  readOptions,
-  readPublishedOptions,
-  recordOptions,
-} from './options-file.ts';
+import { announceCredentials, readOptions, readPublishedOptions } from './options-file.ts';
 import type { NodeConnection, OwnClient } from './own-client.ts';
-import { SharedOptions } from './shared-options.ts';
+import { type ResolvedOptions, SharedOptions } from './shared-options.ts';
 import { watchHolder } from './watch-holder.ts';
 
 const LOCK_POLL_MS = 100;
 const HANDOVER_POLL_MS = 250;
 /** A caller that has not done its part of a handover after this many polls is blocked or paused. */
 const HANDOVER_POLLS_MAX = 50;
+
+type Started = { readonly own: OwnNode; readonly options: ResolvedOptions };
 
 /** Resolves once the caller runs the node, or has reached the one that another caller runs. */
 export async function shareNode(
@@ -62,10 +63,13 @@ class SharedNode implements NodeControl {
   readonly #claim: FileFlag;
   /** Held by a holder that answers a claim. One of release 0.6 or without `shared` does not. */
   readonly #offer: FileFlag;
+  /** Held by every caller that gave keys. */
+  readonly #keysRequired: FileFlag;
   #onAvailable = (): void => {};
   #hasReachedNode = false;
   #hasSeenHolder = false;
-  #hasWarnedOfInherited = false;
+  /** True from a takeover that failed with this caller's options until the next start. */
+  #isFallback = false;
   #lacksKeys = false;
   /** The number of polls for which the directory has been free, but claimed by another caller. */
   #deferredPolls = 0;
@@ -77,7 +81,8 @@ class SharedNode implements NodeControl {
   constructor(path: string, options: EmbeddedOptions, run: RunNode, client: Promise<OwnClient>) {
     this.#path = path;
     this.#options = options;
-    this.#shared = new SharedOptions(path, options);
+    this.#keysRequired = new FileFlag(path, KEYS_REQUIRED_FILE);
+    this.#shared = new SharedOptions(path, options, () => this.#keysRequired.isHeldByOther());
     this.#claim = new FileFlag(path, HANDOVER_FILE);
     this.#offer = new FileFlag(path, OPTIONS_FILE);
     this.available = new Promise((resolve) => {
@@ -111,22 +116,45 @@ class SharedNode implements NodeControl {
         const lock = this.#tryLock() ?? (await this.#waitForLock(connecting));
         // The removal of a node ends its use normally, in whichever process it ran.
         if (this.#hasReachedNode && !this.isMember()) return releaseLock(lock);
-        const own = await this.#start(run, lock);
-        const isClaimed = !signal.aborted && (await this.#waitForClaim(own));
-        if (isClaimed) this.#own = null;
+        const started = await this.#start(run, lock).catch((error) => this.#fallBack(error));
+        if (started === null) continue;
+        const { own } = started;
+        const mustRestart = !signal.aborted && (await this.#waitForChange(started));
+        if (mustRestart) this.#own = null;
         await own.stop({ isRemoved: false });
         await own.closed;
-        if (!isClaimed || signal.aborted) return;
+        if (!mustRestart || signal.aborted) return;
         this.#offer.release();
       }
     } finally {
       this.#claim.release();
       this.#offer.release();
+      this.#keysRequired.release();
     }
+  }
+
+  /** Every poll calls this, because another caller's check of the flag blocks it for a moment. */
+  #requireKeys(): void {
+    if (this.#options.config.access.keys) this.#keysRequired.tryHold({ isShared: true });
+  }
+
+  /**
+   * Prepares one more start, with the options that last worked. Some changes cannot be undone, such
+   * as a higher `clusterVersion`, and they must not end the callers that were running before.
+   */
+  #fallBack(error: unknown): null {
+    if (this.#isFallback || this.#stopping.signal.aborted) throw error;
+    const names = this.#shared.listOverridden();
+    if (names.length === 0) throw error;
+    const reason = (error as Error).message;
+    this.#options.logger.warn('shared.options', { why: 'failed', path: this.#path, names, reason });
+    this.#isFallback = true;
+    return null;
   }
 
   /** Locks the directory if it is free, but lets a caller with new options go first. */
   #tryLock(): number | null {
+    this.#requireKeys();
     if (lockHolder(this.#path) !== null) {
       this.#hasSeenHolder = true;
       this.#deferredPolls = 0;
@@ -140,9 +168,9 @@ class SharedNode implements NodeControl {
   }
 
   /** Options are recorded only once they have worked, so that the next caller can undo a mistake. */
-  async #start(run: RunNode, lock: number): Promise<OwnNode> {
+  async #start(run: RunNode, lock: number): Promise<Started> {
     const path = this.#path;
-    let options: EmbeddedOptions;
+    let options: ResolvedOptions;
     let restoreEndpoints: () => void;
     try {
       options = { ...this.#resolve(), owner: findOtherOwner(path), signal: this.#stopping.signal };
@@ -160,17 +188,16 @@ class SharedNode implements NodeControl {
     this.#own = own;
     this.#hasSeenHolder = this.#hasReachedNode = true;
     // Without the record, the other callers would ask for the same change forever.
-    if (await recordOptions(path, options.given ?? {}, options.logger)) {
-      this.#shared.wereApplied = true;
-      this.#offer.tryHold();
-    }
+    if (await this.#shared.record(options, this.#claimedPolls > 0)) this.#offer.tryHold();
+    this.#claimedPolls = 0;
+    this.#isFallback = false;
     this.#claim.release();
     this.#onAvailable();
-    return own;
+    return { own, options };
   }
 
   /** Describes the circumstances of a failed start that the caller has not chosen. */
-  #describeStart(options: EmbeddedOptions): string {
+  #describeStart(options: ResolvedOptions): string {
     const { owner } = options;
     const names = this.#shared.listInherited(options).join(', ');
     const inheritance = `. The node inherited ${names} from ${this.#path}; pass other values, such as http: '', to override them`;
@@ -178,23 +205,21 @@ class SharedNode implements NodeControl {
     return (names && inheritance) + (owner ? user : '');
   }
 
-  #resolve(): EmbeddedOptions {
-    const options = this.#shared.resolve(!this.#hasSeenHolder);
-    if (!this.#hasWarnedOfInherited) this.#shared.warnOfInherited(options);
-    this.#hasWarnedOfInherited = true;
-    return options;
+  #resolve(): ResolvedOptions {
+    return this.#shared.resolve(!this.#hasSeenHolder, this.#isFallback);
   }
 
-  /** Returns true once another caller wants to run the node, or false once the node has ended. */
-  #waitForClaim({ closed }: OwnNode): Promise<boolean> {
+  /** Returns true once the node must restart with other options, or false once it has ended. */
+  #waitForChange({ own: { closed }, options }: Started): Promise<boolean> {
     let timer: NodeJS.Timeout;
     return new Promise<boolean>((resolve, reject) => {
       closed.then(() => resolve(false), reject);
       let sightings = 0;
       timer = setInterval(() => {
+        this.#requireKeys();
         // A caller also holds the claim for a moment to check its options, which may be unusable.
         sightings = this.#offer.isHeld && this.#claim.isHeldByOther() ? sightings + 1 : 0;
-        if (sightings === 2) resolve(true);
+        if (sightings === 2 || this.#shared.canTurnKeysOff(options)) resolve(true);
       }, HANDOVER_POLL_MS);
     }).finally(() => clearInterval(timer));
   }
@@ -207,9 +232,9 @@ class SharedNode implements NodeControl {
       this.#hasReachedNode = true;
       pause.abort();
     };
-    const resolve = (): EmbeddedOptions => {
+    const resolve = (): EmbeddedOptions | null => {
       this.#hasSeenHolder = true;
-      return this.#resolve();
+      return this.#shared.wereApplied ? null : this.#resolve();
     };
     const { signal } = watching;
     watchHolder(this.#path, this.#options, { client, signal, resolve, onReached }).catch(
@@ -241,12 +266,14 @@ class SharedNode implements NodeControl {
     const names = this.#shared.listChanges();
     if (names.length === 0) {
       this.#shared.wereApplied = true;
+      this.#claimedPolls = 0;
       return true;
     }
     const { checkChanges } = await import('./check-changes.ts');
     // The claim keeps other callers from binding the same ports during the check.
     if (!this.#claim.tryHold()) return false;
-    if (++this.#claimedPolls === 1) await checkChanges(path, this.#resolve());
+    if (++this.#claimedPolls === 1 && !this.#shared.wereApplied)
+      await checkChanges(path, this.#resolve());
     const isOffered = this.#offer.isHeldByOther();
     const holder = lockHolder(path);
     // A holder that has recorded nothing probably has the same options, as in an upgrade.
@@ -258,7 +285,7 @@ class SharedNode implements NodeControl {
     return !isOffered && holder !== null;
   }
 
-  /** A holder of release 0.6 inherits nothing, and a later caller may turn the keys off on purpose. */
+  /** A holder of an earlier release, or one without `shared`, ignores the keys of other callers. */
   #warnIfKeysAreOff(): void {
     const { config, logger } = this.#options;
     if (!config.access.keys) return;

@@ -14,8 +14,8 @@ const WARN_EVERY_MS = 30_000;
 type Watch = {
   readonly client: Client;
   readonly signal: AbortSignal;
-  /** Returns the options with which the caller would run the node now. */
-  resolve(): EmbeddedOptions;
+  /** Returns the options with which the caller would run the node, or null if they have worked. */
+  resolve(): EmbeddedOptions | null;
   onReached(): void;
 };
 
@@ -45,7 +45,8 @@ export async function watchHolder(
     }
   };
   while (!(await isAnswering())) await sleep(RETRY_MS, undefined, { signal });
-  await checkSameNode(path, resolve()).catch(throwToApplication);
+  const unchecked = resolve();
+  if (unchecked !== null) await checkSameNode(path, unchecked).catch(throwToApplication);
   onReached();
   for (;;) {
     await sleep(CHECK_EVERY_MS, undefined, { signal });

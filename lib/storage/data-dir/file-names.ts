@@ -7,6 +7,8 @@ export const ENDPOINTS_FILE = 'endpoints';
 export const OPTIONS_FILE = 'options';
 /** An empty file, which is locked by the caller that will run a shared node next. */
 export const HANDOVER_FILE = 'handover';
+/** An empty file, on which every caller that gave keys to a shared node holds a shared lock. */
+export const KEYS_REQUIRED_FILE = 'keys-required';
 /** The other members on the node's file system, as JSON. */
 export const NEIGHBORS_FILE = 'neighbors';
 

@@ -13,6 +13,7 @@ import {
   ENDPOINTS_FILE,
   HANDOVER_FILE,
   isNodeId,
+  KEYS_REQUIRED_FILE,
   NEIGHBORS_FILE,
   OPTIONS_FILE,
 } from '../../storage/data-dir/file-names.ts';
@@ -40,6 +41,7 @@ const KNOWN_FILES: Readonly<Record<string, readonly string[]>> = {
     ENDPOINTS_FILE,
     OPTIONS_FILE,
     HANDOVER_FILE,
+    KEYS_REQUIRED_FILE,
     NEIGHBORS_FILE,
     RESTORE_MARKER,
     RESTORE_RECORD,

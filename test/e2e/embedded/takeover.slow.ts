@@ -5,13 +5,10 @@ import * as fs from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { fileURLToPath } from 'node:url';
-import type { ExecutionContext } from 'ava';
-import { connect } from '../../../lib/client/client.ts';
 import { FileFlag } from '../../../lib/server/embed/file-flag.ts';
 import { recordOptions } from '../../../lib/server/embed/options-file.ts';
 import { findRunningNodes } from '../../../lib/storage/data-dir/nodes.ts';
-import { type EmbeddedNode, startNode } from '../../../streams/index.ts';
+import { startNode } from '../../../streams/index.ts';
 import { startProcess } from '../../integration/cli/process.ts';
 import { freeAddress, PATIENT, planCluster } from '../../integration/machine/embedding.ts';
 import { testIf } from '../../support/prerequisite.ts';
@@ -19,44 +16,13 @@ import { temporaryDirectory } from '../../support/temporary.ts';
 import { eventually } from '../../support/wait.ts';
 import { readBlocks } from '../package/manual-checks.ts';
 import { listChildren, runApplication } from './application.ts';
+import { createKeys, MAIN, planService, SMALL_VALUES } from './shared-service.ts';
 
 const test = testIf(process.platform === 'linux', 'Linux', { isSerial: true });
-const MAIN = fileURLToPath(new URL('../../../lib/cli/main.js', import.meta.url));
 const LIBRARY = new URL('../../../streams/index.js', import.meta.url).href;
 const NOBODY = { uid: 65_534, gid: 65_534 };
 const canSwitchUser =
   process.getuid?.() === 0 && spawnSync(process.execPath, [MAIN, '--version'], NOBODY).status === 0;
-const SMALL_VALUES = { 'client.valueBytes': 2048 };
-
-async function planService(t: ExecutionContext) {
-  const plan = await planCluster(t);
-  const { data, logger } = plan.common;
-  const start = async (options: object = {}): Promise<EmbeddedNode> => {
-    const node = await startNode({ data, logger, shared: true, ...options });
-    t.teardown(() => node.stop());
-    await node.ready;
-    return node;
-  };
-  /** Returns how the node behaves, once `client` has reached it. */
-  const observe = async ({ client }: EmbeddedNode) => {
-    await client.put('small', 1, PATIENT);
-    const toCode = ({ code }: { code: string }): string => code;
-    const large = await client.put('large', Buffer.alloc(4096), PATIENT).then(() => 'ok', toCode);
-    const [running] = findRunningNodes(data);
-    await using keyless = connect({ endpoints: [String(running?.client)], ...PATIENT });
-    const withoutKey = await keyless.get('small').then(() => 'ok', toCode);
-    return { large, withoutKey, http: running?.http };
-  };
-  const countStarts = (): number =>
-    plan.events.filter(({ event }) => event === 'node.start').length;
-  return { ...plan, data, start, observe, countStarts };
-}
-
-function createKeys(t: ExecutionContext): { 'access.keys': string } {
-  const cwd = temporaryDirectory(t);
-  execFileSync(process.execPath, [MAIN, 'keys', 'new'], { cwd });
-  return { 'access.keys': join(cwd, 'keys') };
-}
 
 test('a script inherits keys, ports and limits, at a takeover and while the service is down', async (t) => {
   const { start, observe, members, countStarts } = await planService(t);
@@ -77,7 +43,7 @@ test('a script inherits keys, ports and limits, at a takeover and while the serv
   t.deepEqual(await observe(await start({ members })), { ...expected, large: 'ok', http: null });
 });
 
-test('new options apply before the start resolves, and an older caller keeps them', async (t) => {
+test('new options apply before the start resolves, and an older caller inherits those that it omits', async (t) => {
   const { start, observe, events, find, countStarts } = await planService(t);
   const old = await start({ settings: { 'client.valueBytes': 8192 } });
   const lock = await old.client.lock('report', { ttlMs: 120_000 });
@@ -88,11 +54,11 @@ test('new options apply before the start resolves, and an older caller keeps the
   t.deepEqual(await observe(old), expected);
   t.is(countStarts(), 2);
   await Promise.all(deployed.map((node) => node.stop()));
-  t.deepEqual(await observe(old), expected);
+  t.deepEqual(await observe(old), { ...expected, large: 'ok' });
   t.false(lock.signal.aborted, String(lock.signal.reason));
   events.length = 0;
   const open = await start({ http: '', settings: { 'access.keys': '' } });
-  t.deepEqual(await observe(open), { large: 'TOO_LARGE', withoutKey: 'ok', http: null });
+  t.deepEqual(await observe(open), { large: 'ok', withoutKey: 'ok', http: null });
   t.like(find('shared.options'), { why: 'inherited', names: ['client.valueBytes'] });
 });
 

@@ -265,8 +265,8 @@ const COMMANDS_BY_NAME: Readonly<Record<string, Omit<Subcommand, 'name'>>> = {
     load: () => import('./commands/gateway.ts'),
   },
   tokens: {
-    synopsis: 'add|list|remove',
-    summary: 'create, list and revoke the tokens of the HTTP gateway',
+    synopsis: 'add|update|list|remove',
+    summary: 'manage the tokens of the HTTP gateway',
     options: TOKENS_OPTIONS,
     isStandalone: true,
     manual: TOKENS_MANUAL,

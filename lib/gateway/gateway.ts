@@ -60,6 +60,7 @@ export class Gateway {
       client,
       logger,
       limits,
+      tokens: this.#tokens,
       parseQueue: new ParseQueue(),
       takes: new Takes(client, limits, this.#limitedLogger),
       streams: new Streams(client, capacity.bytes * BACKLOG_SHARE),

@@ -1,5 +1,5 @@
-import { GRANT_FORMS } from '../../gateway/access/grants.ts';
-import { createToken, readTokenFile } from '../../gateway/access/token-file.ts';
+import { GRANT_FORMS, parseGrant } from '../../gateway/access/grants.ts';
+import { createToken, readTokenFile, type TokenRecord } from '../../gateway/access/token-file.ts';
 import { toJson } from '../../protocol/msgpack/to-text.ts';
 import { quote } from '../../protocol/quote.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
@@ -12,6 +12,7 @@ import { formatTable, printLine, warn } from '../terminal.ts';
 
 const USAGES: ReadonlyMap<string, string> = new Map([
   ['add', 'tokens add NAME --tokens FILE --allow GRANT...'],
+  ['update', 'tokens update NAME --tokens FILE --allow GRANT...'],
   ['list', 'tokens list --tokens FILE [--json]'],
   ['remove', 'tokens remove NAME --tokens FILE'],
 ]);
@@ -38,7 +39,9 @@ export async function run(args: ParsedArgs): Promise<number> {
   } else {
     const grants = listOption(args, 'allow');
     if (grants.length === 0) fail(`--allow is missing; a grant is ${GRANT_FORMS}`);
-    await add(file, name, [...new Set([...grants, ...others])]);
+    const allow = [...new Set([...grants, ...others])];
+    await (action === 'add' ? add : update)(file, name, allow);
+    warnOfCaveats(allow);
   }
   return 0;
 }
@@ -48,10 +51,23 @@ async function add(file: string, name: string, grants: readonly string[]): Promi
   await editTokens(file, (tokens) => {
     if (tokens.every((token) => token.name !== name)) return [...tokens, record];
     return throwConfigError(
-      `${file} already has a token named ${name}; choose another name, or remove that token first`,
+      `${file} already has a token named ${name}; choose another name, or change its grants with: raftmq tokens update ${name} --tokens FILE --allow GRANT...`,
     );
   });
   printLine(secret);
+}
+
+/** The token keeps its secret and its `leaseKey`, on which its leases and idempotency keys depend. */
+async function update(file: string, name: string, allow: readonly string[]): Promise<void> {
+  for (const grant of allow) parseGrant(grant);
+  await editTokens(file, (tokens) => {
+    checkExists(file, tokens, name);
+    return tokens.map((token) => (token.name === name ? { ...token, allow } : token));
+  });
+  printLine(`${name} now has only these grants: ${allow.map(formatKey).join(' ')}`);
+}
+
+function warnOfCaveats(grants: readonly string[]): void {
   for (const grant of grants) {
     const [, caveat] = CAVEATS.find(([pattern]) => pattern.test(grant)) ?? [];
     if (caveat) warn(`raftmq: the grant ${toJson(grant)} ${caveat}`);
@@ -80,10 +96,15 @@ function list(file: string, isJson: boolean): void {
 
 async function remove(file: string, name: string): Promise<void> {
   await editTokens(file, (tokens) => {
-    const names = tokens.map((token) => token.name);
-    if (names.includes(name)) return tokens.filter((token) => token.name !== name);
-    const hint = suggestion(name, names, 'raftmq tokens list shows the names');
-    return throwConfigError(`${file} has no token named ${quote(name)}; ${hint}`);
+    checkExists(file, tokens, name);
+    return tokens.filter((token) => token.name !== name);
   });
   printLine(`removed ${name}`);
+}
+
+function checkExists(file: string, tokens: readonly TokenRecord[], name: string): void {
+  const names = tokens.map((token) => token.name);
+  if (names.includes(name)) return;
+  const hint = suggestion(name, names, 'raftmq tokens list shows the names');
+  throwConfigError(`${file} has no token named ${quote(name)}; ${hint}`);
 }

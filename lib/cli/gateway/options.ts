@@ -21,7 +21,7 @@ docs/http-gateway.md lists the routes. /livez and /readyz need no token.
 
 export const TOKENS_OPTIONS = {
   tokens: ['FILE', 'the token file; add creates it'],
-  allow: ['GRANT...', 'with add: what the token may do; repeat it for each grant'],
+  allow: ['GRANT...', 'with add or update: what the token may do; repeat for each grant'],
   json: jsonOption('each listed token'),
 } as const satisfies OptionTable;
 
@@ -29,6 +29,7 @@ export const TOKENS_MANUAL = `
 Actions:
 
   add NAME       create a token and print it; only its hash is stored
+  update NAME    replace a token's grants; it keeps its secret, leases and idempotency keys
   list           list the names and grants
   remove NAME    revoke a token, which also ends its streams
 

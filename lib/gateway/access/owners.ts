@@ -8,7 +8,7 @@ import { monotonicNow } from '../../util/real-timers.ts';
 import type { ClusterLimits } from '../cluster-limits.ts';
 import { throwBadRequest } from '../errors.ts';
 import type { Operation } from '../operation.ts';
-import type { Token } from './tokens.ts';
+import type { Token, Tokens } from './tokens.ts';
 
 const CREATING_OPERATIONS: ReadonlySet<unknown> = new Set(
   Object.entries(OPERATIONS).flatMap(([op, { args }]) => ('owner' in args ? op : [])),
@@ -17,13 +17,15 @@ const BRANCHES = ['then', 'else'];
 
 /** Returns the operation with an `owner` wherever it may create a lease or a queue. */
 export async function addOwner(
-  limits: ClusterLimits,
+  { limits, tokens }: { readonly limits: ClusterLimits; readonly tokens: Tokens },
   token: Token,
   operation: Operation,
 ): Promise<Operation> {
   const { op } = operation.parsed;
   const args = op === 'txn' ? addToSteps(token, operation.args) : addTo(token, op, operation.args);
   if (args === operation.args) return operation;
+  // A share of the queues protects other tokens. The application's locks and workers also need leases.
+  if (op !== 'lease.grant' && tokens.count === 1) return operation;
   if (op !== 'lease.grant' && limits.supportsOwners) return { ...operation, args };
   const [{ timeoutMs }, startMs] = [operation.options, monotonicNow()];
   const { leasesMax } = await limits.read(timeoutMs);

@@ -48,6 +48,10 @@ export class Tokens {
     return this.#isReadable;
   }
 
+  get count(): number {
+    return this.#byHash.size;
+  }
+
   /** Whether any token has a grant for which the gateway needs the role `write`. */
   get grantsWrites(): boolean {
     const actions = [...this.#byHash.values()].flatMap(({ grants }) =>

@@ -1,13 +1,21 @@
+import type { IncomingMessage } from 'node:http';
 import { authorize } from '../access/authorize.ts';
 import { encodeBlocks } from '../streams/backlog.ts';
 import { GAP_EVENT } from '../streams/channel-feed.ts';
+import { isEventSource } from '../streams/event-source.ts';
 import { EventStream } from '../streams/event-stream.ts';
 import { interruptOnOutage, waitUnlessInterrupted } from '../streams/interruptions.ts';
 import type { RouteRequest, Services } from './context.ts';
 
 const KEEP_ALIVE = ': subscribed\n\n';
-/** A channel cannot resume. The ID only lets `isEventSource` recognize a reconnection. */
-const OPENING = `${KEEP_ALIVE}:\nid: 0\n\n`;
+
+/** A channel cannot resume. Its ID only reveals a reconnection, before which messages may be missing. */
+function formatOpening(request: IncomingMessage): string {
+  if (request.headers['last-event-id']) return `${KEEP_ALIVE}id: 0\n${GAP_EVENT}`;
+  // The package `eventsource` ignores the ID of an event without data.
+  const event = isEventSource(request) ? 'event: progress\ndata: null' : ':';
+  return `${KEEP_ALIVE}${event}\nid: 0\n\n`;
+}
 
 /** `GET /v1/channels/NAME`: one event for each message, and a `gap` where some may be missing. */
 export async function serveChannel(
@@ -34,7 +42,7 @@ export async function serveChannel(
   try {
     await waitUnlessInterrupted(call, feed.ready);
     events = new EventStream(call.responder, streams.backlog, () => KEEP_ALIVE);
-    events.write(encodeBlocks(OPENING));
+    events.write(encodeBlocks(formatOpening(call.responder.request)));
     await waitUnlessInterrupted(call);
   } finally {
     feed.leave(call);

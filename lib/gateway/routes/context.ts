@@ -1,5 +1,6 @@
 import type { Client } from '../../client/client.ts';
 import type { Logger } from '../../util/logger.ts';
+import type { Tokens } from '../access/tokens.ts';
 import type { Call } from '../call.ts';
 import type { ClusterLimits } from '../cluster-limits.ts';
 import type { ParseQueue } from '../parse-queue.ts';
@@ -12,6 +13,7 @@ export type Services = {
   readonly client: Client;
   readonly logger: Logger;
   readonly limits: ClusterLimits;
+  readonly tokens: Tokens;
   readonly parseQueue: ParseQueue;
   readonly takes: Takes;
   readonly streams: Streams;

@@ -15,15 +15,11 @@ export function createFastOptions({ token }: Call): SubmitOptions {
 }
 
 /** Sends the operation of a caller to the cluster. */
-export async function relay(
-  { client, limits }: Services,
-  call: Call,
-  operation: Operation,
-): Promise<Result> {
+export async function relay(services: Services, call: Call, operation: Operation): Promise<Result> {
   const { op } = operation.parsed;
-  const { args, options } = await addOwner(limits, call.token, operation);
+  const { args, options } = await addOwner(services, call.token, operation);
   const send = (fields: Arguments): Promise<Result> =>
-    client.request(op, fields, isUpkeep(call, operation) ? asUpkeep(options) : options);
+    services.client.request(op, fields, isUpkeep(call, operation) ? asUpkeep(options) : options);
   try {
     return await send(op === 'lease.keep' ? { ...args, ...OUTSIDE_SESSION } : args);
   } catch (error) {

@@ -43,7 +43,9 @@ test('a mistake is explained, and changes no file', async (t) => {
   const valid = readFileSync(file, 'utf8');
   const add = 'tokens add other --allow read:a';
   const mistakes: [string, RegExp, string?][] = [
-    ['tokens add shop --allow read:a', /already has a token named shop/],
+    ['tokens add shop --allow read:a', /already has a token named shop.*tokens update shop/],
+    ['tokens update shp --allow read:a', /did you mean shop/],
+    ['tokens update shop --allow admin', /invalid grant/],
     ['tokens add other', /--allow is missing/],
     ['tokens add other --allow admin', /invalid grant "admin": expected read:PREFIX/],
     ['tokens add other --allow publish:', /or \* for all/],

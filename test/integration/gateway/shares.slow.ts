@@ -3,6 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import test from 'ava';
 import { HttpCaller } from '../../support/http-caller.ts';
 import { eventually } from '../../support/wait.ts';
+import { command } from '../cli/command.ts';
 import { formatHead, interceptOnce, sendRaw, startGateway } from './fixture.ts';
 
 const LEASE = { ttl: 3_600_000 };
@@ -38,7 +39,7 @@ test('the share of leases holds for concurrent requests, a new gateway and a res
 });
 
 test('a token creates only its share of the queues, with any operation', async (t) => {
-  const { root, addToken, client, cluster } = await startGateway(t);
+  const { root, addToken, removeToken, client, cluster } = await startGateway(t);
   const caller = addToken('tenant', 'manage:t-*', 'publish:named');
   const publish = (queue: string, more = {}) => ({
     op: 'queue.publish',
@@ -61,6 +62,13 @@ test('a token creates only its share of the queues, with any operation', async (
   for (const queue of ['t-new', 't-0-1', 'named']) await caller.ok(`queues/${queue}/jobs`, 1);
   await root.ok('queues/other/jobs', 1);
   await client.queue('own').publish(1);
+  // The only token has no share, and a token that is added later still gets one.
+  removeToken('root');
+  await eventually(() => caller.ok('queues/t-alone/jobs', 1));
+  await caller.ok('txn', { then: [publish('t-a'), publish('t-b')] });
+  t.is((await caller.call('txn', { then: [publish('t-c', { owner: 1 })] })).status, 400);
+  await addToken('later', 'publish:*').ok('queues/later/jobs', 1);
+  t.is((await caller.call('queues/t-c/jobs', 1)).status, 413);
 });
 
 test('waiting callers leave the application room for its takes', async (t) => {
@@ -157,4 +165,14 @@ test('a waiting worker gets a retryable error when its grants change', async (t)
   await eventually(() => counts.requests === 2);
   writeFileSync(file, readFileSync(file, 'utf8').replace('send:*', 'send:news'));
   t.is((await taking).status, 503);
+});
+
+test('tokens update replaces the grants, and keeps the leases and idempotency keys', async (t) => {
+  const { root, file } = await startGateway(t);
+  const publish = () => root.ok('queues/q/jobs', 1, { headers: { 'Idempotency-Key': 'order-7' } });
+  const [{ id }, { lease }] = [await publish(), await root.ok('lease.grant', LEASE)];
+  await command('tokens', 'update', 'root', '--tokens', file, '--allow', 'manage:q').finish();
+  await eventually(async () => (await root.call('get', { key: 'a' })).status === 403);
+  t.deepEqual(await publish(), { id, added: false });
+  await root.ok('lease.keep', { lease });
 });

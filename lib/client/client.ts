@@ -3,6 +3,7 @@ import type { OperationName } from '../protocol/client/operations.ts';
 import { Raw } from '../protocol/msgpack/raw.ts';
 import { brand } from '../util/brand.ts';
 import { ConfigError } from '../util/errors.ts';
+import { checkClientRuntime } from '../util/platform.ts';
 import { Calls } from './calls/calls.ts';
 import { createRemote, type RemoteOf } from './calls/remote-machine.ts';
 import { checkCloseOptions } from './calls/validate.ts';
@@ -103,6 +104,7 @@ export { ConfigError, RaftmqError, Raw, Rejection };
  * await client.close();
  */
 export function connect(options: ClientOptions | LocalOptions): Client {
+  checkClientRuntime();
   return new Client(options);
 }
 

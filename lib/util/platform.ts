@@ -4,12 +4,32 @@ import { ConfigError } from './errors.ts';
  * A node syncs directories and relies on POSIX file locks, and Windows has neither. Call this before
  * anything is created, so that the first error names the cause.
  *
- * @throws {ConfigError} on Windows.
+ * @throws {ConfigError} on Windows, Bun and Deno.
  */
 export function checkPlatform(): void {
+  checkNodeRuntime();
   if (process.platform !== 'win32') return;
   throw new ConfigError([
     'a raftmq node cannot run on Windows, because it needs the file operations of Linux or macOS; ' +
       'run it under WSL 2, or run only the client here and connect it to nodes elsewhere',
+  ]);
+}
+
+/** Deno ends the process when the file locking addon calls a libuv function that it lacks. */
+export function checkNodeRuntime(): void {
+  checkClientRuntime();
+  if (process.versions['deno'] === undefined) return;
+  throw new ConfigError([
+    'a raftmq node cannot run on Deno, which lacks a libuv function that locks the data directory; ' +
+      'run this program with Node.js, or use connect({ endpoints }) for a node that Node.js runs',
+  ]);
+}
+
+/** Bun ends the process when zeromq.js creates a socket. */
+export function checkClientRuntime(): void {
+  if (process.versions['bun'] === undefined) return;
+  throw new ConfigError([
+    'raftmq cannot run on Bun, which lacks libuv functions that zeromq.js needs; ' +
+      'run this program with Node.js, or call the HTTP gateway (raftmq gateway) with fetch',
   ]);
 }

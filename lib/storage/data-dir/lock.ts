@@ -3,6 +3,7 @@ import { createRequire } from 'node:module';
 import { join, resolve } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { StorageError } from '../../util/errors.ts';
+import { checkNodeRuntime } from '../../util/platform.ts';
 import { storageError } from '../fs/node-disk.ts';
 import { LOCK_FILE } from './file-names.ts';
 import { openForOwner } from './owner.ts';
@@ -20,6 +21,7 @@ type Addon = { tryLock(fd: number, offset: number, length: number, exclusive: bo
  * Alpine, but the glibc build works there because musl provides every function that it needs.
  */
 function loadAddon(): Addon {
+  checkNodeRuntime();
   const host = `${process.platform}-${process.arch}`;
   try {
     const require = createRequire(import.meta.url);

@@ -66,6 +66,7 @@ const WRITES: readonly string[] = [
   'queue.ack',
   'queue.release',
   'queue.retry',
+  'queue.promote',
   'queue.remove',
   'queue.purge',
   'queue.delete',

@@ -24,6 +24,8 @@ export interface QueueHooks {
   isWallClockStale(wallMs: number): boolean;
   /** Returns the number of jobs that can be delivered, and how many of them are isolated. */
   countReady(queue: string): { readonly ready: number; readonly isolated: number };
+  /** @internal Returns what the limits of a queue allow now, or null if it has none. */
+  findAllowance(queue: string): Allowance | null;
   /** Returns whether a lease belongs to a caller of the HTTP gateway. */
   hasOwner(lease: number): boolean;
   /** Predicts how a take would be applied now. */
@@ -41,6 +43,16 @@ export interface QueueHooks {
   /** Returns up to `limit` queues in the order of their names, starting at `from`. */
   list(from: string, limit: number): readonly QueueSummary[];
 }
+
+/** @internal The state of a queue's `rateLimit` and `maxRunning`. */
+export type Allowance = {
+  /** The number of jobs that the queue may deliver now, and the most that this can ever be. */
+  readonly jobs: number;
+  readonly jobsMax: number;
+  /** The time until the rate limit allows another delivery, or 0. */
+  readonly waitMs: number;
+  readonly hasRateLimit: boolean;
+};
 
 /** @internal The space of jobs in bytes, as the quota counts it. */
 export type JobSizes = {
@@ -118,4 +130,9 @@ export type QueueSummary = {
   /** These exist from cluster version 8, and the last one only while it is set. */
   readonly repeating?: number;
   readonly redeliver?: true;
+  /** The limits exist from cluster version 9, each only while it is set. */
+  readonly rateLimit?: { readonly count: number; readonly period: number };
+  readonly maxRunning?: number;
+  /** The limit that is holding ready jobs back, if any. */
+  readonly limitedBy?: 'rateLimit' | 'maxRunning';
 };

@@ -121,6 +121,7 @@ const RULES: { readonly [Type in Argument['type']]: Rule } = {
     accepts: isOptionsObject,
     inspect: (name, repeat: Arguments) => locate(name, findRepeatProblem(repeat)),
   },
+  rateLimit: objectRule('an object { count, periodMs }'),
   keepDead: objectRule('an object { count, ageMs }'),
   conditions: listRule(0, TXN_ITEMS_MAX, (item) => findFieldProblem(item, CONDITION)),
   steps: listRule(0, TXN_ITEMS_MAX, (step) => findItemProblem(step, TXN_OPERATIONS)),

@@ -49,6 +49,8 @@ const QUEUE_OPTIONS = {
   ...integers('maxAttempts', 'maxBytes', 'backoff'),
   'keepDead?': describeFields(integers('count?', 'age?')),
   'redeliver?': FLAG,
+  'rateLimit?': describeFields(integers('count', 'period')),
+  'maxRunning?': INTEGER,
 };
 const QUEUE = {
   queue: TEXT,
@@ -56,6 +58,7 @@ const QUEUE = {
   ...integers('suspects?', 'crashed?', 'repeating?'),
   ...QUEUE_OPTIONS,
   paused: FLAG,
+  'limitedBy?': TEXT,
 };
 const JOB = {
   id: INTEGER,
@@ -116,6 +119,7 @@ export const RESULTS: Readonly<Partial<Record<OperationName, Fields>>> = {
   },
   'queue.release': SETTLED,
   'queue.configure': { ...QUEUE_OPTIONS, index: INTEGER },
+  'queue.promote': integers('promoted', 'index'),
   'queue.retry': { next: NULLABLE_INTEGER, ...integers('retried', 'superseded?', 'index') },
   'queue.purge': { 'next?': CURSOR, ...integers('purged', 'remaining?', 'repeating?', 'index') },
   'queue.pause': { paused: FLAG, index: INTEGER },

@@ -47,6 +47,7 @@ const SCHEMAS: Readonly<Record<Argument['type'], ((argument: Argument) => object
     maxProperties: 1,
   }),
   repeat: ({ fields = {} }) => describeArguments(fields),
+  rateLimit: ({ fields = {} }) => describeArguments(fields),
   keepDead: ({ fields = {} }) => describeArguments(fields),
   conditions: () => ({ ...TXN_LIST, items: describeArguments(CONDITION) }),
   steps: () => {

@@ -1,7 +1,14 @@
+import type { ParsedOperation } from '../../protocol/client/operations.ts';
 import type { Raw } from '../../protocol/msgpack/raw.ts';
-import type { DeliveredJob, QueueHooks, UnplannedTick } from '../../storage/queue-hooks.ts';
+import type {
+  DeliveredJob,
+  QueueHooks,
+  TakePreview,
+  UnplannedTick,
+} from '../../storage/queue-hooks.ts';
 import { countDeliveries, findRunTick } from './current-run.ts';
 import { type Job, NO_EXTRAS } from './job.ts';
+import { estimateAllowance, hasLimits } from './limits.ts';
 import { summarizeQueue } from './reads.ts';
 import { findTickQuery } from './schedule-change.ts';
 import type { QueueDatabase, QueueStore } from './store.ts';
@@ -40,14 +47,12 @@ export function createQueueHooks(database: QueueDatabase): QueueHooks {
       if (queue === null || queue.paused === 1) return { ready: 0, isolated: 0 };
       return { ready: queue.ready + queue.isolated, isolated: queue.isolated };
     },
-    hasOwner: (lease) => database.state.leases.hasOwner(lease),
-    previewTake(take) {
-      const { queue: name, lease, serial } = take;
-      if (!database.state.leases.has(lease)) return 'decided';
-      const worker = claims.findWorker(lease);
-      if (worker && serial !== null && serial <= worker.serial) return 'decided';
-      return queues.rules.findEligibleJobs(database, catalog.find(name), take, worker);
+    findAllowance(name) {
+      const queue = catalog.find(name);
+      return queue && hasLimits(queue) ? estimateAllowance(database, queue) : null;
     },
+    hasOwner: (lease) => database.state.leases.hasOwner(lease),
+    previewTake: (take) => previewTake(database, take),
     readClaim(name, id) {
       const queue = catalog.find(name);
       const jobs = (queue && claims.find(queue.id, id))?.jobs ?? [];
@@ -69,6 +74,14 @@ export function createQueueHooks(database: QueueDatabase): QueueHooks {
       keys.listUnplanned(from, limit).map(({ serial, id }) => toUnplannedTick(queues, serial, id)),
     list: (from, limit) => catalog.list(from, limit).map((it) => summarizeQueue(database, it)),
   };
+}
+
+function previewTake(database: QueueDatabase, take: ParsedOperation<'queue.take'>): TakePreview {
+  const [{ claims, catalog, rules }, { queue: name, lease, serial }] = [database.queues, take];
+  if (!database.state.leases.has(lease)) return 'decided';
+  const worker = claims.findWorker(lease);
+  if (worker && serial !== null && serial <= worker.serial) return 'decided';
+  return rules.findEligibleJobs(database, catalog.find(name), take, worker);
 }
 
 function toDeliveredJob({ keys }: QueueStore, job: Job, value: Raw): DeliveredJob {

@@ -66,6 +66,14 @@ export const NEW_QUEUE = {
   runningRepeating: 0,
   /** The owner that created the queue (owners.ts). */
   owner: 0,
+  // The rest is 0 until cluster version 9.
+  /** The limits on deliveries (limits.ts), or 0 without a limit. */
+  maxRunning: 0,
+  rateCount: 0,
+  ratePeriod: 0,
+  /** The log time at which the latest period began, and its number of deliveries. */
+  periodStart: 0,
+  periodDeliveries: 0,
 } as const;
 
 /** The number of fields that every row of a queue has. */

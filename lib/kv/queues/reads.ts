@@ -2,6 +2,7 @@ import type { ParsedOperation } from '../../protocol/client/operations.ts';
 import type { QueueSummary } from '../../storage/queue-hooks.ts';
 import { describeJob } from './job-details.ts';
 import { getJob, listJobs } from './job-records.ts';
+import { describeLimits, describeReachedLimit } from './limits.ts';
 import { NEW_QUEUE, type Queue, UNSTORED_FIELDS } from './queue.ts';
 import { describeKeepDead } from './retention.ts';
 import type { QueueDatabase } from './store.ts';
@@ -29,7 +30,8 @@ export function summarizeQueue(database: QueueDatabase, queue: Queue): QueueSumm
   const { running, delayed, dead, bytes, published, acknowledged } = queue;
   const { maxAttempts, maxBytes, backoff } = queue;
   const oldestAt = queues.lists.findOldest(queue);
-  const age = oldestAt === null ? 0 : Math.max(0, Math.floor(now + lagMs() - oldestAt));
+  const time = Math.floor(now + lagMs());
+  const age = oldestAt === null ? 0 : Math.max(0, time - oldestAt);
   const counts = { ready: queue.ready + queue.isolated, running, delayed, dead, bytes };
   const options = { maxAttempts, maxBytes, backoff, paused: queue.paused === 1 };
   const summary = { queue: queue.name, ...counts, age, published, acknowledged, ...options };
@@ -41,12 +43,19 @@ export function summarizeQueue(database: QueueDatabase, queue: Queue): QueueSumm
     crashed,
     repeating,
     ...describeOptions(queue),
+    ...describeReachedLimit(queue, time),
   });
 }
 
 /** Returns the settings that replies omit while they have their defaults. */
-export function describeOptions(queue: Queue): Pick<QueueSummary, 'keepDead' | 'redeliver'> {
-  return { ...describeKeepDead(queue), ...(queue.redeliver === 1 && { redeliver: true }) };
+export function describeOptions(
+  queue: Queue,
+): Pick<QueueSummary, 'keepDead' | 'redeliver' | 'rateLimit' | 'maxRunning'> {
+  return {
+    ...describeKeepDead(queue),
+    ...(queue.redeliver === 1 && { redeliver: true }),
+    ...describeLimits(queue),
+  };
 }
 
 function listDeadLetters(

@@ -8,6 +8,7 @@ import { countOlderCrashes } from './current-run.ts';
 import { outdatedSerial } from './errors.ts';
 import { survivesInterruption } from './interruptions.ts';
 import { type Job, sliceRun } from './job.ts';
+import { countAllowed, hasLimits, recordDeliveries } from './limits.ts';
 import { findPriorityLanes, ISOLATED_LANE, type Lane } from './list-rows.ts';
 import type { Queue } from './queue.ts';
 import { countRunning } from './running.ts';
@@ -41,13 +42,15 @@ export function take(
   }
   const queue = queues.catalog.find(name);
   if (queue === null) return { claim: null };
+  const wanted = applyLimits(queue, command, database.now);
+  if (wanted.limit === 0) return { claim: null };
 
   const delivery: Delivery = { jobs: [], bytes: 0, isFull: false };
   const eligible = queues.rules.findEligibleJobs(database, queue, command, worker);
   if (eligible === 'any' || eligible === 'isolated')
     deliver(queues, queue, ISOLATED_LANE, ONE_JOB, delivery);
   if (eligible === 'any' || eligible === 'ordinary') {
-    for (const lane of findPriorityLanes(queue)) deliver(queues, queue, lane, command, delivery);
+    for (const lane of findPriorityLanes(queue)) deliver(queues, queue, lane, wanted, delivery);
   }
   const { jobs } = delivery;
   if (jobs.length === 0) return { claim: null };
@@ -62,7 +65,17 @@ export function take(
     name: command.worker ?? before.name,
   });
   countRunning(queues, queue, lease, jobs, 1);
+  recordDeliveries(queue, database.now, jobs.length);
   return { claim: id };
+}
+
+/**
+ * A queue with a limit does not prefetch. Such jobs could start together in a later period, or use up
+ * `maxRunning` while other workers are idle.
+ */
+function applyLimits(queue: Queue, command: Take, now: number): Pick<Take, 'limit' | 'prefetch'> {
+  if (!hasLimits(queue)) return command;
+  return { limit: Math.min(command.limit, countAllowed(queue, now)), prefetch: 0 };
 }
 
 /** Returns which jobs a take may get. A process runs one isolated job at a time (crashes.ts). */

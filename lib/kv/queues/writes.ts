@@ -3,6 +3,8 @@ import { JOBS_PER_OPERATION_MAX } from '../../protocol/client/queue-operations.t
 import type { ErrorReply } from '../../protocol/client/request.ts';
 import { findCreationError } from './catalog.ts';
 import { startTask } from './cleanup.ts';
+import { setLimits } from './limits.ts';
+import { promoteJobs } from './promotion.ts';
 import { publish } from './publish.ts';
 import { purge } from './purge.ts';
 import type { Queue } from './queue.ts';
@@ -23,6 +25,7 @@ export const QUEUE_WRITE_HANDLERS = {
   'queue.release': release,
   'queue.configure': configure,
   'queue.retry': retryDead,
+  'queue.promote': promoteJobs,
   'queue.remove': removeJobs,
   'queue.plan': planTicks,
   'queue.purge': purge,
@@ -69,6 +72,7 @@ function configure(database: QueueDatabase, command: ParsedOperation<'queue.conf
   queue.maxBytes = command.maxBytes ?? queue.maxBytes;
   queue.backoff = command.backoff ?? queue.backoff;
   if (command.redeliver !== null) queue.redeliver = command.redeliver ? 1 : 0;
+  setLimits(queue, command);
   if (command.keepDead) {
     setKeepDead(database, queue, command.keepDead);
     trimDeadLetters(database, queue, JOBS_PER_OPERATION_MAX);

@@ -29,6 +29,7 @@ import {
   JOBS_PER_OPERATION_MAX,
   KEEP_DEAD_FIELDS,
   QUEUE_NAME_BYTES_MAX,
+  RATE_LIMIT_FIELDS,
   REASON_BYTES_MAX,
   RELEASE_KINDS,
   REPEAT_FIELDS,
@@ -201,6 +202,12 @@ const ARGUMENT_TYPES: {
     if (conflict !== null) throwInvalid(conflict);
     const { cron, timeZone, every } = parsed;
     return cron ? { cron: cron.text, timeZone: timeZone?.text ?? 'UTC' } : { every: Number(every) };
+  }),
+  rateLimit: mapType('a map {count, period}', (fields, context) => {
+    const { count, period } = parseArguments(context, fields, RATE_LIMIT_FIELDS);
+    if ((count === null) !== (period === null))
+      throwInvalid('set both count and period, or neither to remove the limit');
+    return { count: count ?? 0, period: period ?? 0 };
   }),
   keepDead: mapType('a map {count, age}', (fields, context) =>
     parseArguments(context, fields, KEEP_DEAD_FIELDS),

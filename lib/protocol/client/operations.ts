@@ -13,6 +13,7 @@ import {
   type KeepDead,
   OWNER,
   QUEUE_OPERATIONS,
+  type RateLimit,
   type ReleaseKind,
   type Repeat,
 } from './queue-operations.ts';
@@ -652,6 +653,7 @@ export type ArgumentValues = {
   readonly reason: string;
   readonly repeat: Repeat;
   readonly keepDead: KeepDead;
+  readonly rateLimit: RateLimit;
 };
 
 /** A key as a string, and as the UTF-8 bytes that determine its order (a view of the frame). */

@@ -19,8 +19,9 @@ export function findQueueConflict(op: string, args: Parsed, version: number): st
     case 'queue.get':
       return findSelectorConflict('job', args);
     case 'queue.remove':
-      if (lengthOf(args['ids']) <= REMOVE_IDS_MAX) return findSelectorConflict('ids', args);
-      return `ids must have at most ${REMOVE_IDS_MAX} job IDs; send the others in further requests`;
+      return findExcessIds(args) ?? findSelectorConflict('ids', args);
+    case 'queue.promote':
+      return findExcessIds(args);
     case 'queue.jobs':
       return findListingConflict(args) ?? findCursorProblem(args);
     case 'queue.purge':
@@ -32,6 +33,11 @@ export function findQueueConflict(op: string, args: Parsed, version: number): st
     default:
       return null;
   }
+}
+
+function findExcessIds({ ids }: Parsed): string | null {
+  if (lengthOf(ids) <= REMOVE_IDS_MAX) return null;
+  return `ids must have at most ${REMOVE_IDS_MAX} job IDs; send the others in further requests`;
 }
 
 function findPublishConflict(args: Parsed): string | null {

@@ -19,7 +19,7 @@ export type ReleaseKind = (typeof RELEASE_KINDS)[number];
 export const JOB_STATES = ['ready', 'delayed', 'running', 'dead'] as const;
 export type JobState = (typeof JOB_STATES)[number];
 export const PRIORITY_MAX = 9;
-/** Removing a job can split a row, which costs several times as much as any other change to a job. */
+/** Removing or promoting a job can split a row, which costs several times as much as any other change to a job. */
 export const REMOVE_IDS_MAX = 100;
 
 /** The most jobs that the steps of one `txn` remove. */
@@ -32,6 +32,9 @@ export type Repeat =
 
 /** The limits on the dead letters of a queue. Null means no limit. */
 export type KeepDead = { readonly count: number | null; readonly age: number | null };
+
+/** At most `count` deliveries in `period` ms. Both are 0 without a limit. */
+export type RateLimit = { readonly count: number; readonly period: number };
 
 /** A queue name is shown in terminals, logs and metrics, so it has no control characters. */
 export function isQueueName(name: unknown): name is string {
@@ -78,6 +81,11 @@ export const KEEP_DEAD_FIELDS = {
   count: { type: 'uint', optional: true, min: 0, max: 2 ** 32 },
   age: { ...DELAY, max: 10 * DELAY_MS_MAX },
 } as const;
+export const RATE_LIMIT_FIELDS = {
+  count: { type: 'uint', optional: true, min: 1, max: 2 ** 32 },
+  period: { ...DELAY, min: 1 },
+} as const;
+const LIMIT_OPTION = { optional: true, since: FEATURES.queueLimits } as const;
 
 const QUEUE_WRITE = { ...WRITE, touches: 'queues', renewsTtl: false } as const;
 /** These writes record when a job becomes ready, so log time must be current. */
@@ -172,6 +180,8 @@ export const QUEUE_OPERATIONS = {
         fields: KEEP_DEAD_FIELDS,
       },
       redeliver: { type: 'boolean', optional: true, since: FEATURES.deliveries },
+      rateLimit: { ...LIMIT_OPTION, type: 'rateLimit', fields: RATE_LIMIT_FIELDS },
+      maxRunning: { ...LIMIT_OPTION, type: 'uint', min: 0, max: 2 ** 32 },
       owner: OWNER,
     },
     isAudited: true,
@@ -182,6 +192,14 @@ export const QUEUE_OPERATIONS = {
     since: FEATURES.queues,
     mayGrow: false,
     args: { queue: QUEUE, ids: { ...JOB_IDS, optional: true }, from: FROM_ID },
+    isAudited: true,
+  },
+  'queue.promote': {
+    ...TIMED_WRITE,
+    needs: needs.manages,
+    since: FEATURES.queueLimits,
+    mayGrow: false,
+    args: { queue: QUEUE, ids: JOB_IDS },
     isAudited: true,
   },
   'queue.purge': {

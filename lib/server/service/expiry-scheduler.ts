@@ -47,7 +47,11 @@ export class ExpiryScheduler {
   #lastEntryAt: Millis;
   /** The time at which the latest clock entry was applied. */
   #advancedAt: Millis;
-  readonly #lagMs = (): Millis => this.#context.clock.now() - this.#advancedAt;
+  /** Requests are served before `onApplied`, when log time already includes the earlier lag. */
+  readonly #lagMs = (): Millis =>
+    this.#logTime.entries !== this.#clockEntryCount
+      ? 0
+      : this.#context.clock.now() - this.#advancedAt;
   /** True from the request for a clock entry until one is applied. */
   #isRequested = false;
   #dueAt: Millis = Number.POSITIVE_INFINITY;

@@ -1,6 +1,7 @@
 import { hasFeature } from '../../raft/membership/cluster-version.ts';
 import type { ReplyFields } from './operation.ts';
 import { retryDead, trimDeadLetters } from './queue-dead-letters.ts';
+import { admitJobs, configureLimits } from './queue-limits.ts';
 import { publish } from './queue-publish.ts';
 import type { QueueRequest, TakenJob } from './queue-request.ts';
 import {
@@ -27,7 +28,13 @@ import {
   stateOf,
   tickOf,
 } from './queue-state.ts';
-import { createTimestamp, endDelays, estimateWallClock, planTicks } from './queue-times.ts';
+import {
+  createTimestamp,
+  endDelays,
+  estimateWallClock,
+  planTicks,
+  promote,
+} from './queue-times.ts';
 
 const CREATING_OPS: readonly string[] = ['queue.configure', 'queue.pause'];
 
@@ -88,6 +95,8 @@ export class QueueModel {
         return configure(state, queue, request);
       case 'queue.retry':
         return retryDead(state, queue, request);
+      case 'queue.promote':
+        return { promoted: request.ids?.filter((id) => promote(state, queue.jobs.get(id))).length };
       case 'queue.remove':
         return remove(queue, request);
       case 'queue.purge':
@@ -148,7 +157,8 @@ export class QueueModel {
     const end = eligible.findIndex(
       (job, i) => i >= limit && (job.crashes > 0 || runsAtMostOnce(queue, job)),
     );
-    const jobs = end === -1 ? eligible : eligible.slice(0, end);
+    const wanted = end === -1 ? eligible : eligible.slice(0, end);
+    const jobs = admitJobs(this.#state, queue, wanted, limit);
     if (jobs.length === 0) return { claim: null };
     if (jobs.length > limit) countEvent(this.#state, 'jobPrefetched');
     if (end !== -1) countEvent(this.#state, 'prefetchStopped');
@@ -242,7 +252,8 @@ function configure(state: ModelState, queue: ModelQueue, request: QueueRequest):
     ...(redeliver && { redeliver }),
   };
   if (request.keepDead) trimDeadLetters(state, queue);
-  return queue.options;
+  configureLimits(queue, request);
+  return { ...queue.options, ...queue.limits };
 }
 
 function remove(queue: ModelQueue, { key, ids }: QueueRequest): ReplyFields {

@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { hasFeature } from '../../raft/membership/cluster-version.ts';
 import type { ReplyFields } from './operation.ts';
+import { findReachedLimit } from './queue-limits.ts';
 import type { QueueRequest } from './queue-request.ts';
 import { SUSPECT_CRASHES } from './queue-runs.ts';
 import {
@@ -37,11 +38,12 @@ export function matchesQueueRead(
   { ok: _, ...reply }: ReplyFields,
 ): boolean {
   const expected = readQueues(state, request);
-  if (request.op === 'queue.info') return matchSummaries([reply as Summary], [expected as Summary]);
+  if (request.op === 'queue.info')
+    return matchSummaries(state, [reply as Summary], [expected as Summary]);
   if (request.op === 'queue.list')
     return (
       reply['more'] === expected['more'] &&
-      matchSummaries(reply['queues'] as Summary[], expected['queues'] as Summary[])
+      matchSummaries(state, reply['queues'] as Summary[], expected['queues'] as Summary[])
     );
   if (request.op !== 'queue.jobs') return isDeepStrictEqual(reply, expected);
   return isDeepStrictEqual({ jobs: reply['jobs'], more: reply['next'] !== null }, expected);
@@ -112,7 +114,7 @@ function findReadyTime(job: ModelJob): number | null {
   return job.wallAt === 0 ? null : job.wallAt - WALL_MARGIN_MS;
 }
 
-function summarize({ queues, now, version }: ModelState, name: string): Summary {
+function summarize({ queues, now, version }: ModelState, name: string, lagMs = 0): Summary {
   const queue = queues.get(name) ?? createQueue();
   const counts = { ready: 0, running: 0, delayed: 0, dead: 0 };
   const jobs = listJobs(queue);
@@ -133,20 +135,28 @@ function summarize({ queues, now, version }: ModelState, name: string): Summary 
   };
   const { published, acknowledged, options, paused } = queue;
   const totals = { bytes: countBytes(queue), age, published, acknowledged };
-  return { queue: name, ...counts, ...totals, ...options, paused, ...crashCounts };
+  const limitedBy = counts.ready > 0 && !paused && findReachedLimit(queue, now + lagMs);
+  const limits = { ...queue.limits, ...(limitedBy && { limitedBy }) };
+  return { queue: name, ...limits, ...counts, ...totals, ...options, paused, ...crashCounts };
 }
 
 /**
  * A node adds the time since its last clock entry to each `age`. The log does not record that lag,
  * but it cannot be negative, and it is the same for all queues of one reply, apart from rounding.
  */
-function matchSummaries(actual: readonly Summary[], expected: readonly Summary[]): boolean {
+function matchSummaries(
+  state: ModelState,
+  actual: readonly Summary[],
+  expected: readonly Summary[],
+): boolean {
   const lags: number[] = [];
   const withLag = expected.map((summary, i) => {
     if (summary.ready === 0) return summary;
     const age = Number(actual[i]?.age);
     lags.push(age - summary.age);
-    return { ...summary, age };
+    // The period of a rate limit may have ended during the lag.
+    if (!summary['limitedBy']) return { ...summary, age };
+    return { ...summarize(state, String(summary['queue']), age - summary.age), age };
   });
   const isLagPlausible = lags.every((lag) => lag >= 0 && lag <= Math.min(...lags) + 1);
   return isLagPlausible && isDeepStrictEqual(actual, withLag);

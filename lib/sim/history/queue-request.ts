@@ -42,6 +42,8 @@ export type QueueRequest = {
   readonly backoff?: number;
   readonly keepDead?: KeepDead;
   readonly redeliver?: boolean;
+  readonly rateLimit?: { readonly count?: number; readonly period?: number };
+  readonly maxRunning?: number;
   readonly keepRepeating?: boolean;
   readonly repeating?: boolean;
   readonly reverse?: boolean;
@@ -49,12 +51,17 @@ export type QueueRequest = {
   readonly times?: readonly number[];
 };
 
-/** Returns whether a cluster at `version` lacks something that version 7 or 8 has added to a request. */
+/** Returns whether a cluster at `version` lacks something that version 7 or a later one has added to a request. */
 export function isTooNewFor(request: QueueRequest, version: number): boolean {
   return (
     (version < FEATURES.jobKeys && needsVersion7(request)) ||
-    (version < FEATURES.runTicks && needsVersion8(request))
+    (version < FEATURES.runTicks && needsVersion8(request)) ||
+    (version < FEATURES.queueLimits && needsLimits(request))
   );
+}
+
+function needsLimits({ op, rateLimit, maxRunning }: QueueRequest): boolean {
+  return op === 'queue.promote' || (rateLimit ?? maxRunning) !== undefined;
 }
 
 function needsVersion8({

@@ -1,6 +1,6 @@
 /** The jobs and queues of the reference model (queue-model.ts). */
 import type { JobState } from '../../protocol/client/queue-operations.ts';
-import type { KeepDead, Repeat } from './queue-request.ts';
+import type { KeepDead, QueueRequest, Repeat } from './queue-request.ts';
 
 /** What a publish gives a job, and what `replace` exchanges. */
 export type JobContent = {
@@ -90,6 +90,9 @@ export type ModelQueue = {
   /** The time from which the age of a dead letter without `failedAt` counts. */
   ageLimitedAt: number;
   paused: boolean;
+  limits: Pick<QueueRequest, 'rateLimit' | 'maxRunning'>;
+  /** The log time of each delivery in the latest period of the rate limit. */
+  deliveredAt: readonly number[];
   published: number;
   acknowledged: number;
 };
@@ -103,6 +106,8 @@ export type ModelEvent =
   | 'queue.plan'
   | 'deadLetterDropped'
   | 'deadLetterAged'
+  | 'rateLimitReached'
+  | 'maxRunningReached'
   | 'jobPrefetched'
   | 'prefetchStopped'
   | 'jobSuspected'
@@ -190,6 +195,8 @@ export function createQueue(): ModelQueue {
     options: DEFAULT_OPTIONS,
     ageLimitedAt: 0,
     paused: false,
+    limits: {},
+    deliveredAt: [],
     ...totals,
   };
 }

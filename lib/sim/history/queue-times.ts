@@ -147,6 +147,17 @@ export function runEarly(state: ModelState, job: ModelJob): void {
   schedule(state, job, 0);
 }
 
+/** Ends the delay of a job, and returns whether it did. A job that waits for a tick gets an extra run. */
+export function promote(state: ModelState, job: ModelJob | undefined): boolean {
+  if (!job || stateOf(job, state.now) !== 'delayed') return false;
+  const wallMs = Number(estimateWallClock(state));
+  if (job.repeat && !hasOpenRun(state, job, wallMs))
+    runEarly(state, Object.assign(job, { runTick: wallMs, runStartedAt: wallMs }));
+  else if (isUnplanned(job)) return false;
+  else schedule(state, job, 0);
+  return true;
+}
+
 function scheduleTick(state: ModelState, job: ModelJob, tick: number): void {
   Object.assign(job, { tick, plan: null });
   scheduleAt(state, job, toDueTime(state, tick));

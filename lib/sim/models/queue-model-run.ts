@@ -18,7 +18,7 @@ const TTL_MS = 600;
 const MEMORY_STEPS = 1080;
 const WALL_ERRORS_MS = [...Array<number>(12).fill(0), 1500, 1500, -5000, 86_400_000];
 
-/** Runs a seed in memory. Two seeds in three start with the queues of an earlier cluster version. */
+/** Runs a seed in memory. It starts with the queues of an earlier cluster version. */
 export function checkQueueModel(
   seed: number,
   machine: KvStateMachine = createMemoryStateMachine(),

@@ -27,6 +27,7 @@ import { OPERATOR_SCENARIOS } from './scripted/operator.ts';
 import { PIPELINING_SCENARIOS } from './scripted/pipelining.ts';
 import { POINTS_BY_TITLE } from './scripted/points.ts';
 import { QUEUE_SCENARIOS } from './scripted/queue.ts';
+import { QUEUE_LIMIT_SCENARIOS } from './scripted/queue-limits.ts';
 import { QUORUM_READ_SCENARIOS } from './scripted/quorum-read.ts';
 import { RAFT_SCENARIOS } from './scripted/raft.ts';
 import { RECOVERY_SCENARIOS } from './scripted/recovery.ts';
@@ -70,6 +71,7 @@ export const SCRIPTED_SUITES: Readonly<Record<string, readonly Entry[]>> = {
   client: listScripted(CLIENT_SCENARIOS),
   pipelining: listScripted(PIPELINING_SCENARIOS),
   database: listScripted({ ...DATABASE_SCENARIOS, ...QUEUE_SCENARIOS }),
+  'queue-limits': listScripted(QUEUE_LIMIT_SCENARIOS),
   space: listScripted(SPACE_SCENARIOS),
   'full-workers': [define('lack of space costs a job no attempt', runWorkersAtQuota)],
   'stalled-clients': STALL_SCENARIOS.map((stall) =>

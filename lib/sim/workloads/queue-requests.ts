@@ -77,6 +77,9 @@ export class QueueRequests {
       [[3, 2, 0], (prng, queue) => this.#configure(prng, queue)],
       [[0, 1, 2], (_, queue) => ({ op: 'queue.configure', queue, maxAttempts: 3, backoff: 1 })],
       [[3, 5, 1], (prng, queue) => this.#retry(prng, queue)],
+      [[3, 0, 0], (prng, queue) => this.#setLimits(prng, queue)],
+      [[0, 1, 2], (_, queue) => ({ op: 'queue.configure', queue, rateLimit: {}, maxRunning: 0 })],
+      [[3, 3, 1], (prng, queue) => ({ op: 'queue.promote', ...this.#pickAnyJobs(prng, queue) })],
       [[3, 1, 0], (prng, queue) => this.#purge(prng, queue)],
       [[4, 2, 0], (prng, queue) => this.#remove(prng, queue)],
       [[1, 0, 0], (_, queue) => ({ op: 'queue.pause', queue })],
@@ -279,6 +282,16 @@ export class QueueRequests {
       ...(prng.happens(0.6) && { backoff: this.#delay(prng) }),
       ...(prng.happens(0.4) && { keepDead }),
       ...(prng.happens(0.3) && { redeliver: prng.happens(0.5) }),
+    };
+  }
+
+  #setLimits(prng: Prng, queue: string): Request {
+    const rateLimit = { count: prng.integer(1, 4), period: 1 + 2 * this.#delay(prng) };
+    return {
+      op: 'queue.configure',
+      queue,
+      ...(prng.happens(0.7) && { rateLimit: prng.happens(0.8) ? rateLimit : {} }),
+      ...(prng.happens(0.6) && { maxRunning: prng.pick([0, 1, 3, 8]) }),
     };
   }
 

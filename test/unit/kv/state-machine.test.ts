@@ -207,6 +207,13 @@ const VERSION_8_EXAMPLES: typeof EXAMPLES = [
   ],
 ];
 
+const VERSION_9_EXAMPLES: typeof EXAMPLES = [
+  [
+    { op: 'queue.promote', queue: 'q', ids: [3] },
+    { promoted: 0, index: 38 },
+  ],
+];
+
 test('every operation returns the reply in its example', (t) => {
   const machine = createMemoryStateMachine();
   const examples = [
@@ -215,12 +222,14 @@ test('every operation returns the reply in its example', (t) => {
     ...VERSION_6_EXAMPLES,
     ...VERSION_7_EXAMPLES,
     ...VERSION_8_EXAMPLES,
+    ...VERSION_9_EXAMPLES,
   ];
   for (const [i, [fields, reply]] of examples.entries()) {
     if (i === EXAMPLES.length) enableVersion(machine, 5);
     if (fields === VERSION_6_EXAMPLES[0]?.[0]) enableVersion(machine, 6);
     if (fields === VERSION_7_EXAMPLES[0]?.[0]) enableVersion(machine, 7);
     if (fields === VERSION_8_EXAMPLES[0]?.[0]) enableVersion(machine, 8);
+    if (fields === VERSION_9_EXAMPLES[0]?.[0]) enableVersion(machine, 9);
     const actual =
       machine.route(fields.op) === 'read' ? read(machine, fields) : apply(machine, fields)[0];
     t.deepEqual(actual, { ok: true, ...reply }, fields.op);

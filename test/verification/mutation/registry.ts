@@ -25,6 +25,7 @@ import { NODE_CHOICE } from './mutants/node-choice.ts';
 import { KV_OPERATIONS } from './mutants/operations.ts';
 import { ORIGINS } from './mutants/origins.ts';
 import { MACHINE_PROMISES, QUEUE_PROMISES, RECIPE_PROMISES } from './mutants/promises.ts';
+import { LIMITED_TAKES, QUEUE_LIMITS } from './mutants/queue-limits.ts';
 import { EXPIRY, QUEUE_OPERATIONS, QUEUES } from './mutants/queues.ts';
 import { QUORUM_READS } from './mutants/quorum-reads.ts';
 import { ADMISSION, DRAINING, SPARED_ATTEMPTS, STORED_BYTES } from './mutants/quota.ts';
@@ -72,6 +73,8 @@ const GROUPS: readonly (readonly [
   ['job-control', 'queue-model queue-requests sim', JOB_CONTROL],
   ['job-keys', 'queue-model queue-requests', JOB_KEYS],
   ['job-life-cycle', 'drills queues', JOB_LIFE_CYCLE],
+  ['queue-limits', 'queue-model queue-requests', QUEUE_LIMITS],
+  ['limited-takes', 'queue-limits', LIMITED_TAKES],
   ['wall-clock', 'database', WALL_CLOCK],
   ['job-delivery', 'workers queues', JOB_DELIVERY],
   ['stored-bytes', 'stored-bytes', STORED_BYTES],

@@ -14,6 +14,7 @@ import type { Queues } from './queues.ts';
 /** The field of each reply that counts the changed jobs. */
 const COUNT_FIELDS = {
   'queue.retry': 'retried',
+  'queue.promote': 'promoted',
   'queue.remove': 'removed',
   'queue.purge': 'purged',
 } as const;
@@ -52,7 +53,7 @@ export async function runInPages(
 export function byIds(op: BulkOperation, ids: readonly number[]): Plan {
   const argument = QUEUE_OPERATIONS['queue.remove'].args.ids;
   if (!Array.isArray(ids)) checkArgument(op, 'ids', ids, argument);
-  const size = op === 'queue.remove' ? REMOVE_IDS_MAX : JOBS_PER_OPERATION_MAX;
+  const size = op === 'queue.retry' ? JOBS_PER_OPERATION_MAX : REMOVE_IDS_MAX;
   const copy = [...ids];
   for (const [i, id] of copy.entries()) checkArgument(op, `ids[${i}]`, id, JOB_ID);
   return async (send) => {

@@ -13,6 +13,12 @@ const TTL = { ...OPERATIONS['lease.grant'].args.ttl, min: 100 } as const;
 const CONCURRENCY = { type: 'uint', min: 1, max: 100_000 } as const;
 const PREFETCH = { type: 'uint', min: 0, max: JOBS_PER_OPERATION_MAX } as const;
 const JOB_TIMEOUT = { type: 'uint', min: 1, max: TIMER_MS_MAX } as const;
+const RATE_HINT = 'set it for the queue with configure({ rateLimit: { count, periodMs } })';
+const HINTS = new Map([
+  ['limiter', RATE_HINT],
+  ['rateLimit', RATE_HINT],
+  ['maxRunning', 'set it for the queue with configure({ maxRunning })'],
+]);
 
 /** Returns the deadline of `Worker.close`, or null if it has none. */
 export function resolveCloseWait(options: { readonly waitMs?: number | undefined }): number | null {
@@ -31,7 +37,7 @@ export function resolveConsumerOptions(
 ): ConsumerSpec {
   // A stream waits for each settlement to be confirmed, so it would gain nothing from prefetching.
   const names = ['concurrency', ...(method === 'work' ? ['prefetch'] : []), 'ttlMs', 'onError'];
-  checkOptions(method, options, [...names, ownOption]);
+  checkOptions(method, options, [...names, ownOption], HINTS);
   const onError = options.onError ?? null;
   if (onError !== null && typeof onError !== 'function') {
     const message = `onError must be a function, found ${describeValue(onError)}`;

@@ -38,9 +38,19 @@ const PUBLISH = OPERATIONS['queue.publish'].args;
 const JOB_OPTIONS = ['delayMs', 'key', 'once', 'at', 'priority', 'unique', 'replace'];
 const PUBLISH_OPTIONS = [...JOB_OPTIONS, 'maxAttempts', 'repeat', ...REQUEST_OPTIONS];
 const NO_ARGUMENTS: JobArguments = {};
-const SETTINGS = ['maxAttempts', 'maxBytes', 'backoffMs', 'keepDead', 'redeliver'];
+const SETTINGS = [
+  'maxAttempts',
+  'maxBytes',
+  'backoffMs',
+  'keepDead',
+  'redeliver',
+  'rateLimit',
+  'maxRunning',
+];
 const SETTING_HINTS = new Map([
   ['attempts', 'use maxAttempts, with redeliver: true if an interrupted job must run again'],
+  ['limiter', 'use rateLimit: { count, periodMs }'],
+  ['concurrency', 'use maxRunning for all workers together, or pass concurrency to work()'],
   ['removeOnFail', 'use keepDead: { count, ageMs }'],
 ]);
 

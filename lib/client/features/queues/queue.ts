@@ -17,6 +17,7 @@ import { byIds, purgeJobs, retryDeadLetters, runInPages } from './bulk.ts';
 import { resolveConsumerOptions, resolveJobTimeout } from './consumer-options.ts';
 import { waitUntilIdle } from './idle.ts';
 import { JobStream } from './job-stream.ts';
+import { resolveLimits } from './limit-settings.ts';
 import { rejectBareKey, resolveKey, resolveSettings } from './options.ts';
 import type { Queues } from './queues.ts';
 import { removeFrames } from './reason.ts';
@@ -128,10 +129,12 @@ export class Queue<Value = unknown> {
       readonly backoffMs?: number | undefined;
       readonly keepDead?: Types.QueueSettings['keepDead'] | null;
       readonly redeliver?: boolean | undefined;
+      readonly rateLimit?: Types.QueueSettings['rateLimit'] | null;
+      readonly maxRunning?: number | null | undefined;
     },
     options: RequestOptions = NO_OPTIONS,
   ): Promise<Types.QueueSettings> {
-    const args = resolveSettings(settings);
+    const args = resolveLimits(resolveSettings(settings));
     checkOptions('queue.configure', options, REQUEST_OPTIONS);
     const result = await this.#call('queue.configure', { ...args, ...options });
     return toQueueSettings(result as QueueSummary);
@@ -241,6 +244,24 @@ export class Queue<Value = unknown> {
   ): Promise<{ readonly retried: number; readonly superseded?: number }> {
     checkOptions('queue.retry', options, REQUEST_OPTIONS);
     return await retryDeadLetters(this.#queues, this.name, ids, options);
+  }
+
+  /**
+   * Makes delayed jobs ready now, and skips all other IDs. A repeating job that waits for its next tick
+   * gets an extra run, and keeps its schedule. It needs cluster version 9.
+   * @example
+   * const emails = client.queue('emails');
+   * const { id } = await emails.publish({ to: 'ada' }, { delayMs: 60_000 });
+   * const { promoted } = await emails.promote([id]);
+   */
+  async promote(
+    ids: readonly number[] | number,
+    options: RequestOptions = NO_OPTIONS,
+  ): Promise<{ readonly promoted: number }> {
+    const op = 'queue.promote';
+    checkOptions(op, options, REQUEST_OPTIONS);
+    const plan = byIds(op, typeof ids === 'number' ? [ids] : ids);
+    return { promoted: await runInPages(this.#queues, op, this.name, options, plan) };
   }
 
   /**

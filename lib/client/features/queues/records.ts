@@ -20,11 +20,24 @@ function renameInterval(fields: { readonly repeat?: WireRepeat }): object {
 
 export function toQueueSettings(summary: QueueSummary): QueueSettings {
   const { maxAttempts, maxBytes, backoff: backoffMs, keepDead, redeliver } = summary;
-  const settings = { maxAttempts, maxBytes, backoffMs, ...(redeliver && { redeliver }) };
+  const settings = {
+    maxAttempts,
+    maxBytes,
+    backoffMs,
+    ...(redeliver && { redeliver }),
+    ...toLimits(summary),
+  };
   if (keepDead === undefined) return settings;
   const { count, age: ageMs } = keepDead;
   const limits = { ...(count != null && { count }), ...(ageMs != null && { ageMs }) };
   return { ...settings, keepDead: limits };
+}
+
+function toLimits({ rateLimit, maxRunning }: QueueSummary): Partial<QueueSettings> {
+  return {
+    ...(rateLimit && { rateLimit: { count: rateLimit.count, periodMs: rateLimit.period } }),
+    ...(maxRunning && { maxRunning }),
+  };
 }
 
 export function toQueueInfo(summary: QueueSummary): QueueInfo {
@@ -33,5 +46,6 @@ export function toQueueInfo(summary: QueueSummary): QueueInfo {
   const { published, acknowledged, paused = false, suspects = 0, crashed = 0 } = summary;
   const counts = { ready, running, delayed, dead, suspects, crashed };
   const totals = { bytes, ageMs, published, acknowledged };
-  return { name, ...counts, ...totals, paused, ...toQueueSettings(summary) };
+  const reached = summary.limitedBy && { limitedBy: summary.limitedBy };
+  return { name, ...counts, ...totals, paused, ...reached, ...toQueueSettings(summary) };
 }

@@ -164,6 +164,16 @@ export type QueueSettings = {
   readonly keepDead?: { readonly count?: number | undefined; readonly ageMs?: number | undefined };
   /** If true, a job with one attempt runs again after an interruption, as in BullMQ. It is absent if false. */
   readonly redeliver?: boolean;
+  /**
+   * A period begins with a delivery, and has at most `count` deliveries to all workers together, including
+   * retries. It is absent without a limit, and `null` removes it. It needs cluster version 9.
+   */
+  readonly rateLimit?: { readonly count: number; readonly periodMs: number };
+  /**
+   * The queue delivers no job while this many are running on all workers together. It is absent without
+   * a limit, and `null` removes it. It needs cluster version 9.
+   */
+  readonly maxRunning?: number;
 };
 
 /** The settings of a queue, and the number of its jobs in each state. */
@@ -190,6 +200,8 @@ export type QueueInfo = QueueSettings & {
   readonly acknowledged: number;
   /** Whether the queue delivers no jobs, because of `pause`. */
   readonly paused: boolean;
+  /** The limit that is holding ready jobs back. It is absent if none is. */
+  readonly limitedBy?: 'rateLimit' | 'maxRunning';
 };
 
 /**

@@ -17,7 +17,9 @@ import { isBuiltIn } from '../requests/built-in.ts';
 import { notLeader } from '../requests/errors.ts';
 import type { PendingRequest } from '../requests/pending.ts';
 import type { RequestContext } from '../requests/responder.ts';
+import { canWaitOnLeader, findLeaderWait } from './limited-takes.ts';
 import { queueOf, TakeReplies } from './take-replies.ts';
+import { Tickets } from './tickets.ts';
 import { WaitingLine, type WaitingTake } from './waiting-line.ts';
 
 /** The takes of the gateway's callers are parked only below this part of the limits. */
@@ -48,6 +50,8 @@ const INSTALLING = errorReply(
  *                  │  ▲          │ no job was left
  *                  │  └──────────┘
  *                  └─► the wait ends ─► empty reply
+ *
+ * If the queue has a limit, the leader also parks forwarded takes (limited-takes.ts).
  */
 export class ParkedTakes {
   readonly #context: RequestContext;
@@ -57,6 +61,9 @@ export class ParkedTakes {
   readonly #lines = new Map<string, WaitingLine>();
   /** The lines to examine again even if their queue does not change. */
   readonly #unsettled = new Set<WaitingLine>();
+  /** The lines that wait for the end of a period, each with the function that cancels its timer. */
+  readonly #timers = new Map<WaitingLine, () => void>();
+  readonly #tickets = new Tickets();
   #parkedCount = 0;
   #parkedBytes = 0;
   /** The reply to a take that would be parked, once the node is shutting down. */
@@ -76,6 +83,10 @@ export class ParkedTakes {
 
   get hasParked(): boolean {
     return this.#parkedCount > 0;
+  }
+
+  get #isLeader(): boolean {
+    return this.#context.getStatus()?.role === 'leader';
   }
 
   /**
@@ -116,10 +127,12 @@ export class ParkedTakes {
     if (woken.length > 0) this.#dispatch(woken);
   }
 
-  /** Passes on the jobs that were expected to go to takes that have failed. */
+  /**
+   * Passes on the jobs that were expected to go to takes that have failed. It also corrects the timers,
+   * because log time can jump, as it does after a failover.
+   */
   onTick(): void {
-    const woken = [...this.#unsettled].flatMap((line) => this.#wake(line));
-    if (woken.length > 0) this.#dispatch(woken);
+    this.#wakeLines([...this.#unsettled, ...this.#timers.keys()]);
   }
 
   /** Returns the reply to an applied write, or null for a take that waits again or has jobs. */
@@ -143,7 +156,11 @@ export class ParkedTakes {
     const fields = scanMap(frame, MESSAGE_DEPTH_MAX);
     if (typeof fields === 'string') return;
     const [claim, index] = [fields.get('claim'), fields.get('index')];
-    if (claim && index) this.#onResult(pending, isNil(claim), readUint(index) ?? 0);
+    if (!claim) return;
+    this.#onResult(pending, isNil(claim), (index && readUint(index)) ?? 0);
+    // The leader has only parked this take, so no applied entry will wake the line.
+    const line = !index && this.#lines.get(queueOf(pending.request as Request));
+    if (line) this.#wakeLines([line]);
   }
 
   /** Cancels the takes of closed connections, whose jobs would wait for their leases to expire. */
@@ -179,18 +196,21 @@ export class ParkedTakes {
   /** Cancels the timers, once the node has stopped. */
   stop(): void {
     this.#replies.stop();
+    for (const cancel of this.#timers.values()) cancel();
     for (const { parked } of this.#lines.values()) for (const take of parked) take.cancelTimer?.();
   }
 
-  /** A forwarded take has already waited on the node that received it. */
   #toWaitingTake({ request, requester, receivedAt }: PendingRequest): WaitingTake | null {
-    if (request.op !== 'queue.take' || requester.kind !== 'client') return null;
+    if (request.op !== 'queue.take') return null;
+    const isForwarded = requester.kind !== 'client';
+    if (isForwarded && !this.#parksForwarded(request as Request)) return null;
     const command = parseOperation<'queue.take'>(request as Request);
     if ('ok' in command || command.wait === 0) return null;
     // Otherwise the idle workers of other queues could keep a worker from its jobs.
     if (this.#isFullFor(command) && !this.#needsToWait(command)) return null;
-    const until = receivedAt + command.wait;
-    const route = toRouteKey(requester.client);
+    const waitMs = isForwarded ? findLeaderWait(request as Request, command.wait) : command.wait;
+    const until = receivedAt + waitMs;
+    const route = isForwarded ? '' : toRouteKey(requester.client);
     return {
       requester,
       route,
@@ -198,8 +218,18 @@ export class ParkedTakes {
       command,
       until,
       share: 0,
+      ticket: 0,
       cancelTimer: null,
     };
+  }
+
+  /** A forwarded take has already waited for a job on the node that received it, but not for a limit. */
+  #parksForwarded(request: Request): boolean {
+    return this.#isLeader && canWaitOnLeader(request) && this.#hasLimits(queueOf(request));
+  }
+
+  #hasLimits(queue: string): boolean {
+    return this.#context.stateMachine.queues?.findAllowance(queue) != null;
   }
 
   /** Counts a take as woken if a job is ready for it. That spares a worker with a backlog the parking. */
@@ -216,9 +246,9 @@ export class ParkedTakes {
   #needsToWait(command: WaitingTake['command']): boolean {
     const { queues } = this.#context.stateMachine;
     if (!queues) return true;
-    return (
-      queues.countReady(command.queue).ready === 0 && queues.previewTake(command) !== 'decided'
-    );
+    const { queue } = command;
+    const hasJob = queues.countReady(queue).ready > 0 && queues.findAllowance(queue)?.jobs !== 0;
+    return !hasJob && queues.previewTake(command) !== 'decided';
   }
 
   /**
@@ -250,6 +280,7 @@ export class ParkedTakes {
     this.#lines.set(line.queue, line);
     // The copy keeps a parked take from retaining the whole message that it came in.
     take.request = decodeRequest(Buffer.from(take.request.frame), undefined, true) as Request;
+    if (this.#hasLimits(line.queue)) take.ticket = this.#tickets.acquire(take.command);
     line.parked.add(take);
     this.#parkedCount += 1;
     this.#parkedBytes += take.request.frame.length;
@@ -289,13 +320,19 @@ export class ParkedTakes {
     return this.#context.pending.add(requester, request, 'write', this.#context.clock.now());
   }
 
+  #wakeLines(lines: readonly WaitingLine[]): void {
+    const woken = lines.flatMap((line) => this.#wake(line));
+    if (woken.length > 0) this.#dispatch(woken);
+  }
+
   #wake(line: WaitingLine, incoming = 0, leases?: ReadonlySet<number>): readonly PendingRequest[] {
     const { queues, applied } = this.#context.stateMachine;
     for (const pending of line.woken.keys())
       if (pending.remaining === 0) line.woken.delete(pending);
     const isCurrent = applied >= line.settledAt;
     const woken: PendingRequest[] = [];
-    const selected = queues && isCurrent ? line.select(queues, incoming, leases) : [];
+    const selected =
+      queues && isCurrent ? line.select(queues, this.#isLeader, incoming, leases) : [];
     for (const take of selected) {
       const pending = this.#unpark(line, take);
       if (!this.#admitWrite(pending)) continue;
@@ -306,8 +343,25 @@ export class ParkedTakes {
     const mayChange = line.woken.size > 0 || selected.length > 0 || line.isBlocked;
     if (mayChange || !isCurrent) this.#unsettled.add(line);
     else this.#unsettled.delete(line);
+    this.#setTimer(line, line.parked.size > 0 && isCurrent ? line.wakeDelayMs : 0);
     this.#dropIfEmpty(line);
     return woken;
+  }
+
+  /** Replaces the timer of a line. With 0, it has none. */
+  #setTimer(line: WaitingLine, delayMs: number): void {
+    this.#timers.get(line)?.();
+    this.#timers.delete(line);
+    if (delayMs === 0) return;
+    const cancel = this.#context.clock.after(delayMs, () => {
+      try {
+        this.#wakeLines([line]);
+        this.#context.replies.flush();
+      } catch (error) {
+        this.#context.fail(error);
+      }
+    });
+    this.#timers.set(line, cancel);
   }
 
   #admitWrite(pending: PendingRequest): boolean {
@@ -317,7 +371,9 @@ export class ParkedTakes {
   }
 
   #dropIfEmpty(line: WaitingLine): void {
-    if (line.parked.size === 0 && !this.#unsettled.has(line)) this.#lines.delete(line.queue);
+    if (line.parked.size > 0 || this.#unsettled.has(line)) return;
+    this.#setTimer(line, 0);
+    this.#lines.delete(line.queue);
   }
 
   /** Records the result of a take that was applied at `index`. Returns true if it waits again. */
@@ -327,6 +383,7 @@ export class ParkedTakes {
     if (!line || !take) return false;
     line.woken.delete(pending);
     line.settledAt = Math.max(line.settledAt, index);
+    if (!isEmpty) this.#tickets.release(take.command);
     // A session has cached the empty result, and would only repeat it.
     const mayWait = take.request.session === null && this.#context.clock.now() < take.until;
     if (!isEmpty || !mayWait) return false;

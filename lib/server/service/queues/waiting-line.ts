@@ -4,6 +4,7 @@ import type { Index, Millis } from '../../../raft/types.ts';
 import type { QueueHooks } from '../../../storage/queue-hooks.ts';
 import type { PendingRequest } from '../requests/pending.ts';
 import type { Requester } from '../requests/reply-buffer.ts';
+import { canWaitOnLeader, countWakeable, findWakeDelay } from './limited-takes.ts';
 
 /** A `queue.take` that may wait for a job. */
 export type WaitingTake = {
@@ -16,6 +17,8 @@ export type WaitingTake = {
   until: Millis;
   /** The number of jobs that the take is expected to get, once it is woken. */
   share: number;
+  /** Orders the takes of a queue with a limit (tickets.ts). It is 0 for other queues. */
+  ticket: number;
   cancelTimer: (() => void) | null;
 };
 
@@ -35,14 +38,16 @@ export class WaitingLine {
    * another queue, so it can become eligible without any change to this one.
    */
   isBlocked = false;
+  /** The time from the last `select` until a rate limit may allow more takes, or 0. */
+  wakeDelayMs: Millis = 0;
 
   constructor(queue: string) {
     this.queue = queue;
   }
 
-  /** Adds a new take to `woken` if it overtakes no other, and an ordinary job is left for it. */
+  /** Adds a new take to `woken` if it overtakes no other, and an ordinary job is left for it without a limit. */
   admit(queues: QueueHooks, take: WaitingTake, pending: PendingRequest): boolean {
-    if (this.parked.size > 0) return false;
+    if (this.parked.size > 0 || queues.findAllowance(this.queue) !== null) return false;
     let { ready, isolated } = queues.countReady(this.queue);
     for (const { share } of this.woken.values()) ready -= share;
     if (ready <= 0 || isolated > 0) return false;
@@ -52,41 +57,62 @@ export class WaitingLine {
   }
 
   /**
-   * Returns only as many takes as there are jobs for.
+   * Returns only as many takes as there are jobs for, within the limits of the queue.
    *
    * @param incoming The number of jobs in the publishes that are being proposed ahead of the takes.
    * @param leases The leases whose takes may have become repeats, which need no ready job.
    */
-  select(queues: QueueHooks, incoming = 0, leases = NO_LEASES): readonly WaitingTake[] {
+  select(
+    queues: QueueHooks,
+    isLeader: boolean,
+    incoming = 0,
+    leases = NO_LEASES,
+  ): readonly WaitingTake[] {
     const selected: WaitingTake[] = [];
     let { ready, isolated } = queues.countReady(this.queue);
-    for (const { share } of this.woken.values()) ready -= share;
+    const allowance = queues.findAllowance(this.queue);
+    let allowed = countWakeable(allowance, isLeader);
+    this.wakeDelayMs = ready > 0 ? findWakeDelay(allowance) : 0;
+    for (const { share } of this.woken.values()) {
+      ready -= share;
+      allowed -= share;
+    }
+    allowed = Math.max(0, allowed);
     isolated = Math.max(0, Math.min(isolated, ready));
     let ordinary = Math.max(0, ready - isolated);
     let expected = incoming;
     let hasSkipped = false;
-    for (const take of this.parked) {
-      const hasJobs = ordinary + isolated + expected > 0;
+    const usesTickets = allowance !== null && allowed > 0 && ready + expected > 0;
+    for (const take of usesTickets ? [...this.parked].sort(byTicket) : this.parked) {
+      const hasJobs = allowed > 0 && ordinary + isolated + expected > 0;
       if (!hasJobs && leases.size === 0) break;
       if (!hasJobs && !leases.has(take.command.lease)) continue;
       const preview = queues.previewTake(take.command);
-      const ownIsolated = preview === 'any' || preview === 'isolated' ? Math.min(1, isolated) : 0;
+      const mustStay = allowance?.jobs === 0 && !canWaitOnLeader(take.request);
+      const limit = mustStay ? 0 : Math.min(take.command.limit, allowed);
+      const ownIsolated =
+        preview === 'any' || preview === 'isolated' ? Math.min(1, isolated, limit) : 0;
       const isOpen = preview === 'any' || preview === 'ordinary';
-      const room = isOpen ? take.command.limit - ownIsolated : 0;
+      const room = isOpen ? limit - ownIsolated : 0;
       const ownOrdinary = Math.min(room, ordinary);
       const ownExpected = Math.min(room - ownOrdinary, expected);
       // A publish may be applied a turn before the take that it woke, and must not wake another then.
       take.share = ownIsolated + ownOrdinary + ownExpected;
       if (take.share === 0 && preview !== 'decided') {
-        hasSkipped = true;
+        hasSkipped ||= limit > 0;
         continue;
       }
       isolated -= ownIsolated;
       ordinary -= ownOrdinary;
       expected -= ownExpected;
+      allowed -= take.share;
       selected.push(take);
     }
     this.isBlocked = hasSkipped && ordinary + isolated > 0;
     return selected;
   }
+}
+
+function byTicket(a: WaitingTake, b: WaitingTake): number {
+  return a.ticket - b.ticket;
 }

@@ -4,14 +4,17 @@ import { outlineSteps } from '../../../protocol/client/command.ts';
 import { FastPathBatch } from '../../../protocol/client/fast-batch.ts';
 import { findOperation } from '../../../protocol/client/operations.ts';
 import { EPOCH_MS_MAX } from '../../../protocol/client/queue-operations.ts';
+import type { Request } from '../../../protocol/client/request.ts';
 import type { Input } from '../../../raft/input.ts';
 import { CLOCK_STEP_MS } from '../../../raft/log-clock.ts';
 import { hasFeature } from '../../../raft/membership/cluster-version.ts';
 import { committedVersion } from '../../../raft/state/configurations.ts';
 import type { Millis } from '../../../raft/types.ts';
+import type { QueueHooks } from '../../../storage/queue-hooks.ts';
 import type { ServiceContext } from '../../context.ts';
 import type { PendingRequest } from '../requests/pending.ts';
 import type { RequestContext } from '../requests/responder.ts';
+import { queueOf } from './take-replies.ts';
 
 type Context = Pick<ServiceContext, 'clock' | 'stateMachine'>;
 
@@ -45,7 +48,10 @@ export class WallClockReports {
     const { queues } = context.stateMachine;
     if (!queues) return;
     const { usesWallClock } = queues;
-    if (writes.some(({ request }) => changesJobs(request, usesWallClock))) this.beforeJobsChange();
+    // A period that began at an outdated log time would be too short, and one that has passed would not end.
+    if (writes.some(({ request }) => isRateLimited(request, queues))) this.#report();
+    else if (writes.some(({ request }) => changesJobs(request, usesWallClock)))
+      this.beforeJobsChange();
     // After the clock has been set forward, any write releases the jobs that are due.
     else if (queues.hasWallDeadlines && queues.isWallClockStale(readWallClock(context)))
       context.submit(report(context));
@@ -56,9 +62,18 @@ export class WallClockReports {
     const [now, status] = [context.clock.now(), context.getStatus()];
     if (now - this.#reportedAt < CLOCK_STEP_MS) return;
     if (!status || !hasFeature(committedVersion(status), 'jobControl')) return;
-    this.#reportedAt = now;
-    context.submit(report(context));
+    this.#report();
   }
+
+  #report(): void {
+    this.#reportedAt = this.#context.clock.now();
+    this.#context.submit(report(this.#context));
+  }
+}
+
+function isRateLimited(request: PendingRequest['request'], queues: QueueHooks): boolean {
+  if (request.op !== 'queue.take') return false;
+  return queues.findAllowance(queueOf(request as Request))?.hasRateLimit === true;
 }
 
 function changesJobs(request: PendingRequest['request'], hasQueues: boolean): boolean {

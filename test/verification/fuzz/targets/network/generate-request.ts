@@ -82,6 +82,7 @@ const PLAUSIBLE: Record<Argument['type'], (random: Prng, argument: Argument) => 
   node: (random, { fields = {} }) => argumentsFor(fields, random),
   repeat: (random, { fields = {} }) =>
     random.pick([{ cron: '* * * * *' }, { every: 1000 }, argumentsFor(fields, random)]),
+  rateLimit: (random, { fields = {} }) => argumentsFor(fields, random),
   keepDead: (random, { fields = {} }) => argumentsFor(fields, random),
   conditions: (random) => listOf(random, () => argumentsFor(CONDITION, random)),
   steps: (random) => listOf(random, () => step(random)),

@@ -24,6 +24,8 @@ export type Tracker = {
   isIsolated(): boolean;
   /** Returns the delay of the job, or infinity if it becomes a dead letter. */
   interrupt(end: End): number;
+  /** Whether the job returns to its place in the queue after that delay. */
+  keepsPlace?(): boolean;
 };
 
 /** Creates the state of a cluster, and returns the function that registers a job in it. */
@@ -37,8 +39,8 @@ export type Result = {
   endedAt: number;
 };
 
-/** `at` is when a waiting job is ready, or when a running one ends. */
-type Job = JobSpec & Tracker & { at: number };
+/** `at` is when a waiting job is ready, or when a running one ends. `place` orders the queue. */
+type Job = JobSpec & Tracker & { at: number; place: number };
 type Process = { running: Job[]; upAt: number };
 
 const [SLOTS, LEASE, RESTART] = [40, 30, 5];
@@ -58,18 +60,22 @@ export class ModelRun {
     const register = rule(this.#prng);
     this.#outages = outages;
     this.#processes = Array.from({ length: processes }, () => ({ running: [], upAt: 0 }));
-    this.#waiting = jobs.map((spec, i) => ({
-      ...spec,
-      ...register(seed * jobs.length + i, spec),
-      at: (spec.arrives ?? 0) - this.#prng.between(0, 1),
-    }));
+    this.#waiting = jobs
+      .map((spec, i) => ({
+        ...spec,
+        ...register(seed * jobs.length + i, spec),
+        at: (spec.arrives ?? 0) - this.#prng.between(0, 1),
+      }))
+      .map((job) => ({ ...job, place: job.at }));
     this.#soundCount = jobs.filter(({ ends }) => !ends).length;
   }
 
   /** Runs until every sound job has ended. */
   finish(): Result {
     while (this.#soundCount > 0 && this.#now < TIME_MAX && this.#result.restarts < RESTARTS_MAX) {
-      this.#waiting = this.#waiting.sort((a, b) => a.at - b.at).filter((job) => !this.#start(job));
+      this.#waiting = this.#waiting
+        .sort((a, b) => a.place - b.place)
+        .filter((job) => !this.#start(job));
       this.#now = this.#findNextEvent();
       for (const process of this.#processes) this.#advance(process);
     }
@@ -112,7 +118,9 @@ export class ModelRun {
     process.upAt = now + RESTART;
     // The leases of the queues of one process end in any order.
     for (const job of this.#prng.happens(0.5) ? left : left.reverse()) {
-      job.at = now + (end === 'crash' ? LEASE : 0) + job.interrupt(end);
+      const delay = job.interrupt(end);
+      job.at = now + (end === 'crash' ? LEASE : 0) + delay;
+      if (!job.keepsPlace?.() && delay > 0) job.place = job.at;
       if (job.at < Infinity) this.#waiting.push(job);
       else if (!job.ends) {
         this.#result.killed += 1;

@@ -1,5 +1,5 @@
-import { handleLeaseEnd } from '../../lib/kv/queues/interruptions.ts';
 import { decodeJob, JOB_BYTES } from '../../lib/kv/queues/job.ts';
+import { restorePlace } from '../../lib/kv/queues/kept-place.ts';
 import { NEW_QUEUE, UNSTORED_FIELDS } from '../../lib/kv/queues/queue.ts';
 import { createMemoryStateMachine, enableVersion } from '../../lib/sim/models/kv-driver.ts';
 import type { Rule } from './model.ts';
@@ -18,9 +18,10 @@ function atVersion(version: number): Rule {
       const job = { ...decodeJob(Buffer.alloc(JOB_BYTES)), id };
       return {
         isIsolated: () => job.isIsolated,
+        keepsPlace: () => restorePlace(job),
         interrupt(end) {
           job.attempts += 1;
-          const outcome = handleLeaseEnd(
+          const outcome = database.queues.rules.handleLeaseEnd(
             database,
             queue,
             job,
@@ -57,5 +58,6 @@ const LAST_STRIKE: Rule = (prng) => {
 export const RULES: Readonly<Record<string, Rule>> = {
   'Cluster version 7': atVersion(7),
   'Cluster version 8': atVersion(8),
+  'Cluster version 9': atVersion(9),
   'Isolation for the last strike only': LAST_STRIKE,
 };

@@ -17,6 +17,7 @@ function outages(count: number, end: End): NonNullable<Situation['outages']> {
 }
 
 const [SHORT, LONG] = [sound(39, 10), sound(39, 10 * MINUTE)];
+const BACKLOG = sound(400, 10 * MINUTE).map((job) => ({ ...job, arrives: 1 }));
 const ORDERLY = fatal(1, 0, { ends: 'shutdown' });
 
 /** Unless its name says otherwise, each has one process and 39 sound jobs of ten minutes. */
@@ -24,6 +25,10 @@ export const SITUATIONS: Readonly<Record<string, Situation>> = {
   'Two unrelated kills': { jobs: LONG, outages: outages(2, 'crash') },
   'Three unrelated kills': { jobs: LONG, outages: outages(3, 'crash') },
   'Six deployments': { jobs: LONG, outages: outages(6, 'shutdown') },
+  'Two deployments, a job of 2 h ahead of 400': {
+    jobs: [...sound(1, 120 * MINUTE), ...BACKLOG],
+    outages: outages(2, 'shutdown'),
+  },
   'One fatal job, beside short jobs': { jobs: [...fatal(1), ...SHORT] },
   'One fatal job': { jobs: [...fatal(1), ...LONG] },
   'One fatal job, four processes': { jobs: [...fatal(1), ...LONG], processes: 4 },
@@ -43,5 +48,6 @@ export const SITUATIONS: Readonly<Record<string, Situation>> = {
   'Ten fatal jobs, beside one job': { jobs: [...fatal(10, 5 * MINUTE), ...LONG.slice(0, 1)] },
   'An orderly exit, beside short jobs': { jobs: [...ORDERLY, ...SHORT] },
   'An orderly exit': { jobs: [...ORDERLY, ...LONG] },
+  'An orderly exit, ahead of 400 jobs': { jobs: [...ORDERLY, ...BACKLOG] },
   'An orderly exit, four processes': { jobs: [...ORDERLY, ...LONG], processes: 4 },
 };

@@ -6,6 +6,7 @@ import type { LeaseEnd } from './cleanup-tasks.ts';
 import { countCrash, ISOLATION_CRASHES, isSuspect } from './crashes.ts';
 import { refundAttempts } from './current-run.ts';
 import { type Job, setExtras } from './job.ts';
+import { keepPlace } from './kept-place.ts';
 import { findMaxAttempts, type Queue } from './queue.ts';
 import type { Outcome } from './rule-types.ts';
 import { backoffMs } from './scheduling.ts';
@@ -32,7 +33,9 @@ export function handleLeaseEnd(
     return endOnlyAttempt(job, end);
   }
   refundAttempts(database, job, 1);
-  return isCrash ? handleCrash(database, queue, job, ISOLATION_CRASHES) : countShutdown(job);
+  return isCrash
+    ? handleCrash(database, queue, job, ISOLATION_CRASHES)
+    : countShutdown(database, job);
 }
 
 export function endOnlyAttempt(job: Job, end: LeaseEnd): Outcome {
@@ -55,12 +58,13 @@ export function handleCrash(
   return { kind: 'delay', delayMs: backoffMs(queue, crashes - SUSPECT_CRASHES + 1) };
 }
 
-function countShutdown(job: Job): Outcome {
+function countShutdown({ queues }: QueueDatabase, job: Job): Outcome {
   const shutdowns = Math.min(job.extras.shutdowns + 1, 0xffff);
   setExtras(job, { shutdowns });
-  return shutdowns === 1
-    ? RETURN
-    : { kind: 'delay', delayMs: findShutdownDelay(job.id, shutdowns) };
+  if (shutdowns === 1) return RETURN;
+  // One rolling deployment can interrupt a long job on every replica.
+  if (queues.rules.keepsPlaceAfterShutdowns) keepPlace(job);
+  return { kind: 'delay', delayMs: findShutdownDelay(job.id, shutdowns) };
 }
 
 /** Forgets the crashes and shutdowns of a job, because a worker has survived it or it starts afresh. */

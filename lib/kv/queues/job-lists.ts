@@ -3,6 +3,7 @@ import { readU48BE, u48 } from '../engine/u48.ts';
 import type { Counters } from './catalog.ts';
 import { isSuspect } from './crashes.ts';
 import { decodeJob, type Job, lastIdOf, sliceRun } from './job.ts';
+import { restorePlace } from './kept-place.ts';
 import {
   countLane,
   countReasonBytes,
@@ -51,8 +52,9 @@ export class JobLists {
     return this.#insert(queue, { list, key: listKey(queue, list, run, []), run, details });
   }
 
-  /** Adds a run whose `readyAt` is the current time behind all ready jobs of its priority. */
+  /** Adds a run whose `readyAt` is the current time behind all ready jobs of its priority, or in its kept place. */
   addLast(queue: Queue, run: Job, details = NO_DETAILS): ListRow {
+    if (restorePlace(run)) return this.add(queue, findReadyList(run), run, details);
     this.#counters.lastRequeue += 1;
     const place = [this.#counters.lastJob, this.#counters.lastRequeue];
     const list = findReadyList(run);
@@ -137,6 +139,7 @@ export class JobLists {
     const due = this.#table.firstRows([from, rowKey('delayed', [queue.lists, now + 1])], limit);
     for (const row of due.map(decodeListRow)) {
       this.remove(queue, row);
+      restorePlace(row.run);
       this.add(queue, findReadyList(row.run), row.run, { ...row.details, wallAt: 0 });
     }
     const rest = [due.at(-1)?.key ?? from, rowKey('delayed', [queue.lists + 1])] as const;

@@ -56,6 +56,8 @@ export type Extras = {
   readonly refunds: number;
   readonly tickAt: number;
   readonly startedAt: number;
+  /** A u48 of cluster version 9, which is stored only while shutdowns delay the job (kept-place.ts). */
+  readonly keptPlace: number;
 };
 
 export const NO_EXTRAS: Extras = {
@@ -70,13 +72,14 @@ export const NO_EXTRAS: Extras = {
   refunds: 0,
   tickAt: 0,
   startedAt: 0,
+  keptPlace: 0,
 };
 
 /** The size without the extension. It is also what a job counts against the quota. */
 export const JOB_BYTES = 22;
 const EXTRAS_AT = JOB_BYTES + 1 + U48_BYTES;
-/** The size of the extras of cluster version 7, and of all extras. */
-const EXTRAS_BYTES = { short: 19, long: 39 };
+/** The size of the extras of cluster versions 7, 8 and 9. */
+const EXTRAS_BYTES = { short: 19, long: 39, full: 45 };
 
 const IS_ISOLATED = 1;
 const HAS_REASON = 2;
@@ -93,11 +96,12 @@ export function setExtras(job: Job, changes: Partial<Extras>): void {
 
 export function measureRecord({ publishedAt, extras }: Job): number {
   if (extras === NO_EXTRAS) return publishedAt > 0 ? EXTRAS_AT : JOB_BYTES;
+  if (extras.keptPlace > 0) return EXTRAS_AT + EXTRAS_BYTES.full;
   return EXTRAS_AT + (areLong(extras) ? EXTRAS_BYTES.long : EXTRAS_BYTES.short);
 }
 
-function areLong({ shutdowns, refunds, tickAt, startedAt }: Extras): boolean {
-  return shutdowns + refunds + tickAt + startedAt > 0;
+function areLong({ shutdowns, refunds, tickAt, startedAt, keptPlace }: Extras): boolean {
+  return shutdowns + refunds + tickAt + startedAt + keptPlace > 0;
 }
 
 /** Encodes jobs after `headerBytes` uninitialized bytes. */
@@ -143,6 +147,7 @@ function encodeExtras(extras: Extras, row: Buffer, at: number): void {
   writeU48BE(row, extras.refunds, at + 21);
   writeU48BE(row, extras.tickAt, at + 27);
   writeU48BE(row, extras.startedAt, at + 33);
+  if (extras.keptPlace > 0) writeU48BE(row, extras.keptPlace, at + 39);
 }
 
 /** Returns the size of the job that is stored at `at`. */
@@ -185,6 +190,7 @@ function decodeExtras(row: Buffer, at: number, bytes: number): Extras {
     refunds: isLong ? readU48BE(row, at + 21) : 0,
     tickAt: isLong ? readU48BE(row, at + 27) : 0,
     startedAt: isLong ? readU48BE(row, at + 33) : 0,
+    keptPlace: bytes > EXTRAS_BYTES.long ? readU48BE(row, at + 39) : 0,
   };
 }
 

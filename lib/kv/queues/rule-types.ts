@@ -51,6 +51,7 @@ export type Rules<Database> = {
     worker: Worker | null,
   ): Exclude<TakePreview, 'decided'>;
   handleLeaseEnd(database: Database, queue: Queue, job: Job, end: LeaseEnd): Outcome;
+  readonly keepsPlaceAfterShutdowns: boolean;
   /** Makes a job ready again. */
   requeue(database: Database, queue: Queue, job: Job, details: Details): ListRow;
   keepsPlace(database: Database, row: ListRow, replacement: JobOptions): boolean;

@@ -24,6 +24,7 @@ export const CURRENT_RULES: QueueRules = {
   dateDeadLetter,
   findEligibleJobs,
   handleLeaseEnd,
+  keepsPlaceAfterShutdowns: true,
   requeue: ({ queues }, queue, job, details) => queues.lists.addLast(queue, job, details),
   keepsPlace,
   isDeclaredAs,

@@ -114,6 +114,8 @@ export const FEATURES = {
   queueLimits: 9,
   /** Nodes publish single keys and bundles of watches, and `changes` accepts `keys` and `prefixes`. */
   watchSelectors: 9,
+  /** A job that shutdowns have delayed keeps its place in the queue. */
+  keptPlaces: 9,
 } as const satisfies Record<string, number>;
 
 export type Feature = keyof typeof FEATURES;

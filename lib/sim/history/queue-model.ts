@@ -34,6 +34,7 @@ import {
   estimateWallClock,
   planTicks,
   promote,
+  returnToPlace,
 } from './queue-times.ts';
 
 const CREATING_OPS: readonly string[] = ['queue.configure', 'queue.pause'];
@@ -65,6 +66,8 @@ export class QueueModel {
   pass(now: number, wallMs: number | undefined, expiredLeases: readonly number[]): void {
     const state = this.#state;
     state.now = now;
+    for (const { jobs } of state.queues.values())
+      for (const job of jobs.values()) returnToPlace(state, job);
     const hasWallClock = wallMs !== undefined && hasFeature(state.version, 'jobControl');
     if (hasWallClock) state.wallOffsetMs = wallMs - now;
     for (const lease of expiredLeases.toSorted((a, b) => a - b)) this.endLease(lease, 'expired');

@@ -92,8 +92,10 @@ export function interrupt(run: Run, end: LeaseEnd): void {
   } else if (countsCrashes) {
     spare(run);
     if (end === 'expired') recordCrash(run);
-    else if (hasDeliveries && ++job.shutdowns > 1)
+    else if (hasDeliveries && ++job.shutdowns > 1) {
+      if (hasFeature(state.version, 'keptPlaces')) job.keptReadyAt = job.readyAt;
       schedule(state, job, findShutdownDelay(job.id, job.shutdowns));
+    }
   }
   startSuccessor(run);
 }

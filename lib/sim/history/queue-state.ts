@@ -59,6 +59,8 @@ export type ModelJob = JobContent &
     shutdowns: number;
     /** Orders the jobs with the same `readyAt` before their IDs do. It is set if the job had to go last. */
     place: readonly number[];
+    /** The `readyAt` to which a job returns after shutdowns have delayed it. */
+    keptReadyAt?: number | undefined;
     /** True if a process runs the job beside no other isolated one. */
     isIsolated: boolean;
     crashes: number;

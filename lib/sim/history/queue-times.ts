@@ -66,6 +66,12 @@ export function scheduleAt(state: ModelState, job: ModelJob, due: DueTime, isNew
   job.place = goesLast ? [state.lastJobId, ++state.lastPlace] : [];
   job.readyAt = isReady ? state.now : due.readyAt;
   job.wallAt = isReady ? 0 : due.wallAt;
+  returnToPlace(state, job);
+}
+
+export function returnToPlace({ now }: ModelState, job: ModelJob): void {
+  if (job.keptReadyAt === undefined || job.readyAt > now) return;
+  Object.assign(job, { readyAt: job.keptReadyAt, keptReadyAt: undefined, place: [] });
 }
 
 /** Delays a repeating job until its first tick after `afterMs`. */

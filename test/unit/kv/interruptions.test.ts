@@ -94,6 +94,26 @@ test('repeated shutdowns delay jobs by different and growing times, also without
   t.is(driver.get(1).shutdowns, undefined);
 });
 
+test('a job that shutdowns have delayed keeps its place from cluster version 9', (t) => {
+  for (const [version, expected] of [
+    [8, 'newer'],
+    [9, 'import'],
+  ] as const) {
+    for (const options of [{}, { priority: 3 }]) {
+      const driver = new TimedDriver(version);
+      const id = driver.publish('import', options);
+      driver.publish('newer', options);
+      shutDown(driver);
+      shutDown(driver);
+      t.is(driver.get(id).state, 'delayed');
+      driver.pass(LONG_MS);
+      t.is(driver.finish({ as: 'retry' }), expected);
+      driver.pass(LONG_MS);
+      t.not(driver.finish({ as: 'retry' }), expected, 'a failure still goes to the back');
+    }
+  }
+});
+
 test('suspects run side by side until the next crash could end one', (t) => {
   const driver = new TimedDriver(8);
   driver.run('publish', { values: ['a', 'b', 'c'] });

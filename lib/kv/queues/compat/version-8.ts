@@ -4,4 +4,5 @@ import type { QueueRules } from '../store.ts';
 /** The differences of cluster version 8 from the current rules. */
 export const VERSION_8: QueueRules = {
   ...CURRENT_RULES,
+  keepsPlaceAfterShutdowns: false,
 };

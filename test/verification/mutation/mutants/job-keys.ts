@@ -95,6 +95,10 @@ export const JOB_KEYS = {
       return verdict;
     },
   }),
+  'shutdowns-send-a-job-to-the-back': replace(
+    () => import('../../../../lib/kv/queues/kept-place.ts'),
+    { keepPlace: () => {} },
+  ),
   'interruption-counts-no-delivery': replace(
     () => import('../../../../lib/kv/queues/current-run.ts'),
     {

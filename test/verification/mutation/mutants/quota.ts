@@ -134,6 +134,10 @@ export const DRAINING = {
         },
     },
   ),
+  'jobs-return-to-a-full-queue-together': replace(
+    () => import('../../../../lib/client/features/queues/space-errors.ts'),
+    { findFullQueueDelay: (_, { delivery = 1 }) => 1000 * delivery },
+  ),
   'worker-without-space-keeps-its-concurrency': replace(
     () => import('../../../../lib/client/features/queues/shortage.ts'),
     {

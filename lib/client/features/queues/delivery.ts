@@ -194,12 +194,11 @@ export class Delivery {
     }
     if (!spaceError) return this.settle(action);
     const { shortage } = this.#settler;
-    // A full queue says nothing about the worker's other jobs, which may publish elsewhere.
     const isQueueFull = spaceError.code === 'QUEUE_FULL';
-    if (!isQueueFull) {
-      shortage.slowDown(this.#startedAtMs);
-      shortage.flagsWrites = true;
-    }
+    // A full queue says nothing about the worker's other jobs, which may publish elsewhere. But jobs
+    // that cannot wait would all become dead letters at the worker's full speed.
+    if (!isQueueFull || !isRefunded) shortage.slowDown(this.#startedAtMs);
+    shortage.flagsWrites ||= !isQueueFull;
     if (!isRefunded) return this.settle(action);
     shortage.warn(spaceError);
     // The delay lets the jobs behind this one run, which may free the space that it needs.

@@ -22,7 +22,7 @@ type ShortageListener = {
 };
 
 /**
- * Slows a worker down while its jobs get `NO_SPACE`, and warns the application. A handler may have side
+ * Slows a worker down while its jobs lack space, and warns the application. A handler may have side
  * effects before it fails, so the worker tries one job at a time, at growing intervals. Each success
  * doubles the number of jobs again. Only the jobs that start meanwhile count, since the others may
  * run for hours.

@@ -20,12 +20,13 @@ class Router {
     this.cluster = new ScriptedCluster(1, { seed });
   }
 
-  async start(): Promise<this> {
+  async start(maxAttempts = 5): Promise<this> {
     const { cluster } = this;
     cluster.start(...cluster.ids);
     await cluster.leader();
     this.client = startApplication(cluster, 0).client;
     await complete(cluster, this.client.queue('small').configure({ maxBytes: SMALL_BYTES }));
+    await complete(cluster, this.client.queue('inbox').configure({ maxAttempts }));
     await this.publish('small');
     const route = async (job: Job<string>): Promise<void> => {
       this.calls += 1;
@@ -67,7 +68,15 @@ async function feedSlowStage(seed: number): Promise<void> {
   await router.checkArrival('small', 1.5 * JOBS * stageMs);
 }
 
+async function spareSingleAttempts(seed: number): Promise<void> {
+  const { cluster, client } = await new Router(seed).start(1);
+  await cluster.run(5000);
+  const { dead } = await complete(cluster, client.queue('inbox').info());
+  expect(dead > 0 && dead < JOBS / 2, `most of the ${JOBS} jobs survive, but ${dead} are dead`);
+}
+
 export const FULL_QUEUE_SCENARIOS = [
   ['a full queue delays only the jobs that publish to it', routeBesideFullQueue],
   ['a bounded pipeline keeps its slow stage busy', feedSlowStage],
+  ['a full queue does not end a whole backlog of jobs with one attempt', spareSingleAttempts],
 ] as const;

@@ -427,7 +427,7 @@ export function parseArguments<Table extends ArgumentTable>(
     }
   } finally {
     // An unknown name replaces any other error, because a misspelled argument is also missing.
-    if (knownCount < input.length) rejectUnknownArguments(input, Object.keys(table));
+    if (knownCount < input.length) rejectUnknownArguments(input, table, context.version);
   }
   const conflict = op === undefined ? null : findConflict(op, parsed, context.version);
   return conflict === null ? (parsed as ParsedArguments<Table>) : throwInvalid(conflict);
@@ -456,8 +456,14 @@ function findConflict(
   return 'the range has no bounds; give from, to or prefix, or set all: true to delete every key';
 }
 
-function rejectUnknownArguments(input: readonly Field[], names: readonly string[]): void {
-  const unknown = input.find(({ name, value }) => !names.includes(name) && !value.isNil);
+/** The hint omits the arguments that the cluster version would reject too. */
+function rejectUnknownArguments(
+  input: readonly Field[],
+  table: ArgumentTable,
+  version: number,
+): void {
+  const unknown = input.find(({ name, value }) => !Object.hasOwn(table, name) && !value.isNil);
+  const names = Object.keys(table).filter((name) => (table[name]?.since ?? 0) <= version);
   const hint =
     names.length === 0
       ? 'this operation takes no arguments'

@@ -155,8 +155,9 @@ function matchSummaries(
     const age = Number(actual[i]?.age);
     lags.push(age - summary.age);
     // The period of a rate limit may have ended during the lag.
-    if (!summary['limitedBy']) return { ...summary, age };
-    return { ...summarize(state, String(summary['queue']), age - summary.age), age };
+    const { limitedBy, ...others } = summary;
+    const later = limitedBy ? summarize(state, String(summary['queue']), age - summary.age) : {};
+    return { ...others, ...later, age };
   });
   const isLagPlausible = lags.every((lag) => lag >= 0 && lag <= Math.min(...lags) + 1);
   return isLagPlausible && isDeepStrictEqual(actual, withLag);

@@ -71,7 +71,6 @@ export const SCRIPTED_SUITES: Readonly<Record<string, readonly Entry[]>> = {
   client: listScripted(CLIENT_SCENARIOS),
   pipelining: listScripted(PIPELINING_SCENARIOS),
   database: listScripted({ ...DATABASE_SCENARIOS, ...QUEUE_SCENARIOS }),
-  'queue-limits': listScripted(QUEUE_LIMIT_SCENARIOS),
   space: listScripted(SPACE_SCENARIOS),
   'full-workers': [define('lack of space costs a job no attempt', runWorkersAtQuota)],
   'stalled-clients': STALL_SCENARIOS.map((stall) =>
@@ -153,6 +152,7 @@ const RANDOM_SUITES: Readonly<Record<string, Entry | readonly Entry[]>> = {
     2,
   ),
   'blocked-calls': listScripted(BLOCKED_CALL_SCENARIOS),
+  'queue-limits': listScripted(QUEUE_LIMIT_SCENARIOS),
 };
 
 /** The scenarios of `raftmq simulate`. Each suite is also a detector of the mutation tests. */

@@ -9,6 +9,8 @@ const STATUSES: Readonly<Partial<Record<Code, number>>> = {
   UNAUTHORIZED: 403,
   UNKNOWN_OP: 404,
   JOB_LOST: 409,
+  JOB_FAILED: 409,
+  NO_RESULT: 410,
   COMPACTED: 410,
   LEASE_EXPIRED: 410,
   TOO_LARGE: 413,

@@ -29,6 +29,7 @@ export function mayGrowDatabase({ catalog }: QueueStore, request: Request): bool
   if (request.op === 'lease.grant') return catalog.totals.jobs === 0;
   // A claim has a record for each job, whereas jobs that were never delivered share one.
   if (request.op === 'queue.take') return catalog.totals.running >= RUNNING_JOBS_MAX;
+  if (request.op === 'queue.ack') return request.args.has('results');
   return mayGrow(request);
 }
 

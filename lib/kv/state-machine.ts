@@ -5,6 +5,7 @@ import {
   isWrite,
   outlineSteps,
   parseCommand,
+  parseOperation,
 } from '../protocol/client/command.ts';
 import type { KeyRange } from '../protocol/client/key-bounds.ts';
 import type { ParsedOperation } from '../protocol/client/operations.ts';
@@ -39,6 +40,7 @@ import { findUpgradeError } from './queues/compat/location-upgrade.ts';
 import { findUnlistedError } from './queues/compat/repeating-upgrade.ts';
 import { chooseRules } from './queues/compat/versions.ts';
 import { createQueueHooks } from './queues/hooks.ts';
+import { listJobsInSteps } from './queues/job-records.ts';
 import { QueueStore } from './queues/store.ts';
 import { executeRead } from './reads.ts';
 import { RunningCount } from './running-count.ts';
@@ -277,6 +279,7 @@ export class KvStateMachine implements NodeStateMachine {
 
   readInSteps(request: Request): ReadSteps | null {
     const { op, args } = request;
+    if (op === 'queue.jobs' && args.has('offset')) return this.#listJobsInSteps(request);
     const waits = op === 'range' && this.context.tables.isCatchingUp === true;
     const skipsChanges =
       op === 'changes' && ['prefix', 'keys', 'prefixes'].some((it) => args.has(it));
@@ -287,6 +290,13 @@ export class KvStateMachine implements NodeStateMachine {
     if (waits) return this.#readAfterCatchUp(request);
     const isLong = command.op === 'changes' && !this.#state.changeLog.isRecent(command.since + 1);
     return isLong ? this.#readChangesInSteps(command) : null;
+  }
+
+  *#listJobsInSteps(request: Request): ReadSteps {
+    const command = parseOperation<'queue.jobs'>(request);
+    if ('ok' in command) return command;
+    const page = yield* listJobsInSteps(() => this.#database, command);
+    return 'ok' in page ? page : { ok: true, ...page };
   }
 
   /** Right after a large range delete, even a short range may have to pass all its tombstones. */

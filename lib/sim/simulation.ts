@@ -267,5 +267,12 @@ function decodeCommitted(entry: Entry): DecodedEntry<unknown> {
   invariant(typeof fields !== 'string', `cannot decode entry ${index}: ${fields}`);
   const { id, timeout: _, ...ask } = fields;
   // Only the leader plans the ticks of repeating jobs.
-  return { index, id: ask['op'] === 'queue.plan' ? null : (id as number), ask };
+  return {
+    index,
+    id:
+      ask['op'] === 'queue.plan' || (ask['op'] === 'queue.trim' && id === 0)
+        ? null
+        : (id as number),
+    ask,
+  };
 }

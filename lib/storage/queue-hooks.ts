@@ -1,4 +1,5 @@
-import type { ParsedOperation } from '../protocol/client/operations.ts';
+import type { ParsedOperation, Step } from '../protocol/client/operations.ts';
+import type { ErrorReply } from '../protocol/client/request.ts';
 import type { Raw } from '../protocol/msgpack/raw.ts';
 
 /** What a node needs to know about the work queues of its database, apart from their operations. */
@@ -10,6 +11,8 @@ export interface QueueHooks {
   readonly activity: ReadonlyMap<string, ReadonlySet<number>>;
   /** The jobs that the last call of `apply` delayed after an interruption, or ended after a crash. */
   readonly interruptions: readonly InterruptionReport[];
+  /** @internal */
+  readonly history: HistoryHooks;
   /** The number of queues. */
   readonly count: number;
   /** @internal */
@@ -53,6 +56,33 @@ export type Allowance = {
   readonly waitMs: number;
   readonly hasRateLimit: boolean;
 };
+
+/** @internal What a node needs to know about completed jobs. */
+export type HistoryHooks = {
+  /** Whether any queue has `keepCompleted`. */
+  readonly isUsed: boolean;
+  /** The number of completed jobs in all queues. */
+  readonly count: number;
+  readonly awaited: JobObserver;
+  isKeptBy(queue: string): boolean;
+  /** Returns the most that the records of an acknowledgement add to the stored data, besides its results. */
+  measureRecords(ack: Step<'queue.ack'>): number;
+  /** Returns the queue whose completed jobs take the most space, or null while `queue.trim` has work left. */
+  findLargest(): { readonly name: string; readonly completed: number } | null;
+};
+
+/** @internal Reports how the given jobs end. */
+export type JobObserver = {
+  add(queue: string, id: number): void;
+  delete(id: number): void;
+  /** The jobs that have ended, and are no longer observed. The caller clears it. */
+  readonly ended: Map<number, ResultReply>;
+};
+
+/** @internal The reply to `queue.result`. */
+export type ResultReply =
+  | { readonly ok: true; readonly completed: boolean; readonly value?: Raw }
+  | ErrorReply;
 
 /** @internal The space of jobs in bytes, as the quota counts it. */
 export type JobSizes = {
@@ -135,4 +165,7 @@ export type QueueSummary = {
   readonly maxRunning?: number;
   /** The limit that is holding ready jobs back, if any. */
   readonly limitedBy?: 'rateLimit' | 'maxRunning';
+  /** These exist only while the queue keeps completed jobs. */
+  readonly completed?: number;
+  readonly keepCompleted?: { readonly count?: number; readonly age?: number };
 };

@@ -405,6 +405,9 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
   'clock.differs':
     "a leader's clock was {ms} ms ahead of this node's, which shifts delayed and repeating jobs; " +
     'synchronize the clocks of all hosts, for example with NTP',
+  'queue.trimmed':
+    'removing the {count} oldest completed jobs of the queue {queue}, because a write needs their space; ' +
+    'lower keepCompleted, or enlarge the disks or db.quotaBytes',
   'queue.unplanned':
     'cannot plan the next run of the repeating job {key} of the queue {queue}: {reason}; ' +
     'update Node.js on this node, transfer leadership, or replace the job',

@@ -21,7 +21,10 @@ export const JOB_HINTS: Hints = new Map([
   ],
   ['backoff', 'set it for the queue with configure({ backoffMs })'],
   ['deduplication', 'use key, unique or once'],
-  ['removeOnComplete', 'omit it, because an acknowledged job is always removed'],
+  [
+    'removeOnComplete',
+    'use configure({ keepCompleted }), without which an acknowledged job is removed',
+  ],
   ['removeOnFail', 'set it for the queue with configure({ keepDead })'],
 ]);
 export const CRON_HINTS: Hints = new Map([

@@ -24,6 +24,7 @@ import {
 } from '../../protocol/client/operations.ts';
 import {
   isQueueName,
+  JOB_RESULT_FIELDS,
   JOB_STATES,
   JOBS_PER_OPERATION_MAX,
   type JobState,
@@ -133,6 +134,9 @@ const RULES: { readonly [Type in Argument['type']]: Rule } = {
   values: jobListRule('values', 'value'),
   valueSpans: jobListRule('values', 'value'),
   ids: jobListRule('job IDs', 'uint'),
+  jobResults: listRule(0, JOBS_PER_OPERATION_MAX, (item) =>
+    findFieldProblem(item, JOB_RESULT_FIELDS),
+  ),
   releaseKind: {
     expected: `one of ${RELEASE_KINDS.join(', ')}`,
     accepts: (kind) => RELEASE_KINDS.includes(kind as ReleaseKind),

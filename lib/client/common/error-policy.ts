@@ -71,6 +71,8 @@ const ERROR_POLICIES: Readonly<Record<Code, ErrorPolicy>> = {
   QUEUE_FULL: { ...NO_ROOM, isResult: true },
   LEASE_EXPIRED: { recovery: 'possible', isResult: true, endsLease: true },
   JOB_LOST: { recovery: 'possible', isResult: true },
+  JOB_FAILED: { recovery: 'possible' },
+  NO_RESULT: { recovery: 'possible' },
   CONFIG_IN_PROGRESS: { recovery: 'possible', delaysLeave: true },
   NOT_A_MEMBER: { recovery: 'possible' },
   INTERNAL_ERROR: { recovery: 'possible' },

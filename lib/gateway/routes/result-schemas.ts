@@ -48,6 +48,7 @@ const SETTLED = { lost: listOf(INTEGER), index: INTEGER };
 const QUEUE_OPTIONS = {
   ...integers('maxAttempts', 'maxBytes', 'backoff'),
   'keepDead?': describeFields(integers('count?', 'age?')),
+  'keepCompleted?': describeFields(integers('count?', 'age?')),
   'redeliver?': FLAG,
   'rateLimit?': describeFields(integers('count', 'period')),
   'maxRunning?': INTEGER,
@@ -55,7 +56,7 @@ const QUEUE_OPTIONS = {
 const QUEUE = {
   queue: TEXT,
   ...integers('ready', 'running', 'delayed', 'dead', 'bytes', 'age', 'published', 'acknowledged'),
-  ...integers('suspects?', 'crashed?', 'repeating?'),
+  ...integers('suspects?', 'crashed?', 'repeating?', 'completed?'),
   ...QUEUE_OPTIONS,
   paused: FLAG,
   'limitedBy?': TEXT,
@@ -91,7 +92,7 @@ const STEP_RESULTS = {
   },
   'delete.range': { deleted: INTEGER, ...WRITTEN },
   'queue.publish': { ids: listOf(INTEGER), added: FLAG, index: INTEGER },
-  'queue.ack': SETTLED,
+  'queue.ack': { ...SETTLED, 'unstored?': listOf(INTEGER) },
   'queue.remove': integers('removed', 'index'),
 };
 
@@ -115,9 +116,11 @@ export const RESULTS: Readonly<Partial<Record<OperationName, Fields>>> = {
     claim: { ...NULLABLE_INTEGER, description: 'Add 1 to serial unless it is null.' },
     jobs: listOf(refer('Job')),
     'redeliver?': FLAG,
-    ...integers('maxAttempts?', 'index?'),
+    ...integers('maxAttempts?', 'resultBytes?', 'index?'),
   },
   'queue.release': SETTLED,
+  'queue.progress': SETTLED,
+  'queue.result': { completed: FLAG, 'value?': VALUE },
   'queue.configure': { ...QUEUE_OPTIONS, index: INTEGER },
   'queue.promote': integers('promoted', 'index'),
   'queue.retry': { next: NULLABLE_INTEGER, ...integers('retried', 'superseded?', 'index') },
@@ -152,7 +155,8 @@ export const NAMED_OBJECTS: Readonly<Record<string, Fields>> = {
   JobRecord: {
     ...STORED_JOB,
     state: { ...TEXT, enum: JOB_STATES },
-    ...integers('priority', 'readyAt?', 'startedAt?'),
+    ...integers('priority', 'readyAt?', 'startedAt?', 'completedAt?'),
+    ...makeOptional({ result: VALUE, resultError: TEXT, progress: VALUE }),
     ...makeOptional({ reason: TEXT, worker: TEXT, repeat: refer('Repeat') }),
     'replacement?': describeFields({ value: VALUE, 'repeat?': refer('Repeat') }),
   },

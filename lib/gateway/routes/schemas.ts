@@ -35,6 +35,7 @@ const SCHEMAS: Readonly<Record<Argument['type'], ((argument: Argument) => object
   mode: () => ({ ...TEXT, enum: READ_MODES }),
   releaseKind: () => ({ ...TEXT, enum: RELEASE_KINDS }),
   jobState: () => ({ ...TEXT, enum: JOB_STATES }),
+  jobResults: ({ fields = {} }) => ({ ...JOB_LIST, minItems: 0, items: describeArguments(fields) }),
   leaseOption: () => ({
     ...TEXT,
     description: `${LEASE.description} "keep" retains the key's lease or TTL.`,

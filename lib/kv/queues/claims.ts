@@ -38,7 +38,7 @@ const PRESENT = Buffer.from([1]);
  * The running jobs, and the leases that hold them:
  *
  *     claim           u48 queue ID    u48 claim    ─►  u48 lease, followed by the jobs (job.ts)
- *     claimOfLease    u48 lease       u48 claim    ─►  u48 queue ID    [u48 epoch ms of the take]
+ *     claimOfLease    u48 lease       u48 claim    ─►  u48 queue ID    [u48 epoch ms of the take]    [u48 1 if it expects results]
  *     worker          u48 lease                    ─►  u48 serial    u48 claim    u48 flags    name
  *     suspectHolder   name    u8 0    u48 lease
  */
@@ -57,11 +57,12 @@ export class Claims {
   }
 
   /** @param startedAt The time on the wall clock, or 0 if it is not recorded. */
-  add({ id, queueId, lease, jobs }: Claim, startedAt: number): void {
+  add({ id, queueId, lease, jobs }: Claim, startedAt: number, expectsResults = false): void {
     const key = rowKey('claim', [queueId, id]);
     this.#write(key, lease, jobs);
     this.#locations.updateClaim(key, [], jobs);
-    const row = startedAt > 0 ? u48s([queueId, startedAt]) : u48(queueId);
+    const fields = startedAt > 0 ? [queueId, startedAt] : [queueId];
+    const row = u48s(expectsResults ? [queueId, startedAt, 1] : fields);
     this.#table.put(rowKey('claimOfLease', [lease, id]), row);
   }
 
@@ -69,6 +70,11 @@ export class Claims {
   findStart({ id, lease }: Claim): number {
     const row = this.#table.require(rowKey('claimOfLease', [lease, id]));
     return row.length > U48_BYTES ? readU48BE(row, U48_BYTES) : 0;
+  }
+
+  /** Returns whether the queue kept completed jobs at the time of the take. Otherwise its worker sends no results. */
+  expectsResults({ id, lease }: Claim): boolean {
+    return this.#table.require(rowKey('claimOfLease', [lease, id])).length > 2 * U48_BYTES;
   }
 
   /** Keeps only `jobs` in a claim, and removes the claim if there are none. */
@@ -94,7 +100,7 @@ export class Claims {
   firstOfQueue(queueId: number, jobs: number, from = 0): readonly Claim[] {
     const range = [rowKey('claim', [queueId, from]), rowKey('claim', [queueId + 1])] as const;
     return this.#table
-      .firstRows(range, jobs, ({ value }) => countJobs(value))
+      .firstRows(range, jobs, ({ value }) => countClaimJobs(value))
       .map(({ key, value }) => decodeClaim(queueId, readU48BE(key, fieldOffset(1)), value));
   }
 
@@ -160,13 +166,13 @@ function suspectHolderKey(name: string, lease: number): Buffer {
   return rowKey('suspectHolder', [], Buffer.concat([Buffer.from(`${name}\0`), u48(lease)]));
 }
 
-function countJobs(row: Buffer): number {
+export function countClaimJobs(row: Buffer): number {
   let count = 0;
   for (let at = U48_BYTES; at < row.length; at += readRecordBytes(row, at)) count += 1;
   return count;
 }
 
-function decodeClaim(queueId: number, id: number, row: Buffer): Claim {
+export function decodeClaim(queueId: number, id: number, row: Buffer): Claim {
   return { id, queueId, lease: readU48BE(row, 0), jobs: decodeClaimJobs(row) };
 }
 

@@ -6,11 +6,11 @@ export type LeaseEnd = 'expired' | 'revoked' | 'unused';
 
 /**
  * Work that may be too much for one entry. `target` is the lease whose jobs must be returned, the
- * `lists` of a purged queue, or the ID of a deleted queue whose claims or deduplication keys must
+ * `lists` or the `completedList` of a purged queue, or the ID of a deleted queue whose claims or deduplication keys must
  * be removed.
  */
 export type CleanupTask = {
-  readonly kind: LeaseEnd | 'lists' | 'claims' | 'onceKeys';
+  readonly kind: LeaseEnd | 'lists' | 'claims' | 'onceKeys' | 'completed';
   readonly target: number;
 };
 
@@ -22,6 +22,7 @@ const KINDS: readonly CleanupTask['kind'][] = [
   'claims',
   'lists',
   'onceKeys',
+  'completed',
 ];
 const PRESENT = Buffer.from([1]);
 

@@ -1,9 +1,11 @@
 import type { CleanupTask, LeaseEnd } from './cleanup-tasks.ts';
 import { indexOlderJobs } from './compat/location-upgrade.ts';
 import { listOlderRepeatingJobs } from './compat/repeating-upgrade.ts';
+import { trimCompleted } from './completed-retention.ts';
 import { trimDeadLetters } from './retention.ts';
 import { returnClaim } from './settle.ts';
 import type { QueueDatabase, QueueStore } from './store.ts';
+import { COMPLETED_DEADLINE_ID } from './wall-clock.ts';
 
 /**
  * The approximate number of jobs or runs that one entry handles for each kind of background work.
@@ -55,6 +57,12 @@ export function advanceWallClock(database: QueueDatabase, wallMs: number): void 
       queues.touch(queue);
       continue;
     }
+    if (queue && lastId === COMPLETED_DEADLINE_ID) {
+      queue.trimCompletedAt = 0;
+      trimBudget -= trimCompleted(database, queue, trimBudget);
+      catalog.touch(queue);
+      continue;
+    }
     const key = locations.findByLastId(lastId);
     const row = queue && key && lists.find(queue, key);
     // The job has been purged, and its rows are about to be removed.
@@ -91,6 +99,8 @@ function runTask(database: QueueDatabase, task: CleanupTask, budget: number): nu
     const runs = queues.lists.removeAbandoned(target, budget);
     queues.discard(null, runs);
     used = runs.length;
+  } else if (kind === 'completed') {
+    used = queues.completed.removeAbandoned(target, budget);
   } else if (kind === 'onceKeys') {
     used = queues.onceKeys.removeOfQueue(target, budget);
   } else {

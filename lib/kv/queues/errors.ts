@@ -40,3 +40,10 @@ export function outdatedSerial(serial: number, latest: number): ErrorReply {
   const message = `this lease has already taken jobs with serial ${latest}, so the take with serial ${serial} had no effect; use a higher serial`;
   return errorReply('BAD_REQUEST', message);
 }
+
+/** This and the next text are stored as the `resultError` of a completed job. */
+export const RESULT_NOT_REQUESTED = 'the job was delivered before keepCompleted was set';
+
+export function resultExceedsQueue(bytes: number): string {
+  return `the result of ${bytes} bytes did not fit in the queue; raise maxBytes`;
+}

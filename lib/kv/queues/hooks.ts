@@ -2,10 +2,12 @@ import type { ParsedOperation } from '../../protocol/client/operations.ts';
 import type { Raw } from '../../protocol/msgpack/raw.ts';
 import type {
   DeliveredJob,
+  HistoryHooks,
   QueueHooks,
   TakePreview,
   UnplannedTick,
 } from '../../storage/queue-hooks.ts';
+import { measureRecords } from './completion.ts';
 import { countDeliveries, findRunTick } from './current-run.ts';
 import { type Job, NO_EXTRAS } from './job.ts';
 import { estimateAllowance, hasLimits } from './limits.ts';
@@ -20,6 +22,7 @@ export function createQueueHooks(database: QueueDatabase): QueueHooks {
   return {
     activity,
     interruptions,
+    history: createHistoryHooks(queues),
     get count() {
       return catalog.count;
     },
@@ -82,6 +85,26 @@ function previewTake(database: QueueDatabase, take: ParsedOperation<'queue.take'
   const worker = claims.findWorker(lease);
   if (worker && serial !== null && serial <= worker.serial) return 'decided';
   return rules.findEligibleJobs(database, catalog.find(name), take, worker);
+}
+
+function createHistoryHooks(queues: QueueStore): HistoryHooks {
+  const { catalog, awaited } = queues;
+  return {
+    awaited,
+    get isUsed() {
+      return catalog.totals.keepingCompleted > 0;
+    },
+    get count() {
+      return catalog.totals.completed;
+    },
+    isKeptBy: (name) => Boolean(catalog.find(name)?.completedList),
+    measureRecords: (ack) => measureRecords(queues, ack),
+    findLargest() {
+      const keeping = catalog.list('', catalog.count).filter(({ completed }) => completed > 0);
+      if (keeping.some(({ completedExcess }) => completedExcess > 0)) return null;
+      return keeping.sort((a, b) => b.completedBytes - a.completedBytes)[0] ?? null;
+    },
+  };
 }
 
 function toDeliveredJob({ keys }: QueueStore, job: Job, value: Raw): DeliveredJob {

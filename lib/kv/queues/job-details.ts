@@ -53,7 +53,7 @@ export function describeJob(database: QueueDatabase, queue: Queue, found: FoundJ
   return database.queues.rules.omitNewerDetails(details);
 }
 
-function omitUnset(fields: object): JobDetails {
+export function omitUnset(fields: object): JobDetails {
   return Object.fromEntries(Object.entries(fields).filter(([, value]) => value));
 }
 

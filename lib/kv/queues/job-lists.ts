@@ -162,13 +162,6 @@ export class JobLists {
     return this.first(queue, LANES.dead[0] as Lane, limit, rowKey('dead', [queue.lists, from]));
   }
 
-  /** Returns up to `limit` dead letters in descending order, starting before the key `before`. */
-  listLastDead(queue: Queue, before: Buffer | null, limit: number): readonly ListRow[] {
-    const [start, end] = rowRange('dead', queue.lists);
-    const to = before && before.compare(start) > 0 && before.compare(end) < 0 ? before : end;
-    return this.#table.firstRows([start, to, 'descending'], limit).map(decodeListRow);
-  }
-
   /** Returns up to `limit` dead letters that have a time, the oldest first. */
   listOldestDead(queue: Queue, limit: number): readonly ListRow[] {
     const [start, end] = rowRange('deadByTime', queue.lists);
@@ -248,7 +241,8 @@ function addToSizes(queue: Queue, details: Details, sign: 1 | -1): void {
   queue.reasonBytes += sign * countReasonBytes(details);
 }
 
-function findLowerBound(queue: Queue, { list, priority }: Lane): Buffer | undefined {
+/** Returns a key before which a lane has no rows, so that a scan does not pass their tombstones. */
+export function findLowerBound(queue: Queue, { list, priority }: Lane): Buffer | undefined {
   if (list === 'delayed') return rowKey(list, [queue.lists, queue.dueAt]);
   return list === 'ready' ? queue.readyFrom[priority] : undefined;
 }

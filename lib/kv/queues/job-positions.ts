@@ -1,4 +1,4 @@
-/** Finds the jobs of a queue in pages, for listings and purges. */
+/** Finds the jobs of a queue in pages, for purges and for the listing of repeating jobs. */
 import { readU48BE } from '../engine/u48.ts';
 import { sliceRun } from './job.ts';
 import { type Lane, laneRange } from './list-rows.ts';
@@ -37,16 +37,6 @@ export function findRepeating(
     return job ? { ...job, position: positionOf(id) } : [];
   });
   return { found, next: ids.length > limit ? positionOf(ids[limit - 1] as number) : null };
-}
-
-export function findLastDead(
-  { lists }: QueueStore,
-  queue: Queue,
-  cursor: Buffer | null,
-  limit: number,
-): readonly Listed[] {
-  const rows = lists.listLastDead(queue, cursor, limit);
-  return rows.map((row) => ({ job: row.run, row, claim: null, position: row.key }));
 }
 
 /** After a purge, the cursor is in none of the lanes, and all their jobs are new to the reader. */
@@ -100,6 +90,6 @@ export function findRunning(
     .filter(({ position }) => !after || position.compare(after) > 0);
 }
 
-function isInRange(key: Buffer, [from, to]: readonly [Buffer, Buffer]): boolean {
+export function isInRange(key: Buffer, [from, to]: readonly [Buffer, Buffer]): boolean {
   return key.compare(from) >= 0 && key.compare(to) < 0;
 }

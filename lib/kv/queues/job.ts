@@ -42,6 +42,8 @@ export type Extras = {
   readonly maxAttempts: number;
   /** Set if the job has an entry in job-keys.ts. */
   readonly hasKey: boolean;
+  /** Set if the job has a row in progress.ts. It shares a byte with `hasKey`. */
+  readonly hasProgress: boolean;
   /** Two u8 and a u16 (crashes.ts). */
   readonly crashes: number;
   readonly strikes: number;
@@ -63,6 +65,7 @@ export type Extras = {
 export const NO_EXTRAS: Extras = {
   maxAttempts: 0,
   hasKey: false,
+  hasProgress: false,
   crashes: 0,
   strikes: 0,
   suspectsSeen: 0,
@@ -86,6 +89,8 @@ const HAS_REASON = 2;
 const HAS_EXPIRED = 4;
 const IS_EXTENDED = 8;
 const PRIORITY_SHIFT = 4;
+const HAS_KEY = 1;
+const HAS_PROGRESS = 2;
 
 /** Replaces the object, which other jobs of a run may share. */
 export function setExtras(job: Job, changes: Partial<Extras>): void {
@@ -136,7 +141,7 @@ export function encodeJobs(jobs: readonly Job[], headerBytes = 0): Buffer {
 
 function encodeExtras(extras: Extras, row: Buffer, at: number): void {
   row.writeUInt16BE(extras.maxAttempts, at);
-  row[at + 2] = extras.hasKey ? 1 : 0;
+  row[at + 2] = (extras.hasKey ? HAS_KEY : 0) | (extras.hasProgress ? HAS_PROGRESS : 0);
   row[at + 3] = extras.crashes;
   row[at + 4] = extras.strikes;
   row.writeUInt16BE(extras.suspectsSeen, at + 5);
@@ -180,7 +185,8 @@ function decodeExtras(row: Buffer, at: number, bytes: number): Extras {
   const isLong = bytes > EXTRAS_BYTES.short;
   return {
     maxAttempts: row.readUInt16BE(at),
-    hasKey: row[at + 2] === 1,
+    hasKey: ((row[at + 2] as number) & HAS_KEY) !== 0,
+    hasProgress: ((row[at + 2] as number) & HAS_PROGRESS) !== 0,
     crashes: row[at + 3] as number,
     strikes: row[at + 4] as number,
     suspectsSeen: row.readUInt16BE(at + 5),

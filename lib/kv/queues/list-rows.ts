@@ -55,11 +55,12 @@ const PRIORITY_LANES: readonly Lane[] = Array.from({ length: PRIORITY_MAX + 1 },
 const PLAIN_LANES = PRIORITY_LANES.slice(-1);
 
 /** The lanes of each state, in the order in which their jobs are listed. */
-export const LANES: Readonly<Record<Exclude<JobState, 'running'>, readonly Lane[]>> = {
-  ready: [ISOLATED_LANE, ...PRIORITY_LANES],
-  delayed: [{ list: 'delayed', priority: 0 }],
-  dead: [{ list: 'dead', priority: 0 }],
-};
+export const LANES: Readonly<Record<Exclude<JobState, 'running' | 'completed'>, readonly Lane[]>> =
+  {
+    ready: [ISOLATED_LANE, ...PRIORITY_LANES],
+    delayed: [{ list: 'delayed', priority: 0 }],
+    dead: [{ list: 'dead', priority: 0 }],
+  };
 
 /** Returns the lanes that may have ready jobs that are not isolated, in the order of delivery. */
 export function findPriorityLanes(queue: Queue): readonly Lane[] {

@@ -41,7 +41,7 @@ export class Locations {
     if (this.isEnabled) this.#table.remove(rowKey('location', [lastId]));
   }
 
-  /** Updates the entries of a claim whose jobs have changed. */
+  /** Updates the entries of a claim, or of a row of completed jobs, whose jobs have changed. */
   updateClaim(key: Buffer, before: readonly Job[], after: readonly Job[]): void {
     if (!this.isEnabled) return;
     const outdated = findRangeEnds(before);

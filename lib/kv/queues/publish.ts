@@ -2,6 +2,7 @@ import type { ParsedOperation } from '../../protocol/client/operations.ts';
 import type { ErrorReply } from '../../protocol/client/request.ts';
 import type { Raw } from '../../protocol/msgpack/raw.ts';
 import { findCreationError } from './catalog.ts';
+import { trimCompleted } from './completed-retention.ts';
 import { queueFull, wallClockUnknown } from './errors.ts';
 import { type Job, NO_EXTRAS } from './job.ts';
 import { allocateJobIds } from './job-ids.ts';
@@ -11,6 +12,8 @@ import { type IdRange, ONCE_WINDOW_MS } from './once-keys.ts';
 import { NEW_QUEUE, type Queue } from './queue.ts';
 import { scheduleTick } from './repetition.ts';
 import { replaceWaiting, setSuccessor } from './replacement.ts';
+import { jobRepeats } from './result-replies.ts';
+import { TRIM_SLACK } from './retention.ts';
 import { dueAfter, schedule, timeAfter } from './scheduling.ts';
 import { type QueueDatabase, type QueueStore, readWallTime } from './store.ts';
 
@@ -44,7 +47,9 @@ export function publish(database: QueueDatabase, command: Publish): Published | 
   else if (command.replace && !isUnchanged) {
     if (holder.row) replaceWaiting(database, queue, holder.row, value, options);
     else setSuccessor(queues, queue, ids.first, value, options);
+    if (command.repeat) queues.awaited.end(ids.first, jobRepeats);
   }
+  trimCompleted(database, queue, count + TRIM_SLACK);
   if (once) {
     const expiresAt = timeAfter(now, command.window ?? ONCE_WINDOW_MS);
     onceKeys.add(queue.id, once.bytes, ids, expiresAt, queues.rules.removesOnceKeys);

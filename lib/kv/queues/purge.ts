@@ -1,6 +1,8 @@
 /** Chooses how to purge a queue, and keeps or counts its repeating jobs. */
+
 import type { ParsedOperation } from '../../protocol/client/operations.ts';
 import { JOBS_PER_OPERATION_MAX } from '../../protocol/client/queue-operations.ts';
+import { purgeCompleted } from './completed-retention.ts';
 import type { Job } from './job.ts';
 import { findRunning, findWaiting, parseCursor } from './job-positions.ts';
 import { LANES } from './list-rows.ts';
@@ -23,8 +25,12 @@ const LAST_PAGE = { remaining: 0, next: null };
 export function purge(database: QueueDatabase, command: Purge): Purged {
   const [{ queues }, { state, keepRepeating }] = [database, command];
   const queue = queues.catalog.find(command.queue);
+  if (state === 'completed') {
+    const purged = queue ? purgeCompleted(queues, queue) : 0;
+    return keepRepeating ? { purged, ...LAST_PAGE } : { purged, remaining: 0 };
+  }
   if (keepRepeating)
-    return queue ? purgeOthers(queues, queue, command) : { purged: 0, ...LAST_PAGE };
+    return queue ? purgeOthers(queues, queue, state, command.after) : { purged: 0, ...LAST_PAGE };
   if (queue === null) return state ? { purged: 0, remaining: 0 } : { purged: 0 };
   const before = queue.repeating;
   const result = state ? purgeState(queues, queue, state) : { purged: purgeAll(database, queue) };
@@ -32,7 +38,12 @@ export function purge(database: QueueDatabase, command: Purge): Purged {
 }
 
 /** Examines one page of jobs. It needs a cursor, because the repeating ones can fill any number of pages. */
-function purgeOthers(queues: QueueStore, queue: Queue, { state, after }: Purge): Purged {
+function purgeOthers(
+  queues: QueueStore,
+  queue: Queue,
+  state: Exclude<Purge['state'], 'completed'>,
+  after: string | null,
+): Purged {
   const [cursor, limit] = [parseCursor(after), JOBS_PER_OPERATION_MAX];
   const found =
     state === 'running'
@@ -48,7 +59,8 @@ function purgeOthers(queues: QueueStore, queue: Queue, { state, after }: Purge):
     queues.discard(queue, [row.run]);
   }
   queues.touch(queue);
-  const [purged, last] = [before - countJobs(queue), found.at(-1)];
+  const completed = state === null ? purgeCompleted(queues, queue) : 0;
+  const [purged, last] = [before - countJobs(queue) + completed, found.at(-1)];
   const remaining = state ? countState(queue, state) : countJobs(queue) - queue.running;
   if (!last || found.length < limit || remaining === 0) return { purged, ...LAST_PAGE };
   return { purged, remaining, next: last.position.toString('hex') };

@@ -74,6 +74,23 @@ export const NEW_QUEUE = {
   /** The log time at which the latest period began, and its number of deliveries. */
   periodStart: 0,
   periodDeliveries: 0,
+  /** The size of the values in progress.ts. */
+  progressBytes: 0,
+  /** Identifies the rows of completed-jobs.ts, like `lists`. It is 0 if the queue keeps no completed jobs. */
+  completedList: 0,
+  /** The number and the size of the completed jobs. `bytes` does not include them. */
+  completed: 0,
+  completedBytes: 0,
+  /** The numbers of their rows lie between these, inclusive. */
+  firstCompletedRow: 0,
+  lastCompletedRow: 0,
+  /** The limits of `keepCompleted` plus 1, or 0 without a limit. */
+  keepCompletedCount: 0,
+  keepCompletedAge: 0,
+  /** The number of completed jobs that `queue.trim` has yet to remove. */
+  completedExcess: 0,
+  /** The deadline on the wall clock at which completed jobs must be removed, or 0. */
+  trimCompletedAt: 0,
 } as const;
 
 /** The number of fields that every row of a queue has. */
@@ -127,7 +144,8 @@ export function countJobs({ ready, isolated, delayed, dead, running }: Queue): n
 export function countStoredBytes(queue: Queue): number {
   const { name, bytes, onceBytes, uniqueBytes, keyBytes, reasonBytes, retryReasonBytes } = queue;
   const ownBytes = Buffer.byteLength(name) + QUEUE_FIELDS_MIN * U48_BYTES;
-  const jobBytes = bytes + countJobs(queue) * JOB_BYTES;
+  const valueBytes = bytes + queue.completedBytes + queue.progressBytes;
+  const jobBytes = valueBytes + (countJobs(queue) + queue.completed) * JOB_BYTES;
   return ownBytes + jobBytes + onceBytes + uniqueBytes + keyBytes + reasonBytes + retryReasonBytes;
 }
 

@@ -1,10 +1,14 @@
 import type { ParsedOperation } from '../../protocol/client/operations.ts';
-import type { QueueSummary } from '../../storage/queue-hooks.ts';
+import type { QueueSummary, ResultReply } from '../../storage/queue-hooks.ts';
+import { describeKeepCompleted } from './completed-retention.ts';
 import { describeJob } from './job-details.ts';
 import { getJob, listJobs } from './job-records.ts';
 import { describeLimits, describeReachedLimit } from './limits.ts';
+import { findJob } from './lookup.ts';
 import { NEW_QUEUE, type Queue, UNSTORED_FIELDS } from './queue.ts';
+import { jobCompleted, jobFailed, jobGone, jobRepeats, keepsNoResults } from './result-replies.ts';
 import { describeKeepDead } from './retention.ts';
+import { findContinuation } from './run-end.ts';
 import type { QueueDatabase } from './store.ts';
 import { CLAIM_BYTES_MAX } from './take.ts';
 
@@ -23,6 +27,7 @@ export const QUEUE_READ_HANDLERS = {
   'queue.dead': listDeadLetters,
   'queue.get': getJob,
   'queue.jobs': listJobs,
+  'queue.result': readResult,
 };
 
 export function summarizeQueue(database: QueueDatabase, queue: Queue): QueueSummary {
@@ -32,7 +37,8 @@ export function summarizeQueue(database: QueueDatabase, queue: Queue): QueueSumm
   const oldestAt = queues.lists.findOldest(queue);
   const time = Math.floor(now + lagMs());
   const age = oldestAt === null ? 0 : Math.max(0, time - oldestAt);
-  const counts = { ready: queue.ready + queue.isolated, running, delayed, dead, bytes };
+  const history = queue.completedList > 0 && { completed: queue.completed };
+  const counts = { ready: queue.ready + queue.isolated, running, delayed, dead, ...history, bytes };
   const options = { maxAttempts, maxBytes, backoff, paused: queue.paused === 1 };
   const summary = { queue: queue.name, ...counts, age, published, acknowledged, ...options };
   const suspects = queue.isolated + queue.waitingSuspects + queue.runningSuspects;
@@ -50,12 +56,31 @@ export function summarizeQueue(database: QueueDatabase, queue: Queue): QueueSumm
 /** Returns the settings that replies omit while they have their defaults. */
 export function describeOptions(
   queue: Queue,
-): Pick<QueueSummary, 'keepDead' | 'redeliver' | 'rateLimit' | 'maxRunning'> {
+): Pick<QueueSummary, 'keepDead' | 'keepCompleted' | 'redeliver' | 'rateLimit' | 'maxRunning'> {
   return {
     ...describeKeepDead(queue),
+    ...describeKeepCompleted(queue),
     ...(queue.redeliver === 1 && { redeliver: true }),
     ...describeLimits(queue),
   };
+}
+
+function readResult(
+  { queues }: QueueDatabase,
+  { queue: name, job: id }: ParsedOperation<'queue.result'>,
+): ResultReply {
+  const queue = queues.catalog.find(name);
+  const found = queue && findJob(queues, queue, id);
+  if (found?.row?.list === 'dead') return jobFailed(name, id, String(found.row.details.reason));
+  if (!queue?.completedList) return keepsNoResults(name);
+  if (found === null) {
+    const record = queues.completed.find(queue, id);
+    return record ? jobCompleted(name, record.completed) : jobGone(name, id);
+  }
+  const entry = findContinuation(queues, found.job);
+  return (entry?.successor ?? entry)?.repeat
+    ? jobRepeats(name, id)
+    : { ok: true, completed: false };
 }
 
 function listDeadLetters(

@@ -4,6 +4,7 @@ import type { ErrorReply } from '../../protocol/client/request.ts';
 import type { Claim } from './claims.ts';
 import { startTask } from './cleanup.ts';
 import { findUpgradeError } from './compat/location-upgrade.ts';
+import { purgeCompleted, retrimCompleted } from './completed-retention.ts';
 import type { Job } from './job.ts';
 import { LANES } from './list-rows.ts';
 import { findJob, findKeyHolder } from './lookup.ts';
@@ -35,9 +36,15 @@ export function removeJobs(
       queues.discard(queue, [found.job]);
       waiting.push(found.job);
       removed += 1;
+    } else {
+      const completed = queues.completed.remove(queue, id);
+      if (completed === null) continue;
+      waiting.push(completed);
+      removed += 1;
     }
   }
   queues.rules.eraseValues(database, waiting);
+  retrimCompleted(database, queue);
   queues.touch(queue);
   return { removed };
 }
@@ -61,7 +68,7 @@ export function removeRunning(
 export function purgeState(
   queues: QueueStore,
   queue: Queue,
-  state: JobState,
+  state: Exclude<JobState, 'completed'>,
 ): { readonly purged: number; readonly remaining: number } {
   let purged = 0;
   if (state === 'running') {
@@ -79,7 +86,7 @@ export function purgeState(
   return { purged, remaining: countState(queue, state) };
 }
 
-export function countState(queue: Queue, state: JobState): number {
+export function countState(queue: Pick<Queue, JobState | 'isolated'>, state: JobState): number {
   return queue[state] + (state === 'ready' ? queue.isolated : 0);
 }
 
@@ -99,5 +106,5 @@ export function purgeAll(database: QueueDatabase, queue: Queue): number {
   setDeadline(queues, queue, 0);
   queues.touch(queue);
   startTask(database, { kind: 'lists', target: lists });
-  return ready + isolated + delayed + dead;
+  return ready + isolated + delayed + dead + purgeCompleted(queues, queue);
 }

@@ -36,6 +36,7 @@ export function replaceWaiting(
   if (!keepsTick && !changesSchedule) {
     reasons.clear(queue, model);
     resetRun(model);
+    database.queues.progress.clear(model);
     model.publishedAt = publishedAt;
     const changes = { repeat, tick: publishedAt, plan: 0, isListed, owed: [] };
     entry &&= keys.update(queue, model.id, entry, changes);

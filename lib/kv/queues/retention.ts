@@ -5,7 +5,9 @@ import type { Queue } from './queue.ts';
 import { type QueueDatabase, type QueueStore, readWallTime } from './store.ts';
 
 /** A deadline that has always passed, so that the next clock entry continues the work. */
-const AT_ONCE = 1;
+export const AT_ONCE = 1;
+/** Trimming may examine this many jobs beyond the new ones, because it has to skip some, or they are smaller. */
+export const TRIM_SLACK = 64;
 
 export function setKeepDead(database: QueueDatabase, queue: Queue, { count, age }: KeepDead): void {
   if (queue.keepAge === 0) queue.keepAgeSince = readWallTime(database);
@@ -18,9 +20,15 @@ export function setKeepDead(database: QueueDatabase, queue: Queue, { count, age 
 export function describeKeepDead({ keepCount, keepAge }: Queue): {
   readonly keepDead?: { readonly count?: number; readonly age?: number };
 } {
-  if (keepCount + keepAge === 0) return {};
-  const count = keepCount > 0 && { count: keepCount - 1 };
-  return { keepDead: { ...count, ...(keepAge > 0 && { age: keepAge - 1 }) } };
+  return keepCount + keepAge === 0 ? {} : { keepDead: describeRetention(keepCount, keepAge) };
+}
+
+/** Converts the stored limits of `keepDead` or `keepCompleted`. */
+export function describeRetention(
+  count: number,
+  age: number,
+): { readonly count?: number; readonly age?: number } {
+  return { ...(count > 0 && { count: count - 1 }), ...(age > 0 && { age: age - 1 }) };
 }
 
 /**
@@ -68,8 +76,6 @@ function findExpiry(queue: Queue, { run: { extras } }: ListRow): number {
 
 /** Replaces the deadline of a queue. With 0, it has none. */
 export function setDeadline({ wallClock }: QueueStore, queue: Queue, wallAt: number): void {
-  if (wallAt === queue.trimAt) return;
-  if (queue.trimAt > 0) wallClock.remove({ wallAt: queue.trimAt, lastId: 0, queueId: queue.id });
-  if (wallAt > 0) wallClock.add({ wallAt, lastId: 0, queueId: queue.id });
+  wallClock.move(queue.id, 0, queue.trimAt, wallAt);
   queue.trimAt = wallAt;
 }

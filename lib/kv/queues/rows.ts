@@ -43,6 +43,10 @@ export const ROW_KINDS = {
   suspectHolder: 22,
   /** job-keys.ts */
   repeating: 23,
+  /** completed-jobs.ts */
+  completed: 24,
+  /** progress.ts */
+  progress: 25,
 } as const;
 
 const PAGE_ROWS = 1024;
@@ -112,8 +116,8 @@ export class SummedTable {
   }
 
   /** The caller must not write to the table while it iterates. */
-  rows(from: Uint8Array | null, to: Uint8Array | null): Iterable<Row> {
-    return this.#table.rows(from, to);
+  rows(...range: RangeBounds): Iterable<Row> {
+    return this.#table.rows(...range);
   }
 
   /** Yields the rows of a range in pages. The table may be used between them. */

@@ -1,4 +1,5 @@
 /** Ends the run of a job that has left its claim. A job that repeats or has a successor continues. */
+
 import { findRunTick, resetRun } from './current-run.ts';
 import { clearInterruptions } from './interruptions.ts';
 import { JOB_BYTES, type Job, setExtras, sliceRun } from './job.ts';
@@ -7,6 +8,7 @@ import type { KeyEntry } from './job-keys.ts';
 import { startNextRun } from './owed-runs.ts';
 import { countStoredBytes, type Queue } from './queue.ts';
 import { applySuccessor } from './replacement.ts';
+import { jobFailed } from './result-replies.ts';
 import { dueAfter, schedule } from './scheduling.ts';
 import { type QueueDatabase, type QueueStore, readWallTime } from './store.ts';
 
@@ -14,8 +16,10 @@ import { type QueueDatabase, type QueueStore, readWallTime } from './store.ts';
 export type Run = {
   readonly database: QueueDatabase;
   readonly queue: Queue;
-  /** The time of their take on the wall clock. It is known only if one of them has a key. */
+  /** The time of their take on the wall clock. It is known only if one of them has a key, or the queue keeps them. */
   readonly startedAt: number;
+  /** Set if the queue keeps completed jobs, and already did at their take. */
+  readonly expectsResults?: boolean;
 };
 
 export function succeed(run: Run, jobs: readonly Job[]): void {
@@ -26,16 +30,18 @@ export function succeed(run: Run, jobs: readonly Job[]): void {
   for (const job of jobs) {
     const entry = findContinuation(queues, job);
     if (entry === null) ended.push(job);
-    else {
-      queues.reasons.clear(run.queue, job);
-      startAgain(run, job, entry);
-      // Each run counts as published, so that the totals stay in balance.
-      run.queue.published += 1;
-    }
+    else continueAfterSuccess(run, job, entry);
   }
   queues.discard(run.queue, ended);
   queues.finishedBytes += Math.max(0, bytesBefore - countStoredBytes(run.queue));
   run.queue.acknowledged += jobs.length;
+}
+
+export function continueAfterSuccess(run: Run, job: Job, entry: KeyEntry): void {
+  run.database.queues.reasons.clear(run.queue, job);
+  startAgain(run, job, entry);
+  // Each run counts as published, so that the totals stay in balance.
+  run.queue.published += 1;
 }
 
 /** Makes a job a dead letter, or a copy of it if it continues. Its value must have a row of its own. */
@@ -52,6 +58,7 @@ export function failPermanently(run: Run, job: Job, reason: string): void {
     queues.rules.updateRun(model, { tickAt: findRunTick(job, entry) });
     const [copy] = queues.values.add(model, queues.values.read([job])) as [Job];
     queues.keys.add(queue, copy.id, entry.key, false);
+    queues.progress.move(job, copy);
     queue.bytes += copy.bytes;
     queue.published += 1;
     addDeadLetter(run, copy, reason);
@@ -60,7 +67,8 @@ export function failPermanently(run: Run, job: Job, reason: string): void {
   startAgain(run, job, entry);
 }
 
-function findContinuation({ keys }: QueueStore, { id, extras }: Job): KeyEntry | null {
+/** Returns the entry of a job that repeats or has a successor, or null. */
+export function findContinuation({ keys }: QueueStore, { id, extras }: Job): KeyEntry | null {
   const entry = extras.hasKey ? keys.read(id) : null;
   return entry?.repeat || entry?.successor ? entry : null;
 }
@@ -70,6 +78,7 @@ function startAgain(run: Run, job: Job, entry: KeyEntry): void {
   const startedAt = job.extras.startedAt || run.startedAt;
   clearInterruptions(job);
   resetRun(job);
+  database.queues.progress.clear(job);
   const row = entry.repeat
     ? startNextRun(database, queue, job, entry, startedAt)
     : schedule(database, queue, job, dueAfter(database, 0));
@@ -81,6 +90,7 @@ function addDeadLetter({ database, queue }: Run, job: Job, reason: string): void
   job.isIsolated = false;
   rules.dateDeadLetter(database, job);
   lists.addDead(queue, job, reason);
+  database.queues.awaited.end(job.id, (name, id) => jobFailed(name, id, reason));
 }
 
 export function dateDeadLetter(database: QueueDatabase, job: Job): void {

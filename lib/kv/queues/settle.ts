@@ -1,30 +1,34 @@
 import type { ParsedOperation } from '../../protocol/client/operations.ts';
 import type { Claim } from './claims.ts';
 import type { LeaseEnd } from './cleanup-tasks.ts';
+import { trimCompleted } from './completed-retention.ts';
+import { complete } from './completion.ts';
 import { refundAttempts, rememberStart } from './current-run.ts';
 import { clearInterruptions, survivesInterruption } from './interruptions.ts';
 import type { Job } from './job.ts';
 import { findReadyList } from './list-rows.ts';
 import { findMaxAttempts, type Queue } from './queue.ts';
 import { applySuccessor } from './replacement.ts';
-import { trimDeadLetters } from './retention.ts';
+import { TRIM_SLACK, trimDeadLetters } from './retention.ts';
 import { failPermanently, type Run, succeed } from './run-end.ts';
 import { countRunning } from './running.ts';
 import { backoffMs, dueAfter, schedule } from './scheduling.ts';
 import type { QueueDatabase, QueueStore } from './store.ts';
 
-/** Trimming may examine this many dead letters beyond the new ones, because it has to skip some. */
-const TRIM_SLACK = 64;
-
 type Release = ParsedOperation<'queue.release'>;
 type Settled = { readonly lost: readonly number[] };
 
-/** Removes finished jobs. */
+/** Removes finished jobs, or keeps them as completed. */
 export function acknowledge(
   database: QueueDatabase,
   command: ParsedOperation<'queue.ack'>,
-): Settled {
-  return settle(database, command, succeed);
+): Settled & { readonly unstored?: readonly number[] } {
+  let unstored: readonly number[] = [];
+  const settled = settle(database, command, (run, jobs) => {
+    if (run.queue.completedList === 0) succeed(run, jobs);
+    else unstored = complete(run, jobs, command);
+  });
+  return unstored.length === 0 ? settled : { ...settled, unstored };
 }
 
 /** Returns jobs to their queue, or makes them dead letters. Neither can find the queue full. */
@@ -36,7 +40,7 @@ export function release(database: QueueDatabase, command: Release): Settled {
     // Without a delay, an interrupted job can return even if there is no space for a row of its own.
     if (command.as !== 'interrupted' || command.delay) database.queues.values.separate(jobs);
     for (const job of jobs) releaseStarted(run, job, command);
-    trimDeadLetters(database, run.queue, jobs.length + TRIM_SLACK);
+    trimEndedJobs(database, run.queue, jobs.length);
   });
 }
 
@@ -91,7 +95,13 @@ export function returnClaim(database: QueueDatabase, claim: Claim, end: LeaseEnd
   if (queue === null) return queues.discard(null, claim.jobs);
   countRunning(queues, queue, claim.lease, claim.jobs, -1);
   returnJobs({ database, queue, startedAt }, claim.jobs, end);
-  trimDeadLetters(database, queue, claim.jobs.length + TRIM_SLACK);
+  trimEndedJobs(database, queue, claim.jobs.length);
+}
+
+/** The dead letter of a repeating job is a copy, which may need the space of completed jobs. */
+function trimEndedJobs(database: QueueDatabase, queue: Queue, count: number): void {
+  trimDeadLetters(database, queue, count + TRIM_SLACK);
+  trimCompleted(database, queue, count + TRIM_SLACK);
 }
 
 function returnJobs(run: Run, jobs: readonly Job[], end: LeaseEnd): void {
@@ -133,14 +143,17 @@ function delayJob({ database, queue }: Run, job: Job, delayMs: number): void {
 /** Removes the jobs that a claim still holds from it, and passes them to `onSettled`. */
 function settle(
   database: QueueDatabase,
-  { queue: name, claim: id, ids }: Omit<ParsedOperation<'queue.ack'>, 'op'>,
+  { queue: name, claim: id, ids }: Pick<Release, 'queue' | 'claim' | 'ids'>,
   onSettled: (run: Run, jobs: readonly Job[]) => void,
 ): Settled {
   const { queues } = database;
   const queue = queues.catalog.find(name);
   const claim = queue && queues.claims.find(queue.id, id);
   if (!queue || !claim) return { lost: [...new Set(ids)] };
-  const run = { database, queue, startedAt: findStart(queues, claim) };
+  const startedAt =
+    queue.completedList > 0 ? queues.claims.findStart(claim) : findStart(queues, claim);
+  const expectsResults = queue.completedList > 0 && queues.claims.expectsResults(claim);
+  const run = { database, queue, startedAt, expectsResults };
   // Workers usually settle a whole claim in its order, which needs no set.
   if (ids.length === claim.jobs.length && claim.jobs.every((job, i) => job.id === ids[i])) {
     queues.claims.shrink(claim, []);

@@ -2,10 +2,12 @@ import type { InterruptionReport } from '../../storage/queue-hooks.ts';
 import { ScratchTables } from '../engine/scratch-tables.ts';
 import type { Row, Tables } from '../engine/store.ts';
 import { readU48BE } from '../engine/u48.ts';
+import { AwaitedJobs } from './awaited-jobs.ts';
 import { QueueCatalog } from './catalog.ts';
 import { CatalogFork } from './catalog-fork.ts';
 import { Claims } from './claims.ts';
 import { CleanupTasks } from './cleanup-tasks.ts';
+import { CompletedJobs } from './completed-jobs.ts';
 import { FailureReasons } from './failure-reasons.ts';
 import type { Job } from './job.ts';
 import { JobKeys } from './job-keys.ts';
@@ -14,6 +16,7 @@ import { JobValues } from './job-values.ts';
 import { countReasonBytes, decodeListRow } from './list-rows.ts';
 import { Locations } from './locations.ts';
 import { OnceKeys } from './once-keys.ts';
+import { JobProgress } from './progress.ts';
 import type { Queue } from './queue.ts';
 import { fieldOffset, rowRange, SummedTable } from './rows.ts';
 import type { Rules } from './rule-types.ts';
@@ -47,7 +50,7 @@ export function readWallTime(database: QueueDatabase): number {
  * The work queues of a database (docs/queues.md). A value is written once, to the table `jobs`.
  * Only a small record of the job moves between the lists and claims in the table `queues`:
  *
- *     publish ─► delayed ─► ready ──── take ───► claim ─── ack ───► removed
+ *     publish ─► delayed ─► ready ──── take ───► claim ─── ack ───► removed, or completed
  *                   ▲         ▲                    │
  *                   │         └── the lease ends ──┤
  *                   └── retry, repeat, suspect ────┤
@@ -64,6 +67,9 @@ export class QueueStore {
   readonly values: JobValues;
   readonly lists: JobLists;
   readonly claims: Claims;
+  readonly completed: CompletedJobs;
+  readonly progress: JobProgress;
+  readonly awaited = new AwaitedJobs();
   readonly keys: JobKeys;
   readonly onceKeys: OnceKeys;
   readonly tasks: CleanupTasks;
@@ -107,6 +113,8 @@ export class QueueStore {
     this.wallClock = new WallClock(index, counters);
     this.lists = new JobLists(index, counters, this.locations, this.wallClock);
     this.claims = new Claims(index, this.locations);
+    this.completed = new CompletedJobs(index, this.locations, this.values);
+    this.progress = new JobProgress(index, this.catalog);
     this.keys = new JobKeys(index, counters);
     this.onceKeys = new OnceKeys(index, this.catalog, fork?.nextOnceExpiry);
     this.tasks = new CleanupTasks(index, counters);
@@ -124,12 +132,17 @@ export class QueueStore {
    * @param queue Null if the jobs no longer count toward any queue.
    */
   discard(queue: Queue | null, runs: readonly Job[]): void {
-    for (const run of runs) {
-      if (queue) queue.bytes -= run.bytes || this.values.measure(run).reduce((a, b) => a + b);
-      this.reasons.clear(queue, run);
-      if (run.extras.hasKey) this.#discardKey(queue, run.id);
-    }
+    for (const run of runs) this.discardDetails(queue, run);
     this.values.remove(runs);
+    this.awaited.onDiscarded(runs);
+  }
+
+  /** Like `discard`, but keeps the values, which no longer count toward `bytes`. */
+  discardDetails(queue: Queue | null, run: Job): void {
+    if (queue) queue.bytes -= run.bytes || this.values.measure(run).reduce((a, b) => a + b);
+    this.reasons.clear(queue, run);
+    this.progress.clear(run);
+    if (run.extras.hasKey) this.#discardKey(queue, run.id);
   }
 
   #discardKey(queue: Queue | null, id: number): void {

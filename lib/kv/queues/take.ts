@@ -55,7 +55,11 @@ export function take(
   const { jobs } = delivery;
   if (jobs.length === 0) return { claim: null };
   for (const job of jobs) countOlderCrashes(database, job);
-  queues.claims.add({ id, queueId: queue.id, lease, jobs }, readWallTime(database));
+  queues.claims.add(
+    { id, queueId: queue.id, lease, jobs },
+    readWallTime(database),
+    queue.completedList > 0,
+  );
   const before = worker ?? NEW_WORKER;
   queues.claims.updateWorker(lease, before, {
     serial: serial ?? before.serial,

@@ -1,6 +1,15 @@
 import { countJobs, countRunningBytes, countStoredBytes, type Queue } from './queue.ts';
 
-const SUMS = ['jobs', 'running', 'ready', 'bytes', 'storedBytes', 'runningBytes'] as const;
+const SUMS = [
+  'jobs',
+  'running',
+  'ready',
+  'bytes',
+  'storedBytes',
+  'runningBytes',
+  'completed',
+  'keepingCompleted',
+] as const;
 
 /** What a queue has contributed to the totals. `dueAt` is null if it had no delayed job. */
 type Share = Readonly<Record<(typeof SUMS)[number], number>> & { readonly dueAt: number | null };
@@ -15,6 +24,9 @@ export class QueueTotals {
   storedBytes = 0;
   /** The part of that size that the running jobs will free. */
   runningBytes = 0;
+  completed = 0;
+  /** The number of queues that have `keepCompleted`. */
+  keepingCompleted = 0;
   /** The queues that have delayed jobs, ordered by `dueAt` and then by `id`, as on every node. */
   readonly delaying: Queue[] = [];
   readonly #shares = new Map<Queue, Share>();
@@ -51,6 +63,8 @@ function measure(queue: Queue): Share {
     bytes: queue.bytes,
     storedBytes: countStoredBytes(queue),
     runningBytes: countRunningBytes(queue),
+    completed: queue.completed,
+    keepingCompleted: queue.completedList > 0 ? 1 : 0,
     dueAt: queue.delayed > 0 ? queue.dueAt : null,
   };
 }

@@ -9,6 +9,9 @@ export const WALL_TOLERANCE_MS = 1000;
 /** A deadline on the wall clock is this much later than its time, so that log time usually comes first. */
 export const WALL_MARGIN_MS = CLOCK_STEP_MS + WALL_TOLERANCE_MS;
 
+/** Stands for a job ID in the deadline at which a queue removes completed jobs (completed-retention.ts). */
+export const COMPLETED_DEADLINE_ID = 2 ** 48 - 1;
+
 export type WallDeadline = {
   readonly wallAt: number;
   /** It is 0 for the deadline at which a queue removes dead letters (retention.ts). */
@@ -21,7 +24,7 @@ export type WallDeadline = {
  * cluster version 6 a delayed job also has a deadline on the wall clock, and the earlier one releases it.
  *
  *     wallDeadline    u48 epoch ms    u48 ID of the last job of the run    ─►  u48 queue ID
- *     wallDeadline    u48 epoch ms    u48 0    u48 queue ID                ─►  u48 queue ID
+ *     wallDeadline    u48 epoch ms    u48 0 or 2^48-1    u48 queue ID      ─►  u48 queue ID
  *
  * Nodes agree because the wall clock is the leader's, as recorded in clock entries. Each record replaces
  * the one before, so a wrong one is forgotten. It can release a job early, but it cannot hold one back,
@@ -83,6 +86,13 @@ export class WallClock {
     this.#counters.wallDeadlines -= 1;
   }
 
+  /** Changes the time of a deadline. A time of 0 stands for no deadline. */
+  move(queueId: number, lastId: number, from: number, to: number): void {
+    if (from === to) return;
+    if (from > 0) this.remove({ wallAt: from, lastId, queueId });
+    if (to > 0) this.add({ wallAt: to, lastId, queueId });
+  }
+
   /** Removes and returns up to `limit` deadlines that the recorded wall clock has reached. */
   removeDue(limit: number): readonly WallDeadline[] {
     const counters = this.#counters;
@@ -102,5 +112,6 @@ export class WallClock {
 }
 
 function deadlineKey({ wallAt, lastId, queueId }: WallDeadline): Buffer {
-  return rowKey('wallDeadline', lastId > 0 ? [wallAt, lastId] : [wallAt, 0, queueId]);
+  const isOfQueue = lastId === 0 || lastId === COMPLETED_DEADLINE_ID;
+  return rowKey('wallDeadline', isOfQueue ? [wallAt, lastId, queueId] : [wallAt, lastId]);
 }

@@ -3,6 +3,7 @@ import { JOBS_PER_OPERATION_MAX } from '../../protocol/client/queue-operations.t
 import type { ErrorReply } from '../../protocol/client/request.ts';
 import { findCreationError } from './catalog.ts';
 import { startTask } from './cleanup.ts';
+import { retrimCompleted, setKeepCompleted, trimToCount } from './completed-retention.ts';
 import { setLimits } from './limits.ts';
 import { promoteJobs } from './promotion.ts';
 import { publish } from './publish.ts';
@@ -23,6 +24,8 @@ export const QUEUE_WRITE_HANDLERS = {
   'queue.take': take,
   'queue.ack': acknowledge,
   'queue.release': release,
+  'queue.progress': reportProgress,
+  'queue.trim': trimToCount,
   'queue.configure': configure,
   'queue.retry': retryDead,
   'queue.promote': promoteJobs,
@@ -57,6 +60,23 @@ function findOrCreate(
   return findCreationError(catalog, command) ?? catalog.create(command.queue, command.owner ?? 0);
 }
 
+function reportProgress(
+  { queues }: QueueDatabase,
+  command: ParsedOperation<'queue.progress'>,
+): { readonly lost: readonly number[] } {
+  const queue = queues.catalog.find(command.queue);
+  const claim = queue && queues.claims.find(queue.id, command.claim);
+  const job = claim?.jobs.find(({ id }) => id === command.job);
+  if (!claim || !job) return { lost: [command.job] };
+  const report = { queueId: claim.queueId, claim: claim.id, serial: command.serial ?? 0 };
+  const isFirst = !job.extras.hasProgress;
+  if (!queues.progress.isOutdated(job, report))
+    queues.progress.set(job, report, command.value.bytes);
+  // The claim stores the job's new flag.
+  if (isFirst) queues.claims.shrink(claim, claim.jobs);
+  return { lost: [] };
+}
+
 function setPaused(queues: QueueStore, queue: Queue | null, paused: boolean) {
   if (queue) {
     queue.paused = paused ? 1 : 0;
@@ -77,6 +97,8 @@ function configure(database: QueueDatabase, command: ParsedOperation<'queue.conf
     setKeepDead(database, queue, command.keepDead);
     trimDeadLetters(database, queue, JOBS_PER_OPERATION_MAX);
   }
+  if (command.keepCompleted) setKeepCompleted(database.queues, queue, command.keepCompleted);
+  retrimCompleted(database, queue, JOBS_PER_OPERATION_MAX);
   database.queues.touch(queue);
   const { maxAttempts, maxBytes, backoff } = queue;
   return { maxAttempts, maxBytes, backoff, ...describeOptions(queue) };

@@ -25,6 +25,7 @@ import {
 import { findQueueConflict, findRepeatConflict } from './queue-conflicts.ts';
 import {
   isQueueName,
+  JOB_RESULT_FIELDS,
   JOB_STATES,
   JOBS_PER_OPERATION_MAX,
   KEEP_DEAD_FIELDS,
@@ -190,8 +191,19 @@ const ARGUMENT_TYPES: {
   },
   jobState: {
     expected: `one of ${JOB_STATES.join(', ')}`,
-    read: (span) => JOB_STATES.find((state) => state === span.readName()) ?? null,
+    read(span, context, name) {
+      const state = JOB_STATES.find((it) => it === span.readName()) ?? null;
+      if (state === 'completed') requireVersion(context, FEATURES.jobHistory, `${name} "${state}"`);
+      return state;
+    },
   },
+  jobResults: listType(0, JOBS_PER_OPERATION_MAX, (item, context) => {
+    const { id, value, error } = parseArguments(context, item, JOB_RESULT_FIELDS);
+    if (value !== null && error !== null) throwInvalid('set either value or error, not both');
+    // Unlike other optional arguments, a result can be nil.
+    const nil = value === null && error === null ? findField(item, 'value')?.toRaw() : null;
+    return { id, value: nil ?? value, error };
+  }),
   reason: {
     expected: `a string of at most ${REASON_BYTES_MAX} bytes`,
     read: (span) => readShortString(span, REASON_BYTES_MAX),
@@ -399,7 +411,11 @@ export function addLocation(location: string, error: unknown): ErrorReply {
  * Rejects a feature that the cluster version does not enable yet. Nodes that run an older release
  * could not apply it, so replicas would diverge.
  */
-export function requireVersion(context: ParseContext, version: number, feature: string): void {
+export function requireVersion(
+  context: Pick<ParseContext, 'version'>,
+  version: number,
+  feature: string,
+): void {
   if (version <= context.version) return;
   const message = formatVersionError(feature, version, context.version);
   throw { ...errorReply('BAD_REQUEST', message), requiresVersion: version };
@@ -447,6 +463,8 @@ function findConflict(
     return 'sender and number identify a message together; give both or neither';
   if (op === 'lock.join' && (parsed['prefix'] as Key).bytes.length > LOCK_PREFIX_BYTES_MAX)
     return `prefix must have at most ${LOCK_PREFIX_BYTES_MAX} bytes, because the key also has a lease ID; use a shorter name`;
+  if (op === 'queue.jobs' && parsed['reverse'] && parsed['state'] !== 'dead')
+    requireVersion({ version }, FEATURES.jobHistory, 'reverse for a state other than dead');
   if (op !== 'delete.range') return findQueueConflict(op, parsed, version);
   if (parsed['all']) return null;
   const { from, to, prefix } = parsed;

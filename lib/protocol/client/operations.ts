@@ -9,6 +9,7 @@ import * as needs from './needs.ts';
 import { PLAIN_READ, READ, WRITE } from './operation-kinds.ts';
 import {
   GATEWAY_OPTION,
+  type JobResult,
   type JobState,
   type KeepDead,
   OWNER,
@@ -650,6 +651,7 @@ export type ArgumentValues = {
   readonly ids: readonly number[];
   readonly releaseKind: ReleaseKind;
   readonly jobState: JobState;
+  readonly jobResults: readonly JobResult[];
   readonly reason: string;
   readonly repeat: Repeat;
   readonly keepDead: KeepDead;

@@ -1,7 +1,14 @@
 /** Finds the arguments of queue operations that are each valid, but not in their combination. */
+
 import { hasFeature } from '../../raft/membership/cluster-version.ts';
+import type { Raw } from '../msgpack/raw.ts';
 import { quote } from '../quote.ts';
-import { JOB_STATES, REMOVE_IDS_MAX } from './queue-operations.ts';
+import {
+  JOB_STATES,
+  type JobResult,
+  PROGRESS_BYTES_MAX,
+  REMOVE_IDS_MAX,
+} from './queue-operations.ts';
 
 /** Parsed arguments, of which the omitted ones are null. */
 type Parsed = Readonly<Record<string, unknown>>;
@@ -16,6 +23,10 @@ export function findQueueConflict(op: string, args: Parsed, version: number): st
       return findPublishConflict(args);
     case 'queue.release':
       return findReleaseConflict(args, version);
+    case 'queue.ack':
+      return args['results'] === null ? null : findResultConflict(args);
+    case 'queue.progress':
+      return findProgressProblem(args['value'] as Raw);
     case 'queue.get':
       return findSelectorConflict('job', args);
     case 'queue.remove':
@@ -62,8 +73,22 @@ function findReleaseConflict({ as, delay }: Parsed, version: number): string | n
   return 'delay applies only to a retry; omit it, or set as to "retry"';
 }
 
-function findListingConflict({ state, repeating, reverse }: Parsed): string | null {
-  if (reverse && state !== 'dead') return 'reverse applies only to the state dead; omit it';
+function findResultConflict({ ids, results }: Parsed): string | null {
+  const unused = new Set(ids as readonly number[]);
+  const extra = (results as readonly JobResult[]).find(({ id }) => !unused.delete(id));
+  if (extra === undefined) return null;
+  return `the result of job ${extra.id} is a duplicate, or ids lacks that job; give at most one result for each acknowledged job`;
+}
+
+/** Returns the error message for the encoded progress of a job, or null. */
+export function findProgressProblem({ bytes }: Raw): string | null {
+  if (bytes.length <= PROGRESS_BYTES_MAX) return null;
+  return `the progress has ${bytes.length} bytes, but the limit is ${PROGRESS_BYTES_MAX}; report a smaller value, such as a percentage`;
+}
+
+function findListingConflict({ state, repeating, reverse, offset }: Parsed): string | null {
+  if (repeating && (reverse || offset))
+    return 'reverse and offset apply only to a state; omit them, or set state instead of repeating';
   if (repeating) return state === null ? null : 'set either state or repeating, not both';
   if (state !== null) return null;
   return `argument state is missing; state must be one of ${JOB_STATES.join(', ')}, unless repeating is true`;

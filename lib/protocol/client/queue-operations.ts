@@ -1,6 +1,7 @@
 /** The rows of the table of operations that belong to work queues (docs/queues.md). */
 
 import { FEATURES } from '../../raft/membership/cluster-version.ts';
+import type { Raw } from '../msgpack/raw.ts';
 import * as needs from './needs.ts';
 import { PLAIN_READ, WRITE } from './operation-kinds.ts';
 import { READ_OPTIONS } from './read-options.ts';
@@ -16,8 +17,9 @@ export const REASON_BYTES_MAX = 1024;
 export const SHORT_REASON_BYTES = 64;
 export const RELEASE_KINDS = ['retry', 'dead', 'unused', 'interrupted'] as const;
 export type ReleaseKind = (typeof RELEASE_KINDS)[number];
-export const JOB_STATES = ['ready', 'delayed', 'running', 'dead'] as const;
+export const JOB_STATES = ['ready', 'delayed', 'running', 'dead', 'completed'] as const;
 export type JobState = (typeof JOB_STATES)[number];
+export const PROGRESS_BYTES_MAX = 1024;
 export const PRIORITY_MAX = 9;
 /** Removing or promoting a job can split a row, which costs several times as much as any other change to a job. */
 export const REMOVE_IDS_MAX = 100;
@@ -30,11 +32,18 @@ export type Repeat =
   | { readonly cron: string; readonly timeZone: string }
   | { readonly every: number };
 
-/** The limits on the dead letters of a queue. Null means no limit. */
+/** The limits on the dead letters or the completed jobs of a queue. Null means no limit. */
 export type KeepDead = { readonly count: number | null; readonly age: number | null };
 
 /** At most `count` deliveries in `period` ms. Both are 0 without a limit. */
 export type RateLimit = { readonly count: number; readonly period: number };
+
+/** What a worker reports for a job that it acknowledges: its result, or why that cannot be stored. */
+export type JobResult = {
+  readonly id: number;
+  readonly value: Raw | null;
+  readonly error: string | null;
+};
 
 /** A queue name is shown in terminals, logs and metrics, so it has no control characters. */
 export function isQueueName(name: unknown): name is string {
@@ -62,6 +71,8 @@ const KEY_OPTION = { optional: true, since: FEATURES.jobKeys } as const;
 const JOB_KEY = { ...KEY_OPTION, type: 'key' } as const;
 const MAX_ATTEMPTS = { type: 'uint', optional: true, min: 1, max: 10_000 } as const;
 const SCHEDULE_OPTION = { optional: true, since: FEATURES.runTicks } as const;
+const HISTORY_OPTION = { optional: true, since: FEATURES.jobHistory } as const;
+const WAIT = { type: 'uint', optional: true, min: 0, max: 600_000, defaultValue: 0 } as const;
 const TAKE_OPTION = { optional: true, since: FEATURES.crashCount } as const;
 /** An argument that the gateway adds to the request of a caller. */
 export const GATEWAY_OPTION = {
@@ -76,6 +87,11 @@ export const REPEAT_FIELDS = {
   cron: { type: 'key', optional: true },
   timeZone: { type: 'key', optional: true },
   every: { ...DELAY, min: 1 },
+} as const;
+export const JOB_RESULT_FIELDS = {
+  id: ID,
+  value: { type: 'value', optional: true },
+  error: { type: 'reason', optional: true },
 } as const;
 export const KEEP_DEAD_FIELDS = {
   count: { type: 'uint', optional: true, min: 0, max: 2 ** 32 },
@@ -128,7 +144,7 @@ export const QUEUE_OPERATIONS = {
       queue: QUEUE,
       lease: { ...ID, max: Number.MAX_SAFE_INTEGER },
       limit: { ...LIMIT, defaultValue: 1 },
-      wait: { type: 'uint', optional: true, min: 0, max: 600_000, defaultValue: 0 },
+      wait: WAIT,
       serial: { ...ID, optional: true },
       // The name of a worker is shown in the same places as that of a queue.
       worker: { ...TAKE_OPTION, type: 'queue' },
@@ -142,7 +158,28 @@ export const QUEUE_OPERATIONS = {
     since: FEATURES.queues,
     mayGrow: false,
     isStep: true,
-    args: { queue: QUEUE, claim: ID, ids: JOB_IDS },
+    args: {
+      queue: QUEUE,
+      claim: ID,
+      ids: JOB_IDS,
+      results: { ...HISTORY_OPTION, type: 'jobResults', fields: JOB_RESULT_FIELDS },
+      // The leader sets it if there is no space (lib/server/service/space/job-history.ts).
+      noRecord: { ...HISTORY_OPTION, type: 'boolean', notOverHttp: true, notInLibrary: true },
+    },
+  },
+  'queue.progress': {
+    ...QUEUE_WRITE,
+    needs: needs.works,
+    since: FEATURES.jobHistory,
+    mayGrow: true,
+    isRepeatable: true,
+    args: {
+      queue: QUEUE,
+      claim: ID,
+      job: ID,
+      value: { type: 'value' },
+      serial: { ...ID, optional: true },
+    },
   },
   'queue.release': {
     ...TIMED_WRITE,
@@ -179,6 +216,7 @@ export const QUEUE_OPERATIONS = {
         since: FEATURES.jobTimes,
         fields: KEEP_DEAD_FIELDS,
       },
+      keepCompleted: { ...HISTORY_OPTION, type: 'keepDead', fields: KEEP_DEAD_FIELDS },
       redeliver: { type: 'boolean', optional: true, since: FEATURES.deliveries },
       rateLimit: { ...LIMIT_OPTION, type: 'rateLimit', fields: RATE_LIMIT_FIELDS },
       maxRunning: { ...LIMIT_OPTION, type: 'uint', min: 0, max: 2 ** 32 },
@@ -235,6 +273,15 @@ export const QUEUE_OPERATIONS = {
     isIdempotent: true,
     args: { serials: JOB_IDS, times: { ...JOB_IDS, max: EPOCH_MS_MAX } },
   },
+  /** The leader removes completed jobs whose space a write needs (lib/server/service/space/job-history.ts). */
+  'queue.trim': {
+    ...QUEUE_WRITE,
+    needs: null,
+    since: FEATURES.jobHistory,
+    role: 'admin',
+    mayGrow: false,
+    args: { queue: QUEUE, keep: { ...ID, min: 0 } },
+  },
   'queue.pause': {
     ...QUEUE_WRITE,
     needs: needs.manages,
@@ -290,6 +337,13 @@ export const QUEUE_OPERATIONS = {
     since: FEATURES.jobControl,
     args: { queue: QUEUE, job: { ...ID, optional: true }, key: JOB_KEY, ...READ_OPTIONS },
   },
+  'queue.result': {
+    ...QUEUE_READ,
+    needs: needs.manages,
+    since: FEATURES.jobHistory,
+    canWait: true,
+    args: { queue: QUEUE, job: ID, wait: WAIT, ...READ_OPTIONS },
+  },
   'queue.jobs': {
     ...QUEUE_READ,
     needs: needs.manages,
@@ -301,6 +355,7 @@ export const QUEUE_OPERATIONS = {
       limit: { ...LIMIT, defaultValue: 100 },
       repeating: { ...SCHEDULE_OPTION, type: 'boolean' },
       reverse: { ...SCHEDULE_OPTION, type: 'boolean' },
+      offset: { ...FROM_ID, ...HISTORY_OPTION },
       ...READ_OPTIONS,
     },
   },

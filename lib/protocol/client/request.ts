@@ -82,6 +82,8 @@ export const ERROR_CODES = {
   NO_SPACE: 'rejected',
   QUEUE_FULL: 'rejected',
   JOB_LOST: 'rejected',
+  JOB_FAILED: 'rejected',
+  NO_RESULT: 'rejected',
   TIMEOUT: 'unknown',
   LEADERSHIP_LOST: 'unknown',
   FAILED: 'unknown',

@@ -10,6 +10,8 @@ export class StoredValue extends Raw {}
 
 /** The fields of replies and events that hold a stored value. */
 const VALUE_FIELDS: readonly unknown[] = ['value', 'current'];
+/** The same for an item of a list, which may be the record of a job. */
+const ITEM_VALUE_FIELDS: readonly unknown[] = [...VALUE_FIELDS, 'result', 'progress'];
 /** The fields that hold a list of maps, each of which may contain stored values. */
 const LIST_FIELDS: readonly unknown[] = ['entries', 'changes', 'results', 'jobs'];
 
@@ -29,7 +31,12 @@ export function restoreValues(decoded: Record<string, unknown>, bytes: Uint8Arra
   restoreInMap(decoded, asBuffer(bytes), 0);
 }
 
-function restoreInMap(decoded: Record<string, unknown>, source: Buffer, mapAt: number): void {
+function restoreInMap(
+  decoded: Record<string, unknown>,
+  source: Buffer,
+  mapAt: number,
+  valueFields = VALUE_FIELDS,
+): void {
   const { type, start, length } = readHeader(source, mapAt);
   if (type !== 'map') return;
   for (let i = 0, at = start; i < length; i += 1) {
@@ -39,7 +46,7 @@ function restoreInMap(decoded: Record<string, unknown>, source: Buffer, mapAt: n
     const name = key.type === 'str' ? decodeName(source, key.start, valueAt) : null;
     if (name === null) continue;
     // The copy keeps a small value from retaining the whole frame.
-    if (VALUE_FIELDS.includes(name))
+    if (valueFields.includes(name))
       decoded[name] = new StoredValue(Buffer.from(source.subarray(valueAt, at)));
     else if (LIST_FIELDS.includes(name)) restoreInList(decoded[name], source, valueAt);
   }
@@ -49,6 +56,6 @@ function restoreInList(items: unknown, source: Buffer, listAt: number): void {
   const { type, start, length } = readHeader(source, listAt);
   if (type !== 'array' || !Array.isArray(items)) return;
   for (let i = 0, at = start; i < length; i += 1, at = valueEnd(source, at, MESSAGE_DEPTH_MAX)) {
-    if (isObject(items[i])) restoreInMap(items[i], source, at);
+    if (isObject(items[i])) restoreInMap(items[i], source, at, ITEM_VALUE_FIELDS);
   }
 }

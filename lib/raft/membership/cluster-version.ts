@@ -112,6 +112,8 @@ export const FEATURES = {
   keyOrder: 9,
   /** Queues have `rateLimit` and `maxRunning`, and delayed jobs can be promoted. */
   queueLimits: 9,
+  /** Queues keep completed jobs with their results, and jobs report progress (see lib/kv/queues/completion.ts). */
+  jobHistory: 9,
   /** Nodes publish single keys and bundles of watches, and `changes` accepts `keys` and `prefixes`. */
   watchSelectors: 9,
   /** A job that shutdowns have delayed keeps its place in the queue. */

@@ -1,17 +1,11 @@
 import { hasFeature } from '../../raft/membership/cluster-version.ts';
 import type { ReplyFields } from './operation.ts';
+import { complete, removeCompleted, reportProgress, trimCompleted } from './queue-completed.ts';
 import { retryDead, trimDeadLetters } from './queue-dead-letters.ts';
 import { admitJobs, configureLimits } from './queue-limits.ts';
 import { publish } from './queue-publish.ts';
 import type { QueueRequest, TakenJob } from './queue-request.ts';
-import {
-  acknowledge,
-  EXPIRY_REASON,
-  interrupt,
-  type LeaseEnd,
-  type Run,
-  release,
-} from './queue-runs.ts';
+import { EXPIRY_REASON, interrupt, type LeaseEnd, type Run, release } from './queue-runs.ts';
 import {
   copyState,
   countEvent,
@@ -69,11 +63,14 @@ export class QueueModel {
     for (const { jobs } of state.queues.values())
       for (const job of jobs.values()) returnToPlace(state, job);
     const hasWallClock = wallMs !== undefined && hasFeature(state.version, 'jobControl');
-    if (hasWallClock) state.wallOffsetMs = wallMs - now;
+    if (hasWallClock) Object.assign(state, { wallMs, wallOffsetMs: wallMs - now });
     for (const lease of expiredLeases.toSorted((a, b) => a - b)) this.endLease(lease, 'expired');
     if (!hasWallClock) return;
     endDelays(state, wallMs);
-    for (const queue of state.queues.values()) trimDeadLetters(state, queue);
+    for (const queue of state.queues.values()) {
+      trimDeadLetters(state, queue);
+      trimCompleted(state, queue);
+    }
   }
 
   /**
@@ -86,6 +83,13 @@ export class QueueModel {
     const state = this.#state;
     const queue = state.queues.get(name) ?? createQueue();
     if (CREATING_OPS.includes(op)) state.queues.set(name, queue);
+    const reply = this.#apply(queue, request, claim);
+    trimCompleted(state, queue);
+    return reply;
+  }
+
+  #apply(queue: ModelQueue, request: QueueRequest, claim: number): ReplyFields {
+    const [{ op, queue: name = '', keep = 0 }, state] = [request, this.#state];
     switch (op) {
       case 'queue.publish':
         return publish(state, queue, request);
@@ -94,6 +98,10 @@ export class QueueModel {
       case 'queue.ack':
       case 'queue.release':
         return this.#settle(queue, request);
+      case 'queue.progress':
+        return reportProgress(queue, request);
+      case 'queue.trim':
+        return { trimmed: removeCompleted(queue, (_, i) => i < queue.completed.length - keep) };
       case 'queue.configure':
         return configure(state, queue, request);
       case 'queue.retry':
@@ -137,6 +145,7 @@ export class QueueModel {
     for (const { queue, claim } of claims.sort((a, b) => a.claim - b.claim)) {
       for (const run of this.#listRuns(queue, claim)) interrupt(stop(run), end);
       trimDeadLetters(state, queue);
+      trimCompleted(state, queue);
     }
   }
 
@@ -165,7 +174,12 @@ export class QueueModel {
     if (jobs.length === 0) return { claim: null };
     if (jobs.length > limit) countEvent(this.#state, 'jobPrefetched');
     if (end !== -1) countEvent(this.#state, 'prefetchStopped');
-    const holder = { lease, claim, startedAt: createTimestamp(this.#state) };
+    const holder = {
+      lease,
+      claim,
+      startedAt: createTimestamp(this.#state),
+      expectsResults: queue.options.keepCompleted !== undefined,
+    };
     const hasRuns = hasFeature(this.#state.version, 'deliveries');
     for (const job of jobs) {
       job.attempts += 1;
@@ -206,13 +220,13 @@ export class QueueModel {
     const runs = this.#listRuns(queue, Number(request.claim)).filter(({ job }) =>
       lost.delete(job.id),
     );
-    const isRelease = request.op === 'queue.release';
-    for (const run of runs) {
-      if (isRelease) release(stop(run), request);
-      else acknowledge(stop(run));
+    if (request.op === 'queue.ack') {
+      const unstored = complete(queue, runs.map(stop), request);
+      return { lost: [...lost], ...(unstored.length > 0 && { unstored }) };
     }
+    for (const run of runs) release(stop(run), request);
     const isReturned = request.as === 'unused' && !request.delay;
-    if (isRelease && !isReturned && runs.length > 0) trimDeadLetters(this.#state, queue);
+    if (!isReturned && runs.length > 0) trimDeadLetters(this.#state, queue);
     return { lost: [...lost] };
   }
 }
@@ -244,6 +258,7 @@ function configure(state: ModelState, queue: ModelQueue, request: QueueRequest):
     maxBytes,
     backoff,
     keepDead = {},
+    keepCompleted,
     redeliver,
   } = { ...queue.options, ...request };
   const isLimited = keepDead.count !== undefined || keepDead.age !== undefined;
@@ -252,6 +267,7 @@ function configure(state: ModelState, queue: ModelQueue, request: QueueRequest):
     maxBytes,
     backoff,
     ...(isLimited && { keepDead }),
+    ...(keepCompleted && keepCompleted.count !== 0 && { keepCompleted }),
     ...(redeliver && { redeliver }),
   };
   if (request.keepDead) trimDeadLetters(state, queue);
@@ -261,7 +277,8 @@ function configure(state: ModelState, queue: ModelQueue, request: QueueRequest):
 
 function remove(queue: ModelQueue, { key, ids }: QueueRequest): ReplyFields {
   const named = key === undefined ? [...new Set(ids)] : [findByKey(queue, key)?.id ?? 0];
-  return { removed: named.filter((id) => queue.jobs.delete(id)).length };
+  const completed = removeCompleted(queue, ({ id }) => named.includes(id));
+  return { removed: named.filter((id) => queue.jobs.delete(id)).length + completed };
 }
 
 function purge(
@@ -274,10 +291,11 @@ function purge(
     .filter((job) => (state ? stateOf(job, now) === state : !job.holder))
     .filter(({ repeat, successor }) => !(keepRepeating && (repeat || successor?.repeat)));
   for (const { id } of purged) queue.jobs.delete(id);
-  if (keepRepeating) return { purged: purged.length, remaining: 0, next: null };
+  const count = purged.length + removeCompleted(queue, () => !state || state === 'completed');
+  if (keepRepeating) return { purged: count, remaining: 0, next: null };
   const repeating = hasFeature(version, 'runTicks') ? purged.filter((job) => job.repeat).length : 0;
   return {
-    purged: purged.length,
+    purged: count,
     ...(state && { remaining: 0 }),
     ...(repeating > 0 && { repeating }),
   };

@@ -129,7 +129,7 @@ export function replaceWaitingJob(
   if (repeat && job.repeat && hasFeature(state.version, 'runTicks'))
     return changeSchedule(state, job, replacement);
   const isReady = stateOf(job, state.now) === 'ready';
-  Object.assign(job, toContent(replacement), NOT_RUN, { plan: null, owed: [] });
+  Object.assign(job, toContent(replacement), NOT_RUN, { plan: null, owed: [], progress: null });
   if (repeat) return startRepeating(state, job);
   const keepsPlace =
     isReady && hasPassed(state, replacement) && hasFeature(state.version, 'jobKeys');

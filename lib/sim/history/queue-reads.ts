@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { hasFeature } from '../../raft/membership/cluster-version.ts';
 import type { ReplyFields } from './operation.ts';
+import { listCompleted, readResult } from './queue-completed.ts';
 import { findReachedLimit } from './queue-limits.ts';
 import type { QueueRequest } from './queue-request.ts';
 import { SUSPECT_CRASHES } from './queue-runs.ts';
@@ -25,6 +26,7 @@ export const QUEUE_READS: readonly string[] = [
   'queue.dead',
   'queue.get',
   'queue.jobs',
+  'queue.result',
 ];
 
 const PAGE_ITEMS = 100;
@@ -59,18 +61,24 @@ export function readQueues(state: ModelState, request: QueueRequest): ReplyField
     const queues = names.slice(0, limit).map((it) => summarize(state, it));
     return { queues, more: names.length > limit };
   }
+  if (op === 'queue.result') return readResult(queue, Number(request.job));
   if (op === 'queue.get') {
     const job = key === undefined ? queue.jobs.get(Number(request.job)) : findByKey(queue, key);
-    return { job: job ? toRecord(state, queue, job) : null };
+    const completed = listCompleted(queue).find(({ id }) => id === request.job) ?? null;
+    return { job: job ? toRecord(state, queue, job) : completed };
   }
   const isDead = op === 'queue.dead';
   const listed = request.repeating
     ? listRepeating(queue)
     : listInState(queue, request.state ?? 'dead', state.now);
-  const jobs = (request.reverse ? listed.reverse() : listed).filter(
-    ({ id }) => id >= Number(from ?? 0),
-  );
-  const page = jobs.slice(0, limit).map((job) => toRecord(state, queue, job));
+  const records =
+    request.state === 'completed'
+      ? listCompleted(queue)
+      : listed.map((job) => toRecord(state, queue, job));
+  const jobs = (request.reverse ? records.reverse() : records)
+    .filter(({ id }) => Number(id) >= Number(from ?? 0))
+    .slice(request.offset);
+  const page = jobs.slice(0, limit);
   return { jobs: isDead ? page.map(toDeadLetter) : page, more: jobs.length > limit };
 }
 
@@ -78,7 +86,12 @@ function listRepeating(queue: ModelQueue): ModelJob[] {
   return listJobs(queue).filter(({ repeat }) => repeat);
 }
 
-function toDeadLetter({ state: _, priority: __, ...fields }: ReplyFields): ReplyFields {
+function toDeadLetter({
+  state: _,
+  priority: __,
+  progress: ___,
+  ...fields
+}: ReplyFields): ReplyFields {
   return fields;
 }
 
@@ -103,7 +116,7 @@ function toRecord(state: ModelState, queue: ModelQueue, job: ModelJob): ReplyFie
     tickAt: isUnplanned(job) ? computeTick(job) : tickOf(job),
     replacement: next && { value: next.value, ...(next.repeat && { repeat: next.repeat }) },
   };
-  const fields = Object.entries({ ...record, ...details, ...ofRun });
+  const fields = Object.entries({ ...record, ...details, ...ofRun, progress: job.progress?.value });
   return Object.fromEntries(
     fields.filter(([name, it]) => name === 'value' || (it ?? null) !== null),
   );
@@ -135,9 +148,19 @@ function summarize({ queues, now, version }: ModelState, name: string, lagMs = 0
   };
   const { published, acknowledged, options, paused } = queue;
   const totals = { bytes: countBytes(queue), age, published, acknowledged };
+  const history = options.keepCompleted && { completed: queue.completed.length };
   const limitedBy = counts.ready > 0 && !paused && findReachedLimit(queue, now + lagMs);
   const limits = { ...queue.limits, ...(limitedBy && { limitedBy }) };
-  return { queue: name, ...limits, ...counts, ...totals, ...options, paused, ...crashCounts };
+  return {
+    queue: name,
+    ...limits,
+    ...counts,
+    ...history,
+    ...totals,
+    ...options,
+    paused,
+    ...crashCounts,
+  };
 }
 
 /**

@@ -44,6 +44,16 @@ export type QueueRequest = {
   readonly redeliver?: boolean;
   readonly rateLimit?: { readonly count?: number; readonly period?: number };
   readonly maxRunning?: number;
+  readonly keepCompleted?: KeepDead;
+  readonly results?: readonly {
+    readonly id: number;
+    readonly value?: unknown;
+    readonly error?: string;
+  }[];
+  readonly noRecord?: boolean;
+  readonly value?: unknown;
+  readonly keep?: number;
+  readonly offset?: number;
   readonly keepRepeating?: boolean;
   readonly repeating?: boolean;
   readonly reverse?: boolean;
@@ -54,6 +64,7 @@ export type QueueRequest = {
 /** Returns whether a cluster at `version` lacks something that version 7 or a later one has added to a request. */
 export function isTooNewFor(request: QueueRequest, version: number): boolean {
   return (
+    (version < FEATURES.jobHistory && needsHistory(request)) ||
     (version < FEATURES.jobKeys && needsVersion7(request)) ||
     (version < FEATURES.runTicks && needsVersion8(request)) ||
     (version < FEATURES.queueLimits && needsLimits(request))
@@ -62,6 +73,15 @@ export function isTooNewFor(request: QueueRequest, version: number): boolean {
 
 function needsLimits({ op, rateLimit, maxRunning }: QueueRequest): boolean {
   return op === 'queue.promote' || (rateLimit ?? maxRunning) !== undefined;
+}
+
+function needsHistory(request: QueueRequest): boolean {
+  const { op, state, reverse, keepCompleted, results, noRecord, offset } = request;
+  const { then = [] } = request as { readonly then?: readonly QueueRequest[] };
+  if (!op.startsWith('queue.')) return then.some(needsHistory);
+  if (['queue.progress', 'queue.result', 'queue.trim'].includes(op)) return true;
+  if (state === 'completed' || (reverse && state !== 'dead')) return true;
+  return (keepCompleted ?? results ?? noRecord ?? offset) !== undefined;
 }
 
 function needsVersion8({

@@ -155,6 +155,7 @@ function failPermanently(run: Run, reason: string): void {
       runTick,
       runStartedAt,
       isSuperseded: true,
+      progress: job.progress,
     };
     const copy = createJob(nextJobId(state), { ...job, repeat: null }, job.key);
     queue.jobs.set(copy.id, { ...copy, ...death, ...failed });
@@ -168,7 +169,7 @@ function failPermanently(run: Run, reason: string): void {
 function startAgain({ state, job, holder }: Run): void {
   if (job.repeat) countEvent(state, 'jobRepeated');
   const startedAt = job.runStartedAt ?? holder.startedAt ?? 0;
-  Object.assign(job, NEW_RUN, NO_INTERRUPTIONS);
+  Object.assign(job, NEW_RUN, NO_INTERRUPTIONS, { progress: null });
   if (job.repeat) scheduleNextRun(state, job, startedAt);
   else schedule(state, job, 0);
 }

@@ -27,6 +27,7 @@ export type Holder = {
   readonly lease: number;
   readonly claim: number;
   readonly startedAt: number | null;
+  readonly expectsResults: boolean;
 };
 
 /** A run that waits for the current one. With `untilMs`, it needs a plan, and counts only up to that time. */
@@ -77,16 +78,27 @@ export type ModelJob = JobContent &
     /** Describes the last failed attempt. */
     reason: string | null;
     holder: Holder | null;
+    progress: { readonly value: unknown; readonly claim: number; readonly serial: number } | null;
   };
+
+/** A completed job, as `queue.get` shows it. `maxAttempts` is absent if the setting of the queue applies. */
+export type CompletedRecord = {
+  readonly id: number;
+  readonly completedAt: number;
+  readonly [field: string]: unknown;
+};
 
 export type ModelQueue = {
   readonly jobs: Map<number, ModelJob>;
   readonly onceKeys: Map<string, { readonly ids: readonly number[]; readonly expiresAt: number }>;
+  /** In the order of their acknowledgements. */
+  completed: readonly CompletedRecord[];
   options: {
     readonly maxAttempts: number;
     readonly maxBytes: number;
     readonly backoff: number;
     readonly keepDead?: KeepDead;
+    readonly keepCompleted?: KeepDead;
     readonly redeliver?: true;
   };
   /** The time from which the age of a dead letter without `failedAt` counts. */
@@ -110,6 +122,8 @@ export type ModelEvent =
   | 'deadLetterAged'
   | 'rateLimitReached'
   | 'maxRunningReached'
+  | 'jobCompleted'
+  | 'completedJobDropped'
   | 'jobPrefetched'
   | 'prefetchStopped'
   | 'jobSuspected'
@@ -124,6 +138,8 @@ export type ModelState = {
   now: number;
   /** The last recorded wall clock minus the log time of that record, or null. */
   wallOffsetMs: number | null;
+  /** The last recorded wall clock, or 0. */
+  wallMs: number;
   /** True from a restore until a job ID has skipped ahead. */
   isRestored: boolean;
   lastJobId: number;
@@ -170,6 +186,7 @@ export function createState(): ModelState {
     version: 0,
     now: 0,
     wallOffsetMs: null,
+    wallMs: 0,
     isRestored: false,
     ...counters,
   };
@@ -194,6 +211,7 @@ export function createQueue(): ModelQueue {
   return {
     jobs: new Map(),
     onceKeys: new Map(),
+    completed: [],
     options: DEFAULT_OPTIONS,
     ageLimitedAt: 0,
     paused: false,
@@ -205,7 +223,14 @@ export function createQueue(): ModelQueue {
 
 export function createJob(id: number, content: JobContent, key: string | null): ModelJob {
   const times = { readyAt: 0, wallAt: 0, place: [], tick: 0, plan: null, expectedTick: null };
-  const unset = { unique: null, successor: null, holder: null, expectedUntil: 0, owed: [] };
+  const unset = {
+    unique: null,
+    successor: null,
+    holder: null,
+    progress: null,
+    expectedUntil: 0,
+    owed: [],
+  };
   return { id, key, ...toContent(content), ...times, ...unset, ...NOT_RUN, ...NO_INTERRUPTIONS };
 }
 
@@ -240,7 +265,7 @@ export function tickOf({ runTick, repeat, tick }: ModelJob): number | null {
   return runTick ?? (repeat ? tick : null);
 }
 
-export function stateOf(job: ModelJob, now: number): JobState {
+export function stateOf(job: ModelJob, now: number): Exclude<JobState, 'completed'> {
   if (job.isDead) return 'dead';
   if (job.holder) return 'running';
   return job.readyAt > now ? 'delayed' : 'ready';

@@ -126,7 +126,10 @@ export class QueueModelRun {
     const { ok: _, next, ...fields } = reply;
     if (request.op === 'queue.jobs') fields.more = next !== null;
     if (QUEUE_READS.includes(request.op)) {
-      this.#compare(fields, readQueues(model.queues.state, request));
+      this.#compare(
+        reply.ok ? fields : { code: reply.code },
+        readQueues(model.queues.state, request),
+      );
       return reply;
     }
     const expected = model.apply(request, driver.machine.applied);

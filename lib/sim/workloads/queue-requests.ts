@@ -4,6 +4,7 @@ import type { KvRequest, OperationResult, ReplyFields } from '../history/operati
 import type { QueueRequest, TakenJob } from '../history/queue-request.ts';
 import type { Plan } from '../plan.ts';
 import type { Prng } from '../prng.ts';
+import { HistoryRequests } from './history-requests.ts';
 import { generateRepeat, redeclare } from './redeclarations.ts';
 
 /** The queues of this workload. Most requests name the same one, so that its jobs get somewhere. */
@@ -13,7 +14,7 @@ const KEYED_QUEUES: readonly string[] = ['q4', 'q4', 'q4', 'q4', 'q1'];
 /** The selections of `queue.jobs`. */
 export const LISTINGS = [
   ...JOB_STATES.map((state) => ({ state })),
-  { state: 'dead', reverse: true },
+  ...JOB_STATES.map((state) => ({ state, reverse: true })),
   { repeating: true },
 ] as const;
 const ONCE_KEYS = 4;
@@ -62,6 +63,7 @@ export class QueueRequests {
   #declared: QueueRequest[] = [];
   readonly #troubleMs: number;
   readonly #generators: readonly (readonly [Weights, Generate])[];
+  readonly #history = new HistoryRequests();
   #drawn = 0;
 
   constructor({ clients, troubleMs }: Pick<Plan, 'troubleMs'> & { clients: { ttlMs: number } }) {
@@ -72,6 +74,13 @@ export class QueueRequests {
       [[3, 16, 1], (prng, queue, id) => this.#publishWithKey(prng, queue, `${id}`)],
       [[12, 16, 16], (prng, queue) => this.#take(prng, queue)],
       [[3, 4, 0], (prng, queue) => ({ op: 'queue.ack', ...this.#pickJobs(prng, queue) })],
+      [[3, 2, 0], (prng, queue) => this.#history.configure(prng, queue, this.#delay(prng))],
+      [[3, 3, 0], (prng, queue) => this.#history.acknowledge(prng, this.#pickJobs(prng, queue))],
+      [
+        [3, 3, 0],
+        (prng, queue, id) => this.#history.reportProgress(prng, this.#pickJobs(prng, queue), id),
+      ],
+      [[5, 3, 0], (prng, queue) => this.#history.inspect(prng, this.#pickAnyJobs(prng, queue))],
       [[8, 10, 1], (prng, queue, id) => this.#release(prng, queue, id)],
       [[4, 6, 0], (prng, queue, id) => this.#txn(prng, queue, id)],
       [[3, 2, 0], (prng, queue) => this.#configure(prng, queue)],

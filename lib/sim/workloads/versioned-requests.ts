@@ -24,10 +24,11 @@ const QUIET_KEY = 'kq';
 const PREFIXES = ['k', 'k', 'kn', 'k1'];
 
 /** The errors that the requests of queue-requests.ts provoke on purpose. */
-const QUEUE_ERRORS: Readonly<Record<string, string>> = {
+const QUEUE_ERRORS: Readonly<Record<string, string | readonly string[]>> = {
   'queue.publish': 'QUEUE_FULL',
   'queue.take': 'BAD_REQUEST',
   'queue.ack': 'JOB_LOST',
+  'queue.result': ['JOB_FAILED', 'NO_RESULT', 'BAD_REQUEST'],
 };
 
 /** Generates a request that needs cluster version 4 or 5. A cluster below that version rejects it. */

@@ -22,8 +22,9 @@ const BULLMQ_TYPES: Record<JobState, BullMq.JobType[]> = {
   running: ['active'],
   delayed: ['delayed'],
   dead: ['failed'],
+  completed: ['completed'],
 };
-const STATES = Object.keys(BULLMQ_TYPES) as JobState[];
+const STATES: JobState[] = ['ready', 'running', 'delayed', 'dead'];
 /** A hundred trials wait at once, so they poll the servers slowly. */
 const POLL_MS = 400;
 

@@ -185,3 +185,16 @@ test.serial(
     );
   },
 );
+
+test.serial('a wait for a result outlasts a killed leader and a crash of all nodes', async (t) => {
+  const { cluster, client } = await setUp(t, 'results');
+  const queue = client.queue<number>('results');
+  await queue.configure({ keepCompleted: {} });
+  const { id } = await queue.publish(7);
+  const result = queue.result(id);
+  await queue.info();
+  await replaceLeader(cluster);
+  await killAndRestartAll(cluster);
+  await using _ = queue.work(({ value }) => value ** 2, { onError() {} });
+  t.is(await result, 49);
+});

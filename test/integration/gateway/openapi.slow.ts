@@ -79,6 +79,23 @@ test('the optional fields of keys, queues and jobs match the description', async
   await run('queue.jobs', { queue, repeating: true, limit: 1 });
   for (const op of ['queue.info', 'queue.dead', 'queue.retry']) await run(op, { queue });
   for (const keepRepeating of [true, false]) await run('queue.purge', { queue, keepRepeating });
+  await run('queue.configure', { queue, keepCompleted: { count: 9, age: 1e9 } });
+  const { ids } = await run('queue.publish', { queue, values: [4, 5] });
+  const held = {
+    queue,
+    claim: (await run('queue.take', { queue, lease, serial: 3, limit: 2 })).claim,
+  };
+  await run('queue.progress', { ...held, job: ids[0], value: 50 });
+  await run('queue.ack', {
+    ...held,
+    ids,
+    results: [
+      { id: ids[0], value: 1 },
+      { id: ids[1], error: 'too large' },
+    ],
+  });
+  t.like(await run('queue.result', { queue, job: ids[0] }), { value: 1 });
+  t.is((await run('queue.jobs', { queue, state: 'completed' })).jobs.length, 2);
 });
 
 test('an optional argument may be null, and a required one may not', async (t) => {

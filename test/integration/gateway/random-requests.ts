@@ -37,7 +37,7 @@ export function generateRequest(knowledge: Knowledge): readonly [string, Record<
 }
 
 /** These would make a request wait, or change the state after its reply. */
-const OMITTED = ['wait', 'atLeast', 'timeout', 'repeat', 'keepDead'];
+const OMITTED = ['wait', 'atLeast', 'timeout', 'repeat', 'keepDead', 'keepCompleted'];
 const USUAL = ['lease', 'serial', 'prefix', 'from', 'to', 'if', 'then', 'else', 'job', 'ids'];
 
 function generateArguments(table: ArgumentTable, knowledge: Knowledge): Record<string, unknown> {

@@ -11,7 +11,7 @@ for (const [first, last] of [
   [6, 6],
   [7, 7],
   [6, 8],
-  [7, 8],
+  [7, 9],
 ] as const) {
   const versions = first === last ? `in version ${first}` : `from version ${first} to ${last}`;
   test(`queues on disk follow the model of the simulator ${versions}, and leave no row behind`, async (t) => {

@@ -162,6 +162,7 @@ test('configure changes only the given settings, and delete resets them', async 
     acknowledged: 0,
     suspects: 0,
     crashed: 0,
+    completed: 0,
     paused: false,
     ...defaults,
   };

@@ -18,10 +18,10 @@ smallDiskTest('a backlog at the limit of a disk drains, although its handler wri
 const BAD = 'x'.repeat(3800);
 
 /** Starts a node with these jobs, and lets another program fill its disk. */
-async function startOnFullDisk(t: ExecutionContext, values: readonly string[]) {
+async function startOnFullDisk(t: ExecutionContext, values: readonly string[], settings = {}) {
   const { client, data, address } = await startSingleNode(t, { diskMebibytes: 40 });
   const queue = client.queue<string>('q');
-  await queue.configure({ maxAttempts: 2 });
+  await queue.configure({ maxAttempts: 2, ...settings });
   const { ids } = await client.request('queue.publish', { queue: 'q', values });
   const [firstId] = ids as [number];
   const other = fillDisk(data);
@@ -92,5 +92,35 @@ smallDiskTest(
     t.like(await worker.finish(), { code: 0 });
     t.like(await untilCounts(queue, { running: 0 }), { dead: 0 });
     t.like(await queue.get(firstId), { attempts: 0 });
+  },
+);
+
+smallDiskTest('completed jobs make room for new ones at the limit of a disk', async (t) => {
+  const { client } = await startSingleNode(t, { diskMebibytes: 40 });
+  const queue = client.queue<string>('q');
+  await queue.configure({ keepCompleted: {} });
+  await using _ = queue.work(({ value }) => value.length);
+  for (let i = 0; i < 200; i += 1)
+    t.is(
+      await queue.result((await queue.publish('x'.repeat(100_000), { timeoutMs: 60_000 })).id),
+      100_000,
+    );
+  t.true((await queue.info()).completed < 200);
+});
+
+smallDiskTest(
+  'on a disk without room, a job with a result and progress completes without a record',
+  async (t) => {
+    const { queue } = await startOnFullDisk(t, ['a', 'b'], { keepCompleted: {} });
+    const runs: string[] = [];
+    await using _ = queue.work(
+      async ({ value, progress }) => {
+        await progress(runs.push(value));
+        return 'x'.repeat(100_000);
+      },
+      { onError() {} },
+    );
+    t.like(await untilCounts(queue, { acknowledged: 2 }), { completed: 0 });
+    t.deepEqual(runs, ['a', 'b']);
   },
 );

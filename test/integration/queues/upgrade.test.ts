@@ -1,18 +1,13 @@
-import { execFileSync } from 'node:child_process';
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import test, { type ExecutionContext } from 'ava';
+import test from 'ava';
 import type { Client, Queue } from '../../../lib/client/client.ts';
-import { NEWEST_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
 import { readOptions } from '../../../lib/server/embed/options-file.ts';
 import { NeighborsFile } from '../../../lib/storage/data-dir/neighbors-file.ts';
 import { readInode } from '../../../lib/storage/data-dir/nodes.ts';
-import { freeAddress } from '../../../lib/util/free-ports.ts';
-import { createConfig } from '../../../streams/index.ts';
-import { InProcessCluster } from '../../support/in-process-cluster.ts';
-import { temporaryDirectory } from '../../support/temporary.ts';
 import { eventually, until } from '../../support/wait.ts';
 import { collect, range, untilCounts } from './queue-fixture.ts';
+import { extractFixture, upgrade } from './upgrade-fixture.ts';
 
 /** The jobs of the fixtures have these values, by ID. test/fixtures/README.md describes them. */
 const VALUES = 'abcdefghijklmn';
@@ -21,34 +16,6 @@ const VALUES = 'abcdefghijklmn';
 function record(id: number, state: string, attempts: number, fields: object = {}) {
   const counts = { attempts, deliveries: attempts, maxAttempts: 5 };
   return { id, state, value: VALUES[id - 1], priority: 0, ...counts, ...fields };
-}
-
-function extractFixture(t: ExecutionContext, version: number): string {
-  const data = temporaryDirectory(t);
-  mkdirSync(join(data, '1'));
-  execFileSync('tar', ['-xzf', `test/fixtures/queues-${version}.tar.gz`, '-C', join(data, '1')]);
-  return data;
-}
-
-/** Starts a node from a fixture, runs `before` at the fixture's cluster version, and upgrades it. */
-async function upgrade(
-  t: ExecutionContext,
-  version: number,
-  before?: (client: Client) => Promise<unknown>,
-): Promise<Client> {
-  const data = extractFixture(t, version);
-  const { http: _, ...address } = await freeAddress(1);
-  const cluster = new InProcessCluster(createConfig({ cluster: 'kept', data, nodes: [address] }));
-  t.teardown(() => cluster.close());
-  const client = cluster.client({ follow: false });
-  if (before) {
-    await cluster.boot(1, { clusterVersion: version });
-    await before(client);
-    await cluster.stop(1);
-  }
-  await cluster.boot(1);
-  await eventually(async () => (await client.status()).clusterVersion === NEWEST_VERSION);
-  return client;
 }
 
 function getAll(queue: Queue, ids: readonly number[]): Promise<unknown[]> {

@@ -215,7 +215,7 @@ test('the arguments of version 8 are rejected below it, and in wrong combination
     ['purge', { keepRepeating: true, after: '00' }, /the field next/],
     ['jobs', { repeating: false }, /state is missing/],
     ['jobs', { repeating: true, state: 'ready' }, /either state or repeating/],
-    ['jobs', { reverse: true, state: 'ready' }, /only to the state dead/],
+    ['jobs', { reverse: true, repeating: true }, /only to a state/],
   ] as const)
     t.regex(driver.run(verb, args).message, message);
 });

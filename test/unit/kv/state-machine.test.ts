@@ -212,6 +212,23 @@ const VERSION_9_EXAMPLES: typeof EXAMPLES = [
     { op: 'queue.promote', queue: 'q', ids: [3] },
     { promoted: 0, index: 38 },
   ],
+  [
+    { op: 'queue.configure', queue: 'h', keepCompleted: {} },
+    { maxAttempts: 5, maxBytes: 256 << 20, backoff: 1000, keepCompleted: {}, index: 39 },
+  ],
+  [
+    { op: 'queue.publish', queue: 'h', values: [1] },
+    { ids: [4], added: true, index: 40 },
+  ],
+  [{ op: 'queue.result', queue: 'h', job: 4 }, { completed: false }],
+  [
+    { op: 'queue.progress', queue: 'h', claim: 1, job: 4, value: 50 },
+    { lost: [4], index: 41 },
+  ],
+  [
+    { op: 'queue.trim', queue: 'h', keep: 0 },
+    { trimmed: 0, index: 42 },
+  ],
 ];
 
 test('every operation returns the reply in its example', (t) => {

@@ -45,6 +45,7 @@ type TakeResult = {
   readonly jobs: readonly TakenJob[];
   readonly maxAttempts?: number;
   readonly redeliver?: boolean;
+  readonly resultBytes?: number;
 };
 
 /**
@@ -251,11 +252,11 @@ export class Consumer {
     const options = { signal: lease.signal };
     const result = await this.#environment.client.request('queue.take', args, options);
     lease.isTaking = false;
-    const { claim: id, jobs, maxAttempts, redeliver = false } = result as TakeResult;
+    const { claim: id, jobs, maxAttempts, redeliver = false, resultBytes } = result as TakeResult;
     if (id === null || lease.signal.aborted) return;
     this.#oldClusters.onTaken(maxAttempts, jobs[0]?.delivery);
     lease.serial += 1;
-    const claim = { id, lease, maxAttempts, redeliver };
+    const claim = { id, lease, maxAttempts, redeliver, resultBytes };
     // All jobs are held before the first one runs, because its handler may close the worker.
     this.#buffer = jobs.map((job) => new Delivery(job, claim, this.#settler, this.#listener));
     if (this.signal.aborted || this.#shortage.isPauseDue) this.#returnBuffered();

@@ -1,6 +1,5 @@
 import { renameStepTimes } from '../../calls/ttl.ts';
 import { checkCall, checkOptions, encodeValue } from '../../calls/validate.ts';
-import type { TxnOp } from '../../common/operations.ts';
 import { NO_OPTIONS } from '../../common/request.ts';
 import { resolveDelay } from './delay.ts';
 import type { Outcome, Release } from './outcome.ts';
@@ -24,7 +23,8 @@ export type TakenJob = {
 type JobControl = {
   readonly signal: AbortSignal;
   readonly isOpen: boolean;
-  settle(release: Release | null, steps?: readonly unknown[]): Promise<void>;
+  settle(release: Release | null, steps?: readonly unknown[], result?: unknown): Promise<void>;
+  reportProgress(value: unknown): Promise<void>;
   conclude(outcome: Outcome): Promise<void>;
   report(reason: unknown): void;
   abort(cause: 'shutdown', reason: unknown): void;
@@ -75,6 +75,8 @@ export class DeliveredJob implements Job {
     return options === undefined ? this.#delivery.settle(null) : this.#ackWith(options);
   };
 
+  readonly progress: Job['progress'] = (value) => this.#delivery.reportProgress(value);
+
   readonly retry: Job['retry'] = async (options = {}) => {
     checkOptions('queue.release', options, ['delayMs']);
     const { delayMs } = options;
@@ -95,14 +97,16 @@ export class DeliveredJob implements Job {
     return delivery.settle({ as: 'dead', reason: text });
   };
 
-  async #ackWith(options: { readonly then?: readonly TxnOp[] | undefined }): Promise<void> {
-    checkOptions('queue.ack', options, ['then']);
-    checkCall('txn', options, NO_OPTIONS);
-    const steps = (renameStepTimes(options)['then'] ?? []) as readonly unknown[];
+  async #ackWith(options: NonNullable<Parameters<Job['ack']>[0]>): Promise<void> {
+    checkOptions('queue.ack', options, ['then', 'result']);
+    const { result, ...txn } = options;
+    checkCall('txn', txn, NO_OPTIONS);
+    const steps = (renameStepTimes(txn)['then'] ?? []) as readonly unknown[];
     // The request may be sent again, when the caller may have changed the values.
     await this.#delivery.settle(
       null,
       steps.map((step) => encodeValue('queue.ack', step)),
+      result,
     );
   }
 }

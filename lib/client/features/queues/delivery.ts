@@ -2,6 +2,7 @@ import { SUSPECT_CRASHES } from '../../../protocol/suspects.ts';
 import { clientErrorReply, RaftmqError } from '../../common/error.ts';
 import { clientError } from '../../common/request.ts';
 import { DeliveredJob, type TakenJob } from './delivered-job.ts';
+import { encodeResult, type OutgoingResult } from './job-result.ts';
 import {
   type Abort,
   decideSettlement,
@@ -11,6 +12,7 @@ import {
   refundsAttempt,
   type Settlement,
 } from './outcome.ts';
+import type { ProgressReporter } from './progress-reporter.ts';
 import { withoutStack } from './reason.ts';
 import type { Claim, Settled, Settler } from './settler.ts';
 import { findFullQueueDelay, findSpaceError } from './space-errors.ts';
@@ -39,6 +41,7 @@ type State =
   /** `failure` is set if the job was lost before its settlement took effect. */
   | { readonly name: 'ended'; readonly failure?: Failure };
 
+const NO_ROOM = 'the queue or the cluster had no space for it; raise maxBytes, or free some space';
 const BUFFERED: State = { name: 'buffered' };
 const RUNNING: State = { name: 'running' };
 const ENDED: State = { name: 'ended' };
@@ -53,6 +56,7 @@ export class Delivery {
   readonly #signal = new LazySignal();
   #state: State = BUFFERED;
   #startedAtMs = 0;
+  #progress: ProgressReporter | null = null;
 
   constructor(taken: TakenJob, claim: Claim, settler: Settler, listener: DeliveryListener) {
     this.#crashes = taken.crashes ?? 0;
@@ -109,20 +113,32 @@ export class Delivery {
       this.finish({ kind: 'threw', reason: state.reason });
   }
 
+  reportProgress(value: unknown): Promise<void> {
+    if (!this.isOpen) return Promise.resolve();
+    this.#progress ??= this.#settler.createProgressReporter(this.#claim, this.job);
+    return this.#progress.report(value);
+  }
+
   /** Acknowledges the job, or releases it if `release` is given. */
-  settle(release: Release | null, steps: readonly unknown[] = []): Promise<void> {
+  settle(release: Release | null, steps: readonly unknown[] = [], value?: unknown): Promise<void> {
     const op = release === null ? 'queue.ack' : 'queue.release';
     const { id } = this.job;
     if (!this.isOpen) {
       const message = `job ${id} was already settled, or has timed out; settle each job once`;
       return Promise.reject(clientError(op, 'JOB_LOST', message));
     }
+    this.#progress?.flush();
+    const { resultBytes } = this.#claim;
+    const result =
+      value === undefined || resultBytes === undefined
+        ? null
+        : encodeResult(id, value, resultBytes);
     const sent =
       steps.length > 0
-        ? this.#settler.acknowledgeWith(this.#claim, id, steps)
-        : this.#settler.settle(this.#claim, id, release);
+        ? this.#settler.acknowledgeWith(this.#claim, id, steps, result)
+        : this.#settler.settle(this.#claim, id, release, result);
     const request = sent.then(
-      (settled) => this.#onReply(op, settled),
+      (settled) => this.#onReply(op, settled, result),
       (reason: unknown) => this.#onError(reason),
     );
     this.#state = { name: 'settling', request };
@@ -136,7 +152,7 @@ export class Delivery {
     const { maxAttempts } = this.job;
     const settlement = this.#decide(outcome, maxAttempts ?? Number.POSITIVE_INFINITY);
     if (maxAttempts !== undefined || !refundsAttempt(settlement) || !this.isOpen)
-      return this.#execute(settlement);
+      return this.#execute(settlement, outcome.kind === 'returned' ? outcome.result : undefined);
     // An older cluster does not report the limit with the job, and only a refund could exceed it.
     const state = this.#state;
     const request = this.#settler.oldClusters
@@ -182,11 +198,11 @@ export class Delivery {
     return decideSettlement(outcome, { abort, hasReadSignal, rejection, maxAttempts, redeliver });
   }
 
-  #execute(settlement: Settlement): Promise<void> {
+  #execute(settlement: Settlement, result?: unknown): Promise<void> {
     const { action, failure, spaceError } = settlement;
     const isRefunded = refundsAttempt(settlement);
     if (failure) this.report(failure.reason, isRefunded);
-    if (action === 'ack') return this.settle(null);
+    if (action === 'ack') return this.settle(null, [], result);
     if (action === 'leave') {
       // `onError` may have settled the job.
       if (this.isOpen) this.#end(ENDED, false);
@@ -206,9 +222,17 @@ export class Delivery {
     return this.settle({ ...action, delay: action.delay ?? delayMs });
   }
 
-  #onReply(op: string, { lost, isInDoubt }: Settled): void {
+  #onReply(
+    op: string,
+    { lost, isInDoubt, unstored }: Settled,
+    result: OutgoingResult | null,
+  ): void {
     const { id } = this.job;
-    if (!lost.includes(id)) return this.#end(ENDED, true);
+    if (!lost.includes(id)) {
+      const problem = result && (result.error ?? (unstored?.includes(id) && NO_ROOM));
+      if (problem) this.#settler.reporter.onNotStored('result', this.job, problem);
+      return this.#end(ENDED, true);
+    }
     const message = isInDoubt
       ? `job ${id} is no longer held by this worker. An earlier attempt, whose reply was lost, may have settled it; or its lease ended, it was removed, or its queue was deleted`
       : `job ${id} is no longer held by this worker, so nothing was changed: its lease ended, it was removed, or its queue was deleted`;

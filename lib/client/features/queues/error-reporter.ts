@@ -51,6 +51,15 @@ export class ErrorReporter {
     else this.#environment.stalls.print(printable(`raftmq: ${message}`));
   }
 
+  /** Reports that a result or a progress report was not stored, which does not fail the job. */
+  onNotStored(what: 'result' | 'progress', job: Job, reason: unknown): void {
+    const subject = `the ${what} of job ${job.id} of the queue ${this.#queue} was not stored`;
+    const cause = describeReason(withoutFrames(reason));
+    if (this.#onError)
+      this.#call(withoutStack(new Error(`${subject}: ${cause}`, { cause: reason })), job);
+    else this.#print(subject, cause);
+  }
+
   onLeaseLost(reason: unknown): void {
     this.#outageReportedAtMs = this.#environment.clock.now();
     if (this.#onError) this.#call(reason);

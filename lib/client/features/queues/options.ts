@@ -43,6 +43,7 @@ const SETTINGS = [
   'maxBytes',
   'backoffMs',
   'keepDead',
+  'keepCompleted',
   'redeliver',
   'rateLimit',
   'maxRunning',
@@ -51,6 +52,7 @@ const SETTING_HINTS = new Map([
   ['attempts', 'use maxAttempts, with redeliver: true if an interrupted job must run again'],
   ['limiter', 'use rateLimit: { count, periodMs }'],
   ['concurrency', 'use maxRunning for all workers together, or pass concurrency to work()'],
+  ['removeOnComplete', 'use keepCompleted: { count, ageMs }'],
   ['removeOnFail', 'use keepDead: { count, ageMs }'],
 ]);
 
@@ -85,17 +87,26 @@ export function resolvePublishOptions(options: PublishOptions): JobArguments {
   };
 }
 
-/** Returns the arguments of `queue.configure`. Unlike for the other settings, null resets `keepDead`. */
+/** Returns the arguments of `queue.configure`. Null removes a setting that has no default value. */
 export function resolveSettings(settings: Arguments): Arguments {
+  checkOptions('queue.configure', settings, SETTINGS, SETTING_HINTS);
+  const { keepDead, keepCompleted } = settings;
+  return {
+    ...settings,
+    keepDead: keepDead === null ? {} : resolveRetention('keepDead', keepDead),
+    keepCompleted:
+      keepCompleted === null ? { count: 0 } : resolveRetention('keepCompleted', keepCompleted),
+  };
+}
+
+function resolveRetention(name: string, limits: unknown): unknown {
   const op = 'queue.configure';
-  checkOptions(op, settings, SETTINGS, SETTING_HINTS);
-  const keepDead = settings['keepDead'] === null ? {} : settings['keepDead'];
   // The call rejects a value that is not an object.
-  if (!isOptionsObject(keepDead)) return settings;
-  checkOptions(op, keepDead, ['count', 'ageMs']);
-  const { count, ageMs } = keepDead;
-  if (ageMs != null) checkArgument(op, 'keepDead: ageMs', ageMs, KEEP_DEAD_FIELDS.age);
-  return { ...settings, keepDead: { count: count ?? undefined, age: ageMs ?? undefined } };
+  if (!isOptionsObject(limits)) return limits;
+  checkOptions(op, limits, ['count', 'ageMs']);
+  const { count, ageMs } = limits;
+  if (ageMs != null) checkArgument(op, `${name}: ageMs`, ageMs, KEEP_DEAD_FIELDS.age);
+  return { count: count ?? undefined, age: ageMs ?? undefined };
 }
 
 /** Returns the key of an argument such as `{ key: 'a' }`. */

@@ -8,7 +8,7 @@ export type Failure = { readonly reason: unknown };
 
 /** How a run of a job has ended. */
 export type Outcome =
-  | { readonly kind: 'returned' }
+  | { readonly kind: 'returned'; readonly result?: unknown }
   | ({ readonly kind: 'threw' } & Failure)
   /** The surroundings of the worker have ended the run, such as a closed pipe. */
   | ({ readonly kind: 'interrupted' } & Failure)

@@ -7,21 +7,18 @@ import { checkArgument, checkOptions, REQUEST_OPTIONS } from '../../calls/valida
 import type { ItemStream } from '../../common/item-stream.ts';
 import type { ReadOptions } from '../../common/operations.ts';
 import { isOptionsObject } from '../../common/options.ts';
-import {
-  type Arguments,
-  clientError,
-  NO_OPTIONS,
-  type RequestOptions,
-} from '../../common/request.ts';
+import { clientError, NO_OPTIONS, type RequestOptions } from '../../common/request.ts';
 import { byIds, purgeJobs, retryDeadLetters, runInPages } from './bulk.ts';
 import { resolveConsumerOptions, resolveJobTimeout } from './consumer-options.ts';
 import { waitUntilIdle } from './idle.ts';
 import { JobStream } from './job-stream.ts';
 import { resolveLimits } from './limit-settings.ts';
+import { listJobs } from './listing.ts';
 import { rejectBareKey, resolveKey, resolveSettings } from './options.ts';
 import type { Queues } from './queues.ts';
 import { removeFrames } from './reason.ts';
 import { toJobRecord, toQueueInfo, toQueueSettings, type WireRecord } from './records.ts';
+import { waitForResult } from './result-wait.ts';
 import type { Schedule } from './schedule.ts';
 import type * as Types from './types.ts';
 import { Worker } from './worker.ts';
@@ -119,6 +116,7 @@ export class Queue<Value = unknown> {
   /**
    * Changes the given settings for all clients, creates the queue if necessary, and returns them all.
    * `keepDead` replaces both of its limits, so `null` or `{}` keeps all dead letters.
+   * So does `keepCompleted`, but `null` removes the completed jobs and keeps no more.
    * @example
    * await client.queue('emails').configure({ maxAttempts: 10, backoffMs: 5000 });
    */
@@ -128,6 +126,7 @@ export class Queue<Value = unknown> {
       readonly maxBytes?: number | undefined;
       readonly backoffMs?: number | undefined;
       readonly keepDead?: Types.QueueSettings['keepDead'] | null;
+      readonly keepCompleted?: Types.QueueSettings['keepCompleted'] | null;
       readonly redeliver?: boolean | undefined;
       readonly rateLimit?: Types.QueueSettings['rateLimit'] | null;
       readonly maxRunning?: number | null | undefined;
@@ -165,7 +164,7 @@ export class Queue<Value = unknown> {
 
   /**
    * Returns a job by its ID or key, or undefined once it has been acknowledged or removed. A key does
-   * not find a dead letter.
+   * not find a dead letter. With `keepCompleted`, an ID also finds a completed job.
    * @example
    * const emails = client.queue('emails');
    * const { id } = await emails.publish({ to: 'ada' });
@@ -185,32 +184,40 @@ export class Queue<Value = unknown> {
   }
 
   /**
+   * Waits until a job has completed, and resolves with its result. The queue must have `keepCompleted`. It outlasts
+   * retries and outages, and by default has no timeout. It rejects with `JOB_FAILED` for a dead letter, with
+   * `NO_RESULT` if the job or its result is gone, and with `BAD_REQUEST` if the job repeats.
+   * @example
+   * const squares = client.queue<number>('squares');
+   * await squares.configure({ keepCompleted: { count: 1000 } });
+   * squares.work((job) => job.value ** 2);
+   * const { id } = await squares.publish(7);
+   * console.log(await squares.result(id, { timeoutMs: 10_000 }));
+   */
+  result<Result = unknown>(id: number, options: RequestOptions = NO_OPTIONS): Promise<Result> {
+    return waitForResult(this.#queues, this.name, id, options) as Promise<Result>;
+  }
+
+  /**
    * Yields the jobs in a state, and ready jobs in the order of delivery. It reads them in pages, so it can
    * miss or repeat a job whose state changes meanwhile. `timeoutMs` applies to each page.
    * With `repeating: true` instead of a state, it yields every repeating job once.
+   * It skips `offset` jobs, and yields at most `limit`. `reverse` starts at the end: with the job that
+   * completed last, or with the newest dead letter by ID.
    * @example
    * for await (const { id, reason } of client.queue('emails').list({ state: 'delayed' })) console.log(id, reason);
    */
-  async *list(
-    options: QueueReadOptions &
-      ({ readonly state: Types.JobState } | { readonly repeating: true; readonly state?: never }),
+  list(
+    options: QueueReadOptions & { readonly limit?: number | undefined } & (
+        | {
+            readonly state: Types.JobState;
+            readonly reverse?: boolean | undefined;
+            readonly offset?: number | undefined;
+          }
+        | { readonly repeating: true; readonly state?: never }
+      ),
   ): AsyncGenerator<Types.JobRecord<Value>, void, undefined> {
-    checkOptions('queue.jobs', options, ['state', 'repeating', 'read', ...REQUEST_OPTIONS]);
-    type Page = { readonly jobs: WireRecord<Value>[]; readonly next: string | null };
-    const { state, repeating, ...others } = options as Arguments;
-    const isByState = repeating == null || repeating === false;
-    const wanted = isByState ? { state } : { repeating, ...(state != null && { state }) };
-    const read = (after: string | undefined) =>
-      this.#queues.call('queue.jobs', { queue: this.name, ...wanted }, {
-        ...others,
-        after,
-      } as object);
-    const pages = readPages<string | undefined, Page>(
-      undefined,
-      (after) => read(after) as Promise<Page>,
-      ({ next }) => next,
-    );
-    for await (const page of pages) yield* page.jobs.map(toJobRecord);
+    return listJobs(this.#queues, this.name, options);
   }
 
   /**

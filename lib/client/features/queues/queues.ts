@@ -81,6 +81,15 @@ export class Queues implements SkipListener {
     return this.#calls.call(op, args, options);
   }
 
+  /** Sends a read that a node may park. It does not count against `pendingMax`, so it cannot block other calls. */
+  sendWaiting(
+    op: OperationName,
+    args: Arguments,
+    signal: AbortSignal | undefined,
+  ): Promise<Result> {
+    return this.#calls.sendChained(op, args, { signal, isUnlimited: true });
+  }
+
   deadline(op: OperationName, options: RequestOptions): Deadline {
     return this.#calls.deadline(op, options);
   }

@@ -20,17 +20,20 @@ function renameInterval(fields: { readonly repeat?: WireRepeat }): object {
 
 export function toQueueSettings(summary: QueueSummary): QueueSettings {
   const { maxAttempts, maxBytes, backoff: backoffMs, keepDead, redeliver } = summary;
-  const settings = {
-    maxAttempts,
-    maxBytes,
-    backoffMs,
-    ...(redeliver && { redeliver }),
+  const settings = { maxAttempts, maxBytes, backoffMs, ...(redeliver && { redeliver }) };
+  return {
+    ...settings,
     ...toLimits(summary),
+    ...(keepDead && { keepDead: renameAge(keepDead) }),
+    ...(summary.keepCompleted && { keepCompleted: renameAge(summary.keepCompleted) }),
   };
-  if (keepDead === undefined) return settings;
-  const { count, age: ageMs } = keepDead;
-  const limits = { ...(count != null && { count }), ...(ageMs != null && { ageMs }) };
-  return { ...settings, keepDead: limits };
+}
+
+function renameAge({
+  count,
+  age: ageMs,
+}: NonNullable<QueueSummary['keepDead']>): NonNullable<QueueSettings['keepDead']> {
+  return { ...(count != null && { count }), ...(ageMs != null && { ageMs }) };
 }
 
 function toLimits({ rateLimit, maxRunning }: QueueSummary): Partial<QueueSettings> {
@@ -44,7 +47,15 @@ export function toQueueInfo(summary: QueueSummary): QueueInfo {
   const { queue: name, ready, running, delayed, dead, bytes, age: ageMs } = summary;
   // Older clusters do not report the last three.
   const { published, acknowledged, paused = false, suspects = 0, crashed = 0 } = summary;
-  const counts = { ready, running, delayed, dead, suspects, crashed };
+  const counts = {
+    ready,
+    running,
+    delayed,
+    dead,
+    completed: summary.completed ?? 0,
+    suspects,
+    crashed,
+  };
   const totals = { bytes, ageMs, published, acknowledged };
   const reached = summary.limitedBy && { limitedBy: summary.limitedBy };
   return { name, ...counts, ...totals, paused, ...reached, ...toQueueSettings(summary) };

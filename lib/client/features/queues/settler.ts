@@ -1,6 +1,6 @@
 import { SHORT_REASON_BYTES } from '../../../protocol/client/queue-operations.ts';
 import { RaftmqError } from '../../common/error.ts';
-import { hasCode, isFatal, isTransient } from '../../common/error-policy.ts';
+import { hasCode, hasPolicy, isFatal, isTransient } from '../../common/error-policy.ts';
 import type { Arguments } from '../../common/request.ts';
 import { sleep } from '../../time/clock.ts';
 import { backoffMs } from '../../time/retry.ts';
@@ -8,9 +8,12 @@ import type { Stall } from '../../time/stalls.ts';
 import type { RecipeEnvironment } from '../leases/environment.ts';
 import type { OldClusters } from './compat/old-clusters.ts';
 import type { ErrorReporter } from './error-reporter.ts';
+import { dropValue, measureResult, type OutgoingResult } from './job-result.ts';
 import type { Release } from './outcome.ts';
+import { ProgressReporter } from './progress-reporter.ts';
 import { describeReason, removeFrames } from './reason.ts';
 import type { Shortage } from './shortage.ts';
+import type { Job } from './types.ts';
 import type { WorkerLease } from './worker-lease.ts';
 
 /** The jobs of one take. */
@@ -20,6 +23,8 @@ export type Claim = {
   /** The settings of the queue at the time of the take. */
   readonly maxAttempts: number | undefined;
   readonly redeliver: boolean;
+  /** The size limit of a result. It is undefined if the queue keeps none. */
+  readonly resultBytes?: number | undefined;
 };
 
 /** The result of a request that settles jobs. */
@@ -28,21 +33,32 @@ export type Settled = {
   readonly lost: readonly number[];
   /** Whether an earlier attempt, whose outcome is unknown, may have settled those jobs. */
   readonly isInDoubt: boolean;
+  /** The jobs that have completed, but whose results found no space. */
+  readonly unstored?: readonly number[] | undefined;
 };
 
 /** A request with this many IDs is accepted however low `client.valueBytes` is. */
 const BATCH_IDS_MAX = 256;
+/** Larger results gain nothing from sharing a request. */
+const BATCH_RESULT_BYTES_MAX = 64 * 1024;
 
 type Request = {
   readonly op: 'queue.ack' | 'queue.release' | 'txn';
   /** The arguments, apart from those of the release. */
   readonly args: Arguments;
   readonly release: Release | null;
+  /** The results that `args` contains. */
+  readonly results: readonly OutgoingResult[];
   readonly ids: readonly number[];
   readonly lease: WorkerLease;
 };
 
-type Batch = { readonly ids: number[]; readonly settled: Promise<Settled> };
+type Batch = {
+  readonly ids: number[];
+  readonly results: OutgoingResult[];
+  resultBytes: number;
+  readonly settled: Promise<Settled>;
+};
 
 /** Acknowledges and releases the jobs of one worker. Those that are settled together share a request. */
 export class Settler {
@@ -68,35 +84,67 @@ export class Settler {
   }
 
   /** Acknowledges a job, or releases it if `requested` is given. */
-  settle(claim: Claim, id: number, requested: Release | null): Promise<Settled> {
+  settle(
+    claim: Claim,
+    id: number,
+    requested: Release | null,
+    result: OutgoingResult | null = null,
+  ): Promise<Settled> {
     const release =
       requested?.reason && this.#environment.omitsStackFrames
         ? { ...requested, reason: removeFrames(requested.reason) }
         : requested;
     const key = release === null ? claim.id : JSON.stringify([claim.id, release]);
-    const batch = this.#batches.get(key) ?? this.#startBatch(key, claim, release);
+    const bytes = result ? measureResult(result) : 0;
+    const bytesMax = Math.min(claim.resultBytes ?? 0, BATCH_RESULT_BYTES_MAX);
+    const open = this.#batches.get(key);
+    const batch =
+      open && open.resultBytes + bytes <= bytesMax ? open : this.#startBatch(key, claim, release);
+    if (result) batch.results.push(result);
+    batch.resultBytes += bytes;
     if (batch.ids.push(id) === BATCH_IDS_MAX) this.#batches.delete(key);
     return batch.settled;
   }
 
   /** Acknowledges a job in one transaction with `steps`. */
-  acknowledgeWith(claim: Claim, id: number, steps: readonly unknown[]): Promise<Settled> {
+  acknowledgeWith(
+    claim: Claim,
+    id: number,
+    steps: readonly unknown[],
+    result: OutgoingResult | null,
+  ): Promise<Settled> {
+    const results = result ? [result] : [];
     const ack = { op: 'queue.ack', queue: this.#queue, claim: claim.id, ids: [id] };
-    const then = [ack, ...steps];
-    return this.#send({ op: 'txn', args: { then }, release: null, ids: [id], lease: claim.lease });
+    const then = [result ? { ...ack, results } : ack, ...steps];
+    return this.#send({
+      op: 'txn',
+      args: { then },
+      release: null,
+      results,
+      ids: [id],
+      lease: claim.lease,
+    });
+  }
+
+  createProgressReporter({ id: claim, lease }: Claim, job: Job): ProgressReporter {
+    const args = { queue: this.#queue, claim, job: job.id };
+    const onFailure = (reason: unknown): void => this.reporter.onNotStored('progress', job, reason);
+    return new ProgressReporter(this.#environment, args, lease.signal, onFailure);
   }
 
   #startBatch(key: number | string, claim: Claim, release: Release | null): Batch {
     const ids: number[] = [];
+    const results: OutgoingResult[] = [];
     const settled = new Promise<Settled>((resolve) => {
       this.#environment.clock.next(() => {
         this.#batches.delete(key);
         const op = release ? 'queue.release' : 'queue.ack';
-        const args = { queue: this.#queue, claim: claim.id, ids };
-        resolve(this.#send({ op, args, release, ids, lease: claim.lease }));
+        const jobs = { queue: this.#queue, claim: claim.id, ids };
+        const args = results.length > 0 ? { ...jobs, results } : jobs;
+        resolve(this.#send({ op, args, release, results, ids, lease: claim.lease }));
       });
     });
-    const batch = { ids, settled };
+    const batch = { ids, results, resultBytes: 0, settled };
     this.#batches.set(key, batch);
     return batch;
   }
@@ -114,11 +162,15 @@ export class Settler {
           release && this.oldClusters.adaptRelease(release),
         );
         if (release === null) this.shortage.onSuccess();
-        return { lost: (result['lost'] as number[] | undefined) ?? [], isInDoubt: doubt !== null };
+        const reply =
+          request.op === 'txn' ? (result['results'] as Arguments[] | undefined)?.[0] : result;
+        const { lost = [], unstored } = (reply ?? {}) as Partial<Settled>;
+        return { lost, isInDoubt: doubt !== null, unstored };
       } catch (reason) {
         if (!(reason instanceof RaftmqError)) throw reason;
         if (reason.code === 'JOB_LOST') return { lost: request.ids, isInDoubt: doubt !== null };
         if (reason.outcome === 'unknown') doubt ??= reason;
+        if (dropRejectedResults(request, reason)) continue;
         const recovery = this.#findRecovery(request, reason);
         if (recovery === 'abandon') lease.abandon(reason);
         if (recovery !== 'retry' || lease.signal.aborted) throw doubt ?? reason;
@@ -133,7 +185,11 @@ export class Settler {
   }
 
   /** After `reject`, the application can settle the job again. After `abandon`, only the lease's end can. */
-  #findRecovery({ op, release }: Request, error: RaftmqError): 'retry' | 'reject' | 'abandon' {
+  #findRecovery(
+    { op, release, results }: Request,
+    error: RaftmqError,
+  ): 'retry' | 'reject' | 'abandon' {
+    if (results.length > 0 && this.oldClusters.isResultEarly(error)) return 'retry';
     // The other errors of a transaction are due to the caller's steps.
     if (op === 'txn') return isTransient(error) ? 'retry' : 'reject';
     const tooOld = this.oldClusters.findTooOld(release, error);
@@ -163,6 +219,15 @@ export class Settler {
       return this.#request(request, smaller);
     });
   }
+}
+
+/** Replaces the results that may have caused an error, and returns whether there were any. */
+function dropRejectedResults({ results }: Request, error: RaftmqError): boolean {
+  if (!hasPolicy(error, 'splitsBatch') || error.reply.requiresVersion !== undefined) return false;
+  // The results of jobs never make a queue full.
+  if (error.code === 'QUEUE_FULL' || !results.some(({ value }) => value)) return false;
+  for (const result of results) dropValue(result, error.code);
+  return true;
 }
 
 /** Returns a release that needs less space, or null if there is none. */

@@ -129,9 +129,17 @@ export type Job<Value = unknown> = {
   readonly signal: AbortSignal;
   /**
    * Removes the job from the queue. The steps in `then` commit atomically with that. If one of them
-   * fails, nothing changes, and the job can be settled again.
+   * fails, nothing changes, and the job can be settled again. A queue with `keepCompleted` keeps the job with `result`.
    */
-  readonly ack: (options?: { readonly then?: readonly TxnOp[] | undefined }) => Promise<void>;
+  readonly ack: (options?: {
+    readonly then?: readonly TxnOp[] | undefined;
+    readonly result?: unknown;
+  }) => Promise<void>;
+  /**
+   * Sets `progress` in the job's record to a value of up to 1,024 bytes. It need not be awaited, and the newest
+   * value wins. It never rejects: the worker passes a failure to `onError`. It needs cluster version 9.
+   */
+  readonly progress: (value: unknown) => Promise<void>;
   /**
    * Returns the job after `delayMs` or the queue's backoff. Without attempts left, it is dead. It uses
    * no attempt if `ack` has just failed with `NO_SPACE` or `QUEUE_FULL`, unless it must never run twice.
@@ -162,6 +170,14 @@ export type QueueSettings = {
   readonly backoffMs: number;
   /** The oldest dead letters beyond either limit are removed. It is absent if all are kept. */
   readonly keepDead?: { readonly count?: number | undefined; readonly ageMs?: number | undefined };
+  /**
+   * Keeps acknowledged jobs with their results. The oldest are removed beyond either limit, or when other
+   * jobs need their space. It is absent if none are kept, and needs cluster version 9.
+   */
+  readonly keepCompleted?: {
+    readonly count?: number | undefined;
+    readonly ageMs?: number | undefined;
+  };
   /** If true, a job with one attempt runs again after an interruption, as in BullMQ. It is absent if false. */
   readonly redeliver?: boolean;
   /**
@@ -187,6 +203,8 @@ export type QueueInfo = QueueSettings & {
   readonly delayed: number;
   /** The number of dead letters. */
   readonly dead: number;
+  /** The number of completed jobs that the queue keeps. `bytes` does not include them. */
+  readonly completed: number;
   /** The number of ready, delayed and running jobs whose worker has crashed at least twice. */
   readonly suspects: number;
   /** The number of dead letters that crashes have caused. */
@@ -226,7 +244,7 @@ export type JobRecord<Value = unknown> = {
   readonly publishedAt?: number;
   /** When a delayed job becomes ready. */
   readonly readyAt?: number;
-  /** When a running job was delivered. */
+  /** When a running or completed job was last delivered. */
   readonly startedAt?: number;
   /** The process that runs the job, as `HOST:PID`. */
   readonly worker?: string;
@@ -240,6 +258,14 @@ export type JobRecord<Value = unknown> = {
   readonly tickAt?: number;
   /** What a running job will be after its run, if it has been replaced. */
   readonly replacement?: { readonly value: Value; readonly repeat?: RepeatOptions };
+  /** The last value that `job.progress` has reported for this run. */
+  readonly progress?: unknown;
+  /** When a completed job was acknowledged. */
+  readonly completedAt?: number;
+  /** What the handler of a completed job returned, or passed to `ack`. It is absent if that was undefined. */
+  readonly result?: unknown;
+  /** Why the result of a completed job could not be stored. */
+  readonly resultError?: string;
 };
 
 /** A job that has used all its attempts or was failed. `reason` describes its last failure. */

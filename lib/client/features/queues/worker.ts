@@ -125,7 +125,10 @@ export class Worker {
     let outcome = RETURNED;
     try {
       const context = this.consumer.flagsWrites ? this.#environment.jobContext : undefined;
-      await (context?.run(() => this.#callHandler(delivery)) ?? this.#callHandler(delivery));
+      const result = await (context
+        ? context.run(() => this.#callHandler(delivery))
+        : this.#callHandler(delivery));
+      if (result !== undefined) outcome = { kind: 'returned', result };
     } catch (reason) {
       outcome = { kind: 'threw', reason };
       // A handler that throws at once must not start the next job from within this call.

@@ -38,6 +38,7 @@ export function indexOlderJobs({ index, locations, catalog }: QueueStore, budget
 
 /** Returns the error for an operation that needs the whole index before it is complete, or null. */
 export function findUpgradeError({ catalog }: QueueStore, op: string): ErrorReply | null {
-  const needsIndex = op === 'queue.get' || op === 'queue.remove' || op === 'queue.promote';
+  const needsIndex =
+    op === 'queue.get' || op === 'queue.remove' || op === 'queue.promote' || op === 'queue.result';
   return needsIndex && catalog.counters.isUpgrading === 1 ? UPGRADING : null;
 }

@@ -18,9 +18,12 @@ const CODE_LABELS = Object.keys(ERROR_CODES);
 /**
  * Every idle worker has a take waiting, which a leader change or a restart rejects. Counting these
  * as errors would make the error rate of a rolling restart grow with the number of idle workers.
+ * The same holds for the callers that wait for results.
  */
-function isInterruptedTake(op: string, { code }: ErrorReply): boolean {
-  return op === 'queue.take' && (code === 'NO_LEADER' || code === 'SHUTTING_DOWN');
+function isInterruptedWait(op: string, { code }: ErrorReply): boolean {
+  return (
+    (code === 'NO_LEADER' || code === 'SHUTTING_DOWN') && findOperation(op, true)?.canWait === true
+  );
 }
 
 /** Counts the outcomes and latencies of this node's client requests. */
@@ -46,7 +49,7 @@ class RequestMetrics {
     const opIndex = OP_INDEXES.get(op) ?? OPS.length - 1;
     const result = reply.ok ? 'ok' : reply.outcome;
     (this.#results[opIndex * RESULTS.length + RESULTS.indexOf(result)] as number) += count;
-    if (!reply.ok && !isInterruptedTake(op, reply)) {
+    if (!reply.ok && !isInterruptedWait(op, reply)) {
       (this.#errors[CODE_LABELS.indexOf(reply.code)] as number) += count;
     }
     // Rejections are immediate, so including them would make a slow node look fast.

@@ -36,7 +36,7 @@ const CANCELLED = errorReply(
   'SHUTTING_DOWN',
   'the connection seems to have closed; retry the take',
 );
-const INSTALLING = errorReply(
+export const INSTALLING = errorReply(
   'NOT_READY',
   'this node is installing a snapshot; retry shortly, or on another node',
 );
@@ -425,7 +425,7 @@ function countAddedJobs({ request, requester }: PendingRequest): number {
   return readHeader(values.bytes, 0).length;
 }
 
-function toRouteKey({ route }: ClientRoute): string {
+export function toRouteKey({ route }: ClientRoute): string {
   return route.toString('latin1');
 }
 

@@ -48,11 +48,22 @@ export class TakeReplies {
       const jobs = stateMachine.queues.readClaim(queue, claim);
       const maxAttempts = stateMachine.queues.findMaxAttempts(queue) ?? undefined;
       const redeliver = stateMachine.queues.redelivers(queue) || undefined;
+      const resultBytes = stateMachine.queues.history.isKeptBy(queue)
+        ? this.#context.limits.valueBytes
+        : undefined;
       for (const { value } of jobs) this.#jobBytes += value.bytes.length;
       const encoded = jobs.every(isPlain) ? encodePlainJobs(jobs) : jobs;
       // A spread would be slower, and the encoder omits a field that is undefined.
       const { index } = reply;
-      responder.reply(pending, { ok: true, claim, index, jobs: encoded, maxAttempts, redeliver });
+      responder.reply(pending, {
+        ok: true,
+        claim,
+        index,
+        jobs: encoded,
+        maxAttempts,
+        redeliver,
+        resultBytes,
+      });
     } catch (error) {
       // Reading the jobs can find a damaged database, which must stop the node.
       if (error instanceof StorageError) throw error;

@@ -1,5 +1,6 @@
 /** Decides when the leader records its wall clock in the log (lib/kv/queues/wall-clock.ts). */
 
+import { acknowledges } from '../../../protocol/client/acknowledgements.ts';
 import { outlineSteps } from '../../../protocol/client/command.ts';
 import { FastPathBatch } from '../../../protocol/client/fast-batch.ts';
 import { findOperation } from '../../../protocol/client/operations.ts';
@@ -10,11 +11,14 @@ import { CLOCK_STEP_MS } from '../../../raft/log-clock.ts';
 import { hasFeature } from '../../../raft/membership/cluster-version.ts';
 import { committedVersion } from '../../../raft/state/configurations.ts';
 import type { Millis } from '../../../raft/types.ts';
-import type { QueueHooks } from '../../../storage/queue-hooks.ts';
+import type { HistoryHooks, QueueHooks } from '../../../storage/queue-hooks.ts';
 import type { ServiceContext } from '../../context.ts';
 import type { PendingRequest } from '../requests/pending.ts';
 import type { RequestContext } from '../requests/responder.ts';
 import { queueOf } from './take-replies.ts';
+
+/** The precision of `startedAt` and `completedAt` in the queues that keep completed jobs. */
+const RUN_CLOCK_STEP_MS = 5;
 
 type Context = Pick<ServiceContext, 'clock' | 'stateMachine'>;
 
@@ -50,6 +54,11 @@ export class WallClockReports {
     const { usesWallClock } = queues;
     // A period that began at an outdated log time would be too short, and one that has passed would not end.
     if (writes.some(({ request }) => isRateLimited(request, queues))) this.#report();
+    else if (
+      queues.history.isUsed &&
+      writes.some(({ request }) => timesRun(request, queues.history))
+    )
+      this.beforeJobsChange(RUN_CLOCK_STEP_MS);
     else if (writes.some(({ request }) => changesJobs(request, usesWallClock)))
       this.beforeJobsChange();
     // After the clock has been set forward, any write releases the jobs that are due.
@@ -57,10 +66,10 @@ export class WallClockReports {
       context.submit(report(context));
   }
 
-  beforeJobsChange(): void {
+  beforeJobsChange(stepMs: Millis = CLOCK_STEP_MS): void {
     const context = this.#context;
     const [now, status] = [context.clock.now(), context.getStatus()];
-    if (now - this.#reportedAt < CLOCK_STEP_MS) return;
+    if (now - this.#reportedAt < stepMs) return;
     if (!status || !hasFeature(committedVersion(status), 'jobControl')) return;
     this.#report();
   }
@@ -80,6 +89,16 @@ function changesJobs(request: PendingRequest['request'], hasQueues: boolean): bo
   if (request instanceof FastPathBatch) return false;
   if (request.op === 'lease.revoke') return hasQueues;
   return touchesQueues(request) || outlineSteps(request).some(touchesQueues);
+}
+
+/** Returns whether a write may start or end a run whose times are kept. */
+function timesRun(request: PendingRequest['request'], history: HistoryHooks): boolean {
+  if (request instanceof FastPathBatch) return false;
+  if (request.op === 'txn') return acknowledges(request);
+  return (
+    (request.op === 'queue.take' || request.op === 'queue.ack') &&
+    history.isKeptBy(queueOf(request))
+  );
 }
 
 function touchesQueues({ op }: { readonly op: string }): boolean {

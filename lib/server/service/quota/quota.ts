@@ -1,7 +1,7 @@
 import type { ErrorReply } from '../../../protocol/client/request.ts';
 import type { ServiceContext } from '../../context.ts';
 import { publishLimit } from '../space/budget.ts';
-import { DRY_RUN_DEFERRED, MEASURING, quotaExceeded } from '../space/errors.ts';
+import { DRY_RUN_DEFERRED, MEASURING, quotaExceeded, TRIMMING } from '../space/errors.ts';
 import type { WriteLedger } from '../space/ledger.ts';
 import type { Demand } from '../space/quorum.ts';
 import type { Projection } from './dry-runs.ts';
@@ -49,6 +49,15 @@ export class Quota {
     return this.#ledger.totalAt(stateMachine.applied) + publishLimit(quotaBytes) - stored;
   }
 
+  /** Returns whether `bytes` more are certainly within the quota, after the writes in progress. */
+  hasRoom(bytes: number): boolean {
+    const [{ stateMachine, quotaBytes }, stored] = [this.#context, this.#storedBytes];
+    return (
+      stored === null ||
+      stored + this.#ledger.bytesAfter(stateMachine.applied) + bytes <= quotaBytes
+    );
+  }
+
   /** @param project Runs a dry run of the write. It returns null if that must wait. */
   check({ bytes, isPublish }: Demand, project: () => Projection | null): ErrorReply | null {
     const { stateMachine, quotaBytes, clock } = this.#context;
@@ -62,6 +71,7 @@ export class Quota {
     const { pendingGrowth, growth, isExact } = projection;
     if (isExact && (growth <= 0 || stored + pendingGrowth + growth <= limit)) return null;
     if (growth <= 0 || stored + growth <= limit) return MEASURING;
+    if (growth <= limit && stateMachine.queues?.history.count) return TRIMMING;
     this.#rejection = { at: clock.now(), storedBytes: stored };
     const sizes = { growth, stored, quota: quotaBytes, isPublish };
     return quotaExceeded(sizes, stateMachine.managedStorage?.accounting);

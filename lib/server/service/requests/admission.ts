@@ -16,6 +16,7 @@ import type { ClientMessage, ClientRoute } from '../../../transport/network.ts';
 import { replyToCheck } from '../../compat/digests.ts';
 import { replyWithReport } from '../../compat/reports.ts';
 import { checkReservedName } from '../reserved-operations.ts';
+import { HistorySpace } from '../space/job-history.ts';
 import type { AdminRequests } from './admin.ts';
 import { AuditLog } from './audit-log.ts';
 import { isBuiltIn, keepsKeyOrder, metricName } from './built-in.ts';
@@ -55,6 +56,7 @@ export class Admission {
   readonly #authorizer: Authorizer;
   readonly #auditLog: AuditLog;
   readonly #offers: SessionOffers;
+  readonly #history: HistorySpace;
   readonly #admin: Pick<AdminRequests, 'isTransferring'>;
   /** What the first part of each large message has determined for the others. */
   readonly #firstParts = new WeakMap<
@@ -70,6 +72,7 @@ export class Admission {
     this.#authorizer = new Authorizer(context);
     this.#auditLog = new AuditLog(context);
     this.#offers = new SessionOffers(context);
+    this.#history = new HistorySpace(context);
     this.#admin = admin;
   }
 
@@ -120,11 +123,16 @@ export class Admission {
    * stopped reading, or the disk may have filled up.
    */
   recheckWrite(request: Request, requester: Requester): ErrorReply | null {
-    const principal = principalOf(requester);
-    const denial = principal && this.#authorizer.check(principal, request.op);
+    const denial = this.reauthorize(request, requester);
     if (denial) return denial;
     if (this.#context.replies.isSlowConsumer(requester)) return UNREAD_REPLIES;
     return this.#context.spaceManager?.guard.admit(request) ?? null;
+  }
+
+  /** Returns the error for a request whose key has lost its role while the request waited, or null. */
+  reauthorize(request: Request, requester: Requester): ErrorReply | null {
+    const principal = principalOf(requester);
+    return principal && this.#authorizer.check(principal, request.op);
   }
 
   /** This usually replies to a connection that has closed, so the metrics do not count it. */
@@ -218,9 +226,11 @@ export class Admission {
       op = request.op;
       const result = this.#check(request, requester);
       if (typeof result !== 'string') return this.#reply(requester, request.id, op, result);
+      const accepted = result === 'write' ? this.#history.admit(request) : request;
+      if ('ok' in accepted) return this.#reply(requester, request.id, op, accepted);
       // Only the node that received a request knows its client.
       if (requester.kind === 'client') this.#auditLog.record(request, result, requester.client);
-      admitted.push(this.#add(requester, request, result));
+      admitted.push(this.#add(requester, accepted, result));
     } catch (error) {
       this.#reply(
         requester,
@@ -275,8 +285,7 @@ export class Admission {
       return errorReply('BUSY', 'too many pending requests on this node; retry with backoff');
     }
     if (this.#context.replies.isSlowConsumer(requester)) return UNREAD_REPLIES;
-    const kind = classifyRequest(request, stateMachine, status);
-    return (kind === 'write' && this.#context.spaceManager?.guard.admit(request)) || kind;
+    return classifyRequest(request, stateMachine, status);
   }
 
   /**

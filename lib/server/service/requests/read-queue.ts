@@ -3,6 +3,7 @@ import type { Request } from '../../../protocol/client/request.ts';
 import { readUint } from '../../../protocol/msgpack/scan.ts';
 import type { Index, Millis } from '../../../raft/types.ts';
 import { assert } from '../../../util/assert.ts';
+import type { ParkedResults } from '../queues/parked-results.ts';
 import { toSendableReply } from './check-reply.ts';
 import { UNREAD_REPLIES } from './errors.ts';
 import type { PendingRequest } from './pending.ts';
@@ -32,13 +33,15 @@ export class ReadQueue {
   #waiting: WaitingRead[] = [];
   readonly #ready: PendingRequest[] = [];
   readonly #stepped: SteppedReads;
+  readonly #results: Pick<ParkedResults, 'intercept'>;
   #pausedUntilIndex: Index = 0;
   /** The size of the replies produced since the queue last yielded to the event loop. */
   #replyBytes = 0;
   /** The time that those replies took. */
   #busyMs = 0;
 
-  constructor(context: RequestContext) {
+  constructor(context: RequestContext, results: Pick<ParkedResults, 'intercept'>) {
+    this.#results = results;
     this.#context = context;
     this.#stepped = new SteppedReads(context, () => {
       this.serve();
@@ -128,7 +131,9 @@ export class ReadQueue {
     const { responder, exceptions, stateMachine } = this.#context;
     const { term } = pending;
     try {
-      const reply = toSendableReply(stateMachine.read(request), request.id);
+      const result = toSendableReply(stateMachine.read(request), request.id);
+      const reply = this.#results.intercept(pending, result);
+      if (reply === null) return 0;
       return responder.reply(pending, reply.ok && term !== null ? { ...reply, term } : reply);
     } catch (error) {
       return responder.reply(pending, exceptions.report(error, request.op));

@@ -9,6 +9,7 @@ import type { OutputSummary } from '../../output-summary.ts';
 import { isSameLeadership } from '../../status-change.ts';
 import { ChannelSends } from '../channels/sends.ts';
 import { logInterruptions } from '../queues/interruption-log.ts';
+import { ParkedResults } from '../queues/parked-results.ts';
 import { ParkedTakes } from '../queues/parked-takes.ts';
 import { TickPlanner } from '../queues/tick-planner.ts';
 import { WallClockReports } from '../queues/wall-clock-reports.ts';
@@ -42,6 +43,7 @@ const DELAYED_READ_MS = 250;
  * outcome `rejected` (it had no effect and never will), or an error with the outcome `unknown`.
  *
  *     message ─► Admission ─┬─ read ──────────────► ReadCoordinator ─► ReadQueue ─┐
+ *                           ├─ result with a wait ► as a read, then ParkedResults ┤
  *                           ├─ write, on leader ──► writes.ts ────────────────────┤
  *                           ├─ take with a wait ──► ParkedTakes, then as a write ─┤
  *                           ├─ admin, on leader ──► AdminRequests ────────────────┼─► Responder
@@ -66,6 +68,7 @@ export class RequestHandler {
   readonly #snapshots: SnapshotRequests;
   readonly #consistencyCheck: ConsistencyCheck;
   readonly #takes: ParkedTakes;
+  readonly #results: ParkedResults;
   readonly #sends: ChannelSends;
   readonly #wallClock: WallClockReports;
   readonly #planner: TickPlanner;
@@ -93,7 +96,10 @@ export class RequestHandler {
       getStatus,
     };
     this.#context = context;
-    this.#readQueue = new ReadQueue(context);
+    this.#results = new ParkedResults(context, (request, requester) =>
+      this.#admission.reauthorize(request, requester),
+    );
+    this.#readQueue = new ReadQueue(context, this.#results);
     this.#snapshots = new SnapshotRequests(context, (pending) => this.#reads.add([pending]));
     this.#reads = new ReadCoordinator(context, {
       add: (pending, index) => {
@@ -116,7 +122,7 @@ export class RequestHandler {
   }
 
   get hasWaitingRequests(): boolean {
-    return this.#context.pending.size > 0 || this.#takes.hasParked;
+    return this.#context.pending.size > 0 || this.#takes.hasParked || this.#results.hasParked;
   }
 
   /** Sends the buffered replies. The caller must call it after any other method. */
@@ -141,6 +147,7 @@ export class RequestHandler {
     this.#takes.onDisconnected(closed);
     this.onClientMessages(messages.filter((message) => !isDisconnect(message)));
     this.#takes.onDisconnected(closed);
+    this.#results.onDisconnected(closed);
   }
 
   /** Replies `BUSY` to the requests of messages for which the intake queue has no room. */
@@ -198,6 +205,7 @@ export class RequestHandler {
     if (applyBatch?.install) {
       this.#readQueue.pause(applyBatch.install.index);
       this.#takes.onInstall();
+      this.#results.onInstall();
       failWritesInSnapshot(this.#context, applyBatch.install.index);
     }
     this.#admin.onOutput(output);
@@ -225,7 +233,10 @@ export class RequestHandler {
       this.#admin.failSubmitted(LEADERSHIP_LOST);
     }
     if (previous?.leader === leader) return;
-    if (leader === null) this.#takes.onLeaderLost();
+    if (leader === null) {
+      this.#takes.onLeaderLost();
+      this.#results.onLeaderLost();
+    }
     if (previous?.leader) shortenForwardDeadlines(this.#context, previous.leader);
     this.#reads.failRequests((target) => target !== leader);
   }
@@ -245,6 +256,7 @@ export class RequestHandler {
   onApplied(batch: readonly Applied[]): void {
     replyToWrites(this.#context, batch, this.#takes);
     this.#takes.onApplied(batch.length === 0);
+    this.#results.onApplied();
     this.#planner.onApplied();
     const { logger, stateMachine } = this.#context;
     const reports = stateMachine.queues?.interruptions;
@@ -281,6 +293,7 @@ export class RequestHandler {
   close(): void {
     this.#admission.isClosing = true;
     this.#takes.close();
+    this.#results.close();
     if (this.#status?.role === 'leader') this.#admin.transferForShutdown();
   }
 
@@ -289,6 +302,7 @@ export class RequestHandler {
     this.#admission.stop();
     this.#consistencyCheck.stop();
     this.#takes.stop();
+    this.#results.stop();
     this.#sends.stop();
     this.#planner.stop();
   }

@@ -16,6 +16,7 @@ import {
   HANDING_OVER,
   MEASURING,
   RECLAIMING,
+  TRIMMING,
 } from './errors.ts';
 import type { WriteLedger } from './ledger.ts';
 import {
@@ -107,6 +108,12 @@ export class DiskCheck {
     return findObstacle(limits, (report) => this.#fitsNow(limits, report, demand)) === null;
   }
 
+  /** Returns whether a worker's write fits once garbage is reclaimed. */
+  hasRoom(limits: SpaceLimits, bytes: number): boolean {
+    const demand = { bytes, data: this.measureData(limits), isPublish: false };
+    return findObstacle(limits, (report) => fits(report, demand)) === null;
+  }
+
   /** Returns the reply to a write that does not fit now: `BUSY` if it will, or else `NO_SPACE`. */
   reject(limits: SpaceLimits, demand: Demand): ErrorReply {
     this.#rejectedAt = this.#context.clock.now();
@@ -130,6 +137,7 @@ export class DiskCheck {
     if (failure) return cannotAllocate(node, failure);
     const file = node === limits.self ? storage?.usage : null;
     if (!hasRoom) return diskFull(node, report, demand.bytes, storage?.accounting, file);
+    if (stateMachine.queues?.history.count) return TRIMMING;
     this.#limitReached = { at: clock.now(), node, demand };
     return dataLimitReached(node, report, demand, storage?.accounting);
   }

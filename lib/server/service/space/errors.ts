@@ -22,6 +22,11 @@ export const RECLAIMING = errorReply(
     'backoff, or enlarge the disks if this is frequent',
 );
 
+export const TRIMMING = errorReply(
+  'BUSY',
+  'the cluster is removing completed jobs to make space for this write; retry with backoff',
+);
+
 export const HANDING_OVER = errorReply(
   'BUSY',
   "the leader's disk is full, so it is transferring leadership; retry with backoff",

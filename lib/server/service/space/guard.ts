@@ -134,6 +134,18 @@ export class SpaceGuard {
     this.#ledger.seal(lastId);
   }
 
+  /** Whether this node is the leader, and a single write may reach a limit. */
+  get isNearLimit(): boolean {
+    return this.#term !== null && !this.#hasAmpleSpace;
+  }
+
+  /** Returns whether the live data leaves room for a worker's write, without any credit. */
+  hasRoom(writeBytes: number): boolean {
+    this.#context.refresh(this.#context.clock.now());
+    const bytes = writeBytes + WRITE_OVERHEAD_BYTES;
+    return this.quota.hasRoom(bytes) && (!this.#limits || this.disks.hasRoom(this.#limits, bytes));
+  }
+
   get #hasAmpleSpace(): boolean {
     return this.#openUntil - this.#ledger.total > AMPLE_BYTES;
   }

@@ -97,6 +97,11 @@ export class OldClusters {
     return Number(required) <= this.#versionAtTake;
   }
 
+  /** The same for an acknowledgement with results. Its take has shown that the cluster supports them. */
+  isResultEarly({ reply }: RaftmqError): boolean {
+    return reply.requiresVersion === FEATURES.jobHistory;
+  }
+
   /** Returns the form of a release that the cluster understands. It never drops the delay of a snooze. */
   adaptRelease(release: Release): Release {
     if (this.#isLeftToCluster(release)) return { ...release, as: 'interrupted' };

@@ -84,6 +84,7 @@ const PLAUSIBLE: Record<Argument['type'], (random: Prng, argument: Argument) => 
     random.pick([{ cron: '* * * * *' }, { every: 1000 }, argumentsFor(fields, random)]),
   rateLimit: (random, { fields = {} }) => argumentsFor(fields, random),
   keepDead: (random, { fields = {} }) => argumentsFor(fields, random),
+  jobResults: (random, { fields = {} }) => listOf(random, () => argumentsFor(fields, random)),
   conditions: (random) => listOf(random, () => argumentsFor(CONDITION, random)),
   steps: (random) => listOf(random, () => step(random)),
   changes: (random) => listOf(random, () => memberChange(random)),

@@ -1,0 +1,42 @@
+import { JOBS_PER_OPERATION_MAX } from '../../../protocol/client/queue-operations.ts';
+import { readPages } from '../../calls/pages.ts';
+import { checkArgument, checkOptions, REQUEST_OPTIONS } from '../../calls/validate.ts';
+import type { Arguments } from '../../common/request.ts';
+import type { Queues } from './queues.ts';
+import { toJobRecord, type WireRecord } from './records.ts';
+import type { JobRecord } from './types.ts';
+
+const OPTIONS = ['state', 'repeating', 'reverse', 'offset', 'limit', 'read', ...REQUEST_OPTIONS];
+const LIMIT = { type: 'uint', min: 1, max: Number.MAX_SAFE_INTEGER } as const;
+
+/** Implements `Queue.list`. Only the first request has the offset, and the others continue from its cursor. */
+export async function* listJobs<Value>(
+  queues: Queues,
+  queue: string,
+  options: Arguments,
+): AsyncGenerator<JobRecord<Value>, void, undefined> {
+  type Page = { readonly jobs: WireRecord<Value>[]; readonly next: string | null };
+  const op = 'queue.jobs';
+  checkOptions(op, options, OPTIONS);
+  const { state, repeating, reverse, offset, limit, ...others } = options;
+  if (limit != null) checkArgument(op, 'limit', limit, LIMIT);
+  const isByState = repeating == null || repeating === false;
+  const wanted = isByState ? { state } : { repeating, ...(state != null && { state }) };
+  let remaining = Number(limit ?? Number.POSITIVE_INFINITY);
+  const read = async (after: string | undefined): Promise<Page> => {
+    // Older clusters reject the newer arguments even if they have their default values.
+    const paging: Arguments = {
+      after,
+      reverse: reverse === false ? undefined : reverse,
+      offset: after !== undefined || offset === 0 ? undefined : offset,
+      limit: limit == null ? undefined : Math.min(remaining, JOBS_PER_OPERATION_MAX),
+    };
+    const page = (await queues.call(op, { queue, ...wanted }, { ...others, ...paging })) as Page;
+    remaining -= page.jobs.length;
+    return page;
+  };
+  const pages = readPages<string | undefined, Page>(undefined, read, ({ next }) =>
+    remaining > 0 ? next : null,
+  );
+  for await (const page of pages) yield* page.jobs.map(toJobRecord);
+}

@@ -77,6 +77,10 @@ export class Gateway {
       : 'the gateway cannot reach a leader; its log says why';
   }
 
+  get hasInvalidTokens(): boolean {
+    return this.#tokens.hasInvalidEntries;
+  }
+
   /** Returns why the gateway's key cannot serve the grants of its tokens, or null. */
   async findKeyProblem(): Promise<string | null> {
     if (!this.#tokens.grantsWrites) return null;

@@ -29,17 +29,20 @@ export function parseAll<const Parsers extends Readonly<Record<string, () => unk
   parsers: Parsers,
 ) {
   const problems: string[] = [];
-  const results = Object.entries(parsers).map(([name, parse]) => {
-    try {
-      return [name, parse()];
-    } catch (reason) {
-      if (!(reason instanceof ConfigError)) throw reason;
-      problems.push(...reason.problems);
-      return [name, undefined];
-    }
-  });
+  const results = Object.entries(parsers).map(([name, parse]) => [name, tryParse(problems, parse)]);
   if (problems.length > 0) throwConfigError(...problems);
   return Object.fromEntries(results) as {
     readonly [Name in keyof Parsers]: ReturnType<Parsers[Name]>;
   };
+}
+
+/** Returns the result of `parse`, or null after it has added the reasons of a ConfigError to `problems`. */
+export function tryParse<T>(problems: string[], parse: () => T): T | null {
+  try {
+    return parse();
+  } catch (reason) {
+    if (!(reason instanceof ConfigError)) throw reason;
+    problems.push(...reason.problems);
+    return null;
+  }
 }

@@ -43,7 +43,8 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
   'gateway.unreadable': {
     by: 'file',
     tokens: 'the gateway refuses all requests until its token file is repaired: {reason}',
-    otherwise: 'the gateway keeps its previous certificate: {reason}',
+    token: 'the gateway refuses some tokens until their entries are repaired: {reason}',
+    otherwise: 'the gateway keeps its previous certificate, and cannot restart: {reason}',
   },
 
   // Process lifecycle
@@ -260,8 +261,7 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
       ...(added === undefined ? [] : ['added or changed: {added}']),
       ...(removed === undefined ? [] : ['removed: {removed}']),
     ].join('; '),
-  'access.fault':
-    'cannot reload access.keys, so the previous keys stay in use, except those that were removed: {problem}',
+  'access.fault': 'the node ignores files in access.keys until they are repaired: {problem}',
   'access.mounted':
     '{path} is bind-mounted by itself, so this process keeps the old file if the host replaces or ' +
     'deletes it; mount its directory instead, or revoke access only with raftmq {command} remove',

@@ -1,5 +1,5 @@
 import { GRANT_FORMS, parseGrant } from '../../gateway/access/grants.ts';
-import { createToken, readTokenFile, type TokenRecord } from '../../gateway/access/token-file.ts';
+import { createToken, readTokenFile, type TokenEntry } from '../../gateway/access/token-file.ts';
 import { toJson } from '../../protocol/msgpack/to-text.ts';
 import { quote } from '../../protocol/quote.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
@@ -49,7 +49,9 @@ export async function run(args: ParsedArgs): Promise<number> {
 async function add(file: string, name: string, grants: readonly string[]): Promise<void> {
   const { secret, record } = createToken(name, grants);
   await editTokens(file, (tokens) => {
-    if (tokens.every((token) => token.name !== name)) return [...tokens, record];
+    // A new token is never urgent, so a file with invalid entries must be repaired first.
+    if (tokens.length > 0) readTokenFile(file);
+    if (tokens.every((token) => token['name'] !== name)) return [...tokens, record];
     return throwConfigError(
       `${file} already has a token named ${name}; choose another name, or change its grants with: raftmq tokens update ${name} --tokens FILE --allow GRANT...`,
     );
@@ -62,7 +64,7 @@ async function update(file: string, name: string, allow: readonly string[]): Pro
   for (const grant of allow) parseGrant(grant);
   await editTokens(file, (tokens) => {
     checkExists(file, tokens, name);
-    return tokens.map((token) => (token.name === name ? { ...token, allow } : token));
+    return tokens.map((token) => (token['name'] === name ? { ...token, allow } : token));
   });
   printLine(`${name} now has only these grants: ${allow.map(formatKey).join(' ')}`);
 }
@@ -97,13 +99,13 @@ function list(file: string, isJson: boolean): void {
 async function remove(file: string, name: string): Promise<void> {
   await editTokens(file, (tokens) => {
     checkExists(file, tokens, name);
-    return tokens.filter((token) => token.name !== name);
+    return tokens.filter((token) => token['name'] !== name);
   });
   printLine(`removed ${name}`);
 }
 
-function checkExists(file: string, tokens: readonly TokenRecord[], name: string): void {
-  const names = tokens.map((token) => token.name);
+function checkExists(file: string, tokens: readonly TokenEntry[], name: string): void {
+  const names = tokens.map((token) => String(token['name']));
   if (names.includes(name)) return;
   const hint = suggestion(name, names, 'raftmq tokens list shows the names');
   throwConfigError(`${file} has no token named ${quote(name)}; ${hint}`);

@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { createServer, type Server, type ServerOptions } from 'node:https';
 import { createSecureContext } from 'node:tls';
 import { RELOAD_INTERVAL_MS, readFileVersion } from '../../gateway/file-version.ts';
+import type { ProblemLog } from '../../gateway/problem-log.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import type { Logger } from '../../util/logger.ts';
 
@@ -13,6 +14,7 @@ export function createSecureServer(
   files: CertificateFiles,
   options: ServerOptions,
   logger: Logger,
+  problemLog: ProblemLog,
 ): Server {
   const readVersion = (): string => [files.cert, files.key].map(readFileVersion).join();
   let version = readVersion();
@@ -20,12 +22,13 @@ export function createSecureServer(
   const reload = (): void => {
     const previous = version;
     version = readVersion();
-    if (version === previous) return;
+    if (version === previous) return problemLog.update();
     try {
       server.setSecureContext(readCertificate(files));
+      problemLog.update(null);
       logger.info('gateway.reloaded', { path: files.cert });
     } catch (error) {
-      logger.error('gateway.unreadable', { file: 'certificate', reason: (error as Error).message });
+      problemLog.update((error as Error).message);
     }
   };
   const timer = setInterval(reload, RELOAD_INTERVAL_MS).unref();

@@ -18,8 +18,8 @@ import { dirname } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import {
   formatTokenFile,
-  readTokenFile,
-  type TokenRecord,
+  readUnlessEmpty,
+  type TokenEntry,
 } from '../../gateway/access/token-file.ts';
 import { syncDirectory } from '../../storage/fs/node-disk.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
@@ -27,7 +27,8 @@ import { throwConfigError } from '../../util/config-errors.ts';
 const LOCK_WAIT_MS = 5000;
 const LOCK_POLL_MS = 20;
 
-type Edit = (tokens: readonly TokenRecord[]) => readonly TokenRecord[];
+/** An edit also gets the invalid entries, so that they cannot prevent the removal of a stolen token. */
+type Edit = (tokens: readonly TokenEntry[]) => readonly TokenEntry[];
 
 /**
  * Changes the token file. As in git, the new content is first written to FILE.lock, which only
@@ -74,7 +75,8 @@ function writeEdited(fd: number, path: string, edit: Edit): Buffer {
     const previous = statSync(path, { throwIfNoEntry: false });
     if (previous?.isFile() === false)
       throwConfigError(`${path} is not a regular file; name the token file`);
-    const content = Buffer.from(formatTokenFile(edit(previous ? readTokenFile(path) : [])));
+    const entries = (previous && readUnlessEmpty(path)?.entries) ?? [];
+    const content = Buffer.from(formatTokenFile(edit(entries)));
     writeFileSync(fd, content);
     if (previous) {
       // The gateway must still be able to read a file that root has edited.

@@ -4,6 +4,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { AddressInfo } from 'node:net';
 import type { Gateway } from '../../gateway/gateway.ts';
 import { GATEWAY_CAPACITY, TRANSFER_MS_MAX } from '../../gateway/limits.ts';
+import { ProblemLog } from '../../gateway/problem-log.ts';
 import { readTarget } from '../../gateway/routes/router.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { withoutBrackets } from '../../util/endpoint.ts';
@@ -15,6 +16,8 @@ export type ListenOptions = {
   readonly port: number;
   readonly certificate: CertificateFiles | null;
 };
+
+type Context = { readonly gateway: Gateway; readonly certificateLog: ProblemLog };
 
 const SERVER_OPTIONS = {
   handshakeTimeout: TRANSFER_MS_MAX / 2,
@@ -31,15 +34,17 @@ export async function listen(
   { host, port, certificate }: ListenOptions,
   logger: Logger,
 ): Promise<Server> {
+  const certificateLog = new ProblemLog(logger, 'certificate');
+  const context = { gateway, certificateLog };
   const server: Server = certificate
-    ? createSecureServer(certificate, SERVER_OPTIONS, logger)
+    ? createSecureServer(certificate, SERVER_OPTIONS, logger, certificateLog)
     : createServer(SERVER_OPTIONS);
   server.maxConnections = 2 * GATEWAY_CAPACITY.requests;
-  server.on('request', (request, response) => serve(gateway, request, response));
+  server.on('request', (request, response) => serve(context, request, response));
   server.on('checkContinue', (request, response) => {
     // The caller is asked for its body only if the gateway begins to read it.
     request.once('resume', () => response.headersSent || response.writeContinue());
-    serve(gateway, request, response);
+    serve(context, request, response);
   });
   server.listen({
     port,
@@ -62,14 +67,14 @@ export async function listen(
   return server;
 }
 
-function serve(gateway: Gateway, request: IncomingMessage, response: ServerResponse): void {
+function serve(context: Context, request: IncomingMessage, response: ServerResponse): void {
   const probe = /^\/(livez|readyz)(?:\?|$)/.exec(readTarget(request))?.[1];
-  if (probe === undefined) return gateway.handle(request, response);
-  void serveProbe(gateway, probe, response);
+  if (probe === undefined) return context.gateway.handle(request, response);
+  void serveProbe(context, probe, response);
 }
 
 async function serveProbe(
-  gateway: Gateway,
+  { gateway, certificateLog }: Context,
   probe: string,
   response: ServerResponse,
 ): Promise<void> {
@@ -80,5 +85,11 @@ async function serveProbe(
     'Content-Type': 'text/plain',
     Connection: 'close',
   });
-  response.end(problem ?? 'ok');
+  // All gateways have the same files, so a failed probe would take all of them out of service.
+  const lines = [problem ?? 'ok'];
+  if (probe === 'readyz' && gateway.hasInvalidTokens)
+    lines.push('warning: the token file has invalid entries; see the log');
+  if (probe === 'readyz' && certificateLog.hasProblem)
+    lines.push('warning: the gateway cannot restart with its certificate files; see the log');
+  response.end(lines.join('\n'));
 }

@@ -3,7 +3,7 @@ import { hash, randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { isObject } from '../../protocol/msgpack/decode.ts';
 import { quote } from '../../protocol/quote.ts';
-import { throwConfigError, throwUnreadable } from '../../util/config-errors.ts';
+import { throwConfigError, throwUnreadable, tryParse } from '../../util/config-errors.ts';
 import { decodeText } from '../../util/decode.ts';
 import { ConfigError } from '../../util/errors.ts';
 import { readJson } from '../../util/json.ts';
@@ -23,6 +23,16 @@ export type TokenRecord = {
   readonly leaseKey: string;
 };
 
+/** An entry as it is written, which may be invalid. */
+export type TokenEntry = Readonly<Record<string, unknown>>;
+
+export type TokenFile = {
+  readonly entries: readonly TokenEntry[];
+  /** The valid entries. A bad one grants nothing, and does not affect the others. */
+  readonly records: readonly TokenRecord[];
+  readonly problems: readonly string[];
+};
+
 /** A token has 256 random bits, so a fast hash without a salt is safe. */
 export function hashToken(secret: string): string {
   return hash('sha256', secret);
@@ -38,17 +48,21 @@ export function createToken(
   return { secret, record: parseRecord({ name, allow, sha256: hashToken(secret), leaseKey }) };
 }
 
-export function formatTokenFile(tokens: readonly TokenRecord[]): string {
+export function formatTokenFile(tokens: readonly TokenEntry[]): string {
   return `${JSON.stringify({ format: FORMAT, tokens }, null, 2)}\n`;
 }
 
 /** @throws {ConfigError} if the file is unreadable or invalid. An empty file has no tokens. */
 export function readTokenFile(path: string): readonly TokenRecord[] {
-  return readUnlessEmpty(path) ?? [];
+  const { records = [], problems = [] } = readUnlessEmpty(path) ?? {};
+  return problems.length === 0 ? records : throwConfigError(`${path}: ${problems.join('; ')}`);
 }
 
-/** Like `readTokenFile`, but returns null for an empty file, which may be in the middle of a rewrite. */
-export function readUnlessEmpty(path: string): readonly TokenRecord[] | null {
+/**
+ * Returns null for an empty file, which may be in the middle of a rewrite.
+ * @throws {ConfigError} if the file as a whole is unreadable or invalid.
+ */
+export function readUnlessEmpty(path: string): TokenFile | null {
   try {
     return parseFile(readFileSync(path));
   } catch (error) {
@@ -60,7 +74,7 @@ export function readUnlessEmpty(path: string): readonly TokenRecord[] | null {
   }
 }
 
-function parseFile(bytes: Uint8Array): readonly TokenRecord[] | null {
+function parseFile(bytes: Uint8Array): TokenFile | null {
   const decoded = decodeText(bytes);
   if ('problem' in decoded) throwConfigError(decoded.problem);
   if (decoded.text.trim() === '') return null;
@@ -75,16 +89,22 @@ function parseFile(bytes: Uint8Array): readonly TokenRecord[] | null {
   if (format !== FORMAT || !Array.isArray(tokens) || !tokens.every(isObject)) {
     throwConfigError('this is not a token file; name one that raftmq tokens add has written');
   }
-  const records = tokens.map(parseRecord);
+  return parseEntries(tokens);
+}
+
+function parseEntries(entries: readonly TokenEntry[]): TokenFile {
+  const problems: string[] = [];
+  let records = entries.flatMap((entry) => tryParse(problems, () => parseRecord(entry)) ?? []);
+  // Either of two conflicting entries may be the one that was meant to be replaced, so neither counts.
   for (const field of ['name', 'sha256', 'leaseKey'] as const) {
-    const seen = new Set<string>();
-    for (const { name, [field]: value } of records) {
-      if (seen.has(value))
-        throwConfigError(`the token ${name} has the ${field} of another; delete its entry`);
-      seen.add(value);
-    }
+    const counts = new Map<unknown, number>();
+    for (const { [field]: value } of entries) counts.set(value, (counts.get(value) ?? 0) + 1);
+    const isUnique = (record: TokenRecord): boolean => counts.get(record[field]) === 1;
+    for (const { name } of records.filter((record) => !isUnique(record)))
+      problems.push(`the token ${name} has the ${field} of another; delete one of the entries`);
+    records = records.filter(isUnique);
   }
-  return records;
+  return { entries, records, problems: [...new Set(problems)] };
 }
 
 function parseRecord(fields: Record<string, unknown>): TokenRecord {
@@ -101,7 +121,9 @@ function parseRecord(fields: Record<string, unknown>): TokenRecord {
   if (!Array.isArray(allow) || !allow.every((grant) => typeof grant === 'string')) {
     throwConfigError(`the field allow of the token ${name} must be a list of grants`);
   }
-  for (const grant of allow) parseGrant(grant);
+  const problems: string[] = [];
+  for (const grant of allow) tryParse(problems, () => parseGrant(grant));
+  if (problems.length > 0) throwConfigError(`the token ${name} has an ${problems[0]}`);
   if (isHex256(sha256) && isHex256(leaseKey)) return { name, allow, sha256, leaseKey };
   return throwConfigError(
     `the sha256 or leaseKey of the token ${name} is damaged; delete its entry, and add the token again`,

@@ -6,6 +6,7 @@ import { readMountedName } from '../../util/mounts.ts';
 import { rejection } from '../errors.ts';
 import { readFileVersion } from '../file-version.ts';
 import type { Usage } from '../limits.ts';
+import { ProblemLog } from '../problem-log.ts';
 import { type Grant, parseGrant } from './grants.ts';
 import { deriveOwner } from './leases.ts';
 import { hashToken, readUnlessEmpty, type TokenRecord } from './token-file.ts';
@@ -31,13 +32,18 @@ export class Tokens {
   #byHash: ReadonlyMap<string, Token> = new Map();
   #version: string;
   #isReadable: boolean;
-  #loggedProblem: string | null = null;
+  /** The hashes of all entries, including the invalid ones. */
+  #listedHashes: ReadonlySet<unknown> = new Set();
+  readonly #fileLog: ProblemLog;
+  readonly #entryLog: ProblemLog;
 
   /** @throws {ConfigError} if the file is unreadable or invalid. */
   constructor(path: string, usage: Usage, logger: Logger) {
     this.#path = path;
     this.#usage = usage;
     this.#logger = logger;
+    this.#fileLog = new ProblemLog(logger, 'tokens');
+    this.#entryLog = new ProblemLog(logger, 'token');
     this.#version = readFileVersion(path);
     this.#mountedName = readMountedName(path);
     if (this.#mountedName !== null) logger.warn('access.mounted', { path, command: 'tokens' });
@@ -49,7 +55,11 @@ export class Tokens {
   }
 
   get count(): number {
-    return this.#byHash.size;
+    return this.#listedHashes.size;
+  }
+
+  get hasInvalidEntries(): boolean {
+    return this.#entryLog.hasProblem;
   }
 
   /** Whether any token has a grant for which the gateway needs the role `write`. */
@@ -75,6 +85,7 @@ export class Tokens {
     const token = this.#byHash.get(hash);
     if (token !== undefined && this.isReadable) return token;
     throw this.#explainInvalid(
+      hash,
       'the token is unknown or was removed; create one with raftmq tokens add',
     );
   }
@@ -88,10 +99,15 @@ export class Tokens {
   explainOutdated({ name, sha256 }: Token): Error {
     if (this.isReadable && this.#byHash.has(sha256))
       return rejection('NOT_READY', `the grants of the token ${name} have changed; retry`);
-    return this.#explainInvalid(`the token ${name} was removed`);
+    return this.#explainInvalid(sha256, `the token ${name} was removed`);
   }
 
-  #explainInvalid(message: string): Error {
+  #explainInvalid(hash: string, message: string): Error {
+    if (this.isReadable && this.#listedHashes.has(hash))
+      return rejection(
+        'NOT_READY',
+        "the entry of this token is invalid; the gateway's log says how to repair it",
+      );
     if (this.isReadable) return rejection('UNAUTHORIZED', message, 401);
     return rejection(
       'NOT_READY',
@@ -101,20 +117,17 @@ export class Tokens {
 
   reload(): void {
     const version = readFileVersion(this.#path);
-    if (version === this.#version && this.isReadable) return;
+    if (version === this.#version && this.isReadable) return this.#entryLog.update();
     this.#version = version;
     try {
       if (!this.#load())
         throwConfigError(`${this.#path} is empty; finish writing it, or run raftmq tokens add`);
       this.#isReadable = true;
-      this.#loggedProblem = null;
+      this.#fileLog.update(null);
       this.#logger.info('gateway.reloaded', { path: this.#path });
     } catch (error) {
-      const reason = (error as Error).message;
-      if (reason !== this.#loggedProblem)
-        this.#logger.error('gateway.unreadable', { file: 'tokens', reason });
+      this.#fileLog.update((error as Error).message);
       this.#isReadable = false;
-      this.#loggedProblem = reason;
     }
   }
 
@@ -132,8 +145,11 @@ export class Tokens {
           'tokens that were removed; restart the container, and mount the directory instead',
       );
     }
-    const records = readUnlessEmpty(this.#path);
-    if (records === null) return false;
+    const file = readUnlessEmpty(this.#path);
+    if (file === null) return false;
+    const { entries, records, problems } = file;
+    this.#listedHashes = new Set(entries.map(({ sha256 }) => sha256));
+    this.#entryLog.update(problems.length > 0 ? `${this.#path}: ${problems.join('; ')}` : null);
     const tokens = records.map((record): Token => {
       const known = this.#byHash.get(record.sha256);
       const usage = known?.usage ?? this.#usage.createTokenShare();

@@ -123,6 +123,8 @@ testWith('curl', 'openssl')(
       (await curl(t, '--cacert', cert, `https://127.0.0.1:${port}/livez`).finish()).stdout;
     writeFileSync(key, 'damaged');
     await gateway.waitForStdout('keeps its previous certificate');
+    const ready = await curl(t, '--cacert', cert, `https://127.0.0.1:${port}/readyz`).finish();
+    t.regex(ready.stdout, /^warning: .* certificate/m);
     t.is(await probe(), 'ok');
     t.regex((await raftmq(t, ...argv).finish()).stderr, /cannot use --tls-cert/);
     renew();

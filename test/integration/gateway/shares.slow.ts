@@ -176,3 +176,23 @@ test('tokens update replaces the grants, and keeps the leases and idempotency ke
   t.deepEqual(await publish(), { id, added: false });
   await root.ok('lease.keep', { lease });
 });
+
+test('an invalid entry stops only its token, at a reload and at a start', async (t) => {
+  const { root, addToken, addGateway, gateway, file, port, log } = await startGateway(t);
+  const callers = [root, addToken('typo', 'read:a'), addToken('stolen', 'read:')];
+  writeFileSync(file, readFileSync(file, 'utf8').replace('read:a', 'raed:a'));
+  await command('tokens', 'remove', 'stolen', '--tokens', file).finish();
+  const getStatuses = (at: number) =>
+    Promise.all(
+      callers.map(
+        async ({ token }) => (await new HttpCaller(at, token).call('get', { key: 'a' })).status,
+      ),
+    );
+  await eventually(async () => `${await getStatuses(port)}` === '200,503,401');
+  t.deepEqual(await getStatuses(await addGateway()), [200, 503, 401]);
+  t.true(gateway.hasInvalidTokens);
+  t.regex(JSON.stringify(log), /the token typo has an invalid grant/);
+  await command('tokens', 'update', 'typo', '--tokens', file, '--allow', 'read:a').finish();
+  t.deepEqual(await getStatuses(port), [200, 200, 401]);
+  t.false(gateway.hasInvalidTokens);
+});

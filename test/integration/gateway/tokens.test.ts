@@ -2,7 +2,8 @@
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import test from 'ava';
 import { createHttpHandler } from '../../../lib/gateway/index.ts';
-import { SILENT } from '../../../lib/util/logger.ts';
+import { ProblemLog } from '../../../lib/gateway/problem-log.ts';
+import { createLogger, SILENT } from '../../../lib/util/logger.ts';
 import { HttpCaller } from '../../support/http-caller.ts';
 import { eventually } from '../../support/wait.ts';
 import { formatHead, interceptOnce, listen, sendRaw, startGateway } from './fixture.ts';
@@ -152,4 +153,16 @@ test("destructive requests are logged with the token's name, and never with the 
   );
   t.like(log.at(-1), { event: 'gateway.error', status: 401 });
   t.false(JSON.stringify(log).includes(root.token));
+});
+
+test('the problem of a file is logged again for as long as it lasts', (t) => {
+  let count = 0;
+  const log = new ProblemLog(
+    createLogger(() => count++),
+    'token',
+  );
+  log.update('damaged', 0);
+  for (const nowMs of [1000, 3_600_000]) log.update(undefined, nowMs);
+  log.update(null, 7_200_000);
+  t.is(count, 2);
 });

@@ -411,6 +411,16 @@ groups:
             nodes, it has different keys, so copy the access.keys directory to it. Otherwise an unknown host can reach
             the peer port, and you should restrict access to it.
 
+      - alert: RaftmqKeysUnusable
+        expr: raftmq_key_problems > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} cannot use some of its key files'
+          runbook: >-
+            `raftmq health` names the files and their remedies. A bad client key grants nothing. If the cluster key is
+            among them, repair it before you restart the node.
+
       - alert: RaftmqUpgradeUnfinished
         expr: |
           max by (job) (raftmq_cluster_version_spoken) > max by (job) (raftmq_cluster_version)

@@ -8,9 +8,9 @@ import { removeKeyFile } from './key-removal.ts';
 import {
   CLIENTS_DIRECTORY,
   CLUSTER_KEY_NAME,
-  listClientNames,
   ROTATION_KEY_NAMES,
   readClientFile,
+  readClients,
   validateKeyName,
 } from './keyring.ts';
 
@@ -76,14 +76,11 @@ export function addClient(
   }
   const generatedPair: KeyPair | null = publicFile === null ? generateKeyPair() : null;
   const publicKey = generatedPair?.publicKey ?? readKeyFile(publicFile as string).publicKey;
-  for (const otherName of listClientNames(directory)) {
-    const isDuplicate =
-      readClientFile(join(directory, CLIENTS_DIRECTORY, `${otherName}.key`)).publicKey ===
-      publicKey;
-    throwConfigErrorIf(
-      isDuplicate && `${publicFile} contains the key of ${otherName}, which is already authorized`,
+  const other = readClients(directory).get(publicKey);
+  if (other)
+    throwConfigError(
+      `${publicFile} contains the key of ${other.name}, which is already authorized`,
     );
-  }
   const metadata = { name, role };
   if (generatedPair !== null) {
     const comment = `This file authenticates the client ${name}. server-key is the cluster's public key.`;

@@ -73,10 +73,20 @@ function readBoundedFile(path: string): Buffer {
     return bytes;
   } catch (error) {
     if (error instanceof ConfigError) throw error;
-    return throwUnreadable(path, error);
+    return throwUnreadableKey(path, error);
   } finally {
     if (file !== null) closeSync(file);
   }
+}
+
+/** The message names the user, because the operator who reads it is often root and can read the file. */
+export function throwUnreadableKey(path: string, error: unknown): never {
+  const uid = process.geteuid?.();
+  if (uid === undefined || (error as NodeJS.ErrnoException).code !== 'EACCES')
+    throwUnreadable(path, error);
+  return throwConfigError(
+    `cannot read ${path}: permission denied for the user ${uid}; run as its owner, or change the owner with chown -R ${uid} ${shellQuote(path)}`,
+  );
 }
 
 function readAtMost(file: number, length: number): Buffer {

@@ -1,18 +1,10 @@
 import { createHash } from 'node:crypto';
 import { existsSync, readdirSync, statSync } from 'node:fs';
-import { readdir, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { isDeepStrictEqual } from 'node:util';
 import { ROLES, type Role } from '../protocol/client/operations.ts';
-import {
-  parseAll,
-  throwConfigError,
-  throwConfigErrorIf,
-  throwUnreadable,
-} from '../util/config-errors.ts';
-import { ConfigError } from '../util/errors.ts';
+import { throwConfigError, throwConfigErrorIf, tryParse } from '../util/config-errors.ts';
 import type { KeyPair } from './curve.ts';
-import { checkPermissions, readKeyFile, readSecretFile } from './key-file.ts';
+import { checkPermissions, readKeyFile, readSecretFile, throwUnreadableKey } from './key-file.ts';
 import { isTombstone } from './key-removal.ts';
 
 /** The authorized keys, read from the `access.keys` directory. All nodes need the same keys. */
@@ -62,52 +54,119 @@ export function validateKeyName(name: string): string | null {
     : null;
 }
 
+/** The usable keys of a directory, and for each of its other files the problem with its remedy. */
+export type LoadedKeyring = { readonly keyring: Keyring; readonly problems: readonly string[] };
+
 /**
- * Reads and validates a key directory.
- * @throws {ConfigError} that lists every problem in the directory with its remedy.
+ * Reads a key directory. A bad file grants nothing, and does not affect the others.
+ * @throws {ConfigError} if the cluster key is unusable, because a node cannot listen without it.
  */
+export function loadKeyring(directory: string): LoadedKeyring {
+  const { cluster, rotationPairs, clients, problems } = scanDirectory(directory);
+  if (cluster === null) throwConfigError(...problems);
+  return { keyring: { cluster, rotationPairs, clients }, problems };
+}
+
+/** @throws {ConfigError} that lists every problem in the directory with its remedy. */
 export function readKeyring(directory: string): Keyring {
-  const clientPath = (name: string): string => join(directory, CLIENTS_DIRECTORY, `${name}.key`);
-  const { cluster, rotationPairs, clientFiles } = parseAll({
-    cluster: () => readClusterKeyPair(directory),
-    rotationPairs: () => listSecretFiles(directory, ROTATION_KEY_NAMES).map(readKeyPair),
-    clientFiles: () => {
-      const readers = listClientNames(directory).map((name) => {
-        const problem = validateKeyName(name);
-        const path = clientPath(name);
-        return [
-          name,
-          () => (problem ? throwConfigError(`${path}: ${problem}`) : readClientFile(path)),
-        ] as const;
-      });
-      return parseAll(Object.fromEntries(readers));
-    },
-  });
-  const clusterKeys = new Set([cluster, ...rotationPairs].map(({ publicKey }) => publicKey));
-  const clients = new Map<string, AuthorizedClient>();
-  for (const [name, { publicKey, role }] of Object.entries(clientFiles)) {
-    const path = clientPath(name);
-    const duplicate = clients.get(publicKey);
-    throwConfigErrorIf(
-      clusterKeys.has(publicKey) && `${path} contains a cluster key: give the client its own key`,
-    );
-    throwConfigErrorIf(
-      !!duplicate && `${path} contains the same key as ${duplicate.name}.key: remove one of them`,
-    );
-    clients.set(publicKey, { name, role });
+  const { keyring, problems } = loadKeyring(directory);
+  return problems.length === 0 ? keyring : throwConfigError(...problems);
+}
+
+/**
+ * Like `loadKeyring`, for a running node. It keeps its cluster keys while one of their files is
+ * unusable, because its peers may be connected with that key.
+ */
+export function reloadKeyring(directory: string, previous: Keyring): LoadedKeyring {
+  const { cluster, rotationPairs, hasBadRotationKey, clients, problems } = scanDirectory(directory);
+  if (cluster !== null) {
+    const pairs = hasBadRotationKey ? previous : { cluster, rotationPairs };
+    return { keyring: { ...pairs, clients }, problems };
   }
-  return {
-    cluster,
-    rotationPairs: rotationPairs.filter((pair) => pair.publicKey !== cluster.publicKey),
-    clients,
+  const [cause, ...others] = problems;
+  const keyring = withoutRevoked(previous, directory, clients);
+  return { keyring, problems: [`this node cannot restart: ${cause}`, ...others] };
+}
+
+/** A directory in which a node could not start may be unsafe, so it can only revoke keys and roles. */
+function withoutRevoked(keyring: Keyring, directory: string, found: Keyring['clients']): Keyring {
+  const secrets = listSecretFiles(directory, [CLUSTER_KEY_NAME, ...ROTATION_KEY_NAMES]);
+  // The whole directory is missing or unreadable.
+  if (secrets.length === 0) return keyring;
+  const clients = [...keyring.clients].flatMap(([key, client]) => {
+    const current = found.get(key);
+    return current ? [[key, selectLowerRole(client, current)] as const] : [];
+  });
+  const stored = tryParse([], () => secrets.map((path) => readKeyPair(path).publicKey));
+  const rotationPairs = keyring.rotationPairs.filter(
+    ({ publicKey }) => stored?.includes(publicKey) ?? true,
+  );
+  return { ...keyring, rotationPairs, clients: new Map(clients) };
+}
+
+type Scan = Omit<Keyring, 'cluster'> & {
+  readonly cluster: KeyPair | null;
+  readonly hasBadRotationKey: boolean;
+  readonly problems: readonly string[];
+};
+
+function scanDirectory(directory: string): Scan {
+  const problems: string[] = [];
+  const cluster = tryParse(problems, () => readClusterKeyPair(directory));
+  const others = listSecretFiles(directory, ROTATION_KEY_NAMES).map((path) =>
+    tryParse(problems, () => readKeyPair(path)),
+  );
+  const rotationPairs = others.flatMap((pair) =>
+    pair && pair.publicKey !== cluster?.publicKey ? pair : [],
+  );
+  // Clients on the node's host read the public halves, as does the client of an embedded node.
+  for (const name of [CLUSTER_KEY_NAME, ...ROTATION_KEY_NAMES])
+    tryParse(problems, () => readPublicKey(directory, name));
+  const clusterKeys = [cluster, ...others].flatMap((pair) => pair?.publicKey ?? []);
+  const clients = readClients(directory, clusterKeys, problems);
+  return { cluster, rotationPairs, hasBadRotationKey: others.includes(null), clients, problems };
+}
+
+/** Returns the usable client keys, and adds the problems of the others to `problems`. */
+export function readClients(
+  directory: string,
+  clusterKeys: readonly string[] = [],
+  problems: string[] = [],
+): Keyring['clients'] {
+  const clients = new Map<string, AuthorizedClient>();
+  const add = (name: string): void => {
+    const path = join(directory, CLIENTS_DIRECTORY, `${name}.key`);
+    const nameProblem = validateKeyName(name);
+    throwConfigErrorIf(nameProblem && `${path}: ${nameProblem}`);
+    const { publicKey, role } = readClientFile(path);
+    throwConfigErrorIf(
+      clusterKeys.includes(publicKey) &&
+        `${path} contains a cluster key: give the client its own key`,
+    );
+    const [client, duplicate] = [{ name, role }, clients.get(publicKey)];
+    // A copy of a file neither locks its client out nor raises its role.
+    clients.set(publicKey, selectLowerRole(duplicate ?? client, client));
+    if (duplicate)
+      problems.push(`${path} contains the same key as ${duplicate.name}.key: remove one of them`);
   };
+  for (const name of tryParse(problems, () => listClientNames(directory)) ?? [])
+    tryParse(problems, () => add(name));
+  return clients;
+}
+
+function selectLowerRole(a: AuthorizedClient, b: AuthorizedClient): AuthorizedClient {
+  return ROLES.indexOf(b.role) < ROLES.indexOf(a.role) ? b : a;
+}
+
+function readPublicKey(directory: string, name: string): string | undefined {
+  const path = join(directory, `${name}.key`);
+  return hasKeyFile(path) ? readKeyFile(path).publicKey : undefined;
 }
 
 /** Returns the files of the keys that `raftmq keys remove` can revoke. */
 export function listRevocableFiles(directory: string): readonly string[] {
-  const clients = listClientNames(directory).map((name) =>
-    join(directory, CLIENTS_DIRECTORY, `${name}.key`),
-  );
+  const names = tryParse([], () => listClientNames(directory)) ?? [];
+  const clients = names.map((name) => join(directory, CLIENTS_DIRECTORY, `${name}.key`));
   return [...listSecretFiles(directory, ROTATION_KEY_NAMES), ...clients];
 }
 
@@ -150,7 +209,7 @@ function readOrThrow<T>(path: string, read: () => T): T {
   try {
     return read();
   } catch (error) {
-    return throwUnreadable(path, error);
+    return throwUnreadableKey(path, error);
   }
 }
 
@@ -160,7 +219,7 @@ function readKeyPair(path: string): KeyPair {
 }
 
 /** Returns the sorted names of all clients. It ignores hidden files and other extensions. */
-export function listClientNames(directory: string): readonly string[] {
+function listClientNames(directory: string): readonly string[] {
   const path = join(directory, CLIENTS_DIRECTORY);
   if (!existsSync(path)) return [];
   checkDirectory(path);
@@ -188,94 +247,6 @@ export function readClientFile(path: string): { readonly publicKey: string; read
   );
 }
 
-/**
- * Returns a function that checks the key directory of a running node for changes. Each call returns
- * one of:
- *
- * - the new keyring, if it changed or a previous error has been fixed;
- * - an error, the first time it occurs, in which case the last valid keyring stays in effect;
- * - that keyring without the keys that were revoked, even while the directory has an error;
- * - null, if there is nothing new.
- *
- * @param keyring the last keyring that was read successfully.
- */
-export function createKeyringPoller(path: string, keyring: Keyring) {
-  /** The state of the files at the last read. An empty string forces another read. */
-  let lastFingerprint = '';
-  let lastError: string | null = null;
-  return async (): Promise<Keyring | ConfigError | null> => {
-    const fingerprint = await fingerprintDirectory(path);
-    if (fingerprint === lastFingerprint && fingerprint !== '') return null;
-    try {
-      const previous = keyring;
-      keyring = readKeyring(path);
-      const hasChanged = lastError !== null || !isDeepStrictEqual(keyring, previous);
-      lastFingerprint = fingerprint;
-      lastError = null;
-      return hasChanged ? keyring : null;
-    } catch (error) {
-      if (!(error instanceof ConfigError)) throw error;
-      lastFingerprint = '';
-      const previous = keyring;
-      keyring = withoutRevoked(keyring, path);
-      if (!isDeepStrictEqual(keyring, previous)) return keyring;
-      const isRepeated = lastError === error.message;
-      lastError = error.message;
-      return isRepeated ? null : error;
-    }
-  };
-}
-
-/**
- * Removes the keys whose file is gone, or now has another key or a lower role, so that an error in
- * one file cannot keep another key valid. A file that cannot be read may be in the middle of a copy,
- * so it revokes nothing.
- */
-function withoutRevoked(keyring: Keyring, directory: string): Keyring {
-  const names = unlessInvalid(() => listClientNames(directory));
-  const secrets = listSecretFiles(directory, [CLUSTER_KEY_NAME, ...ROTATION_KEY_NAMES]);
-  if (names === null || secrets.length === 0) return keyring;
-  const clients = [...keyring.clients].flatMap(([key, { name, role }]) => {
-    const path = join(directory, CLIENTS_DIRECTORY, `${name}.key`);
-    const file = unlessInvalid(() => readClientFile(path)) ?? { publicKey: key, role };
-    if (!names.includes(name) || file.publicKey !== key) return [];
-    const lower = ROLES.find((known) => known === role || known === file.role) as Role;
-    return [[key, { name, role: lower }] as const];
-  });
-  const stored = unlessInvalid(() => secrets.map((path) => readKeyPair(path).publicKey));
-  const rotationPairs = keyring.rotationPairs.filter(
-    ({ publicKey }) => stored?.includes(publicKey) ?? true,
-  );
-  return { ...keyring, rotationPairs, clients: new Map(clients) };
-}
-
-function unlessInvalid<T>(read: () => T): T | null {
-  try {
-    return read();
-  } catch (error) {
-    if (error instanceof ConfigError) return null;
-    throw error;
-  }
-}
-
-/** Returns a string that changes whenever a file is added, removed or modified, or '' on error. */
-async function fingerprintDirectory(directory: string): Promise<string> {
-  try {
-    const files = [directory, join(directory, CLIENTS_DIRECTORY)].map(async (path) => {
-      const names = await readdir(path).catch((): string[] => []);
-      return Promise.all(names.sort().map((name) => fingerprintFile(join(path, name))));
-    });
-    return (await Promise.all(files)).flat().join('\n');
-  } catch {
-    return ''; // A file was removed during the scan.
-  }
-}
-
-async function fingerprintFile(path: string): Promise<string> {
-  const { ino, size, mode, mtimeNs, ctimeNs } = await stat(path, { bigint: true });
-  return [path, ino, size, mode, mtimeNs, ctimeNs].join(' ');
-}
-
 /** The keys with which a client authenticates itself and verifies the cluster. */
 export type ClientCredentials = {
   /** The client's name according to its key file. Nodes use the name in their own keyring. */
@@ -288,19 +259,20 @@ export type ClientCredentials = {
 /**
  * Reads a client's NAME.key_secret file. A `cluster.key` in the same directory overrides the file's
  * `server-key`, and a `next.key` or `previous.key` there is accepted as well.
+ *
+ * @param problems receives the reasons why either of those two was skipped.
  */
-export function readClientCredentials(file: string): ClientCredentials {
+export function readClientCredentials(file: string, problems: string[] = []): ClientCredentials {
   const { publicKey, secretKey, metadata } = readSecretFile(file);
-  const readSiblingKey = (name: string): string | undefined => {
-    const path = join(dirname(file), `${name}.key`);
-    return hasKeyFile(path) ? readKeyFile(path).publicKey : undefined;
-  };
+  const directory = dirname(file);
   const remedy = "copy the cluster's cluster.key to the same directory";
   const serverKey =
-    readSiblingKey(CLUSTER_KEY_NAME) ??
+    readPublicKey(directory, CLUSTER_KEY_NAME) ??
     metadata['server-key'] ??
     throwConfigError(`${file} has no server-key to identify the cluster: ${remedy}`);
-  const rotationKeys = ROTATION_KEY_NAMES.flatMap((name) => readSiblingKey(name) ?? []);
+  const rotationKeys = ROTATION_KEY_NAMES.flatMap(
+    (name) => tryParse(problems, () => readPublicKey(directory, name)) ?? [],
+  );
   return {
     name: metadata['name'] ?? basename(file).replace(/\.key_secret$/, ''),
     pair: { publicKey, secretKey },

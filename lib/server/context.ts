@@ -30,6 +30,8 @@ export type NodeContext = RaftContext & ServiceContext;
 
 /** The dependencies of the Raft pipeline. */
 export type RaftContext = CommonContext & {
+  /** The state of the key directory. Omitted or null if authentication is disabled. */
+  readonly keyringWatcher?: { readonly problems: readonly string[] } | null;
   readonly network: RaftNetwork;
   readonly log: LogStore;
   /** The state machine's progress, its snapshot methods, and the nodes whose state differs. */

@@ -25,6 +25,7 @@ const HANDSHAKE_LABELS = PORTS.flatMap((port) => REASONS.map((reason) => ({ port
 const DENIAL_LABELS = (['read', 'write', 'none'] as const).map((role) => ({ role }));
 /** The slot of the keyring digest, which follows all counters in shared memory. */
 const DIGEST_INDEX = HANDSHAKE_LABELS.length + DENIAL_LABELS.length;
+const PROBLEMS_INDEX = DIGEST_INDEX + 1;
 
 /**
  * Counts rejected handshakes and denied requests since startup, and holds the digest of the current
@@ -35,7 +36,7 @@ export class AuthMetrics {
   readonly #counters: BigInt64Array;
 
   /** @param memory the `memory` of an instance in another thread. */
-  constructor(memory = new SharedArrayBuffer((DIGEST_INDEX + 1) * 8)) {
+  constructor(memory = new SharedArrayBuffer((PROBLEMS_INDEX + 1) * 8)) {
     this.memory = memory;
     this.#counters = new BigInt64Array(memory);
   }
@@ -61,6 +62,10 @@ export class AuthMetrics {
     Atomics.store(this.#counters, DIGEST_INDEX, BigInt(`0x${digest}`));
   }
 
+  setProblemCount(count: number): void {
+    Atomics.store(this.#counters, PROBLEMS_INDEX, BigInt(count));
+  }
+
   get metrics() {
     const readCounters = <L>(labelSets: readonly L[], firstIndex: number) =>
       labelSets.map(
@@ -69,6 +74,7 @@ export class AuthMetrics {
     return {
       raftmq_handshakes_refused_total: readCounters(HANDSHAKE_LABELS, 0),
       raftmq_requests_denied_total: readCounters(DENIAL_LABELS, HANDSHAKE_LABELS.length),
+      raftmq_key_problems: Number(Atomics.load(this.#counters, PROBLEMS_INDEX)),
     } satisfies MetricValues;
   }
 }

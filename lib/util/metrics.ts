@@ -124,6 +124,7 @@ export const METRICS = {
   raftmq_database_quota_bytes: 'The setting db.quotaBytes, or 0 if no quota is set.',
   raftmq_database_defragmentations_total:
     'Total number of times that the database file was defragmented.',
+  raftmq_key_problems: 'Number of files in the directory access.keys that the node cannot use.',
   raftmq_handshakes_refused_total:
     'Total number of connections rejected during the handshake, by port and reason.',
   raftmq_requests_denied_total:

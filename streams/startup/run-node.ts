@@ -194,6 +194,7 @@ async function start(options: NodeOptions, cleanup: CleanupStack): Promise<Runni
     ...peerOptions,
     limits: computeLimits(config),
     space: setup.space,
+    keyringWatcher,
     accessMetrics: keyringWatcher?.access.counts,
     ...adminServer?.metrics,
     version: version(),

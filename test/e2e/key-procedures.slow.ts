@@ -1,6 +1,6 @@
 /** Runs the procedures of docs/security.md with the commands that it gives. */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { copyFileSync, cpSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { copyFileSync, cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
@@ -13,7 +13,7 @@ const MAIN = fileURLToPath(new URL('../../lib/cli/main.js', import.meta.url));
 const WAIT = { timeoutMs: 60_000 };
 
 /** Follows "Enable authentication", and connects as the client. */
-async function setUp(t: ExecutionContext) {
+async function setUp(t: ExecutionContext, settings = {}) {
   const cwd = temporaryDirectory(t);
   const keys = join(cwd, 'keys');
   const raftmq = (line: string, env = {}): number | null => {
@@ -22,7 +22,7 @@ async function setUp(t: ExecutionContext) {
   };
   t.is(raftmq('keys new'), 0);
   t.is(raftmq('keys add shop --role write'), 0);
-  const cluster = await testCluster(t, { nodes: 1, settings: { access: { keys } } });
+  const cluster = await testCluster(t, { nodes: 1, settings: { ...settings, access: { keys } } });
   const endpoints = [cluster.address(1).client];
   const connect = (file: string) => cluster.connect({ endpoints, keys: join(cwd, file), ...WAIT });
   const client = connect('shop.key_secret');
@@ -110,3 +110,45 @@ const canMount = spawnSync('unshare', ['-m', 'true']).status === 0;
     execFileSync('umount', [secret]);
   }
 });
+
+for (const runtime of ['async', 'threaded']) {
+  test.serial(
+    `a bad client key grants nothing, and is shown until its repair (${runtime})`,
+    async (t) => {
+      const { cwd, keys, raftmq, cluster, endpoints, connect, client, waitForKeys } = await setUp(
+        t,
+        { runtime },
+      );
+      t.is(raftmq('keys add reports --role write'), 0);
+      await waitForKeys();
+      cpSync(keys, join(cwd, 'original'), { recursive: true });
+      const print = (line: string): string =>
+        `${spawnSync(process.execPath, [MAIN, ...line.split(' '), `--endpoints=${endpoints}`, '--access.keys=original'], { cwd }).stdout}`;
+      const get = async (path: string) =>
+        (await fetch(`${cluster.address(1).http}/${path}`)).text();
+      const file = join(keys, 'clients/reports.key');
+      const valid = readFileSync(file, 'utf8');
+      writeFileSync(file, valid.replace('"write"', '"readonly"'));
+      const check = async (): Promise<void> => {
+        await until(
+          'the warning',
+          async () => print('health'),
+          (text) => text.includes('reports.key has the invalid role'),
+        );
+        await retryUntilDone(() => client.put('a', 1));
+        await t.throwsAsync(connect('reports.key_secret').get('a'), { code: 'UNAUTHORIZED' });
+        t.regex(print('keys list'), /cannot use; on its host: .*reports.key/);
+        t.regex(await get('metrics'), /^raftmq_key_problems\S* 1$/m);
+        t.notRegex(await get('status'), /reports/);
+      };
+      await check();
+      await cluster.signal(1, 'SIGTERM');
+      cluster.boot(1);
+      await check();
+      writeFileSync(file, valid);
+      await waitForKeys();
+      t.regex(await get('metrics'), /^raftmq_key_problems\S* 0$/m);
+      await connect('reports.key_secret').put('a', 2);
+    },
+  );
+}

@@ -88,7 +88,10 @@ async function compareWithNodes(
       ...nodeCredentials({ access }),
     });
     try {
-      const { keys } = await client.status();
+      const { keys, keyProblems } = await client.status();
+      // The node has those files, so the advice to copy them would not help.
+      if (keyProblems)
+        return `has key files that it cannot use; on its host: ${keyProblems.join('; ')}`;
       return describeKeyDifference(keyring, access.keys, keys);
     } catch (reason) {
       if (reason instanceof RaftmqError) return reason.message;

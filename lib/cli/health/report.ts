@@ -45,7 +45,10 @@ export function describeMembers(
       ({ message }) => message,
     );
     const state = problems.length === 0 ? 'healthy' : 'unhealthy';
-    const warnings = listWarnings(contact.status, findLeader(survey));
+    const warnings = [
+      ...(contact.status.keyProblems ?? []).map((problem) => `access.keys: ${problem}`),
+      ...listWarnings(contact.status, findLeader(survey)),
+    ];
     const { leader, space } = contact.status;
     const { free, data, dataLimit, stored = 0, quota } = space ?? {};
     const isKnown = free !== undefined && data !== undefined && dataLimit !== undefined;

@@ -422,6 +422,8 @@ export type Status = {
    * authentication.
    */
   readonly keys?: string;
+  /** Why the node cannot use some files of its key directory. Absent if it can use all of them. */
+  readonly keyProblems?: readonly string[];
 };
 
 /** A node's ID and endpoints. Each endpoint has the form `tcp://HOST:PORT`. */

@@ -5,6 +5,7 @@ import { type ClientCredentials, readClientCredentials } from '../../auth/keyrin
 import type * as Dial from '../../transport/dial.ts';
 import { unambiguous } from '../../util/characters.ts';
 import { ConfigError } from '../../util/errors.ts';
+import { emitWarning } from '../common/warning.ts';
 import { type MechanismProbe, probeMechanism } from './probe.ts';
 
 export type ClientAuthOptions = {
@@ -21,7 +22,8 @@ export class ClientAuth {
   readonly acceptedKeys = new Map<string, string | null>();
   keys: ClientCredentials | null = null;
 
-  /** @throws {ConfigError} If the key file cannot be used. */
+  /** @throws {ConfigError} If the key file cannot be used. */ #lastWarning: string | null = null;
+
   constructor(options: ClientAuthOptions = { file: null }) {
     this.#options = options;
     this.#load(options);
@@ -40,7 +42,7 @@ export class ClientAuth {
   }
 
   #load({ file, plain = false }: ClientAuthOptions): void {
-    const keys = file === null ? null : readClientCredentials(file);
+    const keys = file === null ? null : this.#read(file);
     if (file === null && plain) {
       const message = 'plain: requires keys; a client without keys always connects in plaintext';
       throw new ConfigError([message]);
@@ -68,14 +70,29 @@ export class ClientAuth {
   reloadKeys(): void {
     const { file } = this.#options;
     try {
-      // A pipe can be read only once.
-      if (file !== null && statSync(file).isFile()) {
-        const keys = readClientCredentials(file);
+      // A pipe can be read only once, and an application may delete the file after it has connected.
+      if (file !== null && statSync(file, { throwIfNoEntry: false })?.isFile()) {
+        const keys = this.#read(file);
         if (!isDeepStrictEqual(keys, this.keys)) this.keys = keys;
       }
-    } catch {
-      // Keep using the keys that were loaded before.
+    } catch (error) {
+      this.#warnOnce(
+        `the client keeps its previous keys, but its next start will fail: ${(error as Error).message}`,
+      );
     }
+  }
+
+  #read(file: string): ClientCredentials {
+    const problems: string[] = [];
+    const keys = readClientCredentials(file, problems);
+    if (problems.length === 0) this.#lastWarning = null;
+    else this.#warnOnce(`the client ignores a key of a rotation: ${problems.join('; ')}`);
+    return keys;
+  }
+
+  #warnOnce(message: string): void {
+    if (message !== this.#lastWarning) emitWarning(message);
+    this.#lastWarning = message;
   }
 }
 

@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { createServer } from 'node:net';
-import { readKeyring } from '../../auth/keyring.ts';
+import { loadKeyring } from '../../auth/keyring.ts';
 import { findRunningNodes } from '../../storage/data-dir/nodes.ts';
 import { ListenError } from '../../transport/listen.ts';
 import { replaceHost, withoutBrackets } from '../../util/endpoint.ts';
@@ -17,7 +17,7 @@ const portOf = (endpoint: string): number => Number(new URL(endpoint).port || 80
  */
 export async function checkChanges(path: string, options: EmbeddedOptions): Promise<void> {
   const { config, id, addressesFrom } = options;
-  if (config.access.keys) readKeyring(config.access.keys);
+  if (config.access.keys) loadKeyring(config.access.keys);
   const [running] = findRunningNodes(path);
   const own = config.nodes.find((node) => node.id === id);
   if (!running || !own) return;

@@ -27,6 +27,8 @@ export type PeerFindings = {
   readonly machineVersions: ReadonlyMap<NodeId, number>;
   /** The latest result of the `HealthMonitor`. Absent until the node's first turn. */
   readonly health?: HealthReport;
+  /** Why key files are unusable. They are not part of `health`, which HTTP serves without a login. */
+  readonly keyProblems?: readonly string[];
 };
 
 /** Shares the findings of the handshake and of the health monitor with the rest of the node. */

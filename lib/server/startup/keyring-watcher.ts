@@ -1,19 +1,20 @@
 import type { Config } from '../../../config/schema.ts';
 import {
   computeKeyringDigest,
-  createKeyringPoller,
   type Keyring,
   listRevocableFiles,
-  readKeyring,
+  loadKeyring,
 } from '../../auth/keyring.ts';
+import { createKeyringPoller } from '../../auth/keyring-poller.ts';
 import { AuthMetrics } from '../../transport/auth-metrics.ts';
 import type { AuthOptions } from '../../transport/authenticator.ts';
 import type { KeyringTarget } from '../../transport/network.ts';
-import { ConfigError } from '../../util/errors.ts';
 import type { LogFields, Logger } from '../../util/logger.ts';
 import { findMountedFiles } from '../../util/mounts.ts';
 
 const POLL_INTERVAL_MS = 2000;
+/** Every status reply carries the problems, and one wrong copy can cause one for each client. */
+const PROBLEMS_MAX = 5;
 
 /** Holds the node's keyring, and reloads it when the key directory changes. */
 export class KeyringWatcher {
@@ -22,12 +23,14 @@ export class KeyringWatcher {
   readonly #logger: Logger;
   /** The most recently loaded keyring. */
   keyring: Keyring;
+  /** Why files in the directory are unusable. */
+  problems: readonly string[] = [];
   #timer: NodeJS.Timeout | undefined;
   #isClosed = false;
 
   /**
    * Loads the keyring. Returns null if the configuration does not enable authentication.
-   * @throws {ConfigError} if the keys are missing or invalid.
+   * @throws {ConfigError} if the cluster key is missing or invalid.
    */
   static read({ access: { keys, plain } }: Config, logger: Logger): KeyringWatcher | null {
     return keys === '' ? null : new KeyringWatcher(keys, plain, logger);
@@ -35,10 +38,12 @@ export class KeyringWatcher {
 
   constructor(directory: string, plain: AuthOptions['plain'], logger: Logger) {
     this.#logger = logger;
-    this.keyring = readKeyring(directory);
-    this.#readIfChanged = createKeyringPoller(directory, this.keyring);
+    const loaded = loadKeyring(directory);
+    this.keyring = loaded.keyring;
+    this.#readIfChanged = createKeyringPoller(directory, loaded);
     this.access = { keyring: this.keyring, plain, counts: new AuthMetrics() };
     this.access.counts.keyringDigest = computeKeyringDigest(this.keyring);
+    this.#report(loaded.problems);
     if (plain !== 'never') logger.warn('access.moving', { plain });
     for (const path of findMountedFiles(listRevocableFiles(directory)))
       logger.warn('access.mounted', { path, command: 'keys' });
@@ -49,13 +54,13 @@ export class KeyringWatcher {
     const poll = async (): Promise<void> => {
       const result = await this.#readIfChanged();
       if (this.#isClosed) return;
-      if (result instanceof ConfigError) {
-        this.#logger.error('access.fault', { problem: result.problems.join('; ') });
-      } else if (result !== null) {
-        this.#logChanges(result);
-        this.keyring = result;
-        network.setKeyring(result);
-        this.access.counts.keyringDigest = computeKeyringDigest(result);
+      if (result !== null) {
+        const { keyring, problems } = result;
+        this.#logChanges(keyring);
+        this.keyring = keyring;
+        network.setKeyring(keyring);
+        this.access.counts.keyringDigest = computeKeyringDigest(keyring);
+        this.#report(problems);
       }
       this.watch(network);
     };
@@ -65,6 +70,16 @@ export class KeyringWatcher {
   close(): void {
     this.#isClosed = true;
     clearTimeout(this.#timer);
+  }
+
+  #report(problems: readonly string[]): void {
+    const omitted = problems.length - PROBLEMS_MAX;
+    this.problems =
+      omitted > 0
+        ? [...problems.slice(0, PROBLEMS_MAX), `the node's log has ${omitted} more`]
+        : problems;
+    this.access.counts.setProblemCount(problems.length);
+    if (problems.length > 0) this.#logger.error('access.fault', { problem: problems.join('; ') });
   }
 
   #logChanges(keyring: Keyring): void {

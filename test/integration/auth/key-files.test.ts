@@ -23,11 +23,12 @@ import {
 } from '../../../lib/auth/edit-keys.ts';
 import { shellQuote } from '../../../lib/auth/key-file.ts';
 import {
-  createKeyringPoller,
-  type Keyring,
+  loadKeyring,
   readClientCredentials,
   readKeyring,
+  reloadKeyring,
 } from '../../../lib/auth/keyring.ts';
+import { createKeyringPoller } from '../../../lib/auth/keyring-poller.ts';
 import { ConfigError } from '../../../lib/util/errors.ts';
 import { startInProcessCluster } from '../../support/in-process-cluster.ts';
 import { testIf } from '../../support/prerequisite.ts';
@@ -210,11 +211,9 @@ test('readKeyring reports all problems together and ignores unrelated files', (t
 
 test('the keyring poller reports added and removed keys, and reports an error only once', async (t) => {
   const { outputDirectory, keys } = createKeys(t);
-  const names = (found: Keyring | ConfigError | null) =>
-    found && 'clients' in found ? [...found.clients.values()].map(({ name }) => name) : found;
-  const keyring = readKeyring(keys);
-  t.deepEqual(names(keyring), ['alice']);
-  const poll = createKeyringPoller(keys, keyring);
+  const poll = createKeyringPoller(keys, loadKeyring(keys));
+  const names = (found: Awaited<ReturnType<typeof poll>>) =>
+    found && [...found.keyring.clients.values()].map(({ name }) => name);
   t.is(await poll(), null);
   addClient(keys, 'bob', 'read', { publicFile: null, outputDirectory });
   t.deepEqual(names(await poll()), ['alice', 'bob']);
@@ -222,8 +221,7 @@ test('the keyring poller reports added and removed keys, and reports an error on
   t.deepEqual(names(await poll()), ['bob']);
   const broken = join(keys, 'clients/carol.key');
   writeFileSync(broken, 'half of a file');
-  const error = await poll();
-  t.regex(error instanceof ConfigError ? error.message : '', /carol\.key/);
+  t.regex(String((await poll())?.problems), /carol\.key/);
   t.is(await poll(), null);
   rmSync(broken);
   t.deepEqual(names(await poll()), ['bob']);
@@ -235,21 +233,15 @@ test('a broken key file does not keep a revoked key or role valid', async (t) =>
   for (const name of ['bob', 'carol'])
     addClient(keys, name, 'admin', { publicFile: null, outputDirectory });
   createClusterKeys(keys, 'next');
-  const poll = createKeyringPoller(keys, readKeyring(keys));
+  const poll = createKeyringPoller(keys, loadKeyring(keys));
   writeFileSync(join(keys, 'clients/carol.key'), 'half of a file');
-  t.true((await poll()) instanceof ConfigError);
+  t.is((await poll())?.problems.length, 1);
   removeKeys(keys, 'alice');
   rmSync(join(keys, 'next.key_secret'));
   const bob = join(keys, 'clients/bob.key');
   writeFileSync(bob, readFileSync(bob, 'utf8').replace('"admin"', '"read"'));
-  const { clients, rotationPairs } = (await poll()) as Keyring;
-  t.deepEqual(
-    [...clients.values()],
-    [
-      { name: 'bob', role: 'read' },
-      { name: 'carol', role: 'admin' },
-    ],
-  );
+  const { clients = [], rotationPairs } = (await poll())?.keyring ?? {};
+  t.deepEqual([...clients.values()], [{ name: 'bob', role: 'read' }]);
   t.deepEqual(rotationPairs, []);
   t.is(await poll(), null);
 });
@@ -364,4 +356,55 @@ test('raftmq keys creates keys and lists which nodes use them', async (t) => {
 test('shellQuote turns a path into one shell word', (t) => {
   t.is(shellQuote('keys/a.key'), 'keys/a.key');
   t.is(shellQuote("it's $HOME"), `'it'\\''s $HOME'`);
+});
+
+const BAD_FILES: Record<string, [(alice: string) => string, string, string[]]> = {
+  'a mistyped role': [(text) => text.replace('"write"', '"writer"'), 'clients/alice.key', []],
+  'an empty client key': [() => '', 'clients/bob.key', ['write']],
+  'an invalid name': [(text) => text, 'clients/alice copy.key', ['write']],
+  'a copy with a higher role': [
+    (text) => text.replace('"write"', '"admin"'),
+    'clients/a.key',
+    ['write'],
+  ],
+  'a damaged next secret': [() => 'half', 'next.key_secret', ['write']],
+  'a damaged next public key': [() => 'half', 'next.key', ['write']],
+};
+for (const [description, [edit, file, roles]] of Object.entries(BAD_FILES)) {
+  test(`a start and a reload have the same keys with ${description}`, (t) => {
+    const { keys } = createKeys(t);
+    const running = readKeyring(keys);
+    writeFileSync(join(keys, file), edit(readFileSync(join(keys, 'clients/alice.key'), 'utf8')));
+    const started = loadKeyring(keys);
+    t.deepEqual(reloadKeyring(keys, running), started);
+    t.deepEqual(
+      [...started.keyring.clients.values()].map(({ role }) => role),
+      roles,
+    );
+    t.is(started.problems.length, 1);
+    t.notThrows(() => readClientCredentials(join(keys, 'cluster.key_secret')));
+  });
+}
+
+test('a running node keeps the key of its peers if the previous key is unusable after a switch', (t) => {
+  const { keys } = createKeys(t);
+  createClusterKeys(keys, 'next');
+  const running = readKeyring(keys);
+  switchClusterKeys(keys);
+  chmodSync(join(keys, 'previous.key_secret'), 0o644);
+  t.deepEqual(reloadKeyring(keys, running).keyring, running);
+});
+
+test('an unsafe or missing key directory is reported, and authorizes no new key', async (t) => {
+  const { keys, outputDirectory } = createKeys(t);
+  const loaded = loadKeyring(keys);
+  const poll = createKeyringPoller(keys, loaded);
+  await poll();
+  chmodSync(keys, 0o777);
+  t.regex(String((await poll())?.problems), /cannot restart: .* writable by all/);
+  addClient(keys, 'bob', 'admin', { publicFile: null, outputDirectory });
+  removeKeys(keys, 'alice');
+  t.is((await poll())?.keyring.clients.size, 0);
+  rmSync(keys, { recursive: true });
+  t.deepEqual(reloadKeyring(keys, loaded.keyring).keyring, loaded.keyring);
 });

@@ -142,6 +142,7 @@ tests:
 
       - { series: 'raftmq_handshakes_refused_total{job="NodesRefused", port="peer"}', values: '0+1x60' }
       - { series: 'raftmq_handshakes_refused_total{job="NodesRefused", port="client"}', values: '0+9x60' }
+      - { series: 'raftmq_key_problems{job="KeysUnusable"}', values: '1x60' }
       - { series: 'raftmq_cluster_version_spoken{job="UpgradeUnfinished", instance="a"}', values: '3x60' }
       - { series: 'raftmq_cluster_version{job="UpgradeUnfinished"}', values: '2x60' }
       - { series: 'raftmq_log_messages_total{job="ErrorsLogged", level="error"}', values: '0x50 1x10' }
@@ -188,6 +189,7 @@ tests:
           - { labels: '{alertname="RaftmqQueueNearlyFull", job="QueueNearlyFull"}', value: 1 }
           - { labels: '{alertname="RaftmqQueueNearlyFull", job="QueueNearlyFull2"}', value: 1 }
           - { labels: '{alertname="RaftmqNodesRefused", job="NodesRefused"}', value: 1 }
+          - { labels: '{alertname="RaftmqKeysUnusable", job="KeysUnusable"}', value: 1 }
           - { labels: '{alertname="RaftmqErrorsLogged", job="ErrorsLogged"}', value: 1 }
       # The upgrade alert stays pending for a day.
       - expr: count by (alertname, job) (ALERTS{alertstate="pending"})

@@ -21,7 +21,14 @@ const SAMPLE_GAP_MS_MAX = 1000;
 
 type MonitorContext = Pick<
   RaftContext,
-  'clock' | 'identity' | 'network' | 'stateMachine' | 'serviceMetrics' | 'snapshots' | 'space'
+  | 'clock'
+  | 'identity'
+  | 'keyringWatcher'
+  | 'network'
+  | 'stateMachine'
+  | 'serviceMetrics'
+  | 'snapshots'
+  | 'space'
 >;
 
 /**
@@ -82,7 +89,8 @@ export class HealthMonitor {
     });
     const health =
       role.name === 'leader' ? this.#judgeCluster(state, role, problems) : { problems };
-    this.#peerStatus.update({ health });
+    const keyProblems = this.#context.keyringWatcher?.problems;
+    this.#peerStatus.update({ health, ...(keyProblems && { keyProblems }) });
     if (leader !== null && leader !== id && isVoter(configuration, id)) {
       this.#reports.update(leader, isSpare(problems));
     }

@@ -59,10 +59,12 @@ const HANDLERS: {
 } = {
   status: (context, status) => {
     const { quorumId } = context;
+    const { keyProblems = [] } = context.peerStatus?.current ?? {};
     const customWrites = listCustomWrites(context);
     return {
       ok: true,
       ...buildStatusReply(context, status),
+      ...(keyProblems.length > 0 && { keyProblems }),
       ...(quorumId !== undefined && { quorumId }),
       ...(customWrites.length > 0 && { customWrites }),
       ...(keepsKeyOrder(context.stateMachine, status) && { keyOrder: true }),

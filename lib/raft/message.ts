@@ -66,7 +66,8 @@ type Messages = {
    * - `resume`: a chunk was out of order, so the leader must go back to `offset`.
    * - `complete`: the whole file is verified and durable.
    *
-   * This reply never advances the match index; only an AppendEntriesReply does.
+   * This reply never advances the match index; only an AppendEntriesReply does. `repliedAt` is the
+   * time on the follower's monotonic clock, which only the runtime uses.
    */
   InstallSnapshotReply: {
     index: Index;
@@ -74,6 +75,7 @@ type Messages = {
     offset: number;
     granted: number;
     result: 'continue' | 'resume' | 'complete';
+    repliedAt?: number;
   };
 
   /**

@@ -376,6 +376,8 @@ const RECEIVED: is.Codec<Omit<Input<'Received'>, 'kind'>> = {
   encode(fields, { from, message, costs }) {
     fields.push(from);
     MESSAGE.encode(fields, message);
+    // The core does not read this last field, so it is not part of the recording format.
+    if (message.kind === 'InstallSnapshotReply' && message.repliedAt !== undefined) fields.pop();
     if (costs) COSTS.encode(fields, costs);
   },
 };

@@ -135,6 +135,8 @@ export function createRaftMessageCodecs(
       /** The offset up to which the leader may send. */
       granted: is.index,
       result: is.oneOf('continue', 'resume', 'complete'),
+      /** It is sent only when it is set, which requires cluster version 9. */
+      repliedAt: is.trailing(is.safeUint),
     }),
     // `handOvers` is sent only when it is set, which requires cluster version 8.
     TimeoutNow: is.struct({ term: is.term, handOvers: is.trailing(is.index) }),

@@ -1,6 +1,7 @@
 import { isSameSnapshot, type Snapshot } from '../../raft/log/snapshot.ts';
+import { isFeatureEnabled } from '../../raft/membership/cluster-version.ts';
 import type { Message } from '../../raft/message.ts';
-import type { Millis, NodeId } from '../../raft/types.ts';
+import type { Millis, NodeId, Term } from '../../raft/types.ts';
 import type { SnapshotDownload } from '../../storage/snapshot/content.ts';
 import { CHECK_MS } from '../../storage/space/intervals.ts';
 import { isNoSpaceError } from '../../storage/space/volume.ts';
@@ -25,6 +26,8 @@ export type SnapshotChunk = { readonly from: NodeId; readonly message: Message<'
 export class SnapshotReceiver {
   readonly #context: SnapshotContext;
   #current: { readonly snapshot: Snapshot; readonly download: SnapshotDownload } | null = null;
+  /** The last completed transfer. Probes for it queue up while its file is verified and synced. */
+  #completed: { readonly snapshot: Snapshot; readonly term: Term } | null = null;
   /** The index of the last snapshot for which a lack of space was logged. */
   #reportedIndex = 0;
   #retryAt: Millis = Number.NEGATIVE_INFINITY;
@@ -55,8 +58,10 @@ export class SnapshotReceiver {
   }
 
   async receive({ from, message }: SnapshotChunk): Promise<SnapshotEvent | null> {
-    const { snapshot } = message;
-    if (snapshot.index <= this.#context.getStatus().commit) {
+    const { snapshot, term } = message;
+    const isCompleted =
+      this.#completed?.term === term && isSameSnapshot(this.#completed.snapshot, snapshot);
+    if (isCompleted || snapshot.index <= this.#context.getStatus().commit) {
       await this.#abandon();
       this.#reply(from, snapshot, snapshot.bytes, 'complete');
       return null;
@@ -69,7 +74,7 @@ export class SnapshotReceiver {
     const { incoming } = this.#context.transfers;
     if (incoming) incoming.done = receivedBytes;
     if (outcome === 'no-room') this.#reply(from, snapshot, receivedBytes, 'resume', false);
-    else if (download?.offset === snapshot.bytes) return this.#finish(download, snapshot, from);
+    else if (download?.offset === snapshot.bytes) return this.#finish(download, message, from);
     else this.#reply(from, snapshot, receivedBytes, outcome);
     return null;
   }
@@ -125,11 +130,12 @@ export class SnapshotReceiver {
 
   async #finish(
     download: SnapshotDownload,
-    snapshot: Snapshot,
+    { snapshot, term }: Message<'InstallSnapshot'>,
     from: NodeId,
   ): Promise<SnapshotEvent> {
     this.#clear();
     const isIntact = (await download.finish()) === 'complete';
+    if (isIntact) this.#completed = { snapshot, term };
     if (isIntact) this.#reply(from, snapshot, snapshot.bytes, 'complete');
     else this.#reply(from, snapshot, 0, 'resume');
     const inputs = isIntact ? [{ kind: 'SnapshotReceived', snapshot } as const] : [];
@@ -151,16 +157,28 @@ export class SnapshotReceiver {
 
   #reply(
     to: NodeId,
-    { index, checksum }: Snapshot,
+    { index, checksum, configuration }: Snapshot,
     offset: number,
     result: Message<'InstallSnapshotReply'>['result'],
     hasRoom = true,
   ): void {
-    const { chunkBytes, getStatus } = this.#context;
+    const { chunkBytes, clock, getStatus } = this.#context;
     const granted = offset + (hasRoom ? CREDIT_CHUNKS * chunkBytes : 0);
     const { term } = getStatus();
     const kind = 'InstallSnapshotReply';
+    // A new node knows the cluster version only from the snapshot.
+    const hasTime = isFeatureEnabled(configuration, 'snapshotReplyTime');
+    const time = hasTime && { repliedAt: Math.round(clock.now()) };
     // If this reply is lost, the leader probes again.
-    sendToPeer(this.#context, to, { kind, term, index, checksum, offset, granted, result });
+    sendToPeer(this.#context, to, {
+      kind,
+      term,
+      index,
+      checksum,
+      offset,
+      granted,
+      result,
+      ...time,
+    });
   }
 }

@@ -14,6 +14,8 @@ export type WindowSample = {
   /** The bytes that were in flight once the chunk had been sent, including the chunk. */
   readonly inflightBytes: number;
   readonly roundTripMs: Millis;
+  /** The part of the round trip by which the reply was late (see `ReplyDelay`). */
+  readonly replyDelayMs: Millis;
 };
 
 /**
@@ -28,7 +30,7 @@ export class SendWindow {
   readonly #targetDelayMs: Millis;
   /** The round-trip time without queueing. */
   #baseMs = Number.POSITIVE_INFINITY;
-  readonly #recentMs: Millis[] = [];
+  readonly #recent: WindowSample[] = [];
 
   /** @param targetDelayMs the time that the transfer may add to other messages on its link. */
   constructor(targetDelayMs: Millis) {
@@ -41,12 +43,13 @@ export class SendWindow {
 
   /** The longest recent round trip, or null if none has been measured. */
   get roundTripMs(): Millis | null {
-    return this.#recentMs.length === 0 ? null : Math.max(...this.#recentMs);
+    return this.#recent.length === 0 ? null : Math.max(...this.#recent.map((it) => it.roundTripMs));
   }
 
-  onAcknowledged({ chunkBytes, inflightBytes, roundTripMs }: WindowSample): void {
-    if (this.#recentMs.push(roundTripMs) > SAMPLE_COUNT) this.#recentMs.shift();
-    const currentMs = Math.min(...this.#recentMs);
+  onAcknowledged(sample: WindowSample): void {
+    const { chunkBytes, inflightBytes } = sample;
+    if (this.#recent.push(sample) > SAMPLE_COUNT) this.#recent.shift();
+    const currentMs = Math.min(...this.#recent.map(measureLinkMs));
     // Delay that remains at the smallest window comes from other traffic or a new route. Yielding
     // to it would only starve the transfer, so it becomes part of the base.
     const isSmallest = inflightBytes <= WINDOW_BYTES_MIN;
@@ -56,10 +59,19 @@ export class SendWindow {
       // Aim for half of the target. The link delivered `inflightBytes` in `currentMs`.
       const fitting = (inflightBytes * (this.#baseMs + this.#targetDelayMs / 2)) / currentMs;
       this.#resize(Math.min(this.bytes, Math.max(fitting, this.bytes - chunkBytes)));
-    } else if (roundTripMs - this.#baseMs < this.#targetDelayMs / 2) {
+    } else if (this.#hasRoom(sample)) {
       // A window that the follower's credit keeps from being used must not keep growing.
       this.#resize(Math.max(this.bytes, Math.min(this.bytes + chunkBytes, 2 * inflightBytes)));
     }
+  }
+
+  /** A busy leader sends bursts, whose first chunk never queues, so the previous chunk counts too. */
+  #hasRoom(latest: WindowSample): boolean {
+    const previous = this.#recent.at(-2) ?? latest;
+    return (
+      measureLinkMs(latest) - this.#baseMs < this.#targetDelayMs / 2 &&
+      measureLinkMs(previous) - this.#baseMs <= this.#targetDelayMs
+    );
   }
 
   onLoss(): void {
@@ -69,4 +81,8 @@ export class SendWindow {
   #resize(bytes: number): void {
     this.bytes = Math.max(WINDOW_BYTES_MIN, Math.floor(bytes));
   }
+}
+
+function measureLinkMs({ roundTripMs, replyDelayMs }: WindowSample): Millis {
+  return roundTripMs - replyDelayMs;
 }

@@ -3,6 +3,7 @@ import type { SnapshotAction } from '../../raft/output.ts';
 import type { Millis } from '../../raft/types.ts';
 import { Timer } from '../timer.ts';
 import { type SnapshotContext, sendToPeer } from './context.ts';
+import { ReplyDelay } from './reply-delay.ts';
 import { SendWindow } from './send-window.ts';
 import type { OutgoingSnapshot } from './transfers.ts';
 
@@ -48,6 +49,7 @@ export class SnapshotSender {
   /** The progress that `status` reports. `done` is the offset acknowledged by the follower. */
   readonly #progress: OutgoingSnapshot;
   readonly #window: SendWindow;
+  readonly #replyDelay = new ReplyDelay();
   /** The unacknowledged chunks, oldest first. */
   #inflight: SentChunk[] = [];
   #sentOffset = 0;
@@ -91,13 +93,14 @@ export class SnapshotSender {
     return (this.#context.store.newest?.index ?? 0) > this.action.snapshot.index;
   }
 
-  onReply({ index, checksum, offset, granted, result }: Message<'InstallSnapshotReply'>): void {
+  onReply(reply: Message<'InstallSnapshotReply'>): void {
+    const { index, checksum, offset, granted, result } = reply;
     const { snapshot } = this.action;
     if (this.#isStopped || index !== snapshot.index || checksum !== snapshot.checksum) return;
     if (result === 'complete') return this.#finish(true);
     // The log is kept for a transfer, so one that waits for disk space must not hold it back.
     if (granted <= offset && this.#isOutdated) return this.#finish(false);
-    if (offset > this.#progress.done) this.#acknowledge(offset, result === 'continue');
+    if (offset > this.#progress.done) this.#acknowledge(reply);
     // The follower has discarded data, after a failed checksum or a restart.
     else if (result === 'resume' && offset < this.#progress.done) this.#rewind(offset);
     const isMissingChunks = result === 'resume' && offset < this.#sentOffset;
@@ -109,17 +112,19 @@ export class SnapshotSender {
     this.#sendNextChunk();
   }
 
-  /** @param isTimely false if the reply is to a probe, and so says nothing about the delay. */
-  #acknowledge(offset: number, isTimely: boolean): void {
+  #acknowledge({ offset, result, repliedAt }: Message<'InstallSnapshotReply'>): void {
     this.#resendTimer.stop();
     this.#progress.done = offset;
     this.#sentOffset = Math.max(this.#sentOffset, offset);
     const chunk = this.#inflight.find(({ end }) => end === offset);
     this.#inflight = this.#inflight.filter(({ end }) => end > offset);
-    if (!isTimely || !chunk || chunk.sentAt === null) return;
+    // The reply to a probe says nothing about the delay.
+    if (result !== 'continue' || !chunk || chunk.sentAt === null) return;
     this.#backoff = 1;
-    const roundTripMs = this.#context.clock.now() - chunk.sentAt;
-    this.#window.onAcknowledged({ ...chunk, roundTripMs });
+    const now = this.#context.clock.now();
+    const replyDelayMs =
+      repliedAt === undefined ? 0 : this.#replyDelay.measure(chunk.sentAt, repliedAt, now);
+    this.#window.onAcknowledged({ ...chunk, roundTripMs: now - chunk.sentAt, replyDelayMs });
   }
 
   #timeoutMs(minMs: Millis): Millis {

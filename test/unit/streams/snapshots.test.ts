@@ -2,6 +2,7 @@ import test from 'ava';
 import { NEVER, Subject } from 'rxjs';
 import { decodePeerMessage, type NodeIdentity } from '../../../lib/protocol/peer/envelope.ts';
 import type { Snapshot } from '../../../lib/raft/log/snapshot.ts';
+import { NEWEST_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
 import { bootstrapConfiguration, votersOnly } from '../../../lib/raft/membership/quorum.ts';
 import type { Message } from '../../../lib/raft/message.ts';
 import type { Output } from '../../../lib/raft/output.ts';
@@ -274,15 +275,20 @@ type Link = {
   readonly roundTripMs: number;
   /** Returns the extra delay of a message, or null if it is lost. */
   readonly disturb?: (now: number, i: number) => number | null;
+  /** Returns how long each turn of the leader's event loop takes. By default, it is never busy. */
+  readonly turnMs?: () => number;
+  /** Returns the time on the follower's clock. */
+  readonly followerTime?: (now: number) => number;
+  readonly version?: number;
 };
 
 /** Transfers a snapshot through a FIFO link with an unlimited buffer, in simulated time. */
-async function transferOver(
-  { kbitPerSecond, roundTripMs, disturb = () => 0 }: Link,
-  bytes: number,
-) {
+async function transferOver(link: Link, bytes: number) {
+  const { kbitPerSecond, roundTripMs, disturb = () => 0, turnMs } = link;
+  const { followerTime = (now) => now + 1e6, version = NEWEST_VERSION } = link;
+  const configuration = { ...votersOnly([1, 2]), version };
   const [source, chunkBytes, headerBytes] = [new MemorySnapshots(), 256 * 1024, 500];
-  const snapshot = { ...createSnapshotFile(9, 0).snapshot, bytes };
+  const snapshot = { ...createSnapshotFile(9, 0).snapshot, configuration, bytes };
   const from = createSender(
     source,
     source.add({ snapshot, content: Buffer.alloc(bytes) }),
@@ -294,7 +300,10 @@ async function transferOver(
     download.offset += length;
   };
   target.receive = async () => Object.assign(download, { write });
-  const to = createReceiver(target, 0, chunkBytes);
+  let arrivedAt = 0;
+  const to = createReceiver(target, 0, chunkBytes, {
+    clock: { now: () => followerTime(arrivedAt) },
+  });
   const inTransit: { readonly at: number; readonly message: Message<'InstallSnapshot'> }[] = [];
   const { clock } = from;
   let [busyUntil, sentBytes, queuedMsMax, count] = [0, 0, 0, 0];
@@ -309,18 +318,77 @@ async function transferOver(
       if (extraMs !== null) inTransit.push({ at: busyUntil + roundTripMs + extraMs, message });
     }
     const waitMs = Math.max(0, (inTransit[0]?.at ?? Infinity) - clock.now());
-    clock.advance(Math.min(waitMs, 100));
-    const arrived = waitMs <= 100 ? inTransit.shift() : undefined;
-    for (const reply of arrived ? (await to.receive(arrived.message)).replies : []) {
-      from.sender.onReply(reply);
+    clock.advance(turnMs?.() ?? Math.min(waitMs, 100));
+    const notDue = inTransit.findIndex(({ at }) => at > clock.now());
+    const dueCount = notDue === -1 ? inTransit.length : notDue;
+    for (const { at, message } of inTransit.splice(0, turnMs ? dueCount : Number(waitMs <= 100))) {
+      arrivedAt = Math.max(arrivedAt, at);
+      for (const reply of (await to.receive(message)).replies) from.sender.onReply(reply);
     }
   }
   return { seconds: clock.now() / 1000, sentShare: sentBytes / bytes, queuedMsMax };
 }
 
+/** Returns the seeded turns of a busy leader, which take 10 to 200 ms. */
+function createBusyTurns(seed: number): () => number {
+  let state = seed;
+  return () => {
+    state = (state * 48271) % 2147483647;
+    return 10 + (state % 190);
+  };
+}
+
+test('a busy leader sends a snapshot over a fast link at half the rate of a backup or more', async (t) => {
+  const bytes = 16 << 20;
+  for (let seed = 1; seed <= 5; seed += 1) {
+    // A backup makes three requests, and then reads 128 KiB per turn, which doubles up to 2 MiB.
+    const backupTurns = 3 + 4 + bytes / (2 << 20);
+    const nextTurnMs = createBusyTurns(seed);
+    let turns = 0;
+    const turnMs = (): number => {
+      turns += 1;
+      return nextTurnMs();
+    };
+    await transferOver({ kbitPerSecond: 1e6, roundTripMs: 1, turnMs }, bytes);
+    t.true(turns <= 2 * backupTurns, `seed ${seed}: ${turns} turns`);
+  }
+});
+
+test('a follower adds its time to a reply only from cluster version 9', async (t) => {
+  for (const version of [8, 9]) {
+    const configuration = { ...votersOnly([1, 2]), version };
+    const snapshot = { ...createSnapshotFile(9, 25).snapshot, configuration };
+    const { replies } = await createReceiver().receive(probe(snapshot));
+    t.is(replies[0]?.repliedAt, version === 9 ? 0 : undefined);
+  }
+});
+
+test('a snapshot counts as received once, although probes follow its last chunk', async (t) => {
+  const { snapshot, content } = createSnapshotFile(9, 10);
+  const to = createReceiver();
+  t.like((await to.receive({ ...probe(snapshot), chunk: content })).event, { kind: 'received' });
+  t.like(await to.receive(probe(snapshot)), { event: null, replies: [{ result: 'complete' }] });
+});
+
+const NARROW_LINK: Link = { kbitPerSecond: 3000, roundTripMs: 1 };
+
 /** Each case has a link, a snapshot size, and limits on the simulated duration and queueing delay. */
 const LINK_CASES: Readonly<Record<string, readonly [Link, number, number, number]>> = {
-  '3 Mbit/s': [{ kbitPerSecond: 3000, roundTripMs: 1 }, 3e6, 10, 150],
+  '3 Mbit/s': [NARROW_LINK, 3e6, 10, 150],
+  '3 Mbit/s, at cluster version 8': [{ ...NARROW_LINK, version: 8 }, 1e6, 4, 150],
+  '3 Mbit/s, from a busy leader': [{ ...NARROW_LINK, turnMs: createBusyTurns(7) }, 3e6, 20, 150],
+  '3 Mbit/s, to a follower whose clock starts again': [
+    { ...NARROW_LINK, followerTime: (now) => (now < 1000 ? now + 1e6 : now) },
+    1e6,
+    4,
+    150,
+  ],
+  '256 kbit/s, to a follower with a slow clock': [
+    { kbitPerSecond: 256, roundTripMs: 40, followerTime: (now) => now * 0.997 },
+    2e6,
+    100,
+    250,
+  ],
   '256 kbit/s': [{ kbitPerSecond: 256, roundTripMs: 40 }, 3e5, 15, 250],
   '16 kbit/s': [{ kbitPerSecond: 16, roundTripMs: 40 }, 5e4, 45, 4000],
   'a long round trip': [{ kbitPerSecond: 50_000, roundTripMs: 1200 }, 8e6, 30, 150],

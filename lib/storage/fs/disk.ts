@@ -35,6 +35,11 @@ export interface DiskFile {
   read(position: number, length: number, scratch?: Buffer): Promise<Buffer>;
   /** Writes all of `bytes` to the page cache, blocking this thread for a few microseconds. */
   write(position: number, bytes: readonly Uint8Array[]): void;
+  /**
+   * Keeps the next write, which ends at `end`, from taking more blocks than it needs. If that write
+   * fails or is lost, the file may end with zeros.
+   */
+  preventPreallocation?(end: number): void;
   /** Makes all earlier writes durable (fdatasync) without blocking this thread. */
   sync(): Promise<void>;
   /**

@@ -147,6 +147,7 @@ async function openFile(path: string, name: string, flags: string): Promise<Disk
       throw storageError(action, path, error);
     }
   };
+  let isXfs: boolean | undefined;
   return {
     name,
     size: async () => wrapErrors('inspect', () => fs.fstatSync(fd).size),
@@ -164,6 +165,12 @@ async function openFile(path: string, name: string, flags: string): Promise<Disk
         position += part.length;
       }
     },
+    // XFS reserves up to the length of a file again, but only for a write beyond its end.
+    preventPreallocation: (end) =>
+      wrapErrors('write', () => {
+        isXfs ??= isOnXfs(path);
+        if (isXfs && end > fs.fstatSync(fd).size) fs.ftruncateSync(fd, end);
+      }),
     sync() {
       const synced = new Promise<void>((resolve, reject) => {
         fs.fdatasync(fd, (error) => (error ? reject(error) : resolve()));
@@ -173,6 +180,17 @@ async function openFile(path: string, name: string, flags: string): Promise<Disk
     syncBlocking: () => wrapErrors('sync', () => fs.fdatasyncSync(fd)),
     close: async () => wrapErrors('close', () => fs.closeSync(fd)),
   };
+}
+
+/** The type that statfs(2) reports for XFS. */
+const XFS_TYPE = 0x58465342;
+
+function isOnXfs(path: string): boolean {
+  try {
+    return fs.statfsSync(path).type === XFS_TYPE;
+  } catch {
+    return false; // Some FUSE file systems do not support the call.
+  }
 }
 
 async function readAll(

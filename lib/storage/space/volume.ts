@@ -2,6 +2,7 @@ import { join } from 'node:path';
 import { formatBytes } from '../../util/bytes.ts';
 import { StorageError } from '../../util/errors.ts';
 import type { Disk, DiskFile } from '../fs/disk.ts';
+import { classifyFileName } from '../snapshot/format.ts';
 import { hasAllocatedRoom } from '../wal/allocated-room.ts';
 import { realVolumeFiles, type VolumeFiles } from './volume-files.ts';
 
@@ -87,6 +88,8 @@ export function leavingSpace(disk: Disk, volume: FreeSpace): Disk {
       if (volume.freeBytes < bytes + HEADROOM_BYTES) {
         throw noSpaceError(`write ${join(disk.path, file.name)}`, volume);
       }
+      // The budget has room for one copy only. A download is exempt, because it resumes at its length.
+      if (classifyFileName(file.name) !== 'part') file.preventPreallocation?.(position + bytes);
       file.write(position, parts);
     },
   });

@@ -23,8 +23,15 @@ export type DiskUsage = {
   readonly database: number;
   /** The size of all snapshot files, including incomplete ones. */
   readonly snapshots: number;
+  /** The length of the newest snapshot. The other sizes include blocks beyond the end of a file. */
   readonly newestSnapshot: number;
 };
+
+/** A file with its length, and with the size of its blocks if the disk is a real one. */
+type MeasuredFile = FileSize & { readonly allocatedBytes?: number };
+
+/** The unit of `blocks` in the result of `stat`, on every file system. */
+const STAT_BLOCK_BYTES = 512;
 
 /** A node's access to its disk space. Tests and the simulator replace the disk. */
 export type NodeSpace = {
@@ -72,8 +79,8 @@ export function createNodeSpace(
 /** The files of the log and of the snapshots must be sorted by name. */
 export function measureDisk(
   volume: Volume,
-  log: readonly FileSize[],
-  snapshots: readonly FileSize[],
+  log: readonly MeasuredFile[],
+  snapshots: readonly MeasuredFile[],
   database: number,
 ): DiskUsage {
   const segments = log.filter(({ name }) => segmentId(name) !== null);
@@ -90,12 +97,14 @@ export function measureDisk(
 }
 
 /** Lists files by name. A file may be renamed or removed meanwhile, and then counts as empty. */
-function listFiles(path: string): readonly FileSize[] {
+function listFiles(path: string): readonly MeasuredFile[] {
   try {
     return readdirSync(path)
       .sort()
       .map((name) => {
-        return { name, bytes: statSync(join(path, name), { throwIfNoEntry: false })?.size ?? 0 };
+        const { size = 0, blocks = 0 } =
+          statSync(join(path, name), { throwIfNoEntry: false }) ?? {};
+        return { name, bytes: size, allocatedBytes: blocks * STAT_BLOCK_BYTES };
       });
   } catch {
     // The process may be out of file descriptors. Lasting problems are reported by the next write.
@@ -103,6 +112,13 @@ function listFiles(path: string): readonly FileSize[] {
   }
 }
 
-function totalBytes(files: readonly FileSize[]): number {
-  return files.reduce((sum, { bytes }) => sum + bytes, 0);
+/**
+ * Returns the space that files occupy. XFS allocates blocks beyond the end of a growing file, up to
+ * its length again. A sparse or compressed file counts with its length, which its copy may need.
+ */
+function totalBytes(files: readonly MeasuredFile[]): number {
+  return files.reduce(
+    (sum, { bytes, allocatedBytes = 0 }) => sum + Math.max(bytes, allocatedBytes),
+    0,
+  );
 }

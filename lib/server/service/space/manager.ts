@@ -292,7 +292,7 @@ export class SpaceManager {
       quota: storage && space.quotaBytes > 0 ? space.quotaBytes : null,
       overQuotaNode: this.guard.quota.isReached ? self : null,
     });
-    this.#signals.update();
+    this.#signals.update(this.#context.clock.now());
   }
 
   #transferTo(successors: readonly NodeId[]): void {

@@ -1,4 +1,4 @@
-import type { NodeId } from '../../../raft/types.ts';
+import type { Millis, NodeId } from '../../../raft/types.ts';
 import {
   type AllocationFailure,
   describeFailure,
@@ -7,6 +7,8 @@ import type { Logger } from '../../../util/logger.ts';
 import { publishLimit, warningLevel } from './budget.ts';
 import type { SpaceGauges } from './gauges.ts';
 
+const RECOVERY_INTERVAL_MS = 60_000;
+
 /** Logs the changes of the gauges, so that the log agrees with the status and the metrics. */
 export class SpaceSignals {
   readonly #logger: Logger;
@@ -14,6 +16,8 @@ export class SpaceSignals {
   readonly #self: NodeId;
   /** The warnings and errors that were logged last, and still hold. */
   readonly #raised = new Set<string>();
+  /** The time at which the end of each error was last logged. */
+  readonly #recoveredAt = new Map<string, Millis>();
   #failure: AllocationFailure | null = null;
 
   constructor(logger: Logger, gauges: SpaceGauges, self: NodeId) {
@@ -22,7 +26,7 @@ export class SpaceSignals {
     this.#self = self;
   }
 
-  update(): void {
+  update(now: Millis): void {
     const logger = this.#logger;
     const { data, dataLimit: limit, free, required, failure } = this.#gauges.disk;
     const { fullNode, overQuotaNode, stored, quota } = this.#gauges.limits;
@@ -31,8 +35,8 @@ export class SpaceSignals {
       logger.warn('space.low', { data, limit });
     const isFull = fullNode === this.#self;
     const hasNewCause = failure !== this.#failure;
-    this.#failure = failure;
-    if (this.#hasChanged('space.full', isFull) || (isFull && hasNewCause)) {
+    if (isFull) this.#failure = failure;
+    if (this.#hasErrorChanged('space.full', isFull, now) || (isFull && hasNewCause)) {
       const cause = failure && { reason: describeFailure(failure) };
       if (isFull) logger.error('space.full', { ...disk, ...cause });
       else logger.info('space.available', disk);
@@ -41,7 +45,7 @@ export class SpaceSignals {
     const sizes = { stored, quota };
     if (this.#hasNeared('quota.low', stored, quota)) logger.warn('quota.low', sizes);
     const isReached = overQuotaNode !== null;
-    if (this.#hasChanged('quota.reached', isReached)) {
+    if (this.#hasErrorChanged('quota.reached', isReached, now)) {
       if (isReached) logger.error('quota.reached', sizes);
       else logger.info('quota.available', sizes);
     }
@@ -58,6 +62,16 @@ export class SpaceSignals {
     const level = warningLevel(limit);
     const isNear = bytes >= (this.#raised.has(event) ? publishLimit(level) : level);
     return this.#hasChanged(event, isNear) && isNear;
+  }
+
+  /** A node at a limit crosses it many times, so it logs a recovery at most once a minute. */
+  #hasErrorChanged(event: string, isRaised: boolean, now: Millis): boolean {
+    if (!isRaised && this.#raised.has(event)) {
+      const recoveredAt = this.#recoveredAt.get(event) ?? Number.NEGATIVE_INFINITY;
+      if (now - recoveredAt < RECOVERY_INTERVAL_MS) return false;
+      this.#recoveredAt.set(event, now);
+    }
+    return this.#hasChanged(event, isRaised);
   }
 
   #hasChanged(event: string, isRaised: boolean): boolean {

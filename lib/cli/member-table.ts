@@ -1,14 +1,17 @@
 import { type Client, connect, RaftmqError } from '../client/client.ts';
 import type { Member, Status } from '../client/common/operations.ts';
+import type { IncomingSnapshot } from '../server/snapshots/transfers.ts';
 import { printable } from '../util/characters.ts';
 import type { Target } from './connection-options.ts';
 import { readCondition } from './health/condition.ts';
+import { isOtherCluster } from './health/survey.ts';
 import { formatTable } from './terminal.ts';
 
 /** The wait for a node that the cluster does not hear from either. Any other may only be far away. */
 const SILENT_NODE_TIMEOUT_MS = 1000;
 
 type Seeds = Pick<Target, 'endpoints' | 'connection'>;
+type Transfers = { readonly snapshots?: { readonly receiving: IncomingSnapshot | null } };
 
 /** Formats the members of the cluster with the state of each. */
 export async function formatMemberTable(client: Client, target: Seeds): Promise<string> {
@@ -74,7 +77,7 @@ async function findNodes(
   );
   // Behind a forwarded port, an address may lead to another node or another cluster.
   return replies.flatMap(({ endpoint, status }) =>
-    status?.cluster === own.cluster && status.history === own.history ? { endpoint, status } : [],
+    status && !isOtherCluster(status, own) ? { endpoint, status } : [],
   );
 }
 
@@ -114,8 +117,12 @@ function countBehind({ last, applied }: Status, leader: Status): number {
   return Math.max(0, leader.last - last, leader.applied - applied);
 }
 
-function describeState({ role, leader }: Status): string {
+function describeState({ role, leader, snapshots }: Status & Transfers): string {
   if (role === 'leader') return 'leads';
+  if (leader !== null && snapshots?.receiving) {
+    const { done, bytes } = snapshots.receiving;
+    return `receiving a snapshot (${Math.floor((100 * done) / Math.max(1, bytes))}%)`;
+  }
   return leader === null ? 'knows no leader' : `follows ${leader}`;
 }
 

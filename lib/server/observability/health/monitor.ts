@@ -106,10 +106,12 @@ export class HealthMonitor {
     const { stateMachine, serviceMetrics, snapshots } = this.#context;
     const { id, configuration, status, log } = state;
     const { applied } = stateMachine;
+    const incoming = snapshots?.transfers.incoming;
     this.#leaderlessSince = status.leader === null ? (this.#leaderlessSince ?? now) : null;
     return {
       isShuttingDown: this.#isShuttingDown,
-      isMember: configuration.members.some((member) => member.id === id),
+      // A leader sends snapshots only to members. A new one learns of its addition afterwards.
+      isMember: !!incoming || configuration.members.some((member) => member.id === id),
       connected: state.failover.connected,
       leaderlessMs: now - (this.#leaderlessSince ?? now),
       isReplicationStalled: status.isReplicationStalled,
@@ -119,7 +121,7 @@ export class HealthMonitor {
       last: log.last.index,
       persisted: log.persisted,
       applied,
-      snapshot: Math.max(status.snapshot, snapshots?.transfers.incoming?.index ?? 0),
+      snapshot: Math.max(status.snapshot, incoming?.index ?? 0),
       threadBlockedMs: 1000 * (serviceMetrics?.loops.service.stalledSeconds ?? 0),
       diskWaitMs: now - (state.unpersistedSince ?? now),
       diskFailure: this.#context.space?.gauges.disk.failure ?? null,

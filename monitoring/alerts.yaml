@@ -3,16 +3,21 @@
 #   severity critical  Clients are affected, or the next failure can cause an outage or data loss. Act immediately.
 #   severity warning   One node has a problem, or a critical one is developing. Act by the next working day.
 #
-# No alert fires during a rolling restart or upgrade of a healthy cluster.
+# No alert fires during a rolling restart, upgrade, key rotation or membership change of a healthy cluster.
 # The commands in the runbooks find the cluster through --config or RAFTMQ_CONFIG. N is the ID of a node.
 groups:
   - name: raftmq
     rules:
       # Availability
 
+      # Nodes that are down have no metrics that identify their job as raftmq. This alert and RaftmqNodeDown
+      # therefore also read their own ALERTS series, which keeps them firing for as long as the job has targets.
       - alert: RaftmqNoLeader
         expr: |
-          max by (job) (last_over_time(raftmq_voters[1d])) > 0
+          (
+            max by (job) (last_over_time(raftmq_voters[1d])) > 0
+              or max by (job) (last_over_time(ALERTS{alertname="RaftmqNoLeader"}[1d])) and on (job) up
+          )
             unless on (job) max by (job) (raftmq_is_leader) == 1
         for: 1m
         labels: { severity: critical }
@@ -57,7 +62,10 @@ groups:
       # Nodes
 
       - alert: RaftmqNodeDown
-        expr: up == 0 and on (job) count by (job) (last_over_time(raftmq_node_info[1d]))
+        expr: |
+          up == 0 and on (job) (
+            last_over_time(raftmq_node_info[1d]) or last_over_time(ALERTS{alertname="RaftmqNodeDown"}[1d])
+          )
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -81,7 +89,7 @@ groups:
       - alert: RaftmqMajorityAtRisk
         expr: |
           min by (job) (raftmq_failures_tolerated) == 0
-            and on (job) max by (job) (raftmq_voters) >= 3
+            and on (job) max by (job) (raftmq_voters) >= 2
         for: 10m
         labels: { severity: critical }
         annotations:
@@ -90,12 +98,14 @@ groups:
             Only a bare majority of the voters is healthy, or fewer. A voter does not count while it is down, cut off,
             behind or out of disk space, and `raftmq health` shows which. Repair those nodes first. Do not restart
             another node unless `raftmq health --without N` allows it. Remove and replace nodes that are permanently
-            lost.
+            lost. Two voters tolerate no failure, so add a third.
 
+      # A new node learns that it is a member only when it has caught up. RaftmqNodeBehind covers it until then.
       - alert: RaftmqNodeCutOff
         expr: |
           raftmq_ready_check{check=~"leader|member|thread"} == 0
             and on (job) max by (job) (raftmq_is_leader) == 1
+            unless (raftmq_ready_check{check="member"} and on (job, instance) raftmq_ready_check{check="database"} == 0)
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -127,7 +137,8 @@ groups:
           summary: 'The database of {{ $labels.instance }} has been lagging for 15 minutes'
           runbook: >-
             /readyz on the node shows its progress. If it advances, wait, because the node is rebuilding a large
-            database. Otherwise entries arrive faster than the node can apply them. Compare its disk and CPU with
+            database. `raftmq members` shows the progress of a node that is receiving a snapshot.
+            Otherwise entries arrive faster than the node can apply them. Compare its disk and CPU with
             those of the other nodes, and reduce its load or the write rate.
 
       - alert: RaftmqSnapshotsRepeated
@@ -268,9 +279,11 @@ groups:
             other programs.
 
       # The limit falls while another program fills the disk. A short burst on a mostly empty disk is ignored.
+      # The trend is that of the cluster's data, because the data of a new node grows from nothing.
       - alert: RaftmqDiskFilling
         expr: |
-          predict_linear(raftmq_disk_data_bytes[6h], 86400) > 0.9 * predict_linear(raftmq_disk_data_limit_bytes[6h], 86400)
+          predict_linear(max by (job) (raftmq_disk_data_bytes)[6h:], 86400)
+            > on (job) group_right () 0.9 * predict_linear(raftmq_disk_data_limit_bytes[6h], 86400)
             and (
               raftmq_disk_data_bytes > 0.4 * raftmq_disk_data_limit_bytes
                 or raftmq_disk_free_bytes < 0.4 * raftmq_disk_size_bytes
@@ -400,8 +413,23 @@ groups:
 
       # Maintenance
 
+      # This expects a daily backup. For another schedule, change all three durations.
+      - alert: RaftmqBackupMissing
+        expr: |
+          max by (job) (max_over_time(raftmq_last_backup_timestamp_seconds[26h]))
+            <= max by (job) (max_over_time(raftmq_last_backup_timestamp_seconds[26h] offset 26h))
+        labels: { severity: warning }
+        annotations:
+          summary: 'The daily backup of {{ $labels.job }} was not taken'
+          runbook: >-
+            No node has sent a complete backup for more than a day. Read the log of the backup job, which is the unit
+            raftmq-backup.service under systemd, and the CronJob raftmq-backup in Kubernetes. Typical causes are a
+            backup volume that is full or not mounted, outdated endpoints, and a key that the job cannot read. If
+            there is no such job, set one up as docs/backup.md describes.
+
+      # Each restart of a key rotation causes a few rejections. A node with a wrong key causes them all the time.
       - alert: RaftmqNodesRefused
-        expr: increase(raftmq_handshakes_refused_total{port="peer"}[15m]) > 0
+        expr: increase(raftmq_handshakes_refused_total{port="peer"}[3m]) > 0
         for: 15m
         labels: { severity: warning }
         annotations:

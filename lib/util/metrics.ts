@@ -40,6 +40,8 @@ export const METRICS = {
   raftmq_commit_duration_seconds:
     'Time from appending an entry until a majority has it on disk, in seconds. Measured on the leader.',
   raftmq_snapshots_total: 'Total number of snapshot events on this node, by event.',
+  raftmq_last_backup_timestamp_seconds:
+    'Unix time at which this node last finished sending a backup, or 0 if it has sent none since it started.',
   raftmq_link_up: 'Whether this node is connected to a peer (1) or not (0), by peer.',
   raftmq_link_breaks_total: 'Total number of lost connections to a peer, by peer.',
   raftmq_cluster_version:

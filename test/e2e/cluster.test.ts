@@ -66,7 +66,10 @@ testIf(process.platform === 'linux' && promtool(['--version']) !== null, 'Linux 
     // This metric breaks a naming rule, but its name is kept for compatibility.
     for (const found of linted) t.regex(`${found}`, /^raftmq_uptime_milliseconds .*\n$/);
     t.regex(`${promtool(['check', 'rules', 'monitoring/alerts.yaml'])}`, /SUCCESS/);
-    const tested = promtool(['test', 'rules', 'test/integration/monitoring/alerts.test.yaml']);
+    const files = ['alerts', 'lasting-alerts'].map(
+      (it) => `test/integration/monitoring/${it}.test.yaml`,
+    );
+    const tested = promtool(['test', 'rules', ...files]);
     t.regex(`${tested}`, /SUCCESS/, `${tested}`);
   },
 );

@@ -20,7 +20,7 @@ type PinnedSnapshot = {
   downloads: number;
 };
 
-type DownloadContext = Pick<SnapshotContext, 'store' | 'clock' | 'onError'>;
+type DownloadContext = Pick<SnapshotContext, 'store' | 'clock' | 'onError' | 'raftMetrics'>;
 
 /**
  * Serves snapshots to clients that download a backup. Each snapshot stays pinned while it is read,
@@ -66,7 +66,7 @@ export class SnapshotDownloads {
   }
 
   async #read(range: SnapshotRange): Promise<Uint8Array | null> {
-    const { store } = this.#context;
+    const { store, clock, raftMetrics } = this.#context;
     const key = keyOf(range);
     // The download may continue after this node has restarted, or after a long pause.
     if (!this.#pinned.has(key) && store.newest && keyOf(store.newest) === key) {
@@ -79,7 +79,9 @@ export class SnapshotDownloads {
     const { offset, length } = range;
     const bytes =
       offset < snapshot.bytes ? await store.read(snapshot, offset, length) : new Uint8Array(0);
-    if (bytes === null || offset + bytes.length >= snapshot.bytes) pinned.downloads -= 1;
+    const isComplete = bytes !== null && offset + bytes.length >= snapshot.bytes;
+    if (isComplete) raftMetrics?.onBackup(clock.wall());
+    if (isComplete || bytes === null) pinned.downloads -= 1;
     if (pinned.downloads === 0) this.#release(key);
     return bytes;
   }

@@ -231,3 +231,26 @@ tests:
       - { series: 'raftmq_is_leader{job="one"}', values: '1x60' }
     promql_expr_test:
       - { expr: 'count_over_time(ALERTS{alertstate="firing"}[1h])', eval_time: 1h, exp_samples: [] }
+
+  # No alert fires for a key rotation with five minutes between restarts, or for a node that receives a snapshot
+  # for ten minutes when the data takes half of its limit. One fires for two voters, and for a node that was never added.
+  - interval: 1m
+    input_series:
+      - { series: 'raftmq_handshakes_refused_total{job="rotation", port="peer"}', values: '0x4 2x4 4x4 6x4 8x4 10x35' }
+      - { series: 'raftmq_is_leader{job="join", instance="a"}', values: '1x60' }
+      - { series: 'raftmq_disk_data_bytes{job="join", instance="a"}', values: '500x60' }
+      - { series: 'raftmq_ready_check{job="join", instance="b", check="member"}', values: '0x10 1x49' }
+      - { series: 'raftmq_ready_check{job="join", instance="b", check="database"}', values: '0x10 1x49' }
+      - { series: 'raftmq_disk_data_bytes{job="join", instance="b"}', values: '0x10 500x49' }
+      - { series: 'raftmq_disk_data_limit_bytes{job="join", instance="b"}', values: '1000x60' }
+      - { series: 'raftmq_is_leader{job="two", instance="a"}', values: '1x60' }
+      - { series: 'raftmq_voters{job="two", instance="a"}', values: '2x60' }
+      - { series: 'raftmq_failures_tolerated{job="two", instance="a"}', values: '0x60' }
+      - { series: 'raftmq_ready_check{job="two", instance="b", check="member"}', values: '0x60' }
+      - { series: 'raftmq_ready_check{job="two", instance="b", check="database"}', values: '1x60' }
+    promql_expr_test:
+      - expr: count by (alertname, job) (count_over_time(ALERTS{alertstate="firing"}[1h]))
+        eval_time: 1h
+        exp_samples:
+          - { labels: '{alertname="RaftmqMajorityAtRisk", job="two"}', value: 1 }
+          - { labels: '{alertname="RaftmqNodeCutOff", job="two"}', value: 1 }

@@ -28,6 +28,8 @@ export class RaftMetrics {
     sent: 0,
     lost: 0,
   };
+  /** The wall-clock time at which this node last sent the end of a backup, or 0. */
+  backupAt = 0;
   /** For each peer, whether it is connected and how often the connection has broken. */
   readonly links = new Map<NodeId, { up: boolean; breaks: number }>();
   /** The live state, or null before the first turn. Each turn mutates it, so read it only between turns. */
@@ -52,6 +54,10 @@ export class RaftMetrics {
 
   onSnapshot({ kind }: SnapshotEvent): void {
     this.snapshots[kind] += 1;
+  }
+
+  onBackup(wallMs: number): void {
+    this.backupAt = wallMs;
   }
 
   onLink({ peer, up }: LinkEvent): void {
@@ -87,6 +93,7 @@ export function collectRaftMetrics(metrics: RaftMetrics, now: Millis): MetricVal
     raftmq_log_sync_duration_seconds: metrics.syncs,
     raftmq_commit_duration_seconds: metrics.commits,
     raftmq_snapshots_total: labelBy('event', Object.entries(metrics.snapshots)),
+    raftmq_last_backup_timestamp_seconds: metrics.backupAt / 1000,
     raftmq_link_up: peers.map((peer) => [{ peer }, links.get(peer)?.up ? 1 : 0]),
     raftmq_link_breaks_total: peers.map((peer) => [{ peer }, links.get(peer)?.breaks ?? 0]),
     ...(state && stateMetrics(state, now)),

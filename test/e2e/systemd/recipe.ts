@@ -1,0 +1,46 @@
+/** Reads the commands of the manual and of the units. */
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+
+/** Returns the code blocks below a heading of docs/deployment.md. */
+function readBlocks<Name extends string>(
+  heading: string,
+  names: readonly Name[],
+): Record<Name, string> {
+  const sections = readFileSync('docs/deployment.md', 'utf8').split(/^##+ /m);
+  const section = sections.find((text) => text.startsWith(`${heading}\n`)) ?? '';
+  const blocks = [...section.matchAll(/^```\w+\n(.*?)\n```/gms)].map(([, code]) => code);
+  assert.equal(blocks.length, names.length, `"${heading}" must have the code blocks ${names}`);
+  return Object.fromEntries(names.map((name, i) => [name, blocks[i]])) as Record<Name, string>;
+}
+
+export const RECIPE = {
+  ...readBlocks('Installing', [
+    'createKeys',
+    'settings',
+    'prepare',
+    'installKeys',
+    'start',
+    'check',
+  ]),
+  ...readBlocks('Adding a host', ['members']),
+  ...readBlocks('Removing or replacing a host', ['remove', 'retire']),
+  ...readBlocks('Restarting a node', ['restart']),
+  ...readBlocks('Restoring the cluster', ['moveData', 'restore']),
+};
+
+/**
+ * Returns the values of a setting of a unit. A shell splits these command lines as systemd does.
+ *
+ * @param instance the value of `%i`.
+ */
+export function readSetting(file: string, name: string, instance: string): readonly string[] {
+  const text = readFileSync(file, 'utf8').replaceAll('\\\n', ' ');
+  const escapes: Record<string, string> = { '%i': instance, '%%': '%', $$: '$' };
+  return [...text.matchAll(new RegExp(`^${name}=(.*)$`, 'gm'))].map(([, value = '']) =>
+    value.replace(
+      /[%$]./g,
+      (match) => escapes[match] ?? assert.fail(`systemd would expand ${match} in ${file}`),
+    ),
+  );
+}

@@ -246,6 +246,21 @@ test('a broken key file does not keep a revoked key or role valid', async (t) =>
   t.is(await poll(), null);
 });
 
+test('a node that runs out of file descriptors keeps its client keys', (t) => {
+  const auth = new URL('../../../lib/auth', import.meta.url);
+  const program = `
+    const { openSync, writeSync } = await import('node:fs');
+    const { loadKeyring } = await import('${auth}/keyring.js');
+    const { createKeyringPoller } = await import('${auth}/keyring-poller.js');
+    const poll = createKeyringPoller(process.argv[1], loadKeyring(process.argv[1]));
+    try { for (let i = 0; i < 256; i += 1) openSync('/dev/null'); } catch {}
+    const { keyring, problems } = await poll();
+    writeSync(1, keyring.clients.size + ' ' + problems[0]);`;
+  const node = [process.execPath, '--input-type=module', '-e', program, createKeys(t).keys];
+  const { stdout } = spawnSync('sh', ['-c', 'ulimit -n 256 && exec "$@"', 'sh', ...node]);
+  t.regex(String(stdout), /^1 .*EMFILE/);
+});
+
 test('the keyring is valid at every step of a cluster key rotation', (t) => {
   const { keys, clientFile } = createKeys(t);
   const before = readKeyring(keys).cluster;

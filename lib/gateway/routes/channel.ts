@@ -8,13 +8,12 @@ import { interruptOnOutage, waitUnlessInterrupted } from '../streams/interruptio
 import type { RouteRequest, Services } from './context.ts';
 
 const KEEP_ALIVE = ': subscribed\n\n';
+const ID = 'id: 0\n';
 
 /** A channel cannot resume. Its ID only reveals a reconnection, before which messages may be missing. */
 function formatOpening(request: IncomingMessage): string {
-  if (request.headers['last-event-id']) return `${KEEP_ALIVE}id: 0\n${GAP_EVENT}`;
-  // The package `eventsource` ignores the ID of an event without data.
-  const event = isEventSource(request) ? 'event: progress\ndata: null' : ':';
-  return `${KEEP_ALIVE}${event}\nid: 0\n\n`;
+  const isReconnection = Boolean(request.headers['last-event-id']);
+  return KEEP_ALIVE + (isReconnection ? ID + GAP_EVENT : `:\n${ID}\n`);
 }
 
 /** `GET /v1/channels/NAME`: one event for each message, and a `gap` where some may be missing. */
@@ -30,14 +29,17 @@ export async function serveChannel(
   interruptOnOutage(call, client, () => client.status());
   let events: EventStream | null = null;
   let endsWithGap = false;
+  // The package `eventsource` ignores an ID without data, so the first event repeats it.
+  let needsId = isEventSource(call.responder.request);
   const feed = streams.openChannel(channel, isTyped);
   feed.join(call, (blocks) => {
     if (events === null) return;
     const { isFull } = events;
     // The gap stays queued while the stream is full, so the caller reads it after the last loss.
-    if (!isFull) events.write(blocks);
+    if (!isFull) events.write(needsId ? [...encodeBlocks(ID), ...blocks] : blocks);
     else if (!endsWithGap) events.write(encodeBlocks(GAP_EVENT));
     endsWithGap = isFull;
+    needsId &&= isFull;
   });
   try {
     await waitUnlessInterrupted(call, feed.ready);

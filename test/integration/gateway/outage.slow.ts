@@ -17,7 +17,7 @@ test('a watch ends without a quorum, and a channel only without any node', async
   t.regex(channel.events.at(-1)?.data ?? '', /UNREACHABLE/);
 });
 
-test('an EventSource gets a gap at each reconnection to a channel, also before any message', async (t) => {
+test('an EventSource gets a gap at each reconnection to a channel, and no other new event', async (t) => {
   const { root, gateway } = await startGateway(t);
   const sockets: Socket[] = [];
   const port = await listen(t, (request, response) => {
@@ -34,10 +34,12 @@ test('an EventSource gets a gap at each reconnection to a channel, also before a
     source.addEventListener(type, () => seen.push(type));
   const disconnect = () => sockets.pop()?.destroy();
   const send = () => root.ok('channel.send', { channel: 'c', values: [1] });
+  await eventually(() => source.readyState === source.OPEN);
+  await send();
   for (const [i, act] of [disconnect, send, disconnect].entries()) {
     await eventually(() => seen.length > i);
     await act();
   }
   await eventually(() => seen.length > 3);
-  t.deepEqual(seen, ['progress', 'gap', 'message', 'gap']);
+  t.deepEqual(seen, ['message', 'gap', 'message', 'gap']);
 });

@@ -75,8 +75,8 @@ export type HistoryHooks = {
 export type JobObserver = {
   add(queue: string, id: number): void;
   delete(id: number): void;
-  /** The jobs that have ended, and are no longer observed. The caller clears it. */
-  readonly ended: Map<number, ResultReply>;
+  /** The jobs that have ended, until they are passed to `delete`. */
+  readonly ended: ReadonlyMap<number, ResultReply>;
 };
 
 /** @internal The reply to `queue.result`. */

@@ -18,6 +18,7 @@ export class AwaitedJobs implements JobObserver {
 
   delete(id: number): void {
     this.#queues.delete(id);
+    this.ended.delete(id);
   }
 
   /** Only the first call for a job has an effect. */

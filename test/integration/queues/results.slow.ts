@@ -147,3 +147,14 @@ test.serial(
     t.regex(errors.join(), /progress.*requires cluster version 9/);
   },
 );
+
+test.serial('a wait continues after its node has defragmented its database', async (t) => {
+  await using cluster = await testCluster({ size: 1 });
+  const queue = cluster.client.queue('q');
+  await queue.configure({ keepCompleted: {} });
+  const result = queue.result((await queue.publish(1)).id, { timeoutMs: 30_000 });
+  await queue.info();
+  await cluster.client.request('defrag', {}, PATIENT);
+  queue.work(() => 'done');
+  t.is(await result, 'done');
+});

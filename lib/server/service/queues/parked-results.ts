@@ -6,7 +6,7 @@ import {
   type Reply,
   type Request,
 } from '../../../protocol/client/request.ts';
-import type { ResultReply } from '../../../storage/queue-hooks.ts';
+import type { JobObserver, ResultReply } from '../../../storage/queue-hooks.ts';
 import type { ClientRoute } from '../../../transport/network.ts';
 import type { Admission } from '../requests/admission.ts';
 import { notLeader, SHUTTING_DOWN } from '../requests/errors.ts';
@@ -45,6 +45,7 @@ export class ParkedResults {
   readonly #byRoute = new Map<string, Set<Waiter>>();
   /** The requests whose wait has ended, until their replies are sent. */
   readonly #finished = new Map<Waiter, ResultReply>();
+  #observer: JobObserver | undefined;
   #bytes = 0;
   #isYielding = false;
   #isClosed = false;
@@ -71,6 +72,7 @@ export class ParkedResults {
     if (this.#isClosed) return SHUTTING_DOWN;
     if (!getStatus()?.leader) return notLeader(null, null);
     if (this.#bytes >= limits.pendingBytes) return TOO_MANY_WAITING;
+    this.#followDatabase();
     const cancelTimer = clock.after(Math.max(0, receivedAt + command.wait - clock.now()), () => {
       this.#finish([waiter], NOT_COMPLETED);
       this.#sendLater();
@@ -85,16 +87,17 @@ export class ParkedResults {
     addTo(this.#byJob, waiter.job, waiter);
     addTo(this.#byRoute, waiter.route, waiter);
     this.#bytes += WAITER_BYTES + request.frame.length;
-    stateMachine.queues.history.awaited.add(command.queue, command.job);
+    this.#observer?.add(command.queue, command.job);
     this.#context.pending.markReplied(pending, 0);
     return null;
   }
 
   onApplied(): void {
-    const ended = this.#context.stateMachine.queues?.history.awaited.ended;
+    if (!this.hasParked) return;
+    this.#followDatabase();
+    const ended = this.#observer?.ended;
     if (!ended?.size) return;
     for (const [job, reply] of ended) this.#finish(this.#byJob.get(job), reply);
-    ended.clear();
     this.#send();
   }
 
@@ -127,8 +130,17 @@ export class ParkedResults {
     this.#finished.clear();
   }
 
-  #finishAll(error: ErrorReply): void {
-    for (const waiters of this.#byJob.values()) this.#finish(waiters, error);
+  /** A defragmentation reopens the database, which then observes no jobs, so the clients must ask again. */
+  #followDatabase(): void {
+    const observer = this.#context.stateMachine.queues?.history.awaited;
+    if (observer === this.#observer) return;
+    this.#finishAll(NOT_COMPLETED);
+    this.#observer = observer;
+    this.#sendLater();
+  }
+
+  #finishAll(reply: ResultReply): void {
+    for (const waiters of this.#byJob.values()) this.#finish(waiters, reply);
   }
 
   #finish(waiters: Iterable<Waiter> | undefined, reply: ResultReply): void {
@@ -136,8 +148,7 @@ export class ParkedResults {
       waiter.cancelTimer();
       removeFrom(this.#byRoute, waiter.route, waiter);
       removeFrom(this.#byJob, waiter.job, waiter);
-      if (!this.#byJob.has(waiter.job))
-        this.#context.stateMachine.queues?.history.awaited.delete(waiter.job);
+      if (!this.#byJob.has(waiter.job)) this.#observer?.delete(waiter.job);
       this.#finished.set(waiter, reply);
     }
   }

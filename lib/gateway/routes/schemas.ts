@@ -4,6 +4,7 @@ import { type Argument, type ArgumentTable, CONDITION } from '../../protocol/cli
 import {
   JOB_STATES,
   JOBS_PER_OPERATION_MAX,
+  QUEUE_OPERATIONS,
   RELEASE_KINDS,
 } from '../../protocol/client/queue-operations.ts';
 import { WAIT_MS_MAX } from '../limits.ts';
@@ -78,8 +79,8 @@ export function describeArgument(name: string, argument: Argument): object {
 }
 
 /** Only the gateway requires the `serial` of a take. */
-function isRequired(name: string, { optional }: Argument): boolean {
-  return !optional || name === 'serial';
+function isRequired(argument: Argument): boolean {
+  return !argument.optional || argument === QUEUE_OPERATIONS['queue.take'].args.serial;
 }
 
 function allowNull(schema: { type?: string; enum?: readonly string[] }): object {
@@ -92,9 +93,9 @@ export function describeArguments(table: ArgumentTable, others: object = {}): ob
   const entries = Object.entries(table).filter(([, { notOverHttp }]) => !notOverHttp);
   const properties = entries.map(([name, argument]) => {
     const schema = describeArgument(name, argument);
-    return [name, isRequired(name, argument) ? schema : allowNull(schema)];
+    return [name, isRequired(argument) ? schema : allowNull(schema)];
   });
-  const required = entries.filter(([name, argument]) => isRequired(name, argument));
+  const required = entries.filter(([, argument]) => isRequired(argument));
   return {
     type: 'object',
     properties: { ...others, ...Object.fromEntries(properties) },

@@ -40,6 +40,12 @@ test('the replies to random requests match the description, for every operation'
     if (op === 'lease.revoke') knowledge.leases = [];
     if (claim) knowledge.claims = [claim];
     if (ids) knowledge.ids = ids;
+    // Only a queue that keeps completed jobs has results.
+    if (ids)
+      await call('queue.configure', {
+        queue: (body as { queue: string }).queue,
+        keepCompleted: {},
+      });
   }
   t.deepEqual([...untested], []);
 });

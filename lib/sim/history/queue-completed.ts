@@ -31,6 +31,7 @@ export function complete(queue: ModelQueue, runs: readonly Run[], request: Queue
   const fits = (record: CompletedRecord): boolean =>
     countBytes(queue) + measure(record) <= maxBytes;
   const records = ended.map(({ record }) => (fits(record) ? record : dropResult(record)));
+  queue.lastCompleted = ended.map(({ record }) => record);
   queue.completed = [...queue.completed, ...records.filter(fits)];
   return ended.filter(({ record }) => !fits(record)).map(({ id }) => id);
 }
@@ -104,9 +105,10 @@ export function listCompleted({ completed, options }: ModelQueue): CompletedReco
   return completed.map((record) => ({ maxAttempts: options.maxAttempts, ...record }));
 }
 
-/** Returns the reply to `queue.result` without a wait. An error has only its code. */
-export function readResult(queue: ModelQueue, id: number): ReplyFields {
-  const [job, record] = [queue.jobs.get(id), queue.completed.find((it) => it.id === id)];
+/** Returns the reply to `queue.result`. An error has only its code. */
+export function readResult(queue: ModelQueue, { job: id = 0, wait }: QueueRequest): ReplyFields {
+  const records = wait ? [...queue.lastCompleted, ...queue.completed] : queue.completed;
+  const [job, record] = [queue.jobs.get(id), records.find((it) => it.id === id)];
   if (job?.isDead) return { code: 'JOB_FAILED' };
   if (!queue.options.keepCompleted || (job?.successor ?? job)?.repeat)
     return { code: 'BAD_REQUEST' };

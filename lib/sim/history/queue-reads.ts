@@ -61,7 +61,7 @@ export function readQueues(state: ModelState, request: QueueRequest): ReplyField
     const queues = names.slice(0, limit).map((it) => summarize(state, it));
     return { queues, more: names.length > limit };
   }
-  if (op === 'queue.result') return readResult(queue, Number(request.job));
+  if (op === 'queue.result') return readResult(queue, request);
   if (op === 'queue.get') {
     const job = key === undefined ? queue.jobs.get(Number(request.job)) : findByKey(queue, key);
     const completed = listCompleted(queue).find(({ id }) => id === request.job) ?? null;

@@ -93,6 +93,8 @@ export type ModelQueue = {
   readonly onceKeys: Map<string, { readonly ids: readonly number[]; readonly expiresAt: number }>;
   /** In the order of their acknowledgements. */
   completed: readonly CompletedRecord[];
+  /** The records of the last acknowledgement, which a caller that waits sees even if they are not kept. */
+  lastCompleted: readonly CompletedRecord[];
   options: {
     readonly maxAttempts: number;
     readonly maxBytes: number;
@@ -212,6 +214,7 @@ export function createQueue(): ModelQueue {
     jobs: new Map(),
     onceKeys: new Map(),
     completed: [],
+    lastCompleted: [],
     options: DEFAULT_OPTIONS,
     ageLimitedAt: 0,
     paused: false,

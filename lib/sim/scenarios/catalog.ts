@@ -28,6 +28,7 @@ import { PIPELINING_SCENARIOS } from './scripted/pipelining.ts';
 import { POINTS_BY_TITLE } from './scripted/points.ts';
 import { QUEUE_SCENARIOS } from './scripted/queue.ts';
 import { QUEUE_LIMIT_SCENARIOS } from './scripted/queue-limits.ts';
+import { QUEUE_RESULT_SCENARIOS } from './scripted/queue-results.ts';
 import { QUORUM_READ_SCENARIOS } from './scripted/quorum-read.ts';
 import { RAFT_SCENARIOS } from './scripted/raft.ts';
 import { RECOVERY_SCENARIOS } from './scripted/recovery.ts';
@@ -153,6 +154,7 @@ const RANDOM_SUITES: Readonly<Record<string, Entry | readonly Entry[]>> = {
   ),
   'blocked-calls': listScripted(BLOCKED_CALL_SCENARIOS),
   'queue-limits': listScripted(QUEUE_LIMIT_SCENARIOS),
+  'queue-results': listScripted(QUEUE_RESULT_SCENARIOS),
 };
 
 /** The scenarios of `raftmq simulate`. Each suite is also a detector of the mutation tests. */

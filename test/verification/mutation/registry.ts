@@ -5,7 +5,7 @@ import { CLIENT_CALLS, CLIENT_WORKERS } from './mutants/client.ts';
 import { DEPLOYMENTS } from './mutants/deployments.ts';
 import { HEALTH } from './mutants/health.ts';
 import { JOB_CONTROL, JOB_DELIVERY } from './mutants/job-control.ts';
-import { JOB_HISTORY } from './mutants/job-history.ts';
+import { JOB_HISTORY, RESULT_WAITS } from './mutants/job-history.ts';
 import { JOB_KEYS, JOB_LIFE_CYCLE, WALL_CLOCK } from './mutants/job-keys.ts';
 import { FAST_FAILOVER, LINKS, SLOW_LEADER } from './mutants/links.ts';
 import { MEMORY } from './mutants/memory.ts';
@@ -74,6 +74,7 @@ const GROUPS: readonly (readonly [
   ['job-control', 'queue-model queue-requests sim', JOB_CONTROL],
   ['job-keys', 'queue-model queue-requests', JOB_KEYS],
   ['job-history', 'queue-model queue-requests', JOB_HISTORY],
+  ['result-waits', 'queue-results', RESULT_WAITS],
   ['job-life-cycle', 'drills queues', JOB_LIFE_CYCLE],
   ['queue-limits', 'queue-model queue-requests', QUEUE_LIMITS],
   ['limited-takes', 'queue-limits', LIMITED_TAKES],

@@ -37,7 +37,8 @@ export async function checkStoredBytes(
       const { machine } = leader;
       if (i === UPGRADE_WRITE) workload.upgrade(machine);
       if (random.happens(0.05)) passTime(machine, random.pick([700, 700, ONCE_WINDOW_MS / 2]));
-      const write = workload.next(machine);
+      const isForHistory = i > WRITES / 2 && random.happens(0.3);
+      const write = isForHistory ? workload.nextForHistory(machine) : workload.next(machine);
       const [before, digest] = [leader.storedBytes, i % 10 === 0 && machine.digest()];
       const { growth } = measure(machine, write);
       if (digest) assert.equal(machine.digest(), digest, `a dry run of ${write.op} had an effect`);
@@ -75,6 +76,8 @@ function freeEverything(leader: Leader, sessions: readonly number[], lease: numb
     { op: 'lease.revoke', lease },
   );
   assert.equal(leader.storedBytes, 0, 'the total is not 0 after everything was deleted');
+  // The rows of completed jobs go with the next clock entry.
+  if (machine.context.database.queues.tasks.count > 0) passTime(machine, 0);
   const driver = new QueueDriver(machine);
   // The row of the counters remains.
   const rows = driver.countRows('queues') - 1 + driver.countRows('jobs');

@@ -2,6 +2,7 @@ import type { Row } from '../../../kv/engine/store.ts';
 import { ROW_KINDS } from '../../../kv/queues/rows.ts';
 import type { KvStateMachine } from '../../../kv/state-machine.ts';
 import { JOB_STATES } from '../../../protocol/client/queue-operations.ts';
+import { pack } from '../../../protocol/msgpack/encode.ts';
 import { type AnyReply, QueueDriver } from '../queue-driver.ts';
 
 /** These repeat the figures of the manual, so that a wrong constant in lib/kv is detected. */
@@ -40,9 +41,20 @@ function countQueues(machine: KvStateMachine): number {
       sum(onceKeys, (key) => (key.readUIntBE(1, 6) === id ? key.length - 7 : 0)) +
       sum(uniqueKeys, (key) => (key.readUIntBE(1, 6) === lists ? key.length - 7 : 0)) +
       sum<AnyReply>(jobs, ({ reason = '' }) => Math.max(0, reason.length - SHORT_REASON_BYTES)) +
-      sum<AnyReply>(jobs, (job) => countKey(machine, job))
+      sum<AnyReply>(jobs, ({ progress }) => measureValue(progress)) +
+      sum<AnyReply>(jobs, (job) =>
+        job.state === 'completed' ? countCompleted(job) : countKey(machine, job),
+      )
     );
   });
+}
+
+function countCompleted({ value, result, resultError = '', key = '' }: AnyReply): number {
+  return JOB_BYTES + measureValue(value) + measureValue(result) + resultError.length + key.length;
+}
+
+function measureValue(value: unknown): number {
+  return value === undefined ? 0 : pack(value).length;
 }
 
 /** A successor counts as a job of its own. No reply shows it, but its value is part of `bytes`. */

@@ -48,6 +48,23 @@ export class Workload {
     return { ...write, session: this.session, seq: this.#seq, acked };
   }
 
+  /** Returns a write that stores or removes completed jobs or progress, or takes jobs for that. */
+  nextForHistory(machine: KvStateMachine): TestRequest {
+    const random = this.#random;
+    const { queue, claim, ids } = this.#pickJobs(machine);
+    return random.pick<TestRequest>([
+      {
+        op: 'queue.configure',
+        queue,
+        keepCompleted: random.pick([{}, { count: 2 }, { age: 1000 }]),
+      },
+      { op: 'queue.take', queue, lease: this.lease, limit: 3 },
+      { op: 'queue.progress', queue, claim, job: ids[0], value: this.#text() },
+      { op: 'queue.ack', queue, claim, ids, results: [{ id: ids[0], value: this.#text() }] },
+      { op: 'queue.trim', queue, keep: 1 },
+    ]);
+  }
+
   put(): TestRequest {
     return { op: 'put', key: this.#random.pick(KEYS), value: this.#text() };
   }
@@ -144,7 +161,7 @@ export class Workload {
     };
   }
 
-  #pickJobs(machine: KvStateMachine): object {
+  #pickJobs(machine: KvStateMachine): { queue: string; claim: number; ids: number[] } {
     const { catalog, claims } = machine.context.database.queues;
     const held = claims.firstOfLease(this.lease, 10);
     if (held.length === 0) return { queue: 'first', claim: 1, ids: [1] };

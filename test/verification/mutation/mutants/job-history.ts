@@ -49,3 +49,23 @@ export const JOB_HISTORY = {
       skipJobs(queues, queue, patch(walk, { isReverse: false }), limit),
   }),
 };
+
+const parkedModule = () => import('../../../../lib/server/service/queues/parked-results.ts');
+
+/** Bugs in the wait for a result. */
+export const RESULT_WAITS = {
+  'result-never-wakes-its-caller': replace(parkedModule, {
+    ParkedResults: (ParkedResults) =>
+      class extends ParkedResults {
+        override onApplied(): void {}
+      },
+  }),
+  'callers-poll-for-results': replace(parkedModule, {
+    ParkedResults: (ParkedResults) =>
+      class extends ParkedResults {
+        override intercept<Reply>(_pending: unknown, reply: Reply): Reply {
+          return reply;
+        }
+      },
+  }),
+};

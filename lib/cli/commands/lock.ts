@@ -124,7 +124,7 @@ async function runLocked(
   return code ?? exitCodeOf(signal as NodeJS.Signals);
 }
 
-/** Stops the remaining processes if the command was killed or told to stop. */
+/** Stops the remaining processes if the command was killed or signaled to stop. */
 async function handleExit(
   command: LockedCommand,
   relay: SignalRelay,

@@ -25,7 +25,7 @@ const FORWARDED_SIGNALS: readonly NodeJS.Signals[] = [
  */
 export class SignalRelay {
   command: LockedCommand | null = null;
-  /** Resolves to the latest signal that has told the command to stop. */
+  /** Resolves to the latest signal that was a request to stop. */
   #stopSignal: Promise<NodeJS.Signals | null> = Promise.resolve(null);
   readonly #interruption = new AbortController();
   #witness = startWitness();
@@ -52,7 +52,7 @@ export class SignalRelay {
   }
 
   /**
-   * Returns the signal that has told the command to stop, or null. Any thread may handle a signal, so the exit of the
+   * Returns the signal that was a request to stop, or null. Any thread may handle a signal, so the exit of the
    * command can be reported before the signal to the process group that caused it. The witness has that signal already.
    */
   async findStopSignal(): Promise<NodeJS.Signals | null> {

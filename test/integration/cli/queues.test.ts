@@ -126,7 +126,7 @@ test.serial('publish --once reports the lines that it skips, and nothing else', 
   const { stderr } = await run('publish skips --once k', 'a\nb\nc\n\ne\nf');
   t.deepEqual(stderr.match(/\(.*\)/g), ['(line 1)', '(lines 3 to 5)']);
   t.deepEqual(await takeValues('skips'), ['a', 'c', 'e', 'b', 'f']);
-  // Several hosts run this from cron, which would mail any message.
+  // Several hosts run this from cron, which would report any message.
   for (const host of [1, 2]) t.is((await run(`publish skips ${host} --once daily`)).stderr, '');
 });
 

@@ -66,6 +66,8 @@ export type ChannelEvent = NumberedValues & {
   readonly peers: Span | null;
   /** In a sync event, whether the node supports bundles (bundles.ts). */
   readonly hasBundles: boolean;
+  /** In the answer to a query of presence.ts, 1 or 0. It is null if the node is too old to know. */
+  readonly present: number | null;
 };
 
 /** Decodes an event without its values, or returns null if it is malformed. */
@@ -89,6 +91,7 @@ export function decodeChannelEvent(body: Uint8Array): ChannelEvent | null {
     history: readUint(fields, 'history'),
     peers: findField(fields, 'peers') ?? null,
     hasBundles: findField(fields, 'bundles') !== undefined,
+    present: readUint(fields, 'present'),
   };
   const isComplete =
     event.node !== null && event.boot !== null && event.seq !== null && event.after !== null;

@@ -14,6 +14,10 @@ type Incomplete = {
 export class Assembler {
   readonly #bySender = new Map<string, Incomplete>();
 
+  get isIdle(): boolean {
+    return this.#bySender.size === 0;
+  }
+
   /** Returns the encoded message if this part completes it. */
   add({ from, id, offset, total, bytes }: Part): Uint8Array | null {
     if (offset === 0) this.#bySender.set(from, { id, parts: [], length: 0, idleChecks: 0 });

@@ -1,15 +1,17 @@
 import { MessageType } from 'socket.io-adapter';
 import { plural } from '../util/plural.ts';
-import type { Message } from './frames.ts';
+import { type Message, parseProcessId } from './frames.ts';
 
 /** An awaited message counts as lost if nothing arrives from its sender for this many checks. */
 const AWAITED_CHECKS_MAX = 3;
 /** A replica sends a heartbeat every five seconds, and is forgotten after this many silent checks. */
-const SILENT_CHECKS_MAX = 60;
+export const FORGET_CHECKS = 60;
 
 type Numbered = Required<Message>;
 
 type Sender = {
+  /** The roster tracks the silence of a sender that names its process. */
+  readonly processId: string | null;
   /** The `seq` of the last message that has arrived. */
   seq: number;
   readonly held: Numbered[];
@@ -45,6 +47,14 @@ export class CausalOrder {
     return [...this.#senders.keys()];
   }
 
+  /** Whether `check` has nothing to count. */
+  get isIdle(): boolean {
+    return (
+      this.#blocked.size === 0 &&
+      [...this.#senders.values()].every(({ processId }) => processId !== null)
+    );
+  }
+
   /** Adds `seq` and `after` to an outgoing message, and uses them up unless `encode` throws. */
   stamp<Encoded>(message: Message, encode: (stamped: Message) => Encoded): Encoded {
     const encoded = encode({ ...message, seq: this.#seq + 1, after: [...this.#handled] });
@@ -56,11 +66,21 @@ export class CausalOrder {
   receive(message: Message): void {
     const { uid, seq } = message;
     if (seq === undefined) return this.#listener.onMessage(message);
-    const sender = this.#senders.get(uid) ?? { seq, held: [], awaitedChecks: 0, silentChecks: 0 };
+    const sender = this.#senders.get(uid) ?? {
+      processId: parseProcessId(uid),
+      seq,
+      held: [],
+      awaitedChecks: 0,
+      silentChecks: 0,
+    };
     this.#senders.set(uid, sender);
     this.markAlive(uid);
     if (seq > sender.seq + 1)
-      this.#report(`missed ${plural(seq - sender.seq - 1, 'message')} from the replica ${uid}`);
+      this.#listener.onError(
+        createLossError(
+          `missed ${plural(seq - sender.seq - 1, 'message')} from the replica ${uid}`,
+        ),
+      );
     sender.seq = seq;
     sender.held.push(message as Numbered);
     this.#blocked.add(sender);
@@ -83,13 +103,27 @@ export class CausalOrder {
     );
     for (const [uid, sender] of this.#senders) {
       if (awaited.has(sender)) sender.awaitedChecks += 1;
-      if (++sender.silentChecks < SILENT_CHECKS_MAX || sender.held.length > 0) continue;
+      if (sender.processId !== null) continue;
+      if (++sender.silentChecks < FORGET_CHECKS || sender.held.length > 0) continue;
       this.#senders.delete(uid);
-      this.#report(
-        `has not heard from the replica ${uid} for ${SILENT_CHECKS_MAX} s, which is cut off or has ended without io.close()`,
-      );
+      this.#listener.onError(createSilenceError(uid));
     }
     this.#release();
+  }
+
+  /** Delivers the messages that wait for one from a process that has ended. */
+  stopWaitingFor(processId: string): void {
+    for (const sender of this.#senders.values())
+      if (sender.processId === processId) sender.awaitedChecks = AWAITED_CHECKS_MAX;
+    this.#release();
+  }
+
+  /** Removes the senders of a process, and returns whether it had any. */
+  forget(processId: string): boolean {
+    const { size } = this.#senders;
+    for (const [uid, sender] of this.#senders)
+      if (sender.processId === processId) this.#senders.delete(uid);
+    return this.#senders.size < size;
   }
 
   #release(): void {
@@ -128,9 +162,15 @@ export class CausalOrder {
     if (message.type === MessageType.ADAPTER_CLOSE) this.#senders.delete(message.uid);
     this.#listener.onMessage(message);
   }
+}
 
-  #report(problem: string): void {
-    const advice = 'browsers may have missed events, and should reload their state';
-    this.#listener.onError(new Error(`the Socket.IO adapter ${problem}; ${advice}`));
-  }
+export function createSilenceError(replica: string): Error {
+  return createLossError(
+    `has not heard from the replica ${replica} for ${FORGET_CHECKS} s, which is cut off or has ended without io.close()`,
+  );
+}
+
+function createLossError(problem: string): Error {
+  const advice = 'browsers may have missed events, and should reload their state';
+  return new Error(`the Socket.IO adapter ${problem}; ${advice}`);
 }

@@ -3,6 +3,7 @@ import { types } from 'node:util';
 import { MessageType } from 'socket.io-adapter';
 import { unpackMap } from '../protocol/msgpack/decode.ts';
 import { pack } from '../protocol/msgpack/encode.ts';
+import { Raw } from '../protocol/msgpack/raw.ts';
 import type { Frame, JsonMessage, Message } from './frames.ts';
 
 type Fields = Record<string, unknown>;
@@ -23,6 +24,11 @@ export function decodeFrame(bytes: Uint8Array): Frame {
   const frame = unpackMap(bytes);
   if (typeof frame === 'string') throw new Error(`cannot decode a Socket.IO message: ${frame}`);
   return frame as Frame;
+}
+
+/** A client with the option `rawValues` does not decode the values of a channel. */
+export function readFrame<Value = Frame>(value: unknown): Value {
+  return (value instanceof Raw ? decodeFrame(value.bytes) : value) as Value;
 }
 
 export function fromJsonMessage({ json, marker, attachments }: JsonMessage): Message {

@@ -36,3 +36,20 @@ export type Part = {
 export type Probe = { readonly from: string; readonly probe: number; readonly to?: string };
 
 export type Frame = Message | JsonMessage | Part | Probe;
+
+/** The only value on the channel that all namespaces share. */
+export type ProcessHeartbeat = {
+  readonly process: string;
+  /** It counts the failed sends, of which the receivers would otherwise not learn in an idle namespace. */
+  readonly failures: number;
+};
+
+export function formatUid(processId: string, number: number): string {
+  return `${processId}.${number}`;
+}
+
+/** Returns null for an adapter of raftmq 0.7.0 or earlier. */
+export function parseProcessId(uid: string): string | null {
+  const dot = uid.indexOf('.');
+  return dot === -1 ? null : uid.slice(0, dot);
+}

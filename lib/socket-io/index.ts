@@ -5,6 +5,7 @@ import type { Client } from '../client/client.ts';
 import { throwConfigError } from '../util/config-errors.ts';
 import { describeValue } from '../util/describe-value.ts';
 import { ChannelAdapter, type Namespace } from './adapter.ts';
+import { Roster } from './roster.ts';
 
 /** The options of `createAdapter`. */
 export type AdapterOptions = {
@@ -39,11 +40,15 @@ export function createAdapter(client: Client, options: AdapterOptions = {}): typ
       });
     }
   };
+  let roster: Roster | null = null;
   return class RaftmqAdapter extends ChannelAdapter {
     constructor(namespace: Namespace) {
       // A browser can choose the name of a dynamic namespace, which may not be a valid channel name.
       const hash = createHash('sha256').update(namespace.name).digest('hex');
-      super(namespace, client.channel(`${name}/${hash}`), report);
+      const channel = client.channel(`${name}/${hash}`);
+      if (roster === null || roster.isStopped)
+        roster = new Roster(client.channel(`${name}/processes`), report);
+      super(namespace, channel, roster, report);
     }
   };
 }

@@ -1,7 +1,7 @@
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { Channel, RaftmqError } from '../client/client.ts';
 import { Raw } from '../protocol/msgpack/raw.ts';
 import type { Part } from './frames.ts';
+import { sleep } from './sleep.ts';
 
 const MIB = 1 << 20;
 const BACKLOG_BYTES_MAX = 256 * MIB;

@@ -18,6 +18,10 @@ export class Pacer {
     this.#sendProbe = sendProbe;
   }
 
+  get awaited(): readonly string[] {
+    return [...(this.#wait?.missing ?? [])];
+  }
+
   /** Resolves once the replicas have read what was sent so far. Calls must not overlap. */
   async wait(replicas: readonly string[]): Promise<void> {
     this.#stalled = new Set(replicas.filter((uid) => this.#stalled.has(uid)));

@@ -1,3 +1,5 @@
+import { clearInterval, setInterval } from '../util/real-timers.ts';
+
 /** Counting ticks instead of time keeps a blocked event loop from using up a wait. */
 const TICK_MS = 25;
 /** The other replicas have this long to answer the announcement of a new one. */

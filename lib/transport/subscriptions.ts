@@ -1,6 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import { CHANNEL_TOPIC_PREFIX } from '../protocol/channels.ts';
 import { KEY_TOPIC_PREFIX } from '../protocol/events.ts';
+import { PRESENCE_TOPIC_PREFIX } from '../protocol/presence.ts';
 import { PrefixFilter } from './prefix-filter.ts';
 
 /** The longest topic is `kv.` followed by a key, so a prefix above this size cannot match. */
@@ -53,7 +54,10 @@ export class Subscriptions {
     const prefix = message.toString('latin1', 1);
     const isKnown = this.#prefixes.has(prefix);
     if (kind === SUBSCRIBE && !isKnown) {
-      const hasCapacity = this.#prefixes.size < PREFIXES_MAX && this.#totalBytes < TOTAL_BYTES_MAX;
+      // Presence topics have a reserve, because an untracked one would look like a process that has ended.
+      const scale = prefix.startsWith(PRESENCE_TOPIC_PREFIX) ? 1.1 : 1;
+      const hasCapacity =
+        this.#prefixes.size < scale * PREFIXES_MAX && this.#totalBytes < scale * TOTAL_BYTES_MAX;
       if (hasCapacity) this.#update(prefix, 1);
       else this.#overflowCount += 1;
     } else if (kind === UNSUBSCRIBE) {

@@ -8,6 +8,15 @@ import { pack } from '../../../lib/protocol/msgpack/encode.ts';
 import { createAdapter } from '../../../lib/socket-io/index.ts';
 import { eventually } from '../../support/wait.ts';
 
+/** Returns a client whose only namespace uses `channel`. The heartbeats of its process go nowhere. */
+function createClient(channel: object): Client {
+  const subscribe = () => Object.assign(new PassThrough(), { close() {} });
+  const processes = { send: async () => {}, subscribe };
+  return {
+    channel: (name: string) => (name.endsWith('/processes') ? processes : channel),
+  } as unknown as Client;
+}
+
 /** Returns a function that starts replicas on a channel in memory, whose delivery a test can change. */
 function createNetwork(t: ExecutionContext) {
   const receivers: ((frame: object) => void)[] = [];
@@ -20,9 +29,7 @@ function createNetwork(t: ExecutionContext) {
       ready,
       close: () => stream.end(),
     });
-    const client = {
-      channel: () => ({ send, subscribe: () => subscription }),
-    } as unknown as Client;
+    const client = createClient({ send, subscribe: () => subscription });
     const [events, errors]: [unknown[], string[]] = [[], []];
     const Adapter = createAdapter(client, { onError: ({ message }) => errors.push(message) });
     const _onServerSideEmit = ([name]: unknown[]) => events.push(name);
@@ -119,7 +126,7 @@ test('an adapter subscribes again after an error has ended its subscription', as
     streams.push(stream);
     return Object.assign(stream, { ready: Promise.resolve(), close: () => stream.end() });
   };
-  const client = { channel: () => ({ send: async () => {}, subscribe }) } as unknown as Client;
+  const client = createClient({ send: async () => {}, subscribe });
   const [events, errors]: [unknown[], string[]] = [[], []];
   const Adapter = createAdapter(client, { onError: ({ message }) => errors.push(message) });
   const _onServerSideEmit = ([name]: unknown[]) => events.push(name);

@@ -4,7 +4,7 @@ import { MessageType } from 'socket.io-adapter';
 import { CausalOrder } from '../../../lib/socket-io/causal-order.ts';
 import { Outbox } from '../../../lib/socket-io/outbox.ts';
 import { Pacer } from '../../../lib/socket-io/pacer.ts';
-import { Presence } from '../../../lib/socket-io/presence.ts';
+import { SilenceDetector } from '../../../lib/socket-io/silence-detector.ts';
 
 test('a crashed replica holds back others for three checks, and is reported later', (t) => {
   const [delivered, errors]: [string[], Error[]] = [[], []];
@@ -28,19 +28,19 @@ test('a crashed replica holds back others for three checks, and is reported late
 test('a replica counts as absent only for silence while the messages of this one return', (t) => {
   const absent: string[] = [];
   let isCutOff = true;
-  const presence: Presence = new Presence({
-    requestEcho: () => isCutOff || presence.onEcho(),
+  const detector: SilenceDetector = new SilenceDetector({
+    requestEcho: () => isCutOff || detector.onEcho(),
     onAbsent: (uid) => absent.push(uid),
   });
-  presence.onHeard('crashed');
-  presence.onHeard('alive');
-  for (let n = 0; n < 100; n++) presence.check();
+  detector.onHeard('crashed');
+  detector.onHeard('alive');
+  for (let n = 0; n < 100; n++) detector.check();
   isCutOff = false;
-  presence.onEcho();
+  detector.onEcho();
   for (let n = 0; n < 10; n++) {
     t.deepEqual(absent, []);
-    if (n === 5) presence.onHeard('alive');
-    presence.check();
+    if (n === 5) detector.onHeard('alive');
+    detector.check();
   }
   t.deepEqual(absent, ['crashed']);
 });

@@ -10,6 +10,8 @@ import {
 } from '../../../protocol/channels.ts';
 import { scanArray } from '../../../protocol/msgpack/scan.ts';
 import type { Span } from '../../../protocol/msgpack/span.ts';
+import { presenceQuery } from '../../../protocol/presence.ts';
+import { waitAtMost } from '../../time/clock.ts';
 import type { FeedContext } from '../feeds/context.ts';
 import { NodeFeed } from '../feeds/node-feed.ts';
 import { Bundle } from './bundle.ts';
@@ -21,6 +23,9 @@ import { Bundle } from './bundle.ts';
 export const DIRECT_CHANNELS_MAX = 4;
 /** Stands for the node itself in a sync request. No channel has this name. */
 const NODE = '';
+const PRESENCE_ANSWER_MS = 1000;
+/** A new connection may mean that the node has restarted, so other clients get this long to connect too. */
+const PRESENCE_RECONNECT_MS = 1000;
 
 export type FeedListener = {
   /** Whether `peers` must be kept up to date. */
@@ -49,6 +54,9 @@ export class ChannelFeed extends NodeFeed {
   readonly #requests = new Map<string, string>();
   /** The topics of the unanswered probes. They all stay open, because an answer may only be slow. */
   readonly #probes: string[] = [];
+  /** The callbacks of the unanswered presence queries, by topic. */
+  readonly #queries = new Map<string, (event: ChannelEvent) => void>();
+  #confirmedAtMs = 0;
   #bundle: Bundle | null = null;
   #hasBundles = false;
   /** The confirmed process. It is kept after a disconnect, because its last events may follow. */
@@ -80,6 +88,26 @@ export class ChannelFeed extends NodeFeed {
     if (!this.#direct.delete(channel)) return this.#bundle?.remove(channel);
     this.removeTopic(channelTopic(channel));
     this.#endRequest(channel);
+  }
+
+  /** Resolves to whether `id` may be connected to the node, or to null if the node gives no usable answer. */
+  async queryPresence(id: string): Promise<boolean | null> {
+    if (!this.isConfirmed) return null;
+    const { clock } = this.context.platform;
+    const askedAtMs = clock.now();
+    const topic = this.#request(presenceQuery(id));
+    let answer = null as ChannelEvent | null;
+    const answered = new Promise<ChannelEvent>((resolve) => this.#queries.set(topic, resolve));
+    await waitAtMost(
+      clock,
+      PRESENCE_ANSWER_MS,
+      answered.then((event) => (answer = event)),
+    );
+    this.#queries.delete(topic);
+    this.removeTopic(topic);
+    if (answer === null || !this.isConfirmed) return null;
+    if (answer.present !== 0) return true;
+    return askedAtMs - this.#confirmedAtMs < PRESENCE_RECONNECT_MS ? null : false;
   }
 
   protected get isWaiting(): boolean {
@@ -130,6 +158,7 @@ export class ChannelFeed extends NodeFeed {
     const event = decodeChannelEvent(body);
     if (channel === null || event === null) return;
     if (channel === NODE) return this.#onAnswer(topic, event);
+    if (!isMessage) this.#queries.get(topic)?.(event);
     if (isMessage ? !this.#direct.has(channel) : this.#requests.get(channel) !== topic) return;
     if (!isMessage) this.#endRequest(channel);
     if (event.boot === this.#boot) this.#listener.onEvent(this, channel, event);
@@ -183,6 +212,7 @@ export class ChannelFeed extends NodeFeed {
     this.#boot = boot;
     this.#drops = drops;
     this.#hasBundles = hasBundles;
+    if (isNew) this.#confirmedAtMs = this.context.platform.clock.now();
     this.confirm();
     if (isNew) for (const channel of this.#listener.channels()) this.subscribe(channel);
     else if (hasDropped) for (const channel of this.#direct) this.#sync(channel);

@@ -3,6 +3,7 @@ import { checkArgument } from '../../calls/validate.ts';
 import type { SubscribeOptions } from '../../common/options.ts';
 import { NO_OPTIONS, type RequestOptions } from '../../common/request.ts';
 import type { Channels } from './channels.ts';
+import { type ConnectionPresence, GET_PRESENCE } from './presence.ts';
 import type { ChannelSubscription } from './subscription.ts';
 
 /** Applications often make a handle for each message, and checking its name is a good part of a send. */
@@ -20,6 +21,11 @@ export class Channel<Value = unknown> {
     lastValidName = name;
     this.#channels = channels;
     this.name = name;
+  }
+
+  /** @internal */
+  [GET_PRESENCE](): ConnectionPresence {
+    return this.#channels.getSubscriber();
   }
 
   /**

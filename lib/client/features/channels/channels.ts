@@ -66,11 +66,15 @@ export class Channels {
     if (this.#isClosed)
       subscription.fail(clientError('subscribe', 'CLOSED', describeClosed(closure)));
     if (subscription.hasEnded) return subscription;
+    this.getSubscriber().add(channel, subscription);
+    return subscription;
+  }
+
+  getSubscriber(): ChannelSubscriber {
     this.#subscriber ??= new ChannelSubscriber(this.#context, (name, node, values) =>
       this.#sender?.onReceived(name, node, values),
     );
-    this.#subscriber.add(channel, subscription);
-    return subscription;
+    return this.#subscriber;
   }
 
   #warnAboutGap(channel: string): void {

@@ -1,11 +1,13 @@
 import type { BundledMessages } from '../../../protocol/bundles.ts';
 import type { ChannelEvent, NumberedValues } from '../../../protocol/channels.ts';
+import { presenceTopic } from '../../../protocol/presence.ts';
 import { RaftmqError } from '../../common/error.ts';
 import type { FeedContext } from '../feeds/context.ts';
 import { MemberFeeds } from '../feeds/member-feeds.ts';
 import { CHECK_MS } from '../feeds/node-feed.ts';
 import { ChannelFeed, type FeedListener } from './channel-feed.ts';
 import { Inbox } from './inbox.ts';
+import type { ConnectionPresence } from './presence.ts';
 import type { ActiveSubscription } from './subscription.ts';
 import { DISCOVERY_MS, UNSUPPORTED } from './support.ts';
 import { isHeard, UnheardNodes } from './unheard-nodes.ts';
@@ -13,9 +15,13 @@ import { isHeard, UnheardNodes } from './unheard-nodes.ts';
 type OnReceived = (channel: string, node: number | null, values: NumberedValues) => void;
 
 /** Connects a client's subscriptions to every member. */
-export class ChannelSubscriber extends MemberFeeds<ChannelFeed> implements FeedListener {
+export class ChannelSubscriber
+  extends MemberFeeds<ChannelFeed>
+  implements FeedListener, ConnectionPresence
+{
   readonly #onReceived: OnReceived;
   readonly #unheard: UnheardNodes;
+  readonly #presenceTopics = new Set<string>();
   readonly #inboxes = new Map<string, Inbox>();
   /** The inboxes that are not ready, with the number of checks at which no node had channels. */
   readonly #unready = new Map<Inbox, number>();
@@ -37,6 +43,21 @@ export class ChannelSubscriber extends MemberFeeds<ChannelFeed> implements FeedL
       this.#unready.delete(inbox);
       for (const feed of this.feeds.values()) feed.unsubscribe(channel);
     };
+  }
+
+  register(id: string): () => void {
+    const topic = presenceTopic(id);
+    this.#presenceTopics.add(topic);
+    for (const feed of this.feeds.values()) feed.addTopic(topic);
+    return () => {
+      this.#presenceTopics.delete(topic);
+      for (const feed of this.feeds.values()) feed.removeTopic(topic);
+    };
+  }
+
+  async hasDisconnected(id: string): Promise<boolean> {
+    const answers = await Promise.all([...this.feeds.values()].map((it) => it.queryPresence(id)));
+    return answers.includes(false) && !answers.includes(true);
   }
 
   isListening(channel: string, node: number | null): boolean {
@@ -90,7 +111,9 @@ export class ChannelSubscriber extends MemberFeeds<ChannelFeed> implements FeedL
   }
 
   protected createFeed(endpoint: string): ChannelFeed {
-    return new ChannelFeed(this.context, endpoint, this);
+    const feed = new ChannelFeed(this.context, endpoint, this);
+    for (const topic of this.#presenceTopics) feed.addTopic(topic);
+    return feed;
   }
 
   protected *listStreams(): Iterable<ActiveSubscription> {

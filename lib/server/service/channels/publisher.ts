@@ -2,6 +2,11 @@ import { parseBundleRequest } from '../../../protocol/bundles.ts';
 import { channelTopic, PULSE_TOPIC, parseSyncTopic } from '../../../protocol/channels.ts';
 import { pack } from '../../../protocol/msgpack/encode.ts';
 import { listHeader, type MapWriter } from '../../../protocol/msgpack/map-writer.ts';
+import {
+  PRESENCE_TOPIC_PREFIX,
+  parsePresenceQuery,
+  presenceTopic,
+} from '../../../protocol/presence.ts';
 import { RESTART_HOLD_MS } from '../../../protocol/reconnect.ts';
 import type { LinkEvent } from '../../../transport/network.ts';
 import { Bundles } from './bundles.ts';
@@ -118,7 +123,7 @@ export class ChannelPublisher {
 
   #run({ channel, content }: Task, holdMs: number): Promise<unknown> {
     const topic = channelTopic(channel);
-    if (typeof content === 'string') return this.#sync(topic, content);
+    if (typeof content === 'string') return this.#sync(channel, content);
     if (holdMs > 0) return this.#port.sleep(holdMs).then(() => this.#send(topic, content));
     return this.#send(topic, content);
   }
@@ -150,11 +155,16 @@ export class ChannelPublisher {
     }
   }
 
-  async #sync(topic: string, replyTopic: string): Promise<void> {
+  async #sync(channel: string, replyTopic: string): Promise<void> {
     if (this.#port.nextBurst) await this.#port.nextBurst;
     const { network, clusterId } = this.#context;
-    const event = this.#startEvent(topic, 'peers', pack([...this.#peers]));
+    const event = this.#startEvent(channelTopic(channel), 'peers', pack([...this.#peers]));
     event.number('drops', network.countDrops()).number('history', clusterId());
+    const id = parsePresenceQuery(channel);
+    if (id !== null) {
+      const topics = network.listSubscriptions(PRESENCE_TOPIC_PREFIX);
+      event.number('present', topics.includes(presenceTopic(id)) ? 1 : 0);
+    }
     await this.#port.publish(replyTopic, event.flag('bundles', true));
   }
 

@@ -1,7 +1,8 @@
-/** A replica sends a heartbeat every five seconds, and is overdue after this many silent checks. */
+export const HEARTBEAT_CHECKS = 5;
+/** A replica is overdue after this many silent checks. */
 const SILENT_CHECKS_MAX = 10;
 
-export type PresenceListener = {
+export type SilenceListener = {
   /** Sends a message that this replica will receive itself. */
   readonly requestEcho: () => void;
   readonly onAbsent: (uid: string) => void;
@@ -11,17 +12,30 @@ export type PresenceListener = {
  * Decides when requests stop waiting for a silent replica. Silence counts only if this replica hears its
  * own messages. Otherwise a replica that is blocked or cut off would take its own sockets for all there are.
  */
-export class Presence {
-  readonly #listener: PresenceListener;
+export class SilenceDetector {
+  readonly #listener: SilenceListener;
   readonly #silentChecks = new Map<string, number>();
   #awaitsEcho = false;
 
-  constructor(listener: PresenceListener) {
+  constructor(listener: SilenceListener) {
     this.#listener = listener;
+  }
+
+  get isIdle(): boolean {
+    return this.#silentChecks.size === 0;
   }
 
   onHeard(uid: string): void {
     this.#silentChecks.set(uid, 0);
+  }
+
+  /** Starts to count the silence of a replica, unless it is counted already. */
+  expect(uid: string): void {
+    if (!this.#silentChecks.has(uid)) this.onHeard(uid);
+  }
+
+  forget(uid: string): void {
+    this.#silentChecks.delete(uid);
   }
 
   onEcho(): void {

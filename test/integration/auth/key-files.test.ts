@@ -253,7 +253,7 @@ test('a node that runs out of file descriptors keeps its client keys', (t) => {
     const { loadKeyring } = await import('${auth}/keyring.js');
     const { createKeyringPoller } = await import('${auth}/keyring-poller.js');
     const poll = createKeyringPoller(process.argv[1], loadKeyring(process.argv[1]));
-    try { for (let i = 0; i < 256; i += 1) openSync('/dev/null'); } catch {}
+    try { for (let i = 0; i < 256; i += 1) openSync('/dev/null'); } catch { /* None is left. */ }
     const { keyring, problems } = await poll();
     writeSync(1, keyring.clients.size + ' ' + problems[0]);`;
   const node = [process.execPath, '--input-type=module', '-e', program, createKeys(t).keys];

@@ -5,16 +5,29 @@ import type { ClientErrorReply } from '../common/error.ts';
 
 const UNKNOWN_ARGUMENT = /unknown argument "(\w+)"/;
 
-/** An older node takes an argument of a later release for a misspelling. This adds the real cause. */
+/** The errors of releases up to 0.7.0 for the values that the library now accepts. */
+const NEWER_VALUES = /state must be one of ready, delayed, running, dead$|reverse applies only to the state dead/;
+
+/** An older node takes a name of a later release for a misspelling. This adds the real cause. */
 export function explainNewerArgument(op: string, reply: ClientErrorReply): ClientErrorReply {
-  const name = reply.code === 'BAD_REQUEST' ? UNKNOWN_ARGUMENT.exec(reply.message)?.[1] : undefined;
-  // The library sends the publishes that have keys as steps of a transaction.
-  const isPublishStep = op === 'txn' && reply.message.includes('arguments are queue, values');
-  const since =
-    name && findOperation(isPublishStep ? 'queue.publish' : op, true)?.args[name]?.since;
+  const [name, since] = findNewerName(op, reply);
   if (!since) return reply;
   const cause = `The node runs an older release, and ${name} needs cluster version ${since}; upgrade every node before you use it`;
   return { ...reply, message: `${reply.message}. ${cause}` };
+}
+
+function findNewerName(op: string, { code, message }: ClientErrorReply): readonly [name?: string, since?: number | undefined] {
+  if (code === 'UNKNOWN_OP') {
+    // A custom state machine lacks all queues, but its callers fail before they have a job to name.
+    const { touches, since = 0 } = findOperation(op, true) ?? {};
+    return touches === 'queues' && since >= FEATURES.jobHistory ? [op, since] : [];
+  }
+  if (code !== 'BAD_REQUEST') return [];
+  if (NEWER_VALUES.test(message)) return ['this selection of jobs', FEATURES.jobHistory];
+  const name = UNKNOWN_ARGUMENT.exec(message)?.[1];
+  // The library sends the publishes that have keys as steps of a transaction.
+  const isPublishStep = op === 'txn' && message.includes('arguments are queue, values');
+  return name ? [name, findOperation(isPublishStep ? 'queue.publish' : op, true)?.args[name]?.since] : [];
 }
 
 /**

@@ -1,14 +1,12 @@
 import type { ParsedOperation } from '../../protocol/client/operations.ts';
-import type { QueueSummary, ResultReply } from '../../storage/queue-hooks.ts';
+import type { QueueSummary } from '../../storage/queue-hooks.ts';
 import { describeKeepCompleted } from './completed-retention.ts';
 import { describeJob } from './job-details.ts';
 import { getJob, listJobs } from './job-records.ts';
 import { describeLimits, describeReachedLimit } from './limits.ts';
-import { findJob } from './lookup.ts';
 import { NEW_QUEUE, type Queue, UNSTORED_FIELDS } from './queue.ts';
-import { jobCompleted, jobFailed, jobGone, jobRepeats, keepsNoResults } from './result-replies.ts';
+import { readResult } from './result-read.ts';
 import { describeKeepDead } from './retention.ts';
-import { findContinuation } from './run-end.ts';
 import type { QueueDatabase } from './store.ts';
 import { CLAIM_BYTES_MAX } from './take.ts';
 
@@ -63,24 +61,6 @@ export function describeOptions(
     ...(queue.redeliver === 1 && { redeliver: true }),
     ...describeLimits(queue),
   };
-}
-
-function readResult(
-  { queues }: QueueDatabase,
-  { queue: name, job: id }: ParsedOperation<'queue.result'>,
-): ResultReply {
-  const queue = queues.catalog.find(name);
-  const found = queue && findJob(queues, queue, id);
-  if (found?.row?.list === 'dead') return jobFailed(name, id, String(found.row.details.reason));
-  if (!queue?.completedList) return keepsNoResults(name);
-  if (found === null) {
-    const record = queues.completed.find(queue, id);
-    return record ? jobCompleted(name, record.completed) : jobGone(name, id);
-  }
-  const entry = findContinuation(queues, found.job);
-  return (entry?.successor ?? entry)?.repeat
-    ? jobRepeats(name, id)
-    : { ok: true, completed: false };
 }
 
 function listDeadLetters(

@@ -82,6 +82,8 @@ export function rowRange(kind: RowKind, first?: number): readonly [from: Buffer,
 
 /** A table that adds each write to a running checksum, so that the digests cover the queues. */
 export class SummedTable {
+  /** The number of writes since the table was opened, which shows whether an earlier read is still current. */
+  writes = 0;
   readonly #table: Table;
   readonly #counters: { sum: number };
 
@@ -107,11 +109,13 @@ export class SummedTable {
 
   put(key: Uint8Array, value: Uint8Array): void {
     this.#counters.sum = checksum(value, checksum(key, this.#counters.sum));
+    this.writes += 1;
     this.#table.put(key, value);
   }
 
   remove(key: Uint8Array): void {
     this.#counters.sum = checksum(key, this.#counters.sum);
+    this.writes += 1;
     this.#table.remove(key);
   }
 

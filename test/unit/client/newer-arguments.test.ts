@@ -11,3 +11,16 @@ test('an argument that an older node does not know gets its cluster version in t
   t.regex(explain('queue.configure', 'redeliver'), /redeliver needs cluster version 8/);
   t.notRegex(explain('queue.configure', 'misspelled'), /cluster version/);
 });
+
+test('the errors of release 0.7.0 for results and completed jobs name cluster version 9', (t) => {
+  for (const [op, code, message, isNewer] of [
+    ['queue.result', 'UNKNOWN_OP', 'unknown operation queue.result', true],
+    ['queue.jobs', 'BAD_REQUEST', 'state must be one of ready, delayed, running, dead', true],
+    ['queue.jobs', 'BAD_REQUEST', 'reverse applies only to the state dead; omit it', true],
+    ['queue.jobs', 'BAD_REQUEST', 'state must be one of ready, delayed, running, dead, completed', false],
+    ['queue.reslt', 'UNKNOWN_OP', 'unknown operation queue.reslt', false],
+  ] as const) {
+    const explained = explainNewerArgument(op, clientErrorReply(code, message, 'rejected'));
+    t.is(explained.message.includes('needs cluster version 9'), isNewer, message);
+  }
+});

@@ -6,7 +6,8 @@ import type { ClientErrorReply } from '../common/error.ts';
 const UNKNOWN_ARGUMENT = /unknown argument "(\w+)"/;
 
 /** The errors of releases up to 0.7.0 for the values that the library now accepts. */
-const NEWER_VALUES = /state must be one of ready, delayed, running, dead$|reverse applies only to the state dead/;
+const NEWER_VALUES =
+  /state must be one of ready, delayed, running, dead$|reverse applies only to the state dead/;
 
 /** An older node takes a name of a later release for a misspelling. This adds the real cause. */
 export function explainNewerArgument(op: string, reply: ClientErrorReply): ClientErrorReply {
@@ -16,7 +17,10 @@ export function explainNewerArgument(op: string, reply: ClientErrorReply): Clien
   return { ...reply, message: `${reply.message}. ${cause}` };
 }
 
-function findNewerName(op: string, { code, message }: ClientErrorReply): readonly [name?: string, since?: number | undefined] {
+function findNewerName(
+  op: string,
+  { code, message }: ClientErrorReply,
+): readonly [name?: string, since?: number | undefined] {
   if (code === 'UNKNOWN_OP') {
     // A custom state machine lacks all queues, but its callers fail before they have a job to name.
     const { touches, since = 0 } = findOperation(op, true) ?? {};
@@ -27,7 +31,9 @@ function findNewerName(op: string, { code, message }: ClientErrorReply): readonl
   const name = UNKNOWN_ARGUMENT.exec(message)?.[1];
   // The library sends the publishes that have keys as steps of a transaction.
   const isPublishStep = op === 'txn' && message.includes('arguments are queue, values');
-  return name ? [name, findOperation(isPublishStep ? 'queue.publish' : op, true)?.args[name]?.since] : [];
+  return name
+    ? [name, findOperation(isPublishStep ? 'queue.publish' : op, true)?.args[name]?.since]
+    : [];
 }
 
 /**

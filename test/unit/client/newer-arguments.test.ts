@@ -17,7 +17,12 @@ test('the errors of release 0.7.0 for results and completed jobs name cluster ve
     ['queue.result', 'UNKNOWN_OP', 'unknown operation queue.result', true],
     ['queue.jobs', 'BAD_REQUEST', 'state must be one of ready, delayed, running, dead', true],
     ['queue.jobs', 'BAD_REQUEST', 'reverse applies only to the state dead; omit it', true],
-    ['queue.jobs', 'BAD_REQUEST', 'state must be one of ready, delayed, running, dead, completed', false],
+    [
+      'queue.jobs',
+      'BAD_REQUEST',
+      'state must be one of ready, delayed, running, dead, completed',
+      false,
+    ],
     ['queue.reslt', 'UNKNOWN_OP', 'unknown operation queue.reslt', false],
   ] as const) {
     const explained = explainNewerArgument(op, clientErrorReply(code, message, 'rejected'));

@@ -9,7 +9,7 @@ import { matching } from '../config/values.ts';
 import type { HostBackend, HostFeatures } from './bullmq-host.ts';
 import { type Host, startHost } from './host-process.ts';
 import { findNodeLibrary } from './other-build.ts';
-import { startRedis } from './redis-server.ts';
+import { SYNC_EVERY_WRITE, startRedis } from './redis-server.ts';
 import { compareInSlices, SLICE_DEFAULTS, SLICE_OPTIONS } from './slices.ts';
 import { runStandalone } from './standalone.ts';
 
@@ -17,7 +17,6 @@ const HOST = fileURLToPath(new URL('./bullmq-host.js', import.meta.url));
 const THIS_BUILD = fileURLToPath(new URL('../..', import.meta.url));
 const LOADS = 'jobs:1,drain:1,prefetch:1,drain:10,drain:100';
 const LOAD_PATTERN = '(?:jobs|drain|prefetch):[1-9]\\d{0,2}';
-const SYNC_EVERY_WRITE = ['--appendonly', 'yes', '--appendfsync', 'always'];
 
 type Application = Host & HostFeatures;
 

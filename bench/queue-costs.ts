@@ -21,7 +21,7 @@ const SAMPLES = 300;
 const MIB = 1 << 20;
 const PATIENT = { timeoutMs: 120_000 };
 
-async function time(action: () => Promise<unknown>): Promise<number> {
+export async function time(action: () => Promise<unknown>): Promise<number> {
   const startedAt = performance.now();
   await action();
   return performance.now() - startedAt;
@@ -44,7 +44,7 @@ async function measureLatency({ client, cluster }: CostContext): Promise<Figures
   return { put_ms, start_ms, ratio: round3(start_ms / put_ms) };
 }
 
-async function fill(queue: Queue, count: number, value: Buffer): Promise<void> {
+export async function fill(queue: Queue, count: number, value: Buffer): Promise<void> {
   const batch = Math.min(count, 10_000, Math.ceil((8 * MIB) / value.length));
   for (let done = 0; done < count; done += batch) {
     const length = Math.min(batch, count - done);

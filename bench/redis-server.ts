@@ -4,6 +4,8 @@ import type { Harness } from '../lib/cli/bench/harness.ts';
 import { freePorts } from '../lib/util/free-ports.ts';
 import { ExternalCluster } from './external-cluster.ts';
 
+export const SYNC_EVERY_WRITE = ['--appendonly', 'yes', '--appendfsync', 'always'];
+
 export type RedisServer = {
   readonly redis: { readonly host: string; readonly port: number };
   readonly pid: number | undefined;

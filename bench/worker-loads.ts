@@ -2,6 +2,7 @@
  * Loads for one worker with concurrency N and an empty handler:
  *
  * - `jobs:N`: N producers each publish a job, and wait until a handler has run.
+ * - `results:N`: one producer publishes N jobs at once, and waits for all their results.
  * - `drain:N`: the worker empties a backlog. The time to publish it is not measured.
  * - `prefetch:N`: the same, and the worker takes jobs ahead.
  *
@@ -19,6 +20,8 @@ export type WorkerSystem = {
   /** The processes whose CPU time counts. */
   readonly pids: readonly (number | undefined)[];
   publish(): Promise<unknown>;
+  /** Publishes a job, and waits for its result. The queue must keep results. */
+  call(): Promise<unknown>;
   work(handler: () => void, options: WorkerOptions): { close(): Promise<void> };
 };
 
@@ -28,6 +31,7 @@ const PREFETCH = 32;
 export function runWorkerLoad(system: WorkerSystem, load: string, seconds: number): Promise<Slice> {
   const [kind, concurrency] = [load.split(':')[0], Number(load.split(':')[1])];
   if (kind === 'jobs') return measureJobs(system, concurrency, seconds);
+  if (kind === 'results') return measureResults(system, concurrency, seconds);
   const options = { concurrency, ...(kind === 'prefetch' && { prefetch: PREFETCH }) };
   return measureDrains(system, options, seconds);
 }
@@ -66,6 +70,26 @@ async function measureJobs(
   const slice = await measureSlice(intervals, pids, seconds);
   isRunning = false;
   await Promise.all(producers);
+  await worker.close();
+  return slice;
+}
+
+async function measureResults(
+  { pids, call, work }: WorkerSystem,
+  concurrency: number,
+  seconds: number,
+): Promise<Slice> {
+  const intervals = createHistogram();
+  const worker = work(recordIntervals(intervals), { concurrency });
+  await call();
+  let isRunning = true;
+  const produce = async (): Promise<void> => {
+    while (isRunning) await Promise.all(Array.from({ length: concurrency }, call));
+  };
+  const producing = produce();
+  const slice = await measureSlice(intervals, pids, seconds);
+  isRunning = false;
+  await producing;
   await worker.close();
   return slice;
 }

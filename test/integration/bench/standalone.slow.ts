@@ -62,6 +62,23 @@ test('bench:bullmq measures single jobs and a backlog on an embedded node', (t) 
   );
 });
 
+test('bench:queue-features reports a figure for each of its loads', (t) => {
+  const argv = ['--jobs', '1000', '--rounds', '1', '--seconds', '0.2', '--json'];
+  const { status, stdout, stderr } = runBenchScript(
+    'queue-features/main',
+    ...argv,
+    '--data',
+    temporaryDirectory(t),
+  );
+  t.is(status, 0, stderr);
+  const rows = stdout
+    .trim()
+    .split('\n')
+    .map((line) => JSON.parse(line));
+  const loads = rows.filter((row) => 'share' in row || 'ratio' in row).map(({ load }) => load);
+  t.deepEqual([...new Set(loads)], ['rate', 'kept', 'results', 'pages', 'memory', 'plain']);
+});
+
 test('bench:channels measures an embedded node and the subscribers of three nodes', (t) => {
   const argv = [
     '--loads',

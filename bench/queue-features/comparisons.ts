@@ -1,0 +1,57 @@
+/** Compares applications that each embed one node or use BullMQ, as `bench:bullmq` does. */
+import { basename, join, resolve } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import type { Harness } from '../../lib/cli/bench/harness.ts';
+import { type Host, startHost } from '../host-process.ts';
+import { findNodeLibrary } from '../other-build.ts';
+import { type RedisServer, SYNC_EVERY_WRITE, startRedis } from '../redis-server.ts';
+import { compareInSlices } from '../slices.ts';
+
+const HOST = fileURLToPath(new URL('../bullmq-host.js', import.meta.url));
+const THIS_BUILD = fileURLToPath(new URL('../../..', import.meta.url));
+/** The warm-up exceeds this, so both systems also remove one completed job for each new one. */
+const KEPT = { keptJobs: 1000 };
+
+/** The loads share one server, because it runs until the benchmark ends. */
+let redis: RedisServer | null = null;
+
+export async function compareWithBullMq(
+  harness: Harness,
+  name: string,
+  load: string,
+): Promise<void> {
+  const backend = { library: findNodeLibrary(THIS_BUILD), data: join(harness.directory, name) };
+  const hosts: Host[] = [await startHost(harness, 'raftmq', HOST, { ...backend, ...KEPT })];
+  redis ??= await startRedis(harness, SYNC_EVERY_WRITE);
+  if (redis) hosts.push(await startHost(harness, 'bullmq', HOST, { ...redis, ...KEPT }));
+  await compare(harness, name, load, hosts);
+}
+
+/** Measures a queue that has no limits and keeps no completed jobs. */
+export async function compareWithBuilds(harness: Harness, other?: string): Promise<void> {
+  const hosts: Host[] = [];
+  for (const [i, checkout] of [THIS_BUILD, ...(other?.split(',') ?? [])].entries()) {
+    const backend = {
+      library: findNodeLibrary(checkout),
+      data: join(harness.directory, `plain-${i}`),
+    };
+    hosts.push(
+      await startHost(harness, i === 0 ? 'raftmq' : basename(resolve(checkout)), HOST, backend),
+    );
+  }
+  await compare(harness, 'plain', 'jobs:100', hosts);
+}
+
+async function compare(
+  harness: Harness,
+  name: string,
+  load: string,
+  hosts: readonly Host[],
+): Promise<void> {
+  const contenders = hosts.map(({ system, runSlice }) => ({
+    system,
+    runSlice: (seconds: number) => runSlice(load, seconds),
+  }));
+  await compareInSlices(harness, name, contenders);
+  for (const host of hosts) await host.close();
+}

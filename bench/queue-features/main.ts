@@ -1,0 +1,49 @@
+/** `npm run bench:queue-features`: measures limits, results and job history (docs/performance.md). */
+import { integer, matching } from '../../config/values.ts';
+import { SLICE_DEFAULTS, SLICE_OPTIONS } from '../slices.ts';
+import { runStandalone } from '../standalone.ts';
+import { compareWithBuilds, compareWithBullMq } from './comparisons.ts';
+import { measureMemory, measurePages } from './large-queues.ts';
+import { measureRateShare } from './rate-share.ts';
+
+const LOADS = ['rate', 'kept', 'results', 'pages', 'memory', 'plain'] as const;
+const LOAD_PATTERN = `(?:${LOADS.join('|')})`;
+const JOBS = 1_000_000;
+
+await runStandalone(
+  {
+    measures: 'rate limits, results and job history, beside BullMQ if Redis is installed',
+    options: {
+      loads: [
+        'LIST',
+        `any of ${LOADS.join(', ')} (default: all)`,
+        matching(`a list such as ${LOADS}`, new RegExp(`^${LOAD_PATTERN}(?:,${LOAD_PATTERN})*$`)),
+      ],
+      jobs: [
+        'N',
+        `size of the large queues in pages and memory (default: ${JOBS})`,
+        integer(1000, 2 * JOBS),
+      ],
+      ...SLICE_OPTIONS,
+      other: [
+        'DIRS',
+        'the built raftmq checkouts with which plain compares this one, separated by commas',
+      ],
+    },
+    defaults: SLICE_DEFAULTS,
+    clientMode: () => 'library',
+  },
+  async (harness, { loads, jobs = JOBS, other }) => {
+    const measurements = {
+      rate: () => measureRateShare(harness),
+      kept: () => compareWithBullMq(harness, 'kept', 'drain:100'),
+      results: () => compareWithBullMq(harness, 'results', 'results:100'),
+      pages: () => measurePages(harness, jobs),
+      memory: () => measureMemory(harness, jobs),
+      plain: () => compareWithBuilds(harness, other),
+    };
+    for (const load of LOADS)
+      if (loads?.split(',').includes(load) ?? true) await measurements[load]();
+    return true;
+  },
+);

@@ -5,7 +5,7 @@ import { hasAccurateClocks } from '../../checkers/beliefs.ts';
 import { JobChecker } from '../../checkers/jobs.ts';
 import { LIBRARY_TIMEOUTS_MS, type LibraryContext } from '../../library/context.ts';
 import { finishWithin } from '../../library/finish.ts';
-import { LibraryProcess } from '../../library/process.ts';
+import { ignoreRequestError, LibraryProcess } from '../../library/process.ts';
 import { derivePrng } from '../../prng.ts';
 import { invariant } from '../../violation.ts';
 import { runOrderedCalls } from './call-order.ts';
@@ -19,6 +19,8 @@ import { WorkerProcess } from './worker-process.ts';
 const HOST_ID_BASE = 10_000;
 const PRODUCERS = 2;
 const WORKERS = 3;
+/** The share of the runs in which the queue has `rateLimit` or `maxRunning`. */
+const LIMITS_PROBABILITY = 0.3;
 /** The possible lease TTLs, in maximum election timeouts. */
 const TTL_ELECTION_TIMEOUTS = [2, 5];
 /** Each step of the liveness phase must end within this many election timeouts plus TTLs. */
@@ -69,6 +71,21 @@ export class QueueWorkload implements QueueContext {
     this.#keyedJobs.start();
     this.#interruptions.start();
     if (!hasAccurateClocks(this.sim.plan)) this.#setWrongClocks().catch(fail);
+    if (derivePrng(this.sim.plan.seed, 'queue limits').happens(LIMITS_PROBABILITY))
+      this.#changeLimits().catch(fail);
+  }
+
+  /** The last limits stay while the queue drains, so a lost wake-up fails the liveness phase. */
+  async #changeLimits(): Promise<void> {
+    const process = this.startProcess();
+    const [{ prng }, queue] = [process, process.connect().queue(QUEUE)];
+    while (!this.isDraining) {
+      const rate = { count: prng.integer(2, 6), periodMs: this.sim.plan.settings.electionMsMax };
+      const limits = { rateLimit: prng.pick([rate, null]), maxRunning: prng.pick([2, 4, null]) };
+      if (this.#has('queueLimits'))
+        await queue.configure({ ...this.options, ...limits }).catch(ignoreRequestError);
+      await process.sleep(2);
+    }
   }
 
   /** The queue must drain in time afterwards, so a wrong clock cannot have done lasting harm. */

@@ -50,14 +50,15 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   'lib/testing': LAYERS.slice(0, LAYERS.indexOf('lib/sim')),
   // The gateway is an ordinary client. Its place in the list keeps nodes from loading it.
   'lib/gateway': ['lib/util', 'lib/protocol', 'lib/client'],
-  // No other layer may load the adapter, because its peer dependency is optional.
+  // No other layer may load the adapters, because their peer dependencies are optional.
+  'lib/bull-board': ['lib/util', 'lib/protocol', 'lib/client'],
   'lib/socket-io': ['lib/util', 'lib/protocol', 'lib/client'],
   // The dashboard runs in the browser.
   'lib/dashboard': ['lib/protocol', 'lib/util'],
   // Examples import the package by its name, so that users can copy them.
   examples: [],
   bench: LAYERS,
-  test: [...LAYERS, 'lib/dashboard', 'lib/socket-io', 'examples', 'bench'],
+  test: [...LAYERS, 'lib/dashboard', 'lib/bull-board', 'lib/socket-io', 'examples', 'bench'],
 };
 
 /** The folders that may import each package. Tests, examples and benchmarks may import any. */
@@ -72,6 +73,7 @@ const PACKAGE_FOLDERS: Readonly<Record<string, readonly string[]>> = {
   pino: ['lib/cli'],
   'prom-client': ['lib/server/observability/http'],
   'socket.io-adapter': ['lib/socket-io'],
+  '@bull-board/api': ['lib/bull-board'],
   'lit-html': ['lib/dashboard'],
 };
 

@@ -50,9 +50,12 @@ function editAlias(alias) {
 }
 
 function editClass(node) {
+  // The methods of this adapter belong to Bull Board's interface, and only Bull Board calls them.
+  const hidesMethods = node.name.text === 'RaftmqAdapter';
   const hidden = node.members.filter(
     (member) =>
-      hasTag(member, 'internal') || (ts.isConstructorDeclaration(member) && !isDocumented(member)),
+      hasTag(member, 'internal') ||
+      (ts.isConstructorDeclaration(member) ? !isDocumented(member) : hidesMethods),
   );
   const isConstructed = node.members.some(
     (member) => ts.isConstructorDeclaration(member) && !hidden.includes(member),

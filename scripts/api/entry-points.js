@@ -26,6 +26,12 @@ export const ENTRY_POINTS = [
     summary: 'Connects the replicas of a [Socket.IO](../socket-io.md) server.',
   },
   {
+    name: 'raftmq/bull-board',
+    path: 'dist/lib/bull-board/index.d.ts',
+    page: 'bull-board',
+    summary: 'Shows work queues in [Bull Board](../bull-board.md).',
+  },
+  {
     name: 'raftmq/testing',
     path: 'dist/lib/testing/index.d.ts',
     page: 'testing',

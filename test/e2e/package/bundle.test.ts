@@ -5,6 +5,7 @@ import test from 'ava';
 const load = (path: string): Promise<Record<string, unknown>> => import(pathToFileURL(path).href);
 
 const ENTRY_POINTS = [
+  'lib/bull-board/index',
   'lib/client/client',
   'lib/gateway/index',
   'lib/sim/index',

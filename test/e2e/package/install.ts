@@ -14,6 +14,7 @@ import { join, resolve } from 'node:path';
 import { inspect, promisify } from 'node:util';
 import { findBrowser } from '../dashboard/browser.ts';
 import { checkBackupAndRestore } from './backup-checks.ts';
+import { checkBullBoard } from './bull-board-checks.ts';
 import * as cli from './cli-checks.ts';
 import { Cluster } from './cluster.ts';
 import * as frameworks from './framework-checks.ts';
@@ -109,6 +110,7 @@ async function checkTarball(project: Project, tarball: string): Promise<void> {
   );
   await check('the links in the manual resolve', () => library.checkLinks(project));
   await check('the Socket.IO adapter works with import and require', () => checkSocketIo(project));
+  await check('Bull Board works with import and require', () => checkBullBoard(project));
 }
 
 async function checkSecureCluster(project: Project): Promise<void> {

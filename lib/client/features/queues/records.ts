@@ -58,5 +58,13 @@ export function toQueueInfo(summary: QueueSummary): QueueInfo {
   };
   const totals = { bytes, ageMs, published, acknowledged };
   const reached = summary.limitedBy && { limitedBy: summary.limitedBy };
-  return { name, ...counts, ...totals, paused, ...reached, ...toQueueSettings(summary) };
+  return {
+    name,
+    ...counts,
+    ...(summary.repeating && { repeating: summary.repeating }),
+    ...totals,
+    paused,
+    ...reached,
+    ...toQueueSettings(summary),
+  };
 }

@@ -209,6 +209,8 @@ export type QueueInfo = QueueSettings & {
   readonly suspects: number;
   /** The number of dead letters that crashes have caused. */
   readonly crashed: number;
+  /** The number of repeating jobs. It is absent if there are none, and below cluster version 8. */
+  readonly repeating?: number;
   /** The size that counts against `maxBytes`. */
   readonly bytes: number;
   /** How long the oldest ready job has been ready, or 0 if there is none. */

@@ -1,0 +1,229 @@
+/** The entry point `raftmq/bull-board`, which shows work queues in Bull Board. */
+import { BaseAdapter } from '@bull-board/api/dist/queueAdapters/base.js';
+import type * as Board from '@bull-board/api/typings/app';
+import type { Queue, QueueInfo, QueueSettings } from '../client/client.ts';
+import { brand } from '../util/brand.ts';
+import { throwConfigError } from '../util/config-errors.ts';
+import { describeValue } from '../util/describe-value.ts';
+import { throwConflict, throwUnsupported } from './errors.ts';
+import { addJob, toPublishOptions } from './job.ts';
+import { findJob, listJobs, promoteDelayed } from './listing.ts';
+import { listSchedulers, removeScheduler, runScheduler, updateScheduler } from './schedulers.ts';
+import { findState, STATES, STATUSES } from './statuses.ts';
+
+/** Shows a queue in Bull Board, which calls its methods. */
+export class RaftmqAdapter<Value = unknown> extends BaseAdapter {
+  static {
+    brand(RaftmqAdapter, 'RaftmqAdapter');
+  }
+
+  readonly #queue: Queue;
+  #pendingInfo: Promise<QueueInfo> | null = null;
+  #settings: QueueSettings | null = null;
+
+  /**
+   * Takes the options of Bull Board's own adapters, such as `readOnlyMode` and `description`.
+   * @throws {ConfigError} If `queue` is not a queue of raftmq.
+   */
+  constructor(queue: Queue<Value>, options: Partial<Board.QueueAdapterOptions> = {}) {
+    // The board offers its controls for concurrency and schedules only for this type.
+    super('bullmq', { ...options, allowCompletedRetries: false });
+    if (typeof queue?.retryDead !== 'function') {
+      throwConfigError(
+        `RaftmqAdapter: queue must be the result of client.queue(name), but it is ${describeValue(queue)}`,
+      );
+    }
+    this.#queue = queue as Queue;
+  }
+
+  getName(): string {
+    return this.prefix + this.#queue.name;
+  }
+
+  getStatuses(): Board.Status[] {
+    return ['latest', ...this.getJobStatuses()];
+  }
+
+  getJobStatuses(): Board.JobStatus[] {
+    return Object.values(STATUSES);
+  }
+
+  async getJobCounts(): Promise<Board.JobCounts> {
+    const info = await this.#readInfo();
+    return Object.fromEntries(STATES.map((state) => [STATUSES[state], info[state]]));
+  }
+
+  getJobs(statuses: Board.JobStatus[], start = 0, end = -1): Promise<Board.QueueJob[]> {
+    return listJobs(this.#queue, statuses, start, end);
+  }
+
+  getJob(id: string): Promise<Board.QueueJob | undefined> {
+    return findJob(this.#queue, id);
+  }
+
+  async addJob(
+    _name: string,
+    data: unknown,
+    options: Board.QueueJobOptions = {},
+  ): Promise<Board.QueueJob> {
+    return await addJob(this.#queue, data, toPublishOptions(options));
+  }
+
+  async clean(status: Board.JobCleanStatus, _graceMs?: number): Promise<void> {
+    const state = findState(status);
+    if (state === 'running')
+      throwUnsupported('cleaning active jobs', 'wait until they have finished');
+    if (state) await this.#queue.purge({ state, keepRepeating: true });
+  }
+
+  empty(): Promise<void> {
+    return this.clean('wait');
+  }
+
+  async obliterate({ force }: Board.ObliterateOptions = {}): Promise<void> {
+    if (!force && (await this.#readInfo()).running > 0)
+      throwConflict('the queue has active jobs; wait for them, or select "Force obliterate"');
+    await this.#queue.delete();
+  }
+
+  promoteAll(): Promise<void> {
+    return promoteDelayed(this.#queue);
+  }
+
+  async isPaused(): Promise<boolean> {
+    return (await this.#readInfo()).paused;
+  }
+
+  pause(): Promise<void> {
+    return this.#queue.pause();
+  }
+
+  resume(): Promise<void> {
+    return this.#queue.resume();
+  }
+
+  async getGlobalConcurrency(): Promise<number | null> {
+    return (await this.#readInfo()).maxRunning ?? null;
+  }
+
+  async setGlobalConcurrency(concurrency: number): Promise<void> {
+    await this.#queue.configure({ maxRunning: concurrency || null });
+  }
+
+  override get supportsGlobalRateLimit(): boolean {
+    return true;
+  }
+
+  override async getConfiguredRateLimit(): Promise<Board.QueueRateLimit | null> {
+    const { rateLimit } = await this.#readInfo();
+    return rateLimit ? { max: rateLimit.count, duration: rateLimit.periodMs } : null;
+  }
+
+  override async setConfiguredRateLimit({ max, duration }: Board.QueueRateLimit): Promise<void> {
+    await this.#queue.configure({ rateLimit: { count: max, periodMs: duration } });
+  }
+
+  override async removeConfiguredRateLimit(): Promise<void> {
+    await this.#queue.configure({ rateLimit: null });
+  }
+
+  override async getActiveRateLimitTtl(): Promise<number> {
+    const { limitedBy, rateLimit } = await this.#readInfo();
+    // A queue does not report when its period ends, so the board shows the whole period.
+    return limitedBy === 'rateLimit' && rateLimit ? rateLimit.periodMs : 0;
+  }
+
+  override async releaseActiveRateLimit(): Promise<void> {
+    throwUnsupported(
+      'ending the period of a rate limit early',
+      'raise or remove the limit instead',
+    );
+  }
+
+  override getQueueDefaultJobOptions(): Board.QueueDefaultJobOptions {
+    // This method cannot wait, but the board has read the counts before it calls it.
+    if (this.#settings === null) return {};
+    const { maxAttempts, backoffMs } = this.#settings;
+    return { attempts: maxAttempts, backoff: { type: 'exponential', delay: backoffMs } };
+  }
+
+  getJobSchedulers(): Promise<Omit<Board.AppJobScheduler, 'queueName'>[]> {
+    return listSchedulers(this.#queue);
+  }
+
+  async getJobSchedulersCount(): Promise<number> {
+    return (await this.#readInfo()).repeating ?? 0;
+  }
+
+  override async getArmedJobSchedulerId(job: Board.QueueJob): Promise<string | null> {
+    // The board then asks whether to end the whole schedule, before it removes the job.
+    return job.repeatJobKey ?? null;
+  }
+
+  removeJobScheduler(id: string): Promise<boolean> {
+    return removeScheduler(this.#queue, id);
+  }
+
+  override get supportsJobSchedulerUpdate(): boolean {
+    return true;
+  }
+
+  updateJobScheduler(
+    id: string,
+    repeat: Board.JobSchedulerRepeatOptions,
+  ): Promise<Board.JobSchedulerUpdateResult> {
+    return updateScheduler(this.#queue, id, repeat);
+  }
+
+  override get supportsJobSchedulerRun(): boolean {
+    return true;
+  }
+
+  runJobSchedulerNow(id: string): Promise<Board.QueueJob | 'not-found'> {
+    return runScheduler(this.#queue, id);
+  }
+
+  async getJobLogs(_id: string): Promise<string[]> {
+    return ['raftmq does not support job logs; use job.progress or the logger of your application'];
+  }
+
+  async getMetrics(_type: Board.MetricsType): Promise<Board.QueueMetrics> {
+    return throwUnsupported("BullMQ's metrics", 'use the Prometheus metrics of its nodes');
+  }
+
+  async getRedisInfo(): Promise<string | null> {
+    return null;
+  }
+
+  override async getDatastoreStats(): Promise<Board.RedisStats> {
+    // After an error or null, the dialog of these details makes the whole page go blank.
+    const version = 'raftmq does not support Redis details';
+    return { version, port: 0, uptime: 0, clients: { connected: 0, blocked: 0 } };
+  }
+
+  // The page of a job calls the next three methods of every adapter, to search for a flow of BullMQ.
+
+  getQueueName(): string {
+    return this.#queue.name;
+  }
+
+  getQueueQualifiedName(): string {
+    return `raftmq:${this.getName()}`;
+  }
+
+  async getFlowProducer(): Promise<null> {
+    return null;
+  }
+
+  /** Each refresh of the board calls five methods at once, which share one request. */
+  async #readInfo(): Promise<QueueInfo> {
+    this.#pendingInfo ??= this.#queue.info();
+    // A later call must see the changes that were made in the meantime.
+    queueMicrotask(() => {
+      this.#pendingInfo = null;
+    });
+    const info = await this.#pendingInfo;
+    this.#settings = info;
+    return info;
+  }
+}

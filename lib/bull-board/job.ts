@@ -1,0 +1,141 @@
+import type { JobState, QueueJob, QueueJobJson } from '@bull-board/api/typings/app';
+import type { JobRecord, PublishOptions, Queue } from '../client/client.ts';
+import { toJson } from '../protocol/msgpack/to-text.ts';
+import { throwConflict, throwUnsupported } from './errors.ts';
+import { STATUSES } from './statuses.ts';
+
+/** The options of BullMQ that have a counterpart. "Duplicate" sends back those that a job shows. */
+export type JobOptions = {
+  readonly attempts?: number | undefined;
+  readonly delay?: number | undefined;
+  readonly jobId?: string | undefined;
+  readonly priority?: number | undefined;
+};
+
+/** A publish with `replace` is no substitute for an edit: it would add a job that has just finished again. */
+const EDIT_REMEDY = 'duplicate the job with your change, and remove the original';
+
+/** Presents the record of a job as a job of BullMQ. */
+export class BoardJob implements QueueJob {
+  readonly id: string;
+  /** Bull Board reads it when it searches for a flow. */
+  readonly queueName: string;
+  readonly opts: JobOptions;
+  readonly repeatJobKey?: string;
+  readonly #queue: Queue;
+  readonly #record: JobRecord;
+
+  constructor(queue: Queue, record: JobRecord) {
+    const { id, key, maxAttempts, priority, publishedAt = 0, repeat } = record;
+    const readyAt = findReadyTime(record);
+    this.#queue = queue;
+    this.#record = record;
+    this.id = `${id}`;
+    this.queueName = queue.name;
+    // Bull Board adds the delay to the time of the publish.
+    const delay = readyAt === undefined ? undefined : Math.max(0, readyAt - publishedAt);
+    this.opts = { attempts: maxAttempts, delay, jobId: key, priority };
+    if (repeat && key !== undefined) this.repeatJobKey = key;
+  }
+
+  toJSON(): QueueJobJson {
+    const { state, reason = '', result, resultError, ...record } = this.#record;
+    // The board offers to retry any job with an error, so a completed one shows none.
+    const failure = state === 'dead' ? reason || 'no reason was given' : reason;
+    const stack = state === 'completed' ? '' : failure;
+    const finishedOn = record.completedAt ?? record.failedAt ?? null;
+    return {
+      id: this.id,
+      name: record.key ?? '',
+      data: toPlainJson(record.value),
+      opts: this.opts,
+      priority: record.priority,
+      progress: toPlainJson(record.progress) ?? 0,
+      returnvalue: resultError === undefined ? toPlainJson(result) : { resultError },
+      attemptsMade: record.attempts,
+      stalledCounter: record.crashes ?? 0,
+      failedReason: stack.split('\n', 1).join(),
+      stacktrace: stack === '' ? [] : [stack],
+      timestamp: record.publishedAt ?? 0,
+      delay: this.opts.delay ?? 0,
+      // A dead letter has no start, and the board would count its duration from 1970.
+      processedOn: record.startedAt ?? finishedOn,
+      processedBy: record.worker ?? null,
+      finishedOn,
+    };
+  }
+
+  async getState(): Promise<JobState> {
+    return STATUSES[this.#record.state];
+  }
+
+  async promote(): Promise<void> {
+    const { promoted } = await this.#queue.promote([this.#record.id]);
+    if (promoted === 0) throwConflict(`job ${this.id} is not delayed; reload the page`);
+  }
+
+  async remove(): Promise<void> {
+    // The handler would continue, although the board suggests that the job has been stopped.
+    if (this.#record.state === 'running')
+      throwConflict(`job ${this.id} is running; wait until it has finished`);
+    await this.#queue.remove([this.#record.id]);
+  }
+
+  async retry(): Promise<void> {
+    if (this.#record.state === 'completed')
+      throwUnsupported('retrying a completed job', 'duplicate it instead');
+    const { superseded } = await this.#queue.retryDead([this.#record.id]);
+    if (!superseded) return;
+    throwConflict(
+      `job ${this.id} cannot be retried, because a later job has its key, or its schedule is gone or has too many retries waiting; ` +
+        'remove it, and duplicate it first if it must still run',
+    );
+  }
+
+  async updateData(): Promise<void> {
+    throwUnsupported('editing the data of a job', EDIT_REMEDY);
+  }
+
+  async changeDelay(delayMs: number): Promise<void> {
+    if (delayMs > 0) throwUnsupported('rescheduling a job', `promote it, or ${EDIT_REMEDY}`);
+    await this.promote();
+  }
+
+  async changePriority(): Promise<void> {
+    throwUnsupported('changing the priority of a job', EDIT_REMEDY);
+  }
+}
+
+/** A cron expression may have no further tick, and the board cannot format the time that stands for that. */
+export function findReadyTime({ readyAt }: JobRecord): number | undefined {
+  return readyAt !== undefined && new Date(readyAt).toJSON() ? readyAt : undefined;
+}
+
+export function toPublishOptions(options: JobOptions): PublishOptions {
+  const { attempts, delay, jobId, priority, ...others } = options;
+  const [other] = Object.keys(others);
+  if (other !== undefined)
+    throwUnsupported(`the job option ${other}`, 'use only attempts, delay, jobId and priority');
+  return { maxAttempts: attempts, delayMs: delay, key: jobId, priority };
+}
+
+export async function addJob(
+  queue: Queue,
+  value: unknown,
+  options: PublishOptions,
+): Promise<BoardJob> {
+  const { id, added } = await queue.publish(value, options);
+  if (!added) {
+    throwConflict(
+      `no job was added, because job ${id} has the key (jobId) ${toJson(options.key)}; wait until it has finished, or use another key`,
+    );
+  }
+  // The job is not read back, because a worker may already have finished it.
+  const [state, priority] = [options.delayMs ? 'delayed' : 'ready', options.priority ?? 0] as const;
+  return new BoardJob(queue, { id, state, value, priority, attempts: 0, publishedAt: Date.now() });
+}
+
+/** Bull Board calls `JSON.stringify`, so one bigint would otherwise make a whole page fail. */
+export function toPlainJson(value: unknown): QueueJobJson['progress'] | null {
+  return JSON.parse(toJson(value));
+}

@@ -1,0 +1,44 @@
+import type { JobState, Queue } from '../client/client.ts';
+import { BoardJob } from './job.ts';
+import { findState } from './statuses.ts';
+
+/** `get` rejects a larger ID, which the board should report as not found. */
+const JOB_ID_MAX = 2 ** 48 - 1;
+
+export async function findJob(queue: Queue, id: string): Promise<BoardJob | undefined> {
+  if (!/^[1-9]\d*$/.test(id) || Number(id) > JOB_ID_MAX) return undefined;
+  const record = await queue.get(Number(id));
+  return record && new BoardJob(queue, record);
+}
+
+/** As in BullMQ, the range applies to each status and includes `end`, which is -1 for the last job. */
+export async function listJobs(
+  queue: Queue,
+  statuses: readonly string[],
+  start: number,
+  end: number,
+): Promise<BoardJob[]> {
+  const readPage = async (state: JobState): Promise<readonly BoardJob[]> => {
+    const reverse = state === 'completed' || state === 'dead';
+    const limit = end < 0 ? undefined : end - start + 1;
+    const jobs: BoardJob[] = [];
+    for await (const record of queue.list({ state, reverse, offset: start, limit }))
+      jobs.push(new BoardJob(queue, record));
+    return jobs;
+  };
+  const states = statuses.flatMap((status) => findState(status) ?? []);
+  // A cluster that has not been upgraded rejects the state `completed`.
+  const hasCompleted = states.includes('completed') && (await queue.info()).completed > 0;
+  const pages = await Promise.all(
+    states.filter((state) => state !== 'completed' || hasCompleted).map(readPage),
+  );
+  // A job that changes its state meanwhile can be on two pages.
+  return [...new Map(pages.flat().map((job) => [job.id, job])).values()];
+}
+
+export async function promoteDelayed(queue: Queue): Promise<void> {
+  // All IDs are read first. Otherwise a job that fails again would be promoted again, until it is dead.
+  const ids: number[] = [];
+  for await (const { id } of queue.list({ state: 'delayed' })) ids.push(id);
+  if (ids.length > 0) await queue.promote(ids);
+}

@@ -1,0 +1,262 @@
+import { createBullBoard } from '@bull-board/api';
+import { ExpressAdapter } from '@bull-board/express';
+import test, { type ExecutionContext } from 'ava';
+import express from 'express';
+import { RaftmqAdapter } from '../../../lib/bull-board/index.ts';
+import { listen } from '../../integration/gateway/fixture.ts';
+import { range, untilCounts } from '../../integration/queues/queue-fixture.ts';
+import { startInProcessCluster } from '../../support/in-process-cluster.ts';
+import { testIf } from '../../support/prerequisite.ts';
+import { eventually } from '../../support/wait.ts';
+import { findBrowser, openBrowser } from '../dashboard/browser.ts';
+
+const HOUR_MS = 3_600_000;
+const MARKUP = '<img id=injected src=x onerror=document.title=1>';
+/** The buttons of a job have only icons, so they are found by their position. */
+const JOB_BUTTONS = { retry: 0, promote: 0, duplicate: -3, edit: -2, clean: -1 };
+const CHROMIUM = findBrowser();
+const browserTest = testIf(CHROMIUM !== null, 'Chromium', { isSerial: true });
+
+/** Serves a board that checks each reply against Bull Board's own schemas. */
+async function startBoard(t: ExecutionContext, settings?: Record<string, unknown>) {
+  const client = (await startInProcessCluster(t, 1, undefined, settings)).client();
+  const queue = client.queue('emails');
+  const serverAdapter = new ExpressAdapter();
+  const queues = [
+    new RaftmqAdapter(queue),
+    new RaftmqAdapter(queue, { prefix: 'view-', readOnlyMode: true }),
+  ];
+  createBullBoard({ queues, serverAdapter, options: { validateResponses: true } });
+  const origin = `http://127.0.0.1:${await listen(t, express().use(serverAdapter.getRouter()))}`;
+  const call = async (method: string, path: string, json?: object) => {
+    const headers = { 'Content-Type': 'application/json' };
+    const reply = await fetch(`${origin}/api/${path}`, {
+      method,
+      headers,
+      body: JSON.stringify(json),
+    });
+    return { ...JSON.parse((await reply.text()) || '{}'), http: reply.status };
+  };
+  const change = (method: string, path: string, json?: object) =>
+    call(method, `queues/emails/${path}`, json);
+  const list = async (query: string) => {
+    const reply = await call('GET', `queues?activeQueue=emails&${query}`);
+    t.is(reply.http, 200, JSON.stringify(reply));
+    return reply.queues[0];
+  };
+  const listData = async (query: string) =>
+    (await list(query)).jobs.map((job: { data: unknown }) => job.data);
+  /** Takes the next job, and leaves it running. */
+  const take = async () => {
+    for await (const job of queue.jobs({ onError: () => {} })) {
+      t.teardown(() => job.ack().catch(() => {}));
+      return job;
+    }
+    throw new Error('the stream has ended');
+  };
+  return { queue, origin, call, change, list, listData, take };
+}
+
+test.serial(
+  'the board pages through jobs, and retries, promotes and cleans them all',
+  async (t) => {
+    const { queue, change, list, listData } = await startBoard(t);
+    await queue.configure({ keepCompleted: { count: 1000 } });
+    await Promise.all(range(250).map((n) => queue.publish(n, { delayMs: HOUR_MS })));
+    await change('PUT', 'promote');
+    t.deepEqual(await listData('status=waiting&page=2&jobsPerPage=3'), [3, 4, 5]);
+    const worker = queue.work((job) => (Number(job.value) < 120 ? job.fail() : 2n ** 60n), {
+      onError: () => {},
+      concurrency: 50,
+    });
+    await queue.idle();
+    await worker.close();
+    t.deepEqual(await listData('status=failed&page=2&jobsPerPage=2'), [117, 116]);
+    t.like(await list('status=completed'), {
+      counts: { completed: 130, failed: 120, waiting: 0 },
+      jobs: [{ data: 249, returnValue: '1152921504606846976', isFailed: false }],
+    });
+    t.deepEqual(await listData('status=latest&jobsPerPage=1'), [249, 119]);
+    t.deepEqual(await listData('status=prioritized'), []);
+    t.like(await change('PUT', 'retry/failed'), { retried: 120, skipped: 0 });
+    t.regex((await change('PUT', 'retry/completed')).message, /^raftmq does not support/);
+    await queue.publish('hourly', { key: 'hourly', repeat: { everyMs: HOUR_MS } });
+    for (const status of ['unknown', 'completed', 'delayed'])
+      await change('PUT', `clean/${status}`);
+    t.like(await queue.info(), { ready: 120, completed: 0, delayed: 1 });
+    await change('PUT', 'empty');
+    t.like(await queue.info(), { ready: 0, delayed: 1 });
+  },
+);
+
+test.serial('a control that cannot work says why, and changes nothing', async (t) => {
+  const { queue, call, change, take } = await startBoard(t);
+  const { id: dead } = await queue.publish('old', { key: 'k' });
+  await (await take()).fail('failed');
+  const { id } = await queue.publish('new', { key: 'k', delayMs: HOUR_MS });
+  await queue.publish('running');
+  const running = await take();
+  await queue.pause();
+  const before = await queue.info();
+  for (const [method, path, body, pattern] of [
+    ['PATCH', `${id}/update-data`, { jobData: 1 }, /does not support editing/],
+    ['PATCH', `${id}/delay`, { runAt: Date.now() + 2 * HOUR_MS }, /does not support resched/],
+    ['PATCH', `${id}/priority`, { priority: 1 }, /does not support changing/],
+    ['PUT', 'rate-limit/release', {}, /does not support ending/],
+    ['PUT', 'clean/active', {}, /does not support cleaning/],
+    ['POST', 'add', { data: 1, options: { lifo: true } }, /does not support the job option lifo/],
+    ['POST', 'add', { data: 1, options: { priority: 10 } }, /priority/],
+    ['POST', 'add', { data: 1, options: { jobId: 'k' } }, /no job was added/],
+    ['PUT', `${dead}/retry`, {}, /a later job has its key/],
+    ['PUT', `${dead}/promote`, {}, /not delayed/],
+    ['PUT', `${running.id}/clean`, {}, /JOB_IS_ACTIVE/],
+    ['PUT', 'obliterate', {}, /has active jobs/],
+    ['PUT', 'job-schedulers/k/remove', {}, /SCHEDULER_NOT_FOUND/],
+    ...['x', '0', '9'.repeat(20)].map((it) => ['PUT', `${it}/clean`, {}, /JOB_NOT_FOUND/] as const),
+  ] as const) {
+    const reply = await change(method, path, body);
+    t.true(reply.http >= 400, path);
+    t.regex(JSON.stringify(reply), pattern);
+  }
+  t.is((await call('PUT', `queues/view-emails/${id}/clean`)).http, 405);
+  t.deepEqual(await queue.info(), before);
+  await change('PUT', 'obliterate', { force: true });
+  t.like(await queue.info(), { running: 0, delayed: 0, dead: 0 });
+  t.throws(() => new RaftmqAdapter('emails' as never), { message: /client\.queue\(name\)/ });
+});
+
+test.serial('the board edits, runs and removes a schedule, which keeps its value', async (t) => {
+  const { queue, call, change, list, take } = await startBoard(t);
+  const [key, value] = ['sales/daily', { since: new Date(0) }];
+  const path = `job-schedulers/${encodeURIComponent(key)}`;
+  const { id } = await queue.publish(value, { key, priority: 3, repeat: { everyMs: HOUR_MS } });
+  t.like(await list('status=delayed'), { jobSchedulerCount: 1 });
+  t.like(await call('GET', 'job-schedulers'), { schedulers: [{ id: key, every: HOUR_MS }] });
+  t.like(await change('PUT', `${id}/clean`), { http: 400, jobSchedulerId: key });
+  t.regex((await change('PATCH', path, { every: 5, limit: 1 })).message, /does not support/);
+  t.regex((await change('PATCH', path, { pattern: 'often' })).message, /cron/);
+  const repeat = { cron: '0 0 29 2 *', timeZone: 'Asia/Tokyo' };
+  await change('PATCH', path, { pattern: repeat.cron, tz: repeat.timeZone });
+  await queue.configure({ maxAttempts: 7 });
+  t.like(await queue.get({ key }), { value, priority: 3, repeat, maxAttempts: 7 });
+  await queue.configure({ keepCompleted: { count: 1 } });
+  for (const [status, settle] of [
+    ['completed', 'ack'],
+    ['failed', 'fail'],
+  ] as const) {
+    t.like(await change('PUT', `${id}/promote`), { http: 204 });
+    await (await take())[settle]();
+    const [run] = (await list(`status=${status}`)).jobs;
+    t.like(await change('PUT', `${run.id}/clean`), { http: 204 }, 'a past run is no schedule');
+  }
+  const { job } = await change('PUT', `${path}/run`);
+  t.like(await queue.get(Number(job.id)), { value, state: 'ready' });
+  await change('PUT', `${path}/remove`);
+  t.like(await list('status=delayed'), { jobSchedulerCount: 0, counts: { delayed: 0 } });
+});
+
+test.serial(
+  'the board shows a cluster that has not been upgraded, and explains what it lacks',
+  async (t) => {
+    const { queue, change, listData } = await startBoard(t, { clusterVersion: 8 });
+    const { id } = await queue.publish('later', { delayMs: HOUR_MS });
+    t.deepEqual(await listData('status=latest'), ['later']);
+    t.regex((await change('PUT', `${id}/promote`)).message, /cluster version 9/);
+  },
+);
+
+async function openBoard(t: ExecutionContext, origin: string) {
+  const browser = await openBrowser(CHROMIUM as string);
+  t.teardown(() => browser.close());
+  const page = await browser.newPage({ reducedMotion: 'reduce', locale: 'en-US' });
+  page.setDefaultTimeout(60_000);
+  // The board would load fonts from another host.
+  await page.route(
+    (url) => url.origin !== origin,
+    (route) => route.abort(),
+  );
+  const errors: string[] = [];
+  page.on('pageerror', ({ message }) => errors.push(message));
+  page.on('response', (reply) => reply.status() >= 500 && errors.push(reply.url()));
+  const click = (name: string) => page.getByRole('button', { name, exact: true }).last().click();
+  const act = async (action: keyof typeof JOB_BUTTONS, confirmation = 'Confirm') => {
+    await page.locator('[class^=jobActions] button').nth(JOB_BUTTONS[action]).click();
+    await click(confirmation);
+  };
+  const see = async (text: string) => {
+    await page.getByText(text).first().waitFor();
+    t.is(await page.locator('#injected').count(), 0);
+  };
+  const openTab = (status: string) => page.goto(`${origin}/queue/emails?status=${status}`);
+  const choose = async (name: string) => {
+    await page.locator('main [aria-haspopup=menu]').last().click();
+    await page.getByRole('menuitem', { name }).click();
+  };
+  await page.goto(`${origin}/queue/emails`);
+  return { page, errors, click, act, see, openTab, choose };
+}
+
+browserTest(
+  'a browser shows results and reasons as text, and changes jobs and limits',
+  async (t) => {
+    const { queue, origin, take } = await startBoard(t);
+    await queue.configure({ keepCompleted: { count: 10 } });
+    for (const to of ['ada', 'grace', 'edsger'])
+      await queue.publish({ to }, { key: `welcome/${to}` });
+    await (await take()).ack({ result: `sent ${MARKUP}` });
+    await (await take()).fail(new Error(`bounced ${MARKUP}`));
+    await (await take()).progress(42);
+    const { id } = await queue.publish({ to: 'barbara' }, { delayMs: HOUR_MS });
+    const { page, errors, click, act, see, openTab, choose } = await openBoard(t, origin);
+    await see('42%');
+    await openTab('completed');
+    await see(`sent ${MARKUP}`);
+    await openTab('failed');
+    await see(`bounced ${MARKUP}`);
+    t.notRegex(String(await page.textContent('main')), /days/);
+    await act('retry');
+    await untilCounts(queue, { ready: 1, dead: 0 });
+
+    await choose('Set concurrency');
+    await page.getByRole('spinbutton').fill('4');
+    await click('Save');
+    await eventually(async () => (await queue.info()).maxRunning === 4);
+    // A dialog that closes starts a timer, which would also close the next one.
+    await page.reload();
+    await choose('Set rate limit');
+    await page.getByLabel('Max jobs').fill('1');
+    await page.getByLabel('Duration (ms)').fill(`${HOUR_MS}`);
+    await click('Save');
+    await eventually(async () => (await queue.info()).rateLimit !== undefined);
+    t.like(await queue.info(), { maxRunning: 4, rateLimit: { count: 1, periodMs: HOUR_MS } });
+    await take();
+
+    await page.goto(`${origin}/queue/emails/${id}`);
+    await see('Will run at');
+    await act('duplicate', 'Duplicate');
+    await untilCounts(queue, { delayed: 2 });
+    await page.reload();
+    await act('edit', 'Update');
+    await see('raftmq does not support editing the data of a job');
+    await act('promote');
+    await untilCounts(queue, { ready: 1, delayed: 1 });
+    await openTab('delayed');
+    await see('rate limited');
+    await act('clean');
+    await untilCounts(queue, { delayed: 0 });
+    await choose('Pause');
+    await click('Confirm');
+    await eventually(async () => (await queue.info()).paused);
+    t.like(await queue.info(), { ready: 1, delayed: 0 });
+    await queue.publish('sales', { key: 'report', repeat: { everyMs: HOUR_MS } });
+    await page.getByRole('link', { name: 'Schedulers' }).first().click();
+    await see('every 1h');
+    await page.locator('header li button').first().click();
+    await see('raftmq does not support Redis details');
+    await click('Close');
+    await page.getByRole('button', { name: 'Run now' }).first().click();
+    await click('Confirm');
+    await untilCounts(queue, { ready: 2 });
+    t.deepEqual(errors, []);
+  },
+);

@@ -10,6 +10,7 @@ import { parseJobOptions } from '../queues/job-options.ts';
 import { LinePublisher, type PublishSpec } from '../queues/line-publisher.ts';
 import { PUBLISH_OPTIONS } from '../queues/options.ts';
 import { parseQueueName, rejectExtraArgument } from '../queues/queue-name.ts';
+import { checkKeepsResults, printResult } from '../queues/result.ts';
 import { BufferedOutput, printLine, warn } from '../terminal.ts';
 
 const USAGE = 'publish QUEUE [VALUE]';
@@ -17,7 +18,7 @@ const USAGE = 'publish QUEUE [VALUE]';
 /**
  * `raftmq publish`: adds one job to a queue, or one for each line of standard input.
  *
- * @returns 0 if every job was published.
+ * @returns 0 if every job was published, and with `--result`, if the job has completed.
  */
 export async function run(args: ParsedArgs): Promise<number> {
   const values = parseOptionValues(args.options, PUBLISH_OPTIONS);
@@ -38,9 +39,12 @@ export async function run(args: ParsedArgs): Promise<number> {
   const value = await readValueArgument(text, bytes);
   await using client = connect({ ...options, awaitStart: false });
   try {
+    if (values.result && !(await checkKeepsResults(client.queue(queue)))) return 1;
     const { id, added } = await client.queue(queue).publish(value, jobOptions);
     const hasKey = (values.key ?? values.unique) !== undefined;
-    printLine(json ? JSON.stringify({ id, ...(hasKey && { added }) }) : `${id}`);
+    const job = { id, ...(hasKey && { added }) };
+    if (values.result) return await printResult(client.queue(queue), job, values, target);
+    printLine(json ? JSON.stringify(job) : `${id}`);
     return 0;
   } catch (reason) {
     return reportRequestFailure(reason, json, target);

@@ -1,10 +1,4 @@
-import {
-  type Client,
-  connect,
-  type JobState,
-  type Queue,
-  type QueueSettings,
-} from '../../client/client.ts';
+import { type Client, connect, type Queue } from '../../client/client.ts';
 import { toJson } from '../../protocol/msgpack/to-text.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { plural } from '../../util/plural.ts';
@@ -22,6 +16,8 @@ import {
 } from '../queues/format.ts';
 import { QUEUES_OPTIONS } from '../queues/options.ts';
 import { parseQueueName, rejectExtraArgument } from '../queues/queue-name.ts';
+import { printResult } from '../queues/result.ts';
+import { parseSettings, SETTING_FLAGS, type SettingChanges } from '../queues/settings.ts';
 import { BufferedOutput, printLine, warn } from '../terminal.ts';
 
 type Options = OptionValues<typeof QUEUES_OPTIONS>;
@@ -31,6 +27,8 @@ const ACTIONS = [
   'repeating',
   'get',
   'get-key',
+  'result',
+  'promote',
   'remove',
   'remove-key',
   'pause',
@@ -40,15 +38,14 @@ const ACTIONS = [
   'purge',
   'delete',
 ] as const;
-const SETTINGS = [
-  'max-attempts',
-  'max-bytes',
-  'backoff',
-  'keep-dead',
-  'keep-dead-age',
-  'redeliver',
-  'no-redeliver',
-] as const;
+/** The flags that only qualify an action, with the actions that accept them. */
+const QUALIFIERS = {
+  'keep-repeating': ['purge'],
+  wait: ['result'],
+  reverse: ['state'],
+  offset: ['state'],
+  limit: ['state', 'repeating'],
+} as const;
 
 /**
  * `raftmq queues`: lists the queues, or shows or changes one of them.
@@ -58,15 +55,9 @@ const SETTINGS = [
 export async function run(args: ParsedArgs): Promise<number> {
   const options = parseOptionValues(args.options, QUEUES_OPTIONS);
   const isJson = options.json === true;
-  const isGiven = (flag: keyof Options): boolean => options[flag] !== undefined;
-  const setting = SETTINGS.find(isGiven);
-  const listing = options.state && !options.purge ? ['state'] : [];
-  const [action, other] = [...ACTIONS.filter(isGiven), ...listing, ...(setting ? [setting] : [])];
-  if (other) throwConfigError(`--${action} and --${other} cannot be combined; choose one`);
-  if (options.redeliver && options['no-redeliver'])
-    throwConfigError('--redeliver and --no-redeliver cannot be combined; choose one');
-  if (options['keep-repeating'] && !options.purge)
-    throwConfigError('--keep-repeating applies only to --purge; add --purge, or omit it');
+  const action = chooseAction(options);
+  const settings = parseSettings(options);
+  const isSetting = SETTING_FLAGS.some((flag) => flag === action);
   const [word, extra] = args.positionals;
   rejectExtraArgument(extra, USAGE);
   const usage = action ? `queues QUEUE --${action}` : USAGE;
@@ -76,24 +67,45 @@ export async function run(args: ParsedArgs): Promise<number> {
   await using client = connect({ ...target.options, ...parseTimeout(args), awaitStart: false });
   try {
     if (name === null) await listQueues(client, isJson);
-    else if (!setting && !(await exists(client, name))) {
+    else if (!isSetting && !(await exists(client, name))) {
       const remedy = `to list the queues, run: ${formatInvocation('queues')}`;
       warn(`raftmq: there is no queue ${toJson(name)}; ${remedy}`);
       return 1;
     } else if (shown) return await showJob(client.queue(name), shown, isJson);
+    else if (options.result)
+      return await printResult(client.queue(name), { id: options.result }, options, target);
+    else if (options.promote) return await promoteJobs(client.queue(name), options.promote, isJson);
     else if (options.remove) return await removeJobs(client.queue(name), options.remove, isJson);
     else if (removedKey) return await removeByKey(client.queue(name), removedKey, isJson);
     else if (options.retry) return await retryJobs(client.queue(name), options.retry, isJson);
     else if (action === 'state' || action === 'repeating')
-      await listJobs(client.queue(name), options.state, isJson);
+      await listJobs(client.queue(name), options);
     else if (action) {
-      const [result, text] = await change(client.queue(name), options);
+      const [result, text] = await change(client.queue(name), options, settings);
       printLine(isJson ? toJson(result) : text);
     } else await showQueue(client.queue(name), isJson);
     return 0;
   } catch (reason) {
     return reportRequestFailure(reason, isJson, target);
   }
+}
+
+/** Returns the flag that selects what the command does. All settings together are one action. */
+function chooseAction(options: Options): string | undefined {
+  const isGiven = (flag: string): boolean => options[flag as keyof Options] !== undefined;
+  const listing = options.state && !options.purge ? ['state'] : [];
+  const setting = SETTING_FLAGS.filter(isGiven).slice(0, 1);
+  const [action, other] = [...ACTIONS.filter(isGiven), ...listing, ...setting];
+  if (other) throwConfigError(`--${action} and --${other} cannot be combined; choose one`);
+  for (const [flag, actions] of Object.entries(QUALIFIERS)) {
+    if (!isGiven(flag) || actions.some((it) => it === action)) continue;
+    if (action === 'purge')
+      throwConfigError(`--purge and --${flag} cannot be combined; choose one`);
+    throwConfigError(
+      `--${flag} applies only to --${actions.join(' or --')}; add --${actions[0]}, or omit it`,
+    );
+  }
+  return action;
 }
 
 /** The library reports an unknown queue as an empty one, which would hide a misspelled name. */
@@ -116,8 +128,10 @@ async function showQueue(queue: Queue, isJson: boolean): Promise<void> {
   await printEach(queue.deadLetters(), isJson ? toJson : formatDeadLetter);
 }
 
-async function listJobs(queue: Queue, state: JobState | undefined, isJson: boolean): Promise<void> {
-  await printEach(queue.list(state ? { state } : { repeating: true }), isJson ? toJson : formatJob);
+async function listJobs(queue: Queue, options: Options): Promise<void> {
+  const { state, reverse, offset, limit, json } = options;
+  const jobs = queue.list(state ? { state, reverse, offset, limit } : { repeating: true, limit });
+  await printEach(jobs, json ? toJson : formatJob);
 }
 
 async function printEach<Item>(
@@ -164,6 +178,17 @@ async function removeJobs(queue: Queue, ids: readonly number[], isJson: boolean)
   return missing > 0 ? 1 : 0;
 }
 
+async function promoteJobs(queue: Queue, ids: readonly number[], isJson: boolean): Promise<number> {
+  const result = await queue.promote(ids);
+  const missing = new Set(ids).size - result.promoted;
+  printLine(isJson ? toJson(result) : `promoted ${plural(result.promoted, 'job')}`);
+  if (missing > 0)
+    warn(
+      `raftmq: the queue ${toJson(queue.name)} did not have ${missing} of the delayed jobs; to list them, use --state delayed`,
+    );
+  return missing > 0 ? 1 : 0;
+}
+
 async function retryJobs(queue: Queue, ids: readonly number[], isJson: boolean): Promise<number> {
   const result = await queue.retryDead(ids);
   const { retried, superseded = 0 } = result;
@@ -176,7 +201,11 @@ async function retryJobs(queue: Queue, ids: readonly number[], isJson: boolean):
   return missing + superseded > 0 ? 1 : 0;
 }
 
-async function change(queue: Queue, options: Options): Promise<[result: object, text: string]> {
+async function change(
+  queue: Queue,
+  options: Options,
+  changes: SettingChanges,
+): Promise<[result: object, text: string]> {
   if (options['retry-dead']) {
     const result = await queue.retryDead();
     return [result, describeRetry(result.retried, result.superseded ?? 0)];
@@ -191,10 +220,7 @@ async function change(queue: Queue, options: Options): Promise<[result: object, 
     return [{ paused: options.pause === true }, options.pause ? 'paused' : 'resumed'];
   }
   if (options.delete) return [await queue.delete(), 'deleted'];
-  const { 'max-attempts': maxAttempts, 'max-bytes': maxBytes, backoff: backoffMs } = options;
-  const keepDead = parseKeepDead(options);
-  const redeliver = options['no-redeliver'] ? false : options.redeliver;
-  const settings = await queue.configure({ maxAttempts, maxBytes, backoffMs, keepDead, redeliver });
+  const settings = await queue.configure(changes);
   return [settings, formatSettings(settings)];
 }
 
@@ -213,11 +239,4 @@ function describeRetry(retried: number, superseded: number): string {
     'a repeating job accepts a limited number of retries at once, so repeat this command when it has run them';
   const remedy = 'to remove the remaining dead letters, use --purge --state dead';
   return `${done}\nskipped ${plural(superseded, 'superseded dead letter')}: ${why}\n${later}\n${remedy}`;
-}
-
-/** As in the library, the two limits are one setting, so a limit that is not given is removed. */
-function parseKeepDead(options: Options): QueueSettings['keepDead'] {
-  const { 'keep-dead': count, 'keep-dead-age': ageMs } = options;
-  if (count === undefined && ageMs === undefined) return undefined;
-  return { ...(typeof count === 'number' && { count }), ...(ageMs !== undefined && { ageMs }) };
 }

@@ -13,6 +13,7 @@ import { DUPLICATE_SIGNAL_MS } from '../processes.ts';
 import { CommandWorker, STOP_SIGNALS } from '../queues/command-worker.ts';
 import { WORK_OPTIONS } from '../queues/options.ts';
 import { parseQueueName } from '../queues/queue-name.ts';
+import { checkKeepsResults } from '../queues/result.ts';
 import { SpaceCheck } from '../queues/space-check.ts';
 import { warn } from '../terminal.ts';
 
@@ -37,6 +38,8 @@ export async function run(args: ParsedArgs): Promise<number> {
   await using client = connect(target.options);
   // A worker sits through any outage, but a wrong endpoint should fail the command at once.
   await client.status().catch((reason: unknown) => throwWithAdvice(target, reason));
+  // This is only a warning, because the application may configure the queue after the worker has started.
+  if (options.result) void checkKeepsResults(client.queue(queue)).catch(() => {});
   const spaceCheck = new SpaceCheck(client, target);
   const commands = new CommandWorker(client, queue, { ...options, program, argv }, spaceCheck);
   const { worker } = commands;

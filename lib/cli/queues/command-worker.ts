@@ -16,6 +16,7 @@ import type { OptionValues } from '../options.ts';
 import { listProcesses } from '../supervision/process-table.ts';
 import { type Exit, KILL_AFTER_MS_DEFAULT, stopRemaining, terminate } from '../supervision/stop.ts';
 import { warn } from '../terminal.ts';
+import { ResultFile } from './job-output.ts';
 import { JobProcess } from './job-process.ts';
 import type { WORK_OPTIONS } from './options.ts';
 import type { SpaceCheck } from './space-check.ts';
@@ -82,20 +83,25 @@ export class CommandWorker {
     for (const running of this.#processes) running.signal('SIGKILL', table);
   }
 
-  async #handle(job: Job): Promise<void> {
+  async #handle(job: Job): Promise<unknown> {
     const startMs = performance.now();
     let running: JobProcess;
+    let output: ResultFile | undefined;
     try {
-      running = await this.#start(job);
+      if (this.#spec.result) output = new ResultFile();
+      running = await this.#start(job, output?.fd);
     } catch (reason) {
+      output?.close();
       await this.#onStartFailure(reason as NodeJS.ErrnoException);
       return await returnUnused(job);
     }
     this.#processes.add(running);
     const failure = await this.#supervise(running, job);
     this.#processes.delete(running);
+    const result = failure === null ? output?.read() : undefined;
+    output?.close();
     // The library returns the job of a command that was stopped by the signal of that job.
-    if (failure === null || job.signal.aborted) return;
+    if (failure === null || job.signal.aborted) return result;
     if (this.#isSnooze(failure)) return await job.snooze(this.#spec.snooze as number);
     if (BROKEN_PIPE.includes(failure) && [1, 2].some(isClosedPipe)) {
       this.isOutputClosed = true;
@@ -109,7 +115,9 @@ export class CommandWorker {
     if (limit) throw clientError('work', 'NO_SPACE', `job ${job.id} ${failure} while ${limit}`);
     warn(`raftmq: job ${job.id} failed on attempt ${job.attempt}: ${printable(failure)}`);
     // A job whose lease has ended is no longer this worker's to retry.
-    await conclude(job, { kind: 'retried', reason: describeReason(failure) }).catch(() => {});
+    return await conclude(job, { kind: 'retried', reason: describeReason(failure) }).catch(
+      () => {},
+    );
   }
 
   #isSnooze(failure: string): boolean {
@@ -126,7 +134,8 @@ export class CommandWorker {
     await sleep(START_RETRY_MS);
   }
 
-  #start({ id, attempt, delivery, key, tickAt, value }: Job): Promise<JobProcess> {
+  #start(job: Job, output: number | undefined): Promise<JobProcess> {
+    const { id, attempt, delivery, key, tickAt, value } = job;
     const { program, argv } = this.#spec;
     const variables = {
       RAFTMQ_QUEUE: this.#queue,
@@ -139,7 +148,8 @@ export class CommandWorker {
       RAFTMQ_JOB_KEY: (key ?? '').replaceAll('\0', '\\u0000'),
     };
     const input = typeof value === 'string' || value instanceof Uint8Array ? value : toText(value);
-    return JobProcess.start({ program, argv, variables, input });
+    const onProgress = this.#spec.progress ? job.progress : undefined;
+    return JobProcess.start({ program, argv, variables, input, output, onProgress });
   }
 
   /**

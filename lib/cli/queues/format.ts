@@ -14,25 +14,43 @@ const VALUE_LENGTH_MAX = 200;
 /** A label and its text. The text is undefined if the job lacks the field. */
 type Fact = readonly [label: string, text: string | undefined];
 
-/** The columns for crashes appear only if a queue has something to show in them. */
+/** The columns for crashes and completed jobs appear only if a queue has something to show in them. */
 export function formatCounts(queues: readonly QueueInfo[]): readonly string[] {
   const hasCrashes = queues.some(({ suspects, crashed }) => suspects || crashed);
+  const hasCompleted = queues.some(({ keepCompleted }) => keepCompleted);
   const rows = queues.map(({ name, ready, running, delayed, dead, bytes, ...info }) => [
-    info.paused ? `${formatKey(name)} (paused)` : formatKey(name),
+    formatKey(name) + formatRestriction(info),
     ...[ready, running, delayed, dead, bytes].map(String),
     ready === 0 ? '-' : `${(info.ageMs / 1000).toFixed(1)} s`,
     ...(hasCrashes ? [info.suspects, info.crashed].map((count) => `${count ?? 0}`) : []),
+    ...(hasCompleted ? [info.keepCompleted ? `${info.completed}` : '-'] : []),
   ]);
-  return formatTable([hasCrashes ? [...HEADER, ...CRASH_HEADER] : HEADER, ...rows]);
+  const header = [
+    ...HEADER,
+    ...(hasCrashes ? CRASH_HEADER : []),
+    ...(hasCompleted ? ['COMPLETED'] : []),
+  ];
+  return formatTable([header, ...rows]);
+}
+
+function formatRestriction({ paused, limitedBy }: Pick<QueueInfo, 'paused' | 'limitedBy'>): string {
+  if (paused) return ' (paused)';
+  if (limitedBy === undefined) return '';
+  return ` (limited by ${limitedBy === 'rateLimit' ? 'rate-limit' : 'max-running'})`;
 }
 
 export function formatSettings(settings: QueueSettings): string {
   const { maxAttempts, maxBytes, backoffMs, keepDead, redeliver } = settings;
+  const { keepCompleted, rateLimit, maxRunning } = settings;
   return [
     `max-attempts ${maxAttempts}, max-bytes ${maxBytes}, backoff ${backoffMs} ms`,
     ...(redeliver ? ['redeliver'] : []),
     ...(keepDead?.count === undefined ? [] : [`keep-dead ${keepDead.count}`]),
     ...(keepDead?.ageMs === undefined ? [] : [`keep-dead-age ${keepDead.ageMs} ms`]),
+    ...(keepCompleted ? [`keep-completed ${keepCompleted.count ?? 'all'}`] : []),
+    ...(keepCompleted?.ageMs === undefined ? [] : [`keep-completed-age ${keepCompleted.ageMs} ms`]),
+    ...(rateLimit ? [`rate-limit ${rateLimit.count}, rate-period ${rateLimit.periodMs} ms`] : []),
+    ...(maxRunning ? [`max-running ${maxRunning}`] : []),
   ].join(', ');
 }
 
@@ -53,13 +71,16 @@ export function formatJobDetails(job: JobRecord): string {
     ['deliveries', job.deliveries === job.attempts ? undefined : job.deliveries?.toString()],
     ['value', toText(job.value)],
     ['next value', job.replacement && toText(job.replacement.value)],
+    ...listOutput(job, toText),
     ['reason', job.reason ? job.reason.split('\n').map(printable).join('\n  ') : undefined],
   ];
   return [describeJob(job), ...joinFacts(facts, ': ')].join('\n');
 }
 
 function formatLine(head: string, job: Partial<JobRecord>): string {
-  const facts = [head, ...joinFacts(listFacts(job), ' ')].join(', ');
+  const facts = [head, ...joinFacts([...listFacts(job), ...listOutput(job, truncate)], ' ')].join(
+    ', ',
+  );
   return `${facts}${formatCause(job.reason)}: ${truncate(job.value)}`;
 }
 
@@ -80,7 +101,24 @@ function listFacts(job: Partial<JobRecord>): readonly Fact[] {
     ['started', formatTime(job.startedAt)],
     ['worker', job.worker && formatKey(job.worker)],
     ['failed', formatTime(job.failedAt)],
+    ['completed', formatTime(job.completedAt)],
+    [
+      'took',
+      job.startedAt && job.completedAt
+        ? `${Math.max(0, job.completedAt - job.startedAt)} ms`
+        : undefined,
+    ],
   ];
+}
+
+/** Lists what the handler has reported. */
+function listOutput(job: Partial<JobRecord>, format: (value: unknown) => string): readonly Fact[] {
+  const output = [
+    ['progress', job.progress],
+    ['result', job.result],
+    ['result error', job.resultError],
+  ] as const;
+  return output.map(([label, value]) => [label, value === undefined ? undefined : format(value)]);
 }
 
 function joinFacts(facts: readonly Fact[], separator: string): readonly string[] {

@@ -23,6 +23,13 @@ export function parseJobOptions(flags: Flags, hasValue: boolean): PublishOptions
   if (keyFlag && !hasValue)
     throwConfigError(`--${keyFlag} requires VALUE, because the key belongs to one job`);
   const [maxAttempts, repeat] = [flags['max-attempts'], parseRepeat(flags)];
+  if (flags.wait !== undefined && !flags.result) throwConfigError('--wait requires --result');
+  if (flags.result && !hasValue)
+    throwConfigError('--result requires VALUE, because it waits for one job');
+  if (flags.result && repeat)
+    throwConfigError(
+      '--result cannot be combined with --cron or --every, because a repeating job has no single result',
+    );
   return { delayMs, at, priority, once, unique, key, replace, maxAttempts, repeat };
 }
 

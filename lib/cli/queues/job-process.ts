@@ -2,16 +2,22 @@ import { type ChildProcess, type StdioOptions, spawn } from 'node:child_process'
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { type FileHandle, open, unlink, writeFile } from 'node:fs/promises';
+import type { Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { includeChild, type ProcessTable, signalIfPossible } from '../supervision/process-table.ts';
 import type { Exit, ProcessSet } from '../supervision/stop.ts';
+import { readProgress } from './job-output.ts';
 
 export type ProcessSpec = {
   readonly program: string;
   readonly argv: readonly string[];
   readonly variables: Readonly<Record<string, string>>;
   readonly input: string | Uint8Array;
+  /** The descriptor for standard output, if it is not that of the worker. */
+  readonly output?: number | undefined;
+  /** Receives the values that the command writes to descriptor 3. */
+  readonly onProgress?: ((value: unknown) => unknown) | undefined;
 };
 
 /**
@@ -23,15 +29,18 @@ export class JobProcess implements ProcessSet {
   readonly #child: ChildProcess;
 
   /** @throws If the program cannot be started. */
-  static async start({ program, argv, variables, input }: ProcessSpec): Promise<JobProcess> {
+  static async start(spec: ProcessSpec): Promise<JobProcess> {
+    const { program, argv, variables, input, output, onProgress } = spec;
     const env = { ...process.env, ...variables };
     const file = await openInput(input);
     try {
-      const stdio: StdioOptions = [file?.fd ?? 'pipe', 'inherit', 'inherit'];
+      const stdio: StdioOptions = [file?.fd ?? 'pipe', output ?? 'inherit', 'inherit'];
+      if (onProgress) stdio.push('pipe');
       const child = spawn(program, argv, { stdio, env, detached: true });
       await once(child, 'spawn');
       // A command need not read its input. Only its exit code decides the outcome.
       child.stdin?.on('error', () => {}).end(input);
+      if (onProgress) readProgress(child.stdio[3] as Socket, onProgress);
       return new JobProcess(child);
     } finally {
       file?.close().catch(() => {});

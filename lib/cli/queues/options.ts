@@ -30,12 +30,23 @@ const TIME: ValueType<number> = {
   },
 };
 
-const DEAD_COUNT = rangeOf(KEEP_DEAD_FIELDS.count);
-const DEAD_COUNT_OR_ALL: ValueType<number | 'all'> = {
-  expected: `${DEAD_COUNT.expected}, or all`,
-  parse: DEAD_COUNT.parse,
-  validate: (value) => (value === 'all' ? [] : DEAD_COUNT.validate(value)),
-};
+const COUNT_OR_ALL = orWord(rangeOf(KEEP_DEAD_FIELDS.count), 'all');
+const RESULT_WAIT = [
+  'MS',
+  'with --result, stop waiting after this time (default: no limit)',
+  integer(1, TIMER_MS_MAX),
+] as const;
+
+function orWord<Word extends string>(
+  type: ValueType<number>,
+  word: Word,
+): ValueType<number | Word> {
+  return {
+    expected: `${type.expected}, or ${word}`,
+    parse: type.parse,
+    validate: (value) => (value === word ? [] : type.validate(value)),
+  };
+}
 
 function rangeOf({ min, max }: { readonly min: number; readonly max: number }) {
   return integer(min, max);
@@ -63,6 +74,11 @@ export const PUBLISH_OPTIONS = {
   every: ['MS', 'with --key, run the job at this interval', rangeOf(REPEAT_FIELDS.every)],
   once: ['KEY', 'add no job if KEY was used in the last 24 hours; line N has the key KEY/N'],
   bytes: [null, 'with - as VALUE, publish standard input as raw bytes'],
+  result: [
+    null,
+    'with VALUE, wait until the job has completed, and print its result instead of its ID',
+  ],
+  wait: RESULT_WAIT,
   json: jsonOption('each ID'),
   timeout: TIMEOUT,
 } as const satisfies OptionTable;
@@ -105,6 +121,8 @@ export const WORK_OPTIONS = {
     'after a stop signal, stop the commands that still run after this time (default: no limit)',
     integer(0, TIMER_MS_MAX),
   ],
+  result: [null, 'store the standard output of a command as its result, instead of printing it'],
+  progress: [null, 'report each line that a command writes to file descriptor 3 as its progress'],
   snooze: [
     'MS',
     'if a command exits with 75, return its job after this time without using an attempt',
@@ -125,19 +143,29 @@ export const QUEUES_OPTIONS = {
   ...CONNECTION_OPTIONS,
   state: [
     'STATE',
-    'list the jobs of QUEUE that are ready, delayed, running or dead; with --purge, remove them',
+    'list the jobs of QUEUE that are ready, delayed, running, completed or dead; with --purge, remove them',
     choice(JOB_STATES),
   ],
+  reverse: [null, 'with --state, start with the last job, such as the newest completed one'],
+  offset: [
+    'N',
+    'with --state, skip the first N jobs',
+    rangeOf(QUEUE_OPERATIONS['queue.jobs'].args.offset),
+  ],
+  limit: ['N', 'with --state or --repeating, list at most N jobs', integer(1, 2 ** 32)],
   repeating: [null, 'list the repeating jobs of QUEUE'],
-  get: ['ID', 'show one job of QUEUE, with its whole value and reason', JOB_ID],
+  get: ['ID', 'show one job of QUEUE, with its whole value, result and reason', JOB_ID],
   'get-key': ['KEY', 'show the ready, delayed or running job of QUEUE that has KEY'],
+  result: ['ID', 'wait until this job of QUEUE has completed, and print its result', JOB_ID],
+  wait: RESULT_WAIT,
+  promote: ['IDS', 'make these delayed jobs of QUEUE ready now', JOB_IDS],
   remove: ['IDS', 'remove these jobs of QUEUE, in any state', JOB_IDS],
   'remove-key': ['KEY', 'remove the job of QUEUE that has KEY, which ends a repeating job'],
   pause: [null, 'deliver no jobs of QUEUE, but keep accepting them'],
   resume: [null, 'deliver the jobs of QUEUE again'],
   retry: ['IDS', 'make these dead letters of QUEUE ready again', JOB_IDS],
   'retry-dead': [null, 'make all dead letters of QUEUE ready again'],
-  purge: [null, 'remove all jobs of QUEUE that are not running, including dead letters'],
+  purge: [null, 'remove all jobs of QUEUE that are not running, including completed and dead ones'],
   'keep-repeating': [null, 'with --purge, keep the repeating jobs'],
   delete: [null, 'remove QUEUE with all its jobs, settings and --once keys'],
   'max-attempts': [
@@ -163,12 +191,33 @@ export const QUEUES_OPTIONS = {
   'keep-dead': [
     'N',
     'keep only the newest N dead letters of QUEUE, or all; without --keep-dead-age, of any age',
-    DEAD_COUNT_OR_ALL,
+    COUNT_OR_ALL,
   ],
   'keep-dead-age': [
     'MS',
     'keep the dead letters of QUEUE for this time; without --keep-dead, any number of them',
     rangeOf(KEEP_DEAD_FIELDS.age),
+  ],
+  'keep-completed': [
+    'N',
+    'keep the newest N completed jobs of QUEUE with their results, or all; 0 keeps none',
+    COUNT_OR_ALL,
+  ],
+  'keep-completed-age': [
+    'MS',
+    'keep the completed jobs of QUEUE for this time; without --keep-completed, any number of them',
+    rangeOf(KEEP_DEAD_FIELDS.age),
+  ],
+  'rate-limit': [
+    'N',
+    'deliver at most N jobs of QUEUE in each --rate-period; none removes the limit',
+    orWord(rangeOf(SETTINGS.rateLimit.fields.count), 'none'),
+  ],
+  'rate-period': ['MS', 'the period of --rate-limit', rangeOf(SETTINGS.rateLimit.fields.period)],
+  'max-running': [
+    'N',
+    'run at most N jobs of QUEUE at once, on all workers together; none removes the limit',
+    orWord(integer(1, SETTINGS.maxRunning.max), 'none'),
   ],
   json: jsonOption('each queue, job or result'),
   timeout: TIMEOUT,

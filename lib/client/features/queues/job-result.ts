@@ -9,12 +9,16 @@ import { describeReason } from './reason.ts';
 /** An item of `results` in `queue.ack`. The settler replaces the value if the cluster rejects it. */
 export type OutgoingResult = { readonly id: number; value?: Raw | undefined; error?: string };
 
+/** A handler returns this if it has succeeded, but cannot supply its result. */
+export class UnavailableResult extends Error {}
+
 const ERROR_BYTES_MAX = 512;
 /** Covers the other fields of an item, and the text of `dropValue`. */
 const ITEM_BYTES = 96;
 
 /** @param bytesMax The limit that the take has reported. */
 export function encodeResult(id: number, result: unknown, bytesMax: number): OutgoingResult {
+  if (result instanceof UnavailableResult) return { id, error: result.message };
   try {
     const value = encodeValue('queue.ack', result);
     if (value.bytes.length <= bytesMax) return { id, value };

@@ -1,0 +1,56 @@
+import { type Queue, RaftmqError } from '../../client/client.ts';
+import { toJson, toText } from '../../protocol/msgpack/to-text.ts';
+import { printable } from '../../util/characters.ts';
+import type { Target } from '../connection-options.ts';
+import { formatInvocation } from '../program.ts';
+import { printLine, warn } from '../terminal.ts';
+import { reportRequestFailure } from './failure.ts';
+
+type ResultOptions = { readonly wait?: number | undefined; readonly json?: boolean | undefined };
+
+/** After these errors, waiting again would give the same answer. */
+const FINAL_CODES: readonly string[] = ['JOB_FAILED', 'NO_RESULT', 'BAD_REQUEST'];
+
+/**
+ * Waits for a job, prints its result, and returns the exit code.
+ *
+ * @param job The fields that `--json` prints beside the result or the error.
+ */
+export async function printResult(
+  queue: Queue,
+  job: { readonly id: number },
+  { wait, json }: ResultOptions,
+  target: Target,
+): Promise<number> {
+  try {
+    const result = await queue.result(job.id, { timeoutMs: wait });
+    if (json) printLine(toJson({ ...job, result }));
+    else if (result !== undefined) printLine(formatResult(result));
+    return 0;
+  } catch (reason) {
+    if (!(reason instanceof RaftmqError)) throw reason;
+    if (json) printLine(toJson({ ...job, ...reason.reply }));
+    else reportRequestFailure(reason, false, target);
+    if (FINAL_CODES.includes(reason.code)) return 1;
+    const command = formatInvocation(`queues QUEUE --result ${job.id}`);
+    warn(`raftmq: job ${job.id} may still run; to wait for it again, run: ${command}`);
+    return 1;
+  }
+}
+
+/** Returns whether the queue keeps results, and explains how to change that if it does not. */
+export async function checkKeepsResults(queue: Queue): Promise<boolean> {
+  if ((await queue.info()).keepCompleted) return true;
+  const command = formatInvocation('queues QUEUE --keep-completed 1000');
+  warn(
+    `raftmq: the queue ${toJson(queue.name)} keeps no completed jobs, so it has no results; to keep them, run: ${command}`,
+  );
+  return false;
+}
+
+/** A string keeps its lines and tabs. Other control characters are escaped, because a worker chose them. */
+function formatResult(result: unknown): string {
+  return typeof result === 'string'
+    ? result.replace(/[^\n\t]+/g, (part) => printable(part))
+    : toText(result);
+}

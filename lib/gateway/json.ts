@@ -17,13 +17,14 @@ export function parseBody(body: Uint8Array): unknown {
     : json.value;
 }
 
-/** Formats a reply or a list of changes, in which the fields `value` and `current` hold users' values. */
+/** The fields of a reply that hold users' values. */
+const VALUE_FIELDS: ReadonlySet<unknown> = new Set(['value', 'current', 'result', 'progress']);
+
+/** Formats a reply or a list of changes. */
 export function formatResult(result: unknown, isTyped: boolean): string {
   if (typeof result !== 'object' || result === null) return formatPlain(result);
   return formatContainer(result, (part, name) =>
-    name === 'value' || name === 'current'
-      ? formatValue(part, isTyped)
-      : formatResult(part, isTyped),
+    VALUE_FIELDS.has(name) ? formatValue(part, isTyped) : formatResult(part, isTyped),
   );
 }
 

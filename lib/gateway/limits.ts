@@ -5,6 +5,11 @@ export const BODY_BYTES_MAX = 2 << 20;
 export const TRANSFER_MS_MAX = 20_000;
 /** The longest `wait` and `timeout`. Many load balancers end a request after 30 s. */
 export const WAIT_MS_MAX = 25_000;
+/**
+ * A node cancels a parked request only when its connection closes, and the gateway's stays open. A long
+ * wait is therefore a series of short ones, between which it can end. They write nothing to the log.
+ */
+export const PARK_MS_MAX = 1000;
 
 export type Capacity = { readonly requests: number; readonly bytes: number };
 

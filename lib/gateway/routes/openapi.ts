@@ -74,7 +74,7 @@ function describeOtherRoutes(): object {
     parameters: [NAME_PARAMETER, describeHeader('Idempotency-Key'), ...describeQuery(JOB_QUERY)],
     requestBody: { required: true, content: describeJson({}) },
     responses: describeResponses(
-      'The ID of the job, and whether this request added it.',
+      'The ID of the job, and whether this request added it. With wait, also its result or why there is none.',
       describeJson(refer('PublishedJob')),
     ),
   };

@@ -17,6 +17,7 @@ import {
 } from '../operation.ts';
 import type { RouteRequest, Services } from './context.ts';
 import { applyIdempotencyKey } from './idempotency-key.ts';
+import { waitForResult } from './job-results.ts';
 import { createFastOptions, relay } from './relay.ts';
 
 /** `POST /v1/OPERATION` */
@@ -31,6 +32,11 @@ export async function serveOperation(services: Services, request: RouteRequest):
   const { parsed } = operation;
   const format = (result: Result): string => formatResult(result, isTyped);
   if (parsed.op === 'queue.take') return await takes.serve(call, { ...operation, parsed }, format);
+  if (parsed.op === 'queue.result')
+    return call.reply(
+      format(await waitForResult(client, call, { ...operation, parsed })),
+      'rejected',
+    );
   audit(logger, call, operation);
   const result = await relay(services, call, operation);
   await rejectInexactExpectation(client, operation, result, isTyped);

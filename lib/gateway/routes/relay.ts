@@ -8,6 +8,7 @@ import { addOwner } from '../access/owners.ts';
 import type { Call } from '../call.ts';
 import { asUpkeep, type Operation, OUTSIDE_SESSION } from '../operation.ts';
 import type { Services } from './context.ts';
+import { acknowledgeWithResults } from './job-results.ts';
 
 /** Returns the options of a plain `put` or `get`, which needs neither an owner nor priority. */
 export function createFastOptions({ token }: Call): SubmitOptions {
@@ -20,6 +21,7 @@ export async function relay(services: Services, call: Call, operation: Operation
   const { args, options } = await addOwner(services, call.token, operation);
   const send = (fields: Arguments): Promise<Result> =>
     services.client.request(op, fields, isUpkeep(call, operation) ? asUpkeep(options) : options);
+  if (op === 'queue.ack' && args['results']) return await acknowledgeWithResults(send, args);
   try {
     return await send(op === 'lease.keep' ? { ...args, ...OUTSIDE_SESSION } : args);
   } catch (error) {

@@ -161,7 +161,15 @@ export const NAMED_OBJECTS: Readonly<Record<string, Fields>> = {
     'replacement?': describeFields({ value: VALUE, 'repeat?': refer('Repeat') }),
   },
   Repeat: makeOptional({ cron: TEXT, timeZone: TEXT, every: INTEGER }),
-  PublishedJob: { id: INTEGER, added: FLAG },
+  PublishedJob: {
+    id: INTEGER,
+    added: FLAG,
+    ...makeOptional({
+      completed: FLAG,
+      result: VALUE,
+      error: describeFields({ code: TEXT, message: TEXT }),
+    }),
+  },
   ErrorReply: {
     ok: { ...FLAG, const: false },
     code: TEXT,

@@ -4,14 +4,9 @@ import { monotonicNow } from '../../util/real-timers.ts';
 import type { Call } from '../call.ts';
 import type { ClusterLimits } from '../cluster-limits.ts';
 import { HttpError, HUNG_UP, rejection, throwBadRequest } from '../errors.ts';
-import { WAIT_MS_MAX } from '../limits.ts';
+import { PARK_MS_MAX, WAIT_MS_MAX } from '../limits.ts';
 import { asUpkeep, type Operation, OUTSIDE_SESSION } from '../operation.ts';
 
-/**
- * A node cancels a parked take only when its connection closes, and the gateway's stays open. A long
- * wait is therefore a series of short takes, between which it can end. They write nothing to the log.
- */
-const PARK_MS_MAX = 1000;
 const NO_JOBS: Result = { ok: true, claim: null, jobs: [] };
 const RELEASE_OPTIONS = asUpkeep({ builtIn: true, timeoutMs: WAIT_MS_MAX });
 

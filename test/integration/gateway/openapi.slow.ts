@@ -102,6 +102,18 @@ test('the optional fields of keys, queues and jobs match the description', async
   });
   t.like(await run('queue.result', { queue, job: ids[0] }), { value: 1 });
   t.is((await run('queue.jobs', { queue, state: 'completed' })).jobs.length, 2);
+  for (const [serial, outcome, field] of [
+    [10, { value: 1 }, 'result'],
+    [11, { error: 'none' }, 'error'],
+  ] as const) {
+    const published = call('queues/q/jobs?wait=25000', 1, 'queues/{name}/jobs');
+    const {
+      claim,
+      jobs: [{ id }],
+    } = await run('queue.take', { queue, lease, serial, wait: 25_000 });
+    await run('queue.ack', { queue, claim, ids: [id], results: [{ id, ...outcome }] });
+    t.truthy((await published)[field]);
+  }
 });
 
 test('an optional argument may be null, and a required one may not', async (t) => {

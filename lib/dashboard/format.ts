@@ -22,6 +22,18 @@ export function formatDuration(ms: number): string {
   return hours < 48 ? `${formatInteger(hours)} h` : `${formatInteger(hours / 24)} days`;
 }
 
+const INTERVAL_UNITS = [
+  [3_600_000, 'h'],
+  [60_000, 'min'],
+  [1000, 's'],
+] as const;
+
+/** Formats a duration that is a setting, and so must not be rounded. */
+export function formatInterval(intervalMs: number): string {
+  const [unitMs, unit] = INTERVAL_UNITS.find(([ms]) => intervalMs % ms === 0) ?? [1, 'ms'];
+  return `${formatInteger(intervalMs / unitMs)} ${unit}`;
+}
+
 const BYTE_UNITS = ['bytes', 'KiB', 'MiB', 'GiB', 'TiB'];
 
 export function formatBytes(bytes: number): string {

@@ -3,14 +3,9 @@ import { repeat } from 'lit-html/directives/repeat.js';
 import type { JobRow } from '../protocol/dashboard-events.ts';
 import { SUSPECT_CRASHES } from '../protocol/suspects.ts';
 import { printable, unambiguous } from '../util/characters.ts';
-import { formatCount, formatDuration, formatInteger, formatTime } from './format.ts';
+import { formatCount, formatDuration, formatInterval, formatTime } from './format.ts';
 
-const COLUMNS = ['ID', 'Priority', 'Attempts', 'Times', 'Value and last failure'];
-const INTERVAL_UNITS = [
-  [3_600_000, 'h'],
-  [60_000, 'min'],
-  [1000, 's'],
-] as const;
+const COLUMNS = ['ID', 'Priority', 'Attempts', 'Times', 'Value and outcome'];
 
 export type JobTable = {
   readonly jobs: readonly JobRow[];
@@ -19,7 +14,7 @@ export type JobTable = {
   readonly showsState: boolean;
 };
 
-/** Keys, values, reasons and the names of workers are untrusted input, and must only be rendered as text. */
+/** Keys, values, results, reasons and the names of workers are untrusted input, and must only be rendered as text. */
 export function renderJobTable(table: JobTable): TemplateResult {
   return html`<table>
     <thead><tr>${COLUMNS.map((name) => html`<th scope="col">${name}</th>`)}</tr></thead>
@@ -41,7 +36,7 @@ function renderJob(job: JobRow, { maxAttempts, showsState }: JobTable): Template
     <td>
       ${key === undefined ? nothing : html`<p class="muted">Key <code>${unambiguous(key)}</code>${renderRepeat(job)}</p>`}
       <pre>${printable(value)}</pre>
-      ${renderReplacement(job)}
+      ${renderReplacement(job)}${renderOutput(job)}
       ${reason ? html`<pre class="reason" tabindex="0">${reason.split('\n').map(printable).join('\n')}</pre>` : nothing}
     </td>
   </tr>`;
@@ -49,7 +44,7 @@ function renderJob(job: JobRow, { maxAttempts, showsState }: JobTable): Template
 
 function renderCrashes({ state, crashes }: JobRow): TemplateResult | typeof nothing {
   if (!crashes) return nothing;
-  const isSuspect = state !== 'dead' && crashes >= SUSPECT_CRASHES;
+  const isSuspect = state !== 'dead' && state !== 'completed' && crashes >= SUSPECT_CRASHES;
   const text = `${isSuspect ? 'Suspect, ' : ''}${formatCount(crashes, 'crash', 'crashes')}`;
   return html`<p class="crashes">${text}</p>`;
 }
@@ -64,16 +59,28 @@ function renderReplacement({ replacement }: JobRow): TemplateResult | typeof not
     <pre>${printable(replacement.value)}</pre>`;
 }
 
+function renderOutput({ state, progress, result, resultError }: JobRow): TemplateResult {
+  const render = (label: string, text: string | undefined) =>
+    text === undefined
+      ? nothing
+      : html`<pre class="output"><span class="muted">${label}</span> ${printable(text)}</pre>`;
+  return html`${state === 'completed' ? nothing : render('Progress', progress)}
+    ${render('Result', result)}${render('Result not stored:', resultError)}`;
+}
+
 function renderTimes({
   tickAt,
   readyAt,
   startedAt,
   worker,
   failedAt,
+  completedAt,
   publishedAt,
 }: JobRow): TemplateResult {
-  return html`${tickAt === readyAt ? nothing : renderTime('Tick', tickAt)}
-    ${renderTime('Due', readyAt)}${renderTime('Started', startedAt)}
+  const durationMs = startedAt && completedAt && Math.max(0, completedAt - startedAt);
+  return html`${durationMs === undefined ? nothing : html`<p>Took <b>${formatDuration(durationMs)}</b></p>`}
+    ${tickAt === readyAt ? nothing : renderTime('Tick', tickAt)}
+    ${renderTime('Due', readyAt)}${completedAt ? renderTime('Completed', completedAt) : renderTime('Started', startedAt)}
     ${worker === undefined ? nothing : html`<p class="worker">Worker <code>${unambiguous(worker)}</code></p>`}
     ${renderTime('Failed', failedAt)}${renderTime('Published', publishedAt)}`;
 }
@@ -98,7 +105,5 @@ function renderRepeat({ repeat: rule }: Pick<JobRow, 'repeat'>): TemplateResult 
   if ('cron' in rule) {
     return html`, repeats at <code>${printable(rule.cron)}</code> in ${printable(rule.timeZone ?? 'UTC')}`;
   }
-  // An interval is a setting, so it is not rounded.
-  const [unitMs, unit] = INTERVAL_UNITS.find(([ms]) => rule.every % ms === 0) ?? [1, 'ms'];
-  return html`, repeats every ${formatInteger(rule.every / unitMs)} ${unit}`;
+  return html`, repeats every ${formatInterval(rule.every)}`;
 }

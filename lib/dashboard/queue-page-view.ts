@@ -1,22 +1,31 @@
 import { html, nothing, type TemplateResult } from 'lit-html';
 import type { CommandTarget, JobListing, JobQuery } from '../protocol/dashboard-events.ts';
 import { printable, unambiguous } from '../util/characters.ts';
-import { capitalize, formatBytes, formatCount, formatDuration, formatInteger } from './format.ts';
+import {
+  capitalize,
+  formatBytes,
+  formatCount,
+  formatDuration,
+  formatInteger,
+  formatInterval,
+} from './format.ts';
 import { renderJobTable } from './jobs-view.ts';
 import { formatQueueCommand } from './queue-commands.ts';
 import { linkToJob, linkToQueue, type QueuePage } from './queue-page.ts';
+import { renderRestriction } from './queues-view.ts';
 
 type Listing = Extract<JobListing, { info: unknown }>;
 
-const STATES = ['ready', 'running', 'delayed', 'dead'] as const;
+const STATES = ['ready', 'running', 'delayed', 'completed', 'dead'] as const;
 const TABS = [...STATES, 'repeating'] as const;
 
 /** Names, values and reasons are untrusted input, and must only be rendered as text. */
 export function renderQueuePage(page: QueuePage, target: CommandTarget): TemplateResult {
   const { query, listing } = page;
-  const isPaused = listing !== null && 'info' in listing && listing.info.paused;
+  const restriction =
+    listing !== null && 'info' in listing ? renderRestriction(listing.info) : nothing;
   const title = html`<section class="head">
-    <h2>Queue <code>${unambiguous(query.queue)}</code>${isPaused ? html` <span class="paused">paused</span>` : nothing}</h2>
+    <h2>Queue <code>${unambiguous(query.queue)}</code>${restriction}</h2>
     <a href="./">Back to the cluster</a>
   </section>`;
   if (listing === null) return html`${title}<p class="muted">Loading the queue…</p>`;
@@ -36,6 +45,15 @@ function renderFigures(page: QueuePage, { info }: Listing): TemplateResult {
     rate('acknowledged'),
     [info.ready > 0 ? formatDuration(info.age) : 'none', 'oldest ready job'],
     [formatBytes(info.bytes), `of ${formatBytes(info.maxBytes)}`],
+    ...(info.rateLimit
+      ? [
+          [
+            `${formatInteger(info.rateLimit.count)} in ${formatInterval(info.rateLimit.period)}`,
+            'rate limit',
+          ],
+        ]
+      : []),
+    ...(info.maxRunning ? [[formatInteger(info.maxRunning), 'limit of running jobs']] : []),
     ...(info.suspects
       ? [[formatInteger(info.suspects), info.suspects === 1 ? 'suspect' : 'suspects']]
       : []),
@@ -69,7 +87,7 @@ function renderJobs(query: JobQuery, listing: Listing): TemplateResult {
       <nav class="choice" aria-label="State of the jobs">${tabs}</nav>
       ${renderLookup(query)}
     </div>
-    ${state === 'dead' && job === null ? renderRetention(listing) : nothing}
+    ${job === null ? renderRetention(state, listing) : nothing}
     ${content}
     <p class="pages">
       ${after === null ? nothing : html`<a href=${linkToQueue(queue, state)}>First page</a>`}
@@ -80,7 +98,7 @@ function renderJobs(query: JobQuery, listing: Listing): TemplateResult {
 
 function describeEmptyList({ state, after, job }: JobQuery): string {
   if (job === null) return `There are no ${after === null ? '' : 'more '}${state} jobs.`;
-  return 'No job has this ID or key. A finished job is gone, and a key does not find a dead letter.';
+  return 'No job has this ID or key. A finished job is gone unless the queue keeps it, and a key finds no completed or dead job.';
 }
 
 function renderLookup({ queue, job }: JobQuery): TemplateResult {
@@ -97,22 +115,24 @@ function renderLookup({ queue, job }: JobQuery): TemplateResult {
   </form>`;
 }
 
-function renderRetention({ info: { keepDead } }: Listing): TemplateResult | typeof nothing {
-  if (keepDead === undefined) return nothing;
-  const { count, age } = keepDead;
-  const letters =
-    count === undefined ? 'dead letters' : `up to ${formatCount(count, 'dead letter')}`;
+function renderRetention(state: string, { info }: Listing): TemplateResult | typeof nothing {
+  if (state !== 'dead' && state !== 'completed') return nothing;
+  const [limits, noun] =
+    state === 'dead' ? [info.keepDead, 'dead letter'] : [info.keepCompleted, 'completed job'];
+  if (limits === undefined) return nothing;
+  const { count, age } = limits;
+  const jobs = count === undefined ? `${noun}s` : `up to ${formatCount(count, noun)}`;
   const time = age === undefined ? '' : ` for ${formatDuration(age)}`;
-  return html`<p class="legend">This queue keeps ${letters}${time}.</p>`;
+  return html`<p class="legend">This queue keeps ${jobs}${time}.</p>`;
 }
 
-/** Dead letters do not repeat, and an older cluster cannot keep the jobs that do. */
+/** Completed and dead jobs do not repeat, and an older cluster cannot keep the jobs that do. */
 function describePurge(
   state: string,
   { repeating }: Listing['info'],
 ): readonly [description: string, options: string] {
   const [description, options] = [`Remove all ${state} jobs`, `--purge --state ${state}`];
-  if (state === 'dead') return [description, options];
+  if (state === 'dead' || state === 'completed') return [description, options];
   if (repeating === undefined) return [`${description}, including repeating ones`, options];
   return [`${description} that do not repeat`, `${options} --keep-repeating`];
 }
@@ -137,6 +157,9 @@ function renderCommands(
           ['Retry one dead letter', '--retry ID'],
           [`Retry ${formatCount(info.dead, 'dead letter')}`, '--retry-dead'],
         ] as const)
+      : []),
+    ...(jobs.some((it) => it.state === 'delayed')
+      ? ([['Make a job ready now', '--promote ID']] as const)
       : []),
     ...(job === null && shownState ? [describePurge(shownState, info)] : []),
     ['Change the settings', `--max-attempts ${info.maxAttempts} --backoff ${info.backoff}`],

@@ -5,7 +5,17 @@ import { unambiguous } from '../util/characters.ts';
 import { formatBytes, formatCount, formatDuration, formatInteger } from './format.ts';
 import { linkToQueue } from './queue-page.ts';
 
-const COLUMNS = ['Queue', 'Ready', 'Running', 'Delayed', 'Dead', 'Size', 'Oldest ready job'];
+const COLUMNS = [
+  'Queue',
+  'Ready',
+  'Running',
+  'Delayed',
+  'Completed',
+  'Dead',
+  'Size',
+  'Oldest ready job',
+];
+const LIMIT_LABELS = { rateLimit: 'at its rate limit', maxRunning: 'at its limit of running jobs' };
 
 /**
  * Renders the queues in the order of their names, so that rows stay in place. Names are untrusted
@@ -13,28 +23,37 @@ const COLUMNS = ['Queue', 'Ready', 'Running', 'Delayed', 'Dead', 'Size', 'Oldest
  */
 export function renderQueues({ rows }: QueueListing): TemplateResult {
   const sorted = [...rows].sort((a, b) => (a.queue < b.queue ? -1 : 1));
+  const hasCompleted = rows.some(({ completed }) => completed !== undefined);
+  const columns = COLUMNS.filter((name) => name !== 'Completed' || hasCompleted);
   return html`<table aria-labelledby="queues-title">
-    <thead><tr>${COLUMNS.map((name) => html`<th scope="col">${name}</th>`)}</tr></thead>
-    <tbody>${repeat(sorted, ({ queue }) => queue, renderRow)}</tbody>
+    <thead><tr>${columns.map((name) => html`<th scope="col">${name}</th>`)}</tr></thead>
+    <tbody>${repeat(
+      sorted,
+      ({ queue }) => queue,
+      (row) => renderRow(row, hasCompleted),
+    )}</tbody>
   </table>`;
 }
 
-function renderRow({
-  queue,
-  ready,
-  running,
-  delayed,
-  dead,
-  bytes,
-  age,
-  paused,
-  suspects,
-}: QueueRow): TemplateResult {
+/** Shows why a queue delivers no jobs at present. */
+export function renderRestriction({ paused, limitedBy }: QueueRow): TemplateResult | '' {
+  const text = paused ? 'paused' : limitedBy && LIMIT_LABELS[limitedBy];
+  return text ? html` <span class="paused">${text}</span>` : '';
+}
+
+function renderCompleted({ queue, completed }: QueueRow): TemplateResult {
+  if (completed === undefined) return html`<td class="muted">not kept</td>`;
+  return html`<td><a href=${linkToQueue(queue, 'completed')}>${formatInteger(completed)}</a></td>`;
+}
+
+function renderRow(row: QueueRow, hasCompleted: boolean): TemplateResult {
+  const { queue, ready, running, delayed, dead, bytes, age, suspects } = row;
   return html`<tr>
-    <th scope="row"><a href=${linkToQueue(queue)}>${unambiguous(queue)}</a>${paused ? html` <span class="paused">paused</span>` : ''}${suspects ? html` <span class="crashes">${formatCount(suspects, 'suspect')}</span>` : ''}</th>
+    <th scope="row"><a href=${linkToQueue(queue)}>${unambiguous(queue)}</a>${renderRestriction(row)}${suspects ? html` <span class="crashes">${formatCount(suspects, 'suspect')}</span>` : ''}</th>
     <td>${formatInteger(ready)}</td>
     <td>${formatInteger(running)}</td>
     <td>${formatInteger(delayed)}</td>
+    ${hasCompleted ? renderCompleted(row) : ''}
     <td class=${dead > 0 ? 'dead' : ''}>${dead > 0 ? html`<a href=${linkToQueue(queue, 'dead')}>${formatInteger(dead)}</a>` : 0}</td>
     <td>${formatBytes(bytes)}</td>
     <td>${ready > 0 ? formatDuration(age) : 'none'}</td>

@@ -165,6 +165,9 @@ export type QueueRow = {
   /** Clusters below version 7 omit these counts. */
   readonly suspects?: number | undefined;
   readonly crashed?: number | undefined;
+  /** It is absent unless the queue keeps completed jobs. */
+  readonly completed?: number | undefined;
+  readonly limitedBy?: 'rateLimit' | 'maxRunning' | undefined;
 } & Readonly<Record<'ready' | 'running' | 'delayed' | 'dead' | 'bytes' | 'age', number>>;
 
 /** Asks for a page of the jobs in one state, or of the `repeating` ones. `after` is the `next` of the previous page. */
@@ -176,7 +179,7 @@ export type JobQuery = {
   readonly job: string | null;
 };
 
-/** A record of `queue.jobs` (docs/protocol.md), with a preview of its value. */
+/** A record of `queue.jobs` (docs/protocol.md), with previews of its value, result and progress. */
 export type JobRow = {
   readonly id: number;
   readonly state: string;
@@ -198,6 +201,10 @@ export type JobRow = {
   readonly deliveries?: number;
   readonly shutdowns?: number;
   readonly tickAt?: number;
+  readonly completedAt?: number;
+  readonly result?: string;
+  readonly resultError?: string;
+  readonly progress?: string;
   readonly replacement?: Pick<JobRow, 'value' | 'repeat'>;
 };
 
@@ -209,6 +216,9 @@ export type JobListing =
           Record<'published' | 'acknowledged' | 'maxAttempts' | 'maxBytes' | 'backoff', number>
         > & {
           readonly keepDead?: { readonly count?: number; readonly age?: number };
+          readonly keepCompleted?: { readonly count?: number; readonly age?: number };
+          readonly rateLimit?: { readonly count: number; readonly period: number };
+          readonly maxRunning?: number;
           /** Clusters below version 8 omit this count. */
           readonly repeating?: number;
         };

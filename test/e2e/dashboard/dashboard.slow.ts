@@ -13,7 +13,7 @@ import { PROXY_CREDENTIALS, startProxy } from './proxy.ts';
 /** A timeout that only a hang exceeds. */
 const WAIT = { timeout: 60_000 };
 const AXE = createRequire(import.meta.url).resolve('axe-core/axe.min.js');
-const MARKUP = '<img src="http://192.0.2.1/x" onerror="document.title = 1"><b>tea</b>';
+const MARKUP = '<img src="x" onerror="document.title = 1"><b>tea</b>';
 
 const path = findBrowser();
 let browser: Browser;
@@ -153,6 +153,40 @@ browserTest(
     t.deepEqual(errors, []);
   },
 );
+
+browserTest('the dashboard shows limits, and progress and results as text', async (t) => {
+  const { page, errors } = await open(t);
+  const queue = cluster.client().queue('videos');
+  const rateLimit = { count: 2, periodMs: 3_600_000 };
+  await queue.configure({ rateLimit, maxRunning: 1, keepCompleted: { count: 5 } });
+  for (const value of ['a', 'b', 'c']) await queue.publish(value);
+  const text = `${MARKUP}\u202e`;
+  const shown = JSON.stringify(text).replace('\u202e', '\\u202e');
+  for await (const job of queue.jobs({ onError: () => {} })) {
+    if (job.value === 'b') {
+      await job.ack({ result: () => {} });
+      break;
+    }
+    await job.progress(text);
+    await page.getByText('at its limit of running jobs').waitFor(WAIT);
+    await page.getByRole('link', { name: 'videos' }).click(WAIT);
+    await page.getByRole('link', { name: 'Running 1' }).click(WAIT);
+    t.is(await page.textContent('.output', WAIT), `Progress ${shown}`);
+    await job.ack({ result: text });
+  }
+  await page.getByRole('link', { name: 'Completed 2' }).click(WAIT);
+  await page.getByText('This queue keeps up to 5 completed jobs.').waitFor(WAIT);
+  const [newest, oldest] = await page.locator('.output').allTextContents();
+  t.regex(`${newest}`, /^Result not stored: .*function/);
+  t.is(oldest, `Result ${shown}`);
+  t.regex(
+    String(await page.textContent('#queue-page')),
+    /at its rate limit.*2 in 1 h.*Took [\d.]+ m?s/s,
+  );
+  t.is(await page.locator('img').count(), 0);
+  await queue.delete();
+  t.deepEqual(errors, []);
+});
 
 browserTest('the page of a queue shows keys, times and workers, and finds a job', async (t) => {
   const { page, http, errors } = await open(t);

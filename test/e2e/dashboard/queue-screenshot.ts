@@ -18,7 +18,7 @@ const browser = await openBrowser(path);
 try {
   const { leader } = await cluster.leader();
   const queue = cluster.client().queue<{ order: number; url: string }>('webhooks');
-  await queue.configure({ maxAttempts: 3, backoffMs: 10 });
+  await queue.configure({ maxAttempts: 3, backoffMs: 10, keepCompleted: { count: 4 } });
   queue.work(({ value }) => deliver(value.url), { concurrency: 8, onError: () => {} });
   await queue.publish(
     { order: 7012, url: 'https://old.example.com/hook' },
@@ -29,7 +29,8 @@ try {
     viewport: { width: 1280, height: 600 },
     colorScheme: 'light',
   });
-  await page.goto(`${cluster.address(leader).http}/?queue=webhooks&state=dead`);
+  await queue.configure({ rateLimit: { count: 100, periodMs: 60_000 } });
+  await page.goto(`${cluster.address(leader).http}/?queue=webhooks&state=completed`);
   for (
     let order = 7100, endMs = performance.now() + LOAD_MS;
     performance.now() < endMs;
@@ -45,8 +46,8 @@ try {
 }
 
 /** Fails as `fetch` does, without using the network. The stack has no path of this host. */
-async function deliver(url: string): Promise<void> {
-  if (!url.includes('old.')) return await pause(20);
+async function deliver(url: string): Promise<object> {
+  if (!url.includes('old.')) return await pause(20, { status: 200 });
   const error = new TypeError('fetch failed', {
     cause: new Error('getaddrinfo ENOTFOUND old.example.com'),
   });

@@ -9,7 +9,9 @@ const MAX_JOBS = 25;
 const MAX_PREVIEW_LENGTH = 400;
 const OPTIONS = { timeoutMs: 2000, builtIn: true } as const;
 
-type WireJob = Omit<JobRow, 'value' | 'replacement'> & {
+type WireJob = Omit<JobRow, 'value' | 'replacement' | 'result' | 'progress'> & {
+  readonly result?: unknown;
+  readonly progress?: unknown;
   readonly value: unknown;
   readonly replacement?: Pick<WireJob, 'value' | 'repeat'>;
 };
@@ -27,7 +29,8 @@ export async function readJobs(
     info = (await read('queue.info', {})) as QueueSummary & { readonly found: boolean };
     if (!info.found) return { problem: 'This queue does not exist. The first publish creates it.' };
     // The version that counts repeating jobs can also list the newest dead letters first.
-    const reverse = (state === 'dead' && info.repeating !== undefined) || undefined;
+    const reverse =
+      state === 'completed' || (state === 'dead' && info.repeating !== undefined) || undefined;
     const page =
       wanted === null
         ? ((await read('queue.jobs', {
@@ -36,8 +39,10 @@ export async function readJobs(
             limit: MAX_JOBS,
           })) as Page)
         : { jobs: await findJobs(read, wanted), next: null };
-    const jobs = page.jobs.map(({ replacement, ...job }) => ({
+    const jobs = page.jobs.map(({ replacement, result, progress, ...job }) => ({
       ...withPreview(job),
+      ...(result !== undefined && { result: formatPreview(result, MAX_PREVIEW_LENGTH) }),
+      ...(progress !== undefined && { progress: formatPreview(progress, MAX_PREVIEW_LENGTH) }),
       ...(replacement && { replacement: withPreview(replacement) }),
     }));
     return { info, jobs, next: page.next };

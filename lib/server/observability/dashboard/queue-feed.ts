@@ -29,8 +29,21 @@ export class QueueFeed {
     if (overview === null || (overview.count === 0 && this.#wasEmpty)) return;
     this.#wasEmpty = overview.count === 0;
     const rows = overview.busiest.map(
-      ({ queue, ready, running, delayed, dead, bytes, age, paused, suspects }) => {
-        return { queue, ready, running, delayed, dead, bytes, age, paused, suspects };
+      ({
+        queue,
+        ready,
+        running,
+        delayed,
+        dead,
+        bytes,
+        age,
+        paused,
+        suspects,
+        completed,
+        limitedBy,
+      }) => {
+        const counts = { ready, running, delayed, dead, suspects, completed };
+        return { queue, ...counts, bytes, age, paused, limitedBy };
       },
     );
     this.#onListing({ count: overview.count, rows });

@@ -3,12 +3,17 @@ import type { RedisServer } from '../../../bench/redis-server.ts';
 
 export type System = 'bullmq' | 'raftmq';
 
-export type Servers = { readonly redis: RedisServer['redis']; readonly endpoints: string[] };
+export type Servers = {
+  readonly redis: RedisServer['redis'];
+  readonly endpoints: string[];
+  /** The URL of the page's compiled recipes. */
+  readonly recipesUrl: string;
+};
 
 export type WorkerSpec = {
   readonly system: System;
   readonly queue: string;
-  /** An index into `SCENARIOS`. */
+  /** An index into `SCENARIOS_AND_RECIPES`. */
   readonly scenario: number;
 };
 

@@ -1,5 +1,6 @@
 import type * as BullMq from 'bullmq';
 import type { Client, Job, Queue } from '../../../lib/client/client.ts';
+import type { Recipes } from '../manual/compile-recipes.ts';
 import type { Trial } from './trial.ts';
 
 export const HOUR_MS = 3_600_000;
@@ -17,9 +18,18 @@ export type Scenario = {
   readonly differences?: readonly string[];
   /** Replaces the settings that the page gives as BullMQ's defaults. */
   readonly settings?: Parameters<Queue['configure']>[0];
+  /** The name of the queue, if a recipe prescribes it. */
+  readonly queue?: string;
   readonly concurrency?: number;
+  readonly limiter?: BullMq.RateLimiterOptions;
   /** The handlers run in the worker process. By default, they only call `work`. */
   readonly bullmq?: (job: BullMq.Job, work: Work) => Promise<unknown>;
-  readonly raftmq?: (job: Job, work: Work, client: Client, queue: string) => Promise<unknown>;
+  readonly raftmq?: (
+    job: Job,
+    work: Work,
+    client: Client,
+    queue: string,
+    recipes: Recipes,
+  ) => Promise<unknown>;
   readonly script: (trial: Trial) => Promise<void>;
 };

@@ -2,21 +2,26 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { inspect } from 'node:util';
+import { NodeTracerProvider } from '@opentelemetry/sdk-trace-node';
 import test from 'ava';
 import { Redis } from 'ioredis';
 import { startInProcessCluster } from '../../support/in-process-cluster.ts';
 import { testIf } from '../../support/prerequisite.ts';
 import { HAS_REDIS, startRedisServer } from '../../support/redis-server.ts';
+import { buildRecipes } from '../manual/compile-recipes.ts';
 import type { System } from './messages.ts';
+import { RECIPES } from './recipes.ts';
 import type { Scenario } from './scenario.ts';
-import { SCENARIOS } from './scenarios/all.ts';
+import { SCENARIOS, SCENARIOS_AND_RECIPES } from './scenarios/all.ts';
 import { type Condition, type Environment, Trial } from './trial.ts';
 import { WorkerHost } from './worker-host.ts';
 
 // The systems have different default time zones, which UTC would hide.
 process.env['TZ'] = 'Asia/Tokyo';
+new NodeTracerProvider().register();
 
-const PAGE = readFileSync('docs/queue-recipes.md', 'utf8');
+const PATH = 'docs/queue-recipes.md';
+const PAGE = readFileSync(PATH, 'utf8');
 const SECTION = PAGE.split(/^## /m).find((text) => text.startsWith('Coming from BullMQ')) ?? '';
 const ROWS = [...SECTION.matchAll(/^\|(?! BullMQ \||-)(.*?)\|(.*)$/gm)].map(
   ([, name = '', text = '']) => ({ name: name.trim(), text }),
@@ -33,6 +38,15 @@ test('each row has a scenario, and each scenario has a row', (t) => {
   t.deepEqual(
     ROWS.map(({ name }) => name).sort(),
     [...new Set(SCENARIOS.map(({ row }) => row))].sort(),
+  );
+});
+
+// The first recipe is a whole program, which queue-recipes.slow.ts runs under these conditions.
+test('each recipe that defines functions has a scenario', (t) => {
+  const sections = PAGE.split(/^## /m).filter((text) => /^async function/m.test(text));
+  t.deepEqual(
+    sections.map((text) => text.split('\n')[0]),
+    RECIPES.map(({ row }) => row),
   );
 });
 
@@ -63,8 +77,14 @@ async function runTrial(
   system: System,
   scenario: number,
 ): Promise<string[]> {
-  const { row, differences, settings = BULLMQ_DEFAULTS, script } = SCENARIOS[scenario] as Scenario;
-  const trial = new Trial(environment, { system, scenario, queue: `${system}-${scenario}` });
+  const {
+    row,
+    differences,
+    settings = BULLMQ_DEFAULTS,
+    queue = `${system}-${scenario}`,
+    script,
+  } = SCENARIOS_AND_RECIPES[scenario] as Scenario;
+  const trial = new Trial(environment, { system, scenario, queue });
   try {
     await trial.configure(settings);
     await script(trial);
@@ -87,18 +107,22 @@ async function runTrial(
 const serialTest = testIf(HAS_REDIS, 'redis-server', { isSerial: true });
 
 for (const [condition, description] of CONDITIONS) {
-  serialTest(`BullMQ and raftmq behave as each row says when ${description}`, async (t) => {
+  serialTest(`each row and each recipe holds when ${description}`, async (t) => {
     const [redis, cluster] = [await startRedisServer(t), await startInProcessCluster(t, 1)];
     const connection = new Redis({ ...redis, maxRetriesPerRequest: null }).setMaxListeners(0);
     t.teardown(() => connection.disconnect());
+    const recipesUrl = buildRecipes(t, PATH);
     const host = new WorkerHost({
       redis,
+      recipesUrl,
       endpoints: cluster.config.nodes.map((node) => node.client),
     });
     t.teardown(() => host.kill());
-    const environment = { condition, host, connection, client: cluster.client() };
-    const trials = SCENARIOS.flatMap((_, i) => [
-      runTrial(environment, 'bullmq', i),
+    const client = cluster.client();
+    const recipes = (await import(recipesUrl)).default(client);
+    const environment = { condition, host, connection, client, recipes };
+    const trials = SCENARIOS_AND_RECIPES.flatMap((scenario, i) => [
+      ...(RECIPES.includes(scenario) ? [] : [runTrial(environment, 'bullmq', i)]),
       runTrial(environment, 'raftmq', i),
     ]);
     const failures = (await Promise.all(trials)).flat();

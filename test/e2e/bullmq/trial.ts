@@ -5,6 +5,7 @@ import type { Redis } from 'ioredis';
 import type { Client, JobState, PublishOptions, Queue } from '../../../lib/client/client.ts';
 import { collect } from '../../integration/queues/queue-fixture.ts';
 import { eventually } from '../../support/wait.ts';
+import type { Recipes } from '../manual/compile-recipes.ts';
 import { FAILURE, type Run, type WorkerSpec } from './messages.ts';
 import type { WorkerHost } from './worker-host.ts';
 
@@ -15,6 +16,7 @@ export type Environment = {
   readonly host: WorkerHost;
   readonly connection: Redis;
   readonly client: Client;
+  readonly recipes: Recipes;
 };
 
 const BULLMQ_TYPES: Record<JobState, BullMq.JobType[]> = {
@@ -61,13 +63,24 @@ export class Trial {
     });
   }
 
+  get client(): Client {
+    return this.#environment.client;
+  }
+
+  get queue(): Queue {
+    return this.client.queue(this.#spec.queue);
+  }
+
+  get recipes(): Recipes {
+    return this.#environment.recipes;
+  }
+
   /** Makes a call of BullMQ or its translation. */
   async call<A, B>(
     bullmq: (queue: BullMq.Queue) => A | Promise<A>,
     raftmq: (queue: Queue, client: Client) => B | Promise<B>,
   ): Promise<A | B> {
-    const { client } = this.#environment;
-    return this.#bullmq ? bullmq(this.#bullmq) : raftmq(client.queue(this.#spec.queue), client);
+    return this.#bullmq ? bullmq(this.#bullmq) : raftmq(this.queue, this.client);
   }
 
   /** Selects what to expect where the row states a difference. */
@@ -78,7 +91,7 @@ export class Trial {
 
   /** Configures raftmq's queue, where BullMQ has an option for each job. */
   async configure(settings: Parameters<Queue['configure']>[0]): Promise<void> {
-    if (!this.#bullmq) await this.#environment.client.queue(this.#spec.queue).configure(settings);
+    if (!this.#bullmq) await this.queue.configure(settings);
   }
 
   async add(

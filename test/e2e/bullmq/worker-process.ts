@@ -1,4 +1,5 @@
 /** Runs the workers of all scenarios on both systems. Each handler waits until the test ends its run. */
+import { NodeTracerProvider } from '@opentelemetry/sdk-trace-node';
 import * as BullMq from 'bullmq';
 import { Redis } from 'ioredis';
 import { connect, type Job } from '../../../lib/client/client.ts';
@@ -11,13 +12,14 @@ import {
   type WorkerSpec,
 } from './messages.ts';
 import { LOCK_MS, type Scenario, type Work } from './scenario.ts';
-import { SCENARIOS } from './scenarios/all.ts';
+import { SCENARIOS_AND_RECIPES } from './scenarios/all.ts';
 
 type Close = (isForced: boolean) => Promise<void>;
 
-const { redis, endpoints }: Servers = JSON.parse(process.argv[2] ?? '');
+const { redis, endpoints, recipesUrl }: Servers = JSON.parse(process.argv[2] ?? '');
 const connection = new Redis({ ...redis, maxRetriesPerRequest: null }).setMaxListeners(0);
 const client = connect({ endpoints, timeoutMs: 60_000 });
+const recipes = (await import(recipesUrl)).default(client);
 const workers = new Map<string, { close: Close; runs: ((result: string) => void)[] }>();
 
 function report(queue: string, message: Report): void {
@@ -33,7 +35,7 @@ function createWork(queue: string, run: Omit<Run, 'startedAt'>): Work {
   };
 }
 
-function startBullMq(queue: string, { bullmq, concurrency = 1 }: Scenario): Close {
+function startBullMq(queue: string, { bullmq, concurrency = 1, limiter }: Scenario): Close {
   const handle = (job: BullMq.Job) => {
     const { data: value, attemptsMade: attempt, attemptsStarted: delivery, opts } = job;
     const work = createWork(queue, { value, attempt, delivery, tickAt: opts.prevMillis });
@@ -41,7 +43,12 @@ function startBullMq(queue: string, { bullmq, concurrency = 1 }: Scenario): Clos
   };
   // The test runs the check for stalled jobs, so that they return before the next worker starts.
   const locks = { lockDuration: LOCK_MS, lockRenewTime: 1000, skipStalledCheck: true };
-  const worker = new BullMq.Worker(queue, handle, { connection, concurrency, ...locks });
+  const worker = new BullMq.Worker(queue, handle, {
+    connection,
+    concurrency,
+    ...(limiter && { limiter }),
+    ...locks,
+  });
   worker.on('failed', (_, { message }) => report(queue, { kind: 'error', message }));
   worker.on('error', ({ message }) => report(queue, { kind: 'error', message }));
   return (isForced) => worker.close(isForced);
@@ -51,7 +58,7 @@ function startRaftmq(queue: string, { raftmq, concurrency }: Scenario): Close {
   const handle = (job: Job) => {
     const { value, attempt, delivery, tickAt } = job;
     const work = createWork(queue, { value, attempt, delivery, tickAt });
-    return raftmq ? raftmq(job, work, client, queue) : work();
+    return raftmq ? raftmq(job, work, client, queue, recipes) : work();
   };
   // An error without a job can be a warning about a slow host.
   const onError = ({ message }: Error, job?: Job) =>
@@ -60,11 +67,15 @@ function startRaftmq(queue: string, { raftmq, concurrency }: Scenario): Close {
   return (isForced) => worker.close(isForced ? { waitMs: 0 } : {});
 }
 
+new NodeTracerProvider().register();
 process.once('disconnect', () => process.exit());
 process.on('message', async ([{ system, queue, scenario }, command]: [WorkerSpec, Command]) => {
   if (command.kind === 'work') {
     const start = system === 'bullmq' ? startBullMq : startRaftmq;
-    workers.set(queue, { close: start(queue, SCENARIOS[scenario] as Scenario), runs: [] });
+    workers.set(queue, {
+      close: start(queue, SCENARIOS_AND_RECIPES[scenario] as Scenario),
+      runs: [],
+    });
   } else if (command.kind === 'end') {
     workers.get(queue)?.runs.shift()?.(command.result);
   } else {

@@ -8,6 +8,14 @@ import { findCodeBlocks } from './code-blocks.ts';
 
 /** Compiles the async functions in a page's `ts` blocks. The result binds them to a client. */
 export async function compileRecipes(t: ExecutionContext, page: string, containing = '') {
+  return (await import(buildRecipes(t, page, containing))).default;
+}
+
+/** The functions of a page, which have no types here. */
+export type Recipes = Awaited<ReturnType<typeof compileRecipes>>;
+
+/** Returns the URL of the compiled module, which another process can load too. */
+export function buildRecipes(t: ExecutionContext, page: string, containing = ''): string {
   const blocks = findCodeBlocks(page, readFileSync(page, 'utf8'))
     .filter(({ language, code }) => language === 'ts' && code.includes(containing))
     .map(({ code }) => code);
@@ -15,9 +23,12 @@ export async function compileRecipes(t: ExecutionContext, page: string, containi
   const names = [...body.matchAll(/^async function\*? (\w+)/gm)].map(([, name]) => name);
   const directory = temporaryDirectory(t);
   const file = join(directory, 'recipes.mts');
-  const head = "import { setTimeout as sleep } from 'node:timers/promises';";
+  const head = [
+    "import { setTimeout as sleep } from 'node:timers/promises';",
+    `import * as otel from '${import.meta.resolve('@opentelemetry/api')}';`,
+  ].join('\n');
   writeFileSync(file, `${head}\nexport default (client) => {\n${body}\nreturn { ${names} };\n};`);
   const flags = ['--ignoreConfig', '--noCheck', '--target', 'es2022'];
   execFileSync('node_modules/.bin/tsc', [...flags, file]);
-  return (await import(pathToFileURL(join(directory, 'recipes.mjs')).href)).default;
+  return pathToFileURL(join(directory, 'recipes.mjs')).href;
 }

@@ -1,9 +1,11 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
+import { SpanKind, SpanStatusCode, trace } from '@opentelemetry/api';
+import * as sdk from '@opentelemetry/sdk-trace-node';
 import test, { type ExecutionContext } from 'ava';
 import type { Job } from '../../../lib/client/client.ts';
-import { collect, createGate, range, untilCounts } from '../../integration/queues/queue-fixture.ts';
+import { collect, untilCounts } from '../../integration/queues/queue-fixture.ts';
 import { startInProcessCluster } from '../../support/in-process-cluster.ts';
 import { eventually } from '../../support/wait.ts';
 import { findCodeBlocks } from './code-blocks.ts';
@@ -31,32 +33,56 @@ test('the recipe for repeating jobs keeps one job per customer, at the latest ti
   t.is(ready + delayed, 1);
 });
 
-test('the recipes for rate limits, results and progress work as printed', async (t) => {
+test('the recipe for tracing links each delivery to its publish, and changes no outcome', async (t) => {
+  const exporter = new sdk.InMemorySpanExporter();
+  new sdk.NodeTracerProvider({
+    spanProcessors: [new sdk.SimpleSpanProcessor(exporter)],
+  }).register();
+  const findSpans = (name: string) => exporter.getFinishedSpans().filter((it) => it.name === name);
+  const tracer = trace.getTracer('test');
   const { client, recipes } = await loadRecipes(t);
-  const [limited, startMs] = [client.queue('limited'), performance.now()];
-  await Promise.all(range(7).map((n) => limited.publish(n)));
-  limited.work(({ signal }) => recipes.waitForTurn('mail', 3, signal), { concurrency: 7 });
-  await untilCounts(limited, { acknowledged: 7 });
-  t.true(performance.now() - startMs >= 2000, 'seven jobs need three windows');
-
-  const [queue, gate] = [client.queue<number>('doubled'), createGate()];
-  queue.work(
-    async (job) => {
-      if (job.value < 0) return await job.fail('negative');
-      await recipes.reportProgress(job, 50);
-      await gate.opened;
-      await recipes.finishWith(job, 2 * job.value);
-    },
-    { onError: () => {} },
+  const queue = client.queue('emails');
+  await queue.configure({ backoffMs: 0, keepCompleted: { count: 10 } });
+  const handle = async ({ attempt, value }: Job) => {
+    await client.get('template');
+    tracer.startSpan('smtp').end();
+    if (attempt === 1 && Object(value).to) throw new Error('no such mailbox');
+    return value;
+  };
+  tracer.startActiveSpan('startup', () =>
+    queue.work((job) => recipes.runTraced(queue, job, handle), { onError: () => {} }),
   );
-  const { id } = await queue.publish(21);
-  const result = recipes.waitForResult(queue, id);
-  await eventually(async () => (await recipes.readProgress(id)) === 50);
-  gate.open();
-  t.is(await result, 42);
-  await t.throwsAsync(recipes.waitForResult(queue, (await queue.publish(-1)).id), {
-    message: /negative/,
-  });
+
+  const { id } = await recipes.publishTraced(queue, { to: 'ada' }, { priority: 3 });
+  t.like(await queue.result(id), { to: 'ada' });
+  t.like(await queue.get(id), { priority: 3 });
+  const [[send], runs] = [findSpans('send emails'), findSpans('process emails')];
+  t.like(send, { kind: SpanKind.PRODUCER });
+  const { traceId, spanId } = send?.spanContext() ?? {};
+  const run = {
+    kind: SpanKind.CONSUMER,
+    parentSpanContext: { traceId, spanId },
+    attributes: { 'messaging.message.id': `${id}` },
+  };
+  t.like(runs, [
+    { ...run, status: { code: SpanStatusCode.ERROR }, events: [{ name: 'exception' }] },
+    { ...run, status: { code: SpanStatusCode.UNSET } },
+  ]);
+  t.deepEqual(
+    findSpans('smtp').map((it) => it.parentSpanContext?.spanId),
+    runs.map((it) => it.spanContext().spanId),
+  );
+
+  exporter.reset();
+  for (const value of ['text', null, [1], new Date(0)])
+    t.deepEqual(await queue.result((await recipes.publishTraced(queue, value)).id), value);
+  for (const value of [{}, { traceContext: 7 }])
+    t.deepEqual(await queue.result((await queue.publish(value)).id), value);
+  t.deepEqual(
+    findSpans('process emails').map((it) => it.parentSpanContext),
+    Array(6).fill(undefined),
+    'a job without a context starts its own trace',
+  );
 });
 
 test('the recipes for schedules list them in any state, and run one without moving its tick', async (t) => {

@@ -13,6 +13,9 @@ const RELEASED_LINKS: Readonly<Record<string, string>> = {
   'docs/kubernetes.md': 'raftmq remove',
   'docs/locks.md': '| Exit code |',
   'docs/membership.md#two-clusters-with-one-name': 'peer.former',
+  'docs/queue-recipes.md#progress': 'job.progress',
+  'docs/queue-recipes.md#rate-limit': 'rateLimit',
+  'docs/queue-recipes.md#waiting-for-the-result-of-a-job': 'queue.result',
   'docs/security.md': '--access.plain',
 };
 

@@ -150,7 +150,7 @@ export const ADDING: readonly Scenario[] = [
   },
   {
     row: '`removeOnComplete`',
-    differences: ['A completed job is always removed, where BullMQ keeps it by default'],
+    differences: ['By default a completed job is removed**, where BullMQ keeps it'],
     async script(s) {
       const exists = async (id: string) =>
         Boolean(
@@ -165,6 +165,13 @@ export const ADDING: readonly Scenario[] = [
       await s.expectJobs({ dead: s.ifThrown('a') });
       assert.equal(await exists(a), s.condition === 'throw');
       assert.equal(await exists(b), s.differ(true, false));
+
+      await s.configure({ keepCompleted: { count: 1 } });
+      for (const value of ['c', 'd']) {
+        await s.add(value, { removeOnComplete: { count: 1 } });
+        await s.run(value);
+        await s.expectJobs({ completed: [value] }, ['completed']);
+      }
     },
   },
   {

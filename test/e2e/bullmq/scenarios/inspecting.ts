@@ -51,10 +51,11 @@ export const INSPECTING: readonly Scenario[] = [
   {
     row: '`timestamp`, `processedOn`, `finishedOn`, `failedReason`',
     differences: [
-      '`startedAt` exists only during a run, where BullMQ keeps it',
+      'A dead letter has no `startedAt`, where BullMQ keeps it',
       '`reason` includes the stack, where BullMQ has only the message',
     ],
     async script(s) {
+      await s.configure({ keepCompleted: { count: 1 } });
       const id = await s.add('a');
       const isRecent = (time: unknown) => Math.abs(Date.now() - Number(time)) < HOUR_MS;
       const read = () =>
@@ -71,12 +72,20 @@ export const INSPECTING: readonly Scenario[] = [
           (q) =>
             q
               .get(Number(id))
-              .then((job) => [job?.publishedAt, job?.startedAt, job?.failedAt, job?.reason]),
+              .then((job) => [
+                job?.publishedAt,
+                job?.startedAt,
+                job?.completedAt ?? job?.failedAt,
+                job?.reason,
+              ]),
         );
       await s.start('a');
       assert.deepEqual((await read()).slice(0, 3).map(isRecent), [true, true, false]);
       await s.disturb();
-      if (s.condition === 'undisturbed') return await s.expectJobs({});
+      if (s.condition === 'undisturbed') {
+        await s.expectJobs({});
+        return assert.deepEqual((await read()).slice(0, 3).map(isRecent), [true, true, true]);
+      }
       if (s.isInterrupted) await s.run('a', FAILURE);
       await s.expectJobs({ dead: ['a'] });
       const fields = await read();
@@ -88,7 +97,7 @@ export const INSPECTING: readonly Scenario[] = [
     },
   },
   {
-    row: '`updateData`, `changeDelay` or `promote` for a waiting job',
+    row: '`updateData` or `changeDelay` for a waiting job',
     differences: ['The job gets all its attempts again, where BullMQ keeps the count'],
     settings: { maxAttempts: 2, backoffMs: HOUR_MS },
     async script(s) {
@@ -110,11 +119,33 @@ export const INSPECTING: readonly Scenario[] = [
       await s.run('b', FAILURE);
       await s.expectJobs({ delayed: ['b'] });
       await s.call(
-        async (q) => (await q.getJob('k'))?.promote(),
+        async (q) => (await q.getJob('k'))?.changeDelay(1),
         (q) => q.publish('b', options),
       );
       await s.runDisturbed('b');
       await s.expectJobs(s.differ({ dead: s.ifThrown('b') }, { delayed: s.ifThrown('b') }));
+    },
+  },
+  {
+    row: '`promote()`',
+    settings: { maxAttempts: 2, backoffMs: HOUR_MS },
+    async script(s) {
+      const id = await s.add(
+        'a',
+        { attempts: 2, backoff: HOUR_MS, delay: HOUR_MS },
+        { delayMs: HOUR_MS },
+      );
+      const promote = () =>
+        s.call(
+          async (q) => (await q.getJob(id))?.promote(),
+          (q) => q.promote([Number(id)]),
+        );
+      await promote();
+      await s.run('a', FAILURE);
+      await s.expectJobs({ delayed: ['a'] });
+      await promote();
+      await s.runDisturbed('a');
+      await s.expectJobs({ dead: s.ifThrown('a') });
     },
   },
   {

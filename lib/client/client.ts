@@ -166,6 +166,7 @@ export class Client {
       closure,
       processName: platform.processName,
       omitsStackFrames: platform.omitsStackFrames,
+      requestBytesMax: settings.requestBytesMax,
     };
     this.#contenders = new Contenders(context, settings.awaitStart);
     this.#leases = new HeldLeases(context);

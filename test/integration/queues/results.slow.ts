@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import test from 'ava';
+import { connect } from '../../../lib/client/client.ts';
 import { testCluster } from '../../../lib/testing/index.ts';
 import { until } from '../../support/wait.ts';
 import { collect, outcomeOf, range, untilCounts } from './queue-fixture.ts';
@@ -157,4 +158,21 @@ test.serial('a wait continues after its node has defragmented its database', asy
   await cluster.client.request('defrag', {}, PATIENT);
   queue.work(() => 'done');
   t.is(await result, 'done');
+});
+
+test.serial('a low requestBytesMax costs only the result that exceeds it', async (t) => {
+  await using cluster = await testCluster({ size: 1 });
+  const queue = cluster.client.queue<number>('q');
+  await queue.configure({ keepCompleted: {} });
+  const jobs = await Promise.all(range(100).map((i) => queue.publish(i === 50 ? 5000 : 100)));
+  const endpoints = (await cluster.client.members()).members.map(({ client }) => client);
+  await using small = connect({ endpoints, requestBytesMax: 4096 });
+  small
+    .queue<number>('q')
+    .work(({ value }) => 'x'.repeat(value), { concurrency: 100, onError() {} });
+  t.deepEqual(
+    await Promise.all(jobs.map(({ id }) => outcomeOf(queue.result(id, PATIENT)))),
+    range(100).map((i) => (i === 50 ? 'NO_RESULT rejected' : 'ok')),
+  );
+  t.like(await queue.get(Number(jobs[50]?.id)), { deliveries: 1 });
 });

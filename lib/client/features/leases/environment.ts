@@ -40,6 +40,7 @@ export type RecipeEnvironment = {
   readonly closure?: Closure;
   /** See `Platform`. Without it, the cluster treats each lease of a worker as a process. */
   readonly processName?: string;
+  readonly requestBytesMax?: number;
   /** See `Platform.omitsStackFrames`. */
   readonly omitsStackFrames?: boolean | undefined;
 };

@@ -67,6 +67,7 @@ export class Settler {
   readonly oldClusters: OldClusters;
   readonly #environment: RecipeEnvironment;
   readonly #queue: string;
+  readonly #resultBytesMax: number;
   readonly #batches = new Map<number | string, Batch>();
 
   constructor(
@@ -79,6 +80,11 @@ export class Settler {
     this.reporter = reporter;
     this.#environment = environment;
     this.#queue = queue;
+    // The other half is for the IDs and the rest of the request.
+    this.#resultBytesMax = Math.min(
+      BATCH_RESULT_BYTES_MAX,
+      (environment.requestBytesMax ?? Number.POSITIVE_INFINITY) / 2,
+    );
     this.oldClusters = oldClusters;
     this.shortage = shortage;
   }
@@ -96,7 +102,7 @@ export class Settler {
         : requested;
     const key = release === null ? claim.id : JSON.stringify([claim.id, release]);
     const bytes = result ? measureResult(result) : 0;
-    const bytesMax = Math.min(claim.resultBytes ?? 0, BATCH_RESULT_BYTES_MAX);
+    const bytesMax = Math.min(claim.resultBytes ?? 0, this.#resultBytesMax);
     const open = this.#batches.get(key);
     const batch =
       open && open.resultBytes + bytes <= bytesMax ? open : this.#startBatch(key, claim, release);

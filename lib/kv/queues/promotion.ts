@@ -34,7 +34,7 @@ function promote(database: QueueDatabase, queue: Queue, row: ListRow, job: Job):
   const [{ keys, lists }, wallMs] = [database.queues, readWallTime(database)];
   const entry = job.extras.hasKey ? keys.read(job.id) : null;
   if (entry?.repeat && !hasRunDue(database, row, entry, wallMs)) {
-    // The extra run has a tick of its own, so that a handler can tell it from the scheduled one.
+    // The extra run has a tick of its own, so that a handler can distinguish it from the scheduled one.
     setExtras(row.run, { tickAt: wallMs, startedAt: wallMs });
     runEarly(database, queue, row, entry);
     return true;

@@ -2,7 +2,7 @@ import type { ParsedOperation } from '../../../protocol/client/operations.ts';
 
 type Take = Pick<ParsedOperation<'queue.take'>, 'queue' | 'lease'>;
 
-/** A node is not told when a worker stops waiting, so it forgets the least recently used tickets. */
+/** A node does not know when a worker stops waiting, so it forgets the least recently used tickets. */
 const TICKETS_MAX = 10_000;
 
 /**

@@ -83,9 +83,9 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
   'shared.keys': {
     by: 'hasKeys',
     true:
-      'the shared node in {path} requires keys, and this process inherits them because it has no ' +
-      "access.keys; pass that setting, or set it to '' to turn the keys off once every process " +
-      'that gave them has ended',
+      'the shared node in {path} requires keys, and this process inherits them because it gives ' +
+      "none; pass the same access.keys to keep them. A value of '' turns them off only once every " +
+      'process that gave them has ended',
     otherwise:
       'this process has access.keys, but the shared node in {path} accepts connections without a ' +
       'key; give every process the same settings',
@@ -95,6 +95,9 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
     inherited:
       'the shared node in {path} keeps {names}, which this process omits; to remove an option, ' +
       "pass its default, which is '' for http and is shown by raftmq help settings for a setting",
+    replaced:
+      'this process gives the shared node in {path} another cluster key in {names}, so clients ' +
+      'that know only the previous one will be rejected; in a script, omit that setting',
     failed:
       'the shared node in {path} did not start with the values of {names} that this process gave, ' +
       'so it keeps its last ones; correct them, and restart this process: {reason}',

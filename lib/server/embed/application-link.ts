@@ -1,19 +1,7 @@
 import { createLogger, type LogFields, type Logger, type LogLevel } from '../../util/logger.ts';
 import { serializeError } from '../worker/rpc.ts';
+import { IGNORED_SIGNALS } from './ignored-signals.ts';
 import type { FromNode, ToNode } from './node-process.ts';
-
-/**
- * Supervisors and file watchers send these to every process of a service. The application decides
- * what they mean, and may need its node until it has finished its jobs.
- */
-const IGNORED_SIGNALS: readonly NodeJS.Signals[] = [
-  'SIGHUP',
-  'SIGINT',
-  'SIGQUIT',
-  'SIGTERM',
-  'SIGUSR1',
-  'SIGUSR2',
-];
 
 /** Connects the child process of a node to its application, and ends that process with it. */
 export class ApplicationLink {

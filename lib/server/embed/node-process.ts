@@ -3,6 +3,7 @@ import { fileURLToPath } from 'node:url';
 import { leaveLockToChild, releaseLock } from '../../storage/data-dir/lock.ts';
 import type { LogFields, LogLevel } from '../../util/logger.ts';
 import { deserializeError, type SerializedError } from '../worker/rpc.ts';
+import { IGNORED_SIGNALS } from './ignored-signals.ts';
 import type { OwnNode } from './node-control.ts';
 import type { EmbeddedOptions } from './options.ts';
 
@@ -51,18 +52,20 @@ export async function startNodeProcess(
   lock: number,
 ): Promise<OwnNode> {
   const { signal } = options;
-  let node: NodeProcess;
-  try {
-    signal?.throwIfAborted();
-    node = new NodeProcess(forkNode(entryPoint, lock, options), options);
-  } catch (error) {
-    releaseLock(lock);
-    throw error;
-  }
-  leaveLockToChild(lock, node.closed);
-  const onAbort = (): void => void node.stop({ isRemoved: false });
+  let node: NodeProcess | undefined;
+  const onAbort = (): void => void node?.stop({ isRemoved: false });
   signal?.addEventListener('abort', onAbort);
   try {
+    try {
+      do {
+        signal?.throwIfAborted();
+        node = new NodeProcess(forkNode(entryPoint, lock, options), options);
+      } while (await node.wasSignaledEarly);
+    } catch (error) {
+      releaseLock(lock);
+      throw error;
+    }
+    leaveLockToChild(lock, node.closed);
     await Promise.race([node.started, node.closed]);
     if (signal?.aborted) await node.closed;
     signal?.throwIfAborted();
@@ -105,6 +108,8 @@ class NodeProcess implements OwnNode {
   readonly started: Promise<void>;
   /** Settles once the process has exited and all its messages have arrived. */
   readonly closed: Promise<void>;
+  /** Resolves to true if one of `IGNORED_SIGNALS` has ended the process before it could ignore them. */
+  readonly wasSignaledEarly: Promise<boolean>;
   readonly #child: ChildProcess;
   #isMember = true;
   /** How the node ended, once that is known. */
@@ -128,6 +133,11 @@ class NodeProcess implements OwnNode {
         if (error) reject(error);
         else resolve();
       });
+    });
+    this.wasSignaledEarly = new Promise((resolve) => {
+      const check = (): void => resolve(IGNORED_SIGNALS.some((name) => name === child.signalCode));
+      child.once('message', check);
+      this.closed.then(check, check);
     });
     child.stderr?.on('data', (output: Buffer) => process.stderr.write(output));
     this.#send({ kind: 'start', options, lock: LOCK_FD });

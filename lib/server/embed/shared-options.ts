@@ -1,5 +1,9 @@
+import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { valueAt } from '../../../config/schema.ts';
+import { readKeyFile } from '../../auth/key-file.ts';
+import { CLUSTER_KEY_NAME } from '../../auth/keyring.ts';
+import { tryParse } from '../../util/config-errors.ts';
 import { applyNodeOptions, type EmbeddedOptions, type NodeOptions } from './options.ts';
 import {
   readInheritedNames,
@@ -26,6 +30,7 @@ export class SharedOptions {
   readonly #configuresNode: boolean;
   readonly #turnsKeysOff: boolean;
   #loggedNames: readonly string[] = [];
+  #hasWarnedOfKeys = false;
 
   /** @param areKeysRequired returns whether a running caller has given keys. */
   constructor(path: string, caller: EmbeddedOptions, areKeysRequired: () => boolean) {
@@ -82,6 +87,7 @@ export class SharedOptions {
     const inherited = Object.keys(given).filter((name) => !(name in own));
     const options = { ...applyNodeOptions(this.#caller, given), given, inherited };
     this.#warnOfNew(this.listInherited(options));
+    if (!isFirst && !this.wereApplied) this.#warnOfOtherKeys(recorded['access.keys']);
     return options;
   }
 
@@ -119,6 +125,17 @@ export class SharedOptions {
     return others;
   }
 
+  /** The node's other clients cannot tell why their keys no longer work. */
+  #warnOfOtherKeys(previous: unknown): void {
+    const keys = this.#given['access.keys'];
+    if (!keys || !previous || keys === previous || this.#hasWarnedOfKeys) return;
+    // Each release of a service may have its own copy of the same keys.
+    if (readClusterKey(keys) === readClusterKey(previous)) return;
+    this.#hasWarnedOfKeys = true;
+    const names = ['access.keys'];
+    this.#caller.logger.warn('shared.options', { why: 'replaced', path: this.#path, names });
+  }
+
   /** The caller may have omitted an option in order to remove it, as in a rollback. */
   #warnOfNew(inherited: readonly string[]): void {
     const [{ logger }, path] = [this.#caller, this.#path];
@@ -128,6 +145,10 @@ export class SharedOptions {
     const names = added.filter((name) => name !== 'access.keys' && name !== 'cluster');
     if (names.length > 0) logger.warn('shared.options', { why: 'inherited', path, names });
   }
+}
+
+function readClusterKey(directory: unknown): string | null {
+  return tryParse([], () => readKeyFile(join(`${directory}`, `${CLUSTER_KEY_NAME}.key`)).publicKey);
 }
 
 function listDifferences(own: NodeOptions, recorded: NodeOptions): readonly string[] {

@@ -1,5 +1,6 @@
 /** Checks that a shared node is the same, whichever caller runs it. */
-import { execFileSync, spawnSync } from 'node:child_process';
+import { type ChildProcess, execFileSync, spawnSync } from 'node:child_process';
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
 import * as fs from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
@@ -214,3 +215,26 @@ for (const inside of ['.next', 'node_modules']) {
     t.like(await server.finish(), { code: 1 });
   });
 }
+
+test('a signal to the whole service does not end a node that is just starting', async (t) => {
+  const { start, observe } = await planService(t);
+  const [first, second] = [await start(), await start()];
+  const signals = ['SIGINT', 'SIGTERM'] as const;
+  let count = 0;
+  const onChild = (message: unknown) => {
+    const [child, signal] = [(message as { process: ChildProcess }).process, signals[count++]];
+    if (signal) child.once('spawn', () => process.kill(child.pid as number, signal));
+  };
+  subscribe('child_process', onChild);
+  t.teardown(() => void unsubscribe('child_process', onChild));
+  await first.stop();
+  t.like(await observe(second), { large: 'ok' });
+  t.true(count > 0);
+});
+
+test('a process warns if it replaces the key directory of a running node', async (t) => {
+  const { start, find } = await planService(t);
+  await start({ settings: createKeys(t) });
+  await start({ settings: createKeys(t) });
+  t.like(find('shared.options'), { why: 'replaced', names: ['access.keys'] });
+});

@@ -202,7 +202,7 @@ test('a page can span several requests in either direction', async (t) => {
   }
 });
 
-test('a wrong option is rejected, and changes nothing', async (t) => {
+test('a wrong option for results is rejected, and changes nothing', async (t) => {
   const queue = await createQueue(t.context, 'wrong');
   const before = await queue.info();
   const calls = [

@@ -31,7 +31,7 @@ function createDatabase() {
   const machine = enableVersion(createMemoryStateMachine(), NEWEST_VERSION);
   const lease = grantLease(machine);
   apply(machine, put('a', 1), put('b', 'text'));
-  write(machine, { op: 'queue.configure', queue: 'q', maxBytes: 8 });
+  write(machine, { op: 'queue.configure', queue: 'q', maxBytes: 8, keepCompleted: {} });
   write(machine, { op: 'queue.publish', queue: 'q', values: [1, 'text'] });
   const { claim } = write(machine, { op: 'queue.take', queue: 'q', lease, limit: 2 });
   return { machine, lease, claim };
@@ -60,6 +60,7 @@ const VALUES: Partial<Record<Argument['type'], fc.Arbitrary<unknown>>> = {
   queue: fc.constantFrom('q', 'q', 'other'),
   values: fc.array(fc.constantFrom(1, 'text'), { minLength: 1, maxLength: 2 }),
   ids: fc.array(fc.integer({ min: 1, max: 3 }), { minLength: 1, maxLength: 2 }),
+  jobResults: fc.tuple(fc.record({ id: fc.integer({ min: 1, max: 2 }), value: VALUE })),
 };
 
 function generateStep(op: string, args: ArgumentTable): fc.Arbitrary<TestRequest> {

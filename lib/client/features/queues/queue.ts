@@ -188,9 +188,9 @@ export class Queue<Value = unknown> {
    * retries and outages, and by default has no timeout. It rejects with `JOB_FAILED` for a dead letter, with
    * `NO_RESULT` if the job or its result is gone, and with `BAD_REQUEST` if the job repeats.
    * @example
-   * const squares = client.queue<number>('squares');
+   * const squares = client.queue('squares');
    * await squares.configure({ keepCompleted: { count: 1000 } });
-   * squares.work((job) => job.value ** 2);
+   * squares.work((job) => Number(job.value) ** 2);
    * const { id } = await squares.publish(7);
    * console.log(await squares.result(id, { timeoutMs: 10_000 }));
    */

@@ -61,8 +61,9 @@ export type Allowance = {
 export type HistoryHooks = {
   /** Whether any queue has `keepCompleted`. */
   readonly isUsed: boolean;
-  /** The number of completed jobs in all queues. */
+  /** The number of completed jobs in all queues, and their size. */
   readonly count: number;
+  readonly bytes: number;
   readonly awaited: JobObserver;
   isKeptBy(queue: string): boolean;
   /** Returns the most that the records of an acknowledgement add to the stored data, besides its results. */

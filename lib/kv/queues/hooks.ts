@@ -97,6 +97,9 @@ function createHistoryHooks(queues: QueueStore): HistoryHooks {
     get count() {
       return catalog.totals.completed;
     },
+    get bytes() {
+      return catalog.totals.completedBytes;
+    },
     isKeptBy: (name) => Boolean(catalog.find(name)?.completedList),
     measureRecords: (ack) => measureRecords(queues, ack),
     findLargest() {

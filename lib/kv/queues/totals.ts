@@ -8,6 +8,7 @@ const SUMS = [
   'storedBytes',
   'runningBytes',
   'completed',
+  'completedBytes',
   'keepingCompleted',
 ] as const;
 
@@ -25,6 +26,7 @@ export class QueueTotals {
   /** The part of that size that the running jobs will free. */
   runningBytes = 0;
   completed = 0;
+  completedBytes = 0;
   /** The number of queues that have `keepCompleted`. */
   keepingCompleted = 0;
   /** The queues that have delayed jobs, ordered by `dueAt` and then by `id`, as on every node. */
@@ -64,6 +66,7 @@ function measure(queue: Queue): Share {
     storedBytes: countStoredBytes(queue),
     runningBytes: countRunningBytes(queue),
     completed: queue.completed,
+    completedBytes: queue.completedBytes,
     keepingCompleted: queue.completedList > 0 ? 1 : 0,
     dueAt: queue.delayed > 0 ? queue.dueAt : null,
   };

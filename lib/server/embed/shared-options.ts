@@ -125,7 +125,7 @@ export class SharedOptions {
     return others;
   }
 
-  /** The node's other clients cannot tell why their keys no longer work. */
+  /** The node's other clients get no explanation for their rejected keys. */
   #warnOfOtherKeys(previous: unknown): void {
     const keys = this.#given['access.keys'];
     if (!keys || !previous || keys === previous || this.#hasWarnedOfKeys) return;

@@ -85,6 +85,17 @@ for (const [limit, settings, maxBytes] of [
   });
 }
 
+test.serial('old results make room for those of a backlog at the quota', async (t) => {
+  await using cluster = await testCluster({ size: 1, settings: { 'db.quotaBytes': 50_000 } });
+  const queue = cluster.client.queue('q');
+  await queue.configure({ keepCompleted: {} });
+  const jobs = await Promise.all(range(30).map((i) => queue.publish(i)));
+  const outcomes = Promise.all(jobs.map(({ id }) => outcomeOf(queue.result(id, PATIENT))));
+  await queue.info();
+  queue.work(() => 'x'.repeat(4000), { concurrency: 2 });
+  t.deepEqual(new Set(await outcomes), new Set(['ok']));
+});
+
 test.serial('an acknowledgement at the quota keeps no record, also with steps', async (t) => {
   await using cluster = await testCluster({ size: 1, settings: { 'db.quotaBytes': 20_000 } });
   const { client } = cluster;

@@ -109,8 +109,8 @@ export class DiskCheck {
   }
 
   /** Returns whether a worker's write fits once garbage is reclaimed. */
-  hasRoom(limits: SpaceLimits, bytes: number): boolean {
-    const demand = { bytes, data: this.measureData(limits), isPublish: false };
+  hasRoom(limits: SpaceLimits, bytes: number, freedBytes: number): boolean {
+    const demand = { bytes, data: this.measureData(limits) - freedBytes, isPublish: false };
     return findObstacle(limits, (report) => fits(report, demand)) === null;
   }
 

@@ -139,11 +139,14 @@ export class SpaceGuard {
     return this.#term !== null && !this.#hasAmpleSpace;
   }
 
-  /** Returns whether the live data leaves room for a worker's write, without any credit. */
-  hasRoom(writeBytes: number): boolean {
+  /** Returns whether the live data, less `freedBytes`, leaves room for a worker's write, without any credit. */
+  hasRoom(writeBytes: number, freedBytes = 0): boolean {
     this.#context.refresh(this.#context.clock.now());
     const bytes = writeBytes + WRITE_OVERHEAD_BYTES;
-    return this.quota.hasRoom(bytes) && (!this.#limits || this.disks.hasRoom(this.#limits, bytes));
+    return (
+      this.quota.hasRoom(bytes - freedBytes) &&
+      (!this.#limits || this.disks.hasRoom(this.#limits, bytes, freedBytes))
+    );
   }
 
   get #hasAmpleSpace(): boolean {

@@ -9,7 +9,6 @@ import type { Millis } from '../../../raft/types.ts';
 import type { HistoryHooks } from '../../../storage/queue-hooks.ts';
 import type { RequestContext } from '../requests/responder.ts';
 import { TRIMMING } from './errors.ts';
-import type { SpaceGuard } from './guard.ts';
 
 /** The writes that are rejected together share one `queue.trim`. */
 const TRIM_INTERVAL_MS = 100;
@@ -18,8 +17,8 @@ const TRIM_INTERVAL_MS = 100;
  * Keeps completed jobs from taking the space that other work needs. Only the leader knows that space is
  * short, so it puts both of its decisions into the log:
  *
- * - An acknowledgement whose records do not fit is logged without them, and so frees the space of its jobs.
- * - Instead of rejecting a write at the quota or the data limit, it removes the older half of the largest history.
+ * - If a write or a record exceeds the quota or the data limit, it removes the older half of the largest history.
+ * - An acknowledgement whose records would not fit even then is logged without them, and so frees the space of its jobs.
  */
 export class HistorySpace {
   readonly #context: RequestContext;
@@ -34,10 +33,10 @@ export class HistorySpace {
     const guard = this.#context.spaceManager?.guard;
     const history = this.#context.stateMachine.queues?.history;
     if (!guard || !history) return guard?.admit(request) ?? request;
-    const lacksRoom =
-      guard.isNearLimit && acknowledges(request) && !recordsFit(guard, history, request);
+    const bytes = guard.isNearLimit && acknowledges(request) ? measureRecords(history, request) : 0;
+    const lacksRoom = bytes > 0 && !guard.hasRoom(bytes);
     const logged = lacksRoom ? withoutRecords(request) : request;
-    const error = guard.admit(logged);
+    const error = lacksRoom && guard.hasRoom(bytes, history.bytes) ? TRIMMING : guard.admit(logged);
     if (error === TRIMMING) this.#trim(history);
     return error ?? logged;
   }
@@ -55,11 +54,12 @@ export class HistorySpace {
   }
 }
 
-function recordsFit(guard: SpaceGuard, history: HistoryHooks, request: Request): boolean {
-  if (!history.isUsed && !request.args.has('results')) return true;
+/** Returns 0 if the request adds no record. */
+function measureRecords(history: HistoryHooks, request: Request): number {
+  if (!history.isUsed && !request.args.has('results')) return 0;
   const acks = parseAcknowledgements(request).filter(
     ({ queue, results }) => results !== null || history.isKeptBy(queue),
   );
   const bytes = acks.reduce((sum, ack) => sum + history.measureRecords(ack), request.frame.length);
-  return acks.length === 0 || guard.hasRoom(bytes);
+  return acks.length === 0 ? 0 : bytes;
 }

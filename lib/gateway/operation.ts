@@ -26,6 +26,8 @@ import { HttpError, throwBadRequest } from './errors.ts';
 import { WAIT_MS_MAX } from './limits.ts';
 
 const TIMEOUT = { type: 'uint', optional: true, min: 1, max: WAIT_MS_MAX } as const;
+/** The protocol reads null as omitted, so it has other values that remove these settings of a queue. */
+const REMOVALS = { rateLimit: {}, maxRunning: 0, keepCompleted: { count: 0 } } as const;
 
 /** The operations that the gateway offers, with the fields that their bodies may have. */
 export const OFFERED_OPERATIONS: ReadonlyMap<string, ArgumentTable> = new Map(
@@ -64,6 +66,9 @@ export function prepareOperation(
   const { timeout, ...fields } = body;
   const conversion: Conversion = { token, isTyped, leases: [] };
   const args = convertFields(fields, '', conversion);
+  if (op === 'queue.configure')
+    for (const [name, removal] of Object.entries(REMOVALS))
+      if (args[name] === null) args[name] = removal;
   const parsed = parseAsNode(op, args);
   authorizeOperation(token, parsed, conversion.leases);
   // The protocol reads a missing TTL as null, but the library wants to see it.

@@ -1,3 +1,4 @@
+import { shellQuote } from '../../auth/key-file.ts';
 import { type Queue, RaftmqError } from '../../client/client.ts';
 import { toJson, toText } from '../../protocol/msgpack/to-text.ts';
 import { printable } from '../../util/characters.ts';
@@ -32,7 +33,7 @@ export async function printResult(
     if (json) printLine(toJson({ ...job, ...reason.reply }));
     else reportRequestFailure(reason, false, target);
     if (FINAL_CODES.includes(reason.code)) return 1;
-    const command = formatInvocation(`queues QUEUE --result ${job.id}`);
+    const command = formatCommand(queue, `--result ${job.id}`);
     warn(`raftmq: job ${job.id} may still run; to wait for it again, run: ${command}`);
     return 1;
   }
@@ -41,11 +42,15 @@ export async function printResult(
 /** Returns whether the queue keeps results, and explains how to change that if it does not. */
 export async function checkKeepsResults(queue: Queue): Promise<boolean> {
   if ((await queue.info()).keepCompleted) return true;
-  const command = formatInvocation('queues QUEUE --keep-completed 1000');
+  const command = formatCommand(queue, '--keep-completed 1000');
   warn(
     `raftmq: the queue ${toJson(queue.name)} keeps no completed jobs, so it has no results; to keep them, run: ${command}`,
   );
   return false;
+}
+
+function formatCommand({ name }: Queue, options: string): string {
+  return formatInvocation(`queues ${printable(shellQuote(name))} ${options}`);
 }
 
 /** A string keeps its lines and tabs. Other control characters are escaped, because a worker chose them. */

@@ -64,7 +64,12 @@ export async function prepareWait(
       // An error status would claim that no job was published, and the caller would publish another.
       const error = toHttpError(thrown);
       if (error === null) throw thrown;
-      return { completed: false, error: { code: error.reply.code, message: error.reply.message } };
+      const { code, message } = error.reply;
+      if (code === 'JOB_FAILED' || code === 'NO_RESULT')
+        return { completed: false, error: { code, message } };
+      // The error's own advice is about repeating the request.
+      const advice = `job ${job} was published, but the wait has ended: ${message.split(';')[0]}; continue with queue.result, and do not publish it again`;
+      return { completed: false, error: { code, message: advice } };
     }
   };
 }

@@ -95,7 +95,16 @@ test('a publish that waits in vain still reports its job', async (t) => {
   await isPublished;
   await gateway.close();
   t.like(await stopped, { status: 200, json: { added: true, completed: false } });
-  t.truthy((await stopped).json.error);
+  t.regex((await stopped).json.error.message, /is stopping; continue with queue.result/);
+});
+
+test('null removes a limit or the history of a queue', async (t) => {
+  const { root } = await startQueue(t);
+  await root.ok('queue.configure', { queue, rateLimit: { count: 1, period: 9 }, maxRunning: 1 });
+  for (const name of ['rateLimit', 'maxRunning', 'keepCompleted']) {
+    t.truthy((await root.ok('queue.info', { queue }))[name]);
+    t.is((await root.ok('queue.configure', { queue, [name]: null }))[name], undefined);
+  }
 });
 
 test('a result that is too large costs neither its job nor the other results', async (t) => {

@@ -29,7 +29,7 @@ export async function waitForResult(
   const abort = (): void =>
     ended.abort(clientError(OP, 'ABORTED', 'the call was aborted by its signal'));
   const expire = (): void => {
-    const message = `job ${id} of the queue ${queue} had no result within ${timeoutMs} ms; it may still complete, so call result again, or check its state with get`;
+    const message = `job ${id} of the queue ${queue} had no result within ${timeoutMs} ms; it may still complete, so wait again, or check its state`;
     ended.abort(clientError(OP, 'TIMEOUT', message));
   };
   if (signal?.aborted) abort();

@@ -61,8 +61,7 @@ export type Allowance = {
 export type HistoryHooks = {
   /** Whether any queue has `keepCompleted`. */
   readonly isUsed: boolean;
-  /** The number of completed jobs in all queues, and their size. */
-  readonly count: number;
+  /** The size of the completed jobs of all queues, as it counts against the quota. */
   readonly bytes: number;
   readonly awaited: JobObserver;
   isKeptBy(queue: string): boolean;

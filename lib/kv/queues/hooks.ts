@@ -9,7 +9,7 @@ import type {
 } from '../../storage/queue-hooks.ts';
 import { measureRecords } from './completion.ts';
 import { countDeliveries, findRunTick } from './current-run.ts';
-import { type Job, NO_EXTRAS } from './job.ts';
+import { JOB_BYTES, type Job, NO_EXTRAS } from './job.ts';
 import { estimateAllowance, hasLimits } from './limits.ts';
 import { summarizeQueue } from './reads.ts';
 import { findTickQuery } from './schedule-change.ts';
@@ -94,11 +94,8 @@ function createHistoryHooks(queues: QueueStore): HistoryHooks {
     get isUsed() {
       return catalog.totals.keepingCompleted > 0;
     },
-    get count() {
-      return catalog.totals.completed;
-    },
     get bytes() {
-      return catalog.totals.completedBytes;
+      return catalog.totals.completedBytes + catalog.totals.completed * JOB_BYTES;
     },
     isKeptBy: (name) => Boolean(catalog.find(name)?.completedList),
     measureRecords: (ack) => measureRecords(queues, ack),

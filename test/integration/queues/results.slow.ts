@@ -96,6 +96,17 @@ test.serial('old results make room for those of a backlog at the quota', async (
   t.deepEqual(new Set(await outcomes), new Set(['ok']));
 });
 
+test.serial('a write that would not fit without the history removes none of it', async (t) => {
+  await using cluster = await testCluster({ size: 1, settings: { 'db.quotaBytes': 50_000 } });
+  const queue = cluster.client.queue('q');
+  await queue.configure({ keepCompleted: {} });
+  queue.work(() => 'done');
+  await queue.result((await queue.publish(1)).id);
+  await cluster.client.put('first', 'x'.repeat(30_000));
+  await t.throwsAsync(cluster.client.put('second', 'x'.repeat(30_000)), { code: 'NO_SPACE' });
+  t.like(await queue.info(), { completed: 1 });
+});
+
 test.serial('an acknowledgement at the quota keeps no record, also with steps', async (t) => {
   await using cluster = await testCluster({ size: 1, settings: { 'db.quotaBytes': 20_000 } });
   const { client } = cluster;

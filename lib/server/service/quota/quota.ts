@@ -71,7 +71,7 @@ export class Quota {
     const { pendingGrowth, growth, isExact } = projection;
     if (isExact && (growth <= 0 || stored + pendingGrowth + growth <= limit)) return null;
     if (growth <= 0 || stored + growth <= limit) return MEASURING;
-    if (growth <= limit && stateMachine.queues?.history.count) return TRIMMING;
+    if (stored - (stateMachine.queues?.history.bytes ?? 0) + growth <= limit) return TRIMMING;
     this.#rejection = { at: clock.now(), storedBytes: stored };
     const sizes = { growth, stored, quota: quotaBytes, isPublish };
     return quotaExceeded(sizes, stateMachine.managedStorage?.accounting);

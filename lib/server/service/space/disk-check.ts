@@ -110,7 +110,11 @@ export class DiskCheck {
 
   /** Returns whether a worker's write fits once garbage is reclaimed. */
   hasRoom(limits: SpaceLimits, bytes: number, freedBytes: number): boolean {
-    const demand = { bytes, data: this.measureData(limits) - freedBytes, isPublish: false };
+    const demand = {
+      bytes,
+      data: this.measureData(limits) - freedBytes * PAGE_OVERHEAD,
+      isPublish: false,
+    };
     return findObstacle(limits, (report) => fits(report, demand)) === null;
   }
 
@@ -137,7 +141,8 @@ export class DiskCheck {
     if (failure) return cannotAllocate(node, failure);
     const file = node === limits.self ? storage?.usage : null;
     if (!hasRoom) return diskFull(node, report, demand.bytes, storage?.accounting, file);
-    if (stateMachine.queues?.history.count) return TRIMMING;
+    const historyBytes = (stateMachine.queues?.history.bytes ?? 0) * PAGE_OVERHEAD;
+    if (fits(report, { ...demand, data: (demand.data ?? 0) - historyBytes })) return TRIMMING;
     this.#limitReached = { at: clock.now(), node, demand };
     return dataLimitReached(node, report, demand, storage?.accounting);
   }

@@ -16,7 +16,11 @@ const QUICK: readonly (readonly [detector: string, name: string, rule: RegExp])[
   ['explore', 'leader-counts-its-unpersisted-entries', /not on the disks of a quorum/],
   ['crash-states', 'batches-are-not-synced', /after any crash, the log opens/],
   ['watches', 'watch-ignores-gaps', /delivered rev \d+ after rev \d+, expected rev \d+/],
-  ['workers', 'single-attempt-returns-for-lack-of-space', /has one attempt, but ran 2 times/],
+  [
+    'workers',
+    'single-attempt-returns-for-lack-of-space',
+    /has one attempt, but ran 3 times after 1 snoozes/,
+  ],
   ['sim', 'log-write-not-awaited', /, but its disk is in|which its disk lacks/],
 ];
 

@@ -1,21 +1,20 @@
-import { GCProfiler, type GCProfilerResult } from 'node:v8';
+import { constants, type PerformanceEntry, PerformanceObserver } from 'node:perf_hooks';
 import { Histogram } from '../../../util/metrics.ts';
 
 /** The sampling interval. It is long so that an idle node rarely wakes up. */
 const SAMPLE_INTERVAL_MS = 200;
 
-/** The GC profile is read after this many samples. Until then, V8 retains 3 KB per collection. */
-const SAMPLES_PER_GC_PROFILE = 5;
-
-/** The values of the `kind` label, and the V8 collection types that each covers. */
+/** The values of the `kind` label, and the number by which Node.js reports each. */
 const GC_TYPES = {
-  minor: ['Scavenge', 'MinorMarkCompact', 'MinorMarkSweep'],
-  major: ['MarkSweepCompact'],
-  incremental: ['IncrementalMarking'],
-  weakcb: ['ProcessWeakCallbacks'],
+  minor: constants.NODE_PERFORMANCE_GC_MINOR,
+  major: constants.NODE_PERFORMANCE_GC_MAJOR,
+  incremental: constants.NODE_PERFORMANCE_GC_INCREMENTAL,
+  weakcb: constants.NODE_PERFORMANCE_GC_WEAKCB,
 } as const;
 type GcKind = keyof typeof GC_TYPES;
 const GC_KINDS = Object.keys(GC_TYPES) as readonly GcKind[];
+
+type GcEntry = PerformanceEntry & { readonly detail: { readonly kind: number } };
 
 /** Event loop and garbage collection metrics for one thread. */
 export class EventLoopMetrics {
@@ -37,10 +36,12 @@ export class EventLoopMetrics {
 
   /** Starts sampling the calling thread, and returns a function that stops it. */
   monitor(): () => void {
-    // A PerformanceObserver costs about 0.2 ms per collection, whereas the profiler is nearly free.
-    let profiler = new GCProfiler();
-    profiler.start();
-    let samples = 0;
+    // V8's `GCProfiler` has to be replaced to be read, and a stopped one keeps recording until a full
+    // collection frees it. A node with little garbage would accumulate hundreds of them.
+    const observer = new PerformanceObserver((list) => {
+      for (const entry of list.getEntries()) this.#recordCollection(entry as GcEntry);
+    });
+    observer.observe({ type: 'gc' });
     let due = performance.now() + SAMPLE_INTERVAL_MS;
     const timer = setInterval(() => {
       const now = performance.now();
@@ -48,25 +49,17 @@ export class EventLoopMetrics {
       this.#activeSeconds[0] = performance.eventLoopUtilization().active / 1000;
       this.#sampledAt[0] = monotonicSeconds();
       due = now + SAMPLE_INTERVAL_MS;
-      samples += 1;
-      if (samples % SAMPLES_PER_GC_PROFILE !== 0) return;
-      this.#recordCollections(profiler.stop());
-      profiler = new GCProfiler();
-      profiler.start();
     }, SAMPLE_INTERVAL_MS).unref();
     return () => {
       clearInterval(timer);
-      profiler.stop();
+      observer.disconnect();
     };
   }
 
-  #recordCollections({ statistics }: GCProfilerResult): void {
-    for (const { gcType, cost } of statistics) {
-      const kind = GC_KINDS.find((candidate) =>
-        (GC_TYPES[candidate] as readonly string[]).includes(gcType),
-      );
-      this.collections.get(kind ?? 'minor')?.add(cost / 1000);
-    }
+  #recordCollection({ detail, duration }: GcEntry): void {
+    // The minor collections of V8's other collectors have no constant in Node.js 20.
+    const kind = GC_KINDS.find((candidate) => GC_TYPES[candidate] === detail.kind);
+    this.collections.get(kind ?? 'minor')?.add(duration);
   }
 
   /** False if the thread does not exist or has not been sampled yet. */

@@ -7,7 +7,7 @@ import { freeAddress } from '../../lib/util/free-ports.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
 import { Terminal } from './package/terminal.ts';
 
-/** What each line of the README's block must print, if its comment does not say that. */
+/** What each line of the README's blocks must print, if its comment does not say that. */
 const STEPS: readonly { pattern: RegExp; prints?: string; keepsRunning?: true }[] = [
   { pattern: /^npm start\b/, prints: 'node … leads', keepsRunning: true },
   { pattern: /^npm run .* put / },
@@ -20,9 +20,9 @@ const STEPS: readonly { pattern: RegExp; prints?: string; keepsRunning?: true }[
 /** Returns the lines for a checkout, except for the installation and the run of these tests. */
 function readLines(): readonly string[] {
   const readme = readFileSync('README.md', 'utf8');
-  const [, block = ''] = /In a checkout:\n\n```sh\n(.*?)```/s.exec(readme) ?? [];
-  const lines = block.replace('npm install && ', '').split('\n');
-  return lines.filter((line) => line !== '' && !line.startsWith('npm test'));
+  const blocks = [...readme.matchAll(/^```sh\n(.*?)^```/gms)].map(([, code]) => code);
+  const lines = blocks.join('').replace('npm install && ', '').split('\n');
+  return lines.filter((line) => line !== '' && !/^npm (?:test|install) /.test(line));
 }
 
 /** Creates a built checkout whose configuration has three nodes on free ports. */

@@ -1,5 +1,5 @@
 /** Follows the README and the tutorial as they are printed, including their fixed ports. */
-import { equal, match, ok } from 'node:assert/strict';
+import { equal, ok } from 'node:assert/strict';
 import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { Terminal } from './terminal.ts';
@@ -51,10 +51,11 @@ export async function checkReadme(root: string, tarball: string): Promise<void> 
   prepare(root, tarball);
   const project = join(root, 'project');
   mkdirSync(project);
-  const [install, ...blocks] = readBlocks('README.md');
-  match(install?.code ?? '', /^npm install /m);
+  const blocks = readBlocks('README.md');
+  const install = blocks.find(({ code }) => /^npm install \S+\.tgz$/m.test(code));
+  ok(install, 'the README does not install the archive');
   await using terminal = new Terminal(project);
-  await terminal.type(install?.code ?? '');
+  await terminal.type(install.code);
   const programs = blocks.filter(({ language }) => language !== 'sh');
   ok(programs.length > 0);
   for (const program of programs) {

@@ -19,6 +19,30 @@ const RELEASED_LINKS: Readonly<Record<string, string>> = {
   'docs/security.md': '--access.plain',
 };
 
+/** The sections of release 0.7.0. A section that moves leaves its heading behind, with a link. */
+const RELEASED_ANCHORS: Readonly<Record<string, string>> = {
+  'docs/channels.md': `
+    guarantees a-channel-per-user sending without-the-library`,
+  'docs/embedded-nodes.md': `
+    options growing-and-shrinking replacing-every-host stopping stopping-every-replica failures
+    logging a-busy-application tools`,
+  'docs/library.md': `
+    methods errors deadlines-and-warnings updating-a-key reading-many-keys deleting-many-keys
+    ttls-and-leases watching callbacks mirroring-keys-locally values raw-requests forwarded-ports
+    another-cluster-at-the-same-addresses entry-points-and-compatibility`,
+  'docs/locks.md': `
+    guarantees-and-fencing states cost running-a-command-under-a-lock locks-in-other-languages`,
+  'docs/queue-recipes.md': `
+    a-worker-with-bullmqs-defaults one-repeating-job-per-customer listing-schedules
+    running-a-schedule-now rate-limit waiting-for-the-result-of-a-job progress saving-progress
+    coming-from-bullmq adding-jobs job-schedulers workers inspecting-and-changing-jobs
+    coming-from-pg-boss`,
+  'docs/queues.md': `
+    publishing keys repeating-jobs delays-and-clocks schedules workers interruptions crashes
+    prefetching failures settling-jobs-yourself acknowledging-with-a-result when-space-runs-out
+    retries-and-dead-letters limits-and-costs when-to-choose-something-else`,
+};
+
 const SHIPPED_FOLDERS = ['config', 'lib', 'streams', 'monitoring', 'deploy', 'examples'];
 
 /** Returns the page or section that a link leads to, or an empty string if there is none. */
@@ -44,6 +68,16 @@ test('each link in a released message or alert still leads to its subject', (t) 
   for (const [link, subject] of Object.entries(RELEASED_LINKS)) {
     t.true(follow(link).includes(subject), `${link} must exist and contain ${subject}`);
   }
+});
+
+test('each released section of the pages for applications keeps its anchor', (t) => {
+  const links = Object.entries(RELEASED_ANCHORS).flatMap(([page, anchors]) =>
+    (anchors.match(/\S+/g) ?? []).map((anchor) => `${page}#${anchor}`),
+  );
+  t.deepEqual(
+    links.filter((link) => follow(link) === ''),
+    [],
+  );
 });
 
 test('the source, alerts and manifests name only pages and headings that exist', (t) => {

@@ -120,7 +120,7 @@ export const WORKERS: readonly Scenario[] = [
   {
     row: 'Stalled jobs, `maxStalledCount`',
     differences: [
-      'A job is dead after five [crashes](queues.md#crashes), and shutdowns only delay it. BullMQ fails it after two of either',
+      'A job is dead after five [crashes](queue-failures.md#crashes), and shutdowns only delay it. BullMQ fails it after two of either',
     ],
     async script(s) {
       await s.add('a');

@@ -1,7 +1,7 @@
 // Sends messages to a channel over a DEALER socket, and receives them over a SUB socket.
 //   node dist/examples/plain-channel.js [CLIENT_ENDPOINT [EVENT_ENDPOINT...]]
 // A node publishes only what is sent through it, so give the event endpoints of all nodes that
-// senders use. See "Without the library" in docs/channels.md.
+// senders use. See "Channels" in docs/protocol.md.
 import { randomUUID } from 'node:crypto';
 import { pack, unpack } from 'msgpackr';
 import { Dealer, Subscriber } from 'zeromq';

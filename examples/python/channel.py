@@ -4,7 +4,7 @@
     python3 channel.py [CLIENT_ENDPOINT [EVENT_ENDPOINT...]]
 
 A node publishes only what is sent through it, so give the event endpoints of all nodes that
-senders use. See "Without the library" in docs/channels.md.
+senders use. See "Channels" in docs/protocol.md.
 """
 
 import sys

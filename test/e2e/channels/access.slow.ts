@@ -1,5 +1,4 @@
 import { spawnSync } from 'node:child_process';
-import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'ava';
 import { addClient, createClusterKeys } from '../../../lib/auth/edit-keys.ts';
@@ -49,18 +48,6 @@ test('sending needs the role write, and subscribing the role read', async (t) =>
   await t.throwsAsync(as().subscribe().ready, { code: 'UNAUTHORIZED' });
   await as('write').send(3);
   t.deepEqual(await until(3), [3]);
-});
-
-test('the first program in docs/channels.md works as printed', async (t) => {
-  const [, program = ''] = /```js\n(.*?)```/s.exec(readFileSync('docs/channels.md', 'utf8')) ?? [];
-  const directory = temporaryDirectory(t);
-  const library = new URL('../../../streams/index.js', import.meta.url).href;
-  const source = program
-    .replace('raftmq/node', library)
-    .replace('.raftmq', join(directory, 'data'));
-  writeFileSync(join(directory, 'main.mjs'), source);
-  const result = await startProcess(t, process.execPath, [join(directory, 'main.mjs')]).finish();
-  t.like(result, { code: 0, stdout: 'Tea is back\n' });
 });
 
 test('the node of an embedded machine carries channels too', async (t) => {

@@ -2,30 +2,30 @@
 import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, readFileSync } from 'node:fs';
-import { fileURLToPath } from 'node:url';
 import { BenchError } from '../lib/cli/bench/errors.ts';
 import type { Harness } from '../lib/cli/bench/harness.ts';
 import { median } from '../lib/cli/bench/stats.ts';
+import { runInRotation } from './slices.ts';
+import { CONTROL } from './this-build.ts';
 
-export const THIS_BUILD = fileURLToPath(new URL('../..', import.meta.url));
-
-/** Prints the median of each side. The sides swap their order in each round. */
+/** Prints the median of each side, and the ratios. The sides are in the order of `listCheckouts`. */
 export async function compare<Side>(
   harness: Harness,
   figure: string,
   sides: readonly Side[],
   measure: (side: Side, name: string) => Promise<number> | number,
 ): Promise<void> {
-  const entries = sides.map((side, i) => ({ side, i, samples: [] as number[] }));
-  for (let round = 0; round < harness.options.rounds; round += 1) {
-    for (const { side, i, samples } of round % 2 === 0 ? entries : entries.toReversed()) {
-      samples.push(await measure(side, `${figure}-${round}-${i}`));
-    }
-  }
-  const [own, other] = entries.map(({ samples }) => Math.round(median(samples)));
-  const ratio = own && other ? `, ratio ${(own / other).toFixed(2)}` : '';
-  const comparison = other === undefined ? '' : `, other build ${other}${ratio}`;
-  harness.printResult({ figure, own, other }, `${figure.padEnd(28)} ${own}${comparison}`);
+  let serial = 0;
+  const samples = await runInRotation(sides, harness.options.rounds, async (side) =>
+    measure(side, `${figure}-${serial++}`),
+  );
+  const [own, other, control] = samples.map((it) => Math.round(median(it)));
+  const formatSide = (name: string, value: number | undefined): string => {
+    const ratio = own && value ? `, ratio ${(own / value).toFixed(2)}` : '';
+    return value === undefined ? '' : `; ${name} ${value}${ratio}`;
+  };
+  const comparison = formatSide('other build', other) + formatSide(CONTROL, control);
+  harness.printResult({ figure, own, other, control }, `${figure.padEnd(28)} ${own}${comparison}`);
 }
 
 /** Returns a process and its children. Without /proc, it returns only the process. */

@@ -3,18 +3,17 @@
  * a Redis that syncs every write. Each runs in its own process, and its CPU time includes that of
  * its server. See slices.ts for the method, and worker-loads.ts for the loads.
  */
-import { basename, join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { matching } from '../config/values.ts';
 import type { HostBackend, HostFeatures } from './bullmq-host.ts';
 import { type Host, startHost } from './host-process.ts';
-import { findNodeLibrary } from './other-build.ts';
+import { findNodeLibrary, listBuilds } from './other-build.ts';
 import { SYNC_EVERY_WRITE, startRedis } from './redis-server.ts';
-import { compareInSlices, SLICE_DEFAULTS, SLICE_OPTIONS } from './slices.ts';
+import { compareInSlices, PEER_OPTIONS, SLICE_DEFAULTS, SLICE_OPTIONS } from './slices.ts';
 import { runStandalone } from './standalone.ts';
 
 const HOST = fileURLToPath(new URL('./bullmq-host.js', import.meta.url));
-const THIS_BUILD = fileURLToPath(new URL('../..', import.meta.url));
 const LOADS = 'jobs:1,drain:1,prefetch:1,drain:10,drain:100';
 const LOAD_PATTERN = '(?:jobs|drain|prefetch):[1-9]\\d{0,2}';
 
@@ -30,21 +29,21 @@ await runStandalone(
         matching(`a list such as ${LOADS}`, new RegExp(`^${LOAD_PATTERN}(?:,${LOAD_PATTERN})*$`)),
       ],
       ...SLICE_OPTIONS,
+      ...PEER_OPTIONS,
     },
     defaults: SLICE_DEFAULTS,
     clientMode: () => 'library',
   },
-  async (harness, { loads = LOADS, other }) => {
+  async (harness, { loads = LOADS, other, 'no-peers': noPeers }) => {
     const applications: Application[] = [];
     const start = async (system: string, backend: HostBackend): Promise<void> => {
       applications.push(await startHost<HostFeatures>(harness, system, HOST, backend));
     };
-    for (const [i, checkout] of [THIS_BUILD, ...(other?.split(',') ?? [])].entries()) {
-      const system = i === 0 ? 'raftmq' : basename(resolve(checkout));
+    for (const [i, { system, checkout }] of listBuilds(harness, other).entries()) {
       const [library, data] = [findNodeLibrary(checkout), join(harness.directory, `node-${i}`)];
       await start(system, { library, data });
     }
-    const redis = await startRedis(harness, SYNC_EVERY_WRITE);
+    const redis = !noPeers && (await startRedis(harness, SYNC_EVERY_WRITE));
     if (redis) await start('bullmq', redis);
     for (const load of loads.split(',')) {
       const contenders = applications

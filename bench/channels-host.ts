@@ -22,10 +22,10 @@ import { measureSlice, type Slice } from './slices.ts';
 
 type Pids = readonly (number | undefined)[];
 
-/** `dist` is the URL of the build that runs the embedded node and its client. */
+/** `dist` is the URL of the build that runs the clients, and the embedded node if there is one. */
 export type ChannelBackend =
   | { readonly data: string; readonly dist: string }
-  | { readonly endpoints: readonly string[]; readonly pids: Pids }
+  | { readonly endpoints: readonly string[]; readonly pids: Pids; readonly dist: string }
   | RedisServer;
 
 type System = {
@@ -70,7 +70,7 @@ process.on('message', async (slice: HostSlice) => process.send?.(await runLoad(s
 process.send?.({});
 
 async function useRaftmq(backend: Exclude<ChannelBackend, RedisServer>): Promise<System> {
-  const dist = 'dist' in backend ? backend.dist : new URL('..', import.meta.url).href;
+  const { dist } = backend;
   const { connect }: typeof import('../lib/client/client.ts') = await import(
     `${dist}lib/client/client.js`
   );

@@ -11,8 +11,9 @@ import { readMemoryUsage } from '../lib/cli/bench/host-info.ts';
 import { median } from '../lib/cli/bench/stats.ts';
 import { BENCH } from '../lib/cli/options.ts';
 import { freePorts } from '../lib/util/free-ports.ts';
-import { compare, listProcesses, receive, stopHost, THIS_BUILD } from './applications.ts';
+import { compare, listProcesses, receive, stopHost } from './applications.ts';
 import type { HostLoad } from './embedded-host.ts';
+import { listCheckouts } from './other-build.ts';
 import { runStandalone } from './standalone.ts';
 
 const HOST = fileURLToPath(new URL('./embedded-host.js', import.meta.url));
@@ -23,7 +24,10 @@ await runStandalone(
   {
     measures: 'applications with an embedded node',
     options: {
-      other: ['DIR', 'compare with the built raftmq checkout in DIR'],
+      other: [
+        'DIR',
+        'compare with the built raftmq checkout in DIR, and with a copy of this build as a control',
+      ],
       rounds: ['N', 'number of samples of each build and figure (default: 7)', BENCH.rounds[2]],
       nodes: BENCH.nodes,
       seconds: BENCH.seconds,
@@ -34,7 +38,7 @@ await runStandalone(
     clientMode: () => 'library',
   },
   async (harness, { other }) => {
-    const builds = other === undefined ? [THIS_BUILD] : [THIS_BUILD, other];
+    const builds = listCheckouts(harness, other);
     const { nodes, seconds } = harness.options;
     await compare(harness, 'start_ms', builds, async (build, name) => {
       const startedAt = performance.now();

@@ -1,12 +1,12 @@
 import { createHistogram } from 'node:perf_hooks';
 import { BenchError } from '../lib/cli/bench/errors.ts';
 import type * as Raftmq from '../lib/client/client.ts';
-import { THIS_BUILD } from './applications.ts';
 import { type Locks, openEtcdLocks } from './etcd-locks.ts';
 import type { FleetCluster } from './fleet-load.ts';
 import { Http2Connection } from './http2.ts';
 import { findLibrary } from './other-build.ts';
 import { type Contender, measureSlice } from './slices.ts';
+import { THIS_BUILD } from './this-build.ts';
 
 type Closable = { close(): unknown };
 

@@ -17,7 +17,7 @@ import { detectEtcdVersion, startEtcd } from './etcd-cluster.ts';
 import { type LoadedSystem, openFleetLoad } from './fleet-load.ts';
 import { compareWatchers, type WatchedGateway } from './gateway-watchers.ts';
 import { findCommand, startOtherBuilds } from './other-build.ts';
-import { compareInSlices, SLICE_DEFAULTS, SLICE_OPTIONS } from './slices.ts';
+import { compareInSlices, PEER_OPTIONS, SLICE_DEFAULTS, SLICE_OPTIONS } from './slices.ts';
 import { runStandalone } from './standalone.ts';
 
 const MAIN = fileURLToPath(new URL('../lib/cli/main.js', import.meta.url));
@@ -36,10 +36,11 @@ await runStandalone(
         matching('requests, watchers or both', /^(requests|watchers)(,(requests|watchers))?$/),
       ],
       ...SLICE_OPTIONS,
+      ...PEER_OPTIONS,
     },
     defaults: { ...SLICE_DEFAULTS, nodes: 3, keys: [1000] },
   },
-  async (harness, { loads = LOADS, other }) => {
+  async (harness, { loads = LOADS, other, 'no-peers': noPeers }) => {
     const gateways = [await startGateway(harness, await harness.startCluster('raftmq'), MAIN)];
     for (const cluster of await startOtherBuilds(harness, other))
       gateways.push(await startGateway(harness, cluster, findCommand(cluster.checkout)));
@@ -47,18 +48,24 @@ await runStandalone(
       await compareRequests(
         harness,
         gateways.map(({ loaded }) => loaded),
+        !noPeers,
       );
     if (loads.includes('watchers')) await compareWatchers(harness, gateways);
     return true;
   },
 );
 
-async function compareRequests(harness: Harness, gateways: readonly LoadedSystem[]): Promise<void> {
+async function compareRequests(
+  harness: Harness,
+  gateways: readonly LoadedSystem[],
+  hasPeers: boolean,
+): Promise<void> {
   const systems = [...gateways];
-  const version = detectEtcdVersion();
-  harness.printInfo(
-    version === null ? 'etcd is not installed, so it is left out' : `etcd ${version}`,
-  );
+  const version = hasPeers ? detectEtcdVersion() : null;
+  if (hasPeers)
+    harness.printInfo(
+      version === null ? 'etcd is not installed, so it is left out' : `etcd ${version}`,
+    );
   if (version !== null) {
     const etcd = harness.use(
       await startEtcd(harness.options.nodes, join(harness.directory, 'etcd')),

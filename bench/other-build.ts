@@ -5,6 +5,7 @@ import type { RaftmqCluster } from '../lib/cli/bench/cluster.ts';
 import type { Harness } from '../lib/cli/bench/harness.ts';
 import { spawnNode } from '../lib/cli/processes.ts';
 import { throwConfigError } from '../lib/util/config-errors.ts';
+import { createControl, THIS_BUILD } from './this-build.ts';
 
 /** Returns a function that starts the nodes of the checkout that `--other` names. */
 export function spawnFrom(checkout: string): typeof spawnNode {
@@ -35,15 +36,37 @@ export function findLibrary(checkout: string): string {
   return pathToFileURL(resolve(checkout, 'dist/lib/client/client.js')).href;
 }
 
-type OtherBuild = RaftmqCluster & { readonly checkout: string };
+export type Build = { readonly system: string; readonly checkout: string };
 
-/** Starts a cluster of each checkout in a comma-separated list, named after its directory. */
-export async function startOtherBuilds(harness: Harness, list?: string): Promise<OtherBuild[]> {
-  const clusters: OtherBuild[] = [];
-  for (const [i, path] of list?.split(',').entries() ?? []) {
-    const cluster = await harness.startCluster(`other-${i}`, { spawn: spawnFrom(path) });
-    const checkout = resolve(path);
-    clusters.push(Object.assign(cluster, { system: basename(checkout), checkout }));
+/**
+ * Returns the builds that this one is compared with: each checkout in a comma-separated list, named
+ * after its directory, and then the control. Without a list, there are none.
+ */
+export function listOtherBuilds(harness: Harness, list?: string): readonly Build[] {
+  if (list === undefined) return [];
+  const checkouts = [...list.split(',').map((path) => resolve(path)), createControl(harness)];
+  return checkouts.map((checkout) => ({ system: basename(checkout), checkout }));
+}
+
+/** Returns this build, followed by those of `listOtherBuilds`. */
+export function listBuilds(harness: Harness, list?: string): readonly Build[] {
+  return [{ system: 'raftmq', checkout: THIS_BUILD }, ...listOtherBuilds(harness, list)];
+}
+
+/** Returns this checkout and, if there is another, that one and the control. */
+export function listCheckouts(harness: Harness, other?: string): readonly string[] {
+  return other === undefined ? [THIS_BUILD] : [THIS_BUILD, other, createControl(harness)];
+}
+
+/** Starts a cluster of each build of `listOtherBuilds`. */
+export async function startOtherBuilds(
+  harness: Harness,
+  list?: string,
+): Promise<(RaftmqCluster & { readonly checkout: string })[]> {
+  const clusters = [];
+  for (const [i, build] of listOtherBuilds(harness, list).entries()) {
+    const cluster = await harness.startCluster(`other-${i}`, { spawn: spawnFrom(build.checkout) });
+    clusters.push(Object.assign(cluster, build));
   }
   return clusters;
 }

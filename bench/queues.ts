@@ -10,7 +10,7 @@ import { findLibrary, startOtherBuilds } from './other-build.ts';
 import { QUEUE_COSTS } from './queue-costs.ts';
 import { openQueueLoad, openRaftmqQueue, type QueueSystem } from './queue-loads.ts';
 import { findRabbitMq, startRabbitMq } from './rabbitmq-cluster.ts';
-import { compareInSlices, SLICE_DEFAULTS, SLICE_OPTIONS } from './slices.ts';
+import { compareInSlices, PEER_OPTIONS, SLICE_DEFAULTS, SLICE_OPTIONS } from './slices.ts';
 import { runStandalone } from './standalone.ts';
 
 const LOADS =
@@ -27,11 +27,12 @@ await runStandalone(
         matching(`a list such as ${LOADS}`, new RegExp(`^${LOAD_PATTERN}(?:,${LOAD_PATTERN})*$`)),
       ],
       ...SLICE_OPTIONS,
+      ...PEER_OPTIONS,
     },
     defaults: SLICE_DEFAULTS,
     clientMode: () => 'library',
   },
-  async (harness, { loads = LOADS, other }) => {
+  async (harness, { loads = LOADS, other, 'no-peers': noPeers }) => {
     const cluster = await harness.startCluster('raftmq');
     const { client, ...raftmq } = await connectTo(harness, cluster, { connect });
     const systems: QueueSystem[] = [raftmq];
@@ -39,7 +40,7 @@ await runStandalone(
       const library = await import(findLibrary(build.checkout));
       systems.push(await connectTo(harness, build, library));
     }
-    const rabbitMq = loads.includes(':') && findRabbitMq();
+    const rabbitMq = !noPeers && loads.includes(':') && findRabbitMq();
     if (rabbitMq) systems.push(await startRabbitMq(harness, rabbitMq));
     for (const load of loads.split(',')) {
       const measure = QUEUE_COSTS[load];

@@ -23,11 +23,18 @@ export type Contender = {
 export const SLICE_DEFAULTS = { rounds: 13, seconds: 1 } as const;
 
 export const SLICE_OPTIONS = {
-  other: ['DIRS', 'also measure the built raftmq checkouts in this comma-separated list'],
+  other: [
+    'DIRS',
+    'also measure the built raftmq checkouts in this comma-separated list, and a copy of this build as a control',
+  ],
   rounds: ['N', `slices per system and load (default: ${SLICE_DEFAULTS.rounds})`, BENCH.rounds[2]],
   seconds: ['S', `length of a slice (default: ${SLICE_DEFAULTS.seconds})`, BENCH.seconds[2]],
   data: BENCH.data,
   json: BENCH.json,
+} as const;
+
+export const PEER_OPTIONS = {
+  'no-peers': [null, 'measure only raftmq, even if other systems are installed'],
 } as const;
 
 /** Each load runs code that the JIT compilers have not optimized yet. */
@@ -69,6 +76,22 @@ export async function runRounds<Subject, Result>(
     const order = subjects.map((subject, i) => ({ subject, i, place: random.between(0, 1) }));
     for (const { subject, i } of order.sort((a, b) => a.place - b.place)) {
       results[i]?.push(await measure(subject));
+    }
+  }
+  return results;
+}
+
+/** Works like `runRounds`, but each round starts one subject later, which is fair even for few rounds. */
+export async function runInRotation<Subject, Result>(
+  subjects: readonly Subject[],
+  rounds: number,
+  measure: (subject: Subject) => Promise<Result>,
+): Promise<readonly Result[][]> {
+  const results = subjects.map((): Result[] => []);
+  for (let round = 0; round < rounds; round += 1) {
+    for (const place of subjects.keys()) {
+      const i = (place + round) % subjects.length;
+      results[i]?.push(await measure(subjects[i] as Subject));
     }
   }
   return results;

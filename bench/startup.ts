@@ -12,21 +12,34 @@ import { BenchError } from '../lib/cli/bench/errors.ts';
 import type { Harness } from '../lib/cli/bench/harness.ts';
 import { readCpuMicros } from '../lib/cli/bench/host-info.ts';
 import { BENCH } from '../lib/cli/options.ts';
-import { compare, listProcesses, receive, stopHost, THIS_BUILD } from './applications.ts';
-import { findCommand, findNodeLibrary } from './other-build.ts';
+import { compare, listProcesses, receive, stopHost } from './applications.ts';
+import { findCommand, findNodeLibrary, listCheckouts } from './other-build.ts';
+import { runInRotation } from './slices.ts';
 import { runStandalone } from './standalone.ts';
+import { THIS_BUILD } from './this-build.ts';
 
 const PROGRAM = fileURLToPath(new URL('./startup-program.js', import.meta.url));
 /** `times` prints the user and system time of the shell, and then those of its descendants. */
 const TIMED = 'export LC_ALL=C; "$@" > /dev/null && times';
+/** The first starts read a build from the disk, and reach a node that has not compiled its code yet. */
+const WARM_UP_STARTS = 2;
+/** V8 shrinks a new heap with full collections after about eight seconds, which is no cost of idling. */
+const WARM_UP_IDLE_SAMPLES = 2;
 
 await runStandalone(
   {
     measures: 'the CPU time of starting and of idling',
     options: {
-      other: ['DIR', 'compare with the built raftmq checkout in DIR'],
+      other: [
+        'DIR',
+        'compare with the built raftmq checkout in DIR, and with a copy of this build as a control',
+      ],
       rounds: ['N', 'number of samples of each build and figure (default: 7)', BENCH.rounds[2]],
-      seconds: ['S', 'length of each idle sample in seconds (default: 10)', BENCH.seconds[2]],
+      seconds: [
+        'S',
+        'length of each idle sample in seconds, after a warm-up of twice that (default: 10)',
+        BENCH.seconds[2],
+      ],
       data: BENCH.data,
       json: BENCH.json,
     },
@@ -34,14 +47,16 @@ await runStandalone(
     clientMode: () => 'library',
   },
   async (harness, { other }) => {
-    const builds = other === undefined ? [THIS_BUILD] : [THIS_BUILD, other];
-    await compare(harness, 'empty_program_cpu_ms', [THIS_BUILD], () => measureProgram('-e', ''));
-    await compare(harness, 'readme_cpu_ms', builds, (build, name) =>
+    const builds = listCheckouts(harness, other);
+    await compareStarts(harness, 'empty_program_cpu_ms', [THIS_BUILD], () =>
+      measureProgram('-e', ''),
+    );
+    await compareStarts(harness, 'readme_cpu_ms', builds, (build, name) =>
       measureProgram(PROGRAM, findNodeLibrary(build), join(harness.directory, name), 'readme'),
     );
     const cluster = await harness.startCluster('put', { nodes: 1 });
     const endpoint = await cluster.leaderEndpoint();
-    await compare(harness, 'put_cpu_ms', builds, (build) =>
+    await compareStarts(harness, 'put_cpu_ms', builds, (build) =>
       measureProgram(findCommand(build), 'put', 'greeting', 'hello', '--endpoints', endpoint),
     );
     await cluster.close();
@@ -49,6 +64,17 @@ await runStandalone(
     return true;
   },
 );
+
+async function compareStarts(
+  harness: Harness,
+  figure: string,
+  builds: readonly string[],
+  measure: (build: string, name: string) => Promise<number>,
+): Promise<void> {
+  let serial = 0;
+  await runInRotation(builds, WARM_UP_STARTS, (it) => measure(it, `${figure}-warm-up-${serial++}`));
+  await compare(harness, figure, builds, measure);
+}
 
 /** Runs Node.js to its end, and returns the CPU time of it and its children in milliseconds. */
 async function measureProgram(...args: readonly string[]): Promise<number> {
@@ -74,6 +100,7 @@ async function compareIdle(
     return host;
   });
   await Promise.all(hosts.map(receive));
+  await sleep(1000 * seconds * WARM_UP_IDLE_SAMPLES);
   const pids = hosts.map(({ pid }) => listProcesses(pid));
   const readings = [pids.map((it) => it.map(readCpuMicros))];
   for (let round = 0; round < rounds; round += 1) {

@@ -12,8 +12,8 @@ import type { Harness } from '../lib/cli/bench/harness.ts';
 import { readCpuMicros } from '../lib/cli/bench/host-info.ts';
 import { BENCH } from '../lib/cli/options.ts';
 import type * as Library from '../lib/client/client.ts';
-import { compare, receive, stopHost, THIS_BUILD } from './applications.ts';
-import { findLibrary, spawnFrom } from './other-build.ts';
+import { compare, receive, stopHost } from './applications.ts';
+import { findLibrary, listCheckouts, spawnFrom } from './other-build.ts';
 import { runStandalone } from './standalone.ts';
 
 const PROGRAM = fileURLToPath(new URL('./watchers-program.js', import.meta.url));
@@ -28,7 +28,10 @@ await runStandalone(
   {
     measures: 'the cost of idle watches, and their failover time',
     options: {
-      other: ['DIR', 'compare with the built raftmq checkout in DIR'],
+      other: [
+        'DIR',
+        'compare with the built raftmq checkout in DIR, and with a copy of this build as a control',
+      ],
       clients: ['N', 'number of idle watching clients (default: 100)', integer(1, 10_000)],
       rounds: ['N', 'number of samples of each build and figure (default: 7)', BENCH.rounds[2]],
       seconds: ['S', 'length of each idle sample in seconds (default: 5)', BENCH.seconds[2]],
@@ -39,7 +42,7 @@ await runStandalone(
     clientMode: () => 'library',
   },
   async (harness, { other, clients = 100 }) => {
-    const builds = other === undefined ? [THIS_BUILD] : [THIS_BUILD, other];
+    const builds = listCheckouts(harness, other);
     const singles = await startSides(harness, builds, 1);
     await compareIdle(harness, singles, clients, 'one_node');
     for (const { cluster } of singles) await cluster.close();

@@ -1,14 +1,14 @@
 /** Compares applications that each embed one node or use BullMQ, as `bench:bullmq` does. */
-import { basename, join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { Harness } from '../../lib/cli/bench/harness.ts';
 import { type Host, startHost } from '../host-process.ts';
-import { findNodeLibrary } from '../other-build.ts';
+import { findNodeLibrary, listBuilds } from '../other-build.ts';
 import { type RedisServer, SYNC_EVERY_WRITE, startRedis } from '../redis-server.ts';
 import { compareInSlices } from '../slices.ts';
+import { THIS_BUILD } from '../this-build.ts';
 
 const HOST = fileURLToPath(new URL('../bullmq-host.js', import.meta.url));
-const THIS_BUILD = fileURLToPath(new URL('../../..', import.meta.url));
 /** The warm-up exceeds this, so both systems also remove one completed job for each new one. */
 const KEPT = { keptJobs: 1000 };
 
@@ -30,14 +30,12 @@ export async function compareWithBullMq(
 /** Measures a queue that has no limits and keeps no completed jobs. */
 export async function compareWithBuilds(harness: Harness, other?: string): Promise<void> {
   const hosts: Host[] = [];
-  for (const [i, checkout] of [THIS_BUILD, ...(other?.split(',') ?? [])].entries()) {
+  for (const [i, { system, checkout }] of listBuilds(harness, other).entries()) {
     const backend = {
       library: findNodeLibrary(checkout),
       data: join(harness.directory, `plain-${i}`),
     };
-    hosts.push(
-      await startHost(harness, i === 0 ? 'raftmq' : basename(resolve(checkout)), HOST, backend),
-    );
+    hosts.push(await startHost(harness, system, HOST, backend));
   }
   await compare(harness, 'plain', 'jobs:100', hosts);
 }

@@ -27,7 +27,7 @@ await runStandalone(
       ...SLICE_OPTIONS,
       other: [
         'DIRS',
-        'the built raftmq checkouts with which plain compares this one, separated by commas',
+        'the built raftmq checkouts, separated by commas, with which plain compares this build and its control',
       ],
     },
     defaults: SLICE_DEFAULTS,

@@ -14,9 +14,9 @@ import {
   isIsolated,
   isolate,
 } from '../../test/e2e/conditions/packet-network.ts';
-import { THIS_BUILD } from '../applications.ts';
 import { detectEtcdVersion } from '../etcd-cluster.ts';
 import { runScript } from '../standalone.ts';
+import { THIS_BUILD } from '../this-build.ts';
 import { Hosts } from './hosts.ts';
 import { measureSystem } from './measure.ts';
 import { type Caller, type Figure, formatTables } from './table.ts';

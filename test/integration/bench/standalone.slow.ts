@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import test from 'ava';
 import { testWithNamespaces } from '../../e2e/conditions/packet-test.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
@@ -114,7 +114,7 @@ test('bench:cost rejects an unknown operation in --ops', (t) => {
   t.is(status, 2);
 });
 
-test('bench:startup measures the starts and the idle processes of two builds', (t) => {
+test('bench:startup measures the starts and the idle processes of two builds and a control', (t) => {
   const argv = ['--other', '.', '--rounds', '1', '--seconds', '0.5', '--json'];
   const data = temporaryDirectory(t);
   const { status, stdout, stderr } = runBenchScript('startup', ...argv, '--data', data);
@@ -123,9 +123,31 @@ test('bench:startup measures the starts and the idle processes of two builds', (
     .trim()
     .split('\n')
     .map((line) => JSON.parse(line));
-  const compared = rows.filter(({ own, other }) => own > 0 && other > 0).map((row) => row.figure);
+  const compared = rows
+    .filter(({ own, other, control }) => own > 0 && other > 0 && control > 0)
+    .map((row) => row.figure);
   t.true(compared.includes('readme_cpu_ms') && compared.includes('put_cpu_ms'));
   t.is(compared.includes('idle_node_us_per_s'), process.platform === 'linux');
+});
+
+test('bench:bullmq adds a control to another build, and leaves Redis out with --no-peers', (t) => {
+  const argv = '--other . --no-peers --loads jobs:1 --rounds 1 --seconds 0.1 --json'.split(' ');
+  const { status, stdout, stderr } = runBenchScript(
+    'bullmq',
+    ...argv,
+    '--data',
+    temporaryDirectory(t),
+  );
+  t.is(status, 0, stderr);
+  const rows = stdout
+    .trim()
+    .split('\n')
+    .map((line) => JSON.parse(line));
+  t.deepEqual(
+    rows.map(({ system }) => system),
+    ['raftmq', basename(process.cwd()), 'control'],
+  );
+  t.true(rows[2].ratio > 0);
 });
 
 test('bench:heavy measures the wait during a txn', (t) => {

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { runRounds, summarize } from '../../../bench/slices.ts';
+import { runInRotation, runRounds, summarize } from '../../../bench/slices.ts';
 
 test('runRounds measures each subject once per round, in changing orders', async (t) => {
   const calls: string[] = [];
@@ -17,6 +17,20 @@ test('runRounds measures each subject once per round, in changing orders', async
     Array(12).fill('abc'),
   );
   t.is(new Set(rounds.map((round) => round[0])).size, 3);
+});
+
+test('runInRotation gives each subject each place once in as many rounds', async (t) => {
+  let calls = '';
+  const results = await runInRotation(['a', 'b', 'c'], 3, async (name) => {
+    calls += name;
+    return calls.length;
+  });
+  t.is(calls, 'abcbcacab');
+  t.deepEqual(results, [
+    [1, 6, 8],
+    [2, 4, 9],
+    [3, 5, 7],
+  ]);
 });
 
 test('summarize takes ratios within rounds, so a change of the host cancels out', (t) => {

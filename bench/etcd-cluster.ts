@@ -19,7 +19,11 @@ export function detectEtcdVersion(): string | null {
 }
 
 /** Starts an etcd cluster on free loopback ports. Its default settings sync every write. */
-export async function startEtcd(count: number, directory: string): Promise<ExternalCluster> {
+export async function startEtcd(
+  count: number,
+  directory: string,
+  overrides: Readonly<Record<string, string | number>> = {},
+): Promise<ExternalCluster> {
   mkdirSync(directory);
   const urls = (await freePorts(count * 2)).map((port) => `http://127.0.0.1:${port}`);
   const names = Array.from({ length: count }, (_, i) => `m${i + 1}`);
@@ -37,6 +41,7 @@ export async function startEtcd(count: number, directory: string): Promise<Exter
       'quota-backend-bytes': QUOTA_BYTES,
       logger: 'zap',
       'log-level': 'warn',
+      ...overrides,
     };
     const flags = Object.entries(options).map(([flag, value]) => `--${flag}=${value}`);
     return { id: i + 1, client, argv: ['etcd', ...flags], logPath: join(directory, `${name}.log`) };

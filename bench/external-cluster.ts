@@ -76,11 +76,11 @@ export class ExternalCluster implements BenchCluster {
     });
   }
 
-  /** Kills a member with SIGKILL, and waits for it to exit. */
-  async stopNode(id: number): Promise<void> {
+  /** Kills a member with SIGKILL or stops it gracefully, and waits for it to exit. */
+  async stopNode(id: number, method: 'kill' | 'stop' = 'kill'): Promise<void> {
     const child = this.#children.get(id);
     this.#children.delete(id);
-    if (child?.kill('SIGKILL')) await once(child, 'exit');
+    if (child?.kill(method === 'kill' ? 'SIGKILL' : 'SIGTERM')) await once(child, 'exit');
   }
 
   async leaderEndpoint(): Promise<string> {

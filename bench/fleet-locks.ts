@@ -1,9 +1,8 @@
 import { createHistogram } from 'node:perf_hooks';
-import { BenchError } from '../lib/cli/bench/errors.ts';
 import type * as Raftmq from '../lib/client/client.ts';
+import { connectEtcdCalls } from './etcd-calls.ts';
 import { type Locks, openEtcdLocks } from './etcd-locks.ts';
 import type { FleetCluster } from './fleet-load.ts';
-import { Http2Connection } from './http2.ts';
 import { findLibrary } from './other-build.ts';
 import { type Contender, measureSlice } from './slices.ts';
 import { THIS_BUILD } from './this-build.ts';
@@ -57,20 +56,6 @@ async function connectRaftmq(cluster: FleetCluster): Promise<Locks & Closable> {
 }
 
 async function connectEtcd(endpoint: string): Promise<Locks & Closable> {
-  const { hostname, port } = new URL(endpoint);
-  const waiting = new Map<number, (response: Buffer | null) => void>();
-  const connection = await Http2Connection.open(hostname, Number(port), ({ id }, response) =>
-    waiting.get(id)?.(response),
-  );
-  let nextId = 0;
-  const call = async (path: string, message: Buffer): Promise<void> => {
-    const id = nextId++;
-    const response = await new Promise<Buffer | null>((resolve) => {
-      waiting.set(id, resolve);
-      connection.send([{ id, path, message }]);
-    });
-    waiting.delete(id);
-    if (response === null) throw new BenchError(`etcd rejected a call of ${path}`);
-  };
-  return { ...openEtcdLocks(call), close: () => connection.close() };
+  const { call, close } = await connectEtcdCalls(endpoint);
+  return { ...openEtcdLocks(call), close };
 }

@@ -24,8 +24,19 @@ export async function startRedis(
 ): Promise<RedisServer | null> {
   const program = findRedis();
   if (program === undefined) return null;
+  const { cluster, address } = await spawnRedis(program, harness.directory, options);
+  await harness.use(cluster).leaderEndpoint();
+  return { redis: address, pid: cluster.pid(1) };
+}
+
+/** Starts Redis in a new subdirectory of `parent`, without waiting until it is ready. */
+export async function spawnRedis(
+  program: string,
+  parent: string,
+  options: readonly string[],
+): Promise<{ readonly cluster: ExternalCluster; readonly address: RedisServer['redis'] }> {
   const [host, [port = 0]] = ['127.0.0.1', await freePorts(1)];
-  const directory = join(harness.directory, 'redis');
+  const directory = join(parent, 'redis');
   mkdirSync(directory);
   const argv = [program, '--bind', host, '--port', String(port), '--dir', directory];
   argv.push('--save', '', ...options);
@@ -33,7 +44,6 @@ export async function startRedis(
   const isLeader = async (): Promise<boolean> =>
     readFileSync(logPath, 'utf8').includes('Ready to accept connections');
   const member = { id: 1, client: `${host}:${port}`, argv, logPath };
-  const server = harness.use(new ExternalCluster({ name: 'redis', isLeader }, [member]));
-  await server.leaderEndpoint();
-  return { redis: { host, port }, pid: server.pid(1) };
+  const cluster = new ExternalCluster({ name: 'redis', isLeader }, [member]);
+  return { cluster, address: { host, port } };
 }

@@ -1,3 +1,5 @@
+import { formatMarkdownTable } from '../markdown.ts';
+
 export type Caller = 'remote' | 'leader' | 'follower';
 
 /** A figure has `trips` for a single operation, and `per_trip` for a burst. */
@@ -32,8 +34,9 @@ function formatTable(title: string, unit: 'trips' | 'per_trip', all: readonly Fi
     if (value === undefined) return '';
     return value < 20 ? value.toFixed(1) : Math.round(value).toLocaleString('en-US');
   };
-  const lines = [...new Set(figures.map(({ row }) => row))].map(
-    (row) => `| ${row} | ${columns.map((column) => formatCell(row, column)).join(' | ')} |\n`,
-  );
-  return `\n| ${title} | ${columns.join(' | ')} |\n|---|${'---|'.repeat(columns.length)}\n${lines.join('')}`;
+  const lines = [...new Set(figures.map(({ row }) => row))].map((row) => [
+    row,
+    ...columns.map((column) => formatCell(row, column)),
+  ]);
+  return `\n${formatMarkdownTable([title, ...columns], lines)}\n`;
 }

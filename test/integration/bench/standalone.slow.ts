@@ -2,6 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { basename, join } from 'node:path';
 import test from 'ava';
 import { testWithNamespaces } from '../../e2e/conditions/packet-test.ts';
+import { testIf } from '../../support/prerequisite.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 /** Runs the script behind `npm run bench:NAME`. */
@@ -148,6 +149,41 @@ test('bench:bullmq adds a control to another build, and leaves Redis out with --
     ['raftmq', basename(process.cwd()), 'control'],
   );
   t.true(rows[2].ratio > 0);
+});
+
+const linuxTest = testIf(process.platform === 'linux', 'Linux');
+
+linuxTest(
+  'bench:everyday measures puts, growth and a steady load, and prints their tables',
+  (t) => {
+    const argv =
+      '--rows put:1,backlog:500:4,keys:1:1,steady:0.1 --rounds 1 --no-peers --json'.split(' ');
+    const { status, stdout, stderr } = runBenchScript(
+      'everyday/main',
+      ...argv,
+      '--data',
+      temporaryDirectory(t),
+    );
+    t.is(status, 0, stderr);
+    const rows = stdout
+      .trim()
+      .split('\n')
+      .map((line) => JSON.parse(line));
+    const measured = rows.filter(
+      (it) => (it.serverMs ?? it.serverMsPerMb) > 0 && it.serverAnonMib > 0,
+    );
+    t.deepEqual(
+      measured.map(({ row }) => row),
+      ['put:1', 'backlog:500:4', 'keys:1:1', ...Array(3 * 6).fill('steady:0.1')],
+    );
+    t.regex(stderr, /^\| `put:1`, per put \|/m);
+  },
+);
+
+test('bench:everyday rejects a row without its size', (t) => {
+  const { status, stderr } = runBenchScript('everyday/main', '--rows', 'jobs');
+  t.regex(stderr, /^--rows jobs: /);
+  t.is(status, 2);
 });
 
 test('bench:heavy measures the wait during a txn', (t) => {

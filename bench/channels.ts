@@ -82,6 +82,7 @@ async function startNodes(
   checkout: string,
 ): Promise<ChannelBackend> {
   const cluster = await harness.startCluster(name, { spawn: spawnFrom(checkout) });
+  await cluster.waitUntilWritable();
   const { addresses } = cluster;
   const pids = addresses.map(({ id }) => cluster.pid(id));
   return { endpoints: addresses.map(({ client }) => client), pids, dist: findDist(checkout) };

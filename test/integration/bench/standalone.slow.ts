@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { basename, join } from 'node:path';
 import test from 'ava';
 import { testWithNamespaces } from '../../e2e/conditions/packet-test.ts';
-import { testIf } from '../../support/prerequisite.ts';
+import { testOnLinux } from '../../support/prerequisite.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 /** Runs the script behind `npm run bench:NAME`. */
@@ -151,9 +151,7 @@ test('bench:bullmq adds a control to another build, and leaves Redis out with --
   t.true(rows[2].ratio > 0);
 });
 
-const linuxTest = testIf(process.platform === 'linux', 'Linux');
-
-linuxTest(
+testOnLinux(
   'bench:everyday measures puts, growth and a steady load, and prints their tables',
   (t) => {
     const argv =

@@ -5,6 +5,7 @@ import { type ErrorReply, type Reply, STORED_NUMBER_MAX } from '../protocol/clie
 import { ChangesRead } from './changes-read.ts';
 import { type KvDatabase, remainingMs } from './expiry.ts';
 import { MAX_REPLY_BYTES } from './key-range.ts';
+import { readLockTurn } from './lock-turn.ts';
 import { QUEUE_READ_HANDLERS } from './queues/reads.ts';
 import { type RangePage, readRangePage } from './range-page.ts';
 import type { KvState } from './state.ts';
@@ -52,6 +53,7 @@ const READ_HANDLERS: {
     }
     return { leases, more, at: database.state.rev };
   },
+  'lock.wait': readLockTurn,
   ...QUEUE_READ_HANDLERS,
 };
 

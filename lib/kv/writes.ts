@@ -62,8 +62,9 @@ const WRITE_HANDLERS: WriteHandlers = {
   'lease.keep': withLease((lease, { state, now }) => {
     state.leases.renew(lease, expiryTime(now, lease.ttlMs));
   }),
-  'lease.revoke': withLease((lease, database, { unused }) => {
+  'lease.revoke': withLease((lease, database, { unused, deleteKey }) => {
     database.state.revokeLease(lease);
+    if (deleteKey !== null) database.state.delete(deleteKey);
     onLeaseEnded(database, lease.id, unused ? 'unused' : 'revoked');
   }),
   'lock.join': joinLock,

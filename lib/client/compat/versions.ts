@@ -40,6 +40,10 @@ export function supportsLockJoin(clusterVersion: number): boolean {
   return hasFeature(clusterVersion, 'lockJoin');
 }
 
+export function supportsLockWait(clusterVersion = 0): boolean {
+  return hasFeature(clusterVersion, 'lockWait');
+}
+
 /** An older cluster cannot order the writes of a session, so each must await the previous one. */
 export function supportsChains(clusterVersion: number): boolean {
   return hasFeature(clusterVersion, 'orderedWrites');

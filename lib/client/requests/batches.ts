@@ -82,8 +82,8 @@ export function countInflight(
   delta: 1 | -1,
 ): void {
   if (epoch !== connection.epoch) return;
-  // Callers that wait for results must not hold back the requests that they are waiting for.
-  if (spec.origin === 'application' && spec.waitMs > 0) return;
+  // Callers that wait for results or locks must not hold back the requests that they are waiting for.
+  if (spec.waitMs > 0 && (spec.origin === 'application' || isReadOnly(spec.op, true))) return;
   connection.inflightBytes += delta * frame.length;
   if (spec.origin === 'application')
     connection.inflightPlaces += delta * countPlaces(spec.op, frame.length);

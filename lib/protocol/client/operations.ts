@@ -17,6 +17,7 @@ import {
   type RateLimit,
   type ReleaseKind,
   type Repeat,
+  WAIT,
 } from './queue-operations.ts';
 import { READ_OPTIONS } from './read-options.ts';
 import { OFFERED_ID_COUNT } from './sessions.ts';
@@ -185,6 +186,14 @@ const FILTER = {
   type: 'filter',
   optional: true,
   since: FEATURES.watchSelectors,
+  notOverHttp: true,
+  notInLibrary: true,
+} as const;
+/** The grant to revoke a lease does not cover keys, so the gateway does not offer this argument. */
+const LOCK_KEY = {
+  ...KEY,
+  optional: true,
+  since: FEATURES.lockWait,
   notOverHttp: true,
   notInLibrary: true,
 } as const;
@@ -406,7 +415,7 @@ export const OPERATIONS = {
     renewsTtl: false,
     isRepeatable: true,
     usesReserve: true,
-    args: { lease: POSITIVE_UINT, unused: { ...FLAG, since: 5 } },
+    args: { lease: POSITIVE_UINT, unused: { ...FLAG, since: 5 }, deleteKey: LOCK_KEY },
     isAudited: true,
     help: 'revoke a lease and delete its keys',
   },
@@ -443,6 +452,16 @@ export const OPERATIONS = {
     renewsTtl: true,
     touches: 'keys',
     args: { prefix: KEY, value: VALUE, ttl: TTL, ifFree: FLAG },
+  },
+  'lock.wait': {
+    ...READ,
+    needs: null,
+    since: FEATURES.lockWait,
+    canWait: true,
+    acceptsQuorum: false,
+    needsClusterId: true,
+    touches: 'keys',
+    args: { prefix: KEY, key: KEY, rev: POSITIVE_UINT, to: BOUND, wait: WAIT, ...READ_OPTIONS },
   },
   'session.open': {
     ...SESSION,

@@ -72,7 +72,13 @@ const JOB_KEY = { ...KEY_OPTION, type: 'key' } as const;
 const MAX_ATTEMPTS = { type: 'uint', optional: true, min: 1, max: 10_000 } as const;
 const SCHEDULE_OPTION = { optional: true, since: FEATURES.runTicks } as const;
 const HISTORY_OPTION = { optional: true, since: FEATURES.jobHistory } as const;
-const WAIT = { type: 'uint', optional: true, min: 0, max: 600_000, defaultValue: 0 } as const;
+export const WAIT = {
+  type: 'uint',
+  optional: true,
+  min: 0,
+  max: 600_000,
+  defaultValue: 0,
+} as const;
 const TAKE_OPTION = { optional: true, since: FEATURES.crashCount } as const;
 /** An argument that the gateway adds to the request of a caller. */
 export const GATEWAY_OPTION = {

@@ -120,6 +120,8 @@ export const FEATURES = {
   watchSelectors: 9,
   /** A job that shutdowns have delayed keeps its place in the queue. */
   keptPlaces: 9,
+  /** A waiter for a lock parks `lock.wait` on a node, and `lease.revoke` accepts `deleteKey`. */
+  lockWait: 9,
 } as const satisfies Record<string, number>;
 
 export type Feature = keyof typeof FEATURES;

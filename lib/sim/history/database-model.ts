@@ -34,7 +34,14 @@ type Session = Expiring & {
 
 const REPLIES_MAX = 1024;
 const AHEAD_KEYS_MAX = 8;
-const READS: readonly string[] = ['get', 'range', 'changes', 'lease.get', 'lease.list'];
+const READS: readonly string[] = [
+  'get',
+  'range',
+  'changes',
+  'lease.get',
+  'lease.list',
+  'lock.wait',
+];
 
 /**
  * A reference model of the database in docs/protocol.md, built from maps and a list of changes. It
@@ -166,6 +173,7 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
       else {
         this.queues.endLease(lease, request.unused ? 'unused' : 'revoked');
         this.#removeLease(lease);
+        if (request.deleteKey) this.#write({ op: 'delete', key: request.deleteKey });
       }
       return { lease, ttl: found.ttl, rev: this.rev, index };
     }
@@ -316,6 +324,7 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
     const { op, key = '', limit = 10_000 } = request;
     const at = this.rev;
     if (op === 'changes') return this.#readChanges(request);
+    if (op === 'lock.wait') return { ...this.#readLockTurn(request), at };
     if (op === 'lease.get') {
       const lease = Number(request.lease);
       if (!this.#leases.has(lease)) return errorReply('LEASE_EXPIRED');
@@ -327,6 +336,15 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
       return { leases, more: ids.length > limit, at };
     }
     return { ...this.#readKeys(request, true), ...(request.withTtl && this.#describeTtl(key)) };
+  }
+
+  #readLockTurn(request: KvRequest): ReplyFields {
+    const own = this.keys.get(request.key ?? '');
+    if (!own || own.rev !== request.rev) return { held: false };
+    const ahead = this.#keysIn(request).findLast(
+      (key) => (this.keys.get(key) as StoredValue).created < own.created,
+    );
+    return ahead === undefined ? { held: true } : { held: false, ahead };
   }
 
   #describeTtl(key: string): ReplyFields {

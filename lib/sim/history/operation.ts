@@ -34,6 +34,8 @@ export type KvRequest = {
   readonly lease?: number | 'keep';
   readonly unused?: boolean;
   readonly ifFree?: boolean;
+  readonly deleteKey?: string;
+  readonly rev?: number;
   readonly ttl?: number;
   readonly session?: number;
   readonly seq?: number;

@@ -16,11 +16,19 @@ const LOSSES: Record<string, (cluster: MemoryCluster, lock: Pick<Lock, 'key'>) =
   'lease is revoked': (cluster, lock) => cluster.execute('lease.revoke', { lease: leaseOf(lock) }),
 };
 
-for (const [loss, inflict] of Object.entries(LOSSES)) {
+/** A waiter uses watches with cluster version 8, and `lock.wait` with 9. */
+const VERSIONS = [8, 9];
+const LOSS_CASES = VERSIONS.flatMap((version) =>
+  Object.entries(LOSSES).map(
+    ([loss, inflict]) => [`${loss} (version ${version})`, inflict, version] as const,
+  ),
+);
+
+for (const [loss, inflict, version] of LOSS_CASES) {
   test(`a holder loses the lock to the next waiter when its ${loss}`, async (t) => {
     const cluster = new MemoryCluster();
-    const lock = await cluster.connect().locks().acquire(null, {});
-    const next = track(cluster.connect().locks().acquire(null, {}));
+    const lock = await cluster.connect(undefined, version).locks().acquire(null, {});
+    const next = track(cluster.connect(undefined, version).locks().acquire(null, {}));
     await cluster.run();
     inflict(cluster, lock);
     await cluster.run(50);
@@ -32,7 +40,8 @@ for (const [loss, inflict] of Object.entries(LOSSES)) {
 
   test(`a waiter rejoins at once from any place when its ${loss}`, async (t) => {
     const cluster = new MemoryCluster();
-    for (let n = 0; n < 20; n += 1) track(cluster.connect().locks().acquire(null, {}));
+    for (let n = 0; n < 20; n += 1)
+      track(cluster.connect(undefined, version).locks().acquire(null, {}));
     await cluster.run();
     for (const place of [1, 10, 19]) {
       const entry = cluster.queue()[place] as KeyValue;
@@ -45,10 +54,10 @@ for (const [loss, inflict] of Object.entries(LOSSES)) {
 
   test(`a waiter does not take its turn if its ${loss} just before the release`, async (t) => {
     const cluster = new MemoryCluster();
-    const holder = await cluster.connect().locks().acquire(null, {});
-    const first = track(cluster.connect().locks().acquire(null, {}));
+    const holder = await cluster.connect(undefined, version).locks().acquire(null, {});
+    const first = track(cluster.connect(undefined, version).locks().acquire(null, {}));
     await cluster.run();
-    const second = track(cluster.connect().locks().acquire(null, {}));
+    const second = track(cluster.connect(undefined, version).locks().acquire(null, {}));
     await cluster.run();
     inflict(cluster, cluster.queue()[1] as KeyValue);
     cluster.execute('delete', { key: holder.key });
@@ -57,12 +66,12 @@ for (const [loss, inflict] of Object.entries(LOSSES)) {
   });
 }
 
-test('clients with and without lock.join hold a lock one at a time, in order of arrival', async (t) => {
+test('clients of all cluster versions hold a lock one at a time, in order of arrival', async (t) => {
   const cluster = new MemoryCluster();
   const waiters = Array.from({ length: 24 }, (_, n) =>
     track(
       cluster
-        .connect(undefined, n % 2 === 0)
+        .connect(undefined, 7 + (n % 3))
         .locks()
         .acquire(null, {}),
     ),
@@ -121,10 +130,14 @@ test('a waiter rejoins the queue after an outage, and a canceled one leaves it',
 });
 
 /** Queues two waiters behind a holder. From then on, `onReply` handles the replies to the first. */
-async function queueSlowWaiter(cluster: MemoryCluster, onReply: (op: string) => Promise<void>) {
+async function queueSlowWaiter(
+  cluster: MemoryCluster,
+  onReply: (op: string) => Promise<void>,
+  version = 9,
+) {
   const holder = await cluster.connect().locks().acquire(null, TTL);
   let isQueued = false;
-  const client = cluster.connect(async (op) => (isQueued ? onReply(op) : undefined));
+  const client = cluster.connect(async (op) => (isQueued ? onReply(op) : undefined), version);
   const slow = track(client.locks().acquire(null, TTL));
   await cluster.run();
   const next = track(cluster.connect().locks().acquire(null, TTL));
@@ -162,22 +175,25 @@ test('a waiter keeps its place during an outage that its lease outlasts', async 
   t.is(waiter.value?.fence, holder.fence + 1);
 });
 
-/** A handover needs no reply, so a waiter whose lease still lasts gets the lock, and then loses it. */
+/** With watches, a handover needs no reply, so a waiter whose lease still lasts gets the lock, and then loses it. */
 const SLOW_WAITERS = [
-  ['late', 500, 'lost'],
-  ['lost', 500, 'lost'],
-  ['late', 650, undefined],
-  ['lost', 650, undefined],
+  [8, 'late', 500, 'lost'],
+  [8, 'lost', 500, 'lost'],
+  [8, 'late', 650, undefined],
+  [8, 'lost', 650, undefined],
+  [9, 'late', 500, undefined],
+  [9, 'lost', 500, undefined],
 ] as const;
 
-for (const [replies, heldMs, state] of SLOW_WAITERS) {
-  test(`a waiter whose replies are always ${replies} lets the next one pass after ${heldMs} ms`, async (t) => {
+for (const [version, replies, heldMs, state] of SLOW_WAITERS) {
+  test(`a waiter whose replies are always ${replies} lets the next one pass after ${heldMs} ms (version ${version})`, async (t) => {
     const cluster = new MemoryCluster();
-    const { holder, slow, next } = await queueSlowWaiter(cluster, async (op) => {
+    const delay = async (op: string) => {
       await sleep(cluster.clock, 450);
       if (replies === 'lost')
         throw new RaftmqError(op, clientErrorReply('TIMEOUT', 'the reply was lost', 'unknown'));
-    });
+    };
+    const { holder, slow, next } = await queueSlowWaiter(cluster, delay, version);
     await cluster.run(heldMs);
     await holder.release();
     await cluster.run(3 * TTL.ttlMs);
@@ -258,12 +274,12 @@ test('leader() finds the oldest candidate when the keys fill several pages', asy
   t.is((await cluster.connect().election().leader())?.fence, 1);
 });
 
-for (const isOld of [false, true]) {
-  test(`a waiter honors older keys that sort after a long queue (old node: ${isOld})`, async (t) => {
-    const cluster = new MemoryCluster(1, isOld);
+for (const version of [4, ...VERSIONS]) {
+  test(`a waiter honors older keys that sort after a long queue (version ${version})`, async (t) => {
+    const cluster = new MemoryCluster(1, version === 4);
     const foreign = Array.from({ length: 40 }, (_, n) => `locks/a/${n % 2 ? '!' : '~'}${99 - n}`);
     for (const key of foreign) cluster.execute('put', { key, value: null });
-    const waiter = track(cluster.connect().locks().acquire(null, {}));
+    const waiter = track(cluster.connect(undefined, version).locks().acquire(null, {}));
     await cluster.run();
     for (let n = 0; n < 20; n += 1) cluster.execute('put', { key: `locks/a/!!${n}`, value: null });
     for (const key of foreign.reverse()) {
@@ -276,12 +292,38 @@ for (const isOld of [false, true]) {
   });
 }
 
+test('a waiter keeps waiting when many newer keys sort between it and the holder', async (t) => {
+  const cluster = new MemoryCluster();
+  cluster.execute('put', { key: 'locks/a/!', value: null });
+  const waiter = track(cluster.connect().locks().acquire(null, {}));
+  await cluster.run();
+  for (let n = 0; n < 300; n += 1) cluster.execute('put', { key: `locks/a/!${n}`, value: null });
+  await cluster.run();
+  const { work } = cluster;
+  await cluster.run(100);
+  t.deepEqual([waiter, cluster.work], [{}, work]);
+  cluster.execute('delete', { key: 'locks/a/!' });
+  await cluster.run();
+  t.is(waiter.value?.state, 'holding');
+});
+
+for (const isRevoked of [false, true]) {
+  test(`a release deletes a key that has lost its lease (lease revoked: ${isRevoked})`, async (t) => {
+    const cluster = new MemoryCluster();
+    const lock = await cluster.connect().locks().acquire(null, {});
+    cluster.execute('put', { key: lock.key, value: 1 });
+    if (isRevoked) cluster.execute('lease.revoke', { lease: leaseOf(lock) });
+    await lock.release();
+    t.deepEqual([cluster.queue(), cluster.execute('lease.list', {})['leases']], [[], []]);
+  });
+}
+
 const HANDOVERS = 32;
 
 /** Returns the work per waiter to join a queue of `size`, and the work per handover. */
-async function measureQueue(size: number): Promise<readonly [number, number]> {
+async function measureQueue(size: number, version: number): Promise<readonly [number, number]> {
   const cluster = new MemoryCluster();
-  const locks = cluster.connect().locks();
+  const locks = cluster.connect(undefined, version).locks();
   const waiters = Array.from({ length: size }, () => track(locks.acquire(null, {})));
   await cluster.run();
   const joinWork = cluster.work;
@@ -293,15 +335,20 @@ async function measureQueue(size: number): Promise<readonly [number, number]> {
 }
 
 test('the work per waiter and per handover does not grow with the queue', async (t) => {
-  const [small, large] = [await measureQueue(100), await measureQueue(400)];
-  t.true(large[0] < 2 * small[0] && large[1] < 2 * small[1], `${small} and ${large}`);
+  for (const version of VERSIONS) {
+    const [small, large] = [await measureQueue(100, version), await measureQueue(400, version)];
+    t.true(large[0] < 2 * small[0] && large[1] < 2 * small[1], `${small} and ${large}`);
+  }
 });
 
 /** Runs random calls and faults. At most one lock is ever held, and the queue ends up empty. */
 async function runRandomCalls(t: ExecutionContext, seed: number): Promise<void> {
   const cluster = new MemoryCluster(seed, seed % 3 === 0);
   const { prng } = cluster;
-  const clients = [cluster.connect(), cluster.connect(undefined, false)];
+  const clients = [
+    cluster.connect(undefined, seed % 3 === 0 ? 4 : 8 + (seed % 2)),
+    cluster.connect(undefined, 4),
+  ];
   const elections = [...clients, ...clients].map((client) => client.election());
   const campaigns: ReturnType<typeof track<Lock>>[] = [];
   let fence = 0;

@@ -49,7 +49,7 @@ export class MemoryCluster {
     // With a cluster ID, all lease IDs have the same number of digits.
     const configuration = encodeConfiguration({
       ...votersOnly([1]),
-      version: isOld ? 4 : 8,
+      version: isOld ? 4 : 9,
       history: 7,
     });
     this.#machine.apply([makeEntry(1, 1, 'config', configuration)]);
@@ -91,16 +91,16 @@ export class MemoryCluster {
 
   /**
    * @param onReply Can delay or fail the replies to this client.
-   * @param joinsAtOnce Whether the client uses `lock.join`.
+   * @param version The cluster version that the client assumes. 8 has `lock.join`, and 9 `lock.wait`.
    */
-  connect(onReply?: (op: string) => Promise<void>, joinsAtOnce = !this.#isOld) {
+  connect(onReply?: (op: string) => Promise<void>, version = this.#isOld ? 4 : 9) {
     const request = (op: string, args: Arguments, options?: RequestOptions) => {
       const reply = this.#send(op, args, options?.signal) as Promise<never>;
       return onReply ? reply.finally(() => onReply(op)) : reply;
     };
     const client: RecipeRequests = {
       request,
-      ...(joinsAtOnce && { clusterVersion: 8, canJoinAtOnce: async () => true }),
+      ...(version >= 8 && { clusterVersion: version, canJoinAtOnce: async () => true }),
       grantLease: (ttl) => request('lease.grant', { ttl }),
       renewLease: (lease) => request('lease.keep', { lease }),
       revokeLease: (lease) => request('lease.revoke', { lease }),
@@ -126,7 +126,12 @@ export class MemoryCluster {
     for (let delay = this.prng.integer(0, 8); delay > 0; delay -= 1) await null;
     const lost = (): Error => new RaftmqError(op, clientErrorReply('TIMEOUT', 'lost', 'unknown'));
     if (this.prng.happens(this.lossRate)) throw lost();
-    const reply = this.execute(op, args);
+    let reply = this.execute(op, args);
+    while (op === 'lock.wait' && reply['ahead']) {
+      await this.#waitForWrite(String(args['prefix']), signal);
+      if (signal?.aborted) throw new RaftmqError(op, clientErrorReply('ABORTED', 'aborted'));
+      reply = this.execute(op, args);
+    }
     this.work += 1 + ((reply['entries'] as unknown[] | undefined)?.length ?? 0);
     // A real client resends a join until its session repeats the reply.
     if (op !== 'lock.join' && this.prng.happens(this.lossRate)) throw lost();
@@ -146,6 +151,7 @@ export class MemoryCluster {
 
   #waitForWrite(prefix: string, signal: AbortSignal | undefined): Promise<void> {
     return new Promise((resolve) => {
+      if (signal?.aborted) return resolve();
       const wake = (): void => {
         this.#watchers.delete(wake);
         signal?.removeEventListener('abort', wake);

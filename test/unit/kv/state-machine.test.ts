@@ -229,6 +229,34 @@ const VERSION_9_EXAMPLES: typeof EXAMPLES = [
     { op: 'queue.trim', queue: 'h', keep: 0 },
     { trimmed: 0, index: 42 },
   ],
+  [
+    { ...JOIN, prefix: 'w/' },
+    { lease: 43, ttl: 9, ahead: [], more: false, rev: 11, index: 43 },
+  ],
+  [
+    { op: 'put', key: 'w/0', value: 1 },
+    { rev: 12, index: 44 },
+  ],
+  [
+    { op: 'lock.wait', prefix: 'w/', key: 'w/43', rev: 11 },
+    { held: true, at: 12 },
+  ],
+  [
+    { op: 'lock.wait', prefix: 'w/', key: 'w/0', rev: 12 },
+    { held: false, ahead: 'w/43', at: 12 },
+  ],
+  [
+    { op: 'lock.wait', prefix: 'w/', key: 'w/0', rev: 11 },
+    { held: false, at: 12 },
+  ],
+  [
+    { op: 'lease.revoke', lease: 43, deleteKey: 'w/0' },
+    { lease: 43, ttl: 9, rev: 14, index: 45 },
+  ],
+  [
+    { op: 'lock.wait', prefix: 'w/', key: 'w/0', rev: 12 },
+    { held: false, at: 14 },
+  ],
 ];
 
 test('every operation returns the reply in its example', (t) => {

@@ -46,7 +46,7 @@ const OPERATIONS: Record<string, readonly [commits: readonly string[], prepare: 
     },
   ],
   'a handover': [
-    ['delete+lease.revoke'],
+    ['lease.revoke'],
     async (client, connect) => {
       const [held, waiting] = [await client.lock('l'), connect().lock('l')];
       return () => Promise.all([held.release(), waiting]);

@@ -81,3 +81,34 @@ test.serial('a lock and its handover read no keys', async (t) => {
     ['lock.join', 'lock.join'],
   );
 });
+
+test.serial('each of many waiters sends one lock.wait, and no other read', async (t) => {
+  const { cluster } = await startCluster(3, 1);
+  const { client, process } = startApplication(cluster);
+  const held = await complete(cluster, client.lock('l'));
+  const [ops, order]: [string[], number[]] = [[], []];
+  process.onReply = ({ op }) => void ops.push(op);
+  const waiters = Array.from({ length: 30 }, async (_, i) => {
+    const lock = await client.lock('l');
+    order.push(i);
+    await lock.release();
+  });
+  await cluster.run(10);
+  await complete(cluster, Promise.all([held.release(), ...waiters]));
+  t.deepEqual(order, [...waiters.keys()]);
+  const count = (...names: string[]) => ops.filter((op) => names.includes(op)).length;
+  t.deepEqual([count('lock.wait'), count('range', 'get', 'delete')], [30, 0]);
+});
+
+test.serial('a waiter keeps its place beyond one wait, and when those ahead give up', async (t) => {
+  const { cluster } = await startCluster(3, 1);
+  const { client } = startApplication(cluster);
+  const held = await complete(cluster, client.lock('l', TTL));
+  const impatient = track(client.lock('l', { ...TTL, timeoutMs: 1000 }));
+  const patient = track(client.lock('l', TTL));
+  await cluster.run(65_000);
+  t.deepEqual([impatient.error?.code, patient], ['TIMEOUT', {}]);
+  await complete(cluster, held.release());
+  await cluster.run(100);
+  t.is(patient.value?.fence, held.fence + 2);
+});

@@ -9,8 +9,9 @@ import type { Stall } from '../../time/stalls.ts';
 import type { RecipeEnvironment } from '../leases/environment.ts';
 import { KeepAliveLease, LOST_LEASES_MAX, ttlTooShort } from '../leases/keep-alive-lease.ts';
 import { type JoinSpec, joinAtOnce } from './join.ts';
+import { removeEntry } from './leave.ts';
 import { Lock, type LockState } from './lock.ts';
-import { LockEntry, type Position, removeEntry } from './lock-entry.ts';
+import { LockEntry, type Position } from './lock-entry.ts';
 
 export type ContenderState = 'waiting' | LockState;
 

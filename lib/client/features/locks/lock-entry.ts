@@ -1,7 +1,7 @@
 import { Deadline } from '../../calls/deadline.ts';
 import { collect, readPages } from '../../calls/pages.ts';
 import { onAbort } from '../../common/abort.ts';
-import { RaftmqError } from '../../common/error.ts';
+import type { RaftmqError } from '../../common/error.ts';
 import type {
   Expect,
   GetResult,
@@ -13,7 +13,7 @@ import type {
 } from '../../common/operations.ts';
 import { type Arguments, clientError, type RequestOptions } from '../../common/request.ts';
 import { expectSameKey, lacksReverseRanges } from '../../compat/requests.ts';
-import { retry } from '../../time/retry.ts';
+import { supportsLockWait } from '../../compat/versions.ts';
 import type { JoinResult, RecipeEnvironment } from '../leases/environment.ts';
 import type { KeepAliveLease } from '../leases/keep-alive-lease.ts';
 
@@ -26,6 +26,9 @@ export type Position = {
   readonly at: number;
 };
 
+/** The result of `lock.wait`. `more` means that the node has given up its search for an older key. */
+type Turn = { readonly held: boolean; readonly more?: boolean; readonly at: number };
+
 type StoredKey = Pick<KeyValue, 'rev' | 'created'> & { readonly lease?: number | undefined };
 
 /** The number of keys to read from the head of a queue, or just ahead of an entry. */
@@ -34,6 +37,8 @@ const SAMPLE_SIZE = 16;
 const FRONT_SIZE = 8;
 /** A waiter further back wakes this many places early, so that it reads while others hold the lock. */
 const EARLY_PLACES = 2;
+/** After this time, a waiter reads its position from the leader, and then waits again. */
+const WAIT_MS = 60_000;
 
 /**
  * One key in a wait queue, with the lease that keeps it alive.
@@ -171,9 +176,20 @@ export class LockEntry {
    * Waits until this entry has moved up, its key has changed or its lease has ended.
    * @returns The new position, or null if that has to be read.
    */
-  advance(position: Position): Promise<Position | null> {
+  async advance(position: Position): Promise<Position | null> {
+    if (supportsLockWait(this.#context.client.clusterVersion)) {
+      const { held, more, at } = await this.#waitOnNode(position);
+      if (!more) return held ? { ahead: [], more: false, at } : null;
+    }
     const isAtFront = !position.more && position.ahead.length <= FRONT_SIZE;
-    return isAtFront ? this.#waitAtFront(position) : this.#waitAtBack(position);
+    return await (isAtFront ? this.#waitAtFront(position) : this.#waitAtBack(position));
+  }
+
+  /** No key can become older than this one, so any node that has reached `at` may reply. */
+  #waitOnNode({ at }: Position): Promise<Turn> {
+    const { key, rev } = this;
+    const args = { prefix: this.#prefix, key, rev, to: this.#end, wait: WAIT_MS };
+    return this.#request('lock.wait', { ...args, read: 'stale', atLeast: Math.max(at, rev) });
   }
 
   /**
@@ -270,29 +286,5 @@ export class LockEntry {
 
   #watch(key: string, since: number, signal: AbortSignal = this.lease.signal) {
     return this.#context.client.watch({ key, since, signal }).batches();
-  }
-}
-
-/**
- * Deletes an entry's key and revokes its lease. Both are needed: an overwritten key may have no lease,
- * and only a revocation stops a `create` that is still in flight. This keeps trying throughout an
- * outage, because the lease may outlast it, and gives up when the client is closed.
- */
-export async function removeEntry(
-  { client, clock, stalls }: RecipeEnvironment,
-  prefix: string,
-  lease: number,
-): Promise<void> {
-  const key = `${prefix}${lease}`;
-  const stall = stalls.track('release', `the removal of the key ${key}`);
-  const requests = [
-    () => client.request('delete', { key }),
-    () => client.request('lease.revoke', { lease }),
-  ];
-  const results = await Promise.allSettled(requests.map((send) => retry(clock, { stall }, send)));
-  for (const result of results) {
-    // After a permanent error the lease still expires, because it is no longer renewed.
-    if (result.status === 'rejected' && !(result.reason instanceof RaftmqError))
-      throw result.reason;
   }
 }

@@ -3,9 +3,9 @@ import type { Request } from '../../../protocol/client/request.ts';
 import { readUint } from '../../../protocol/msgpack/scan.ts';
 import type { Index, Millis } from '../../../raft/types.ts';
 import { assert } from '../../../util/assert.ts';
-import type { ParkedResults } from '../queues/parked-results.ts';
 import { toSendableReply } from './check-reply.ts';
 import { UNREAD_REPLIES } from './errors.ts';
+import type { AnyReply } from './parked-reads.ts';
 import type { PendingRequest } from './pending.ts';
 import type { RequestContext } from './responder.ts';
 import { SteppedReads } from './stepped-reads.ts';
@@ -16,6 +16,9 @@ import { SteppedReads } from './stepped-reads.ts';
 const REPLY_BYTES_MAX = 1 << 20;
 /** The limit on their time, because a read with a small reply can be slow, or one of thousands. */
 const BUSY_MS_MAX = 10;
+
+/** Returns the reply to send for a read, or null after parking the read. */
+type Intercept = (pending: PendingRequest, reply: AnyReply) => AnyReply | null;
 
 type WaitingRead = {
   readonly pending: PendingRequest;
@@ -33,15 +36,15 @@ export class ReadQueue {
   #waiting: WaitingRead[] = [];
   readonly #ready: PendingRequest[] = [];
   readonly #stepped: SteppedReads;
-  readonly #results: Pick<ParkedResults, 'intercept'>;
+  readonly #intercept: Intercept;
   #pausedUntilIndex: Index = 0;
   /** The size of the replies produced since the queue last yielded to the event loop. */
   #replyBytes = 0;
   /** The time that those replies took. */
   #busyMs = 0;
 
-  constructor(context: RequestContext, results: Pick<ParkedResults, 'intercept'>) {
-    this.#results = results;
+  constructor(context: RequestContext, intercept: Intercept) {
+    this.#intercept = intercept;
     this.#context = context;
     this.#stepped = new SteppedReads(context, () => {
       this.serve();
@@ -132,7 +135,7 @@ export class ReadQueue {
     const { term } = pending;
     try {
       const result = toSendableReply(stateMachine.read(request), request.id);
-      const reply = this.#results.intercept(pending, result);
+      const reply = this.#intercept(pending, result);
       if (reply === null) return 0;
       return responder.reply(pending, reply.ok && term !== null ? { ...reply, term } : reply);
     } catch (error) {

@@ -8,6 +8,7 @@ import type { ServiceContext } from '../../context.ts';
 import type { OutputSummary } from '../../output-summary.ts';
 import { isSameLeadership } from '../../status-change.ts';
 import { ChannelSends } from '../channels/sends.ts';
+import { LockWaits } from '../lock-waits.ts';
 import { logInterruptions } from '../queues/interruption-log.ts';
 import { ParkedResults } from '../queues/parked-results.ts';
 import { ParkedTakes } from '../queues/parked-takes.ts';
@@ -20,6 +21,7 @@ import { readsClock } from './built-in.ts';
 import { ConsistencyCheck } from './consistency-check.ts';
 import { SHUTTING_DOWN, toErrorReply } from './errors.ts';
 import { deadlineExceeded, failForwardedTo, forward, shortenForwardDeadlines } from './forward.ts';
+import { ParkedReads } from './parked-reads.ts';
 import { type PendingRequest, PendingTable } from './pending.ts';
 import { ReadQueue } from './read-queue.ts';
 import { ReadCoordinator } from './reads.ts';
@@ -43,7 +45,7 @@ const DELAYED_READ_MS = 250;
  * outcome `rejected` (it had no effect and never will), or an error with the outcome `unknown`.
  *
  *     message ─► Admission ─┬─ read ──────────────► ReadCoordinator ─► ReadQueue ─┐
- *                           ├─ result with a wait ► as a read, then ParkedResults ┤
+ *                           ├─ read with a wait ──► as a read, then ParkedReads ──┤
  *                           ├─ write, on leader ──► writes.ts ────────────────────┤
  *                           ├─ take with a wait ──► ParkedTakes, then as a write ─┤
  *                           ├─ admin, on leader ──► AdminRequests ────────────────┼─► Responder
@@ -68,7 +70,9 @@ export class RequestHandler {
   readonly #snapshots: SnapshotRequests;
   readonly #consistencyCheck: ConsistencyCheck;
   readonly #takes: ParkedTakes;
+  readonly #parkedReads: ParkedReads;
   readonly #results: ParkedResults;
+  readonly #lockWaits: LockWaits;
   readonly #sends: ChannelSends;
   readonly #wallClock: WallClockReports;
   readonly #planner: TickPlanner;
@@ -96,10 +100,17 @@ export class RequestHandler {
       getStatus,
     };
     this.#context = context;
-    this.#results = new ParkedResults(context, (request, requester) =>
+    this.#parkedReads = new ParkedReads(context, (request, requester) =>
       this.#admission.reauthorize(request, requester),
     );
-    this.#readQueue = new ReadQueue(context, this.#results);
+    this.#results = new ParkedResults(context, this.#parkedReads);
+    this.#lockWaits = new LockWaits(context, this.#parkedReads);
+    this.#readQueue = new ReadQueue(context, (pending, reply) =>
+      (pending.request.op === 'lock.wait' ? this.#lockWaits : this.#results).intercept(
+        pending,
+        reply,
+      ),
+    );
     this.#snapshots = new SnapshotRequests(context, (pending) => this.#reads.add([pending]));
     this.#reads = new ReadCoordinator(context, {
       add: (pending, index) => {
@@ -122,7 +133,7 @@ export class RequestHandler {
   }
 
   get hasWaitingRequests(): boolean {
-    return this.#context.pending.size > 0 || this.#takes.hasParked || this.#results.hasParked;
+    return this.#context.pending.size > 0 || this.#takes.hasParked || this.#parkedReads.hasParked;
   }
 
   /** Sends the buffered replies. The caller must call it after any other method. */
@@ -147,7 +158,7 @@ export class RequestHandler {
     this.#takes.onDisconnected(closed);
     this.onClientMessages(messages.filter((message) => !isDisconnect(message)));
     this.#takes.onDisconnected(closed);
-    this.#results.onDisconnected(closed);
+    this.#parkedReads.onDisconnected(closed);
   }
 
   /** Replies `BUSY` to the requests of messages for which the intake queue has no room. */
@@ -205,7 +216,7 @@ export class RequestHandler {
     if (applyBatch?.install) {
       this.#readQueue.pause(applyBatch.install.index);
       this.#takes.onInstall();
-      this.#results.onInstall();
+      this.#parkedReads.onInstall();
       failWritesInSnapshot(this.#context, applyBatch.install.index);
     }
     this.#admin.onOutput(output);
@@ -235,7 +246,7 @@ export class RequestHandler {
     if (previous?.leader === leader) return;
     if (leader === null) {
       this.#takes.onLeaderLost();
-      this.#results.onLeaderLost();
+      this.#parkedReads.onLeaderLost();
     }
     if (previous?.leader) shortenForwardDeadlines(this.#context, previous.leader);
     this.#reads.failRequests((target) => target !== leader);
@@ -257,6 +268,7 @@ export class RequestHandler {
     replyToWrites(this.#context, batch, this.#takes);
     this.#takes.onApplied(batch.length === 0);
     this.#results.onApplied();
+    this.#lockWaits.onApplied(batch);
     this.#planner.onApplied();
     const { logger, stateMachine } = this.#context;
     const reports = stateMachine.queues?.interruptions;
@@ -293,7 +305,7 @@ export class RequestHandler {
   close(): void {
     this.#admission.isClosing = true;
     this.#takes.close();
-    this.#results.close();
+    this.#parkedReads.close();
     if (this.#status?.role === 'leader') this.#admin.transferForShutdown();
   }
 
@@ -302,7 +314,7 @@ export class RequestHandler {
     this.#admission.stop();
     this.#consistencyCheck.stop();
     this.#takes.stop();
-    this.#results.stop();
+    this.#parkedReads.stop();
     this.#sends.stop();
     this.#planner.stop();
   }

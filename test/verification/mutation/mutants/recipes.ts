@@ -26,6 +26,15 @@ export const LOCK_LIFE_CYCLE = {
         },
     },
   ),
+  'release-wakes-no-waiter': replace(() => import('../../../../lib/server/service/lock-waits.ts'), {
+    LockWaits: (LockWaits) =>
+      class extends LockWaits {
+        override onApplied(): void {}
+      },
+  }),
+  'node-overlooks-older-keys': replace(() => import('../../../../lib/kv/lock-turn.ts'), {
+    readLockTurn: (real, database, command) => real(database, { ...command, prefix: command.key }),
+  }),
   'waiting-candidate-cannot-resign': replace(
     () => import('../../../../lib/client/features/locks/contender.ts'),
     {

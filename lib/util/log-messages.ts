@@ -83,9 +83,9 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
   'shared.keys': {
     by: 'hasKeys',
     true:
-      'the shared node in {path} requires keys, and this process inherits them because it gives ' +
-      "none; pass the same access.keys to keep them. A value of '' turns them off only once every " +
-      'process that gave them has ended',
+      'the shared node in {path} requires keys, and this process inherits them although it omits ' +
+      "access.keys or sets it to ''; pass the same access.keys to keep them. A value of '' turns them " +
+      'off only once every process that gave them has ended',
     otherwise:
       'this process has access.keys, but the shared node in {path} accepts connections without a ' +
       'key; give every process the same settings',

@@ -147,6 +147,6 @@ async function handleExit(
   if (left.length === 0) return;
   warn(
     `raftmq: releasing the lock although the failed command has left ${describeProcesses(left)} running; ` +
-      'make the script stop or wait for its background processes, as with trap wait EXIT',
+      'make the script wait for its background processes with trap wait EXIT, and start a service with exec',
   );
 }

@@ -13,7 +13,7 @@ type Contents = SpaceAccounting | null | undefined;
 
 export const MEASURING = errorReply(
   'BUSY',
-  'little space is left, and the writes in progress must be stored first; retry with backoff',
+  'the leader is new or has little space left, so it must first store the writes in progress; retry with backoff',
 );
 
 export const RECLAIMING = errorReply(

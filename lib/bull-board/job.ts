@@ -13,7 +13,8 @@ export type JobOptions = {
 };
 
 /** A publish with `replace` is no substitute for an edit: it would add a job that has just finished again. */
-const EDIT_REMEDY = 'duplicate the job with your change, and remove the original';
+const EDIT_REMEDY =
+  'duplicate the job with your change, and remove the original; if it has a key (jobId), copy its data, remove it, and then add it again';
 
 /** Presents the record of a job as a job of BullMQ. */
 export class BoardJob implements QueueJob {

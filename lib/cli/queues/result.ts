@@ -9,6 +9,8 @@ import { reportRequestFailure } from './failure.ts';
 
 type ResultOptions = { readonly wait?: number | undefined; readonly json?: boolean | undefined };
 
+const STOP_SIGNALS = ['SIGINT', 'SIGTERM'] as const;
+
 /** After these errors, waiting again would give the same answer. */
 const FINAL_CODES: readonly string[] = ['JOB_FAILED', 'NO_RESULT', 'BAD_REQUEST'];
 
@@ -23,6 +25,16 @@ export async function printResult(
   { wait, json }: ResultOptions,
   target: Target,
 ): Promise<number> {
+  const explainHowToWait = (): void => {
+    const command = formatCommand(queue, `--result ${job.id}`);
+    warn(`raftmq: job ${job.id} may still run; to wait for it again, run: ${command}`);
+  };
+  // The caller of a publish has not seen the ID yet. The repeated signal then ends the process.
+  const onSignal = (signal: NodeJS.Signals): void => {
+    explainHowToWait();
+    process.kill(process.pid, signal);
+  };
+  for (const signal of STOP_SIGNALS) process.once(signal, onSignal);
   try {
     const result = await queue.result(job.id, { timeoutMs: wait });
     if (json) printLine(toJson({ ...job, result }));
@@ -32,10 +44,10 @@ export async function printResult(
     if (!(reason instanceof RaftmqError)) throw reason;
     if (json) printLine(toJson({ ...job, ...reason.reply }));
     else reportRequestFailure(reason, false, target);
-    if (FINAL_CODES.includes(reason.code)) return 1;
-    const command = formatCommand(queue, `--result ${job.id}`);
-    warn(`raftmq: job ${job.id} may still run; to wait for it again, run: ${command}`);
+    if (!FINAL_CODES.includes(reason.code)) explainHowToWait();
     return 1;
+  } finally {
+    for (const signal of STOP_SIGNALS) process.off(signal, onSignal);
   }
 }
 

@@ -112,6 +112,14 @@ test('the recipes for schedules list them in any state, and run one without movi
   );
 });
 
+test('the recipe for saving progress stores a result', async (t) => {
+  const { client, recipes } = await loadRecipes(t);
+  const queue = client.queue('orders');
+  await queue.configure({ keepCompleted: {} });
+  queue.work((job) => recipes.runSteps(job, { invoice: () => {} }, () => 'sent'));
+  t.is(await queue.result((await queue.publish(1)).id), 'sent');
+});
+
 test('the recipe for saving progress skips finished steps only within one run', async (t) => {
   const { client, recipes } = await loadRecipes(t);
   const queue = client.queue('orders');

@@ -2,7 +2,7 @@ import test, { type ExecutionContext } from 'ava';
 import { startInProcessCluster } from '../../support/in-process-cluster.ts';
 import { eventually } from '../../support/wait.ts';
 import { command } from './command.ts';
-import { raftmq } from './process.ts';
+import { raftmq, startProcess } from './process.ts';
 
 const ESCAPES = '\u001b]0;title\u0007\u009b2J\u202e\r';
 
@@ -134,4 +134,17 @@ test.serial('without --result, work passes the output on and stores none', async
   t.is(await queue.result((await queue.publish('echo hello')).id), undefined);
   worker.child.kill('SIGTERM');
   t.like(await worker.finish(''), { code: 0, stdout: 'hello\n' });
+});
+
+test.serial('an interrupted wait for a result says how to wait again', async (t) => {
+  const module = new URL('../../../lib/cli/queues/result.js', import.meta.url);
+  const program = `import { printResult } from '${module}';
+    const result = () => new Promise((resolve) => { console.log('waiting'); setTimeout(resolve, 60_000); });
+    await printResult({ name: 'q', result }, { id: 7 }, {}, {});`;
+  const waiter = startProcess(t, process.execPath, ['--input-type=module', '-e', program]);
+  await waiter.waitForStdout('waiting');
+  waiter.signal('SIGINT');
+  t.regex(await waiter.waitForStderr('may still run'), /queues q --result 7$/);
+  await waiter.finish();
+  t.is(waiter.child.signalCode, 'SIGINT');
 });

@@ -65,6 +65,7 @@ test('a result that cannot be stored completes its job, is reported, and spares 
   for (const id of ids) {
     const record = await queue.get(id);
     t.like(record, { state: 'completed', deliveries: 1, result: undefined });
+    t.notRegex(String(record?.resultError), /arguments|\bvalue[.[]/);
     const message = (text: string) => text.includes(`not stored: ${record?.resultError}`);
     await t.throwsAsync(queue.result(id), { code: 'NO_RESULT', message });
   }

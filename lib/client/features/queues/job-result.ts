@@ -27,14 +27,14 @@ export function encodeResult(id: number, result: unknown, bytesMax: number): Out
     const error = `the result has ${end - contentStart} bytes, but the limit is ${bytesMax} (client.valueBytes); store it elsewhere, and return a reference`;
     return { id, error };
   } catch (reason) {
-    return {
-      id,
-      error: describeReason(
-        reason instanceof RaftmqError ? reason.reply.message : reason,
-        ERROR_BYTES_MAX,
-      ),
-    };
+    const cause = reason instanceof RaftmqError ? nameResult(reason.reply.message) : reason;
+    return { id, error: describeReason(cause, ERROR_BYTES_MAX) };
   }
+}
+
+/** The errors of `encodeValue` speak of an argument named `value`, which readers take for the job's value. */
+function nameResult(message: string): string {
+  return message.replace('the arguments', 'the result').replace(/(^|: )value\b/, '$1result');
 }
 
 /** Returns the most that a result adds to a request. */

@@ -4,6 +4,7 @@ import { hasPolicy } from '../../common/error-policy.ts';
 import type { LeaseResult, RevokeResult } from '../../common/operations.ts';
 import { clientError, type RequestOptions } from '../../common/request.ts';
 import { type ClientClock, TIMER_MS_MAX } from '../../time/clock.ts';
+import { type RenewalGroup, RenewalSchedule } from './renewal-schedule.ts';
 
 /**
  * The safety margin for clock drift between this process and the cluster. Real drift is far
@@ -31,6 +32,8 @@ export function ttlTooShort(op: string, ttlMs: number): RaftmqError {
 
 /** The methods of `Client` that a keep-alive lease uses. */
 export interface LeaseClient {
+  /** Without it, each lease is renewed on its own. */
+  readonly renewals?: RenewalSchedule | undefined;
   grantLease(ttlMs: number, options?: RequestOptions): Promise<LeaseResult>;
   renewLease(lease: number, options?: RequestOptions): Promise<LeaseResult>;
   revokeLease(lease: number, options?: RequestOptions): Promise<RevokeResult>;
@@ -44,6 +47,7 @@ export class KeepAliveLease {
   readonly #client: LeaseClient;
   readonly #ttlMs: number;
   readonly #clock: ClientClock;
+  readonly #group: RenewalGroup;
   readonly #lost = new AbortController();
   /** Measures the time since the last successful grant or renewal was sent. */
   #sinceRenewal: Stopwatch;
@@ -83,6 +87,7 @@ export class KeepAliveLease {
     this.#sinceRenewal = sinceRenewal;
     this.#clock = clock;
     this.#renewalSentAtMs = clock.now();
+    this.#group = (client.renewals ?? new RenewalSchedule(clock)).join(this, this.#intervalMs);
     this.#scheduleRenewal();
     this.#scheduleExpiryCheck();
   }
@@ -94,6 +99,14 @@ export class KeepAliveLease {
   get signal(): AbortSignal {
     this.#checkExpiry();
     return this.#lost.signal;
+  }
+
+  /**
+   * The time until the client renews this lease together with its others.
+   * @internal
+   */
+  get untilRenewalMs(): number {
+    return this.#group.untilDueMs;
   }
 
   /** Revokes the lease, which deletes its keys. It is safe to call more than once. */
@@ -142,6 +155,7 @@ export class KeepAliveLease {
   abandon(reason: unknown): void {
     this.#cancelRenewal();
     this.#cancelExpiryCheck();
+    this.#group.leave(this);
     this.#lost.abort(reason);
   }
 
@@ -179,13 +193,14 @@ export class KeepAliveLease {
       ? intervalMs * RETRY_INTERVAL_RATIO
       : Math.max(0, intervalMs - this.#sinceRenewal.elapsedMs);
     this.#cancelRenewal();
-    this.#cancelRenewal = this.#clock.after(delayMs, () => {
+    this.#cancelRenewal = this.#group.within(delayMs, () => {
       if (!this.signal.aborted) void this.#renew();
     });
   }
 
   #scheduleExpiryCheck(): void {
     const delayMs = Math.min(TIMER_MS_MAX, Math.max(0, this.#remainingMs) + 1);
+    this.#cancelExpiryCheck();
     this.#cancelExpiryCheck = this.#clock.after(delayMs, () => {
       if (!this.signal.aborted) this.#scheduleExpiryCheck();
     });
@@ -202,7 +217,10 @@ export class KeepAliveLease {
       if (!(reason instanceof RaftmqError)) throw reason;
       if (hasPolicy(reason, 'endsLease')) this.abandon(reason);
     }
-    if (!this.signal.aborted) this.#scheduleRenewal(this.#sinceRenewal !== stopwatch);
+    if (this.signal.aborted) return;
+    this.#scheduleRenewal(this.#sinceRenewal !== stopwatch);
+    // Moving the check is cheaper than waking the process for one that finds nothing.
+    this.#scheduleExpiryCheck();
   }
 }
 

@@ -8,6 +8,7 @@ import type { Coordinator } from '../../requests/coordinator.ts';
 import type { Watch } from '../watch/watch.ts';
 import type { WatchManager } from '../watch/watches.ts';
 import type { RecipeRequests, UpkeepOptions } from './environment.ts';
+import { RenewalSchedule } from './renewal-schedule.ts';
 
 const SESSION_TTL_MS = OPERATIONS['session.open'].args.ttl.defaultValue;
 
@@ -16,6 +17,7 @@ const SESSION_TTL_MS = OPERATIONS['session.open'].args.ttl.defaultValue;
  * limits on pending requests, and overtake the application's requests that have to wait.
  */
 export class UpkeepClient implements RecipeRequests {
+  readonly renewals: RenewalSchedule;
   readonly #coordinator: Coordinator;
   readonly #watches: WatchManager;
   readonly #queueTxns: QueueTxns;
@@ -28,6 +30,7 @@ export class UpkeepClient implements RecipeRequests {
     queueTxns: QueueTxns,
     hasSession: boolean,
   ) {
+    this.renewals = new RenewalSchedule(coordinator.clock);
     this.#hasSession = hasSession;
     this.#queueTxns = queueTxns;
     this.#coordinator = coordinator;

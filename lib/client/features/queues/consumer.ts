@@ -245,7 +245,9 @@ export class Consumer {
   async #take(lease: WorkerLease): Promise<void> {
     const { queue, ttlMs } = this.#spec;
     const limit = Math.min(this.#freeSlots, JOBS_PER_OPERATION_MAX);
-    const wait = Math.min(Math.max(Math.floor(ttlMs / WAITS_PER_TTL), WAIT_MS.min), WAIT_MS.max);
+    // The wait ends when the lease is renewed, so the idle workers of a client wake up together.
+    const dueMs = Math.min(Math.floor(ttlMs / WAITS_PER_TTL), Math.ceil(lease.untilRenewalMs));
+    const wait = Math.min(Math.max(dueMs, WAIT_MS.min), WAIT_MS.max);
     const newer = this.#oldClusters.prepareTake(!Number.isFinite(this.#shortage.jobsMax));
     const args = { queue, lease: lease.id, limit, wait, serial: lease.serial, ...newer };
     lease.isTaking = true;

@@ -58,6 +58,10 @@ export class WorkerLease {
     return this.#lease.signal;
   }
 
+  get untilRenewalMs(): number {
+    return this.#lease.untilRenewalMs;
+  }
+
   get jobs(): ReadonlySet<HeldJob> {
     return this.#jobs;
   }

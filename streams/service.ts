@@ -111,7 +111,11 @@ export function scheduleExpiry(
 ): Observable<Input> {
   if (!context.stateMachine.logTime) return EMPTY;
   return stage((out) => {
-    const scheduler = new ExpiryScheduler(context, () => out.next(requestClockEntry(context)));
+    const scheduler = new ExpiryScheduler(
+      context,
+      () => out.next(requestClockEntry(context)),
+      (error) => out.error(error),
+    );
     return merge(
       leadership$.pipe(effect(({ status }) => scheduler.onLeadershipChange(status))),
       applied$.pipe(effect(() => scheduler.onApplied())),

@@ -73,7 +73,14 @@ export function readsClock({ op, args }: Request): boolean {
 
 /** Returns the earliest log time at which something may expire, or null if nothing can. */
 export function nextExpiry({ deadlines, state, queues, now }: KvDatabase): number | null {
-  return earlier(earlier(deadlines.next, state.keyDeadlines.next), queues.nextDeadline(now));
+  return earlier(earlier(deadlines.nextExpiry, state.keyDeadlines.next), queues.nextDeadline(now));
+}
+
+/** Makes `nextExpiry` pass over the former expiry times of renewed sessions and leases. */
+export function skipRenewed({ deadlines, sessions, state }: KvDatabase): void {
+  deadlines.skipRenewed(({ kind, id }) =>
+    kind === 'session' ? sessions.findExpiry(id) : state.leases.find(id)?.expiresAt,
+  );
 }
 
 function earlier(first: number | null, second: number | null): number | null {

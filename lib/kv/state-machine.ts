@@ -34,7 +34,7 @@ import { checkStoredNumbers } from './check-numbers.ts';
 import { Digests } from './digests.ts';
 import type { Table, Tables } from './engine/store.ts';
 import { u48 } from './engine/u48.ts';
-import { isTimed, type KvDatabase, nextExpiry, readsClock } from './expiry.ts';
+import { isTimed, type KvDatabase, nextExpiry, readsClock, skipRenewed } from './expiry.ts';
 import { checkCron } from './queues/check-cron.ts';
 import { findUpgradeError } from './queues/compat/location-upgrade.ts';
 import { findUnlistedError } from './queues/compat/repeating-upgrade.ts';
@@ -128,6 +128,7 @@ export function openKvStateMachine(tables: Tables, limits: KvLimits): KvStateMac
     get next() {
       return nextExpiry(database);
     },
+    skipRenewed: () => skipRenewed(database),
     isTimed,
     readsClock,
     setLagSource(lagMs) {

@@ -154,6 +154,8 @@ export type LogTime = {
   readsClock?(request: Request): boolean;
   /** Sets the function with which those reads get the real time since log time last advanced. */
   setLagSource?(lagMs: () => number): void;
+  /** @internal Moves `next` past the expiries that renewals have postponed. */
+  skipRenewed?(): void;
   /** @internal The key-value database exposes that function. */
   lagMs?: () => number;
 };

@@ -10,6 +10,8 @@ const KINDS: readonly ExpiringKind[] = ['session', 'lease'];
 const KEY_BYTES = 2 * U48_BYTES + 1;
 /** A placeholder row value. Only the row key carries information. */
 const PRESENT = Buffer.from([1]);
+/** The most rows that `skipRenewed` reads. */
+export const SKIPPED_ROWS_MAX = 1024;
 
 /**
  * Sessions and leases, ordered by when to check them for expiry. All information is in the row key:
@@ -23,6 +25,8 @@ export class ExpiryIndex {
   readonly #table: Table;
   /** Caches `next`. Undefined if it must be looked up again. */
   #next: number | null | undefined = undefined;
+  /** Nothing expires before this time. It is not replicated, so no write may depend on it. */
+  #notBefore = 0;
 
   constructor(table: Table) {
     this.#table = table;
@@ -37,7 +41,31 @@ export class ExpiryIndex {
     return this.#next;
   }
 
+  /** The earliest time at which something may expire. It is `next`, or later after `skipRenewed`. */
+  get nextExpiry(): number | null {
+    const { next } = this;
+    return next === null ? null : Math.max(next, this.#notBefore);
+  }
+
+  /**
+   * Moves `nextExpiry` past the rows of sessions and leases that were renewed, without changing a row.
+   * The result stays valid, because a further renewal only postpones an expiry.
+   */
+  skipRenewed(findExpiry: (deadline: Deadline) => number | undefined): void {
+    let earliest = Number.POSITIVE_INFINITY;
+    let count = 0;
+    for (const key of this.#table.keys(null, KEY_DEADLINES_START)) {
+      const deadline = decodeDeadline(key);
+      if (deadline.at >= earliest) break;
+      count += 1;
+      const expiresAt = count > SKIPPED_ROWS_MAX ? undefined : findExpiry(deadline);
+      earliest = Math.min(earliest, Math.max(deadline.at, expiresAt ?? 0));
+    }
+    if (count > 0) this.#notBefore = earliest;
+  }
+
   add(deadline: Deadline): void {
+    this.#notBefore = Math.min(this.#notBefore, deadline.at);
     this.#table.put(encodeDeadline(deadline), PRESENT);
     this.#next = undefined;
   }

@@ -93,6 +93,14 @@ export class SessionTable {
     return session;
   }
 
+  /** Returns the time at which a session expires, without loading the session. */
+  findExpiry(id: number): number | undefined {
+    const cached = this.#cache.get(id);
+    if (cached) return cached.expiresAt;
+    const row = this.#findRow(id);
+    return row === null ? undefined : readU48BE(row, U48_BYTES);
+  }
+
   /** Returns the current state of a session as a row, without loading the session. */
   #findRow(id: number): Buffer | null {
     const cached = this.#cache.get(id);

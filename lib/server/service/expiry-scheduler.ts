@@ -26,6 +26,7 @@ const LONG_AGO: Millis = Number.NEGATIVE_INFINITY;
 const NO_LOG_TIME: LogTime = { now: 0, entries: 0, next: null, isTimed: () => false };
 
 type ExpiryContext = Pick<ServiceContext, 'clock' | 'stateMachine'>;
+type OnError = (error: unknown) => void;
 
 /**
  * Decides when the leader appends a clock entry, which advances log time and so expires TTLs.
@@ -57,12 +58,18 @@ export class ExpiryScheduler {
   #dueAt: Millis = Number.POSITIVE_INFINITY;
   #burst = { size: 1, startedAt: 0, lastEntryCount: 0 };
 
-  constructor(context: ExpiryContext, requestClockEntry: () => void) {
+  /** @param fail Stops the node, if the database cannot be read. */
+  constructor(context: ExpiryContext, requestClockEntry: () => void, fail: OnError) {
     this.#context = context;
     this.#clockEntryCount = this.#logTime.entries;
     this.#lastEntryAt = this.#advancedAt = context.clock.now();
     this.#logTime.setLagSource?.(this.#lagMs);
     this.#timer = new Timer(context.clock, () => {
+      try {
+        if (this.#postponeIfRenewed()) return;
+      } catch (error) {
+        return fail(error);
+      }
       this.#dueAt = Number.POSITIVE_INFINITY;
       this.#isRequested = true;
       const size = this.#nextBurstSize();
@@ -119,6 +126,18 @@ export class ExpiryScheduler {
     this.#logTimeMs = logTimeMs;
     this.#advancedAt = now;
     this.#isRequested = false;
+  }
+
+  /**
+   * Returns true if the entry was due only for an expiry that a renewal has postponed. The search
+   * costs more than a renewal, so it runs only when it can save a write.
+   */
+  #postponeIfRenewed(): boolean {
+    if (!this.#logTime.skipRenewed) return false;
+    const dueAt = this.#dueAt;
+    this.#logTime.skipRenewed();
+    this.#reschedule();
+    return this.#dueAt !== dueAt;
   }
 
   #nextBurstSize(): number {

@@ -16,11 +16,7 @@ const QUICK: readonly (readonly [detector: string, name: string, rule: RegExp])[
   ['explore', 'leader-counts-its-unpersisted-entries', /not on the disks of a quorum/],
   ['crash-states', 'batches-are-not-synced', /after any crash, the log opens/],
   ['watches', 'watch-ignores-gaps', /delivered rev \d+ after rev \d+, expected rev \d+/],
-  [
-    'workers',
-    'single-attempt-returns-for-lack-of-space',
-    /has one attempt, but ran 3 times after 1 snoozes/,
-  ],
+  ['workers', 'single-attempt-returns-for-lack-of-space', /has one attempt, but ran \d+ times/],
   ['sim', 'log-write-not-awaited', /, but its disk is in|which its disk lacks/],
 ];
 

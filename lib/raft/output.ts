@@ -5,6 +5,7 @@ import { type Envelope, type Message, REQUIRES_SYNC } from './message.ts';
 import { refreshStatus } from './state/build-status.ts';
 import { durableCommitIndex, leaderOf, type RaftState } from './state/state.ts';
 import type { RaftStatus } from './state/status.ts';
+import { trimCache } from './trim-cache.ts';
 import type { EntryId, HardState, Index, Millis, NodeId, Term } from './types.ts';
 
 /**
@@ -122,7 +123,7 @@ export class OutputBuilder {
     const install = this.#installedSnapshot;
     const entries = state.log.cached(Math.max(state.applyingIndex, install?.index ?? 0) + 1, upTo);
     state.applyingIndex = upTo;
-    state.log.trimCache(upTo, state.settings.windowBytesMax);
+    trimCache(state);
     return { install, upTo, entries };
   }
 }

@@ -37,4 +37,9 @@ export type RaftSettings = {
    * that is slightly behind does not need the snapshot.
    */
   readonly keepEntries: number;
+  /**
+   * Whether the entry cache drops the entries that no follower needs. It is false only in the replay
+   * of a recording by release 0.7, whose cache stayed full.
+   */
+  readonly releasesEntries: boolean;
 };

@@ -15,6 +15,7 @@ const SETTINGS: RaftSettings = {
   inflightBytesMax: 1 << 22,
   messageBytesMax: 1 << 20,
   windowBytesMax: 1 << 26,
+  releasesEntries: true,
   uncommittedBytesMax: 1 << 26,
   keepEntries: 100,
 };

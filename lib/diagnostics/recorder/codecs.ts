@@ -191,8 +191,8 @@ const CAPACITY = is.struct<Capacity>({
   ),
 });
 
-/** In format 8, an unused flag follows the last setting. */
-const LAST_SETTING: is.Codec<number> = {
+/** In format 8, an unused flag follows this setting. */
+const KEEP_ENTRIES: is.Codec<number> = {
   ...is.number,
   decode(fields) {
     const value = is.number.decode(fields);
@@ -220,7 +220,8 @@ export const STATE = is.struct<SavedState>({
     messageBytesMax: is.number,
     windowBytesMax: is.number,
     uncommittedBytesMax: is.number,
-    keepEntries: LAST_SETTING,
+    keepEntries: KEEP_ENTRIES,
+    releasesEntries: sinceFormat(13, is.boolean, false),
   }),
   configurations: is.list(is.struct({ index: is.number, configuration: CONFIGURATION })),
   wasMember: is.boolean,

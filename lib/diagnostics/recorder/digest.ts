@@ -8,8 +8,8 @@ import { Hash } from './hash.ts';
 
 /**
  * Returns a 32-bit hash of a turn's output and of the state after the turn. The recorder stores it
- * with each turn, and a replay compares it to detect the first turn that differs. Only recordings of
- * the current format are compared, so a release that changes this hash needs a new format.
+ * with each turn, and a replay compares it to detect the first turn that differs. A release that
+ * changes this hash needs a new format, which becomes `VERIFIED_FORMAT_MIN`.
  *
  * It omits the wording of messages, and what never changes or is derived from the rest: the settings,
  * the members and the status.

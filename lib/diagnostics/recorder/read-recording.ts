@@ -6,12 +6,12 @@ import { isDirectory } from '../../storage/fs/files.ts';
 import { countEntries, decodeTurn } from './codecs.ts';
 import {
   decodeStart,
-  FORMAT,
   MAGIC_BYTES,
   type RecordingBlock,
   readBlock,
   readFormat,
   segmentId,
+  VERIFIED_FORMAT_MIN,
 } from './segment.ts';
 
 export class RecordingError extends Error {
@@ -81,7 +81,7 @@ export function readSegment(bytes: Buffer, name: string) {
     const decoded = decodeStart(first.body, format);
     const { turns, end } = readTurns(bytes, first, format);
     // An older version may have made different decisions than this one.
-    const isOlder = format < FORMAT;
+    const isOlder = format < VERIFIED_FORMAT_MIN;
     return { name, bytes: bytes.length, format, isOlder, ...decoded, turns, end };
   } catch (error) {
     const { message } = error as Error;

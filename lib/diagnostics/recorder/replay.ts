@@ -20,10 +20,11 @@ export type ReplayedTurn = ReturnType<typeof replayTurn>;
  * Replays every turn of a recording. Each output is compared with the recorded digest, and the
  * state at the end of a segment is compared byte for byte with the start of the next.
  *
- * An earlier release may have made different decisions, so a segment in an earlier format is shown but
- * not verified. Its outputs are those of this release, given the recorded inputs.
+ * An earlier release may have made different decisions, so a segment before
+ * `VERIFIED_FORMAT_MIN` is shown but not verified. Its outputs are those of this release, given the
+ * recorded inputs.
  *
- * @throws {RecordingError} naming the first turn that differs in a segment of the current format.
+ * @throws {RecordingError} naming the first turn that differs in a verified segment.
  */
 export function* replay(segments: Iterable<RecordingSegment>): Generator<ReplayedTurn> {
   let last: { segment: RecordingSegment; state: RaftState; isVerified: boolean } | null = null;

@@ -21,7 +21,9 @@ import { encodeState, STATE } from './codecs.ts';
  * Numbers outside msgpack are little-endian. Blocks are appended and never synced. A killed process
  * leaves complete blocks and no end block. A power failure may leave a partial block.
  */
-export const FORMAT = 12;
+export const FORMAT = 13;
+/** The oldest format whose turns this release repeats exactly, so that their digests match. */
+export const VERIFIED_FORMAT_MIN = 12;
 /**
  * The oldest readable format. The later formats differ as follows:
  * - Format 4 added fields to the state.
@@ -33,6 +35,7 @@ export const FORMAT = 12;
  * - Format 11 added pings, the room for the log, delayed acknowledgements and `bootstrap: all`.
  * - Format 12 added the hand-over by a slow leader, congested links, the wait for a durable vote and
  *   the time of a restore.
+ * - Format 13 added the setting `releasesEntries`.
  */
 const FORMAT_MIN = 3;
 const MAGIC = 'raftmq flight ';

@@ -36,6 +36,8 @@ type Chunk = {
 /** The maximum size of a block of packed records. Blocks start small and double up to this size. */
 const BLOCK_BYTES_MAX = 1 << 20;
 const BLOCK_BYTES_MIN = 1 << 13;
+/** Followers that keep up need few blocks, so the others are left to the garbage collector. */
+const FREE_BLOCKS_AFTER_RELEASE = 4;
 
 /**
  * An in-memory cache of the newest log entries.
@@ -192,7 +194,21 @@ export class EntryCache {
    * constant.
    */
   evict(upTo: Index, bytesMax: number): void {
-    if (this.bytes * 4 <= bytesMax * 5) return;
+    if (this.bytes * 4 > bytesMax * 5) this.#shrink(upTo, bytesMax);
+  }
+
+  /**
+   * Like `evict`, but for entries that are no longer needed, so it also lets go of their blocks. The
+   * target is small, so it starts only at twice that size.
+   */
+  release(upTo: Index, keptBytes: number): void {
+    if (upTo < this.first || this.bytes <= 2 * keptBytes) return;
+    this.#shrink(upTo, keptBytes);
+    this.#freeBlocks.splice(keptBytes === 0 ? 0 : FREE_BLOCKS_AFTER_RELEASE);
+  }
+
+  /** The result must not depend on the chunks, because a replay starts with different ones. */
+  #shrink(upTo: Index, bytesMax: number): void {
     let excessBytes = this.bytes - bytesMax;
     let first = this.first;
     for (const chunk of this.#chunks) {

@@ -254,6 +254,11 @@ export class Log {
     if (epoch === this.epoch) this.persisted = Math.max(this.persisted, last);
   }
 
+  /** Drops cached entries up to `upTo` until about `keptBytes` remain. They must be durable. */
+  releaseCached(upTo: Index, keptBytes: number): void {
+    this.#cache.release(upTo, keptBytes);
+  }
+
   /**
    * Packs the entries up to `upTo`, which have been passed on for applying, and evicts the oldest
    * of them if the cache exceeds `bytesMax`. The rest stay cached for lagging followers.

@@ -220,5 +220,6 @@ export function createRaftSettings({ raft, snapshot }: RaftConfig): RaftSettings
     windowBytesMax: Math.max(raft.windowBytes, raft.messageBytes),
     uncommittedBytesMax: raft.uncommittedBytes,
     keepEntries: snapshot.keepEntries,
+    releasesEntries: true,
   };
 }

@@ -36,6 +36,7 @@ export const SETTINGS: RaftSettings = {
   inflightBytesMax: 1 << 20,
   messageBytesMax: 1 << 16,
   windowBytesMax: 1 << 20,
+  releasesEntries: true,
   uncommittedBytesMax: 1 << 20,
   keepEntries: 0,
 };

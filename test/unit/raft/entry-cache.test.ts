@@ -81,3 +81,20 @@ test('entries that the cache has returned stay intact when their block is reused
   cache.pack(4);
   t.true(concatRecords(returned).equals(concatRecords(append(2))));
 });
+
+test('the entry cache releases the same entries, however they were appended', (t) => {
+  const append = (first: number, count: number): readonly Entry[] =>
+    makeEntries(first, 1, 'command', Array(count).fill({ payload: Buffer.alloc(1000) }));
+  for (const entries of [append(1, 8), [1, 3, 5, 7].flatMap((first) => append(first, 2))]) {
+    const cache = new EntryCache(1, entries);
+    const releaseUpTo = (upTo: number, keptBytes: number): number => {
+      cache.release(upTo, keptBytes);
+      return cache.first;
+    };
+    t.is(releaseUpTo(8, 5000), 1);
+    t.is(releaseUpTo(3, 0), 4);
+    t.is(releaseUpTo(8, 2500), 7);
+    t.is(releaseUpTo(8, 0), 9);
+    t.is(cache.bytes, 0);
+  }
+});

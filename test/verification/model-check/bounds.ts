@@ -50,6 +50,7 @@ export const SETTINGS: RaftSettings = {
   inflightBytesMax: 1 << 20,
   messageBytesMax: 1,
   windowBytesMax: 1 << 20,
+  releasesEntries: true,
   uncommittedBytesMax: 1 << 20,
   keepEntries: 0,
 };

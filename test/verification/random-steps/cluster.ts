@@ -182,6 +182,7 @@ function generateSettings(prng: Prng): RaftSettings {
     ...SETTINGS,
     messageBytesMax,
     windowBytesMax: prng.pick([messageBytesMax, 1 << 20]),
+    releasesEntries: true,
     inflightMessagesMax: prng.pick([1, 2, 8]),
     inflightBytesMax: prng.pick([200, 1 << 20]),
     uncommittedBytesMax: prng.pick([1000, 1 << 20]),

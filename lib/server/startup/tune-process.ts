@@ -3,6 +3,7 @@ import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
 import { enableMinorCollections } from '../../transport/minor-collections.ts';
+import { adaptHeapGrowth } from './heap-growth.ts';
 
 const TUNE_AFTER_MS = 2000;
 
@@ -21,7 +22,7 @@ export function tuneProcess(): void {
 function tuneCollector(): void {
   // By default V8 runs a full collection for every 8 MB of messages, which under load is a 20 ms
   // pause twice a second.
-  setFlagsFromString('--heap-growing-percent=200');
+  adaptHeapGrowth();
   // So little survives a minor collection that waking helper threads costs more than the work.
   setFlagsFromString('--no-parallel-scavenge');
   enableMinorCollections();

@@ -25,7 +25,7 @@ const DESCRIPTIONS: Readonly<Record<SettingPath, string>> = {
   'raft.messageBytes':
     'The maximum total size of the entries in one append message. A larger entry is sent alone.',
   'raft.windowBytes':
-    'The size of the in-memory cache of recent entries. The leader reads older entries from disk when a follower needs them.',
+    'The size of the in-memory cache of recent entries. The leader reads older entries from disk when a follower needs them. 0 selects 1/64 of the memory of the host or container, up to 16 MiB.',
   'raft.uncommittedBytes':
     'The maximum total size of uncommitted entries on the leader. Above it, writes are rejected with BUSY.',
   'raft.diskStall':
@@ -40,11 +40,11 @@ const DESCRIPTIONS: Readonly<Record<SettingPath, string>> = {
   'db.quotaBytes':
     'The limit on the total size of all keys, values and jobs, or 0 for no limit. A write that would exceed it is rejected with `NO_SPACE`.',
   'db.memtableBytes':
-    'The memory for recent writes to keys. A larger value speeds up writes to a large database and lengthens restarts. 0 selects 1/32 of the memory of the host or container, from 64 to 256 MiB.',
+    'The memory for recent writes to keys. A larger value speeds up writes to a large database and lengthens restarts. 0 selects 1/32 of the memory of the host or container, up to 256 MiB.',
   'snapshot.everyEntries':
     'A node takes a snapshot after this many log entries, or less often if its database exceeds 4 MiB.',
   'snapshot.everyBytes':
-    'A node takes a snapshot after at most this many bytes of log entries, and sooner if its data or its disk is small.',
+    'A node takes a snapshot after at most this many bytes of log entries, and sooner if its data or its disk is small. With 0, the interval grows to twice the size of the newest snapshot.',
   'snapshot.keepEntries':
     'The number of entries before a snapshot that stay in the log, so that a lagging follower can catch up without the snapshot.',
   'snapshot.keepBytes':

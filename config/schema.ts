@@ -8,6 +8,7 @@ import {
   matching,
   NODES,
   orEmpty,
+  orZero,
   range,
   type ValueType,
 } from './values.ts';
@@ -38,7 +39,7 @@ const SCHEMA = {
     inflightMessages: integer(1, 65_536),
     inflightBytes: integer(64 * KIB, 4 * GIB, 'bytes'),
     messageBytes: integer(16 * KIB, MESSAGE_BYTES_MAX, 'bytes'),
-    windowBytes: integer(64 * KIB, 16 * GIB, 'bytes'),
+    windowBytes: orZero(integer(64 * KIB, 16 * GIB, 'bytes')),
     uncommittedBytes: integer(64 * KIB, 16 * GIB, 'bytes'),
     diskStall: integer(100, 600_000, 'ms'),
     clockDrift: integer(0, 100, '%'),
@@ -52,7 +53,7 @@ const SCHEMA = {
   },
   snapshot: {
     everyEntries: integer(1, 1_000_000_000),
-    everyBytes: integer(64 * KIB, 1024 * GIB, 'bytes'),
+    everyBytes: orZero(integer(64 * KIB, 1024 * GIB, 'bytes')),
     keepEntries: integer(0, 1_000_000_000),
     keepBytes: integer(64 * KIB, 1024 * GIB, 'bytes'),
     chunkBytes: integer(KIB, 16 * MIB, 'bytes'),

@@ -102,6 +102,12 @@ export function orEmpty(type: ValueType<string>): ValueType<string> {
   };
 }
 
+/** Also accepts 0, with which a node chooses the value itself. */
+export function orZero(type: ValueType<number>): ValueType<number> {
+  const isValid = (value: unknown): boolean => value === 0 || type.validate(value).length === 0;
+  return defineType(`${type.expected}, or 0`, isValid, type.parse);
+}
+
 function findPathError(path: string): string | null {
   const stray = findStrayCharacter(path);
   // JSON reads the \n of "C:\new" as a newline.

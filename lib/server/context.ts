@@ -135,6 +135,8 @@ type CommonContext = {
 
 /** The snapshot store, and the settings that determine when snapshots are taken. */
 export type SnapshotOptions = Omit<Config['snapshot'], 'keepEntries'> & {
+  /** The log after which a snapshot is overdue if `everyBytes` is 0. By default, there is no limit. */
+  readonly logMax?: { readonly entries: number; readonly bytes: number };
   readonly store: SnapshotStore;
   readonly transfers: SnapshotTransfers;
 };

@@ -51,6 +51,7 @@ import { openDataDirectory } from '../../lib/storage/data-dir/data-directory.ts'
 import { checkVersionSupported, toInitialMembers } from '../../lib/storage/data-dir/identity.ts';
 import { findMisplacedData } from '../../lib/storage/data-dir/misplaced.ts';
 import { Volume } from '../../lib/storage/space/volume.ts';
+import { readFileLimit } from '../../lib/transport/connection-gate.ts';
 import { CleanupStack } from '../../lib/util/cleanup-stack.ts';
 import { ConfigError } from '../../lib/util/errors.ts';
 import type { Logger } from '../../lib/util/logger.ts';
@@ -183,7 +184,7 @@ async function start(options: NodeOptions, cleanup: CleanupStack): Promise<Runni
   const common = {
     clock: options.clock,
     log: recovered.log.store,
-    ...createSnapshotOptions(config, recovered),
+    ...createSnapshotOptions(config, recovered, readFileLimit()),
     logger,
     recorder,
     reporter: new Reporter(recentEvents),

@@ -7,6 +7,11 @@ import type { SpaceGauges } from '../service/space/gauges.ts';
 /** A log of this size is cheap to keep and to replay, however small the data is. */
 export const SMALL_LOG_BYTES = 64 << 20;
 /**
+ * The log after a snapshot may grow to this multiple of its size. Snapshots then add the same share
+ * to each write, however large the database is (thesis §5.1.3).
+ */
+export const LOG_PER_SNAPSHOT_BYTE = 2;
+/**
  * For followers that catch up from a snapshot, a leader keeps at most this many times its size of
  * further log. A follower that falls further behind starts over.
  */
@@ -22,7 +27,10 @@ export function computeLogLimits(
 ): { readonly before: number; readonly after: number } {
   const half = (gauges?.disk.logLimit ?? Number.POSITIVE_INFINITY) / 2;
   const bytes = Math.max(SMALL_LOG_BYTES, snapshotBytes);
-  return { before: Math.min(half, bytes / 2), after: Math.min(half, 2 * bytes) };
+  return {
+    before: Math.min(half, bytes / 2),
+    after: Math.min(half, LOG_PER_SNAPSHOT_BYTE * bytes),
+  };
 }
 
 /** Returns how much of the log before `snapshot` the core may keep (see `SnapshotCreated`). */

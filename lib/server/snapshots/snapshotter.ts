@@ -10,6 +10,7 @@ import {
   computeLogLimits,
   computeRetention,
   findMinRetentionIndex,
+  LOG_PER_SNAPSHOT_BYTE,
   SMALL_LOG_BYTES,
 } from './retention.ts';
 
@@ -27,6 +28,7 @@ const LOG_GROWTH_FACTOR = 4;
 const COOLDOWN_FACTOR = 9;
 /** The minimum time between attempts to replace a damaged snapshot, which fail on a full disk. */
 const REPLACE_INTERVAL_MS = 5000;
+const NO_LIMIT = { entries: Number.POSITIVE_INFINITY, bytes: Number.POSITIVE_INFINITY };
 
 /** Takes snapshots of this node's state machine, one at a time, and installs received ones. */
 export class Snapshotter {
@@ -63,7 +65,7 @@ export class Snapshotter {
    *
    * A snapshot copies the whole database, however little has changed, so the required log growth
    * rises with the snapshot size. A cooldown spaces out large snapshots under heavy load. Reaching
-   * `everyBytes` or the limit of the log overrides both rules.
+   * `everyBytes`, if it is set, or a limit of the log overrides both rules.
    */
   takeIfDue(): void {
     const { clock, stateMachine, log, store, transfers, everyEntries, everyBytes } = this.#context;
@@ -76,11 +78,14 @@ export class Snapshotter {
     const snapshotBytes = store.newest?.bytes ?? 0;
     const requiredBytes = Math.min(
       LOG_GROWTH_FACTOR * (snapshotBytes - SMALL_SNAPSHOT_BYTES),
-      // All of it must be replayed after a power failure.
-      Math.max(SMALL_LOG_BYTES, snapshotBytes / 4),
+      // All of it must be replayed after a power failure, and `everyBytes` asks for less of that.
+      Math.max(SMALL_LOG_BYTES, snapshotBytes * (everyBytes ? 1 / 4 : LOG_PER_SNAPSHOT_BYTE)),
     );
     const { after } = computeLogLimits(snapshotBytes, this.#context.space?.gauges);
-    const isOverdue = newBytes >= share * Math.min(everyBytes, after);
+    const { entries, bytes } = everyBytes
+      ? { ...NO_LIMIT, bytes: everyBytes }
+      : (this.#context.logMax ?? NO_LIMIT);
+    const isOverdue = newBytes >= share * Math.min(bytes, after) || newEntries >= share * entries;
     if (!isOverdue && (newEntries < share * everyEntries || newBytes < share * requiredBytes))
       return;
     if (stateMachine.deployment?.uncheckedReason) return;

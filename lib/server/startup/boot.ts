@@ -27,6 +27,7 @@ import { createNodeSpace } from '../service/space/node-space.ts';
 import { computeRetentionIndex, findMinRetentionIndex } from '../snapshots/retention.ts';
 import { SnapshotTransfers } from '../snapshots/transfers.ts';
 import type { KeyringWatcher } from './keyring-watcher.ts';
+import { computeLogMax, computeWindowBytes } from './limits.ts';
 import type { OpenStateMachine } from './open-state-machine.ts';
 
 /**
@@ -63,7 +64,7 @@ export async function recoverFiles(
   const options = {
     owner,
     segmentBytes: config.wal.segmentBytes,
-    tailBytes: Math.min(config.raft.windowBytes, TAIL_BYTES_MAX),
+    tailBytes: Math.min(computeWindowBytes(config), TAIL_BYTES_MAX),
     timer: realClock,
     volume,
     onAllocation,
@@ -96,17 +97,20 @@ function checkSpaceForDatabase(path: string): void {
 
 /** Returns the `snapshots` field of the context, or no field if snapshots are unsupported. */
 export function createSnapshotOptions(
-  { snapshot }: Config,
+  { snapshot, wal }: Config,
   { snapshots, stateMachine }: RecoveredNode<RecoverableStateMachine>,
+  filesMax: number | null,
 ): Pick<RaftContext, 'snapshots'> {
   if (!stateMachine.copy || !stateMachine.install) return {};
-  return { snapshots: { ...snapshot, store: snapshots, transfers: new SnapshotTransfers() } };
+  const [logMax, transfers] = [computeLogMax(wal.segmentBytes, filesMax), new SnapshotTransfers()];
+  return { snapshots: { ...snapshot, logMax, store: snapshots, transfers } };
 }
 
 /** Returns the start options that come from the environment. The simulator supplies its own. */
 export function createStartOptions(config: Config) {
+  const raft = { ...config.raft, windowBytes: computeWindowBytes(config) };
   return {
-    settings: createRaftSettings(config),
+    settings: createRaftSettings({ ...config, raft }),
     keepBytes: config.snapshot.keepBytes,
     needsAllVoters: config.bootstrap === 'all',
     seed: randomInt(1, 2 ** 32),

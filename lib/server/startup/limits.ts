@@ -3,7 +3,7 @@ import { type Config, MESSAGE_BYTES_MAX, VALUE_BYTES_MAX } from '../../../config
 import type { KvLimits } from '../../kv/state-machine.ts';
 import { REQUEST_OVERHEAD_BYTES } from '../../protocol/client/request.ts';
 import type { NetworkLimits } from '../../transport/sockets.ts';
-import type { NodeLimits } from '../context.ts';
+import type { NodeLimits, SnapshotOptions } from '../context.ts';
 import type { NodeSpace } from '../service/space/node-space.ts';
 
 /** The send queue limit per peer, in messages. It exceeds the leader's in-flight limit. */
@@ -17,6 +17,12 @@ const CLIENT_FRAME_BYTES_MAX = 16 << 20;
 /** The space that a reply may need in addition to one value. */
 const REPLY_OVERHEAD_BYTES = 1 << 20;
 const DEFAULT_HISTORY_BYTES = 256 << 20;
+const MEMTABLE_BYTES_MAX = 256 << 20;
+const WINDOW_BYTES_MAX = 16 << 20;
+/** Small segments or few open files never make snapshots more frequent than this. */
+const LOG_BYTES_MIN = 256 << 20;
+/** The limit on open files if the system does not report it. This is the lowest usual one. */
+const ASSUMED_FILES_MAX = 1024;
 
 /**
  * Derives a node's size limits from its configuration.
@@ -68,11 +74,35 @@ export function computeSpaceSettings({ db }: Config): Pick<NodeSpace, 'quotaByte
 }
 
 /**
- * Returns the size that `db.memtableBytes: 0` stands for. A node holds two memtables while it
- * flushes one, and their indexes add a third to their size.
+ * Returns the sizes that 0 stands for in the settings that depend on the memory of the process. A
+ * node holds two memtables while it flushes one, and their indexes add a third to their size.
  */
-export function defaultMemtableBytes(memoryBytes = availableMemoryBytes()): number {
-  return Math.min(256 << 20, Math.max(64 << 20, Math.floor(memoryBytes / 32)));
+export function memorySettings(memoryBytes = availableMemoryBytes()) {
+  const share = (part: number, max: number): number =>
+    Math.min(max, Math.floor(memoryBytes * part));
+  return {
+    'db.memtableBytes': share(1 / 32, MEMTABLE_BYTES_MAX),
+    'raft.windowBytes': share(1 / 64, WINDOW_BYTES_MAX),
+  };
+}
+
+/** Returns the size limit of the entry cache. */
+export function computeWindowBytes({ raft }: Config): number {
+  return raft.windowBytes || memorySettings()['raft.windowBytes'];
+}
+
+/**
+ * Returns the most log after a snapshot that the process can afford. The index of the log takes up
+ * to eight bytes per entry, which may be 1/16 of the memory. Each segment is an open file, and the
+ * segments may take 1/16 of those too, which is half of what the connection gate reserves.
+ */
+export function computeLogMax(
+  segmentBytes: number,
+  filesMax: number | null,
+  memoryBytes = availableMemoryBytes(),
+): NonNullable<SnapshotOptions['logMax']> {
+  const bytes = Math.max(LOG_BYTES_MIN, ((filesMax ?? ASSUMED_FILES_MAX) / 16) * segmentBytes);
+  return { entries: Math.floor(memoryBytes / 128), bytes };
 }
 
 /** Without a container limit, `constrainedMemory` is 0, undefined or huge, depending on the version. */

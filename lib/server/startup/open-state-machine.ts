@@ -5,7 +5,7 @@ import { Volume } from '../../storage/space/volume.ts';
 import type { StateMachine } from '../../storage/state-machine.ts';
 import { ConfigError } from '../../util/errors.ts';
 import type { Logger } from '../../util/logger.ts';
-import { computeDatabaseLimits, defaultMemtableBytes } from './limits.ts';
+import { computeDatabaseLimits, memorySettings } from './limits.ts';
 
 /**
  * Opens an application's custom state machine.
@@ -28,7 +28,7 @@ export function createDatabaseOpener(config: Config): OpenStateMachine {
     const space = {
       volume: new Volume(dirname(directory)),
       countsStoredBytes: config.db.quotaBytes > 0,
-      memtableBytes: config.db.memtableBytes || defaultMemtableBytes(),
+      memtableBytes: config.db.memtableBytes || memorySettings()['db.memtableBytes'],
     };
     const { machine, notes, isDamaged } = await openDatabase({
       directory,

@@ -25,7 +25,7 @@ export function createSimulation(seed: number, size: number, prng: Prng): Simula
     disk: { ...base.disk, segmentBytes: prng.pick([1, 16]) * MIB, lateReadMs: 0, idleMs: 50 },
     snapshots: {
       everyEntries: prng.pick([300, 100_000]),
-      everyBytes: prng.pick([8, 256]) * MIB,
+      everyBytes: prng.pick([8, 0]) * MIB,
       chunkBytes: MIB / 4,
       keepBytes: prng.pick([4, 256]) * MIB,
     },

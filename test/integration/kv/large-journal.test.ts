@@ -7,7 +7,6 @@ import test from 'ava';
 import { openDatabase } from '../../../lib/kv/open.ts';
 import { encodeRequest } from '../../../lib/protocol/client/request.ts';
 import { makeEntries } from '../../../lib/raft/log/entry.ts';
-import { defaultMemtableBytes } from '../../../lib/server/startup/limits.ts';
 import type { StateMachine } from '../../../lib/storage/state-machine.ts';
 import { runLength } from '../../support/run-length.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
@@ -100,8 +99,3 @@ test.serial(
     await reopened.close();
   },
 );
-
-test('the default memtable size is 1/32 of the memory, from 64 to 256 MiB', (t) => {
-  const sizes = [512, 4096, 65_536].map((mib) => defaultMemtableBytes(mib * MIB) / MIB);
-  t.deepEqual(sizes, [64, 128, 256]);
-});

@@ -510,8 +510,9 @@ function createSnapshotter(bytes: number, entryBytes: number, node = 1, voters =
 }
 
 /** Returns the number of entries after which the next snapshot is taken. */
-async function entriesUntilTaken(bytes: number, entryBytes: number): Promise<number> {
-  const { taken, apply } = createSnapshotter(bytes, entryBytes);
+async function entriesUntilTaken(bytes: number, entryBytes: number, changes = {}): Promise<number> {
+  const { taken, context, apply } = createSnapshotter(bytes, entryBytes);
+  Object.assign(context, changes);
   for (let i = 0; i < 2000 && taken.length === 0; i += 1) await apply(50);
   return taken[0] ?? 0;
 }
@@ -526,6 +527,26 @@ test('the log growth that triggers a snapshot rises with the snapshot size', asy
   t.is(await entriesUntilTaken(800 * MEBIBYTE, MEBIBYTE / 10), 2000);
   // `everyBytes` triggers a snapshot of any size.
   t.is(await entriesUntilTaken(1e12, MEBIBYTE), 300);
+});
+
+test('without everyBytes, the log grows to twice the size of the snapshot', async (t) => {
+  const entriesFor = (mib: number, changes = {}): Promise<number> =>
+    entriesUntilTaken(mib * MEBIBYTE, MEBIBYTE / 2, { everyBytes: 0, ...changes });
+  t.is(await entriesFor(0), 100);
+  t.is(await entriesFor(100), 400);
+  t.is(await entriesFor(5000), 20_000);
+  t.is(await entriesFor(5000, { everyEntries: 1e9 }), 20_000);
+});
+
+test('without everyBytes, the log stays within its share of the disk, the memory and the open files', async (t) => {
+  const entriesFor = (changes: object): Promise<number> =>
+    entriesUntilTaken(5000 * MEBIBYTE, MEBIBYTE, { everyBytes: 0, ...changes });
+  const gauges = { disk: { logLimit: 2000 * MEBIBYTE }, reclaimer: {} };
+  t.is(await entriesFor({ space: { gauges } }), 1000);
+  t.is(await entriesFor({ logMax: { entries: 700, bytes: 800 * MEBIBYTE } }), 700);
+  t.is(await entriesFor({ logMax: { entries: 900, bytes: 800 * MEBIBYTE } }), 800);
+  const logMax = { entries: 100, bytes: 100 * MEBIBYTE };
+  t.is(await entriesFor({ logMax, everyBytes: 500 * MEBIBYTE }), 500, 'the setting overrides them');
 });
 
 test('voters take their snapshots at different indexes, and then at the usual interval', async (t) => {

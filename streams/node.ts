@@ -90,9 +90,9 @@ export function raftLoop(
   context: RaftContext,
   service: ClientService,
 ): Observable<Output> {
-  const { clock, log, network, recorder } = context;
+  const { clock, log, recorder } = context;
   const shared = createSharedState(context, initialState);
-  const { addressBook, getStatus, turnFilter, capacity, publisher, pauses } = shared;
+  const { addressBook, getStatus, turnFilter, capacity, publisher, pauses, idle } = shared;
   const snapshots = createSnapshotStage(context, getStatus);
   const feedback$ = new Subject<Input>();
   context.onLoopStart?.((input) => feedback$.next(input));
@@ -122,7 +122,7 @@ export function raftLoop(
     acknowledgeWrites(durable$),
     log.failed ? from(log.failed) : NEVER,
     serviceInput$,
-    scheduleTicks(clock, output$, pauses, turnFilter, new IdleDetector(network.subscribers)),
+    scheduleTicks(clock, output$, pauses, turnFilter, idle),
     watchCapacity(clock, capacity, output$, applied$),
     loadEntries(log, changes.notice$, getStatus),
     snapshotResult$.pipe(mergeMap(({ inputs }) => inputs)),
@@ -132,7 +132,7 @@ export function raftLoop(
     publishEvents(context, publisher, observed),
     publishChannels(context, publisher, { channelSend$, link$ }, getStatus),
     countMetrics(context, observed),
-    monitorHealth(context, observed),
+    monitorHealth(context, idle, observed),
     logStateChanges(context, pauses, observed),
     warnAboutSlowLinks(context, observed),
   );
@@ -148,6 +148,7 @@ type SharedState = {
   readonly capacity: CapacitySampler;
   readonly publisher: EventPublisher;
   readonly pauses: PauseDetector;
+  readonly idle: IdleDetector;
   readonly getStatus: () => RaftStatus;
   /** Must run before the effects of an output, which feed inputs back and may send to a new member. */
   readonly onOutput: (output: Output) => void;
@@ -163,6 +164,7 @@ function createSharedState(context: RaftContext, initial: RaftState): SharedStat
     capacity,
     publisher: new EventPublisher(context, turnFilter),
     pauses: new PauseDetector(),
+    idle: new IdleDetector(context.network.subscribers),
     getStatus: () => addressBook.status,
     onOutput(output) {
       turnFilter.onOutput(output);

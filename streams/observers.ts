@@ -3,20 +3,19 @@ import type { PeerMessage } from '../lib/protocol/peer/envelope.ts';
 import type { Input } from '../lib/raft/input.ts';
 import type { Output } from '../lib/raft/output.ts';
 import type { RaftContext } from '../lib/server/context.ts';
+import type { IdleDetector } from '../lib/server/idle-detector.ts';
 import { HealthMonitor } from '../lib/server/observability/health/monitor.ts';
+import { HealthSchedule } from '../lib/server/observability/health/schedule.ts';
 import type { PauseDetector } from '../lib/server/observability/pause-detector.ts';
 import { StateLogger } from '../lib/server/observability/state-logger.ts';
 import { SlowLinkDetector } from '../lib/server/peers/slow-link-detector.ts';
 import type { EventPublisher } from '../lib/server/service/events/publisher.ts';
 import type { SnapshotEvent } from '../lib/server/snapshots/events.ts';
-import { Timer } from '../lib/server/timer.ts';
 import type { Applied } from '../lib/storage/state-machine.ts';
 import type { LinkEvent } from '../lib/transport/network.ts';
 import type { Changes } from './changes.ts';
 import { effect } from './operators/effect.ts';
 import { fromShutdown } from './operators/from-shutdown.ts';
-
-const HEALTH_INTERVAL_MS = 250;
 
 /** The streams that the observers of a node report on. Observers feed nothing back. */
 export type Observed = Changes & {
@@ -64,22 +63,19 @@ export function countMetrics(
 /** Keeps the conditions of this node and its followers up to date for the health signals. */
 export function monitorHealth(
   context: RaftContext,
+  idle: IdleDetector,
   { change$, peerMessage$ }: Changes & { readonly peerMessage$: Observable<PeerMessage> },
 ): Observable<never> {
   const { clock, peerStatus, shutdown } = context;
   if (!peerStatus) return EMPTY;
   return defer(() => {
     const monitor = new HealthMonitor(context, peerStatus);
-    const timer = new Timer(clock, () => {
-      monitor.sample();
-      timer.start(HEALTH_INTERVAL_MS);
-    });
-    timer.start(HEALTH_INTERVAL_MS);
+    const schedule = new HealthSchedule(clock, monitor, idle);
     return merge(
       change$.pipe(effect(({ output }) => monitor.onChange(output.state))),
       peerMessage$.pipe(effect((message) => monitor.peers.receive(message))),
       fromShutdown(shutdown).pipe(effect(() => monitor.onShutdown())),
-    ).pipe(finalize(() => timer.stop()));
+    ).pipe(finalize(() => schedule.stop()));
   });
 }
 

@@ -3,6 +3,7 @@ import { Subject } from 'rxjs';
 import type { Input } from '../../../lib/raft/input.ts';
 import type { Output } from '../../../lib/raft/output.ts';
 import { IdleDetector } from '../../../lib/server/idle-detector.ts';
+import { HealthSchedule } from '../../../lib/server/observability/health/schedule.ts';
 import { PauseDetector } from '../../../lib/server/observability/pause-detector.ts';
 import { scheduleTicks } from '../../../streams/timers.ts';
 import { manualClock } from '../../support/manual-clock.ts';
@@ -47,7 +48,7 @@ function startLeader(learners: readonly number[] = []) {
   };
   submit({ kind: 'Tick' });
   run(2000);
-  return { clock, state, world, submit, run };
+  return { clock, state, idle, world, submit, run };
 }
 
 test('an idle single node sets no timer, and still leads and commits a minute later', (t) => {
@@ -59,6 +60,31 @@ test('an idle single node sets no timer, and still leads and commits a minute la
   t.like(state.status, { role: 'leader', term, commit: commit + 1 });
   t.true(run(1000) > 0, 'periodic events catch up with the write');
   t.is(run(1000), 0);
+});
+
+test('an idle single node samples its health once per second, and at once for a write', (t) => {
+  const { clock, idle, world, submit, run } = startLeader();
+  let samples = 0;
+  const monitor = { isAtRest: true, sample: () => (samples += 1) };
+  new HealthSchedule(clock, monitor, idle);
+  const countSamples = (action: () => unknown): number => {
+    samples = 0;
+    action();
+    return samples;
+  };
+  const countPerSecond = (): number => {
+    run(2000);
+    return countSamples(() => run(4000)) / 4;
+  };
+  t.is(countPerSecond(), 1);
+  monitor.isAtRest = false;
+  t.is(countPerSecond(), 4, 'a node with a problem');
+  monitor.isAtRest = true;
+  t.is(countPerSecond(), 1);
+  world.isDiskStalled = true;
+  const samplesForWrite = countSamples(() => submit(PROPOSAL));
+  t.is(samplesForWrite, 1);
+  t.is(countPerSecond(), 4, 'a node with an unfinished write');
 });
 
 test('an idle single node sends heartbeats from the arrival of a subscriber until it leaves', (t) => {

@@ -72,7 +72,16 @@ export class HealthMonitor {
     this.sample();
   }
 
-  /** The caller must call this several times per second. */
+  /** Whether the node had no problem at the last sample, and has applied its whole log. */
+  get isAtRest(): boolean {
+    const { stateMachine, serviceMetrics } = this.#context;
+    // A service thread can become blocked at any time, without a turn.
+    if (serviceMetrics?.loops.service.isMonitored) return false;
+    const isApplied = stateMachine.applied === this.#state?.log.last.index;
+    return isApplied && this.#peerStatus.current.health?.problems.length === 0;
+  }
+
+  /** The caller must call this several times per second, unless the node is alone and at rest. */
   sample(): void {
     const state = this.#state;
     if (state === null) return;

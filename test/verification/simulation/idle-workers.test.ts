@@ -50,3 +50,16 @@ test('the job of a killed worker returns one TTL after its last renewal', async 
   const afterMs = returnedAt - renewedAt;
   t.true(afterMs >= TTL_MS && afterMs < TTL_MS + 300, `the job returned after ${afterMs} ms`);
 });
+
+test('locks that were acquired at different times are renewed together', async (t) => {
+  const { cluster } = await startCluster(1, 1);
+  const { client, process } = startApplication(cluster);
+  for (let i = 0; i < 5; i += 1) {
+    await complete(cluster, client.lock(`l${i}`, { ttlMs: TTL_MS }));
+    await cluster.run(INTERVAL_MS / 6);
+  }
+  const renewals: number[] = [];
+  process.onReply = ({ op }) => void (op === 'lease.keep' && renewals.push(cluster.now));
+  await cluster.run(2 * INTERVAL_MS);
+  t.deepEqual([renewals.length, new Set(renewals).size], [10, 2]);
+});

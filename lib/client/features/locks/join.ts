@@ -30,6 +30,7 @@ export async function joinAtOnce(
 ): Promise<{ readonly lease: KeepAliveLease; readonly result: JoinResult } | null> {
   let result: JoinResult | undefined;
   const requests: LeaseClient = {
+    renewals: client.renewals,
     async grantLease(ttl) {
       const args = { prefix, value, ttl, ifFree: !waits };
       result = (await client.request('lock.join', args, { onOverdue })) as JoinResult;

@@ -38,8 +38,8 @@ export type RaftSettings = {
    */
   readonly keepEntries: number;
   /**
-   * Whether the entry cache drops the entries that no follower needs. It is false only in the replay
-   * of a recording by release 0.7, whose cache stayed full.
+   * Whether the entry cache drops the entries that no follower needs. It is false only in models that
+   * load no entries, and in the replay of a recording by release 0.7, whose cache stayed full.
    */
   readonly releasesEntries: boolean;
 };

@@ -124,7 +124,8 @@ export class ScenarioRunner {
     const configuration = { ...votersOnly(voters), ...(version && { version: Number(version) }) };
     const oracle = new Oracle(this.cluster.nodes, new Set(), configuration);
     this.#oracle = oracle;
-    const settings = { ...SETTINGS, ...parseSettings(options) };
+    // A model node does not load entries from its disk, so its cache must keep them.
+    const settings = { ...SETTINGS, releasesEntries: false, ...parseSettings(options) };
     for (let id = 1; id <= size + spares; id += 1) {
       const log = entries(options.get(`n${id}`) ?? '');
       const term = Number(options.get(`n${id}.term`) ?? log.at(-1)?.term ?? 0);

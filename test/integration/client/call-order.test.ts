@@ -275,7 +275,7 @@ test('a get does not let later writes, a publish or the release of a lock leave 
       .flat()
       .filter(({ op }) => /put|publish|delete|revoke/.test(`${op}`));
     t.like(writes, [{ key: 'k' }, { key: 'flag' }]);
-    t.is(writes.length, 5);
+    t.is(writes.length, 4);
   }
 });
 

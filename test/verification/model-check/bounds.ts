@@ -50,7 +50,8 @@ export const SETTINGS: RaftSettings = {
   inflightBytesMax: 1 << 20,
   messageBytesMax: 1,
   windowBytesMax: 1 << 20,
-  releasesEntries: true,
+  // The model has no disk to read entries from, so the cache holds the whole log.
+  releasesEntries: false,
   uncommittedBytesMax: 1 << 20,
   keepEntries: 0,
 };

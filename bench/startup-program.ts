@@ -1,6 +1,6 @@
 /**
  * The application of `npm run bench:startup`. Its arguments are the URL of a build's `raftmq/node`,
- * a data directory, and what to do: run the README's program, or idle with or without a worker.
+ * a data directory, and what to do: run one job, or idle with or without a worker.
  */
 import type * as Library from '../streams/index.ts';
 

@@ -218,7 +218,7 @@ export class NodeMonitor {
     for (const node of this.#nodes.connections.all) {
       const { unreadySinceMs } = node;
       if (unreadySinceMs === null || servingAtMs - unreadySinceMs < STALL_MS) continue;
-      if (node.inflightBytes > 0 && node !== this.#nodes.choose())
+      if (node !== this.#nodes.choose() && this.#isInUse(node))
         this.#dispatcher.resendStalled(node);
     }
   }

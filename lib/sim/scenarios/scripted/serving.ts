@@ -104,6 +104,18 @@ const USES: Readonly<Record<string, Use>> = {
     const acquired = client.lock(name);
     return () => Promise.all([held.release(), acquired]);
   },
+  // No renewal falls into the time of the fault, so only the parked read uses the node.
+  async 'a waiter with a long TTL'(client, other, name) {
+    const held = await other.lock(name);
+    const acquired = client.lock(name, { ttlMs: 60_000 });
+    return () => Promise.all([held.release(), acquired]);
+  },
+  async 'a wait for a result'(client, other, name) {
+    const queue = other.queue(name);
+    await queue.configure({ keepCompleted: {} });
+    const result = client.queue(name).result((await queue.publish(1)).id);
+    return () => Promise.all([queue.work(() => 'done'), result]);
+  },
 };
 
 async function checkClientsLeave(seed: number, role: string, fault: Fault): Promise<void> {

@@ -26,7 +26,7 @@ export type JobQueue = {
 
 export type Settings = Readonly<Record<string, number>>;
 
-/** Tells an application which driver to use. `library` is the URL of a build's module. */
+/** Selects the driver of an application. `library` is the URL of a build's module. */
 export type Backend =
   | {
       readonly kind: 'embedded';

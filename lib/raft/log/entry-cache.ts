@@ -198,7 +198,7 @@ export class EntryCache {
   }
 
   /**
-   * Like `evict`, but for entries that are no longer needed, so it also lets go of their blocks. The
+   * Like `evict`, but for entries that are no longer needed, so it also frees their blocks. The
    * target is small, so it starts only at twice that size.
    */
   release(upTo: Index, keptBytes: number): void {

@@ -28,7 +28,7 @@ function createNode(isThreaded: boolean) {
   const logger = createLogger((_, event, fields) => {
     if (event.startsWith('audit.')) events.push([event, fields]);
   });
-  const configuration = { version: 7 };
+  const configuration = { version: 9 };
   const node = createNodeFixture({ isThreaded, logger, configuration, pendingRequests: 1000 });
   /** Returns the messages that were logged since the last call. */
   const takeLines = (): string[] =>
@@ -153,6 +153,7 @@ test('removed jobs, changes to a queue and revoked leases are logged with their 
     request('queue.configure', { queue: 'q', maxAttempts: 2 }),
     request('queue.retry', { queue: 'q' }),
     request('lease.revoke', { lease: 9 }),
+    request('lease.revoke', { lease: 9, deleteKey: 'locks/a/9' }),
   );
   t.deepEqual(
     node.events.map(([, { op, args }]) => `${op} ${args}`),
@@ -162,6 +163,7 @@ test('removed jobs, changes to a queue and revoked leases are logged with their 
       'queue.configure {"queue":"q","maxAttempts":2}',
       'queue.retry {"queue":"q","from":0}',
       'lease.revoke {"lease":9}',
+      'lease.revoke {"lease":9,"deleteKey":"locks/a/9"}',
     ],
   );
   node.running.stop();

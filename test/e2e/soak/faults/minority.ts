@@ -16,6 +16,7 @@ const FAILOVER_MS = 2 * 600;
 const WRITE_INTERVAL_MS = 10;
 /** Long enough for the load to use up the reserve and the preallocated log of a full node. */
 const FULL_MS = 15_000;
+const FILLS_MAX = 3;
 const AMPLE_BYTES = 4 * 2 ** 30;
 const TINY_BYTES = 8 << 20;
 const SPACE_ERRORS: ReadonlySet<string> = new Set(['space.full', 'snapshot.no-space']);
@@ -85,6 +86,26 @@ function setFreeBytes(path: string, bytes: number): void {
   assert.ok(Array.from({ length: 20 }).some(resize), `cannot resize ${path}`);
 }
 
+/**
+ * Fills the leader's disk, and expects another leader. A node whose data has shrunk can make room by
+ * replacing its snapshot, log and database file. Its disk is then no longer full, and is filled again.
+ */
+async function fillUntilReplaced(
+  cluster: SupervisedCluster,
+  id: number,
+  path: string,
+): Promise<void> {
+  for (let fills = 1; fills <= FILLS_MAX; fills += 1) {
+    // This is far less than the node keeps free, but lets a write in progress finish.
+    setFreeBytes(path, TINY_BYTES);
+    await sleep(FULL_MS);
+    if ((await cluster.leader()) !== id) return;
+    const { bfree, bsize } = statfsSync(path);
+    assert.ok(bfree * bsize > TINY_BYTES, `node ${id} still leads with a full disk`);
+  }
+  assert.fail(`node ${id} still leads after its disk was filled ${FILLS_MAX} times`);
+}
+
 function fillLeaderDisk(soak: Soak): Promise<string> {
   const { cluster } = soak.kv;
   return withSpareDisk(cluster, AMPLE_BYTES, async (id, path) => {
@@ -92,10 +113,7 @@ function fillLeaderDisk(soak: Soak): Promise<string> {
     await untilReady(cluster, id);
     await retryUntilDone(() => cluster.client.transfer(id));
     const pause = await measurePause(soak, async () => {
-      // This is far less than the node keeps free, but lets a write in progress finish.
-      setFreeBytes(path, TINY_BYTES);
-      await sleep(FULL_MS);
-      assert.notEqual(await cluster.leader(), id, `node ${id} still leads with a full disk`);
+      await fillUntilReplaced(cluster, id, path);
       setFreeBytes(path, AMPLE_BYTES);
       await untilReady(cluster, id);
     });

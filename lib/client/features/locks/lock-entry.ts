@@ -27,7 +27,7 @@ export type Position = {
 };
 
 /** The result of `lock.wait`. `more` means that the node has given up its search for an older key. */
-type Turn = { readonly held: boolean; readonly more?: boolean; readonly at: number };
+type WaitResult = { readonly held: boolean; readonly more?: boolean; readonly at: number };
 
 type StoredKey = Pick<KeyValue, 'rev' | 'created'> & { readonly lease?: number | undefined };
 
@@ -186,7 +186,7 @@ export class LockEntry {
   }
 
   /** No key can become older than this one, so any node that has reached `at` may reply. */
-  #waitOnNode({ at }: Position): Promise<Turn> {
+  #waitOnNode({ at }: Position): Promise<WaitResult> {
     const { key, rev } = this;
     const args = { prefix: this.#prefix, key, rev, to: this.#end, wait: WAIT_MS };
     return this.#request('lock.wait', { ...args, read: 'stale', atLeast: Math.max(at, rev) });

@@ -51,7 +51,7 @@ test('the package has its entry points, examples and static files', (t) => {
     'dist/streams/index.js',
     ...(JSON.stringify([bin, exports]).match(/dist\/[^"]+/g) ?? []),
     ...sources
-      .map((path) => path.replace(/^(examples\/.*)\.ts$/, 'dist/$1.js'))
+      .map((path) => path.replace(/^(examples\/[^/]*)\.ts$/, 'dist/$1.js'))
       .filter((path) => !/\.c?ts$|tsconfig\.json$|__pycache__/.test(path)),
   ];
   t.deepEqual(

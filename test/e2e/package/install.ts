@@ -24,6 +24,7 @@ import { checkKeyvStore, KEYV } from './keyv-checks.ts';
 import * as library from './library-checks.ts';
 import * as machine from './machine-checks.ts';
 import * as manual from './manual-checks.ts';
+import { checkNestExample } from './nestjs-checks.ts';
 import * as processes from './process-checks.ts';
 import { Project } from './project.ts';
 import { PROCESS_TOOLS } from './recipes.ts';
@@ -200,13 +201,18 @@ const fromGit = new Project(join(root, 'git'));
 const withTools = new Project(join(root, 'tools'));
 const withProcesses = new Project(join(root, 'processes'));
 const withKeyv = new Project(join(root, 'keyv'));
+const withNest = new Project(join(root, 'nestjs'));
 const latestNode = new Project(join(root, 'node'));
 try {
   if (await check('the checkout packs', () => pack(root))) {
     const tarball = readdirSync(root).find((name) => name.endsWith('.tgz')) ?? 'missing.tgz';
     await Promise.all([
       checkTarball(fromTarball, join(root, tarball)),
-      checkGitUrl(fromGit, latestNode),
+      checkGitUrl(fromGit, latestNode).then(() =>
+        check('the NestJS example builds, serves and finishes its job before it stops', () =>
+          checkNestExample(withNest, fromGit, join(root, tarball)),
+        ),
+      ),
     ]);
     await check("the README's programs run as printed", () =>
       manual.checkReadme(join(root, 'readme'), join(root, tarball)),
@@ -219,10 +225,7 @@ try {
     await checkKeyv(withKeyv, join(root, tarball));
   }
 } finally {
-  await Promise.all(
-    [fromTarball, fromGit, withTools, withProcesses, withKeyv, latestNode].map((project) =>
-      project.stopAll(),
-    ),
-  );
+  const projects = [fromTarball, fromGit, withTools, withProcesses, withKeyv, withNest, latestNode];
+  await Promise.all(projects.map((project) => project.stopAll()));
   await rm(root, { recursive: true, force: true, maxRetries: 5 });
 }

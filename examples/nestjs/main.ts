@@ -1,0 +1,13 @@
+import { Module } from '@nestjs/common';
+import { NestFactory } from '@nestjs/core';
+import { AppController } from './app.controller.js';
+import { EmailsService } from './emails.service.js';
+import { RaftmqModule } from './raftmq.module.js';
+
+@Module({ imports: [RaftmqModule], controllers: [AppController], providers: [EmailsService] })
+class AppModule {}
+
+const app = await NestFactory.create(AppModule);
+// Without this call, a signal ends the process at once, and its jobs wait for their lease to expire.
+app.enableShutdownHooks();
+await app.listen(process.env.PORT ?? 3000, '127.0.0.1');

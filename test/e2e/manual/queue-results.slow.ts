@@ -12,7 +12,8 @@ test('the examples on the page about results print what their comments say', asy
   for (const { code } of findCodeBlocks(PAGE, readFileSync(PAGE, 'utf8'))) {
     const printed: string[] = [];
     const log = (...values: unknown[]) => printed.push(format(...values));
-    const body = `return (async () => {${code.replaceAll(/(?<=queue)<.*?>/g, '')}\n})()`;
+    const statements = code.replaceAll(/(?<=queue)<.*?>|^import .*/gm, '');
+    const body = `return (async () => {${statements}\n})()`;
     await new Function('client', 'RaftmqError', 'console', body)(cluster.client, RaftmqError, {
       log,
       warn: log,

@@ -333,7 +333,7 @@ test.serial(
   },
 );
 
-const RECORDINGS = recordSeed(6);
+const RECORDINGS = recordSeed(10);
 
 /** Writes a recording file without running a node. */
 async function writeRecording(t: ExecutionContext): Promise<string> {

@@ -37,7 +37,8 @@ import {
 } from '../../unit/raft/snapshot-fixture.ts';
 import { findLongest, type MemoryRecording, recordSeed, SMALL } from './tape.ts';
 
-const SEED = 6;
+/** This seed has many kinds of fault. One with queues would add minutes of steady replication. */
+const SEED = 2;
 const RECORDINGS = await recordSeed(SEED);
 /** The recording of one node process, which tests truncate, alter and corrupt. */
 const RECORDING = findLongest(RECORDINGS.filter(receivesMessages), 200);

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { runSeed } from '../../../lib/sim/run-seed.ts';
 
-/** A sample of cheap seeds. campaign.slow.ts runs enough of them to cover most kinds of fault. */
+/** A sample of cheap seeds. coverage.slow.ts runs enough of them to cover most kinds of fault. */
 const SEEDS = [5033, 5034];
 
 for (const seed of SEEDS) {

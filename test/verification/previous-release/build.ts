@@ -1,6 +1,6 @@
 /** Loads the state machine of a build, which is this one or a release. */
 import { execFileSync } from 'node:child_process';
-import { readFileSync, symlinkSync } from 'node:fs';
+import { readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { extractCommit } from './releases.ts';
@@ -37,4 +37,14 @@ export function compileRelease(commit: string): string {
   const args = ['--project', directory, '--noCheck', '--declaration', 'false'];
   execFileSync(resolve('node_modules/.bin/tsc'), args, { stdio: 'inherit' });
   return directory;
+}
+
+/** Bundles the result of `compileRelease` as its package was, so that its processes start sooner. */
+export function bundleRelease(commit: string, directory: string): void {
+  const dashboard = ['--project', join(directory, 'lib/dashboard'), '--noCheck'];
+  execFileSync(resolve('node_modules/.bin/tsc'), dashboard, { stdio: 'inherit' });
+  const script = execFileSync('git', ['show', `${commit}:scripts/bundle.js`]);
+  writeFileSync(join(directory, 'bundle.js'), script);
+  const args = ['--input-type=module', '--eval', "await (await import('./bundle.js')).bundle()"];
+  execFileSync(process.execPath, args, { cwd: directory, stdio: 'inherit' });
 }

@@ -1,7 +1,7 @@
 /**
  * Compares this build with earlier releases, which it compiles from the git history: the results of
- * random logs with each recorded release, and the API reference with the newest one. `--from` names a
- * single build or commit instead.
+ * random logs with each recorded release, and the API reference and ordinary programs with the newest
+ * one. `--from` names a single build or commit instead.
  *
  *     npm run check:release -- [--from PATH|COMMIT] [--seeds 20] [--record]
  */
@@ -10,10 +10,11 @@ import { isDeepStrictEqual } from 'node:util';
 import { parseFlags, parsePositive } from '../../e2e/soak/harness.ts';
 import { findChanges, judge, readJudgements } from './api-changes.ts';
 import { readReference } from './api-reference.ts';
-import { type Build, compileRelease, loadBuild } from './build.ts';
+import { type Build, bundleRelease, compileRelease, loadBuild } from './build.ts';
 import { listLogVersions, nameLog, runLog } from './random-log.ts';
 import { createRecord, formatObservation, hashResults, readRecord, writeRecord } from './record.ts';
 import { RECORDED_RELEASES } from './releases.ts';
+import { runPrograms } from './run-programs.ts';
 
 const flags = parseFlags({
   from: { type: 'string' },
@@ -68,5 +69,8 @@ for (const source of sources) {
   console.log(`comparing this build with ${source}, which takes a few minutes`);
   const directory = existsSync(source) ? source : compileRelease(source);
   await compareLogs(directory);
-  if (source === sources.at(-1)) compareReferences(directory);
+  if (source !== sources.at(-1)) continue;
+  compareReferences(directory);
+  if (flags.from === undefined) bundleRelease(source, directory);
+  for (const build of [directory, '.']) if (!runPrograms(build)) process.exitCode = 1;
 }

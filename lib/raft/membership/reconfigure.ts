@@ -51,11 +51,8 @@ export const onReconfigureRequested: InputHandler<'ReconfigureRequested'> = (
   }
   const next = applyChanges(current, changes);
   if ('reason' in next) return out.reject([requestId], next.reason, next.detail);
-  const quorumError = checkQuorumReachable(state, leader, next);
-  if (quorumError !== null) return out.reject([requestId], 'NotReady', quorumError);
-  const lagError =
-    minIndex === undefined ? null : checkQuorumCaughtUp(state, leader, next, minIndex);
-  if (lagError !== null) return out.reject([requestId], 'QuorumBehind', lagError);
+  const error = checkNewQuorum(state, leader, next, minIndex);
+  if (error !== null) return out.reject([requestId], error.reason, error.detail);
   if (next !== current) appendConfiguration(state, leader, next);
   const { index } = latestConfiguration(state);
   if (next === current) out.reconfigured.push({ requestId, index });
@@ -87,42 +84,36 @@ function checkNoChangeInProgress(
 }
 
 /**
- * Returns an error message if the responsive nodes would not form a quorum of `next`, or null if
+ * Returns an error if the nodes that can accept entries would not form a quorum of `next`, or null if
  * they would. A configuration takes effect when it is appended, so one without a quorum would halt
- * the cluster and could not be undone.
+ * the cluster and could not be undone. A follower that is behind `minIndex` replies to heartbeats,
+ * but may never catch up, as when its disk is too small.
  */
-function checkQuorumReachable(
+function checkNewQuorum(
   state: RaftState,
   leader: Leader,
   next: Configuration,
-): string | null {
+  minIndex: Index | undefined,
+): { readonly reason: 'NotReady' | 'QuorumBehind'; readonly detail: string } | null {
   if (next.outgoing.length === 0) return null;
+  const hasQuorumWithout = (ids: readonly NodeId[]): boolean =>
+    isQuorum(next, (id) => !ids.includes(id));
   const unresponsive = votersOf(next).filter((id) => !isResponsive(state, leader, id));
-  if (isQuorum(next, (id) => !unresponsive.includes(id))) return null;
-  return (
-    'the new configuration would have no reachable quorum; ' +
-    `start or remove node ${unresponsive.join()} first`
+  if (!hasQuorumWithout(unresponsive)) {
+    const detail =
+      'the new configuration would have no reachable quorum; ' +
+      `start or remove node ${unresponsive.join()} first`;
+    return { reason: 'NotReady', detail };
+  }
+  if (minIndex === undefined) return null;
+  const behind = votersOf(next).filter(
+    (id) => !unresponsive.includes(id) && isBehind(leader, id, minIndex),
   );
-}
-
-/**
- * Returns an error message if a quorum of `next` needs a follower that is behind, or null. Such a
- * follower replies to heartbeats, but may never catch up, as when its disk is too small.
- */
-function checkQuorumCaughtUp(
-  state: RaftState,
-  leader: Leader,
-  next: Configuration,
-  minIndex: Index,
-): string | null {
-  if (next.outgoing.length === 0) return null;
-  const responsive = votersOf(next).filter((id) => isResponsive(state, leader, id));
-  const behind = responsive.filter((id) => isBehind(leader, id, minIndex));
-  if (isQuorum(next, (id) => responsive.includes(id) && !behind.includes(id))) return null;
-  return (
+  if (hasQuorumWithout([...unresponsive, ...behind])) return null;
+  const detail =
     `the new configuration would need node ${behind.join()} for a quorum, but that node is ` +
-    'behind; retry when it has caught up, free up space if its disk is full, or remove it first'
-  );
+    'behind; retry when it has caught up, free up space if its disk is full, or remove it first';
+  return { reason: 'QuorumBehind', detail };
 }
 
 function isResponsive(state: RaftState, leader: Leader, id: NodeId): boolean {

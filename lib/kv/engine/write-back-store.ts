@@ -1,11 +1,10 @@
 import { setTimeout } from 'node:timers/promises';
 import { CHECK_MS } from '../../storage/space/intervals.ts';
 import {
+  estimateCommit,
   type FreeSpace,
-  HEADROOM_BYTES,
   isNoSpaceError,
   noSpaceError,
-  PAGE_OVERHEAD,
 } from '../../storage/space/volume.ts';
 import { assert } from '../../util/assert.ts';
 import { InvariantViolation, StorageError } from '../../util/errors.ts';
@@ -331,7 +330,7 @@ export class WriteBackStore implements Tables {
 
   /** Returns the disk space for a write-back that also flushes this many rows. */
   #neededBytes(flushRows: number): number {
-    return HEADROOM_BYTES + this.#shared.bytes * PAGE_OVERHEAD + flushRows * FLUSHED_ROW_BYTES;
+    return estimateCommit(this.#shared.bytes) + flushRows * FLUSHED_ROW_BYTES;
   }
 
   /** Returns the space that such a write-back lacks, in the free space and the file's free pages. */

@@ -1,10 +1,9 @@
 import { closeSync, fstatSync, openSync, writeSync } from 'node:fs';
 import {
+  estimateCommit,
   type FreeSpace,
-  HEADROOM_BYTES,
   isFull,
   noSpaceError,
-  PAGE_OVERHEAD,
 } from '../../storage/space/volume.ts';
 import { readInto, readMetaPage } from './file-checks.ts';
 import {
@@ -92,11 +91,6 @@ export class CommitCheck {
     const pagesLeft = runs.reduce((sum, count) => sum + count);
     return pagesLeft * meta.length >= estimateCommit(otherBytes);
   }
-}
-
-/** Even a commit of a few bytes copies a path of pages in each table, and in LMDB's own trees. */
-function estimateCommit(bytes: number): number {
-  return HEADROOM_BYTES + PAGE_OVERHEAD * bytes;
 }
 
 /** Returns the lengths of the runs of pages that a commit can use. The last is the end of the file. */

@@ -33,14 +33,18 @@ export class CopyRoom {
 
   /** Returns whether the copy in progress still fits if each of these rows changes a page of its own. */
   fitsRows(rows: number, freeBytes: number): boolean {
-    const spare = freeBytes - RESERVE_BYTES - (this.#remainingBytes ?? 0);
-    return Math.min(rows * PAGE_BYTES, this.usedBytes) <= spare;
+    return Math.min(rows * PAGE_BYTES, this.usedBytes) <= this.#findSpareBytes(freeBytes);
   }
 
   /** Returns the space that one step of a flush may take. The other rows wait in the journal. */
   findStepBytes(freeBytes: number): number {
-    const spare = freeBytes - RESERVE_BYTES;
-    if (this.#remainingBytes !== null) return Math.max(0, spare - this.#remainingBytes);
+    const spare = this.#findSpareBytes(freeBytes);
+    if (this.#remainingBytes !== null) return Math.max(0, spare);
     return Math.max(spare - this.usedBytes, STEP_SHARE * this.usedBytes, HEADROOM_BYTES);
+  }
+
+  /** Returns the free space that neither the reserve nor the copy in progress needs. */
+  #findSpareBytes(freeBytes: number): number {
+    return freeBytes - RESERVE_BYTES - (this.#remainingBytes ?? 0);
   }
 }

@@ -18,6 +18,11 @@ export const HEADROOM_BYTES = 256 << 10;
 /** The ratio of the pages that rows occupy to the size of the rows, in the worst case. */
 export const PAGE_OVERHEAD = 2;
 
+/** Even a commit of a few bytes copies a path of pages in each table, and in LMDB's own trees. */
+export function estimateCommit(bytes: number): number {
+  return HEADROOM_BYTES + PAGE_OVERHEAD * bytes;
+}
+
 /** The most of the space that each of these takes: the history, a log segment, and room for deletes. */
 export const MINOR_SHARE = 1 / 32;
 

@@ -1,6 +1,5 @@
 import { join, resolve } from 'node:path';
 import { DEFAULT_LIMITS } from '../../kv/engine/write-back-store.ts';
-import { measureContents } from '../../kv/lmdb/file-contents.ts';
 import type { KvLimits } from '../../kv/state-machine.ts';
 import type { Snapshot } from '../../raft/log/snapshot.ts';
 import { computeShares, measureData } from '../../server/service/space/budget.ts';
@@ -23,6 +22,7 @@ import { checkRestorable, fillDirectories, REBUILD_DIRECTORY } from './restore-d
 import {
   checkNotRunning,
   estimateData,
+  measureSnapshot,
   type RebuildOptions,
   runsDatabase,
   type StoppedNode,
@@ -69,7 +69,7 @@ export async function checkTarget(
 ): Promise<boolean> {
   const disk = findSmallestDisk([target]);
   const shortage = checkSpace(disk, await estimateData(source));
-  const contents = source.snapshot && (await measureContents(source.snapshot.path));
+  const contents = await measureSnapshot(source);
   const rev = source.snapshot?.metadata.snapshot.rev ?? 0;
   if (contents && contents.data + contents.journal + HEADROOM_BYTES > disk.free)
     throw createRebuildError(disk);
@@ -132,13 +132,13 @@ export async function forceNewCluster(
 
 /** Limits the history and the journal to a share of the new disk, which may be the smaller one. */
 async function planRebuild(
-  { snapshot }: StoppedNode,
+  source: StoppedNode,
   { root, free }: TargetDisk,
   limits: KvLimits,
 ): Promise<RebuildOptions> {
   const { historyLimit, margin } = computeShares(free);
   const history = { ...limits.history, bytes: Math.min(limits.history.bytes, historyLimit) };
-  const contents = snapshot && (await measureContents(snapshot.path));
+  const contents = await measureSnapshot(source);
   return {
     directory: join(root, REBUILD_DIRECTORY),
     limits: { ...limits, history },

@@ -1,7 +1,11 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { FILE_NAME } from '../../kv/lmdb/database-file.ts';
-import { copyWithoutHistory, measureContents } from '../../kv/lmdb/file-contents.ts';
+import {
+  copyWithoutHistory,
+  type FileContents,
+  measureContents,
+} from '../../kv/lmdb/file-contents.ts';
 import { STAMP_NAME } from '../../kv/lmdb/shutdown-marker.ts';
 import { type DatabaseOptions, openDatabase } from '../../kv/open.ts';
 import type { SnapshottableKvStateMachine } from '../../kv/snapshot-support.ts';
@@ -73,11 +77,16 @@ export async function hasCommandsAfterSnapshot({ root, snapshot, last }: Stopped
  * Estimates the size of the data that `withRebuiltDatabase` will produce. The node's own database
  * has applied nearly the whole log. Without it, only the snapshot can be measured.
  */
-export async function estimateData({ root, snapshot }: StoppedNode): Promise<number> {
-  const database = await measureDatabase(join(nodePaths(root).dbPath, FILE_NAME), true);
+export async function estimateData(node: StoppedNode): Promise<number> {
+  const database = await measureDatabase(join(nodePaths(node.root).dbPath, FILE_NAME), true);
   // `stored` includes the keys that are still in the journal.
   if (database) return Math.max(measureData(database.usage), database.stored ?? 0);
-  return (snapshot && (await measureContents(snapshot.path)))?.data ?? 0;
+  return (await measureSnapshot(node))?.data ?? 0;
+}
+
+/** Returns null if the node has no snapshot, or if that is not one of the key-value database. */
+export async function measureSnapshot({ snapshot }: StoppedNode): Promise<FileContents | null> {
+  return snapshot && (await measureContents(snapshot.path));
 }
 
 export type RebuildOptions = Pick<DatabaseOptions, 'directory' | 'limits' | 'memtableBytes'> & {

@@ -14,7 +14,7 @@ import {
   startNode,
 } from '../../../streams/index.ts';
 import { freeAddress, PATIENT, planCluster } from '../../integration/machine/embedding.ts';
-import { testIf } from '../../support/prerequisite.ts';
+import { testOnLinux } from '../../support/prerequisite.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { eventually, until } from '../../support/wait.ts';
 import { openStateMachine as openBlobMachine } from '../blob-machine.ts';
@@ -303,8 +303,6 @@ test.serial('startNode gives keys and locks, and a node that has left stays out'
   await t.throwsAsync(startNode(joining), { code: 'REMOVED' });
   t.is((await first.client.members(PATIENT)).members.length, 1);
 });
-
-const testOnLinux = testIf(process.platform === 'linux', 'Linux', { isSerial: true });
 
 testOnLinux('restarts in one process leak neither descriptors nor threads', async (t) => {
   const { options } = await planCluster(t);

@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { closeSync, mkdirSync, openSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'ava';
+import { testOnLinux } from '../../support/prerequisite.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { WriteCounts } from './checks/host-writes.ts';
 import { checkHostEntry, checkResults } from './checks/hosts.ts';
@@ -70,8 +71,6 @@ test('a lost or repeated write of a sharing process is a finding', async (t) => 
   ];
   t.deepEqual(await writes.audit(async () => stored), ['b is 2, but 3 was acknowledged']);
 });
-
-const testOnLinux = process.platform === 'linux' ? test : test.skip;
 
 testOnLinux('a node process is reported and killed if it outlives its host', async (t) => {
   const [host, node] = [spawn('sleep', ['60']), spawn('sleep', ['60'])];

@@ -5,7 +5,8 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import test, { type ExecutionContext } from 'ava';
+import type { ExecutionContext } from 'ava';
+import { testOnLinux } from '../../support/prerequisite.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { eventually } from '../../support/wait.ts';
 import { isRunning } from './process-usage.ts';
@@ -46,8 +47,6 @@ function findProcesses(...parts: readonly string[]): readonly number[] {
   };
   return readdirSync('/proc').map(Number).filter(matches);
 }
-
-const testOnLinux = process.platform === 'linux' ? test.serial : test.serial.skip;
 
 testOnLinux(
   'a soak test reports a crash, continues, and cleans up when it is interrupted',

@@ -30,6 +30,21 @@ const COOLDOWN_FACTOR = 9;
 const REPLACE_INTERVAL_MS = 5000;
 const NO_LIMIT = { entries: Number.POSITIVE_INFINITY, bytes: Number.POSITIVE_INFINITY };
 
+/**
+ * Returns the growth of the log that justifies a snapshot. A new member replays all of that log, as
+ * does a node after a power failure, so it exceeds `SMALL_LOG_BYTES` only if copying is expensive.
+ * `everyBytes` asks for less of it.
+ */
+function computeRequiredBytes(snapshotBytes: number, everyBytes: number): number {
+  const largeLogBytes = everyBytes
+    ? snapshotBytes / 4
+    : LOG_PER_SNAPSHOT_BYTE * (snapshotBytes - SMALL_LOG_BYTES);
+  return Math.min(
+    LOG_GROWTH_FACTOR * (snapshotBytes - SMALL_SNAPSHOT_BYTES),
+    Math.max(SMALL_LOG_BYTES, largeLogBytes),
+  );
+}
+
 /** Takes snapshots of this node's state machine, one at a time, and installs received ones. */
 export class Snapshotter {
   readonly #context: SnapshotContext;
@@ -76,11 +91,7 @@ export class Snapshotter {
     if (newEntries <= 0) return;
     const newBytes = log.bytesAfter(previousIndex);
     const snapshotBytes = store.newest?.bytes ?? 0;
-    const requiredBytes = Math.min(
-      LOG_GROWTH_FACTOR * (snapshotBytes - SMALL_SNAPSHOT_BYTES),
-      // All of it must be replayed after a power failure, and `everyBytes` asks for less of that.
-      Math.max(SMALL_LOG_BYTES, snapshotBytes * (everyBytes ? 1 / 4 : LOG_PER_SNAPSHOT_BYTE)),
-    );
+    const requiredBytes = computeRequiredBytes(snapshotBytes, everyBytes);
     const { after } = computeLogLimits(snapshotBytes, this.#context.space?.gauges);
     const { entries, bytes } = everyBytes
       ? { ...NO_LIMIT, bytes: everyBytes }

@@ -533,8 +533,9 @@ test('without everyBytes, the log grows to twice the size of the snapshot', asyn
   const entriesFor = (mib: number, changes = {}): Promise<number> =>
     entriesUntilTaken(mib * MEBIBYTE, MEBIBYTE / 2, { everyBytes: 0, ...changes });
   t.is(await entriesFor(0), 100);
-  t.is(await entriesFor(100), 400);
-  t.is(await entriesFor(5000), 20_000);
+  t.is(await entriesFor(90), 150, 'a small database keeps the short log that a new member replays');
+  t.is(await entriesFor(264), 800);
+  t.is(await entriesFor(5064), 20_000);
   t.is(await entriesFor(5000, { everyEntries: 1e9 }), 20_000);
 });
 

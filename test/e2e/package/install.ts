@@ -203,32 +203,23 @@ const withProcesses = new Project(join(root, 'processes'));
 const withKeyv = new Project(join(root, 'keyv'));
 const withNest = new Project(join(root, 'nestjs'));
 const latestNode = new Project(join(root, 'node'));
-
-async function checkFirstHalf(tarball: string): Promise<void> {
-  await checkTarball(fromTarball, tarball);
-  await checkSharedNodes(withProcesses, tarball);
-}
-
-/** The halves run side by side. This one has all programs that use the ports printed in the manual. */
-async function checkSecondHalf(tarball: string): Promise<void> {
-  await checkGitUrl(fromGit, latestNode);
-  await check('the NestJS example builds, serves and finishes its job before it stops', () =>
-    checkNestExample(withNest, fromGit, tarball),
-  );
-  await check("the README's programs run as printed", () =>
-    manual.checkReadme(join(root, 'readme'), tarball),
-  );
-  await check('the tutorial works as printed', () =>
-    manual.checkTutorial(join(root, 'tutorial'), tarball),
-  );
-  await checkTools(withTools, tarball);
-  await checkKeyv(withKeyv, tarball);
-}
-
 try {
   if (await check('the checkout packs', () => pack(root))) {
     const name = readdirSync(root).find((file) => file.endsWith('.tgz')) ?? 'missing.tgz';
-    await Promise.all([checkFirstHalf(join(root, name)), checkSecondHalf(join(root, name))]);
+    const tarball = join(root, name);
+    await Promise.all([checkTarball(fromTarball, tarball), checkGitUrl(fromGit, latestNode)]);
+    await check("the README's programs run as printed", () =>
+      manual.checkReadme(join(root, 'readme'), tarball),
+    );
+    await check('the tutorial works as printed', () =>
+      manual.checkTutorial(join(root, 'tutorial'), tarball),
+    );
+    await checkTools(withTools, tarball);
+    await checkSharedNodes(withProcesses, tarball);
+    await checkKeyv(withKeyv, tarball);
+    await check('the NestJS example builds, serves and finishes its job before it stops', () =>
+      checkNestExample(withNest, fromTarball, tarball),
+    );
   }
 } finally {
   const projects = [fromTarball, fromGit, withTools, withProcesses, withKeyv, withNest, latestNode];

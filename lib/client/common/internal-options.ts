@@ -2,6 +2,12 @@
 export const BESIDE_NODE: unique symbol = Symbol('beside node');
 
 /**
+ * An internal option of `connect`. The client calls it with whether it can reach a node that has a
+ * leader. Unlike `state`, that changes as soon as a connection closes.
+ */
+export const ON_SERVED: unique symbol = Symbol('on served');
+
+/**
  * An internal option of `connect`, for a command that exits after its request. `close` then sends
  * `session.close` without waiting for the commit. If that request is lost, the session expires.
  */

@@ -2,7 +2,7 @@
 
 import type { Client } from '../../client/client.ts';
 import { explainClose, trackRevocations } from '../../client/common/closure.ts';
-import { BESIDE_NODE } from '../../client/common/internal-options.ts';
+import { BESIDE_NODE, ON_SERVED } from '../../client/common/internal-options.ts';
 import type { ClientOptions, LocalOptions } from '../../client/common/options.ts';
 import type { Revocations } from '../../client/common/revocations.ts';
 import { toLocalEndpoint } from '../../util/endpoint.ts';
@@ -38,8 +38,12 @@ export async function connectWhenRunning(
 }
 
 /** Connects to the node in `path`, whichever process runs it now or later. */
-export async function connectToDirectory(path: string): Promise<OwnClient> {
-  return (await loadLibrary())({ data: path });
+export async function connectToDirectory(
+  path: string,
+  onServed: (isServed: boolean) => void,
+): Promise<OwnClient> {
+  const options = { data: path, [ON_SERVED]: onServed };
+  return (await loadLibrary())(options);
 }
 
 async function loadLibrary(): Promise<(options: ClientOptions | LocalOptions) => OwnClient> {

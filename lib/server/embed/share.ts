@@ -3,7 +3,6 @@
  * the node if it succeeds. Its client finds the node through that directory either way, so a takeover
  * looks like a restart. A caller with new options asks the holder to hand the node over.
  */
-import { setTimeout as sleep } from 'node:timers/promises';
 import {
   HANDOVER_FILE,
   KEYS_REQUIRED_FILE,
@@ -13,14 +12,14 @@ import { lockHolder, releaseLock, tryAcquireLock } from '../../storage/data-dir/
 import { readStoredNode } from '../../storage/data-dir/nodes.ts';
 import { findOtherOwner } from '../../storage/data-dir/owner.ts';
 import { FileFlag } from './file-flag.ts';
+import { LockPoll } from './lock-poll.ts';
 import type { NodeControl, OwnNode, RunNode } from './node-control.ts';
 import type { EmbeddedOptions } from './options.ts';
 import { announceCredentials, readOptions, readPublishedOptions } from './options-file.ts';
-import type { NodeConnection, OwnClient } from './own-client.ts';
+import { connectToDirectory, type NodeConnection, type OwnClient } from './own-client.ts';
 import { type ResolvedOptions, SharedOptions } from './shared-options.ts';
 import { watchHolder } from './watch-holder.ts';
 
-const LOCK_POLL_MS = 100;
 const HANDOVER_POLL_MS = 250;
 /** A caller that has not done its part of a handover after this many polls is blocked or paused. */
 const HANDOVER_POLLS_MAX = 50;
@@ -32,10 +31,10 @@ export async function shareNode(
   path: string,
   options: EmbeddedOptions,
   run: RunNode,
-  connecting: Promise<OwnClient>,
 ): Promise<NodeConnection> {
   const { signal } = options;
-  const node = new SharedNode(path, options, run, connecting);
+  const node = new SharedNode(path, options, run);
+  const { connecting } = node;
   const stop = (): Promise<void> => node.stop({ isRemoved: false });
   signal?.addEventListener('abort', stop);
   try {
@@ -55,9 +54,11 @@ export async function shareNode(
 class SharedNode implements NodeControl {
   readonly available: Promise<void>;
   readonly closed: Promise<void>;
+  readonly connecting: Promise<OwnClient>;
   readonly #path: string;
   readonly #options: EmbeddedOptions;
   readonly #stopping = new AbortController();
+  readonly #poll = new LockPoll();
   readonly #shared: SharedOptions;
   /** Held by the caller that is starting the node, or wants to. */
   readonly #claim: FileFlag;
@@ -78,7 +79,8 @@ class SharedNode implements NodeControl {
   /** The node, while this caller runs it. */
   #own: OwnNode | null = null;
 
-  constructor(path: string, options: EmbeddedOptions, run: RunNode, client: Promise<OwnClient>) {
+  constructor(path: string, options: EmbeddedOptions, run: RunNode) {
+    this.connecting = connectToDirectory(path, (isServed) => this.#poll.update(isServed));
     this.#path = path;
     this.#options = options;
     this.#keysRequired = new FileFlag(path, KEYS_REQUIRED_FILE);
@@ -88,7 +90,7 @@ class SharedNode implements NodeControl {
     this.available = new Promise((resolve) => {
       this.#onAvailable = resolve;
     });
-    this.closed = this.#use(run, client).catch((error: unknown) => {
+    this.closed = this.#use(run).catch((error: unknown) => {
       if (error !== this.#stopping.signal.reason) throw error;
     });
     this.closed.catch(() => {}); // `shareNode` or the embedded node reports it.
@@ -104,16 +106,17 @@ class SharedNode implements NodeControl {
 
   async stop(options: { readonly isRemoved: boolean }): Promise<void> {
     this.#stopping.abort();
+    this.#poll.wake();
     await this.#own?.stop(options);
     await this.closed.catch(() => {}); // The caller awaits `closed` for the error.
   }
 
   /** A failure of its own node ends a caller's use, so a node that keeps failing ends each in turn. */
-  async #use(run: RunNode, connecting: Promise<OwnClient>): Promise<void> {
+  async #use(run: RunNode): Promise<void> {
     const { signal } = this.#stopping;
     try {
       for (;;) {
-        const lock = this.#tryLock() ?? (await this.#waitForLock(connecting));
+        const lock = this.#tryLock() ?? (await this.#waitForLock());
         // The removal of a node ends its use normally, in whichever process it ran.
         if (this.#hasReachedNode && !this.isMember()) return releaseLock(lock);
         const started = await this.#start(run, lock).catch((error) => this.#fallBack(error));
@@ -224,19 +227,19 @@ class SharedNode implements NodeControl {
     }).finally(() => clearInterval(timer));
   }
 
-  async #waitForLock(connecting: Promise<OwnClient>): Promise<number> {
-    const { client } = await connecting;
+  async #waitForLock(): Promise<number> {
+    const { client } = await this.connecting;
     const watching = new AbortController();
-    let pause = new AbortController();
     const onReached = (): void => {
       this.#hasReachedNode = true;
-      pause.abort();
+      this.#poll.wake();
     };
     const resolve = (): EmbeddedOptions | null => {
       this.#hasSeenHolder = true;
       return this.#shared.wereApplied ? null : this.#resolve();
     };
     const { signal } = watching;
+    signal.addEventListener('abort', () => this.#poll.wake());
     watchHolder(this.#path, this.#options, { client, signal, resolve, onReached }).catch(
       (error: unknown) => watching.abort(error),
     );
@@ -246,14 +249,13 @@ class SharedNode implements NodeControl {
         signal.throwIfAborted();
         const lock = this.#tryLock();
         if (lock !== null) return lock;
-        if (this.#hasReachedNode && (await this.#requestChanges())) {
+        const isSettled = this.#hasReachedNode && (await this.#requestChanges());
+        if (isSettled) {
           this.#claim.release();
           this.#warnIfKeysAreOff();
           this.#onAvailable();
         }
-        await sleep(LOCK_POLL_MS, undefined, { signal: pause.signal }).catch(() => {
-          pause = new AbortController();
-        });
+        await this.#poll.wait(isSettled);
       }
     } finally {
       watching.abort();

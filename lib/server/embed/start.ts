@@ -7,7 +7,7 @@ import { type EmbeddedNode, embedNode, type Hooks } from './embedded-node.ts';
 import type { OwnNode, RunNode } from './node-control.ts';
 import type { EmbeddedOptions } from './options.ts';
 import { recordOptions } from './options-file.ts';
-import { connectToDirectory, connectWhenRunning, type NodeConnection } from './own-client.ts';
+import { connectWhenRunning, type NodeConnection } from './own-client.ts';
 import { shareNode } from './share.ts';
 import { waitForLock } from './wait-for-lock.ts';
 
@@ -43,7 +43,7 @@ function share(options: EmbeddedOptions, run: RunNode): Promise<NodeConnection> 
   // A deployment may point a link such as `current` elsewhere before this caller takes over.
   const config = { ...options.config, data: realpathSync(options.config.data) };
   const path = join(config.data, `${options.id}`);
-  return shareNode(path, { ...options, config }, run, connectToDirectory(path));
+  return shareNode(path, { ...options, config }, run);
 }
 
 async function runAlone(path: string, options: EmbeddedOptions, run: RunNode): Promise<OwnNode> {

@@ -1,6 +1,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'ava';
+import { connectToDirectory } from '../../../lib/server/embed/own-client.ts';
 import { acquireLock, lockHolder, releaseLock } from '../../../lib/storage/data-dir/lock.ts';
 import { replicate, startNode } from '../../../streams/index.ts';
 import { eventually } from '../../support/wait.ts';
@@ -64,4 +65,19 @@ test('a caller that cannot reach the node says so, and waits for the directory',
   releaseLock(lock);
   await using node = await starting;
   t.like(await node.client.put('a', 1, PATIENT), { rev: 1 });
+});
+
+test('a waiting caller learns that the node has ended before its client is unavailable', async (t) => {
+  const { common } = await planCluster(t);
+  const node = await startNode(common);
+  const reports: { isServed: boolean; state: string }[] = [];
+  const own = await connectToDirectory(join(common.data, '1'), (isServed) =>
+    reports.push({ isServed, state: own.client.state }),
+  );
+  t.teardown(() => own.client.close());
+  await eventually(() => reports.at(-1)?.isServed === true);
+  const count = reports.length;
+  await node.stop();
+  const loss = await eventually(() => reports.slice(count).find((it) => !it.isServed) ?? false);
+  t.is(loss.state, 'ready');
 });

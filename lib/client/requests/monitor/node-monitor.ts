@@ -171,6 +171,7 @@ export class NodeMonitor {
   #updateState(): void {
     const { canReachLeader } = this.#nodes;
     this.states.update(canReachLeader);
+    this.#settings.onServed?.(canReachLeader);
     this.redialer?.update();
     if (canReachLeader || this.#isClosed || this.states.state === 'unavailable') return;
     this.#cancelLeaderlessPoll ??= this.#platform.clock.after(LEADERLESS_POLL_MS, () => {

@@ -19,7 +19,7 @@ import { runStandalone } from './standalone.ts';
 const PROGRAM = fileURLToPath(new URL('./watchers-program.js', import.meta.url));
 /** The time for the clients to connect to every node, and for V8 to finish compiling. */
 const SETTLE_MS = 10_000;
-/** The number of clients in one failover. Each chooses its node at random. */
+/** The number of clients in one failover. */
 const FAILOVER_CLIENTS = 12;
 
 type Side = { readonly build: string; readonly cluster: RaftmqCluster };
@@ -120,7 +120,10 @@ async function measureFailover(
   const leader = await cluster.leaderId();
   const victim = (leader % cluster.addresses.length) + 1;
   const endpoints = cluster.addresses.map(({ client }) => client);
-  const clients = Array.from({ length: FAILOVER_CLIENTS }, () => connect({ endpoints }));
+  // A client watches through its only seed. With a choice, all clients might avoid the victim.
+  const clients = Array.from({ length: FAILOVER_CLIENTS }, (_, i) =>
+    connect({ endpoints: [endpoints[i % endpoints.length] as string] }),
+  );
   const writer = connect({ endpoints: [await cluster.leaderEndpoint()] });
   try {
     const watches = clients.map((client) => client.watch({ key: 'failover' }));

@@ -81,3 +81,13 @@ test('a waiting caller learns that the node has ended before its client is unava
   const loss = await eventually(() => reports.slice(count).find((it) => !it.isServed) ?? false);
   t.is(loss.state, 'ready');
 });
+
+test('a waiting caller whose client is closed no longer relies on its connection', async (t) => {
+  const { common } = await planCluster(t);
+  await using _node = await startNode(common);
+  const reports: boolean[] = [];
+  const own = await connectToDirectory(join(common.data, '1'), (it) => reports.push(it));
+  await eventually(() => reports.at(-1) === true);
+  await own.client.close();
+  t.false(reports.at(-1));
+});

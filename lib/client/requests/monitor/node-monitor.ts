@@ -74,6 +74,7 @@ export class NodeMonitor {
 
   close(): void {
     this.#isClosed = true;
+    this.#settings.onServed?.(false);
     this.poller.close();
     this.schedule.close();
     this.outage.close();
@@ -171,7 +172,7 @@ export class NodeMonitor {
   #updateState(): void {
     const { canReachLeader } = this.#nodes;
     this.states.update(canReachLeader);
-    this.#settings.onServed?.(canReachLeader);
+    this.#settings.onServed?.(canReachLeader && !this.#isClosed);
     this.redialer?.update();
     if (canReachLeader || this.#isClosed || this.states.state === 'unavailable') return;
     this.#cancelLeaderlessPoll ??= this.#platform.clock.after(LEADERLESS_POLL_MS, () => {

@@ -153,6 +153,8 @@ export function countQueueCoverage(
   for (const { ask, answer } of operations) {
     const request = ask as Request;
     if (answer.kind === 'unknown' || namesOtherQueue(request)) continue;
+    // A write that was skipped behind another has had no effect, and its reply has no result.
+    if (answer.kind === 'ok' && answer.reply['skipped']) continue;
     const points =
       answer.kind === 'ok'
         ? (DETECTORS[request.op]?.(request, answer.reply) ?? [])

@@ -12,6 +12,8 @@ import { isQuorum } from './members.ts';
  */
 const LEADER_ELECTION_TIMEOUTS = 20;
 export const CONVERGED_ELECTION_TIMEOUTS = 60;
+/** Besides the read, a segment takes one event loop iteration to apply, and two for a flush. */
+const LOOPS_PER_SEGMENT = 3;
 
 /** The nodes that were healed after the fault phase, with helpers for checking their liveness. */
 export class HealedCluster {
@@ -48,6 +50,18 @@ export class HealedCluster {
     return this.electionTimeouts(LEADER_ELECTION_TIMEOUTS);
   }
 
+  /**
+   * The time that the longest log takes to replay. A node reads one segment at a time, and a simulated
+   * segment may hold a single entry, so a long run without snapshots needs many election timeouts.
+   */
+  get replayMs(): Millis {
+    const { disk, loopMs } = this.sim.plan;
+    const counts = this.healthy.map(
+      ({ storage }) => storage.disk.names.filter((name) => name.endsWith('.wal')).length,
+    );
+    return Math.max(...counts) * (disk.syncMs + LOOPS_PER_SEGMENT * loopMs);
+  }
+
   /** Runs the simulation for `ms`, or until `isDone` returns true. */
   run(ms: Millis, isDone?: () => boolean): Promise<void> {
     return this.sim.run(this.sim.eventQueue.now + ms, isDone);
@@ -76,16 +90,19 @@ export class HealedCluster {
     );
   }
 
-  /** Waits until every healthy node has applied every committed entry. */
-  waitForConvergence(): Promise<void> {
-    return this.waitUntilResolved(this.electionTimeouts(CONVERGED_ELECTION_TIMEOUTS), () =>
-      findConvergenceProblem(this),
-    );
+  /**
+   * Waits until every healthy node has applied every committed entry.
+   *
+   * @param replayMs the additional time for nodes that rebuild their databases after a power failure.
+   */
+  waitForConvergence(replayMs: Millis = 0): Promise<void> {
+    const ms = this.electionTimeouts(CONVERGED_ELECTION_TIMEOUTS) + replayMs;
+    return this.waitUntilResolved(ms, () => findConvergenceProblem(this));
   }
 
   /** Waits for convergence, and then for clients to reconnect to restarted nodes. */
-  async waitUntilReady(): Promise<void> {
-    await this.waitForConvergence();
+  async waitUntilReady(replayMs: Millis = 0): Promise<void> {
+    await this.waitForConvergence(replayMs);
     await this.run(2 * this.sim.plan.network.reconnectMs);
   }
 
@@ -101,9 +118,9 @@ export class HealedCluster {
   }
 
   /** Waits for convergence, and then checks that all databases are equal. */
-  async checkDatabasesEqual(): Promise<void> {
+  async checkDatabasesEqual(replayMs: Millis = 0): Promise<void> {
     const { checker, system } = this.sim;
-    await this.waitForConvergence();
+    await this.waitForConvergence(replayMs);
     for (const { id } of this.healthy) checker.checkHasCommitted(id);
     const digests = this.healthy.map(
       ({ stateMachine }) => stateMachine && system.digest(stateMachine),

@@ -111,7 +111,7 @@ async function checkHealedCluster(cluster: HealedCluster): Promise<void> {
   // If the cluster was upgraded, restart one node with the old version, which must be rejected.
   if (isUpgraded && sim.plan.old.length > 0) leader.version = OLDEST_VERSION;
   for (const node of healthy) node.start();
-  await cluster.checkDatabasesEqual();
+  await cluster.checkDatabasesEqual(cluster.replayMs);
   await cluster.waitUntilReady();
   await checkQueues(cluster);
   await checkLongExpiry(cluster);

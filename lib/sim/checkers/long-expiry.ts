@@ -158,7 +158,7 @@ async function restartNodes(cluster: HealedCluster, prng: Prng): Promise<void> {
   const stop = prng.pick(['kill', 'losePower'] as const);
   for (const node of nodes) node[stop]({ kept: 0, torn: 0 });
   for (const node of nodes) node.start();
-  await cluster.waitUntilReady();
+  await cluster.waitUntilReady(stop === 'losePower' ? cluster.replayMs : 0);
 }
 
 /**

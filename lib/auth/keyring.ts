@@ -15,6 +15,11 @@ export type Keyring = {
   readonly rotationPairs: readonly KeyPair[];
   /** The authorized clients, by public key. */
   readonly clients: ReadonlyMap<string, AuthorizedClient>;
+  /**
+   * The clients whose files have become unusable while the node runs, by public key. They have no
+   * access, but are told to retry, because a client ends its workers and watches after a revocation.
+   */
+  readonly suspended?: ReadonlyMap<string, AuthorizedClient>;
 };
 
 /**
@@ -79,13 +84,34 @@ export function readKeyring(directory: string): Keyring {
  */
 export function reloadKeyring(directory: string, previous: Keyring): LoadedKeyring {
   const { cluster, rotationPairs, hasBadRotationKey, clients, problems } = scanDirectory(directory);
+  const withSuspended = ({ suspended: _, ...keyring }: Keyring): Keyring => {
+    const entries = listUnrevoked(previous, directory, clients);
+    const suspended = new Map(entries.filter(([key]) => !keyring.clients.has(key)));
+    return suspended.size > 0 ? { ...keyring, suspended } : keyring;
+  };
   if (cluster !== null) {
     const pairs = hasBadRotationKey ? previous : { cluster, rotationPairs };
-    return { keyring: { ...pairs, clients }, problems };
+    return { keyring: withSuspended({ ...pairs, clients }), problems };
   }
   const [cause, ...others] = problems;
   const keyring = withoutRevoked(previous, directory, clients);
-  return { keyring, problems: [`this node cannot restart: ${cause}`, ...others] };
+  return {
+    keyring: keyring === previous ? previous : withSuspended(keyring),
+    problems: [`this node cannot restart: ${cause}`, ...others],
+  };
+}
+
+/** Returns the clients of `previous` whose files have neither been removed nor hold another key. */
+function listUnrevoked(
+  previous: Keyring,
+  directory: string,
+  found: Keyring['clients'],
+): readonly (readonly [string, AuthorizedClient])[] {
+  const names = tryParse([], () => new Set(listClientNames(directory)));
+  const usableNames = new Set([...found.values()].map(({ name }) => name));
+  return [...previous.clients, ...(previous.suspended ?? [])].filter(
+    ([key, { name }]) => found.has(key) || ((names?.has(name) ?? true) && !usableNames.has(name)),
+  );
 }
 
 /** A directory in which a node could not start may be unsafe, so it can only revoke keys and roles. */

@@ -15,10 +15,12 @@ import type { Port } from './ports.ts';
 export type Principal = {
   /** Null if the connection's routing ID belongs to no known key. */
   readonly name: string | null;
-  /** Null if the key is revoked or unknown. Such a connection may not do anything. */
+  /** Null if the key is revoked, suspended or unknown. Such a connection may not do anything. */
   readonly role: Role | null;
-  /** The public key, unless it is revoked or unknown. */
+  /** The public key, unless `role` is null. */
   readonly key?: string;
+  /** See `Keyring.suspended`. */
+  readonly isSuspended?: true;
 };
 
 /** The cluster key pair with which to dial a peer, or null for a plaintext connection. */
@@ -90,9 +92,9 @@ export class Authenticator {
 
   /**
    * Replaces the set of authorized keys.
-   * @returns true if a key was revoked. Connections that use it may still be open.
+   * @returns true if a key was revoked or suspended. Connections that use it may still be open.
    */
-  setKeyring({ cluster, rotationPairs, clients }: Keyring): boolean {
+  setKeyring({ cluster, rotationPairs, clients, suspended }: Keyring): boolean {
     const pairs = [cluster, ...rotationPairs];
     this.dialCredentials = this.plain === 'never' ? pairs : [...pairs, null];
     const principals = new Map<string, Principal>();
@@ -101,10 +103,11 @@ export class Authenticator {
       principals.set(key, { name: NODE_NAME, role: 'admin', key });
     let hasRevoked = false;
     for (const [key, entry] of this.#byKey) {
-      if (principals.has(key) || entry.principal.role === null) continue;
-      hasRevoked = true;
+      if (principals.has(key)) continue;
+      const { name, role } = entry.principal;
+      if (role !== null) hasRevoked = true;
       // Keep the name, so that requests on open connections get an error that explains the denial.
-      entry.principal = { name: entry.principal.name, role: null };
+      entry.principal = { name, role: null, ...(suspended?.has(key) && { isSuspended: true }) };
     }
     for (const [key, principal] of principals) {
       const existing = this.#byKey.get(key);
@@ -129,7 +132,8 @@ export class Authenticator {
    */
   authenticate(port: Port, key: string, address: string): Buffer | Principal {
     const entry = this.#byKey.get(key);
-    if (!entry || entry.principal.role === null) return ANONYMOUS;
+    if (!entry) return ANONYMOUS;
+    if (entry.principal.role === null) return entry.principal;
     if (port === 'peer' && !isNode(entry.principal)) return entry.principal;
     // A socket that listens on both families reports an IPv4 address in its IPv6 form.
     const host = Buffer.from(address.replace(/^::ffff:(?=\d+\.)/, ''), 'latin1');

@@ -113,7 +113,9 @@ export class ConnectionGate {
     if (result.role === null) authenticator.reportRejection(port, 'unknown-key', { address, key });
     else authenticator.reportRejection(port, 'no-node', { address, client: result.name });
     const { isCritical } = this.#fileUsage();
-    this.#replyLater(isCritical ? REJECT_DELAY_MS.critical : AUTH_FAILURE_DELAY_MS, request, '400');
+    const delayMs = isCritical ? REJECT_DELAY_MS.critical : AUTH_FAILURE_DELAY_MS;
+    // A suspension disconnects all subscribers. With the status 0, they keep dialing until it ends.
+    this.#replyLater(delayMs, request, result.isSuspended && port === 'events' ? '0' : '400');
   }
 
   #replyLater(delayMs: number, request: ZapRequest, status: string): void {

@@ -289,8 +289,8 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
   'access.refused': {
     by: 'reason',
     'unknown-key':
-      'rejected a connection from {address}: key {key} is not in the clients/ directory of ' +
-      'access.keys; to authorize it, use raftmq keys add',
+      'rejected a connection from {address}: key {key} has no usable file in the clients/ ' +
+      'directory of access.keys; repair its file, or authorize it with raftmq keys add',
     'no-node':
       'rejected client {client} at {address}: the {port} port accepts only the cluster key',
     'no-key': 'rejected a connection to the {port} port: no key was presented',
@@ -304,7 +304,7 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
   },
   'access.denied': {
     by: 'role',
-    null: 'denied {op} for client {client}: its key has been revoked',
+    null: 'denied {op} for client {client}: its key has been revoked, or its file is unusable',
     otherwise: 'denied {op} for client {client}: the role {role} does not allow it',
   },
   'access.failed':

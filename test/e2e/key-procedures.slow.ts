@@ -2,6 +2,7 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import { copyFileSync, cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
 import { readKeyring } from '../../lib/auth/keyring.ts';
@@ -151,4 +152,51 @@ for (const runtime of ['async', 'threaded']) {
       await connect('reports.key_secret').put('a', 2);
     },
   );
+
+  test.serial(`a connected client waits for the repair of its key (${runtime})`, async (t) => {
+    const { keys, connect, client } = await setUp(t, { runtime });
+    const admin = connect('keys/cluster.key_secret');
+    const received = new Set<string>();
+    const worker = client.queue('mail').work(() => void received.add('job'), { onError() {} });
+    const streams = {
+      change: client.watch({ key: 'a' }),
+      message: client.channel('news').subscribe({ onGap() {} }),
+    };
+    const readers = Object.entries(streams).map(async ([name, stream]) => {
+      for await (const _ of stream) received.add(name);
+    });
+    const ended = Promise.allSettled(readers);
+    await Promise.all(Object.values(streams).map(({ ready }) => ready));
+    const file = join(keys, 'clients/shop.key');
+    const valid = readFileSync(file, 'utf8');
+    const breakFile = async (): Promise<void> => {
+      writeFileSync(file, valid.replace('"write"', '"wirte"'));
+      const read = () => client.get('a', { timeoutMs: 1000 }).catch((error) => error.message);
+      await until('the denial', read, (text) =>
+        /cannot use the key file of client shop/.test(text),
+      );
+    };
+
+    await breakFile();
+    await admin.queue('mail').publish(1);
+    await admin.put('a', 1);
+    await admin.channel('news').send(1);
+    // The node rejects each new subscriber after a second.
+    await sleep(3000);
+    t.deepEqual([...received], []);
+
+    writeFileSync(file, valid);
+    const send = () => admin.channel('news').send(2);
+    await until('the job, the change and a message', send, () => received.size === 3);
+    t.false(worker.signal.aborted);
+
+    await breakFile();
+    rmSync(file);
+    for (const result of await ended) t.like(result, { reason: { code: 'UNAUTHORIZED' } });
+    await until(
+      'the end of the worker',
+      async () => worker.signal.reason?.code,
+      (code) => code === 'UNAUTHORIZED',
+    );
+  });
 }

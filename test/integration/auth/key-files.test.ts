@@ -246,6 +246,38 @@ test('a broken key file does not keep a revoked key or role valid', async (t) =>
   t.is(await poll(), null);
 });
 
+test('a client is suspended while its file is unusable, but not once it is revoked', (t) => {
+  const { outputDirectory, keys } = createKeys(t);
+  addClient(keys, 'bob', 'read', { publicFile: null, outputDirectory });
+  const [alice, bob] = [join(keys, 'clients/alice.key'), join(keys, 'clients/bob.key')];
+  const [aliceText, bobText] = [readFileSync(alice), readFileSync(bob)];
+  let { keyring } = loadKeyring(keys);
+  const reloadAfter = (change: () => unknown): string => {
+    change();
+    ({ keyring } = reloadKeyring(keys, keyring));
+    const lists = [keyring.clients, keyring.suspended ?? new Map()];
+    return lists.map((list) => [...list.values()].map(({ name }) => name).sort()).join(' | ');
+  };
+  const secret = join(keys, 'cluster.key_secret');
+  const steps: readonly (readonly [() => unknown, string])[] = [
+    [() => chmodSync(join(keys, 'clients'), 0o777), ' | alice,bob'],
+    [() => chmodSync(join(keys, 'clients'), 0o755), 'alice,bob | '],
+    [() => writeFileSync(alice, ''), 'bob | alice'],
+    // A node without a usable cluster key accepts no key again, so the client keeps waiting.
+    [() => chmodSync(secret, 0o644), 'bob | alice'],
+    [() => writeFileSync(alice, aliceText), 'bob | alice'],
+    [() => chmodSync(secret, 0o600), 'alice,bob | '],
+    [() => writeFileSync(bob, ''), 'alice | bob'],
+    [() => rmSync(bob), 'alice | '],
+    [() => writeFileSync(bob, ''), 'alice | '],
+    [() => rmSync(bob), 'alice | '],
+    [() => writeFileSync(alice, ''), ' | alice'],
+    // The file now has another key, so the earlier one is revoked.
+    [() => writeFileSync(alice, bobText), 'alice | '],
+  ];
+  for (const [change, expected] of steps) t.is(reloadAfter(change), expected, String(change));
+});
+
 test('a node that runs out of file descriptors keeps its client keys', (t) => {
   const auth = new URL('../../../lib/auth', import.meta.url);
   const program = `
@@ -391,7 +423,10 @@ for (const [description, [edit, file, roles]] of Object.entries(BAD_FILES)) {
     const running = readKeyring(keys);
     writeFileSync(join(keys, file), edit(readFileSync(join(keys, 'clients/alice.key'), 'utf8')));
     const started = loadKeyring(keys);
-    t.deepEqual(reloadKeyring(keys, running), started);
+    const { keyring, problems } = reloadKeyring(keys, running);
+    // A suspended key grants nothing, and only a running node has its connections.
+    const { suspended: _, ...granted } = keyring;
+    t.deepEqual({ keyring: granted, problems }, started);
     t.deepEqual(
       [...started.keyring.clients.values()].map(({ role }) => role),
       roles,

@@ -36,7 +36,8 @@ export class UnheardNodes {
     const ports = lasting.map(({ id, events }) => `node ${id} (${events})`).join(', ');
     const message =
       `the messages that are sent through ${ports} do not arrive; open the events port of every ` +
-      'node to this host, or list them all in eventEndpoints';
+      'node to this host, or list them all in eventEndpoints; raftmq health shows whether a ' +
+      "node cannot use this client's key file";
     this.#stall.onFailure(clientError('subscribe', 'UNREACHABLE', message));
     return true;
   }

@@ -110,7 +110,9 @@ export abstract class MemberFeeds<Feed extends NodeFeed> {
     // The first check may come right after the node has started.
     if (this.#unreachableChecks === 1) return;
     const endpoints = (settings.eventEndpoints ?? [...this.feeds.keys()]).join(', ');
-    const message = `no node sends events at ${endpoints}; open those ports, or set eventEndpoints`;
+    const message =
+      `no node sends events at ${endpoints}; open those ports, or set eventEndpoints; ` +
+      "raftmq health shows whether a node cannot use this client's key file";
     const reason = clientError(this.#op, 'UNREACHABLE', message);
     this.#stall.onFailure(reason);
     if (this.#unreachableChecks * CHECK_MS >= (settings.timeoutMs ?? TIMEOUT_MS_DEFAULT))

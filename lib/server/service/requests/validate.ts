@@ -131,6 +131,12 @@ export class Authorizer {
     this.#context.accessMetrics?.countDeniedRequest(role);
     if (name === null) return UNKNOWN_CONNECTION;
     this.#logger.warn('access.denied', { client: name, op, role });
+    if (principal.isSuspended) {
+      return errorReply(
+        'NOT_READY',
+        `this node cannot use the key file of client ${name}; raftmq health says how to repair it`,
+      );
+    }
     const hint =
       role === null
         ? `permission denied: the key of client ${name} has been revoked`

@@ -148,6 +148,8 @@ async function checkRequestsSucceed(
   const version = Math.min(
     ...nodes.map(({ state }) => (state ? committedVersion(state.status) : 0)),
   );
+  // A follower applies a machine's initial state after the leader has acknowledged it.
+  const lacksMachine = nodes.some(({ stateMachine }) => stateMachine?.enabledMachineVersion === 0);
   const prng = derivePrng(plan.seed, 'asked', operationsBefore);
   const requestIds: number[] = [];
   for (let i = 0; i < count; i += 1) {
@@ -171,7 +173,7 @@ async function checkRequestsSucceed(
     mayHaveReachedUncommittedLimit(cluster, committedBefore);
   const allowed = [...EXPECTED_ERRORS, ...leaderErrors, ...(mayBeBusy ? ['BUSY'] : [])];
   for (const { id, ask, answer } of clients.operations.slice(operationsBefore)) {
-    const codes = [...allowed, ...expectedErrors(ask, version)];
+    const codes = [...allowed, ...expectedErrors(ask, version, lacksMachine)];
     const isAllowed = answer.kind === 'rejected' && codes.includes(answer.code);
     if (answer.kind === 'ok' || isAllowed || !requestIds.includes(id)) continue;
     const result = JSON.stringify(answer);

@@ -48,11 +48,17 @@ export function generateVersionedRequest(prng: Prng, parts: RequestParts): KvReq
 /**
  * Returns the codes with which a healthy cluster may reject one of these requests.
  * @param version The lowest cluster version that any node had enabled before the request.
+ * @param lacksMachine Whether a node had not applied the initial state of a machine before the request.
  */
-export function expectedErrors(request: unknown, version: number): readonly string[] {
+export function expectedErrors(
+  request: unknown,
+  version: number,
+  lacksMachine = false,
+): readonly string[] {
   const fields = (request ?? {}) as KvRequest;
   // A member may lack the code, or may not have passed its trial yet.
   if (fields.op === 'machine.enable') return ['BAD_REQUEST'];
+  if (lacksMachine && (fields.op === 'call' || fields.op === 'query')) return ['NOT_READY'];
   const parts = Array.isArray(fields.then) ? fields.then : [fields];
   const isTooNew =
     parts.some((part) => version < requiredVersion(part)) ||

@@ -1,6 +1,9 @@
 /** The checks at the end of a run must accept what a correct cluster does. */
 import test from 'ava';
+import { selectSystem } from '../../../lib/sim/built-in-systems.ts';
 import { findMissedQueuePoints } from '../../../lib/sim/queue-coverage.ts';
+import { runPlan } from '../../../lib/sim/run-seed.ts';
+import { quietPlan } from '../../../lib/sim/scenarios/cluster.ts';
 import { startCluster } from '../../../lib/sim/scenarios/scenario.ts';
 
 test('a node gets the time to replay many small segments, but not to stall', async (t) => {
@@ -39,4 +42,11 @@ test('a write that was skipped behind another reaches no coverage point of queue
     answer: { kind: 'ok' as const, reply: { ok: true, skipped: true, behind: 8, index: 45 } },
   }));
   t.deepEqual(findMissedQueuePoints(operations, []), findMissedQueuePoints([], []));
+});
+
+test('a follower may reject a call until it has applied the initial state of a machine', async (t) => {
+  const MACHINE_SEED = 7;
+  // Without clients, the first request of the final checks enables the machine.
+  const plan = quietPlan(3, { seed: 4, clients: { perConnection: 0 } });
+  t.is((await runPlan(plan, selectSystem(MACHINE_SEED))).violation, null);
 });

@@ -27,7 +27,7 @@ import type {
 } from '../storage/state-machine-hooks.ts';
 import { assert } from '../util/assert.ts';
 import { KvAccounting } from './accounting.ts';
-import { readAppliedVersion, writeAppliedVersion } from './applied-version.ts';
+import { parsingVersion, readAppliedVersion, writeAppliedVersion } from './applied-version.ts';
 import { applyEntries } from './apply.ts';
 import { ChangesRead } from './changes-read.ts';
 import { checkStoredNumbers } from './check-numbers.ts';
@@ -178,6 +178,10 @@ export class KvStateMachine implements NodeStateMachine {
 
   get rev(): number {
     return this.#state.rev;
+  }
+
+  get parsingVersion(): number {
+    return parsingVersion(this.#database);
   }
 
   get logTime(): LogTime {

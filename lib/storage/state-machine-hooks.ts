@@ -49,6 +49,8 @@ export interface BuiltInHooks {
    * meaning, whereas another state machine may use the names that are not reserved.
    */
   readonly isKeyValueDatabase?: boolean | undefined;
+  /** The cluster version at which the next entry is parsed. */
+  readonly parsingVersion?: number | undefined;
   /** Connects a machine from `defineMachine` to the handshake and to `status`. */
   readonly deployment?: Deployment | undefined;
   /** The work queues of the key-value database. It is undefined while a snapshot is installed. */

@@ -12,12 +12,14 @@ import type { RaftStatus } from '../../raft/state/status.ts';
  * to hold it back, the error is therefore `NOT_READY`, which the client retries.
  *
  * @param check validates the request as if the given version were enabled.
+ * @param versionMax applies instead of the committed version if it is lower.
  */
 export function checkVersion(
   status: RaftStatus | null,
   check: (version: number) => ErrorReply | null,
+  versionMax = NEWEST_VERSION,
 ): ErrorReply | null {
-  const version = status ? committedVersion(status) : OLDEST_VERSION;
+  const version = Math.min(status ? committedVersion(status) : OLDEST_VERSION, versionMax);
   const error = check(version);
   if (error === null || !status) return error;
   let requiredVersion = version + 1;

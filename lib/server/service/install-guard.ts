@@ -116,6 +116,10 @@ class InstallGuard implements GuardedStateMachine {
     return this.#current.managedStorage;
   }
 
+  get parsingVersion(): NodeStateMachine['parsingVersion'] {
+    return this.isInstalling ? undefined : this.#real.parsingVersion;
+  }
+
   get queues(): NodeStateMachine['queues'] {
     return this.isInstalling ? undefined : this.#real.queues;
   }

@@ -19,7 +19,7 @@ import type { RequestKind } from './pending.ts';
 
 type Validator = Pick<
   GuardedStateMachine,
-  'route' | 'check' | 'logTime' | 'hasSessions' | 'isInstalling'
+  'route' | 'check' | 'logTime' | 'hasSessions' | 'isInstalling' | 'parsingVersion'
 >;
 
 /** Validates a request and returns its kind, or an error reply if it is invalid. */
@@ -55,7 +55,10 @@ export function classifyRequest(
   }
   // A follower forwards a write to the leader, which checks it too.
   if (route === 'write' && stateMachine.isInstalling && status?.role !== 'leader') return route;
-  return checkVersion(status, (version) => stateMachine.check(request, version)) ?? route;
+  // A restored database keeps the version of its backup until the entry that assigns the cluster ID.
+  const precedesId = route === 'write' && status !== null && needsClusterId(status.configuration);
+  const versionMax = precedesId ? stateMachine.parsingVersion : undefined;
+  return checkVersion(status, (it) => stateMachine.check(request, it), versionMax) ?? route;
 }
 
 function hasSessions(stateMachine: Validator): boolean {

@@ -32,7 +32,7 @@ function runCallbacks(this: AbortSignal): void {
 
 /** Settles like `promise`, or rejects with the reason of `signal` as soon as that aborts. */
 export function abortable<T>(promise: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
-  if (signal === undefined) return promise;
+  if (!signal) return promise;
   return new Promise((resolve, reject) => {
     if (signal.aborted) reject(signal.reason);
     const cancel = onAbort(signal, () => reject(signal.reason));

@@ -98,7 +98,11 @@ export class Updater {
       const attemptMs = clock.now() - startedAtMs;
       const delayMs =
         this.#random() * Math.min(attemptMs * 2 ** conflicts, CONFLICT_BACKOFF_MS_MAX);
-      await deadline.race(new Promise<void>((resolve) => clock.after(delayMs, resolve, true)));
+      let cancelTimer = (): void => {};
+      const backoff = new Promise<void>((resolve) => {
+        cancelTimer = clock.after(delayMs, resolve, true);
+      });
+      await deadline.race(backoff).finally(cancelTimer);
     }
   }
 

@@ -1,4 +1,4 @@
-import { SerialQueue } from '../../../util/serial-queue.ts';
+import { Deadline } from '../../calls/deadline.ts';
 import { abortable, onAbort } from '../../common/abort.ts';
 import type { RaftmqError } from '../../common/error.ts';
 import { hasCode, isTransient } from '../../common/error-policy.ts';
@@ -54,7 +54,8 @@ export class Contender {
   /** Aborts on the transition to a final state. */
   readonly #ended = new AbortController();
   readonly #removals = new Set<Promise<void>>();
-  readonly #valueChanges = new SerialQueue();
+  /** Resolves when all calls of `setValue` so far have ended. */
+  #valueChanges = Promise.resolve();
   #state: ContenderState = 'waiting';
   #entry: LockEntry | null = null;
   #hasJoined = false;
@@ -95,14 +96,16 @@ export class Contender {
   }
 
   /**
-   * Replaces the value of the held key. Concurrent calls take effect in order.
+   * Replaces the value of the held key. Concurrent calls take effect in order, and the wait for an
+   * earlier one counts against `options`.
    * @returns False if the contender is not holding.
    */
   setValue(value: unknown, options: RequestOptions): Promise<boolean> {
-    return this.#valueChanges.run(async () => {
+    const deadline = new Deadline(this.#context.clock, 'proclaim', options);
+    const change = deadline.race(this.#valueChanges).then(async () => {
       if (this.state !== 'holding') return false;
       try {
-        await this.#entry?.setValue(value, options);
+        await this.#entry?.setValue(value, deadline);
         return true;
       } catch (reason) {
         if (hasCode(reason, 'LEASE_EXPIRED')) this.#lose(reason);
@@ -110,6 +113,8 @@ export class Contender {
         return false;
       }
     });
+    this.#valueChanges = Promise.allSettled([this.#valueChanges, change]).then(() => {});
+    return change;
   }
 
   async #report(waiting: Promise<Holding | null>): Promise<Lock | null> {

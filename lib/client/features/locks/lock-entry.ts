@@ -1,4 +1,4 @@
-import { Deadline } from '../../calls/deadline.ts';
+import type { Deadline } from '../../calls/deadline.ts';
 import { collect, readPages } from '../../calls/pages.ts';
 import { onAbort } from '../../common/abort.ts';
 import type { RaftmqError } from '../../common/error.ts';
@@ -242,9 +242,8 @@ export class LockEntry {
   }
 
   /** Replaces the value of the key. It never re-creates a key that was deleted. */
-  async setValue(value: unknown, options: RequestOptions): Promise<void> {
+  async setValue(value: unknown, deadline: Deadline): Promise<void> {
     const { key, lease } = this;
-    const deadline = new Deadline(this.#context.clock, 'proclaim', options);
     for (;;) {
       const condition = { key, expect: { rev: this.rev } };
       // biome-ignore lint/suspicious/noThenProperty: the protocol defines this field name

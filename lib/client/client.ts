@@ -761,6 +761,7 @@ export class Client {
     if (revocations?.size) await revocations.beforeDisconnect?.();
     const feeds = [this.#channels.close(), this.#watches.close(), this.#events.close()];
     await this.#coordinator.close(Promise.all(feeds));
+    this.#coordinator.closure?.finished.abort();
   }
 
   /** Calls `close`, for `await using`. */

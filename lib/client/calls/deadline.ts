@@ -1,9 +1,15 @@
 import { TIMEOUT_MS_DEFAULT } from '../../protocol/client/request.ts';
-import { onAbort } from '../common/abort.ts';
 import type { RaftmqError } from '../common/error.ts';
-import { clientError, isTimeout, type RequestOptions, TIMEOUT_RANGE } from '../common/request.ts';
-import { BlockedTime, CallClock, startTimeout } from '../time/blocked-time.ts';
+import {
+  ABORTED_MESSAGE,
+  clientError,
+  isTimeout,
+  type RequestOptions,
+  TIMEOUT_RANGE,
+} from '../common/request.ts';
+import { BlockedTime, CallClock } from '../time/blocked-time.ts';
 import type { ClientClock } from '../time/clock.ts';
+import { startWait, type WaitEnd } from '../time/wait.ts';
 
 /**
  * Applies one `timeoutMs` and one `signal` to a call that makes several requests. Its own errors
@@ -50,11 +56,11 @@ export class Deadline {
    */
   requestOptions(): RequestOptions {
     const signal = this.#signal;
-    if (signal?.aborted) throw this.#abortError();
+    if (signal?.aborted) throw this.#error('ABORTED');
     if (this.#timeoutMs === undefined) return { signal };
     const usedMs = this.#callClock.read(this.clock.now()) - this.#startedAtMs;
     const timeoutMs = Math.ceil(this.#timeoutMs - Math.max(0, usedMs));
-    if (timeoutMs <= 0) throw this.#timeoutError();
+    if (timeoutMs <= 0) throw this.#error('TIMEOUT');
     return { timeoutMs, signal };
   }
 
@@ -67,33 +73,22 @@ export class Deadline {
     this.#callClock.onAttempt(this.clock.now());
     this.#firstConflictAtMs ??= this.clock.now();
     const isOverdue = this.clock.now() - this.#firstConflictAtMs >= TIMEOUT_MS_DEFAULT;
-    if (isOverdue && !this.hasTimeout) throw this.#timeoutError();
+    if (isOverdue && !this.hasTimeout) throw this.#error('TIMEOUT');
   }
 
   /** Settles like `promise`, or rejects as soon as the call times out or is aborted. */
   race<T>(promise: Promise<T>): Promise<T> {
     if (this.#timeoutMs === undefined && this.#signal === undefined) return promise;
-    let cancelTimer: (() => void) | undefined;
-    let stopListening: (() => void) | undefined;
+    let stop: (() => void) | undefined;
     return new Promise<T>((resolve, reject) => {
       promise.then(resolve, reject);
-      const { timeoutMs, signal } = this.requestOptions();
-      if (timeoutMs)
-        cancelTimer = startTimeout(this.clock, timeoutMs, () => reject(this.#timeoutError()), {
-          keepsAlive: true,
-        });
-      stopListening = signal && onAbort(signal, () => reject(this.#abortError()));
-    }).finally(() => {
-      cancelTimer?.();
-      stopListening?.();
-    });
+      const limits = { ...this.requestOptions(), keepsAlive: true };
+      stop = startWait(this.clock, limits, (end) => reject(this.#error(end)));
+    }).finally(() => stop?.());
   }
 
-  #abortError(): RaftmqError {
-    return clientError(this.#op, 'ABORTED', 'the call was aborted by its signal');
-  }
-
-  #timeoutError(): RaftmqError {
+  #error(end: WaitEnd): RaftmqError {
+    if (end === 'ABORTED') return clientError(this.#op, end, ABORTED_MESSAGE);
     const cause =
       this.#conflictedKey === null
         ? ''

@@ -1,10 +1,10 @@
 import type { Raw } from '../../protocol/msgpack/raw.ts';
-import { onAbort } from '../common/abort.ts';
 import { type ClientErrorReply, clientErrorReply, RaftmqError } from '../common/error.ts';
 import { ABORTED_MESSAGE, type RequestOptions } from '../common/request.ts';
 import type { PendingLimits } from '../requests/pending-limits.ts';
-import { BlockedTime, CallClock, startTimeout } from '../time/blocked-time.ts';
+import { BlockedTime, CallClock } from '../time/blocked-time.ts';
 import type { ClientClock } from '../time/clock.ts';
+import { startWait } from '../time/wait.ts';
 
 const ABORTED = clientErrorReply('ABORTED', ABORTED_MESSAGE);
 
@@ -32,8 +32,8 @@ export class WaitingCall<Result> {
   readonly #limits: PendingLimits;
   #resolve!: (result: Result) => void;
   #reject!: (reason: unknown) => void;
-  #cancelTimer: (() => void) | undefined;
-  #stopListening: (() => void) | undefined;
+  #cancelGrace: (() => void) | undefined;
+  #stopWait: (() => void) | undefined;
 
   /** @throws {RaftmqError} With code `TOO_MANY_PENDING`. */
   constructor(
@@ -58,14 +58,10 @@ export class WaitingCall<Result> {
       this.#resolve = resolve;
       this.#reject = reject;
     });
-    if (timeoutMs) {
-      const isUnsent = (): boolean => !this.isSent;
-      this.#cancelTimer = startTimeout(clock, timeoutMs, () => this.#onTimeout(clock), {
-        isUnsent,
-      });
-    }
-    if (signal?.aborted) this.fail(ABORTED);
-    else if (signal) this.#stopListening = onAbort(signal, () => this.fail(ABORTED));
+    if (!timeoutMs && !signal) return;
+    this.#stopWait = startWait(clock, { timeoutMs, signal, isUnsent: () => !this.isSent }, (end) =>
+      end === 'TIMEOUT' ? this.#onTimeout(clock) : this.fail(ABORTED),
+    );
   }
 
   resolve(result: Result): void {
@@ -86,7 +82,7 @@ export class WaitingCall<Result> {
     const { subject, sentGraceMs } = this.#kind;
     const message = `${subject} was not published within ${this.timeoutMs} ms`;
     const fail = (): void => this.fail(clientErrorReply('TIMEOUT', message));
-    if (this.isSent && sentGraceMs > 0) this.#cancelTimer = clock.after(sentGraceMs, fail);
+    if (this.isSent && sentGraceMs > 0) this.#cancelGrace = clock.after(sentGraceMs, fail);
     else fail();
   }
 
@@ -94,8 +90,8 @@ export class WaitingCall<Result> {
     if (this.isSettled) return false;
     this.isSettled = true;
     this.#limits.update(this.bytes, -1);
-    this.#cancelTimer?.();
-    this.#stopListening?.();
+    this.#cancelGrace?.();
+    this.#stopWait?.();
     return true;
   }
 }

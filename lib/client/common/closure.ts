@@ -8,6 +8,8 @@ export class Closure {
   revocations: Revocations | null = null;
   /** See features/queues/finish-jobs.ts. */
   finishJobs: ((waitMs: number) => Promise<void>) | null = null;
+  /** Aborts after the client has closed, to end the calls that are between two attempts. */
+  readonly finished = new AbortController();
 
   constructor(client: object) {
     closures.set(client, this);

@@ -72,7 +72,7 @@ export type SubmitOptions = RawRequestOptions & {
 /** The default options. Requests that use this exact object skip option validation. */
 export const NO_OPTIONS: RequestOptions = {};
 
-export const ABORTED_MESSAGE = 'the request was aborted by its signal';
+export const ABORTED_MESSAGE = 'the call was aborted by its signal';
 
 /** The valid range of a timeout, for error messages. */
 export const TIMEOUT_RANGE = `an integer from 1 to ${TIMEOUT_MS_MAX} ms`;

@@ -7,7 +7,6 @@ const SAMPLE_GAP_MS_MAX = 2 * SAMPLE_MS;
 
 const METERS = new WeakMap<ClientClock, BlockedTime>();
 
-type TimeoutOptions = { readonly isUnsent?: () => boolean; readonly keepsAlive?: boolean };
 type Activity = { readonly isBusy: boolean };
 
 /** Measures the time for which the event loop is blocked while calls are pending. */
@@ -78,28 +77,4 @@ export class CallClock {
   read(nowMs: number): number {
     return nowMs - ((this.#blockedMsAtAttempt ?? this.#meter.read(nowMs)) - this.#blockedMsAtStart);
   }
-}
-
-/**
- * Runs `task` after `ms`, and makes up for the time in which the event loop was blocked meanwhile. It
- * does so once, and again as long as `isUnsent` returns true. Returns a function that cancels the task.
- */
-export function startTimeout(
-  clock: ClientClock,
-  ms: number,
-  task: () => void,
-  { isUnsent, keepsAlive }: TimeoutOptions = {},
-): () => void {
-  const meter = BlockedTime.of(clock);
-  meter.measure();
-  const callClock = new CallClock(meter, clock.now());
-  const dueMs = clock.now() + ms;
-  const extend = (): void => {
-    const leftMs = dueMs - callClock.read(clock.now());
-    if (leftMs < 1) task();
-    else cancel = clock.after(Math.min(leftMs, ms), onExtensionEnded, keepsAlive);
-  };
-  const onExtensionEnded = (): void => (isUnsent?.() ? extend() : task());
-  let cancel = clock.after(ms, extend, keepsAlive);
-  return () => cancel();
 }

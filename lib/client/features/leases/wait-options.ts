@@ -1,9 +1,10 @@
 import { OPERATIONS } from '../../../protocol/client/operations.ts';
-import { checkArgument, checkOptions } from '../../calls/validate.ts';
-import { onAbort } from '../../common/abort.ts';
-import { clientError } from '../../common/request.ts';
-import { startTimeout } from '../../time/blocked-time.ts';
-import { type ClientClock, TIMER_MS_MAX } from '../../time/clock.ts';
+import { checkArgument, checkOptions, REQUEST_OPTIONS } from '../../calls/validate.ts';
+import { describeClosed } from '../../common/closure.ts';
+import { ABORTED_MESSAGE, clientError } from '../../common/request.ts';
+import { TIMER_MS_MAX } from '../../time/clock.ts';
+import { startWait } from '../../time/wait.ts';
+import type { RecipeEnvironment } from './environment.ts';
 
 /** The options of `lock`, `tryLock` and `campaign`. */
 export type WaitOptions = {
@@ -21,29 +22,39 @@ export type WaitOptions = {
 export const DEFAULT_TTL_MS = 10_000;
 const WAIT_TIMEOUT = { type: 'uint', min: 1, max: TIMER_MS_MAX } as const;
 
-/** A wait that ends early when `signal` aborts. Call `dispose` once the wait is over. */
-export type Wait = { readonly signal: AbortSignal; readonly dispose: () => void };
+type WaitSpec = {
+  readonly op: string;
+  readonly describeTimeout: () => string;
+  /** A lock or an election accepts `ttlMs`, and rejects with the reason of its signal. */
+  readonly isLock?: boolean;
+  /** Ends the wait with `CLOSED`. The default aborts after the client has closed. */
+  readonly closed?: AbortSignal;
+};
 
 /**
- * Validates the options, and combines their `signal` and `timeoutMs` into one signal.
- * @throws {RaftmqError} With code `BAD_REQUEST`, or the reason of a signal that has aborted.
+ * Validates the options of a call that has no timeout by default, and runs `action` with a signal
+ * whose reason is the call's error. The action decides when to reject, so that it can clean up first.
  */
-export function startWait(clock: ClientClock, op: string, options: WaitOptions): Wait {
-  checkOptions(op, options, ['ttlMs', 'timeoutMs', 'signal']);
+export async function runWait<T>(
+  { clock, closure }: RecipeEnvironment,
+  { op, describeTimeout, isLock, closed = closure?.finished.signal }: WaitSpec,
+  options: WaitOptions,
+  action: (signal: AbortSignal) => Promise<T>,
+): Promise<T> {
+  checkOptions(op, options, isLock ? ['ttlMs', ...REQUEST_OPTIONS] : REQUEST_OPTIONS);
   const { ttlMs, timeoutMs, signal } = options;
-  if (ttlMs !== undefined) checkArgument(op, 'ttlMs', ttlMs, OPERATIONS.put.args.ttl);
-  if (timeoutMs !== undefined) checkArgument(op, 'timeoutMs', timeoutMs, WAIT_TIMEOUT);
-  signal?.throwIfAborted();
-  const controller = new AbortController();
-  const cancelListener = signal && onAbort(signal, () => controller.abort(signal.reason));
-  const timeOut = (): void => {
-    const message = `the wait timed out after ${timeoutMs} ms; try again, or raise the timeout`;
-    controller.abort(clientError(op, 'TIMEOUT', message));
-  };
-  const cancelTimer = timeoutMs === undefined ? undefined : startTimeout(clock, timeoutMs, timeOut);
-  const dispose = (): void => {
-    cancelListener?.();
-    cancelTimer?.();
-  };
-  return { signal: controller.signal, dispose };
+  if (ttlMs != null) checkArgument(op, 'ttlMs', ttlMs, OPERATIONS.put.args.ttl);
+  if (timeoutMs != null) checkArgument(op, 'timeoutMs', timeoutMs, WAIT_TIMEOUT);
+  const ended = new AbortController();
+  const stop = startWait(clock, { timeoutMs, signal, closed }, (end) => {
+    if (end === 'TIMEOUT') ended.abort(clientError(op, end, describeTimeout()));
+    else if (end === 'CLOSED') ended.abort(clientError(op, end, describeClosed(closure)));
+    else ended.abort(isLock ? signal?.reason : clientError(op, end, ABORTED_MESSAGE));
+  });
+  try {
+    ended.signal.throwIfAborted();
+    return await action(ended.signal);
+  } finally {
+    stop();
+  }
 }

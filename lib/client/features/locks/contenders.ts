@@ -74,7 +74,7 @@ export class Contenders {
   /** Releases all contenders, and waits a bounded time for their keys to be deleted. */
   async close(isJoining: () => boolean = () => false): Promise<void> {
     this.#isClosed = true;
-    const reason = clientError('lock', 'CLOSED', 'the client was closed');
+    const reason = clientError('lock', 'CLOSED', describeClosed(this.context.closure));
     // Waiters leave first, newest first, so that none of them moves to the head of its queue.
     const contenders = [...this.#unfinished].reverse();
     for (const contender of contenders) if (contender.state === 'waiting') contender.stop(reason);

@@ -1,10 +1,11 @@
 import { Deadline } from '../../calls/deadline.ts';
 import { checkOptions, encodeValue, REQUEST_OPTIONS } from '../../calls/validate.ts';
-import { abortable, interruptible, onAbort } from '../../common/abort.ts';
+import { abortable, interruptible } from '../../common/abort.ts';
 import { hasCode } from '../../common/error-policy.ts';
 import { clientError, type RequestOptions } from '../../common/request.ts';
 import { retry } from '../../time/retry.ts';
-import { startWait, type WaitOptions } from '../leases/wait-options.ts';
+import { startWait } from '../../time/wait.ts';
+import type { WaitOptions } from '../leases/wait-options.ts';
 import { type Candidate, CandidateList } from './candidate-list.ts';
 import type { Contender } from './contender.ts';
 import type { Contenders } from './contenders.ts';
@@ -45,9 +46,8 @@ export class Election<Value = unknown> {
    */
   async campaign(value: Value, options: WaitOptions = {}): Promise<Lock> {
     const encoded = encodeValue(KIND, value);
-    const { signal, dispose } = startWait(this.#contenders.context.clock, KIND, options);
     const resigned = this.#resignation.signal;
-    try {
+    return await this.#queue.wait(options, async (signal) => {
       while (this.#contender?.state === 'waiting' || this.#contender?.state === 'holding') {
         const leadership = await abortable(this.#share(this.#contender, encoded, signal), signal);
         resigned.throwIfAborted();
@@ -55,9 +55,7 @@ export class Election<Value = unknown> {
       }
       this.#contender = this.#queue.join(encoded, options.ttlMs, signal);
       return (await this.#contender.acquired) as Lock;
-    } finally {
-      dispose();
-    }
+    });
   }
 
   /** Waits for an earlier campaign and replaces its value. Returns null if that campaign ends. */
@@ -134,12 +132,13 @@ export class Election<Value = unknown> {
   ): AsyncGenerator<ElectionLeader<Value> | null, void, undefined> {
     checkOptions(KIND, options, ['signal']);
     this.#contenders.checkOpen(KIND);
-    if (options.signal?.aborted) return;
-    const stopListening = options.signal && onAbort(options.signal, () => controller.abort());
+    const { clock, closure } = this.#contenders.context;
+    const limits = { signal: options.signal, closed: closure?.finished.signal };
+    const stop = startWait(clock, limits, () => controller.abort());
     try {
-      yield* this.#followChanges(controller.signal);
+      if (!controller.signal.aborted) yield* this.#followChanges(controller.signal);
     } finally {
-      stopListening?.();
+      stop();
     }
   }
 

@@ -4,7 +4,7 @@ import { hasCode } from '../../common/error-policy.ts';
 import type { RangeResult } from '../../common/operations.ts';
 import { clientError } from '../../common/request.ts';
 import { retry } from '../../time/retry.ts';
-import { DEFAULT_TTL_MS, startWait, type WaitOptions } from '../leases/wait-options.ts';
+import { DEFAULT_TTL_MS, runWait, type WaitOptions } from '../leases/wait-options.ts';
 import type { Contender } from './contender.ts';
 import type { Contenders } from './contenders.ts';
 import type { Lock } from './lock.ts';
@@ -35,29 +35,28 @@ export class WaitQueue {
 
   /** Joins the queue with a key that holds `value`, and waits until that key is the oldest. */
   async acquire(value: unknown, options: WaitOptions): Promise<Lock> {
-    const wait = startWait(this.#contenders.context.clock, this.#kind, options);
-    try {
-      return (await this.join(value, options.ttlMs, wait.signal).acquired) as Lock;
-    } finally {
-      wait.dispose();
-    }
+    const join = (signal: AbortSignal) => this.join(value, options.ttlMs, signal).acquired;
+    return (await this.wait(options, join)) as Lock;
   }
 
   /** Acquires the lock if the queue is empty. It retries in an outage only if it has `timeoutMs`. */
   async tryAcquire(options: WaitOptions): Promise<Lock | null> {
-    const { signal, dispose } = startWait(this.#contenders.context.clock, this.#kind, options);
-    try {
-      const lock = await this.#tryJoin(options, signal);
-      this.#contenders.recordAttempt(this.prefix, lock === null);
-      return lock;
-    } finally {
-      dispose();
-    }
+    const lock = await this.wait(options, (signal) => this.#tryJoin(options, signal));
+    this.#contenders.recordAttempt(this.prefix, lock === null);
+    return lock;
+  }
+
+  /** Runs `action` with a signal that aborts when the call times out or is aborted. */
+  wait<T>(options: WaitOptions, action: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    const describeTimeout = (): string =>
+      `the wait timed out after ${options.timeoutMs} ms; try again, or raise the timeout`;
+    const spec = { op: this.#kind, describeTimeout, isLock: true };
+    return runWait(this.#contenders.context, spec, options, action);
   }
 
   async #tryJoin({ ttlMs, timeoutMs }: WaitOptions, signal: AbortSignal): Promise<Lock | null> {
     const { client, clock } = this.#contenders.context;
-    const retries = timeoutMs !== undefined;
+    const retries = timeoutMs != null;
     const readHead = () => client.request('range', { prefix: this.prefix, limit: 1 }, { signal });
     const isTaken = async (): Promise<boolean> => {
       const head = retries ? retry(clock, { stall: null, signal }, readHead) : readHead();

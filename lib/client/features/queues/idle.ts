@@ -1,13 +1,11 @@
 import type { QueueSummary } from '../../../storage/queue-hooks.ts';
-import { checkArgument, checkOptions, REQUEST_OPTIONS } from '../../calls/validate.ts';
-import { abortable, onAbort } from '../../common/abort.ts';
-import { describeClosed } from '../../common/closure.ts';
-import { clientError, type RequestOptions } from '../../common/request.ts';
-import { sleep, TIMER_MS_MAX } from '../../time/clock.ts';
+import { abortable } from '../../common/abort.ts';
+import type { RequestOptions } from '../../common/request.ts';
+import { sleep } from '../../time/clock.ts';
 import { retry } from '../../time/retry.ts';
+import { runWait } from '../leases/wait-options.ts';
 import type { Queues } from './queues.ts';
 
-const TIMEOUT = { type: 'uint', min: 1, max: TIMER_MS_MAX } as const;
 /** The interval is a share of the time so far, so a short wait ends promptly and a long one is cheap. */
 const POLL = { share: 0.1, minMs: 2, maxMs: 1000 };
 /** A call without a timeout says what it is waiting for after this time without progress. */
@@ -19,33 +17,19 @@ export async function waitUntilIdle(
   queue: string,
   options: RequestOptions,
 ): Promise<void> {
-  checkOptions('idle', options, REQUEST_OPTIONS);
-  const { timeoutMs, signal } = options;
-  if (timeoutMs != null) checkArgument('idle', 'timeoutMs', timeoutMs, TIMEOUT);
   queues.checkOpen('idle');
-  const ended = new AbortController();
-  const end = (code: 'ABORTED' | 'CLOSED' | 'TIMEOUT', message: string): void =>
-    ended.abort(clientError('idle', code, message));
+  const warnIfStuck = watchProgress(queues, queue);
   let last: QueueSummary | null = null;
-  const warnIfStuck = timeoutMs ? null : watchProgress(queues, queue);
-  const abort = (): void => end('ABORTED', 'the call was aborted by its signal');
-  const expire = (): void =>
-    end('TIMEOUT', `the queue ${queue} was not idle within ${timeoutMs} ms; ${explain(last)}`);
-  if (signal?.aborted) abort();
-  const cleanups = [
-    signal && onAbort(signal, abort),
-    onAbort(queues.closed, () => end('CLOSED', describeClosed(queues.environment.closure))),
-    timeoutMs ? queues.environment.clock.after(Number(timeoutMs), expire) : null,
-  ];
-  try {
-    const polling = poll(queues, queue, ended.signal, (summary) => {
-      last = summary;
-      warnIfStuck?.(summary);
-    });
-    await abortable(polling, ended.signal);
-  } finally {
-    for (const cleanup of cleanups) cleanup?.();
-  }
+  const onRead = (summary: QueueSummary): void => {
+    last = summary;
+    if (!options.timeoutMs) warnIfStuck(summary);
+  };
+  const describeTimeout = (): string =>
+    `the queue ${queue} was not idle within ${options.timeoutMs} ms; ${explain(last)}`;
+  const spec = { op: 'idle', describeTimeout, closed: queues.closed };
+  await runWait(queues.environment, spec, options, (signal) =>
+    abortable(poll(queues, queue, signal, onRead), signal),
+  );
 }
 
 /**

@@ -1,13 +1,12 @@
 import { QUEUE_OPERATIONS } from '../../../protocol/client/queue-operations.ts';
-import { checkArgument, checkOptions, REQUEST_OPTIONS } from '../../calls/validate.ts';
-import { onAbort } from '../../common/abort.ts';
-import { clientError, type RequestOptions } from '../../common/request.ts';
-import { TIMER_MS_MAX } from '../../time/clock.ts';
+import { checkArgument } from '../../calls/validate.ts';
+import { abortable } from '../../common/abort.ts';
+import { NO_OPTIONS, type RequestOptions } from '../../common/request.ts';
 import { retry } from '../../time/retry.ts';
+import { runWait } from '../leases/wait-options.ts';
 import type { Queues } from './queues.ts';
 
 const OP = 'queue.result';
-const TIMEOUT = { type: 'uint', min: 1, max: TIMER_MS_MAX } as const;
 /** A node does not learn that a caller has given up, so it holds a request only for this long. */
 const WAIT_MS = 60_000;
 
@@ -19,42 +18,27 @@ export async function waitForResult(
   options: RequestOptions,
 ): Promise<unknown> {
   checkArgument(OP, 'id', id, QUEUE_OPERATIONS[OP].args.job);
-  checkOptions(OP, options, REQUEST_OPTIONS);
-  const { timeoutMs, signal } = options;
-  if (timeoutMs != null) checkArgument(OP, 'timeoutMs', timeoutMs, TIMEOUT);
-  const args = { queue, job: id, wait: Math.min(WAIT_MS, Number(timeoutMs ?? WAIT_MS)) };
-  // A controller costs more than the request.
-  if (!timeoutMs && !signal) return await request(queues, args, undefined);
-  const ended = new AbortController();
-  const abort = (): void =>
-    ended.abort(clientError(OP, 'ABORTED', 'the call was aborted by its signal'));
-  const expire = (): void => {
-    const message = `job ${id} of the queue ${queue} had no result within ${timeoutMs} ms; it may still complete, so wait again, or check its state`;
-    ended.abort(clientError(OP, 'TIMEOUT', message));
+  const { clock, stalls, closure } = queues.environment;
+  const stall = stalls.track('result', `waiting for a result of the queue ${queue}`);
+  const request = async (signal: AbortSignal | undefined): Promise<unknown> => {
+    const args = { queue, job: id, wait: Math.min(WAIT_MS, Number(options.timeoutMs ?? WAIT_MS)) };
+    const send = () => queues.sendWaiting(OP, args, signal);
+    for (;;) {
+      queues.checkOpen(OP);
+      const reply = await retry(clock, { stall, signal }, send);
+      if (reply['completed']) return reply['value'];
+    }
   };
-  if (signal?.aborted) abort();
-  const stopListening = signal && onAbort(signal, abort);
-  const cancelTimer = timeoutMs ? queues.environment.clock.after(Number(timeoutMs), expire) : null;
-  try {
-    return await request(queues, args, ended.signal);
-  } catch (reason) {
-    throw ended.signal.aborted ? ended.signal.reason : reason;
-  } finally {
-    stopListening?.();
-    cancelTimer?.();
+  // The controller of `runWait` costs more than the request, so a call without options has none.
+  if (options === NO_OPTIONS) {
+    return await request(closure?.finished.signal).catch((reason: unknown) => {
+      if (closure?.finished.signal.aborted) queues.checkOpen(OP);
+      throw reason;
+    });
   }
-}
-
-async function request(
-  queues: Queues,
-  args: { readonly queue: string },
-  signal: AbortSignal | undefined,
-): Promise<unknown> {
-  const { clock, stalls } = queues.environment;
-  const stall = stalls.track('result', `waiting for a result of the queue ${args.queue}`);
-  for (;;) {
-    queues.checkOpen(OP);
-    const reply = await retry(clock, { stall, signal }, () => queues.sendWaiting(OP, args, signal));
-    if (reply['completed']) return reply['value'];
-  }
+  const describeTimeout = (): string =>
+    `job ${id} of the queue ${queue} had no result within ${options.timeoutMs} ms; it may still complete, so wait again, or check its state`;
+  return await runWait(queues.environment, { op: OP, describeTimeout }, options, (signal) =>
+    abortable(request(signal), signal),
+  );
 }

@@ -2,10 +2,9 @@ import { TIMEOUT_MS_DEFAULT } from '../../protocol/client/request.ts';
 import type { RaftmqError } from '../common/error.ts';
 import {
   ABORTED_MESSAGE,
+  checkTimeout,
   clientError,
-  isTimeout,
   type RequestOptions,
-  TIMEOUT_RANGE,
 } from '../common/request.ts';
 import { BlockedTime, CallClock } from '../time/blocked-time.ts';
 import type { ClientClock } from '../time/clock.ts';
@@ -30,8 +29,7 @@ export class Deadline {
    * @throws {RaftmqError} If the timeout is invalid.
    */
   constructor(clock: ClientClock, op: string, { timeoutMs, signal }: RequestOptions) {
-    if (timeoutMs != null && !isTimeout(timeoutMs))
-      throw clientError(op, 'BAD_REQUEST', `timeout must be ${TIMEOUT_RANGE}`);
+    checkTimeout(op, timeoutMs);
     this.clock = clock;
     this.#startedAtMs = clock.now();
     const meter = BlockedTime.of(clock);

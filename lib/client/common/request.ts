@@ -83,6 +83,12 @@ export function isTimeout(timeoutMs: unknown): timeoutMs is number {
   );
 }
 
+/** @throws {RaftmqError} With code `BAD_REQUEST` if the option is set and invalid. */
+export function checkTimeout(op: string, timeoutMs: unknown): void {
+  if (timeoutMs != null && !isTimeout(timeoutMs))
+    throw clientError(op, 'BAD_REQUEST', `timeoutMs must be ${TIMEOUT_RANGE}`);
+}
+
 /** Creates a `rejected` error for a failure that the client detected itself. */
 export function clientError(
   op: string,

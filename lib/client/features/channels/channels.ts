@@ -4,11 +4,10 @@ import { type CallKind, WaitingCall } from '../../calls/waiting-call.ts';
 import { describeClosed } from '../../common/closure.ts';
 import { resolveSubscribeOptions, type SubscribeOptions } from '../../common/options.ts';
 import {
+  checkTimeout,
   clientError,
-  isTimeout,
   NO_OPTIONS,
   type RequestOptions,
-  TIMEOUT_RANGE,
 } from '../../common/request.ts';
 import { createValueLimits, type PendingLimits } from '../../requests/pending-limits.ts';
 import type { FeedContext } from '../feeds/context.ts';
@@ -42,8 +41,7 @@ export class Channels {
     const { closure, platform } = this.#context;
     if (this.#isClosed) throw clientError(CHANNEL_SEND, 'CLOSED', describeClosed(closure));
     if (options !== NO_OPTIONS) checkOptions(CHANNEL_SEND, options, REQUEST_OPTIONS);
-    if (options.timeoutMs != null && !isTimeout(options.timeoutMs))
-      throw clientError(CHANNEL_SEND, 'BAD_REQUEST', `timeoutMs must be ${TIMEOUT_RANGE}`);
+    checkTimeout(CHANNEL_SEND, options.timeoutMs);
     const encoded = encodeValue(CHANNEL_SEND, value);
     const message = new WaitingCall<void>(SEND, encoded, options, this.#limits, platform.clock);
     this.#sender ??= new ChannelSender(

@@ -10,13 +10,7 @@ import {
 } from '../../calls/job-options.ts';
 import { checkArgument, checkOptions, REQUEST_OPTIONS } from '../../calls/validate.ts';
 import { isOptionsObject } from '../../common/options.ts';
-import {
-  type Arguments,
-  clientError,
-  isTimeout,
-  NO_OPTIONS,
-  TIMEOUT_RANGE,
-} from '../../common/request.ts';
+import { type Arguments, checkTimeout, clientError, NO_OPTIONS } from '../../common/request.ts';
 import { resolveDelay } from './delay.ts';
 import type { PublishOptions } from './types.ts';
 
@@ -69,8 +63,7 @@ export function resolvePublishOptions(options: PublishOptions): JobArguments {
   if (key != null) checkArgument(op, 'key', key, PUBLISH.key);
   if (maxAttempts != null) checkArgument(op, 'maxAttempts', maxAttempts, PUBLISH.maxAttempts);
   if (repeat != null) checkArgument(op, 'repeat', repeat, PUBLISH.repeat);
-  if (options.timeoutMs != null && !isTimeout(options.timeoutMs))
-    throw clientError(op, 'BAD_REQUEST', `timeout must be ${TIMEOUT_RANGE}`);
+  checkTimeout(op, options.timeoutMs);
   const problem = findJobProblem(options);
   if (problem !== null) throw clientError(op, 'BAD_REQUEST', problem);
   // Older clusters reject the newer arguments even if they have their default values.

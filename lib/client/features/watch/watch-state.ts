@@ -250,7 +250,7 @@ export class WatchState {
     const gap = reply && 'gaps' in reply ? findGap(reply.gaps, this.deliveredRev ?? 0) : null;
     if (gap) this.#onSkippedRev(gap);
     else if (reply !== null && 'at' in reply) this.#onSuccess(query, reply, nowMs);
-    else if (reply?.oldest !== undefined) this.#onCompacted(reply.oldest);
+    else if (reply?.oldest !== undefined) this.#onCompacted(reply.oldest, nowMs);
     else if (reply !== null && policyOf(reply.code).recovery === 'fatal') this.#fail(reply);
     else {
       this.#pausedUntilMs = nowMs + RETRY_DELAY_MS;
@@ -284,11 +284,19 @@ export class WatchState {
     this.#needsLinearizableRead = false;
   }
 
-  #onCompacted(oldest: number): void {
+  #onCompacted(oldest: number, nowMs: number): void {
     // Ignore the error if events filled the gap while the query was in flight.
     if (this.deliveredRev === null || this.deliveredRev >= oldest) return;
-    if (this.#options.key === null) this.#onChangesLost(oldest);
+    // A reply can overtake the events, which need no history. If they do not arrive, the watch
+    // counts as behind and asks again.
+    if (this.#isFollowingEvents) this.observeClusterRev(oldest, nowMs);
+    else if (this.#options.key === null) this.#onChangesLost(oldest);
     else this.#compactedTo = oldest;
+  }
+
+  /** Whether the watch is subscribed and knows of no revision that it has missed. */
+  get #isFollowingEvents(): boolean {
+    return this.#isSubscribed && this.#sequencer?.latestRev === this.deliveredRev;
   }
 
   /** Skips the compacted changes if the watched key is older than all of them. */

@@ -1,11 +1,30 @@
 import { once } from 'node:events';
 import test from 'ava';
+import type { Client } from '../../../lib/client/client.ts';
+import type { ActiveWatch } from '../../../lib/client/features/watch/watch.ts';
 import { HttpCaller, type ServerEvent } from '../../support/http-caller.ts';
-import { eventually } from '../../support/wait.ts';
+import { eventually, withTimeout } from '../../support/wait.ts';
 import { startGateway } from './fixture.ts';
 
 const listKeys = (events: readonly ServerEvent[]) =>
   events.flatMap(({ data = '' }) => JSON.parse(data)).map(({ key }) => key);
+
+/** Resolves with the next watch of `client` once the node has sent an event for its prefix. */
+function waitForSubscribedWatch(client: Client): Promise<ActiveWatch> {
+  const startWatch = client.watch.bind(client);
+  const subscribed = new Promise<ActiveWatch>((resolve) => {
+    client.watch = ((options) => {
+      const watch = startWatch(options) as ActiveWatch;
+      const onRange = watch.state.onRange.bind(watch.state);
+      watch.state.onRange = (range, nowMs) => {
+        onRange(range, nowMs);
+        resolve(watch);
+      };
+      return watch;
+    }) as typeof startWatch;
+  });
+  return withTimeout(subscribed, 'the watch received no event');
+}
 
 test('a watch sends a transaction as one event, and resumes from Last-Event-ID', async (t) => {
   const { root, client } = await startGateway(t);
@@ -40,12 +59,14 @@ test('an idle watch resumes after a restart of the gateway, although its start i
   const { root, client, ownClient, gateway, addGateway } = await startGateway(t, {
     historyRevs: 2,
   });
-  const startWatch = ownClient.watch.bind(ownClient);
-  let shared: ReturnType<typeof startWatch> | undefined;
-  ownClient.watch = ((options) => (shared = startWatch(options))) as typeof startWatch;
-  const first = await root.stream('watch?prefix=a');
+  // The stream starts before its watch has subscribed. Only the history covers the writes in
+  // between, and this one is too short for that.
+  const [shared, first] = await Promise.all([
+    waitForSubscribedWatch(ownClient),
+    root.stream('watch?prefix=a'),
+  ]);
   for (let i = 0; i < 10; i++) await client.put('b', i);
-  await eventually(() => shared?.rev === 10);
+  await eventually(() => shared.rev === 10);
   await gateway.close();
   await first.ended;
   await client.put('a', 1);
@@ -54,6 +75,22 @@ test('an idle watch resumes after a restart of the gateway, although its start i
   });
   await eventually(() => resumed.lastId.endsWith(':11'));
   t.deepEqual(listKeys(resumed.events), ['a']);
+});
+
+test('a stream ends with COMPACTED if its start is compacted before its watch has subscribed', async (t) => {
+  const { root, client, ownClient } = await startGateway(t, { historyRevs: 2 });
+  const { rev } = await client.put('a', 0);
+  const readStatus = ownClient.status.bind(ownClient);
+  // The gateway reads the status after it has chosen the start, and before it subscribes.
+  ownClient.status = async (options) => {
+    for (let i = 0; i < 3; i++) await client.put('b', i);
+    return await readStatus(options);
+  };
+  const stream = await root.stream('watch?prefix=a');
+  await stream.ended;
+  t.is(stream.events.at(-1)?.event, 'error');
+  t.like(JSON.parse(stream.events.at(-1)?.data ?? ''), { code: 'COMPACTED' });
+  t.true(stream.lastId.endsWith(`:${rev}`));
 });
 
 test('a message cannot add events to a stream, which ends when the client closes', async (t) => {

@@ -13,6 +13,7 @@ import { readSecretFile } from '../../lib/auth/key-file.ts';
 import type { Client } from '../../lib/client/client.ts';
 import type { Logger } from '../../lib/util/logger.ts';
 import { startInProcessCluster } from '../support/in-process-cluster.ts';
+import { copyRunningDirectory } from '../support/running-directory.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
 import { eventually } from '../support/wait.ts';
 import { WriteTracker } from './write-tracker.ts';
@@ -79,7 +80,9 @@ test('a cluster under load enables authentication and rotates its key with rolli
   const { rev } = await connect().put('last', true);
   const clients = nodes.map((node) => [node.id, connect([node])] as const);
   t.deepEqual(await load.verifyNodes(new Map(clients), rev), []);
-  const written = readdirSync(data, { recursive: true, encoding: 'utf8', withFileTypes: true })
+  const copy = temporaryDirectory(t);
+  copyRunningDirectory(data, copy);
+  const written = readdirSync(copy, { recursive: true, encoding: 'utf8', withFileTypes: true })
     .filter((entry) => entry.isFile())
     .map(({ parentPath, name }) => readFileSync(join(parentPath, name), 'latin1'));
   const secrets = [first, readSecretFile(join(keys, 'cluster.key_secret')), readSecretFile(alice)];

@@ -1,10 +1,11 @@
-import { chmodSync, cpSync, mkdirSync } from 'node:fs';
+import { chmodSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { addClient, createClusterKeys } from '../../../lib/auth/edit-keys.ts';
 import { freePorts } from '../../../lib/util/free-ports.ts';
 import { type EmbeddedNode, startNode } from '../../../streams/index.ts';
 import { startInProcessCluster } from '../../support/in-process-cluster.ts';
+import { copyRunningDirectory } from '../../support/running-directory.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { command } from './command.ts';
 import { CLIENT_COMMANDS, listUsages, type Usage, withOptions } from './data-option-fixture.ts';
@@ -74,7 +75,7 @@ test.serial('every command names the problem of a directory without a node', asy
 
 test.serial('a copy of the directory does not lead to the original node', async (t) => {
   const copy = temporaryDirectory(t);
-  cpSync(data, copy, { recursive: true });
+  copyRunningDirectory(data, copy);
   const { code, stderr } = await command('put', 'copy', '1', '--data', copy).finish();
   t.is(code, 1);
   t.regex(stderr, /no node is running in .*; start the application/);

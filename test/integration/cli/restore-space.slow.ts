@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import type { ExecutionContext } from 'ava';
 import { smallDiskTest } from '../../e2e/small-disk.ts';
+import { copyRunningDirectory } from '../../support/running-directory.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { eventually } from '../../support/wait.ts';
 import { command } from './command.ts';
@@ -112,7 +113,7 @@ smallDiskTest('recover says so if data that was deleted later does not fit', asy
       return Number((await client.status()).space?.data) < 1 << 20;
     });
     const root = join(temporaryDirectory(t), '1');
-    cpSync(join(original.data, '1'), root, { recursive: true });
+    copyRunningDirectory(join(original.data, '1'), root);
     await stop();
     const small = await configureCluster(t, 'small', { data: mountDisk(t, 21) });
     const { code, stderr } = await small.run('recover', root, ...(isInSnapshot ? [] : ['--yes']));

@@ -1,11 +1,12 @@
 import { once } from 'node:events';
-import { cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import test from 'ava';
 import { ConfigError, connect } from '../../../lib/client/client.ts';
 import { describeNoNode, findRunningNodes } from '../../../lib/storage/data-dir/nodes.ts';
 import { replicate } from '../../../streams/index.ts';
+import { copyRunningDirectory } from '../../support/running-directory.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { bank } from '../../unit/machine/bank.ts';
 import { PATIENT, planCluster } from '../machine/embedding.ts';
@@ -35,7 +36,7 @@ test('a client never uses another cluster, or the original of a copied directory
   const node = await replicate(bank, own);
   await Promise.all([node.ready, otherNode.ready]);
   const copy = temporaryDirectory(t);
-  cpSync(own.data, copy, { recursive: true });
+  copyRunningDirectory(own.data, copy);
   t.deepEqual(findRunningNodes(copy), []);
   t.is(findRunningNodes(join(own.data, '1')).length, 1);
 

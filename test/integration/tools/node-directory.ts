@@ -23,6 +23,7 @@ import type { Finding } from '../../../lib/tools/doctor/finding.ts';
 import { CleanupStack } from '../../../lib/util/cleanup-stack.ts';
 import { StorageError } from '../../../lib/util/errors.ts';
 import { fingerprint } from '../../support/fingerprint.ts';
+import { copyRunningDirectory } from '../../support/running-directory.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { createMemoryStateMachine, LIMITS, read } from '../../unit/kv/state-machine-fixture.ts';
 import type { LogFiles } from '../../unit/storage/wal-corruption.ts';
@@ -82,7 +83,7 @@ async function makeTemplates(): Promise<void> {
   }
   // Taking a snapshot flushes the database to its file.
   await stateMachine.copy(async () => {});
-  cpSync(root, join(templates, 'killed'), { recursive: true });
+  copyRunningDirectory(root, join(templates, 'killed'));
   await stateMachine.close();
   await store.close();
   await directory.close();

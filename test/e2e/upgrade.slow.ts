@@ -54,7 +54,7 @@ test.serial(
     t.is(await cluster.waitForExit(1), 1);
     t.regex(
       cluster.log(1),
-      /requires cluster version 9, but this node supports at most version 1: remove the clusterVersion setting/,
+      /requires cluster version 10, but this node supports at most version 1: remove the clusterVersion setting/,
     );
     // The failed start changed nothing, so the node runs again without the pin.
     cluster.boot(1, ...UNPINNED_FLAGS);

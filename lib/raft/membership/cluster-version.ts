@@ -14,7 +14,7 @@ import type { Configuration, Member, NodeId } from '../types.ts';
 /** The version assumed for a member or configuration that does not specify one. */
 export const OLDEST_VERSION = 1;
 /** The highest cluster version that this release supports. */
-export const NEWEST_VERSION = 9;
+export const NEWEST_VERSION = 10;
 
 /**
  * The cluster version that introduced each feature. Entries are never removed. Code asks for a

@@ -82,10 +82,13 @@ test('recover creates a single-node cluster with --yes, and only prints the plan
   t.deepEqual(readdirSync(data), ['1']);
 
   const doctor = await command('doctor', join(data, '1')).finish();
-  t.regex(doctor.stdout, /identity +node 1 of cluster "new", .*, cluster version 9/);
+  t.regex(doctor.stdout, /identity +node 1 of cluster "new", .*, cluster version 10/);
   const pinned = await command('doctor', join(data, '1'), '--clusterVersion', '1').finish();
   t.is(pinned.code, 1);
-  t.regex(pinned.stdout, /refuses +identity .*version 9, but this node supports at most version 1/);
+  t.regex(
+    pinned.stdout,
+    /refuses +identity .*version 10, but this node supports at most version 1/,
+  );
   t.deepEqual(await recoverNode(data, 1, [1]), expectedState(LAST_INDEX, [1]));
 });
 

@@ -333,13 +333,18 @@ for (const [format, commit] of [
   });
 }
 
-test('every turn of a recording by release 0.7.0 has the same digest in this release', (t) => {
-  const segment = olderSegment(t, 'recording-12.flight.gz') as RecordingSegment;
-  const replayed = [...replay([segment])];
-  t.deepEqual([segment.format, replayed.length], [12, segment.turns.length]);
-  t.true(replayed.every(({ isVerified }) => isVerified));
-  t.like(replayed.at(-1)?.state.status, { role: 'follower', term: 2, commit: 32 });
-});
+for (const [release, format, commit] of [
+  ['0.7.0', 12, 32],
+  ['0.8.0', 13, 33],
+]) {
+  test(`every turn of a recording by release ${release} has the same digest in this release`, (t) => {
+    const segment = olderSegment(t, `recording-${format}.flight.gz`) as RecordingSegment;
+    const replayed = [...replay([segment])];
+    t.deepEqual([segment.format, replayed.length], [format, segment.turns.length]);
+    t.true(replayed.every(({ isVerified }) => isVerified));
+    t.like(replayed.at(-1)?.state.status, { role: 'follower', term: 2, commit });
+  });
+}
 
 test('the state of a leader in format 5 is decoded although fields were added later', (t) => {
   const segment = olderSegment(t, 'recording-5.flight.gz');

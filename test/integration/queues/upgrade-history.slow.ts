@@ -7,6 +7,7 @@ for (const [version, release] of [
   [6, '0.5.0'],
   [7, '0.6.0'],
   [8, '0.7.0'],
+  [9, '0.8.0'],
 ] as const) {
   test.serial(
     `the jobs of release ${release} can be paged, and complete with results`,

@@ -162,6 +162,37 @@ test('the jobs, locks and cached replies of release 0.7.0 survive the upgrade', 
   t.deepEqual(await drain(kept, 3), ['a', 'c', 'd']);
 });
 
+test('the results, progress and limits of release 0.8.0 survive the upgrade', async (t) => {
+  const client = await upgrade(t, 9);
+  const [kept, limited] = [client.queue('kept'), client.queue('limited')];
+  const settings = { maxRunning: 4, keepCompleted: { count: 100 } };
+  t.like(await kept.info(), { ready: 1, running: 1, completed: 3, ...settings });
+  t.like(await getAll(kept, [1, 2, 3, 4, 5]), [
+    { state: 'completed', value: 'a', result: 'A' },
+    { state: 'completed', value: 'b', resultError: 'too large' },
+    { state: 'running', value: 'c', progress: 'half' },
+    { state: 'completed', value: 'd', result: 'D' },
+    { state: 'ready', value: 'e' },
+  ]);
+  t.is(await kept.result(4), 'D');
+  t.like(await limited.info(), { ready: 1, running: 1, limitedBy: 'rateLimit' });
+});
+
+test('the locks and ordered writes of release 0.8.0 survive the upgrade', async (t) => {
+  const client = await upgrade(t, 9);
+  t.like((await client.prefix('lock/')).entries, [{ value: 'waiter' }, undefined]);
+  const session = (await client.get('session'))?.value;
+  const put = (seq: number, fields: object = {}) =>
+    client.request('put', { key: 'ordered', value: seq, session, seq, ...fields });
+  // The first write has a cached reply, and the third has none.
+  await put(1);
+  t.like(await put(3, { behind: [1, 2] }), { skipped: true, behind: 2 });
+  t.like(await client.get('ordered'), { value: 1, version: 1 });
+  await put(2);
+  await put(3, { behind: [1, 2] });
+  t.like(await client.get('ordered'), { value: 3, version: 3 });
+});
+
 test('the options and neighbors that release 0.7.0 recorded are readable', (t) => {
   const path = join(extractFixture(t, 8), '1');
   // These files count only in the directory in which they were written.

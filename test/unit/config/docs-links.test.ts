@@ -6,41 +6,58 @@ import test from 'ava';
  * its reader is looking for. Those releases are still in use, so never remove a row.
  */
 const RELEASED_LINKS: Readonly<Record<string, string>> = {
+  'docs/backup.md': 'raftmq restore',
   'docs/commands.md': '$timestamp',
+  'docs/deploying-state-machines.md#states-that-differ': 'digest',
   'docs/disk-space.md': 'NO_SPACE',
   'docs/embedding-operations.md#states-that-differ': '.md#states-that-differ)',
+  'docs/http-gateway.md': '/readyz',
   'docs/keys.md': 'security.md#enable-authentication-on-a-running-cluster',
   'docs/kubernetes.md': 'raftmq remove',
   'docs/locks.md': '| Exit code |',
   'docs/membership.md#two-clusters-with-one-name': 'peer.former',
+  'docs/protocol.md': '| `queue.take`',
   'docs/queue-recipes.md#progress': 'job.progress',
   'docs/queue-recipes.md#rate-limit': 'rateLimit',
   'docs/queue-recipes.md#waiting-for-the-result-of-a-job': 'queue.result',
   'docs/security.md': '--access.plain',
 };
 
-/** The sections of release 0.7.0. A section that moves leaves its heading behind, with a link. */
+/** The sections of releases 0.7.0 and 0.8.0. A moved section leaves its heading behind, with a link. */
 const RELEASED_ANCHORS: Readonly<Record<string, string>> = {
   'docs/channels.md': `
-    guarantees a-channel-per-user sending without-the-library`,
+    guarantees a-channel-per-user sending without-the-library subscribing causes-of-gaps`,
   'docs/embedded-nodes.md': `
     options growing-and-shrinking replacing-every-host stopping stopping-every-replica failures
-    logging a-busy-application tools`,
+    logging a-busy-application tools restarts`,
   'docs/library.md': `
     methods errors deadlines-and-warnings updating-a-key reading-many-keys deleting-many-keys
     ttls-and-leases watching callbacks mirroring-keys-locally values raw-requests forwarded-ports
-    another-cluster-at-the-same-addresses entry-points-and-compatibility`,
+    another-cluster-at-the-same-addresses entry-points-and-compatibility order-of-calls
+    which-node-a-client-uses`,
   'docs/locks.md': `
-    guarantees-and-fencing states cost running-a-command-under-a-lock locks-in-other-languages`,
+    guarantees-and-fencing states cost running-a-command-under-a-lock locks-in-other-languages
+    skipping-work-that-is-already-running electing-a-leader`,
+  'docs/queue-failures.md': `
+    dead-letters interruptions lost-workers crashes when-space-runs-out writes-of-a-handler`,
+  'docs/queue-limits.md': `
+    ratelimit maxrunning workers finding-out-why-jobs-wait`,
   'docs/queue-recipes.md': `
     a-worker-with-bullmqs-defaults one-repeating-job-per-customer listing-schedules
     running-a-schedule-now rate-limit waiting-for-the-result-of-a-job progress saving-progress
     coming-from-bullmq adding-jobs job-schedulers workers inspecting-and-changing-jobs
-    coming-from-pg-boss`,
+    coming-from-pg-boss tracing-with-opentelemetry features-that-need-no-recipe
+    limits-results-and-progress`,
+  'docs/queue-results.md': `
+    wait-for-a-result report-progress see-what-has-run limit-the-history history-never-costs-work`,
+  'docs/queue-schedules.md': `
+    repeating-jobs changing-or-ending-a-schedule failed-runs schedules delays-and-clocks`,
   'docs/queues.md': `
     publishing keys repeating-jobs delays-and-clocks schedules workers interruptions crashes
     prefetching failures settling-jobs-yourself acknowledging-with-a-result when-space-runs-out
-    retries-and-dead-letters limits-and-costs when-to-choose-something-else`,
+    retries-and-dead-letters limits-and-costs when-to-choose-something-else shutting-down
+    inspecting-and-changing-a-queue publishing-in-a-transaction writing-handlers fields-of-a-job
+    moved-sections`,
 };
 
 const SHIPPED_FOLDERS = ['config', 'lib', 'streams', 'monitoring', 'deploy', 'examples'];

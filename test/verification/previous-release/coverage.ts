@@ -1,6 +1,7 @@
 /** Finds out from the results of random logs which operations and outcomes they have reached. */
 import { OPERATIONS, type OperationSpec } from '../../../lib/protocol/client/operations.ts';
 import { READ_OPTIONS } from '../../../lib/protocol/client/read-options.ts';
+import { REPLY_EVICTED } from '../../../lib/protocol/client/sessions.ts';
 import type { Observation } from './random-log.ts';
 import type { Fields } from './replica.ts';
 import { LONG_TTL_MS } from './version-7.ts';
@@ -12,6 +13,8 @@ const ERRORS = 'QUEUE_FULL JOB_LOST LEASE_EXPIRED SESSION_EXPIRED TIMEOUT BAD_RE
 const LATER_EXPIRY = 'a later last attempt that expired';
 
 const SKIPPED = 'a skipped write';
+const SKIPPED_BEHIND = 'a write that was skipped behind another';
+const EVICTED = 'a reply that a full cache has evicted';
 
 /** Recognizes an outcome by a request and its successful reply. It exists from the given version. */
 type Outcome = readonly [
@@ -103,6 +106,28 @@ const OUTCOMES: Readonly<Record<string, Outcome>> = {
   'a job with its shutdowns': [8, 'queue.jobs', lists('shutdowns')],
   'a job with its tick': [8, 'queue.jobs', lists('tickAt')],
   'a revision after a restore': [8, 'put', (_, { rev }) => rev > 2 ** 40],
+  'a write that is applied behind another': [9, 'put', ({ behind }) => behind],
+  'a waiter behind an older key': [9, 'lock.wait', (_, { ahead }) => ahead],
+  'a waiter that holds its lock': [9, 'lock.wait', (_, { held }) => held],
+  'a waiter without its key': [9, 'lock.wait', (_, { held, ahead }) => !(held || ahead)],
+  'a queue at its rate limit': [9, 'queue.info', (_, { limitedBy }) => limitedBy === 'rateLimit'],
+  'a queue at its limit of running jobs': [
+    9,
+    'queue.info',
+    (_, { limitedBy }) => limitedBy === 'maxRunning',
+  ],
+  'a promoted job': [9, 'queue.promote', (_, { promoted }) => promoted > 0],
+  'an unfinished job': [9, 'queue.result', (_, { completed }) => !completed],
+  'the result of a job': [9, 'queue.result', (_, { value }) => value],
+  'a result without space': [9, 'queue.ack', (_, { unstored }) => unstored?.length > 0],
+  'a job with its progress': [9, 'queue.jobs', lists('progress')],
+  'a job with the error of its result': [9, 'queue.jobs', lists('resultError')],
+  'a trimmed history': [9, 'queue.trim', (_, { trimmed }) => trimmed > 0],
+  'a job that has kept its place': [
+    9,
+    'queue.jobs',
+    ({ queue }, { jobs }) => queue === 'shutdowns' && jobs[0]?.shutdowns === 2 && jobs.length > 1,
+  ],
 };
 
 /** The outcomes that take several observations to recognize, with their first versions. */
@@ -119,6 +144,8 @@ const SEQUENCES = {
   'a prefetched job': 7,
   'a job that returns after its acknowledgement': 7,
   [SKIPPED]: 8,
+  [SKIPPED_BEHIND]: 9,
+  [EVICTED]: 9,
 } as const;
 
 export const UNFINISHED_UPGRADE = 'the error NOT_READY from queue.get';
@@ -145,9 +172,11 @@ function* describeReply(request: Fields, reply: Fields): Iterable<string> {
   const { op } = request;
   if (!reply['ok']) {
     yield* [`the error ${reply['code']}`, `the error ${reply['code']} from ${op}`];
+    // Without `acked`, only the size of the cache evicts a reply.
+    if (reply['message'].includes(REPLY_EVICTED) && !('acked' in request)) yield EVICTED;
     return;
   }
-  if (reply['skipped']) return yield SKIPPED;
+  if (reply['skipped']) return yield reply['behind'] ? SKIPPED_BEHIND : SKIPPED;
   for (const name of Object.keys(request)) yield `${op} with ${name}`;
   const steps = op === 'txn' ? request[reply['succeeded'] ? 'then' : 'else'] : [];
   for (const step of steps) yield `the step ${step.op}`;
@@ -195,7 +224,7 @@ function* describeSequences(log: readonly Observation[]): Iterable<keyof typeof 
 function* describeDeliveries(log: readonly Observation[]): Iterable<keyof typeof SEQUENCES> {
   const acknowledged = new Set<number>();
   for (const [i, { input, output }] of log.entries()) {
-    if (input.kind !== 'command' || !output['ok']) continue;
+    if (input.kind !== 'command' || !output['ok'] || output['skipped']) continue;
     const { op, ids, prefetch, limit = 1 } = input.request;
     if (op === 'queue.ack' && output['lost'].length === 0)
       for (const id of ids) acknowledged.add(id);

@@ -10,8 +10,10 @@ import {
   NEWER_REQUESTS,
   pickRecent,
 } from './requests.ts';
+import { runScenarios } from './scenarios.ts';
 import { extendRequest } from './version-7.ts';
 import { extendSessionWrite, extendToVersion8 } from './version-8.ts';
+import { addBehind, extendToVersion9 } from './version-9.ts';
 
 /** The cluster versions of the first and the second half of a log. */
 export type Versions = readonly [first: number, second: number];
@@ -23,6 +25,8 @@ export const LOG_VERSIONS: readonly Versions[] = [
   [7, 7],
   [7, 8],
   [8, 8],
+  [8, 9],
+  [9, 9],
 ];
 
 /** Returns the versions of the logs that a release can apply. */
@@ -96,6 +100,7 @@ class RandomLog {
         this.#crashWorkers();
         this.#workJobs();
         if (this.#version >= 8) this.#interruptJob();
+        if (this.#version >= 9) this.#runScenarios();
       }
       if (batch % BATCHES_PER_DIGEST === 0)
         this.#observe({ kind: 'digest' }, this.#replica.digest());
@@ -157,10 +162,23 @@ class RandomLog {
     this.#read({ op: 'queue.dead', queue });
   }
 
+  #runScenarios(): void {
+    runScenarios({
+      random: this.#random,
+      write: (request) => this.#write(request),
+      read: (request) => this.#read(request),
+      check: (request) => this.#check(request),
+      advanceClock: (ms) => {
+        this.#known.wallMs += ms;
+        this.#apply([{ kind: 'clock', ms, wallMs: this.#known.wallMs }]);
+      },
+    });
+  }
+
   /** Works one short queue, so that the same keys run, fail, repeat and are replaced again and again. */
   #workJobs(): void {
     const [random, known, queue] = [this.#random, this.#known, 'busy'];
-    const write = (op: string, fields: Fields = {}): void =>
+    const write = (op: string, fields: Fields = {}): Fields =>
       this.#write(this.#extend({ ...generateOperation(op, random, known), queue, ...fields }));
     this.#write({ op: 'queue.purge', queue, state: 'ready' });
     this.#write({ op: 'lease.grant', ttl: 100 * HOUR_MS });
@@ -187,7 +205,8 @@ class RandomLog {
   }
 
   #extend(request: Fields): Fields {
-    return this.#extendTo(8, extendToVersion8, this.#extendTo(7, extendRequest, request));
+    const extended = this.#extendTo(8, extendToVersion8, this.#extendTo(7, extendRequest, request));
+    return this.#extendTo(9, extendToVersion9, extended);
   }
 
   /** Before the switch to `version`, its requests are only offered to the leader. */
@@ -199,8 +218,8 @@ class RandomLog {
     return request;
   }
 
-  #write(request: Fields): void {
-    this.#apply([{ kind: 'command', request }]);
+  #write(request: Fields): Fields {
+    return this.#apply([{ kind: 'command', request }])[0] as Fields;
   }
 
   #propose(): Proposal {
@@ -214,7 +233,8 @@ class RandomLog {
       return { kind: 'command', request };
     const seq = this.#sessionWrites.length + 1;
     const acked = Math.max(0, seq - random.pick([1, 5, 50]));
-    const inSession = this.#extendTo(8, extendSessionWrite, { ...request, session, seq, acked });
+    const chained = this.#extendTo(8, extendSessionWrite, { ...request, session, seq, acked });
+    const inSession = this.#extendTo(9, addBehind, chained);
     this.#sessionWrites.push(inSession);
     return { kind: 'command', request: inSession };
   }
@@ -232,7 +252,7 @@ class RandomLog {
     return { kind: 'clock', ms, wallMs: random.happens(0.5) ? known.wallMs : undefined };
   }
 
-  #apply(proposals: readonly Proposal[]): void {
+  #apply(proposals: readonly Proposal[]): readonly Fields[] {
     for (const it of proposals) if (it.kind === 'command') this.#check(it.request);
     const outputs = this.#replica.apply(proposals);
     for (const [i, proposal] of proposals.entries()) {
@@ -240,6 +260,7 @@ class RandomLog {
       this.#observe(proposal, output);
       if (proposal.kind === 'command' && output['ok']) this.#learn(proposal.request, output);
     }
+    return outputs;
   }
 
   #learn({ op, queue }: Fields, { lease, session, claim, ids = [], rev }: Fields): void {
@@ -256,11 +277,12 @@ class RandomLog {
     for (const id of taken) known.jobs.push({ queue, id });
   }
 
-  #read(request: Fields): void {
+  #read(request: Fields): Fields {
     const output = this.#replica.read(request);
     this.#observe({ kind: 'read', request }, output);
     const { queue, state } = request;
     if (output['next']) this.#known.cursor = { queue, state, after: output['next'] };
+    return output;
   }
 
   #check(request: Fields): void {

@@ -9,6 +9,7 @@ export const RECORDED_RELEASES = {
   '0.5.0': '0581440b',
   '0.6.0': '10cb49af',
   '0.7.0': '939d0b7b',
+  '0.8.0': 'a141d72d',
 } as const;
 
 /** Every released commit, oldest first. */

@@ -11,7 +11,11 @@ import { eventually } from '../../support/wait.ts';
 export type Fields = Record<string, unknown>;
 
 /** Connects a client to real nodes through a link on which a test can reorder, drop and answer requests. */
-export function connectThroughLink(t: ExecutionContext, options: ClientOptions) {
+export function connectThroughLink(
+  t: ExecutionContext,
+  options: ClientOptions,
+  platform: Partial<Platform> = {},
+) {
   const sockets: NodeSocket[] = [];
   const link = {
     /** The requests of each message that the client has sent, without its polls. */
@@ -54,7 +58,7 @@ export function connectThroughLink(t: ExecutionContext, options: ClientOptions) 
   const clock = { ...SYSTEM_PLATFORM.clock, wall: () => Date.now() + link.sleptMs };
   const client = new Client(
     { timeoutMs: 30_000, ...options },
-    { ...SYSTEM_PLATFORM, clock, dialNode },
+    { ...SYSTEM_PLATFORM, clock, dialNode, ...platform },
   );
   t.teardown(() => client.close());
   return { client, link };

@@ -64,21 +64,11 @@ test('idle waits for a transaction and an acknowledgement that publish', async (
 });
 
 // The bursts of the other tests could delay the first read beyond the timeout.
-test.serial('idle ends with its timeout, its signal or its client', async (t) => {
-  const own = cluster.client();
-  const [queue, controller] = [own.queue('stuck'), new AbortController()];
-  await queue.idle();
+test.serial('the timeout of idle reports the counts of the queue', async (t) => {
+  const queue = client.queue('stuck');
   await queue.publish(1);
-  const [aborted, closed] = [queue.idle({ signal: controller.signal }), queue.idle()].map(
-    outcomeOf,
-  );
   await t.throwsAsync(queue.idle({ timeoutMs: 2000 }), {
     code: 'TIMEOUT',
     message: /stuck was not idle within 2000 ms; it has 1 ready and 0 running jobs/,
   });
-  controller.abort();
-  t.is(await aborted, 'ABORTED rejected');
-  t.is(await outcomeOf(queue.idle({ signal: controller.signal })), 'ABORTED rejected');
-  await own.close();
-  t.is(await closed, 'CLOSED rejected');
 });

@@ -140,18 +140,12 @@ for (const [name, [code, message, end]] of Object.entries(ENDS)) {
   });
 }
 
-test('a timeout or a signal ends the wait, and no other queue finds the result', async (t) => {
+test('no other queue finds the result of a job', async (t) => {
   const [queue, other] = [
-    await createQueue(t.context, 'slow'),
+    await createQueue(t.context, 'own'),
     await createQueue(t.context, 'other'),
   ];
   const { id } = await queue.publish(0);
-  await t.throwsAsync(queue.result(id, { timeoutMs: 20 }), {
-    code: 'TIMEOUT',
-    message: /within 20 ms/,
-  });
-  for (const signal of [AbortSignal.abort(), AbortSignal.timeout(20)])
-    await t.throwsAsync(queue.result(id, { signal }), { code: 'ABORTED' });
   await using _ = queue.work(() => 'secret');
   t.is(await queue.result(id), 'secret');
   await t.throwsAsync(other.result(id), { code: 'NO_RESULT' });

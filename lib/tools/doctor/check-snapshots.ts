@@ -1,4 +1,4 @@
-import { existsSync } from 'node:fs';
+import { existsSync, lstatSync } from 'node:fs';
 import type { Snapshot } from '../../raft/log/snapshot.ts';
 import { enabledVersion, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import type { Configuration } from '../../raft/types.ts';
@@ -32,12 +32,30 @@ export async function* checkSnapshots(
   return present;
 }
 
-export function listNodeSnapshots(
+/**
+ * Lists the snapshots of a node, which may be running. If it removes one during the listing, the
+ * listing starts again, because the log may then depend on the snapshot that replaced it.
+ */
+export async function listNodeSnapshots(
   root: string,
   cluster: string | null,
   progress: Progress = NO_PROGRESS,
 ): Promise<SnapshotListing> {
-  return listSnapshots(countReads(readOnlyDisk(nodePaths(root).snapshotsPath), progress), cluster);
+  const disk = countReads(readOnlyDisk(nodePaths(root).snapshotsPath), progress);
+  for (;;) {
+    try {
+      return await listSnapshots(disk, cluster);
+    } catch (error) {
+      if (!isRemovedFileError(error)) throw error;
+    }
+  }
+}
+
+/** Returns whether `error` is about a file that is gone. A broken symbolic link is still there. */
+function isRemovedFileError(error: unknown): boolean {
+  const { code, path } = ((error as Error).cause ?? {}) as NodeJS.ErrnoException;
+  if (code !== 'ENOENT' || path === undefined) return false;
+  return lstatSync(path, { throwIfNoEntry: false }) === undefined;
 }
 
 /** Returns null if a running node has removed the file in the meantime. */

@@ -1,67 +1,92 @@
-import { ALL_KEYS, type Bounds, type NamedKeys, toByteOrder } from './named-keys.ts';
+import { type Bounds, type NamedKeys, toByteOrder } from './named-keys.ts';
+
+/** Keys that have the same newest call. */
+type Segment<Call> = Bounds & { readonly call: Call };
 
 /**
- * A range is compared with every entry. After this many unfinished ones, the next counts as all keys and so
- * replaces the entries, which keeps the cost of a burst linear.
+ * Remembers the newest unfinished call for each key and range of keys. A call must not end before the calls
+ * that it has replaced here.
+ *
+ * Most calls name single keys, which need only a hash table. A range needs the keys in order, so it first
+ * moves them into a sorted list. Each key moves once, and a range visits only the segments that it overlaps.
  */
-const RANGES_MAX = 64;
-
-/** Remembers the newest unfinished call for each key and range of keys. */
-export class KeyIndex<Call> {
-  /** A call here is newer than all ranges that contain its key. */
+export class KeyIndex<Call extends { readonly hasEnded: boolean }> {
+  /** The keys that were named after the last range. Their calls are newer than those in `#segments`. */
   readonly #byKey = new Map<string, Call>();
-  #ranges: { readonly bounds: Bounds; readonly call: Call }[] = [];
-  #rangeCount = 0;
+  /** Sorted and disjoint. Those of calls that have ended stay until the next sweep. */
+  #segments: Segment<Call>[] = [];
+  /** The number of calls that have ended since the last sweep. */
+  #endedCount = 0;
 
-  /** Returns the newest call for a key, unless that names only a range. */
+  /** Returns the newest unfinished call for a key. */
   get(key: string): Call | undefined {
-    return this.#byKey.get(key);
+    const newest = this.#byKey.get(key);
+    if (newest !== undefined || this.#segments.length === 0) return newest;
+    const ordered = toByteOrder(key);
+    const segment = this.#segments[this.#search(ordered)];
+    return segment && segment.from <= ordered && !segment.call.hasEnded ? segment.call : undefined;
   }
 
   /** Makes `call` the newest for its keys, and returns the calls that were. */
   add(call: Call, named: NamedKeys): Call[] {
     if (typeof named === 'string') return this.#addKey(call, named);
     const previous = named.keys.flatMap((key) => this.#addKey(call, key));
-    for (const bounds of named.ranges) this.#addRange(call, bounds, previous);
-    return [...new Set(previous)].filter((it) => it !== call);
+    if (named.ranges.length > 0) this.#sortKeys();
+    const replaced = named.ranges.flatMap((bounds) => this.#assign({ ...bounds, call }));
+    const calls = new Set([...previous, ...replaced.map((segment) => segment.call)]);
+    return [...calls].filter((it) => it !== call && !it.hasEnded);
   }
 
+  /** Forgets a call that has ended. */
   remove(call: Call, named: NamedKeys): void {
-    if (typeof named !== 'string') {
-      for (const key of named.keys) this.remove(call, key);
-      this.#rangeCount = Math.max(0, this.#rangeCount - named.ranges.length);
-      if (named.ranges.length > 0) this.#ranges = this.#ranges.filter((it) => it.call !== call);
-    } else if (this.#byKey.get(named) === call) this.#byKey.delete(named);
+    if (typeof named === 'string') this.#removeKey(call, named);
+    else for (const key of named.keys) this.#removeKey(call, key);
+    if (this.#segments.length === 0) return;
+    // A sweep visits every segment, so it runs rarely enough to cost each call a constant time.
+    this.#endedCount += 1;
+    if (2 * this.#endedCount < this.#segments.length) return;
+    this.#segments = this.#segments.filter((segment) => !segment.call.hasEnded);
+    this.#endedCount = 0;
   }
 
   #addKey(call: Call, key: string): Call[] {
-    const newest = this.#byKey.get(key);
+    const newest = this.get(key);
     this.#byKey.set(key, call);
-    if (newest !== undefined) return [newest];
-    return this.#ranges.length === 0 ? [] : this.#findRanges(toByteOrder(key));
+    return newest === undefined ? [] : [newest];
   }
 
-  #findRanges(key: string): Call[] {
-    return this.#ranges.filter(({ bounds }) => contains(bounds, key)).map(({ call }) => call);
+  #removeKey(call: Call, key: string): void {
+    if (this.#byKey.get(key) === call) this.#byKey.delete(key);
   }
 
-  #addRange(call: Call, named: Bounds, previous: Call[]): void {
-    const isCrowded = this.#rangeCount >= RANGES_MAX;
-    this.#rangeCount = isCrowded ? 0 : this.#rangeCount + 1;
-    const bounds = isCrowded ? ALL_KEYS : named;
-    for (const [key, other] of this.#byKey) {
-      if (!contains(bounds, toByteOrder(key))) continue;
-      previous.push(other);
-      this.#byKey.delete(key);
+  #sortKeys(): void {
+    const keys = Array.from(this.#byKey, ([key, call]) => ({ from: toByteOrder(key), call }));
+    this.#byKey.clear();
+    for (const { from, call } of keys.sort((a, b) => (a.from < b.from ? -1 : 1)))
+      this.#assign({ from, to: `${from}\0`, call });
+  }
+
+  /** Inserts a segment, and returns those that it overlaps. Their other keys keep their calls. */
+  #assign(segment: Segment<Call>): Segment<Call>[] {
+    const { from, to } = segment;
+    if (from >= to) return [];
+    const start = this.#search(from);
+    let end = start;
+    while (end < this.#segments.length && (this.#segments[end] as Bounds).from < to) end += 1;
+    const [first, last] = end > start ? [this.#segments[start], this.#segments[end - 1]] : [];
+    const before = first && first.from < from ? [{ ...first, to: from }] : [];
+    const after = last && to < last.to ? [{ ...last, from: to }] : [];
+    return this.#segments.splice(start, end - start, ...before, segment, ...after);
+  }
+
+  /** Returns the index of the first segment that contains `key` or lies after it. */
+  #search(key: string): number {
+    let [low, high] = [0, this.#segments.length];
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if ((this.#segments[middle] as Bounds).to <= key) low = middle + 1;
+      else high = middle;
     }
-    this.#ranges = this.#ranges.filter(({ bounds: { from, to }, call: other }) => {
-      if (from < bounds.to && bounds.from < to) previous.push(other);
-      return from < bounds.from || bounds.to < to;
-    });
-    this.#ranges.push({ bounds, call });
+    return low;
   }
-}
-
-function contains({ from, to }: Bounds, key: string): boolean {
-  return from <= key && key < to;
 }

@@ -11,7 +11,7 @@ export type NamedKeys =
   | { readonly keys: readonly string[]; readonly ranges: readonly Bounds[] };
 
 /** UTF-8 never contains the byte 0xff. */
-export const ALL_KEYS: Bounds = { from: '', to: '\xff' };
+const ALL_KEYS: Bounds = { from: '', to: '\xff' };
 
 /**
  * Returns the keys for which a call keeps its order, or null if there are none. The arguments may be

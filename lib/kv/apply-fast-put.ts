@@ -6,6 +6,7 @@ import type { Applied, Change } from '../storage/state-machine.ts';
 import { hasApplied } from './applied-version.ts';
 import { ByteSlice, hashKey } from './engine/byte-slice.ts';
 import { type KvDatabase, renewSession } from './expiry.ts';
+import { evictOldest } from './session-replies.ts';
 
 const SCRATCH_PUT = new FastRequest();
 const SCRATCH_KEY = new ByteSlice();
@@ -58,6 +59,7 @@ export function applyFastPut(database: KvDatabase, { run, index }: Entry, slot: 
     renewSession(session, now);
     session.replies.evictThrough(put.acked);
     session.replies.addPutReply(put.seq, rev, index);
+    evictOldest(database, session);
   }
   return true;
 }

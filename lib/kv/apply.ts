@@ -8,12 +8,7 @@ import {
   type Request,
   STORED_NUMBER_MAX,
 } from '../protocol/client/request.ts';
-import {
-  isOfferedId,
-  REPLY_EVICTED,
-  readBehind,
-  readFollows,
-} from '../protocol/client/sessions.ts';
+import { isOfferedId, readBehind, readFollows } from '../protocol/client/sessions.ts';
 import { type Entry, payloadOf } from '../raft/log/entry.ts';
 import { decodeClock, decodeWallClock } from '../raft/log-clock.ts';
 import { decodeConfiguration } from '../raft/membership/codec.ts';
@@ -27,8 +22,9 @@ import { advanceWallClock } from './queues/cleanup.ts';
 import { onConfiguration } from './queues/compat/versions.ts';
 import { isErrorReply } from './reads.ts';
 import { applyClusterId, idForEntry } from './session-ids.ts';
+import { cacheReply, findCachedReply } from './session-replies.ts';
 import { notAWrite, rewordForClient, sessionExpired } from './stored-errors.ts';
-import { cacheReply, findCachedReply, hasSucceeded } from './tables/sessions.ts';
+import { hasSucceeded } from './tables/sessions.ts';
 import { executeWrite } from './writes.ts';
 
 /**
@@ -167,7 +163,6 @@ function applyDeduplicated(
   // write without deduplicating it, so this node does the same.
   if (seq > STORED_NUMBER_MAX) return applyRequest(database, request, index);
   session.replies.evictThrough(request.acked);
-  if (seq <= session.replies.floor) return replyEvictedError(id, seq);
   const cached = findCachedReply(session, seq);
   if (cached) return cached;
   // This reply is not cached, so that the same seq can be applied once the earlier write has been.
@@ -176,16 +171,8 @@ function applyDeduplicated(
   const follows = readFollows(request);
   const isSkipped = follows !== null && !hasSucceeded(session, follows);
   const reply = applyRequest(database, request, index, isSkipped);
-  cacheReply(session, seq, reply);
+  cacheReply(database, session, { op: request.op, seq }, reply);
   return reply;
-}
-
-/** The reply to a write whose cached reply was evicted. The outcome of the original is unknown. */
-function replyEvictedError(session: number, seq: number): ErrorReply {
-  const message =
-    `the reply to seq ${seq} of session ${session} ${REPLY_EVICTED}, so the write was ` +
-    'not repeated; an earlier attempt may have taken effect';
-  return errorReply('TIMEOUT', message);
 }
 
 function applyRequest(

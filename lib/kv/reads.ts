@@ -3,7 +3,7 @@ import { type KeyRange, toBounds } from '../protocol/client/key-bounds.ts';
 import type { Key, ParsedOperation, Step } from '../protocol/client/operations.ts';
 import { type ErrorReply, type Reply, STORED_NUMBER_MAX } from '../protocol/client/request.ts';
 import { ChangesRead } from './changes-read.ts';
-import { type KvDatabase, remainingMs } from './expiry.ts';
+import { type KvDatabase, remainingAt, remainingMs } from './expiry.ts';
 import { MAX_REPLY_BYTES } from './key-range.ts';
 import { readLockTurn } from './lock-turn.ts';
 import { QUEUE_READ_HANDLERS } from './queues/reads.ts';
@@ -84,6 +84,16 @@ export function executeGet(state: KvState, { key }: Step<'get'>, withLease: bool
   const found = state.get(key);
   if (!found) return { found: false, at: state.rev };
   return { found: true, value: found.value, ...keyMetadata(found, withLease), at: state.rev };
+}
+
+/** Like a `get` with `withTtl`, but with the same result on every node. */
+export function executeLoggedGet(
+  { state, now }: KvDatabase,
+  { key }: ParsedOperation<'get.logged'>,
+): ResultFields {
+  const result = executeGet(state, { op: 'get', key }, true);
+  const expiresAt = state.findExpiry(key);
+  return expiresAt === null ? result : { ...result, remaining: remainingAt(now, expiresAt) };
 }
 
 type KeyMetadata = Pick<StoredMetadata, 'rev' | 'created' | 'version'> & {

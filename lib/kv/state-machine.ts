@@ -44,6 +44,7 @@ import { listJobsInSteps } from './queues/job-records.ts';
 import { QueueStore } from './queues/store.ts';
 import { executeRead } from './reads.ts';
 import { RunningCount } from './running-count.ts';
+import { completeReply } from './session-replies.ts';
 import { KvState } from './state.ts';
 import { ChangeLog, type ChangeLogLimits } from './tables/change-log.ts';
 import { ExpiryIndex } from './tables/expiry-index.ts';
@@ -274,6 +275,10 @@ export class KvStateMachine implements NodeStateMachine {
     writeGaps(this.context.meta, changeLog.gaps);
     writeTtlKeyCount(this.context.meta, state.keyDeadlines.count);
   };
+
+  completeReply(request: Request, reply: Reply | ErrorReply): Reply | ErrorReply {
+    return completeReply(this.#database, request, reply);
+  }
 
   read(request: Request): Reply | ErrorReply {
     const command = parseCommand(request);

@@ -11,7 +11,7 @@ import { onLeaseEnded } from './queues/cleanup.ts';
 import { findQueueStepError } from './queues/dry-run.ts';
 import { QUEUE_WRITE_HANDLERS } from './queues/writes.ts';
 import type { RangePage } from './range-page.ts';
-import { type ResultFields, readStepPage } from './reads.ts';
+import { executeLoggedGet, type ResultFields, readStepPage } from './reads.ts';
 import type { KvState } from './state.ts';
 import {
   leaseExpired,
@@ -45,6 +45,7 @@ type Handler<Command> = (
 
 const WRITE_HANDLERS: WriteHandlers = {
   txn,
+  'get.logged': executeLoggedGet,
   'session.open': openSession,
   'session.keep': withSession((session, { now }) => renewSession(session, now)),
   'session.close': withSession((session, { sessions }) => sessions.remove(session)),

@@ -3,11 +3,14 @@ import { SESSION_WINDOW } from '../../protocol/client/request.ts';
 import type { Index } from '../../raft/types.ts';
 import { readU48BE, U48_BYTES, writeU48BE } from '../engine/u48.ts';
 
-/** Replies are cached for `SESSION_WINDOW` seqs, up to this size. The newest is always kept. */
+/**
+ * Replies are cached for `SESSION_WINDOW` seqs, up to this size. The newest is always kept. From cluster
+ * version 10, only the large replies count.
+ */
 export const REPLIES_BYTES_MAX = 256 * 1024;
 
 /** The reply to a write is smaller than this, unless it has many results or returns stored values. */
-const LARGE_REPLY_BYTES = 256;
+export const LARGE_REPLY_BYTES = 256;
 
 /** The total by which the cached replies of all sessions exceed `LARGE_REPLY_BYTES`. */
 export type LargeReplies = { bytes: number };
@@ -22,6 +25,7 @@ const SPARE_BYTES = 1024;
  *
  *     u48 seq   u32 reply length   reply
  *
+ * The length is 0 if `dropLarge` has dropped the reply.
  * Replies are usually added and evicted in that order, so both operations only move an offset.
  */
 export class ReplyCache {
@@ -68,12 +72,12 @@ export class ReplyCache {
   countLargeBytes(): number {
     let bytes = 0;
     for (let at = this.#start; at < this.#end; at = this.#nextOffset(at)) {
-      bytes += Math.max(0, this.#bytes.readUInt32BE(at + U48_BYTES) - LARGE_REPLY_BYTES);
+      bytes += Math.max(0, this.#lengthAt(at) - LARGE_REPLY_BYTES);
     }
     return bytes;
   }
 
-  /** Returns a view of the reply for `seq`, or null if it is not cached. */
+  /** Returns a view of the reply for `seq`, which is empty if it was dropped, or null if there is none. */
   find(seq: number): Buffer | null {
     if (seq > this.#newest) return null;
     const at = this.#offsetOf(seq);
@@ -117,7 +121,35 @@ export class ReplyCache {
     if (seq > this.#newest + 1) this.#gaplessFrom = seq;
     this.#newest = Math.max(this.#newest, seq);
     this.evictThrough(this.#newest - SESSION_WINDOW);
-    while (this.#isOverLimit()) this.evictThrough(readU48BE(this.#bytes, this.#start));
+  }
+
+  /** Evicts the oldest replies until the others fit. */
+  evictOldest(): void {
+    while (this.isOverLimit) this.evictThrough(readU48BE(this.#bytes, this.#start));
+  }
+
+  /**
+   * Drops the oldest large replies until the other large ones fit. Their seqs stay, so that the session
+   * still knows which writes it has applied.
+   * @param onDrop Gets a view of each reply, which is valid only during the call.
+   */
+  dropLarge(onDrop: (seq: number, reply: Buffer) => void): void {
+    if (!this.isOverLimit) return;
+    const offsets: number[] = [];
+    for (let at = this.#start; at < this.#end; at = this.#nextOffset(at))
+      if (this.#lengthAt(at) > LARGE_REPLY_BYTES) offsets.push(at);
+    let bytes = offsets.reduce((sum, at) => sum + this.#lengthAt(at), 0);
+    for (const at of offsets.slice(0, -1)) {
+      if (bytes <= REPLIES_BYTES_MAX) return;
+      const length = this.#lengthAt(at);
+      onDrop(readU48BE(this.#bytes, at), this.#replyAt(at));
+      // The older items move up to close the gap, so the later offsets stay valid.
+      this.#bytes.writeUInt32BE(0, at + U48_BYTES);
+      this.#bytes.copyWithin(this.#start + length, this.#start, at + ITEM_HEADER_BYTES);
+      this.#start += length;
+      bytes -= length;
+      subtractLarge(this.#large, length - LARGE_REPLY_BYTES);
+    }
   }
 
   /** Evicts the replies up to and including `seq`. */
@@ -125,14 +157,14 @@ export class ReplyCache {
     if (seq <= this.#floor) return;
     this.#floor = seq;
     while (this.#start < this.#end && readU48BE(this.#bytes, this.#start) <= seq) {
-      const bytes = this.#bytes.readUInt32BE(this.#start + U48_BYTES);
+      const bytes = this.#lengthAt(this.#start);
       this.#start += ITEM_HEADER_BYTES + bytes;
       if (bytes > LARGE_REPLY_BYTES) subtractLarge(this.#large, bytes - LARGE_REPLY_BYTES);
     }
   }
 
   /** Whether the cache exceeds `REPLIES_BYTES_MAX`. A cache with only one reply never does. */
-  #isOverLimit(): boolean {
+  get isOverLimit(): boolean {
     if (this.#end - this.#start <= REPLIES_BYTES_MAX) return false;
     return this.#nextOffset(this.#start) < this.#end;
   }
@@ -145,7 +177,11 @@ export class ReplyCache {
   }
 
   #nextOffset(at: number): number {
-    return at + ITEM_HEADER_BYTES + this.#bytes.readUInt32BE(at + U48_BYTES);
+    return at + ITEM_HEADER_BYTES + this.#lengthAt(at);
+  }
+
+  #lengthAt(at: number): number {
+    return this.#bytes.readUInt32BE(at + U48_BYTES);
   }
 
   #replyAt(at: number): Buffer {

@@ -1,10 +1,10 @@
 import { type ErrorReply, type Reply, STORED_NUMBER_MAX } from '../../protocol/client/request.ts';
 import { unpackMap } from '../../protocol/msgpack/decode.ts';
-import { packPortable } from '../../protocol/msgpack/encode.ts';
 import { scanMap } from '../../protocol/msgpack/scan.ts';
 import { MESSAGE_DEPTH_MAX } from '../../protocol/msgpack/walk.ts';
 import type { Row, Table } from '../engine/store.ts';
 import { readU48BE, U48_BYTES, u48, u48s } from '../engine/u48.ts';
+import { DroppedReplies } from './dropped-replies.ts';
 import type { ExpiryIndex } from './expiry-index.ts';
 import { type LargeReplies, ReplyCache, subtractLarge } from './reply-cache.ts';
 
@@ -35,6 +35,7 @@ export class SessionTable {
   /** Recently used sessions. */
   readonly #cache = new Map<number, KvSession>();
   readonly #largeReplies: LargeReplies;
+  readonly #dropped = new DroppedReplies();
   /** Set in a dry run. The cache of the base may be newer than the rows. */
   readonly #fork: { readonly base: SessionTable; readonly removed: Set<number> } | null;
   #count: number;
@@ -115,6 +116,17 @@ export class SessionTable {
     return { id, ttlMs: at(0), expiresAt: at(1), checkAt: at(2), replies, isDirty: false };
   }
 
+  /** Keeps a reply in memory, because its session does not store it. */
+  keepDropped({ id, replies }: KvSession, seq: number, reply: Uint8Array): void {
+    if (this.#fork !== null) return;
+    this.#dropped.removeThrough(id, replies.floor);
+    this.#dropped.add(id, seq, reply);
+  }
+
+  findDropped(id: number, seq: number): Uint8Array | null {
+    return this.#dropped.find(id, seq);
+  }
+
   /** Moves the expiry check to the session's current expiry time. */
   reschedule(session: KvSession): void {
     this.#deadlines.remove({ kind: 'session', id: session.id, at: session.checkAt });
@@ -125,6 +137,7 @@ export class SessionTable {
   remove({ id, checkAt, replies }: KvSession): void {
     subtractLarge(this.#largeReplies, replies.countLargeBytes());
     this.#fork?.removed.add(id);
+    this.#dropped.removeThrough(id, Number.POSITIVE_INFINITY);
     this.#deadlines.remove({ kind: 'session', id, at: checkAt });
     this.#cache.delete(id);
     this.#table.remove(u48(id));
@@ -151,6 +164,7 @@ export class SessionTable {
     for (const session of this.#cache.values()) {
       if (session.isDirty) this.#table.put(u48(session.id), encodeRow(session));
       session.isDirty = false;
+      this.#dropped.removeThrough(session.id, session.replies.floor);
     }
     if (this.#cache.size > MAX_CACHED_SESSIONS) this.#cache.clear();
   }
@@ -161,13 +175,11 @@ export class SessionTable {
 }
 
 /**
- * Returns the cached reply for `seq`, or null. The fields stay in their stored encoding, so a retry
- * gets the same bytes as the original reply.
+ * Decodes a copy of a cached reply. The fields stay in their stored encoding, so a retry gets the same
+ * bytes as the original reply.
  */
-export function findCachedReply({ replies }: KvSession, seq: number): Reply | ErrorReply | null {
-  const found = replies.find(seq);
-  if (found === null) return null;
-  const bytes = Buffer.from(found);
+export function decodeCachedReply(encoded: Uint8Array): Reply | ErrorReply {
+  const bytes = Buffer.from(encoded);
   // The reply to a txn nests values more deeply than a request may.
   const [reply, rawFields] = [unpackMap(bytes), scanMap(bytes, MESSAGE_DEPTH_MAX)];
   if (typeof reply === 'string' || typeof rawFields === 'string') {
@@ -184,10 +196,6 @@ export function hasSucceeded({ replies }: KvSession, seq: number): boolean {
   const fields = found && scanMap(found, MESSAGE_DEPTH_MAX);
   if (fields === null || typeof fields === 'string') return false;
   return !fields.has('outcome') && !fields.has('skipped');
-}
-
-export function cacheReply({ replies }: KvSession, seq: number, reply: Reply | ErrorReply): void {
-  replies.add(seq, packPortable(reply));
 }
 
 const EMPTY = Buffer.alloc(0);

@@ -286,6 +286,17 @@ export const OPERATIONS = {
     },
     help: 'read the value of KEY',
   },
+  'get.logged': {
+    ...WRITE,
+    // It is useful only in a session, and the gateway's own client sends it where it is needed.
+    needs: null,
+    since: FEATURES.loggedGets,
+    mayGrow: false,
+    // The result has `remaining`.
+    renewsTtl: true,
+    touches: 'key',
+    args: { key: KEY },
+  },
   delete: {
     ...WRITE_KEY,
     needs: needs.writesKey,

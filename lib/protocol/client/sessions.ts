@@ -31,6 +31,9 @@ export function readFollows({ seq, args }: SessionWrite): number | null {
   return follows < Number(seq) ? follows : 0;
 }
 
+/** The write that only reads a key, at its place among the writes of a session. */
+export const LOGGED_GET = 'get.logged';
+
 /** The most writes that one write can name in `behind`. */
 export const BEHIND_MAX = 64;
 

@@ -122,6 +122,10 @@ export const FEATURES = {
   keptPlaces: 9,
   /** A waiter for a lock parks `lock.wait` on a node, and `lease.revoke` accepts `deleteKey`. */
   lockWait: 9,
+  /** `get.logged` reads a key through the log, so that a later write can name it in `behind`. */
+  loggedGets: 10,
+  /** A full session drops only its large replies (see lib/kv/session-replies.ts). */
+  largeReplies: 10,
 } as const satisfies Record<string, number>;
 
 export type Feature = keyof typeof FEATURES;

@@ -141,6 +141,11 @@ class InstallGuard implements GuardedStateMachine {
     return this.#current.apply(entries, budget);
   }
 
+  completeReply(request: Request, reply: Reply | ErrorReply): Reply | ErrorReply {
+    if (!this.isKeyValueDatabase || this.isInstalling) return reply;
+    return this.#real.completeReply?.(request, reply) ?? reply;
+  }
+
   read(request: Request): Reply | ErrorReply {
     return this.#deferredChecks.get(request)?.() ?? this.#current.read(request);
   }

@@ -158,6 +158,8 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
     const { op, session: id = 0 } = request;
     if (op === 'session.open' || op === 'lease.grant') return this.#open(request, index);
     if (op === 'lock.join') return this.#joinLock(request, index);
+    if (op === 'get.logged')
+      return { ...this.read({ ...request, op: 'get', withTtl: true }), index };
     if (op === 'session.keep' || op === 'session.close') {
       const session = this.#sessions.get(id);
       if (!session) return errorReply('SESSION_EXPIRED');

@@ -1,5 +1,5 @@
 // biome-ignore-all lint/suspicious/noThenProperty: these are the branches of transactions.
-import test from 'ava';
+import test, { type ExecutionContext } from 'ava';
 import { REPLIES_BYTES_MAX } from '../../../lib/kv/tables/reply-cache.ts';
 import { SESSION_WINDOW } from '../../../lib/protocol/client/request.ts';
 import { eventually } from '../../support/wait.ts';
@@ -8,7 +8,10 @@ import { startBehindLink } from './faulty-link.ts';
 
 type Setup = Awaited<ReturnType<typeof startBehindLink>>;
 
-/** The reply to this transaction evicts all others of its session. */
+/** Only up to cluster version 9 does a large reply evict small ones. */
+const startEvicting = (t: ExecutionContext) => startBehindLink(t, {}, 9);
+
+/** The reply to this transaction fills its session. */
 const EVICT = {
   then: [
     { op: 'get', key: 'large' },
@@ -40,7 +43,7 @@ async function loseReply<T>(
 }
 
 test('a write whose reply was evicted fails with an unknown outcome, and is applied once', async (t) => {
-  const setup = await startBehindLink(t);
+  const setup = await startEvicting(t);
   const error = await loseReply(setup, 'increment', () =>
     expectError(t, setup.client.increment('n', 1, { timeoutMs: 600_000 })),
   );
@@ -49,7 +52,7 @@ test('a write whose reply was evicted fails with an unknown outcome, and is appl
 });
 
 test('a contender whose reply was evicted joins again, and gets the lock when its first lease ends', async (t) => {
-  const setup = await startBehindLink(t);
+  const setup = await startEvicting(t);
   const { acquired } = await loseReply(setup, 'lock.join', async () => ({
     acquired: setup.client.lock('l', { ttlMs: 60_000 }),
   }));
@@ -59,7 +62,7 @@ test('a contender whose reply was evicted joins again, and gets the lock when it
 
 test('a worker whose take or acknowledgement has lost its reply runs each job once', async (t) => {
   for (const op of ['queue.take', 'queue.ack']) {
-    const setup = await startBehindLink(t);
+    const setup = await startEvicting(t);
     const queue = setup.client.queue('q');
     await Promise.all([queue.publish(1), queue.publish(2)]);
     const seen: unknown[] = [];
@@ -73,7 +76,7 @@ test('a worker whose take or acknowledgement has lost its reply runs each job on
 });
 
 test('writes that large replies have overtaken get new numbers, and keep their order', async (t) => {
-  const { client, link } = await startBehindLink(t);
+  const { client, link } = await startEvicting(t);
   await client.put('large', LARGE);
   link.forward = (requests) => requests.reverse();
   const calls = [
@@ -83,6 +86,14 @@ test('writes that large replies have overtaken get new numbers, and keep their o
     client.txn(EVICT),
   ];
   t.like(await Promise.all(calls), [{ value: 1 }, { value: 2 }]);
+});
+
+test('from cluster version 10, a large reply evicts neither a small nor a large one that is lost', async (t) => {
+  const setup = await startBehindLink(t);
+  t.like(await loseReply(setup, 'increment', () => setup.client.increment('n')), { value: 1 });
+  await setup.client.delete('evicted');
+  const swap = await loseReply(setup, 'cas', () => setup.client.cas('large', { absent: true }, 1));
+  t.true(swap.current === LARGE);
 });
 
 test('the first write after a sleep uses a new session, and survives a broken connection', async (t) => {

@@ -5,6 +5,7 @@ import { SYSTEM_PLATFORM } from '../../../lib/client/platform/system-platform.ts
 import { unpackMap } from '../../../lib/protocol/msgpack/decode.ts';
 import { pack } from '../../../lib/protocol/msgpack/encode.ts';
 import { MESSAGE_DEPTH_MAX, valueEnd } from '../../../lib/protocol/msgpack/walk.ts';
+import { NEWEST_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
 import { startInProcessCluster } from '../../support/in-process-cluster.ts';
 import { eventually } from '../../support/wait.ts';
 
@@ -74,11 +75,15 @@ function decodeAll(frame: Uint8Array): Fields[] {
   return requests;
 }
 
-/** Starts one node, and waits until it has enabled the newest cluster version. */
-export async function startBehindLink(t: ExecutionContext, options: Partial<ClientOptions> = {}) {
-  const cluster = await startInProcessCluster(t, 1);
+/** Starts one node, and waits until it has enabled the cluster version. */
+export async function startBehindLink(
+  t: ExecutionContext,
+  options: Partial<ClientOptions> = {},
+  clusterVersion: number = NEWEST_VERSION,
+) {
+  const cluster = await startInProcessCluster(t, 1, undefined, { clusterVersion });
   const other = cluster.client();
-  await eventually(async () => (await other.status()).keyOrder === true);
+  await eventually(async () => (await other.status()).clusterVersion === clusterVersion);
   const endpoints = cluster.config.nodes.map(({ client }) => client);
   return { other, ...connectThroughLink(t, { endpoints, ...options }) };
 }

@@ -140,7 +140,7 @@ test('the OpenAPI description is valid, and has every operation except administr
   const description = await (await startGateway(t)).root.ok('openapi.json');
   t.deepEqual(await new Validator().validate(description), { valid: true });
   for (const [op, { role, touches }] of Object.entries(OPERATIONS)) {
-    const needsSession = touches === 'sessions' || op.startsWith('lock.');
+    const needsSession = touches === 'sessions' || op.startsWith('lock.') || op === 'get.logged';
     const isOffered = role !== 'admin' && touches !== 'node' && !needsSession;
     t.deepEqual(
       [`/v1/${op}` in description.paths, OFFERED_OPERATIONS.has(op)],

@@ -259,6 +259,17 @@ const VERSION_9_EXAMPLES: typeof EXAMPLES = [
   ],
 ];
 
+const VERSION_10_EXAMPLES: typeof EXAMPLES = [
+  [
+    { op: 'put', key: 'g', value: 1, ttl: 9 },
+    { rev: 15, index: 47 },
+  ],
+  [
+    { op: 'get.logged', key: 'g' },
+    { found: true, value: 1, rev: 15, created: 15, version: 1, remaining: 9, at: 15, index: 48 },
+  ],
+];
+
 test('every operation returns the reply in its example', (t) => {
   const machine = createMemoryStateMachine();
   const examples = [
@@ -268,6 +279,7 @@ test('every operation returns the reply in its example', (t) => {
     ...VERSION_7_EXAMPLES,
     ...VERSION_8_EXAMPLES,
     ...VERSION_9_EXAMPLES,
+    ...VERSION_10_EXAMPLES,
   ];
   for (const [i, [fields, reply]] of examples.entries()) {
     if (i === EXAMPLES.length) enableVersion(machine, 5);
@@ -275,6 +287,7 @@ test('every operation returns the reply in its example', (t) => {
     if (fields === VERSION_7_EXAMPLES[0]?.[0]) enableVersion(machine, 7);
     if (fields === VERSION_8_EXAMPLES[0]?.[0]) enableVersion(machine, 8);
     if (fields === VERSION_9_EXAMPLES[0]?.[0]) enableVersion(machine, 9);
+    if (fields === VERSION_10_EXAMPLES[0]?.[0]) enableVersion(machine, 10);
     const actual =
       machine.route(fields.op) === 'read' ? read(machine, fields) : apply(machine, fields)[0];
     t.deepEqual(actual, { ok: true, ...reply }, fields.op);

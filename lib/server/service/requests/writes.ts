@@ -71,7 +71,7 @@ export function replyToWrites(
 
 /** Replies to the requests for the entries from `first` (inclusive) to `end` (exclusive). */
 function replyToRange(
-  { responder, exceptions }: RequestContext,
+  { responder, exceptions, stateMachine }: RequestContext,
   takes: ParkedTakes,
   pending: PendingRequest,
   applied: Applied,
@@ -90,8 +90,12 @@ function replyToRange(
     return responder.replyToPuts(pending, position, end - first, reply['rev'] as number);
   }
   try {
-    const id = pending.idAt(position);
-    const complete = id === null ? null : takes.completeReply(pending, toSendableReply(reply, id));
+    const [{ request }, id] = [pending, pending.idAt(position)];
+    if (id === null) return;
+    const stored = toSendableReply(reply, id);
+    const whole =
+      request instanceof FastPathBatch ? stored : stateMachine.completeReply?.(request, stored);
+    const complete = takes.completeReply(pending, whole ?? stored);
     if (complete !== null) responder.reply(pending, complete, position, position + 1);
   } catch (error) {
     // Reading the jobs of a take can find a damaged database, which must stop the node.

@@ -2,6 +2,7 @@
 import type { Client, Job, Lock } from '../../../client/client.ts';
 import { REPLIES_BYTES_MAX } from '../../../kv/tables/reply-cache.ts';
 import { SESSION_WINDOW } from '../../../protocol/client/request.ts';
+import { FEATURES } from '../../../raft/membership/cluster-version.ts';
 import type { KvRequest } from '../../history/operation.ts';
 import { ignoreRequestError } from '../../library/process.ts';
 import type { ScriptedCluster } from '../cluster.ts';
@@ -15,7 +16,13 @@ import {
 } from '../library.ts';
 import { checkHistory, expect, type Scenario, startCluster } from '../scenario.ts';
 
-const PLAN = { disk: { segmentBytes: 1 << 20 }, clients: { isWatched: true } };
+/** Only an older cluster evicts small replies for large ones. */
+const PLAN = {
+  disk: { segmentBytes: 1 << 20 },
+  clients: { isWatched: true },
+  old: [1],
+  oldVersion: FEATURES.largeReplies - 1,
+};
 const DOCUMENT_BYTES = 60_000;
 const LOCK_OPTIONS = { ttlMs: 2000 };
 

@@ -125,10 +125,11 @@ export class Calls {
     const args = prepareCall('cas', { key, expect, value }, options);
     const deadline = this.deadline('cas', options);
     return await this.#coordinator.order.during('cas', args, (position) => {
-      const send = <T>(op: string, fields: Arguments) =>
-        this.#sendAs({ position })(op, fields, deadline.requestOptions()) as Promise<T>;
+      const send = <T>(op: string, fields: Arguments, isLast = false) =>
+        this.#sendAs({ position, isLast })(op, fields, deadline.requestOptions()) as Promise<T>;
       const requests: CasRequests<Value> = {
-        cas: (expect, value) => send('cas', { ...args, expect, value }),
+        cas: (expect, value, isLast) => send('cas', { ...args, expect, value }, isLast),
+        isFollowed: () => position?.isFollowed === true,
         get: () => send('get', { key }),
         onConflict: () => deadline.onConflict(key),
       };

@@ -64,7 +64,7 @@ export type SubmitOptions = RawRequestOptions & {
    * Until this signal aborts, a write whose outcome is unknown is resent beyond its timeout. A new
    * request would get a new sequence number, which would leave the outcome of the first unknown.
    */
-  readonly resendUntil?: AbortSignal | undefined;
+  readonly resendUntil?: Pick<AbortSignal, 'aborted'> | undefined;
   /** If set, such a write is resent until its outcome is known, and this gets each of its timeouts. */
   readonly onOverdue?: ((error: RaftmqError) => void) | undefined;
 };

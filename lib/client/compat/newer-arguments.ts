@@ -1,5 +1,6 @@
 import { findOperation } from '../../protocol/client/operations.ts';
 import type { ErrorReply, RequestRouting } from '../../protocol/client/request.ts';
+import { LOGGED_GET } from '../../protocol/client/sessions.ts';
 import { FEATURES } from '../../raft/membership/cluster-version.ts';
 import type { ClientErrorReply } from '../common/error.ts';
 
@@ -37,10 +38,17 @@ function findNewerName(
 }
 
 /**
- * The client adds `behind` to a write only once the cluster has enabled it. A node that rejects the field
+ * The client uses `behind` and `get.logged` only once the cluster has enabled them. A node that rejects one
  * has yet to receive that upgrade, which is no fault of the request.
  */
-export function excuseLaggingNode(reply: ErrorReply, routing: RequestRouting | null): ErrorReply {
-  const isLagging = routing?.behind !== undefined && reply.requiresVersion === FEATURES.keyOrder;
+export function excuseLaggingNode(
+  reply: ErrorReply,
+  { spec, sessionFields }: { spec: { op: string }; sessionFields: RequestRouting | null },
+): ErrorReply {
+  const { requiresVersion } = reply;
+  const isLagging =
+    spec.op === LOGGED_GET
+      ? requiresVersion !== undefined
+      : sessionFields?.behind !== undefined && requiresVersion === FEATURES.keyOrder;
   return isLagging ? { ...reply, code: 'NOT_READY' } : reply;
 }

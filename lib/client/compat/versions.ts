@@ -63,16 +63,22 @@ export function supportsChannels({ version }: Member): boolean {
 }
 
 /**
- * Whether the cluster can keep writes in order while several are in flight. If it cannot, only gets wait
- * for earlier calls, because each write would otherwise cost a round trip. Until the client knows, all calls wait.
+ * The calls that a cluster can keep in order while several are in flight.
+ *
+ * - `unknown`: all calls wait for the earlier ones, until the client knows more.
+ * - `none`: only gets wait for earlier calls, because each write would otherwise cost a round trip.
+ * - `writes`: a write can name earlier ones in `behind`.
+ * - `full`: the cluster also has `get.logged`.
  */
-export type OrderSupport = 'unknown' | 'none' | 'full';
+export type OrderSupport = 'unknown' | 'none' | 'writes' | 'full';
 
 /** Returns what is known after this status. A new cluster has the oldest version until all of its nodes have met. */
 export function findOrderSupport(
   known: OrderSupport,
   { keyOrder, clusterVersion }: Status,
 ): OrderSupport {
-  if (known === 'full' || keyOrder === true) return 'full';
+  if (known === 'full' || (keyOrder && hasFeature(clusterVersion ?? 0, 'loggedGets')))
+    return 'full';
+  if (known === 'writes' || keyOrder === true) return 'writes';
   return clusterVersion === OLDEST_VERSION ? known : 'none';
 }

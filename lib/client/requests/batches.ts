@@ -25,7 +25,7 @@ const INFLIGHT_BYTES_MAX = 4 * 1024 * 1024;
 
 /**
  * Removes the requests for one message from `queue`. While an in-flight limit is reached, it
- * returns only those that the library made itself.
+ * returns only those that the library made itself. It discards those that are no longer queued.
  *
  * @param capacity The free places in the send window.
  */
@@ -40,7 +40,7 @@ export function dequeueBatch(
   let places = 0;
   let dequeued = 0;
   for (const request of queue) {
-    if (!request.isSettled) {
+    if (request.state.name === 'queued') {
       const { length } = request.frame;
       const inflight = inflightBytes + bytes;
       if (places >= capacity) break;
@@ -64,7 +64,7 @@ function dequeueUpkeep(queue: ClientRequest[]): ClientRequest[] {
   let bytes = 0;
   let kept = 0;
   for (const request of queue) {
-    if (request.isSettled) continue;
+    if (request.state.name !== 'queued') continue;
     const hasRoom = batch.length < BATCH_MAX && bytes < BATCH_BYTES_MAX;
     if (hasRoom && request.spec.origin !== 'application') {
       batch.push(request);

@@ -21,7 +21,10 @@ export function findExtension(
   nowMs: number,
   silenceMs: number,
 ): Extension | null {
-  const { state, spec, isOverdue } = pending;
+  const { spec, isOverdue, position } = pending;
+  // The attempt of a logged read is also that of its gets.
+  const { state } =
+    (position?.isRead && pending.state.name === 'held' && position.write) || pending;
   const repliedAtMs = findProgress(pending) ?? Number.NEGATIVE_INFINITY;
   const leftMs = repliedAtMs + spec.timeoutMs - nowMs;
   if (leftMs > 0) return { reason: 'progress', ms: leftMs };

@@ -177,6 +177,8 @@ export class Dispatcher {
     const pending = id === null ? null : this.#pending.find(id);
     // This is a late reply, or a duplicate reply to a request that was resent.
     if (pending === null) return;
+    // A later write has been sent since, so only its logged read can answer this get.
+    if (pending.state.name === 'held' && pending.position?.gets?.has(pending)) return;
     if (pending.spec.origin === 'application' && pending.spec.waitMs === 0)
       this.queue.window.onReply(pending.sentAtMs, connection.lastContactAtMs);
     if (reply.ok && pending.position?.line && isSkippedBehind(reply)) {
@@ -189,7 +191,7 @@ export class Dispatcher {
         this.#lifecycle.succeed(pending, reply);
       }
     } else if (pending.sentOn === connection) {
-      const error = excuseLaggingNode(reply, pending.sessionFields);
+      const error = excuseLaggingNode(reply, pending);
       this.#context.onErrorReply(connection, error);
       this.#lifecycle.onErrorReply(pending, connection, error);
     }

@@ -71,8 +71,7 @@ export class Intake {
     const callClock = new CallClock(this.#blockedTime, nowMs);
     const pending = new ClientRequest(id, spec, frame, sessionFields, callClock);
     pending.needsSeq = usesSession && sessionFields === null;
-    pending.position = position;
-    if (position && usesSession && (!options.part || options.part.isLast)) position.write = pending;
+    if (position) order.onAdmitted(pending, position, args, usesSession);
     table.add(pending, spec.timeoutMs + spec.waitMs, nowMs);
     this.#count(pending, 1);
     if (options.chain) options.chain.lastSeq = () => this.#findSeqToFollow(pending);

@@ -27,6 +27,7 @@ import {
   HELD,
   isSafeToResend,
   type RequestState,
+  type Settlement,
 } from './pending-request.ts';
 import { PendingRequests } from './pending-table.ts';
 import { rejectWithAsyncStack, withFinalOutcome } from './request-errors.ts';
@@ -58,7 +59,7 @@ const SETTLED: RequestState = { name: 'settled' };
  *                 │                                             │ skipped write or unusable number
  *                 └────────────────── backoff ◄─────────────────┘ transient error, such as NO_LEADER
  *
- *     held              waits for earlier calls of this client, mostly for the same key (order/call-order.ts)
+ *     held              waits for earlier calls for the same key, or for a logged read (order/call-order.ts)
  *     awaitingSession   waits for a sequence number, by which the cluster applies a write only once
  *     queued            waits for a node that can serve, which is chosen when its batch is sent
  *     sent              waits for the reply
@@ -106,6 +107,7 @@ export class RequestLifecycle {
       onError,
       submit: context.submit,
       advance: (pending) => this.#advance(pending),
+      hasSessions: () => this.session.isEnabled,
       succeed: (pending, result) => this.succeed(pending, result),
       fail: (pending, reply) => this.fail(pending, reply),
     });
@@ -163,8 +165,10 @@ export class RequestLifecycle {
   setOrderSupport(support: OrderSupport): void {
     if (support === this.order.support) return;
     this.order.support = support;
-    for (const pending of this.table.all)
+    for (const pending of this.table.all) {
+      if (pending.position) this.order.onSupportChanged(pending.position);
       if (pending.state.name === 'held' && !this.order.delayed.has(pending)) this.#advance(pending);
+    }
   }
 
   #onSent(pending: ClientRequest, attempt: Attempt): void {
@@ -280,7 +284,7 @@ export class RequestLifecycle {
   succeed(pending: ClientRequest, result: Result): void {
     if (pending.isSettled) return;
     const { options, resolve } = pending.spec;
-    this.#settle(pending, true);
+    this.#settle(pending, { result });
     if (options.chain) options.chain.repliedAtMs = this.#platform.clock.now();
     resolve(result);
   }
@@ -294,18 +298,19 @@ export class RequestLifecycle {
   fail(pending: ClientRequest, errorReply: ClientErrorReply): void {
     if (pending.isSettled) return;
     const { op, resolve } = pending.spec;
-    this.#settle(pending, false);
-    const reply = withFinalOutcome(pending, explainNewerArgument(op, errorReply));
-    resolve(rejectWithAsyncStack(new RaftmqError(op, reply)));
+    const error = withFinalOutcome(pending, explainNewerArgument(op, errorReply));
+    this.#settle(pending, { error });
+    resolve(rejectWithAsyncStack(new RaftmqError(op, error)));
   }
 
-  #settle(pending: ClientRequest, succeeded: boolean): void {
+  #settle(pending: ClientRequest, settlement: Settlement): void {
+    const succeeded = 'result' in settlement;
     this.#enter(pending, SETTLED);
     this.table.remove(pending);
     this.#context.onSettled(pending, succeeded);
     this.session.remove(pending, succeeded);
     pending.cleanup?.();
-    if (pending.position) this.order.onSettled(pending, pending.position, succeeded);
+    if (pending.position) this.order.onSettled(pending, pending.position, settlement);
     this.queue.scheduleFlush();
   }
 

@@ -5,6 +5,7 @@ import {
 } from '../../protocol/client/operations.ts';
 import type { RequestRouting } from '../../protocol/client/request.ts';
 import type { ClientErrorReply } from '../common/error.ts';
+import type { Result } from '../common/request.ts';
 import type { Connection } from '../connections/connection.ts';
 import type { CallClock } from '../time/blocked-time.ts';
 import type { Position } from './order/position.ts';
@@ -34,6 +35,9 @@ export type Attempt = {
 };
 
 export type CallPosition = Position<ClientRequest>;
+
+/** The end of a request. */
+export type Settlement = { readonly result: Result } | { readonly error: ClientErrorReply };
 
 export const HELD: RequestState = { name: 'held' };
 

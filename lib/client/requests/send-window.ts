@@ -1,3 +1,5 @@
+import { LOGGED_GET } from '../../protocol/client/sessions.ts';
+
 const SIZE_MIN = 64;
 /** The latency that the window aims for, as a part of the shortest TTL. It overshoots up to twofold. */
 const LATENCY_PER_TTL = 1 / 8;
@@ -14,7 +16,7 @@ const GETS_PER_PLACE = 16;
  * therefore needs only one round trip, and their prompt replies do not open the window for as many ranges.
  */
 export function countPlaces(op: string, bytes: number): number {
-  if (op === 'get') return 1 / GETS_PER_PLACE;
+  if (op === 'get' || op === LOGGED_GET) return 1 / GETS_PER_PLACE;
   return op === 'put' ? Math.min(1, bytes / PUT_BYTES_PER_PLACE) : 1;
 }
 

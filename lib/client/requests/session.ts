@@ -76,6 +76,10 @@ export class SessionManager {
     this.#early = new EarlyWrites(context.enqueue);
   }
 
+  get isEnabled(): boolean {
+    return this.#isEnabled;
+  }
+
   /** Whether the request needs a sequence number. One that already has session fields does not. */
   covers(op: string, args: Arguments, isBuiltIn: boolean): boolean {
     return (

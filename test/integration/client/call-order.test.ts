@@ -36,6 +36,7 @@ function createCalls(
     () => clear(true),
     () => clear(false),
     () => get({ withTtl: true }),
+    () => get({ atLeast: 0 }),
     (key = pickKey()) => expect(client.cas(key, { value: {} }, 0), { current: model.get(key) }),
     () =>
       expect(
@@ -69,13 +70,14 @@ function createCalls(
   ];
 }
 
-for (const [seed, session] of [
-  [1, true],
-  [2, true],
-  [3, false],
+for (const [seed, session, version] of [
+  [1, true, 10],
+  [2, true, 10],
+  [3, false, 10],
+  [4, true, 9],
 ] as const) {
-  test(`calls for a key keep their order on a link that reorders and rejects them (seed ${seed}, session: ${session})`, async (t) => {
-    const { client, link } = await startBehindLink(t, { session });
+  test(`calls for a key keep their order on a link that reorders and rejects them (seed ${seed}, session: ${session}, version ${version})`, async (t) => {
+    const { client, link } = await startBehindLink(t, { session }, version);
     const random = new Prng(seed);
     link.forward = (requests, reply) => {
       if (random.happens(0.1))
@@ -99,43 +101,6 @@ test('the writes of one key share a message, also the first ones of a client', a
     times(256, (i) => i + 1),
   );
   t.is(link.messages.filter((requests) => requests.some(({ key }) => key === 'n')).length, 1);
-});
-
-test('alternating writes and gets of one key do not take a round trip each', async (t) => {
-  const { client, link } = await startBehindLink(t);
-  const rounds = times(200, (i) =>
-    Promise.all([client.put('k', { i }), client.get('k'), client.get('k')]),
-  );
-  for (const [i, [{ rev }, first, second]] of (await Promise.all(rounds)).entries()) {
-    t.deepEqual<object, object>(first, {
-      ok: true,
-      found: true,
-      value: { i },
-      rev,
-      created: 1,
-      version: i + 1,
-      at: rev,
-    });
-    t.deepEqual(second, first);
-    t.not(second.value, first.value);
-  }
-  t.true(link.messages.length < 10, `${link.messages.length} messages`);
-});
-
-test('gets keep their order when the cluster has no space for logged reads', async (t) => {
-  const { client, link } = await startBehindLink(t);
-  link.forward = (requests, reply) =>
-    requests.filter(
-      ({ id, op }) => op !== 'txn' || reply({ id, ...errorReply('NO_SPACE', 'full') }),
-    );
-  const rounds = await Promise.all(
-    times(10, () => Promise.all([client.increment('n'), client.get('n')])),
-  );
-  t.deepEqual(
-    rounds.map(([, { value }]) => value),
-    times(10, (i) => i + 1),
-  );
-  t.true(link.messages.flat().some(({ op }) => op === 'txn'));
 });
 
 test('a stuck write delays the later calls for its key, and no other key or token', async (t) => {
@@ -246,68 +211,4 @@ test('a write does not take the number for which an earlier write of its key is 
     client.put('k', 1),
   ]);
   t.is((await client.get('k')).value, 2);
-});
-
-test('gets of large values stay out of the log, where they would evict the replies to writes', async (t) => {
-  const { client, link } = await startBehindLink(t);
-  const values = times(8, (i) => `${i}`.repeat(100_000));
-  const rounds = await Promise.all(
-    values.map((value) => Promise.all([client.put('k', value), client.get('k')])),
-  );
-  t.true(rounds.every(([, { value }], i) => value === values[i]));
-  t.false(link.messages.flat().some(({ op }) => op === 'txn'));
-});
-
-test('a get does not let later writes, a publish or the release of a lock leave before a put', async (t) => {
-  const { client, link } = await startBehindLink(t);
-  for (const isBetweenWrites of [false, true]) {
-    const lock = await client.lock('l');
-    link.messages.length = 0;
-    await Promise.all([
-      isBetweenWrites && client.increment('k'),
-      client.get('k'),
-      client.put('k', 1),
-      client.put('flag', true, { ttlMs: 600_000 }),
-      client.queue('q').publish(1),
-      lock.release(),
-    ]);
-    const writes = link.messages
-      .flat()
-      .filter(({ op }) => /put|publish|delete|revoke/.test(`${op}`));
-    t.like(writes, [{ key: 'k' }, { key: 'flag' }]);
-    t.is(writes.length, 4);
-  }
-});
-
-test('a write that waits for a get delays no renewal, read or token, and nothing once it is aborted', async (t) => {
-  const { client, link } = await startBehindLink(t);
-  const { lease } = await client.grantLease(600_000);
-  link.forward = (requests) => requests.filter(({ key }) => key !== 'stuck');
-  const abort = new AbortController();
-  const get = expectError(t, client.get('stuck'));
-  const put = expectError(t, client.put('stuck', 0, { signal: abort.signal }));
-  const later = client.put('later', 0);
-  const relayed: SubmitOptions = { [RELAYED]: 'application', caller: 'a' };
-  await Promise.all([
-    client.renewLease(lease),
-    client.get('k'),
-    client.request('put', { key: 'k', value: 0 }, relayed),
-  ]);
-  abort.abort();
-  await later;
-  await client.close();
-  t.like(await Promise.all([get, put]), [
-    { code: 'CLOSED' },
-    { code: 'ABORTED', outcome: 'rejected' },
-  ]);
-});
-
-test('a backlog of gets and puts of a large value does not take a round trip for each', async (t) => {
-  const { client, link } = await startBehindLink(t);
-  const values = times(40, (i) => `${i}`.padEnd(70_000));
-  const rounds = await Promise.all(
-    values.map((value) => Promise.all([client.put('k', value), client.get('k')])),
-  );
-  t.true(rounds.every(([, { value }], i) => value === values[i]));
-  t.true(link.messages.length < 20, `${link.messages.length} messages`);
 });

@@ -3,34 +3,32 @@ import { BEHIND_MAX } from '../../../protocol/client/sessions.ts';
 import type { Arguments } from '../../common/request.ts';
 import type { OrderSupport } from '../../compat/versions.ts';
 import type { Platform } from '../../platform/platform.ts';
-import type { CallPosition, ClientRequest } from '../pending-request.ts';
+import type { CallPosition, ClientRequest, Settlement } from '../pending-request.ts';
 import type { RequestSpec } from '../request-spec.ts';
 import { DelayedWrites } from './delayed-writes.ts';
 import { KeyIndex } from './key-index.ts';
-import { isPlainGet, type LoggedReadContext, readThroughLog } from './logged-read.ts';
+import { type LoggedReadContext, LoggedReads, readGetOptions } from './logged-read.ts';
 import { findNamedKeys } from './named-keys.ts';
-import { type Line, Position } from './position.ts';
-
-/** The values of logged reads in flight may take a quarter of the session's cache, which writes depend on. */
-const LOGGED_BYTES_MAX = 64 * 1024;
-/** They may take more for a key with this many waiting gets, whose backlog would otherwise keep growing. */
-const BACKLOG_READS = 8;
+import { Position } from './position.ts';
 
 /** The session of a request: its ID, `next` while it has yet to get one, or null if it uses none. */
 type Session = number | 'next' | null;
 
 type OrderContext = LoggedReadContext &
   Pick<Platform, 'clock' | 'onError'> & {
-    /** Lets a held request try again. */
+    /** Moves a request toward its next attempt, or holds it. */
     readonly advance: (pending: ClientRequest) => void;
+    readonly hasSessions: () => boolean;
   };
 
 /**
  * Makes a client's calls for a key take effect in the order of the calls.
  *
- * A request is held until the earlier calls for its keys have ended. The exception is a write behind writes
- * of its session that are on their way. It is sent at once and names them in `behind`, and the cluster
- * skips it if it arrives first.
+ * A request is held until the earlier calls for its keys have ended. Two rules spare it that wait:
+ *
+ * - A write is sent right behind the writes of its session that are on their way. It names them in
+ *   `behind`, and the cluster skips it if it arrives first.
+ * - A get that overlaps a write of its key is read through the log (logged-read.ts), and so counts as a write.
  */
 export class CallOrder {
   support: OrderSupport = 'unknown';
@@ -41,13 +39,14 @@ export class CallOrder {
   readonly #indexByCaller = new Map<string, KeyIndex<CallPosition>>();
   /** The positions to look at again, once the current batch of replies has been handled. */
   readonly #due = new Set<CallPosition>();
-  #loggedBytes = 0;
+  readonly #loggedReads: LoggedReads;
   #resuming: Promise<void> | null = null;
   /** The writes that were in flight at this time may be skipped too, so none is sent behind them. */
   #skippedAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(context: OrderContext) {
     this.#context = context;
+    this.#loggedReads = new LoggedReads(context);
   }
 
   /** Returns the position of a new request, or null if it needs none. The caller passes it to `leave`. */
@@ -57,6 +56,24 @@ export class CallOrder {
     const position = part ? (part.position as CallPosition | null) : this.#find(op, args, caller);
     if (position !== null) position.pendingCount += 1;
     return position;
+  }
+
+  /** Records a new request that has a position, before it starts. */
+  onAdmitted(
+    pending: ClientRequest,
+    position: CallPosition,
+    args: Arguments,
+    usesSession: boolean,
+  ): void {
+    const { part } = pending.spec.options;
+    pending.position = position;
+    if (usesSession && (!part || part.isLast)) position.write = pending;
+    else if (position.gets !== null) {
+      const options = readGetOptions(args);
+      if (options === null) position.gets = null;
+      else position.gets.set(pending, options);
+      if (position.gets?.size === 1 && position.earlier.length > 0) this.#schedule(position);
+    }
   }
 
   leave(position: CallPosition): void {
@@ -69,7 +86,7 @@ export class CallOrder {
   async during<T>(
     op: string,
     args: Arguments,
-    call: (position: object | null) => Promise<T>,
+    call: (position: Pick<CallPosition, 'isFollowed'> | null) => Promise<T>,
   ): Promise<T> {
     const position = this.#find(op, args);
     if (position === null) return await call(null);
@@ -87,19 +104,23 @@ export class CallOrder {
     const index = caller === undefined ? this.#index : this.#indexOf(caller);
     if (findOperation(op, true)?.kind === 'write') {
       const position = new Position(index, named, false);
-      for (const other of position.earlier) if (other.isRead) this.#schedule(other);
+      // A logged read must get its number before this write does.
+      for (const other of position.earlier) if (other.isRead) this.#logIfOverlapping(other);
       return position;
     }
     const newest = index.get(named as string);
-    const position = newest?.isRead ? newest : new Position(index, named, true);
-    position.mayBeLogged &&= position.earlier.length > 0 && isPlainGet(args);
-    return position;
+    return newest && acceptsGet(newest, args) ? newest : new Position(index, named, true);
   }
 
   #indexOf(caller: string): KeyIndex<CallPosition> {
     const index = this.#indexByCaller.get(caller) ?? new KeyIndex();
     this.#indexByCaller.set(caller, index);
     return index;
+  }
+
+  /** Looks at the pending gets again, after `support` has changed. */
+  onSupportChanged(position: CallPosition): void {
+    if (position.isRead) this.#schedule(position);
   }
 
   /** Whether a new request has to start in `delay`. */
@@ -130,30 +151,49 @@ export class CallOrder {
 
   /** Returns the field `behind` for a numbered write that is not held. */
   findBehind({ earlier }: CallPosition): number | number[] | undefined {
-    if (earlier.length === 0 || this.support !== 'full') return undefined;
+    if (earlier.length === 0 || !this.#canPipeline) return undefined;
     return earlier.length === 1 ? seqOf(earlier[0] as CallPosition) : earlier.map(seqOf);
   }
 
   /** Records that a request is no longer held, or has lost its number. Either concerns those behind it. */
   onMoved(pending: ClientRequest, position: CallPosition): void {
+    if (pending.sessionFields?.behind !== undefined && pending.state.name !== 'held')
+      for (const other of position.earlier) this.#onFollowed(other);
     if (position.write === pending) this.#wakeLater(position);
-    else if (position.isRead && this.support === 'none') {
-      // The writes behind this get have not waited for it, so the gets behind those need not either.
-      pending.position = null;
-      this.leave(position);
-    }
+    // The writes behind this get have not waited for it, so the gets behind those need not either.
+    else if (position.isRead && this.support === 'none') this.#detach(pending, position);
+  }
+
+  /** An ordinary read could now see the later write, so the gets in flight wait for their logged read. */
+  #onFollowed(position: CallPosition): void {
+    if (position.isFollowed) return;
+    position.isFollowed = true;
+    for (const get of position.gets?.keys() ?? [])
+      if (get.state.name !== 'held') this.#context.advance(get);
   }
 
   onSkipped({ sentAtMs }: ClientRequest): void {
     if (sentAtMs > this.#skippedAtMs) this.#skippedAtMs = this.#context.clock.now();
   }
 
-  onSettled(pending: ClientRequest, position: CallPosition, succeeded: boolean): void {
-    if (succeeded && position.line) position.line.repliedAtMs = this.#context.clock.now();
+  onSettled(pending: ClientRequest, position: CallPosition, settlement: Settlement): void {
+    if ('result' in settlement && position.line) {
+      position.line.repliedAtMs = this.#context.clock.now();
+      if (this.support === 'writes' && position.gets?.has(pending))
+        this.#loggedReads.txnReads.onResult(position, settlement.result);
+    }
     position.held?.delete(pending);
-    // The position may outlast the write, and must not retain its value.
-    if (!position.isRead) position.write = null;
+    position.gets?.delete(pending);
+    if (position.write === pending) {
+      // The position may outlast the write, and must not retain its value.
+      position.write = null;
+      if (position.isRead) this.#onLoggedReadSettled(position, pending.spec.op, settlement);
+    }
     this.leave(position);
+  }
+
+  get #canPipeline(): boolean {
+    return this.support === 'full' || this.support === 'writes';
   }
 
   /** Returns an earlier position for which a request in this session has to wait, or null. */
@@ -175,7 +215,7 @@ export class CallOrder {
     const { state, sessionFields } = write;
     // The session numbers its waiting writes in order, and each is checked again with its number.
     if (state.name === 'awaitingSession') return session === 'next';
-    if (this.support !== 'full' || sessionFields === null) return false;
+    if (!this.#canPipeline || sessionFields === null) return false;
     if (session !== 'next' && session !== sessionFields.session) return false;
     return state.name === 'queued' || (state.name === 'sent' && state.sentAtMs > this.#skippedAtMs);
   }
@@ -225,7 +265,10 @@ export class CallOrder {
     for (const position of this.#due) {
       this.#due.delete(position);
       if (position.pendingCount === 0) this.#endIfFirst(position);
-      else if (!this.#shouldLog(position) || !this.#tryLog(position)) this.#release(position);
+      else {
+        if (position.isRead) this.#logIfOverlapping(position);
+        this.#release(position);
+      }
     }
   }
 
@@ -237,34 +280,44 @@ export class CallOrder {
     for (const pending of held) if (pending.state.name === 'held') this.#context.advance(pending);
   }
 
-  /** Whether the gets at this position hold up a write that could otherwise be sent now. */
-  #shouldLog(position: CallPosition): boolean {
-    const { mayBeLogged, hasLater, earlier } = position;
-    if (!mayBeLogged || !hasLater || this.support !== 'full') return false;
-    return this.#findBlocker(position, 'next') === null && earlier.length > 0;
+  /** Starts the logged read for the gets at this position, if they overlap a write. */
+  #logIfOverlapping(position: CallPosition): void {
+    const { gets, write, hasLater, earlier } = position;
+    if (!gets?.size || write !== null || !this.#context.hasSessions()) return;
+    const followsWrite = this.#findBlocker(position, 'next') === null && earlier.length > 0;
+    if (this.support === 'writes' && followsWrite && hasLater)
+      this.#loggedReads.startAsTxn(position);
+    // Gets that only follow a logged read wait for it, or else a busy reader would never leave the log.
+    else if (this.support === 'full' && (hasLater || (followsWrite && !earlier[0]?.isRead)))
+      this.#loggedReads.start(position);
   }
 
-  #tryLog(position: CallPosition): boolean {
-    const line = position.line as Line;
-    const bytes = Math.max(
-      line.valueBytes,
-      ...position.earlier.map(({ write }) => write?.bytes ?? 0),
-    );
-    line.valueBytes = bytes;
-    if (this.#loggedBytes + bytes > LOGGED_BYTES_MAX && line.readCount <= BACKLOG_READS)
-      return false;
-    this.#loggedBytes += bytes;
-    position.mayBeLogged = false;
-    readThroughLog(this.#context, position)
-      .then((resultBytes) => {
-        this.#loggedBytes -= bytes;
-        line.valueBytes = resultBytes;
-        position.write = null;
-        this.#schedule(position);
-      })
-      .catch(this.#context.onError);
-    return true;
+  /** The gets that their logged read does not settle become ordinary reads. */
+  #onLoggedReadSettled(position: CallPosition, op: string, settlement: Settlement): void {
+    this.#loggedReads.onSettled(position, op, settlement);
+    if ('error' in settlement) {
+      position.gets = null;
+      this.#schedule(position);
+    } else {
+      // These wait for a revision, which only a later write may bring.
+      for (const get of position.gets?.keys() ?? []) this.#detach(get, position);
+    }
   }
+
+  /** Takes a get out of the order, so that no later call waits for it. */
+  #detach(get: ClientRequest, position: CallPosition): void {
+    position.gets?.delete(get);
+    get.position = null;
+    const wasHeld = position.held?.delete(get);
+    this.leave(position);
+    if (wasHeld && get.state.name === 'held') this.#context.advance(get);
+  }
+}
+
+/** Whether a new get can share a position. A logged read that has been sent may be older than the get. */
+function acceptsGet({ isRead, write }: CallPosition, args: Arguments): boolean {
+  if (!isRead || write === null) return isRead;
+  return write.attempts === 0 && readGetOptions(args) !== null;
 }
 
 function seqOf({ write }: CallPosition): number {

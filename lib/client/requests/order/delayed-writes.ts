@@ -3,9 +3,10 @@ import type { CallPosition, ClientRequest } from '../pending-request.ts';
 import { isRenewal, type RequestSpec } from '../request-spec.ts';
 
 /**
- * While a write waits for the reply to a get, the client's later writes wait with it. Otherwise a get
- * anywhere in the application would let the release of a lock, or a publish, leave before a put that was
- * called first. Only first attempts wait here, so this is no guarantee during a failover.
+ * A write has to wait for the reply to a get that has no logged read, as on an older cluster or without a
+ * session. The client's later writes then wait with it. Otherwise a get anywhere in the application would
+ * let the release of a lock, or a publish, leave before a put that was called first. Only first attempts
+ * wait here, so this is no guarantee during a failover.
  */
 export class DelayedWrites {
   readonly #writes = new Set<ClientRequest>();
@@ -16,9 +17,10 @@ export class DelayedWrites {
 
   /** Whether a new request has to wait here. */
   mustWait(spec: RequestSpec, position: CallPosition | null): boolean {
-    if (this.isEmpty && !position?.earlier.some(isUnfinishedRead)) return false;
+    if (this.isEmpty && !position?.earlier.some(isOrdinaryRead)) return false;
     // A part of an earlier call must pass, because the writes here may be waiting for that call.
-    if (spec.origin === 'internal' || spec.isRelayed || position?.hasLater) return false;
+    if (spec.origin === 'internal' || spec.isRelayed || position?.hasLater || position?.isRead)
+      return false;
     const operation = findOperation(spec.op, spec.isBuiltIn);
     return operation?.kind === 'write' && !isRenewal(operation);
   }
@@ -41,11 +43,12 @@ export class DelayedWrites {
   }
 }
 
-function isUnfinishedRead({ isRead, hasEnded }: CallPosition): boolean {
-  return isRead && !hasEnded;
+function isOrdinaryRead({ isRead, hasEnded, write }: CallPosition): boolean {
+  return isRead && !hasEnded && write === null;
 }
 
-/** A get that is held itself may wait for long, so it delays only its own key. */
+/** A get that is held itself, or that requires a revision, may wait for long. It delays only its own key. */
 function isOnItsWay(position: CallPosition): boolean {
-  return isUnfinishedRead(position) && position.earlier.length === 0 && position.write === null;
+  if (!isOrdinaryRead(position) || position.earlier.length > 0) return false;
+  return ![...(position.gets?.values() ?? [])].some(({ atLeast }) => atLeast > 0);
 }

@@ -1,14 +1,12 @@
-/**
- * A get between two writes of its key must wait for the first, and the second must wait for the get. If
- * gets and writes keep alternating, each would cost a round trip. A logged read avoids that: it is a `txn`
- * with one `get`, which passes through the log between the writes.
- */
+import { isReplyEvicted, LOGGED_GET } from '../../../protocol/client/sessions.ts';
 import { unpackMap } from '../../../protocol/msgpack/decode.ts';
 import { pack } from '../../../protocol/msgpack/encode.ts';
 import { Raw } from '../../../protocol/msgpack/raw.ts';
-import { type ClientErrorReply, RaftmqError } from '../../common/error.ts';
+import { type ClientErrorReply, clientErrorReply } from '../../common/error.ts';
 import type { Arguments, Result, SubmitOptions } from '../../common/request.ts';
-import type { CallPosition, ClientRequest } from '../pending-request.ts';
+import type { CallPosition, ClientRequest, Settlement } from '../pending-request.ts';
+import { TxnReads } from './compat/txn-reads.ts';
+import type { GetOptions } from './position.ts';
 
 export type LoggedReadContext = {
   readonly submit: (op: string, args: Arguments, options: SubmitOptions) => Promise<Result>;
@@ -16,34 +14,92 @@ export type LoggedReadContext = {
   readonly fail: (pending: ClientRequest, reply: ClientErrorReply) => void;
 };
 
-/** Whether a step of a `txn` can answer a get with these arguments. */
-export function isPlainGet({ key, read = 'linearizable', ...others }: Arguments): boolean {
-  return (read === 'linearizable' || read === 'lease') && Object.keys(others).length === 0;
-}
+const NO_GET_OPTIONS: GetOptions = { withTtl: false, atLeast: 0 };
+
+const VALUE_GONE = clientErrorReply(
+  'TIMEOUT',
+  'the reply to this get was lost, and the cluster no longer has the value that the key had before ' +
+    "this client's later write. The get has changed nothing, so it is safe to repeat",
+);
 
 /**
- * Settles the gets that are held at a position. If the cluster rejects the `txn`, they stay held.
- * @returns The size of the result, or 0 if there is none.
+ * A logged read answers the gets of a position through the log. Like a write, it is sent right behind the
+ * earlier write of its key, and the next write right behind it, so neither waits for a reply. It is a
+ * request of its own, so that the timeout or the signal of a get cannot disturb that write.
  */
-export async function readThroughLog(
-  { submit, succeed, fail }: LoggedReadContext,
-  position: CallPosition,
-): Promise<number> {
-  const gets = [...(position.held ?? [])];
-  const timeoutMs = gets.reduce((longest, { spec }) => Math.max(longest, spec.timeoutMs), 1);
-  const then = [{ op: 'get', key: position.named }];
-  const options = { builtIn: true, timeoutMs, isUnlimited: true, part: { position, isLast: true } };
-  try {
-    const [result] = (await submit('txn', { then }, options))['results'] as [Result];
-    for (const [i, get] of gets.entries())
-      succeed(get, { ok: true, ...(i === 0 ? result : copy(result)) });
-    return pack(result).length;
-  } catch (reason) {
-    if (!(reason instanceof RaftmqError)) throw reason;
-    // The later writes may have been applied, so an ordinary read could now return their value.
-    if (reason.outcome === 'unknown') for (const get of gets) fail(get, reason.reply);
-    return 0;
+export class LoggedReads {
+  readonly txnReads = new TxnReads();
+  readonly #context: LoggedReadContext;
+
+  constructor(context: LoggedReadContext) {
+    this.#context = context;
   }
+
+  /** Submits the logged read of a position, which becomes its `write`. */
+  start(position: CallPosition): void {
+    this.#submit(position, LOGGED_GET, { key: position.named });
+  }
+
+  /** Like `start`, for cluster version 9. It does nothing unless that is safe. */
+  startAsTxn(position: CallPosition): void {
+    const then = [{ op: 'get', key: position.named }];
+    if (this.txnReads.reserve(position)) this.#submit(position, 'txn', { then });
+  }
+
+  #submit(position: CallPosition, op: string, args: Arguments): void {
+    // The gets may have longer timeouts than this request.
+    const resendUntil = {
+      get aborted(): boolean {
+        return !position.gets?.size;
+      },
+    };
+    const part = { position, isLast: true };
+    const options = { builtIn: true, isUnlimited: true, resendUntil, part };
+    // `onSettled` gets the outcome, before any caller can run.
+    this.#context.submit(op, args, options).catch(() => {});
+  }
+
+  /**
+   * Passes the outcome of a logged read to its gets. After a result, only those remain that require a later
+   * revision. After an error, they all remain if an ordinary read can still give them the right value.
+   */
+  onSettled(position: CallPosition, op: string, settlement: Settlement): void {
+    const gets = [...(position.gets ?? [])];
+    this.txnReads.release(position);
+    if ('result' in settlement) {
+      const { result } = settlement;
+      this.#answer(gets, op === 'txn' ? (result['results'] as [Result])[0] : result);
+    } else if (position.isFollowed && settlement.error.outcome === 'unknown') {
+      const { error } = settlement;
+      const isGone = isReplyEvicted(error) || error.code === 'SESSION_EXPIRED';
+      for (const [get] of gets) this.#context.fail(get, isGone ? VALUE_GONE : error);
+    }
+  }
+
+  #answer(
+    gets: readonly (readonly [ClientRequest, GetOptions])[],
+    { index: _, remaining, ...result }: Result,
+  ): void {
+    const answered = gets.filter(([, { atLeast }]) => atLeast <= Number(result['at']));
+    for (const [i, [get, { withTtl }]] of answered.entries()) {
+      const ttl = withTtl && remaining !== undefined && { remaining };
+      this.#context.succeed(get, { ok: true, ...(i === 0 ? result : copy(result)), ...ttl });
+    }
+  }
+}
+
+/** Returns null if a logged read cannot answer a get, because only a node can judge one of its arguments. */
+export function readGetOptions(args: Arguments): GetOptions | null {
+  let options = NO_GET_OPTIONS;
+  for (const name in args) {
+    const value = args[name];
+    if (name === 'key' || name === 'timeout' || value === undefined) continue;
+    if (name === 'withTtl' && typeof value === 'boolean') options = { ...options, withTtl: value };
+    else if (name === 'atLeast' && Number.isSafeInteger(value) && Number(value) >= 0)
+      options = { ...options, atLeast: value as number };
+    else if (name !== 'read' || (value !== 'linearizable' && value !== 'lease')) return null;
+  }
+  return options;
 }
 
 /** Each caller may change the value that it gets. */

@@ -3,13 +3,12 @@ import type { NamedKeys } from './named-keys.ts';
 
 /** What the positions that stand behind each other have in common. */
 export type Line = {
-  /** The number of its unfinished positions that are gets behind a write. */
-  readCount: number;
-  /** An estimate of the size of its values, from the writes and the logged reads so far. */
-  valueBytes: number;
   /** The time at which a request in it last succeeded. */
   repliedAtMs: number;
 };
+
+/** The options of a get that a logged read has to apply to its result. */
+export type GetOptions = { readonly withTtl: boolean; readonly atLeast: number };
 
 /**
  * The position of one write, or of consecutive gets, among the client's calls for its keys. It ends when
@@ -23,44 +22,41 @@ export class Position<Request> {
   /** Null until the position has a neighbor. */
   line: Line | null = null;
   hasLater = false;
+  /** Whether a later request has been queued behind `write`, and so may take effect before its reply comes. */
+  isFollowed = false;
   hasEnded = false;
   /** The number of unfinished calls and requests at this position. */
   pendingCount = 0;
-  /** The request that completes this position in the log. Later writes can be sent right behind it. */
+  /**
+   * The request that completes this position in the log: a write, or the logged read of its gets. Later
+   * writes can be sent right behind it.
+   */
   write: Request | null = null;
-  /** Whether a logged read (logged-read.ts) can answer all requests at this position. */
-  mayBeLogged: boolean;
+  /** The unfinished gets, or null if no logged read (logged-read.ts) can answer them all. */
+  gets: Map<Request, GetOptions> | null;
   held: Set<Request> | null = null;
   /** The later positions that wait for this one to be sent or to end. */
   waiters: Set<Position<Request>> | null = null;
   /** The value of `line.repliedAtMs` when a held request last moved on. */
   releasedAfterMs = Number.NEGATIVE_INFINITY;
-  readonly #countsAsRead: boolean;
   readonly #index: KeyIndex<Position<Request>>;
 
   constructor(index: KeyIndex<Position<Request>>, named: NamedKeys, isRead: boolean) {
     this.#index = index;
     this.named = named;
     this.isRead = isRead;
-    this.mayBeLogged = isRead;
+    this.gets = isRead ? new Map() : null;
     this.earlier = index.add(this, named);
     for (const other of this.earlier) {
       other.hasLater = true;
-      other.line ??= this.line ?? {
-        readCount: 0,
-        valueBytes: 0,
-        repliedAtMs: Number.NEGATIVE_INFINITY,
-      };
+      other.line ??= this.line ?? { repliedAtMs: Number.NEGATIVE_INFINITY };
       this.line ??= other.line;
     }
-    this.#countsAsRead = isRead && this.line !== null;
-    if (this.#countsAsRead) (this.line as Line).readCount += 1;
   }
 
   end(): void {
     this.hasEnded = true;
     this.write = null;
     this.#index.remove(this, this.named);
-    if (this.#countsAsRead) (this.line as Line).readCount -= 1;
   }
 }

@@ -1,7 +1,7 @@
 /** Scenarios for the rule that one client's calls for a key take effect in the order of the calls. */
 import type { ClientOptions } from '../../../client/client.ts';
 import { SESSION_WINDOW } from '../../../protocol/client/request.ts';
-import { BEHIND_MAX } from '../../../protocol/client/sessions.ts';
+import { BEHIND_MAX, LOGGED_GET } from '../../../protocol/client/sessions.ts';
 import { FEATURES, NEWEST_VERSION } from '../../../raft/membership/cluster-version.ts';
 import type { NodeId } from '../../../raft/types.ts';
 import type { KvRequest } from '../../history/operation.ts';
@@ -54,6 +54,7 @@ function listRequests(key: string, other: string): readonly KvRequest[] {
     put,
     { ...put, ttl: 3_600_000 },
     { op: 'get', key },
+    { op: 'get', key, withTtl: true },
     { op: 'delete', key },
     { op: 'cas', key, expect: { value: 1 }, value: 7 },
     { op: 'cas', key, expect: { value: { tags: [] } }, value: 7 },
@@ -170,8 +171,47 @@ export const CALL_ORDER_SCENARIOS: Readonly<Record<string, Scenario>> = {
     checkHistory(cluster);
   },
 
+  async 'gets of large values whose replies are lost fail no call, whichever node leads next'(
+    seed,
+  ) {
+    const { cluster, healed } = await startCluster(3, seed, LARGE_SEGMENTS);
+    const application = await startWriter(cluster);
+    for (const [i, injectFault] of LEADER_FAULTS.entries()) {
+      const burst = new Burst(application, `${i}`, 2);
+      const [key = '', counter = ''] = burst.keys;
+      const resumes = [...application.process.links].map((link) => link.stall());
+      burst.call({ op: 'increment', key: counter });
+      for (let round = 0; round < 8; round += 1) {
+        burst.call({ op: 'put', key, value: `${round}`.repeat(40_000) });
+        burst.call({ op: 'get', key });
+      }
+      burst.call({ op: 'delete', key });
+      await cluster.run(200);
+      injectFault(cluster, healed.leader.id);
+      resetLinks(application.process);
+      for (const resume of resumes) resume();
+      await checkSuccess(cluster, burst);
+      await healed.waitUntilReady();
+    }
+  },
+
+  async 'a get in flight does not see the write that is called after it'(seed) {
+    const { cluster } = await startCluster(3, seed, LARGE_SEGMENTS);
+    const application = await startWriter(cluster);
+    for (let round = 0; round < 40; round += 1) {
+      const burst = new Burst(application, `${round}`, 1);
+      const [key = ''] = burst.keys;
+      burst.call({ op: 'get', key });
+      await cluster.run(round / 10);
+      for (const op of ['increment', 'get']) burst.call({ op, key });
+      await checkSuccess(cluster, burst);
+    }
+    checkHistory(cluster);
+  },
+
   async 'calls keep their order although large replies evict those of earlier writes'(seed) {
-    const { cluster } = await startCluster(1, seed, LARGE_SEGMENTS);
+    const plan = { ...LARGE_SEGMENTS, old: [1], oldVersion: FEATURES.largeReplies - 1 };
+    const { cluster } = await startCluster(1, seed, plan);
     const application = await startWriter(cluster);
     await complete(cluster, application.client.put('document', 'x'.repeat(60_000)));
     const then = Array(3).fill({ op: 'get', key: 'document' });
@@ -247,6 +287,26 @@ export const CALL_ORDER_SCENARIOS: Readonly<Record<string, Scenario>> = {
     const call = (): void => burst.call({ op: 'increment', key: burst.keys[0] as string });
     await loseFirstCalls(cluster, application, call, call);
     await checkSuccess(cluster, burst);
+    checkHistory(cluster);
+  },
+
+  async 'calls keep their order while the cluster enables logged reads'(seed) {
+    const plan = { ...LARGE_SEGMENTS, old: [3], oldVersion: FEATURES.loggedGets - 1 };
+    const { cluster } = await startCluster(3, seed, plan);
+    const application = await startWriter(cluster);
+    const ops = new Set<string>();
+    application.process.dropsRequest = ({ op }) => !ops.add(op);
+    cluster.node(3).version = NEWEST_VERSION;
+    cluster.restart(3);
+    for (let round = 0; round < 100 && !ops.has(LOGGED_GET); round += 1) {
+      const burst = new Burst(application, `${round}`, 2);
+      for (let turn = 0; turn < 5; turn += 1) {
+        burst.callAtRandom(3);
+        await cluster.run(40);
+      }
+      await checkSuccess(cluster, burst);
+    }
+    expect(ops.has(LOGGED_GET), 'the client has started to use logged reads');
     checkHistory(cluster);
   },
 

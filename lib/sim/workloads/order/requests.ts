@@ -12,6 +12,7 @@ const VALUES: readonly unknown[] = [1, 2, { tags: ['a'] }];
 
 /** @param keys In ascending order. They are all the keys that start with `prefix`. */
 export function generateRequest(prng: Prng, prefix: string, keys: readonly string[]): KvRequest {
+  if (prng.happens(0.08)) return { op: 'get', key: prng.pick(keys), withTtl: true };
   if (prng.happens(0.8)) return generateStep(prng, prefix, keys);
   const steps = (): readonly KvRequest[] =>
     Array.from({ length: prng.integer(1, 2) }, () => generateStep(prng, prefix, keys));
@@ -69,7 +70,7 @@ export function callMethod(
     case 'txn':
       return client.txn(toTxn(request), options);
     default:
-      return client.get(key, options);
+      return client.get(key, { ...options, ...(request.withTtl && { withTtl: true }) });
   }
 }
 

@@ -2,10 +2,12 @@ import type {
   CallPosition,
   ClientRequest,
 } from '../../../../lib/client/requests/pending-request.ts';
+import { readString } from '../../../../lib/protocol/msgpack/scan.ts';
 import { patch, replace } from '../inject.ts';
 
 const loadOrder = () => import('../../../../lib/client/requests/order/call-order.ts');
 const loadNamedKeys = () => import('../../../../lib/client/requests/order/named-keys.ts');
+const loadReplies = () => import('../../../../lib/kv/session-replies.ts');
 const loadSession = () => import('../../../../lib/client/requests/session.ts');
 const loadProtocol = () => import('../../../../lib/protocol/client/sessions.ts');
 
@@ -55,6 +57,20 @@ export const CALL_ORDER = {
           return super.hold(pending, position);
         }
       },
+  }),
+  'repeated-logged-read-returns-the-current-value': replace(loadReplies, {
+    completeReply: (real, database, request, reply) => {
+      const key = request.op === 'get.logged' && request.args.get('key');
+      const text = key ? (readString(key) as string) : '';
+      const found = key && database.state.get({ text, bytes: Buffer.from(text) });
+      return key && reply.ok && 'created' in reply && !('value' in reply)
+        ? { ...reply, value: found ? found.value : null }
+        : real(database, request, reply);
+    },
+  }),
+  'logged-reads-evict-the-replies-to-writes': replace(loadReplies, {
+    cacheReply: (real, database, ...args) =>
+      real(Object.create(database, { appliedVersion: { value: 9 } }), ...args),
   }),
   'conditions-of-a-txn-are-not-ordered': replace(loadNamedKeys, {
     findNamedKeys: (real, op, args) => real(op, { ...args, if: [] }),

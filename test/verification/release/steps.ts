@@ -16,6 +16,7 @@ export function listSteps(seed: number): readonly Step[] {
     { name: 'ci', command: 'bash .ci/run' },
     ...RELEASED_COMMITS.map((commit) => ({ name: `upgrade-${commit}`, command: upgrade, commit })),
     { name: 'logs', command: 'npm run -s check:release' },
+    { name: 'calls', command: 'npm run -s check:calls' },
     { name: 'seeds', command: `npm run -s simulate -- --seed ${seed} --seeds 300` },
     { name: 'space', command: `npm run -s check:space -- --seed ${seed} --seeds 100` },
     { name: 'mutants', command: 'npm run -s check:mutants' },

@@ -180,8 +180,9 @@ export class Calls {
     }
     const deadline = this.deadline(op, options);
     return await this.#coordinator.order.during(op, args, (position) => {
-      const send = this.#sendAs({ position });
-      return deleteInParts((op, args) => send(op, args, deadline.requestOptions()), args);
+      // The listing only chooses the size of a part, so it need not wait for earlier writes.
+      const send = (op: string) => (op === 'range' ? this.send : this.#sendAs({ position }));
+      return deleteInParts((op, args) => send(op)(op, args, deadline.requestOptions()), args);
     });
   }
 

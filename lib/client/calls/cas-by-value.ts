@@ -33,7 +33,8 @@ export async function casByValue<Value>(
   if (expected === null || next === null) return requests.cas(expect, value);
   const byValue = { ...expect, value: new Raw(expected) };
   const isExpected = (stored: unknown): boolean => tryPack(stored)?.equals(expected) === true;
-  const isConclusive = expected.length <= COMPARED_BYTES_MAX;
+  // Large binary data has only one encoding.
+  const isConclusive = expected.length <= COMPARED_BYTES_MAX || ArrayBuffer.isView(expect.value);
   for (; ; requests.onConflict()) {
     const result = await requests.cas(byValue, new Raw(next), isConclusive);
     if (result.swapped || requests.isFollowed() || !isExpected(result.current)) return result;

@@ -23,7 +23,7 @@ export async function deleteInParts(
       const from = isIntended ? await findLastPart(request, rest) : null;
       const part = from === null ? rest : { ...rest, from };
       const result = await request('delete.range', { ...part, all }).catch(ignoreTooLarge);
-      // Other clients have added many keys to this part since it was read.
+      // Many keys have been added to this part since it was read.
       if (result === null) continue;
       deleted += Number(result['deleted']);
       if (from === null) return { ...(result as Op.DeleteRangeResult), deleted };

@@ -242,6 +242,22 @@ test('the calls behind a cas that expects an object do not wait for its reply', 
   t.is(link.messages.length, 1);
 });
 
+test('the calls behind a cas that expects large binary data do not wait for its reply', async (t) => {
+  const { client, link } = await startWriter(t);
+  const value = Buffer.alloc(100_000);
+  const calls = [client.put('k', value), client.cas('k', { value }, 1), client.increment('k')];
+  t.like(await Promise.all(calls), [{ ok: true }, { swapped: true }, { value: 2 }]);
+  t.is(link.messages.length, 1);
+});
+
+test('a deletion in parts lists its keys without waiting for the writes ahead of it', async (t) => {
+  const { client, link } = await startWriter(t);
+  const puts = times(1500, (i) => client.put(`a/${i}`, i));
+  t.like(await client.deletePrefix('a/', { atomic: false }), { deleted: puts.length });
+  const ops = listOps(link.messages).flat();
+  t.true(ops.indexOf('range') < ops.lastIndexOf('put'));
+});
+
 test('a get is resent if a node has yet to learn that the cluster has logged reads', async (t) => {
   const { client, link } = await startWriter(t);
   const errors = [{ ...errorReply('BAD_REQUEST', 'too old'), requiresVersion: 10 }];

@@ -1,3 +1,4 @@
+import { readBehind } from '../protocol/client/behind.ts';
 import { isWrite, parseCommand } from '../protocol/client/command.ts';
 import {
   decodeInPlace,
@@ -8,7 +9,7 @@ import {
   type Request,
   STORED_NUMBER_MAX,
 } from '../protocol/client/request.ts';
-import { isOfferedId, readBehind, readFollows } from '../protocol/client/sessions.ts';
+import { isOfferedId, readFollows } from '../protocol/client/sessions.ts';
 import { type Entry, payloadOf } from '../raft/log/entry.ts';
 import { decodeClock, decodeWallClock } from '../raft/log-clock.ts';
 import { decodeConfiguration } from '../raft/membership/codec.ts';
@@ -166,7 +167,7 @@ function applyDeduplicated(
   const cached = findCachedReply(session, seq);
   if (cached) return cached;
   // This reply is not cached, so that the same seq can be applied once the earlier write has been.
-  const behind = checksOrder && readBehind(request)?.find((it) => !session.replies.has(it));
+  const behind = checksOrder && readBehind(request)?.seqs.find((it) => !session.replies.has(it));
   if (behind) return { ok: true, skipped: true, behind, index };
   const follows = readFollows(request);
   const isSkipped = follows !== null && !hasSucceeded(session, follows);

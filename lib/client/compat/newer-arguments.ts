@@ -46,9 +46,10 @@ export function excuseLaggingNode(
   { spec, sessionFields }: { spec: { op: string }; sessionFields: RequestRouting | null },
 ): ErrorReply {
   const { requiresVersion } = reply;
+  const behind = sessionFields?.behind;
+  const isBitmap = Array.isArray(behind) && behind[1] instanceof Uint8Array;
   const isLagging =
-    spec.op === LOGGED_GET
-      ? requiresVersion !== undefined
-      : sessionFields?.behind !== undefined && requiresVersion === FEATURES.keyOrder;
+    ((spec.op === LOGGED_GET || isBitmap) && requiresVersion !== undefined) ||
+    (behind !== undefined && requiresVersion === FEATURES.keyOrder);
   return isLagging ? { ...reply, code: 'NOT_READY' } : reply;
 }

@@ -68,7 +68,7 @@ export function supportsChannels({ version }: Member): boolean {
  * - `unknown`: all calls wait for the earlier ones, until the client knows more.
  * - `none`: only gets wait for earlier calls, because each write would otherwise cost a round trip.
  * - `writes`: a write can name earlier ones in `behind`.
- * - `full`: the cluster also has `get.logged`.
+ * - `full`: the cluster also has `get.logged`, and no limit on `behind`.
  */
 export type OrderSupport = 'unknown' | 'none' | 'writes' | 'full';
 

@@ -87,7 +87,9 @@ export class Intake {
     const { order, session } = this.#lifecycle;
     if (position === null) return session.allocateSeq(follows);
     if (session.hasWaiting || order.willHold(position)) return null;
-    return session.allocateSeq(null, order.findBehind(position));
+    // Several writes are named only once the request is known to be in their session.
+    const behind = position.earlier.length === 1 ? order.findBehind(position) : undefined;
+    return session.allocateSeq(null, behind);
   }
 
   /** Returns the cluster ID field for a request that would mean something else in another cluster. */

@@ -4,6 +4,7 @@ import type { Field } from '../msgpack/scan.ts';
 import { Span } from '../msgpack/span.ts';
 import { quote } from '../quote.ts';
 import { addLocation, parseArguments, requireVersion, throwInvalid } from './arguments.ts';
+import { BEHIND_MAX, readBehind } from './behind.ts';
 import {
   findOperation,
   type MemberChange,
@@ -16,7 +17,7 @@ import {
 } from './operations.ts';
 import { type ErrorReply, errorReply, type Request, type RequestLimits } from './request.ts';
 import { RequestArguments, type StepOutline } from './request-arguments.ts';
-import { BEHIND_MAX, readBehind, readFollows, readFromJob } from './sessions.ts';
+import { readFollows, readFromJob } from './sessions.ts';
 
 /** A parsed database command. The same parser validates a request and applies its log entry. */
 export type Command = WriteCommand | ReadCommand;
@@ -91,7 +92,8 @@ export function parseOperation<Name extends OperationName>(
     const behind = operation.kind === 'write' ? readBehind(request) : null;
     if (behind !== null) {
       requireVersion(context, FEATURES.keyOrder, 'the field behind');
-      if (behind.length === 0)
+      if (behind.isBitmap) requireVersion(context, FEATURES.behindBitmap, 'a bitmap in behind');
+      if (behind.seqs.length === 0)
         throwInvalid(
           `behind must be the seq of another write, or a list of 1 to ${BEHIND_MAX} of them`,
         );

@@ -274,7 +274,11 @@ export type RequestRouting = {
   readonly seq?: number;
   readonly acked?: number | undefined;
   readonly follows?: number;
-  readonly behind?: number | readonly number[] | undefined;
+  readonly behind?:
+    | number
+    | readonly number[]
+    | readonly [first: number, bits: Uint8Array]
+    | undefined;
   readonly history?: number;
 };
 

@@ -1,10 +1,9 @@
 /** The optional parts of a session: offers, and the fields that describe its writes. */
 import type { Raw } from '../msgpack/raw.ts';
-import { isNil, readUint, scanArray } from '../msgpack/scan.ts';
+import { isNil, readUint } from '../msgpack/scan.ts';
 import { Span } from '../msgpack/span.ts';
-import { findArgument } from './request-arguments.ts';
 
-type SessionWrite = { readonly seq: number | null; readonly args: ReadonlyMap<string, Raw> };
+export type SessionWrite = { readonly seq: number | null; readonly args: ReadonlyMap<string, Raw> };
 
 /** The fields of a `status` reply with which `session.open` opens a session whose ID is known. */
 export type SessionOffer = {
@@ -33,23 +32,6 @@ export function readFollows({ seq, args }: SessionWrite): number | null {
 
 /** The write that only reads a key, at its place among the writes of a session. */
 export const LOGGED_GET = 'get.logged';
-
-/** The most writes that one write can name in `behind`. */
-export const BEHIND_MAX = 64;
-
-/**
- * Returns the `seq` of each write that this one must not overtake, or null if it names none. The list is
- * empty if the field is invalid.
- */
-export function readBehind({ seq, args }: SessionWrite): readonly number[] | null {
-  const span = seq === null ? undefined : findArgument(args, 'behind');
-  if (span === undefined || span.isNil) return null;
-  const single = span.readUint();
-  if (single !== null) return single === 0 || single === seq ? [] : [single];
-  const items = scanArray(span, BEHIND_MAX);
-  const seqs = typeof items === 'string' ? [] : items.map((item) => item.readUint() ?? 0);
-  return seqs.includes(0) || seqs.includes(seq as number) ? [] : seqs;
-}
 
 /** Whether a write was skipped because of `behind`, so that it can be resent with the same `seq`. */
 export function isSkippedBehind({ skipped, behind }: Readonly<Record<string, unknown>>): boolean {

@@ -126,6 +126,8 @@ export const FEATURES = {
   loggedGets: 10,
   /** A full session drops only its large replies (see lib/kv/session-replies.ts). */
   largeReplies: 10,
+  /** `behind` can be a bitmap, which names any number of a session's writes. */
+  behindBitmap: 10,
 } as const satisfies Record<string, number>;
 
 export type Feature = keyof typeof FEATURES;

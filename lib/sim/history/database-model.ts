@@ -140,7 +140,7 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
     session.floor = Math.max(session.floor, acked);
     if (seq <= session.floor) return errorReply('TIMEOUT');
     const isMissing = (it: number): boolean => it <= session.floor || !session.replies.has(it);
-    const behind = [request.behind ?? []].flat().find(isMissing);
+    const behind = listBehind(request).find(isMissing);
     if (behind && isMissing(seq)) return { skipped: true, behind, index };
     const earlier = follows && follows > session.floor ? session.replies.get(follows) : undefined;
     const isSkipped =
@@ -407,6 +407,13 @@ function matchesModelReply(actual: unknown, expected: unknown, name = ''): boole
   if (!isContainer(actual) || !isContainer(expected)) return actual === expected;
   const names = Object.keys({ ...actual, ...expected });
   return names.every((field) => matchesModelReply(actual[field], expected[field], field));
+}
+
+function listBehind({ behind = [] }: KvRequest): readonly number[] {
+  const [first = 0, bits] = [behind].flat();
+  if (!(bits instanceof Uint8Array)) return [behind].flat() as number[];
+  const flags = [...bits].flatMap((byte) => [...byte.toString(2).padStart(8, '0')].reverse());
+  return flags.flatMap((flag, i) => (flag === '1' ? Number(first) + i : []));
 }
 
 function isContainer(value: unknown): value is ReplyFields {

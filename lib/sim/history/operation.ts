@@ -41,7 +41,7 @@ export type KvRequest = {
   readonly seq?: number;
   readonly acked?: number;
   readonly follows?: number;
-  readonly behind?: number | readonly number[];
+  readonly behind?: number | readonly number[] | readonly [first: number, bits: Uint8Array];
   readonly offer?: number;
   readonly offeredAt?: number;
 };

@@ -103,6 +103,21 @@ test('the writes of one key share a message, also the first ones of a client', a
   t.is(link.messages.filter((requests) => requests.some(({ key }) => key === 'n')).length, 1);
 });
 
+for (const version of [9, 10])
+  test(`a range delete follows hundreds of writes in flight (version ${version})`, async (t) => {
+    const { client, link } = await startBehindLink(t, {}, version);
+    const clear = () => {
+      const puts = times(200, (i) => client.put(`${i % 2 ? 'a' : 'b'}/${i}`, i));
+      return Promise.all([client.deletePrefix('a/'), ...puts]);
+    };
+    await client.put('started', true);
+    link.messages.length = 0;
+    t.like(await Promise.all(times(2, clear)), [[{ deleted: 100 }], [{ deleted: 100 }]]);
+    t.is(link.messages.length === 1, version === 10);
+    link.forward = (requests) => requests.reverse();
+    t.like(await clear(), [{ deleted: 100 }]);
+  });
+
 test('a stuck write delays the later calls for its key, and no other key or token', async (t) => {
   const { client, link } = await startBehindLink(t);
   link.forward = (requests) => requests.filter(({ value }) => value !== 'stuck');
@@ -178,7 +193,17 @@ test('a node skips a write until its session has a reply for each seq in behind'
   t.like(await put(4, { behind: [1, 2, 3] }), { rev: 3 });
   t.like(await put(4, { behind: 9 }), { rev: 3 });
   t.like(await put(5, { behind: 4, acked: 4 }), { skipped: true, behind: 4 });
-  for (const behind of [0, 5, -1, 'x', [], [1, 'x'], times(65, () => 1)])
+  t.like(await put(7, { behind: [5, Buffer.of(0b11)] }), { skipped: true, behind: 5 });
+  t.like(await put(6), { rev: 4 });
+  t.like(await put(7, { behind: [6, Buffer.of(0b1, 0b10)] }), { skipped: true, behind: 15 });
+  t.like(await put(7, { behind: [5, Buffer.of(0b10)] }), { rev: 5 });
+  const bitmaps = [
+    [0, Buffer.of(2)],
+    [5, Buffer.of(1)],
+    [6, Buffer.of(0)],
+    [6, Buffer.alloc(129, 1)],
+  ];
+  for (const behind of [0, 5, -1, 'x', [], [1, 'x'], times(65, () => 1), ...bitmaps])
     t.like(await expectError(t, put(5, { behind })), { code: 'BAD_REQUEST' });
 });
 

@@ -1,5 +1,6 @@
+import { BEHIND_MAX, encodeBehind } from '../../../protocol/client/behind.ts';
 import { findOperation } from '../../../protocol/client/operations.ts';
-import { BEHIND_MAX } from '../../../protocol/client/sessions.ts';
+import type { RequestRouting } from '../../../protocol/client/request.ts';
 import type { Arguments } from '../../common/request.ts';
 import type { OrderSupport } from '../../compat/versions.ts';
 import type { Platform } from '../../platform/platform.ts';
@@ -150,9 +151,9 @@ export class CallOrder {
   }
 
   /** Returns the field `behind` for a numbered write that is not held. */
-  findBehind({ earlier }: CallPosition): number | number[] | undefined {
+  findBehind({ earlier }: CallPosition): RequestRouting['behind'] {
     if (earlier.length === 0 || !this.#canPipeline) return undefined;
-    return earlier.length === 1 ? seqOf(earlier[0] as CallPosition) : earlier.map(seqOf);
+    return encodeBehind(earlier.map(seqOf));
   }
 
   /** Records that a request is no longer held, or has lost its number. Either concerns those behind it. */
@@ -198,13 +199,14 @@ export class CallOrder {
 
   /** Returns an earlier position for which a request in this session has to wait, or null. */
   #findBlocker({ earlier }: CallPosition, session: Session): CallPosition | null {
+    const countMax = this.support === 'full' ? Number.POSITIVE_INFINITY : BEHIND_MAX;
     // The newest usually ends last, so waiting for it first needs the fewest checks.
     for (let i = earlier.length - 1; i >= 0; i -= 1) {
       const other = earlier[i] as CallPosition;
       if (other.hasEnded) {
         const last = earlier.pop() as CallPosition;
         if (last !== other) earlier[i] = last;
-      } else if (earlier.length - i > BEHIND_MAX || !this.#canGoBehind(other.write, session))
+      } else if (earlier.length - i > countMax || !this.#canGoBehind(other.write, session))
         return other;
     }
     return null;

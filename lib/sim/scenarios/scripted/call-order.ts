@@ -1,7 +1,8 @@
 /** Scenarios for the rule that one client's calls for a key take effect in the order of the calls. */
 import type { ClientOptions } from '../../../client/client.ts';
+import { BEHIND_MAX } from '../../../protocol/client/behind.ts';
 import { SESSION_WINDOW } from '../../../protocol/client/request.ts';
-import { BEHIND_MAX, LOGGED_GET } from '../../../protocol/client/sessions.ts';
+import { LOGGED_GET } from '../../../protocol/client/sessions.ts';
 import { FEATURES, NEWEST_VERSION } from '../../../raft/membership/cluster-version.ts';
 import type { NodeId } from '../../../raft/types.ts';
 import type { KvRequest } from '../../history/operation.ts';

@@ -1,3 +1,4 @@
+import type { CallOrder } from '../../../../lib/client/requests/order/call-order.ts';
 import type {
   CallPosition,
   ClientRequest,
@@ -22,8 +23,8 @@ export const CALL_ORDER = {
   'write-names-only-one-earlier-write': replace(loadOrder, {
     CallOrder: (Real) =>
       class extends Real {
-        override findBehind(position: CallPosition): number | undefined {
-          return [super.findBehind(position)].flat().at(-1);
+        override findBehind(position: CallPosition): ReturnType<CallOrder['findBehind']> {
+          return super.findBehind({ earlier: position.earlier.slice(-1) } as CallPosition);
         }
       },
   }),
@@ -81,6 +82,13 @@ export const CALL_ORDER = {
   'range-delete-is-not-ordered': replace(loadNamedKeys, {
     findNamedKeys: (real, op, args) => (op === 'delete.range' ? null : real(op, args)),
   }),
+  'bitmap-omits-the-oldest-write': replace(
+    () => import('../../../../lib/protocol/client/behind.ts'),
+    {
+      encodeBehind: (real, seqs) =>
+        real(seqs.length > 64 ? seqs.toSorted((a, b) => a - b).slice(1) : seqs),
+    },
+  ),
   'skipped-write-counts-as-applied': replace(loadProtocol, { isSkippedBehind: () => false }),
   'node-takes-a-missing-write-for-applied': replace(
     () => import('../../../../lib/kv/tables/reply-cache.ts'),

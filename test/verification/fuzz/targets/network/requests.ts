@@ -1,5 +1,6 @@
 import { deepStrictEqual, ok } from 'node:assert/strict';
 import { openKvStateMachine } from '../../../../../lib/kv/state-machine.ts';
+import { readBehind } from '../../../../../lib/protocol/client/behind.ts';
 import {
   parseCommand,
   parseMembershipChanges,
@@ -13,7 +14,6 @@ import {
   encodeRequest,
   TIMEOUT_MS_DEFAULT,
 } from '../../../../../lib/protocol/client/request.ts';
-import { readBehind } from '../../../../../lib/protocol/client/sessions.ts';
 import { makeEntries } from '../../../../../lib/raft/log/entry.ts';
 import { MemoryTables } from '../../../../../lib/sim/env/tables-memory.ts';
 import { type Applied, expandApplied } from '../../../../../lib/storage/state-machine.ts';
@@ -54,7 +54,7 @@ function parseGeneral(frame: Uint8Array, limits?: typeof PORT_LIMITS): Record<st
   const { id, op, timeoutMs, history, session, seq, acked } = request;
   return {
     ...{ length: frame.length, id, op, timeoutMs, history, session: [session, seq, acked] },
-    behind: readBehind(request),
+    behind: readBehind(request)?.seqs ?? null,
     key: 'key' in command ? command.key?.text : null,
     value: 'value' in command ? command.value.bytes : null,
   };

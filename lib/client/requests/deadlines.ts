@@ -1,6 +1,6 @@
 /** Decides whether a request that has reached its deadline gets more time. */
 import { TRANSFER_MS_MAX } from '../time/clock.ts';
-import type { ClientRequest } from './pending-request.ts';
+import { type ClientRequest, findLoggedRead } from './pending-request.ts';
 
 /** Extra time after the deadline for the node's own timeout reply, which may give a definite outcome. */
 const GRACE_MS = 250;
@@ -21,10 +21,9 @@ export function findExtension(
   nowMs: number,
   silenceMs: number,
 ): Extension | null {
-  const { spec, isOverdue, position } = pending;
+  const { spec, isOverdue } = pending;
   // The attempt of a logged read is also that of its gets.
-  const { state } =
-    (position?.isRead && pending.state.name === 'held' && position.write) || pending;
+  const { state } = findLoggedRead(pending) ?? pending;
   const repliedAtMs = findProgress(pending) ?? Number.NEGATIVE_INFINITY;
   const leftMs = repliedAtMs + spec.timeoutMs - nowMs;
   if (leftMs > 0) return { reason: 'progress', ms: leftMs };

@@ -30,6 +30,7 @@ import type { CallOrder } from './order/call-order.ts';
 import {
   type Attempt,
   type ClientRequest,
+  findLoggedRead,
   isInDoubt,
   isSafeToResend,
   needsLeader,
@@ -178,7 +179,7 @@ export class Dispatcher {
     // This is a late reply, or a duplicate reply to a request that was resent.
     if (pending === null) return;
     // A later write has been sent since, so only its logged read can answer this get.
-    if (pending.state.name === 'held' && pending.position?.gets?.has(pending)) return;
+    if (findLoggedRead(pending) !== null) return;
     if (pending.spec.origin === 'application' && pending.spec.waitMs === 0)
       this.queue.window.onReply(pending.sentAtMs, connection.lastContactAtMs);
     if (reply.ok && pending.position?.line && isSkippedBehind(reply)) {

@@ -103,6 +103,12 @@ export class ClientRequest {
   }
 }
 
+/** Returns the logged read for which a get is being held, or null. */
+export function findLoggedRead(pending: ClientRequest): ClientRequest | null {
+  const { state, position } = pending;
+  return state.name === 'held' && position?.gets?.has(pending) ? position.write : null;
+}
+
 /** Whether the request can be resent even though an earlier attempt may have been executed. */
 export function isSafeToResend({ spec, sessionFields }: ClientRequest): boolean {
   const { op, isBuiltIn, isRepeatable, customWrites, target } = spec;

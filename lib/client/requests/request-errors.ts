@@ -3,7 +3,7 @@ import { type ClientErrorReply, clientErrorReply, type RaftmqError } from '../co
 import { policyOf } from '../common/error-policy.ts';
 import type { Connection } from '../connections/connection.ts';
 import type { NodePool } from '../connections/nodes.ts';
-import { type ClientRequest, isInDoubt } from './pending-request.ts';
+import { type ClientRequest, findLoggedRead, isInDoubt } from './pending-request.ts';
 
 /**
  * Creates the error for a request that reaches its deadline with no attempt in flight.
@@ -47,6 +47,9 @@ export function explainUnsent(
   const { timeoutMs } = spec;
   if (!nodes.hasReplied(timeoutMs))
     return clientErrorReply('UNREACHABLE', nodes.describeUnreachable(timeoutMs));
+  const loggedRead = findLoggedRead(pending);
+  if (loggedRead !== null && loggedRead.state.name !== 'held')
+    return explainLoggedRead(timeoutMs, loggedRead);
   if (state.name === 'held') {
     const message = isReadOnly(spec.op, true)
       ? `the read waited ${timeoutMs} ms for an earlier write of the same key by this client; ` +
@@ -66,6 +69,15 @@ export function explainUnsent(
       : `the request was not sent within ${timeoutMs} ms, because it waited behind a backlog of ` +
         'earlier requests of this client; start fewer at once, or raise timeoutMs';
   return clientErrorReply('TIMEOUT', message);
+}
+
+/** Creates the error for a get that has timed out while its logged read was on its way. */
+function explainLoggedRead(timeoutMs: number, { lastError }: ClientRequest): ClientErrorReply {
+  const message =
+    `the read had no result within ${timeoutMs} ms${lastError ? `: ${lastError.message}` : ''}. ` +
+    'It overlaps a write of the same key by this client, so it needs a cluster that can write; ' +
+    "run raftmq health, raise timeoutMs, or pass { read: 'stale' }";
+  return clientErrorReply(lastError?.outcome === 'rejected' ? lastError.code : 'TIMEOUT', message);
 }
 
 /**

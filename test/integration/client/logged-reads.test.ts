@@ -199,6 +199,21 @@ test('a get that is aborted or times out takes nothing from the write behind it'
   t.deepEqual(listOps(link.messages), [['get.logged', 'increment']]);
 });
 
+test('a get that times out names the error of its logged read, and no earlier write', async (t) => {
+  const { client, link } = await startWriter(t);
+  const noLeader = errorReply('NO_LEADER', 'an election is in progress');
+  link.forward = (requests, reply) => {
+    reply(...requests.map(({ id }) => ({ id, ...noLeader })));
+    return [];
+  };
+  const [get, put] = [client.get('k', { timeoutMs: 300 }), client.put('k', 1)];
+  const error = await expectError(t, get);
+  t.like(error, { code: 'NO_LEADER', outcome: 'rejected' });
+  t.regex(String(error?.message), /an election is in progress\. It overlaps a write/);
+  link.forward = (requests) => requests;
+  await put;
+});
+
 test('a get whose reply is lost returns the value that a later write has replaced', async (t) => {
   const setup = await startWriter(t);
   const { client } = setup;

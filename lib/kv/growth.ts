@@ -1,7 +1,8 @@
-import { outlineSteps } from '../protocol/client/command.ts';
-import { findOperation } from '../protocol/client/operations.ts';
+import { outlineSteps, parseCommand } from '../protocol/client/command.ts';
+import { findOperation, type Key } from '../protocol/client/operations.ts';
 import type { Request } from '../protocol/client/request.ts';
 import type { QueueStore } from './queues/store.ts';
+import type { KvState } from './state.ts';
 import type { SessionTable } from './tables/sessions.ts';
 
 /** On a nearly full disk, workers get no further jobs while they hold this many. */
@@ -14,6 +15,22 @@ export function mayGrow(request: Request): boolean {
 
 function isGrowing({ op }: { readonly op: string }): boolean {
   return findOperation(op, true)?.mayGrow ?? false;
+}
+
+/**
+ * Returns the most bytes that the `expire` steps of a write store again, or null if it has none. Unlike a
+ * dry run, this copies no value.
+ */
+export function measureExpires({ values }: KvState, request: Request): number | null {
+  const command = parseCommand(request);
+  if ('ok' in command) return null;
+  const steps =
+    command.op === 'txn' ? [...(command.then ?? []), ...(command.else ?? [])] : [command];
+  const keys = steps.flatMap((step) => (step.op === 'expire' ? step.key : []));
+  // An earlier step may have replaced the value with one from the request.
+  const measure = ({ bytes }: Key): number =>
+    Math.max(values.valueBytesOf(bytes), request.frame.length);
+  return keys.length === 0 ? null : keys.reduce((sum, key) => sum + measure(key), 0);
 }
 
 /** Returns whether a write comes from a producer. One that also acknowledges a job is a worker's. */

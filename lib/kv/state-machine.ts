@@ -35,6 +35,7 @@ import { Digests } from './digests.ts';
 import type { Table, Tables } from './engine/store.ts';
 import { u48 } from './engine/u48.ts';
 import { isTimed, type KvDatabase, nextExpiry, readsClock, skipRenewed } from './expiry.ts';
+import { measureExpires } from './growth.ts';
 import { checkCron } from './queues/check-cron.ts';
 import { findUpgradeError } from './queues/compat/location-upgrade.ts';
 import { findUnlistedError } from './queues/compat/repeating-upgrade.ts';
@@ -275,6 +276,10 @@ export class KvStateMachine implements NodeStateMachine {
     writeGaps(this.context.meta, changeLog.gaps);
     writeTtlKeyCount(this.context.meta, state.keyDeadlines.count);
   };
+
+  measureExpires(request: Request): number | null {
+    return measureExpires(this.#state, request);
+  }
 
   completeReply(request: Request, reply: Reply | ErrorReply): Reply | ErrorReply {
     return completeReply(this.#database, request, reply);

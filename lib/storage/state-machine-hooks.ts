@@ -55,6 +55,8 @@ export interface BuiltInHooks {
   readonly deployment?: Deployment | undefined;
   /** The work queues of the key-value database. It is undefined while a snapshot is installed. */
   readonly queues?: QueueHooks | undefined;
+  /** Returns the size of the stored values that a write's `expire` steps write again, or null if it has none. */
+  measureExpires?(request: Request): number | null;
   /** Adds to the reply of an applied write what its session has not stored. */
   completeReply?(request: Request, reply: Reply | ErrorReply): Reply | ErrorReply;
 }

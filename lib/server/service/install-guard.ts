@@ -141,6 +141,11 @@ class InstallGuard implements GuardedStateMachine {
     return this.#current.apply(entries, budget);
   }
 
+  measureExpires(request: Request): number | null {
+    if (!this.isKeyValueDatabase || this.isInstalling) return null;
+    return this.#real.measureExpires?.(request) ?? null;
+  }
+
   completeReply(request: Request, reply: Reply | ErrorReply): Reply | ErrorReply {
     if (!this.isKeyValueDatabase || this.isInstalling) return reply;
     return this.#real.completeReply?.(request, reply) ?? reply;

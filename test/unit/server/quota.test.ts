@@ -169,10 +169,24 @@ test('a write at the quota waits for the puts of the fast path, which a dry run 
   t.is(offer(conditional), 'NO_SPACE');
 });
 
+test('far from a limit, a burst of expires needs no dry run, and is charged its values', async (t) => {
+  const { leader } = await setUp(t);
+  apply(leader.machine, put('large', 'x'.repeat(1_000_000)));
+  const expire = { op: 'expire', key: 'large', ttl: 1000 };
+  for (const write of [expire, txn([], [{ op: 'get', key: 'large' }, expire])]) {
+    leader.lead();
+    leader.setWritable(200_000_000);
+    const codes = Array.from({ length: 200 }, () => leader.offerInBurst(write)?.code);
+    t.deepEqual([codes.findIndex(Boolean) > 100, codes.at(-1)], [true, 'BUSY']);
+    leader.pending.length = 0;
+  }
+});
+
 test('the dry runs of one event loop iteration are limited, and deletes need none', async (t) => {
   const { leader, offer } = await setUp(t);
   apply(leader.machine, put('large', 'x'.repeat(1_000_000)));
   leader.lead();
+  leader.setWritable(60_000_000);
   const expire = { op: 'expire', key: 'large', ttl: 1000 };
   const codes = Array.from({ length: 100 }, () => leader.offerInBurst(expire)?.code);
   t.deepEqual([codes[0], codes[99]], [undefined, 'BUSY']);

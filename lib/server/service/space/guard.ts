@@ -107,7 +107,9 @@ export class SpaceGuard {
     const { session, seq, frame } = request;
     const { stateMachine, clock, refresh, onRejected } = this.#context;
     refresh(clock.now());
-    const cost = this.#needsDryRun(request) ? this.#dryRuns.project(request) : undefined;
+    const needsDryRun = this.#needsDryRun(request);
+    if (needsDryRun && this.#admitExpires(request)) return null;
+    const cost = needsDryRun ? this.#dryRuns.project(request) : undefined;
     if (cost === null) return DRY_RUN_DEFERRED;
     const amplifiedBytes = cost ? Math.max(cost.writtenBytes, cost.growth) : 0;
     const bytes = Math.max(frame.length, amplifiedBytes) + WRITE_OVERHEAD_BYTES;
@@ -159,6 +161,19 @@ export class SpaceGuard {
 
   #needsDryRun(request: Request): boolean {
     return this.#canDryRun && amplifies(request, this.#hasAmpleSpace ? 'high' : 'low');
+  }
+
+  /**
+   * Far from any limit, the size of its values is all that an `expire` needs. Dry runs would defer a burst
+   * of them with `BUSY`, and the client would have to resend every later call for those keys.
+   */
+  #admitExpires(request: Request): boolean {
+    const valueBytes = this.#hasAmpleSpace
+      ? this.#context.stateMachine.measureExpires?.(request)
+      : null;
+    if (valueBytes == null) return false;
+    const bytes = request.frame.length + valueBytes + WRITE_OVERHEAD_BYTES;
+    return this.#admitUnexamined(bytes, request.seq !== null, request);
   }
 
   /** @param request Null for a batch. */

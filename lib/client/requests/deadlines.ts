@@ -22,8 +22,8 @@ export function findExtension(
   silenceMs: number,
 ): Extension | null {
   const { spec, isOverdue } = pending;
-  // The attempt of a logged read is also that of its gets.
-  const { state } = findLoggedRead(pending) ?? pending;
+  // A get that was sent keeps its grace period when a logged read replaces its attempt.
+  const { state } = (pending.attempts > 0 && findLoggedRead(pending)) || pending;
   const repliedAtMs = findProgress(pending) ?? Number.NEGATIVE_INFINITY;
   const leftMs = repliedAtMs + spec.timeoutMs - nowMs;
   if (leftMs > 0) return { reason: 'progress', ms: leftMs };

@@ -73,11 +73,12 @@ export function explainUnsent(
 
 /** Creates the error for a get that has timed out while its logged read was on its way. */
 function explainLoggedRead(timeoutMs: number, { lastError }: ClientRequest): ClientErrorReply {
+  const rejection = lastError?.outcome === 'rejected' ? lastError : null;
   const message =
-    `the read had no result within ${timeoutMs} ms${lastError ? `: ${lastError.message}` : ''}. ` +
+    `the read had no result within ${timeoutMs} ms${rejection ? `: ${rejection.message}` : ''}. ` +
     'It overlaps a write of the same key by this client, so it needs a cluster that can write; ' +
     "run raftmq health, raise timeoutMs, or pass { read: 'stale' }";
-  return clientErrorReply(lastError?.outcome === 'rejected' ? lastError.code : 'TIMEOUT', message);
+  return clientErrorReply(rejection?.code ?? 'TIMEOUT', message);
 }
 
 /**

@@ -219,7 +219,7 @@ export class RequestLifecycle {
 
   /** The write has reached the log before one that it must not overtake, and has had no effect. */
   onSkipped(pending: ClientRequest): void {
-    this.order.onSkipped(pending);
+    this.order.onTurnedAway(pending);
     this.#advance(pending);
   }
 
@@ -258,8 +258,9 @@ export class RequestLifecycle {
     const delayMs = backoffMs(pending.attempts, random());
     const cancelTimer = clock.after(delayMs, () => this.#advance(pending));
     this.#enter(pending, { name: 'backoff', cancelTimer });
-    if (code === 'BUSY') connection.detector.onBusy(pending);
-    else this.#waitingForLeader.add(pending);
+    if (code !== 'BUSY') return void this.#waitingForLeader.add(pending);
+    connection.detector.onBusy(pending);
+    this.order.onTurnedAway(pending);
   }
 
   /** Ends the backoff of the requests that are waiting for a leader. */

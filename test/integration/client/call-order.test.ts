@@ -118,6 +118,19 @@ for (const version of [9, 10])
     t.like(await clear(), [{ deleted: 100 }]);
   });
 
+test('a node that accepts few writes at a time does not get the whole backlog again and again', async (t) => {
+  const { client, link } = await startBehindLink(t);
+  await client.put('started', true);
+  link.forward = (requests, reply) => {
+    for (const { id } of requests.splice(40, 1)) reply({ id, ...errorReply('BUSY', 'busy') });
+    return requests;
+  };
+  const results = await Promise.all(times(400, () => client.increment('n')));
+  t.true(results.every(({ value }, i) => value === i + 1));
+  const sentCount = link.messages.flat().length;
+  t.true(sentCount < 1400, `${sentCount} requests`);
+});
+
 test('a stuck write delays the later calls for its key, and no other key or token', async (t) => {
   const { client, link } = await startBehindLink(t);
   link.forward = (requests) => requests.filter(({ value }) => value !== 'stuck');

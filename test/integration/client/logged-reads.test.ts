@@ -189,7 +189,7 @@ test('a get in flight does not see a later write that reaches the node first', a
   t.is((await get).value, 'old');
 });
 
-test('a get that is aborted or times out takes nothing from the write behind it', async (t) => {
+test('a get that is aborted takes nothing from the write behind it', async (t) => {
   const { client, link } = await startWriter(t);
   const abort = new AbortController();
   const get = expectError(t, client.get('n', { signal: abort.signal }));

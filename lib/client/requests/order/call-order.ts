@@ -42,8 +42,6 @@ export class CallOrder {
   readonly #due = new Set<CallPosition>();
   readonly #loggedReads: LoggedReads;
   #resuming: Promise<void> | null = null;
-  /** The writes that were in flight at this time may be skipped too, so none is sent behind them. */
-  #skippedAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(context: OrderContext) {
     this.#context = context;
@@ -173,8 +171,9 @@ export class CallOrder {
       if (get.state.name !== 'held') this.#context.advance(get);
   }
 
-  onSkipped({ sentAtMs }: ClientRequest): void {
-    if (sentAtMs > this.#skippedAtMs) this.#skippedAtMs = this.#context.clock.now();
+  /** Records that a node has skipped a write, or was too busy for it. */
+  onTurnedAway({ position, sentAtMs }: ClientRequest): void {
+    position?.line?.onTurnedAway(sentAtMs, this.#context.clock.now());
   }
 
   onSettled(pending: ClientRequest, position: CallPosition, settlement: Settlement): void {
@@ -206,20 +205,20 @@ export class CallOrder {
       if (other.hasEnded) {
         const last = earlier.pop() as CallPosition;
         if (last !== other) earlier[i] = last;
-      } else if (earlier.length - i > countMax || !this.#canGoBehind(other.write, session))
-        return other;
+      } else if (earlier.length - i > countMax || !this.#canGoBehind(other, session)) return other;
     }
     return null;
   }
 
-  #canGoBehind(write: ClientRequest | null, session: Session): boolean {
+  #canGoBehind({ write, line, depth }: CallPosition, session: Session): boolean {
     if (write === null || session === null) return false;
     const { state, sessionFields } = write;
     // The session numbers its waiting writes in order, and each is checked again with its number.
     if (state.name === 'awaitingSession') return session === 'next';
     if (!this.#canPipeline || sessionFields === null) return false;
     if (session !== 'next' && session !== sessionFields.session) return false;
-    return state.name === 'queued' || (state.name === 'sent' && state.sentAtMs > this.#skippedAtMs);
+    if (state.name === 'queued') return line?.mayFollow(depth) === true;
+    return state.name === 'sent' && line?.mayFollow(depth, state.sentAtMs) === true;
   }
 
   #awaitBlocker(position: CallPosition, session: Session): boolean {

@@ -1,11 +1,6 @@
 import type { KeyIndex } from './key-index.ts';
+import { CallLine } from './line.ts';
 import type { NamedKeys } from './named-keys.ts';
-
-/** What the positions that stand behind each other have in common. */
-export type Line = {
-  /** The time at which a request in it last succeeded. */
-  repliedAtMs: number;
-};
 
 /** The options of a get that a logged read has to apply to its result. */
 export type GetOptions = { readonly withTtl: boolean; readonly atLeast: number };
@@ -20,7 +15,9 @@ export class Position<Request> {
   /** The positions directly ahead. Those that have ended are removed when they are found. */
   readonly earlier: Position<Request>[];
   /** Null until the position has a neighbor. */
-  line: Line | null = null;
+  line: CallLine | null = null;
+  /** The length of the longest chain of positions in its line that ends here. */
+  depth = 1;
   hasLater = false;
   /** Whether a later request has been queued behind `write`, and so may take effect before its reply comes. */
   isFollowed = false;
@@ -49,14 +46,16 @@ export class Position<Request> {
     this.earlier = index.add(this, named);
     for (const other of this.earlier) {
       other.hasLater = true;
-      other.line ??= this.line ?? { repliedAtMs: Number.NEGATIVE_INFINITY };
+      other.line ??= this.line ?? new CallLine();
       this.line ??= other.line;
+      if (other.line === this.line) this.depth = Math.max(this.depth, other.depth + 1);
     }
   }
 
   end(): void {
     this.hasEnded = true;
     this.write = null;
+    this.line?.onEnded(this.depth);
     this.#index.remove(this, this.named);
   }
 }

@@ -1,7 +1,7 @@
 import { pack } from '../../../../protocol/msgpack/encode.ts';
 import type { Result } from '../../../common/request.ts';
 import type { CallPosition } from '../../pending-request.ts';
-import type { Line } from '../position.ts';
+import type { CallLine } from '../line.ts';
 
 /** The values in flight may take half of the session's cache. The replies to writes need the rest. */
 const BYTES_MAX = 128 * 1024;
@@ -13,7 +13,7 @@ const BYTES_MAX = 128 * 1024;
  */
 export class TxnReads {
   /** The size of the value that the last get of a line has returned, or a later write has stored. */
-  readonly #valueBytes = new WeakMap<Line, number>();
+  readonly #valueBytes = new WeakMap<CallLine, number>();
   readonly #reservedBytes = new Map<CallPosition, number>();
   #totalBytes = 0;
 
@@ -23,7 +23,7 @@ export class TxnReads {
     // A step of a `txn` cannot report a TTL.
     const needsTtl = [...(position.gets?.values() ?? [])].some(({ withTtl }) => withTtl);
     if (needsTtl || this.#totalBytes + bytes > BYTES_MAX) return false;
-    this.#valueBytes.set(position.line as Line, bytes);
+    this.#valueBytes.set(position.line as CallLine, bytes);
     this.#reservedBytes.set(position, bytes);
     this.#totalBytes += bytes;
     return true;
@@ -42,7 +42,7 @@ export class TxnReads {
 
   #estimate({ line, earlier }: CallPosition): number {
     const write = earlier[0]?.write;
-    const known = this.#valueBytes.get(line as Line);
+    const known = this.#valueBytes.get(line as CallLine);
     const setsValue = write?.spec.op === 'put' || write?.spec.op === 'increment';
     return Math.max(write?.bytes ?? 0, known ?? (setsValue ? 0 : Number.POSITIVE_INFINITY));
   }

@@ -70,7 +70,7 @@ export class CallOrder {
     else if (position.gets !== null) {
       const options = readGetOptions(args);
       if (options === null) position.gets = null;
-      else position.gets.set(pending, options);
+      else position.gets.add(pending, options);
       if (position.gets?.size === 1 && position.earlier.length > 0) this.#schedule(position);
     }
   }
@@ -167,7 +167,7 @@ export class CallOrder {
   #onFollowed(position: CallPosition): void {
     if (position.isFollowed) return;
     position.isFollowed = true;
-    for (const get of position.gets?.keys() ?? [])
+    for (const [get] of position.gets?.list() ?? [])
       if (get.state.name !== 'held') this.#context.advance(get);
   }
 
@@ -301,7 +301,7 @@ export class CallOrder {
       this.#schedule(position);
     } else {
       // These wait for a revision, which only a later write may bring.
-      for (const get of position.gets?.keys() ?? []) this.#detach(get, position);
+      for (const [get] of position.gets?.list() ?? []) this.#detach(get, position);
     }
   }
 

@@ -50,5 +50,5 @@ function isOrdinaryRead({ isRead, hasEnded, write }: CallPosition): boolean {
 /** A get that is held itself, or that requires a revision, may wait for long. It delays only its own key. */
 function isOnItsWay(position: CallPosition): boolean {
   if (!isOrdinaryRead(position) || position.earlier.length > 0) return false;
-  return ![...(position.gets?.values() ?? [])].some(({ atLeast }) => atLeast > 0);
+  return !position.gets?.list().some(([, { atLeast }]) => atLeast > 0);
 }

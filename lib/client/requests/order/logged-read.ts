@@ -6,7 +6,7 @@ import { type ClientErrorReply, clientErrorReply } from '../../common/error.ts';
 import type { Arguments, Result, SubmitOptions } from '../../common/request.ts';
 import type { CallPosition, ClientRequest, Settlement } from '../pending-request.ts';
 import { TxnReads } from './compat/txn-reads.ts';
-import type { GetOptions } from './position.ts';
+import type { GetOptions } from './gets.ts';
 
 export type LoggedReadContext = {
   readonly submit: (op: string, args: Arguments, options: SubmitOptions) => Promise<Result>;
@@ -64,7 +64,7 @@ export class LoggedReads {
    * revision. After an error, they all remain if an ordinary read can still give them the right value.
    */
   onSettled(position: CallPosition, op: string, settlement: Settlement): void {
-    const gets = [...(position.gets ?? [])];
+    const gets = position.gets?.list() ?? [];
     this.txnReads.release(position);
     if ('result' in settlement) {
       const { result } = settlement;

@@ -1,9 +1,7 @@
+import { Gets } from './gets.ts';
 import type { KeyIndex } from './key-index.ts';
 import { CallLine } from './line.ts';
 import type { NamedKeys } from './named-keys.ts';
-
-/** The options of a get that a logged read has to apply to its result. */
-export type GetOptions = { readonly withTtl: boolean; readonly atLeast: number };
 
 /**
  * The position of one write, or of consecutive gets, among the client's calls for its keys. It ends when
@@ -30,7 +28,7 @@ export class Position<Request> {
    */
   write: Request | null = null;
   /** The unfinished gets, or null if no logged read (logged-read.ts) can answer them all. */
-  gets: Map<Request, GetOptions> | null;
+  gets: Gets<Request> | null;
   held: Set<Request> | null = null;
   /** The later positions that wait for this one to be sent or to end. */
   waiters: Set<Position<Request>> | null = null;
@@ -42,7 +40,7 @@ export class Position<Request> {
     this.#index = index;
     this.named = named;
     this.isRead = isRead;
-    this.gets = isRead ? new Map() : null;
+    this.gets = isRead ? new Gets() : null;
     this.earlier = index.add(this, named);
     for (const other of this.earlier) {
       other.hasLater = true;

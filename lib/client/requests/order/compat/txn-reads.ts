@@ -21,7 +21,7 @@ export class TxnReads {
   reserve(position: CallPosition): boolean {
     const bytes = this.#estimate(position);
     // A step of a `txn` cannot report a TTL.
-    const needsTtl = [...(position.gets?.values() ?? [])].some(({ withTtl }) => withTtl);
+    const needsTtl = position.gets?.list().some(([, { withTtl }]) => withTtl);
     if (needsTtl || this.#totalBytes + bytes > BYTES_MAX) return false;
     this.#valueBytes.set(position.line as CallLine, bytes);
     this.#reservedBytes.set(position, bytes);

@@ -87,7 +87,7 @@ export function createPrng(seed: number): Prng {
 export function chooseMix(prng: Prng): Mix {
   const subset = <T>(items: readonly T[]): T[] =>
     Array.from({ length: prng.pick([1, 1, 2, 5]) }, () => prng.pick(items));
-  // An option can select another path in the client, so many programs use none.
+  // Programs often use no options, because an option can select another path in the client.
   const optionShare = prng.pick([0, 0, 0.3, 0.5, 0.7]);
   // The first kind is a write, because reads alone have no order to keep.
   const kinds = Array.from({ length: prng.pick([1, 2, 2, 2, 3, 3, 4, 6, 16]) }, (_, i) => {

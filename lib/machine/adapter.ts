@@ -1,9 +1,4 @@
-import {
-  type ErrorReply,
-  errorReply,
-  type Reply,
-  type Request,
-} from '../protocol/client/request.ts';
+import type { ErrorReply, Reply, Request } from '../protocol/client/request.ts';
 import { readString } from '../protocol/msgpack/scan.ts';
 import type { Entry } from '../raft/log/entry.ts';
 import { CLOCK_STEP_MS } from '../raft/log-clock.ts';
@@ -31,7 +26,12 @@ import { decodeSnapshot, encodeSnapshot } from './snapshot.ts';
 import { type StateCheckOptions, StateChecks } from './state-checks.ts';
 import { StepRunner } from './step-runner.ts';
 import { UpgradeTrial } from './upgrade-trial.ts';
-import { validateRequest } from './validate.ts';
+import {
+  checkQueryVersion,
+  queryFailed,
+  type ValidationContext,
+  validateRequest,
+} from './validate.ts';
 
 export type AdapterOptions = StateCheckOptions & {
   readonly sessionsMax: number;
@@ -162,14 +162,7 @@ export class MachineAdapter implements StateMachine {
   }
 
   check(request: Request): ErrorReply | null {
-    const { sessionsMax, commonVersion, isMember = () => true } = this.#options;
-    const findMemberWithout = (name: string) => this.deployment.findMemberWithout(name, isMember);
-    const findUnprepared = (version: number) => this.deployment.findUnprepared(version);
-    const { machine, bookkeeping } = this.#executor;
-    return validateRequest(
-      { machine, bookkeeping, sessionsMax, commonVersion, findMemberWithout, findUnprepared },
-      request,
-    );
+    return validateRequest(this.#createValidationContext(), request);
   }
 
   isDuplicate(request: Request): boolean {
@@ -195,6 +188,9 @@ export class MachineAdapter implements StateMachine {
     const { queries = {} } = this.#machine;
     const nameArg = args.get('name');
     const name = (nameArg && readString(nameArg)) ?? '';
+    const validation = this.#createValidationContext();
+    const rejection = checkQueryVersion(validation, name);
+    if (rejection) return rejection;
     // Only clock entries advance log time, so add the time since the last one.
     // The next command sees at least this time.
     const lagMs = this.checks.files ? Math.max(0, Math.floor(this.#lagMs()) - CLOCK_STEP_MS) : 0;
@@ -209,10 +205,7 @@ export class MachineAdapter implements StateMachine {
         index: this.applied,
         ...details,
       });
-      return {
-        ...errorReply('FAILED', `query ${name} failed: ${details.reason}`),
-        outcome: 'rejected',
-      };
+      return queryFailed(validation, name, details.reason);
     }
   }
 
@@ -271,6 +264,20 @@ export class MachineAdapter implements StateMachine {
   readonly #setLagSource = (lagMs: () => number): void => {
     this.#lagMs = lagMs;
   };
+
+  #createValidationContext(): ValidationContext {
+    const { sessionsMax, commonVersion, isMember = () => true } = this.#options;
+    const { deployment } = this;
+    return {
+      machine: this.#machine,
+      bookkeeping: this.#executor.bookkeeping,
+      sessionsMax,
+      commonVersion,
+      findMemberWithout: (name) => deployment.findMemberWithout(name, isMember),
+      findUnprepared: (version) => deployment.findUnprepared(version),
+      findUpgradeProblem: () => deployment.upgradeProblem,
+    };
+  }
 
   #createExecutor(bookkeeping: Bookkeeping, state: unknown): Executor {
     const beforeHandler = (handler: string, index: Index) =>

@@ -227,7 +227,7 @@ export class AuditedAdapter extends MachineAdapter {
     const reply = this.#audit.watchQuery((name && readString(name)) ?? '', this.state, () =>
       super.read(request),
     );
-    if (!reply.ok) this.#audit.failedQuery ??= reply.message;
+    if (!reply.ok && reply.code === 'FAILED') this.#audit.failedQuery ??= reply.message;
     return reply;
   }
 }

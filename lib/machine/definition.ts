@@ -75,8 +75,13 @@ export type Machine<State, Commands, Queries, OldState = State> = {
   queries?: Queries;
   /** Validates the input of a command before it is logged. It fails by throwing or returning false. */
   check?: { [Name in keyof Commands]?: (input: InputOf<Commands[Name]>) => unknown };
-  /** The version that introduced a command. It is rejected until that version is in effect. */
-  since?: { [Name in keyof Commands]?: number };
+  /**
+   * The version that introduced a command or a query. It is rejected until that version is in effect.
+   * A name that is both refers to the command.
+   */
+  since?: { [Name in keyof Commands]?: number } & {
+    [Name in keyof Queries as string extends Name ? never : Name]?: number;
+  };
   /** Runs like a command when a timer that `context.after` has set is due. */
   onTimer?(state: State, key: string, context: Context): void;
   /** Converts the state to version `to` from the version before it. */
@@ -113,6 +118,11 @@ export function sinceOf({ since }: AnyMachine, command: string): number {
   return (since && Object.hasOwn(since, command) && since[command]) || 1;
 }
 
+/** Returns the version that introduced a query. */
+export function querySinceOf(machine: AnyMachine, query: string): number {
+  return Object.hasOwn(machine.commands, query) ? 1 : sinceOf(machine, query);
+}
+
 const FIELDS = 'name version initial commands queries check since onTimer upgrade'.split(' ');
 
 /** @throws {ConfigError} listing every mistake in the definition. */
@@ -123,7 +133,7 @@ export function checkDefinition(definition: object): AnyMachine {
     ]);
   }
   const machine = definition as AnyMachine;
-  const { name, version = 1, commands, since = {}, check = {} } = machine;
+  const { name, version = 1, commands, queries, since = {}, check = {} } = machine;
   const problems = [
     !(typeof name === 'string' && /^[\w.-]{1,64}$/.test(name)) &&
       'name must have 1 to 64 letters, digits, ".", "_" or "-"',
@@ -140,12 +150,15 @@ export function checkDefinition(definition: object): AnyMachine {
       (key) => !FIELDS.includes(key) && `${key} is unknown; the fields are ${FIELDS.join(', ')}`,
     ),
     ...listFunctions(machine).map(([path, value]) => checkFunction(path, value)),
-    ...Object.keys({ ...since, ...check }).map(
-      (key) =>
-        !Object.hasOwn(commands ?? {}, key) &&
-        `check or since names ${key}, which is not a command`,
+    ...Object.keys({ ...check }).map(
+      (key) => !Object.hasOwn(commands ?? {}, key) && `check names ${key}, which is not a command`,
     ),
-    ...Object.entries(since ?? {}).map(
+    ...Object.keys({ ...since }).map(
+      (key) =>
+        !Object.hasOwn({ ...commands, ...queries }, key) &&
+        `since names ${key}, which is neither a command nor a query`,
+    ),
+    ...Object.entries<number | undefined>(since ?? {}).map(
       ([key, value = 1]) =>
         !(Number.isInteger(value) && value >= 1 && value <= version) &&
         `since.${key} must be an integer from 1 to the version (${version}), but it is ${describeValue(value)}`,

@@ -80,6 +80,17 @@ export class MachineDeployment implements Deployment {
     return [...own, ...peers.map(([peer]) => `node ${peer}`)];
   }
 
+  /**
+   * Asks every member for a trial of `version`, and returns whether one is still at it. A member that
+   * reports 0 has no state to try, or has failed.
+   */
+  runTrials(version: number): boolean {
+    this.peers.requestReports(true);
+    const peers = [...this.peers.list().values()].map((report) => report?.canApply ?? 0);
+    const reached = [this.#parts.trial.request(this.peers.now), ...peers];
+    return reached.some((it) => it > 0 && it < version);
+  }
+
   onPeerCommands(peer: NodeId, version: number, commands: Uint8Array | undefined): void {
     this.peers.forget(peer);
     const missing = commands ? this.#findMissing(Buffer.from(commands)) : [];

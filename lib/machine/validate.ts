@@ -5,7 +5,7 @@ import { Raw } from '../protocol/msgpack/raw.ts';
 import { isNil, readString, readUint } from '../protocol/msgpack/scan.ts';
 import { quote } from '../protocol/quote.ts';
 import { describeException } from '../util/describe-exception.ts';
-import { type AnyMachine, sinceOf } from './definition.ts';
+import { type AnyMachine, querySinceOf, sinceOf } from './definition.ts';
 import { decodeInitialState } from './initial-state.ts';
 import { decodeInput, encodeRejection } from './messages.ts';
 import { Rejection } from './rejection.ts';
@@ -23,6 +23,8 @@ export type ValidationContext = {
   readonly findMemberWithout: (command: string) => number | null;
   /** Returns the members that are not known to be able to apply a version, and asks them again. */
   readonly findUnprepared: (version: number) => readonly string[];
+  /** Returns why `upgrade` fails its trial, or null. */
+  readonly findUpgradeProblem: () => string | null;
 };
 
 /** Validates a request before it is logged or served. Returns null if it is valid. */
@@ -93,11 +95,41 @@ function validateCallOptions(once: Raw | undefined, term: Raw | undefined): Erro
     : null;
 }
 
+/**
+ * Rejects a query whose version is not in effect. This runs when the query is served, because a node
+ * that is catching up applies the upgrade after it has admitted the query.
+ */
+export function checkQueryVersion(context: ValidationContext, name: string): ErrorReply | null {
+  const since = querySinceOf(context.machine, name);
+  return since > context.bookkeeping.version ? versionNotEnabled(context, name, since) : null;
+}
+
+/** Returns the reply for a query that has thrown. Its code may not expect an older state. */
+export function queryFailed(context: ValidationContext, name: string, reason: string): ErrorReply {
+  const [{ version = 1 }, enabled] = [context.machine, context.bookkeeping.version];
+  const advice =
+    enabled < version
+      ? `. It ran on the state of machine version ${enabled}, because version ${version} is not in effect yet` +
+        `${describeUpgradeProblem(context) ?? ''}. If it needs the new state, declare it with ` +
+        `since: { ${name}: ${version} }; otherwise make it check context.version`
+      : '';
+  return {
+    ...errorReply('FAILED', `query ${name} failed: ${reason}${advice}`),
+    outcome: 'rejected',
+  };
+}
+
 function versionNotEnabled(context: ValidationContext, name: string, since: number): ErrorReply {
   const problem = `${name} requires machine version ${since}, but version ${context.bookkeeping.version} is in effect`;
-  return context.commonVersion() >= since
-    ? errorReply('NOT_READY', `${problem}; every member runs it, so retry shortly`)
-    : errorReply('UNKNOWN_OP', `${problem}; it is enabled once every member runs it`);
+  if (context.commonVersion() < since)
+    return errorReply('UNKNOWN_OP', `${problem}; it is enabled once every member runs it`);
+  const cause = describeUpgradeProblem(context) ?? '; every member runs it, so retry shortly';
+  return errorReply('NOT_READY', problem + cause);
+}
+
+function describeUpgradeProblem({ findUpgradeProblem }: ValidationContext): string | null {
+  const problem = findUpgradeProblem();
+  return problem === null ? null : `; correct upgrade, which fails its trial (${problem})`;
 }
 
 function commandNotDeployed(name: string, node: number): ErrorReply {

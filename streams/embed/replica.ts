@@ -7,6 +7,7 @@ import {
   filter,
   firstValueFrom,
   map,
+  merge,
   type Observable,
   observeOn,
   ReplaySubject,
@@ -20,8 +21,13 @@ import type { RunNode } from '../../lib/server/embed/node-control.ts';
 import { createOpener } from '../../lib/server/embed/open-machine.ts';
 import type { EmbeddedOptions } from '../../lib/server/embed/options.ts';
 import { startEmbedded } from '../../lib/server/embed/start.ts';
-import { verifyState } from '../../lib/server/embed/verify-state.ts';
-import { enableVersions, findCommonVersion } from '../../lib/server/embed/versions.ts';
+import { type VerifyContext, verifyState } from '../../lib/server/embed/verify-state.ts';
+import {
+  enableVersions,
+  findCommonVersion,
+  type VersionContext,
+  waitForUpgrade,
+} from '../../lib/server/embed/versions.ts';
 import type { MemberOptions } from '../../lib/server/peers/join.ts';
 import { assert } from '../../lib/util/assert.ts';
 import { rateLimited } from '../../lib/util/logger.ts';
@@ -44,8 +50,9 @@ export async function startReplica(
   const logger = rateLimited(options.logger, { by: ['handler'], burst: 5 });
   let node = null as RunningNode | null;
   let failure: Error | null = null;
-  const commonVersion = (): number =>
-    node ? findCommonVersion(node, id, machine.version ?? 1) : 0;
+  const commonVersion = (absent?: number): number =>
+    node ? findCommonVersion(node, id, machine.version ?? 1, absent) : 0;
+  const isConnected = (peer: number): boolean => node?.machineVersions().has(peer) ?? false;
   const { changed$, onChange } = createChangeNotifier();
   const adapter = createAdapter({
     logger,
@@ -72,11 +79,8 @@ export async function startReplica(
   const stopping$ = new ReplaySubject<void>(1);
   const embedded = await startEmbedded(options, run, {
     onStopping: () => stopping$.next(),
-    afterSync: async (client) => {
-      await untilInitialized(adapter, changed$.pipe(takeUntil(stopping$)));
-      const isConnected = (peer: number): boolean => node?.machineVersions().has(peer) ?? false;
-      if (adapter.comparesAtStart) await verifyState({ client, adapter, isConnected });
-    },
+    afterSync: (client) =>
+      untilServing({ client, adapter, commonVersion, isConnected }, changed$, stopping$),
     onStopped: () => {
       if (failure) throw failure;
     },
@@ -107,17 +111,23 @@ function createChangeNotifier() {
   return { changed$, onChange };
 }
 
-/** Until the first leader has logged the initial state, a node has only its own result of `initial`. */
-async function untilInitialized(
-  adapter: MachineAdapter,
+/** Resolves once a node that has caught up has the state that its application expects. */
+async function untilServing(
+  context: VersionContext & VerifyContext,
   changed$: Observable<void>,
+  stopping$: Observable<void>,
 ): Promise<void> {
-  const initialized$ = changed$.pipe(
-    filter(() => adapter.enabledMachineVersion > 0),
-    map(() => true),
-  );
-  if (await firstValueFrom(initialized$, { defaultValue: false })) return;
-  throw new RaftmqError('ready', clientErrorReply('CLOSED', 'the node has stopped'));
+  const { adapter } = context;
+  const stopped = new AbortController();
+  stopping$.subscribe(() => {
+    stopped.abort(new RaftmqError('ready', clientErrorReply('CLOSED', 'the node has stopped')));
+  });
+  // Until the first leader has logged the initial state, a node has only its own result of `initial`.
+  const initialized$ = changed$.pipe(filter(() => adapter.enabledMachineVersion > 0));
+  await firstValueFrom(merge(initialized$, stopping$));
+  stopped.signal.throwIfAborted();
+  if (adapter.comparesAtStart) await verifyState(context);
+  await waitForUpgrade(context, stopped.signal);
 }
 
 type Parts = Pick<MemberOptions, 'logger'> & {

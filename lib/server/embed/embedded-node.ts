@@ -17,7 +17,8 @@ export type EmbeddedNode = {
   readonly client: Client;
   /**
    * Resolves once the node has applied everything that was committed when it started, which needs a
-   * majority. Rejects if the node stops first.
+   * majority. A replica also waits for an upgrade of its machine that no other member holds back.
+   * Rejects if the node stops first.
    */
   readonly ready: Promise<void>;
   /** Resolves once the node has stopped or was removed. Rejects with the cause if it fails. */

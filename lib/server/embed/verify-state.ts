@@ -10,7 +10,7 @@ const POLL_MS = 20;
 /** A member that is slow or stalled delays the start of this node for at most this long. */
 const WAIT_MS_MAX = 3000;
 
-type Context = {
+export type VerifyContext = {
   readonly client: Client;
   readonly adapter: MachineAdapter;
   readonly isConnected: (peer: NodeId) => boolean;
@@ -20,7 +20,7 @@ type Context = {
  * Compares the state of a node that has caught up with those of its peers (lib/machine/start-check.ts).
  * @throws {IdentityError} if it is wrong, after which the node stops.
  */
-export async function verifyState(context: Context): Promise<void> {
+export async function verifyState(context: VerifyContext): Promise<void> {
   const { client, adapter } = context;
   const { checks, deployment, machineName } = adapter;
   const barrier = deployment.peers.list().size > 0 ? await logBarrier(client, adapter) : null;
@@ -39,7 +39,7 @@ export async function verifyState(context: Context): Promise<void> {
 
 /** Asks the peers for their reports until the verdict is final or the time is up. */
 async function findContradictingPeers(
-  { adapter, isConnected }: Context,
+  { adapter, isConnected }: VerifyContext,
   barrier: Index,
 ): Promise<readonly NodeId[]> {
   const { peers } = adapter.deployment;

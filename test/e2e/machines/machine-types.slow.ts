@@ -12,6 +12,8 @@ const WRONG = [
   `defineMachine({ ${STATE}, commands: {}, queries: { get: async (s) => s.n } });`,
   `defineMachine({ ${STATE}, commands: {}, queries: { get: (_, __, c) => c.random() } });`,
   `defineMachine({ ${STATE}, commands: {}, upgrade: (old: { m: number }) => old });`,
+  `defineMachine({ ${STATE}, commands: { add() {} }, since: { ad: 1 } });`,
+  `defineMachine({ ${STATE}, commands: { add() {} }, queries: { get() {} }, since: { got: 1 } });`,
   "(node: Replica<typeof m>) => node.commands.add('1');",
   '(node: Replica<typeof m>) => node.select((s) => s.m);',
 ];

@@ -185,6 +185,16 @@ test('new code replays the old initial state, and upgrades once every member run
   t.like(started(v2).call('add'), { result: 101 });
 });
 
+test('a name in since that is both a command and a query refers to the command', (t) => {
+  const v1 = { name: 'n', initial: () => ({}), commands: {}, queries: { count: () => 7 } };
+  const v2 = { ...v1, version: 2, since: { count: 2 }, commands: { count: () => 0 } };
+  const early = setUp(v2, 1);
+  early.adapter.apply(started(v1).log);
+  t.like(early.call('count'), { code: 'UNKNOWN_OP' });
+  const query = decodeRequest(encodeRequest(1, 'query', { name: 'count' })) as Request;
+  t.like(early.adapter.read(query), { ok: true });
+});
+
 test('digests differ between nodes only if a handler is not deterministic', (t) => {
   const isSameOnReplay = (
     draw: (state: number[], _: undefined, context: { random(): number }) => void,

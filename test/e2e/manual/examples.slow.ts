@@ -18,6 +18,7 @@ const PAGES = [
   'docs/queue-limits.md',
   'docs/queue-schedules.md',
   'docs/queues.md',
+  'docs/zeromq-patterns.md',
 ];
 
 /** Defines the names of context.ts that these pages use. */

@@ -7,14 +7,13 @@ import { freeAddress } from '../../lib/util/free-ports.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
 import { Terminal } from './package/terminal.ts';
 
-/** What each line of the README's blocks must print, if its comment does not say that. */
-const STEPS: readonly { pattern: RegExp; prints?: string; keepsRunning?: true }[] = [
+/** What the terminal must show after each line of the README's blocks. */
+const STEPS: readonly { pattern: RegExp; prints: string; keepsRunning?: true }[] = [
   { pattern: /^npm start\b/, prints: 'node … leads', keepsRunning: true },
-  { pattern: /^npm run .* put / },
-  { pattern: /^echo .*dealer/, prints: '"value":"hello"' },
-  { pattern: /^npm run .*events/, prints: 'kv.probe', keepsRunning: true },
   { pattern: /^kill /, prints: 'node 3 …SIGKILL' },
   { pattern: /^npm run node /, prints: 'follower', keepsRunning: true },
+  { pattern: /^npm run .*events/, prints: 'kv.probe', keepsRunning: true },
+  { pattern: /^echo .*dealer/, prints: 'kv.greeting…hello' },
 ];
 
 /** Returns the lines for a checkout, except for the installation and the run of these tests. */
@@ -49,14 +48,12 @@ test("the README's commands for a checkout work as printed", async (t) => {
   await using terminal = new Terminal(directory);
   await terminal.type('export RAFTMQ_CONFIG=cluster.json');
   for (const [i, { pattern, prints, keepsRunning }] of STEPS.entries()) {
-    const [command = '', comment = ''] = (lines[i] as string).split(/ +# /);
+    const [command = ''] = (lines[i] as string).split(/ +# /);
     t.regex(command, pattern);
-    const expected = prints ?? comment.split('prints: ')[1];
-    t.truthy(expected, `the README does not say what "${command}" prints`);
     // The example does not read the configuration.
     const redirected = command.replace('dealer.js', `$& ${endpoint}`);
     await terminal.type(keepsRunning ? `${redirected} &` : redirected);
-    const printed = terminal.expect([expected as string]);
-    await (command.endsWith('events') ? writeUntil(printed, endpoint) : printed);
+    const printed = terminal.expect([prints]);
+    await (command.includes('events') ? writeUntil(printed, endpoint) : printed);
   }
 });

@@ -12,7 +12,12 @@ const PAGES = [
 ];
 
 /** Another test runs the JavaScript programs of these pages. */
-const EXECUTED_PAGES = ['README.md', 'docs/http-gateway.md', 'docs/tutorial.md'];
+const EXECUTED_PAGES = [
+  'README.md',
+  'docs/http-gateway.md',
+  'docs/replicating-state.md',
+  'docs/tutorial.md',
+];
 
 function isChecked({ page, language, code }: CodeBlock): boolean {
   if (language === 'js' && EXECUTED_PAGES.includes(page)) return false;

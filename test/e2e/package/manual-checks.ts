@@ -46,7 +46,10 @@ export async function checkTutorial(root: string, tarball: string): Promise<void
   }
 }
 
-/** Runs every program, and expects the output that its `// Prints:` comment gives. */
+/**
+ * Runs the first queue and the first machine, and expects the output that their `// Prints:` comments
+ * give. Then it starts a local cluster with the installed command.
+ */
 export async function checkReadme(root: string, tarball: string): Promise<void> {
   prepare(root, tarball);
   const project = join(root, 'project');
@@ -56,16 +59,17 @@ export async function checkReadme(root: string, tarball: string): Promise<void> 
   ok(install, 'the README does not install the archive');
   await using terminal = new Terminal(project);
   await terminal.type(install.code);
-  const programs = blocks.filter(({ language }) => language !== 'sh');
-  ok(programs.length > 0);
+  const machines = readBlocks('docs/replicating-state.md');
+  const programs = [...blocks, ...machines].filter(({ language }) => language === 'js');
+  equal(programs.length, 2);
   for (const program of programs) {
-    if (program.introduction.includes('`npx raftmq start`')) {
-      await terminal.type('npx raftmq start &');
-      await terminal.expect(['node … leads']);
-    }
     const expected = [...program.code.matchAll(/\/\/ Prints: (.*)/g)].map(([, line = '']) => line);
     ok(expected.length > 0, `this program does not say what it prints:\n${program.code}`);
     await terminal.type(`node ${save(program, project)}`);
     await terminal.expect(expected);
   }
+  await terminal.type('npx raftmq start &');
+  await terminal.expect(['node … leads']);
+  await terminal.type('npx raftmq put greeting hello');
+  await terminal.expect(['ok  rev 1']);
 }

@@ -69,6 +69,8 @@ const DESCRIPTIONS: Readonly<Record<SettingPath, string>> = {
   'log.level': 'The minimum level of the events to log.',
   'log.format':
     'The log format. pretty is human-readable; auto selects pretty on a terminal and json elsewhere.',
+  'log.status':
+    'The status line of `raftmq node`. auto shows it below a pretty log on a terminal. Use off if the terminal is recorded, as with `docker run -t`.',
 };
 
 /** One setting as the help and the manual present it. */

@@ -70,6 +70,7 @@ const SCHEMA = {
   log: {
     level: choice(['debug', 'info', 'warn', 'error']),
     format: choice(['auto', 'pretty', 'json']),
+    status: choice(['auto', 'off']),
   },
 } as const;
 

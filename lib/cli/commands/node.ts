@@ -15,7 +15,8 @@ import type { Logger } from '../../util/logger.ts';
 import { checkPlatform } from '../../util/platform.ts';
 import { type ParsedArgs, resolveConfig } from '../arguments.ts';
 import { printError, toErrorReport } from '../errors.ts';
-import { isPretty, openLogger } from '../format/log.ts';
+import { isPretty } from '../format/log.ts';
+import { openNodeConsole } from '../node/console.ts';
 import { listenForStop, type StopSignals } from '../processes.ts';
 import { handleSignals } from '../signals.ts';
 
@@ -28,7 +29,7 @@ export async function run(args: ParsedArgs): Promise<number> {
   const config = resolveConfig(args);
   const id = parseNodeId(args, config);
   const endpointOptions = parseEndpointOptions(args);
-  const logger = openLogger(config.log, id);
+  const { logger, onStarted } = openNodeConsole(config, id, args);
   const onError = (error: unknown): void => {
     const report = toErrorReport(error);
     logger.error('fatal', report);
@@ -51,13 +52,21 @@ export async function run(args: ParsedArgs): Promise<number> {
     tuneProcess();
     // The node's modules are slow to load, so import them only after the arguments are validated.
     const { runMember } = await import('../../../streams/startup/run-member.ts');
+    const { internalsOf } = await import('../../../streams/startup/run-node.ts');
     const starting = new AbortController();
     const { signal } = starting;
     void signals.stopRequested.then(() => starting.abort());
     const internal = { onRemoved: () => signals.requestStop('the node was removed') };
-    return await runMember({ config, id, logger, signal, internal, ...endpointOptions }).catch(
-      (error: unknown) => (error === signal.reason ? null : Promise.reject(error)),
-    );
+    const node = await runMember({
+      config,
+      id,
+      logger,
+      signal,
+      internal,
+      ...endpointOptions,
+    }).catch((error: unknown) => (error === signal.reason ? null : Promise.reject(error)));
+    if (node !== null) onStarted(node, () => internalsOf(node).context);
+    return node;
   };
   return await serve(start, logger, signals, onError);
 }

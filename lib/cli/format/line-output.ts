@@ -10,6 +10,14 @@ const EXIT_FLUSH_TIMEOUT_MS = 500;
 
 export type DroppedLines = { readonly lines: number; readonly reason: string };
 
+/** Text that stays below the log lines on a terminal. */
+export type Footer = {
+  /** Returns the control sequence that erases the text. It is written before the next line. */
+  erase(): string;
+  /** Draws the text again, once all queued lines have been written. */
+  draw(): void;
+};
+
 /**
  * Writes log lines without blocking or throwing. Writes are synchronous when possible, so that a
  * crash loses no lines. If the disk is full or the reader is slow, up to 1 MiB is queued, and
@@ -23,6 +31,7 @@ export class LineOutput {
   #droppedLines = 0;
   #lastWriteError = '';
   #timer: NodeJS.Timeout | undefined;
+  #footer: Footer | null = null;
 
   /** @param onDropped reports the dropped lines, once writing is possible again. */
   constructor(onDropped: (dropped: DroppedLines) => void, fd = openStdout()) {
@@ -31,9 +40,31 @@ export class LineOutput {
     process.on('exit', () => this.#flushOnExit());
   }
 
+  /** False for a terminal that could not be reopened, whose writes block while it is paused. */
+  get isNonBlocking(): boolean {
+    return this.#fd !== process.stdout.fd || !isatty(this.#fd);
+  }
+
+  setFooter(footer: Footer): void {
+    this.#footer = footer;
+  }
+
+  /**
+   * Writes as much of a footer as the reader accepts now, and returns the number of bytes. The rest
+   * is not queued, so a footer never takes the place of a line.
+   */
+  writeFooter(text: string): number {
+    if (this.#queue.length > 0) return 0;
+    try {
+      return writeSync(this.#fd, text);
+    } catch {
+      return 0; // The terminal is paused or has hung up.
+    }
+  }
+
   write(text: string): void {
     this.#flush();
-    const bytes = Buffer.from(sanitize(text));
+    const bytes = Buffer.from((this.#footer?.erase() ?? '') + sanitize(text));
     const isFull = this.#queuedBytes > 0 && this.#queuedBytes + bytes.length > QUEUED_BYTES_MAX;
     // After dropping a line, keep dropping lines until the loss is reported, so that the report
     // marks the gap in the log.
@@ -47,8 +78,9 @@ export class LineOutput {
   }
 
   #flush(): void {
+    if (this.#queue.length === 0) return;
     while (this.#queue.length > 0) if (!this.#writeSome()) return this.#scheduleRetry();
-    if (this.#droppedLines === 0) return;
+    if (this.#droppedLines === 0) return this.#footer?.draw();
     const dropped = { lines: this.#droppedLines, reason: this.#lastWriteError };
     this.#droppedLines = 0;
     this.#onDropped(dropped);

@@ -7,7 +7,7 @@ import { LineOutput } from './line-output.ts';
 
 /** @param node null for the HTTP gateway. */
 export function openLogger(
-  config: Config['log'],
+  config: Pick<Config['log'], 'level' | 'format'>,
   node: number | null,
   destination?: DestinationStream,
 ): Logger {
@@ -30,7 +30,7 @@ export function openLogger(
   return logger;
 }
 
-export function isPretty({ format }: Config['log']): boolean {
+export function isPretty({ format }: Pick<Config['log'], 'format'>): boolean {
   return format === 'pretty' || (format === 'auto' && process.stdout.isTTY === true);
 }
 

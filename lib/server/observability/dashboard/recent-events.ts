@@ -31,6 +31,8 @@ const ELECTION_MESSAGES: ReadonlySet<Message['kind']> = new Set<Message['kind']>
  */
 export class RecentEvents {
   readonly logCountsByLevel = { warn: 0, error: 0 };
+  /** The heartbeats since the node started. A broadcast counts once. */
+  readonly heartbeatCounts = { sent: 0, received: 0 };
   /** True once the node has logged that it discarded a damaged database, in either thread. */
   wasDatabaseDamaged = false;
   readonly #logEvents: LogEvent[] = [];
@@ -125,6 +127,7 @@ export class RecentEvents {
     peer: NodeId,
     { term, round }: Message<'Heartbeat'>,
   ): void {
+    this.heartbeatCounts[direction === 'to' ? 'sent' : 'received'] += 1;
     const record: TracedMessage = [Date.now(), direction, peer, 'Heartbeat', term, round];
     if (this.#heartbeatsToKeep > 0) {
       this.#heartbeatsToKeep -= 1;

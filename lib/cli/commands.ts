@@ -39,7 +39,14 @@ import {
   WORK_MANUAL,
   WORK_OPTIONS,
 } from './queues/options.ts';
-import { LINE_COMMANDS, type LineCommand, usage, WATCH } from './request-parser.ts';
+import {
+  type CommandSyntax,
+  LINE_COMMANDS,
+  type LineCommand,
+  usage,
+  WATCH,
+} from './request-parser.ts';
+import { SHELL_COMMANDS } from './shell/syntax.ts';
 import { formatListing } from './terminal.ts';
 
 /** A subcommand of `raftmq`. Its module is loaded on demand, which keeps startup fast. */
@@ -91,7 +98,9 @@ With --typed, a value is JSON with tags for the types that JSON lacks, so it can
 VALUE and EXPECT can then be - (standard input) or @FILE. docs/commands.md lists all tags.
 `;
 
-const REQUESTS_MANUAL = `\n${formatListing(LINE_COMMANDS.map((line) => [usage(line), line.help]))}`;
+function formatLineCommands(commands: readonly CommandSyntax[]): string {
+  return `\n${formatListing(commands.map((command) => [usage(command), command.help]))}`;
+}
 
 const RESTORE_MANUAL = `
 The nodes of startNode and replicate need no configuration. They keep their IDs, addresses and cluster name:
@@ -145,7 +154,7 @@ const COMMANDS_BY_NAME: Readonly<Record<string, Omit<Subcommand, 'name'>>> = {
     synopsis: '< COMMANDS',
     summary: 'run commands from standard input, one per line',
     options: { ...REQUEST_OPTIONS, json: jsonOption('each reply'), typed: TYPED },
-    manual: REQUESTS_MANUAL,
+    manual: formatLineCommands(LINE_COMMANDS),
     load: () => import('./commands/client.ts'),
   },
   health: {
@@ -235,7 +244,7 @@ const COMMANDS_BY_NAME: Readonly<Record<string, Omit<Subcommand, 'name'>>> = {
         'the history file, or none to disable history (default: ~/.raftmq_history)',
       ],
     },
-    manual: REQUESTS_MANUAL,
+    manual: formatLineCommands(SHELL_COMMANDS),
     load: () => import('./shell/shell.ts'),
   },
   keys: {

@@ -43,6 +43,11 @@ export type LineCommand = {
   readonly args: (...values: readonly unknown[]) => RequestArgs;
 };
 
+/** The part of a command that help and error messages need. */
+export type CommandSyntax = Pick<LineCommand, 'name' | 'help'> & {
+  readonly parameters: readonly Pick<Parameter, 'name' | 'optional'>[];
+};
+
 type Parameter = {
   readonly name: string;
   readonly optional: boolean;
@@ -258,7 +263,7 @@ export function findCommand(name: string): LineCommand | null {
   return LINE_COMMANDS.find((command) => command.name === name) ?? null;
 }
 
-export function usage({ name, parameters }: LineCommand): string {
+export function usage({ name, parameters }: CommandSyntax): string {
   const words = parameters.map((parameter) =>
     parameter.optional ? `[${parameter.name}]` : parameter.name,
   );
@@ -269,25 +274,37 @@ export function takesValue({ parameters }: LineCommand): boolean {
   return parameters.at(-1)?.type === 'value';
 }
 
-/** Parses one line as a command or a raw JSON request. Invalid input is returned, not thrown. */
-export function parseLine(line: string | Undecodable, isTyped = false): ParsedLine {
+/**
+ * Parses one line as a command or a raw JSON request. Invalid input is returned, not thrown.
+ *
+ * @param suggestions the commands to suggest in place of an unknown one.
+ */
+export function parseLine(
+  line: string | Undecodable,
+  isTyped = false,
+  suggestions: readonly CommandSyntax[] = LINE_COMMANDS,
+): ParsedLine {
   if (typeof line !== 'string') return { kind: 'Invalid', message: line.problem };
   const trimmed = line.trim();
   if (trimmed === '' || trimmed.startsWith('#')) return { kind: 'Blank' };
   try {
     return trimmed.startsWith('{')
       ? parseRaw(line, isTyped)
-      : parseCommand(new Tokenizer(line), isTyped);
+      : parseCommand(new Tokenizer(line), isTyped, suggestions);
   } catch (reason) {
     if (!(reason instanceof ConfigError)) throw reason;
     return { kind: 'Invalid', message: reason.message };
   }
 }
 
-function parseCommand(words: Tokenizer, isTyped: boolean): Request {
+function parseCommand(
+  words: Tokenizer,
+  isTyped: boolean,
+  suggestions: readonly CommandSyntax[],
+): Request {
   const name = words.next()?.text ?? '';
   return readArguments(
-    findCommand(name.toLowerCase()) ?? throwUnknownCommand(name),
+    findCommand(name.toLowerCase()) ?? throwUnknownCommand(name, suggestions),
     words,
     isTyped,
   );
@@ -309,19 +326,37 @@ export function parseWords(
 }
 
 function readArguments(command: LineCommand, words: WordSource, isTyped: boolean): Request {
+  const values = readParameters(command, words, ({ name, type }) =>
+    READERS[type](words, name, isTyped),
+  );
+  const { op } = command;
+  const isNameShared = findOperation(op) !== findOperation(op, true);
+  const args = command.args(...values);
+  return { kind: 'Request', op, args, ...(isNameShared && { isBuiltIn: true }) };
+}
+
+/**
+ * Reads one value for each parameter of a command.
+ *
+ * @param read consumes one argument from `words`, or returns undefined if there are none left.
+ * @throws {ConfigError} with the command's usage, if an argument is missing, invalid or extra.
+ */
+export function readParameters<Command extends CommandSyntax>(
+  command: Command,
+  words: WordSource,
+  read: (parameter: Command['parameters'][number]) => unknown,
+): readonly unknown[] {
   try {
-    const values = command.parameters.map(({ name, optional, type }) => {
-      const value = READERS[type](words, name, isTyped);
+    const values = command.parameters.map((parameter) => {
+      const { name, optional } = parameter;
+      const value = read(parameter);
       return value === undefined && !optional ? throwConfigError(`${name} is missing`) : value;
     });
     if (!words.isAtEnd()) {
       const extra = JSON.stringify(words.rest()?.text);
       throwConfigError(`unexpected argument ${extra} (quote arguments that contain whitespace)`);
     }
-    const { op } = command;
-    const isNameShared = findOperation(op) !== findOperation(op, true);
-    const args = command.args(...values);
-    return { kind: 'Request', op, args, ...(isNameShared && { isBuiltIn: true }) };
+    return values;
   } catch (reason) {
     if (!(reason instanceof ConfigError)) throw reason;
     return throwConfigError(`${command.name}: ${reason.message}; usage: ${usage(command)}`);
@@ -372,9 +407,9 @@ export function suggestCommand(word: string, names: readonly string[]): string |
   return Object.hasOwn(SYNONYMS, name) ? (SYNONYMS[name] as string) : nearest(word, names);
 }
 
-function throwUnknownCommand(word: string): never {
-  const names = LINE_COMMANDS.map(({ name }) => name);
-  const suggested = findCommand(suggestCommand(word, names) ?? '');
+function throwUnknownCommand(word: string, commands: readonly CommandSyntax[]): never {
+  const names = commands.map(({ name }) => name);
+  const suggested = commands[names.indexOf(suggestCommand(word, names) ?? '')];
   const isExit = /^(?:exit|quit|bye)$/i.test(word);
   const exitHint = isExit ? 'press Ctrl-D to end the input; ' : '';
   const hint = suggested

@@ -13,9 +13,10 @@ import {
   formatJob,
   formatJobDetails,
   formatSettings,
+  formatSummary,
 } from '../queues/format.ts';
 import { QUEUES_OPTIONS } from '../queues/options.ts';
-import { parseQueueName, rejectExtraArgument } from '../queues/queue-name.ts';
+import { parseQueueName, queueExists, rejectExtraArgument } from '../queues/queue-name.ts';
 import { printResult } from '../queues/result.ts';
 import { parseSettings, SETTING_FLAGS, type SettingChanges } from '../queues/settings.ts';
 import { BufferedOutput, printLine, warn } from '../terminal.ts';
@@ -67,7 +68,7 @@ export async function run(args: ParsedArgs): Promise<number> {
   await using client = connect({ ...target.options, ...parseTimeout(args), awaitStart: false });
   try {
     if (name === null) await listQueues(client, isJson);
-    else if (!isSetting && !(await exists(client, name))) {
+    else if (!isSetting && !(await queueExists(client, name))) {
       const remedy = `to list the queues, run: ${formatInvocation('queues')}`;
       warn(`raftmq: there is no queue ${toJson(name)}; ${remedy}`);
       return 1;
@@ -108,11 +109,6 @@ function chooseAction(options: Options): string | undefined {
   return action;
 }
 
-/** The library reports an unknown queue as an empty one, which would hide a misspelled name. */
-async function exists(client: Client, queue: string): Promise<boolean> {
-  return (await client.request('queue.info', { queue }, { builtIn: true }))['found'] === true;
-}
-
 async function listQueues(client: Client, isJson: boolean): Promise<void> {
   const queues = await client.queues();
   const output = new BufferedOutput();
@@ -122,9 +118,7 @@ async function listQueues(client: Client, isJson: boolean): Promise<void> {
 
 async function showQueue(queue: Queue, isJson: boolean): Promise<void> {
   const info = await queue.info();
-  const totals = `${info.published} published, ${info.acknowledged} acknowledged`;
-  const summary = [...formatCounts([info]), '', totals, formatSettings(info)];
-  printLine(isJson ? toJson(info) : summary.join('\n'));
+  printLine(isJson ? toJson(info) : formatSummary(info).join('\n'));
   await printEach(queue.deadLetters(), isJson ? toJson : formatDeadLetter);
 }
 

@@ -33,6 +33,12 @@ export function formatCounts(queues: readonly QueueInfo[]): readonly string[] {
   return formatTable([header, ...rows]);
 }
 
+/** Formats the counts, totals and settings of one queue. */
+export function formatSummary(info: QueueInfo): readonly string[] {
+  const totals = `${info.published} published, ${info.acknowledged} acknowledged`;
+  return [...formatCounts([info]), '', totals, formatSettings(info)];
+}
+
 function formatRestriction({ paused, limitedBy }: Pick<QueueInfo, 'paused' | 'limitedBy'>): string {
   if (paused) return ' (paused)';
   if (limitedBy === undefined) return '';

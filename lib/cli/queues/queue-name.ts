@@ -1,3 +1,4 @@
+import type { Client } from '../../client/client.ts';
 import { isQueueName, QUEUE_NAME_BYTES_MAX } from '../../protocol/client/queue-operations.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 
@@ -25,4 +26,9 @@ export function rejectExtraArgument(extra: string | undefined, usage: string): v
   throwConfigError(
     `unexpected argument ${JSON.stringify(extra)} (quote arguments that contain whitespace); usage: raftmq ${usage}`,
   );
+}
+
+/** The library reports an unknown queue as an empty one, which would hide a misspelled name. */
+export async function queueExists(client: Client, queue: string): Promise<boolean> {
+  return (await client.request('queue.info', { queue }, { builtIn: true }))['found'] === true;
 }

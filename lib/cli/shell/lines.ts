@@ -2,27 +2,61 @@ import { EventEmitter } from 'node:events';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
-import type { Interface } from 'node:readline';
+import { clearLine, createInterface, cursorTo, type Interface } from 'node:readline';
 import type { Client } from '../../client/client.ts';
+import { JOB_STATES } from '../../protocol/client/queue-operations.ts';
 import { readLines } from '../../util/decode.ts';
 import { formatKey } from '../format/reply.ts';
-import { findCommand, LINE_COMMANDS } from '../request-parser.ts';
+import { findCommand } from '../request-parser.ts';
+import { printLine } from '../terminal.ts';
+import { SHELL_COMMANDS } from './syntax.ts';
 
 export type LineReader = EventEmitter & Pick<Interface, 'close' | 'prompt' | 'write'>;
+
+/** Reads lines from a terminal, with a prompt, history and completion. */
+export function terminalLines(
+  history: string[],
+  completeLine: (line: string) => Promise<Completion>,
+): LineReader {
+  const lines = createInterface({
+    input: process.stdin,
+    output: process.stdout,
+    terminal: true,
+    prompt: 'raftmq> ',
+    history,
+    historySize: HISTORY_MAX,
+    removeHistoryDuplicates: true,
+    completer: (line: string, done: (error: null, completed: Completion) => void) => {
+      void completeLine(line).then((completed) => done(null, completed));
+    },
+  });
+  // A terminal that has hung up fails with EIO, even to leave raw mode. That ends the input.
+  process.stdin.prependListener('error', () => lines.emit('close'));
+  return lines.on('error', () => {});
+}
+
+/** Prints a line on a terminal, and keeps the text that the user is typing. */
+export function printAbovePrompt(lines: LineReader, text: string): void {
+  cursorTo(process.stdout, 0);
+  clearLine(process.stdout, 0);
+  printLine(text);
+  lines.prompt(true);
+}
 
 /**
  * Reads lines from a pipe or a file. Unlike readline, it reports invalid UTF-8 instead of replacing
  * it.
  */
 export function pipedLines(input: AsyncIterable<Uint8Array>): LineReader {
-  const lines = Object.assign(new EventEmitter(), { close() {}, prompt() {}, write() {} });
+  const close = (): void => void lines.emit('close');
+  const lines: LineReader = Object.assign(new EventEmitter(), { close, prompt() {}, write() {} });
   const read = async (): Promise<void> => {
     for await (const line of readLines(input)) lines.emit('line', line);
   };
   // A read error counts as the end of the input.
   void read()
     .catch(() => {})
-    .then(() => lines.emit('close'));
+    .then(close);
   return lines;
 }
 
@@ -73,13 +107,21 @@ const KEY_CANDIDATES_MAX = 50;
 const COMPLETION_TIMEOUT_MS = 500;
 
 /** The commands that the shell handles itself. */
-const SHELL_COMMANDS = ['help', 'exit'] as const;
+const LOCAL_COMMANDS = ['help', 'exit'] as const;
 
-export async function complete(line: string, client: Client): Promise<Completion> {
+/** @param locks the names of the locks that the shell holds. */
+export async function complete(
+  line: string,
+  client: Client,
+  locks: readonly string[] = [],
+): Promise<Completion> {
+  const state = /^\s*queues\s+\S+\s+(\S*)$/.exec(line)?.[1];
+  if (state !== undefined) return [startingWith(state, JOB_STATES), state];
   const [, command = '', word] = /^\s*(\S*)(?:\s+(\S*))?$/.exec(line) ?? [];
-  const names = [...LINE_COMMANDS.map(({ name }) => name), ...SHELL_COMMANDS];
+  const names = [...SHELL_COMMANDS.map(({ name }) => name), ...LOCAL_COMMANDS];
   if (word === undefined) return [startingWith(command, names), command];
   if (command === 'help') return [startingWith(word, names), word];
+  if (command === 'unlock') return [startingWith(word, locks.filter(needsNoQuotes)), word];
   const type = findCommand(command)?.parameters[0]?.type;
   try {
     if (type === 'key') {
@@ -89,8 +131,11 @@ export async function complete(line: string, client: Client): Promise<Completion
         timeoutMs: COMPLETION_TIMEOUT_MS,
       } as const;
       const { entries } = await client.prefix(word, options);
-      // Skip keys that need quotes, because they cannot be appended to the unquoted prefix.
-      return [entries.map(({ key }) => key).filter((key) => formatKey(key) === key), word];
+      return [entries.map(({ key }) => key).filter(needsNoQuotes), word];
+    }
+    if (command === 'publish' || command === 'queues') {
+      const queues = await client.queues({ read: 'stale', timeoutMs: COMPLETION_TIMEOUT_MS });
+      return [startingWith(word, queues.map(({ name }) => name).filter(needsNoQuotes)), word];
     }
     if (type === 'member') {
       const { members } = await client.members({ timeoutMs: COMPLETION_TIMEOUT_MS });
@@ -100,6 +145,11 @@ export async function complete(line: string, client: Client): Promise<Completion
     // Completion is best effort, so an unreachable cluster just yields no candidates.
   }
   return [[], word];
+}
+
+/** A name that needs quotes cannot be appended to the unquoted prefix. */
+function needsNoQuotes(name: string): boolean {
+  return formatKey(name) === name;
 }
 
 function startingWith(prefix: string, names: readonly string[]): string[] {

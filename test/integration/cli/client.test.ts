@@ -206,7 +206,10 @@ test('shell completes command names, and completes keys if the cluster is reacha
   t.teardown(() => Promise.all([client.close(), unreachable.close()]));
   await Promise.all(['orders/1', 'orders/2', 'or der', 'x'].map((key) => client.put(key, 1)));
 
-  t.deepEqual(await complete('p', client), [['put ', 'prefix ', 'page ', 'promote '], 'p']);
+  t.deepEqual(await complete('p', client), [
+    ['put ', 'prefix ', 'page ', 'promote ', 'publish '],
+    'p',
+  ]);
   t.deepEqual(await complete('help ca', client), [['cas '], 'ca']);
   t.deepEqual(await complete('get or', client), [['orders/1', 'orders/2'], 'or']);
   t.deepEqual(await complete('status x', client), [[], 'x']);

@@ -1,7 +1,8 @@
 import { existsSync, readFileSync } from 'node:fs';
 import test from 'ava';
 import { describeSettings } from '../../../config/descriptions.ts';
-import { LINE_COMMANDS, usage } from '../../../lib/cli/request-parser.ts';
+import { usage } from '../../../lib/cli/request-parser.ts';
+import { SHELL_COMMANDS } from '../../../lib/cli/shell/syntax.ts';
 import { Client } from '../../../lib/client/client.ts';
 import { LOG_EVENTS } from '../../../lib/util/log-messages.ts';
 
@@ -54,7 +55,7 @@ test('architecture.svg names only files that exist, and functions that they defi
 
 test('docs/commands.md lists every command of the client and the shell', (t) => {
   const lines = readFileSync('docs/commands.md', 'utf8').split('\n');
-  for (const command of LINE_COMMANDS) {
+  for (const command of SHELL_COMMANDS) {
     const synopsis = `    ${usage(command)}`;
     const isListed = lines.some((line) => `${line}  `.startsWith(`${synopsis}  `));
     t.true(isListed, `docs/commands.md is missing: ${synopsis.padEnd(36)} ${command.help}`);

@@ -1,0 +1,121 @@
+import { JOB_STATES, type JobState } from '../../protocol/client/queue-operations.ts';
+import { throwConfigError } from '../../util/config-errors.ts';
+import type { Undecodable } from '../../util/decode.ts';
+import { ConfigError } from '../../util/errors.ts';
+import {
+  type CommandSyntax,
+  LINE_COMMANDS,
+  type ParsedLine,
+  parseLine,
+  readParameters,
+} from '../request-parser.ts';
+import { parseJobValue, Tokenizer, type Word } from '../tokenizer.ts';
+import { parseTypedValue } from '../typed-input.ts';
+
+/** The number of jobs that `queues` lists. `raftmq queues` lists all of them. */
+export const LISTED_JOBS_MAX = 100;
+
+/** A command that calls the client library, because it is more than one request. */
+export type LibraryCall = { readonly kind: 'Call' } & (
+  | { readonly name: 'publish'; readonly values: readonly [queue: string, value: unknown] }
+  | { readonly name: 'queues'; readonly values: readonly [queue?: string, state?: JobState] }
+  | { readonly name: 'lock' | 'unlock'; readonly values: readonly [lock: string] }
+);
+
+type LibraryCommand = Omit<CommandSyntax, 'parameters'> & {
+  readonly name: LibraryCall['name'];
+  readonly parameters: readonly {
+    readonly name: keyof typeof PARSERS;
+    readonly optional: boolean;
+  }[];
+};
+
+/** The parser of each parameter. The library validates the names of queues and locks. */
+const PARSERS = {
+  QUEUE: ({ text }: Word) => text,
+  VALUE: parseValue,
+  STATE: ({ text }: Word) =>
+    JOB_STATES.find((state) => state === text) ??
+    throwConfigError(
+      `STATE must be one of ${JOB_STATES.join(', ')}, found ${JSON.stringify(text)}`,
+    ),
+  NAME: ({ text }: Word) => text,
+} as const;
+
+const LIBRARY_COMMANDS: readonly LibraryCommand[] = [
+  {
+    name: 'publish',
+    parameters: [
+      { name: 'QUEUE', optional: false },
+      { name: 'VALUE', optional: false },
+    ],
+    help: 'add a job to QUEUE, and print its ID',
+  },
+  {
+    name: 'queues',
+    parameters: [
+      { name: 'QUEUE', optional: true },
+      { name: 'STATE', optional: true },
+    ],
+    help: `list the queues, show QUEUE, or list its first ${LISTED_JOBS_MAX} jobs in STATE, such as ready or dead`,
+  },
+  {
+    name: 'lock',
+    parameters: [{ name: 'NAME', optional: false }],
+    help: 'wait for the lock NAME, and hold it until unlock or the end of the shell',
+  },
+  {
+    name: 'unlock',
+    parameters: [{ name: 'NAME', optional: false }],
+    help: 'release a lock that this shell holds',
+  },
+];
+
+/** All commands of the shell that act on the cluster. */
+export const SHELL_COMMANDS: readonly CommandSyntax[] = [...LINE_COMMANDS, ...LIBRARY_COMMANDS];
+
+/** Parses one line of the shell. Invalid input is returned, not thrown. */
+export function parseShellLine(
+  line: string | Undecodable,
+  isTyped: boolean,
+): ParsedLine | LibraryCall {
+  const command = findLibraryCommand(line);
+  if (command === undefined) return parseLine(line, isTyped, SHELL_COMMANDS);
+  const words = new Tokenizer(line as string);
+  words.next();
+  try {
+    const values = readParameters(command, words, ({ name }) => {
+      const word = name === 'VALUE' ? words.rest() : words.next();
+      if (word === null) return undefined;
+      rejectOption(word);
+      return PARSERS[name](word, isTyped);
+    });
+    return { kind: 'Call', name: command.name, values } as LibraryCall;
+  } catch (reason) {
+    if (!(reason instanceof ConfigError)) throw reason;
+    return { kind: 'Invalid', message: reason.message };
+  }
+}
+
+/** Returns the library command with which a line starts, even if its arguments are invalid. */
+export function findLibraryCommand(line: string | Undecodable): LibraryCommand | undefined {
+  const firstWord = typeof line === 'string' ? /\S+/.exec(line)?.[0].toLowerCase() : undefined;
+  return LIBRARY_COMMANDS.find(({ name }) => name === firstWord);
+}
+
+function parseValue(word: Word, isTyped: boolean): unknown {
+  return isTyped ? parseTypedValue(word) : parseJobValue(word);
+}
+
+/**
+ * Rejects an option in plain text. `raftmq publish` has options, and a worker would otherwise get
+ * `hello --delay 5000` as a value at once.
+ */
+function rejectOption({ text, quote }: Word): void {
+  if (quote !== '' || /^["[{]/.test(text)) return;
+  const option = /(?<!\S)--[a-z]\S*/.exec(text)?.[0];
+  if (option === undefined) return;
+  throwConfigError(
+    `found ${option}, but commands have no options in the shell; run the command outside the shell, or quote the argument to pass it as text`,
+  );
+}

@@ -100,11 +100,15 @@ export async function findRebuildReason(
   if (!exists) return `${FILE_NAME} is missing`;
   if (marker.state === 'opening') return 'the previous process died while opening it';
   if (marker.state === 'closed') return null;
-  if (cache.boot === null || cache.mount === null)
-    return `it was not closed cleanly, and this system cannot detect a reboot or remount`;
+  if (cache.boot === null || cache.mount === null) {
+    const because = cache.problem === undefined ? '' : `, because ${cache.problem}`;
+    return `it was not closed cleanly, and this system cannot detect a reboot or remount${because}`;
+  }
+  if (marker.boot === null)
+    return 'it was not closed cleanly, and the process that wrote it did not record the boot';
   if (marker.boot !== cache.boot) return 'it was not closed cleanly, and the host has rebooted';
   if (marker.mount === null)
-    return `it was not closed cleanly, and the version that wrote it did not record the mount`;
+    return 'it was not closed cleanly, and the process that wrote it did not record the mount';
   if (marker.mount !== cache.mount)
     return 'it was not closed cleanly, and its volume has been remounted';
   return null;

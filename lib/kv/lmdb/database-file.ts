@@ -165,7 +165,8 @@ export class LmdbDatabaseFile implements DatabaseFile {
    * describes a modified file.
    */
   async #markOpening(): Promise<ShutdownMarker> {
-    const marker: ShutdownMarker = { format: FORMAT, ...this.#pageCacheId, state: 'opening' };
+    const { boot, mount } = this.#pageCacheId;
+    const marker: ShutdownMarker = { format: FORMAT, boot, mount, state: 'opening' };
     await writeMarker(this.#disk, marker);
     return marker;
   }

@@ -88,6 +88,13 @@ for (const change of [
   test(trustTest, 'closed', change, true);
 }
 
+test('the note about a rebuild says why an ID is unavailable', async (t) => {
+  const cache = { ...CURRENT_CACHE, boot: null, problem: '/proc/sys is hidden' };
+  const { machine, notes } = await reopen(await copyTemplate(t, 'killed'), cache);
+  t.regex(notes[0] ?? '', /cannot detect a reboot or remount, because \/proc\/sys is hidden$/);
+  await machine.close();
+});
+
 test('the page cache ID stays the same while a volume is mounted', (t) => {
   const names = readPageCacheId(temporaryDirectory(t));
   t.truthy(names.boot);

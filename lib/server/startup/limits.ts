@@ -1,10 +1,10 @@
-import { totalmem } from 'node:os';
 import { type Config, MESSAGE_BYTES_MAX, VALUE_BYTES_MAX } from '../../../config/schema.ts';
 import type { KvLimits } from '../../kv/state-machine.ts';
 import { REQUEST_OVERHEAD_BYTES } from '../../protocol/client/request.ts';
 import type { NetworkLimits } from '../../transport/sockets.ts';
 import type { NodeLimits, SnapshotOptions } from '../context.ts';
 import type { NodeSpace } from '../service/space/node-space.ts';
+import { readMemoryLimit } from './memory-limit.ts';
 
 /** The send queue limit per peer, in messages. It exceeds the leader's in-flight limit. */
 const PEER_QUEUE_MESSAGES_MAX = 1024;
@@ -77,7 +77,7 @@ export function computeSpaceSettings({ db }: Config): Pick<NodeSpace, 'quotaByte
  * Returns the sizes that 0 stands for in the settings that depend on the memory of the process. A
  * node holds two memtables while it flushes one, and their indexes add a third to their size.
  */
-export function memorySettings(memoryBytes = availableMemoryBytes()) {
+export function memorySettings(memoryBytes = readMemoryLimit().bytes) {
   const share = (part: number, max: number): number =>
     Math.min(max, Math.floor(memoryBytes * part));
   return {
@@ -99,13 +99,8 @@ export function computeWindowBytes({ raft }: Config): number {
 export function computeLogMax(
   segmentBytes: number,
   filesMax: number | null,
-  memoryBytes = availableMemoryBytes(),
+  memoryBytes = readMemoryLimit().bytes,
 ): NonNullable<SnapshotOptions['logMax']> {
   const bytes = Math.max(LOG_BYTES_MIN, ((filesMax ?? ASSUMED_FILES_MAX) / 16) * segmentBytes);
   return { entries: Math.floor(memoryBytes / 128), bytes };
-}
-
-/** Without a container limit, `constrainedMemory` is 0, undefined or huge, depending on the version. */
-function availableMemoryBytes(): number {
-  return Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY);
 }

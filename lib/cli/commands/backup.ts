@@ -1,6 +1,3 @@
-import { randomUUID } from 'node:crypto';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { listOwnOrStoredNodes } from '../../storage/data-dir/nodes.ts';
 import type { SnapshotMetadata } from '../../storage/snapshot/format.ts';
 import { BackupFile } from '../../tools/backup/backup-file.ts';
@@ -42,7 +39,7 @@ export async function run(args: ParsedArgs): Promise<number> {
   using _signals = onStopSignal(() => file[Symbol.dispose]());
   // A download may start again on another node, so only a complete backup enters a pipe.
   const isPiped = out === '-';
-  using file = await BackupFile.create(isPiped ? join(tmpdir(), `${randomUUID()}.backup`) : out);
+  using file = await BackupFile.create(isPiped ? null : out);
   const metadata = await withProgress((progress) =>
     writeBackup(args, root, { file, progress, timeoutMs }),
   );

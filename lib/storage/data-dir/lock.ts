@@ -1,6 +1,6 @@
 import { closeSync, existsSync, ftruncateSync, openSync, readFileSync, writeSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { join, resolve } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { StorageError } from '../../util/errors.ts';
 import { checkNodeRuntime } from '../../util/platform.ts';
@@ -118,7 +118,7 @@ export function tryAcquireLock(root: string): number | null {
       if (!isAcquired) closeSync(fd);
     }
   } catch (error) {
-    throw storageError('lock', path, error);
+    throw storageError('lock', path, error, dirname(root));
   }
 }
 

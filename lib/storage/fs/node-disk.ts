@@ -5,6 +5,7 @@ import { dirname, join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { StorageError } from '../../util/errors.ts';
+import { explainDenied, explainReadOnly } from './access-remedy.ts';
 import type { Disk, DiskFile } from './disk.ts';
 import { isDirectory } from './files.ts';
 
@@ -218,25 +219,39 @@ export async function withStorageError<T>(
   action: string,
   path: string,
   work: Promise<T>,
+  directory?: string,
 ): Promise<T> {
   try {
     return await work;
   } catch (error) {
-    throw storageError(action, path, error);
+    throw storageError(action, path, error, directory);
   }
 }
 
-/** Converts a system error into a StorageError that names the action, the path and a remedy. */
-export function storageError(action: string, path: string, error: unknown): StorageError {
+/**
+ * Converts a system error into a StorageError that names the action, the path and a remedy.
+ *
+ * @param directory The directory that the remedy tells the user to make writable.
+ */
+export function storageError(
+  action: string,
+  path: string,
+  error: unknown,
+  directory = dirname(path),
+): StorageError {
   if (error instanceof StorageError) return error;
   const { code = '', message } = error as NodeJS.ErrnoException;
   const isFull = code === 'ENOSPC' || code === 'EDQUOT';
-  const remedy =
-    code === 'ENOSPC' && hasNoInodes(path)
-      ? 'the file system has no free inodes (df -i), so delete files that are not needed, then try again'
-      : (REMEDIES[code] ?? 'check the disk and the kernel log, then try again');
-  const text = `cannot ${action} ${path}: ${message}; ${remedy}`;
+  const text = `cannot ${action} ${path}: ${message}; ${findRemedy(code, path, directory)}`;
   return new StorageError(isFull ? 'FULL' : 'IO', text, { cause: error });
+}
+
+function findRemedy(code: string, path: string, directory: string): string {
+  if (code === 'EROFS') return explainReadOnly(path, directory);
+  if (code === 'EACCES' || code === 'EPERM') return explainDenied(path, directory);
+  if (code === 'ENOSPC' && hasNoInodes(path))
+    return 'the file system has no free inodes (df -i), so delete files that are not needed, then try again';
+  return REMEDIES[code] ?? 'check the disk and the kernel log, then try again';
 }
 
 export function hasNoInodes(path: string): boolean {
@@ -258,11 +273,6 @@ const REMEDIES: Record<string, string> = {
   EDQUOT: 'raise the quota or free up space, then try again',
   EFBIG:
     'raise the file size limit (ulimit -f, or LimitFSIZE in systemd), or use a file system that allows larger files',
-  EACCES: 'give this user read and write permission',
-  EPERM: 'give this user read and write permission',
-  EROFS:
-    'the file system is mounted read-only, so use a directory on a writable volume. If it was ' +
-    'writable before, check the kernel log for disk errors',
   ENOLCK: 'this file system does not support locks, so keep the data on a local disk',
   EMFILE: 'raise the open file limit (ulimit -n)',
   ENFILE: 'raise the system-wide open file limit',

@@ -1,3 +1,4 @@
+import { randomUUID } from 'node:crypto';
 import {
   createReadStream,
   existsSync,
@@ -10,6 +11,7 @@ import {
   statfsSync,
   statSync,
 } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import type { Readable } from 'node:stream';
 import { acquireLock, LOCK_FILE, lockHolder, releaseLock } from '../../storage/data-dir/lock.ts';
@@ -34,23 +36,33 @@ const UNLOCKED_MS_MAX = 60_000;
 export class BackupFile implements Disposable {
   readonly workDirectory: string;
   readonly #path: string;
+  readonly #isTemporary: boolean;
   #lock: number | null = null;
 
-  private constructor(path: string) {
+  private constructor(path: string, isTemporary: boolean) {
     this.#path = path;
+    this.#isTemporary = isTemporary;
     try {
       this.workDirectory = mkdtempSync(join(dirname(path), WORK_PREFIX));
     } catch (error) {
-      throw storageError('create', path, error);
+      const failure = storageError('create', path, error);
+      if (!isTemporary) throw failure;
+      const message =
+        `cannot create a temporary file for the backup in ${dirname(path)}: ` +
+        `${(error as Error).message}; set TMPDIR to a writable directory with room for the backup`;
+      throw new StorageError(failure.code, message, { cause: error });
     }
   }
 
-  /** @throws {StorageError} if the file exists or its directory is not writable. */
-  static async create(out: string): Promise<BackupFile> {
-    const path = resolve(out);
+  /**
+   * @param out The path of the file, or null for a temporary file that is never published.
+   * @throws {StorageError} if the file exists or its directory is not writable.
+   */
+  static async create(out: string | null): Promise<BackupFile> {
+    const path = resolve(out ?? join(tmpdir(), `${randomUUID()}.backup`));
     checkNotExists(path);
     removeAbandonedWork(dirname(path));
-    const file = new BackupFile(path);
+    const file = new BackupFile(path, out === null);
     try {
       file.#lock = await acquireLock(file.workDirectory);
     } catch (error) {
@@ -69,10 +81,11 @@ export class BackupFile implements Disposable {
     const free = (process.getuid?.() === 0 ? bfree : bavail) * blockBytes;
     // Some FUSE file systems report no size at all.
     if (blocks === 0 || free >= bytes) return;
+    const alternative = this.#isTemporary ? 'set TMPDIR to a directory' : 'specify a path';
     throw new StorageError(
       'FULL',
       `cannot create ${this.#path}: the backup needs ${formatBytes(bytes)}, but the disk has ` +
-        `${formatBytes(free)} free; free up space, or specify a path on another disk`,
+        `${formatBytes(free)} free; free up space, or ${alternative} on another disk`,
     );
   }
 

@@ -1,8 +1,9 @@
 import { accessSync, constants, type Stats, statSync } from 'node:fs';
-import { join, relative, sep } from 'node:path';
+import { dirname, join, relative, sep } from 'node:path';
 import { RecordingError, readRecording } from '../../diagnostics/recorder/read-recording.ts';
 import { STAMP_NAME } from '../../kv/lmdb/shutdown-marker.ts';
 import { RESTORE_RECORD } from '../../storage/data-dir/restore-marker.ts';
+import { explainReadOnly, isReadOnlyView } from '../../storage/fs/access-remedy.ts';
 import { storageError } from '../../storage/fs/node-disk.ts';
 import { classifyFileName } from '../../storage/snapshot/format.ts';
 import { isTemporary, RESERVE_FILE } from '../../storage/wal/segment.ts';
@@ -23,10 +24,11 @@ export function* checkPermissions(
   const writeError = rootError ?? tryWriting(root);
   if (writeError?.code === 'EROFS') {
     // Report this once instead of for every file.
-    const message =
-      `${root}: the file system is mounted read-only, so the node cannot start. Mount it for ` +
-      'writing (mount -o remount,rw). If it was writable before, first check the kernel log for ' +
-      'disk errors, and run fsck';
+    const message = isReadOnlyView(root)
+      ? `${root}: the node cannot start: ${explainReadOnly(root, dirname(root))}`
+      : `${root}: the file system is mounted read-only, so the node cannot start. Mount it for ` +
+        'writing (mount -o remount,rw). If it was writable before, first check the kernel log for ' +
+        'disk errors, and run fsck';
     yield fatal(new StorageError('IO', message));
     return;
   }

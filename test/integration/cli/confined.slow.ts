@@ -1,0 +1,103 @@
+import { chmodSync, chownSync, mkdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import type { ExecutionContext } from 'ava';
+import { storageError } from '../../../lib/storage/fs/node-disk.ts';
+import { runConfined, testConfined } from '../../support/confined.ts';
+import { startInProcessCluster } from '../../support/in-process-cluster.ts';
+import { testIf } from '../../support/prerequisite.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
+import { raftmq } from './process.ts';
+
+const MAIN = fileURLToPath(new URL('../../../lib/cli/main.js', import.meta.url));
+
+/** Returns commands that protect a directory as `ProtectSystem=strict` does. */
+const protect = (path: string): string =>
+  `mount --bind ${path} ${path}; mount -o remount,bind,ro ${path}`;
+
+function expectFailure(t: ExecutionContext, setUp: string, argv: readonly string[]): string {
+  const { status, stdout, stderr } = runConfined(setUp, [MAIN, ...argv]);
+  t.is(status, 1, stdout + stderr);
+  return stdout + stderr;
+}
+
+testConfined('an error on a protected directory names ReadWritePaths and the path', async (t) => {
+  const [top, file] = [temporaryDirectory(t), join(temporaryDirectory(t), 'a.backup')];
+  const cluster = await startInProcessCluster(t, 1);
+  await cluster.client().put('a', 1);
+  await raftmq(
+    t,
+    'backup',
+    '--out',
+    file,
+    '--endpoints',
+    `${cluster.config.nodes[0]?.client}`,
+  ).finish();
+  const [missing, empty, used] = [join(top, 'missing'), join(top, 'empty'), join(top, 'used')];
+  mkdirSync(empty);
+  mkdirSync(join(used, '1', 'wal'), { recursive: true });
+  const restore = ['restore', file, '--cluster', 'new', '--data'];
+  const cases = [
+    ...[missing, empty, used].map((data) => [data, 'node', '--id', '1', '--data', data]),
+    ...[missing, empty].map((data) => [data, ...restore, data]),
+    [empty, 'backup', '--out', join(empty, 'b.backup')],
+    [used, 'doctor', join(used, '1')],
+  ];
+  for (const [directory, ...argv] of cases) {
+    const output = expectFailure(t, protect(top), argv);
+    t.true(output.includes(`add ReadWritePaths=${directory} to`), output);
+    t.regex(output, /In a container, mount a writable volume/);
+    t.notRegex(output, /disk errors/);
+  }
+});
+
+testConfined('an error on a read-only file system mentions disk errors', (t) => {
+  const top = temporaryDirectory(t);
+  const output = expectFailure(t, `mount -t tmpfs -o ro none ${top}`, [
+    'node',
+    '--id',
+    '1',
+    '--data',
+    top,
+  ]);
+  t.regex(output, /check the kernel log for disk errors/);
+});
+
+testConfined('an error about permissions gives the user, the owner and the mode', (t) => {
+  const top = temporaryDirectory(t);
+  chmodSync(top, 0o500);
+  const output = expectFailure(t, '', ['node', '--id', '1', '--data', join(top, 'data')]);
+  t.true(output.includes(`runs as root, and ${top} belongs to this user and has mode 500`), output);
+});
+
+testIf(process.getuid?.() === 0, 'root')(
+  'an error about another owner says how to create the directory',
+  (t) => {
+    const top = temporaryDirectory(t);
+    chownSync(top, 65_534, 65_534);
+    const data = join(top, 'data');
+    const { message } = storageError('create', join(data, '1', 'wal'), { code: 'EACCES' }, data);
+    t.true(message.includes(`${top} belongs to uid 65534`), message);
+    t.true(message.endsWith(`install -d -o root ${data}`), message);
+  },
+);
+
+testConfined('backup --out - names TMPDIR if it cannot create its temporary file', (t) => {
+  const top = temporaryDirectory(t);
+  const output = expectFailure(t, `${protect(top)}; export TMPDIR=${top}`, [
+    'backup',
+    '--out',
+    '-',
+  ]);
+  t.regex(output, /EROFS.*; set TMPDIR to a writable directory/);
+});
+
+testConfined('a node warns if it cannot read its memory limit', (t) => {
+  const code = `import { createDatabaseOpener } from '${new URL('../../../lib/server/startup/open-state-machine.js', import.meta.url)}';
+    import { loadConfig } from '${new URL('../../../config/load.js', import.meta.url)}';
+    const logger = { warn: (_, { note }) => console.log(note) };
+    await (await createDatabaseOpener(loadConfig({}))(process.argv[1], 0, logger)).close();`;
+  const argv = ['--input-type=module', '-e', code, join(temporaryDirectory(t), 'db')];
+  const { stdout, stderr } = runConfined('mount -t tmpfs -o mode=0 none /sys/fs/cgroup', argv);
+  t.regex(stdout + stderr, /^cannot read the memory limit .*EACCES.*set db\.memtableBytes/);
+});

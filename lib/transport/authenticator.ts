@@ -6,7 +6,8 @@ import type { Role } from '../protocol/client/operations.ts';
 import { ConfigError } from '../util/errors.ts';
 import { type LogFields, type Logger, rateLimited } from '../util/logger.ts';
 import type { AuthFailureReason, AuthMetrics } from './auth-metrics.ts';
-import type { DialStrategy } from './dial.ts';
+import { type DialStrategy, HANDSHAKE_TIMEOUT_MS, type HandshakeError } from './dial.ts';
+import { probeMechanism } from './greeting.ts';
 import type { Port } from './ports.ts';
 
 /**
@@ -173,10 +174,24 @@ export class Authenticator {
  * may soon accept one of them.
  */
 const BACKOFF_MS = { min: 25, max: 1000 };
+/** After this many rejected rounds through all credentials, the failure is unlikely to be transient. */
+const WARN_AFTER_ROUNDS = 3;
+
 /**
- * After this many failed rounds through all credentials, the failure is unlikely to be transient.
+ * Returns whether a handshake failed because the peer rejected the credentials. A peer with another
+ * cluster key just closes the connection. So does a proxy whose node is down, but that sends no
+ * greeting. The handshake with a frozen peer times out.
  */
-const WARN_AFTER_ROUNDS = 4;
+async function isRejection(
+  endpoint: string,
+  { status, code }: HandshakeError,
+  elapsedMs: number,
+): Promise<boolean> {
+  if (status !== undefined || code === 'ERR_ZMTP_MECHANISM_MISMATCH') return true;
+  // ZeroMQ has no code for a timeout, and a busy event loop shortens the measured time.
+  if (elapsedMs >= HANDSHAKE_TIMEOUT_MS / 2) return false;
+  return (await probeMechanism(endpoint)) !== null;
+}
 
 /**
  * Chooses the credentials for dialing one peer, and moves to the next after each failed handshake.
@@ -187,6 +202,8 @@ export class PeerDialStrategy implements DialStrategy {
   readonly #endpoint: string;
   /** The number of consecutive failed handshakes. */
   #failures = 0;
+  /** The number of consecutive handshakes that the peer is known to have rejected. */
+  #rejections = 0;
 
   constructor(authenticator: Authenticator, endpoint: string) {
     this.#authenticator = authenticator;
@@ -202,17 +219,28 @@ export class PeerDialStrategy implements DialStrategy {
 
   onAccepted(): void {
     this.#failures = 0;
+    this.#rejections = 0;
   }
 
-  onRejected(): number {
+  onRejected(error: HandshakeError, elapsedMs: number): number {
     const { dialCredentials } = this.#authenticator;
     this.credentials =
       dialCredentials[(this.#credentialsIndex + 1) % dialCredentials.length] ?? null;
     this.#failures += 1;
+    // Failures in the first round are normal while keys are rotated.
+    if (this.#failures > dialCredentials.length) void this.#diagnose(error, elapsedMs);
     if (this.#failures % dialCredentials.length > 0) return 0;
     const rounds = this.#failures / dialCredentials.length;
-    if (rounds >= WARN_AFTER_ROUNDS) this.#authenticator.reportDialFailure(this.#endpoint);
     return Math.min(BACKOFF_MS.max, BACKOFF_MS.min << Math.min(rounds, 6));
+  }
+
+  /** Warns once the peer has rejected all credentials repeatedly. It does not delay the next dial. */
+  async #diagnose(error: HandshakeError, elapsedMs: number): Promise<void> {
+    const isRejected = await isRejection(this.#endpoint, error, elapsedMs);
+    // A handshake may have succeeded during the probe.
+    this.#rejections = isRejected && this.#failures > 0 ? this.#rejections + 1 : 0;
+    if (this.#rejections >= WARN_AFTER_ROUNDS * this.#authenticator.dialCredentials.length)
+      this.#authenticator.reportDialFailure(this.#endpoint);
   }
 
   get #credentialsIndex(): number {

@@ -145,8 +145,8 @@ async function findRunningNode(
   }
   return throwConfigError(
     `cannot request a snapshot from the running node ${node} of cluster ` +
-      `${JSON.stringify(cluster)}: ${problems.join('; ')}. Pass the node's configuration with ` +
-      `--config or its client endpoint with --endpoints, or ${AS_IS_ADVICE}`,
+      `${JSON.stringify(cluster)}: ${problems.join('; ')}. If the node listens elsewhere, pass its ` +
+      `configuration with --config or its client endpoint with --endpoints. Otherwise retry, or ${AS_IS_ADVICE}`,
   );
 }
 

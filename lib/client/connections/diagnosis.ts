@@ -51,7 +51,7 @@ export class Diagnosis {
     const message =
       `cluster mismatch: ${this.#describeClusterMismatch(foreign)}. Either the cluster was ` +
       're-created or restored, or another cluster uses its addresses. No request was sent there. ' +
-      'To use that cluster, close this client and connect again; earlier sessions, leases and ' +
+      'To use that cluster, close this client and connect again, or restart the command; earlier sessions, leases and ' +
       'revisions are not valid there';
     return clientErrorReply('OTHER_HISTORY', message);
   }
@@ -95,7 +95,7 @@ export class Diagnosis {
     const failure = `no node ${outcome} at ${formatEndpoints(this.#pool.connections.all)}`;
     const advice =
       this.#pool.connections.connected().length > foreign.length
-        ? 'the connection is open, so the node is running but slow; check the load on its host, or raise the timeout'
+        ? 'the connection is open, but the node is slow, frozen or cut off; check its process and the load on its host, or raise the timeout'
         : 'the cluster is stopped, unreachable or too busy to accept a connection; check that it is running, or raise the timeout';
     return `${failure}${reason && `: ${reason}`} within ${withinMs} ms; ${advice}`;
   }

@@ -3,10 +3,11 @@ import { isDeepStrictEqual } from 'node:util';
 import { capability } from 'zeromq';
 import { type ClientCredentials, readClientCredentials } from '../../auth/keyring.ts';
 import type * as Dial from '../../transport/dial.ts';
+import { type MechanismProbe, probeMechanism } from '../../transport/greeting.ts';
 import { unambiguous } from '../../util/characters.ts';
 import { ConfigError } from '../../util/errors.ts';
 import { emitWarning } from '../common/warning.ts';
-import { type MechanismProbe, probeMechanism } from './probe.ts';
+import { type ClientPort, isPort } from './port-probe.ts';
 
 export type ClientAuthOptions = {
   /** The path of the client's NAME.key_secret file, or null to connect without authentication. */
@@ -62,8 +63,8 @@ export class ClientAuth {
   }
 
   /** Each socket needs its own strategy, or two would skip the right key by both moving on. */
-  strategyFor(endpoint: string): ClientDialStrategy {
-    return new ClientDialStrategy(this, endpoint);
+  strategyFor(endpoint: string, port: ClientPort = 'client'): ClientDialStrategy {
+    return new ClientDialStrategy(this, endpoint, port);
   }
 
   /** Reads the key file again, because the cluster key or the client key may have been rotated. */
@@ -115,6 +116,7 @@ export class ClientDialStrategy implements Dial.DialStrategy {
   authError: string | null = null;
   readonly endpoint: string;
   readonly #auth: ClientAuth;
+  readonly #port: ClientPort;
   /** The index in `ClientAuth.serverKeys` of the key being tried. */
   #keyIndex: number;
   /** The keys with which the current socket was created. */
@@ -122,8 +124,9 @@ export class ClientDialStrategy implements Dial.DialStrategy {
   /** The number of consecutive handshakes that the node closed early. */
   #earlyCloses = 0;
 
-  constructor(auth: ClientAuth, endpoint: string) {
+  constructor(auth: ClientAuth, endpoint: string, port: ClientPort) {
     this.#auth = auth;
+    this.#port = port;
     this.endpoint = endpoint;
     this.#dialedKeys = auth.keys;
     const accepted = auth.acceptedKeys.get(endpoint);
@@ -174,7 +177,24 @@ export class ClientDialStrategy implements Dial.DialStrategy {
     this.#earlyCloses++;
     this.#keyIndex = (this.#keyIndex + 1) % keys.serverKeys.length;
     if (this.#earlyCloses < EARLY_CLOSES_MAX * keys.serverKeys.length) return REDIAL_MS.nextKey;
-    return this.#recordAuthError(formatClusterKeyMismatch(file));
+    const isOtherPort = await this.#isOtherPort(keys);
+    return this.#recordAuthError(
+      isOtherPort ? WRONG_PORT[this.#port] : formatClusterKeyMismatch(file),
+    );
+  }
+
+  /** Returns whether the endpoint accepts these keys as the port that this socket cannot use. */
+  async #isOtherPort({ pair, serverKeys }: ClientCredentials): Promise<boolean> {
+    const port = this.#port === 'client' ? 'events' : 'client';
+    for (const curveServerKey of serverKeys) {
+      const credentials = {
+        curveServerKey,
+        curvePublicKey: pair.publicKey,
+        curveSecretKey: pair.secretKey,
+      };
+      if (await isPort(port, { endpoint: this.endpoint, credentials })) return true;
+    }
+    return false;
   }
 
   /** A node with keys often closes a plaintext connection before it has named its own mechanism. */
@@ -201,6 +221,11 @@ export class ClientDialStrategy implements Dial.DialStrategy {
   }
 }
 
+/** By the port that the client needs. */
+const WRONG_PORT = {
+  client: 'the endpoint is an events port; use the client port instead',
+  events: 'the endpoint is a client port; use the events port instead',
+} as const;
 const KEY_REQUIRED =
   'the cluster requires a key: pass the NAME.key_secret file created for this client ' +
   '(--keys FILE, or the keys option of connect)';
@@ -211,7 +236,8 @@ const KEYS_NOT_ENABLED =
 function formatUnknownKey({ name }: ClientCredentials, file: string): string {
   return (
     `the cluster does not recognize the key of ${unambiguous(name)} in ${file}: ` +
-    'add it with raftmq keys add and install it on every node'
+    'add it with raftmq keys add and install it on every node. If it is installed, check that ' +
+    'the endpoint is not a peer port, which accepts no client key'
   );
 }
 

@@ -1,10 +1,13 @@
-import { Context, Dealer, type Socket, type SocketOptions, type Subscriber } from 'zeromq';
-import { Dial, type DialOptions, HANDSHAKE_TIMEOUT_MS } from '../../transport/dial.ts';
+import { Context, type Dealer, type Socket, type SocketOptions, type Subscriber } from 'zeromq';
+import {
+  Dial,
+  type DialOptions,
+  type DialStrategy,
+  HANDSHAKE_TIMEOUT_MS,
+} from '../../transport/dial.ts';
 import { createSocket } from '../../transport/sockets.ts';
 import { HostResolver } from '../../util/hosts.ts';
 import { warn } from '../common/warning.ts';
-import type { ClientDialStrategy } from './auth.ts';
-import { type NodeSocket, type NodeSocketListener, RECONNECT_MS } from './platform.ts';
 
 /** The context shared by all clients in this thread. The default one is limited to 1023 sockets. */
 let context: Context | null = null;
@@ -26,32 +29,13 @@ const SOCKET_OPTIONS = {
   tcpMaxRetransmitTimeout: 5000,
 } as const;
 
-const DEALER_OPTIONS = {
-  sendTimeout: 0,
-  immediate: true, // Do not queue messages for a disconnected node.
-  sendHighWaterMark: 64,
-  receiveHighWaterMark: 0, // Unlimited, because replies are bounded by pending requests.
-  reconnectInterval: RECONNECT_MS,
-  reconnectMaxInterval: 200, // Find a restarted node quickly.
-} as const;
-
-/** Connects an anonymous DEALER socket to the client port of a node. */
-export function dialNode(strategy: ClientDialStrategy, listener: NodeSocketListener): NodeSocket {
-  const dialed = dial(strategy, Dealer, DEALER_OPTIONS, listener);
-  return {
-    get up() {
-      return dialed.up;
-    },
-    get openError() {
-      return dialed.openError;
-    },
-    // The socket exists while the connection is up.
-    send: (frames) => (dialed.socket as Dealer).send(frames),
-    redial: (afterMs) => dialed.redial(afterMs),
-    checkAddress: () => dialed.checkAddress(),
-    close: () => dialed.close(),
-  };
-}
+/** An endpoint, and the CURVE options for its next socket. Those are empty for plaintext. */
+export type DialTarget = DialStrategy & {
+  readonly endpoint: string;
+  readonly credentials: Partial<
+    Record<'curveServerKey' | 'curvePublicKey' | 'curveSecretKey', string>
+  >;
+};
 
 type DialCallbacks<S> = Pick<
   DialOptions<S>,
@@ -63,7 +47,7 @@ type DialCallbacks<S> = Pick<
  * @param prepare Configures each new socket before it connects.
  */
 export function dial<S extends Dealer | Subscriber>(
-  strategy: ClientDialStrategy,
+  strategy: DialTarget,
   SocketClass: new (options: SocketOptions<Socket>) => S,
   options: Partial<S>,
   callbacks: DialCallbacks<S>,

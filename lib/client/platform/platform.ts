@@ -1,6 +1,7 @@
+import type { MechanismProbe } from '../../transport/greeting.ts';
 import type { ClientClock } from '../time/clock.ts';
 import type { ClientAuth, ClientDialStrategy } from './auth.ts';
-import type { MechanismProbe, UnreachableReason } from './probe.ts';
+import type { UnreachableReason } from './probe.ts';
 
 /**
  * Everything that a client needs from its surroundings. The rest of the client is deterministic, so

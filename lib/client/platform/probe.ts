@@ -1,36 +1,4 @@
-import { connect } from 'node:net';
-import { parseEndpoint } from '../../util/endpoint.ts';
-import { monotonicNow } from '../../util/real-timers.ts';
-
-const PROBE_TIMEOUT_MS = 1000;
-/** The byte offsets of the security mechanism name in a ZMTP greeting. */
-const MECHANISM_FIELD = { from: 12, to: 32 };
-/**
- * A ZMTP 3.1 greeting (RFC 37): signature, version, the NULL mechanism, and padding to 64 bytes.
- */
-const ZMTP_GREETING = Buffer.alloc(64);
-ZMTP_GREETING.set([0xff, 0, 0, 0, 0, 0, 0, 0, 1, 0x7f, 3, 1]);
-ZMTP_GREETING.write('NULL', MECHANISM_FIELD.from);
-
-/** The security mechanism of a ZeroMQ socket, and the time that it took to find out. */
-export type MechanismProbe = { readonly mechanism: string; readonly tookMs: number };
-
-/**
- * Reads the security mechanism at an endpoint. Returns null if no greeting arrives, as happens
- * behind some proxies.
- */
-export async function probeMechanism(endpoint: string): Promise<MechanismProbe | null> {
-  const startMs = monotonicNow();
-  const { received } = await exchange(endpoint, (bytes) => readMechanism(bytes) !== null);
-  const mechanism = readMechanism(received);
-  return mechanism === null ? null : { mechanism, tookMs: monotonicNow() - startMs };
-}
-
-/** Returns null if the greeting has not arrived that far. */
-function readMechanism(received: string): string | null {
-  const { from, to } = MECHANISM_FIELD;
-  return received.length < to ? null : received.slice(from, to).replace(/\0.*/s, '');
-}
+import { exchangeGreetings, readMechanism } from '../../transport/greeting.ts';
 
 /**
  * The reason that no node replies at an endpoint. `reason` contains `{at}` as a placeholder for the
@@ -40,7 +8,7 @@ export type UnreachableReason = { readonly reason: string; readonly isCertain: b
 
 /** Probes a client endpoint over plain TCP to find out why no node replies there. */
 export async function diagnoseEndpoint(endpoint: string): Promise<UnreachableReason> {
-  const { received, errorCode } = await exchange(
+  const { received, errorCode } = await exchangeGreetings(
     endpoint,
     (bytes) => SOCKET_TYPE.test(bytes) || (readMechanism(bytes) ?? 'NULL') !== 'NULL',
   );
@@ -64,42 +32,3 @@ const CONNECT_ERRORS: Readonly<Record<string, string>> = {
 
 /** Matches the socket type in a ZMTP READY command: the name, a four-byte length, and the value. */
 const SOCKET_TYPE = /Socket-Type\0\0\0.([A-Z]+)/s;
-
-/**
- * Greets the peer and reads until `isComplete` returns true, the peer disconnects or the probe times
- * out. The greeting names its mechanism only after the peer has named the same one, because a node
- * with keys would otherwise log the probe as a client without a key.
- * @returns The received bytes as a Latin-1 string, and the error code if the connection failed.
- */
-async function exchange(endpoint: string, isComplete: (received: string) => boolean) {
-  const parsed = parseEndpoint(endpoint);
-  if (typeof parsed === 'string') return { received: '', errorCode: '' };
-  const { host, port } = parsed;
-  const socket = connect({ host, port, autoSelectFamily: true });
-  let hasConnectTimedOut = false;
-  socket.setEncoding('latin1').setTimeout(PROBE_TIMEOUT_MS, () => {
-    hasConnectTimedOut = socket.connecting;
-    socket.destroy();
-  });
-  socket.write(ZMTP_GREETING.subarray(0, MECHANISM_FIELD.from));
-  let received = '';
-  try {
-    for await (const chunk of socket) {
-      const hadMechanism = readMechanism(received) !== null;
-      received += chunk;
-      if (isComplete(received)) break;
-      if (!hadMechanism && readMechanism(received) === 'NULL') {
-        socket.write(ZMTP_GREETING.subarray(MECHANISM_FIELD.from));
-      }
-    }
-    return { received, errorCode: '' };
-  } catch (reason) {
-    if (hasConnectTimedOut) return { received, errorCode: 'ETIMEDOUT' };
-    // A name with several addresses fails with one error for each of them.
-    const errors: NodeJS.ErrnoException[] =
-      reason instanceof AggregateError ? reason.errors : [reason];
-    const { syscall = 'read', code = '' } =
-      errors.find((it) => it.code === 'ECONNREFUSED') ?? errors[0] ?? {};
-    return { received, errorCode: syscall === 'read' ? '' : code };
-  }
-}

@@ -1,11 +1,12 @@
 import { hostname } from 'node:os';
+import { probeMechanism } from '../../transport/greeting.ts';
 import { printable } from '../../util/characters.ts';
 import { emitWarning, warn } from '../common/warning.ts';
 import { SYSTEM_CLOCK } from '../time/clock.ts';
-import { dialNode } from './dial.ts';
 import { EventSource } from './event-source.ts';
+import { dialNode } from './node-socket.ts';
 import type { Platform } from './platform.ts';
-import { diagnoseEndpoint, probeMechanism } from './probe.ts';
+import { diagnoseEndpoint } from './probe.ts';
 
 /** This many characters and a process ID fit in the 255 bytes of a worker's name. */
 const HOST_LENGTH_MAX = 80;

@@ -143,6 +143,16 @@ test('a client without a key finds out whether a node that closed the handshake 
   }
 });
 
+test('a client with the right key names a wrong port instead of a key mismatch', async (t) => {
+  const [node] = (await open(t, ['keyed'])) as [FakeNode];
+  const strategy = new ClientAuth({ file: file('alice') }).strategyFor(node.endpoint, 'events');
+  const error = await eventually(async () => {
+    await strategy.onRejected({ code: 'EPIPE' }, 1);
+    return strategy.authError ?? false;
+  });
+  t.is(error, 'the endpoint is a client port; use the events port instead');
+});
+
 const connects = test.macro({
   exec: async (t, kinds: readonly Kind[], options: Partial<ClientOptions>) => {
     const client = connectTo(t, await open(t, kinds), { timeoutMs: DEADLINE_MS, ...options });

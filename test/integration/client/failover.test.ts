@@ -300,7 +300,7 @@ test('a node that is connected but does not answer is reported as slow', async (
   const [one] = nodes as [FakeNode];
   one.behaviour = () => 'silent';
   await one.nextRequest('status');
-  await t.throwsAsync(client.status({ timeoutMs: 20 }), { message: /running but slow/ });
+  await t.throwsAsync(client.status({ timeoutMs: 20 }), { message: /slow, frozen or cut off/ });
 });
 
 test('a client works with an older node that rejects the arguments of status', async (t) => {

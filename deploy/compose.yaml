@@ -24,7 +24,8 @@ x-node: &node
     timeout: 5s
     start_period: 30s
 
-# The ports are published on loopback only, because authentication is not enabled.
+# The ports are published on loopback only, because authentication is not enabled. Each node needs its
+# client port (72xx) and its events port (73xx). They are the defaults of the raftmq command on the host.
 services:
   node1:
     <<: *node

@@ -28,6 +28,7 @@ import {
   REQUEST_OPTIONS,
   requestOptionsFor,
   SIMULATE,
+  SUBSCRIBER_OPTIONS,
   TIMEOUT,
   TYPED,
 } from './options.ts';
@@ -171,14 +172,22 @@ const COMMANDS_BY_NAME: Readonly<Record<string, Omit<Subcommand, 'name'>>> = {
   events: {
     synopsis: '[TOPIC...]',
     summary: 'stream leader, membership and key events, or only the topics that start with TOPIC',
-    options: { ...CONNECTION_OPTIONS, json: jsonOption('each event') },
+    options: {
+      ...SUBSCRIBER_OPTIONS,
+      endpoints: [
+        'LIST',
+        'the events ports to connect to: tcp://HOST:PORT,… (default: those of the configured nodes)',
+      ],
+      'event-endpoints': ['LIST', 'the same as --endpoints, which it overrides'],
+      json: jsonOption('each event'),
+    },
     load: () => import('./commands/events.ts'),
   },
   watch: {
     synopsis: '[PREFIX]',
     summary: 'stream every change to the keys with this prefix, exactly once and in order',
     options: {
-      ...CONNECTION_OPTIONS,
+      ...SUBSCRIBER_OPTIONS,
       since: ['REV', 'start after this revision; 0 starts with the first change (default: now)'],
       reread: [
         null,
@@ -236,7 +245,7 @@ const COMMANDS_BY_NAME: Readonly<Record<string, Omit<Subcommand, 'name'>>> = {
     synopsis: '',
     summary: 'open an interactive shell with completion and history',
     options: {
-      ...CONNECTION_OPTIONS,
+      ...SUBSCRIBER_OPTIONS,
       timeout: TIMEOUT,
       typed: TYPED,
       history: [

@@ -2,9 +2,11 @@ import { accessSync, constants } from 'node:fs';
 import { join } from 'node:path';
 import type { Config } from '../../config/schema.ts';
 import { hasVariable } from '../../config/sources.ts';
+import { EVENTS_BY_SEED } from '../client/common/internal-options.ts';
 import { type ClientOptions, checkEndpoints, type LocalOptions } from '../client/common/options.ts';
-import { isTimeout, TIMEOUT_RANGE } from '../client/common/request.ts';
+import { isTimeout, TIMEOUT_RANGE, withoutTimeoutAdvice } from '../client/common/request.ts';
 import { throwConfigError } from '../util/config-errors.ts';
+import { validateEndpoint } from '../util/endpoint.ts';
 import { ConfigError } from '../util/errors.ts';
 import { type ParsedArgs, resolveConfig } from './arguments.ts';
 import { findLocalNodes, type LocalNodes } from './data-option.ts';
@@ -29,20 +31,34 @@ export type Target = {
 
 /**
  * Finds the nodes to connect to: `--endpoints`, then `RAFTMQ_ENDPOINTS` (client port only), then the
- * nodes that run in the directory of `--data`, then the configured nodes.
+ * nodes that run in the directory of `--data`, then the configured nodes. `--event-endpoints` replaces
+ * their events ports.
  */
 export function resolveTarget(args: ParsedArgs, port: 'client' | 'events' = 'client'): Target {
+  const eventEndpoints = listEventEndpoints(args);
+  const target = findTarget(args, port);
+  if (eventEndpoints === undefined) return target;
+  const options = { ...target.options, eventEndpoints };
+  return port === 'events'
+    ? { ...target, options, endpoints: eventEndpoints, advice: '' }
+    : { ...target, options };
+}
+
+function findTarget(args: ParsedArgs, port: 'client' | 'events'): Target {
   const listed = listEndpoints(args, port);
   const local = listed === null ? findLocalNodes(args) : null;
   if (local !== null) return toLocalTarget(args, local, port);
-  const endpoints = listed ?? resolveConfig(args).nodes.map((node) => node[port]);
+  const nodes = listed === null ? resolveConfig(args).nodes : [];
+  const endpoints = listed ?? nodes.map((node) => node[port]);
   const connection = resolveCredentials(args);
+  const eventsBySeed = new Map(nodes.map(({ client, events }) => [client, events]));
+  const options = { endpoints, ...connection, [EVENTS_BY_SEED]: eventsBySeed };
   const advice =
     listed === null
       ? '. To reach the node of an application, pass its data directory with --data DIR. ' +
         `To start a cluster, run: ${formatInvocation('start')}`
       : '';
-  return { options: { endpoints, ...connection }, data: null, endpoints, connection, advice };
+  return { options, data: null, endpoints, connection, advice };
 }
 
 function toLocalTarget(
@@ -72,6 +88,15 @@ export function listEndpoints(
   return checkEndpoints(list.split(',').map((endpoint) => endpoint.trim()));
 }
 
+function listEventEndpoints({ options }: ParsedArgs): readonly string[] | undefined {
+  const endpoints = options['event-endpoints']?.split(',').map((endpoint) => endpoint.trim());
+  for (const endpoint of endpoints ?? []) {
+    const problem = validateEndpoint(endpoint);
+    if (problem !== null) throwConfigError(`--event-endpoints: ${problem}`);
+  }
+  return endpoints;
+}
+
 /** Returns true if `--endpoints` or `RAFTMQ_ENDPOINTS` names the nodes. */
 export function hasEndpoints({ options }: ParsedArgs): boolean {
   return (options['endpoints'] ?? endpointsFromEnvironment()) !== undefined;
@@ -86,10 +111,10 @@ export function adviceFor({ advice }: Target, code: unknown): string {
   return code === 'UNREACHABLE' ? advice : '';
 }
 
-/** Adds the target's advice to the message of an error, and throws it. */
+/** Throws an error with the target's advice, for a command that cannot change the request timeout. */
 export function throwWithAdvice(target: Target, error: unknown): never {
   const advice = adviceFor(target, Object(error).code);
-  if (advice !== '' && error instanceof Error) error.message += advice;
+  if (error instanceof Error) error.message = withoutTimeoutAdvice(error.message) + advice;
   throw error;
 }
 

@@ -1,4 +1,5 @@
 import type { Client, RaftmqError } from '../client/client.ts';
+import { withoutTimeoutAdvice } from '../client/common/request.ts';
 import { printable } from '../util/characters.ts';
 import { adviceFor, type Target } from './connection-options.ts';
 import { warn } from './terminal.ts';
@@ -11,6 +12,7 @@ export function warnIfUnreachable(client: Client, target: Target): void {
     // An authorization error also ends the command's stream, which reports it.
     const hasEnded = error.code === 'UNAUTHORIZED' || error.code === 'CLOSED';
     if (hasEnded) return;
-    warn(`${printable(error.reply.message)}; still trying${adviceFor(target, error.code)}`);
+    const message = withoutTimeoutAdvice(error.reply.message);
+    warn(`${printable(message)}; still trying${adviceFor(target, error.code)}`);
   });
 }

@@ -94,6 +94,14 @@ export const CONNECTION_OPTIONS = {
     'while a cluster migrates to keys, also allow plaintext connections to nodes without keys',
   ],
 } as const;
+/** The options of a command that also receives events. */
+export const SUBSCRIBER_OPTIONS = {
+  ...CONNECTION_OPTIONS,
+  'event-endpoints': [
+    'LIST',
+    'the events ports of all nodes, if this host cannot reach the advertised ones: tcp://HOST:PORT,…',
+  ],
+} as const;
 export const TIMEOUT = ['MS', 'the request timeout (default: 5000)'] as const;
 export const RECORD = [
   'BYTES',

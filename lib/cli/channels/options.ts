@@ -1,4 +1,10 @@
-import { CONNECTION_OPTIONS, jsonOption, type OptionTable, TIMEOUT } from '../options.ts';
+import {
+  CONNECTION_OPTIONS,
+  jsonOption,
+  type OptionTable,
+  SUBSCRIBER_OPTIONS,
+  TIMEOUT,
+} from '../options.ts';
 
 export const SEND_OPTIONS = {
   ...CONNECTION_OPTIONS,
@@ -16,7 +22,7 @@ it is not stored. The command prints nothing if it succeeds.
 `;
 
 export const SUBSCRIBE_OPTIONS = {
-  ...CONNECTION_OPTIONS,
+  ...SUBSCRIBER_OPTIONS,
   json: jsonOption('each value'),
 } as const satisfies OptionTable;
 

@@ -10,6 +10,7 @@ import {
 import { readKeyFile, shellQuote } from '../../auth/key-file.ts';
 import { CLUSTER_KEY_NAME, ROTATION_KEY_NAMES, readKeyring } from '../../auth/keyring.ts';
 import { connect, RaftmqError } from '../../client/client.ts';
+import { withoutTimeoutAdvice } from '../../client/common/request.ts';
 import { ROLES, type Role } from '../../protocol/client/operations.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { suggestion } from '../../util/suggest.ts';
@@ -94,7 +95,7 @@ async function compareWithNodes(
         return `has key files that it cannot use; on its host: ${keyProblems.join('; ')}`;
       return describeKeyDifference(keyring, access.keys, keys);
     } catch (reason) {
-      if (reason instanceof RaftmqError) return reason.message;
+      if (reason instanceof RaftmqError) return withoutTimeoutAdvice(reason.message);
       throw reason;
     }
   };

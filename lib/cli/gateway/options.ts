@@ -1,4 +1,4 @@
-import { CONNECTION_OPTIONS, jsonOption, type OptionTable } from '../options.ts';
+import { jsonOption, type OptionTable, SUBSCRIBER_OPTIONS } from '../options.ts';
 
 export const DEFAULT_LISTEN = '127.0.0.1:7500';
 
@@ -8,7 +8,7 @@ export const GATEWAY_OPTIONS = {
   'tls-cert': ['FILE', 'serve HTTPS with this PEM certificate chain; a renewal needs no restart'],
   'tls-key': ['FILE', 'the private key of the certificate'],
   'behind-proxy': [null, 'allow plain HTTP beyond loopback, because a proxy terminates TLS'],
-  ...CONNECTION_OPTIONS,
+  ...SUBSCRIBER_OPTIONS,
 } as const satisfies OptionTable;
 
 export const GATEWAY_MANUAL = `

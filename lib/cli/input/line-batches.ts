@@ -1,5 +1,6 @@
 import type { Undecodable } from '../../util/decode.ts';
 import { ConfigError } from '../../util/errors.ts';
+import { toCommandTerms } from '../format/command-terms.ts';
 import { parseJobValue } from '../tokenizer.ts';
 import { MixedLines } from './mixed-lines.ts';
 
@@ -69,7 +70,7 @@ export class LineBatches {
         this.#batch.push({ number, value });
       } catch (reason) {
         if (!(reason instanceof ConfigError)) throw reason;
-        return `line ${number}: ${reason.message}`;
+        return `line ${number}: ${toCommandTerms(reason.message)}`;
       }
       this.#characters += text.length;
       if (this.#batch.length === 1) this.#wakeTaker?.();

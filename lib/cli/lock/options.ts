@@ -1,11 +1,11 @@
 import { integer } from '../../../config/values.ts';
-import { CONNECTION_OPTIONS, type OptionTable } from '../options.ts';
+import { type OptionTable, SUBSCRIBER_OPTIONS } from '../options.ts';
 
 /** The longest delay that a timer supports. */
 const DURATION_MS = integer(1, 2 ** 31 - 1);
 
 export const LOCK_OPTIONS = {
-  ...CONNECTION_OPTIONS,
+  ...SUBSCRIBER_OPTIONS,
   try: [null, 'exit with code 75 instead of waiting if the lock is taken'],
   timeout: [
     'MS',

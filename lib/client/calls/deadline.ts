@@ -92,7 +92,7 @@ export class Deadline {
         ? ''
         : `, because other writes kept changing the key ${JSON.stringify(this.#conflictedKey)}`;
     const timeoutMs = this.#timeoutMs ?? TIMEOUT_MS_DEFAULT;
-    const message = `the call did not complete within ${timeoutMs} ms${cause}; retry, or raise timeoutMs`;
+    const message = `the call did not complete within ${timeoutMs} ms${cause}; retry, or raise the timeout`;
     return clientError(this.#op, 'TIMEOUT', message);
   }
 }

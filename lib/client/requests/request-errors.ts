@@ -53,9 +53,9 @@ export function explainUnsent(
   if (state.name === 'held') {
     const message = isReadOnly(spec.op, true)
       ? `the read waited ${timeoutMs} ms for an earlier write of the same key by this client; ` +
-        "check the outcome of that write, or pass { read: 'stale' }"
+        'check the outcome of that write, or use a stale read'
       : `the write waited ${timeoutMs} ms for a get or an earlier call for the same key by this client; ` +
-        'check the outcome of that call, or raise timeoutMs';
+        'check the outcome of that call, or raise the timeout';
     return clientErrorReply('TIMEOUT', message);
   }
   if (lastAttempt !== null && nodes.choose() === null) {
@@ -67,7 +67,7 @@ export function explainUnsent(
       ? `the write was not sent: the cluster answers, but has not committed this client's session ` +
         `within ${timeoutMs} ms. Its leader may lack a majority that can write; run raftmq health`
       : `the request was not sent within ${timeoutMs} ms, because it waited behind a backlog of ` +
-        'earlier requests of this client; start fewer at once, or raise timeoutMs';
+        'earlier requests of this client; start fewer at once, or raise the timeout';
   return clientErrorReply('TIMEOUT', message);
 }
 
@@ -77,7 +77,7 @@ function explainLoggedRead(timeoutMs: number, { lastError }: ClientRequest): Cli
   const message =
     `the read had no result within ${timeoutMs} ms${rejection ? `: ${rejection.message}` : ''}. ` +
     'It overlaps a write of the same key by this client, so it needs a cluster that can write; ' +
-    "run raftmq health, raise timeoutMs, or pass { read: 'stale' }";
+    'run raftmq health, use a stale read, or raise the timeout';
   return clientErrorReply(rejection?.code ?? 'TIMEOUT', message);
 }
 

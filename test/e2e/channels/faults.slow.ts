@@ -183,7 +183,9 @@ test.serial(
       .subscribe(() => {});
 
     await until(GAP);
-    await eventually(() => warnings.some((it) => /through node 2 .* do not arrive; open/.test(it)));
+    await eventually(() =>
+      warnings.some((it) => /through node 2 .* do not arrive; .* open/.test(it)),
+    );
     t.is(warnings.filter((it) => /channel unhandled may have missed messages/.test(it)).length, 1);
   },
 );

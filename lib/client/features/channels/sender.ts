@@ -240,7 +240,7 @@ export class ChannelSender {
     if (nodes.lacksChannels) return UNSUPPORTED;
     if (nodes.choose(canPublish) === null)
       return clientErrorReply('UNREACHABLE', nodes.describeUnreachable(this.#timeoutMs));
-    const advice = 'await some calls of send before making more, or raise timeoutMs';
+    const advice = 'send fewer messages at once, or raise the timeout';
     return clientErrorReply(
       'TIMEOUT',
       `${failure}, because it waited behind earlier ones; ${advice}`,

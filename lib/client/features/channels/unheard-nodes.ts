@@ -3,6 +3,7 @@ import { clientError } from '../../common/request.ts';
 import { supportsChannels } from '../../compat/versions.ts';
 import type { Stall } from '../../time/stalls.ts';
 import type { FeedContext } from '../feeds/context.ts';
+import { EVENTS_PORT_REMEDY } from '../feeds/member-feeds.ts';
 import type { ChannelFeed } from './channel-feed.ts';
 import { canPublish } from './support.ts';
 
@@ -34,10 +35,7 @@ export class UnheardNodes {
       return false;
     }
     const ports = lasting.map(({ id, events }) => `node ${id} (${events})`).join(', ');
-    const message =
-      `the messages that are sent through ${ports} do not arrive; open the events port of every ` +
-      'node to this host, or list them all in eventEndpoints; raftmq health shows whether a ' +
-      "node cannot use this client's key file";
+    const message = `the messages that are sent through ${ports} do not arrive; ${EVENTS_PORT_REMEDY}`;
     this.#stall.onFailure(clientError('subscribe', 'UNREACHABLE', message));
     return true;
   }

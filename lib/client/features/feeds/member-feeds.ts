@@ -15,6 +15,12 @@ import { SharedEndpoints } from './shared-endpoints.ts';
 /** A node that is down may have moved. The members are fetched at this many checks, and then that many apart. */
 const MEMBER_POLL_CHECKS = 5;
 
+/** Silence does not show its cause, so the remedy starts with the command that finds it. */
+export const EVENTS_PORT_REMEDY =
+  "raftmq health shows whether a node has stopped responding, or cannot use this client's key file. " +
+  'Otherwise, open the events port of every node to this host, or list the addresses at which this ' +
+  'host reaches them (--event-endpoints LIST, or the eventEndpoints option of connect)';
+
 /**
  * Keeps one feed connected to every member. The feeds outlast the last subscription, so that the next one
  * need not find out again which nodes are down.
@@ -109,10 +115,8 @@ export abstract class MemberFeeds<Feed extends NodeFeed> {
     this.#unreachableChecks += 1;
     // The first check may come right after the node has started.
     if (this.#unreachableChecks === 1) return;
-    const endpoints = (settings.eventEndpoints ?? [...this.feeds.keys()]).join(', ');
-    const message =
-      `no node sends events at ${endpoints}; open those ports, or set eventEndpoints; ` +
-      "raftmq health shows whether a node cannot use this client's key file";
+    const endpoints = [...new Set(feeds.map(({ endpoint }) => endpoint))].join(', ');
+    const message = `no node sends events at ${endpoints}; ${EVENTS_PORT_REMEDY}`;
     const reason = clientError(this.#op, 'UNREACHABLE', message);
     this.#stall.onFailure(reason);
     if (this.#unreachableChecks * CHECK_MS >= (settings.timeoutMs ?? TIMEOUT_MS_DEFAULT))
@@ -152,12 +156,16 @@ export abstract class MemberFeeds<Feed extends NodeFeed> {
     this.#fillSlots();
     const { slots } = this.#shared;
     for (const [i, endpoint] of endpoints.entries()) {
-      if (slots.has(endpoint) || this.feeds.has(endpoint) || validateEndpoint(endpoint) !== null)
-        continue;
+      if (slots.has(endpoint) || validateEndpoint(endpoint) !== null) continue;
       const target = settings.eventEndpoints
         ? endpoint
         : nodes.connections.locateEvents(members[i] as Member);
+      const feed = this.feeds.get(endpoint);
+      if (feed?.isConfirmed || feed?.endpoint === target) continue;
+      // The target changes when a seed turns out to be this member.
+      if (feed !== undefined) this.#remove(endpoint, feed);
       this.#open(endpoint, target);
+      if (feed !== undefined) this.onRemoved?.(feed);
     }
     for (const [endpoint, feed] of this.feeds) {
       // A removed node may publish until it exits.

@@ -36,7 +36,7 @@ export abstract class NodeFeed {
   onMembersChanged = (): void => {};
   protected readonly context: FeedContext;
   protected isUp = false;
-  readonly #endpoint: string;
+  readonly endpoint: string;
   /** The number of users of each topic. */
   readonly #topics = new Map([
     [MEMBERS_TOPIC, 1],
@@ -54,7 +54,7 @@ export abstract class NodeFeed {
 
   constructor(context: FeedContext, endpoint: string) {
     this.context = context;
-    this.#endpoint = endpoint;
+    this.endpoint = endpoint;
     this.#noncePrefix = Math.floor(context.platform.random() * 2 ** 52).toString(36);
     this.#source = this.#dial();
   }
@@ -83,7 +83,7 @@ export abstract class NodeFeed {
   }
 
   #openSide(): void {
-    const main = { endpoint: this.#endpoint, source: this.#source, nonce: this.createNonce() };
+    const main = { endpoint: this.endpoint, source: this.#source, nonce: this.createNonce() };
     this.#side = new SideFeed(this.context, main, () => {
       this.#explainedMs = this.#silentMs;
     });
@@ -138,7 +138,7 @@ export abstract class NodeFeed {
 
   #dial(): Subscription {
     return this.context.platform.subscribe({
-      endpoint: this.#endpoint,
+      endpoint: this.endpoint,
       auth: this.context.auth,
       topics: [...this.#topics.keys()],
       reconnectMsMax: RECONNECT_MS_MAX,

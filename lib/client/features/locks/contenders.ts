@@ -14,7 +14,7 @@ const JOINS_MAX = 64;
 const TAKEN_MAX = 1024;
 const UNANSWERED_JOIN =
   'the client was closed before the cluster answered its request for a lock or an election, which may ' +
-  'stay taken until its ttlMs has passed; run raftmq health';
+  'stay taken until its TTL has passed; run raftmq health';
 
 /** Tracks the contenders of one client, so that closing the client removes them from their queues. */
 export class Contenders {

@@ -1,7 +1,8 @@
-import { parseCommandLine } from '../lib/cli/arguments.ts';
+import { listOptionNames, parseCommandLine } from '../lib/cli/arguments.ts';
 import { type ClientMode, type Harness, withHarness } from '../lib/cli/bench/harness.ts';
 import { parseBenchOptions } from '../lib/cli/bench/options.ts';
 import { toErrorReport } from '../lib/cli/errors.ts';
+import { refuseKeptOptions } from '../lib/cli/npm/kept-options.ts';
 import {
   type BENCH,
   formatOptions,
@@ -50,6 +51,7 @@ export async function runScript(
   main: (args: ReturnType<typeof parseCommandLine>) => Promise<number>,
 ): Promise<never> {
   const run = async (argv: readonly string[]): Promise<number> => {
+    refuseKeptOptions(listOptionNames(options));
     if (!argv.includes('--help') && !argv.includes('-h'))
       return await main(parseCommandLine(argv, options));
     process.stdout.write(`${title}.\n\n${formatOptions(options, {})}`);

@@ -38,8 +38,7 @@ export function parseCommandLine(
   const settings: Record<string, string> = {};
   let configFile = process.env['RAFTMQ_CONFIG'] || null;
   const problems: string[] = [];
-  const sharedNames = allowSettings ? [...Object.keys(CONFIG_OPTIONS), ...PATHS] : [];
-  const names = [...Object.keys(commandOptions), ...sharedNames];
+  const names = listOptionNames(commandOptions, allowSettings);
   const seen = new Set<string>();
 
   for (const arg of argv) {
@@ -79,6 +78,15 @@ export function parseCommandLine(
   return { options, settings, configFile, positionals };
 }
 
+/** Returns the names of all options that a command accepts, without their leading hyphens. */
+export function listOptionNames(
+  commandOptions: OptionTable,
+  allowSettings = true,
+): readonly string[] {
+  const sharedNames = allowSettings ? [...Object.keys(CONFIG_OPTIONS), ...PATHS] : [];
+  return [...Object.keys(commandOptions), ...sharedNames];
+}
+
 /** Joins the values of a repeated option. It cannot occur in a real command-line argument. */
 const LIST_SEPARATOR = '\0';
 
@@ -95,8 +103,7 @@ export function separateProgram(
   argv: readonly string[],
   commandOptions: OptionTable,
 ): readonly string[] {
-  const names = [...Object.keys(commandOptions), ...Object.keys(CONFIG_OPTIONS), ...PATHS];
-  const tokens = tokenize(argv, commandOptions, names);
+  const tokens = tokenize(argv, commandOptions, listOptionNames(commandOptions));
   const [first, second] = tokens.filter(({ kind }) => kind !== 'option');
   if (first?.kind === 'option-terminator') {
     // A name that starts with a hyphen can only be given after `--`, and is not a program.

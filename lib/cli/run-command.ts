@@ -2,7 +2,7 @@ import { printable } from '../util/characters.ts';
 import { throwConfigError } from '../util/config-errors.ts';
 import { ConfigError } from '../util/errors.ts';
 import { version } from '../util/version.ts';
-import { parseCommandLine, separateProgram } from './arguments.ts';
+import { listOptionNames, parseCommandLine, separateProgram } from './arguments.ts';
 import {
   COMMANDS,
   formatHelp,
@@ -12,6 +12,7 @@ import {
   type Subcommand,
 } from './commands.ts';
 import { printError, toErrorReport } from './errors.ts';
+import { refuseKeptOptions } from './npm/kept-options.ts';
 import { formatInvocation } from './program.ts';
 import { suggestCommand } from './request-parser.ts';
 import { warn } from './terminal.ts';
@@ -32,6 +33,7 @@ export async function runCommand(argv: readonly string[]): Promise<number> {
 
 async function dispatch(argv: readonly string[]): Promise<number> {
   const [name = '', ...words] = argv;
+  checkNpmOptions(argv);
   if (name === '') {
     process.stderr.write(formatHelp(null));
     return 2;
@@ -51,6 +53,13 @@ async function dispatch(argv: readonly string[]): Promise<number> {
   );
 }
 
+/** The command need not be the first argument, because npm passes on the FILE of `--config FILE`. */
+function checkNpmOptions(argv: readonly string[]): void {
+  const name = argv.find((word) => findCommand(word) !== undefined);
+  const { options = {}, isStandalone } = findCommand(name ?? '') ?? {};
+  refuseKeptOptions(listOptionNames(options, !isStandalone), name);
+}
+
 function printHelp(topic: string | undefined): number {
   if (topic === undefined) return print(formatHelp(null));
   return print(topic === 'settings' ? formatSettingsHelp() : formatHelp(lookUpCommand(topic)));
@@ -61,12 +70,17 @@ function print(text: string): number {
   return 0;
 }
 
-function lookUpCommand(name: string): Subcommand {
+const ALL_COMMANDS: readonly Subcommand[] = [...COMMANDS, ...REQUEST_COMMANDS];
+
+function findCommand(name: string): Subcommand | undefined {
   if (name.trimStart().startsWith('{')) return rawCommand(name);
-  const commands = [...COMMANDS, ...REQUEST_COMMANDS];
-  const command = commands.find((known) => known.name === name);
+  return ALL_COMMANDS.find((known) => known.name === name);
+}
+
+function lookUpCommand(name: string): Subcommand {
+  const command = findCommand(name);
   if (command !== undefined) return command;
-  const names = commands.map((known) => known.name);
+  const names = ALL_COMMANDS.map((known) => known.name);
   const suggested = suggestCommand(name, names);
   const hint =
     suggested === null

@@ -12,9 +12,9 @@ import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { parseArgs } from 'node:util';
 import { createClusterKeys } from '../../../lib/auth/edit-keys.ts';
 import { type Client, connect } from '../../../lib/client/client.ts';
+import { parseScriptArgs } from '../../support/script-arguments.ts';
 import { eventually } from '../../support/wait.ts';
 import { readBackupContainer, readStatefulSet } from './manifest.ts';
 import { Pods } from './pods.ts';
@@ -24,7 +24,7 @@ const TIMEOUT_MS = 90_000;
 const WRITE_TIMEOUT_MS = 6000;
 const STALE_DNS_MS = 25_000;
 const FLAG = { type: 'boolean', default: false } as const;
-const { values: flags } = parseArgs({ options: { ipv6: FLAG, curve: FLAG, threaded: FLAG } });
+const { values: flags } = parseScriptArgs({ options: { ipv6: FLAG, curve: FLAG, threaded: FLAG } });
 
 // The script is process 1 of its own PID namespace, so no pod can outlive it.
 if (process.pid !== 1) {

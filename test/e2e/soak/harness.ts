@@ -1,7 +1,8 @@
 import { existsSync } from 'node:fs';
 import { constants } from 'node:os';
 import { resolve } from 'node:path';
-import { type ParseArgsConfig, parseArgs } from 'node:util';
+import type { ParseArgsConfig, parseArgs } from 'node:util';
+import { parseScriptArgs } from '../../support/script-arguments.ts';
 import { removeDirectory } from '../../support/temporary.ts';
 import { describeError, Report } from './report.ts';
 import { SupervisedCluster, type SupervisedOptions } from './supervised-cluster.ts';
@@ -75,7 +76,7 @@ export function parseFlags<const Options extends NonNullable<ParseArgsConfig['op
   options: Options,
 ): ReturnType<typeof parseArgs<{ options: Options }>>['values'] {
   try {
-    return parseArgs({ options }).values;
+    return parseScriptArgs({ options }).values;
   } catch (error) {
     const flags = Object.keys(options).map((name) => `--${name}`);
     return exitWithUsage(`${(error as Error).message}; the flags are ${flags.join(', ')}`);

@@ -1,9 +1,9 @@
 /** `npm run check:space` fills real disks and follows the advice of the errors. It exits with 1 on a failure. */
-import { parseArgs } from 'node:util';
+import { parseScriptArgs } from '../../support/script-arguments.ts';
 import { createPlan } from './plan.ts';
 import { compileOlder, mainOf, runTrial } from './run.ts';
 
-const { values } = parseArgs({
+const { values } = parseScriptArgs({
   options: {
     seed: { type: 'string', default: '1' },
     seeds: { type: 'string', default: '100' },

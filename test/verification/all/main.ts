@@ -1,8 +1,8 @@
 import { spawn } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { cpus } from 'node:os';
-import { parseArgs } from 'node:util';
 import { version } from '../../../lib/util/version.ts';
+import { parseScriptArgs } from '../../support/script-arguments.ts';
 import { extractCoverage, STAGES, type Stage, type StageReport } from './parts.ts';
 
 /**
@@ -12,7 +12,7 @@ import { extractCoverage, STAGES, type Stage, type StageReport } from './parts.t
  *
  * Exits with 1 if any stage finds a violation or a mutant survives.
  */
-const { values } = parseArgs({
+const { values } = parseScriptArgs({
   options: {
     minutes: { type: 'string', default: '60' },
     out: { type: 'string', default: 'safety-report.md' },

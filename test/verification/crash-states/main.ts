@@ -1,4 +1,4 @@
-import { parseArgs } from 'node:util';
+import { parseScriptArgs } from '../../support/script-arguments.ts';
 import { type LogOperation, OPERATIONS, type ProcessSetting } from './operations.ts';
 import { explore, replay, SETTINGS, type SearchReport } from './search.ts';
 
@@ -10,7 +10,7 @@ import { explore, replay, SETTINGS, type SearchReport } from './search.ts';
  *
  * Exits with code 1 if any state does not recover correctly.
  */
-const { values } = parseArgs({
+const { values } = parseScriptArgs({
   options: {
     operations: { type: 'string', default: '3' },
     seconds: { type: 'string', default: '60' },

@@ -1,4 +1,4 @@
-import { parseArgs } from 'node:util';
+import { parseScriptArgs } from '../../support/script-arguments.ts';
 import { reproduceCommand } from './run.ts';
 import { superviseTarget } from './supervise.ts';
 import type { FuzzTarget } from './target.ts';
@@ -22,7 +22,7 @@ function readFlags(): Record<string, string | boolean | undefined> {
   const text = { type: 'string' } as const;
   const options = { seconds: text, seed: text, only: text, inputs: text, from: text };
   try {
-    return parseArgs({ options: { ...options, help: { type: 'boolean' } } }).values;
+    return parseScriptArgs({ options: { ...options, help: { type: 'boolean' } } }).values;
   } catch (error) {
     return exitWithUsage((error as Error).message);
   }

@@ -1,6 +1,6 @@
 import { performance } from 'node:perf_hooks';
-import { parseArgs } from 'node:util';
 import { cpuUsedMs } from '../../../lib/sim/shrink.ts';
+import { parseScriptArgs } from '../../support/script-arguments.ts';
 import { BOUNDS, type Bounds } from './bounds.ts';
 import { explore, type SearchResult } from './explore.ts';
 import { StateSpace } from './global-state.ts';
@@ -26,7 +26,7 @@ const NUMERIC_OPTIONS: Readonly<Record<string, readonly [fallback: number, max: 
   seconds: [60, 86_400],
 };
 
-const { values } = parseArgs({
+const { values } = parseScriptArgs({
   options: {
     ...Object.fromEntries(
       Object.keys(NUMERIC_OPTIONS).map((name) => [name, { type: 'string' } as const]),

@@ -1,4 +1,4 @@
-import { parseArgs } from 'node:util';
+import { parseScriptArgs } from '../../support/script-arguments.ts';
 import {
   checkBaseline,
   type EvaluationOptions,
@@ -17,7 +17,7 @@ import { computeScore, formatResult, formatScore } from './report.ts';
  * mutant. With `--minutes`, the groups are interleaved and no mutant starts after that time. Exits
  * with 1 if a mutant survives, which indicates a gap in the detectors.
  */
-const { values } = parseArgs({
+const { values } = parseScriptArgs({
   options: {
     only: { type: 'string', default: '' },
     detectors: { type: 'string', default: '' },

@@ -1,11 +1,12 @@
 /** `npm run check:steps` runs the bare Raft core with random inputs, and exits with 1 on a violation. */
-import { parseArgs } from 'node:util';
+
 import type { Input } from '../../../lib/raft/input.ts';
 import { formatEnvelope } from '../../scenarios/format.ts';
+import { parseScriptArgs } from '../../support/script-arguments.ts';
 import type { StepNode } from './cluster.ts';
 import { runRandomSteps } from './run.ts';
 
-const { values } = parseArgs({
+const { values } = parseScriptArgs({
   options: {
     seed: { type: 'string', default: '1' },
     seeds: { type: 'string', default: '1000' },

@@ -2,6 +2,7 @@ import { type DestinationStream, pino } from 'pino';
 import type { Config } from '../../../config/schema.ts';
 import { formatLogMessage, formatLogValue } from '../../util/log-messages.ts';
 import { createLogger, type LogFields, type Logger, RESERVED_FIELDS } from '../../util/logger.ts';
+import { adaptCommands } from '../program.ts';
 import { type Paint, paintFor, plain, type Style, timeOfDay } from '../terminal.ts';
 import { LineOutput } from './line-output.ts';
 
@@ -85,7 +86,8 @@ const HIGHLIGHTED_EVENTS: ReadonlySet<string> = new Set([
 export function formatLogRecord(record: LogRecord, paint: Paint, withNode: boolean): string {
   const { level, event, node } = record;
   const { stack, ...fields } = record.fields;
-  const { text, rest } = formatLogMessage(event, fields);
+  const { text: message, rest } = formatLogMessage(event, fields);
+  const text = adaptCommands(message);
   const style = LEVEL_STYLES[level] ?? 'dim';
   const parts = [
     paint('dim', timeOfDay(record.time)),

@@ -32,7 +32,7 @@ import {
   TIMEOUT,
   TYPED,
 } from './options.ts';
-import { programName } from './program.ts';
+import { adaptCommands, programName } from './program.ts';
 import {
   PUBLISH_MANUAL,
   PUBLISH_OPTIONS,
@@ -427,8 +427,8 @@ such as RAFTMQ_raft__heartbeat=40. To list the settings, run: ${programName()} h
   return `raftmq ${name}: ${summary}
 
 Usage: ${programName()} ${name} ${words.join(' ').trim()}
-${manual}
-${formatOptions(options, common)}${settings}`;
+${adaptCommands(manual)}
+${adaptCommands(formatOptions(options, common))}${settings}`;
 }
 
 function formatCommandList(commands: readonly Subcommand[]): string {

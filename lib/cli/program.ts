@@ -1,8 +1,11 @@
-/**
- * The commands that have their own script in package.json. The others run through the `raftmq`
- * script.
- */
-const SCRIPTS: readonly string[] = ['node', 'client', 'events', 'watch', 'shell'];
+/** Spells the commands that raftmq prints in the way that its user invokes it. */
+import { shellQuote } from '../auth/key-file.ts';
+
+/** The commands that have a script of the same name in package.json. */
+export const COMMAND_SCRIPTS: readonly string[] =
+  'start node client events watch shell replay doctor log backup restore recover bench simulate'.split(
+    ' ',
+  );
 
 /** Returns how the user invokes raftmq: through npm in a checkout, through npx, or directly. */
 export function programName(): string {
@@ -12,11 +15,38 @@ export function programName(): string {
   return script === 'npx' || project !== 'raftmq' ? 'npx raftmq' : 'npm run -s raftmq --';
 }
 
+/**
+ * Returns a command line for a shell. The form for npm always has `--`, so that the reader can
+ * append an option.
+ */
 export function formatInvocation(name: string, argv: readonly string[] = []): string {
-  const quoted = argv.map((word) => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word}'`));
-  const prefix = programName();
-  if (!prefix.startsWith('npm ')) return [prefix, name, ...quoted].join(' ');
-  const invocation = SCRIPTS.includes(name) ? `npm run ${name}` : `npm run -s raftmq ${name}`;
-  const words = quoted.length > 0 ? ['--', ...quoted] : [];
-  return [name === 'start' ? 'npm start' : invocation, ...words].join(' ');
+  const quoted = argv.map((word) => (/^[\w@%+=:,./-]+$/.test(word) ? word : shellQuote(word)));
+  const program = programName();
+  const hasScript = program.startsWith('npm ') && COMMAND_SCRIPTS.includes(name);
+  if (!hasScript || quoted.length === 0) return [program, name, ...quoted].join(' ');
+  return [name === 'start' ? 'npm start' : `npm run ${name}`, '--', ...quoted].join(' ');
+}
+
+/** The commands that messages and help texts mention. */
+const MENTIONED =
+  'backup|bench|client|delete-prefix|delete-range|doctor|events|gateway|get|health|help|keys|lock|log|' +
+  'members|node|page|publish|put|queues|recover|remove|replay|restore|send|shell|simulate|snapshot|' +
+  'start|status|subscribe|tokens|watch|work';
+
+/** Matches `raftmq` before a command, but not in "a raftmq node", a path or a quoted key. */
+const PROGRAM = new RegExp(
+  String.raw`(?<=^|[\s(\x60])(?<!\b(?:a|the|other|npx|-s) )raftmq(?= (?:${MENTIONED})(?![\w-]))`,
+  'g',
+);
+
+/**
+ * Rewrites each `raftmq COMMAND` in a message to the user's way of invoking raftmq. Most messages
+ * come from a node or a library, which cannot know it. Never pass stored data or JSON.
+ */
+export function adaptCommands(message: string): string {
+  const { npm_lifecycle_event: script = '' } = process.env;
+  const program = programName();
+  // The tests and checks of this package are scripts too, and they compare the original messages.
+  const isCheck = program.startsWith('npm ') && !['raftmq', ...COMMAND_SCRIPTS].includes(script);
+  return isCheck || program === 'raftmq' ? message : message.replace(PROGRAM, program);
 }

@@ -5,6 +5,7 @@ import type { Finding, FindingLevel } from '../../tools/doctor/finding.ts';
 import type { Progress } from '../../tools/progress.ts';
 import { type ParsedArgs, resolveConfig } from '../arguments.ts';
 import { resolveNodeDirectories, singlePositional } from '../node-paths.ts';
+import { adaptCommands } from '../program.ts';
 import { withProgress } from '../progress.ts';
 import { BufferedOutput, type Paint, paintFor, type Style } from '../terminal.ts';
 
@@ -58,7 +59,7 @@ const STYLES: Readonly<Record<FindingLevel, Style>> = {
 };
 
 function formatFinding({ level, part, says }: Finding, paint: Paint): string {
-  return `  ${paint(STYLES[level], level.padEnd(7))}  ${part.padEnd(10)}  ${says}`;
+  return `  ${paint(STYLES[level], level.padEnd(7))}  ${part.padEnd(10)}  ${adaptCommands(says)}`;
 }
 
 function parseOptions(args: ParsedArgs) {

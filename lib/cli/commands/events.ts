@@ -10,7 +10,7 @@ import { paintFor, warn } from '../terminal.ts';
 /**
  * `raftmq events`: prints the events that the nodes publish, one per line, until Ctrl-C.
  *
- *     npm run -s events                          leader changes, membership and writes
+ *     npm run -s events --                       leader changes, membership and writes
  *     npm run -s events -- --json                all events; so does the topic ''
  *     npm run -s events -- --json raft. peer.    roles, leaders, heartbeats and links, as JSON
  *     npm run -s events -- kv.orders/            changes to the keys that start with orders/

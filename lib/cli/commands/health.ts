@@ -17,6 +17,7 @@ import {
 } from '../health/report.ts';
 import { compareKnowledge, isReached, Surveyor } from '../health/survey.ts';
 import { findProblemWithout } from '../health/without.ts';
+import { adaptCommands } from '../program.ts';
 import { formatTable, printLine, warn } from '../terminal.ts';
 
 /** A node gets this share of the time limit to report its status, up to `NODE_TIMEOUT_MS_MAX`. */
@@ -106,7 +107,7 @@ function printHealth(
     const { id, role, state, endpoint } = member;
     return [`node ${id}`, state, role, printable(endpoint), printable(describeDetails(member))];
   });
-  for (const line of formatTable(rows)) printLine(line);
+  for (const line of formatTable(rows)) printLine(adaptCommands(line));
   const condition = without === null ? '' : ` without node ${without}`;
   const failure = without === null ? 'the cluster is unhealthy' : `do not stop node ${without}`;
   if (healthy) warn(`the cluster can commit writes${condition}`);

@@ -18,6 +18,7 @@ import { type ParsedArgs, resolveConfig } from '../arguments.ts';
 import { listEndpoints, nodeCredentials } from '../connection-options.ts';
 import { findLocalNodes } from '../data-option.ts';
 import { describeKeyDifference } from '../key-difference.ts';
+import { adaptCommands } from '../program.ts';
 import { formatTable, printLine } from '../terminal.ts';
 
 /** The key directory to use when `access.keys` is not set. */
@@ -48,7 +49,7 @@ export async function run(args: ParsedArgs): Promise<number> {
     args,
   };
   try {
-    for (const line of handler(context)) printLine(line);
+    for (const line of handler(context)) printLine(adaptCommands(line));
   } catch (reason) {
     // A system error already names the operation and the path.
     if (reason instanceof Error && 'syscall' in reason)
@@ -101,7 +102,7 @@ async function compareWithNodes(
   };
   const problems = await Promise.all(endpoints.map(checkNode));
   for (const [index, problem] of problems.entries()) {
-    printLine(`${endpoints[index]}  ${problem ?? 'has the same keys'}`);
+    printLine(`${endpoints[index]}  ${adaptCommands(problem ?? 'has the same keys')}`);
   }
   return problems.every((problem) => problem === null) ? 0 : 1;
 }

@@ -19,6 +19,7 @@ import {
   printWarning,
 } from '../backup/new-cluster.ts';
 import { findNodeDirectory } from '../node-paths.ts';
+import { adaptCommands } from '../program.ts';
 import { withProgress } from '../progress.ts';
 import { printLine } from '../terminal.ts';
 
@@ -48,7 +49,7 @@ export async function run(args: ParsedArgs): Promise<number> {
   checkRecoverable(source, target, plan);
   if (plan.isEmbedded) checkNoOtherNodes(config.data, [source.node], null);
   const hasWarned = await checkTarget(source, target, plan, printWarning);
-  printLine(formatPlan(source, plan, target));
+  printLine(adaptCommands(formatPlan(source, plan, target)));
   if (args.options['yes'] === undefined) {
     printLine('Nothing was changed. Run the command again with --yes to recover.');
     return 0;

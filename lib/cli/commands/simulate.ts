@@ -11,6 +11,7 @@ import { plural } from '../../util/plural.ts';
 import { suggestion } from '../../util/suggest.ts';
 import type { ParsedArgs } from '../arguments.ts';
 import { parseOptionValues, SEED_MAX, SIMULATE } from '../options.ts';
+import { formatInvocation } from '../program.ts';
 import { printLine, warn } from '../terminal.ts';
 
 const PROGRESS_INTERVAL_MS = 2000;
@@ -84,6 +85,12 @@ async function runSeeds(
   return null;
 }
 
+/** A run that is not deterministic fails only if it runs twice. */
+function formatReplayCommand(flags: string, kind: string | undefined): string {
+  const twice = kind === 'determinism' ? ['--twice'] : [];
+  return formatInvocation('simulate', [...flags.split(' '), ...twice]);
+}
+
 async function describeScenarioFailure({
   seed,
   scenario,
@@ -93,7 +100,7 @@ async function describeScenarioFailure({
   const { name, title } = scenario;
   const [kind, rule] = [violation?.kind, violation?.message];
   const trace = sim ? await summarizeRun({ seed, scenario }, TRACE_LINES) : [];
-  const replay = `npm run simulate -- --seed ${seed} --scenario ${name}${kind === 'determinism' ? ' --twice' : ''}`;
+  const replay = formatReplayCommand(`--seed ${seed} --scenario ${name}`, kind);
   const text = [
     `seed ${seed} violates an invariant: ${rule}`,
     ...trace,
@@ -119,7 +126,7 @@ async function describeFailure({ original, shrunk }: SimulationFailure, changes:
   const { turns } = shrunk.played.tally;
   const trace = await summarizeRun({ seed, changes: shrunk.changes }, TRACE_LINES);
   const formatCommand = (changed: PlanChanges): string =>
-    `npm run simulate -- ${formatReplayFlags(seed, changed)}${violation?.kind === 'determinism' ? ' --twice' : ''}`;
+    formatReplayCommand(formatReplayFlags(seed, changed), violation?.kind);
   const [replay, replay_whole] = [formatCommand(shrunk.changes), formatCommand(changes)];
   const isShrunk = shrunk.runs > 0;
   return {

@@ -12,7 +12,7 @@ import { BufferedOutput, paintFor, warn } from '../terminal.ts';
  * `raftmq watch`: prints every change to the keys with a prefix, exactly once and in order, until
  * Ctrl-C.
  *
- *     npm run -s watch                               all changes from now on
+ *     npm run -s watch --                            all changes from now on
  *     npm run -s watch -- orders/ --since 0 --json   changes under orders/, from the first revision
  *
  * A slow reader causes backpressure, so no change is lost. On exit the command prints the revision

@@ -6,6 +6,7 @@ import { toText } from '../../protocol/msgpack/to-text.ts';
 import { OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import { printable, TYPOGRAPHIC_QUOTE, unambiguous } from '../../util/characters.ts';
 import { plural } from '../../util/plural.ts';
+import { adaptCommands } from '../program.ts';
 import type { Paint } from '../terminal.ts';
 import { toCommandTerms } from './command-terms.ts';
 
@@ -55,7 +56,7 @@ export function formatFailure(
 ): FormattedReply {
   const label = `error ${code} (${outcome})`;
   return {
-    head: `${paint(outcome === 'unknown' ? 'yellow' : 'red', label)} ${printable(toCommandTerms(message))}`,
+    head: `${paint(outcome === 'unknown' ? 'yellow' : 'red', label)} ${printable(adaptCommands(toCommandTerms(message)))}`,
     items: [],
   };
 }

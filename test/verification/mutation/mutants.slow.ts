@@ -69,7 +69,7 @@ test.serial(
     const failed = await findFailure(['--seed', `${seed}`]);
     t.regex(failed.rule, /quorum read .* is 'new', not 'old'/);
     t.regex(failed.trace.join('\n'), /in scenario quorum-reads\/1: 5 nodes.*is leader of term/s);
-    t.deepEqual(await findFailure(failed.replay.split(' -- ')[1].split(' ')), failed);
+    t.deepEqual(await findFailure(failed.replay.split(/simulate (?:-- )?/)[1].split(' ')), failed);
   },
 );
 

@@ -40,7 +40,7 @@ test.serial(
     t.is(code, 1);
     t.regex(out, /^seed 8 violates an invariant: .*planted fault\nseed 8 on small disks: /m);
     t.regex(out, /is leader of term 1/);
-    t.regex(out, /To reproduce the run:\n {2}npm run simulate -- --seed 8 /);
+    t.regex(out, /To reproduce the run:\n {2}(?:npm run simulate --|raftmq simulate) --seed 8 /);
     t.notRegex(out, /shrinking|shrunk/);
   },
 );

@@ -36,11 +36,22 @@ export function checkVersion(
     return { ...error, message: `${error.message}. ${hint}` };
   }
   const unreported = members.filter((member) => member.version === undefined).map(({ id }) => id);
-  const progress =
-    unreported.length === 0
-      ? 'All nodes support it'
-      : `These nodes have not reported their version yet: ${unreported.join(', ')}`;
-  const message = `${error.message}. ${progress}; retry shortly`;
+  // No member is known to be old, so the words about releases would mislead.
+  const problem = error.message.replace(/; it is enabled once .*/, '');
+  const message = `${problem}. ${explainWait(unreported)}`;
   const { requiresVersion = requiredVersion } = error;
   return { ...errorReply('NOT_READY', message), requiresVersion };
+}
+
+/** A member reports its version when it connects, so waiting does not help while it is down. */
+function explainWait(unreported: readonly number[]): string {
+  if (unreported.length === 0) return 'All nodes support it; retry shortly';
+  const [subject, them] =
+    unreported.length === 1
+      ? [`node ${unreported[0]} has`, 'it']
+      : [`nodes ${unreported.join(', ')} have`, 'them'];
+  return (
+    `It is enabled once every member has reported its version, which ${subject} not done; ` +
+    `start ${them}, or remove a member that is gone for good with raftmq remove ID`
+  );
 }

@@ -84,7 +84,10 @@ export class OldClusters {
   awaitsQueues(reason: unknown): boolean {
     if (hasFeature(this.#versionAtTake, 'queues')) return false;
     if (!hasPolicy(reason, 'mayNeedUpgrade')) return false;
-    this.#warnOnce('queues', `is waiting for an upgrade: ${(reason as RaftmqError).message}`);
+    this.#warnOnce(
+      'queues',
+      `is waiting for the cluster to enable queues: ${(reason as RaftmqError).message}`,
+    );
     return true;
   }
 

@@ -157,6 +157,14 @@ function explainEnd(
   if (near.some((record) => record.event === 'stopping' && record.node === node)) {
     return 'it transferred leadership while shutting down';
   }
+  if (
+    near.some(
+      (record) =>
+        record.fields['why'] === 'removed' && (record.fields['former'] ?? record.node) === node,
+    )
+  ) {
+    return 'it was removed from the voters';
+  }
   if (sentTimeoutNow) return 'it transferred leadership';
   const stepDown = near.find((record) => record.event === 'leader.left' && record.node === node);
   const stepDownReason = STEP_DOWN_REASONS[String(stepDown?.fields['why'])];

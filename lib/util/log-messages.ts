@@ -145,6 +145,7 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
     replication:
       'stepped down as leader of term {term}: its messages did not reach a quorum; ' +
       'check that this node can connect to the peer ports of the other nodes',
+    removed: 'stepped down as leader of term {term}: this node is no longer a voter',
     gone: 'stepped down as leader of term {term}: too few nodes are connected to form a quorum',
     paused: 'stepped down as leader of term {term}: process was paused for {pausedMs} ms',
     otherwise: 'stepped down as leader of term {term}: no quorum replied in time',
@@ -311,13 +312,13 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
     'the node at {endpoint} rejected every key in access.keys; copy the same key files to all ' +
     'nodes, and restart the nodes that were started before the cluster key changed',
 
-  // Audit log
+  // Audit log. `client` is null in a cluster without keys, where that is no cause for alarm.
   'audit.request': ({ client }) =>
     client === null
-      ? 'an unauthenticated client requested {op} {args}'
+      ? 'a client requested {op} {args}'
       : 'client {client} at {address} requested {op} {args}',
   'audit.suppressed': ({ client }) =>
-    `did not log {count} more {op} requests from ${client === null ? 'unauthenticated clients' : 'client {client}'}`,
+    `did not log {count} more {op} requests${client === null ? '' : ' from client {client}'}`,
 
   // Flight recorder
   'record.start': 'flight recorder is writing to {path}',
@@ -479,6 +480,7 @@ const SILENCE_CAUSES: Readonly<Record<string, string>> = {
 const describeLostLeader = (silence: unknown): Variants => ({
   by: 'why',
   term: 'lost leader node {former}: term {term} has started and has no known leader yet',
+  removed: 'lost leader node {former} in term {term}: it is no longer a voter',
   silent:
     'lost leader node {former} in term {term}: it is connected but sent no heartbeat in time; ' +
     (SILENCE_CAUSES[String(silence)] ?? 'check its process and the network'),
@@ -490,7 +492,7 @@ export const LOG_EVENTS: readonly string[] = Object.keys(TEMPLATES);
 
 export type LogMessage = {
   readonly text: string;
-  /** The fields that `text` does not include. */
+  /** The fields that have a value, and that `text` does not include. */
   readonly rest: readonly (readonly [name: string, value: unknown])[];
 };
 
@@ -516,7 +518,7 @@ export function formatLogMessage(
     return isSize && Number.isFinite(value) ? formatBytes(value as number) : formatLogValue(value);
   });
   const rest = Object.entries(fields).filter(
-    ([name, value]) => !usedFields.has(name) && value !== undefined,
+    ([name, value]) => !usedFields.has(name) && value !== undefined && value !== null,
   );
   return { text, rest };
 }

@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { isCongested } from '../../raft/busy-peers.ts';
 import type { Output } from '../../raft/output.ts';
+import { hasLostVote } from '../../raft/state/configurations.ts';
 import { diskWaitMs, type RaftState } from '../../raft/state/state.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { NodeId, Term } from '../../raft/types.ts';
@@ -72,17 +73,18 @@ export class StateLogger {
 
   #logLostLeader(previous: RaftStatus, currentTerm: Term, state: RaftState): void {
     const { logger, identity } = this.#context;
-    const cause =
-      currentTerm > previous.term ? { why: 'term' } : this.#explainLostLeader(previous, state);
-    // The node that started the new election has already logged a warning.
-    const level = cause['why'] === 'term' ? 'info' : 'warn';
     const { leader: former, term } = previous;
+    // An operator has asked for a removal, and the node that starts a term has logged a warning.
+    const isRemoved = former !== null && hasLostVote({ ...state, id: former });
+    const why = isRemoved ? 'removed' : currentTerm > term ? 'term' : null;
+    const cause = why ? { why } : this.#explainLostLeader(previous, state);
+    const level = why ? 'info' : 'warn';
     if (former === identity.node) logger[level]('leader.left', { term, ...cause });
     else logger[level]('leader.lost', { term: currentTerm, former, ...cause });
   }
 
   /**
-   * Returns the most likely cause, other than a new term, in the field `why`:
+   * Returns the most likely cause, other than a new term or a removal, in the field `why`:
    *
    * - `paused`: this process was paused.
    * - `disk`: this node was the leader and its disk stalled.

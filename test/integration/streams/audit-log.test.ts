@@ -88,9 +88,7 @@ for (const isThreaded of [false, true]) {
     await follower.advance(50);
     await follower.request(ALICE, frame);
     t.is(follower.peers.drain(2, 'Forward').length, 1);
-    t.deepEqual(follower.takeLines(), [
-      'an unauthenticated client requested member.remove {"node":3}',
-    ]);
+    t.deepEqual(follower.takeLines(), ['a client requested member.remove {"node":3}']);
     const leader = await createLeader(isThreaded);
     for (const frames of encodeForward([{ internalId: 1, frame }], 1, identityOf(2)))
       await leader.receive(frames);
@@ -112,7 +110,7 @@ for (const isThreaded of [false, true]) {
     await node.advance(10_000);
     t.deepEqual(node.takeLines(), [
       'did not log 40 more member.promote requests from client ann',
-      'did not log 1 more member.promote requests from unauthenticated clients',
+      'did not log 1 more member.promote requests',
     ]);
     await node.request(ANN, flood);
     t.is(node.takeLines().length, 1);

@@ -1,6 +1,7 @@
 import test from 'ava';
 import { NEVER, Subject } from 'rxjs';
 import type { Input } from '../../../lib/raft/input.ts';
+import { votersOnly } from '../../../lib/raft/membership/quorum.ts';
 import type { Output } from '../../../lib/raft/output.ts';
 import { PauseDetector } from '../../../lib/server/observability/pause-detector.ts';
 import { ShutdownSignal } from '../../../lib/server/shutdown-signal.ts';
@@ -16,6 +17,12 @@ import { manualClock } from '../../support/manual-clock.ts';
 type Case = readonly [number, Situation, event: string, why: string, silence?: string];
 type Situation = { gone?: number[]; lateMs?: number; term?: number } & Partial<Output['state']>;
 
+/** Returns the fields of a state that has committed a configuration of these voters. */
+function withVoters(voters: readonly number[]): Situation {
+  const configuration = votersOnly(voters);
+  return { configuration, configurations: [{ index: 0, configuration }] };
+}
+
 const CASES: Readonly<Record<string, Case>> = {
   'the leader disconnected': [3, { gone: [3] }, 'leader.lost', 'gone'],
   'the leader is connected but silent': [3, {}, 'leader.lost', 'silent', 'unreachable'],
@@ -30,6 +37,8 @@ const CASES: Readonly<Record<string, Case>> = {
   'this process was paused': [3, { lateMs: 400 }, 'leader.lost', 'paused'],
   'another node started an election': [3, { term: 9 }, 'leader.lost', 'term'],
   'this node was the leader and lost its majority': [1, { gone: [2, 3] }, 'leader.left', 'gone'],
+  'this node was the leader and was removed': [1, withVoters([2, 3]), 'leader.left', 'removed'],
+  'the leader was removed': [3, { ...withVoters([1, 2]), gone: [3] }, 'leader.lost', 'removed'],
 };
 
 for (const [

@@ -7,7 +7,6 @@ import {
   type RoleChange,
 } from './recording.ts';
 
-const LINES_MAX = 400;
 /** The width of the time column and of each node's lane, in characters. */
 const TIME_WIDTH = 10;
 const LANE_WIDTH = 9;
@@ -68,14 +67,8 @@ export function renderDiagram({ from, to, nodes, marks, messages, roleChanges }:
     render(cells);
     return `${at.toFixed(2).padStart(TIME_WIDTH)} ${cells.join('')} ${text}`;
   });
-  const omitted = Math.max(0, rows.length - LINES_MAX);
   const names = nodes.map((id) => `n${id}`.padStart(LANE_CENTER + 2).padEnd(LANE_WIDTH));
-  return [
-    LEGEND,
-    ...(omitted > 0 ? [`${omitted} earlier lines omitted`] : []),
-    `${' '.repeat(TIME_WIDTH)} ${names.join('')}`,
-    ...lines.slice(omitted),
-  ]
+  return [LEGEND, `${' '.repeat(TIME_WIDTH)} ${names.join('')}`, ...lines]
     .map((line) => line.trimEnd())
     .join('\n');
 }

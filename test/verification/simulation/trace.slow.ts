@@ -116,6 +116,13 @@ for (const [behavior, act, range, expected] of MESSAGE_CASES) {
   });
 }
 
+test('the diagram shows the whole of a long range', (t) => {
+  const recorder = record((target) => {
+    for (let at = 1; at <= 900; at++) target.onSend(at, 1, 3, ONE);
+  });
+  t.is(renderDiagram(recorder.toDiagram({ fromMs: 0 })).match(/→/g)?.length, 900);
+});
+
 test('the SVG renderer escapes text', (t) => {
   const recorder = record((target) => target.onSend(10, 1, 3, ONE));
   const svg = renderSvg(recorder.toDiagram(), 'a <b> & "c"', '</text><script>');

@@ -1,6 +1,6 @@
 /**
  * Compiles the project incrementally, and bundles the product's modules in place (see bundle.js).
- * With `--unbundled`, it removes the bundle instead, which is quicker.
+ * With `--unbundled`, it removes the bundle instead, which coverage needs.
  *
  * An incremental `tsc -b` on its own would replace only the changed modules, and leave their old
  * code in the bundle. This script therefore keeps tsc's record of earlier builds under another name.

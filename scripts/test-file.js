@@ -7,7 +7,7 @@ import { spawnSync } from 'node:child_process';
 import { readdirSync, statSync } from 'node:fs';
 import { join, relative, resolve } from 'node:path';
 
-/** These tests examine the bundle and the CommonJS copy, so they need the whole build. */
+/** These tests examine the CommonJS copy too, so they need the whole build. */
 const PACKAGE_TESTS = 'test/e2e/package/';
 
 /** tsc spends a quarter of its time on collecting garbage, and Node.js 20 parses the certificates at each start. */
@@ -46,7 +46,7 @@ const tests = names.flatMap(findTests);
 if (tests.some((test) => test.startsWith(PACKAGE_TESTS))) {
   runOrExit(process.env.npm_execpath, 'run', '--silent', 'build');
 } else {
-  runOrExit('scripts/compile.js', '--unbundled');
+  runOrExit('scripts/compile.js');
 }
 const compiled = tests.map((test) => `dist/${test.replace(/\.ts$/, '.js')}`);
 runOrExit('node_modules/ava/entrypoints/cli.mjs', ...compiled, ...args.slice(names.length));

@@ -53,7 +53,6 @@ let renderedEventsVersion = -1;
 /** The second of `model.now` in which the last full render ran. */
 let renderedSecond = -1;
 let isRenderScheduled = false;
-let renderedTerm = 0;
 /** The raftmq version that served these scripts. */
 let loadedVersion: string | null = null;
 
@@ -176,11 +175,12 @@ function renderElection(): void {
   const ids = model.memberNodes.map(({ id }) => id);
   renderInto(
     'diagram',
-    renderElectionDiagram(buildElectionDiagram(model, leadership, previous), ids),
+    renderElectionDiagram(
+      buildElectionDiagram(model, leadership, previous),
+      ids,
+      element('diagram').clientWidth,
+    ),
   );
-  // On a narrow screen, show the result of the election first.
-  if (renderedTerm !== term) element('diagram').scrollLeft = element('diagram').scrollWidth;
-  renderedTerm = term;
 }
 
 function renderQueueSection(): void {
@@ -248,6 +248,7 @@ document.addEventListener('click', ({ target }) => {
 });
 element('prefix').addEventListener('input', () => void queryKeys());
 element('timeline').addEventListener('scroll', renderTimelineSection);
+addEventListener('resize', renderElection);
 setInterval(scheduleRender, REFRESH_MS);
 setInterval(refreshQueuePage, REFRESH_MS);
 await live.open();

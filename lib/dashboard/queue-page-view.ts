@@ -167,5 +167,6 @@ function renderCommands(
   return html`<section aria-labelledby="commands-title">
     <div class="head"><h2 id="commands-title">Commands</h2><p class="legend">The dashboard is read-only</p></div>
     <dl>${actions.map(([description, options]) => html`<dt>${description}</dt><dd><code>${formatQueueCommand(queue, options, target)}</code></dd>`)}</dl>
+    <p class="legend">In a project, write <code>npx raftmq</code>, and in a checkout <code>npm run -s raftmq --</code>.</p>
   </section>`;
 }

@@ -42,21 +42,21 @@ export function renderRestriction({ paused, limitedBy }: QueueRow): TemplateResu
 }
 
 function renderCompleted({ queue, completed }: QueueRow): TemplateResult {
-  if (completed === undefined) return html`<td class="muted">not kept</td>`;
-  return html`<td><a href=${linkToQueue(queue, 'completed')}>${formatInteger(completed)}</a></td>`;
+  if (completed === undefined) return html`<td data-label="Completed" class="muted">not kept</td>`;
+  return html`<td data-label="Completed"><a href=${linkToQueue(queue, 'completed')}>${formatInteger(completed)}</a></td>`;
 }
 
 function renderRow(row: QueueRow, hasCompleted: boolean): TemplateResult {
   const { queue, ready, running, delayed, dead, bytes, age, suspects } = row;
   return html`<tr>
     <th scope="row"><a href=${linkToQueue(queue)}>${unambiguous(queue)}</a>${renderRestriction(row)}${suspects ? html` <span class="crashes">${formatCount(suspects, 'suspect')}</span>` : ''}</th>
-    <td>${formatInteger(ready)}</td>
-    <td>${formatInteger(running)}</td>
-    <td>${formatInteger(delayed)}</td>
+    <td data-label="Ready">${formatInteger(ready)}</td>
+    <td data-label="Running">${formatInteger(running)}</td>
+    <td data-label="Delayed">${formatInteger(delayed)}</td>
     ${hasCompleted ? renderCompleted(row) : ''}
-    <td class=${dead > 0 ? 'dead' : ''}>${dead > 0 ? html`<a href=${linkToQueue(queue, 'dead')}>${formatInteger(dead)}</a>` : 0}</td>
-    <td>${formatBytes(bytes)}</td>
-    <td>${ready > 0 ? formatDuration(age) : 'none'}</td>
+    <td data-label="Dead" class=${dead > 0 ? 'dead' : ''}>${dead > 0 ? html`<a href=${linkToQueue(queue, 'dead')}>${formatInteger(dead)}</a>` : 0}</td>
+    <td data-label="Size">${formatBytes(bytes)}</td>
+    <td data-label="Oldest ready job">${ready > 0 ? formatDuration(age) : 'none'}</td>
   </tr>`;
 }
 

@@ -236,6 +236,20 @@ browserTest('the page of a queue shows keys, times and workers, and finds a job'
   t.deepEqual(errors, []);
 });
 
+browserTest('a phone shows the whole election and every figure of a queue', async (t) => {
+  const { page } = await open(t);
+  await page.setViewportSize({ width: 390, height: 844 });
+  const queue = cluster.client().queue('thumbnails-of-uploaded-photos');
+  await queue.publish('photo');
+  await page.waitForSelector('#queue-table td', WAIT);
+  await page.waitForSelector('#diagram svg[viewBox^="0 0 3"]', WAIT);
+  for (const part of await page.locator('#diagram text, #queue-table td').all()) {
+    const { x = 0, width = 0 } = (await part.boundingBox()) ?? {};
+    t.true(x >= 0 && x + width <= 390, `${await part.textContent()} is at ${x}`);
+  }
+  await queue.delete();
+});
+
 browserTest(
   'the dashboard logs in behind a proxy with a password and a path prefix without a trailing slash',
   async (t) => {

@@ -5,6 +5,8 @@
  */
 import { defineMachine, Rejection, replicate } from 'raftmq/node';
 
+process.stdout.on('error', () => {}); // A reader such as `head` may close the pipe early.
+
 const bank = defineMachine({
   name: 'bank',
   initial: () => new Map<string, number>(),

@@ -9,19 +9,37 @@ const endpoint = process.argv[2] ?? 'tcp://127.0.0.1:7201';
 // A node replies within 5 s by default, if only with a TIMEOUT error.
 const socket = new Dealer({ immediate: true, sendTimeout: 2000, receiveTimeout: 7000, linger: 0 });
 
+/** Reads JSON. msgpackr would encode a large integer as a float, so it becomes a bigint. */
+function parseJson(text: string): unknown {
+  return JSON.parse(text, (_, value) => {
+    if (typeof value !== 'number' || Math.abs(value) < 2 ** 31) return value;
+    if (Math.abs(value) >= 2 ** 53) throw new Error('a number is too large; put it in quotes');
+    return Number.isInteger(value) ? BigInt(value) : value;
+  });
+}
+
+/** As in `raftmq put`, a value is text unless it looks like JSON, in which case it must be valid. */
+function parseValue(text: string): unknown {
+  const isJson = /^[[{"'‘“„«]|^(?:true|false|null|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?)$/;
+  return isJson.test(text) ? parseJson(text) : text;
+}
+
 function parseCommand(line: string): object {
-  if (line.startsWith('{')) return JSON.parse(line);
-  const [, op = '', key, value] = /^(\S+)(?:\s+(\S+))?(?:\s+(.+))?$/s.exec(line) ?? [];
-  if (op === 'put' && value) return { op, key, value };
+  if (/[\0\ufffd]/.test(line)) throw new Error('the input is not UTF-8 text');
+  if (line.startsWith('{')) return parseJson(line) as object;
+  const [, op = '', key = '', value] = /^(\S+)(?:\s+(\S+))?(?:\s+(.+))?$/s.exec(line) ?? [];
+  if (/^["'‘“„«{[]|\\$/.test(key))
+    throw new Error('send a key that needs quotes in a JSON request');
+  if (op === 'put' && value) return { op, key, value: parseValue(value) };
   if (['get', 'delete'].includes(op) && key && !value) return { op, key };
   if (['status', 'members'].includes(op) && !key) return { op };
-  throw new Error('expected put KEY TEXT, get KEY, delete KEY, status, members or a JSON request');
+  throw new Error('expected put KEY VALUE, get KEY, delete KEY, status, members or a JSON request');
 }
 
 async function* readLines(): AsyncGenerator<string> {
   let partial = '';
   for await (const chunk of process.stdin.setEncoding('utf8')) {
-    const lines = `${partial}${chunk}`.split('\n');
+    const lines = `${partial}${chunk}`.split(/\r\n|\r(?!$)|\n/);
     partial = lines.pop() ?? '';
     yield* lines;
   }
@@ -33,7 +51,14 @@ function fail(message: string): void {
   process.exitCode = 1;
 }
 
+// Standard output fails when its reader, such as `head`, has exited. 141 is the code of SIGPIPE.
+process.stdout.on('error', ({ code, message }: NodeJS.ErrnoException) => {
+  if (code !== 'EPIPE') fail(message);
+  process.exit(process.exitCode ?? 141);
+});
+
 try {
+  if (process.argv.length > 3) throw new Error('commands are read from standard input');
   socket.connect(endpoint);
   let id = 0;
   // One request at a time keeps the commands in order. To pipeline them, match replies by `id`.

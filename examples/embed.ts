@@ -11,6 +11,8 @@ import { connect } from 'raftmq';
 import { createConfig, runNode, SILENT } from 'raftmq/node';
 import { Counter } from './counter.ts';
 
+process.stdout.on('error', () => {}); // A reader such as `head` may close the pipe early.
+
 /** Finds free ports. Each stays open until all are found, so that they are distinct. */
 async function freePorts(count: number): Promise<readonly number[]> {
   const servers = Array.from({ length: count }, () => createServer());

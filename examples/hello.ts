@@ -5,6 +5,8 @@
  */
 import { connect } from 'raftmq';
 
+process.stdout.on('error', () => {}); // A reader such as `head` may close the pipe early.
+
 const { RAFTMQ_ENDPOINTS = 'tcp://127.0.0.1:7201,tcp://127.0.0.1:7202' } = process.env;
 const client = connect({ endpoints: RAFTMQ_ENDPOINTS.split(',') });
 

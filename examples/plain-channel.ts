@@ -6,6 +6,8 @@ import { randomUUID } from 'node:crypto';
 import { pack, unpack } from 'msgpackr';
 import { Dealer, Subscriber } from 'zeromq';
 
+process.stdout.on('error', () => {}); // A reader such as `head` may close the pipe early.
+
 const [endpoint = 'tcp://127.0.0.1:7201', ...given] = process.argv.slice(2);
 const eventEndpoints = given.length > 0 ? given : ['tcp://127.0.0.1:7301'];
 const channel = 'example/news';

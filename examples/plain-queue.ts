@@ -5,6 +5,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { pack, unpack } from 'msgpackr';
 import { Request } from 'zeromq';
 
+process.stdout.on('error', () => {}); // A reader such as `head` may close the pipe early.
+
 const endpoint = process.argv[2] ?? 'tcp://127.0.0.1:7201';
 const queue = 'example/plain';
 const TTL_MS = 30_000;

@@ -7,6 +7,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from 'raftmq';
 
+process.stdout.on('error', () => {}); // A reader such as `head` may close the pipe early.
+
 const { RAFTMQ_ENDPOINTS = 'tcp://127.0.0.1:7201,tcp://127.0.0.1:7202' } = process.env;
 const client = connect({ endpoints: RAFTMQ_ENDPOINTS.split(',') });
 const emails = client.queue<{ to: string }>('example/emails');

@@ -7,6 +7,7 @@ A node publishes only what is sent through it, so give the event endpoints of al
 senders use. See "Channels" in docs/protocol.md.
 """
 
+import signal
 import sys
 import uuid
 
@@ -16,6 +17,9 @@ import zmq
 CHANNEL = "example/news"
 endpoint = sys.argv[1] if len(sys.argv) > 1 else "tcp://127.0.0.1:7201"
 event_endpoints = sys.argv[2:] or ["tcp://127.0.0.1:7301"]
+
+if hasattr(signal, "SIGPIPE"):  # End quietly if a reader such as `head` closes the pipe.
+    signal.signal(signal.SIGPIPE, signal.SIG_DFL)
 
 context = zmq.Context()
 context.setsockopt(zmq.LINGER, 0)
@@ -53,5 +57,7 @@ try:
             print(f"received {value} through node {event['node']}")
 except zmq.Again:
     sys.exit("no answer; are the nodes running?")
+except zmq.ZMQError as error:
+    sys.exit(f"{error}; an endpoint has the form tcp://HOST:PORT")
 finally:
     context.destroy()

@@ -21,6 +21,7 @@ import json
 import math
 import os
 import random
+import signal
 import sys
 import threading
 import time
@@ -631,6 +632,17 @@ def demonstrate(client, events):
         show(change)
 
 
+def parse_value(text):
+    """Reads JSON, and rejects the numbers that Python accepts but JSON or msgpack lacks."""
+    try:
+        value = json.loads(text)
+        json.dumps(value, allow_nan=False)
+        msgpack.packb(value)
+        return value
+    except (ValueError, OverflowError) as error:
+        raise argparse.ArgumentTypeError(f"{error}; expected JSON, such as 5 or '\"text\"'") from None
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--endpoints", default=ENDPOINTS, help="client endpoints, comma-separated")
@@ -640,7 +652,7 @@ def main():
     commands = parser.add_subparsers(dest="command")
     put = commands.add_parser("put", help="write a value, as JSON")
     put.add_argument("key")
-    put.add_argument("value", type=json.loads)
+    put.add_argument("value", type=parse_value)
     put.add_argument("--ttl", type=int, help="expire the key after this many milliseconds")
     increment = commands.add_parser("increment", help="add to an integer atomically")
     increment.add_argument("key")
@@ -668,6 +680,8 @@ def main():
             print("the request may have taken effect; check before retrying", file=sys.stderr)
         print(error, file=sys.stderr)
         return 1
+    except (zmq.ZMQError, OverflowError) as error:
+        parser.error(f"an endpoint or a number is invalid: {error}")
     except KeyboardInterrupt:
         pass
     finally:
@@ -676,4 +690,6 @@ def main():
 
 
 if __name__ == "__main__":
+    if hasattr(signal, "SIGPIPE"):  # End quietly if a reader such as `head` closes the pipe.
+        signal.signal(signal.SIGPIPE, signal.SIG_DFL)
     sys.exit(main())

@@ -34,7 +34,12 @@ class Rejected(Exception):
 
 
 def handle(job):
-    print("sending to", job["value"]["to"], flush=True)
+    try:
+        print("sending to", job["value"]["to"], flush=True)
+    except BrokenPipeError:  # A reader such as `head` has left, so every later job would fail too.
+        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
+        stopping.set()
+        raise
 
 
 def post(op, arguments):

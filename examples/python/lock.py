@@ -8,6 +8,7 @@ docs/locks.md describes the states and the algorithm, which are those of the Typ
 
 import math
 import os
+import signal
 import sys
 import threading
 import time
@@ -326,4 +327,6 @@ def main():
 
 
 if __name__ == "__main__":
+    if hasattr(signal, "SIGPIPE"):  # End quietly if a reader such as `head` closes the pipe.
+        signal.signal(signal.SIGPIPE, signal.SIG_DFL)
     main()

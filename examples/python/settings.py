@@ -4,9 +4,13 @@
     RAFTMQ_ENDPOINTS=tcp://127.0.0.1:7201 python3 settings.py
 """
 
+import signal
 import threading
 
 from client import connect
+
+if hasattr(signal, "SIGPIPE"):  # End quietly if a reader such as `head` closes the pipe.
+    signal.signal(signal.SIGPIPE, signal.SIG_DFL)
 
 client = connect()
 client.request("put", key="settings/colour", value="green")

@@ -24,6 +24,30 @@ const COMMANDS = [
   'delete greeting',
 ];
 
+const VALUES = { '5': 5, '"5"': '5', '007': '007', '{"a": [true]}': { a: [true] }, "it's": "it's" };
+const MALFORMED = [
+  'put "a b" c',
+  "get 'a'",
+  'put “a b” c',
+  'put a [1',
+  'put a 1e99',
+  'put a \ufffd',
+];
+
+/** Sends lines that end with CR alone, after a byte order mark, and then closes the output early. */
+async function checkDealerInput(t: ExecutionContext, endpoint: string): Promise<void> {
+  const commands = Object.keys(VALUES).flatMap((text) => [`put a ${text}`, 'get a']);
+  const input = `\ufeff${[...commands, ...MALFORMED].join('\r')}\r`;
+  const { lines, stderr } = await runExample(t, 'dealer', endpoint).finish(input);
+  const values = lines.filter((_, i) => i % 2 === 1).map((line) => JSON.parse(line).value);
+  t.deepEqual(values, Object.values(VALUES));
+  t.is(stderr.match(/^line \d+: /gm)?.length, MALFORMED.length);
+
+  const unread = runExample(t, 'dealer', endpoint);
+  unread.child.stdout.destroy();
+  t.like(await unread.finish('get a\n'.repeat(100)), { code: 141, stderr: '' });
+}
+
 test('the dealer and subscriber examples work against a node and report when it is down', async (t) => {
   const cluster = await testCluster(t, { nodes: 1 });
   const { client: requests, events } = cluster.address(1);
@@ -63,6 +87,8 @@ test('the dealer and subscriber examples work against a node and report when it 
   );
   t.is(mixed.code, 1);
   t.like(await runExample(t, 'dealer', requests).finish('status\n'), { code: 0, stderr: '' });
+
+  await checkDealerInput(t, requests);
 
   await all.waitForStdout(/^kv\.greeting \{.*"deleted":true/);
   filtered.signal('SIGINT');

@@ -97,7 +97,7 @@ onLinux("npm's own settings are not refused", async (t) => {
 test('the scripts of another package and npx are not checked', async (t) => {
   const other = await createProject(t, { name: 'shop' });
   t.regex(other('npm run -s raftmq put a b --ttl=5').stderr, /missing\.json/);
-  t.regex(other('npm run -s raftmq -- tokens').stderr, /usage: npx raftmq tokens /);
+  t.regex(other('npm run -s raftmq -- tokens add').stderr, /usage: npx raftmq tokens /);
   const own = await createProject(t);
   t.regex(own('npx --no --ttl=5 raftmq put a b').stderr, /missing\.json/);
 });
@@ -119,5 +119,5 @@ test('help and messages print commands that a checkout can run', async (t) => {
     run('npm run -s raftmq -- help keys').stdout,
     /^raftmq keys: .*\n {2}npm run -s raftmq -- keys new /s,
   );
-  t.regex(run('npm run -s raftmq tokens').stderr, /usage: npm run -s raftmq -- tokens /);
+  t.regex(run('npm run -s raftmq tokens add').stderr, /usage: npm run -s raftmq -- tokens /);
 });

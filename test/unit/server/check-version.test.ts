@@ -1,14 +1,15 @@
 import test from 'ava';
 import { formatVersionError } from '../../../lib/protocol/client/operations.ts';
 import { errorReply } from '../../../lib/protocol/client/request.ts';
+import type { Member } from '../../../lib/raft/types.ts';
 import { checkVersion } from '../../../lib/server/compat/check-version.ts';
 import { idleOutput } from '../../support/idle-output.ts';
 
 /** Returns the reply to a request for version 4, if only these of nodes 1 to 3 have reported it. */
 function replyWith(reported: readonly number[]) {
   const { status } = idleOutput();
-  const members = status.configuration.members.map((member) =>
-    reported.includes(member.id) ? { ...member, version: 4 } : member,
+  const members = [1, 2, 3].map(
+    (id) => ({ id, ...(reported.includes(id) && { version: 4 }) }) as Member,
   );
   return checkVersion({ ...status, configuration: { ...status.configuration, members } }, (it) =>
     it < 4 ? errorReply('BAD_REQUEST', formatVersionError('a queue', 4, it)) : null,

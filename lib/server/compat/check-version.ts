@@ -52,6 +52,6 @@ function explainWait(unreported: readonly number[]): string {
       : [`nodes ${unreported.join(', ')} have`, 'them'];
   return (
     `It is enabled once every member has reported its version, which ${subject} not done; ` +
-    `start ${them}, or remove a member that is gone for good with raftmq remove ID`
+    `start ${them}, or remove a permanently lost member with raftmq remove ID`
   );
 }

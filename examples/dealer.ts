@@ -21,7 +21,10 @@ function parseJson(text: string): unknown {
 /** As in `raftmq put`, a value is text unless it looks like JSON, in which case it must be valid. */
 function parseValue(text: string): unknown {
   const isJson = /^[[{"'‘“„«]|^(?:true|false|null|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?)$/;
-  return isJson.test(text) ? parseJson(text) : text;
+  if (isJson.test(text)) return parseJson(text);
+  if (/(?:^|\s)--[a-z]/.test(text))
+    throw new Error('quote this value, or send options in a JSON request');
+  return text;
 }
 
 function parseCommand(line: string): object {
@@ -58,7 +61,8 @@ process.stdout.on('error', ({ code, message }: NodeJS.ErrnoException) => {
 });
 
 try {
-  if (process.argv.length > 3) throw new Error('commands are read from standard input');
+  if (process.argv.length > 3 || !endpoint.includes('://'))
+    throw new Error('usage: dealer.js [tcp://HOST:PORT], with commands on standard input');
   socket.connect(endpoint);
   let id = 0;
   // One request at a time keeps the commands in order. To pipeline them, match replies by `id`.

@@ -54,7 +54,8 @@ export function parseOptionValues<Table extends OptionTable>(
     if (typeof valueType !== 'object') return [[name, value === null || text]];
     const parsed = valueType.parse(text);
     if (valueType.validate(parsed).length > 0) {
-      problems.push(`--${name} ${text}: expected ${valueType.expected}`);
+      const unit = value === 'MS' && !valueType.expected.includes('(') ? ' (ms)' : '';
+      problems.push(`--${name} ${text}: expected ${valueType.expected}${unit}`);
     }
     return [[name, parsed]];
   });

@@ -30,6 +30,7 @@ const MALFORMED = [
   "get 'a'",
   'put “a b” c',
   'put a [1',
+  'put a b --ttl 500',
   'put a 1e99',
   'put a \ufffd',
 ];

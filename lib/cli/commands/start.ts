@@ -46,7 +46,8 @@ export async function run(parsed: ParsedArgs): Promise<number> {
   output.print(formatBanner(config, plan, output.paint));
   const startedAt = performance.now();
   const present = [...plan.starting, ...plan.running.keys()];
-  const progress = trackProgress(present, output.print, (leader) => {
+  const holdsLock = (id: number): boolean => lockHolder(join(config.data, `${id}`)) !== null;
+  const progress = trackProgress(present, holdsLock, output.print, (leader) => {
     const seconds = ((performance.now() - startedAt) / 1000).toFixed(1);
     output.print(`node ${leader} leads; the cluster is ready after ${seconds} s`);
     output.print(formatUsageHints(config, args, output));

@@ -116,6 +116,6 @@ function rejectOption({ text, quote }: Word): void {
   const option = /(?<!\S)--[a-z]\S*/.exec(text)?.[0];
   if (option === undefined) return;
   throwConfigError(
-    `found ${option}, but commands have no options in the shell; run the command outside the shell, or quote the argument to pass it as text`,
+    `found ${option}, but commands have no options in the shell; type help for their arguments, run the command outside the shell, or quote the argument to pass it as text`,
   );
 }

@@ -6,9 +6,11 @@ import type { LogRecord } from '../format/log.ts';
  * Reports leader changes, joins and missing members, based on the log records of the nodes.
  *
  * @param present the nodes that were started here or were already running.
+ * @param holdsLock checks whether another member runs in the same data directory.
  */
 export function trackProgress(
   present: readonly number[],
+  holdsLock: (id: number) => boolean,
   print: (text: string) => void,
   onReady: (leader: number) => void,
 ) {
@@ -33,7 +35,7 @@ export function trackProgress(
       // Every node logs this event if the membership differs from the configuration.
       if (event !== 'members.differ' || !Array.isArray(members)) return;
       voters = members;
-      const absent = voters.filter((id) => !present.includes(id));
+      const absent = voters.filter((id) => !present.includes(id) && !holdsLock(id));
       if (absent.length === 0 || lastReportedAbsent === `${absent}`) return;
       lastReportedAbsent = `${absent}`;
       print(describeMissing(voters.length, absent));

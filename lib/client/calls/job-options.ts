@@ -20,6 +20,7 @@ export const JOB_HINTS: Hints = new Map([
     'use maxAttempts, and configure({ redeliver: true }) if an interrupted job must run again',
   ],
   ['backoff', 'set it for the queue with configure({ backoffMs })'],
+  ['backoffMs', 'set it for the queue with configure({ backoffMs })'],
   ['deduplication', 'use key, unique or once'],
   [
     'removeOnComplete',

@@ -89,6 +89,7 @@ test(rejects, 'client --jsn', /unknown option --jsn; did you mean --json\?/);
 test(rejects, 'client put', /unexpected argument "put"/);
 test(rejects, 'client --endpoints nowhere', /endpoints: found "nowhere"/);
 test(rejects, 'client --timeout soon', /--timeout soon: expected an integer from 1/);
+test(rejects, 'put a 1 --ttl 5s', /--ttl 5s: expected an integer from 1 to \d+ \(ms\)/);
 test(rejects, 'events --endpoints tcp://h', /endpoints: found "tcp:\/\/h"/);
 test(rejects, 'shell --json', /unknown option --json/);
 test(rejects, 'watch a b', /takes one prefix/);

@@ -44,7 +44,8 @@ async function enterCluster(options: Options, mustJoin: boolean): Promise<Runnin
   const { connect } = await import('../../lib/client/client.ts');
   const client = connect({ endpoints, ...nodeCredentials(config.access) });
   const progress = { addedAt: Number.POSITIVE_INFINITY };
-  const context = { ...options, client, endpoints, mustJoin, progress };
+  const onClusterAbsent = options.internal?.onClusterAbsent;
+  const context = { ...options, client, endpoints, mustJoin, progress, onClusterAbsent };
   // Closing the client fails its pending request, which ends the search for the cluster.
   const onAbort = (): void => void client.close();
   signal?.addEventListener('abort', onAbort);

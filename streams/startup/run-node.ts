@@ -116,6 +116,8 @@ export type InternalOptions = {
   /** Replaces the shutdown of a removed node, for a caller that stops the node with a deadline. */
   readonly onRemoved?: () => void;
   readonly joinProgress?: RaftContext['joinProgress'];
+  /** Called if the node can start only by joining a cluster, and begins to wait for it. */
+  readonly onClusterAbsent?: () => void;
 };
 
 /** Assembles and starts a node. start.ts has the contract of this public function. */

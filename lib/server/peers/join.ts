@@ -74,6 +74,8 @@ export type JoinContext = MemberOptions & {
   readonly mustJoin: boolean;
   /** `becomeMember` updates this for the node's exit policy. */
   readonly progress: JoinProgress;
+  /** Called when the first attempt of a search without a time limit has found no cluster. */
+  readonly onClusterAbsent?: (() => void) | undefined;
 };
 
 /**
@@ -178,7 +180,7 @@ async function queryCluster(context: JoinContext, timeoutMs: number) {
   const { client, endpoints, logger, signal, autoJoin } = context;
   const deadline = performance.now() + timeoutMs;
   const retryLogger = rateLimited(logger, { intervalMs: LOG_INTERVAL_MS, by: [] });
-  for (;;) {
+  for (let isFirst = true; ; isFirst = false) {
     let reason = 'the contacted node reports no members';
     try {
       const status = await client.status(REQUEST_OPTIONS);
@@ -193,6 +195,7 @@ async function queryCluster(context: JoinContext, timeoutMs: number) {
     }
     if (timeoutMs > 0) retryLogger.warn('join.waiting', { endpoints, reason });
     if (performance.now() >= deadline) return null;
+    if (isFirst && timeoutMs === Infinity) context.onClusterAbsent?.();
     await sleep(RETRY_DELAY_MS, undefined, { signal });
   }
 }

@@ -19,6 +19,7 @@ import { isPretty } from '../format/log.ts';
 import { openNodeConsole } from '../node/console.ts';
 import { listenForStop, type StopSignals } from '../processes.ts';
 import { handleSignals } from '../signals.ts';
+import { notifySystemd, reportStarted } from '../systemd.ts';
 
 /** A graceful shutdown normally takes far less time, so a node that exceeds this is stuck. */
 const SHUTDOWN_TIMEOUT_MS = 10_000;
@@ -56,17 +57,15 @@ export async function run(args: ParsedArgs): Promise<number> {
     const starting = new AbortController();
     const { signal } = starting;
     void signals.stopRequested.then(() => starting.abort());
-    const internal = { onRemoved: () => signals.requestStop('the node was removed') };
-    const node = await runMember({
-      config,
-      id,
-      logger,
-      signal,
-      internal,
-      ...endpointOptions,
-    }).catch((error: unknown) => (error === signal.reason ? null : Promise.reject(error)));
-    if (node !== null) onStarted(node, () => internalsOf(node).context);
-    return node;
+    const onRemoved = (): void => signals.requestStop('the node was removed');
+    const internal = { onRemoved, onClusterAbsent: notifySystemd };
+    const options = { config, id, logger, signal, internal, ...endpointOptions };
+    const node = await runMember(options).catch((error: unknown) =>
+      error === signal.reason ? null : Promise.reject(error),
+    );
+    if (node === null) return null;
+    onStarted(node, () => internalsOf(node).context);
+    return await reportStarted(node);
   };
   return await serve(start, logger, signals, onError);
 }

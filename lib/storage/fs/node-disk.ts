@@ -64,9 +64,10 @@ export function realDisk(path: string): Disk {
  */
 export function readOnlyDisk(path: string): Disk {
   const disk = realDisk(path);
+  const list = async () => (isDirectory(path) ? disk.list() : []);
   return {
     ...disk,
-    list: async () => (isDirectory(path) ? disk.list() : []),
+    list: () => withStorageError('list', path, list()),
     open: (name) => openFile(join(path, name), name, 'r'),
   };
 }

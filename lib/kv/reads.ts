@@ -2,17 +2,17 @@ import type { ReadCommand } from '../protocol/client/command.ts';
 import { type KeyRange, toBounds } from '../protocol/client/key-bounds.ts';
 import type { Key, ParsedOperation, Step } from '../protocol/client/operations.ts';
 import { type ErrorReply, type Reply, STORED_NUMBER_MAX } from '../protocol/client/request.ts';
-import { ChangesRead } from './changes-read.ts';
-import { type KvDatabase, remainingAt, remainingMs } from './expiry.ts';
-import { MAX_REPLY_BYTES } from './key-range.ts';
-import { readLockTurn } from './lock-turn.ts';
+import { type KvDatabase, remainingAt, remainingMs } from './apply/expiry.ts';
+import { ChangesRead } from './keys/changes-read.ts';
+import { MAX_REPLY_BYTES } from './keys/key-range.ts';
+import type { StoredMetadata } from './keys/key-table.ts';
+import { leaseOf } from './keys/lifetime.ts';
+import { type RangePage, readRangePage } from './keys/range-page.ts';
+import type { KvState } from './keys/state.ts';
+import type { Lease } from './locks/leases.ts';
+import { readLockTurn } from './locks/lock-turn.ts';
 import { QUEUE_READ_HANDLERS } from './queues/reads.ts';
-import { type RangePage, readRangePage } from './range-page.ts';
-import type { KvState } from './state.ts';
 import { leaseExpired, rewordForClient } from './stored-errors.ts';
-import type { StoredMetadata } from './tables/keys.ts';
-import type { Lease } from './tables/leases.ts';
-import { leaseOf } from './tables/lifetime.ts';
 
 /** The operation-specific fields of a reply. */
 export type ResultFields = { readonly [field: string]: unknown };

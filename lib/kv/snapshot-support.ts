@@ -2,7 +2,7 @@ import type { Request } from '../protocol/client/request.ts';
 import type { ManagedStorage } from '../storage/space/managed-storage.ts';
 import type { SnapshotPoint } from '../storage/state-machine.ts';
 import { InvariantViolation } from '../util/errors.ts';
-import { isDuplicate, mayGrowDatabase } from './growth.ts';
+import { isDuplicate, mayGrowDatabase } from './space/growth.ts';
 import { KvStateMachine } from './state-machine.ts';
 
 /** Consumes the next chunk of a byte stream. */

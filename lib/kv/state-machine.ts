@@ -26,32 +26,15 @@ import type {
   StateMachineSizes,
 } from '../storage/state-machine-hooks.ts';
 import { assert } from '../util/assert.ts';
-import { KvAccounting } from './accounting.ts';
-import { parsingVersion, readAppliedVersion, writeAppliedVersion } from './applied-version.ts';
-import { applyEntries } from './apply.ts';
-import { ChangesRead } from './changes-read.ts';
-import { checkStoredNumbers } from './check-numbers.ts';
-import { Digests } from './digests.ts';
-import type { Table, Tables } from './engine/store.ts';
-import { u48 } from './engine/u48.ts';
-import { isTimed, type KvDatabase, nextExpiry, readsClock, skipRenewed } from './expiry.ts';
-import { measureExpires } from './growth.ts';
-import { checkCron } from './queues/check-cron.ts';
-import { findUpgradeError } from './queues/compat/location-upgrade.ts';
-import { findUnlistedError } from './queues/compat/repeating-upgrade.ts';
-import { chooseRules } from './queues/compat/versions.ts';
-import { createQueueHooks } from './queues/hooks.ts';
-import { listJobsInSteps } from './queues/job-records.ts';
-import { QueueStore } from './queues/store.ts';
-import { executeRead } from './reads.ts';
-import { RunningCount } from './running-count.ts';
-import { completeReply } from './session-replies.ts';
-import { KvState } from './state.ts';
-import { ChangeLog, type ChangeLogLimits } from './tables/change-log.ts';
-import { ExpiryIndex } from './tables/expiry-index.ts';
-import { KeyDeadlines } from './tables/key-deadlines.ts';
-import { KEY_DRAFT_MERGER, KeyTable } from './tables/keys.ts';
-import { LeaseTable } from './tables/leases.ts';
+import {
+  parsingVersion,
+  readAppliedVersion,
+  writeAppliedVersion,
+} from './apply/applied-version.ts';
+import { applyEntries } from './apply/apply.ts';
+import { Digests } from './apply/digests.ts';
+import { isTimed, type KvDatabase, nextExpiry, readsClock, skipRenewed } from './apply/expiry.ts';
+import { ExpiryIndex } from './apply/expiry-index.ts';
 import {
   readGaps,
   readMeta,
@@ -59,8 +42,29 @@ import {
   writeGaps,
   writeMeta,
   writeTtlKeyCount,
-} from './tables/meta.ts';
-import { SessionTable } from './tables/sessions.ts';
+} from './apply/meta.ts';
+import { checkStoredNumbers } from './check-numbers.ts';
+import type { Table, Tables } from './engine/store.ts';
+import { u48 } from './engine/u48.ts';
+import { ChangeLog, type ChangeLogLimits } from './keys/change-log.ts';
+import { ChangesRead } from './keys/changes-read.ts';
+import { KeyDeadlines } from './keys/key-deadlines.ts';
+import { KEY_DRAFT_MERGER, KeyTable } from './keys/key-table.ts';
+import { RunningCount } from './keys/running-count.ts';
+import { KvState } from './keys/state.ts';
+import { LeaseTable } from './locks/leases.ts';
+import { findUpgradeError } from './queues/compat/location-upgrade.ts';
+import { findUnlistedError } from './queues/compat/repeating-upgrade.ts';
+import { chooseRules } from './queues/compat/versions.ts';
+import { createQueueHooks } from './queues/hooks.ts';
+import { listJobsInSteps } from './queues/listing/job-records.ts';
+import { checkCron } from './queues/repeat/check-cron.ts';
+import { QueueStore } from './queues/store.ts';
+import { executeRead } from './reads.ts';
+import { completeReply } from './sessions/session-replies.ts';
+import { SessionTable } from './sessions/sessions.ts';
+import { KvAccounting } from './space/accounting.ts';
+import { measureExpires } from './space/growth.ts';
 
 export type KvLimits = {
   /** The maximum size of a value. See `RequestLimits`. */

@@ -2,17 +2,19 @@ import type { WriteCommand } from '../protocol/client/command.ts';
 import { type KeyRange, toBounds } from '../protocol/client/key-bounds.ts';
 import type { Key, ParsedOperation, Step, TxnStep } from '../protocol/client/operations.ts';
 import type { ErrorReply } from '../protocol/client/request.ts';
-import { storedConditionHolds } from './conditions.ts';
-import { expiryTime, type KvDatabase, renewSession } from './expiry.ts';
-import { isInBounds } from './key-range.ts';
-import { findKeyStep, findStepError, KEY_STEPS, type KeyStepName } from './key-steps.ts';
-import { joinLock } from './lock-join.ts';
-import { onLeaseEnded } from './queues/cleanup.ts';
+import { expiryTime, type KvDatabase, renewSession } from './apply/expiry.ts';
+import { storedConditionHolds } from './keys/conditions.ts';
+import { isInBounds } from './keys/key-range.ts';
+import { findKeyStep, findStepError, KEY_STEPS, type KeyStepName } from './keys/key-steps.ts';
+import type { RangePage } from './keys/range-page.ts';
+import type { KvState } from './keys/state.ts';
+import { LEASE_KEYS_MAX, type Lease } from './locks/leases.ts';
+import { joinLock } from './locks/locks.ts';
+import { onLeaseEnded } from './queues/cleanup/cleanup.ts';
 import { findQueueStepError } from './queues/dry-run.ts';
 import { QUEUE_WRITE_HANDLERS } from './queues/writes.ts';
-import type { RangePage } from './range-page.ts';
 import { executeLoggedGet, type ResultFields, readStepPage } from './reads.ts';
-import type { KvState } from './state.ts';
+import type { KvSession } from './sessions/sessions.ts';
 import {
   leaseExpired,
   leaseFull,
@@ -20,8 +22,6 @@ import {
   sessionExpired,
   txnReplyTooLarge,
 } from './stored-errors.ts';
-import { LEASE_KEYS_MAX, type Lease } from './tables/leases.ts';
-import type { KvSession } from './tables/sessions.ts';
 
 /**
  * The implementation of each write that is not in `KEY_STEPS`. A handler depends only on the command

@@ -23,7 +23,7 @@ import type { Millis } from './types.ts';
  * When a proposal starts or renews a TTL, log time lags real time by less than `CLOCK_STEP_MS`.
  *
  * A clock entry can also hold the leader's wall clock, which only delayed jobs use
- * (lib/kv/queues/wall-clock.ts).
+ * (lib/kv/queues/tables/wall-clock.ts).
  */
 export const CLOCK_STEP_MS: Millis = 100;
 

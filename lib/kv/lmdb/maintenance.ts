@@ -1,12 +1,12 @@
 import type { ManagedStorage, StorageUsage } from '../../storage/space/managed-storage.ts';
 import { PAGE_OVERHEAD } from '../../storage/space/volume.ts';
-import type { KvAccounting } from '../accounting.ts';
 import { CountedTable } from '../engine/counted-table.ts';
 import type { Tables } from '../engine/store.ts';
 import type { WriteBackStore } from '../engine/write-back-store.ts';
+import type { ChangeLogLimits } from '../keys/change-log.ts';
+import { KEY_METADATA_BYTES } from '../keys/key-table.ts';
+import type { KvAccounting } from '../space/accounting.ts';
 import { type KvLimits, type KvStateMachine, openKvStateMachine } from '../state-machine.ts';
-import type { ChangeLogLimits } from '../tables/change-log.ts';
-import { KEY_METADATA_BYTES } from '../tables/keys.ts';
 
 const JOURNAL_TABLE = 'keys journal';
 const HISTORY_TABLE = 'history';

@@ -2,14 +2,14 @@ import type { OperationsWith, Step, TxnStep } from '../../protocol/client/operat
 import { TXN_REMOVALS_MAX } from '../../protocol/client/queue-operations.ts';
 import type { ErrorReply } from '../../protocol/client/request.ts';
 import { OwnerCounts } from '../owners.ts';
-import { findCreationError } from './catalog.ts';
+import { removeJobs } from './cleanup/removal.ts';
 import { jobLost, queueFull, tooManyJobs, tooManyRemovals, wallClockUnknown } from './errors.ts';
-import { findUniqueJob } from './lookup.ts';
-import { findGrowth, lacksWallClock, measureReplaced, publish } from './publish.ts';
+import { findGrowth, lacksWallClock, measureReplaced, publish } from './publish/publish.ts';
 import { NEW_QUEUE, type Queue } from './queue.ts';
-import { removeJobs } from './removal.ts';
-import { acknowledge } from './settle.ts';
+import { acknowledge } from './settle/settle.ts';
 import type { QueueDatabase, QueueStore } from './store.ts';
+import { findCreationError } from './tables/catalog.ts';
+import { findUniqueJob } from './tables/lookup.ts';
 
 /** Limits the work of one entry, and the size of its reply. */
 const TXN_JOBS_MAX = 10_000;

@@ -7,14 +7,14 @@ import type {
   TakePreview,
   UnplannedTick,
 } from '../../storage/queue-hooks.ts';
-import { measureRecords } from './completion.ts';
-import { countDeliveries, findRunTick } from './current-run.ts';
+import { measureRecords } from './completed/completion.ts';
 import { JOB_BYTES, type Job, NO_EXTRAS } from './job.ts';
-import { estimateAllowance, hasLimits } from './limits.ts';
 import { summarizeQueue } from './reads.ts';
-import { findTickQuery } from './schedule-change.ts';
+import { findTickQuery } from './repeat/schedule-change.ts';
+import { countDeliveries, findRunTick } from './settle/current-run.ts';
 import type { QueueDatabase, QueueStore } from './store.ts';
-import { WALL_TOLERANCE_MS } from './wall-clock.ts';
+import { WALL_TOLERANCE_MS } from './tables/wall-clock.ts';
+import { estimateAllowance, hasLimits } from './take/limits.ts';
 
 export function createQueueHooks(database: QueueDatabase): QueueHooks {
   const { queues } = database;

@@ -1,14 +1,14 @@
 import type { ParsedOperation } from '../../protocol/client/operations.ts';
 import type { QueueSummary } from '../../storage/queue-hooks.ts';
-import { describeKeepCompleted } from './completed-retention.ts';
-import { describeJob } from './job-details.ts';
-import { getJob, listJobs } from './job-records.ts';
-import { describeLimits, describeReachedLimit } from './limits.ts';
+import { describeKeepCompleted } from './completed/completed-retention.ts';
+import { readResult } from './completed/result-read.ts';
+import { describeKeepDead } from './dead-letters/retention.ts';
+import { describeJob } from './listing/job-details.ts';
+import { getJob, listJobs } from './listing/job-records.ts';
 import { NEW_QUEUE, type Queue, UNSTORED_FIELDS } from './queue.ts';
-import { readResult } from './result-read.ts';
-import { describeKeepDead } from './retention.ts';
 import type { QueueDatabase } from './store.ts';
-import { CLAIM_BYTES_MAX } from './take.ts';
+import { describeLimits, describeReachedLimit } from './take/limits.ts';
+import { CLAIM_BYTES_MAX } from './take/take.ts';
 
 /** The implementation of each read of a queue. A queue that does not exist reads as an empty one. */
 export const QUEUE_READ_HANDLERS = {

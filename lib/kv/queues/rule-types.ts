@@ -1,12 +1,12 @@
 import type { ParsedOperation } from '../../protocol/client/operations.ts';
 import type { Raw } from '../../protocol/msgpack/raw.ts';
 import type { TakePreview } from '../../storage/queue-hooks.ts';
-import type { Worker } from './claims.ts';
-import type { LeaseEnd } from './cleanup-tasks.ts';
+import type { LeaseEnd } from './cleanup/cleanup-tasks.ts';
 import type { Extras, Job } from './job.ts';
-import type { JobOptions, KeyEntry } from './job-keys.ts';
-import type { Details, ListRow } from './list-rows.ts';
 import type { Queue } from './queue.ts';
+import type { Worker } from './tables/claims.ts';
+import type { JobOptions, KeyEntry } from './tables/job-keys.ts';
+import type { Details, ListRow } from './tables/list-rows.ts';
 
 /** An interrupted job returns to its place in the line, is delayed, or becomes a dead letter. */
 export type Outcome =

@@ -1,12 +1,12 @@
-import { DEADLINES_PER_ENTRY } from './cleanup.ts';
-import { handleLeaseEnd } from './interruptions.ts';
+import { DEADLINES_PER_ENTRY } from './cleanup/cleanup.ts';
+import { retryRun } from './dead-letters/retry-dead.ts';
 import { setExtras } from './job.ts';
-import { findIntervalWait, limitBackoff, scheduleNextRun } from './repetition.ts';
-import { isDeclaredAs, keepsPlace } from './replacement.ts';
-import { retryRun } from './retry-dead.ts';
-import { dateDeadLetter } from './run-end.ts';
+import { isDeclaredAs, keepsPlace } from './publish/replacement.ts';
+import { findIntervalWait, limitBackoff, scheduleNextRun } from './repeat/repetition.ts';
+import { handleLeaseEnd } from './settle/interruptions.ts';
+import { dateDeadLetter } from './settle/run-end.ts';
 import type { QueueRules } from './store.ts';
-import { findEligibleJobs } from './take.ts';
+import { findEligibleJobs } from './take/take.ts';
 
 /** The rules of the newest cluster version. Callers reach them through `QueueStore.rules`. */
 export const CURRENT_RULES: QueueRules = {

@@ -1,22 +1,22 @@
 import type { ParsedOperation } from '../../protocol/client/operations.ts';
 import { JOBS_PER_OPERATION_MAX } from '../../protocol/client/queue-operations.ts';
 import type { ErrorReply } from '../../protocol/client/request.ts';
-import { findCreationError } from './catalog.ts';
-import { startTask } from './cleanup.ts';
-import { retrimCompleted, setKeepCompleted, trimToCount } from './completed-retention.ts';
-import { setLimits } from './limits.ts';
-import { promoteJobs } from './promotion.ts';
-import { publish } from './publish.ts';
-import { purge } from './purge.ts';
+import { startTask } from './cleanup/cleanup.ts';
+import { purge } from './cleanup/purge.ts';
+import { purgeAll, removeJobs } from './cleanup/removal.ts';
+import { retrimCompleted, setKeepCompleted, trimToCount } from './completed/completed-retention.ts';
+import { setKeepDead, trimDeadLetters } from './dead-letters/retention.ts';
+import { retryDead } from './dead-letters/retry-dead.ts';
+import { promoteJobs } from './publish/promotion.ts';
+import { publish } from './publish/publish.ts';
 import type { Queue } from './queue.ts';
 import { describeOptions } from './reads.ts';
-import { purgeAll, removeJobs } from './removal.ts';
-import { setKeepDead, trimDeadLetters } from './retention.ts';
-import { retryDead } from './retry-dead.ts';
-import { acknowledge, release } from './settle.ts';
+import { planTicks } from './repeat/tick-plans.ts';
+import { acknowledge, release } from './settle/settle.ts';
 import type { QueueDatabase, QueueStore } from './store.ts';
-import { take } from './take.ts';
-import { planTicks } from './tick-plans.ts';
+import { findCreationError } from './tables/catalog.ts';
+import { setLimits } from './take/limits.ts';
+import { take } from './take/take.ts';
 
 /** The implementation of each write of a queue. See `WriteHandlers` in ../writes.ts. */
 export const QUEUE_WRITE_HANDLERS = {

@@ -269,7 +269,7 @@ export const QUEUE_OPERATIONS = {
     args: { queue: QUEUE, ids: { ...JOB_IDS, optional: true }, key: JOB_KEY },
     isAudited: true,
   },
-  /** The leader logs the ticks that it has computed for repeating jobs (lib/kv/queues/repetition.ts). */
+  /** The leader logs the ticks that it has computed for repeating jobs (lib/kv/queues/repeat/repetition.ts). */
   'queue.plan': {
     ...QUEUE_WRITE,
     needs: null,

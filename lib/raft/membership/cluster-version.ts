@@ -36,7 +36,7 @@ export const FEATURES = {
   logRegression: 3,
   /** `cas` accepts a lease, and a write accepts `lease: "keep"`. */
   keepLease: 3,
-  /** The database records the cluster version (see lib/kv/applied-version.ts). */
+  /** The database records the cluster version (see lib/kv/apply/applied-version.ts). */
   appliedVersion: 4,
   /** A custom state machine may use the name of an operation of this or a later version. */
   sharedNames: 4,
@@ -48,7 +48,7 @@ export const FEATURES = {
   reportDetails: 4,
   /**
    * When `cas` and `txn` compare values, they ignore the order of map entries, whatever the type of
-   * the map's keys (see lib/kv/applied-version.ts).
+   * the map's keys (see lib/kv/apply/applied-version.ts).
    */
   canonicalEquality: 4,
   /** Heartbeats can waive the lease, and followers act on closed connections (see failover.ts). */
@@ -67,7 +67,7 @@ export const FEATURES = {
   queues: 5,
   /** A learner can acknowledge entries without asking to be promoted (see learner-acks.ts). */
   learnerReadiness: 6,
-  /** Deleting a queue removes the rows of its deduplication keys (see lib/kv/queues/once-keys.ts). */
+  /** Deleting a queue removes the rows of its deduplication keys (see lib/kv/queues/tables/once-keys.ts). */
   onceKeyRemoval: 6,
   /** `queue.release` accepts a `delay` for jobs that are `unused`. */
   unusedDelay: 6,
@@ -76,11 +76,11 @@ export const FEATURES = {
    * Queues can be paused (see lib/kv/queues/store.ts).
    */
   jobControl: 6,
-  /** Jobs can have keys, which lets them be replaced and repeat (see lib/kv/queues/job-keys.ts). */
+  /** Jobs can have keys, which lets them be replaced and repeat (see lib/kv/queues/tables/job-keys.ts). */
   jobKeys: 7,
   /** Jobs record their times and can have their own limit of attempts. Dead letters can expire. */
   jobTimes: 7,
-  /** Crashes are counted apart from attempts, and workers can prefetch (see lib/kv/queues/crashes.ts). */
+  /** Crashes are counted apart from attempts, and workers can prefetch (see lib/kv/queues/settle/crashes.ts). */
   crashCount: 7,
   /** The result of an `increment` with a TTL has `remaining`. Sessions store results. */
   counterRemaining: 7,
@@ -90,21 +90,21 @@ export const FEATURES = {
   nodeReports: 7,
   /** `TimeoutNow` carries the number of hand-overs by slow leaders (see slow-leader.ts). */
   handOverCount: 8,
-  /** Jobs count their deliveries and shutdowns, and queues have `redeliver` (see lib/kv/queues/interruptions.ts). */
+  /** Jobs count their deliveries and shutdowns, and queues have `redeliver` (see lib/kv/queues/settle/interruptions.ts). */
   deliveries: 8,
   /** The leader offers session IDs, so that a write can share a commit with `session.open`. */
   sessionOffers: 8,
   /** A publish or a `txn` in a session can depend on an earlier write, which it names in `follows`. */
   orderedWrites: 8,
-  /** The run of a repeating job is independent of its schedule (see lib/kv/queues/repetition.ts). */
+  /** The run of a repeating job is independent of its schedule (see lib/kv/queues/repeat/repetition.ts). */
   runTicks: 8,
-  /** One write grants a lease and queues for a lock (see lib/kv/lock-join.ts). */
+  /** One write grants a lease and queues for a lock (see lib/kv/locks/locks.ts). */
   lockJoin: 8,
   /** A restored cluster skips the terms and revisions that the original may have used (see restore.ts). */
   revisionGaps: 8,
   /** Leases and queues can have an owner, which gets only a share of them (see lib/kv/owners.ts). */
   owners: 8,
-  /** Removing a job erases its value from a row that it shares (see lib/kv/queues/job-values.ts). */
+  /** Removing a job erases its value from a row that it shares (see lib/kv/queues/tables/job-values.ts). */
   erasedValues: 8,
   /** A write in a session can say that a job's handler makes it, with `fromJob`. */
   jobWrites: 8,
@@ -112,7 +112,7 @@ export const FEATURES = {
   keyOrder: 9,
   /** Queues have `rateLimit` and `maxRunning`, and delayed jobs can be promoted. */
   queueLimits: 9,
-  /** Queues keep completed jobs with their results, and jobs report progress (see lib/kv/queues/completion.ts). */
+  /** Queues keep completed jobs with their results, and jobs report progress (see lib/kv/queues/completed/completion.ts). */
   jobHistory: 9,
   /** The reply to a snapshot chunk has the follower's time (see lib/server/snapshots/reply-delay.ts). */
   snapshotReplyTime: 9,
@@ -124,7 +124,7 @@ export const FEATURES = {
   lockWait: 9,
   /** `get.logged` reads a key through the log, so that a later write can name it in `behind`. */
   loggedGets: 10,
-  /** A full session drops only its large replies (see lib/kv/session-replies.ts). */
+  /** A full session drops only its large replies (see lib/kv/sessions/session-replies.ts). */
   largeReplies: 10,
   /** `behind` can be a bitmap, which names any number of a session's writes. */
   behindBitmap: 10,

@@ -1,5 +1,5 @@
 import type { Job } from '../../client/features/queues/types.ts';
-import { WALL_TOLERANCE_MS } from '../../kv/queues/wall-clock.ts';
+import { WALL_TOLERANCE_MS } from '../../kv/queues/tables/wall-clock.ts';
 import type { Millis } from '../../raft/types.ts';
 import type { SimContext } from '../context.ts';
 import { invariant } from '../violation.ts';

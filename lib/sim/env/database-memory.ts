@@ -1,5 +1,6 @@
-import { hasApplied } from '../../kv/applied-version.ts';
+import { hasApplied } from '../../kv/apply/applied-version.ts';
 import { type WriteBackLimits, WriteBackStore } from '../../kv/engine/write-back-store.ts';
+import { KEY_DRAFT_MERGER } from '../../kv/keys/key-table.ts';
 import { type FileCopy, LmdbMaintenance, type OpenFile } from '../../kv/lmdb/maintenance.ts';
 import {
   type DatabaseFile,
@@ -7,7 +8,6 @@ import {
   type WriteBytes,
 } from '../../kv/snapshot-support.ts';
 import type { KvLimits, KvStateMachine } from '../../kv/state-machine.ts';
-import { KEY_DRAFT_MERGER } from '../../kv/tables/keys.ts';
 import { HEADROOM_BYTES, noSpaceError } from '../../storage/space/volume.ts';
 import type { SnapshotPoint } from '../../storage/state-machine.ts';
 import { StorageError } from '../../util/errors.ts';

@@ -1,11 +1,11 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { readMeta } from '../../kv/apply/meta.ts';
 import { FILE_NAME } from '../../kv/lmdb/database-file.ts';
 import { corruptionError } from '../../kv/lmdb/errors.ts';
 import { readPageCacheId } from '../../kv/lmdb/page-cache.ts';
 import { verifyFile } from '../../kv/lmdb/verify-file.ts';
 import { checkAheadOfLog, findRebuildReason, isUnreadable } from '../../kv/open.ts';
-import { readMeta } from '../../kv/tables/meta.ts';
 import { CHECKSUMS_FILE } from '../../machine/replay-check.ts';
 import type { Index } from '../../raft/types.ts';
 import { lockHolder } from '../../storage/data-dir/lock.ts';

@@ -1,14 +1,14 @@
 import { statSync } from 'node:fs';
 import { decodeBatch, REMOVED, WRITTEN_THROUGH } from '../../kv/engine/journal.ts';
+import { KEY_METADATA_BYTES } from '../../kv/keys/key-table.ts';
 import { corruptionError } from '../../kv/lmdb/errors.ts';
 import { sumContents } from '../../kv/lmdb/file-contents.ts';
 import { readPages } from '../../kv/lmdb/page-reader.ts';
 import { TreeWalker } from '../../kv/lmdb/tree-walker.ts';
 import { listTables, type OnRow, verifyTable } from '../../kv/lmdb/verify-file.ts';
-import { decodeFields } from '../../kv/queues/catalog.ts';
 import { countStoredBytes, NEW_QUEUE, UNSTORED_FIELDS } from '../../kv/queues/queue.ts';
-import { ROW_KINDS } from '../../kv/queues/rows.ts';
-import { KEY_METADATA_BYTES } from '../../kv/tables/keys.ts';
+import { decodeFields } from '../../kv/queues/tables/catalog.ts';
+import { ROW_KINDS } from '../../kv/queues/tables/rows.ts';
 import type { StorageUsage } from '../../storage/space/managed-storage.ts';
 import { StorageError } from '../../util/errors.ts';
 import { isSystemError } from './finding.ts';

@@ -1,7 +1,7 @@
 import type { ByteSlice } from '../../kv/engine/byte-slice.ts';
-import { decodeFields } from '../../kv/queues/catalog.ts';
 import { NEW_QUEUE } from '../../kv/queues/queue.ts';
-import { ROW_KINDS } from '../../kv/queues/rows.ts';
+import { decodeFields } from '../../kv/queues/tables/catalog.ts';
+import { ROW_KINDS } from '../../kv/queues/tables/rows.ts';
 import { plural } from '../../util/plural.ts';
 
 /** Counts the work queues and their jobs while the rows of a database are being verified. */

@@ -1,6 +1,6 @@
 // biome-ignore-all lint/suspicious/noThenProperty: these are the branches of transactions.
 import test, { type ExecutionContext } from 'ava';
-import { REPLIES_BYTES_MAX } from '../../../lib/kv/tables/reply-cache.ts';
+import { REPLIES_BYTES_MAX } from '../../../lib/kv/sessions/reply-cache.ts';
 import { SESSION_WINDOW } from '../../../lib/protocol/client/request.ts';
 import { eventually } from '../../support/wait.ts';
 import { expectError } from './client-fixture.ts';

@@ -5,8 +5,8 @@ import { ByteSlice } from '../../../lib/kv/engine/byte-slice.ts';
 import { Memtable } from '../../../lib/kv/engine/memtable.ts';
 import type { Table, Tables } from '../../../lib/kv/engine/store.ts';
 import { WriteBackStore } from '../../../lib/kv/engine/write-back-store.ts';
+import { KEY_DRAFT_MERGER, KeyTable } from '../../../lib/kv/keys/key-table.ts';
 import { openKvStateMachine } from '../../../lib/kv/state-machine.ts';
-import { KEY_DRAFT_MERGER, KeyTable } from '../../../lib/kv/tables/keys.ts';
 import { MemoryTables } from '../../../lib/sim/env/tables-memory.ts';
 import {
   apply,

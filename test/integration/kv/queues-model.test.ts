@@ -4,7 +4,7 @@ import { pack } from '../../../lib/protocol/msgpack/encode.ts';
 import { Prng } from '../../../lib/sim/prng.ts';
 import { runLength } from '../../support/run-length.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
-import { QueueDriver } from '../../unit/kv/queues-fixture.ts';
+import { QueueDriver } from '../../unit/kv/queues/queues-fixture.ts';
 import { advanceTime, enableVersion, LIMITS } from '../../unit/kv/state-machine-fixture.ts';
 
 type ModelJob = {

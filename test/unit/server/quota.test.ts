@@ -1,11 +1,11 @@
 import test, { type ExecutionContext } from 'ava';
-import { ONCE_WINDOW_MS } from '../../../lib/kv/queues/once-keys.ts';
+import { ONCE_WINDOW_MS } from '../../../lib/kv/queues/tables/once-keys.ts';
 import { parseCommand } from '../../../lib/protocol/client/command.ts';
 import { makeEntry } from '../../../lib/raft/log/entry.ts';
 import { encodeClock } from '../../../lib/raft/log-clock.ts';
 import { Leader } from '../../../lib/sim/models/quota/leader.ts';
 import { createDiskSource } from '../../verification/quota-model/disk-source.ts';
-import { QueueDriver } from '../kv/queues-fixture.ts';
+import { QueueDriver } from '../kv/queues/queues-fixture.ts';
 import {
   advanceTime,
   apply,

@@ -49,7 +49,7 @@ export type Release = {
 
 /**
  * What the worker does with a job. With `leave`, it sends nothing, and the cluster decides when the
- * lease ends (lib/kv/queues/interruptions.ts).
+ * lease ends (lib/kv/queues/settle/interruptions.ts).
  */
 export type Settlement = {
   readonly action: 'ack' | 'leave' | Release;

@@ -3,10 +3,10 @@
  * pages while the queues are in use. A job that moves meanwhile gets its entry from that move.
  */
 import { type ErrorReply, errorReply } from '../../../protocol/client/request.ts';
-import { decodeClaimJobs } from '../claims.ts';
 import { decodeJob, lastIdOf } from '../job.ts';
-import { ROW_KINDS, rowKey, rowRange } from '../rows.ts';
 import type { QueueStore } from '../store.ts';
+import { decodeClaimJobs } from '../tables/claims.ts';
+import { ROW_KINDS, rowKey, rowRange } from '../tables/rows.ts';
 
 /** This row holds the key at which the next page starts. */
 const CURSOR_KEY = rowKey('upgradeCursor', []);

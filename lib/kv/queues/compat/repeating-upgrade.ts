@@ -5,9 +5,9 @@
 import type { Command } from '../../../protocol/client/command.ts';
 import type { ErrorReply } from '../../../protocol/client/request.ts';
 import { readU48BE } from '../../engine/u48.ts';
-import { findJob } from '../lookup.ts';
-import { fieldOffset, rowKey, rowRange } from '../rows.ts';
 import type { QueueStore } from '../store.ts';
+import { findJob } from '../tables/lookup.ts';
+import { fieldOffset, rowKey, rowRange } from '../tables/rows.ts';
 import { UPGRADING } from './location-upgrade.ts';
 
 /** Examines up to `limit` jobs that have keys. */

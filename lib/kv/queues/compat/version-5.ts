@@ -1,4 +1,4 @@
-import { lastAttemptEnded, RETURN } from '../interruptions.ts';
+import { lastAttemptEnded, RETURN } from '../settle/interruptions.ts';
 import type { QueueRules } from '../store.ts';
 import { omitFields } from './omit-fields.ts';
 import { VERSION_6 } from './version-6.ts';

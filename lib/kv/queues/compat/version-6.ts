@@ -1,5 +1,5 @@
-import { ROWS_PER_ENTRY } from '../cleanup.ts';
-import { lastAttemptEnded, RETURN } from '../interruptions.ts';
+import { ROWS_PER_ENTRY } from '../cleanup/cleanup.ts';
+import { lastAttemptEnded, RETURN } from '../settle/interruptions.ts';
 import type { QueueRules } from '../store.ts';
 import { omitFields } from './omit-fields.ts';
 import { VERSION_7 } from './version-7.ts';

@@ -1,12 +1,17 @@
 import { SUSPECT_CRASHES } from '../../../protocol/suspects.ts';
-import { endOnlyAttempt, handleCrash, RETURN, survivesInterruption } from '../interruptions.ts';
 import {
   EARLY_MS_MAX,
   findIntervalTick,
   isFromWrongClock,
   runEarly,
   scheduleTick,
-} from '../repetition.ts';
+} from '../repeat/repetition.ts';
+import {
+  endOnlyAttempt,
+  handleCrash,
+  RETURN,
+  survivesInterruption,
+} from '../settle/interruptions.ts';
 import { type QueueRules, readWallTime } from '../store.ts';
 import { omitFields } from './omit-fields.ts';
 import { VERSION_8 } from './version-8.ts';

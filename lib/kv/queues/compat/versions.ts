@@ -1,6 +1,6 @@
 /** Chooses the rules for an entry. No other file of the queues knows the cluster version. */
 import { type Feature, hasFeature } from '../../../raft/membership/cluster-version.ts';
-import { DEADLINES_PER_ENTRY, ROWS_PER_ENTRY } from '../cleanup.ts';
+import { DEADLINES_PER_ENTRY, ROWS_PER_ENTRY } from '../cleanup/cleanup.ts';
 import { CURRENT_RULES } from '../rules.ts';
 import type { QueueRules, QueueStore } from '../store.ts';
 import { indexOlderJobs } from './location-upgrade.ts';

@@ -14,7 +14,7 @@ const SLICE_MS = 10;
 
 /**
  * Computes the next ticks of cron expressions on the leader, and logs them as `queue.plan`, so that nodes
- * agree whatever their time zone data (lib/kv/queues/repetition.ts). One plan is in flight at a time.
+ * agree whatever their time zone data (lib/kv/queues/repeat/repetition.ts). One plan is in flight at a time.
  */
 export class TickPlanner {
   readonly #context: RequestContext;

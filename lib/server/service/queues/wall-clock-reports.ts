@@ -1,4 +1,4 @@
-/** Decides when the leader records its wall clock in the log (lib/kv/queues/wall-clock.ts). */
+/** Decides when the leader records its wall clock in the log (lib/kv/queues/tables/wall-clock.ts). */
 
 import { acknowledges } from '../../../protocol/client/acknowledgements.ts';
 import { outlineSteps } from '../../../protocol/client/command.ts';

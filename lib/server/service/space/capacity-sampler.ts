@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
-import { mayGrow } from '../../../kv/growth.ts';
+import { mayGrow } from '../../../kv/space/growth.ts';
 import { amplifies, measureReasons } from '../../../protocol/client/amplification.ts';
 import { decodeInPlace, isInvalid } from '../../../protocol/client/request.ts';
 import type { Input, Turn } from '../../../raft/input.ts';

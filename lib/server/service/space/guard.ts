@@ -1,4 +1,4 @@
-import { isPublish } from '../../../kv/growth.ts';
+import { isPublish } from '../../../kv/space/growth.ts';
 import { amplifies } from '../../../protocol/client/amplification.ts';
 import { parseOperation } from '../../../protocol/client/command.ts';
 import type { FastPathBatch } from '../../../protocol/client/fast-batch.ts';

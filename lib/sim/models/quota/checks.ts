@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { ONCE_WINDOW_MS } from '../../../kv/queues/once-keys.ts';
+import { ONCE_WINDOW_MS } from '../../../kv/queues/tables/once-keys.ts';
 import { type KvStateMachine, openKvStateMachine } from '../../../kv/state-machine.ts';
 import { FEATURES, NEWEST_VERSION } from '../../../raft/membership/cluster-version.ts';
 import { MemoryTables } from '../../env/tables-memory.ts';

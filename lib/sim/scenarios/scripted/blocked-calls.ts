@@ -1,6 +1,6 @@
 /** Scenarios for the rule that no call can block the other calls of its client forever. */
 import type { Client, Job, Lock } from '../../../client/client.ts';
-import { REPLIES_BYTES_MAX } from '../../../kv/tables/reply-cache.ts';
+import { REPLIES_BYTES_MAX } from '../../../kv/sessions/reply-cache.ts';
 import { SESSION_WINDOW } from '../../../protocol/client/request.ts';
 import { FEATURES } from '../../../raft/membership/cluster-version.ts';
 import type { KvRequest } from '../../history/operation.ts';

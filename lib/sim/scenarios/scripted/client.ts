@@ -1,5 +1,5 @@
 import type { Client, TxnOp } from '../../../client/client.ts';
-import { LEASE_KEYS_MAX } from '../../../kv/tables/leases.ts';
+import { LEASE_KEYS_MAX } from '../../../kv/locks/leases.ts';
 import type { HealedCluster } from '../../checkers/healed-cluster.ts';
 import { ELECTION_MS, type ScriptedCluster } from '../cluster.ts';
 import {

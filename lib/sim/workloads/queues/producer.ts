@@ -1,5 +1,5 @@
 import { type Queue, RaftmqError, type Schedule } from '../../../client/client.ts';
-import { WALL_TOLERANCE_MS } from '../../../kv/queues/wall-clock.ts';
+import { WALL_TOLERANCE_MS } from '../../../kv/queues/tables/wall-clock.ts';
 import { ignoreRequestError, type LibraryProcess } from '../../library/process.ts';
 import { QUEUE, type QueueContext, TICKS_QUEUE } from './context.ts';
 

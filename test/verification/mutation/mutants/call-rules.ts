@@ -8,7 +8,7 @@ import { patch, replace } from '../inject.ts';
 
 const loadOrder = () => import('../../../../lib/client/requests/order/call-order.ts');
 const loadNamedKeys = () => import('../../../../lib/client/requests/order/named-keys.ts');
-const loadReplies = () => import('../../../../lib/kv/session-replies.ts');
+const loadReplies = () => import('../../../../lib/kv/sessions/session-replies.ts');
 const loadSession = () => import('../../../../lib/client/requests/session.ts');
 const loadProtocol = () => import('../../../../lib/protocol/client/sessions.ts');
 
@@ -91,7 +91,7 @@ export const CALL_ORDER = {
   ),
   'skipped-write-counts-as-applied': replace(loadProtocol, { isSkippedBehind: () => false }),
   'node-takes-a-missing-write-for-applied': replace(
-    () => import('../../../../lib/kv/tables/reply-cache.ts'),
+    () => import('../../../../lib/kv/sessions/reply-cache.ts'),
     {
       ReplyCache: (Real) =>
         class extends Real {

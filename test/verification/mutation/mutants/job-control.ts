@@ -1,9 +1,9 @@
 import { patch, replace } from '../inject.ts';
 
-const publishModule = () => import('../../../../lib/kv/queues/publish.ts');
+const publishModule = () => import('../../../../lib/kv/queues/publish/publish.ts');
 const writesModule = () => import('../../../../lib/kv/queues/writes.ts');
-const recordsModule = () => import('../../../../lib/kv/queues/job-records.ts');
-const removalModule = () => import('../../../../lib/kv/queues/removal.ts');
+const recordsModule = () => import('../../../../lib/kv/queues/listing/job-records.ts');
+const removalModule = () => import('../../../../lib/kv/queues/cleanup/removal.ts');
 
 /** Bugs in priorities, keys, times, lookup, removal and pausing, which the model of queues finds. */
 export const JOB_CONTROL = {
@@ -22,11 +22,14 @@ export const JOB_CONTROL = {
   'once-key-ignores-its-window': replace(publishModule, {
     publish: (publish, database, command) => publish(database, patch(command, { window: null })),
   }),
-  'retried-job-keeps-its-place': replace(() => import('../../../../lib/kv/queues/scheduling.ts'), {
-    schedule: (schedule, database, queue, run, delayMs, _, unique) =>
-      schedule(database, queue, run, delayMs, true, unique),
-  }),
-  'snooze-uses-an-attempt': replace(() => import('../../../../lib/kv/queues/settle.ts'), {
+  'retried-job-keeps-its-place': replace(
+    () => import('../../../../lib/kv/queues/publish/scheduling.ts'),
+    {
+      schedule: (schedule, database, queue, run, delayMs, _, unique) =>
+        schedule(database, queue, run, delayMs, true, unique),
+    },
+  ),
+  'snooze-uses-an-attempt': replace(() => import('../../../../lib/kv/queues/settle/settle.ts'), {
     release: (release, database, command) =>
       release(
         database,
@@ -67,17 +70,23 @@ export const JOB_CONTROL = {
       return 'jobs' in page ? { ...page, jobs: page.jobs.toSorted((a, b) => a.id - b.id) } : page;
     },
   }),
-  'delays-ignore-the-wall-clock': replace(() => import('../../../../lib/kv/queues/cleanup.ts'), {
-    advanceWallClock: (_, { queues, now }, wallMs) => queues.wallClock.record(now, wallMs),
-  }),
+  'delays-ignore-the-wall-clock': replace(
+    () => import('../../../../lib/kv/queues/cleanup/cleanup.ts'),
+    {
+      advanceWallClock: (_, { queues, now }, wallMs) => queues.wallClock.record(now, wallMs),
+    },
+  ),
 };
 
 /** Bugs that need the workers and producers of the client library to show. */
 export const JOB_DELIVERY = {
-  'expired-jobs-are-never-isolated': replace(() => import('../../../../lib/kv/queues/settle.ts'), {
-    returnClaim: (returnClaim, queues, claim, end) =>
-      returnClaim(queues, claim, end === 'expired' ? 'revoked' : end),
-  }),
+  'expired-jobs-are-never-isolated': replace(
+    () => import('../../../../lib/kv/queues/settle/settle.ts'),
+    {
+      returnClaim: (returnClaim, queues, claim, end) =>
+        returnClaim(queues, claim, end === 'expired' ? 'revoked' : end),
+    },
+  ),
   'closed-connection-keeps-its-take': replace(
     () => import('../../../../lib/server/service/queues/parked-takes.ts'),
     {

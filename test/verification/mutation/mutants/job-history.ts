@@ -1,9 +1,9 @@
 import { patch, replace } from '../inject.ts';
 
-const completionModule = () => import('../../../../lib/kv/queues/completion.ts');
-const retentionModule = () => import('../../../../lib/kv/queues/completed-retention.ts');
-const listingModule = () => import('../../../../lib/kv/queues/listing.ts');
-const runEndModule = () => import('../../../../lib/kv/queues/run-end.ts');
+const completionModule = () => import('../../../../lib/kv/queues/completed/completion.ts');
+const retentionModule = () => import('../../../../lib/kv/queues/completed/completed-retention.ts');
+const listingModule = () => import('../../../../lib/kv/queues/listing/listing.ts');
+const runEndModule = () => import('../../../../lib/kv/queues/settle/run-end.ts');
 
 /** Bugs in completed jobs, results, progress and pages, which the model of queues finds. */
 export const JOB_HISTORY = {

@@ -1,11 +1,11 @@
 import { patch, replace } from '../inject.ts';
 
-const publishModule = () => import('../../../../lib/kv/queues/publish.ts');
-const replacementModule = () => import('../../../../lib/kv/queues/replacement.ts');
-const repetitionModule = () => import('../../../../lib/kv/queues/repetition.ts');
-const interruptionsModule = () => import('../../../../lib/kv/queues/interruptions.ts');
-const takeModule = () => import('../../../../lib/kv/queues/take.ts');
-const retentionModule = () => import('../../../../lib/kv/queues/retention.ts');
+const publishModule = () => import('../../../../lib/kv/queues/publish/publish.ts');
+const replacementModule = () => import('../../../../lib/kv/queues/publish/replacement.ts');
+const repetitionModule = () => import('../../../../lib/kv/queues/repeat/repetition.ts');
+const interruptionsModule = () => import('../../../../lib/kv/queues/settle/interruptions.ts');
+const takeModule = () => import('../../../../lib/kv/queues/take/take.ts');
+const retentionModule = () => import('../../../../lib/kv/queues/dead-letters/retention.ts');
 
 /** Bugs in keys, repetition, retention and the rule for crashes, which the model of queues finds. */
 export const JOB_KEYS = {
@@ -32,7 +32,7 @@ export const JOB_KEYS = {
       setSuccessor(queues, queue, id, value, patch(options, { readyAt: 0 })),
   }),
   'superseded-dead-letter-runs-again': replace(
-    () => import('../../../../lib/kv/queues/retry-dead.ts'),
+    () => import('../../../../lib/kv/queues/dead-letters/retry-dead.ts'),
     {
       retryDead: (retryDead, database, command) => {
         const { keys } = database.queues;
@@ -84,10 +84,13 @@ export const JOB_KEYS = {
       return verdict.kind === 'delay' ? { kind: 'return' as const } : verdict;
     },
   }),
-  'new-suspect-clears-no-strikes': replace(() => import('../../../../lib/kv/queues/crashes.ts'), {
-    countCrash: (countCrash, counters, ...rest) =>
-      countCrash(patch(counters, { suspects: 0 }), ...rest),
-  }),
+  'new-suspect-clears-no-strikes': replace(
+    () => import('../../../../lib/kv/queues/settle/crashes.ts'),
+    {
+      countCrash: (countCrash, counters, ...rest) =>
+        countCrash(patch(counters, { suspects: 0 }), ...rest),
+    },
+  ),
   'shutdowns-are-not-counted': replace(interruptionsModule, {
     handleLeaseEnd: (handleLeaseEnd, database, queue, job, end) => {
       const verdict = handleLeaseEnd(database, queue, job, end);
@@ -96,11 +99,11 @@ export const JOB_KEYS = {
     },
   }),
   'shutdowns-send-a-job-to-the-back': replace(
-    () => import('../../../../lib/kv/queues/kept-place.ts'),
+    () => import('../../../../lib/kv/queues/settle/kept-place.ts'),
     { keepPlace: () => {} },
   ),
   'interruption-counts-no-delivery': replace(
-    () => import('../../../../lib/kv/queues/current-run.ts'),
+    () => import('../../../../lib/kv/queues/settle/current-run.ts'),
     {
       refundAttempts: (_refund, _database, job, count) => {
         job.attempts -= count;

@@ -251,23 +251,23 @@ export const DATABASE = {
       guardInstalls: (_, stateMachine) => stateMachine,
     },
   ),
-  'applied-index-one-entry-behind': replace(() => import('../../../../lib/kv/tables/meta.ts'), {
+  'applied-index-one-entry-behind': replace(() => import('../../../../lib/kv/apply/meta.ts'), {
     writeMeta: (real, table, meta) => {
       const { index, term } = meta.applied;
       real(table, { ...meta, applied: { index: index - 1, term } });
     },
   }),
-  'wall-clock-in-the-database': replace(() => import('../../../../lib/kv/expiry.ts'), {
+  'wall-clock-in-the-database': replace(() => import('../../../../lib/kv/apply/expiry.ts'), {
     advanceLogTime: (real, expiring, ms) => real(expiring, ms + (Date.now() % 7)),
   }),
-  'writes-do-not-renew-session': replace(() => import('../../../../lib/kv/expiry.ts'), {
+  'writes-do-not-renew-session': replace(() => import('../../../../lib/kv/apply/expiry.ts'), {
     renewSession: () => {},
   }),
   'log-time-counted-twice': replace(() => import('../../../../lib/raft/log-clock.ts'), {
     trackLeaderClock: () => {},
   }),
   'cached-replies-lost-after-batch': replace(
-    () => import('../../../../lib/kv/tables/reply-cache.ts'),
+    () => import('../../../../lib/kv/sessions/reply-cache.ts'),
     {
       ReplyCache: (ReplyCache) =>
         class extends ReplyCache {
@@ -278,7 +278,7 @@ export const DATABASE = {
     },
   ),
   'acknowledged-writes-applied-again': replace(
-    () => import('../../../../lib/kv/tables/reply-cache.ts'),
+    () => import('../../../../lib/kv/sessions/reply-cache.ts'),
     {
       ReplyCache: (ReplyCache) =>
         class extends ReplyCache {
@@ -289,7 +289,7 @@ export const DATABASE = {
     },
   ),
   'key-deleted-with-its-previous-lease': replace(
-    () => import('../../../../lib/kv/tables/leases.ts'),
+    () => import('../../../../lib/kv/locks/leases.ts'),
     {
       LeaseTable: (LeaseTable) =>
         class extends LeaseTable {

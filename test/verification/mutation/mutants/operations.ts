@@ -1,5 +1,5 @@
 import type { ByteSlice } from '../../../../lib/kv/engine/byte-slice.ts';
-import { expiringAt, type Lifetime } from '../../../../lib/kv/tables/lifetime.ts';
+import { expiringAt, type Lifetime } from '../../../../lib/kv/keys/lifetime.ts';
 import type { Key } from '../../../../lib/protocol/client/operations.ts';
 import type { Raw } from '../../../../lib/protocol/msgpack/raw.ts';
 import { CLOCK_STEP_MS } from '../../../../lib/raft/log-clock.ts';
@@ -7,7 +7,7 @@ import { replace } from '../inject.ts';
 
 /** Bugs in counters, per-key TTLs and the marks of log entry boundaries. */
 export const KV_OPERATIONS = {
-  'overwrite-keeps-ttl': replace(() => import('../../../../lib/kv/state.ts'), {
+  'overwrite-keeps-ttl': replace(() => import('../../../../lib/kv/keys/state.ts'), {
     KvState: (KvState) =>
       class extends KvState {
         override putSlice(key: ByteSlice, value: ByteSlice, lifetime?: Lifetime | 'keep'): number {
@@ -16,7 +16,7 @@ export const KV_OPERATIONS = {
         }
       },
   }),
-  'increment-clears-ttl': replace(() => import('../../../../lib/kv/state.ts'), {
+  'increment-clears-ttl': replace(() => import('../../../../lib/kv/keys/state.ts'), {
     KvState: (KvState) =>
       class extends KvState {
         override put(key: Key, value: Raw, lifetime: Lifetime | 'keep'): void {
@@ -34,30 +34,27 @@ export const KV_OPERATIONS = {
       return result;
     },
   }),
-  'failed-txn-is-partly-applied': replace(() => import('../../../../lib/kv/key-steps.ts'), {
+  'failed-txn-is-partly-applied': replace(() => import('../../../../lib/kv/keys/key-steps.ts'), {
     findStepError: () => null,
   }),
-  'dry-run-ignores-a-step': replace(() => import('../../../../lib/kv/key-steps.ts'), {
+  'dry-run-ignores-a-step': replace(() => import('../../../../lib/kv/keys/key-steps.ts'), {
     findStepError: (real, database, steps) =>
       real(
         database,
         steps.filter(({ op }) => op !== 'put'),
       ),
   }),
-  'entry-boundaries-not-recorded': replace(
-    () => import('../../../../lib/kv/tables/change-log.ts'),
-    {
-      ChangeLog: (ChangeLog) =>
-        class extends ChangeLog {
-          override add(
-            rev: number,
-            key: ByteSlice,
-            value: ByteSlice | null,
-            lifetime?: Lifetime,
-          ): void {
-            super.add(rev, key, value, lifetime, false);
-          }
-        },
-    },
-  ),
+  'entry-boundaries-not-recorded': replace(() => import('../../../../lib/kv/keys/change-log.ts'), {
+    ChangeLog: (ChangeLog) =>
+      class extends ChangeLog {
+        override add(
+          rev: number,
+          key: ByteSlice,
+          value: ByteSlice | null,
+          lifetime?: Lifetime,
+        ): void {
+          super.add(rev, key, value, lifetime, false);
+        }
+      },
+  }),
 };

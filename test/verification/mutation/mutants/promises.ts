@@ -34,7 +34,7 @@ export const QUEUE_PROMISES = {
     },
   ),
   'publish-overtakes-the-one-it-follows': replace(
-    () => import('../../../../lib/kv/tables/sessions.ts'),
+    () => import('../../../../lib/kv/sessions/sessions.ts'),
     { hasSucceeded: () => true },
   ),
   'calls-for-a-key-do-not-wait': replace(

@@ -1,6 +1,6 @@
 import { patch, replace } from '../inject.ts';
 
-const limitsModule = () => import('../../../../lib/kv/queues/limits.ts');
+const limitsModule = () => import('../../../../lib/kv/queues/take/limits.ts');
 const takesModule = () => import('../../../../lib/server/service/queues/limited-takes.ts');
 
 /** Bugs in `rateLimit`, `maxRunning` and `promote`, which the model of queues finds. */
@@ -25,7 +25,7 @@ export const QUEUE_LIMITS = {
   }),
   'info-hides-the-reached-limit': replace(limitsModule, { describeReachedLimit: () => ({}) }),
   'promote-handles-only-its-first-id': replace(
-    () => import('../../../../lib/kv/queues/promotion.ts'),
+    () => import('../../../../lib/kv/queues/publish/promotion.ts'),
     {
       promoteJobs: (promoteJobs, database, command) =>
         promoteJobs(database, patch(command, { ids: command.ids.slice(0, 1) })),

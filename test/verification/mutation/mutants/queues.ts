@@ -1,8 +1,8 @@
 import type { Table } from '../../../../lib/kv/engine/store.ts';
-import type { ListRow } from '../../../../lib/kv/queues/list-rows.ts';
-import type { IdRange } from '../../../../lib/kv/queues/once-keys.ts';
 import type { Queue } from '../../../../lib/kv/queues/queue.ts';
-import { ROW_KINDS } from '../../../../lib/kv/queues/rows.ts';
+import type { ListRow } from '../../../../lib/kv/queues/tables/list-rows.ts';
+import type { IdRange } from '../../../../lib/kv/queues/tables/once-keys.ts';
+import { ROW_KINDS } from '../../../../lib/kv/queues/tables/rows.ts';
 import type { Bookkeeping } from '../../../../lib/machine/replicated.ts';
 import { patch, replace } from '../inject.ts';
 
@@ -10,16 +10,22 @@ const HOUR_MS = 3_600_000;
 
 /** Bugs in work queues: in the database, in the parked takes of a node, and in the client library. */
 export const QUEUES = {
-  'take-ignores-its-serial': replace(() => import('../../../../lib/kv/queues/take.ts'), {
+  'take-ignores-its-serial': replace(() => import('../../../../lib/kv/queues/take/take.ts'), {
     take: (take, database, command, id) => take(database, patch(command, { serial: null }), id),
   }),
-  'jobs-stay-with-an-ended-lease': replace(() => import('../../../../lib/kv/queues/cleanup.ts'), {
-    onLeaseEnded: () => {},
-  }),
-  'expired-lease-costs-no-attempt': replace(() => import('../../../../lib/kv/queues/settle.ts'), {
-    returnClaim: (returnClaim, queues, claim) => returnClaim(queues, claim, 'unused'),
-  }),
-  'ack-ignores-the-claim': replace(() => import('../../../../lib/kv/queues/settle.ts'), {
+  'jobs-stay-with-an-ended-lease': replace(
+    () => import('../../../../lib/kv/queues/cleanup/cleanup.ts'),
+    {
+      onLeaseEnded: () => {},
+    },
+  ),
+  'expired-lease-costs-no-attempt': replace(
+    () => import('../../../../lib/kv/queues/settle/settle.ts'),
+    {
+      returnClaim: (returnClaim, queues, claim) => returnClaim(queues, claim, 'unused'),
+    },
+  ),
+  'ack-ignores-the-claim': replace(() => import('../../../../lib/kv/queues/settle/settle.ts'), {
     acknowledge: (acknowledge, database, command) => {
       const { catalog, claims } = database.queues;
       const holder = claims
@@ -32,14 +38,17 @@ export const QUEUES = {
     () => import('../../../../lib/kv/queues/dry-run.ts'),
     { findQueueStepError: () => null },
   ),
-  'publish-ignores-once': replace(() => import('../../../../lib/kv/queues/publish.ts'), {
+  'publish-ignores-once': replace(() => import('../../../../lib/kv/queues/publish/publish.ts'), {
     publish: (publish, database, command) => publish(database, patch(command, { once: null })),
   }),
-  'publish-ignores-its-delay': replace(() => import('../../../../lib/kv/queues/publish.ts'), {
-    publish: (publish, database, command) => publish(database, patch(command, { delay: null })),
-  }),
+  'publish-ignores-its-delay': replace(
+    () => import('../../../../lib/kv/queues/publish/publish.ts'),
+    {
+      publish: (publish, database, command) => publish(database, patch(command, { delay: null })),
+    },
+  ),
   'queue-counts-are-flushed-only-once': replace(
-    () => import('../../../../lib/kv/queues/catalog.ts'),
+    () => import('../../../../lib/kv/queues/tables/catalog.ts'),
     {
       QueueCatalog: (QueueCatalog) =>
         class extends QueueCatalog {
@@ -121,10 +130,10 @@ export const QUEUE_OPERATIONS = {
         },
       }),
   }),
-  'release-drops-its-reason': replace(() => import('../../../../lib/kv/queues/settle.ts'), {
+  'release-drops-its-reason': replace(() => import('../../../../lib/kv/queues/settle/settle.ts'), {
     release: (release, database, command) => release(database, patch(command, { reason: null })),
   }),
-  'revoke-ignores-unused': replace(() => import('../../../../lib/kv/queues/cleanup.ts'), {
+  'revoke-ignores-unused': replace(() => import('../../../../lib/kv/queues/cleanup/cleanup.ts'), {
     onLeaseEnded: (onLeaseEnded, queues, lease, end) =>
       onLeaseEnded(queues, lease, end === 'unused' ? 'revoked' : end),
   }),
@@ -138,16 +147,19 @@ export const QUEUE_OPERATIONS = {
       },
     },
   ),
-  'list-skips-its-first-name': replace(() => import('../../../../lib/kv/queues/catalog.ts'), {
-    QueueCatalog: (QueueCatalog) =>
-      class extends QueueCatalog {
-        override list(from: string, limit: number): readonly Queue[] {
-          return super.list(`${from}\0`, limit);
-        }
-      },
-  }),
+  'list-skips-its-first-name': replace(
+    () => import('../../../../lib/kv/queues/tables/catalog.ts'),
+    {
+      QueueCatalog: (QueueCatalog) =>
+        class extends QueueCatalog {
+          override list(from: string, limit: number): readonly Queue[] {
+            return super.list(`${from}\0`, limit);
+          }
+        },
+    },
+  ),
   'age-includes-jobs-that-were-taken': replace(
-    () => import('../../../../lib/kv/queues/job-lists.ts'),
+    () => import('../../../../lib/kv/queues/tables/job-lists.ts'),
     {
       JobLists: (JobLists) =>
         class extends JobLists {
@@ -164,7 +176,7 @@ export const QUEUE_OPERATIONS = {
 /** Bugs that show only after hours or days, some of them only if a node restarts in between. */
 export const EXPIRY = {
   'once-key-expires-after-an-hour': replace(
-    () => import('../../../../lib/kv/queues/once-keys.ts'),
+    () => import('../../../../lib/kv/queues/tables/once-keys.ts'),
     {
       OnceKeys: (OnceKeys) =>
         class extends OnceKeys {
@@ -181,7 +193,7 @@ export const EXPIRY = {
     },
   ),
   'once-key-never-expires-after-a-restart': replace(
-    () => import('../../../../lib/kv/queues/once-keys.ts'),
+    () => import('../../../../lib/kv/queues/tables/once-keys.ts'),
     {
       OnceKeys: (OnceKeys) =>
         class extends OnceKeys {
@@ -193,7 +205,7 @@ export const EXPIRY = {
     },
   ),
   'delayed-job-is-never-due-after-a-restart': replace(
-    () => import('../../../../lib/kv/queues/catalog.ts'),
+    () => import('../../../../lib/kv/queues/tables/catalog.ts'),
     {
       QueueCatalog: (QueueCatalog) =>
         class extends QueueCatalog {
@@ -204,13 +216,13 @@ export const EXPIRY = {
         },
     },
   ),
-  'backoff-does-not-double': replace(() => import('../../../../lib/kv/queues/settle.ts'), {
+  'backoff-does-not-double': replace(() => import('../../../../lib/kv/queues/settle/settle.ts'), {
     release: (release, database, command) => {
       const { backoff = null } = database.queues.catalog.find(command.queue) ?? {};
       return release(database, patch(command, { delay: command.delay ?? backoff }));
     },
   }),
-  'backoff-has-no-limit': replace(() => import('../../../../lib/kv/queues/settle.ts'), {
+  'backoff-has-no-limit': replace(() => import('../../../../lib/kv/queues/settle/settle.ts'), {
     release: (release, database, command) => {
       const { catalog, claims } = database.queues;
       const { id = 0, backoff = 0 } = catalog.find(command.queue) ?? {};
@@ -221,13 +233,16 @@ export const EXPIRY = {
       return release(database, isLimited ? patch(command, { delay }) : command);
     },
   }),
-  'ttl-wraps-at-32-bits': replace(() => import('../../../../lib/kv/expiry.ts'), {
+  'ttl-wraps-at-32-bits': replace(() => import('../../../../lib/kv/apply/expiry.ts'), {
     expiryTime: (expiryTime, now, ttlMs) => expiryTime(now, ttlMs >>> 0),
   }),
-  'clock-entry-counts-at-most-an-hour': replace(() => import('../../../../lib/kv/expiry.ts'), {
-    advanceLogTime: (advanceLogTime, database, ms) =>
-      advanceLogTime(database, Math.min(ms, HOUR_MS)),
-  }),
+  'clock-entry-counts-at-most-an-hour': replace(
+    () => import('../../../../lib/kv/apply/expiry.ts'),
+    {
+      advanceLogTime: (advanceLogTime, database, ms) =>
+        advanceLogTime(database, Math.min(ms, HOUR_MS)),
+    },
+  ),
   'idempotency-key-expires-with-any-session': replace(
     () => import('../../../../lib/machine/deduplication.ts'),
     {

@@ -3,31 +3,37 @@ import { patch, replace } from '../inject.ts';
 /** Bugs that leave stored data uncounted, or keep a client from freeing it. */
 export const STORED_BYTES = {
   'reasons-are-not-counted-after-a-restart': replace(
-    () => import('../../../../lib/kv/queues/list-rows.ts'),
+    () => import('../../../../lib/kv/queues/tables/list-rows.ts'),
     { countReasonBytes: () => 0 },
   ),
-  'cached-replies-are-not-counted': replace(() => import('../../../../lib/kv/tables/sessions.ts'), {
-    SessionTable: (SessionTable) =>
-      class extends SessionTable {
-        override get storedBytes(): number {
-          return 0;
-        }
-      },
-  }),
-  'successors-are-not-counted': replace(() => import('../../../../lib/kv/queues/job-keys.ts'), {
-    JobKeys: (JobKeys) =>
-      class extends JobKeys {
-        override update(...args: Parameters<typeof JobKeys.prototype.update>) {
-          const [queue, , , changes] = args;
-          const { keyBytes } = queue;
-          const entry = super.update(...args);
-          if ('successor' in changes) queue.keyBytes = keyBytes;
-          return entry;
-        }
-      },
-  }),
+  'cached-replies-are-not-counted': replace(
+    () => import('../../../../lib/kv/sessions/sessions.ts'),
+    {
+      SessionTable: (SessionTable) =>
+        class extends SessionTable {
+          override get storedBytes(): number {
+            return 0;
+          }
+        },
+    },
+  ),
+  'successors-are-not-counted': replace(
+    () => import('../../../../lib/kv/queues/tables/job-keys.ts'),
+    {
+      JobKeys: (JobKeys) =>
+        class extends JobKeys {
+          override update(...args: Parameters<typeof JobKeys.prototype.update>) {
+            const [queue, , , changes] = args;
+            const { keyBytes } = queue;
+            const entry = super.update(...args);
+            if ('successor' in changes) queue.keyBytes = keyBytes;
+            return entry;
+          }
+        },
+    },
+  ),
   'deleted-queue-keeps-its-once-keys': replace(
-    () => import('../../../../lib/kv/queues/once-keys.ts'),
+    () => import('../../../../lib/kv/queues/tables/once-keys.ts'),
     {
       OnceKeys: (OnceKeys) =>
         class extends OnceKeys {
@@ -42,7 +48,7 @@ export const STORED_BYTES = {
 /** Bugs in the leader's decision at the quota. */
 export const ADMISSION = {
   'freed-jobs-do-not-offset-growth': replace(
-    () => import('../../../../lib/kv/queues/catalog-fork.ts'),
+    () => import('../../../../lib/kv/queues/tables/catalog-fork.ts'),
     {
       CatalogFork: (CatalogFork) =>
         class extends CatalogFork {
@@ -77,7 +83,7 @@ export const SPARED_ATTEMPTS = {
     { findSpaceError: () => null },
   ),
   'delayed-unused-job-uses-an-attempt': replace(
-    () => import('../../../../lib/kv/queues/settle.ts'),
+    () => import('../../../../lib/kv/queues/settle/settle.ts'),
     {
       release: (release, database, command) =>
         release(database, command.delay ? patch(command, { as: 'retry' }) : command),

@@ -58,7 +58,7 @@ export const SPACE = {
         },
     },
   ),
-  'full-disk-rejects-deletes': replace(() => import('../../../../lib/kv/growth.ts'), {
+  'full-disk-rejects-deletes': replace(() => import('../../../../lib/kv/space/growth.ts'), {
     mayGrowDatabase: () => true,
   }),
 };

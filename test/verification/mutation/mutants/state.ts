@@ -16,7 +16,7 @@ export const LARGE_NUMBERS = {
     },
   ),
   'history-block-has-a-32-bit-revision': replace(
-    () => import('../../../../lib/kv/tables/change-log.ts'),
+    () => import('../../../../lib/kv/keys/change-log.ts'),
     {
       ChangeLog: (ChangeLog) =>
         class extends ChangeLog {
@@ -32,15 +32,18 @@ export const LARGE_NUMBERS = {
 
 /** Bugs that leave a change only in memory, until the next change of the same row. */
 export const UNSTORED_CHANGES = {
-  'paused-queue-is-not-stored': replace(() => import('../../../../lib/kv/queues/catalog.ts'), {
-    QueueCatalog: (QueueCatalog) =>
-      class extends QueueCatalog {
-        override touch(queue: Queue): void {
-          if (queue.paused && this.find(queue.name)) this.addBytes(queue, 'onceBytes', 0);
-          else super.touch(queue);
-        }
-      },
-  }),
+  'paused-queue-is-not-stored': replace(
+    () => import('../../../../lib/kv/queues/tables/catalog.ts'),
+    {
+      QueueCatalog: (QueueCatalog) =>
+        class extends QueueCatalog {
+          override touch(queue: Queue): void {
+            if (queue.paused && this.find(queue.name)) this.addBytes(queue, 'onceBytes', 0);
+            else super.touch(queue);
+          }
+        },
+    },
+  ),
   'renewal-of-a-session-is-not-stored': replace(() => import('../../../../lib/kv/writes.ts'), {
     executeWrite: (real, database, command, id) => {
       const result = real(database, command, id);

@@ -1,0 +1,139 @@
+import { outlineSteps } from '../../protocol/client/command.ts';
+import { findOperation } from '../../protocol/client/operations.ts';
+import type { Request } from '../../protocol/client/request.ts';
+import { readString } from '../../protocol/msgpack/scan.ts';
+import { CLOCK_STEP_MS } from '../../raft/log-clock.ts';
+import type { LogTime } from '../../storage/state-machine.ts';
+import type { KvState } from '../keys/state.ts';
+import { LEASE_KEYS_MAX } from '../locks/leases.ts';
+import { advanceQueues, onLeaseEnded } from '../queues/cleanup/cleanup.ts';
+import type { QueueStore } from '../queues/store.ts';
+import type { KvSession, SessionTable } from '../sessions/sessions.ts';
+import type { Digests } from './digests.ts';
+import type { ExpiryIndex } from './expiry-index.ts';
+
+/** The replicated state that log entries are applied to: keys, sessions, leases, queues and log time. */
+export type KvDatabase = LogTime & {
+  readonly deadlines: ExpiryIndex;
+  readonly sessions: SessionTable;
+  readonly state: KvState;
+  readonly queues: QueueStore;
+  /** Log time in ms. */
+  now: number;
+  /** The number of clock entries applied since the database was opened. */
+  entries: number;
+  /** Returns the real time in ms since log time last advanced. Only reads may use it. */
+  lagMs: () => number;
+  /** The cluster ID, or 0 before one is assigned. */
+  clusterId: number;
+  /**
+   * The cluster version at the last applied entry, or null below version 4 (applied-version.ts).
+   */
+  appliedVersion: number | null;
+  readonly digests: Digests;
+};
+
+/**
+ * Returns the expiry time for a TTL that starts now. Log time can lag by almost CLOCK_STEP_MS, so
+ * that is added to ensure that nothing expires early.
+ */
+export function expiryTime(now: number, ttlMs: number): number {
+  return now + ttlMs + CLOCK_STEP_MS;
+}
+
+/**
+ * Returns how much of a TTL is left. An idle cluster advances log time as rarely as once a minute,
+ * so the time since then counts too. The margin of `expiryTime` does not.
+ */
+export function remainingMs({ now, lagMs }: KvDatabase, expiresAt: number): number {
+  return remainingAt(now + lagMs(), expiresAt);
+}
+
+/** Returns how much of a TTL is left at the log time `now`. Unlike `remainingMs`, a write may use it. */
+export function remainingAt(now: number, expiresAt: number): number {
+  return Math.max(0, Math.floor(expiresAt - CLOCK_STEP_MS - now));
+}
+
+/** Returns whether a write starts or renews a TTL, so that log time must be current before it. */
+export function isTimed(request: Request): boolean {
+  if (request.session !== null || renewsTtl(request) || request.args.has('ttl')) return true;
+  return outlineSteps(request).some((step) => step.hasTtl || renewsTtl(step));
+}
+
+function renewsTtl({ op }: { readonly op: string }): boolean {
+  return findOperation(op, true)?.renewsTtl ?? false;
+}
+
+/** Returns whether a read reports `remaining`, as any read of leases does, and may wait for the leader. */
+export function readsClock({ op, args }: Request): boolean {
+  if (findOperation(op, true)?.touches !== 'leases' && !args.has('withTtl')) return false;
+  const mode = args.get('read');
+  return mode === undefined || readString(mode) !== 'stale';
+}
+
+/** Returns the earliest log time at which something may expire, or null if nothing can. */
+export function nextExpiry({ deadlines, state, queues, now }: KvDatabase): number | null {
+  return earlier(earlier(deadlines.nextExpiry, state.keyDeadlines.next), queues.nextDeadline(now));
+}
+
+/** Makes `nextExpiry` pass over the former expiry times of renewed sessions and leases. */
+export function skipRenewed({ deadlines, sessions, state }: KvDatabase): void {
+  deadlines.skipRenewed(({ kind, id }) =>
+    kind === 'session' ? sessions.findExpiry(id) : state.leases.find(id)?.expiresAt,
+  );
+}
+
+function earlier(first: number | null, second: number | null): number | null {
+  return first === null || second === null ? (first ?? second) : Math.min(first, second);
+}
+
+/** Restarts the TTL of a session. */
+export function renewSession(session: KvSession, now: number): void {
+  session.expiresAt = expiryTime(now, session.ttlMs);
+}
+
+/**
+ * Limits the sessions, leases and keys that one clock entry expires. A lease is never split.
+ */
+const MAX_EXPIRED_PER_ENTRY = LEASE_KEYS_MAX;
+
+/**
+ * Advances log time and expires the sessions, leases and keys that are due. The work is limited,
+ * because a mass expiry would block the event loop on every node. If any are left, the leader
+ * immediately appends another clock entry.
+ */
+export function advanceLogTime(database: KvDatabase, ms: number): void {
+  database.now += ms;
+  database.entries += 1;
+  const { now, deadlines, sessions, state } = database;
+  let budget = MAX_EXPIRED_PER_ENTRY;
+  for (const { kind, id } of deadlines.due(now, MAX_EXPIRED_PER_ENTRY)) {
+    if (budget <= 0) break;
+    budget -= 1;
+    if (kind === 'session') expireSession(sessions, id, now);
+    else budget -= expireLease(database, id);
+  }
+  if (budget > 0) state.expireKeys(now, budget);
+  advanceQueues(database);
+}
+
+function expireSession(sessions: SessionTable, id: number, now: number): void {
+  const session = sessions.find(id);
+  if (!session) return;
+  if (session.expiresAt > now) sessions.reschedule(session);
+  else sessions.remove(session);
+}
+
+/** Expires a lease unless it was renewed, and returns the number of deleted keys. */
+function expireLease(database: KvDatabase, id: number): number {
+  const { state, now } = database;
+  const lease = state.leases.find(id);
+  if (!lease) return 0;
+  if (lease.expiresAt > now) {
+    state.leases.reschedule(lease);
+    return 0;
+  }
+  state.revokeLease(lease);
+  onLeaseEnded(database, id, 'expired');
+  return lease.keys;
+}

@@ -1,0 +1,37 @@
+import { toBounds } from '../../protocol/client/key-bounds.ts';
+import type { ParsedOperation } from '../../protocol/client/operations.ts';
+import type { KvDatabase } from '../apply/expiry.ts';
+import { readMetadata } from '../keys/key-table.ts';
+
+/** The most keys that one read examines. A waiter's predecessor is usually the second. */
+const SCANNED_KEYS_MAX = 256;
+
+type LockTurn = {
+  readonly held: boolean;
+  readonly ahead?: string;
+  readonly more?: true;
+  readonly at: number;
+};
+
+/**
+ * Implements `lock.wait` without its wait (lib/server/service/lock-waits.ts). It searches backward for
+ * an older key, so each waiter finds a different one, and a release wakes only the next waiter.
+ */
+export function readLockTurn(
+  { state }: KvDatabase,
+  { prefix, key, rev, to }: ParsedOperation<'lock.wait'>,
+): LockTurn {
+  const { values, rev: at } = state;
+  const own = values.metadataOf(key.bytes);
+  if (own?.rev !== rev) return { held: false, at };
+  const [first, end] = toBounds({ from: null, to, prefix: prefix.text });
+  let scanned = 0;
+  let ahead: string | undefined;
+  const isComplete = values.scan([first, end, 'descending'], ({ key: other, value }) => {
+    const { created } = readMetadata(value.bytes, value.start);
+    if (created < own.created) ahead = other.toBuffer().toString('utf8');
+    return ahead === undefined && ++scanned < SCANNED_KEYS_MAX;
+  });
+  if (ahead !== undefined) return { held: false, ahead, at };
+  return isComplete ? { held: true, at } : { held: false, more: true, at };
+}

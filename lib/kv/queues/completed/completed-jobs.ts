@@ -1,0 +1,145 @@
+import type { Row } from '../../engine/store.ts';
+import { readU48BE } from '../../engine/u48.ts';
+import type { Job } from '../job.ts';
+import type { Queue } from '../queue.ts';
+import type { JobValues } from '../tables/job-values.ts';
+import { type Locations, readOwner } from '../tables/locations.ts';
+import { fieldOffset, ROW_KINDS, rowKey, rowRange, type SummedTable } from '../tables/rows.ts';
+import {
+  type CompletedJob,
+  type CompletedRow,
+  countCompleted,
+  decodeCompletedRow,
+  encodeCompletedRow,
+  measureCompleted,
+  measureEncoded,
+  type RunTimes,
+} from './completed-rows.ts';
+
+/** Four such rows fill a page of LMDB. A job with a larger result has a row of its own. */
+const SHARED_ROW_BYTES_MAX = 960;
+/** Reading this much of a row costs about as much as removing one job. */
+const BYTES_PER_JOB = 4096;
+
+export type FoundCompleted = { readonly completed: CompletedJob; readonly row: CompletedRow };
+
+/**
+ * The completed jobs, in the order of their acknowledgements. These methods also update the counts of the queue.
+ *
+ *     completed    u48 completedList    u48 row number    ─►  the jobs (completed-rows.ts)
+ */
+export class CompletedJobs {
+  readonly #table: SummedTable;
+  readonly #locations: Locations;
+  readonly #values: JobValues;
+
+  constructor(table: SummedTable, locations: Locations, values: JobValues) {
+    this.#table = table;
+    this.#locations = locations;
+    this.#values = values;
+  }
+
+  add(queue: Queue, times: RunTimes, jobs: readonly CompletedJob[]): void {
+    let [start, rowBytes] = [0, 0];
+    for (const [i, completed] of jobs.entries()) {
+      const bytes = measureEncoded(completed);
+      if (i > start && rowBytes + bytes > SHARED_ROW_BYTES_MAX) {
+        this.#append(queue, times, jobs.slice(start, i));
+        [start, rowBytes] = [i, 0];
+      }
+      completed.ordinal = i - start;
+      rowBytes += bytes;
+    }
+    if (jobs.length > 0) this.#append(queue, times, jobs.slice(start));
+    addToCounts(queue, jobs, 1);
+  }
+
+  find(queue: Queue, id: number): FoundCompleted | null {
+    const key = queue.completed > 0 ? this.#locations.find(id) : null;
+    if (key?.[0] !== ROW_KINDS.completed || readOwner(key) !== queue.completedList) return null;
+    const row = decodeCompletedRow({ key, value: Buffer.from(this.#table.require(key)) });
+    const completed = row.jobs.find(({ job }) => job.id === id);
+    return completed ? { completed, row } : null;
+  }
+
+  findOldest(queue: Queue): CompletedRow | null {
+    if (queue.completed === 0) return null;
+    const range = completedRange(queue);
+    // The rows have consecutive numbers unless jobs were removed by ID, and a scan costs far more.
+    const head = this.#table.get(range[0]);
+    const [row] = head
+      ? [{ key: range[0], value: Buffer.from(head) }]
+      : this.#table.firstRows(range, 1);
+    return row ? decodeCompletedRow(row) : null;
+  }
+
+  /** Removes the first `count` jobs of the oldest row, with their values. */
+  shift(queue: Queue, row: CompletedRow, count: number): void {
+    this.#shrink(queue, row, row.jobs.slice(0, count), row.jobs.slice(count));
+    queue.firstCompletedRow =
+      readU48BE(row.key, fieldOffset(1)) + (count === row.jobs.length ? 1 : 0);
+  }
+
+  /** Removes a job with its value, and returns it. Returns null if it is not a completed job of the queue. */
+  remove(queue: Queue, id: number): Job | null {
+    const found = this.find(queue, id);
+    if (found === null) return null;
+    const { completed, row } = found;
+    this.#shrink(
+      queue,
+      row,
+      [completed],
+      row.jobs.filter((other) => other !== completed),
+    );
+    return completed.job;
+  }
+
+  /** Removes jobs from a list that no queue uses any more, and returns the part of `budget` that it used. */
+  removeAbandoned(list: number, budget: number): number {
+    const weigh = ({ value }: Row): number => estimateWork(countCompleted(value), value.length);
+    const rows = this.#table.firstRows(rowRange('completed', list), budget, weigh);
+    for (const row of rows.map(decodeCompletedRow)) this.#shrink(null, row, row.jobs, []);
+    return rows.reduce((sum, row) => sum + weigh(row), 0);
+  }
+
+  #append(queue: Queue, { startedAt, completedAt }: RunTimes, jobs: readonly CompletedJob[]): void {
+    queue.lastCompletedRow += 1;
+    const key = rowKey('completed', [queue.completedList, queue.lastCompletedRow]);
+    this.#table.put(key, encodeCompletedRow({ key, startedAt, completedAt, jobs }));
+    this.#locations.updateClaim(key, [], toJobs(jobs));
+  }
+
+  #shrink(
+    queue: Queue | null,
+    row: CompletedRow,
+    removed: readonly CompletedJob[],
+    kept: readonly CompletedJob[],
+  ): void {
+    if (kept.length === 0) this.#table.remove(row.key);
+    else this.#table.put(row.key, encodeCompletedRow({ ...row, jobs: kept }));
+    this.#locations.updateClaim(row.key, toJobs(row.jobs), toJobs(kept));
+    this.#values.remove(toJobs(removed));
+    if (queue === null) return;
+    addToCounts(queue, removed, -1);
+    queue.completedExcess = Math.max(0, queue.completedExcess - removed.length);
+  }
+}
+
+export function completedRange(queue: Queue): readonly [from: Buffer, to: Buffer] {
+  const { completedList: list, firstCompletedRow: first, lastCompletedRow: last } = queue;
+  return [rowKey('completed', [list, first]), rowKey('completed', [list, last + 1])];
+}
+
+/** Returns the cost of handling a row in jobs. Large results count extra, because they are read with it. */
+export function estimateWork(jobs: number, rowBytes: number): number {
+  return jobs + Math.floor(rowBytes / BYTES_PER_JOB);
+}
+
+function toJobs(completed: readonly CompletedJob[]): readonly Job[] {
+  return completed.map(({ job }) => job);
+}
+
+function addToCounts(queue: Queue, jobs: readonly CompletedJob[], sign: 1 | -1): void {
+  queue.completed += sign * jobs.length;
+  for (const completed of jobs) queue.completedBytes += sign * measureCompleted(completed);
+}

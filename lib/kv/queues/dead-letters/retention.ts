@@ -1,0 +1,81 @@
+/** Removes the dead letters that exceed a queue's `keepDead`, the oldest first. */
+import type { KeepDead } from '../../../protocol/client/queue-operations.ts';
+import type { Queue } from '../queue.ts';
+import { type QueueDatabase, type QueueStore, readWallTime } from '../store.ts';
+import type { ListRow } from '../tables/list-rows.ts';
+
+/** A deadline that has always passed, so that the next clock entry continues the work. */
+export const AT_ONCE = 1;
+/** Trimming may examine this many jobs beyond the new ones, because it has to skip some, or they are smaller. */
+export const TRIM_SLACK = 64;
+
+export function setKeepDead(database: QueueDatabase, queue: Queue, { count, age }: KeepDead): void {
+  if (queue.keepAge === 0) queue.keepAgeSince = readWallTime(database);
+  queue.keepCount = count === null ? 0 : count + 1;
+  queue.keepAge = age === null ? 0 : age + 1;
+  setDeadline(database.queues, queue, 0);
+}
+
+/** Returns the setting as a field of a reply, which is omitted while nothing is limited. */
+export function describeKeepDead({ keepCount, keepAge }: Queue): {
+  readonly keepDead?: { readonly count?: number; readonly age?: number };
+} {
+  return keepCount + keepAge === 0 ? {} : { keepDead: describeRetention(keepCount, keepAge) };
+}
+
+/** Converts the stored limits of `keepDead` or `keepCompleted`. */
+export function describeRetention(
+  count: number,
+  age: number,
+): { readonly count?: number; readonly age?: number } {
+  return { ...(count > 0 && { count: count - 1 }), ...(age > 0 && { age: age - 1 }) };
+}
+
+/**
+ * Examines up to `budget` dead letters, and returns their number. It sets a deadline for the rest of
+ * the work. The caller must touch the queue.
+ */
+export function trimDeadLetters(database: QueueDatabase, queue: Queue, budget: number): number {
+  if (queue.keepCount + queue.keepAge === 0) return 0;
+  const [{ queues }, wallMs] = [database, Math.max(AT_ONCE, readWallTime(database))];
+  let [used, deadline] = [0, AT_ONCE];
+  // The pages grow, because most calls remove one dead letter or none.
+  for (let pageSize = 2; deadline === AT_ONCE && used < budget; pageSize *= 2) {
+    const isUndated = queue.dead > queue.datedDead;
+    const limit = Math.min(pageSize, budget - used);
+    const { lists } = queues;
+    const rows = isUndated
+      ? lists.listDead(queue, queue.undatedFrom, limit)
+      : lists.listOldestDead(queue, limit);
+    if (rows.length === 0) deadline = 0;
+    for (const row of rows) {
+      used += 1;
+      // Those without a time are older, so the others are skipped until they are gone.
+      if (!isUndated || row.run.extras.deathNumber === 0) {
+        const expiresAt = findExpiry(queue, row);
+        if (expiresAt === 0 || expiresAt > wallMs) {
+          deadline = expiresAt;
+          break;
+        }
+        lists.remove(queue, row);
+        queues.discard(queue, [row.run]);
+      }
+      if (isUndated) queue.undatedFrom = row.run.id + 1;
+    }
+  }
+  setDeadline(queues, queue, queue.dead === 0 ? 0 : deadline);
+  return used;
+}
+
+/** Returns the time at which the oldest dead letter must go, or 0 if it may stay. */
+function findExpiry(queue: Queue, { run: { extras } }: ListRow): number {
+  if (queue.keepCount > 0 && queue.dead >= queue.keepCount) return AT_ONCE;
+  if (queue.keepAge === 0) return 0;
+  return Math.max(AT_ONCE, (extras.failedAt || queue.keepAgeSince) + queue.keepAge - 1);
+}
+
+/** Replaces the deadline of a queue. With 0, it has none. */
+export function setDeadline({ wallClock }: QueueStore, queue: Queue, wallAt: number): void {
+  wallClock.move(queue.id, 0, queue.trimAt, wallAt);
+  queue.trimAt = wallAt;
+}

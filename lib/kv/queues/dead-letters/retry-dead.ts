@@ -1,0 +1,105 @@
+import type { ParsedOperation } from '../../../protocol/client/operations.ts';
+import { JOBS_PER_OPERATION_MAX } from '../../../protocol/client/queue-operations.ts';
+import { type Job, setExtras } from '../job.ts';
+import { dueAfter, schedule } from '../publish/scheduling.ts';
+import type { Queue } from '../queue.ts';
+import { OWED_RUNS_MAX } from '../repeat/owed-runs.ts';
+import { runEarly } from '../repeat/repetition.ts';
+import { hasRunDue } from '../repeat/schedule-change.ts';
+import { countDeliveries, refundAttempts } from '../settle/current-run.ts';
+import { clearInterruptions } from '../settle/interruptions.ts';
+import { type QueueDatabase, readWallTime } from '../store.ts';
+import type { KeyEntry } from '../tables/job-keys.ts';
+import type { ListRow } from '../tables/list-rows.ts';
+import { type FoundJob, findKeyHolder } from '../tables/lookup.ts';
+import { rowKey } from '../tables/rows.ts';
+
+/**
+ * Makes dead letters ready again, with all their attempts. Without `ids` it handles one page, and
+ * `next` is the `from` of the next page.
+ */
+export function retryDead(
+  database: QueueDatabase,
+  command: ParsedOperation<'queue.retry'>,
+): { readonly retried: number; readonly next: number | null; readonly superseded?: number } {
+  const { queues } = database;
+  const queue = queues.catalog.find(command.queue);
+  if (queue === null) return { retried: 0, next: null };
+  const ids =
+    command.ids ??
+    queues.lists.listDead(queue, command.from, JOBS_PER_OPERATION_MAX + 1).map(({ run }) => run.id);
+  let [retried, superseded] = [0, 0];
+  for (const id of new Set(ids.slice(0, JOBS_PER_OPERATION_MAX))) {
+    const row = queues.lists.find(queue, rowKey('dead', [queue.lists, id]));
+    if (row === null) continue;
+    if (retry(database, queue, row)) retried += 1;
+    else superseded += 1;
+  }
+  queues.touch(queue);
+  const next = ids[JOBS_PER_OPERATION_MAX] ?? null;
+  return superseded > 0 ? { retried, next, superseded } : { retried, next };
+}
+
+/** Returns false if a later job has had the key, because an older value must not run after a newer one. */
+function retry(database: QueueDatabase, queue: Queue, row: ListRow): boolean {
+  const { queues } = database;
+  const { id, extras } = row.run;
+  const key = extras.hasKey ? queues.keys.read(id).key : null;
+  if (key === null || queues.keys.findId(queue.id, key) === id) {
+    queues.lists.remove(queue, row);
+    const job = { ...row.run };
+    refundAttempts(database, job, job.attempts);
+    clearInterruptions(job);
+    setExtras(job, { failedAt: 0, deathNumber: 0 });
+    schedule(database, queue, job, dueAfter(database, 0));
+    return true;
+  }
+  // A repeating job makes up for its failed run itself.
+  const holder = findKeyHolder(queues, queue, key);
+  const entry = holder && queues.keys.read(holder.job.id);
+  if (!holder || !entry?.repeat) return false;
+  return queues.rules.retryRun(database, queue, row, holder, entry);
+}
+
+/** Replaces a dead letter with another run of its repeating job. Returns false if that is not possible. */
+export function retryRun(
+  database: QueueDatabase,
+  queue: Queue,
+  dead: ListRow,
+  holder: Pick<FoundJob, 'job' | 'row'>,
+  entry: KeyEntry,
+): boolean {
+  if (!canRepeat(dead.run, holder.job, entry)) return false;
+  database.queues.lists.remove(queue, dead);
+  database.queues.discard(queue, [dead.run]);
+  repeatRun(database, queue, dead.run, holder, entry);
+  return true;
+}
+
+/** Returns whether a dead letter is a run of a repeating job, and `job` has room for that run. */
+function canRepeat({ id, extras }: Job, job: Job, { successor, owed }: KeyEntry): boolean {
+  const isOlderCopy = id > job.id && extras.startedAt === 0;
+  const willEnd = successor?.repeat === null;
+  return (extras.tickAt > 0 || isOlderCopy) && !willEnd && owed.length < OWED_RUNS_MAX;
+}
+
+function repeatRun(
+  database: QueueDatabase,
+  queue: Queue,
+  dead: Job,
+  { job, row }: Pick<FoundJob, 'job' | 'row'>,
+  entry: KeyEntry,
+): void {
+  // A copy from before cluster version 8 has no tick, so the time of its failure identifies the run.
+  const run = {
+    tickAt: dead.extras.tickAt || dead.extras.failedAt,
+    refunds: countDeliveries(dead),
+  };
+  const startedAt = readWallTime(database);
+  if (row === null || hasRunDue(database, row, entry, startedAt)) {
+    database.queues.keys.update(queue, job.id, entry, { owed: [...entry.owed, run] });
+    return;
+  }
+  setExtras(row.run, { ...run, startedAt });
+  runEarly(database, queue, row, entry);
+}

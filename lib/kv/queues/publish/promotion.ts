@@ -1,0 +1,47 @@
+import type { ParsedOperation } from '../../../protocol/client/operations.ts';
+import type { ErrorReply } from '../../../protocol/client/request.ts';
+import { findUpgradeError } from '../compat/location-upgrade.ts';
+import { type Job, setExtras } from '../job.ts';
+import type { Queue } from '../queue.ts';
+import { isUnplanned, runEarly } from '../repeat/repetition.ts';
+import { hasRunDue } from '../repeat/schedule-change.ts';
+import { type QueueDatabase, readWallTime } from '../store.ts';
+import type { ListRow } from '../tables/list-rows.ts';
+import { findJob } from '../tables/lookup.ts';
+import { dueAfter, schedule } from './scheduling.ts';
+
+/** Makes delayed jobs ready, behind the other jobs of their priority. It skips all other IDs. */
+export function promoteJobs(
+  database: QueueDatabase,
+  { op, queue: name, ids }: ParsedOperation<'queue.promote'>,
+): { readonly promoted: number } | ErrorReply {
+  const { queues } = database;
+  const error = findUpgradeError(queues, op);
+  if (error) return error;
+  const queue = queues.catalog.find(name);
+  if (queue === null) return { promoted: 0 };
+  let promoted = 0;
+  for (const id of ids) {
+    const found = findJob(queues, queue, id);
+    if (found?.row?.list === 'delayed' && promote(database, queue, found.row, found.job))
+      promoted += 1;
+  }
+  queues.touch(queue);
+  return { promoted };
+}
+
+function promote(database: QueueDatabase, queue: Queue, row: ListRow, job: Job): boolean {
+  const [{ keys, lists }, wallMs] = [database.queues, readWallTime(database)];
+  const entry = job.extras.hasKey ? keys.read(job.id) : null;
+  if (entry?.repeat && !hasRunDue(database, row, entry, wallMs)) {
+    // The extra run has a tick of its own, so that a handler can distinguish it from the scheduled one.
+    setExtras(row.run, { tickAt: wallMs, startedAt: wallMs });
+    runEarly(database, queue, row, entry);
+    return true;
+  }
+  // The leader is about to log whether a replaced schedule owes a run, which must not be lost.
+  if (isUnplanned(job)) return false;
+  lists.removeJob(queue, row, job.id);
+  schedule(database, queue, job, dueAfter(database, 0), false, row.details.unique);
+  return true;
+}

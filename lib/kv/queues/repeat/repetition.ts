@@ -1,0 +1,134 @@
+/**
+ * Repeating jobs. The ticks of an interval are plain arithmetic. Those of a cron expression depend on
+ * time zone data, which can differ between nodes, so applying an entry never computes one:
+ *
+ *     publish, or the end of a run ─► unplanned ─► the leader logs `queue.plan` ─► delayed until the tick
+ *
+ * The schedule is the job's `KeyEntry`. Its current run is part of the job itself (current-run.ts).
+ */
+import type { Job } from '../job.ts';
+import { type Due, dueAfter, schedule } from '../publish/scheduling.ts';
+import type { Queue } from '../queue.ts';
+import { type QueueDatabase, readWallTime } from '../store.ts';
+import type { KeyEntry } from '../tables/job-keys.ts';
+import type { ListRow } from '../tables/list-rows.ts';
+import { WALL_MARGIN_MS, WALL_TOLERANCE_MS } from '../tables/wall-clock.ts';
+
+/** An unplanned job waits among the delayed ones, behind all others. */
+export const UNPLANNED: Due = { readyAt: 2 ** 47, wallAt: 0 };
+/** A run can start before its tick if clocks differ. If it is this early, the clock has been corrected. */
+export const EARLY_MS_MAX = 3_600_000;
+
+export function isUnplanned({ readyAt }: Job): boolean {
+  return readyAt === UNPLANNED.readyAt;
+}
+
+/** Delays a repeating job that is in no list until its first tick after `afterMs`. */
+export function scheduleTick(
+  database: QueueDatabase,
+  queue: Queue,
+  job: Job,
+  entry: KeyEntry,
+  requestedMs: number,
+): ListRow {
+  const { keys, rules } = database.queues;
+  const afterMs = isFromWrongClock(database, requestedMs) ? readWallTime(database) : requestedMs;
+  const { repeat } = entry;
+  if (repeat === null || 'cron' in repeat) {
+    keys.update(queue, job.id, entry, { tick: afterMs, plan: keys.allocatePlan() });
+    return schedule(database, queue, job, UNPLANNED);
+  }
+  const { tick, dueMs } = rules.findIntervalWait(database, entry.tick, repeat.every, requestedMs);
+  return waitForTick(database, queue, job, entry, tick, dueMs);
+}
+
+/** Returns the next tick of an interval, and when it is due. A job waits for one interval at most. */
+export function findIntervalWait(
+  database: QueueDatabase,
+  knownTick: number,
+  every: number,
+  afterMs: number,
+): { readonly tick: number; readonly dueMs?: number } {
+  const tick = findIntervalTick(knownTick, every, afterMs);
+  const latest = readWallTime(database) + every;
+  if (tick <= latest + WALL_TOLERANCE_MS) return { tick, dueMs: Math.min(tick, latest) };
+  // The clock has been set back, so the interval starts again. Its ticks must differ from the earlier ones.
+  const shiftMs = (tick - latest) % every === 0 ? 1 : 0;
+  return { tick: latest - shiftMs };
+}
+
+/** Returns the first tick after `afterMs`, of an interval that has a tick at `knownTick`. */
+export function findIntervalTick(knownTick: number, everyMs: number, afterMs: number): number {
+  return knownTick + (Math.floor((afterMs - knownTick) / everyMs) + 1) * everyMs;
+}
+
+/** A time that is far in the future was read before the clock was set back. The job must not wait for it. */
+export function isFromWrongClock(database: QueueDatabase, wallMs: number): boolean {
+  return wallMs - readWallTime(database) > EARLY_MS_MAX;
+}
+
+/** Like `scheduleTick`, after a run. The ticks that have passed since its start make one more run. */
+export function scheduleNextRun(
+  database: QueueDatabase,
+  queue: Queue,
+  job: Job,
+  entry: KeyEntry,
+  startedAt: number,
+): ListRow {
+  return scheduleTick(database, queue, job, entry, Math.max(startedAt, entry.tick));
+}
+
+/** Makes a repeating job ready outside its schedule. It still runs at the tick that it was waiting for. */
+export function runEarly(
+  database: QueueDatabase,
+  queue: Queue,
+  row: ListRow,
+  entry: KeyEntry,
+): void {
+  if (row.list !== 'delayed') return;
+  const [{ keys, lists }, { repeat, tick }] = [database.queues, entry];
+  const wallMs = readWallTime(database);
+  const previous = repeat && 'every' in repeat ? tick - repeat.every : wallMs;
+  keys.update(queue, row.run.id, entry, { tick: tick > wallMs ? previous : tick, plan: 0 });
+  lists.remove(queue, row);
+  schedule(database, queue, row.run, dueAfter(database, 0));
+}
+
+/** Returns the backoff of a job that is in no list. If the job repeats, its next tick ends the backoff. */
+export function limitBackoff(
+  database: QueueDatabase,
+  queue: Queue,
+  job: Job,
+  backoffMs: number,
+): number {
+  const { keys } = database.queues;
+  const entry = job.extras.hasKey ? keys.read(job.id) : null;
+  if (!entry?.repeat || backoffMs === 0) return backoffMs;
+  const { repeat, tick } = entry;
+  const afterMs = Math.max(tick, readWallTime(database));
+  if ('every' in repeat)
+    return Math.min(backoffMs, findIntervalTick(tick, repeat.every, afterMs) - afterMs);
+  // The plan shortens the delay when it is applied.
+  keys.update(queue, job.id, entry, { plan: keys.allocatePlan(), query: { ...repeat, afterMs } });
+  return backoffMs;
+}
+
+export function waitForTick(
+  database: QueueDatabase,
+  queue: Queue,
+  job: Job,
+  entry: KeyEntry,
+  tick: number,
+  dueMs: number = tick,
+): ListRow {
+  database.queues.keys.update(queue, job.id, entry, { tick, plan: 0 });
+  return schedule(database, queue, job, dueAt(database, dueMs));
+}
+
+/** Log time and the estimate of the wall clock lag together, so this delay needs no margin. */
+export function dueAt(database: QueueDatabase, wallMs: number): Due {
+  return {
+    readyAt: database.now + wallMs - readWallTime(database),
+    wallAt: wallMs + WALL_MARGIN_MS,
+  };
+}

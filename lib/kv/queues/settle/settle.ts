@@ -1,0 +1,188 @@
+import type { ParsedOperation } from '../../../protocol/client/operations.ts';
+import type { LeaseEnd } from '../cleanup/cleanup-tasks.ts';
+import { trimCompleted } from '../completed/completed-retention.ts';
+import { complete } from '../completed/completion.ts';
+import { TRIM_SLACK, trimDeadLetters } from '../dead-letters/retention.ts';
+import type { Job } from '../job.ts';
+import { applySuccessor } from '../publish/replacement.ts';
+import { backoffMs, dueAfter, schedule } from '../publish/scheduling.ts';
+import { findMaxAttempts, type Queue } from '../queue.ts';
+import type { QueueDatabase, QueueStore } from '../store.ts';
+import type { Claim } from '../tables/claims.ts';
+import { findReadyList } from '../tables/list-rows.ts';
+import { countRunning } from '../take/running.ts';
+import { refundAttempts, rememberStart } from './current-run.ts';
+import { clearInterruptions, survivesInterruption } from './interruptions.ts';
+import { failPermanently, type Run, succeed } from './run-end.ts';
+
+type Release = ParsedOperation<'queue.release'>;
+type Settled = { readonly lost: readonly number[] };
+
+/** Removes finished jobs, or keeps them as completed. */
+export function acknowledge(
+  database: QueueDatabase,
+  command: ParsedOperation<'queue.ack'>,
+): Settled & { readonly unstored?: readonly number[] } {
+  let unstored: readonly number[] = [];
+  const settled = settle(database, command, (run, jobs) => {
+    if (run.queue.completedList === 0) succeed(run, jobs);
+    else unstored = complete(run, jobs, command);
+  });
+  return unstored.length === 0 ? settled : { ...settled, unstored };
+}
+
+/** Returns jobs to their queue, or makes them dead letters. Neither can find the queue full. */
+export function release(database: QueueDatabase, command: Release): Settled {
+  if (command.undelivered && !wasTakenOnce(database, command))
+    return { lost: [...new Set(command.ids)] };
+  return settle(database, command, (run, jobs) => {
+    if (command.as === 'unused' && !command.delay) return returnJobs(run, jobs, 'unused');
+    // Without a delay, an interrupted job can return even if there is no space for a row of its own.
+    if (command.as !== 'interrupted' || command.delay) database.queues.values.separate(jobs);
+    for (const job of jobs) releaseStarted(run, job, command);
+    trimEndedJobs(database, run.queue, jobs.length);
+  });
+}
+
+/** Returns whether only one reply has named a claim, so that its recipient knows who has the jobs. */
+function wasTakenOnce({ queues, state }: QueueDatabase, command: Release): boolean {
+  const queue = queues.catalog.find(command.queue);
+  const claim = queue && queues.claims.find(queue.id, command.claim);
+  if (!claim || !state.leases.hasOwner(claim.lease)) return false;
+  const worker = queues.claims.findWorker(claim.lease);
+  return worker?.claim === claim.id && !worker.isRepeated;
+}
+
+function releaseStarted(run: Run, job: Job, { as, delay, reason }: Release): void {
+  const { database, queue } = run;
+  const { queues } = database;
+  clearInterruptions(job);
+  rememberStart(database, job, run.startedAt);
+  const cause = findCauseOfDeath(queue, job, as);
+  if (cause !== null) {
+    queues.values.separate([job]);
+    failPermanently(run, job, reason ?? cause);
+  } else if (as === 'retry') {
+    queues.rules.storeRetryReason(database, queue, job, reason);
+    delayJob(
+      run,
+      job,
+      delay ?? queues.rules.limitBackoff(database, queue, job, backoffMs(queue, job.attempts)),
+    );
+  } else {
+    refundAttempts(database, job, 1);
+    if (delay) delayJob(run, job, delay);
+    else returnJob(run, job);
+  }
+}
+
+/** Returns null if the released job will run again. */
+function findCauseOfDeath(queue: Queue, job: Job, as: Release['as']): string | null {
+  if (as === 'dead') return 'the worker failed the job';
+  if (as === 'retry' && job.attempts >= findMaxAttempts(queue, job))
+    return 'the job has no attempts left';
+  if (as === 'interrupted' && !survivesInterruption(queue, job))
+    return 'the job was interrupted during its only attempt';
+  return null;
+}
+
+/** Returns the jobs of a claim whose lease has ended. */
+export function returnClaim(database: QueueDatabase, claim: Claim, end: LeaseEnd): void {
+  const { queues } = database;
+  const queue = queues.catalog.findById(claim.queueId);
+  const startedAt = findStart(queues, claim);
+  queues.claims.shrink(claim, []);
+  if (queue === null) return queues.discard(null, claim.jobs);
+  countRunning(queues, queue, claim.lease, claim.jobs, -1);
+  returnJobs({ database, queue, startedAt }, claim.jobs, end);
+  trimEndedJobs(database, queue, claim.jobs.length);
+}
+
+/** The dead letter of a repeating job is a copy, which may need the space of completed jobs. */
+function trimEndedJobs(database: QueueDatabase, queue: Queue, count: number): void {
+  trimDeadLetters(database, queue, count + TRIM_SLACK);
+  trimCompleted(database, queue, count + TRIM_SLACK);
+}
+
+function returnJobs(run: Run, jobs: readonly Job[], end: LeaseEnd): void {
+  const { database, queue } = run;
+  const { queues } = database;
+  for (const job of jobs) {
+    if (end === 'unused') {
+      job.attempts -= 1;
+      returnJob(run, job);
+      continue;
+    }
+    rememberStart(database, job, run.startedAt);
+    const outcome = queues.rules.handleLeaseEnd(database, queue, job, end);
+    if (outcome.kind === 'return') {
+      returnJob(run, job);
+      continue;
+    }
+    const [{ crashes, shutdowns }, isDead] = [job.extras, outcome.kind === 'dead'];
+    const report = { term: queues.term, queue: queue.name, id: job.id };
+    if (end === 'revoked' && !isDead) queues.interruptions.push({ ...report, shutdowns });
+    else if (crashes > 0) queues.interruptions.push({ ...report, crashes, isDead });
+    queues.values.separate([job]);
+    if (outcome.kind === 'dead') failPermanently(run, job, outcome.reason);
+    // Only its delay keeps a job that ends its process in an orderly way from blocking the others.
+    else if (end === 'revoked') delayJob(run, job, outcome.delayMs);
+    else delayJob(run, job, queues.rules.limitBackoff(database, queue, job, outcome.delayMs));
+  }
+}
+
+/** The job keeps the time at which it became ready, which puts it ahead of newer ones. */
+function returnJob({ database, queue }: Run, job: Job): void {
+  applySuccessor(database, queue, database.queues.lists.add(queue, findReadyList(job), job));
+}
+
+function delayJob({ database, queue }: Run, job: Job, delayMs: number): void {
+  applySuccessor(database, queue, schedule(database, queue, job, dueAfter(database, delayMs)));
+}
+
+/** Removes the jobs that a claim still holds from it, and passes them to `onSettled`. */
+function settle(
+  database: QueueDatabase,
+  { queue: name, claim: id, ids }: Pick<Release, 'queue' | 'claim' | 'ids'>,
+  onSettled: (run: Run, jobs: readonly Job[]) => void,
+): Settled {
+  const { queues } = database;
+  const queue = queues.catalog.find(name);
+  const claim = queue && queues.claims.find(queue.id, id);
+  if (!queue || !claim) return { lost: [...new Set(ids)] };
+  const startedAt =
+    queue.completedList > 0 ? queues.claims.findStart(claim) : findStart(queues, claim);
+  const expectsResults = queue.completedList > 0 && queues.claims.expectsResults(claim);
+  const run = { database, queue, startedAt, expectsResults };
+  // Workers usually settle a whole claim in its order, which needs no set.
+  if (ids.length === claim.jobs.length && claim.jobs.every((job, i) => job.id === ids[i])) {
+    queues.claims.shrink(claim, []);
+    countRunning(queues, queue, claim.lease, claim.jobs, -1);
+    onSettled(run, claim.jobs);
+    return { lost: [] };
+  }
+  const lost = new Set(ids);
+  const settled = detachJobs(queues, queue, claim, lost);
+  if (settled.length > 0) onSettled(run, settled);
+  return { lost: [...lost] };
+}
+
+/** Only a repeating job needs the time, so the others are spared the lookup. */
+function findStart({ claims }: QueueStore, claim: Claim): number {
+  return claim.jobs.some(({ extras }) => extras.hasKey) ? claims.findStart(claim) : 0;
+}
+
+/** Removes the jobs that are in `ids` from a claim and from that set, and returns them. */
+export function detachJobs(
+  queues: QueueStore,
+  queue: Queue,
+  claim: Claim,
+  ids: Set<number>,
+): readonly Job[] {
+  const [detached, kept]: [Job[], Job[]] = [[], []];
+  for (const job of claim.jobs) (ids.delete(job.id) ? detached : kept).push(job);
+  if (detached.length === 0) return detached;
+  queues.claims.shrink(claim, kept);
+  countRunning(queues, queue, claim.lease, detached, -1);
+  return detached;
+}

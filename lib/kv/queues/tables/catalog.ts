@@ -1,0 +1,199 @@
+import type { ErrorReply } from '../../../protocol/client/request.ts';
+import type { Table } from '../../engine/store.ts';
+import { readU48BE, U48_BYTES, u48s } from '../../engine/u48.ts';
+import { OwnerCounts } from '../../owners.ts';
+import { queueShareUsed, tooManyQueues } from '../errors.ts';
+import { NEW_QUEUE, QUEUE_FIELDS_MIN, type Queue, UNSTORED_FIELDS } from '../queue.ts';
+import { rowKey, rowRange } from './rows.ts';
+import { QueueTotals } from './totals.ts';
+
+/** All queues are kept in memory, so their number is limited. */
+export const QUEUES_MAX = 10_000;
+
+/** Returns the error that creating a queue would produce, or null. */
+export function findCreationError(
+  { count, owners }: Pick<QueueCatalog, 'count' | 'owners'>,
+  { queue, owner }: { readonly queue: string; readonly owner: number | null },
+): ErrorReply | null {
+  if (count >= QUEUES_MAX) return tooManyQueues(queue, QUEUES_MAX);
+  if (!owner || owners.hasRoom(owner, count, QUEUES_MAX)) return null;
+  return queueShareUsed(queue, owners.count(owner), QUEUES_MAX);
+}
+
+/** The counters that all queues share, in the order of their row. */
+const NEW_COUNTERS = {
+  /** The last job ID. */
+  lastJob: 0,
+  /** The last number that was used for the `id` or the `lists` of a queue. */
+  lastNumber: 0,
+  tasks: 0,
+  /** The size of all deduplication keys, including those of deleted queues. */
+  onceBytes: 0,
+  /** The running checksum of `SummedTable`. */
+  sum: 0,
+  // The rest is 0 until cluster version 6.
+  /** Orders the jobs that go to the end of a list after their publish (job-lists.ts). */
+  lastRequeue: 0,
+  /** 1 while location-upgrade.ts has work left. */
+  isUpgrading: 0,
+  /** 1 from a change of the cluster ID until the next job ID is allocated (job-ids.ts). */
+  isRestored: 0,
+  /** The last record of the wall clock, and its log time (wall-clock.ts). */
+  wallMs: 0,
+  wallLogTime: 0,
+  /** The number of deadlines on the wall clock. None of them is before `wallDueAt`. */
+  wallDeadlines: 0,
+  wallDueAt: 0,
+  // The rest is 0 until cluster version 7.
+  /** Grows whenever a job that is not isolated is suspected of a crash (crashes.ts). */
+  suspects: 0,
+  /** Orders the dead letters that have the same time. */
+  lastDeath: 0,
+  /** The number of jobs that wait for the leader to plan a tick, and the last serial (job-keys.ts). */
+  unplanned: 0,
+  lastPlan: 0,
+  // The rest is 0 until cluster version 8.
+  /** The job ID at which repeating-upgrade.ts continues, or 0 if it has no work left. */
+  unlistedFrom: 0,
+};
+const COUNTER_FIELDS_MIN = 5;
+
+export type Counters = typeof NEW_COUNTERS;
+
+const COUNTERS_KEY = rowKey('counters', []);
+
+/**
+ * The queues by name. Each is a row of u48 fields, keyed by its name. They change with nearly every
+ * entry, so they are written only when the database is.
+ */
+export class QueueCatalog {
+  readonly counters: Counters;
+  readonly owners: OwnerCounts;
+  readonly #table: Table;
+  readonly #byName = new Map<string, Queue>();
+  readonly #byId = new Map<number, Queue>();
+  readonly #changedNames = new Set<string>();
+  #sortedNames: readonly string[] | null = null;
+  readonly #totals = new QueueTotals();
+  /** The queues whose changes `#totals` lacks. */
+  readonly #uncounted = new Set<Queue>();
+
+  constructor(table: Table, baseOwners?: OwnerCounts) {
+    this.owners = new OwnerCounts(baseOwners);
+    this.#table = table;
+    this.counters = decodeFields(NEW_COUNTERS, table.get(COUNTERS_KEY));
+    for (const { key, value } of table.rows(...rowRange('queue'))) {
+      const name = key.toString('utf8', 1);
+      const queue = this.add({ ...decodeFields(NEW_QUEUE, value), name, ...UNSTORED_FIELDS });
+      this.owners.add(queue.owner, 1);
+    }
+  }
+
+  get count(): number {
+    return this.#byName.size;
+  }
+
+  /** False while there is nothing to store, which is usually until the first queue is created. */
+  get isUsed(): boolean {
+    const { lastNumber, isRestored, wallMs } = this.counters;
+    return lastNumber + isRestored + wallMs > 0;
+  }
+
+  /** The caller must call `touch` if it changes the queue. */
+  find(name: string): Queue | null {
+    return this.#byName.get(name) ?? null;
+  }
+
+  findById(id: number): Queue | null {
+    return this.#byId.get(id) ?? null;
+  }
+
+  create(name: string, owner = 0): Queue {
+    const id = this.allocateNumber();
+    const queue = this.add({ ...NEW_QUEUE, id, lists: id, owner, name, ...UNSTORED_FIELDS });
+    this.owners.add(owner, 1);
+    this.touch(queue);
+    return queue;
+  }
+
+  allocateNumber(): number {
+    this.counters.lastNumber += 1;
+    return this.counters.lastNumber;
+  }
+
+  remove(queue: Queue): void {
+    this.#byName.delete(queue.name);
+    this.#byId.delete(queue.id);
+    this.owners.add(queue.owner, -1);
+    this.#sortedNames = null;
+    this.touch(queue);
+  }
+
+  touch(queue: Queue): void {
+    this.#changedNames.add(queue.name);
+    this.#uncounted.add(queue);
+  }
+
+  /** Adds to a size that is not stored. It does nothing if the queue has been deleted. */
+  addBytes(queue: Queue | null, size: 'onceBytes' | 'reasonBytes', bytes: number): void {
+    if (queue === null) return;
+    queue[size] += bytes;
+    this.#uncounted.add(queue);
+  }
+
+  /** Returns up to `limit` queues in the order of their names, starting at `from`. */
+  list(from: string, limit: number): readonly Queue[] {
+    this.#sortedNames ??= [...this.#byName.keys()].sort();
+    const first = this.#sortedNames.findIndex((name) => name >= from);
+    const names = first < 0 ? [] : this.#sortedNames.slice(first, first + limit);
+    return names.map((name) => this.#byName.get(name) as Queue);
+  }
+
+  get totals(): Readonly<QueueTotals> {
+    if (this.#uncounted.size === 0) return this.#totals;
+    for (const queue of this.#uncounted) this.#totals.update(queue, this.#byId.has(queue.id));
+    this.#uncounted.clear();
+    return this.#totals;
+  }
+
+  /** Writes the changed queues and the counters. It requires a transaction. */
+  flush(): void {
+    if (!this.isUsed) return;
+    for (const name of this.#changedNames) {
+      const [key, queue] = [rowKey('queue', [], Buffer.from(name)), this.#byName.get(name)];
+      if (queue) this.#table.put(key, encodeFields(NEW_QUEUE, queue, QUEUE_FIELDS_MIN));
+      else this.#table.remove(key);
+    }
+    this.#changedNames.clear();
+    this.#table.put(COUNTERS_KEY, encodeFields(NEW_COUNTERS, this.counters, COUNTER_FIELDS_MIN));
+  }
+
+  protected add(queue: Queue): Queue {
+    this.#byName.set(queue.name, queue);
+    this.#byId.set(queue.id, queue);
+    this.#uncounted.add(queue);
+    this.#sortedNames = null;
+    return queue;
+  }
+}
+
+/** Omits trailing zeros beyond `countMin`, so a row has its older form until a later field is used. */
+function encodeFields<Name extends string>(
+  layout: Readonly<Record<Name, number>>,
+  fields: Readonly<Record<NoInfer<Name>, number>>,
+  countMin: number,
+): Buffer {
+  const values = Object.keys(layout).map((name) => fields[name as Name]);
+  while (values.length > countMin && values.at(-1) === 0) values.pop();
+  return u48s(values);
+}
+
+export function decodeFields<Name extends string>(
+  layout: Readonly<Record<Name, number>>,
+  row: Buffer | null,
+): Record<Name, number> {
+  if (row === null) return { ...layout };
+  const read = (at: number): number => (at < row.length ? readU48BE(row, at) : 0);
+  const entries = Object.keys(layout).map((name, i) => [name, read(i * U48_BYTES)]);
+  return Object.fromEntries(entries);
+}

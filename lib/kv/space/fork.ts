@@ -1,0 +1,101 @@
+import type { Request } from '../../protocol/client/request.ts';
+import type { Index } from '../../raft/types.ts';
+import type { DatabaseFork, WriteCost } from '../../storage/space/managed-storage.ts';
+import { applyAhead, applyDecoded } from '../apply/apply.ts';
+import type { KvDatabase } from '../apply/expiry.ts';
+import { ExpiryIndex } from '../apply/expiry-index.ts';
+import { ScratchTable, ScratchTables } from '../engine/scratch-tables.ts';
+import type { Tables } from '../engine/store.ts';
+import { ChangeLog } from '../keys/change-log.ts';
+import { KeyDeadlines } from '../keys/key-deadlines.ts';
+import { KEY_METADATA_BYTES, KeyTable } from '../keys/key-table.ts';
+import { KvState } from '../keys/state.ts';
+import { LeaseTable } from '../locks/leases.ts';
+import { QueueStore } from '../queues/store.ts';
+import { CatalogFork } from '../queues/tables/catalog-fork.ts';
+import { SessionTable } from '../sessions/sessions.ts';
+
+/** The space that a row takes in the database file besides its key and value. */
+const ROW_OVERHEAD_BYTES = 16;
+
+/** No write reads the change history, and its size is limited, so a dry run does not record it. */
+class DiscardingChangeLog extends ChangeLog {
+  override add(): void {}
+}
+
+const NO_CHANGE_LOG = new DiscardingChangeLog(new ScratchTable(null), { revs: 0, bytes: 0 }, 0);
+
+/**
+ * A copy-on-write view of the database, for dry runs. It runs the same code as a log entry does, so
+ * the cost that it reports cannot differ from the real one.
+ */
+export class KvFork implements DatabaseFork {
+  readonly #base: KvDatabase;
+  readonly #tables: ScratchTables;
+  readonly #catalog: CatalogFork;
+  readonly #database: KvDatabase;
+  #applied: Index;
+
+  constructor(tables: Pick<Tables, 'open'>, base: KvDatabase, applied: Index) {
+    this.#base = base;
+    this.#tables = new ScratchTables(tables);
+    this.#catalog = new CatalogFork(base.queues.catalog);
+    this.#database = forkDatabase(this.#tables, base, this.#catalog);
+    this.#applied = applied;
+  }
+
+  apply(request: Request, isAhead = false): void {
+    this.#applied += 1;
+    if (isAhead) applyAhead(this.#database, request, this.#applied);
+    else applyDecoded(this.#database, request, this.#applied);
+    this.#database.state.drainChanges();
+  }
+
+  fork(): KvFork {
+    return new KvFork(this.#tables, this.#database, this.#applied);
+  }
+
+  get cost(): WriteCost {
+    const tables = this.#tables;
+    const keys = tables.open('keys');
+    const keyGrowth = keys.addedBytes - keys.addedRows * KEY_METADATA_BYTES;
+    const replyGrowth = this.#database.sessions.storedBytes - this.#base.sessions.storedBytes;
+    return {
+      growth: keyGrowth + this.#catalog.growth + replyGrowth,
+      finishedBytes: this.#database.queues.finishedBytes,
+      rowGrowth: tables.sum('addedBytes') + tables.sum('addedRows') * ROW_OVERHEAD_BYTES,
+      writtenBytes: tables.sum('writtenBytes'),
+      accesses: tables.sum('accesses'),
+    };
+  }
+}
+
+function forkDatabase(tables: ScratchTables, base: KvDatabase, catalog: CatalogFork): KvDatabase {
+  const { state: baseState, now, entries, lagMs, clusterId, appliedVersion, digests } = base;
+  const deadlines = new ExpiryIndex(tables.open('deadlines'));
+  const state = new KvState(
+    new KeyTable(tables.open('keys')),
+    NO_CHANGE_LOG,
+    new LeaseTable(tables.open('leases'), tables.open('leased'), deadlines, baseState.leases),
+    new KeyDeadlines(tables.open('deadlines'), baseState.keyDeadlines.count),
+    baseState.rev,
+  );
+  state.version4Rev = baseState.version4Rev;
+  return {
+    deadlines,
+    sessions: new SessionTable(tables.open('sessions'), deadlines, base.sessions),
+    state,
+    queues: new QueueStore(tables, base.queues.rules, {
+      catalog,
+      nextOnceExpiry: base.queues.onceKeys.next,
+    }),
+    now,
+    entries,
+    lagMs,
+    clusterId,
+    appliedVersion,
+    digests,
+    next: null,
+    isTimed: base.isTimed,
+  };
+}

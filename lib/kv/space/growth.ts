@@ -1,0 +1,58 @@
+import { outlineSteps, parseCommand } from '../../protocol/client/command.ts';
+import { findOperation, type Key } from '../../protocol/client/operations.ts';
+import type { Request } from '../../protocol/client/request.ts';
+import type { KvState } from '../keys/state.ts';
+import type { QueueStore } from '../queues/store.ts';
+import type { SessionTable } from '../sessions/sessions.ts';
+
+/** On a nearly full disk, workers get no further jobs while they hold this many. */
+const RUNNING_JOBS_MAX = 10_000;
+
+/** Returns whether a write may need more disk space. */
+export function mayGrow(request: Request): boolean {
+  return request.op === 'txn' ? outlineSteps(request).some(isGrowing) : isGrowing(request);
+}
+
+function isGrowing({ op }: { readonly op: string }): boolean {
+  return findOperation(op, true)?.mayGrow ?? false;
+}
+
+/**
+ * Returns the most bytes that the `expire` steps of a write store again, or null if it has none. Unlike a
+ * dry run, this copies no value.
+ */
+export function measureExpires({ values }: KvState, request: Request): number | null {
+  const command = parseCommand(request);
+  if ('ok' in command) return null;
+  const steps =
+    command.op === 'txn' ? [...(command.then ?? []), ...(command.else ?? [])] : [command];
+  const keys = steps.flatMap((step) => (step.op === 'expire' ? step.key : []));
+  // An earlier step may have replaced the value with one from the request.
+  const measure = ({ bytes }: Key): number =>
+    Math.max(values.valueBytesOf(bytes), request.frame.length);
+  return keys.length === 0 ? null : keys.reduce((sum, key) => sum + measure(key), 0);
+}
+
+/** Returns whether a write comes from a producer. One that also acknowledges a job is a worker's. */
+export function isPublish(request: Request): boolean {
+  if (request.op !== 'txn') return request.op === 'queue.publish';
+  const ops = outlineSteps(request).map(({ op }) => op);
+  return ops.includes('queue.publish') && !ops.includes('queue.ack');
+}
+
+/** Like `mayGrow`, but lets workers drain the queues, within limits on the space that they take. */
+export function mayGrowDatabase({ catalog }: QueueStore, request: Request): boolean {
+  // A worker needs a lease. `client.leases` bounds the space of leases.
+  if (request.op === 'lease.grant') return catalog.totals.jobs === 0;
+  // A claim has a record for each job, whereas jobs that were never delivered share one.
+  if (request.op === 'queue.take') return catalog.totals.running >= RUNNING_JOBS_MAX;
+  if (request.op === 'queue.ack') return request.args.has('results');
+  return mayGrow(request);
+}
+
+/** Returns whether applying a write in a session would only repeat or refuse an earlier reply. */
+export function isDuplicate(sessions: SessionTable, { session: id, seq }: Request): boolean {
+  const session = id === null ? null : sessions.find(id);
+  if (session === null || seq === null) return false;
+  return seq <= session.replies.floor || session.replies.find(seq) !== null;
+}

@@ -19,6 +19,7 @@ const LAYERS = [
   'lib/tools',
   'streams',
   'lib/sim',
+  'lib/scenarios',
   'lib/gateway',
   'lib/cli',
   'lib/testing',

@@ -3,13 +3,13 @@ import { LATENCY_BOUNDS, type LatencyBound } from './checkers/latency-bounds.ts'
 import { COVERAGE_POINT_NAMES, COVERAGE_POINTS, type CoveragePoint } from './coverage.ts';
 import { createCounters, FAULT_NAMES, FAULTS, type Fault } from './faults/kinds.ts';
 import { generatePlan, type PlanChanges } from './plan.ts';
-import { getResult, type RunResult, runPlan } from './run-seed.ts';
 import {
   type CatalogEntry,
   runScenario,
   SCENARIO_CYCLE,
   type ScenarioResult,
-} from './scenarios/run.ts';
+} from './run-scenario.ts';
+import { getResult, type RunResult, runPlan } from './run-seed.ts';
 import { getSeedRole } from './seed-cycle.ts';
 import { cpuUsedMs, type ShrinkResult, shrink } from './shrink.ts';
 import { runOnSmallDisks } from './small-disks/run.ts';

@@ -3,7 +3,7 @@ import type { ClusterChecker } from './checkers/cluster-checker.ts';
 import type { EventQueue } from './event-queue.ts';
 import type { Fault } from './faults/kinds.ts';
 import type { Plan } from './plan.ts';
-import type { Tracer } from './trace/tracer.ts';
+import type { Tracer } from './tracer.ts';
 
 /** The arguments of a tracer callback, without the leading timestamp. */
 export type TraceArgs<Name extends keyof Tracer> =

@@ -12,7 +12,7 @@ import { Prng } from './prng.ts';
 import type { RunResult } from './run-seed.ts';
 import type { ShrinkResult } from './shrink.ts';
 import type { SystemUnderTest, Workload } from './system-under-test.ts';
-import { type Tracer, TranscriptTracer } from './trace/tracer.ts';
+import { type Tracer, TranscriptTracer } from './tracer.ts';
 
 /** @deprecated Use `ErrorReply`. */
 export type Refusal = ErrorReply;

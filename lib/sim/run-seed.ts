@@ -10,7 +10,7 @@ import { getSeedRole } from './seed-cycle.ts';
 import { Simulation } from './simulation.ts';
 import { runOnSmallDisks } from './small-disks/run.ts';
 import type { SystemUnderTest } from './system-under-test.ts';
-import type { Tracer } from './trace/tracer.ts';
+import type { Tracer } from './tracer.ts';
 import { Violation } from './violation.ts';
 
 /** The outcome and statistics of one run. `violation` is null if the run passed. */

@@ -24,7 +24,7 @@ import { Subscriptions } from './library/subscriptions.ts';
 import type { Plan } from './plan.ts';
 import { derivePrng } from './prng.ts';
 import type { LifetimeChecker, SystemUnderTest } from './system-under-test.ts';
-import { Fingerprint, type Tracer } from './trace/tracer.ts';
+import { Fingerprint, type Tracer } from './tracer.ts';
 import { invariant, toViolation, Violation } from './violation.ts';
 import { CallWorkload } from './workloads/calls.ts';
 import { ChannelWorkload } from './workloads/channels.ts';

@@ -1,11 +1,11 @@
+import { CATALOG, findScenarios, getScenariosOfSeed } from '../../scenarios/catalog.ts';
+import { renderRun, summarizeRun, transcribeRun } from '../../scenarios/trace/trace-run.ts';
 import { Campaign, type SimulationFailure } from '../../sim/campaign.ts';
 import { COVERAGE_POINT_NAMES, COVERAGE_POINTS } from '../../sim/coverage.ts';
 import { FAULT_NAMES, type Fault } from '../../sim/faults/kinds.ts';
 import { generatePlan, type PlanChanges } from '../../sim/plan.ts';
-import { CATALOG, findScenarios, getScenariosOfSeed } from '../../sim/scenarios/catalog.ts';
-import type { CatalogEntry, ScenarioResult } from '../../sim/scenarios/run.ts';
+import type { CatalogEntry, ScenarioResult } from '../../sim/run-scenario.ts';
 import { formatReplayFlags } from '../../sim/shrink.ts';
-import { renderRun, summarizeRun, transcribeRun } from '../../sim/trace/trace-run.ts';
 import { parseAll, throwConfigError } from '../../util/config-errors.ts';
 import { plural } from '../../util/plural.ts';
 import { suggestion } from '../../util/suggest.ts';

@@ -3,7 +3,7 @@ import type { SimHost } from '../env/host.ts';
 import { DatabaseModel } from '../history/database-model.ts';
 import type { CommittedEntry } from '../history/operation.ts';
 import type { Plan } from '../plan.ts';
-import type { Tracer } from '../trace/tracer.ts';
+import type { Tracer } from '../tracer.ts';
 import { invariant } from '../violation.ts';
 
 /** With more clock drift than this, a lease may expire before its holder knows. */

@@ -2,7 +2,7 @@ import { computeRecordingBytes } from '../../diagnostics/recorder/size-limit.ts'
 import { isSpare } from '../identity.ts';
 import { derivePrng, type Prng } from '../prng.ts';
 import type { Simulation } from '../simulation.ts';
-import type { TracerFactory } from '../trace/tracer.ts';
+import type { TracerFactory } from '../tracer.ts';
 import { startApplications } from './applications.ts';
 import { SmallDiskCluster } from './cluster.ts';
 import * as episodes from './episodes.ts';

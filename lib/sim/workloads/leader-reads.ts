@@ -2,7 +2,7 @@ import type { Turn } from '../../raft/input.ts';
 import type { Output } from '../../raft/output.ts';
 import type { Millis, NodeId, Term } from '../../raft/types.ts';
 import type { SimContext } from '../context.ts';
-import type { Tracer } from '../trace/tracer.ts';
+import type { Tracer } from '../tracer.ts';
 import type { SimClients } from './clients.ts';
 
 type WorkloadContext = SimContext & { readonly clients: SimClients };

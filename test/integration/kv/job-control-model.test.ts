@@ -1,6 +1,6 @@
 import test from 'ava';
 import { openDatabase } from '../../../lib/kv/open.ts';
-import { QueueModelRun } from '../../../lib/sim/models/queue-model-run.ts';
+import { QueueModelRun } from '../../../lib/scenarios/models/queue-model-run.ts';
 import { runLength } from '../../support/run-length.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { LIMITS } from '../../unit/kv/state-machine-fixture.ts';

@@ -1,5 +1,8 @@
 import test from 'ava';
-import { checkStalledClients, STALL_SCENARIOS } from '../../../lib/sim/models/stalled-clients.ts';
+import {
+  checkStalledClients,
+  STALL_SCENARIOS,
+} from '../../../lib/scenarios/models/stalled-clients.ts';
 
 for (const scenario of STALL_SCENARIOS) {
   const { clients, bytes, count } = scenario;

@@ -2,9 +2,6 @@ import test from 'ava';
 import { batchTopic, parseBatchTopic } from '../../../lib/protocol/events.ts';
 import { bundleSelector, keySelector } from '../../../lib/protocol/selectors.ts';
 import { parseWatchBundleRequest } from '../../../lib/protocol/watch-bundles.ts';
-import { limitCopies } from '../../../lib/server/service/events/publisher.ts';
-import { WatchIndex } from '../../../lib/server/service/events/watch-index.ts';
-import { WatchProgress } from '../../../lib/server/service/events/watch-progress.ts';
 import {
   apply,
   createMemoryStateMachine,
@@ -12,7 +9,10 @@ import {
   put,
   read,
   txn,
-} from '../../../lib/sim/models/kv-driver.ts';
+} from '../../../lib/scenarios/models/kv-driver.ts';
+import { limitCopies } from '../../../lib/server/service/events/publisher.ts';
+import { WatchIndex } from '../../../lib/server/service/events/watch-index.ts';
+import { WatchProgress } from '../../../lib/server/service/events/watch-progress.ts';
 
 const BUNDLE = bundleSelector('b');
 const add = (selector: string) => [{ selector, isAdded: true }];

@@ -1,4 +1,4 @@
-import { CATALOG } from '../../../lib/sim/scenarios/catalog.ts';
+import { CATALOG } from '../../../lib/scenarios/catalog.ts';
 import {
   createSuiteDetector,
   detectWithSimulation,

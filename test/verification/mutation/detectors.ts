@@ -1,6 +1,6 @@
+import { findScenarios, SCRIPTED_SUITES } from '../../../lib/scenarios/catalog.ts';
+import { runScenario } from '../../../lib/sim/run-scenario.ts';
 import { type RunResult, runSeed } from '../../../lib/sim/run-seed.ts';
-import { findScenarios, SCRIPTED_SUITES } from '../../../lib/sim/scenarios/catalog.ts';
-import { runScenario } from '../../../lib/sim/scenarios/run.ts';
 import { cpuUsedMs } from '../../../lib/sim/shrink.ts';
 import { runOnSmallDisks } from '../../../lib/sim/small-disks/run.ts';
 import { Violation } from '../../../lib/sim/violation.ts';

@@ -1,9 +1,9 @@
 /** Each commit costs a round trip and a sync on every node, so no operation may gain one unnoticed. */
 import test from 'ava';
 import type { Client } from '../../../lib/client/client.ts';
+import { complete, startApplication } from '../../../lib/scenarios/library.ts';
+import { checkHistory, startCluster } from '../../../lib/scenarios/scenario.ts';
 import type { KvRequest } from '../../../lib/sim/history/operation.ts';
-import { complete, startApplication } from '../../../lib/sim/scenarios/library.ts';
-import { checkHistory, startCluster } from '../../../lib/sim/scenarios/scenario.ts';
 
 type Action = () => Promise<unknown>;
 /** Prepares an operation with a client that has written before, and returns the part to count. */

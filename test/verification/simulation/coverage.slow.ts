@@ -1,10 +1,10 @@
 /** Runs what `raftmq simulate --seeds 20` runs, with one test for each run. */
 import test from 'ava';
+import { getScenariosOfSeed } from '../../../lib/scenarios/catalog.ts';
 import { Campaign } from '../../../lib/sim/campaign.ts';
 import { COVERAGE_POINT_NAMES, type CoveragePoint } from '../../../lib/sim/coverage.ts';
 import { FAULT_NAMES } from '../../../lib/sim/faults/kinds.ts';
 import type { RunResult } from '../../../lib/sim/run-seed.ts';
-import { getScenariosOfSeed } from '../../../lib/sim/scenarios/catalog.ts';
 
 const SEEDS = 20;
 /** Situations that random runs must reach often, and not just once in a long campaign. */

@@ -4,6 +4,7 @@
  */
 import test from 'ava';
 import { NEWEST_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
+import { ELECTION_MS_MAX, quietPlan } from '../../../lib/scenarios/cluster.ts';
 import { machineSystem } from '../../../lib/sim/built-in-systems.ts';
 import { type CoveragePoint, countLogCoverage } from '../../../lib/sim/coverage.ts';
 import { FAULT_NAMES, type Fault } from '../../../lib/sim/faults/kinds.ts';
@@ -13,7 +14,6 @@ import { queueSystem } from '../../../lib/sim/kv-system.ts';
 import { applyPlanChanges, FINAL_FAULTS, type Plan } from '../../../lib/sim/plan.ts';
 import { derivePrng } from '../../../lib/sim/prng.ts';
 import { runPlan } from '../../../lib/sim/run-seed.ts';
-import { ELECTION_MS_MAX, quietPlan } from '../../../lib/sim/scenarios/cluster.ts';
 import { NEW_SIMULATIONS, type Simulation } from '../../../lib/sim/simulation.ts';
 import type { SystemUnderTest } from '../../../lib/sim/system-under-test.ts';
 

@@ -1,6 +1,6 @@
 import test from 'ava';
-import { complete, startApplication } from '../../../lib/sim/scenarios/library.ts';
-import { startCluster } from '../../../lib/sim/scenarios/scenario.ts';
+import { complete, startApplication } from '../../../lib/scenarios/library.ts';
+import { startCluster } from '../../../lib/scenarios/scenario.ts';
 
 const WORKERS = 30;
 const TTL_MS = 30_000;

@@ -1,8 +1,8 @@
 import test from 'ava';
 import type { Client } from '../../../lib/client/client.ts';
+import { complete, startApplication } from '../../../lib/scenarios/library.ts';
+import { checkHistory, startCluster } from '../../../lib/scenarios/scenario.ts';
 import type { KvRequest } from '../../../lib/sim/history/operation.ts';
-import { complete, startApplication } from '../../../lib/sim/scenarios/library.ts';
-import { checkHistory, startCluster } from '../../../lib/sim/scenarios/scenario.ts';
 import { track } from '../../unit/client/recipes-fixture.ts';
 
 const TIMEOUT_MS = 500;

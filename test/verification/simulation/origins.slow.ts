@@ -1,11 +1,11 @@
 import test from 'ava';
+import { quietPlan } from '../../../lib/scenarios/cluster.ts';
 import {
   ORIGIN_SCENARIOS,
   type OriginScenario,
   runOriginScenario,
 } from '../../../lib/sim/faults/origins.ts';
 import { kvSystem } from '../../../lib/sim/kv-system.ts';
-import { quietPlan } from '../../../lib/sim/scenarios/cluster.ts';
 
 for (const name of Object.keys(ORIGIN_SCENARIOS) as readonly OriginScenario[]) {
   test.serial(`no node mixes the logs of two clusters when ${name}`, async (t) => {

@@ -1,6 +1,6 @@
 import test from 'ava';
-import { findScenarios } from '../../../lib/sim/scenarios/catalog.ts';
-import { runScenario } from '../../../lib/sim/scenarios/run.ts';
+import { findScenarios } from '../../../lib/scenarios/catalog.ts';
+import { runScenario } from '../../../lib/sim/run-scenario.ts';
 
 for (const scenario of ['watches', 'watch-bundles', 'restored/1'].flatMap(findScenarios)) {
   test.serial(`the scenario "${scenario.title}" violates no invariant`, async (t) => {

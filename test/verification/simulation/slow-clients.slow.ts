@@ -1,10 +1,10 @@
 import test from 'ava';
 import type { Client, ClientOptions } from '../../../lib/client/client.ts';
 import { asUpkeep } from '../../../lib/gateway/operation.ts';
+import { ScriptedCluster } from '../../../lib/scenarios/cluster.ts';
+import { complete, getOutcome } from '../../../lib/scenarios/library.ts';
 import { createMember } from '../../../lib/sim/identity.ts';
 import { LibraryProcess } from '../../../lib/sim/library/process.ts';
-import { ScriptedCluster } from '../../../lib/sim/scenarios/cluster.ts';
-import { complete, getOutcome } from '../../../lib/sim/scenarios/library.ts';
 
 /** All times are simulated. The value takes four seconds on the slow link. */
 const VALUE = 'x'.repeat(40_000);

@@ -1,6 +1,6 @@
 import test from 'ava';
+import { SPACE_SCENARIOS } from '../../../lib/scenarios/scripted/space.ts';
 import { getResult } from '../../../lib/sim/run-seed.ts';
-import { SPACE_SCENARIOS } from '../../../lib/sim/scenarios/scripted/space.ts';
 import { runOnSmallDisks } from '../../../lib/sim/small-disks/run.ts';
 
 for (const [title, run] of Object.entries(SPACE_SCENARIOS)) {

@@ -1,6 +1,6 @@
 import test from 'ava';
-import { findScenarios } from '../../../lib/sim/scenarios/catalog.ts';
-import { runScenario } from '../../../lib/sim/scenarios/run.ts';
+import { findScenarios } from '../../../lib/scenarios/catalog.ts';
+import { runScenario } from '../../../lib/sim/run-scenario.ts';
 
 // A frame has the path of the checkout, whose length would change the run of a seed.
 for (const scenario of ['workers', 'full-workers'].flatMap(findScenarios)) {

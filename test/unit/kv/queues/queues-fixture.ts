@@ -2,7 +2,7 @@ import { unpack } from '../../../../lib/protocol/msgpack/decode.ts';
 import {
   type AnyReply,
   QueueDriver as BaseDriver,
-} from '../../../../lib/sim/models/queue-driver.ts';
+} from '../../../../lib/scenarios/models/queue-driver.ts';
 
 export type { AnyReply };
 

@@ -1,7 +1,7 @@
 import { defer, filter, map, type Observable, share } from 'rxjs';
 import type { Output } from '../lib/raft/output.ts';
 import type { RaftStatus } from '../lib/raft/state/status.ts';
-import { hasNotices } from '../lib/server/output-summary.ts';
+import { hasNotices } from '../lib/server/turns/output-summary.ts';
 import {
   findVersionChange,
   isLeadershipChange,
@@ -9,7 +9,7 @@ import {
   mayHaveChanged,
   type StatusChange,
   type VersionChange,
-} from '../lib/server/status-change.ts';
+} from '../lib/server/turns/status-change.ts';
 
 type WithStatus = { readonly status: RaftStatus };
 

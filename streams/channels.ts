@@ -1,10 +1,10 @@
 import { finalize, merge, type Observable } from 'rxjs';
 import { parseWatchBundleRequest } from '../lib/protocol/watch-bundles.ts';
 import type { RaftStatus } from '../lib/raft/state/status.ts';
+import type { ChannelSend } from '../lib/server/channels/messages.ts';
+import { ChannelPublisher } from '../lib/server/channels/publisher.ts';
 import type { RaftContext } from '../lib/server/context.ts';
-import type { ChannelSend } from '../lib/server/service/channels/messages.ts';
-import { ChannelPublisher } from '../lib/server/service/channels/publisher.ts';
-import type { EventPublisher } from '../lib/server/service/events/publisher.ts';
+import type { EventPublisher } from '../lib/server/events/publisher.ts';
 import type { LinkEvent } from '../lib/transport/network.ts';
 import { effect, stage } from './operators/effect.ts';
 import { fromSocket } from './operators/from-socket.ts';

@@ -1,9 +1,9 @@
 import { finalize, merge, type Observable } from 'rxjs';
 import type { Input } from '../lib/raft/input.ts';
+import { Timer } from '../lib/server/common/timer.ts';
 import type { RaftContext } from '../lib/server/context.ts';
 import type { AddressBook } from '../lib/server/peers/address-book.ts';
 import { Handshake } from '../lib/server/peers/handshake.ts';
-import { Timer } from '../lib/server/timer.ts';
 import type { Changes } from './changes.ts';
 import type { Inbound } from './inbound.ts';
 import { effect, stage } from './operators/effect.ts';

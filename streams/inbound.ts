@@ -5,7 +5,7 @@ import { decodePeerMessage, type PeerMessage } from '../lib/protocol/peer/envelo
 import type { Input } from '../lib/raft/input.ts';
 import type { RaftContext } from '../lib/server/context.ts';
 import { type AddressBook, isAuxiliaryLink } from '../lib/server/peers/address-book.ts';
-import type { TurnFilter } from '../lib/server/turn-filter.ts';
+import type { TurnFilter } from '../lib/server/turns/turn-filter.ts';
 import type { LinkEvent } from '../lib/transport/network.ts';
 import { rateLimited } from '../lib/util/logger.ts';
 import { fromSocket, totalBytes } from './operators/from-socket.ts';

@@ -27,8 +27,8 @@ export { type Entry, payloadOf } from '../lib/raft/log/entry.ts';
 export { decodeClock } from '../lib/raft/log-clock.ts';
 export type { EmbeddedNode } from '../lib/server/embed/embedded-node.ts';
 export type { ReplicateOptions } from '../lib/server/embed/options.ts';
-export type { MemberOptions } from '../lib/server/peers/join.ts';
 export { createConfig } from '../lib/server/startup/create-config.ts';
+export type { MemberOptions } from '../lib/server/startup/join.ts';
 export type {
   Applied,
   ApplyBudget,

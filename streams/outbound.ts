@@ -7,7 +7,7 @@ import { committedVersion } from '../lib/raft/state/configurations.ts';
 import type { RaftStatus } from '../lib/raft/state/status.ts';
 import type { NodeId } from '../lib/raft/types.ts';
 import type { RaftContext } from '../lib/server/context.ts';
-import type { EventPublisher } from '../lib/server/service/events/publisher.ts';
+import type { EventPublisher } from '../lib/server/events/publisher.ts';
 import { effect, stage } from './operators/effect.ts';
 import type { Durable } from './persist.ts';
 

@@ -1,13 +1,13 @@
 import { finalize, merge, mergeMap, type Observable, take } from 'rxjs';
 import type { PeerMessage } from '../lib/protocol/peer/envelope.ts';
 import type { Input } from '../lib/raft/input.ts';
+import type { Intake } from '../lib/server/admission/intake-queue.ts';
 import type { ServiceContext } from '../lib/server/context.ts';
-import type { OutputSummary } from '../lib/server/output-summary.ts';
+import type { RequestContext } from '../lib/server/requests/responder.ts';
 import type { ApplyDemand } from '../lib/server/service/apply-demand.ts';
-import type { Intake } from '../lib/server/service/requests/intake-queue.ts';
-import { RequestHandler } from '../lib/server/service/requests/request-handler.ts';
-import { RequestService } from '../lib/server/service/requests/request-service.ts';
-import type { RequestContext } from '../lib/server/service/requests/responder.ts';
+import { RequestHandler } from '../lib/server/service/request-handler.ts';
+import { RequestService } from '../lib/server/service/request-service.ts';
+import type { OutputSummary } from '../lib/server/turns/output-summary.ts';
 import type { Applied } from '../lib/storage/state-machine.ts';
 import type { ClientMessage, LinkEvent } from '../lib/transport/network.ts';
 import { bufferBurst } from './operators/buffer-burst.ts';

@@ -13,21 +13,21 @@ import {
 } from 'rxjs';
 import type { PeerMessage } from '../lib/protocol/peer/envelope.ts';
 import type { Input } from '../lib/raft/input.ts';
+import type { ChannelSend } from '../lib/server/channels/messages.ts';
 import type { ServiceContext } from '../lib/server/context.ts';
-import type { OutputSummary } from '../lib/server/output-summary.ts';
 import { answerMachineRequest, createMachinePeers } from '../lib/server/peers/machine-reports.ts';
 import { PeerTable, type ReceivedReport } from '../lib/server/peers/peer-table.ts';
+import { ClockWarning } from '../lib/server/queues/clock-warning.ts';
+import { requestClockEntry } from '../lib/server/queues/wall-clock-reports.ts';
 import {
   Applier,
   type ApplyContext,
   type SnapshotInstaller,
 } from '../lib/server/service/applier.ts';
 import { ApplyDemand } from '../lib/server/service/apply-demand.ts';
-import type { ChannelSend } from '../lib/server/service/channels/messages.ts';
 import { ExpiryScheduler } from '../lib/server/service/expiry-scheduler.ts';
-import { ClockWarning } from '../lib/server/service/queues/clock-warning.ts';
-import { requestClockEntry } from '../lib/server/service/queues/wall-clock-reports.ts';
-import { SpaceManager } from '../lib/server/service/space/manager.ts';
+import { SpaceManager } from '../lib/server/space/manager.ts';
+import type { OutputSummary } from '../lib/server/turns/output-summary.ts';
 import type { Applied } from '../lib/storage/state-machine.ts';
 import type { LinkEvent } from '../lib/transport/network.ts';
 import { deriveStatusChanges, type StatusChanges } from './changes.ts';

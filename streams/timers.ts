@@ -2,12 +2,12 @@ import { finalize, merge, type Observable } from 'rxjs';
 import type { Input } from '../lib/raft/input.ts';
 import type { Output } from '../lib/raft/output.ts';
 import type { Millis } from '../lib/raft/types.ts';
+import { Timer } from '../lib/server/common/timer.ts';
 import type { Clock } from '../lib/server/context.ts';
-import type { IdleDetector } from '../lib/server/idle-detector.ts';
-import type { PauseDetector } from '../lib/server/observability/pause-detector.ts';
-import type { CapacitySampler } from '../lib/server/service/space/capacity-sampler.ts';
-import { Timer } from '../lib/server/timer.ts';
-import type { TurnFilter } from '../lib/server/turn-filter.ts';
+import type { CapacitySampler } from '../lib/server/space/capacity-sampler.ts';
+import type { IdleDetector } from '../lib/server/turns/idle-detector.ts';
+import type { PauseDetector } from '../lib/server/turns/pause-detector.ts';
+import type { TurnFilter } from '../lib/server/turns/turn-filter.ts';
 import { CHECK_MS } from '../lib/storage/space/intervals.ts';
 import { effect, stage } from './operators/effect.ts';
 

@@ -72,7 +72,7 @@ const PACKAGE_FOLDERS: Readonly<Record<string, readonly string[]>> = {
   msgpackr: ['lib/protocol/msgpack'],
   nconf: ['config'],
   pino: ['lib/cli'],
-  'prom-client': ['lib/server/observability/http'],
+  'prom-client': ['lib/server/http'],
   'socket.io-adapter': ['lib/socket-io'],
   '@bull-board/api': ['lib/bull-board'],
   'lit-html': ['lib/dashboard'],

@@ -1,6 +1,6 @@
 import { type Client, connect, RaftmqError } from '../client/client.ts';
 import type { Member, Status } from '../client/common/operations.ts';
-import type { IncomingSnapshot } from '../server/snapshots/transfers.ts';
+import type { IncomingSnapshot } from '../server/observability/snapshot-transfers.ts';
 import { printable } from '../util/characters.ts';
 import type { Target } from './connection-options.ts';
 import { readCondition } from './health/condition.ts';

@@ -10,17 +10,17 @@ import type { BuiltInHooks, DigestTracker } from '../storage/state-machine-hooks
 import type { AuthMetrics } from '../transport/auth-metrics.ts';
 import type { RaftNetwork, ServiceNetwork } from '../transport/network.ts';
 import type { Logger } from '../util/logger.ts';
-import type { DashboardAuth } from './observability/dashboard/auth.ts';
-import type { Reporter } from './observability/dashboard/reporter.ts';
+import type { DashboardAuth } from './access/dashboard-auth.ts';
+import type { GuardedStateMachine } from './common/install-guard.ts';
+import type { ShutdownSource } from './common/shutdown-signal.ts';
+import type { NodeSpace } from './disk/node-space.ts';
 import type { RaftMetrics } from './observability/metrics/raft.ts';
 import type { ServiceMetrics } from './observability/metrics/requests.ts';
+import type { PeerStatus } from './observability/peer-status.ts';
 import type { QueueReader } from './observability/queue-scan.ts';
-import type { PeerStatus } from './peers/peer-status.ts';
-import type { GuardedStateMachine } from './service/install-guard.ts';
-import type { NodeSpace } from './service/space/node-space.ts';
-import type { ShutdownSource } from './shutdown-signal.ts';
-import type { SnapshotTransfers } from './snapshots/transfers.ts';
-import type { TurnRecorder } from './turn-recorder.ts';
+import type { Reporter } from './observability/reporter.ts';
+import type { SnapshotTransfers } from './observability/snapshot-transfers.ts';
+import type { TurnRecorder } from './turns/turn-recorder.ts';
 
 /**
  * All the dependencies of a node. streams/startup/run-node.ts assembles the real ones. The simulator
@@ -91,7 +91,7 @@ export type ServiceContext = CommonContext & {
   /** The snapshot transfers in progress. Omitted if snapshots are unsupported. */
   readonly snapshots?: Pick<SnapshotOptions, 'transfers'>;
   /**
-   * The ID that identifies this node in the `quorum` argument of a read (see requests/reads.ts).
+   * The ID that identifies this node in the `quorum` argument of a read (see reads/reads.ts).
    * Omitted in the threaded runtime, where the service learns of a new term late, and for custom
    * state machines.
    */

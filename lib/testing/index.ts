@@ -15,7 +15,7 @@ import type { AdapterOptions, MachineAdapter } from '../machine/adapter.ts';
 import { Audit, AuditedAdapter } from '../machine/audit.ts';
 import { type AnyMachine, checkDefinition, type Machine } from '../machine/definition.ts';
 import { NEWEST_VERSION } from '../raft/membership/cluster-version.ts';
-import { realClock } from '../server/clock.ts';
+import { realClock } from '../server/common/clock.ts';
 import { createConfig } from '../server/startup/create-config.ts';
 import { createStderrLogger } from '../util/application-logger.ts';
 import { describeValue } from '../util/describe-value.ts';

@@ -28,7 +28,7 @@ import {
   type VersionContext,
   waitForUpgrade,
 } from '../../lib/server/embed/versions.ts';
-import type { MemberOptions } from '../../lib/server/peers/join.ts';
+import type { MemberOptions } from '../../lib/server/startup/join.ts';
 import { assert } from '../../lib/util/assert.ts';
 import { rateLimited } from '../../lib/util/logger.ts';
 import type { RunningNode } from '../startup/run-node.ts';

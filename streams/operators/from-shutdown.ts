@@ -1,5 +1,5 @@
 import { Observable } from 'rxjs';
-import type { ShutdownSource } from '../../lib/server/shutdown-signal.ts';
+import type { ShutdownSource } from '../../lib/server/common/shutdown-signal.ts';
 
 /** Emits when a graceful shutdown is requested. Never completes. */
 export function fromShutdown(shutdown: ShutdownSource): Observable<void> {

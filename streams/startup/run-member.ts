@@ -1,14 +1,14 @@
 import { concatWith, defer, EMPTY, firstValueFrom, from, switchMap } from 'rxjs';
+import { nodeCredentials } from '../../lib/server/access/node-credentials.ts';
+import { checkNotBesideData } from '../../lib/server/startup/beside-data.ts';
 import {
   becomeMember,
   type JoinContext,
   type MemberOptions,
   planAutoJoin,
   resolveJoinOptions,
-} from '../../lib/server/peers/join.ts';
-import { INITIAL_MEMBER, type JoinOptions } from '../../lib/server/peers/join-options.ts';
-import { checkNotBesideData } from '../../lib/server/startup/beside-data.ts';
-import { nodeCredentials } from '../../lib/server/startup/node-credentials.ts';
+} from '../../lib/server/startup/join.ts';
+import { INITIAL_MEMBER, type JoinOptions } from '../../lib/server/startup/join-options.ts';
 import { NotMemberError } from '../../lib/util/errors.ts';
 import { checkPlatform } from '../../lib/util/platform.ts';
 import {

@@ -9,28 +9,19 @@ import { enabledVersion } from '../../lib/raft/membership/cluster-version.ts';
 import type { Output } from '../../lib/raft/output.ts';
 import type { RaftStatus } from '../../lib/raft/state/status.ts';
 import type { Member, NodeId } from '../../lib/raft/types.ts';
-import { realClock } from '../../lib/server/clock.ts';
+import { createDashboardAuth } from '../../lib/server/access/dashboard-auth.ts';
+import { KeyringWatcher } from '../../lib/server/access/keyring-watcher.ts';
+import { realClock } from '../../lib/server/common/clock.ts';
+import { ShutdownSignal } from '../../lib/server/common/shutdown-signal.ts';
 import type { Clock, Endpoints, RaftContext } from '../../lib/server/context.ts';
-import { createLazyDashboard } from '../../lib/server/observability/dashboard/assets.ts';
-import { createDashboardAuth } from '../../lib/server/observability/dashboard/auth.ts';
-import { RecentEvents } from '../../lib/server/observability/dashboard/recent-events.ts';
-import { Reporter } from '../../lib/server/observability/dashboard/reporter.ts';
-import { AdminServer } from '../../lib/server/observability/http/admin-server.ts';
-import {
-  createIdentityWriter,
-  findMember,
-  hasIdentity,
-  INITIAL_MEMBER,
-  type JoinOptions,
-  logMemberDifference,
-  resolveInitialMembers,
-  unknownNodeError,
-} from '../../lib/server/peers/join-options.ts';
+import { createNodeSpace } from '../../lib/server/disk/node-space.ts';
+import { AdminServer } from '../../lib/server/http/admin-server.ts';
+import { createLazyDashboard } from '../../lib/server/http/dashboard/assets.ts';
+import { PeerStatus } from '../../lib/server/observability/peer-status.ts';
+import { RecentEvents } from '../../lib/server/observability/recent-events.ts';
+import { Reporter } from '../../lib/server/observability/reporter.ts';
 import { withMachineCheck } from '../../lib/server/peers/machine-identity.ts';
 import { isBackup } from '../../lib/server/peers/origin-check.ts';
-import { PeerStatus } from '../../lib/server/peers/peer-status.ts';
-import { createNodeSpace } from '../../lib/server/service/space/node-space.ts';
-import { ShutdownSignal } from '../../lib/server/shutdown-signal.ts';
 import { takeFinalSnapshot } from '../../lib/server/snapshots/final-snapshot.ts';
 import {
   createInitialState,
@@ -43,7 +34,16 @@ import {
   type ChosenEndpoints,
   keepOrChooseEndpoints,
 } from '../../lib/server/startup/choose-endpoints.ts';
-import { KeyringWatcher } from '../../lib/server/startup/keyring-watcher.ts';
+import {
+  createIdentityWriter,
+  findMember,
+  hasIdentity,
+  INITIAL_MEMBER,
+  type JoinOptions,
+  logMemberDifference,
+  resolveInitialMembers,
+  unknownNodeError,
+} from '../../lib/server/startup/join-options.ts';
 import { computeLimits, computeSpaceSettings } from '../../lib/server/startup/limits.ts';
 import type { OpenStateMachine } from '../../lib/server/startup/open-state-machine.ts';
 import { publishEndpoints } from '../../lib/server/startup/publish-endpoints.ts';

@@ -3,11 +3,11 @@ import type { Observable } from 'rxjs';
 import type { Output } from '../../lib/raft/output.ts';
 import type { RaftState } from '../../lib/raft/state/state.ts';
 import type { Index } from '../../lib/raft/types.ts';
+import { type GuardedStateMachine, guardInstalls } from '../../lib/server/common/install-guard.ts';
 import type { NodeContext, RaftContext } from '../../lib/server/context.ts';
 import { scanQueues } from '../../lib/server/observability/queue-scan.ts';
 import { shareScans } from '../../lib/server/observability/shared-scans.ts';
-import { type GuardedStateMachine, guardInstalls } from '../../lib/server/service/install-guard.ts';
-import { withNameCheck } from '../../lib/server/service/reserved-operations.ts';
+import { withNameCheck } from '../../lib/server/requests/reserved-operations.ts';
 import type { NodeSetup } from '../../lib/server/startup/boot.ts';
 import { computeLimits } from '../../lib/server/startup/limits.ts';
 import {

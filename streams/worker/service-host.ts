@@ -1,12 +1,12 @@
 import { merge, mergeMap, Subject, type Subscription, share, tap } from 'rxjs';
 import type { PeerMessage } from '../../lib/protocol/peer/envelope.ts';
 import type { Millis } from '../../lib/raft/types.ts';
+import { ShutdownSignal } from '../../lib/server/common/shutdown-signal.ts';
 import type { ServiceContext } from '../../lib/server/context.ts';
+import { PeerStatus } from '../../lib/server/observability/peer-status.ts';
 import { scanQueues } from '../../lib/server/observability/queue-scan.ts';
-import type { OutputSummary } from '../../lib/server/output-summary.ts';
-import { PeerStatus } from '../../lib/server/peers/peer-status.ts';
-import { ShutdownSignal } from '../../lib/server/shutdown-signal.ts';
-import { SnapshotTransfers } from '../../lib/server/snapshots/transfers.ts';
+import { SnapshotTransfers } from '../../lib/server/observability/snapshot-transfers.ts';
+import type { OutputSummary } from '../../lib/server/turns/output-summary.ts';
 import type { ChannelClock, ChannelPort } from '../../lib/server/worker/channel.ts';
 import {
   type ApplyProgress,

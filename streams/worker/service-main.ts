@@ -5,11 +5,11 @@
 import { randomInt } from 'node:crypto';
 import { dirname } from 'node:path';
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
-import { realClock } from '../../lib/server/clock.ts';
+import { realClock } from '../../lib/server/common/clock.ts';
+import { guardInstalls } from '../../lib/server/common/install-guard.ts';
+import { createNodeSpace } from '../../lib/server/disk/node-space.ts';
 import { ServiceMetrics } from '../../lib/server/observability/metrics/requests.ts';
-import { guardInstalls } from '../../lib/server/service/install-guard.ts';
-import { withNameCheck } from '../../lib/server/service/reserved-operations.ts';
-import { createNodeSpace } from '../../lib/server/service/space/node-space.ts';
+import { withNameCheck } from '../../lib/server/requests/reserved-operations.ts';
 import { computeLimits, computeSpaceSettings } from '../../lib/server/startup/limits.ts';
 import {
   createDatabaseOpener,

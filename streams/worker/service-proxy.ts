@@ -1,16 +1,16 @@
 import { merge, Subject, share } from 'rxjs';
 import type { PeerMessage } from '../../lib/protocol/peer/envelope.ts';
 import type { Input } from '../../lib/raft/input.ts';
+import type { ChannelSend } from '../../lib/server/channels/messages.ts';
 import type { RaftContext } from '../../lib/server/context.ts';
+import { hasObservers, hasWatchers } from '../../lib/server/events/publisher.ts';
 import {
   isUrgent,
   mergeSummaries,
   type OutputSummary,
   summarizeOutput,
   withoutEntries,
-} from '../../lib/server/output-summary.ts';
-import type { ChannelSend } from '../../lib/server/service/channels/messages.ts';
-import { hasObservers, hasWatchers } from '../../lib/server/service/events/publisher.ts';
+} from '../../lib/server/turns/output-summary.ts';
 import type { ChannelClock, ChannelPort } from '../../lib/server/worker/channel.ts';
 import {
   type ApplyProgress,

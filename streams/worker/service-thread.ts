@@ -1,5 +1,5 @@
 import { Worker } from 'node:worker_threads';
-import { realClock } from '../../lib/server/clock.ts';
+import { realClock } from '../../lib/server/common/clock.ts';
 import { EXIT_FLAG, type WorkerOptions } from '../../lib/server/worker/messages.ts';
 import { LINGER_MS } from '../../lib/transport/sockets.ts';
 import type { Logger } from '../../lib/util/logger.ts';

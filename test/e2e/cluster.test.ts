@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import test from 'ava';
 import type { Change } from '../../lib/client/client.ts';
-import { formatMetrics } from '../../lib/server/observability/http/routes.ts';
+import { formatMetrics } from '../../lib/server/http/routes.ts';
 import { AuthMetrics } from '../../lib/transport/auth-metrics.ts';
 import { fileContext } from '../support/file-context.ts';
 import { testIf } from '../support/prerequisite.ts';

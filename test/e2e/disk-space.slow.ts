@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import type { Client, RaftmqError } from '../../lib/client/client.ts';
-import type { SpaceStatus } from '../../lib/server/service/space/gauges.ts';
+import type { SpaceStatus } from '../../lib/server/disk/gauges.ts';
 import { command } from '../integration/cli/command.ts';
 import { until } from '../support/wait.ts';
 import { retryUntilDone, TestCluster } from './cluster.ts';

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { TIMEOUT_MS_DEFAULT } from '../../protocol/client/request.ts';
-import { MAX_STALENESS_MS } from '../../server/observability/health/condition.ts';
+import { MAX_STALENESS_MS } from '../../server/health/condition.ts';
 import { formatBytes } from '../../util/bytes.ts';
 import { printable } from '../../util/characters.ts';
 import { throwConfigError } from '../../util/config-errors.ts';

@@ -7,7 +7,7 @@ import type { RunningNode } from '../../../streams/startup/run-node.ts';
 import { checkEndpoints } from '../../client/common/options.ts';
 import { NODE_MAX } from '../../protocol/codec.ts';
 import type { Endpoints } from '../../server/context.ts';
-import type { MemberOptions } from '../../server/peers/join.ts';
+import type { MemberOptions } from '../../server/startup/join.ts';
 import { tuneProcess } from '../../server/startup/tune-process.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { validateEndpoint } from '../../util/endpoint.ts';

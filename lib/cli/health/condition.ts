@@ -1,6 +1,6 @@
 import type { Status } from '../../client/common/operations.ts';
 import { type HealthReport, listProblems, type Problem } from '../../protocol/health.ts';
-import { deriveCondition } from '../../server/observability/health/condition.ts';
+import { deriveCondition } from '../../server/health/condition.ts';
 
 /**
  * Returns the problems of the member with this status.

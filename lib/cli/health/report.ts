@@ -1,9 +1,9 @@
 import type { Member, Status } from '../../client/common/operations.ts';
 import type { Problem } from '../../protocol/health.ts';
 import { hasFeature, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
-import { describeLimit } from '../../server/observability/health/condition.ts';
-import { listSpaceWarnings } from '../../server/observability/health/space-warnings.ts';
-import { publishLimit } from '../../server/service/space/budget.ts';
+import { publishLimit } from '../../server/disk/budget.ts';
+import { listSpaceWarnings } from '../../server/disk/space-warnings.ts';
+import { describeLimit } from '../../server/health/condition.ts';
 import { formatBytes } from '../../util/bytes.ts';
 import { majority } from '../../util/majority.ts';
 import { readCondition } from './condition.ts';

@@ -1,5 +1,5 @@
 import type { Problem } from '../../protocol/health.ts';
-import { findRiskOfStopping, type Voter } from '../../server/observability/health/spares.ts';
+import { findRiskOfStopping, type Voter } from '../../server/health/spares.ts';
 import { findMemberProblems, listReached } from './report.ts';
 import { isReached, type Survey } from './survey.ts';
 

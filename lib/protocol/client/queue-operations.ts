@@ -169,7 +169,7 @@ export const QUEUE_OPERATIONS = {
       claim: ID,
       ids: JOB_IDS,
       results: { ...HISTORY_OPTION, type: 'jobResults', fields: JOB_RESULT_FIELDS },
-      // The leader sets it if there is no space (lib/server/service/space/job-history.ts).
+      // The leader sets it if there is no space (lib/server/admission/job-history.ts).
       noRecord: { ...HISTORY_OPTION, type: 'boolean', notOverHttp: true, notInLibrary: true },
     },
   },
@@ -279,7 +279,7 @@ export const QUEUE_OPERATIONS = {
     isIdempotent: true,
     args: { serials: JOB_IDS, times: { ...JOB_IDS, max: EPOCH_MS_MAX } },
   },
-  /** The leader removes completed jobs whose space a write needs (lib/server/service/space/job-history.ts). */
+  /** The leader removes completed jobs whose space a write needs (lib/server/admission/job-history.ts). */
   'queue.trim': {
     ...QUEUE_WRITE,
     needs: null,

@@ -1,5 +1,5 @@
 import { rateLimited } from '../../util/logger.ts';
-import type { MemberOptions } from '../peers/join.ts';
+import type { MemberOptions } from '../startup/join.ts';
 
 /**
  * Logs when the event loop of a node that shares it was blocked for an election timeout. The peers

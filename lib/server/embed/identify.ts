@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { listStoredNodes, type StoredNode } from '../../storage/data-dir/nodes.ts';
 import type { lookUpAddresses } from '../../util/hosts.ts';
 import { type Logger, rateLimited } from '../../util/logger.ts';
-import { type LocatedMember, locateMembers } from './addresses.ts';
+import { type LocatedMember, locateMembers } from '../startup/addresses.ts';
 
 const DNS_RETRY_MS = 500;
 const WARN_EVERY_MS = 30_000;

@@ -4,7 +4,7 @@ import { openLocalFiles } from '../../machine/local-files.ts';
 import { pack } from '../../protocol/msgpack/encode.ts';
 import { describeValue } from '../../util/describe-value.ts';
 import { ConfigError } from '../../util/errors.ts';
-import type { MemberOptions } from '../peers/join.ts';
+import type { MemberOptions } from '../startup/join.ts';
 import type { OpenStateMachine } from '../startup/open-state-machine.ts';
 
 /** Returns the function with which a node opens the adapter. */

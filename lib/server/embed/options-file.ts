@@ -7,7 +7,7 @@ import { type EndpointsRecord, readInode } from '../../storage/data-dir/nodes.ts
 import { readRecord, writeRecord } from '../../storage/data-dir/records.ts';
 import { syncDirectory } from '../../storage/fs/node-disk.ts';
 import type { Logger } from '../../util/logger.ts';
-import { nodeCredentials } from '../startup/node-credentials.ts';
+import { nodeCredentials } from '../access/node-credentials.ts';
 import type { EmbeddedOptions, NodeOptions } from './options.ts';
 
 type OptionsRecord = {

@@ -6,9 +6,9 @@ import { describeValue } from '../../util/describe-value.ts';
 import { ConfigError } from '../../util/errors.ts';
 import type { Logger } from '../../util/logger.ts';
 import { checkPlatform } from '../../util/platform.ts';
-import type { MemberOptions } from '../peers/join.ts';
+import { checkAddress, toEndpoints } from '../startup/addresses.ts';
 import { createConfig } from '../startup/create-config.ts';
-import { checkAddress, toEndpoints } from './addresses.ts';
+import type { MemberOptions } from '../startup/join.ts';
 import { identifyNode } from './identify.ts';
 
 /**

@@ -6,7 +6,7 @@ import { BESIDE_NODE, ON_SERVED } from '../../client/common/internal-options.ts'
 import type { ClientOptions, LocalOptions } from '../../client/common/options.ts';
 import type { Revocations } from '../../client/common/revocations.ts';
 import { toLocalEndpoint } from '../../util/endpoint.ts';
-import { nodeCredentials } from '../startup/node-credentials.ts';
+import { nodeCredentials } from '../access/node-credentials.ts';
 import type { NodeControl, OwnNode } from './node-control.ts';
 import type { EmbeddedOptions } from './options.ts';
 

@@ -4,7 +4,7 @@ import { RaftmqError } from '../../client/common/error.ts';
 import { lockHolder } from '../../storage/data-dir/lock.ts';
 import { throwToApplication } from '../../util/advice.ts';
 import { rateLimited } from '../../util/logger.ts';
-import { nodeCredentials } from '../startup/node-credentials.ts';
+import { nodeCredentials } from '../access/node-credentials.ts';
 import type { EmbeddedOptions } from './options.ts';
 
 const CHECK_EVERY_MS = 1000;

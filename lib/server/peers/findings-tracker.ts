@@ -1,7 +1,7 @@
 import type { Millis, NodeId } from '../../raft/types.ts';
 import type { RaftContext } from '../context.ts';
+import type { PeerConflict } from '../observability/peer-status.ts';
 import type { AddressBook } from './address-book.ts';
-import type { PeerConflict } from './peer-status.ts';
 
 /** A conflict is forgotten once the peer has stopped repeating its handshake for this long. */
 const CONFLICT_TTL_MS = 10_000;

@@ -7,11 +7,11 @@ import type { Applied, ApplyBudget, StateMachine } from '../../storage/state-mac
 import { assert } from '../../util/assert.ts';
 import { countWithin } from '../../util/count-within.ts';
 import { describeException } from '../../util/describe-exception.ts';
+import { Timer } from '../common/timer.ts';
 import type { ServiceContext } from '../context.ts';
-import type { OutputSummary } from '../output-summary.ts';
-import { Timer } from '../timer.ts';
+import { isBuiltIn } from '../requests/built-in.ts';
+import type { OutputSummary } from '../turns/output-summary.ts';
 import type { ApplyDemand } from './apply-demand.ts';
-import { isBuiltIn } from './requests/built-in.ts';
 
 /**
  * The maximum number of entries in one batch. A full batch takes a few milliseconds, so the event

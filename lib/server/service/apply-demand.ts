@@ -1,7 +1,7 @@
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Millis } from '../../raft/types.ts';
 import type { ServiceContext } from '../context.ts';
-import { isBuiltIn } from './requests/built-in.ts';
+import { isBuiltIn } from '../requests/built-in.ts';
 
 /** After a message from a client, a follower applies each entry at once for this long. */
 const CLIENT_ACTIVE_MS = 2000;

@@ -2,8 +2,8 @@ import { CLOCK_STEP_MS } from '../../raft/log-clock.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Millis, Term } from '../../raft/types.ts';
 import type { LogTime } from '../../storage/state-machine.ts';
+import { Timer } from '../common/timer.ts';
 import type { ServiceContext } from '../context.ts';
-import { Timer } from '../timer.ts';
 
 /** A clock entry is due after this fraction of the time that remains until the next expiry. */
 const INTERVAL_FRACTION = 0.25;

@@ -4,7 +4,7 @@ import { committedVersion } from '../../raft/state/configurations.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { NodeId } from '../../raft/types.ts';
 import type { RaftContext, SnapshotOptions } from '../context.ts';
-import type { RetentionEvent, SnapshotEvent } from './events.ts';
+import type { RetentionEvent, SnapshotEvent } from '../observability/snapshot-events.ts';
 
 /** Receives the results of snapshot work that runs in the background. */
 export type SnapshotListener = {

@@ -1,6 +1,6 @@
 import type { Snapshot } from '../../raft/log/snapshot.ts';
 import { SerialQueue } from '../../util/serial-queue.ts';
-import { Timer } from '../timer.ts';
+import { Timer } from '../common/timer.ts';
 import type { SnapshotContext } from './context.ts';
 
 /** A snapshot is unpinned if no client reads it for this long, because the client may have died. */

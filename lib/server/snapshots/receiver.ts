@@ -5,9 +5,9 @@ import type { Millis, NodeId, Term } from '../../raft/types.ts';
 import type { SnapshotDownload } from '../../storage/snapshot/content.ts';
 import { CHECK_MS } from '../../storage/space/intervals.ts';
 import { isNoSpaceError } from '../../storage/space/volume.ts';
-import { computeInstallable } from '../service/space/budget.ts';
+import { computeInstallable } from '../disk/budget.ts';
+import type { SnapshotEvent } from '../observability/snapshot-events.ts';
 import { type SnapshotContext, sendToPeer } from './context.ts';
-import type { SnapshotEvent } from './events.ts';
 
 /** The flow control window: the number of chunks that the leader may have in flight. */
 const CREDIT_CHUNKS = 8;

@@ -2,7 +2,7 @@ import type { Snapshot } from '../../raft/log/snapshot.ts';
 import type { Index } from '../../raft/types.ts';
 import { findTailBoundary, type LogStore } from '../../storage/log-store.ts';
 import type { StateMachine } from '../../storage/state-machine.ts';
-import type { SpaceGauges } from '../service/space/gauges.ts';
+import type { SpaceGauges } from '../disk/gauges.ts';
 
 /** A log of this size is cheap to keep and to replay, however small the data is. */
 export const SMALL_LOG_BYTES = 64 << 20;

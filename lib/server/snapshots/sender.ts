@@ -1,11 +1,11 @@
 import type { Message } from '../../raft/message.ts';
 import type { SnapshotAction } from '../../raft/output.ts';
 import type { Millis } from '../../raft/types.ts';
-import { Timer } from '../timer.ts';
+import { Timer } from '../common/timer.ts';
+import type { OutgoingSnapshot } from '../observability/snapshot-transfers.ts';
 import { type SnapshotContext, sendToPeer } from './context.ts';
 import { ReplyDelay } from './reply-delay.ts';
 import { SendWindow } from './send-window.ts';
-import type { OutgoingSnapshot } from './transfers.ts';
 
 /** The sender probes if the follower has not replied for this long, or longer on a slow link. */
 const PROBE_MS_MIN = 500;

@@ -4,7 +4,7 @@ import type { Index, Millis } from '../../raft/types.ts';
 import { isNoSpaceError } from '../../storage/space/volume.ts';
 import { UnsupportedValueError } from '../../util/errors.ts';
 import { SerialQueue } from '../../util/serial-queue.ts';
-import { Timer } from '../timer.ts';
+import { Timer } from '../common/timer.ts';
 import type { SnapshotContext } from './context.ts';
 import {
   computeLogLimits,

@@ -8,8 +8,8 @@ import { readOnlyDisk } from '../../storage/fs/node-disk.ts';
 import type { LogOwner } from '../../storage/wal/segment.ts';
 import { StorageError } from '../../util/errors.ts';
 import { majority } from '../../util/majority.ts';
-import type { MemberOptions } from '../peers/join.ts';
-import { nodeCredentials } from './node-credentials.ts';
+import { nodeCredentials } from '../access/node-credentials.ts';
+import type { MemberOptions } from './join.ts';
 
 /** The time for the other nodes to start, if all of them are being started together. */
 const TIMEOUT_MS = 10_000;

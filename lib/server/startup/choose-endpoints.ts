@@ -1,7 +1,7 @@
 import { isWildcard, withoutBrackets } from '../../util/endpoint.ts';
 import { type PortReservation, reservePorts, tryReservePorts } from '../../util/free-ports.ts';
 import type { Endpoints } from '../context.ts';
-import { toEndpoints } from '../embed/addresses.ts';
+import { toEndpoints } from './addresses.ts';
 
 /** The endpoints stay reserved until `release`, which must wait until the node has bound them. */
 export type ChosenEndpoints = Pick<PortReservation, 'release'> & { readonly endpoints: Endpoints };

@@ -4,7 +4,7 @@ import type { KvLimits } from '../../kv/state-machine.ts';
 import { REQUEST_OVERHEAD_BYTES } from '../../protocol/client/request.ts';
 import type { NetworkLimits } from '../../transport/sockets.ts';
 import type { NodeLimits, SnapshotOptions } from '../context.ts';
-import type { NodeSpace } from '../service/space/node-space.ts';
+import type { NodeSpace } from '../disk/node-space.ts';
 
 /** The send queue limit per peer, in messages. It exceeds the leader's in-flight limit. */
 const PEER_QUEUE_MESSAGES_MAX = 1024;

@@ -6,8 +6,8 @@ import { type EndpointsRecord, readInode } from '../../storage/data-dir/nodes.ts
 import { FILE_MODE } from '../../storage/fs/node-disk.ts';
 import { toLocalEndpoint } from '../../util/endpoint.ts';
 import type { Logger } from '../../util/logger.ts';
+import { nodeCredentials } from '../access/node-credentials.ts';
 import type { Endpoints } from '../context.ts';
-import { nodeCredentials } from './node-credentials.ts';
 
 /**
  * Records in a node's directory how other processes on this host reach the node. The file is written

@@ -1,7 +1,7 @@
 import { listProblems } from '../../protocol/health.ts';
 import type { Index, Millis } from '../../raft/types.ts';
-import { MAX_STALENESS_MS } from '../../server/observability/health/condition.ts';
-import { findRiskOfStopping, type Voter } from '../../server/observability/health/spares.ts';
+import { MAX_STALENESS_MS } from '../../server/health/condition.ts';
+import { findRiskOfStopping, type Voter } from '../../server/health/spares.ts';
 import type { SimNode } from '../env/node.ts';
 import { derivePrng, type Prng } from '../prng.ts';
 import { Violation } from '../violation.ts';

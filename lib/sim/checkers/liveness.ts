@@ -3,7 +3,7 @@ import { NEWEST_VERSION, OLDEST_VERSION } from '../../raft/membership/cluster-ve
 import { isMember } from '../../raft/membership/quorum.ts';
 import { committedVersion } from '../../raft/state/configurations.ts';
 import type { Configuration, NodeId } from '../../raft/types.ts';
-import { LAZY_REPLY_MS } from '../../server/service/channels/sends.ts';
+import { LAZY_REPLY_MS } from '../../server/requests/channel-sends.ts';
 import { majority } from '../../util/majority.ts';
 import type { SimNode } from '../env/node.ts';
 import { checkDiskRollback, checkDuplicateProcess } from '../faults/identity-faults.ts';

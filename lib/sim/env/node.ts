@@ -9,13 +9,13 @@ import {
 import type { Output } from '../../raft/output.ts';
 import type { RaftState } from '../../raft/state/state.ts';
 import type { Index, Member, NodeId } from '../../raft/types.ts';
+import { guardInstalls } from '../../server/common/install-guard.ts';
+import { ShutdownSignal } from '../../server/common/shutdown-signal.ts';
 import type { NodeContext } from '../../server/context.ts';
-import { PeerStatus } from '../../server/peers/peer-status.ts';
-import { guardInstalls } from '../../server/service/install-guard.ts';
-import { ShutdownSignal } from '../../server/shutdown-signal.ts';
-import { SnapshotTransfers } from '../../server/snapshots/transfers.ts';
+import { PeerStatus } from '../../server/observability/peer-status.ts';
+import { SnapshotTransfers } from '../../server/observability/snapshot-transfers.ts';
 import { createInitialState } from '../../server/startup/boot.ts';
-import type { TurnRecorder } from '../../server/turn-recorder.ts';
+import type { TurnRecorder } from '../../server/turns/turn-recorder.ts';
 import { checkVersionSupported } from '../../storage/data-dir/identity.ts';
 import { type RecoveredNode, recoverNode } from '../../storage/recover-node.ts';
 import { leavingSpace } from '../../storage/space/volume.ts';

@@ -1,5 +1,5 @@
-import { SpaceGauges } from '../../server/service/space/gauges.ts';
-import { measureDisk, type NodeSpace } from '../../server/service/space/node-space.ts';
+import { SpaceGauges } from '../../server/disk/gauges.ts';
+import { measureDisk, type NodeSpace } from '../../server/disk/node-space.ts';
 import type { Plan } from '../plan.ts';
 import { derivePrng } from '../prng.ts';
 import type { SimStorage } from './storage.ts';

@@ -72,7 +72,7 @@ export class MembershipOperator {
   }
 
   /**
-   * Starts a spare node and adds it to the cluster, as lib/server/peers/join.ts does. If the node is too
+   * Starts a spare node and adds it to the cluster, as lib/server/startup/join.ts does. If the node is too
    * slow to be promoted automatically, the operator promotes it.
    *
    * @returns false if the node has been started or removed before.

@@ -2,7 +2,7 @@ import { join, resolve } from 'node:path';
 import { DEFAULT_LIMITS } from '../../kv/engine/write-back-store.ts';
 import type { KvLimits } from '../../kv/state-machine.ts';
 import type { Snapshot } from '../../raft/log/snapshot.ts';
-import { computeShares, measureData } from '../../server/service/space/budget.ts';
+import { computeShares, measureData } from '../../server/disk/budget.ts';
 import { checkVersionSupported } from '../../storage/data-dir/identity.ts';
 import { removeFile } from '../../storage/fs/node-disk.ts';
 import type { SnapshotSource } from '../../storage/snapshot/content.ts';

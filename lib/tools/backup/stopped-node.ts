@@ -13,7 +13,7 @@ import { snapshotConfiguration } from '../../raft/log/snapshot.ts';
 import { enabledVersion } from '../../raft/membership/cluster-version.ts';
 import { bootstrapConfiguration } from '../../raft/membership/quorum.ts';
 import { type ConfigurationAt, ORIGIN } from '../../raft/types.ts';
-import { measureData } from '../../server/service/space/budget.ts';
+import { measureData } from '../../server/disk/budget.ts';
 import { nodePaths } from '../../storage/data-dir/data-directory.ts';
 import { lockHolder } from '../../storage/data-dir/lock.ts';
 import { readOnlyDisk } from '../../storage/fs/node-disk.ts';

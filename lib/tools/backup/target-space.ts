@@ -7,8 +7,8 @@ import {
   publishLimit,
   recommendSpace,
   totalFileBytes,
-} from '../../server/service/space/budget.ts';
-import { createNodeSpace } from '../../server/service/space/node-space.ts';
+} from '../../server/disk/budget.ts';
+import { createNodeSpace } from '../../server/disk/node-space.ts';
 import { RESERVE_BYTES, Volume } from '../../storage/space/volume.ts';
 import { formatBytes } from '../../util/bytes.ts';
 import { StorageError } from '../../util/errors.ts';

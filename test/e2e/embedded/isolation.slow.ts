@@ -1,9 +1,9 @@
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect } from '../../../lib/client/client.ts';
-import { toEndpoints } from '../../../lib/server/embed/addresses.ts';
 import { startNodeProcess } from '../../../lib/server/embed/node-process.ts';
 import { resolveOptions } from '../../../lib/server/embed/options.ts';
+import { toEndpoints } from '../../../lib/server/startup/addresses.ts';
 import { acquireLock } from '../../../lib/storage/data-dir/lock.ts';
 import { type ReplicateOptions, StorageError, startNode } from '../../../streams/index.ts';
 import { PATIENT, planCluster } from '../../integration/machine/embedding.ts';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Client, connect } from '../../../lib/client/client.ts';
-import { recommendSpace } from '../../../lib/server/service/space/budget.ts';
+import { recommendSpace } from '../../../lib/server/disk/budget.ts';
 import { eventually } from '../../support/wait.ts';
 import { Host } from './host.ts';
 import { Prometheus } from './prometheus.ts';

@@ -3,7 +3,7 @@ import { createServer, get, type IncomingMessage, type ServerResponse } from 'no
 import type { AddressInfo } from 'node:net';
 import test from 'ava';
 import type { RaftContext } from '../../../lib/server/context.ts';
-import { DashboardServer } from '../../../lib/server/observability/dashboard/server.ts';
+import { DashboardServer } from '../../../lib/server/http/dashboard/server.ts';
 import { startLocalNode } from '../../verification/fuzz/targets/network/local-node.ts';
 
 /** More than the number of browsers that a node serves at a time. */

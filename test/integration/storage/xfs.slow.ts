@@ -1,8 +1,8 @@
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { measureSpace } from '../../../lib/server/service/space/budget.ts';
-import { createNodeSpace } from '../../../lib/server/service/space/node-space.ts';
+import { measureSpace } from '../../../lib/server/disk/budget.ts';
+import { createNodeSpace } from '../../../lib/server/disk/node-space.ts';
 import { realDisk } from '../../../lib/storage/fs/node-disk.ts';
 import { TEMP_SNAPSHOT_FILE } from '../../../lib/storage/snapshot/format.ts';
 import { leavingSpace, Volume } from '../../../lib/storage/space/volume.ts';

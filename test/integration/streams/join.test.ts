@@ -1,6 +1,6 @@
 import test, { type ExecutionContext } from 'ava';
 import { connect } from '../../../lib/client/client.ts';
-import type { MemberOptions } from '../../../lib/server/peers/join.ts';
+import type { MemberOptions } from '../../../lib/server/startup/join.ts';
 import type { NodeEndpoints } from '../../../lib/transport/network.ts';
 import { createConfig, SILENT } from '../../../streams/index.ts';
 import { runMember } from '../../../streams/startup/run-member.ts';

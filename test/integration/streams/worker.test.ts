@@ -3,7 +3,7 @@ import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import type { ExecutionContext } from 'ava';
 import test from 'ava';
 import { makeEntry } from '../../../lib/raft/log/entry.ts';
-import { realClock } from '../../../lib/server/clock.ts';
+import { realClock } from '../../../lib/server/common/clock.ts';
 import { BATCHES_IN_FLIGHT_MAX, WorkerChannel } from '../../../lib/server/worker/channel.ts';
 import { packEntries, packItems, withCopiedBytes } from '../../../lib/server/worker/messages.ts';
 import { deserializeError, serializeError } from '../../../lib/server/worker/rpc.ts';

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { describeMembers, findSpaceProblem } from '../../../lib/cli/health/report.ts';
 import type { Survey } from '../../../lib/cli/health/survey.ts';
-import { diskFull } from '../../../lib/server/service/space/errors.ts';
+import { diskFull } from '../../../lib/server/space/errors.ts';
 import { formatLogMessage } from '../../../lib/util/log-messages.ts';
 
 const MIB = 1 << 20;

@@ -6,7 +6,7 @@ import {
   type NodeFacts,
 } from '../../../lib/client/connections/node-choice.ts';
 import { SERVING_CHECKS } from '../../../lib/client/connections/readiness.ts';
-import { READINESS_CHECKS } from '../../../lib/server/observability/health/condition.ts';
+import { READINESS_CHECKS } from '../../../lib/server/health/condition.ts';
 
 const NOW_MS = 1000;
 const HEALTHY: Omit<NodeFacts, 'id'> = {

@@ -1,12 +1,12 @@
 import test from 'ava';
 import { loadConfig } from '../../../config/load.ts';
-import { listSpaceWarnings } from '../../../lib/server/observability/health/space-warnings.ts';
 import {
   type Budget,
   computeBudget,
   computeInstallable,
   publishLimit,
-} from '../../../lib/server/service/space/budget.ts';
+} from '../../../lib/server/disk/budget.ts';
+import { listSpaceWarnings } from '../../../lib/server/disk/space-warnings.ts';
 import { computeSpaceSettings } from '../../../lib/server/startup/limits.ts';
 import { derivePrng } from '../../../lib/sim/prng.ts';
 

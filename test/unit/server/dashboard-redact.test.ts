@@ -1,5 +1,5 @@
 import test from 'ava';
-import { redactTimeline } from '../../../lib/server/observability/dashboard/redact.ts';
+import { redactTimeline } from '../../../lib/server/http/dashboard/redact.ts';
 import type { LogFields } from '../../../lib/util/logger.ts';
 
 function redact(event: string, fields: LogFields): LogFields | undefined {

@@ -10,11 +10,8 @@ import { votersOnly } from '../../../lib/raft/membership/quorum.ts';
 import type { Output } from '../../../lib/raft/output.ts';
 import type { ConfigurationAt } from '../../../lib/raft/types.ts';
 import type { NodeContext } from '../../../lib/server/context.ts';
-import { EventPublisher } from '../../../lib/server/service/events/publisher.ts';
-import {
-  PROGRESS_INTERVAL_MS,
-  WatchProgress,
-} from '../../../lib/server/service/events/watch-progress.ts';
+import { EventPublisher } from '../../../lib/server/events/publisher.ts';
+import { PROGRESS_INTERVAL_MS, WatchProgress } from '../../../lib/server/events/watch-progress.ts';
 import type { Applied, StateMachine } from '../../../lib/storage/state-machine.ts';
 import { FakeNetwork } from '../../support/fake-network.ts';
 import { manualClock } from '../../support/manual-clock.ts';

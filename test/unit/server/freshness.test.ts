@@ -1,5 +1,5 @@
 import test from 'ava';
-import { Freshness } from '../../../lib/server/observability/health/freshness.ts';
+import { Freshness } from '../../../lib/server/health/freshness.ts';
 
 /** Returns the backlog, in entries, of a node at the time at which it counts as caught up. */
 function findBacklog(commitAt: (ms: number) => number, appliedAt: (ms: number) => number) {

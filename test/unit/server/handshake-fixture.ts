@@ -11,9 +11,9 @@ import type { LogRegression, Output, RejectedRequests } from '../../../lib/raft/
 import type { RaftStatus } from '../../../lib/raft/state/status.ts';
 import type { Member } from '../../../lib/raft/types.ts';
 import type { NodeContext } from '../../../lib/server/context.ts';
+import { PeerStatus } from '../../../lib/server/observability/peer-status.ts';
 import { AddressBook } from '../../../lib/server/peers/address-book.ts';
 import { MEMBER_UPDATE_ID } from '../../../lib/server/peers/member-info-updater.ts';
-import { PeerStatus } from '../../../lib/server/peers/peer-status.ts';
 import type { LinkEvent } from '../../../lib/transport/network.ts';
 import { SILENT } from '../../../lib/util/logger.ts';
 import { deriveChanges } from '../../../streams/changes.ts';

@@ -2,11 +2,11 @@ import test from 'ava';
 import type { RaftState } from '../../../lib/raft/state/state.ts';
 import type { RaftStatus } from '../../../lib/raft/state/status.ts';
 import type { Clock } from '../../../lib/server/context.ts';
-import { HealthMonitor } from '../../../lib/server/observability/health/monitor.ts';
-import { NodeHealth } from '../../../lib/server/observability/health/readiness.ts';
-import { PeerStatus } from '../../../lib/server/peers/peer-status.ts';
-import { SpaceGauges } from '../../../lib/server/service/space/gauges.ts';
-import { SnapshotTransfers } from '../../../lib/server/snapshots/transfers.ts';
+import { SpaceGauges } from '../../../lib/server/disk/gauges.ts';
+import { HealthMonitor } from '../../../lib/server/health/monitor.ts';
+import { NodeHealth } from '../../../lib/server/http/readiness.ts';
+import { PeerStatus } from '../../../lib/server/observability/peer-status.ts';
+import { SnapshotTransfers } from '../../../lib/server/observability/snapshot-transfers.ts';
 import { idleOutput } from '../../support/idle-output.ts';
 
 const MEMBERS = [{ id: 1, peer: '', client: '', events: '', incarnation: null }];

@@ -1,6 +1,6 @@
 import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
-import { createIdentityWriter } from '../../../lib/server/peers/join-options.ts';
+import { createIdentityWriter } from '../../../lib/server/startup/join-options.ts';
 import { SILENT } from '../../../lib/util/logger.ts';
 import { manualClock } from '../../support/manual-clock.ts';
 

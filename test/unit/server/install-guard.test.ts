@@ -5,7 +5,7 @@ import {
   errorReply,
   type Request,
 } from '../../../lib/protocol/client/request.ts';
-import { guardInstalls } from '../../../lib/server/service/install-guard.ts';
+import { guardInstalls } from '../../../lib/server/common/install-guard.ts';
 import type { StateMachine } from '../../../lib/storage/state-machine.ts';
 
 const WRITE = decodeRequest(encodeRequest(2, 'add', {})) as Request;

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { splitMaps } from '../../../lib/protocol/client/multi-request.ts';
 import { encodeRequest } from '../../../lib/protocol/client/request.ts';
-import { IntakeQueue } from '../../../lib/server/service/requests/intake-queue.ts';
+import { IntakeQueue } from '../../../lib/server/admission/intake-queue.ts';
 import type { ClientMessage } from '../../../lib/transport/network.ts';
 
 const MIB = Buffer.alloc(1 << 20);

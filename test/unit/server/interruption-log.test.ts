@@ -1,6 +1,6 @@
 import test from 'ava';
 import type { RaftStatus } from '../../../lib/raft/state/status.ts';
-import { logInterruptions } from '../../../lib/server/service/queues/interruption-log.ts';
+import { logInterruptions } from '../../../lib/server/queues/interruption-log.ts';
 import { type Logger, SILENT } from '../../../lib/util/logger.ts';
 
 test('only the leader that wrote an entry logs its crashes, in one line for all that are alike', (t) => {

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { bootstrapConfiguration } from '../../../lib/raft/membership/quorum.ts';
-import { becomeMember, type JoinContext } from '../../../lib/server/peers/join.ts';
+import { becomeMember, type JoinContext } from '../../../lib/server/startup/join.ts';
 import { createLogger, SILENT } from '../../../lib/util/logger.ts';
 import type { RunningNode } from '../../../streams/startup/run-node.ts';
 import { endpointsOf, member } from './handshake-fixture.ts';

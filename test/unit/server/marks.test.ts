@@ -1,7 +1,7 @@
 import test from 'ava';
 import { pack } from '../../../lib/protocol/msgpack/encode.ts';
 import { Raw } from '../../../lib/protocol/msgpack/raw.ts';
-import { MARKS_KEPT, Marks } from '../../../lib/server/service/requests/marks.ts';
+import { MARKS_KEPT, Marks } from '../../../lib/server/requests/marks.ts';
 
 test('a node remembers only recent and short marks', (t) => {
   const marks = new Marks({ now: () => 0 });

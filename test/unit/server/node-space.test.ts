@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { createNodeSpace } from '../../../lib/server/service/space/node-space.ts';
+import { createNodeSpace } from '../../../lib/server/disk/node-space.ts';
 import { testOnLinux } from '../../support/prerequisite.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 

@@ -6,7 +6,7 @@ import {
   type Role,
 } from '../../../lib/protocol/client/operations.ts';
 import { encodeForward } from '../../../lib/protocol/peer/envelope.ts';
-import { Authorizer } from '../../../lib/server/service/requests/validate.ts';
+import { Authorizer } from '../../../lib/server/admission/validate.ts';
 import { AuthMetrics } from '../../../lib/transport/auth-metrics.ts';
 import type { Principal } from '../../../lib/transport/authenticator.ts';
 import { SILENT } from '../../../lib/util/logger.ts';

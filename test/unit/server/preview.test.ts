@@ -7,7 +7,7 @@ import { blankFields } from '../../../lib/protocol/msgpack/blank.ts';
 import { unpack } from '../../../lib/protocol/msgpack/decode.ts';
 import { pack } from '../../../lib/protocol/msgpack/encode.ts';
 import { toText } from '../../../lib/protocol/msgpack/to-text.ts';
-import { formatPreview } from '../../../lib/server/observability/dashboard/preview.ts';
+import { formatPreview } from '../../../lib/server/http/dashboard/preview.ts';
 import fc from '../../support/fast-check.ts';
 
 test('a preview is the start of the whole text, for values of any size', (t) => {

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { formatMetrics } from '../../../lib/server/observability/http/routes.ts';
+import { formatMetrics } from '../../../lib/server/http/routes.ts';
 import { collectQueueMetrics } from '../../../lib/server/observability/metrics/queues.ts';
 import { type QueueOverview, scanQueues } from '../../../lib/server/observability/queue-scan.ts';
 import { shareScans } from '../../../lib/server/observability/shared-scans.ts';

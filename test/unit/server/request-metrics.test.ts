@@ -1,6 +1,6 @@
 import test from 'ava';
 import { errorReply } from '../../../lib/protocol/client/request.ts';
-import { formatMetrics } from '../../../lib/server/observability/http/routes.ts';
+import { formatMetrics } from '../../../lib/server/http/routes.ts';
 import { ServiceMetrics } from '../../../lib/server/observability/metrics/requests.ts';
 
 test('takes that a leader change or a restart interrupts do not count as errors', async (t) => {

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { isOfferedId } from '../../../lib/protocol/client/sessions.ts';
 import { CLUSTER_ID_MAX } from '../../../lib/raft/membership/cluster-id.ts';
-import { computeOfferedId } from '../../../lib/server/service/requests/session-offers.ts';
+import { computeOfferedId } from '../../../lib/server/admission/session-offers.ts';
 
 const LAST_COUNT = 2 ** 26 - 1;
 

@@ -1,6 +1,6 @@
 import test from 'ava';
-import { SpaceGauges } from '../../../lib/server/service/space/gauges.ts';
-import { SpaceSignals } from '../../../lib/server/service/space/signals.ts';
+import { SpaceGauges } from '../../../lib/server/disk/gauges.ts';
+import { SpaceSignals } from '../../../lib/server/space/signals.ts';
 import { createLogger } from '../../../lib/util/logger.ts';
 
 for (const [field, reached, available] of [

@@ -10,9 +10,9 @@ import {
   read,
   txn,
 } from '../../../lib/scenarios/models/kv-driver.ts';
-import { limitCopies } from '../../../lib/server/service/events/publisher.ts';
-import { WatchIndex } from '../../../lib/server/service/events/watch-index.ts';
-import { WatchProgress } from '../../../lib/server/service/events/watch-progress.ts';
+import { limitCopies } from '../../../lib/server/events/publisher.ts';
+import { WatchIndex } from '../../../lib/server/events/watch-index.ts';
+import { WatchProgress } from '../../../lib/server/events/watch-progress.ts';
 
 const BUNDLE = bundleSelector('b');
 const add = (selector: string) => [{ selector, isAdded: true }];

@@ -11,17 +11,17 @@ import type { Output } from '../../../lib/raft/output.ts';
 import { createState } from '../../../lib/raft/state/init.ts';
 import type { RaftStatus } from '../../../lib/raft/state/status.ts';
 import { step } from '../../../lib/raft/step.ts';
-import { realClock } from '../../../lib/server/clock.ts';
-import { PauseDetector } from '../../../lib/server/observability/pause-detector.ts';
+import { realClock } from '../../../lib/server/common/clock.ts';
+import { Timer } from '../../../lib/server/common/timer.ts';
 import {
   isUrgent,
   mergeSummaries,
   type OutputSummary,
   summarizeOutput,
-} from '../../../lib/server/output-summary.ts';
-import { Timer } from '../../../lib/server/timer.ts';
-import { TurnFilter } from '../../../lib/server/turn-filter.ts';
-import { withRecorder } from '../../../lib/server/turn-recorder.ts';
+} from '../../../lib/server/turns/output-summary.ts';
+import { PauseDetector } from '../../../lib/server/turns/pause-detector.ts';
+import { TurnFilter } from '../../../lib/server/turns/turn-filter.ts';
+import { withRecorder } from '../../../lib/server/turns/turn-recorder.ts';
 import { MemoryDisk } from '../../../lib/sim/env/disk-memory.ts';
 import { InvariantViolation } from '../../../lib/util/errors.ts';
 import { SILENT } from '../../../lib/util/logger.ts';

@@ -7,13 +7,13 @@ import {
 } from '../../../lib/protocol/client/request.ts';
 import { type Entry, makeEntry } from '../../../lib/raft/log/entry.ts';
 import type { Output } from '../../../lib/raft/output.ts';
-import type { ApplyContext } from '../../../lib/server/service/applier.ts';
-import { toSendableReply } from '../../../lib/server/service/requests/check-reply.ts';
-import { classifyRequest } from '../../../lib/server/service/requests/validate.ts';
+import { classifyRequest } from '../../../lib/server/admission/validate.ts';
+import { toSendableReply } from '../../../lib/server/requests/check-reply.ts';
 import {
   checkReservedName,
   withNameCheck,
-} from '../../../lib/server/service/reserved-operations.ts';
+} from '../../../lib/server/requests/reserved-operations.ts';
+import type { ApplyContext } from '../../../lib/server/service/applier.ts';
 import type { ApplyBudget, StateMachine } from '../../../lib/storage/state-machine.ts';
 import { createLogger } from '../../../lib/util/logger.ts';
 import { applyCommitted } from '../../../streams/service.ts';

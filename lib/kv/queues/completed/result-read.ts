@@ -17,7 +17,7 @@ type Neighbors = { readonly queue: Queue; readonly writes: number; readonly runs
  */
 const LAST_NEIGHBORS = new WeakMap<QueueStore, Neighbors>();
 
-/** Implements `queue.result` without its wait (lib/server/service/queues/parked-results.ts). */
+/** Implements `queue.result` without its wait (lib/server/parked/result-waits.ts). */
 export function readResult(
   { queues }: QueueDatabase,
   { queue: name, job: id }: ParsedOperation<'queue.result'>,

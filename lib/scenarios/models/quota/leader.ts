@@ -4,7 +4,7 @@ import type { SpaceReport } from '../../../protocol/peer/node-report.ts';
 import { NEWEST_VERSION } from '../../../raft/membership/cluster-version.ts';
 import { votersOnly } from '../../../raft/membership/quorum.ts';
 import type { RaftStatus } from '../../../raft/state/status.ts';
-import { type GuardContext, SpaceGuard } from '../../../server/service/space/guard.ts';
+import { type GuardContext, SpaceGuard } from '../../../server/space/guard.ts';
 import { apply, enableVersion, request, type TestRequest } from '../kv-driver.ts';
 import type { DatabaseSource } from './source.ts';
 

@@ -11,7 +11,7 @@ import {
 import { batchTopic, exactProgressTopic } from '../../../protocol/events.ts';
 import { keySelector, type Selector } from '../../../protocol/selectors.ts';
 import { parseWatchBundleRequest } from '../../../protocol/watch-bundles.ts';
-import { WatchProgress } from '../../../server/service/events/watch-progress.ts';
+import { WatchProgress } from '../../../server/events/watch-progress.ts';
 import { isSelected } from '../../../sim/checkers/changes.ts';
 import { derivePrng, type Prng } from '../../../sim/prng.ts';
 import { invariant } from '../../../sim/violation.ts';

@@ -3,7 +3,7 @@ import { extractPrefixRanges } from '../../../client/features/watch/revision-ran
 import type { WatchQuery, WatchQueryReply } from '../../../client/features/watch/watch-state.ts';
 import { batchTopic, progressTopic } from '../../../protocol/events.ts';
 import { type Selector, selectorText } from '../../../protocol/selectors.ts';
-import { WatchProgress } from '../../../server/service/events/watch-progress.ts';
+import { WatchProgress } from '../../../server/events/watch-progress.ts';
 import { isSelected } from '../../../sim/checkers/changes.ts';
 
 /** A published event. */

@@ -6,8 +6,8 @@ import type { RaftStatus } from '../../../raft/state/status.ts';
 import type { Index, Millis, NodeId } from '../../../raft/types.ts';
 import type { LinkEvent } from '../../../transport/network.ts';
 import { Histogram, labelBy, type MetricValues } from '../../../util/metrics.ts';
-import type { SnapshotEvent } from '../../snapshots/events.ts';
-import type { StatusChange } from '../../status-change.ts';
+import type { StatusChange } from '../../turns/status-change.ts';
+import type { SnapshotEvent } from '../snapshot-events.ts';
 
 type SnapshotEventKind = SnapshotEvent['kind'];
 

@@ -14,7 +14,7 @@ export const CHANNELS = {
     },
   ),
   'batch-of-messages-is-published-backwards': replace(
-    () => import('../../../../lib/server/service/channels/publisher.ts'),
+    () => import('../../../../lib/server/channels/publisher.ts'),
     {
       ChannelPublisher: (Real) =>
         class extends Real {

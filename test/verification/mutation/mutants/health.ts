@@ -3,18 +3,18 @@ import { patch, replace } from '../inject.ts';
 /** Bugs that make the health signals overrate or underrate a member. */
 export const HEALTH = {
   'connected-follower-counts-as-spare': replace(
-    () => import('../../../../lib/server/observability/health/condition.ts'),
+    () => import('../../../../lib/server/health/condition.ts'),
     {
       deriveCondition: (real, facts) =>
         facts.replication?.isReachable === false ? real(facts) : [],
     },
   ),
   'failures-tolerated-counts-every-voter': replace(
-    () => import('../../../../lib/server/observability/health/spares.ts'),
+    () => import('../../../../lib/server/health/spares.ts'),
     { countFailuresTolerated: (real, configuration) => real(configuration, () => true) },
   ),
   'safe-to-stop-ignores-connections': replace(
-    () => import('../../../../lib/server/observability/health/spares.ts'),
+    () => import('../../../../lib/server/health/spares.ts'),
     {
       findRiskOfStopping: (real, stopped, voters) =>
         real(
@@ -24,7 +24,7 @@ export const HEALTH = {
     },
   ),
   'follower-never-withdraws-its-problem': replace(
-    () => import('../../../../lib/server/observability/health/reports.ts'),
+    () => import('../../../../lib/server/health/reports.ts'),
     {
       SpareReports: (Real) =>
         class extends Real {

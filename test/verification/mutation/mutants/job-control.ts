@@ -88,7 +88,7 @@ export const JOB_DELIVERY = {
     },
   ),
   'closed-connection-keeps-its-take': replace(
-    () => import('../../../../lib/server/service/queues/parked-takes.ts'),
+    () => import('../../../../lib/server/parked/takes.ts'),
     {
       ParkedTakes: (ParkedTakes) =>
         class extends ParkedTakes {

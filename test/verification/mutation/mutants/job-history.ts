@@ -50,7 +50,7 @@ export const JOB_HISTORY = {
   }),
 };
 
-const parkedModule = () => import('../../../../lib/server/service/queues/parked-results.ts');
+const parkedModule = () => import('../../../../lib/server/parked/result-waits.ts');
 
 /** Bugs in the wait for a result. */
 export const RESULT_WAITS = {

@@ -142,7 +142,7 @@ export const JOB_KEYS = {
 /** Bugs that need a leader, or the workers of the client library, to show. */
 export const JOB_LIFE_CYCLE = {
   'ticks-are-never-planned': replace(
-    () => import('../../../../lib/server/service/queues/tick-planner.ts'),
+    () => import('../../../../lib/server/queues/tick-planner.ts'),
     {
       TickPlanner: (TickPlanner) =>
         class extends TickPlanner {
@@ -162,7 +162,7 @@ export const JOB_LIFE_CYCLE = {
 /** Bugs that need an idle cluster to show. */
 export const WALL_CLOCK = {
   'leader-trusts-its-estimate-of-the-wall-clock': replace(
-    () => import('../../../../lib/server/service/queues/wall-clock-reports.ts'),
+    () => import('../../../../lib/server/queues/wall-clock-reports.ts'),
     {
       WallClockReports: (WallClockReports) =>
         class extends WallClockReports {

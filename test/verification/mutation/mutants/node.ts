@@ -2,8 +2,8 @@ import { concatMap, map, NEVER, of } from 'rxjs';
 import type { WaitOptions } from '../../../../lib/client/client.ts';
 import type { RevisionRange } from '../../../../lib/client/features/watch/revision-range.ts';
 import type { Envelope } from '../../../../lib/raft/message.ts';
-import type { KeyRevision } from '../../../../lib/server/service/events/watch-progress.ts';
-import type { PendingRequest } from '../../../../lib/server/service/requests/pending.ts';
+import type { KeyRevision } from '../../../../lib/server/events/watch-progress.ts';
+import type { PendingRequest } from '../../../../lib/server/requests/pending.ts';
 import { withOverrides } from '../../../../lib/sim/env/instrumented.ts';
 import type { Principal } from '../../../../lib/transport/authenticator.ts';
 import { patch, replace } from '../inject.ts';
@@ -111,12 +111,12 @@ export const DISK = {
 const WRITER: Principal = { name: 'writer', role: 'write' };
 
 type ReadContext = ConstructorParameters<
-  typeof import('../../../../lib/server/service/requests/reads.ts').ReadCoordinator
+  typeof import('../../../../lib/server/reads/reads.ts').ReadCoordinator
 >[0];
 
 /** Returns a mutation that gives the read handler a different context from the rest of the node. */
 function replaceReadContext(createOverrides: (context: ReadContext) => Partial<ReadContext>) {
-  return replace(() => import('../../../../lib/server/service/requests/reads.ts'), {
+  return replace(() => import('../../../../lib/server/reads/reads.ts'), {
     ReadCoordinator: (ReadCoordinator) =>
       class extends ReadCoordinator {
         constructor(context: ReadContext, queue: ConstructorParameters<typeof ReadCoordinator>[1]) {
@@ -136,11 +136,11 @@ export const CLIENTS = {
     },
   ),
   'uncommitted-writes-not-failed-on-step-down': replace(
-    () => import('../../../../lib/server/service/requests/writes.ts'),
+    () => import('../../../../lib/server/requests/writes.ts'),
     { failUncommittedWrites: () => {} },
   ),
   'read-served-before-it-is-applied': replace(
-    () => import('../../../../lib/server/service/requests/read-queue.ts'),
+    () => import('../../../../lib/server/reads/read-queue.ts'),
     {
       ReadQueue: (ReadQueue) =>
         class extends ReadQueue {
@@ -150,17 +150,14 @@ export const CLIENTS = {
         },
     },
   ),
-  'read-ignores-minimum-rev': replace(
-    () => import('../../../../lib/server/service/requests/read-queue.ts'),
-    {
-      ReadQueue: (ReadQueue) =>
-        class extends ReadQueue {
-          override add(pending: PendingRequest, index: number): void {
-            super.add(pending, index, 0);
-          }
-        },
-    },
-  ),
+  'read-ignores-minimum-rev': replace(() => import('../../../../lib/server/reads/read-queue.ts'), {
+    ReadQueue: (ReadQueue) =>
+      class extends ReadQueue {
+        override add(pending: PendingRequest, index: number): void {
+          super.add(pending, index, 0);
+        }
+      },
+  }),
   'quorum-read-without-quorum': replaceReadContext((context) => ({
     getStatus() {
       const status = context.getStatus();
@@ -172,7 +169,7 @@ export const CLIENTS = {
     },
   })),
   'request-ids-reused-after-restart': replace(
-    () => import('../../../../lib/server/service/requests/pending.ts'),
+    () => import('../../../../lib/server/requests/pending.ts'),
     {
       PendingTable: (PendingTable) =>
         class extends PendingTable {
@@ -183,7 +180,7 @@ export const CLIENTS = {
     },
   ),
   'leader-disconnect-reported-as-rejected': replace(
-    () => import('../../../../lib/server/service/requests/forward.ts'),
+    () => import('../../../../lib/server/requests/forward.ts'),
     {
       failForwardedTo: (_, { responder, pending }, node) => {
         const message = `node ${node} is unreachable`;
@@ -202,7 +199,7 @@ export const CLIENTS = {
     },
   ),
   'revoked-key-still-authorized': replace(
-    () => import('../../../../lib/server/service/requests/validate.ts'),
+    () => import('../../../../lib/server/admission/validate.ts'),
     {
       Authorizer: (Authorizer) =>
         class extends Authorizer {
@@ -246,7 +243,7 @@ export const WIRE = {
 /** Bugs in keys, sessions and leases: nondeterminism, repeated writes and early expiry. */
 export const DATABASE = {
   'database-used-while-it-is-replaced': replace(
-    () => import('../../../../lib/server/service/install-guard.ts'),
+    () => import('../../../../lib/server/common/install-guard.ts'),
     {
       guardInstalls: (_, stateMachine) => stateMachine,
     },
@@ -316,7 +313,7 @@ export const SERVICE = {
       real({ ...state, role: { name: 'follower', leader: from, lastContactAt: 0 } }, from, m, out),
   }),
   'writes-at-deposed-leader-wait-for-timeout': replace(
-    () => import('../../../../lib/server/service/requests/pending.ts'),
+    () => import('../../../../lib/server/requests/pending.ts'),
     {
       PendingTable: (PendingTable) =>
         class extends PendingTable {
@@ -409,7 +406,7 @@ export const WATCH_PROGRESS = {
     { emptyRangeAt: (real) => real(0) },
   ),
   'watch-progress-is-repeated': replace(
-    () => import('../../../../lib/server/service/events/watch-progress.ts'),
+    () => import('../../../../lib/server/events/watch-progress.ts'),
     {
       WatchProgress: (WatchProgress) =>
         class<C extends KeyRevision> extends WatchProgress<C> {

@@ -1,7 +1,7 @@
 import { patch, replace } from '../inject.ts';
 
 const limitsModule = () => import('../../../../lib/kv/queues/take/limits.ts');
-const takesModule = () => import('../../../../lib/server/service/queues/limited-takes.ts');
+const takesModule = () => import('../../../../lib/server/parked/limited-takes.ts');
 
 /** Bugs in `rateLimit`, `maxRunning` and `promote`, which the model of queues finds. */
 export const QUEUE_LIMITS = {
@@ -38,7 +38,7 @@ export const LIMITED_TAKES = {
   'takes-race-for-a-limit': replace(takesModule, { canWaitOnLeader: () => false }),
   'end-of-a-period-wakes-no-take': replace(takesModule, { findWakeDelay: () => 0 }),
   'served-lease-keeps-its-ticket': replace(
-    () => import('../../../../lib/server/service/queues/tickets.ts'),
+    () => import('../../../../lib/server/parked/tickets.ts'),
     {
       Tickets: (Tickets) =>
         class extends Tickets {

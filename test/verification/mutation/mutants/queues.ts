@@ -63,7 +63,7 @@ export const QUEUES = {
     },
   ),
   'parked-takes-are-not-woken-after-apply': replace(
-    () => import('../../../../lib/server/service/queues/parked-takes.ts'),
+    () => import('../../../../lib/server/parked/takes.ts'),
     {
       ParkedTakes: (ParkedTakes) =>
         class extends ParkedTakes {

@@ -59,7 +59,7 @@ export const ADMISSION = {
     },
   ),
   'dry-run-ignores-writes-in-progress': replace(
-    () => import('../../../../lib/server/service/quota/dry-runs.ts'),
+    () => import('../../../../lib/server/space/dry-runs.ts'),
     {
       DryRuns: (DryRuns) =>
         class extends DryRuns {
@@ -94,7 +94,7 @@ export const SPARED_ATTEMPTS = {
 /** Bugs that keep a backlog from draining, or that let it do harm. */
 export const DRAINING = {
   'running-jobs-give-no-credit': replace(
-    () => import('../../../../lib/server/service/space/job-credit.ts'),
+    () => import('../../../../lib/server/space/job-credit.ts'),
     {
       JobCredit: (Real) =>
         class extends Real {
@@ -105,7 +105,7 @@ export const DRAINING = {
     },
   ),
   'failed-jobs-repay-their-debt': replace(
-    () => import('../../../../lib/server/service/space/job-credit.ts'),
+    () => import('../../../../lib/server/space/job-credit.ts'),
     {
       JobCredit: (Real) =>
         class extends Real {
@@ -121,7 +121,7 @@ export const DRAINING = {
     },
   ),
   'other-clients-use-up-the-credit': replace(
-    () => import('../../../../lib/server/service/space/job-credit.ts'),
+    () => import('../../../../lib/server/space/job-credit.ts'),
     {
       JobCredit: (Real) =>
         class extends Real {

@@ -26,7 +26,7 @@ export const LOCK_LIFE_CYCLE = {
         },
     },
   ),
-  'release-wakes-no-waiter': replace(() => import('../../../../lib/server/service/lock-waits.ts'), {
+  'release-wakes-no-waiter': replace(() => import('../../../../lib/server/parked/lock-waits.ts'), {
     LockWaits: (LockWaits) =>
       class extends LockWaits {
         override onApplied(): void {}

@@ -1,4 +1,4 @@
-import type { Measurement } from '../../../../lib/server/service/space/reclaimer.ts';
+import type { Measurement } from '../../../../lib/server/space/reclaimer.ts';
 import type { Disk } from '../../../../lib/storage/fs/disk.ts';
 import { RESERVE_FILE } from '../../../../lib/storage/wal/segment.ts';
 import { replace } from '../inject.ts';
@@ -12,7 +12,7 @@ export const SPACE = {
     },
   ),
   'stuck-follower-gets-no-smaller-snapshot': replace(
-    () => import('../../../../lib/server/service/space/reclaimer.ts'),
+    () => import('../../../../lib/server/space/reclaimer.ts'),
     {
       Reclaimer: (Real) =>
         class extends Real {
@@ -23,7 +23,7 @@ export const SPACE = {
     },
   ),
   'snapshot-stays-larger-than-the-database-file': replace(
-    () => import('../../../../lib/server/service/space/reclaimer.ts'),
+    () => import('../../../../lib/server/space/reclaimer.ts'),
     {
       Reclaimer: (Real) =>
         class extends Real {

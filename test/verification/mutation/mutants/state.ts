@@ -5,7 +5,7 @@ import { replace } from '../inject.ts';
 /** Bugs that need the large terms or revisions of a restored cluster. */
 export const LARGE_NUMBERS = {
   'large-term-offers-no-session': replace(
-    () => import('../../../../lib/server/service/requests/session-offers.ts'),
+    () => import('../../../../lib/server/admission/session-offers.ts'),
     {
       SessionOffers: (SessionOffers) =>
         class extends SessionOffers {

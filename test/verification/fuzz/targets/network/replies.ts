@@ -20,7 +20,7 @@ import { sameValue } from '../../../../../lib/protocol/msgpack/equal.ts';
 import { Raw } from '../../../../../lib/protocol/msgpack/raw.ts';
 import { toJson, toText } from '../../../../../lib/protocol/msgpack/to-text.ts';
 import { MESSAGE_DEPTH_MAX, valueEnd } from '../../../../../lib/protocol/msgpack/walk.ts';
-import { WatchProgress } from '../../../../../lib/server/service/events/watch-progress.ts';
+import { WatchProgress } from '../../../../../lib/server/events/watch-progress.ts';
 import type { Prng } from '../../../../../lib/sim/prng.ts';
 import { Subscriptions } from '../../../../../lib/transport/subscriptions.ts';
 import { mutate, randomBytes } from '../../mutate.ts';

@@ -1,0 +1,254 @@
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { join } from 'node:path';
+import type { Config } from '../../../../config/schema.ts';
+import { createTicketRedeemer } from '../../../auth/dashboard-token.ts';
+import { type Client, type ClientOptions, connect } from '../../../client/client.ts';
+import { ClientAuth } from '../../../client/platform/auth.ts';
+import type {
+  DashboardMessage,
+  NodeReport,
+  QueueListing,
+  TimelineUpdate,
+} from '../../../protocol/dashboard-events.ts';
+import type { DecodedEvent } from '../../../protocol/events.ts';
+import { toJson } from '../../../protocol/msgpack/to-text.ts';
+import { assert } from '../../../util/assert.ts';
+import { toLocalEndpoint } from '../../../util/endpoint.ts';
+import { type AccessLevel, readToken, resolveAccessLevel } from '../../access/dashboard-auth.ts';
+import type { KeyringWatcher } from '../../access/keyring-watcher.ts';
+import type { RaftContext } from '../../context.ts';
+import type { Reporter } from '../../observability/reporter.ts';
+import { sendJson } from '../server.ts';
+import { ReportCollector } from './collector.ts';
+import { readJobs } from './job-reader.ts';
+import { KeyReader } from './key-reader.ts';
+import { QueueFeed } from './queue-feed.ts';
+import { redactTimeline } from './redact.ts';
+
+const LOGIN_REQUIRED =
+  'open the dashboard with a login link: run `raftmq page` on the host of a node, or ' +
+  'elsewhere with --keys FILE';
+/** The interval at which the member list and the browsers' permissions are rechecked. */
+const CHECK_INTERVAL_MS = 400;
+/** Limits open dashboards, so that HTTP connections remain for metrics and health checks. */
+const MAX_BROWSERS = 24;
+const BATCH_DELAY_MS = 50;
+/** A browser with more unread data than this is disconnected, and then reconnects. */
+const MAX_BUFFERED_BYTES = 8 << 20;
+
+/**
+ * Serves live data to the dashboard, whose browser code is in lib/dashboard. It subscribes to the
+ * other nodes only while at least one browser is connected.
+ *
+ *     Reporter of each node ──PUB page.*──► ReportCollector ──server-sent events──► browsers
+ *     client port of this node ───────────► KeyReader, readJobs ──replies─────────► browsers
+ *     database of this node ──────────────► QueueFeed ────────server-sent events──► browsers
+ */
+export class DashboardServer {
+  readonly #context: RaftContext;
+  readonly #reporter: Reporter;
+  readonly #accessLevel: (request: IncomingMessage) => AccessLevel;
+  /** Exchanges a login ticket for a session token. Returns null if the ticket is invalid. */
+  readonly #redeemTicket: (ticket: string) => string | null;
+  /** The endpoint and credentials for reading keys and subscribing to other nodes. */
+  readonly #clientOptions: ClientOptions;
+  readonly #ownEventsEndpoint: string;
+  readonly #queueFeed: QueueFeed | undefined;
+  /** The open event streams and their access levels. */
+  readonly #browsers = new Map<ServerResponse, AccessLevel>();
+  /** Events that are waiting to be sent to all browsers. */
+  readonly #pending: DecodedEvent[] = [];
+  /** The resources that exist only while a browser is connected. */
+  #active: {
+    readonly collector: ReportCollector;
+    readonly client: Client;
+    readonly reader: KeyReader;
+    readonly timer: NodeJS.Timeout;
+  } | null = null;
+
+  constructor(context: RaftContext, { access, listen }: Config, keys: KeyringWatcher | null) {
+    const { identity, endpoints, dashboardAuth: auth, reporter, readQueues } = context;
+    assert(
+      auth !== undefined && reporter !== undefined,
+      'the dashboard requires an HTTP address and a reporter',
+    );
+    this.#context = context;
+    this.#reporter = reporter;
+    this.#queueFeed =
+      readQueues && new QueueFeed(readQueues, (listing) => this.#sendQueues(listing));
+    this.#ownEventsEndpoint = toLocalEndpoint(endpoints.events, listen.host);
+    const redeem = createTicketRedeemer(auth.secret, identity.node);
+    this.#redeemTicket = (ticket) => redeem(ticket, keys?.keyring ?? null);
+    this.#accessLevel = (request) => resolveAccessLevel(request, auth, keys?.keyring ?? null);
+    const file = join(access.keys, 'cluster.key_secret');
+    this.#clientOptions = {
+      endpoints: [toLocalEndpoint(endpoints.client, listen.host)],
+      cluster: identity.cluster,
+      ...(keys && { keys: file, plain: access.plain !== 'never' }),
+    };
+  }
+
+  /**
+   * Handles `GET /live` (the event stream), `POST /look` (keys or jobs) and `POST /session` (login).
+   */
+  handle(request: IncomingMessage, response: ServerResponse): void | Promise<void> {
+    if (request.url?.startsWith('/live')) return this.#openStream(request, response);
+    if (request.url?.startsWith('/look')) return this.#query(request, response);
+    const session = this.#redeemTicket(readToken(request.headers));
+    if (session !== null) return sendJson(response, 200, { session });
+    const error = `this login link was already used or has expired; create a new one with \`raftmq page\``;
+    sendJson(response, 401, { error });
+  }
+
+  async close(): Promise<void> {
+    for (const response of this.#browsers.keys()) this.#endStream(response);
+    await this.#stop();
+  }
+
+  /**
+   * Ends an event stream and removes it from `#browsers` immediately, because writing to an ended
+   * response raises an uncaught error.
+   */
+  #endStream(response: ServerResponse): void {
+    this.#browsers.delete(response);
+    response.end();
+  }
+
+  #openStream(request: IncomingMessage, response: ServerResponse): void {
+    // If the browser disconnected while this module was loading, no `close` event frees its slot.
+    if (request.socket.destroyed) return;
+    const level = this.#accessLevel(request);
+    if (level === 'none') return sendJson(response, 401, { error: LOGIN_REQUIRED });
+    if (request.method === 'HEAD') return void response.end();
+    if (this.#browsers.size >= MAX_BROWSERS) {
+      return sendJson(response, 503, {
+        error:
+          `too many open dashboards on this node (limit ${MAX_BROWSERS}); close one or use ` +
+          'another node',
+      });
+    }
+    try {
+      this.#start();
+    } catch (error) {
+      // The credentials may be in the middle of a rotation, or no socket may be available. The node
+      // keeps running, and the browser retries.
+      return sendJson(response, 503, { error: (error as Error).message });
+    }
+    response.writeHead(200, {
+      'content-type': 'text/event-stream; charset=utf-8',
+      'cache-control': 'no-store',
+      'x-accel-buffering': 'no',
+    });
+    response.socket?.setTimeout(0);
+    response.socket?.setNoDelay(true);
+    response.on('close', () => {
+      this.#browsers.delete(response);
+      if (this.#browsers.size === 0) void this.#stop();
+    });
+    const { identity, version, endpoints } = this.#context;
+    const { node, cluster } = identity;
+    const target = { endpoint: endpoints.client, needsKeys: 'keys' in this.#clientOptions };
+    const hello = { node, cluster, version, seesKeys: level === 'keys', target };
+    response.write(formatEvent({ hello }));
+    this.#browsers.set(response, level);
+  }
+
+  async #query(request: IncomingMessage, response: ServerResponse): Promise<void> {
+    if (!this.#active || this.#accessLevel(request) !== 'keys') {
+      return sendJson(response, 403, { error: 'not authorized to read keys' });
+    }
+    const params = new URL(request.url ?? '', 'http://node').searchParams;
+    const queue = params.get('queue');
+    if (queue !== null) {
+      const jobQuery = {
+        queue,
+        state: params.get('state') ?? 'ready',
+        after: params.get('after'),
+        job: params.get('job') || null,
+      };
+      return sendJson(response, 200, await readJobs(this.#active.client, jobQuery));
+    }
+    const query = { prefix: params.get('prefix') ?? '', key: params.get('key') };
+    sendJson(response, 200, await this.#active.reader.query(query));
+  }
+
+  #start(): void {
+    if (this.#active) return this.#active.collector.requestBacklogs();
+    const { keys = null, plain } = this.#clientOptions;
+    const collector = new ReportCollector(new ClientAuth({ file: keys, plain }), (event) =>
+      this.#broadcast(event),
+    );
+    const timer = setInterval(() => this.#onTimer(), CHECK_INTERVAL_MS).unref();
+    // This may be Raft's thread, so values stay encoded, and only their previews are decoded.
+    const options = { follow: false, session: false, rawValues: true };
+    const client = connect({ ...this.#clientOptions, ...options });
+    this.#active = { collector, client, reader: new KeyReader(client), timer };
+    this.#updateMembers(collector);
+  }
+
+  /** Subscribes to all members, and to this node even if it has been removed. */
+  #updateMembers(collector: ReportCollector): void {
+    const { identity } = this.#context;
+    const others = this.#reporter.members.filter(({ id }) => id !== identity.node);
+    collector.setMembers([{ id: identity.node, events: this.#ownEventsEndpoint }, ...others]);
+  }
+
+  async #stop(): Promise<void> {
+    const active = this.#active;
+    if (!active) return;
+    this.#active = null;
+    clearInterval(active.timer);
+    active.collector.setMembers([]);
+    await active.client.close();
+  }
+
+  #broadcast(event: DecodedEvent): void {
+    if (this.#pending.push(event) === 1) setTimeout(() => this.#flush(), BATCH_DELAY_MS).unref();
+  }
+
+  #flush(): void {
+    const events = this.#pending.splice(0);
+    const texts: Partial<Record<AccessLevel, string>> = {};
+    for (const [response, level] of this.#browsers) {
+      texts[level] ??= events.map((event) => formatEvent(toMessage(event, level))).join('');
+      writeOrDisconnect(response, texts[level]);
+    }
+  }
+
+  /** Queue names are user data, so they need the same access as keys. */
+  #sendQueues(queues: QueueListing): void {
+    const text = formatEvent({ queues });
+    for (const [response, level] of this.#browsers) {
+      if (level === 'keys') writeOrDisconnect(response, text);
+    }
+  }
+
+  #onTimer(): void {
+    if (this.#active) this.#updateMembers(this.#active.collector);
+    for (const [response, level] of this.#browsers) {
+      // The session may have expired, or its client key may have been revoked.
+      if (this.#accessLevel(response.req) !== level) this.#endStream(response);
+      // Send a comment as a keep-alive, because the browser treats silence as a node failure.
+      else response.write(':\n\n');
+    }
+    if ([...this.#browsers.values()].includes('keys'))
+      void this.#queueFeed?.poll(this.#context.clock.now());
+  }
+}
+
+/** The serving node redacts the events, because only it knows what each browser may see. */
+function toMessage({ topic, event }: DecodedEvent, level: AccessLevel): DashboardMessage {
+  const { node } = event;
+  const payload = event as unknown as NodeReport & TimelineUpdate;
+  if (topic === 'page.report') return { node, report: payload };
+  return { node, news: level === 'keys' ? payload : redactTimeline(payload) };
+}
+
+function writeOrDisconnect(response: ServerResponse, text: string): void {
+  if (response.writableLength > MAX_BUFFERED_BYTES) response.destroy();
+  else response.write(text);
+}
+
+function formatEvent(message: DashboardMessage): string {
+  return `data: ${toJson(message)}\n\n`;
+}

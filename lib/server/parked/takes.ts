@@ -1,0 +1,434 @@
+import { parseOperation } from '../../protocol/client/command.ts';
+import {
+  decodeRequest,
+  type ErrorReply,
+  errorReply,
+  type Reply,
+  type Request,
+} from '../../protocol/client/request.ts';
+import { readHeader } from '../../protocol/msgpack/header.ts';
+import { isNil, readUint, scanMap } from '../../protocol/msgpack/scan.ts';
+import { MESSAGE_DEPTH_MAX } from '../../protocol/msgpack/walk.ts';
+import type { ForwardedItem } from '../../protocol/peer/forwarded-batch.ts';
+import type { Index, NodeId } from '../../raft/types.ts';
+import type { ClientRoute } from '../../transport/network.ts';
+import type { Admission } from '../admission/admission.ts';
+import { isBuiltIn } from '../requests/built-in.ts';
+import { notLeader } from '../requests/errors.ts';
+import type { PendingRequest } from '../requests/pending.ts';
+import type { RequestContext } from '../requests/responder.ts';
+import { canWaitOnLeader, findLeaderWait } from './limited-takes.ts';
+import { queueOf, TakeReplies } from './take-replies.ts';
+import { Tickets } from './tickets.ts';
+import { WaitingLine, type WaitingTake } from './waiting-line.ts';
+
+/** The takes of the gateway's callers are parked only below this part of the limits. */
+const GATEWAY_SHARE = 1 / 2;
+const NO_JOBS: Reply = { ok: true, claim: null, jobs: [] };
+const TOO_MANY_WAITING = errorReply(
+  'BUSY',
+  'too many takes are waiting on this node; retry with backoff, or on another node',
+);
+/** `limit` keeps the gateway from retrying until the timeout, so that its caller learns the cause at once. */
+const SHARE_USED: ErrorReply = { ...TOO_MANY_WAITING, limit: 'client.pendingRequests' };
+/** Only a client that has sent an empty message by mistake can still receive this. */
+const CANCELLED = errorReply(
+  'SHUTTING_DOWN',
+  'the connection seems to have closed; retry the take',
+);
+export const INSTALLING = errorReply(
+  'NOT_READY',
+  'this node is installing a snapshot; retry shortly, or on another node',
+);
+
+/**
+ * Holds each `queue.take` with `wait` on the node that received it, until that node's database has
+ * a job for it. A parked take is not in the log, so it writes nothing, and it can be rejected
+ * without doubt about its outcome. A take that loses its job to another one is parked again.
+ *
+ *     admitted ─► parked ─► woken: proposed or forwarded ─► reply with jobs
+ *                  │  ▲          │ no job was left
+ *                  │  └──────────┘
+ *                  └─► the wait ends ─► empty reply
+ *
+ * If the queue has a limit, the leader also parks forwarded takes (limited-takes.ts).
+ */
+export class ParkedTakes {
+  readonly #context: RequestContext;
+  readonly #admission: Pick<Admission, 'recheckWrite'>;
+  readonly #dispatch: (writes: readonly PendingRequest[]) => void;
+  readonly #replies: TakeReplies;
+  readonly #lines = new Map<string, WaitingLine>();
+  /** The lines to examine again even if their queue does not change. */
+  readonly #unsettled = new Set<WaitingLine>();
+  /** The lines that wait for the end of a period, each with the function that cancels its timer. */
+  readonly #timers = new Map<WaitingLine, () => void>();
+  readonly #tickets = new Tickets();
+  #parkedCount = 0;
+  #parkedBytes = 0;
+  /** The reply to a take that would be parked, once the node is shutting down. */
+  #closedWith: ErrorReply | null = null;
+
+  /** @param dispatch Proposes or forwards the takes that were woken. */
+  constructor(
+    context: RequestContext,
+    admission: Pick<Admission, 'recheckWrite'>,
+    dispatch: (writes: readonly PendingRequest[]) => void,
+  ) {
+    this.#context = context;
+    this.#admission = admission;
+    this.#dispatch = dispatch;
+    this.#replies = new TakeReplies(context);
+  }
+
+  get hasParked(): boolean {
+    return this.#parkedCount > 0;
+  }
+
+  get #isLeader(): boolean {
+    return this.#context.getStatus()?.role === 'leader';
+  }
+
+  /**
+   * Parks the waiting takes among admitted requests. Returns the other requests, followed by the
+   * takes to wake. A publish wakes takes at once, so both reach the log together and share one commit.
+   */
+  intercept(admitted: readonly PendingRequest[]): readonly PendingRequest[] {
+    if (!isBuiltIn(this.#context.stateMachine) || !admitted.some(isTakeOrPublish)) return admitted;
+    const leases = new Map<WaitingLine, Set<number>>();
+    const others = admitted.filter((pending) => {
+      const take = this.#toWaitingTake(pending);
+      if (take === null || this.#tryAtOnce(take, pending)) return true;
+      this.#context.pending.markReplied(pending, 0);
+      const line = this.#park(take);
+      if (line) leases.set(line, (leases.get(line) ?? new Set()).add(take.command.lease));
+      return false;
+    });
+    const incoming = this.#countIncoming(others);
+    for (const line of new Set([...leases.keys(), ...incoming.keys()])) {
+      others.push(...this.#wake(line, incoming.get(line), leases.get(line)));
+    }
+    return others;
+  }
+
+  /**
+   * Wakes the takes for which the applied entries have provided jobs.
+   * @param isReplaced True if a snapshot has replaced the state, so that any queue may have changed.
+   */
+  onApplied(isReplaced: boolean): void {
+    const activity = this.#context.stateMachine.queues?.activity;
+    if (this.#lines.size === 0 || !activity) return;
+    const lines = new Set(isReplaced ? this.#lines.values() : this.#unsettled);
+    for (const queue of activity.keys()) {
+      const line = this.#lines.get(queue);
+      if (line) lines.add(line);
+    }
+    const woken = [...lines].flatMap((line) => this.#wake(line, 0, activity.get(line.queue)));
+    if (woken.length > 0) this.#dispatch(woken);
+  }
+
+  /**
+   * Passes on the jobs that were expected to go to takes that have failed. It also corrects the timers,
+   * because log time can jump, as it does after a failover.
+   */
+  onTick(): void {
+    this.#wakeLines([...this.#unsettled, ...this.#timers.keys()]);
+  }
+
+  /** Returns the reply to an applied write, or null for a take that waits again or has jobs. */
+  completeReply(pending: PendingRequest, reply: Reply | ErrorReply): Reply | ErrorReply | null {
+    const { queues } = this.#context.stateMachine;
+    if (pending.request.op !== 'queue.take' || !reply.ok || !queues) return reply;
+    // The reply that a session has cached is still encoded.
+    const { claim: field } = reply as { readonly claim?: number | null | { bytes: Uint8Array } };
+    const claim = typeof field === 'object' && field !== null ? readUint(field) : (field ?? null);
+    if (this.#onResult(pending, claim === null, pending.index)) return null;
+    if (claim === null) return { ...reply, jobs: [] };
+    this.#replies.add({ pending, reply, claim });
+    return null;
+  }
+
+  /** Examines the leader's reply to a forwarded request. A take that waits again gets no reply. */
+  onForwardReply(from: NodeId, { internalId, frame }: ForwardedItem): void {
+    if (this.#unsettled.size === 0) return;
+    const pending = this.#context.pending.find(internalId);
+    if (pending?.forwardedTo !== from || pending.request.op !== 'queue.take') return;
+    const fields = scanMap(frame, MESSAGE_DEPTH_MAX);
+    if (typeof fields === 'string') return;
+    const [claim, index] = [fields.get('claim'), fields.get('index')];
+    if (!claim) return;
+    this.#onResult(pending, isNil(claim), (index && readUint(index)) ?? 0);
+    // The leader has only parked this take, so no applied entry will wake the line.
+    const line = !index && this.#lines.get(queueOf(pending.request as Request));
+    if (line) this.#wakeLines([line]);
+  }
+
+  /** Cancels the takes of closed connections, whose jobs would wait for their leases to expire. */
+  onDisconnected(clients: readonly ClientRoute[]): void {
+    if (clients.length === 0) return;
+    const routes = new Set(clients.map(toRouteKey));
+    for (const line of this.#lines.values()) {
+      for (const take of line.woken.values()) if (routes.has(take.route)) take.until = 0;
+      for (const take of line.parked) {
+        if (routes.has(take.route))
+          this.#context.responder.reply(this.#unpark(line, take), CANCELLED);
+      }
+      this.#dropIfEmpty(line);
+    }
+  }
+
+  onLeaderLost(): void {
+    this.#rejectAll(notLeader(null, null));
+  }
+
+  onInstall(): void {
+    this.#rejectAll(INSTALLING);
+  }
+
+  close(): void {
+    this.#closedWith = errorReply(
+      'SHUTTING_DOWN',
+      'this node is shutting down; retry on another node',
+    );
+    this.#rejectAll(this.#closedWith);
+  }
+
+  /** Cancels the timers, once the node has stopped. */
+  stop(): void {
+    this.#replies.stop();
+    for (const cancel of this.#timers.values()) cancel();
+    for (const { parked } of this.#lines.values()) for (const take of parked) take.cancelTimer?.();
+  }
+
+  #toWaitingTake({ request, requester, receivedAt }: PendingRequest): WaitingTake | null {
+    if (request.op !== 'queue.take') return null;
+    const isForwarded = requester.kind !== 'client';
+    if (isForwarded && !this.#parksForwarded(request as Request)) return null;
+    const command = parseOperation<'queue.take'>(request as Request);
+    if ('ok' in command || command.wait === 0) return null;
+    // Otherwise the idle workers of other queues could keep a worker from its jobs.
+    if (this.#isFullFor(command) && !this.#needsToWait(command)) return null;
+    const waitMs = isForwarded ? findLeaderWait(request as Request, command.wait) : command.wait;
+    const until = receivedAt + waitMs;
+    const route = isForwarded ? '' : toRouteKey(requester.client);
+    return {
+      requester,
+      route,
+      request: request as Request,
+      command,
+      until,
+      share: 0,
+      ticket: 0,
+      cancelTimer: null,
+    };
+  }
+
+  /** A forwarded take has already waited for a job on the node that received it, but not for a limit. */
+  #parksForwarded(request: Request): boolean {
+    return this.#isLeader && canWaitOnLeader(request) && this.#hasLimits(queueOf(request));
+  }
+
+  #hasLimits(queue: string): boolean {
+    return this.#context.stateMachine.queues?.findAllowance(queue) != null;
+  }
+
+  /** Counts a take as woken if a job is ready for it. That spares a worker with a backlog the parking. */
+  #tryAtOnce(take: WaitingTake, pending: PendingRequest): boolean {
+    const [{ queues, applied }, { queue }] = [this.#context.stateMachine, take.command];
+    if (!queues || this.#findObstacle(take)) return false;
+    const line = this.#lines.get(queue) ?? new WaitingLine(queue);
+    if (applied < line.settledAt || !line.admit(queues, take, pending)) return false;
+    this.#lines.set(queue, line);
+    this.#unsettled.add(line);
+    return true;
+  }
+
+  #needsToWait(command: WaitingTake['command']): boolean {
+    const { queues } = this.#context.stateMachine;
+    if (!queues) return true;
+    const { queue } = command;
+    const hasJob = queues.countReady(queue).ready > 0 && queues.findAllowance(queue)?.jobs !== 0;
+    return !hasJob && queues.previewTake(command) !== 'decided';
+  }
+
+  /**
+   * Returns the number of ready jobs that this node is about to propose or forward for each line,
+   * without those for which a follower has sent its own takes along.
+   */
+  #countIncoming(requests: readonly PendingRequest[]): ReadonlyMap<WaitingLine, number> {
+    const incoming = new Map<WaitingLine, number>();
+    if (this.#parkedCount === 0) return incoming;
+    for (const pending of requests) {
+      const line = isTakeOrPublish(pending) && this.#lines.get(queueOf(pending.request as Request));
+      if (!line) continue;
+      const count = (incoming.get(line) ?? 0) + countAddedJobs(pending);
+      if (count > 0) incoming.set(line, count);
+      else incoming.delete(line);
+    }
+    return incoming;
+  }
+
+  /** Returns the line of the take, or null if the take was rejected instead. */
+  #park(take: WaitingTake): WaitingLine | null {
+    const error = this.#findObstacle(take);
+    if (error) {
+      this.#context.responder.reply(this.#toPending(take), error);
+      return null;
+    }
+    const { clock } = this.#context;
+    const line = this.#lines.get(take.command.queue) ?? new WaitingLine(take.command.queue);
+    this.#lines.set(line.queue, line);
+    // The copy keeps a parked take from retaining the whole message that it came in.
+    take.request = decodeRequest(Buffer.from(take.request.frame), undefined, true) as Request;
+    if (this.#hasLimits(line.queue)) take.ticket = this.#tickets.acquire(take.command);
+    line.parked.add(take);
+    this.#parkedCount += 1;
+    this.#parkedBytes += take.request.frame.length;
+    const waitMs = Math.max(0, take.until - clock.now());
+    take.cancelTimer = clock.after(waitMs, () => this.#endWait(line, take));
+    return line;
+  }
+
+  #findObstacle({ command }: WaitingTake): ErrorReply | null {
+    const { stateMachine, getStatus } = this.#context;
+    if (this.#closedWith) return this.#closedWith;
+    if (!stateMachine.queues) return INSTALLING;
+    if (!getStatus()?.leader) return notLeader(null, null);
+    if (!this.#isFullFor(command)) return null;
+    return stateMachine.queues.hasOwner(command.lease) ? SHARE_USED : TOO_MANY_WAITING;
+  }
+
+  #isFullFor({ lease }: WaitingTake['command']): boolean {
+    const { limits, stateMachine } = this.#context;
+    const used = Math.max(
+      this.#parkedCount / limits.pendingRequests,
+      this.#parkedBytes / limits.pendingBytes,
+    );
+    return used >= 1 || (used >= GATEWAY_SHARE && stateMachine.queues?.hasOwner(lease) === true);
+  }
+
+  #unpark(line: WaitingLine, take: WaitingTake): PendingRequest {
+    take.cancelTimer?.();
+    line.parked.delete(take);
+    this.#parkedCount -= 1;
+    this.#parkedBytes -= take.request.frame.length;
+    return this.#toPending(take);
+  }
+
+  /** The request's `timeout` starts again, so it does not include the wait. */
+  #toPending({ requester, request }: WaitingTake): PendingRequest {
+    return this.#context.pending.add(requester, request, 'write', this.#context.clock.now());
+  }
+
+  #wakeLines(lines: readonly WaitingLine[]): void {
+    const woken = lines.flatMap((line) => this.#wake(line));
+    if (woken.length > 0) this.#dispatch(woken);
+  }
+
+  #wake(line: WaitingLine, incoming = 0, leases?: ReadonlySet<number>): readonly PendingRequest[] {
+    const { queues, applied } = this.#context.stateMachine;
+    for (const pending of line.woken.keys())
+      if (pending.remaining === 0) line.woken.delete(pending);
+    const isCurrent = applied >= line.settledAt;
+    const woken: PendingRequest[] = [];
+    const selected =
+      queues && isCurrent ? line.select(queues, this.#isLeader, incoming, leases) : [];
+    for (const take of selected) {
+      const pending = this.#unpark(line, take);
+      if (!this.#admitWrite(pending)) continue;
+      line.woken.set(pending, take);
+      woken.push(pending);
+    }
+    // The jobs of a rejected take go to the next takes when the line is examined again.
+    const mayChange = line.woken.size > 0 || selected.length > 0 || line.isBlocked;
+    if (mayChange || !isCurrent) this.#unsettled.add(line);
+    else this.#unsettled.delete(line);
+    this.#setTimer(line, line.parked.size > 0 && isCurrent ? line.wakeDelayMs : 0);
+    this.#dropIfEmpty(line);
+    return woken;
+  }
+
+  /** Replaces the timer of a line. With 0, it has none. */
+  #setTimer(line: WaitingLine, delayMs: number): void {
+    this.#timers.get(line)?.();
+    this.#timers.delete(line);
+    if (delayMs === 0) return;
+    const cancel = this.#context.clock.after(delayMs, () => {
+      try {
+        this.#wakeLines([line]);
+        this.#context.replies.flush();
+      } catch (error) {
+        this.#context.fail(error);
+      }
+    });
+    this.#timers.set(line, cancel);
+  }
+
+  #admitWrite(pending: PendingRequest): boolean {
+    const error = this.#admission.recheckWrite(pending.request as Request, pending.requester);
+    if (error) this.#context.responder.reply(pending, error);
+    return !error;
+  }
+
+  #dropIfEmpty(line: WaitingLine): void {
+    if (line.parked.size > 0 || this.#unsettled.has(line)) return;
+    this.#setTimer(line, 0);
+    this.#lines.delete(line.queue);
+  }
+
+  /** Records the result of a take that was applied at `index`. Returns true if it waits again. */
+  #onResult(pending: PendingRequest, isEmpty: boolean, index: Index): boolean {
+    const line = this.#lines.get(queueOf(pending.request as Request));
+    const take = line?.woken.get(pending);
+    if (!line || !take) return false;
+    line.woken.delete(pending);
+    line.settledAt = Math.max(line.settledAt, index);
+    if (!isEmpty) this.#tickets.release(take.command);
+    // A session has cached the empty result, and would only repeat it.
+    const mayWait = take.request.session === null && this.#context.clock.now() < take.until;
+    if (!isEmpty || !mayWait) return false;
+    this.#context.pending.markReplied(pending, 0);
+    this.#park(take);
+    return true;
+  }
+
+  /**
+   * A take in a session is logged even without a job. Otherwise an earlier attempt with the same
+   * `seq` could still claim jobs after the client has seen an empty reply.
+   */
+  #endWait(line: WaitingLine, take: WaitingTake): void {
+    const pending = this.#unpark(line, take);
+    this.#dropIfEmpty(line);
+    if (take.request.session === null) this.#context.responder.reply(pending, NO_JOBS);
+    else if (this.#admitWrite(pending)) this.#dispatch([pending]);
+    this.#context.replies.flush();
+  }
+
+  #rejectAll(error: ErrorReply): void {
+    for (const line of this.#lines.values()) {
+      for (const take of line.parked)
+        this.#context.responder.reply(this.#unpark(line, take), error);
+      this.#dropIfEmpty(line);
+    }
+  }
+}
+
+/** Returns the ready jobs of a publish, or the limit of a forwarded take as a negative number. */
+function countAddedJobs({ request, requester }: PendingRequest): number {
+  const { op, args } = request as Request;
+  if (op === 'queue.take') {
+    const limit = args.get('limit');
+    return requester.kind === 'node' ? -((limit && readUint(limit)) ?? 1) : 0;
+  }
+  const [values, delay] = [args.get('values'), args.get('delay')];
+  if (!values || (delay && readUint(delay)) || args.has('at')) return 0;
+  return readHeader(values.bytes, 0).length;
+}
+
+export function toRouteKey({ route }: ClientRoute): string {
+  return route.toString('latin1');
+}
+
+function isTakeOrPublish({ request: { op } }: PendingRequest): boolean {
+  return op === 'queue.take' || op === 'queue.publish';
+}

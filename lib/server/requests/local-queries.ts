@@ -1,0 +1,156 @@
+import { createTicket, TICKET_TTL_MS } from '../../auth/dashboard-token.ts';
+import { CHANNEL_SEND } from '../../protocol/channels.ts';
+import {
+  findOperation,
+  formatVersionError,
+  OPERATIONS,
+  type OperationsWith,
+} from '../../protocol/client/operations.ts';
+import { type ErrorReply, errorReply, type Reply } from '../../protocol/client/request.ts';
+import { maxSupportedVersion } from '../../raft/membership/cluster-version.ts';
+import { isVoter } from '../../raft/membership/quorum.ts';
+import { committedClusterId, committedVersion } from '../../raft/state/configurations.ts';
+import type { RaftStatus } from '../../raft/state/status.ts';
+import type { Principal } from '../../transport/authenticator.ts';
+import { checkVersion } from '../compat/check-version.ts';
+import type { RaftContext, ServiceContext } from '../context.ts';
+import { addRaftThreadCheck } from '../health/condition.ts';
+import { SnapshotTransfers } from '../observability/snapshot-transfers.ts';
+import { keepsKeyOrder } from './built-in.ts';
+import { describeMachineVersions, findMachineVersion, listCustomWrites } from './machine-status.ts';
+import { isRouted } from './reserved-operations.ts';
+
+/**
+ * Replies to a query that any node can serve from its own state. Returns null for other operations.
+ */
+export function handleLocalQuery(
+  op: string,
+  context: ServiceContext,
+  status: RaftStatus | null,
+  principal: Principal | null,
+): Reply | ErrorReply | null {
+  const { stateMachine } = context;
+  // A custom state machine may define its own operation with one of these names.
+  const isCustomOperation =
+    op === 'digest' ? !stateMachine.digests : op === 'page' && stateMachine.route(op) !== null;
+  if (!isLocalQuery(op) || isCustomOperation) return null;
+  if (!status) return errorReply('NOT_READY', 'this node is still starting; retry shortly');
+  const { since } = OPERATIONS[op];
+  const error = checkVersion(status, (version) => {
+    if (since <= version) return null;
+    const message = formatVersionError(`the operation ${op}`, since, version);
+    return { ...errorReply('UNKNOWN_OP', message), requiresVersion: since };
+  });
+  return error ?? HANDLERS[op](context, status, principal);
+}
+
+type LocalQuery = OperationsWith<{ kind: 'local' }>;
+
+function isLocalQuery(op: string): op is LocalQuery {
+  return findOperation(op)?.kind === 'local';
+}
+
+const HANDLERS: {
+  readonly [Name in LocalQuery]: (
+    context: ServiceContext,
+    status: RaftStatus,
+    principal: Principal | null,
+  ) => Reply | ErrorReply;
+} = {
+  status: (context, status) => {
+    const { quorumId } = context;
+    const { keyProblems = [] } = context.peerStatus?.current ?? {};
+    const customWrites = listCustomWrites(context);
+    return {
+      ok: true,
+      ...buildStatusReply(context, status),
+      ...(keyProblems.length > 0 && { keyProblems }),
+      ...(quorumId !== undefined && { quorumId }),
+      ...(customWrites.length > 0 && { customWrites }),
+      ...(keepsKeyOrder(context.stateMachine, status) && { keyOrder: true }),
+      ...(!isRouted(context.stateMachine, CHANNEL_SEND) && { channels: true, bundles: true }),
+    };
+  },
+  members: (context, status) => {
+    const reply = { ok: true, ...buildMembersReply(status) } as const;
+    if (context.stateMachine.machineVersion === undefined) return reply;
+    const members = reply.members.map((member) => ({
+      ...member,
+      machineVersion: findMachineVersion(context, member.id),
+    }));
+    return { ...reply, members };
+  },
+  digest: ({ stateMachine }) => ({ ok: true, digests: stateMachine.digests?.recent ?? [] }),
+  // Any client with the read role may open the dashboard.
+  page: ({ dashboardAuth: auth, identity: { node } }, _, principal) => {
+    if (!auth)
+      return errorReply(
+        'BAD_REQUEST',
+        `node ${node} has no dashboard; set an "http" address for it in the configuration`,
+      );
+    const ticket = createTicket(auth.secret, node, principal?.key ?? null);
+    return { ok: true, link: `${auth.http}/#${ticket}`, ttl: TICKET_TTL_MS };
+  },
+};
+
+/** Builds the fields of the `status` reply (see docs/protocol.md), which HTTP also serves. */
+export function buildStatusReply(context: RaftContext | ServiceContext, status: RaftStatus) {
+  const { identity, stateMachine, clock, version, accessMetrics } = context;
+  const { role, term, leader, commit, last, first, snapshot } = status;
+  const { configuration, configurationIndex } = status;
+  const { outgoing, incoming } = context.snapshots?.transfers ?? new SnapshotTransfers();
+  const { conflicts = [], awaited = [], silent = [], health } = context.peerStatus?.current ?? {};
+  const clusterId = committedClusterId(status) ?? identity.clusterId ?? null;
+  const loops = context.serviceMetrics?.loops;
+  const raftBlockedMs = loops?.service.isMonitored ? 1000 * loops.raft.stalledSeconds : 0;
+  const machine = describeMachineVersions(context, status);
+  return {
+    node: identity.node,
+    cluster: identity.cluster,
+    ...(clusterId !== null && { history: clusterId }),
+    role,
+    term,
+    leader,
+    commit,
+    applied: stateMachine.applied,
+    rev: stateMachine.rev,
+    last,
+    first,
+    snapshot,
+    snapshots: { sending: [...outgoing.values()], receiving: incoming },
+    members: configuration.members.map(({ id }) => id),
+    membersIndex: configurationIndex,
+    voter: isVoter(configuration, identity.node),
+    clusterVersion: committedVersion(status),
+    ...(machine && { machine }),
+    differing: stateMachine.digests?.differing ?? [],
+    ...(conflicts.length > 0 && { conflicts }),
+    ...(awaited.length > 0 && { awaited }),
+    ...(silent.length > 0 && { silent }),
+    ...(health && { health: addRaftThreadCheck(health, identity.node, raftBlockedMs) }),
+    ...(context.space && { space: context.space.gauges.status }),
+    uptime: Math.round(clock.now() - context.startedAt),
+    version,
+    packed: true,
+    backups: true,
+    ...(accessMetrics && { keys: accessMetrics.keyringDigest }),
+  };
+}
+
+/** Builds this node's view of the membership, for the `members` reply and `raft.members` event. */
+export function buildMembersReply(status: RaftStatus) {
+  const { configuration, configurationIndex, catchingUp, commit } = status;
+  const members = configuration.members.map((member) => {
+    const role = isVoter(configuration, member.id) ? 'voter' : 'learner';
+    return { role, ...member, version: maxSupportedVersion(member) } as const;
+  });
+  return {
+    members,
+    // During a change of voters, decisions need a majority of both the old and the new voters.
+    joint: configuration.outgoing.length > 0,
+    index: configurationIndex,
+    committed: commit >= configurationIndex,
+    // The leader's record of the learners that are still catching up.
+    catchingUp: catchingUp.map(({ id, match, target, round }) => ({ id, match, target, round })),
+  };
+}

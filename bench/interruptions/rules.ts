@@ -1,6 +1,5 @@
-import { decodeJob, JOB_BYTES } from '../../lib/kv/queues/job.ts';
+import { decodeJob, JOB_BYTES, restorePlace } from '../../lib/kv/queues/job.ts';
 import { NEW_QUEUE, UNSTORED_FIELDS } from '../../lib/kv/queues/queue.ts';
-import { restorePlace } from '../../lib/kv/queues/settle/kept-place.ts';
 import { createMemoryStateMachine, enableVersion } from '../../lib/scenarios/models/kv-driver.ts';
 import type { Rule } from './model.ts';
 

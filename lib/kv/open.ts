@@ -4,10 +4,15 @@ import { join } from 'node:path';
 import type { Index } from '../raft/types.ts';
 import { readOnlyDisk, removeFile, withStorageError } from '../storage/fs/node-disk.ts';
 import { StorageError } from '../util/errors.ts';
-import { DAMAGE_NAME, describeDamage } from './lmdb/damage-record.ts';
 import { FILE_NAME, LmdbDatabaseFile, type SpaceOptions } from './lmdb/database-file.ts';
 import { type PageCacheId, readPageCacheId } from './lmdb/page-cache.ts';
-import { FORMAT, isOlderFormat, readMarker } from './lmdb/shutdown-marker.ts';
+import {
+  DAMAGE_NAME,
+  describeDamage,
+  FORMAT,
+  isOlderFormat,
+  readMarker,
+} from './lmdb/shutdown-marker.ts';
 import { SnapshottableKvStateMachine } from './snapshot-support.ts';
 import type { KvLimits, KvStateMachine } from './state-machine.ts';
 
@@ -120,7 +125,7 @@ export function isUnreadable(error: unknown): error is StorageError {
   return error.code === 'CORRUPT' || ['EIO', 'EINVAL'].includes(systemCode(error) ?? '');
 }
 
-/** A marker fits in one sector, so only damage makes it unreadable or has it removed. */
+/** Returns whether the marker is missing or unreadable. It fits in one sector, so only damage causes that. */
 async function hasLostMarker(directory: string): Promise<boolean> {
   const marker = await readMarker(readOnlyDisk(directory)).catch(unreadableMarkerReason);
   return marker === null || typeof marker === 'string';

@@ -3,14 +3,13 @@ import { type KeyRange, toBounds } from '../protocol/client/key-bounds.ts';
 import type { Key, ParsedOperation, Step } from '../protocol/client/operations.ts';
 import { type ErrorReply, type Reply, STORED_NUMBER_MAX } from '../protocol/client/request.ts';
 import { type KvDatabase, remainingAt, remainingMs } from './apply/expiry.ts';
-import { ChangesRead } from './keys/changes-read.ts';
-import { MAX_REPLY_BYTES } from './keys/key-range.ts';
-import type { StoredMetadata } from './keys/key-table.ts';
-import { leaseOf } from './keys/lifetime.ts';
-import { type RangePage, readRangePage } from './keys/range-page.ts';
+import { finishSteps } from './engine/store.ts';
+import { readChanges } from './keys/changes-read.ts';
+import { leaseOf, type StoredMetadata } from './keys/key-table.ts';
+import { MAX_REPLY_BYTES, type RangePage, readRangePage } from './keys/range-page.ts';
 import type { KvState } from './keys/state.ts';
 import type { Lease } from './locks/leases.ts';
-import { readLockTurn } from './locks/lock-turn.ts';
+import { readLockTurn } from './locks/locks.ts';
 import { QUEUE_READ_HANDLERS } from './queues/reads.ts';
 import { leaseExpired, rewordForClient } from './stored-errors.ts';
 
@@ -34,7 +33,7 @@ const READ_HANDLERS: {
     command.countOnly
       ? executeCount(state, command)
       : readRangePage(state, command, MAX_REPLY_BYTES, true).result,
-  changes: ({ state }, command) => new ChangesRead(state, command).finish(),
+  changes: ({ state }, command) => finishSteps(readChanges(state, command)),
   'lease.get'(database, { lease: id }) {
     const { leases, rev } = database.state;
     // A larger ID would be truncated to that of another lease.

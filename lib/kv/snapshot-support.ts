@@ -2,7 +2,7 @@ import type { Request } from '../protocol/client/request.ts';
 import type { ManagedStorage } from '../storage/space/managed-storage.ts';
 import type { SnapshotPoint } from '../storage/state-machine.ts';
 import { InvariantViolation } from '../util/errors.ts';
-import { isDuplicate, mayGrowDatabase } from './space/growth.ts';
+import { mayGrowDatabase } from './space/growth.ts';
 import { KvStateMachine } from './state-machine.ts';
 
 /** Consumes the next chunk of a byte stream. */
@@ -39,8 +39,11 @@ export class SnapshottableKvStateMachine extends KvStateMachine {
     return mayGrowDatabase(this.context.database.queues, request);
   }
 
-  isDuplicate(request: Request): boolean {
-    return isDuplicate(this.context.database.sessions, request);
+  /** Returns whether applying a write in a session would only repeat or refuse an earlier reply. */
+  isDuplicate({ session: id, seq }: Request): boolean {
+    const session = id === null ? null : this.context.database.sessions.find(id);
+    if (session === null || seq === null) return false;
+    return seq <= session.replies.floor || session.replies.find(seq) !== null;
   }
 
   async copy(write: WriteBytes): Promise<SnapshotPoint> {

@@ -1,14 +1,16 @@
+/**
+ * The entry point of the database. `KvStateMachine` checks a command before it is proposed
+ * (check-command.ts), applies committed entries (apply/apply.ts), and answers reads (reads.ts).
+ */
+
 import { createHash } from 'node:crypto';
 import {
-  type Command,
   classifyOperation,
   isWrite,
   outlineSteps,
   parseCommand,
   parseOperation,
 } from '../protocol/client/command.ts';
-import type { KeyRange } from '../protocol/client/key-bounds.ts';
-import type { ParsedOperation } from '../protocol/client/operations.ts';
 import {
   type ErrorReply,
   errorReply,
@@ -26,39 +28,24 @@ import type {
   StateMachineSizes,
 } from '../storage/state-machine-hooks.ts';
 import { assert } from '../util/assert.ts';
-import {
-  parsingVersion,
-  readAppliedVersion,
-  writeAppliedVersion,
-} from './apply/applied-version.ts';
+import { parsingVersion } from './apply/applied-version.ts';
 import { applyEntries } from './apply/apply.ts';
 import { Digests } from './apply/digests.ts';
 import { isTimed, type KvDatabase, nextExpiry, readsClock, skipRenewed } from './apply/expiry.ts';
-import { ExpiryIndex } from './apply/expiry-index.ts';
-import {
-  readGaps,
-  readMeta,
-  readTtlKeyCount,
-  writeGaps,
-  writeMeta,
-  writeTtlKeyCount,
-} from './apply/meta.ts';
-import { checkStoredNumbers } from './check-numbers.ts';
+import { ExpiryIndex, KeyDeadlines } from './apply/expiry-index.ts';
+import { readMeta, writeMeta } from './apply/meta.ts';
+import { checkCommand } from './check-command.ts';
 import type { Table, Tables } from './engine/store.ts';
 import { u48 } from './engine/u48.ts';
 import { ChangeLog, type ChangeLogLimits } from './keys/change-log.ts';
-import { ChangesRead } from './keys/changes-read.ts';
-import { KeyDeadlines } from './keys/key-deadlines.ts';
+import { readChanges } from './keys/changes-read.ts';
 import { KEY_DRAFT_MERGER, KeyTable } from './keys/key-table.ts';
-import { RunningCount } from './keys/running-count.ts';
+import { countInSteps } from './keys/range-page.ts';
 import { KvState } from './keys/state.ts';
 import { LeaseTable } from './locks/leases.ts';
-import { findUpgradeError } from './queues/compat/location-upgrade.ts';
-import { findUnlistedError } from './queues/compat/repeating-upgrade.ts';
 import { chooseRules } from './queues/compat/versions.ts';
 import { createQueueHooks } from './queues/hooks.ts';
 import { listJobsInSteps } from './queues/listing/job-records.ts';
-import { checkCron } from './queues/repeat/check-cron.ts';
 import { QueueStore } from './queues/store.ts';
 import { executeRead } from './reads.ts';
 import { completeReply } from './sessions/session-replies.ts';
@@ -104,10 +91,11 @@ export function openKvStateMachine(tables: Tables, limits: KvLimits): KvStateMac
     const [first] = keys.keys(null, null);
     return first !== undefined;
   };
-  const { applied, rev, changeLogBytes, logTime, clusterId, digests } = readMeta(meta, hasKeys);
+  const stored = readMeta(meta, hasKeys);
+  const { applied, rev, changeLogBytes, logTime, clusterId, digests, appliedVersion } = stored;
   const deadlineTable = tables.open('deadlines');
   const deadlines = new ExpiryIndex(deadlineTable);
-  const keyDeadlines = new KeyDeadlines(deadlineTable, readTtlKeyCount(meta));
+  const keyDeadlines = new KeyDeadlines(deadlineTable, stored.ttlKeys);
   const leases = new LeaseTable(tables.open('leases'), tables.open('leased'), deadlines);
   const sessions = new SessionTable(tables.open('sessions'), deadlines);
   const changeLog = new ChangeLog(
@@ -115,11 +103,10 @@ export function openKvStateMachine(tables: Tables, limits: KvLimits): KvStateMac
     limits.history,
     changeLogBytes,
     digests.sum,
-    readGaps(meta),
+    stored.gaps,
   );
   const state = new KvState(new KeyTable(keys), changeLog, leases, keyDeadlines, rev);
-  const { appliedVersion, version4Rev } = readAppliedVersion(meta);
-  state.version4Rev = version4Rev;
+  state.version4Rev = stored.version4Rev;
   const database: KvDatabase = {
     deadlines,
     sessions,
@@ -210,7 +197,7 @@ export class KvStateMachine implements NodeStateMachine {
     return this.context.queueHooks;
   }
 
-  /** Installing a snapshot replaces it, together with `context`. */
+  /** Measures the database. Installing a snapshot replaces it, together with `context`. */
   get accounting(): KvAccounting {
     if (this.#accounting?.context !== this.context) {
       this.#accounting = new KvAccounting(this.context);
@@ -231,13 +218,7 @@ export class KvStateMachine implements NodeStateMachine {
     if ('ok' in command) return command;
     // The later checks of a txn use the remembered outline.
     outlineSteps(request, command);
-    return (
-      checkStoredNumbers(request, command) ??
-      this.#checkCapacity(command) ??
-      findUpgradeError(this.#database.queues, command.op) ??
-      findUnlistedError(this.#database.queues, command) ??
-      checkCron(command)
-    );
+    return checkCommand(this.#database, this.context.limits, request, command);
   }
 
   apply(entries: readonly Entry[], budget?: ApplyBudget): readonly Applied[] {
@@ -264,21 +245,23 @@ export class KvStateMachine implements NodeStateMachine {
 
   /** Writes the state that is held only in memory to the tables. */
   readonly #flush = (): undefined => {
-    const { state, sessions, queues, now: logTime, clusterId, digests } = this.#database;
-    const { rev, changeLog } = state;
+    const { state, sessions, queues, now, clusterId, digests, appliedVersion } = this.#database;
+    const { rev, changeLog, version4Rev } = state;
     changeLog.flush(rev);
     sessions.flush();
     queues.catalog.flush();
-    const metaFields = { logTime, clusterId, digests: digests.persistentState() };
     writeMeta(this.context.meta, {
       applied: this.context.applied,
       rev,
       changeLogBytes: changeLog.bytes,
-      ...metaFields,
+      logTime: now,
+      clusterId,
+      digests: digests.persistentState(),
+      appliedVersion,
+      version4Rev,
+      gaps: changeLog.gaps,
+      ttlKeys: state.keyDeadlines.count,
     });
-    writeAppliedVersion(this.context.meta, this.#database);
-    writeGaps(this.context.meta, changeLog.gaps);
-    writeTtlKeyCount(this.context.meta, state.keyDeadlines.count);
   };
 
   measureExpires(request: Request): number | null {
@@ -305,10 +288,13 @@ export class KvStateMachine implements NodeStateMachine {
     if (!waits && !args.has('countOnly') && !skipsChanges) return null;
     const command = parseCommand(request);
     if ('ok' in command) return null;
-    if (command.op === 'range' && command.countOnly) return this.#countInSteps(command);
+    if (command.op === 'range' && command.countOnly) {
+      const mustWait = (): boolean => this.context.tables.isCatchingUp === true;
+      return this.#readOneState((state) => countInSteps(state, command, mustWait));
+    }
     if (waits) return this.#readAfterCatchUp(request);
     const isLong = command.op === 'changes' && !this.#state.changeLog.isRecent(command.since + 1);
-    return isLong ? this.#readChangesInSteps(command) : null;
+    return isLong ? this.#readOneState((state) => readChanges(state, command)) : null;
   }
 
   *#listJobsInSteps(request: Request): ReadSteps {
@@ -318,38 +304,24 @@ export class KvStateMachine implements NodeStateMachine {
     return 'ok' in page ? page : { ok: true, ...page };
   }
 
-  /** Right after a large range delete, even a short range may have to pass all its tombstones. */
+  /** Reads once the store has caught up. After a large range delete, even a short range may pass many tombstones. */
   *#readAfterCatchUp(request: Request): ReadSteps {
     while (this.context.tables.isCatchingUp) yield;
     return this.read(request);
   }
 
-  *#readChangesInSteps(command: ParsedOperation<'changes'>): ReadSteps {
-    // The read starts again if a snapshot replaces the state.
+  /** Runs a read in steps, and starts it again if a snapshot replaces the state between them. */
+  *#readOneState(start: (state: KvState) => ReadSteps): ReadSteps {
     for (;;) {
       const state = this.#state;
-      const read = new ChangesRead(state, command);
-      while (state === this.#state) {
-        const reply = read.step();
-        if (reply !== null) return reply;
-        yield;
-      }
-    }
-  }
-
-  *#countInSteps(range: KeyRange): ReadSteps {
-    // The count starts again if a snapshot replaces the state.
-    for (;;) {
-      const state = this.#state;
-      const running = new RunningCount(state, range);
+      const steps = start(state);
       try {
-        while (state === this.#state) {
-          const count = this.context.tables.isCatchingUp ? null : running.step();
-          if (count !== null) return { ok: true, count, at: state.rev };
-          yield;
+        for (; state === this.#state; yield) {
+          const step = steps.next();
+          if (step.done) return step.value;
         }
       } finally {
-        running.close();
+        steps.return(undefined);
       }
     }
   }
@@ -375,24 +347,5 @@ export class KvStateMachine implements NodeStateMachine {
 
   close(): Promise<void> {
     return this.context.tables.close();
-  }
-
-  /** Enforces the session and lease limits. Requests already in flight can exceed them slightly. */
-  #checkCapacity({ op }: Command): ErrorReply | null {
-    const { sessions, leases } = this.context.limits;
-    if (op === 'session.open' && this.#database.sessions.count >= sessions) {
-      return errorReply(
-        'BUSY',
-        `cannot open a session: the limit of ${sessions} is reached; close unused sessions or ` +
-          'raise client.sessions',
-      );
-    }
-    if ((op === 'lease.grant' || op === 'lock.join') && this.#state.leases.count >= leases) {
-      const message =
-        `cannot grant a lease: the limit of ${leases} is reached; revoke unused leases or ` +
-        'raise client.leases';
-      return { ...errorReply('BUSY', message), limit: 'client.leases' };
-    }
-    return null;
   }
 }

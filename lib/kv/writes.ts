@@ -3,10 +3,14 @@ import { type KeyRange, toBounds } from '../protocol/client/key-bounds.ts';
 import type { Key, ParsedOperation, Step, TxnStep } from '../protocol/client/operations.ts';
 import type { ErrorReply } from '../protocol/client/request.ts';
 import { expiryTime, type KvDatabase, renewSession } from './apply/expiry.ts';
-import { storedConditionHolds } from './keys/conditions.ts';
-import { isInBounds } from './keys/key-range.ts';
-import { findKeyStep, findStepError, KEY_STEPS, type KeyStepName } from './keys/key-steps.ts';
-import type { RangePage } from './keys/range-page.ts';
+import {
+  findKeyStep,
+  findStepError,
+  KEY_STEPS,
+  type KeyStepName,
+  storedConditionHolds,
+} from './keys/key-steps.ts';
+import { isInBounds, type RangePage } from './keys/range-page.ts';
 import type { KvState } from './keys/state.ts';
 import { LEASE_KEYS_MAX, type Lease } from './locks/leases.ts';
 import { joinLock } from './locks/locks.ts';
@@ -95,8 +99,9 @@ function dispatch(
 }
 
 /**
- * An offered session cannot expire before its offer does. Otherwise a delayed copy of this request
- * could open it again without its cached replies, and the copies of its writes would apply twice.
+ * Opens a session, or renews one that its offer has already opened. An offered session cannot expire
+ * before its offer does. Otherwise a delayed copy of this request could open it again without its
+ * cached replies, and the copies of its writes would apply twice.
  */
 function openSession(
   { sessions, now }: KvDatabase,

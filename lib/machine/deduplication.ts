@@ -1,5 +1,5 @@
 import { expiryTime } from '../kv/apply/expiry.ts';
-import { idForEntry } from '../kv/sessions/session-ids.ts';
+import { idForEntry } from '../kv/sessions/sessions.ts';
 import { parseCommand } from '../protocol/client/command.ts';
 import {
   type ErrorReply,

@@ -7,9 +7,6 @@ import {
   isFeatureEnabled,
 } from '../../raft/membership/cluster-version.ts';
 import type { Configuration } from '../../raft/types.ts';
-import { StorageError } from '../../util/errors.ts';
-import type { Table } from '../engine/store.ts';
-import { readU48BE, U48_BYTES, u48 } from '../engine/u48.ts';
 import type { KvDatabase } from './expiry.ts';
 
 /**
@@ -21,11 +18,6 @@ import type { KvDatabase } from './expiry.ts';
  * Versions below 4 are not recorded. Until version 4 is enabled, the database therefore has the
  * same content as on a node that runs an older release, and the two can exchange snapshots.
  */
-
-/** The key of the row in the table `meta` that holds the version as a u48. */
-const VERSION_KEY = Buffer.from('version');
-/** The key of the row that holds `KvState.version4Rev` as a u48. */
-const VERSION_4_REV_KEY = Buffer.from('version4Rev');
 
 const LAST_UNRECORDED_VERSION = FEATURES.appliedVersion - 1;
 
@@ -54,30 +46,4 @@ export function equalityRules(database: KvDatabase): Equality {
   if (hasApplied(database, 'canonicalEquality')) return 'canonical';
   // The rules of version 3 start at the entry that assigns the cluster ID.
   return database.clusterId === 0 ? 'basic' : 'timestamps';
-}
-
-export function writeAppliedVersion(meta: Table, { appliedVersion, state }: KvDatabase): void {
-  if (appliedVersion !== null) meta.put(VERSION_KEY, u48(appliedVersion));
-  if (state.version4Rev !== null) meta.put(VERSION_4_REV_KEY, u48(state.version4Rev));
-}
-
-/** @throws {StorageError} CORRUPT if a row has the wrong length. */
-export function readAppliedVersion(meta: Table): {
-  readonly appliedVersion: number | null;
-  readonly version4Rev: number | null;
-} {
-  return {
-    appliedVersion: readRow(meta, VERSION_KEY),
-    version4Rev: readRow(meta, VERSION_4_REV_KEY),
-  };
-}
-
-function readRow(meta: Table, key: Buffer): number | null {
-  const row = meta.get(key);
-  if (row === null) return null;
-  if (row.length === U48_BYTES) return readU48BE(row, 0);
-  throw new StorageError(
-    'CORRUPT',
-    `the cluster version in the database has ${row.length} bytes instead of ${U48_BYTES}; remove the database directory to rebuild it from the log`,
-  );
 }

@@ -1,5 +1,8 @@
+/** Applies log entries. This folder also has what they advance: log time, the cluster version and the digests. */
+
 import { readBehind } from '../../protocol/client/behind.ts';
 import { isWrite, parseCommand } from '../../protocol/client/command.ts';
+import { FastRequest, readFastPut } from '../../protocol/client/fast-request.ts';
 import {
   decodeInPlace,
   type ErrorReply,
@@ -10,23 +13,22 @@ import {
   STORED_NUMBER_MAX,
 } from '../../protocol/client/request.ts';
 import { isOfferedId, readFollows } from '../../protocol/client/sessions.ts';
-import { type Entry, payloadOf } from '../../raft/log/entry.ts';
+import { type Entry, payloadOf, RECORD_HEADER_BYTES } from '../../raft/log/entry.ts';
 import { decodeClock, decodeWallClock } from '../../raft/log-clock.ts';
 import { decodeConfiguration } from '../../raft/membership/codec.ts';
 import { decodeNoop } from '../../raft/restore.ts';
-import type { Index } from '../../raft/types.ts';
-import type { Applied, ApplyBudget } from '../../storage/state-machine.ts';
+import type { Configuration, Index } from '../../raft/types.ts';
+import type { Applied, ApplyBudget, Change } from '../../storage/state-machine.ts';
+import { ByteSlice, hashKey } from '../engine/byte-slice.ts';
 import { advanceWallClock } from '../queues/cleanup/cleanup.ts';
 import { onConfiguration } from '../queues/compat/versions.ts';
 import { isErrorReply } from '../reads.ts';
-import { applyClusterId, idForEntry } from '../sessions/session-ids.ts';
-import { cacheReply, findCachedReply } from '../sessions/session-replies.ts';
-import { hasSucceeded } from '../sessions/sessions.ts';
+import { cacheReply, evictOldest, findCachedReply } from '../sessions/session-replies.ts';
+import { hasSucceeded, idForEntry } from '../sessions/sessions.ts';
 import { notAWrite, rewordForClient, sessionExpired } from '../stored-errors.ts';
 import { executeWrite } from '../writes.ts';
 import { applyClusterVersion, hasApplied, parsingVersion } from './applied-version.ts';
 import { advanceLogTime, type KvDatabase, renewSession } from './expiry.ts';
-import { AppliedPuts, applyFastPut, READ_AHEAD_ENTRIES, readAhead } from './fast-put.ts';
 
 /**
  * Applies consecutive log entries. An invalid command has no effect and produces the same error
@@ -116,6 +118,17 @@ function applyConfiguration(database: KvDatabase, entry: Entry): void {
   );
 }
 
+/**
+ * Records the cluster ID of a configuration entry. If it replaces another ID, all sessions are
+ * closed, because their cached replies describe a different log. Leases and their keys are kept.
+ */
+function applyClusterId(database: KvDatabase, { history }: Configuration): void {
+  if (history === undefined || history === database.clusterId) return;
+  if (database.clusterId !== 0) database.sessions.clear();
+  database.clusterId = history;
+  database.digests.reset();
+}
+
 function applyCommand(database: KvDatabase, entry: Entry): Reply | ErrorReply {
   const request = decodeInPlace(payloadOf(entry));
   return isInvalid(request) ? request.refusal : applyDecoded(database, request, entry.index);
@@ -189,4 +202,98 @@ function applyRequest(
   if (isSkipped) return { ok: true, skipped: true, index };
   const result = executeWrite(database, command, idForEntry(database.clusterId, index));
   return isErrorReply(result) ? result : { ok: true, ...result, index };
+}
+
+const SCRATCH_PUT = new FastRequest();
+const SCRATCH_KEY = new ByteSlice();
+const SCRATCH_VALUE = new ByteSlice();
+
+/** The number of entries that are parsed before the first of them is applied. */
+const READ_AHEAD_ENTRIES = 128;
+/** The results of `readAhead`. A `keyEnd` of 0 marks an entry that is not a fast-path put. */
+const PARSED_PUTS = Array.from({ length: READ_AHEAD_ENTRIES }, () => new FastRequest());
+const KEY_HASHES = new Int32Array(READ_AHEAD_ENTRIES);
+
+/**
+ * Parses the fast-path puts among the entries starting at `first`, and prefetches their rows. The
+ * rows are scattered in memory, so fetching them together hides most of the cache misses.
+ */
+function readAhead({ state }: KvDatabase, entries: readonly Entry[], first: number): void {
+  let count = 0;
+  for (let i = first; i < entries.length && i < first + READ_AHEAD_ENTRIES; i += 1) {
+    const { kind, run, start, end } = entries[i] as Entry;
+    const put = PARSED_PUTS[i - first] as FastRequest;
+    const isFastPut = kind === 'command' && readFastPut(run, start + RECORD_HEADER_BYTES, end, put);
+    if (!isFastPut) put.keyEnd = 0;
+    else KEY_HASHES[count++] = hashKey(run, put.keyStart, put.keyEnd);
+  }
+  // The cache misses of a single row have nothing to overlap with.
+  if (count > 1) state.values.prefetch(KEY_HASHES.subarray(0, count));
+}
+
+/**
+ * Applies a fast-path put without decoding the request into objects. Most entries take this path.
+ * The effect is the same as that of `applyEntry`.
+ * @param slot The position of the entry among those that `readAhead` parsed.
+ * @returns false, with no effect, if the entry is not a fast-path put, its session does not exist,
+ * or it may be a duplicate or out of order.
+ */
+function applyFastPut(database: KvDatabase, { run, index }: Entry, slot: number): boolean {
+  const { state, sessions, now } = database;
+  const put = PARSED_PUTS[slot] as FastRequest;
+  if (put.keyEnd === 0) return false;
+  const session = put.session === 0 ? null : sessions.find(put.session);
+  if (put.session !== 0 && (session === null || put.seq <= session.replies.newest)) return false;
+  if (put.behind !== 0) {
+    const isInOrder = put.behind > put.acked && session?.replies.has(put.behind);
+    if (!isInOrder || !hasApplied(database, 'keyOrder')) return false;
+  }
+  SCRATCH_KEY.set(run, put.keyStart, put.keyEnd);
+  SCRATCH_VALUE.set(run, put.valueStart, put.valueEnd);
+  const rev = state.putSlice(SCRATCH_KEY, SCRATCH_VALUE);
+  if (session) {
+    renewSession(session, now);
+    session.replies.evictThrough(put.acked);
+    session.replies.addPutReply(put.seq, rev, index);
+    evictOldest(database, session);
+  }
+  return true;
+}
+
+/**
+ * The result of consecutive fast-path puts. Replies and changes are built on demand, because most
+ * nodes never read them.
+ */
+class AppliedPuts implements Applied {
+  readonly index: Index;
+  readonly count: number;
+  readonly #rev: number;
+  readonly #entries: readonly Entry[];
+  readonly #first: number;
+
+  /** @param rev The revision of the first put, `entries[first]`. */
+  constructor(entries: readonly Entry[], first: number, count: number, rev: number) {
+    this.index = (entries[first] as Entry).index;
+    this.count = count;
+    this.#rev = rev;
+    this.#entries = entries;
+    this.#first = first;
+  }
+
+  get reply(): Reply {
+    return { ok: true, rev: this.#rev, index: this.index };
+  }
+
+  get changes(): readonly Change[] {
+    const entries = this.#entries.slice(this.#first, this.#first + this.count);
+    return entries.map(({ run, start, end }, i) => {
+      readFastPut(run, start + RECORD_HEADER_BYTES, end, SCRATCH_PUT);
+      const key = run.toString('utf8', SCRATCH_PUT.keyStart, SCRATCH_PUT.keyEnd);
+      return {
+        rev: this.#rev + i,
+        key,
+        value: run.subarray(SCRATCH_PUT.valueStart, SCRATCH_PUT.valueEnd),
+      };
+    });
+  }
 }

@@ -26,9 +26,6 @@ const MAX_SCAN_BYTES = 64 * 1024;
 /** Several digests are retained, so that they can be compared with those of a lagging node. */
 const RETAINED_DIGESTS = 16;
 
-/** Counters that are included in a digest, in addition to the changes. */
-export type DigestCounters = readonly number[];
-
 /**
  * Computes database digests, which nodes compare to detect divergence.
  *
@@ -70,8 +67,8 @@ export class Digests extends DigestComparer {
     this.differingNodes.clear();
   }
 
-  /** Computes the digest after the entry at `index`, inside the transaction that applies it. */
-  record(index: Index, counters: DigestCounters): void {
+  /** Computes the digest of the changes and `counters`, in the transaction that applies the entry at `index`. */
+  record(index: Index, counters: readonly number[]): void {
     const sum = this.#scanNextKeys(checksum(u48s([index, ...counters]), this.#state.changeLog.sum));
     this.#state.changeLog.resetSum(sum);
     this.#recent.push({ index, sum });

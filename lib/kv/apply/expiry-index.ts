@@ -1,6 +1,5 @@
-import type { Row, Table } from '../engine/store.ts';
+import { PRESENT, type Row, type Table } from '../engine/store.ts';
 import { readU48BE, U48_BYTES, writeU48BE } from '../engine/u48.ts';
-import { KEY_DEADLINES_START } from '../keys/key-deadlines.ts';
 
 export type ExpiringKind = 'session' | 'lease';
 /** A session or lease, and the log time in ms at which to check it for expiry. */
@@ -8,8 +7,6 @@ export type Deadline = { readonly kind: ExpiringKind; readonly id: number; reado
 
 const KINDS: readonly ExpiringKind[] = ['session', 'lease'];
 const KEY_BYTES = 2 * U48_BYTES + 1;
-/** A placeholder row value. Only the row key carries information. */
-const PRESENT = Buffer.from([1]);
 /** The most rows that `skipRenewed` reads. */
 export const SKIPPED_ROWS_MAX = 1024;
 
@@ -105,4 +102,84 @@ function encodeDeadline({ kind, id, at }: Deadline): Buffer {
 function decodeDeadline(key: Buffer): Deadline {
   const kind = KINDS[key.readUInt8(U48_BYTES)] ?? 'session';
   return { at: readU48BE(key, 0), kind, id: readU48BE(key, U48_BYTES + 1) };
+}
+
+/** The first byte of these rows. No log time starts with it, so they follow those of `ExpiryIndex`. */
+const KEY_DEADLINES_START = Buffer.from([0xff]);
+const KEY_AT = 1 + U48_BYTES;
+const NO_KEY = Buffer.alloc(0);
+
+/**
+ * The keys that have their own TTL, in order of expiry. Each has exactly one row:
+ *
+ *     u8 0xff   u48 log time in ms   key
+ *
+ * The rows share the table of `ExpiryIndex`, so a database without TTLs is the same as before
+ * cluster version 4. They form a separate queue, so that a mass expiry of keys does not delay that
+ * of a lease, on which a lock may be waiting.
+ */
+export class KeyDeadlines {
+  readonly #table: Table;
+  #count: number;
+  /** No deadline is earlier. Scans start here, to skip the tombstones of expired keys. */
+  #lowerBound = 0;
+  /** Whether `#lowerBound` is known to be a deadline. */
+  #isBoundExact = false;
+
+  /** @param count The value of `count` when the table was last written. */
+  constructor(table: Table, count: number) {
+    this.#table = table;
+    this.#count = count;
+  }
+
+  /** The number of keys with a TTL. The caller persists it in the transaction that changes it. */
+  get count(): number {
+    return this.#count;
+  }
+
+  /** The earliest deadline, or null if there is none. */
+  get next(): number | null {
+    if (this.#count === 0) return null;
+    if (!this.#isBoundExact) {
+      const [first] = this.#table.keys(encodeKeyDeadline(this.#lowerBound, NO_KEY), null);
+      if (!first) return null;
+      this.#lowerBound = readU48BE(first, 1);
+      this.#isBoundExact = true;
+    }
+    return this.#lowerBound;
+  }
+
+  add(at: number, key: Uint8Array): void {
+    this.#table.put(encodeKeyDeadline(at, key), PRESENT);
+    this.#count += 1;
+    this.#lowerBound = Math.min(this.#lowerBound, at);
+  }
+
+  remove(at: number, key: Uint8Array): void {
+    this.#table.remove(encodeKeyDeadline(at, key));
+    this.#count -= 1;
+    if (at === this.#lowerBound) this.#isBoundExact = false;
+  }
+
+  /** Returns up to `max` keys whose deadline is at or before `now`, earliest first. */
+  due(now: number, max: number): readonly Buffer[] {
+    const due: Buffer[] = [];
+    const next = this.next;
+    if (next === null || next > now) return due;
+    for (const row of this.#table.keys(
+      encodeKeyDeadline(next, NO_KEY),
+      encodeKeyDeadline(now + 1, NO_KEY),
+    )) {
+      if (due.push(row.subarray(KEY_AT)) === max) break;
+    }
+    return due;
+  }
+}
+
+function encodeKeyDeadline(at: number, key: Uint8Array): Buffer {
+  const row = Buffer.allocUnsafe(KEY_AT + key.length);
+  row.set(KEY_DEADLINES_START, 0);
+  writeU48BE(row, at, 1);
+  row.set(key, KEY_AT);
+  return row;
 }

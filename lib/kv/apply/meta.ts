@@ -5,8 +5,8 @@ import type { Table } from '../engine/store.ts';
 import { readU48BE, U48_BYTES, u48, u48s } from '../engine/u48.ts';
 import { type DigestState, NO_DIGESTS } from './digests.ts';
 
-/** The applied position of the database and the counters that go with it. */
-export type Meta = {
+/** The row `state`: the applied position of the database and the counters that go with it. */
+type StateRow = {
   readonly applied: EntryId;
   readonly rev: number;
   readonly changeLogBytes: number;
@@ -18,13 +18,29 @@ export type Meta = {
   readonly digests: DigestState;
 };
 
+/** The content of the table `meta`. Each further field has a row, which exists only while it is needed. */
+export type Meta = StateRow & {
+  /** Two u48 that exist from cluster version 4 (applied-version.ts and `KvState.version4Rev`). */
+  readonly appliedVersion: number | null;
+  readonly version4Rev: number | null;
+  /** The revisions that restores have skipped, as two u48 for each gap. */
+  readonly gaps: readonly RevisionGap[];
+  /** The number of keys with a TTL, as a u48. */
+  readonly ttlKeys: number;
+};
+
 const STATE_KEY = Buffer.from('state');
+const VERSION_KEY = Buffer.from('version');
+const VERSION_4_REV_KEY = Buffer.from('version4Rev');
+const GAPS_KEY = Buffer.from('gaps');
+const TTL_KEYS_KEY = Buffer.from('ttlKeys');
+const GAP_BYTES = 2 * U48_BYTES;
 const META_BYTES = 5 * U48_BYTES;
 const DIGESTS_AT = META_BYTES + U48_BYTES;
 const CURSOR_AT = DIGESTS_AT + 3 * U48_BYTES;
 
 /**
- * Writes the row `state` of the table `meta`:
+ * Writes the table `meta`. Its row `state` has these fields:
  *
  *     offset  0  u48 applied index    6  u48 applied term    12  u48 rev
  *            18  u48 change log size    24  u48 log time
@@ -43,10 +59,26 @@ export function writeMeta(table: Table, meta: Meta): void {
   const row = u48s(values, clusterId > 0 ? cursor.length : 0);
   if (clusterId > 0) row.set(cursor, CURSOR_AT);
   table.put(STATE_KEY, row);
+  if (meta.appliedVersion !== null) table.put(VERSION_KEY, u48(meta.appliedVersion));
+  if (meta.version4Rev !== null) table.put(VERSION_4_REV_KEY, u48(meta.version4Rev));
+  if (meta.gaps.length > 0) table.put(GAPS_KEY, u48s(meta.gaps.flat()));
+  if (meta.ttlKeys > 0) table.put(TTL_KEYS_KEY, u48(meta.ttlKeys));
+  else if (table.get(TTL_KEYS_KEY) !== null) table.remove(TTL_KEYS_KEY);
+}
+
+/** @throws {StorageError} CORRUPT if a row is malformed or missing. */
+export function readMeta(meta: Table, hasKeys: () => boolean): Meta {
+  return {
+    ...readStateRow(meta, hasKeys),
+    ttlKeys: readTtlKeyCount(meta),
+    gaps: readGaps(meta),
+    appliedVersion: readVersionRow(meta, VERSION_KEY),
+    version4Rev: readVersionRow(meta, VERSION_4_REV_KEY),
+  };
 }
 
 /** @throws {StorageError} CORRUPT if the row is malformed, or is missing although keys exist. */
-export function readMeta(meta: Pick<Table, 'get'>, hasKeys: () => boolean): Meta {
+export function readStateRow(meta: Pick<Table, 'get'>, hasKeys: () => boolean): StateRow {
   const row = meta.get(STATE_KEY);
   if (row === null) {
     if (hasKeys()) throw corrupt('has keys but no applied index');
@@ -74,32 +106,14 @@ function readClusterFields(row: Buffer): ClusterFields {
   return { clusterId: readU48BE(row, META_BYTES), digests };
 }
 
-/** The row that holds the number of keys with a TTL, as a u48. It exists only if there are any. */
-const TTL_KEYS_KEY = Buffer.from('ttlKeys');
-
-export function writeTtlKeyCount(meta: Table, count: number): void {
-  if (count > 0) meta.put(TTL_KEYS_KEY, u48(count));
-  else if (meta.get(TTL_KEYS_KEY) !== null) meta.remove(TTL_KEYS_KEY);
-}
-
-/** @throws {StorageError} CORRUPT if the row is malformed. */
-export function readTtlKeyCount(meta: Table): number {
+function readTtlKeyCount(meta: Table): number {
   const row = meta.get(TTL_KEYS_KEY);
   if (row === null) return 0;
   if (row.length === U48_BYTES) return readU48BE(row, 0);
   throw corrupt(`has a count of keys with a TTL of invalid length (${row.length} bytes)`);
 }
 
-/** The row that holds two u48 for each `RevisionGap`. It exists only after a restore. */
-const GAPS_KEY = Buffer.from('gaps');
-const GAP_BYTES = 2 * U48_BYTES;
-
-export function writeGaps(meta: Table, gaps: readonly RevisionGap[]): void {
-  if (gaps.length > 0) meta.put(GAPS_KEY, u48s(gaps.flat()));
-}
-
-/** @throws {StorageError} CORRUPT if the row is malformed. */
-export function readGaps(meta: Table): readonly RevisionGap[] {
+function readGaps(meta: Table): readonly RevisionGap[] {
   const row = meta.get(GAPS_KEY);
   if (row === null) return [];
   if (row.length % GAP_BYTES !== 0)
@@ -108,6 +122,16 @@ export function readGaps(meta: Table): readonly RevisionGap[] {
     readU48BE(row, i * GAP_BYTES),
     readU48BE(row, i * GAP_BYTES + U48_BYTES),
   ]);
+}
+
+function readVersionRow(meta: Table, key: Buffer): number | null {
+  const row = meta.get(key);
+  if (row === null) return null;
+  if (row.length === U48_BYTES) return readU48BE(row, 0);
+  throw new StorageError(
+    'CORRUPT',
+    `the cluster version in the database has ${row.length} bytes instead of ${U48_BYTES}; remove the database directory to rebuild it from the log`,
+  );
 }
 
 function corrupt(reason: string): StorageError {

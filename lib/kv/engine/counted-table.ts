@@ -1,6 +1,13 @@
 import type { ByteSlice } from './byte-slice.ts';
-import { scanTable } from './scan.ts';
-import type { RangeBounds, Row, RowUpdate, RowVisitor, Table, ValueHead } from './store.ts';
+import {
+  type RangeBounds,
+  type Row,
+  type RowUpdate,
+  type RowVisitor,
+  scanTable,
+  type Table,
+  type ValueHead,
+} from './store.ts';
 
 /** The initial count pauses after this many rows. */
 const STEP_ROWS = 1024;

@@ -1,6 +1,5 @@
 import { StorageError } from '../../util/errors.ts';
-import type { Arena } from './arena.ts';
-import type { Memtable } from './memtable.ts';
+import type { Arena, Memtable } from './memtable.ts';
 import type { OnCommit } from './overlay-table.ts';
 import { KEY_BYTES_MAX, type Table } from './store.ts';
 import { readU48BE, U48_BYTES, u48, writeU48BE } from './u48.ts';

@@ -1,6 +1,5 @@
 import { assert } from '../../util/assert.ts';
 import { ViewCache } from '../../util/view-cache.ts';
-import type { Arena } from './arena.ts';
 import { type ByteSlice, copyBytes, hashKey } from './byte-slice.ts';
 import { HashIndex, NO_ROW } from './hash-index.ts';
 import { BLOCK, CAPACITY, EPOCH, KEY_BYTES, OFFSET, RowFields, VALUE_BYTES } from './row-fields.ts';
@@ -292,4 +291,25 @@ export class Memtable {
 export function checkKeyLength(bytes: number): void {
   if (bytes < 1 || bytes > KEY_BYTES_MAX)
     assert(false, `a key must have 1 to ${KEY_BYTES_MAX} bytes`);
+}
+
+const BLOCK_BYTES = 1 << 20;
+const MAX_FREE_BLOCKS = 64;
+
+/**
+ * A pool of memory blocks that tables share. Blocks are reused because frequent allocation outside
+ * the V8 heap triggers full garbage collections.
+ */
+export class Arena {
+  readonly #free: Buffer[] = [];
+
+  allocate(bytes: number): Buffer {
+    if (bytes > BLOCK_BYTES) return Buffer.allocUnsafeSlow(bytes);
+    return this.#free.pop() ?? Buffer.allocUnsafeSlow(BLOCK_BYTES);
+  }
+
+  release(blocks: readonly Buffer[]): void {
+    const standard = blocks.filter(({ length }) => length === BLOCK_BYTES);
+    this.#free.push(...standard.slice(0, MAX_FREE_BLOCKS - this.#free.length));
+  }
 }

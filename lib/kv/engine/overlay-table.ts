@@ -1,11 +1,9 @@
 import { assert } from '../../util/assert.ts';
-import type { Arena } from './arena.ts';
-import { type ByteSlice, compareKeys } from './byte-slice.ts';
+import { type ByteSlice, compareKeys, compareSlices } from './byte-slice.ts';
 import { NO_ROW } from './hash-index.ts';
-import { checkKeyLength, type Memtable } from './memtable.ts';
-import { MemtableMerge } from './memtable-merge.ts';
-import { scanTable } from './scan.ts';
+import { type Arena, checkKeyLength, Memtable } from './memtable.ts';
 import {
+  createScannedRow,
   type DraftMerger,
   headOf,
   type RangeBounds,
@@ -13,6 +11,8 @@ import {
   type RowUpdate,
   type RowVisitor,
   readRows,
+  type ScannedRow,
+  scanTable,
   type Table,
   type ValueHead,
 } from './store.ts';
@@ -159,5 +159,103 @@ function* merge(
   }
   for (; !next.done; next = rows.next()) {
     if (memtable.valueBytes(next.value) >= 0) yield Buffer.from(memtable.keyOf(next.value));
+  }
+}
+
+/** Adds the rows of a memtable to a scan of the layers below it, and applies its tombstones. */
+class MemtableMerge {
+  readonly #memtable: Memtable;
+  readonly #drafts: DraftMerger | null;
+  readonly #visit: RowVisitor;
+  readonly #rows: Iterator<number>;
+  readonly #sign: number;
+  /** The next row of the memtable, unless `#isDone`. */
+  readonly #row = createScannedRow();
+  #isDone = false;
+
+  constructor(
+    memtable: Memtable,
+    drafts: DraftMerger | null,
+    [from, to, order]: RangeBounds,
+    visit: RowVisitor,
+  ) {
+    this.#memtable = memtable;
+    this.#drafts = drafts;
+    this.#visit = visit;
+    this.#rows = memtable.between(from, to, order === 'descending')[Symbol.iterator]();
+    this.#sign = order === 'descending' ? -1 : 1;
+    this.#advance();
+  }
+
+  /** Receives the rows of the layers below. */
+  readonly visitLower: RowVisitor = (lower) => {
+    while (!this.#isDone) {
+      const comparison = this.#sign * compareSlices(lower.key, this.#row.key);
+      if (comparison < 0) break;
+      if (comparison === 0) return this.#visitOwn(lower);
+      if (!this.#visitOwn(null)) return false;
+    }
+    return this.#visit(lower);
+  };
+
+  /** Visits the rows that follow the last one of the layers below. */
+  finish(): boolean {
+    while (!this.#isDone) if (!this.#visitOwn(null)) return false;
+    return true;
+  }
+
+  /** @param replaced The row of the backing table with the same key, which a draft needs. */
+  #visitOwn(replaced: ScannedRow | null): boolean {
+    const { value, valueBytes } = this.#row;
+    if (valueBytes >= 0) {
+      if (this.#drafts?.isDraft(value.bytes as Buffer, value.start))
+        this.#drafts.finish(value.view, replaced?.value.view ?? null);
+      if (!this.#visit(this.#row)) return false;
+    }
+    this.#advance();
+    return true;
+  }
+
+  #advance(): void {
+    const next = this.#rows.next();
+    if (next.done) this.#isDone = true;
+    else this.#memtable.locate(next.value, this.#row);
+  }
+}
+
+/** A table that buffers its writes in memory until the next write-back. */
+export class BufferedTable extends OverlayTable {
+  readonly #memtable: Memtable;
+  protected readonly layers: readonly [Memtable];
+
+  constructor(backing: Table, shared: WriteBackState) {
+    super(backing, shared);
+    this.#memtable = new Memtable(shared.arena);
+    this.layers = [this.#memtable];
+  }
+
+  protected selectLayer(): Memtable {
+    return this.#memtable;
+  }
+
+  remove(key: Uint8Array): void {
+    this.countWrite(key.length);
+    this.#memtable.write(key, null);
+  }
+
+  /** The size of the rows that the next `write` will store. */
+  get pendingBytes(): number {
+    return this.#memtable.bytes;
+  }
+
+  /** Writes the buffered rows. Must be called inside a transaction of the backing store. */
+  write(): OnCommit {
+    const memtable = this.#memtable;
+    for (const row of memtable.between(null, null)) {
+      const value = memtable.valueOf(row);
+      if (value) this.backing.put(memtable.keyOf(row), value);
+      else this.backing.remove(memtable.keyOf(row));
+    }
+    return () => memtable.clear();
   }
 }

@@ -1,4 +1,6 @@
-import type { ByteSlice } from './byte-slice.ts';
+/** The storage engine: the interface of tables, and the write-back cache in front of LMDB (write-back-store.ts). */
+
+import { ByteSlice } from './byte-slice.ts';
 
 /**
  * An ordered, transactional store of named tables: the storage interface of the state machine.
@@ -151,6 +153,36 @@ export function* readRows(table: Pick<Table, 'keys' | 'get'>, bounds: RangeBound
   }
 }
 
+export function createScannedRow(): ScannedRow {
+  return { key: new ByteSlice(), value: new ByteSlice(), valueBytes: 0 };
+}
+
+/** Calls `Table.scan`, or imitates it for a table that lacks it. */
+export function scanTable(table: Table, bounds: RangeBounds, visit: RowVisitor): boolean {
+  return table.scan ? table.scan(bounds, visit) : scanByKeys(table, bounds, visit);
+}
+
+/** Implements `Table.scan` with `keys` and `peek`. */
+export function scanByKeys(table: Table, bounds: RangeBounds, visit: RowVisitor): boolean {
+  const row = createScannedRow();
+  for (const key of table.keys(...bounds)) {
+    const { head, length } = table.peek(key) as ValueHead;
+    row.key.set(key);
+    row.value.set(head);
+    row.valueBytes = length;
+    if (!visit(row)) return false;
+  }
+  return true;
+}
+
+/** Runs all steps of a long read at once, and returns its result. */
+export function finishSteps<Result>(steps: Generator<undefined, Result>): Result {
+  for (;;) {
+    const step = steps.next();
+    if (step.done) return step.value;
+  }
+}
+
 /** A key range and a scan order. Null means unbounded. */
 export type RangeBounds = readonly [
   from: Uint8Array | null,
@@ -163,6 +195,9 @@ export type ScanOrder = 'ascending' | 'descending';
 
 /** A key and its value. Both are copies, so the caller may keep them. */
 export type Row = { readonly key: Buffer; readonly value: Buffer };
+
+/** The value of a row whose key carries all the information. */
+export const PRESENT: Buffer = Buffer.from([1]);
 
 /** The longest key that every implementation accepts. LMDB's own limit is 1978 bytes. */
 export const KEY_BYTES_MAX = 1536;

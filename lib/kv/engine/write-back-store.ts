@@ -8,10 +8,9 @@ import {
 } from '../../storage/space/volume.ts';
 import { assert } from '../../util/assert.ts';
 import { InvariantViolation, StorageError } from '../../util/errors.ts';
-import { Arena } from './arena.ts';
-import { BufferedTable } from './buffered-table.ts';
 import { JournaledTable } from './journaled-table.ts';
-import type { OnCommit, WriteBackState } from './overlay-table.ts';
+import { Arena } from './memtable.ts';
+import { BufferedTable, type OnCommit, type WriteBackState } from './overlay-table.ts';
 import type { DraftMerger, Table, Tables } from './store.ts';
 
 export type WriteBackLimits = {

@@ -3,7 +3,7 @@ import { checksum } from '../../util/checksum.ts';
 import type { ByteSlice } from '../engine/byte-slice.ts';
 import type { Table } from '../engine/store.ts';
 import { readU48BE, U48_BYTES, u48, writeU48BE } from '../engine/u48.ts';
-import { type Lifetime, PERMANENT } from './lifetime.ts';
+import { type Lifetime, PERMANENT } from './key-table.ts';
 
 /** Retention limits. Beyond either one, each transaction drops some of the oldest changes. */
 export type ChangeLogLimits = {

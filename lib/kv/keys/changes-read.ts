@@ -5,89 +5,64 @@ import { Raw } from '../../protocol/msgpack/raw.ts';
 import { SelectorMap } from '../../protocol/selectors.ts';
 import { assert } from '../../util/assert.ts';
 import type { ChangeScan, RetainedChange } from './change-log.ts';
-import { MAX_REPLY_BYTES } from './key-range.ts';
-import { leaseOf } from './lifetime.ts';
+import { leaseOf } from './key-table.ts';
+import { MAX_REPLY_BYTES } from './range-page.ts';
 import type { KvState } from './state.ts';
 
 /** The amount of history that one step reads, which takes a millisecond or two. */
 const STEP_BYTES = 2 << 20;
-/** A filter decodes each key, which is much slower than comparing a prefix. */
+/** The same with a filter, which decodes each key, and so is much slower than comparing a prefix. */
 const FILTERED_STEP_BYTES = STEP_BYTES / 8;
+
+type Changes = ParsedOperation<'changes'>;
+type PageSteps = Generator<undefined, Reply | ErrorReply>;
 
 /**
  * Collects one page of the `changes` operation in steps, between which writes continue. If few
  * changes match the prefix, a short page has to read the whole history.
  */
-export class ChangesRead {
-  readonly #state: KvState;
-  readonly #command: ParsedOperation<'changes'>;
-  readonly #scan: ChangeScan;
-  readonly #changes: Record<string, unknown>[] = [];
-  #bytes = 0;
+export function* readChanges(state: KvState, command: Changes): PageSteps {
+  const reply = yield* readPage(state, command);
+  // A client may use one reply for several watches, so it needs every later gap.
+  const gaps = state.changeLog.gaps.filter(([, to]) => to > command.since);
+  return gaps.length > 0 ? { ...reply, gaps } : reply;
+}
 
-  constructor(state: KvState, command: ParsedOperation<'changes'>) {
-    this.#state = state;
-    this.#command = command;
-    const prefix = Buffer.from(command.prefix ?? '');
-    this.#scan = {
-      next: command.since + 1,
-      prefix,
-      filter: createFilter(command),
-      isSameEntry: false,
-    };
-  }
-
-  /** Runs all remaining steps. */
-  finish(): Reply | ErrorReply {
-    for (;;) {
-      const reply = this.step();
-      if (reply) return reply;
-    }
-  }
-
-  /** Reads more of the history. Returns the reply if it is complete, and otherwise null. */
-  step(): Reply | ErrorReply | null {
-    const reply = this.#read();
-    // A client may use one reply for several watches, so it needs every later gap.
-    const gaps = this.#state.changeLog.gaps.filter(([, to]) => to > this.#command.since);
-    return reply && gaps.length > 0 ? { ...reply, gaps } : reply;
-  }
-
-  #read(): Reply | ErrorReply | null {
-    const { rev, changeLog } = this.#state;
-    const [changes, scan] = [this.#changes, this.#scan];
+function* readPage(state: KvState, command: Changes): PageSteps {
+  const { since, limit, withLeases } = command;
+  const [prefix, filter] = [Buffer.from(command.prefix ?? ''), createFilter(command)];
+  const scan: ChangeScan = { next: since + 1, prefix, filter, isSameEntry: false };
+  const changes: Record<string, unknown>[] = [];
+  let bytes = 0;
+  for (; ; yield) {
+    const { rev, changeLog } = state;
     for (const [from, to] of changeLog.gaps) if (scan.next === from + 1) scan.next = to + 1;
-    if (scan.next > rev) return this.#page(false);
+    if (scan.next > rev) return toPage(state, changes, false);
     const oldest = changeLog.oldest(rev) - 1;
-    const gap = findGap(changeLog.gaps, this.#command.since);
-    if (gap) return gapError(gap, this.#command.since, oldest);
-    if (scan.next <= oldest) return compactedError(this.#command.since, oldest);
+    const gap = findGap(changeLog.gaps, since);
+    if (gap) return gapError(gap, since, oldest);
+    if (scan.next <= oldest) return compactedError(since, oldest);
     const first = scan.next;
-    for (const change of changeLog.continueScan(
-      scan,
-      scan.filter ? FILTERED_STEP_BYTES : STEP_BYTES,
-    )) {
+    for (const change of changeLog.continueScan(scan, filter ? FILTERED_STEP_BYTES : STEP_BYTES)) {
       // This comes first, because the entry may continue on the next page.
       const previous = changes.at(-1);
       if (previous && change.isSameEntry) previous['continues'] = true;
-      const isFull = changes.length === this.#command.limit || this.#bytes >= MAX_REPLY_BYTES;
-      if (isFull) return this.#page(true);
-      changes.push(describeChange(change, this.#command.withLeases));
-      this.#bytes += change.key.length + (change.value?.length ?? 0);
+      if (changes.length === limit || bytes >= MAX_REPLY_BYTES) return toPage(state, changes, true);
+      changes.push(describeChange(change, withLeases));
+      bytes += change.key.length + (change.value?.length ?? 0);
     }
     assert(scan.next > first, 'the change log must hold every revision after its oldest');
-    return scan.next > rev ? this.#page(false) : null;
-  }
-
-  #page(more: boolean): Reply {
-    const { rev, version4Rev } = this.#state;
-    const changes = this.#changes;
-    const hasBoundaries = version4Rev !== null && Number(changes[0]?.['rev']) > version4Rev;
-    return { ok: true, changes, at: rev, more, ...(hasBoundaries && { boundaries: true }) };
+    if (scan.next > rev) return toPage(state, changes, false);
   }
 }
 
-function createFilter({ keys, prefixes }: ParsedOperation<'changes'>): ChangeScan['filter'] {
+function toPage(state: KvState, changes: readonly Record<string, unknown>[], more: boolean): Reply {
+  const { rev, version4Rev } = state;
+  const hasBoundaries = version4Rev !== null && Number(changes[0]?.['rev']) > version4Rev;
+  return { ok: true, changes, at: rev, more, ...(hasBoundaries && { boundaries: true }) };
+}
+
+function createFilter({ keys, prefixes }: Changes): ChangeScan['filter'] {
   if (keys === null && prefixes === null) return null;
   const [wantedKeys, wantedPrefixes] = [new Set(keys), new SelectorMap<true>()];
   for (const prefix of prefixes ?? []) wantedPrefixes.set(prefix, true);
@@ -101,7 +76,7 @@ function compactedError(since: number, oldest: number): ErrorReply {
   return { ...errorReply('COMPACTED', message), oldest };
 }
 
-/** The code is the one after which clients of every release read the keys again. */
+/** Returns the error for skipped revisions. Its code makes clients of every release read the keys again. */
 function gapError(gap: RevisionGap, since: number, oldest: number): ErrorReply {
   return { ...errorReply('COMPACTED', describeGap(gap, since)), oldest: Math.max(oldest, gap[1]) };
 }

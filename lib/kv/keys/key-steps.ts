@@ -1,18 +1,26 @@
-/** The operations on keys that can be steps of a `txn`. The steps of queues are in queues/dry-run.ts. */
+/** The operations on keys that can be steps of a `txn`. The steps of queues are in ../queues/dry-run.ts. */
 
-import type { Key, ParsedOperation, Step, TxnStep } from '../../protocol/client/operations.ts';
+import { isInt64, readInteger } from '../../protocol/client/int64.ts';
+import { type KeyRange, toBounds } from '../../protocol/client/key-bounds.ts';
+import type {
+  Expectation,
+  Key,
+  ParsedOperation,
+  Step,
+  TxnStep,
+} from '../../protocol/client/operations.ts';
 import type { ErrorReply } from '../../protocol/client/request.ts';
+import { sameValue } from '../../protocol/msgpack/equal.ts';
 import { Raw } from '../../protocol/msgpack/raw.ts';
-import { hasApplied } from '../apply/applied-version.ts';
+import { Span } from '../../protocol/msgpack/span.ts';
+import { writeInteger } from '../../protocol/typed-json/formats.ts';
+import { equalityRules, hasApplied } from '../apply/applied-version.ts';
 import { expiryTime, type KvDatabase, remainingAt } from '../apply/expiry.ts';
 import type { QueueStepName } from '../queues/dry-run.ts';
 import { executeCount, executeGet, type ResultFields, readStepPage } from '../reads.ts';
-import { rangeTooLarge } from '../stored-errors.ts';
-import { storedConditionHolds } from './conditions.ts';
-import { incremented } from './counter.ts';
-import { DryRun } from './dry-run.ts';
-import { listKeys, RANGE_KEYS_MAX } from './key-range.ts';
-import { expiringAt, type Lifetime, PERMANENT } from './lifetime.ts';
+import { counterOverflow, expireTooLarge, notAnInteger, rangeTooLarge } from '../stored-errors.ts';
+import { expiringAt, type Lifetime, PERMANENT, type StoredKeyValue } from './key-table.ts';
+import { isInBounds, listKeys, RANGE_KEYS_MAX } from './range-page.ts';
 
 export type KeyStepName = Exclude<TxnStep['op'], QueueStepName>;
 
@@ -153,4 +161,142 @@ function requestedLifetime(
 
 function lifetimeOfTtl(ttl: number | null, now: number): Lifetime {
   return ttl === null ? PERMANENT : expiringAt(expiryTime(now, ttl));
+}
+
+/** The part of a key that a condition can test. */
+type Comparable = Pick<StoredKeyValue, 'value' | 'rev' | 'created'>;
+
+/** Evaluates the condition of a `cas` or `txn`. `found` is null if the key does not exist. */
+function conditionHolds(
+  database: KvDatabase,
+  found: Comparable | null,
+  expect: Expectation,
+): boolean {
+  if (expect.kind !== 'value') return metadataMatches(found, expect);
+  return found !== null && sameValue(found.value, expect.value, equalityRules(database));
+}
+
+/** Evaluates a condition on a key of the database. Only a condition on the value reads that. */
+export function storedConditionHolds(database: KvDatabase, key: Key, expect: Expectation): boolean {
+  const { state } = database;
+  if (expect.kind === 'value') return conditionHolds(database, state.get(key), expect);
+  return metadataMatches(state.values.metadataOf(key.bytes), expect);
+}
+
+function metadataMatches(
+  found: Omit<Comparable, 'value'> | null,
+  expect: Exclude<Expectation, { kind: 'value' }>,
+): boolean {
+  return expect.kind === 'absent' ? found === null : found?.[expect.kind] === expect.rev;
+}
+
+/**
+ * Returns the value of a key after `increment`, in the shortest msgpack integer format.
+ * @param current Undefined if the key does not exist.
+ */
+function incremented(current: Raw | undefined, { key, by }: Step<'increment'>): Raw | ErrorReply {
+  const value = current === undefined ? 0n : readInteger(Span.of(current.bytes));
+  if (value === null) return notAnInteger(key.text);
+  const step = by ?? 1n;
+  const sum = value + step;
+  return isInt64(sum) ? new Raw(writeInteger(sum)) : counterOverflow(key.text, value, step);
+}
+
+/**
+ * The limit on the values that several `expire` steps of one txn write again. Without it,
+ * a 3 KB request could write a 1 MiB value 128 times.
+ */
+const REWRITTEN_BYTES_MAX = 1 << 20;
+
+/**
+ * Tracks the values and revisions that the steps of a txn would write, without changing the
+ * database. Each method that imitates a step returns the error that the step would produce, or null.
+ */
+class DryRun {
+  readonly #database: KvDatabase;
+  /** The keys that the steps have written. Null marks a deleted key. */
+  readonly #written = new Map<string, Comparable | null>();
+  /** The written keys that a range must also cover, since they may not be in the database. */
+  readonly #putKeys = new Map<string, Key>();
+  #rev: number;
+  #rangeKeysLeft = RANGE_KEYS_MAX;
+  #rewrittenBytes = 0;
+
+  constructor(database: KvDatabase) {
+    this.#database = database;
+    this.#rev = database.state.rev;
+  }
+
+  get(key: Key): Comparable | null {
+    const written = this.#written.get(key.text);
+    return written === undefined ? this.#database.state.get(key) : written;
+  }
+
+  matches(key: Key, expect: Expectation): boolean {
+    const written = this.#written.get(key.text);
+    if (written === undefined) return storedConditionHolds(this.#database, key, expect);
+    return conditionHolds(this.#database, written, expect);
+  }
+
+  /** Like `get`, but does not read a stored value. */
+  #getMetadata(key: Key): Omit<Comparable, 'value'> | null {
+    const written = this.#written.get(key.text);
+    return written === undefined ? this.#database.state.values.metadataOf(key.bytes) : written;
+  }
+
+  put(key: Key, value: Raw): null {
+    this.#rev += 1;
+    const created = this.#getMetadata(key)?.created ?? this.#rev;
+    this.#written.set(key.text, { value, rev: this.#rev, created });
+    this.#putKeys.set(key.text, key);
+    return null;
+  }
+
+  /** Writes the value of a key again, if the key exists. */
+  rewrite(key: Key): ErrorReply | null {
+    const value = this.get(key)?.value;
+    if (value === undefined) return null;
+    const isFirst = this.#rewrittenBytes === 0;
+    this.#rewrittenBytes += value.bytes.length;
+    this.put(key, value);
+    const fits = isFirst || this.#rewrittenBytes <= REWRITTEN_BYTES_MAX;
+    return fits ? null : expireTooLarge(REWRITTEN_BYTES_MAX);
+  }
+
+  delete(key: Key): null {
+    if (this.#getMetadata(key)) this.#markDeleted(key.text);
+    return null;
+  }
+
+  deleteRange(range: KeyRange): ErrorReply | null {
+    const keys = this.#scan(range);
+    if (keys === null) return rangeTooLarge(RANGE_KEYS_MAX);
+    for (const key of keys) this.#markDeleted(key);
+    return null;
+  }
+
+  count(range: KeyRange): ErrorReply | null {
+    return this.#scan(range) === null ? rangeTooLarge(RANGE_KEYS_MAX) : null;
+  }
+
+  #markDeleted(key: string): void {
+    this.#rev += 1;
+    this.#written.set(key, null);
+  }
+
+  /**
+   * Returns the keys that exist in a range, or null if the limit is exceeded. A key that an earlier
+   * step deleted counts again, because the scan still has to pass it.
+   */
+  #scan(range: KeyRange): readonly string[] | null {
+    const stored = listKeys(this.#database.state, range, this.#rangeKeysLeft);
+    if (stored === null) return null;
+    const keys = new Set(stored.map(({ key }) => key.toString('utf8')));
+    const bounds = toBounds(range);
+    for (const { text, bytes } of this.#putKeys.values())
+      if (isInBounds(bytes, bounds)) keys.add(text);
+    this.#rangeKeysLeft -= keys.size;
+    if (this.#rangeKeysLeft < 0) return null;
+    return [...keys].filter((key) => this.#written.get(key) !== null);
+  }
 }

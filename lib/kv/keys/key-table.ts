@@ -1,19 +1,45 @@
 import type { FastGetResult } from '../../protocol/client/fast-reply.ts';
 import { Raw } from '../../protocol/msgpack/raw.ts';
-import { ByteSlice, copyBytes, successorOf } from '../engine/byte-slice.ts';
-import { scanTable } from '../engine/scan.ts';
-import type {
-  DraftMerger,
-  RangeBounds,
-  Row,
-  RowUpdate,
-  RowVisitor,
-  ScannedRow,
-  Table,
+import { ByteSlice, compareKeys, copyBytes, successorOf } from '../engine/byte-slice.ts';
+import {
+  type DraftMerger,
+  type RangeBounds,
+  type Row,
+  type RowUpdate,
+  type RowVisitor,
+  type ScannedRow,
+  scanTable,
+  type Table,
 } from '../engine/store.ts';
 import { readU48BE, U48_BYTES, writeU48BE } from '../engine/u48.ts';
-import { EmptySpans } from './empty-spans.ts';
-import { type Lifetime, leaseOf } from './lifetime.ts';
+
+/**
+ * What ends the life of a key, as one u48 in its row:
+ *
+ * - 0: nothing, the key is permanent;
+ * - `TTL_BASE` plus a log time: its own TTL, which expires at that time (since cluster version 4);
+ * - anything else: the lease with that ID.
+ *
+ * A lease ID is a log index or is at least 2^47 (`idForEntry`), so the ranges do not overlap.
+ */
+export type Lifetime = number;
+
+export const PERMANENT: Lifetime = 0;
+const TTL_BASE = 2 ** 46;
+
+export function expiringAt(logTime: number): Lifetime {
+  return TTL_BASE + logTime;
+}
+
+/** Returns the log time at which a key's own TTL expires, or null if it has none. */
+export function expiryOf(lifetime: Lifetime): number | null {
+  return lifetime >= TTL_BASE && lifetime < 2 * TTL_BASE ? lifetime - TTL_BASE : null;
+}
+
+/** Returns the ID of a key's lease, or 0 if it has none. */
+export function leaseOf(lifetime: Lifetime): number {
+  return expiryOf(lifetime) === null ? lifetime : 0;
+}
 
 /** The current value and metadata of a key. */
 export type StoredKeyValue = StoredMetadata & { readonly value: Raw };
@@ -213,4 +239,57 @@ export function readMetadata(row: Uint8Array, at: number): StoredMetadata {
     version: readU48BE(row, at + VERSION_AT),
     lifetime: readU48BE(row, at + LIFETIME_AT),
   };
+}
+
+/** The keys from `from` (inclusive) to `to` (exclusive). */
+type Span = { readonly from: Uint8Array; readonly to: Uint8Array };
+
+/**
+ * The spans of keys that the current log entry has deleted. Their tombstones are not flushed during
+ * the entry, so each later range of the same txn would otherwise have to pass all of them.
+ */
+class EmptySpans {
+  /** Sorted by `from`. They may overlap. */
+  #spans: Span[] = [];
+
+  get size(): number {
+    return this.#spans.length;
+  }
+
+  /** Records that no key exists from `first` to `last`, both inclusive. */
+  add(first: Uint8Array, last: Uint8Array): void {
+    this.#replace([...this.#spans, { from: first, to: successorOf(last) }]);
+  }
+
+  /** Records that a key exists again. */
+  exclude(key: Uint8Array): void {
+    const split = ({ from, to }: Span): Span[] => [
+      { from, to: key },
+      { from: successorOf(key), to },
+    ];
+    const hasKey = ({ from, to }: Span): boolean =>
+      compareKeys(from, key) <= 0 && compareKeys(key, to) < 0;
+    this.#replace(this.#spans.flatMap((span) => (hasKey(span) ? split(span) : span)));
+  }
+
+  clear(): void {
+    if (this.#spans.length > 0) this.#spans = [];
+  }
+
+  /** Returns the parts of a range that can have keys, in the order of its scan. */
+  subtractFrom([first, end, order = 'ascending']: RangeBounds): readonly RangeBounds[] {
+    const parts: RangeBounds[] = [];
+    let start = first;
+    for (const { from, to } of this.#spans) {
+      if (end && compareKeys(from, end) >= 0) break;
+      if (!start || compareKeys(start, from) < 0) parts.push([start, from, order]);
+      if (!start || compareKeys(start, to) < 0) start = to;
+    }
+    if (!start || !end || compareKeys(start, end) < 0) parts.push([start, end, order]);
+    return order === 'descending' ? parts.reverse() : parts;
+  }
+
+  #replace(spans: Span[]): void {
+    this.#spans = spans.sort((a, b) => compareKeys(a.from, b.from));
+  }
 }

@@ -1,12 +1,39 @@
 import { writeUint } from '../../protocol/client/fast-reply.ts';
-import { toBounds } from '../../protocol/client/key-bounds.ts';
+import { type KeyRange, toBounds } from '../../protocol/client/key-bounds.ts';
 import type { Step } from '../../protocol/client/operations.ts';
 import { Raw } from '../../protocol/msgpack/raw.ts';
+import type { ReadSteps } from '../../storage/state-machine-hooks.ts';
 import type { ByteSlice } from '../engine/byte-slice.ts';
 import type { ScannedRow } from '../engine/store.ts';
-import { KEY_METADATA_BYTES, type KeyTable, readMetadata } from './key-table.ts';
-import { leaseOf } from './lifetime.ts';
-import type { KvState } from './state.ts';
+import { KEY_METADATA_BYTES, type KeyTable, leaseOf, readMetadata } from './key-table.ts';
+import type { KvState, LiveKey } from './state.ts';
+
+/**
+ * The most keys that the ranges of one write may cover, when it deletes or counts them. It is
+ * limited because every node does that work in one step. Replicas must agree on it, so changing it
+ * requires a new cluster version.
+ */
+export const RANGE_KEYS_MAX = 10_000;
+
+/**
+ * The approximate limit on key and value bytes in one reply. The item that reaches the limit is the
+ * last, and the client continues after its key or rev.
+ */
+export const MAX_REPLY_BYTES = 1 << 20;
+
+/** Returns the keys in a range in byte order, or null if there are more than `max`. */
+export function listKeys(state: KvState, range: KeyRange, max: number): readonly LiveKey[] | null {
+  const keys: LiveKey[] = [];
+  const isComplete = state.values.scan(toBounds(range), ({ key, value }) => {
+    const { lifetime } = readMetadata(value.bytes, value.start);
+    return keys.push({ key: key.toBuffer(), lifetime }) <= max;
+  });
+  return isComplete ? keys : null;
+}
+
+export function isInBounds(key: Uint8Array, [from, to]: ReturnType<typeof toBounds>): boolean {
+  return (from === null || from.compare(key) <= 0) && (to === null || to.compare(key) > 0);
+}
 
 /** One page of a range. */
 export type RangePage = {
@@ -111,7 +138,7 @@ class EntryWriter {
     return new Raw(Buffer.from(bytes.subarray(start, this.#end)));
   }
 
-  /** One store of eight bytes is faster than a loop. The next field overwrites the excess. */
+  /** Writes a name with one store of eight bytes, which is faster than a loop. The next field overwrites the excess. */
   #writeName(word: number, at: number): number {
     this.#view.setFloat64(at, word, true);
     return at + 1 + ((this.#bytes[at] as number) & 0x1f);
@@ -139,5 +166,43 @@ class EntryWriter {
     this.#bytes.copy(grown, 0, 0, this.#end);
     this.#bytes = grown;
     this.#view = new DataView(grown.buffer);
+  }
+}
+
+/** The number of keys that one step visits, which takes a millisecond or two. */
+export const COUNT_STEP_KEYS = 1024;
+
+/**
+ * Counts the keys in a range in steps, between which writes continue. Counting a million keys at
+ * once would block the event loop for longer than an election timeout.
+ *
+ * The count is adjusted for each key that is created or deleted behind the scan, so it is exact at
+ * the revision of the last step.
+ */
+export function* countInSteps(state: KvState, range: KeyRange, mustWait: () => boolean): ReadSteps {
+  const [from, to] = toBounds(range);
+  /** The key at which the next step starts, or null before the first step. */
+  let next: Buffer | null = null;
+  let count = 0;
+  const onKey = (key: Uint8Array, delta: 1 | -1): void => {
+    if (next !== null && isInBounds(key, [from, next])) count += delta;
+  };
+  state.keyObservers.add(onKey);
+  try {
+    for (; ; yield) {
+      if (mustWait()) continue;
+      const end = count + COUNT_STEP_KEYS;
+      const isComplete = state.values.scan([next ?? from, to], ({ key }) => {
+        if (count === end) {
+          next = key.toBuffer();
+          return false;
+        }
+        count += 1;
+        return true;
+      });
+      if (isComplete) return { ok: true, count, at: state.rev };
+    }
+  } finally {
+    state.keyObservers.delete(onKey);
   }
 }

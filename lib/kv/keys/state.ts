@@ -1,14 +1,21 @@
+/** Keys: their rows (key-table.ts), their history (change-log.ts), and the operations on them (key-steps.ts). */
+
 import type { FastGetResult } from '../../protocol/client/fast-reply.ts';
 import type { Key } from '../../protocol/client/operations.ts';
 import type { Raw } from '../../protocol/msgpack/raw.ts';
 import type { Change } from '../../storage/state-machine.ts';
 import type { FastPath } from '../../storage/state-machine-hooks.ts';
+import type { KeyDeadlines } from '../apply/expiry-index.ts';
 import { ByteSlice } from '../engine/byte-slice.ts';
 import type { Lease, LeaseTable } from '../locks/leases.ts';
 import type { ChangeLog } from './change-log.ts';
-import type { KeyDeadlines } from './key-deadlines.ts';
-import type { KeyTable, StoredKeyValue } from './key-table.ts';
-import { expiryOf, type Lifetime, PERMANENT } from './lifetime.ts';
+import {
+  expiryOf,
+  type KeyTable,
+  type Lifetime,
+  PERMANENT,
+  type StoredKeyValue,
+} from './key-table.ts';
 
 /** A key that exists, and its lifetime. */
 export type LiveKey = { readonly key: Buffer; readonly lifetime: Lifetime };

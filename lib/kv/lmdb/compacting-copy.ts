@@ -15,8 +15,7 @@ import {
 } from './page-format.ts';
 import { type PageReader, type PageSource, readPages } from './page-reader.ts';
 import { CHECKSUM_BYTES, parseTableName } from './row-checksum.ts';
-import { TreeWalker } from './tree-walker.ts';
-import { listTables, type StoredTable, verifyTable } from './verify-file.ts';
+import { listTables, type StoredTable, TreeWalker, verifyTable } from './verify-file.ts';
 
 type WriteChunk = (bytes: Uint8Array) => Promise<void>;
 

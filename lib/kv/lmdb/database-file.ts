@@ -1,3 +1,5 @@
+/** The database on disk: LMDB's tables (store.ts), and the code that verifies, copies and repacks its file. */
+
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import type { Disk } from '../../storage/fs/disk.ts';
@@ -14,10 +16,9 @@ import type { KvLimits, KvStateMachine } from '../state-machine.ts';
 import { CrashDetectingStore } from './crash-detecting-store.ts';
 import { COPY_NAMES, Defragmentation } from './defragment.ts';
 import { corruptionError } from './errors.ts';
-import { clearInPlace, prepareLockFile } from './in-place.ts';
+import { clearInPlace, prepareLockFile, shrinkInPlace } from './in-place.ts';
 import { holdsData, LmdbMaintenance, type OpenFile } from './maintenance.ts';
 import type { PageCacheId } from './page-cache.ts';
-import { shrinkInPlace } from './shrink-in-place.ts';
 import { discardMarker, FORMAT, type ShutdownMarker, writeMarker } from './shutdown-marker.ts';
 import { verifyAndMeasure } from './verify-file.ts';
 

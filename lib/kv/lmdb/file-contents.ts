@@ -4,8 +4,7 @@ import { corruptionError } from './errors.ts';
 import { PageError } from './page-format.ts';
 import { readPages } from './page-reader.ts';
 import { headsName } from './row-checksum.ts';
-import { TreeWalker } from './tree-walker.ts';
-import { listTables, type StoredTable } from './verify-file.ts';
+import { listTables, type StoredTable, TreeWalker } from './verify-file.ts';
 
 /** The size of the pages that each part of a database uses, in bytes. */
 export type FileContents = {

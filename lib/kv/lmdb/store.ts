@@ -13,8 +13,7 @@ import { FILL_MIN, type FillPlan, PageFill } from './page-fill.ts';
 import type { PageSource } from './page-reader.ts';
 import { repackFile, type WriteAt } from './repacking-copy.ts';
 import { headsName, parseTableName, storedName } from './row-checksum.ts';
-import { RowReader } from './row-reader.ts';
-import { type LmdbDatabase, LmdbTable, type TableDatabases } from './table.ts';
+import { type LmdbDatabase, LmdbTable, RowReader, type TableDatabases } from './table.ts';
 
 /** Disables LMDB's encoders, so that keys and values are raw bytes. */
 const BINARY_ENCODING = { encoding: 'binary', keyEncoding: 'binary' } as const;

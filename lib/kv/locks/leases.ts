@@ -1,6 +1,6 @@
 import { STORED_NUMBER_MAX } from '../../protocol/client/request.ts';
 import type { ExpiryIndex } from '../apply/expiry-index.ts';
-import type { Row, Table } from '../engine/store.ts';
+import { PRESENT, type Row, type Table } from '../engine/store.ts';
 import { readU48BE, U48_BYTES, u48, u48s } from '../engine/u48.ts';
 import { OwnerCounts } from '../owners.ts';
 
@@ -68,7 +68,7 @@ export class LeaseTable {
     return row && readRow(id, row);
   }
 
-  /** A worker names its lease in every take, and the row is rarely in memory. */
+  /** Returns whether a lease exists. It remembers the last one, because a worker names its lease in every take. */
   has(id: number): boolean {
     if (id !== this.#lastFound && this.#table.get(u48(id)) === null) return false;
     this.#lastFound = id;
@@ -155,9 +155,6 @@ export class LeaseTable {
     this.#table.put(u48(id), u48s(fields));
   }
 }
-
-/** A placeholder row value for the table `leased`. Only the row key carries information. */
-const PRESENT = Buffer.from([1]);
 
 function readRow(id: number, row: Buffer): Lease {
   const at = (i: number): number => readU48BE(row, i * U48_BYTES);

@@ -2,14 +2,19 @@ import type { OperationsWith, Step, TxnStep } from '../../protocol/client/operat
 import { TXN_REMOVALS_MAX } from '../../protocol/client/queue-operations.ts';
 import type { ErrorReply } from '../../protocol/client/request.ts';
 import { OwnerCounts } from '../owners.ts';
+import {
+  jobLost,
+  queueFull,
+  tooManyJobs,
+  tooManyRemovals,
+  wallClockUnknown,
+} from '../stored-errors.ts';
 import { removeJobs } from './cleanup/removal.ts';
-import { jobLost, queueFull, tooManyJobs, tooManyRemovals, wallClockUnknown } from './errors.ts';
 import { findGrowth, lacksWallClock, measureReplaced, publish } from './publish/publish.ts';
 import { NEW_QUEUE, type Queue } from './queue.ts';
 import { acknowledge } from './settle/settle.ts';
 import type { QueueDatabase, QueueStore } from './store.ts';
 import { findCreationError } from './tables/catalog.ts';
-import { findUniqueJob } from './tables/lookup.ts';
 
 /** Limits the work of one entry, and the size of its reply. */
 const TXN_JOBS_MAX = 10_000;
@@ -32,14 +37,15 @@ function isQueueStep(step: TxnStep): step is QueueStep {
 
 /** Returns the error that a queue step of a txn would produce, or null. */
 export function findQueueStepError(
-  database: QueueDatabase,
+  { queues, now, lagMs, state }: QueueDatabase,
   allSteps: readonly TxnStep[],
 ): ErrorReply | null {
-  const { queues } = database;
   if (canAllBePublished(queues, allSteps)) return null;
   const steps = allSteps.filter(isQueueStep);
   if (steps.length === 0) return null;
-  const dryRun = needsFork(queues, steps) ? new ForkedDryRun(database) : new QueueDryRun(queues);
+  const dryRun = needsFork(queues, steps)
+    ? { queues: queues.fork(), now, lagMs, state }
+    : new QueueDryRun(queues);
   let [jobs, removals] = [0, 0];
   for (const step of steps) {
     const counts = JOB_COUNTS[step.op](step as never);
@@ -47,7 +53,7 @@ export function findQueueStepError(
     removals += counts[1];
     if (jobs > TXN_JOBS_MAX) return tooManyJobs(TXN_JOBS_MAX);
     if (removals > TXN_REMOVALS_MAX) return tooManyRemovals(TXN_REMOVALS_MAX);
-    const error = dryRun.predict(step);
+    const error = dryRun instanceof QueueDryRun ? dryRun.predict(step) : tryStep(dryRun, step);
     if (error) return error;
   }
   return null;
@@ -62,24 +68,14 @@ function needsFork({ catalog }: QueueStore, steps: readonly QueueStep[]): boolea
   });
 }
 
-/** Runs the steps on a fork of the queues. That is exact for any step, but doubles their cost. */
-class ForkedDryRun {
-  readonly #database: QueueDatabase;
-
-  constructor({ queues, now, lagMs, state }: QueueDatabase) {
-    this.#database = { queues: queues.fork(), now, lagMs, state };
+/** Runs a step on a fork of the queues, and returns its error. That is exact, but doubles its cost. */
+function tryStep(fork: QueueDatabase, step: QueueStep): ErrorReply | null {
+  if (step.op === 'queue.ack') {
+    const [lost] = acknowledge(fork, step).lost;
+    return lost === undefined ? null : jobLost(step.queue, lost);
   }
-
-  predict(step: QueueStep): ErrorReply | null {
-    const database = this.#database;
-    if (step.op === 'queue.ack') {
-      const [lost] = acknowledge(database, step).lost;
-      return lost === undefined ? null : jobLost(step.queue, lost);
-    }
-    const result =
-      step.op === 'queue.publish' ? publish(database, step) : removeJobs(database, step);
-    return 'ok' in result ? result : null;
-  }
+  const result = step.op === 'queue.publish' ? publish(fork, step) : removeJobs(fork, step);
+  return 'ok' in result ? result : null;
 }
 
 /**
@@ -152,7 +148,7 @@ class QueueDryRun {
   #addValues(queue: Queue | null, step: Step<'queue.publish'>): number {
     if (step.unique === null) return findGrowth(step, null);
     const key = `${step.queue}\0${step.unique.text}`;
-    const stored = queue && findUniqueJob(this.#queues, queue, step.unique.bytes);
+    const stored = queue && this.#queues.findUniqueJob(queue, step.unique.bytes);
     const before = this.#uniqueJobs.get(key) ?? (stored && measureReplaced(this.#queues, stored));
     const growth = findGrowth(step, before);
     this.#uniqueJobs.set(key, (before ?? 0) + growth);

@@ -58,7 +58,7 @@ export type Extras = {
   readonly refunds: number;
   readonly tickAt: number;
   readonly startedAt: number;
-  /** A u48 of cluster version 9, which is stored only while shutdowns delay the job (kept-place.ts). */
+  /** A u48 of cluster version 9, which is stored only while shutdowns delay the job (`keepPlace`). */
   readonly keptPlace: number;
 };
 
@@ -92,7 +92,7 @@ const PRIORITY_SHIFT = 4;
 const HAS_KEY = 1;
 const HAS_PROGRESS = 2;
 
-/** Replaces the object, which other jobs of a run may share. */
+/** Changes the extras of a job. It replaces the object, because other jobs of a run may share it. */
 export function setExtras(job: Job, changes: Partial<Extras>): void {
   const extras = { ...job.extras, ...changes };
   // The size of a row must not depend on whether its job was decoded or has stayed in memory.
@@ -221,4 +221,20 @@ export function sliceRun(run: Job, first: number, count: number): Job {
 
 export function lastIdOf({ id, count }: Job): number {
   return id + count - 1;
+}
+
+/**
+ * Lets a job return to its place in the queue after a delay, which overwrites its `readyAt`. The field
+ * `keptPlace` holds that time plus one, because 0 means that no place is kept.
+ */
+export function keepPlace(job: Job): void {
+  setExtras(job, { keptPlace: job.readyAt + 1 });
+}
+
+/** Gives a delayed job that becomes ready its kept place. Returns false if it has kept none. */
+export function restorePlace(job: Job): boolean {
+  if (job.extras.keptPlace === 0) return false;
+  job.readyAt = job.extras.keptPlace - 1;
+  setExtras(job, { keptPlace: 0 });
+  return true;
 }

@@ -1,3 +1,4 @@
+import type { JobState } from '../../protocol/client/queue-operations.ts';
 import { U48_BYTES } from '../engine/u48.ts';
 import { JOB_BYTES, type Job } from './job.ts';
 
@@ -135,6 +136,10 @@ export function findMaxAttempts(queue: Queue, { extras }: Job): number {
 
 export function countJobs({ ready, isolated, delayed, dead, running }: Queue): number {
   return ready + isolated + delayed + dead + running;
+}
+
+export function countState(queue: Pick<Queue, JobState | 'isolated'>, state: JobState): number {
+  return queue[state] + (state === 'ready' ? queue.isolated : 0);
 }
 
 /**

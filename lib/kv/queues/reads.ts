@@ -1,14 +1,11 @@
 import type { ParsedOperation } from '../../protocol/client/operations.ts';
 import type { QueueSummary } from '../../storage/queue-hooks.ts';
 import { describeKeepCompleted } from './completed/completed-retention.ts';
-import { readResult } from './completed/result-read.ts';
 import { describeKeepDead } from './dead-letters/retention.ts';
-import { describeJob } from './listing/job-details.ts';
-import { getJob, listJobs } from './listing/job-records.ts';
+import { getJob, listDeadLetters, listJobs, readResult } from './listing/job-records.ts';
 import { NEW_QUEUE, type Queue, UNSTORED_FIELDS } from './queue.ts';
 import type { QueueDatabase } from './store.ts';
 import { describeLimits, describeReachedLimit } from './take/limits.ts';
-import { CLAIM_BYTES_MAX } from './take/take.ts';
 
 /** The implementation of each read of a queue. A queue that does not exist reads as an empty one. */
 export const QUEUE_READ_HANDLERS = {
@@ -61,25 +58,4 @@ export function describeOptions(
     ...(queue.redeliver === 1 && { redeliver: true }),
     ...describeLimits(queue),
   };
-}
-
-function listDeadLetters(
-  database: QueueDatabase,
-  { queue: name, from, limit }: ParsedOperation<'queue.dead'>,
-) {
-  const { queues } = database;
-  const queue = queues.catalog.find(name);
-  if (queue === null) return { jobs: [], more: false };
-  const found = queues.lists.listDead(queue, from, limit + 1);
-  const jobs: object[] = [];
-  let bytes = 0;
-  for (const row of found.slice(0, limit)) {
-    const [job, reason] = [row.run, String(row.details.reason)];
-    const details = describeJob(database, queue, { job, row, claim: null });
-    bytes += job.bytes + reason.length + (details.key?.length ?? 0);
-    if (jobs.length > 0 && bytes > CLAIM_BYTES_MAX) break;
-    const [value] = queues.values.read([job]);
-    jobs.push({ id: job.id, value, attempts: job.attempts, reason, ...details });
-  }
-  return { jobs, more: jobs.length < found.length };
 }

@@ -6,7 +6,7 @@ import type { Extras, Job } from './job.ts';
 import type { Queue } from './queue.ts';
 import type { Worker } from './tables/claims.ts';
 import type { JobOptions, KeyEntry } from './tables/job-keys.ts';
-import type { Details, ListRow } from './tables/list-rows.ts';
+import type { Details, ListRow } from './tables/job-lists.ts';
 
 /** An interrupted job returns to its place in the line, is delayed, or becomes a dead letter. */
 export type Outcome =

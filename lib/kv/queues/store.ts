@@ -1,32 +1,36 @@
+/**
+ * The state of the work queues. writes.ts and reads.ts list their operations. A job passes through the
+ * folders `publish`, `take` and `settle`, and ends in `completed` or `dead-letters`.
+ */
+
 import type { InterruptionReport } from '../../storage/queue-hooks.ts';
 import { ScratchTables } from '../engine/scratch-tables.ts';
 import type { Row, Tables } from '../engine/store.ts';
 import { readU48BE } from '../engine/u48.ts';
 import { CleanupTasks } from './cleanup/cleanup-tasks.ts';
-import { AwaitedJobs } from './completed/awaited-jobs.ts';
 import { CompletedJobs } from './completed/completed-jobs.ts';
-import type { Job } from './job.ts';
-import type { Queue } from './queue.ts';
+import { AwaitedJobs } from './completed/result-replies.ts';
+import { type Job, sliceRun } from './job.ts';
+import { countRunningBytes, type Queue } from './queue.ts';
 import type { Rules } from './rule-types.ts';
-import { QueueCatalog } from './tables/catalog.ts';
-import { CatalogFork } from './tables/catalog-fork.ts';
-import { Claims } from './tables/claims.ts';
+import { isSuspect } from './settle/crashes.ts';
+import { CatalogFork, QueueCatalog } from './tables/catalog.ts';
+import { type Claim, Claims } from './tables/claims.ts';
 import { FailureReasons } from './tables/failure-reasons.ts';
-import { JobKeys } from './tables/job-keys.ts';
-import { JobLists } from './tables/job-lists.ts';
+import { JobKeys, measureEntry } from './tables/job-keys.ts';
+import { countReasonBytes, decodeListRow, JobLists, type ListRow } from './tables/job-lists.ts';
 import { JobValues } from './tables/job-values.ts';
-import { countReasonBytes, decodeListRow } from './tables/list-rows.ts';
-import { Locations } from './tables/locations.ts';
+import { Locations, readOwner } from './tables/locations.ts';
 import { OnceKeys } from './tables/once-keys.ts';
 import { JobProgress } from './tables/progress.ts';
-import { fieldOffset, rowRange, SummedTable } from './tables/rows.ts';
+import { fieldOffset, ROW_KINDS, rowRange, SummedTable } from './tables/rows.ts';
 import { WallClock } from './tables/wall-clock.ts';
 
 export const QUEUE_TABLES = { index: 'queues', values: 'jobs' } as const;
 
 /**
- * While jobs are ready, the store claims that something expires this far ahead. The leader then
- * advances log time once a minute, so that the age of a backlog survives restarts.
+ * The deadline that the store reports while jobs are ready, in ms from now. The leader then advances
+ * log time once a minute, so that the age of a backlog survives restarts.
  */
 const BACKLOG_HORIZON_MS = 240_000;
 
@@ -38,6 +42,11 @@ export type QueueDatabase = {
   readonly lagMs: () => number;
   readonly state: { readonly leases: { has(id: number): boolean; hasOwner(id: number): boolean } };
 };
+
+/** A job with the claim or the row of a list that holds it. */
+export type FoundJob =
+  | { readonly job: Job; readonly claim: Claim; readonly row: null }
+  | { readonly job: Job; readonly claim: null; readonly row: ListRow };
 
 export type QueueRules = Rules<QueueDatabase>;
 
@@ -126,6 +135,63 @@ export class QueueStore {
     return new QueueStore(new ScratchTables(this.#source), this.rules, state);
   }
 
+  /** Returns the job with this ID, or null if the queue has none. */
+  findJob(queue: Queue, id: number): FoundJob | null {
+    const key = this.locations.find(id);
+    if (key === null) return null;
+    if (key[0] !== ROW_KINDS.claim) {
+      const row = this.lists.find(queue, key);
+      if (row === null || id < row.run.id) return null;
+      return { job: sliceRun(row.run, id - row.run.id, 1), claim: null, row };
+    }
+    if (readOwner(key) !== queue.id) return null;
+    const claim = this.claims.find(queue.id, readU48BE(key, fieldOffset(1)));
+    const job = claim?.jobs.find((held) => held.id === id);
+    return claim && job ? { job, claim, row: null } : null;
+  }
+
+  /** Returns the ready, delayed or running job that has this key, or null. */
+  findKeyHolder(queue: Queue, key: string): FoundJob | null {
+    const id = this.keys.findId(queue.id, key);
+    const found = id === null ? null : this.findJob(queue, id);
+    return found?.row?.list === 'dead' ? null : found;
+  }
+
+  /** Returns the ready or delayed job that has this unique key, or null. */
+  findUniqueJob(queue: Queue, key: Uint8Array): FoundJob | null {
+    const id = this.lists.findUnique(queue, key);
+    return id === null ? null : this.findJob(queue, id);
+  }
+
+  /** Updates the counts of a queue for jobs that a lease has just taken (1) or no longer holds (-1). */
+  countRunning(queue: Queue, lease: number, jobs: readonly Job[], sign: 1 | -1): void {
+    const bytesBefore = countRunningBytes(queue);
+    queue.running += sign * jobs.length;
+    for (const job of jobs) {
+      queue.runningBytes += sign * job.bytes;
+      queue.runningReasonBytes += sign * this.reasons.measure(job);
+      // A job that was isolated at an earlier cluster version may have been taken without being counted.
+      if (job.extras.crashes > 0 && isSuspect(job)) queue.runningSuspects += sign;
+      if (!job.extras.hasKey) continue;
+      const entry = this.keys.read(job.id);
+      if (entry.isListed) queue.runningRepeating += sign;
+      queue.runningKeyBytes += sign * measureEntry(entry);
+      queue.runningBytes += sign * (entry.successor?.bytes ?? 0);
+    }
+    this.endedBytes += Math.max(0, bytesBefore - countRunningBytes(queue));
+    this.touch(queue, lease);
+  }
+
+  /** Removes the jobs that are in `ids` from a claim and from that set, and returns them. */
+  detachJobs(queue: Queue, claim: Claim, ids: Set<number>): readonly Job[] {
+    const [detached, kept]: [Job[], Job[]] = [[], []];
+    for (const job of claim.jobs) (ids.delete(job.id) ? detached : kept).push(job);
+    if (detached.length === 0) return detached;
+    this.claims.shrink(claim, kept);
+    this.countRunning(queue, claim.lease, detached, -1);
+    return detached;
+  }
+
   /**
    * Removes what is left of jobs that are in no list or claim.
    *
@@ -162,7 +228,7 @@ export class QueueStore {
 
   /** Adds the stored rows to `onceBytes` and `reasonBytes` of each queue, and yields between steps. */
   *count(): Iterable<undefined> {
-    const [{ catalog }, [index]] = [this, this.#tables];
+    const { catalog, index } = this;
     const byLists = new Map(catalog.list('', catalog.count).map((queue) => [queue.lists, queue]));
     for (const rows of index.pages(rowRange('dead'))) {
       for (const { key, details } of rows.map(decodeListRow)) {
@@ -206,4 +272,28 @@ export class QueueStore {
   *rows(): Iterable<Row> {
     for (const table of this.#tables) yield* table.rows(null, null);
   }
+}
+
+const FIRST_EPOCH_MS = Date.UTC(2020, 0);
+/** The IDs reserved for each ms, which is more than a cluster uses. At this rate, 48 bits last until 2159. */
+const IDS_PER_MS = 64;
+/** The highest ID to skip to, so that a clock that is far ahead leaves IDs for later jobs. */
+const FIRST_ID_MAX = 2 ** 48 - 2 ** 44;
+
+/**
+ * Returns the first of `count` consecutive new job IDs.
+ *
+ * A restored or recovered cluster does not know which IDs the original went on to use. It therefore
+ * skips to an ID that depends on the wall clock, which the original cannot have reached.
+ */
+export function allocateJobIds({ queues, now }: QueueDatabase, count: number): number {
+  const { counters } = queues.catalog;
+  const wallMs = counters.isRestored === 1 ? queues.wallClock.estimate(now) : null;
+  if (wallMs !== null) {
+    const byClock = Math.min((wallMs - FIRST_EPOCH_MS) * IDS_PER_MS, FIRST_ID_MAX);
+    counters.lastJob = Math.max(counters.lastJob, byClock);
+    counters.isRestored = 0;
+  }
+  counters.lastJob += count;
+  return counters.lastJob - count + 1;
 }

@@ -50,7 +50,7 @@ export function cacheReply(
   }
 }
 
-/** Below cluster version 10, a full session evicts its oldest replies, whatever their size. */
+/** Evicts the oldest replies of a full session, whatever their size. It does nothing from cluster version 10. */
 export function evictOldest(database: KvDatabase, { replies }: KvSession): void {
   if (replies.isOverLimit && !hasApplied(database, 'largeReplies')) replies.evictOldest();
 }

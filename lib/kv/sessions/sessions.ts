@@ -1,12 +1,28 @@
+/** Sessions, which apply each write once by caching its reply (reply-cache.ts and session-replies.ts). */
+
+import { FIRST_ID, ID_COUNT } from '../../protocol/client/entry-ids.ts';
 import { type ErrorReply, type Reply, STORED_NUMBER_MAX } from '../../protocol/client/request.ts';
 import { unpackMap } from '../../protocol/msgpack/decode.ts';
 import { scanMap } from '../../protocol/msgpack/scan.ts';
 import { MESSAGE_DEPTH_MAX } from '../../protocol/msgpack/walk.ts';
+import type { Index } from '../../raft/types.ts';
 import type { ExpiryIndex } from '../apply/expiry-index.ts';
 import type { Row, Table } from '../engine/store.ts';
 import { readU48BE, U48_BYTES, u48, u48s } from '../engine/u48.ts';
-import { DroppedReplies } from './dropped-replies.ts';
-import { type LargeReplies, ReplyCache, subtractLarge } from './reply-cache.ts';
+import { DroppedReplies, type LargeReplies, ReplyCache, subtractLarge } from './reply-cache.ts';
+
+/**
+ * Returns the ID of the session or lease that the entry at `index` creates.
+ *
+ * IDs are never reused. A cluster that is re-created, restored or recovered reuses log indexes, but
+ * its new cluster ID offsets them differently. A client that presents an old ID therefore gets an
+ * expiry error instead of another client's session or lease.
+ *
+ * @param clusterId 0 if the cluster has none.
+ */
+export function idForEntry(clusterId: number, index: Index): number {
+  return clusterId === 0 ? index : FIRST_ID + ((clusterId + index) % ID_COUNT);
+}
 
 /** A session that has been loaded into memory. */
 export type KvSession = {

@@ -1,11 +1,11 @@
 import { outlineSteps, parseCommand } from '../../protocol/client/command.ts';
 import { findOperation, type Key } from '../../protocol/client/operations.ts';
 import type { Request } from '../../protocol/client/request.ts';
+import { listSteps } from '../check-command.ts';
 import type { KvState } from '../keys/state.ts';
 import type { QueueStore } from '../queues/store.ts';
-import type { SessionTable } from '../sessions/sessions.ts';
 
-/** On a nearly full disk, workers get no further jobs while they hold this many. */
+/** The number of running jobs at which workers get no further ones while the disk is nearly full. */
 const RUNNING_JOBS_MAX = 10_000;
 
 /** Returns whether a write may need more disk space. */
@@ -24,9 +24,7 @@ function isGrowing({ op }: { readonly op: string }): boolean {
 export function measureExpires({ values }: KvState, request: Request): number | null {
   const command = parseCommand(request);
   if ('ok' in command) return null;
-  const steps =
-    command.op === 'txn' ? [...(command.then ?? []), ...(command.else ?? [])] : [command];
-  const keys = steps.flatMap((step) => (step.op === 'expire' ? step.key : []));
+  const keys = listSteps(command).flatMap((step) => (step.op === 'expire' ? step.key : []));
   // An earlier step may have replaced the value with one from the request.
   const measure = ({ bytes }: Key): number =>
     Math.max(values.valueBytesOf(bytes), request.frame.length);
@@ -48,11 +46,4 @@ export function mayGrowDatabase({ catalog }: QueueStore, request: Request): bool
   if (request.op === 'queue.take') return catalog.totals.running >= RUNNING_JOBS_MAX;
   if (request.op === 'queue.ack') return request.args.has('results');
   return mayGrow(request);
-}
-
-/** Returns whether applying a write in a session would only repeat or refuse an earlier reply. */
-export function isDuplicate(sessions: SessionTable, { session: id, seq }: Request): boolean {
-  const session = id === null ? null : sessions.find(id);
-  if (session === null || seq === null) return false;
-  return seq <= session.replies.floor || session.replies.find(seq) !== null;
 }

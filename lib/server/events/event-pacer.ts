@@ -1,4 +1,4 @@
-import { RANGE_KEYS_MAX } from '../../kv/keys/key-range.ts';
+import { RANGE_KEYS_MAX } from '../../kv/keys/range-page.ts';
 import type { Clock } from '../context.ts';
 
 /** The number of events per event loop iteration. It equals the largest batch of applied puts. */

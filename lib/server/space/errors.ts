@@ -1,6 +1,6 @@
 /** The replies with which the leader rejects a write for lack of space. */
 
-import { fitsCopyAfterShrinking } from '../../kv/lmdb/shrink-in-place.ts';
+import { fitsCopyAfterShrinking } from '../../kv/lmdb/in-place.ts';
 import { type ErrorReply, errorReply } from '../../protocol/client/request.ts';
 import type { SpaceReport } from '../../protocol/peer/node-report.ts';
 import type { NodeId } from '../../raft/types.ts';

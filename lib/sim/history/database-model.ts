@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
-import { idForEntry } from '../../kv/sessions/session-ids.ts';
+import { idForEntry } from '../../kv/sessions/sessions.ts';
 import { CLOCK_STEP_MS } from '../../raft/log-clock.ts';
 import type {
   DecodedEntry,

@@ -1,5 +1,5 @@
 /** Completed jobs, results and progress in the reference model (queue-model.ts). */
-import { RESULT_NOT_REQUESTED, resultExceedsQueue } from '../../kv/queues/errors.ts';
+import { RESULT_NOT_REQUESTED, resultExceedsQueue } from '../../kv/stored-errors.ts';
 import { pack } from '../../protocol/msgpack/encode.ts';
 import { CLOCK_STEP_MS } from '../../raft/log-clock.ts';
 import type { ReplyFields } from './operation.ts';

@@ -1,5 +1,5 @@
 /** The ways in which the run of a job ends in the reference model (queue-model.ts). */
-import { findShutdownDelay } from '../../kv/queues/settle/shutdown-delay.ts';
+import { findShutdownDelay } from '../../kv/queues/settle/interruptions.ts';
 import { hasFeature } from '../../raft/membership/cluster-version.ts';
 import { replaceWaitingJob } from './queue-publish.ts';
 import type { QueueRequest } from './queue-request.ts';

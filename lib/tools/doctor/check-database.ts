@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { readMeta } from '../../kv/apply/meta.ts';
+import { readStateRow } from '../../kv/apply/meta.ts';
 import { FILE_NAME } from '../../kv/lmdb/database-file.ts';
 import { corruptionError } from '../../kv/lmdb/errors.ts';
 import { readPageCacheId } from '../../kv/lmdb/page-cache.ts';
@@ -92,5 +92,5 @@ async function verifyDatabase(directory: string, queues: QueueCounter): Promise<
   });
   const get = (key: Uint8Array): Buffer | null =>
     meta.get(Buffer.from(key).toString('hex')) ?? null;
-  return readMeta({ get }, () => hasKeys).applied.index;
+  return readStateRow({ get }, () => hasKeys).applied.index;
 }

@@ -1,11 +1,15 @@
 import { readdirSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
 import { segmentId as recordingSegmentId } from '../../diagnostics/recorder/segment.ts';
-import { DAMAGE_NAME } from '../../kv/lmdb/damage-record.ts';
 import { FILE_NAME } from '../../kv/lmdb/database-file.ts';
 import { COPY_NAMES } from '../../kv/lmdb/defragment.ts';
 import { lockFilesOf } from '../../kv/lmdb/in-place.ts';
-import { MARKER_NAME, STAMP_NAME, TEMPORARY_NAME } from '../../kv/lmdb/shutdown-marker.ts';
+import {
+  DAMAGE_NAME,
+  MARKER_NAME,
+  STAMP_NAME,
+  TEMPORARY_NAME,
+} from '../../kv/lmdb/shutdown-marker.ts';
 import { CRASH_MARKER_FILE } from '../../machine/crash-marker.ts';
 import { DIFFERING_PEERS_FILE } from '../../machine/differing-peers.ts';
 import { CHECKSUMS_FILE } from '../../machine/replay-check.ts';

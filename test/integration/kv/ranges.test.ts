@@ -2,7 +2,7 @@ import { deepStrictEqual } from 'node:assert/strict';
 import { join } from 'node:path';
 import test from 'ava';
 import { WriteBackStore } from '../../../lib/kv/engine/write-back-store.ts';
-import { leaseOf } from '../../../lib/kv/keys/lifetime.ts';
+import { leaseOf } from '../../../lib/kv/keys/key-table.ts';
 import { readRangePage } from '../../../lib/kv/keys/range-page.ts';
 import type { KvState } from '../../../lib/kv/keys/state.ts';
 import { LmdbStore } from '../../../lib/kv/lmdb/store.ts';

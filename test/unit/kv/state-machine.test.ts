@@ -1,5 +1,5 @@
 import test from 'ava';
-import { idForEntry } from '../../../lib/kv/sessions/session-ids.ts';
+import { idForEntry } from '../../../lib/kv/sessions/sessions.ts';
 import { type KvStateMachine, openKvStateMachine } from '../../../lib/kv/state-machine.ts';
 import { OPERATIONS } from '../../../lib/protocol/client/operations.ts';
 import { Raw } from '../../../lib/protocol/msgpack/raw.ts';

@@ -1,6 +1,9 @@
 import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
-import { TRANSACTIONS_PER_SYNC, WritebackPacer } from '../../../lib/kv/lmdb/writeback-pacer.ts';
+import {
+  TRANSACTIONS_PER_SYNC,
+  WritebackPacer,
+} from '../../../lib/kv/lmdb/crash-detecting-store.ts';
 
 /** Creates a pacer whose syncs end when the test says so. */
 function setUp() {

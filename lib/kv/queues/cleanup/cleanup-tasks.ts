@@ -1,3 +1,4 @@
+import { PRESENT } from '../../engine/store.ts';
 import { readU48BE } from '../../engine/u48.ts';
 import { fieldOffset, rowKey, rowRange, type SummedTable } from '../tables/rows.ts';
 
@@ -24,7 +25,6 @@ const KINDS: readonly CleanupTask['kind'][] = [
   'onceKeys',
   'completed',
 ];
-const PRESENT = Buffer.from([1]);
 
 /** The unfinished tasks. Each is a row whose key holds its kind and its target as u48. */
 export class CleanupTasks {

@@ -1,3 +1,5 @@
+/** The background work of queues, which clock entries do in pages. removal.ts removes and purges jobs. */
+
 import { indexOlderJobs } from '../compat/location-upgrade.ts';
 import { listOlderRepeatingJobs } from '../compat/repeating-upgrade.ts';
 import { trimCompleted } from '../completed/completed-retention.ts';
@@ -12,7 +14,7 @@ import type { CleanupTask, LeaseEnd } from './cleanup-tasks.ts';
  * If work remains, the leader appends another clock entry at once.
  */
 export const ROWS_PER_ENTRY = 1024;
-/** The jobs of consecutive deadlines are scattered, which makes each several times as dear. */
+/** The deadlines that one entry handles. Their jobs are scattered, so each costs several times as much as a row. */
 export const DEADLINES_PER_ENTRY = 256;
 
 /** Does the work that is due after a clock entry. */

@@ -8,12 +8,11 @@ import { findUpgradeError } from '../compat/location-upgrade.ts';
 import { purgeCompleted, retrimCompleted } from '../completed/completed-retention.ts';
 import { setDeadline } from '../dead-letters/retention.ts';
 import type { Job } from '../job.ts';
-import { PRIORITY_FIELDS, type Queue } from '../queue.ts';
-import { detachJobs } from '../settle/settle.ts';
+import { findRunning, findWaiting, parseCursor } from '../listing/listing.ts';
+import { countJobs, countState, PRIORITY_FIELDS, type Queue } from '../queue.ts';
 import type { QueueDatabase, QueueStore } from '../store.ts';
 import type { Claim } from '../tables/claims.ts';
-import { LANES } from '../tables/list-rows.ts';
-import { findJob, findKeyHolder } from '../tables/lookup.ts';
+import { LANES } from '../tables/job-lists.ts';
 import { startTask } from './cleanup.ts';
 
 /** Removes jobs in any state. An ID or a key that the queue does not have is skipped. */
@@ -26,12 +25,12 @@ export function removeJobs(
   if (error) return error;
   const queue = queues.catalog.find(name);
   if (queue === null) return { removed: 0 };
-  const holder = key && findKeyHolder(queues, queue, key.text);
+  const holder = key && queues.findKeyHolder(queue, key.text);
   const pending = new Set(holder ? [holder.job.id] : ids);
   const waiting: Job[] = [];
   let removed = 0;
   for (const id of pending) {
-    const found = findJob(queues, queue, id);
+    const found = queues.findJob(queue, id);
     // All the named jobs of a claim go at once, so that its row is rewritten only once.
     if (found?.claim) removed += removeRunning(queues, queue, found.claim, pending);
     else if (found) {
@@ -53,13 +52,8 @@ export function removeJobs(
 }
 
 /** Removes the jobs of a claim that are in `ids`, also from that set, and returns their number. */
-export function removeRunning(
-  queues: QueueStore,
-  queue: Queue,
-  claim: Claim,
-  ids: Set<number>,
-): number {
-  const jobs = detachJobs(queues, queue, claim, ids);
+function removeRunning(queues: QueueStore, queue: Queue, claim: Claim, ids: Set<number>): number {
+  const jobs = queues.detachJobs(queue, claim, ids);
   queues.discard(queue, jobs);
   return jobs.length;
 }
@@ -68,7 +62,7 @@ export function removeRunning(
  * Removes one page of the jobs in a state. Unlike `purgeAll`, it cannot leave the rows to a later
  * task, because the size of a single state is known only by reading them.
  */
-export function purgeState(
+function purgeState(
   queues: QueueStore,
   queue: Queue,
   state: Exclude<JobState, 'completed'>,
@@ -89,10 +83,6 @@ export function purgeState(
   return { purged, remaining: countState(queue, state) };
 }
 
-export function countState(queue: Pick<Queue, JobState | 'isolated'>, state: JobState): number {
-  return queue[state] + (state === 'ready' ? queue.isolated : 0);
-}
-
 /** Gives a queue new, empty lists, and returns the number of jobs in the old ones. */
 export function purgeAll(database: QueueDatabase, queue: Queue): number {
   const { queues } = database;
@@ -110,4 +100,66 @@ export function purgeAll(database: QueueDatabase, queue: Queue): number {
   queues.touch(queue);
   startTask(database, { kind: 'lists', target: lists });
   return ready + isolated + delayed + dead + purgeCompleted(queues, queue);
+}
+
+type Purge = ParsedOperation<'queue.purge'>;
+type Purged = {
+  readonly purged: number;
+  readonly remaining?: number;
+  readonly next?: string | null;
+  readonly repeating?: number;
+};
+
+/** The lanes that a purge visits. Ready jobs come last, because a delayed job can become ready between pages. */
+const WAITING_LANES = [...LANES.dead, ...LANES.delayed, ...LANES.ready];
+const LAST_PAGE = { remaining: 0, next: null };
+
+/** Chooses how to purge a queue, and keeps or counts its repeating jobs. */
+export function purge(database: QueueDatabase, command: Purge): Purged {
+  const [{ queues }, { state, keepRepeating }] = [database, command];
+  const queue = queues.catalog.find(command.queue);
+  if (state === 'completed') {
+    const purged = queue ? purgeCompleted(queues, queue) : 0;
+    return keepRepeating ? { purged, ...LAST_PAGE } : { purged, remaining: 0 };
+  }
+  if (keepRepeating)
+    return queue ? purgeOthers(queues, queue, state, command.after) : { purged: 0, ...LAST_PAGE };
+  if (queue === null) return state ? { purged: 0, remaining: 0 } : { purged: 0 };
+  const before = queue.repeating;
+  const result = state ? purgeState(queues, queue, state) : { purged: purgeAll(database, queue) };
+  return before > queue.repeating ? { ...result, repeating: before - queue.repeating } : result;
+}
+
+/** Examines one page of jobs. It needs a cursor, because the repeating ones can fill any number of pages. */
+function purgeOthers(
+  queues: QueueStore,
+  queue: Queue,
+  state: Exclude<Purge['state'], 'completed'>,
+  after: string | null,
+): Purged {
+  const [cursor, limit] = [parseCursor(after), JOBS_PER_OPERATION_MAX];
+  const found =
+    state === 'running'
+      ? findRunning(queues, queue, cursor, limit)
+      : findWaiting(queues, queue, state ? LANES[state] : WAITING_LANES, cursor, limit);
+  const others = found.filter(({ job }) => !repeats(queues, job));
+  const [before, ids] = [countJobs(queue), new Set(others.map(({ job }) => job.id))];
+  for (const claim of new Set(others.flatMap((it) => it.claim ?? [])))
+    removeRunning(queues, queue, claim, ids);
+  // A job with a key has a row of its own, so no row has jobs of both kinds.
+  for (const row of new Set(others.flatMap((it) => it.row ?? []))) {
+    queues.lists.remove(queue, row);
+    queues.discard(queue, [row.run]);
+  }
+  queues.touch(queue);
+  const completed = state === null ? purgeCompleted(queues, queue) : 0;
+  const [purged, last] = [before - countJobs(queue) + completed, found.at(-1)];
+  const remaining = state ? countState(queue, state) : countJobs(queue) - queue.running;
+  if (!last || found.length < limit || remaining === 0) return { purged, ...LAST_PAGE };
+  return { purged, remaining, next: last.position.toString('hex') };
+}
+
+function repeats({ keys }: QueueStore, { id, extras }: Job): boolean {
+  const entry = extras.hasKey ? keys.read(id) : null;
+  return (entry?.repeat ?? entry?.successor?.repeat) != null;
 }

@@ -6,7 +6,6 @@ import type { Command } from '../../../protocol/client/command.ts';
 import type { ErrorReply } from '../../../protocol/client/request.ts';
 import { readU48BE } from '../../engine/u48.ts';
 import type { QueueStore } from '../store.ts';
-import { findJob } from '../tables/lookup.ts';
 import { fieldOffset, rowKey, rowRange } from '../tables/rows.ts';
 import { UPGRADING } from './location-upgrade.ts';
 
@@ -20,7 +19,7 @@ export function listOlderRepeatingJobs(queues: QueueStore, limit: number): void 
   for (const id of ids.slice(0, limit)) {
     const entry = keys.read(id);
     const queue = entry.repeat && !entry.isListed ? catalog.findById(entry.queueId) : null;
-    const found = queue && findJob(queues, queue, id);
+    const found = queue && queues.findJob(queue, id);
     if (!queue || !found) continue;
     keys.update(queue, id, entry, { isListed: true });
     if (found.claim) queue.runningRepeating += 1;

@@ -18,7 +18,7 @@ const RULES_BY_FEATURE: readonly (readonly [Feature, QueueRules])[] = [
   ['jobControl', VERSION_6],
 ];
 
-/** @param version The version that the applied entries have enabled (../../applied-version.ts). */
+/** @param version The version that the applied entries have enabled (../../apply/applied-version.ts). */
 export function chooseRules(version: number | null): QueueRules {
   return RULES_BY_FEATURE.find(([feature]) => hasFeature(version ?? 0, feature))?.[1] ?? VERSION_5;
 }

@@ -1,24 +1,14 @@
 import type { Row } from '../../engine/store.ts';
-import { readU48BE } from '../../engine/u48.ts';
-import type { Job } from '../job.ts';
+import { readU48BE, U48_BYTES, writeU48BE } from '../../engine/u48.ts';
+import { decodeJob, encodeJobs, type Job, measureRecord, readRecordBytes } from '../job.ts';
 import type { Queue } from '../queue.ts';
 import type { JobValues } from '../tables/job-values.ts';
 import { type Locations, readOwner } from '../tables/locations.ts';
 import { fieldOffset, ROW_KINDS, rowKey, rowRange, type SummedTable } from '../tables/rows.ts';
-import {
-  type CompletedJob,
-  type CompletedRow,
-  countCompleted,
-  decodeCompletedRow,
-  encodeCompletedRow,
-  measureCompleted,
-  measureEncoded,
-  type RunTimes,
-} from './completed-rows.ts';
 
-/** Four such rows fill a page of LMDB. A job with a larger result has a row of its own. */
+/** The size limit of a shared row, four of which fill a page of LMDB. A larger job has a row of its own. */
 const SHARED_ROW_BYTES_MAX = 960;
-/** Reading this much of a row costs about as much as removing one job. */
+/** The number of bytes that cost about as much to read as one job costs to remove. */
 const BYTES_PER_JOB = 4096;
 
 export type FoundCompleted = { readonly completed: CompletedJob; readonly row: CompletedRow };
@@ -26,7 +16,7 @@ export type FoundCompleted = { readonly completed: CompletedJob; readonly row: C
 /**
  * The completed jobs, in the order of their acknowledgements. These methods also update the counts of the queue.
  *
- *     completed    u48 completedList    u48 row number    ─►  the jobs (completed-rows.ts)
+ *     completed    u48 completedList    u48 row number    ─►  the jobs (see `PARTS`)
  */
 export class CompletedJobs {
   readonly #table: SummedTable;
@@ -142,4 +132,106 @@ function toJobs(completed: readonly CompletedJob[]): readonly Job[] {
 function addToCounts(queue: Queue, jobs: readonly CompletedJob[], sign: 1 | -1): void {
   queue.completed += sign * jobs.length;
   for (const completed of jobs) queue.completedBytes += sign * measureCompleted(completed);
+}
+
+/**
+ * The optional parts of a completed job. The jobs of one acknowledgement share a row:
+ *
+ *     u48 startedAt    u48 completedAt    u8 number of jobs    the jobs (job.ts)    the details of each job
+ *
+ * The details of a job are a u8 ordinal, a u8 with a bit for each of `PARTS` that it has, and each of
+ * those parts after its u32 length. The value stays in the table `jobs`, so an acknowledgement never copies it.
+ */
+const PARTS = ['result', 'resultError', 'progress', 'key'] as const;
+const COUNT_AT = 2 * U48_BYTES;
+const HEADER_BYTES = COUNT_AT + 1;
+const DETAILS_HEADER_BYTES = 2;
+const LENGTH_BYTES = 4;
+
+export type CompletedJob = Record<(typeof PARTS)[number], Uint8Array | null> & {
+  readonly job: Job;
+  /** The original position in the row. It keeps a cursor valid when other jobs are removed. */
+  ordinal: number;
+};
+
+export type RunTimes = { readonly startedAt: number; readonly completedAt: number };
+
+export type CompletedRow = RunTimes & {
+  readonly key: Buffer;
+  readonly jobs: readonly CompletedJob[];
+};
+
+/** Returns the size of a completed job that counts against `maxBytes`. */
+export function measureCompleted({
+  job,
+  result,
+  resultError,
+  progress,
+  key,
+}: CompletedJob): number {
+  return (
+    job.bytes +
+    ((result ?? resultError)?.length ?? 0) +
+    (progress?.length ?? 0) +
+    (key?.length ?? 0)
+  );
+}
+
+/** Returns the space that a completed job takes in its row. */
+export function measureEncoded(completed: CompletedJob): number {
+  let bytes = measureRecord(completed.job) + DETAILS_HEADER_BYTES;
+  for (const name of PARTS) {
+    const part = completed[name];
+    if (part) bytes += LENGTH_BYTES + part.length;
+  }
+  return bytes;
+}
+
+export function encodeCompletedRow({ startedAt, completedAt, jobs }: CompletedRow): Buffer {
+  const row = Buffer.allocUnsafe(jobs.reduce((sum, it) => sum + measureEncoded(it), HEADER_BYTES));
+  writeU48BE(row, startedAt, 0);
+  writeU48BE(row, completedAt, U48_BYTES);
+  row[COUNT_AT] = jobs.length;
+  let at = HEADER_BYTES + encodeJobs(jobs.map(({ job }) => job)).copy(row, HEADER_BYTES);
+  for (const completed of jobs) {
+    const start = at;
+    let flags = 0;
+    at += DETAILS_HEADER_BYTES;
+    for (const [bit, name] of PARTS.entries()) {
+      const part = completed[name];
+      if (part === null) continue;
+      flags |= 1 << bit;
+      row.set(part, row.writeUInt32BE(part.length, at));
+      at += LENGTH_BYTES + part.length;
+    }
+    row[start] = completed.ordinal;
+    row[start + 1] = flags;
+  }
+  return row;
+}
+
+export function countCompleted(row: Buffer): number {
+  return row[COUNT_AT] as number;
+}
+
+/** Decodes a row of completed jobs. The result has views of the row. */
+export function decodeCompletedRow({ key, value: row }: Row): CompletedRow {
+  const jobs: CompletedJob[] = [];
+  let at = HEADER_BYTES;
+  for (; jobs.length < countCompleted(row); at += readRecordBytes(row, at)) {
+    const job = decodeJob(row, at);
+    jobs.push({ job, ordinal: 0, result: null, resultError: null, progress: null, key: null });
+  }
+  for (const completed of jobs) {
+    const flags = row[at + 1] as number;
+    completed.ordinal = row[at] as number;
+    at += DETAILS_HEADER_BYTES;
+    for (const [bit, name] of PARTS.entries()) {
+      if ((flags & (1 << bit)) === 0) continue;
+      const start = at + LENGTH_BYTES;
+      at = start + row.readUInt32BE(at);
+      completed[name] = row.subarray(start, at);
+    }
+  }
+  return { key, startedAt: readU48BE(row, 0), completedAt: readU48BE(row, U48_BYTES), jobs };
 }

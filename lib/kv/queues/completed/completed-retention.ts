@@ -10,10 +10,9 @@ import { AT_ONCE, describeRetention, TRIM_SLACK } from '../dead-letters/retentio
 import type { Queue } from '../queue.ts';
 import type { QueueDatabase, QueueStore } from '../store.ts';
 import { COMPLETED_DEADLINE_ID } from '../tables/wall-clock.ts';
-import { estimateWork } from './completed-jobs.ts';
-import { type CompletedRow, measureCompleted } from './completed-rows.ts';
+import { type CompletedRow, estimateWork, measureCompleted } from './completed-jobs.ts';
 
-/** A count of 0 removes the setting. */
+/** Sets the limits of `keepCompleted`. A count of 0 removes the setting and the completed jobs. */
 export function setKeepCompleted(queues: QueueStore, queue: Queue, { count, age }: KeepDead): void {
   if (count === 0) {
     purgeCompleted(queues, queue);
@@ -85,7 +84,7 @@ export function trimCompleted(database: QueueDatabase, queue: Queue, budget: num
   return used;
 }
 
-/** Returns 0 if the age is not limited. The time is rounded up, so that many rows share a clock entry. */
+/** Returns when a row expires, or 0 if never. The time is rounded up, so that many rows share a clock entry. */
 function findExpiry({ keepCompletedAge }: Queue, { completedAt }: CompletedRow): number {
   if (keepCompletedAge === 0) return 0;
   return Math.max(

@@ -1,19 +1,19 @@
 /**
- * Ends the runs of acknowledged jobs in a queue that keeps them (docs/queue-results.md). Nothing here can
- * fail an acknowledgement: a result that does not fit is dropped, and then a record that does not fit.
+ * Completed jobs and their results (docs/queue-results.md). This file ends the runs of acknowledged jobs in
+ * a queue that keeps them, and completed-jobs.ts stores them. Nothing here can fail an acknowledgement: a
+ * result that does not fit is dropped, and then a record that does not fit.
  */
 import type { Step } from '../../../protocol/client/operations.ts';
 import type { JobResult } from '../../../protocol/client/queue-operations.ts';
+import { RESULT_NOT_REQUESTED, resultExceedsQueue } from '../../stored-errors.ts';
 import { TRIM_SLACK } from '../dead-letters/retention.ts';
-import { RESULT_NOT_REQUESTED, resultExceedsQueue } from '../errors.ts';
 import { JOB_BYTES, type Job, NO_EXTRAS, setExtras, sliceRun } from '../job.ts';
-import { allocateJobIds } from '../publish/job-ids.ts';
 import { countStoredBytes, type Queue } from '../queue.ts';
 import { findRunTick } from '../settle/current-run.ts';
 import { continueAfterSuccess, findContinuation, type Run, succeed } from '../settle/run-end.ts';
-import { type QueueStore, readWallTime } from '../store.ts';
+import { allocateJobIds, type QueueStore, readWallTime } from '../store.ts';
+import { type CompletedJob, measureCompleted } from './completed-jobs.ts';
 import { trimCompleted } from './completed-retention.ts';
-import { type CompletedJob, measureCompleted } from './completed-rows.ts';
 import { jobCompleted, resultNotStored } from './result-replies.ts';
 
 type Ack = Step<'queue.ack'>;

@@ -1,12 +1,13 @@
-/** Removes the dead letters that exceed a queue's `keepDead`, the oldest first. */
+/** Dead letters. This file removes those that exceed `keepDead`, the oldest first. retry-dead.ts retries them. */
+
 import type { KeepDead } from '../../../protocol/client/queue-operations.ts';
 import type { Queue } from '../queue.ts';
 import { type QueueDatabase, type QueueStore, readWallTime } from '../store.ts';
-import type { ListRow } from '../tables/list-rows.ts';
+import type { ListRow } from '../tables/job-lists.ts';
 
 /** A deadline that has always passed, so that the next clock entry continues the work. */
 export const AT_ONCE = 1;
-/** Trimming may examine this many jobs beyond the new ones, because it has to skip some, or they are smaller. */
+/** The jobs that trimming may examine beyond the new ones, because it has to skip some, or they are smaller. */
 export const TRIM_SLACK = 64;
 
 export function setKeepDead(database: QueueDatabase, queue: Queue, { count, age }: KeepDead): void {

@@ -3,15 +3,13 @@ import { JOBS_PER_OPERATION_MAX } from '../../../protocol/client/queue-operation
 import { type Job, setExtras } from '../job.ts';
 import { dueAfter, schedule } from '../publish/scheduling.ts';
 import type { Queue } from '../queue.ts';
-import { OWED_RUNS_MAX } from '../repeat/owed-runs.ts';
-import { runEarly } from '../repeat/repetition.ts';
+import { OWED_RUNS_MAX, runEarly } from '../repeat/repetition.ts';
 import { hasRunDue } from '../repeat/schedule-change.ts';
 import { countDeliveries, refundAttempts } from '../settle/current-run.ts';
 import { clearInterruptions } from '../settle/interruptions.ts';
-import { type QueueDatabase, readWallTime } from '../store.ts';
+import { type FoundJob, type QueueDatabase, readWallTime } from '../store.ts';
 import type { KeyEntry } from '../tables/job-keys.ts';
-import type { ListRow } from '../tables/list-rows.ts';
-import { type FoundJob, findKeyHolder } from '../tables/lookup.ts';
+import type { ListRow } from '../tables/job-lists.ts';
 import { rowKey } from '../tables/rows.ts';
 
 /**
@@ -40,7 +38,7 @@ export function retryDead(
   return superseded > 0 ? { retried, next, superseded } : { retried, next };
 }
 
-/** Returns false if a later job has had the key, because an older value must not run after a newer one. */
+/** Retries a dead letter, unless a later job has had its key: an older value must not run after a newer one. */
 function retry(database: QueueDatabase, queue: Queue, row: ListRow): boolean {
   const { queues } = database;
   const { id, extras } = row.run;
@@ -55,7 +53,7 @@ function retry(database: QueueDatabase, queue: Queue, row: ListRow): boolean {
     return true;
   }
   // A repeating job makes up for its failed run itself.
-  const holder = findKeyHolder(queues, queue, key);
+  const holder = queues.findKeyHolder(queue, key);
   const entry = holder && queues.keys.read(holder.job.id);
   if (!holder || !entry?.repeat) return false;
   return queues.rules.retryRun(database, queue, row, holder, entry);

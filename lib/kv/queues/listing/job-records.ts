@@ -1,21 +1,50 @@
-/** The reads that show single jobs. */
+/** The reads that show jobs and their results. listing.ts finds the jobs of each page. */
 
 import type { ParsedOperation } from '../../../protocol/client/operations.ts';
-import type { JobState } from '../../../protocol/client/queue-operations.ts';
+import type { JobState, Repeat } from '../../../protocol/client/queue-operations.ts';
 import type { ErrorReply } from '../../../protocol/client/request.ts';
 import { Raw } from '../../../protocol/msgpack/raw.ts';
-import { countState } from '../cleanup/removal.ts';
+import type { ResultReply } from '../../../storage/queue-hooks.ts';
+import { findNextTick } from '../../../util/cron.ts';
+import { finishSteps } from '../../engine/store.ts';
 import { findUpgradeError } from '../compat/location-upgrade.ts';
 import { findUnlistedError } from '../compat/repeating-upgrade.ts';
 import type { FoundCompleted } from '../completed/completed-jobs.ts';
-import { findMaxAttempts, NEW_QUEUE, type Queue } from '../queue.ts';
-import { countDeliveries } from '../settle/current-run.ts';
-import type { QueueDatabase, QueueStore } from '../store.ts';
-import { type FoundJob, findJob, findKeyHolder } from '../tables/lookup.ts';
+import {
+  jobCompleted,
+  jobFailed,
+  jobGone,
+  jobRepeats,
+  keepsNoResults,
+} from '../completed/result-replies.ts';
+import { type Job, lastIdOf } from '../job.ts';
+import { countState, findMaxAttempts, NEW_QUEUE, type Queue } from '../queue.ts';
+import { isUnplanned } from '../repeat/repetition.ts';
+import { countDeliveries, findRunTick } from '../settle/current-run.ts';
+import { findContinuation } from '../settle/run-end.ts';
+import type { FoundJob, QueueDatabase, QueueStore } from '../store.ts';
+import type { KeyEntry } from '../tables/job-keys.ts';
+import { WALL_MARGIN_MS } from '../tables/wall-clock.ts';
 import { CLAIM_BYTES_MAX } from '../take/take.ts';
-import { describeJob, type JobDetails, omitUnset } from './job-details.ts';
-import { findRepeating, parseCursor } from './job-positions.ts';
-import { type ListedJob, readJobs, skipJobs } from './listing.ts';
+import { findRepeating, type ListedJob, parseCursor, readJobs, skipJobs } from './listing.ts';
+
+/** The fields that replies add to a job from cluster version 7. Each is omitted unless it applies. */
+type JobDetails = {
+  maxAttempts?: number;
+  key?: string;
+  repeat?: Repeat;
+  crashes?: number;
+  publishedAt?: number;
+  readyAt?: number;
+  startedAt?: number;
+  worker?: string;
+  failedAt?: number;
+  // The rest exists from cluster version 8.
+  deliveries?: number;
+  shutdowns?: number;
+  tickAt?: number;
+  replacement?: { readonly value: Raw; readonly repeat?: Repeat };
+};
 
 type JobRecord = JobDetails & {
   readonly id: number;
@@ -40,8 +69,8 @@ export function getJob(
   const queue = queues.catalog.find(name);
   if (queue === null) return { job: null };
   const found = key
-    ? findKeyHolder(queues, queue, key.text)
-    : (findJob(queues, queue, Number(id)) ?? queues.completed.find(queue, Number(id)));
+    ? queues.findKeyHolder(queue, key.text)
+    : (queues.findJob(queue, Number(id)) ?? queues.completed.find(queue, Number(id)));
   return { job: found && toRecord(database, queue, found) };
 }
 
@@ -52,11 +81,7 @@ const EMPTY_PAGE: JobPage = { jobs: [], next: null };
 
 /** Returns one page of jobs. `next` is the `after` of the next page, or null. */
 export function listJobs(database: QueueDatabase, command: Listing): JobPage | ErrorReply {
-  const steps = listJobsInSteps(() => database, command);
-  for (;;) {
-    const step = steps.next();
-    if (step.done) return step.value;
-  }
+  return finishSteps(listJobsInSteps(() => database, command));
 }
 
 /**
@@ -87,6 +112,28 @@ export function* listJobsInSteps(
   }
 }
 
+/** Returns one page of dead letters, in the order of their IDs. */
+export function listDeadLetters(
+  database: QueueDatabase,
+  { queue: name, from, limit }: ParsedOperation<'queue.dead'>,
+) {
+  const { queues } = database;
+  const queue = queues.catalog.find(name);
+  if (queue === null) return { jobs: [], more: false };
+  const found = queues.lists.listDead(queue, from, limit + 1);
+  const jobs: object[] = [];
+  let bytes = 0;
+  for (const row of found.slice(0, limit)) {
+    const [job, reason] = [row.run, String(row.details.reason)];
+    const details = describeJob(database, queue, { job, row, claim: null });
+    bytes += job.bytes + reason.length + (details.key?.length ?? 0);
+    if (jobs.length > 0 && bytes > CLAIM_BYTES_MAX) break;
+    const [value] = queues.values.read([job]);
+    jobs.push({ id: job.id, value, attempts: job.attempts, reason, ...details });
+  }
+  return { jobs, more: jobs.length < found.length };
+}
+
 function readPage(
   database: QueueDatabase,
   command: Listing,
@@ -102,7 +149,7 @@ function readPage(
   let bytes = 0;
   for (const listed of found) {
     const record = toRecord(database, queue, listed);
-    bytes += measureRecord(record);
+    bytes += countRecordBytes(record);
     if (jobs.length > 0 && bytes > CLAIM_BYTES_MAX) break;
     jobs.push(record);
   }
@@ -126,7 +173,7 @@ function findPage(
   return { found, next: hasMore ? (found.at(-1) as ListedJob).position : null };
 }
 
-function measureRecord(record: JobRecord): number {
+function countRecordBytes(record: JobRecord): number {
   const { value, replacement, result, progress, reason = '', resultError = '', key = '' } = record;
   let bytes = reason.length + resultError.length + key.length;
   for (const raw of [value, replacement?.value, result, progress]) bytes += raw?.bytes.length ?? 0;
@@ -180,4 +227,87 @@ function toCompletedRecord(
       progress: progress && new Raw(progress),
     }),
   };
+}
+
+function describeJob(database: QueueDatabase, queue: Queue, found: FoundJob): JobDetails {
+  const [{ keys, claims }, { job, row, claim }] = [database.queues, found];
+  const entry = job.extras.hasKey ? keys.read(job.id) : null;
+  const nextTick = entry && isUnplanned(job) ? predictTick(entry) : null;
+  const fields = {
+    maxAttempts: findMaxAttempts(queue, job),
+    key: entry?.key,
+    repeat: entry?.repeat,
+    crashes: job.extras.crashes,
+    publishedAt: job.publishedAt,
+    readyAt:
+      row?.list === 'delayed' && (nextTick ?? Math.max(0, row.details.wallAt - WALL_MARGIN_MS)),
+    startedAt: claim && claims.findStart(claim),
+    worker: claim && claims.findWorker(claim.lease)?.name,
+    failedAt: job.extras.failedAt,
+  };
+  const ofRun = {
+    shutdowns: job.extras.shutdowns,
+    tickAt: nextTick ?? findRunTick(job, entry),
+    replacement: entry && describeSuccessor(database, job, entry),
+  };
+  const details = { ...omitUnset(fields), deliveries: countDeliveries(job), ...omitUnset(ofRun) };
+  return database.queues.rules.omitNewerDetails(details);
+}
+
+function omitUnset(fields: object): JobDetails {
+  return Object.fromEntries(Object.entries(fields).filter(([, value]) => value));
+}
+
+function describeSuccessor(
+  { queues }: QueueDatabase,
+  { id }: Job,
+  { successor }: KeyEntry,
+): JobDetails['replacement'] {
+  if (successor === null) return undefined;
+  const { repeat } = successor;
+  return { value: queues.values.readSuccessor(id), ...(repeat && { repeat }) };
+}
+
+/** Returns the tick that the leader has yet to log. A read may compute it, since it need not be deterministic. */
+function predictTick({ repeat, tick: afterMs }: KeyEntry): number {
+  if (repeat === null || 'every' in repeat) return afterMs + (repeat?.every ?? 0);
+  const tick = findNextTick(repeat.cron, repeat.timeZone, afterMs);
+  return Number.isFinite(tick) ? tick : 0;
+}
+
+const NOT_COMPLETED: ResultReply = { ok: true, completed: false };
+
+type Neighbors = { readonly queue: Queue; readonly writes: number; readonly runs: readonly Job[] };
+
+/**
+ * The claim or run of the last unfinished job that was read. Callers ask for the jobs of a batch together,
+ * and each read would otherwise scan the index and decode the whole claim again.
+ */
+const LAST_NEIGHBORS = new WeakMap<QueueStore, Neighbors>();
+
+/** Implements `queue.result` without its wait (lib/server/parked/result-waits.ts). */
+export function readResult(
+  { queues }: QueueDatabase,
+  { queue: name, job: id }: ParsedOperation<'queue.result'>,
+): ResultReply {
+  const queue = queues.catalog.find(name);
+  if (queue?.completedList && isKnownUnfinished(queues, queue, id)) return NOT_COMPLETED;
+  const found = queue && queues.findJob(queue, id);
+  if (found?.row?.list === 'dead') return jobFailed(name, id, String(found.row.details.reason));
+  if (!queue?.completedList) return keepsNoResults(name);
+  if (found === null) {
+    const record = queues.completed.find(queue, id);
+    return record ? jobCompleted(name, record.completed) : jobGone(name, id);
+  }
+  const runs = found.claim ? found.claim.jobs : [found.row.run];
+  LAST_NEIGHBORS.set(queues, { queue, writes: queues.index.writes, runs });
+  const entry = findContinuation(queues, found.job);
+  return (entry?.successor ?? entry)?.repeat ? jobRepeats(name, id) : NOT_COMPLETED;
+}
+
+/** Returns whether the last read saw this job unfinished. A job with a key may repeat, so it is always looked up. */
+function isKnownUnfinished(queues: QueueStore, queue: Queue, id: number): boolean {
+  const last = LAST_NEIGHBORS.get(queues);
+  if (last?.queue !== queue || last.writes !== queues.index.writes) return false;
+  return last.runs.some((run) => run.id <= id && id <= lastIdOf(run) && !run.extras.hasKey);
 }

@@ -6,8 +6,7 @@ import type { Queue } from '../queue.ts';
 import { isUnplanned, runEarly } from '../repeat/repetition.ts';
 import { hasRunDue } from '../repeat/schedule-change.ts';
 import { type QueueDatabase, readWallTime } from '../store.ts';
-import type { ListRow } from '../tables/list-rows.ts';
-import { findJob } from '../tables/lookup.ts';
+import type { ListRow } from '../tables/job-lists.ts';
 import { dueAfter, schedule } from './scheduling.ts';
 
 /** Makes delayed jobs ready, behind the other jobs of their priority. It skips all other IDs. */
@@ -22,7 +21,7 @@ export function promoteJobs(
   if (queue === null) return { promoted: 0 };
   let promoted = 0;
   for (const id of ids) {
-    const found = findJob(queues, queue, id);
+    const found = queues.findJob(queue, id);
     if (found?.row?.list === 'delayed' && promote(database, queue, found.row, found.job))
       promoted += 1;
   }

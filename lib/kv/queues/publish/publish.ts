@@ -1,19 +1,25 @@
+/** Adds jobs to a queue. scheduling.ts decides when they are ready, and replacement.ts updates one with a key. */
+
 import type { ParsedOperation } from '../../../protocol/client/operations.ts';
 import type { ErrorReply } from '../../../protocol/client/request.ts';
 import type { Raw } from '../../../protocol/msgpack/raw.ts';
+import { queueFull, wallClockUnknown } from '../../stored-errors.ts';
 import { trimCompleted } from '../completed/completed-retention.ts';
 import { jobRepeats } from '../completed/result-replies.ts';
 import { TRIM_SLACK } from '../dead-letters/retention.ts';
-import { queueFull, wallClockUnknown } from '../errors.ts';
 import { type Job, NO_EXTRAS } from '../job.ts';
 import { NEW_QUEUE, type Queue } from '../queue.ts';
 import { scheduleTick } from '../repeat/repetition.ts';
-import { type QueueDatabase, type QueueStore, readWallTime } from '../store.ts';
+import {
+  allocateJobIds,
+  type FoundJob,
+  type QueueDatabase,
+  type QueueStore,
+  readWallTime,
+} from '../store.ts';
 import { findCreationError } from '../tables/catalog.ts';
 import type { JobOptions } from '../tables/job-keys.ts';
-import { type FoundJob, findKeyHolder, findUniqueJob } from '../tables/lookup.ts';
 import { type IdRange, ONCE_WINDOW_MS } from '../tables/once-keys.ts';
-import { allocateJobIds } from './job-ids.ts';
 import { replaceWaiting, setSuccessor } from './replacement.ts';
 import { dueAfter, schedule, timeAfter } from './scheduling.ts';
 
@@ -60,8 +66,8 @@ export function publish(database: QueueDatabase, command: Publish): Published | 
 
 /** Returns the job that has the `key` or the `unique` key of a publish, or null. */
 function findHolder(queues: QueueStore, queue: Queue, { key, unique }: Publish): FoundJob | null {
-  if (key) return findKeyHolder(queues, queue, key.text);
-  return unique && findUniqueJob(queues, queue, unique.bytes);
+  if (key) return queues.findKeyHolder(queue, key.text);
+  return unique && queues.findUniqueJob(queue, unique.bytes);
 }
 
 function addJobs(

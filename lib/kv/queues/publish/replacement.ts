@@ -8,7 +8,7 @@ import { changeSchedule } from '../repeat/schedule-change.ts';
 import { resetRun } from '../settle/current-run.ts';
 import type { QueueDatabase, QueueStore } from '../store.ts';
 import { type JobOptions, measureEntry } from '../tables/job-keys.ts';
-import type { ListRow } from '../tables/list-rows.ts';
+import type { ListRow } from '../tables/job-lists.ts';
 import { hasPassed, schedule } from './scheduling.ts';
 
 /**
@@ -49,7 +49,7 @@ export function replaceWaiting(
   else schedule(database, queue, job, options, false, row.details.unique);
 }
 
-/** A job that stays ready keeps its place. If it is replaced often, it would otherwise never reach the front. */
+/** Returns whether a replaced job stays ready. It then keeps its place, or it might never reach the front. */
 export function keepsPlace(database: QueueDatabase, row: ListRow, options: JobOptions): boolean {
   return !options.repeat && row.list !== 'delayed' && hasPassed(database, options);
 }

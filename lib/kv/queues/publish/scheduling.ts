@@ -3,9 +3,9 @@ import type { Job } from '../job.ts';
 import type { Queue } from '../queue.ts';
 import type { QueueDatabase } from '../store.ts';
 import type { JobOptions } from '../tables/job-keys.ts';
-import { type ListRow, NO_DETAILS } from '../tables/list-rows.ts';
+import { type ListRow, NO_DETAILS } from '../tables/job-lists.ts';
 
-/** The backoff doubles up to this, or stays at the queue's own if that is longer. */
+/** The limit up to which a backoff doubles. If the backoff of a queue is longer, it stays the same. */
 export const BACKOFF_MS_MAX = 3_600_000;
 
 /** When a job becomes ready. */

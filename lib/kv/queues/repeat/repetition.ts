@@ -6,17 +6,19 @@
  *
  * The schedule is the job's `KeyEntry`. Its current run is part of the job itself (current-run.ts).
  */
-import type { Job } from '../job.ts';
+
+import type { ParsedOperation } from '../../../protocol/client/operations.ts';
+import { type Job, setExtras } from '../job.ts';
 import { type Due, dueAfter, schedule } from '../publish/scheduling.ts';
 import type { Queue } from '../queue.ts';
-import { type QueueDatabase, readWallTime } from '../store.ts';
+import { type FoundJob, type QueueDatabase, readWallTime } from '../store.ts';
 import type { KeyEntry } from '../tables/job-keys.ts';
-import type { ListRow } from '../tables/list-rows.ts';
+import type { ListRow } from '../tables/job-lists.ts';
 import { WALL_MARGIN_MS, WALL_TOLERANCE_MS } from '../tables/wall-clock.ts';
 
-/** An unplanned job waits among the delayed ones, behind all others. */
+/** The due time of an unplanned job, which waits among the delayed ones, behind all others. */
 export const UNPLANNED: Due = { readyAt: 2 ** 47, wallAt: 0 };
-/** A run can start before its tick if clocks differ. If it is this early, the clock has been corrected. */
+/** The most that a run starts before its tick if clocks differ. If it is earlier, the clock has been corrected. */
 export const EARLY_MS_MAX = 3_600_000;
 
 export function isUnplanned({ readyAt }: Job): boolean {
@@ -62,7 +64,7 @@ export function findIntervalTick(knownTick: number, everyMs: number, afterMs: nu
   return knownTick + (Math.floor((afterMs - knownTick) / everyMs) + 1) * everyMs;
 }
 
-/** A time that is far in the future was read before the clock was set back. The job must not wait for it. */
+/** Returns whether a time is so far ahead that the clock has since been set back. No job may wait for it. */
 export function isFromWrongClock(database: QueueDatabase, wallMs: number): boolean {
   return wallMs - readWallTime(database) > EARLY_MS_MAX;
 }
@@ -125,10 +127,98 @@ export function waitForTick(
   return schedule(database, queue, job, dueAt(database, dueMs));
 }
 
-/** Log time and the estimate of the wall clock lag together, so this delay needs no margin. */
+/** Returns the due time for a tick. Log time and the estimated wall clock lag together, so it needs no margin. */
 export function dueAt(database: QueueDatabase, wallMs: number): Due {
   return {
     readyAt: database.now + wallMs - readWallTime(database),
     wallAt: wallMs + WALL_MARGIN_MS,
   };
+}
+
+/**
+ * The most runs that a job can owe. A repeating job runs one tick at a time, so the runs that its schedule
+ * cannot produce wait in its entry: the retries of dead letters, and the ticks that were due when the
+ * schedule was changed. The limit bounds the entry, which is rewritten for each run.
+ */
+export const OWED_RUNS_MAX = 32;
+
+/**
+ * Gives a job that is in no list its next run.
+ *
+ * @param startedAt The schedule continues from this time once nothing is owed.
+ */
+export function startNextRun(
+  database: QueueDatabase,
+  queue: Queue,
+  job: Job,
+  entry: KeyEntry,
+  startedAt: number,
+): ListRow {
+  const [{ keys, rules }, [next, ...owed]] = [database.queues, entry.owed];
+  setExtras(job, { startedAt: next ? startedAt : 0 });
+  if (next === undefined) return rules.scheduleNextRun(database, queue, job, entry, startedAt);
+  if ('cron' in next) {
+    keys.update(queue, job.id, entry, { owed, plan: keys.allocatePlan(), query: next });
+    return schedule(database, queue, job, UNPLANNED);
+  }
+  keys.update(queue, job.id, entry, { owed, plan: 0 });
+  setExtras(job, next);
+  return schedule(database, queue, job, dueAfter(database, 0));
+}
+
+/**
+ * Applies the ticks of cron expressions that the leader has computed. It skips a serial whose job has
+ * been planned, replaced or removed.
+ */
+export function planTicks(
+  database: QueueDatabase,
+  { serials, times }: ParsedOperation<'queue.plan'>,
+): { readonly planned: number } {
+  const { queues } = database;
+  let planned = 0;
+  for (const [i, serial] of serials.entries()) {
+    const id = queues.keys.findUnplanned(serial);
+    if (id === null) continue;
+    const entry = queues.keys.read(id);
+    const queue = queues.catalog.findById(entry.queueId);
+    const found = queue && queues.findJob(queue, id);
+    // The job has been purged, and its rows are about to be removed.
+    if (!queue || !found) continue;
+    const apply = isUnplanned(found.job) ? startWaiting : shortenBackoff;
+    apply(database, queue, found, entry, times[i] as number);
+    queues.touch(queue);
+    planned += 1;
+  }
+  return { planned };
+}
+
+function startWaiting(
+  database: QueueDatabase,
+  queue: Queue,
+  { job, row }: FoundJob,
+  entry: KeyEntry,
+  tick: number,
+): void {
+  if (row) database.queues.lists.remove(queue, row);
+  if (entry.query && tick <= Number(entry.query.untilMs)) {
+    setExtras(job, { tickAt: tick });
+    waitForTick(database, queue, job, entry, entry.tick, readWallTime(database));
+  } else if (entry.query) startNextRun(database, queue, job, entry, job.extras.startedAt);
+  else if (isFromWrongClock(database, entry.tick)) {
+    scheduleTick(database, queue, job, entry, entry.tick);
+  } else waitForTick(database, queue, job, entry, tick);
+}
+
+function shortenBackoff(
+  database: QueueDatabase,
+  queue: Queue,
+  { job, row }: FoundJob,
+  entry: KeyEntry,
+  tick: number,
+): void {
+  const [{ keys, lists }, due] = [database.queues, dueAt(database, tick)];
+  keys.update(queue, job.id, entry, { plan: 0 });
+  if (row?.list !== 'delayed' || due.readyAt >= job.readyAt) return;
+  lists.remove(queue, row);
+  schedule(database, queue, job, due);
 }

@@ -6,9 +6,8 @@ import type { Queue } from '../queue.ts';
 import { countDeliveries, findRunTick } from '../settle/current-run.ts';
 import { type QueueDatabase, readWallTime } from '../store.ts';
 import type { JobOptions, KeyEntry, OwedRun, TickQuery } from '../tables/job-keys.ts';
-import type { ListRow } from '../tables/list-rows.ts';
-import { OWED_RUNS_MAX, startNextRun } from './owed-runs.ts';
-import { dueAt, findIntervalTick, isUnplanned } from './repetition.ts';
+import type { ListRow } from '../tables/job-lists.ts';
+import { dueAt, findIntervalTick, isUnplanned, OWED_RUNS_MAX, startNextRun } from './repetition.ts';
 
 /** Returns whether a waiting job has a run that has begun, or that may have been due at `wallMs`. */
 export function hasRunDue(
@@ -23,7 +22,7 @@ export function hasRunDue(
   return countDeliveries(run) > 0 || run.extras.tickAt > 0 || tick <= wallMs || isEarly;
 }
 
-/** @param row The row from which `job` has just been removed. */
+/** Gives `job`, which has just been removed from `row`, a new schedule. */
 export function changeSchedule(
   database: QueueDatabase,
   queue: Queue,
@@ -63,7 +62,7 @@ function findMissedRuns(job: Job, { repeat, tick }: KeyEntry, untilMs: number): 
   return tickAt <= untilMs ? [{ tickAt, refunds: 0 }] : [];
 }
 
-/** The run keeps its place, but waits no longer than until the first tick of the new schedule. */
+/** Returns a run to its place, but lets it wait no longer than until the first tick of the new schedule. */
 function keepRun(
   database: QueueDatabase,
   queue: Queue,

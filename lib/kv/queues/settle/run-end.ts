@@ -2,12 +2,11 @@
 
 import { jobFailed } from '../completed/result-replies.ts';
 import { JOB_BYTES, type Job, setExtras, sliceRun } from '../job.ts';
-import { allocateJobIds } from '../publish/job-ids.ts';
 import { applySuccessor } from '../publish/replacement.ts';
 import { dueAfter, schedule } from '../publish/scheduling.ts';
 import { countStoredBytes, type Queue } from '../queue.ts';
-import { startNextRun } from '../repeat/owed-runs.ts';
-import { type QueueDatabase, type QueueStore, readWallTime } from '../store.ts';
+import { startNextRun } from '../repeat/repetition.ts';
+import { allocateJobIds, type QueueDatabase, type QueueStore, readWallTime } from '../store.ts';
 import type { KeyEntry } from '../tables/job-keys.ts';
 import { findRunTick, resetRun } from './current-run.ts';
 import { clearInterruptions } from './interruptions.ts';

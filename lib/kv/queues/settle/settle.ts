@@ -1,3 +1,5 @@
+/** Ends a delivery. The worker acknowledges or releases the job, or its lease ends (interruptions.ts). */
+
 import type { ParsedOperation } from '../../../protocol/client/operations.ts';
 import type { LeaseEnd } from '../cleanup/cleanup-tasks.ts';
 import { trimCompleted } from '../completed/completed-retention.ts';
@@ -9,8 +11,7 @@ import { backoffMs, dueAfter, schedule } from '../publish/scheduling.ts';
 import { findMaxAttempts, type Queue } from '../queue.ts';
 import type { QueueDatabase, QueueStore } from '../store.ts';
 import type { Claim } from '../tables/claims.ts';
-import { findReadyList } from '../tables/list-rows.ts';
-import { countRunning } from '../take/running.ts';
+import { findReadyList } from '../tables/job-lists.ts';
 import { refundAttempts, rememberStart } from './current-run.ts';
 import { clearInterruptions, survivesInterruption } from './interruptions.ts';
 import { failPermanently, type Run, succeed } from './run-end.ts';
@@ -93,12 +94,12 @@ export function returnClaim(database: QueueDatabase, claim: Claim, end: LeaseEnd
   const startedAt = findStart(queues, claim);
   queues.claims.shrink(claim, []);
   if (queue === null) return queues.discard(null, claim.jobs);
-  countRunning(queues, queue, claim.lease, claim.jobs, -1);
+  queues.countRunning(queue, claim.lease, claim.jobs, -1);
   returnJobs({ database, queue, startedAt }, claim.jobs, end);
   trimEndedJobs(database, queue, claim.jobs.length);
 }
 
-/** The dead letter of a repeating job is a copy, which may need the space of completed jobs. */
+/** Trims dead letters and completed jobs. A repeating job leaves a copy, which may need the space of the latter. */
 function trimEndedJobs(database: QueueDatabase, queue: Queue, count: number): void {
   trimDeadLetters(database, queue, count + TRIM_SLACK);
   trimCompleted(database, queue, count + TRIM_SLACK);
@@ -131,7 +132,7 @@ function returnJobs(run: Run, jobs: readonly Job[], end: LeaseEnd): void {
   }
 }
 
-/** The job keeps the time at which it became ready, which puts it ahead of newer ones. */
+/** Makes a job ready again. It keeps the time at which it became ready, which puts it ahead of newer ones. */
 function returnJob({ database, queue }: Run, job: Job): void {
   applySuccessor(database, queue, database.queues.lists.add(queue, findReadyList(job), job));
 }
@@ -157,32 +158,17 @@ function settle(
   // Workers usually settle a whole claim in its order, which needs no set.
   if (ids.length === claim.jobs.length && claim.jobs.every((job, i) => job.id === ids[i])) {
     queues.claims.shrink(claim, []);
-    countRunning(queues, queue, claim.lease, claim.jobs, -1);
+    queues.countRunning(queue, claim.lease, claim.jobs, -1);
     onSettled(run, claim.jobs);
     return { lost: [] };
   }
   const lost = new Set(ids);
-  const settled = detachJobs(queues, queue, claim, lost);
+  const settled = queues.detachJobs(queue, claim, lost);
   if (settled.length > 0) onSettled(run, settled);
   return { lost: [...lost] };
 }
 
-/** Only a repeating job needs the time, so the others are spared the lookup. */
+/** Returns the time of a take, or 0 if none of its jobs has a key. Only a repeating job needs that lookup. */
 function findStart({ claims }: QueueStore, claim: Claim): number {
   return claim.jobs.some(({ extras }) => extras.hasKey) ? claims.findStart(claim) : 0;
-}
-
-/** Removes the jobs that are in `ids` from a claim and from that set, and returns them. */
-export function detachJobs(
-  queues: QueueStore,
-  queue: Queue,
-  claim: Claim,
-  ids: Set<number>,
-): readonly Job[] {
-  const [detached, kept]: [Job[], Job[]] = [[], []];
-  for (const job of claim.jobs) (ids.delete(job.id) ? detached : kept).push(job);
-  if (detached.length === 0) return detached;
-  queues.claims.shrink(claim, kept);
-  countRunning(queues, queue, claim.lease, detached, -1);
-  return detached;
 }

@@ -1,13 +1,21 @@
 import type { ErrorReply } from '../../../protocol/client/request.ts';
+import { ScratchTable } from '../../engine/scratch-tables.ts';
 import type { Table } from '../../engine/store.ts';
 import { readU48BE, U48_BYTES, u48s } from '../../engine/u48.ts';
 import { OwnerCounts } from '../../owners.ts';
-import { queueShareUsed, tooManyQueues } from '../errors.ts';
-import { NEW_QUEUE, QUEUE_FIELDS_MIN, type Queue, UNSTORED_FIELDS } from '../queue.ts';
+import { queueShareUsed, tooManyQueues } from '../../stored-errors.ts';
+import {
+  countJobs,
+  countRunningBytes,
+  countStoredBytes,
+  NEW_QUEUE,
+  QUEUE_FIELDS_MIN,
+  type Queue,
+  UNSTORED_FIELDS,
+} from '../queue.ts';
 import { rowKey, rowRange } from './rows.ts';
-import { QueueTotals } from './totals.ts';
 
-/** All queues are kept in memory, so their number is limited. */
+/** The most queues in a database. Their number is limited because all of them are kept in memory. */
 export const QUEUES_MAX = 10_000;
 
 /** Returns the error that creating a queue would produce, or null. */
@@ -36,7 +44,7 @@ const NEW_COUNTERS = {
   lastRequeue: 0,
   /** 1 while location-upgrade.ts has work left. */
   isUpgrading: 0,
-  /** 1 from a change of the cluster ID until the next job ID is allocated (job-ids.ts). */
+  /** 1 from a change of the cluster ID until the next job ID is allocated (`allocateJobIds`). */
   isRestored: 0,
   /** The last record of the wall clock, and its log time (wall-clock.ts). */
   wallMs: 0,
@@ -99,7 +107,7 @@ export class QueueCatalog {
     return lastNumber + isRestored + wallMs > 0;
   }
 
-  /** The caller must call `touch` if it changes the queue. */
+  /** Returns the queue with this name, or null. The caller must call `touch` if it changes the queue. */
   find(name: string): Queue | null {
     return this.#byName.get(name) ?? null;
   }
@@ -177,7 +185,7 @@ export class QueueCatalog {
   }
 }
 
-/** Omits trailing zeros beyond `countMin`, so a row has its older form until a later field is used. */
+/** Encodes a row without trailing zeros beyond `countMin`, so it has its older form until a later field is used. */
 function encodeFields<Name extends string>(
   layout: Readonly<Record<Name, number>>,
   fields: Readonly<Record<NoInfer<Name>, number>>,
@@ -196,4 +204,122 @@ export function decodeFields<Name extends string>(
   const read = (at: number): number => (at < row.length ? readU48BE(row, at) : 0);
   const entries = Object.keys(layout).map((name, i) => [name, read(i * U48_BYTES)]);
   return Object.fromEntries(entries);
+}
+
+const SUMS = [
+  'jobs',
+  'running',
+  'ready',
+  'bytes',
+  'storedBytes',
+  'runningBytes',
+  'completed',
+  'completedBytes',
+  'keepingCompleted',
+] as const;
+
+/** What a queue has contributed to the totals. `dueAt` is null if it had no delayed job. */
+type Share = Readonly<Record<(typeof SUMS)[number], number>> & { readonly dueAt: number | null };
+
+/** The sums over all queues. They are updated by difference, so that a write costs the same with any number of queues. */
+class QueueTotals {
+  jobs = 0;
+  running = 0;
+  ready = 0;
+  bytes = 0;
+  /** The size that counts against the quota. */
+  storedBytes = 0;
+  /** The part of that size that the running jobs will free. */
+  runningBytes = 0;
+  completed = 0;
+  completedBytes = 0;
+  /** The number of queues that have `keepCompleted`. */
+  keepingCompleted = 0;
+  /** The queues that have delayed jobs, ordered by `dueAt` and then by `id`, as on every node. */
+  readonly delaying: Queue[] = [];
+  readonly #shares = new Map<Queue, Share>();
+
+  /** Replaces the share of a queue with its current one, or with nothing if it was deleted. */
+  update(queue: Queue, exists: boolean): void {
+    const [before, after] = [this.#shares.get(queue), exists ? measure(queue) : undefined];
+    for (const sum of SUMS) this[sum] += (after?.[sum] ?? 0) - (before?.[sum] ?? 0);
+    const [from, to] = [before?.dueAt ?? null, after?.dueAt ?? null];
+    if (from !== to && from !== null) this.delaying.splice(this.#findPosition(queue, from), 1);
+    if (from !== to && to !== null) this.delaying.splice(this.#findPosition(queue, to), 0, queue);
+    if (after) this.#shares.set(queue, after);
+    else this.#shares.delete(queue);
+  }
+
+  #findPosition({ id }: Queue, dueAt: number): number {
+    let [low, high] = [0, this.delaying.length];
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      const other = this.delaying[middle] as Queue;
+      const order = (this.#shares.get(other)?.dueAt as number) - dueAt || other.id - id;
+      if (order < 0) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+}
+
+function measure(queue: Queue): Share {
+  return {
+    jobs: countJobs(queue),
+    running: queue.running,
+    ready: queue.ready + queue.isolated,
+    bytes: queue.bytes,
+    storedBytes: countStoredBytes(queue),
+    runningBytes: countRunningBytes(queue),
+    completed: queue.completed,
+    completedBytes: queue.completedBytes,
+    keepingCompleted: queue.completedList > 0 ? 1 : 0,
+    dueAt: queue.delayed > 0 ? queue.dueAt : null,
+  };
+}
+
+/**
+ * A catalog for a dry run. It copies a queue from its base when the queue is first used, so its cost
+ * does not depend on the number of queues. It supports only what writes need, so it cannot list them.
+ */
+export class CatalogFork extends QueueCatalog {
+  readonly #base: QueueCatalog;
+  /** The names that were looked up in the base. */
+  readonly #usedNames = new Set<string>();
+  #copiedCount = 0;
+
+  constructor(base: QueueCatalog) {
+    super(new ScratchTable(null), base.owners);
+    this.#base = base;
+    Object.assign(this.counters, base.counters);
+  }
+
+  override get count(): number {
+    return this.#base.count - this.#copiedCount + super.count;
+  }
+
+  override find(name: string): Queue | null {
+    if (this.#usedNames.has(name)) return super.find(name);
+    this.#usedNames.add(name);
+    const original = this.#base.find(name);
+    if (original === null) return null;
+    this.#copiedCount += 1;
+    return this.add({ ...original });
+  }
+
+  override findById(id: number): Queue | null {
+    const original = this.#base.findById(id);
+    if (original !== null) this.find(original.name);
+    return super.findById(id);
+  }
+
+  /** The change in the stored size of the queues, compared with the base. */
+  get growth(): number {
+    const sizeOf = (queue: Queue | null): number => (queue ? countStoredBytes(queue) : 0);
+    let growth = 0;
+    for (const name of this.#usedNames) {
+      growth += sizeOf(this.find(name)) - sizeOf(this.#base.find(name));
+    }
+    return growth;
+  }
 }

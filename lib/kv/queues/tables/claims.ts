@@ -1,3 +1,4 @@
+import { PRESENT } from '../../engine/store.ts';
 import { readU48BE, U48_BYTES, u48, u48s, writeU48BE } from '../../engine/u48.ts';
 import { decodeJob, encodeJobs, type Job, readRecordBytes } from '../job.ts';
 import type { Locations } from './locations.ts';
@@ -32,7 +33,6 @@ export const NEW_WORKER: Worker = {
 };
 const FLAGS = { holdsIsolatedJob: 1, isRepeated: 2 };
 const NAME_AT = 3 * U48_BYTES;
-const PRESENT = Buffer.from([1]);
 
 /**
  * The running jobs, and the leases that hold them:
@@ -161,7 +161,7 @@ function isIsolated(job: Job): boolean {
   return job.isIsolated;
 }
 
-/** A name cannot contain the separator. */
+/** Returns the key of a `suspectHolder` row. A name cannot contain the separator. */
 function suspectHolderKey(name: string, lease: number): Buffer {
   return rowKey('suspectHolder', [], Buffer.concat([Buffer.from(`${name}\0`), u48(lease)]));
 }

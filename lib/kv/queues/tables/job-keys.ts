@@ -1,4 +1,5 @@
 import type { Repeat } from '../../../protocol/client/queue-operations.ts';
+import { PRESENT } from '../../engine/store.ts';
 import { readU48BE, u48 } from '../../engine/u48.ts';
 import { JOB_BYTES } from '../job.ts';
 import type { Queue } from '../queue.ts';
@@ -49,7 +50,6 @@ export type KeyEntry = {
 };
 
 const NO_SCHEDULE = { repeat: null, tick: 0, plan: 0, isListed: false, query: null, owed: [] };
-const PRESENT = Buffer.from([1]);
 
 /**
  * The keys of jobs, which exist from cluster version 7:
@@ -59,7 +59,7 @@ const PRESENT = Buffer.from([1]);
  *     unplanned    u48 serial             ─►  u48 job ID
  *     repeating    u48 queue ID    u48 job ID
  *
- * The first row can lead to a dead letter or a purged job, and the key is then free (lookup.ts).
+ * The first row can lead to a dead letter or a purged job, and the key is then free (`findKeyHolder`).
  */
 export class JobKeys {
   readonly #table: SummedTable;
@@ -75,7 +75,7 @@ export class JobKeys {
     return row && readU48BE(row, 0);
   }
 
-  /** The job must have a key. */
+  /** Returns the entry of a job, which must have a key. */
   read(id: number): KeyEntry {
     const fields = JSON.parse(this.#table.require(rowKey('keyEntry', [id])).toString());
     const [queueId, key, repeat, tick, plan, successor, isListed = false, query = null, owed = []] =

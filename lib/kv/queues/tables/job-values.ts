@@ -3,13 +3,13 @@ import { U48_BYTES, writeU48BE } from '../../engine/u48.ts';
 import { type Job, sliceRun } from '../job.ts';
 import type { SummedTable } from './rows.ts';
 
-/** A shared row fits in one page of LMDB, so any free page can be reused for it. */
+/** The size limit of a shared row. It fits in one page of LMDB, so any free page can be reused for it. */
 const SHARED_ROW_BYTES_MAX = 4000;
 const SHARED_ROW_JOBS_MAX = 255;
 const OFFSET_BYTES = 2;
 /**
- * A row of more than half a page takes a whole one. So a shared row that has shrunk to this size is
- * stored in pieces, which can share pages. The first piece has all the offsets.
+ * The size at which a shared row that has shrunk is stored in pieces. Those can share pages, whereas a
+ * row of more than half a page takes a whole one. The first piece has all the offsets.
  */
 const SPLIT_ROW_BYTES_MAX = 3000;
 const PIECE_BYTES = SHARED_ROW_JOBS_MAX * OFFSET_BYTES;
@@ -208,7 +208,7 @@ function countForRow(values: readonly Raw[], first: number): number {
 
 const SCRATCH_ROW = Buffer.allocUnsafeSlow(SHARED_ROW_BYTES_MAX);
 
-/** The result is valid until the next call. */
+/** Encodes a shared row. The result is valid until the next call. */
 function encodeRow(values: readonly Raw[]): Buffer {
   let at = values.length * OFFSET_BYTES;
   for (const [slot, { bytes }] of values.entries()) {

@@ -50,7 +50,7 @@ export class Locations {
   }
 }
 
-/** Ranges break at fixed IDs, so that settling one job moves at most one of their ends. */
+/** Returns the last ID of each range. Ranges break at fixed IDs, so that settling one job moves at most one end. */
 function findRangeEnds(jobs: readonly Job[]): Set<number> {
   const ends = new Set<number>();
   for (let i = 0; i < jobs.length; i += 1) {

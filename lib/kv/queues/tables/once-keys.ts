@@ -1,3 +1,4 @@
+import { PRESENT } from '../../engine/store.ts';
 import { readU48BE, U48_BYTES, u48s } from '../../engine/u48.ts';
 import type { QueueCatalog } from './catalog.ts';
 import { fieldOffset, rowKey, rowRange, type SummedTable } from './rows.ts';
@@ -8,7 +9,6 @@ export const ONCE_WINDOW_MS = 24 * 60 * 60 * 1000;
 /** The consecutive IDs that a publish created. */
 export type IdRange = { readonly first: number; readonly count: number };
 
-const PRESENT = Buffer.from([1]);
 const EXPIRY_AT = 2 * U48_BYTES;
 
 /**

@@ -1,3 +1,5 @@
+/** The rows in which queues are stored. `ROW_KINDS` names the file that reads and writes each kind. */
+
 import { checksum } from '../../../util/checksum.ts';
 import { StorageError } from '../../../util/errors.ts';
 import type { RangeBounds, Row, Table } from '../../engine/store.ts';

@@ -3,10 +3,10 @@ import { readU48BE, u48 } from '../../engine/u48.ts';
 import type { Counters } from './catalog.ts';
 import { fieldOffset, rowKey, rowRange, type SummedTable } from './rows.ts';
 
-/** The leader logs its wall clock at once if the estimate is off by more than this. */
+/** The largest error of the estimate. Beyond it, the leader logs its wall clock at once. */
 export const WALL_TOLERANCE_MS = 1000;
 
-/** A deadline on the wall clock is this much later than its time, so that log time usually comes first. */
+/** The margin that a deadline on the wall clock gets, so that log time usually comes first. */
 export const WALL_MARGIN_MS = CLOCK_STEP_MS + WALL_TOLERANCE_MS;
 
 /** Stands for a job ID in the deadline at which a queue removes completed jobs (completed-retention.ts). */
@@ -78,7 +78,7 @@ export class WallClock {
     counters.wallDeadlines += 1;
   }
 
-  /** The deadline may be gone already, if it passed while its job was waiting to be purged. */
+  /** Removes a deadline. It may be gone already, if it passed while its job was waiting to be purged. */
   remove(deadline: WallDeadline): void {
     const key = deadlineKey(deadline);
     if (this.#table.get(key) === null) return;

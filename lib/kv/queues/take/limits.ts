@@ -15,7 +15,10 @@ export function hasLimits({ maxRunning, rateCount }: Queue): boolean {
   return maxRunning + rateCount > 0;
 }
 
-/** The current period continues, because an application configures its queues at every start. */
+/**
+ * Sets or removes the limits that a command names. The current period of the rate limit continues,
+ * because an application configures its queues at every start.
+ */
 export function setLimits(
   queue: Queue,
   { rateLimit, maxRunning }: ParsedOperation<'queue.configure'>,
@@ -41,7 +44,7 @@ export function recordDeliveries(queue: Queue, now: number, count: number): void
   queue.periodDeliveries += count;
 }
 
-/** Includes the time since the last clock entry, so a write must not use it. */
+/** Returns what the limits allow now. It includes the time since the last clock entry, so no write may use it. */
 export function estimateAllowance({ now, lagMs }: QueueDatabase, queue: Queue): Allowance {
   const { maxRunning, rateCount, periodStart, ratePeriod } = queue;
   const time = Math.floor(now + lagMs());

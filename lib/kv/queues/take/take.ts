@@ -1,20 +1,20 @@
+/** Delivers ready jobs to a worker, within the limits of their queue (limits.ts). */
+
 import type { ParsedOperation } from '../../../protocol/client/operations.ts';
 import { JOBS_PER_OPERATION_MAX } from '../../../protocol/client/queue-operations.ts';
 import type { ErrorReply } from '../../../protocol/client/request.ts';
 import type { TakePreview } from '../../../storage/queue-hooks.ts';
-import { leaseExpired } from '../../stored-errors.ts';
-import { outdatedSerial } from '../errors.ts';
+import { leaseExpired, outdatedSerial } from '../../stored-errors.ts';
 import { type Job, sliceRun } from '../job.ts';
 import type { Queue } from '../queue.ts';
 import { countOlderCrashes } from '../settle/current-run.ts';
 import { survivesInterruption } from '../settle/interruptions.ts';
 import { type QueueDatabase, type QueueStore, readWallTime } from '../store.ts';
 import { NEW_WORKER, type Worker } from '../tables/claims.ts';
-import { findPriorityLanes, ISOLATED_LANE, type Lane } from '../tables/list-rows.ts';
+import { findPriorityLanes, ISOLATED_LANE, type Lane } from '../tables/job-lists.ts';
 import { countAllowed, hasLimits, recordDeliveries } from './limits.ts';
-import { countRunning } from './running.ts';
 
-/** The values of one claim stay within this size, unless the first one alone exceeds it. */
+/** The size limit for the values of one claim. The first value is delivered whatever its size. */
 export const CLAIM_BYTES_MAX = 1 << 20;
 const ONE_JOB = { limit: 1, prefetch: 0 };
 
@@ -68,14 +68,14 @@ export function take(
     holdsIsolatedJob: before.holdsIsolatedJob || (jobs[0] as Job).isIsolated,
     name: command.worker ?? before.name,
   });
-  countRunning(queues, queue, lease, jobs, 1);
+  queues.countRunning(queue, lease, jobs, 1);
   recordDeliveries(queue, database.now, jobs.length);
   return { claim: id };
 }
 
 /**
- * A queue with a limit does not prefetch. Such jobs could start together in a later period, or use up
- * `maxRunning` while other workers are idle.
+ * Returns how many jobs a take may get. A queue with a limit does not prefetch, because such jobs
+ * could start together in a later period, or use up `maxRunning` while other workers are idle.
  */
 function applyLimits(queue: Queue, command: Take, now: number): Pick<Take, 'limit' | 'prefetch'> {
   if (!hasLimits(queue)) return command;
@@ -129,7 +129,7 @@ function deliver(
   }
 }
 
-/** The cluster does not know whether a prefetched job has started, so a crash must be harmless to it. */
+/** Returns whether a crash is harmless to a job. The cluster cannot tell whether a prefetched job has started. */
 function mayPrefetch(queue: Queue, job: Job): boolean {
   return job.extras.crashes === 0 && survivesInterruption(queue, job);
 }

@@ -1,6 +1,10 @@
 import test from 'ava';
-import { DROPPED_BYTES_MAX, DroppedReplies } from '../../../../lib/kv/sessions/dropped-replies.ts';
-import { REPLIES_BYTES_MAX, ReplyCache } from '../../../../lib/kv/sessions/reply-cache.ts';
+import {
+  DROPPED_BYTES_MAX,
+  DroppedReplies,
+  REPLIES_BYTES_MAX,
+  ReplyCache,
+} from '../../../../lib/kv/sessions/reply-cache.ts';
 import { openKvStateMachine } from '../../../../lib/kv/state-machine.ts';
 import { decodeReply, encodeReply } from '../../../../lib/protocol/client/request.ts';
 import {

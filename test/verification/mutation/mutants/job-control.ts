@@ -41,8 +41,10 @@ export const JOB_CONTROL = {
       removeJobs(database, patch(command, { ids: command.ids?.slice(0, 1) ?? null })),
   }),
   'purge-of-dead-letters-removes-ready-jobs': replace(removalModule, {
-    purgeState: (purgeState, queues, queue, state) =>
-      purgeState(queues, queue, state === 'dead' ? 'ready' : state),
+    purge(purge, database, command) {
+      const isAffected = command.state === 'dead' && !command.keepRepeating;
+      return purge(database, isAffected ? patch(command, { state: 'ready' }) : command);
+    },
   }),
   'pause-has-no-effect': replace(writesModule, {
     QUEUE_WRITE_HANDLERS: (handlers) =>

@@ -98,10 +98,9 @@ export const JOB_KEYS = {
       return verdict;
     },
   }),
-  'shutdowns-send-a-job-to-the-back': replace(
-    () => import('../../../../lib/kv/queues/settle/kept-place.ts'),
-    { keepPlace: () => {} },
-  ),
+  'shutdowns-send-a-job-to-the-back': replace(() => import('../../../../lib/kv/queues/job.ts'), {
+    keepPlace: () => {},
+  }),
   'interruption-counts-no-delivery': replace(
     () => import('../../../../lib/kv/queues/settle/current-run.ts'),
     {

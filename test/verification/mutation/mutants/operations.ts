@@ -1,5 +1,5 @@
 import type { ByteSlice } from '../../../../lib/kv/engine/byte-slice.ts';
-import { expiringAt, type Lifetime } from '../../../../lib/kv/keys/lifetime.ts';
+import { expiringAt, type Lifetime } from '../../../../lib/kv/keys/key-table.ts';
 import type { Key } from '../../../../lib/protocol/client/operations.ts';
 import type { Raw } from '../../../../lib/protocol/msgpack/raw.ts';
 import { CLOCK_STEP_MS } from '../../../../lib/raft/log-clock.ts';

@@ -3,7 +3,7 @@ import { patch, replace } from '../inject.ts';
 /** Bugs that leave stored data uncounted, or keep a client from freeing it. */
 export const STORED_BYTES = {
   'reasons-are-not-counted-after-a-restart': replace(
-    () => import('../../../../lib/kv/queues/tables/list-rows.ts'),
+    () => import('../../../../lib/kv/queues/tables/job-lists.ts'),
     { countReasonBytes: () => 0 },
   ),
   'cached-replies-are-not-counted': replace(
@@ -48,7 +48,7 @@ export const STORED_BYTES = {
 /** Bugs in the leader's decision at the quota. */
 export const ADMISSION = {
   'freed-jobs-do-not-offset-growth': replace(
-    () => import('../../../../lib/kv/queues/tables/catalog-fork.ts'),
+    () => import('../../../../lib/kv/queues/tables/catalog.ts'),
     {
       CatalogFork: (CatalogFork) =>
         class extends CatalogFork {

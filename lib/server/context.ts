@@ -105,6 +105,9 @@ export type ServiceContext = CommonContext & {
   readonly firstInternalId: number;
 };
 
+/** The internal ID of a transfer that a leader starts itself, to shut down or for lack of space. */
+export const OWN_TRANSFER_ID = 0;
+
 /** The nodes whose database differs from this node's (see requests/consistency-check.ts). */
 type DigestMismatches = { readonly digests?: Pick<DigestTracker, 'differing'> | undefined };
 

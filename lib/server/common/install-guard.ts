@@ -266,7 +266,7 @@ function createStorageStandIn(storage: ManagedStorage): ManagedStorage {
   };
 }
 
-const INSTALLING = errorReply(
+export const INSTALLING = errorReply(
   'NOT_READY',
   'this node is installing a snapshot; retry shortly, or on another node',
 );

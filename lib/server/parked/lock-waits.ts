@@ -4,21 +4,19 @@ import type { Applied } from '../../storage/state-machine.ts';
 import { Groups } from '../../util/groups.ts';
 import type { ServiceContext } from '../context.ts';
 import { isBuiltIn } from '../requests/built-in.ts';
-import type { PendingRequest } from '../requests/pending.ts';
-import type { AnyReply, ParkedRead, ParkedReads } from './reads.ts';
-
-type LockContext = Pick<ServiceContext, 'stateMachine'>;
+import type { AnyReply, PendingRequest } from '../requests/pending.ts';
+import type { ParkedRead, ParkedReads } from './reads.ts';
 
 /**
  * Holds each `lock.wait` with `wait` while an older key is ahead of the waiter's. When either key changes,
  * the read runs again, and the waiter gets its reply or waits for the next older key.
  */
 export class LockWaits {
-  readonly #context: LockContext;
+  readonly #context: ServiceContext;
   readonly #parked: ParkedReads;
   readonly #byKey = new Groups<string, ParkedRead>();
 
-  constructor(context: LockContext, parked: ParkedReads) {
+  constructor(context: ServiceContext, parked: ParkedReads) {
     this.#context = context;
     this.#parked = parked;
   }

@@ -1,19 +1,10 @@
-import {
-  decodeRequest,
-  type ErrorReply,
-  errorReply,
-  type Reply,
-  type Request,
-} from '../../protocol/client/request.ts';
+import { type ErrorReply, errorReply, type Request } from '../../protocol/client/request.ts';
 import { readUint } from '../../protocol/msgpack/scan.ts';
-import type { ClientRoute } from '../../transport/network.ts';
 import { Groups } from '../../util/groups.ts';
 import type { Admission } from '../admission/admission.ts';
-import { notLeader, SHUTTING_DOWN } from '../requests/errors.ts';
-import type { PendingRequest } from '../requests/pending.ts';
-import type { Requester } from '../requests/reply-buffer.ts';
+import type { AnyReply, PendingRequest } from '../requests/pending.ts';
 import type { RequestContext } from '../requests/responder.ts';
-import { INSTALLING, toRouteKey } from './takes.ts';
+import { type ParkedKind, type ParkedRequest, type ParkedTable, toRouteKey } from './table.ts';
 
 /** The memory of a parked read besides its frame, as it counts against `client.pendingBytes`. */
 const PARKED_BYTES = 1024;
@@ -24,13 +15,7 @@ const TOO_MANY_WAITING = errorReply(
   'too many requests are waiting for results or locks on this node; retry with backoff, or raise client.pendingBytes',
 );
 
-export type AnyReply = Reply | ErrorReply;
-
-export type ParkedRead = {
-  readonly requester: Requester;
-  readonly route: string;
-  readonly request: Request;
-  readonly cancelTimer: () => void;
+export type ParkedRead = ParkedRequest & {
   /** The latest result of the read. It is sent if the time passes first. */
   reply: AnyReply;
   /** Called when the wait ends for any reason. */
@@ -39,26 +24,28 @@ export type ParkedRead = {
 
 /**
  * Holds reads with the argument `wait` until `finish` is called or their time has passed. A request has
- * been served as a read first, so no change can fall between the read and the wait. A parked read is
- * not pending, so any number of them leaves room for the writes that they wait for.
+ * been served as a read first, so no change can fall between the read and the wait.
+ * table.ts lists the other ways in which a wait ends.
  */
-export class ParkedReads {
+export class ParkedReads implements ParkedKind<ParkedRead> {
+  readonly usage = { count: 0, bytes: 0 };
   readonly #context: RequestContext;
-  readonly #authorize: Admission['reauthorize'];
+  readonly #table: ParkedTable;
+  readonly #admission: Pick<Admission, 'reauthorize'>;
   readonly #byRoute = new Groups<string, ParkedRead>();
   /** The reads whose wait has ended, until their replies are sent. */
   readonly #finished = new Set<ParkedRead>();
-  #bytes = 0;
   #isYielding = false;
-  #isClosed = false;
 
-  constructor(context: RequestContext, authorize: Admission['reauthorize']) {
+  constructor(
+    context: RequestContext,
+    table: ParkedTable,
+    admission: Pick<Admission, 'reauthorize'>,
+  ) {
     this.#context = context;
-    this.#authorize = authorize;
-  }
-
-  get hasParked(): boolean {
-    return !this.#byRoute.isEmpty;
+    this.#table = table;
+    this.#admission = admission;
+    table.register(this);
   }
 
   /**
@@ -71,24 +58,19 @@ export class ParkedReads {
     onParked: (read: ParkedRead) => void,
   ): AnyReply | null {
     const { requester, receivedAt } = pending;
-    const { clock, limits, getStatus } = this.#context;
-    if (requester.kind !== 'client') return reply;
-    // The copy keeps a parked read from retaining the whole message that it came in.
-    const request = decodeRequest(Buffer.from(pending.frame(0)), undefined, true) as Request;
+    const request = pending.request as Request;
     const wait = request.args.get('wait');
     const waitMs = wait && readUint(wait);
-    if (!waitMs) return reply;
-    if (this.#isClosed) return SHUTTING_DOWN;
-    if (!getStatus()?.leader) return notLeader(null, null);
-    if (this.#bytes >= limits.pendingBytes) return TOO_MANY_WAITING;
-    const cancelTimer = clock.after(Math.max(0, receivedAt + waitMs - clock.now()), () => {
-      this.finish(read);
-      this.sendLater();
-    });
+    if (requester.kind !== 'client' || !waitMs) return reply;
+    const error = this.#table.findObstacle();
+    if (error) return error;
+    const { count, bytes } = this.usage;
+    if (count * PARKED_BYTES + bytes >= this.#context.limits.pendingBytes) return TOO_MANY_WAITING;
     const route = toRouteKey(requester.client);
-    const read: ParkedRead = { requester, route, request, cancelTimer, reply, onEnd: () => {} };
+    const until = receivedAt + waitMs;
+    const read = { requester, route, request, until, cancelTimer: null, reply, onEnd: () => {} };
+    this.#table.park<ParkedRead>(this, read);
     this.#byRoute.add(route, read);
-    this.#bytes += PARKED_BYTES + request.frame.length;
     this.#context.pending.markReplied(pending, 0);
     onParked(read);
     return null;
@@ -96,55 +78,50 @@ export class ParkedReads {
 
   /** Ends a wait. The caller must then call `send` or `sendLater`. */
   finish(read: ParkedRead, reply: AnyReply = read.reply): void {
-    read.cancelTimer();
+    this.#table.endWait(read);
     read.reply = reply;
     this.#byRoute.delete(read.route, read);
     this.#finished.add(read);
     read.onEnd();
   }
 
-  onDisconnected(clients: readonly ClientRoute[]): void {
-    for (const client of clients)
-      for (const read of this.#byRoute.get(toRouteKey(client))) this.finish(read);
-    this.send();
+  list(): Iterable<ParkedRead> {
+    return this.#byRoute.values();
   }
 
-  /** A node without a leader may be cut off, so its clients must wait elsewhere. */
-  onLeaderLost(): void {
-    this.#failAll(notLeader(null, null));
+  *listByRoute(routes: ReadonlySet<string>): Iterable<ParkedRead> {
+    for (const route of routes) yield* this.#byRoute.get(route);
   }
 
-  onInstall(): void {
-    this.#failAll(INSTALLING);
+  onTimeout(read: ParkedRead): void {
+    this.finish(read);
+    this.sendLater();
   }
 
-  close(): void {
-    this.#isClosed = true;
-    this.#failAll(SHUTTING_DOWN, Number.POSITIVE_INFINITY);
+  cancel(read: ParkedRead): void {
+    this.finish(read);
   }
 
-  /** Cancels the timers, once the node has stopped. */
+  reject(read: ParkedRead, error: ErrorReply): void {
+    this.finish(read, error);
+  }
+
   stop(): void {
-    for (const read of this.#byRoute.values()) read.cancelTimer();
     this.#finished.clear();
   }
 
-  #failAll(error: ErrorReply, bytesMax?: number): void {
-    for (const read of this.#byRoute.values()) this.finish(read, error);
-    this.send(bytesMax);
-  }
-
-  send(bytesMax = REPLY_BYTES_MAX): void {
-    const { pending, responder, exceptions, clock } = this.#context;
+  /** Replies to the finished reads. Unless `isFinal`, it yields to the event loop at `REPLY_BYTES_MAX`. */
+  send(isFinal = false): void {
+    const { responder, exceptions } = this.#context;
     let bytes = 0;
     for (const parked of this.#finished) {
-      if (bytes >= bytesMax) return this.sendLater();
+      if (bytes >= REPLY_BYTES_MAX && !isFinal) return this.sendLater();
       const { requester, request, reply } = parked;
       this.#finished.delete(parked);
-      this.#bytes -= PARKED_BYTES + request.frame.length;
-      const read = pending.add(requester, request, 'read', clock.now());
+      const read = this.#table.unpark(this, parked, 'read');
       try {
-        bytes += PARKED_BYTES + responder.reply(read, this.#authorize(request, requester) ?? reply);
+        const denial = this.#admission.reauthorize(request, requester);
+        bytes += PARKED_BYTES + responder.reply(read, denial ?? reply);
       } catch (error) {
         responder.reply(read, exceptions.report(error, request.op));
       }

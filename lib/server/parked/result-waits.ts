@@ -3,19 +3,17 @@ import type { ParsedOperation } from '../../protocol/client/operations.ts';
 import type { JobObserver } from '../../storage/queue-hooks.ts';
 import { Groups } from '../../util/groups.ts';
 import type { ServiceContext } from '../context.ts';
-import type { PendingRequest } from '../requests/pending.ts';
-import type { AnyReply, ParkedRead, ParkedReads } from './reads.ts';
-
-type ResultContext = Pick<ServiceContext, 'stateMachine'>;
+import type { AnyReply, PendingRequest } from '../requests/pending.ts';
+import type { ParkedRead, ParkedReads } from './reads.ts';
 
 /** Holds each `queue.result` with `wait` whose job is unfinished, until this node applies the end of that job. */
-export class ParkedResults {
-  readonly #context: ResultContext;
+export class ResultWaits {
+  readonly #context: ServiceContext;
   readonly #parked: ParkedReads;
   readonly #byJob = new Groups<number, ParkedRead>();
   #observer: JobObserver | undefined;
 
-  constructor(context: ResultContext, parked: ParkedReads) {
+  constructor(context: ServiceContext, parked: ParkedReads) {
     this.#context = context;
     this.#parked = parked;
   }

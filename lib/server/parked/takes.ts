@@ -1,6 +1,5 @@
 import { parseOperation } from '../../protocol/client/command.ts';
 import {
-  decodeRequest,
   type ErrorReply,
   errorReply,
   type Reply,
@@ -11,13 +10,12 @@ import { isNil, readUint, scanMap } from '../../protocol/msgpack/scan.ts';
 import { MESSAGE_DEPTH_MAX } from '../../protocol/msgpack/walk.ts';
 import type { ForwardedItem } from '../../protocol/peer/forwarded-batch.ts';
 import type { Index, NodeId } from '../../raft/types.ts';
-import type { ClientRoute } from '../../transport/network.ts';
 import type { Admission } from '../admission/admission.ts';
 import { isBuiltIn } from '../requests/built-in.ts';
-import { notLeader } from '../requests/errors.ts';
 import type { PendingRequest } from '../requests/pending.ts';
 import type { RequestContext } from '../requests/responder.ts';
 import { canWaitOnLeader, findLeaderWait } from './limited-takes.ts';
+import { type ParkedKind, type ParkedTable, toRouteKey } from './table.ts';
 import { queueOf, TakeReplies } from './take-replies.ts';
 import { Tickets } from './tickets.ts';
 import { WaitingLine, type WaitingTake } from './waiting-line.ts';
@@ -36,15 +34,11 @@ const CANCELLED = errorReply(
   'SHUTTING_DOWN',
   'the connection seems to have closed; retry the take',
 );
-export const INSTALLING = errorReply(
-  'NOT_READY',
-  'this node is installing a snapshot; retry shortly, or on another node',
-);
 
 /**
  * Holds each `queue.take` with `wait` on the node that received it, until that node's database has
- * a job for it. A parked take is not in the log, so it writes nothing, and it can be rejected
- * without doubt about its outcome. A take that loses its job to another one is parked again.
+ * a job for it. A take that loses its job to another one is parked again. table.ts lists the other
+ * ways in which a wait ends.
  *
  *     admitted ─► parked ─► woken: proposed or forwarded ─► reply with jobs
  *                  │  ▲          │ no job was left
@@ -53,8 +47,10 @@ export const INSTALLING = errorReply(
  *
  * If the queue has a limit, the leader also parks forwarded takes (limited-takes.ts).
  */
-export class ParkedTakes {
+export class ParkedTakes implements ParkedKind<WaitingTake> {
+  readonly usage = { count: 0, bytes: 0 };
   readonly #context: RequestContext;
+  readonly #table: ParkedTable;
   readonly #admission: Pick<Admission, 'recheckWrite'>;
   readonly #dispatch: (writes: readonly PendingRequest[]) => void;
   readonly #replies: TakeReplies;
@@ -64,25 +60,20 @@ export class ParkedTakes {
   /** The lines that wait for the end of a period, each with the function that cancels its timer. */
   readonly #timers = new Map<WaitingLine, () => void>();
   readonly #tickets = new Tickets();
-  #parkedCount = 0;
-  #parkedBytes = 0;
-  /** The reply to a take that would be parked, once the node is shutting down. */
-  #closedWith: ErrorReply | null = null;
 
   /** @param dispatch Proposes or forwards the takes that were woken. */
   constructor(
     context: RequestContext,
+    table: ParkedTable,
     admission: Pick<Admission, 'recheckWrite'>,
     dispatch: (writes: readonly PendingRequest[]) => void,
   ) {
     this.#context = context;
+    this.#table = table;
     this.#admission = admission;
     this.#dispatch = dispatch;
     this.#replies = new TakeReplies(context);
-  }
-
-  get hasParked(): boolean {
-    return this.#parkedCount > 0;
+    table.register(this);
   }
 
   get #isLeader(): boolean {
@@ -99,8 +90,7 @@ export class ParkedTakes {
     const others = admitted.filter((pending) => {
       const take = this.#toWaitingTake(pending);
       if (take === null || this.#tryAtOnce(take, pending)) return true;
-      this.#context.pending.markReplied(pending, 0);
-      const line = this.#park(take);
+      const line = this.#park(take, pending);
       if (line) leases.set(line, (leases.get(line) ?? new Set()).add(take.command.lease));
       return false;
     });
@@ -163,41 +153,43 @@ export class ParkedTakes {
     if (line) this.#wakeLines([line]);
   }
 
-  /** Cancels the takes of closed connections, whose jobs would wait for their leases to expire. */
-  onDisconnected(clients: readonly ClientRoute[]): void {
-    if (clients.length === 0) return;
-    const routes = new Set(clients.map(toRouteKey));
-    for (const line of this.#lines.values()) {
-      for (const take of line.woken.values()) if (routes.has(take.route)) take.until = 0;
-      for (const take of line.parked) {
-        if (routes.has(take.route))
-          this.#context.responder.reply(this.#unpark(line, take), CANCELLED);
-      }
-      this.#dropIfEmpty(line);
+  *list(): Iterable<WaitingTake> {
+    for (const { parked } of this.#lines.values()) yield* parked;
+  }
+
+  /** Includes the woken takes, which would otherwise be parked again if they find no job. */
+  *listByRoute(routes: ReadonlySet<string>): Iterable<WaitingTake> {
+    for (const { woken, parked } of this.#lines.values()) {
+      for (const take of woken.values()) if (routes.has(take.route)) yield take;
+      for (const take of parked) if (routes.has(take.route)) yield take;
     }
   }
 
-  onLeaderLost(): void {
-    this.#rejectAll(notLeader(null, null));
+  /**
+   * Replies without jobs. But a take in a session is logged even so, or an earlier attempt with the
+   * same `seq` could still claim jobs after the client has seen an empty reply.
+   */
+  onTimeout(take: WaitingTake): void {
+    const pending = this.#remove(take);
+    if (take.request.session === null) this.#context.responder.reply(pending, NO_JOBS);
+    else if (this.#admitWrite(pending)) this.#dispatch([pending]);
+    this.#context.replies.flush();
   }
 
-  onInstall(): void {
-    this.#rejectAll(INSTALLING);
+  /** Keeps a closed connection from getting jobs, which would wait for its lease to expire. */
+  cancel(take: WaitingTake): void {
+    const isWoken = take.cancelTimer === null;
+    if (isWoken) take.until = 0;
+    else this.reject(take, CANCELLED);
   }
 
-  close(): void {
-    this.#closedWith = errorReply(
-      'SHUTTING_DOWN',
-      'this node is shutting down; retry on another node',
-    );
-    this.#rejectAll(this.#closedWith);
+  reject(take: WaitingTake, error: ErrorReply): void {
+    this.#context.responder.reply(this.#remove(take), error);
   }
 
-  /** Cancels the timers, once the node has stopped. */
   stop(): void {
     this.#replies.stop();
     for (const cancel of this.#timers.values()) cancel();
-    for (const { parked } of this.#lines.values()) for (const take of parked) take.cancelTimer?.();
   }
 
   #toWaitingTake({ request, requester, receivedAt }: PendingRequest): WaitingTake | null {
@@ -257,7 +249,7 @@ export class ParkedTakes {
    */
   #countIncoming(requests: readonly PendingRequest[]): ReadonlyMap<WaitingLine, number> {
     const incoming = new Map<WaitingLine, number>();
-    if (this.#parkedCount === 0) return incoming;
+    if (this.usage.count === 0) return incoming;
     for (const pending of requests) {
       const line = isTakeOrPublish(pending) && this.#lines.get(queueOf(pending.request as Request));
       if (!line) continue;
@@ -269,55 +261,50 @@ export class ParkedTakes {
   }
 
   /** Returns the line of the take, or null if the take was rejected instead. */
-  #park(take: WaitingTake): WaitingLine | null {
+  #park(take: WaitingTake, pending: PendingRequest): WaitingLine | null {
+    const { responder, clock } = this.#context;
+    this.#context.pending.markReplied(pending, 0);
     const error = this.#findObstacle(take);
     if (error) {
-      this.#context.responder.reply(this.#toPending(take), error);
+      const rejected = this.#context.pending.add(
+        take.requester,
+        take.request,
+        'write',
+        clock.now(),
+      );
+      responder.reply(rejected, error);
       return null;
     }
-    const { clock } = this.#context;
     const line = this.#lines.get(take.command.queue) ?? new WaitingLine(take.command.queue);
     this.#lines.set(line.queue, line);
-    // The copy keeps a parked take from retaining the whole message that it came in.
-    take.request = decodeRequest(Buffer.from(take.request.frame), undefined, true) as Request;
     if (this.#hasLimits(line.queue)) take.ticket = this.#tickets.acquire(take.command);
     line.parked.add(take);
-    this.#parkedCount += 1;
-    this.#parkedBytes += take.request.frame.length;
-    const waitMs = Math.max(0, take.until - clock.now());
-    take.cancelTimer = clock.after(waitMs, () => this.#endWait(line, take));
+    this.#table.park(this, take);
     return line;
   }
 
   #findObstacle({ command }: WaitingTake): ErrorReply | null {
-    const { stateMachine, getStatus } = this.#context;
-    if (this.#closedWith) return this.#closedWith;
-    if (!stateMachine.queues) return INSTALLING;
-    if (!getStatus()?.leader) return notLeader(null, null);
-    if (!this.#isFullFor(command)) return null;
-    return stateMachine.queues.hasOwner(command.lease) ? SHARE_USED : TOO_MANY_WAITING;
+    const error = this.#table.findObstacle();
+    if (error || !this.#isFullFor(command)) return error;
+    const { queues } = this.#context.stateMachine;
+    return queues?.hasOwner(command.lease) ? SHARE_USED : TOO_MANY_WAITING;
   }
 
   #isFullFor({ lease }: WaitingTake['command']): boolean {
     const { limits, stateMachine } = this.#context;
     const used = Math.max(
-      this.#parkedCount / limits.pendingRequests,
-      this.#parkedBytes / limits.pendingBytes,
+      this.usage.count / limits.pendingRequests,
+      this.usage.bytes / limits.pendingBytes,
     );
     return used >= 1 || (used >= GATEWAY_SHARE && stateMachine.queues?.hasOwner(lease) === true);
   }
 
-  #unpark(line: WaitingLine, take: WaitingTake): PendingRequest {
-    take.cancelTimer?.();
+  /** Unparks a take that was not woken. */
+  #remove(take: WaitingTake): PendingRequest {
+    const line = this.#lines.get(take.command.queue) as WaitingLine;
     line.parked.delete(take);
-    this.#parkedCount -= 1;
-    this.#parkedBytes -= take.request.frame.length;
-    return this.#toPending(take);
-  }
-
-  /** The request's `timeout` starts again, so it does not include the wait. */
-  #toPending({ requester, request }: WaitingTake): PendingRequest {
-    return this.#context.pending.add(requester, request, 'write', this.#context.clock.now());
+    this.#dropIfEmpty(line);
+    return this.#table.unpark(this, take, 'write');
   }
 
   #wakeLines(lines: readonly WaitingLine[]): void {
@@ -334,7 +321,8 @@ export class ParkedTakes {
     const selected =
       queues && isCurrent ? line.select(queues, this.#isLeader, incoming, leases) : [];
     for (const take of selected) {
-      const pending = this.#unpark(line, take);
+      line.parked.delete(take);
+      const pending = this.#table.unpark(this, take, 'write');
       if (!this.#admitWrite(pending)) continue;
       line.woken.set(pending, take);
       woken.push(pending);
@@ -387,29 +375,8 @@ export class ParkedTakes {
     // A session has cached the empty result, and would only repeat it.
     const mayWait = take.request.session === null && this.#context.clock.now() < take.until;
     if (!isEmpty || !mayWait) return false;
-    this.#context.pending.markReplied(pending, 0);
-    this.#park(take);
+    this.#park(take, pending);
     return true;
-  }
-
-  /**
-   * A take in a session is logged even without a job. Otherwise an earlier attempt with the same
-   * `seq` could still claim jobs after the client has seen an empty reply.
-   */
-  #endWait(line: WaitingLine, take: WaitingTake): void {
-    const pending = this.#unpark(line, take);
-    this.#dropIfEmpty(line);
-    if (take.request.session === null) this.#context.responder.reply(pending, NO_JOBS);
-    else if (this.#admitWrite(pending)) this.#dispatch([pending]);
-    this.#context.replies.flush();
-  }
-
-  #rejectAll(error: ErrorReply): void {
-    for (const line of this.#lines.values()) {
-      for (const take of line.parked)
-        this.#context.responder.reply(this.#unpark(line, take), error);
-      this.#dropIfEmpty(line);
-    }
   }
 }
 
@@ -423,10 +390,6 @@ function countAddedJobs({ request, requester }: PendingRequest): number {
   const [values, delay] = [args.get('values'), args.get('delay')];
   if (!values || (delay && readUint(delay)) || args.has('at')) return 0;
   return readHeader(values.bytes, 0).length;
-}
-
-export function toRouteKey({ route }: ClientRoute): string {
-  return route.toString('latin1');
 }
 
 function isTakeOrPublish({ request: { op } }: PendingRequest): boolean {

@@ -1,25 +1,17 @@
 import type { ParsedOperation } from '../../protocol/client/operations.ts';
-import type { Request } from '../../protocol/client/request.ts';
 import type { Index, Millis } from '../../raft/types.ts';
 import type { QueueHooks } from '../../storage/queue-hooks.ts';
 import type { PendingRequest } from '../requests/pending.ts';
-import type { Requester } from '../requests/reply-buffer.ts';
 import { canWaitOnLeader, countWakeable, findWakeDelay } from './limited-takes.ts';
+import type { ParkedRequest } from './table.ts';
 
 /** A `queue.take` that may wait for a job. */
-export type WaitingTake = {
-  readonly requester: Requester;
-  /** Identifies the connection of the requester. */
-  readonly route: string;
-  request: Request;
+export type WaitingTake = ParkedRequest & {
   readonly command: ParsedOperation<'queue.take'>;
-  /** The end of the wait. */
-  until: Millis;
   /** The number of jobs that the take is expected to get, once it is woken. */
   share: number;
   /** Orders the takes of a queue with a limit (tickets.ts). It is 0 for other queues. */
   ticket: number;
-  cancelTimer: (() => void) | null;
 };
 
 const NO_LEASES: ReadonlySet<number> = new Set();

@@ -3,10 +3,9 @@ import type { Request } from '../../protocol/client/request.ts';
 import { readUint } from '../../protocol/msgpack/scan.ts';
 import type { Index, Millis } from '../../raft/types.ts';
 import { assert } from '../../util/assert.ts';
-import type { AnyReply } from '../parked/reads.ts';
 import { toSendableReply } from '../requests/check-reply.ts';
 import { UNREAD_REPLIES } from '../requests/errors.ts';
-import type { PendingRequest } from '../requests/pending.ts';
+import type { AnyReply, PendingRequest } from '../requests/pending.ts';
 import type { RequestContext } from '../requests/responder.ts';
 import { SteppedReads } from './stepped-reads.ts';
 

@@ -8,11 +8,12 @@ import {
 import { readUint } from '../../protocol/msgpack/scan.ts';
 import type { RejectedRequests } from '../../raft/output.ts';
 import type { Member, Millis } from '../../raft/types.ts';
+import { OWN_TRANSFER_ID } from '../context.ts';
 import { isSameEndpoints } from '../peers/address-book.ts';
 import type { OutputSummary } from '../turns/output-summary.ts';
 import { CatchUpWait } from './catch-up-wait.ts';
 import { buildMembersReply } from './local-queries.ts';
-import { OWN_TRANSFER_ID, type PendingRequest } from './pending.ts';
+import type { PendingRequest } from './pending.ts';
 import type { RequestContext } from './responder.ts';
 
 /**

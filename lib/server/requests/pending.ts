@@ -1,6 +1,6 @@
 import { FastPathBatch } from '../../protocol/client/fast-batch.ts';
 import { findOperation } from '../../protocol/client/operations.ts';
-import type { Request, RequestId } from '../../protocol/client/request.ts';
+import type { ErrorReply, Reply, Request, RequestId } from '../../protocol/client/request.ts';
 import type { Index, Millis, NodeId, Term } from '../../raft/types.ts';
 import type { NodeLimits } from '../context.ts';
 import type { Requester } from './reply-buffer.ts';
@@ -11,8 +11,7 @@ import type { Requester } from './reply-buffer.ts';
  */
 export type RequestKind = 'write' | 'read' | 'transfer' | 'change' | 'snapshot' | 'send';
 
-/** The request ID of a transfer that a leader starts itself, to shut down or for lack of space. */
-export const OWN_TRANSFER_ID = 0;
+export type AnyReply = Reply | ErrorReply;
 
 /** The number of renewals and releases that a node admits beyond its limits on pending requests. */
 const UPKEEP_RESERVE = 4096;

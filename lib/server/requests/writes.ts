@@ -5,9 +5,8 @@ import type { AcceptedProposals } from '../../raft/output.ts';
 import type { Index } from '../../raft/types.ts';
 import { type Applied, replyForIndex } from '../../storage/state-machine.ts';
 import { StorageError } from '../../util/errors.ts';
-import type { ParkedTakes } from '../parked/takes.ts';
 import { toSendableReply } from './check-reply.ts';
-import type { PendingRequest } from './pending.ts';
+import type { AnyReply, PendingRequest } from './pending.ts';
 import type { RequestContext } from './responder.ts';
 
 /**
@@ -51,11 +50,14 @@ export function assignLogIndexes(
   }
 }
 
+/** Completes the reply to an applied write. It returns null for a take, whose reply may come later. */
+type TakeResults = { completeReply(pending: PendingRequest, reply: AnyReply): AnyReply | null };
+
 /** Replies to the requests that are waiting for these applied entries. */
 export function replyToWrites(
   context: RequestContext,
   batch: readonly Applied[],
-  takes: ParkedTakes,
+  takes: TakeResults,
 ): void {
   for (const applied of batch) {
     const end = applied.index + (applied.count ?? 1);
@@ -72,7 +74,7 @@ export function replyToWrites(
 /** Replies to the requests for the entries from `first` (inclusive) to `end` (exclusive). */
 function replyToRange(
   { responder, exceptions, stateMachine }: RequestContext,
-  takes: ParkedTakes,
+  takes: TakeResults,
   pending: PendingRequest,
   applied: Applied,
   first: Index,

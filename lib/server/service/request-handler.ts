@@ -8,7 +8,8 @@ import { Admission } from '../admission/admission.ts';
 import type { ServiceContext } from '../context.ts';
 import { LockWaits } from '../parked/lock-waits.ts';
 import { ParkedReads } from '../parked/reads.ts';
-import { ParkedResults } from '../parked/result-waits.ts';
+import { ResultWaits } from '../parked/result-waits.ts';
+import { ParkedTable } from '../parked/table.ts';
 import { ParkedTakes } from '../parked/takes.ts';
 import { logInterruptions } from '../queues/interruption-log.ts';
 import { TickPlanner } from '../queues/tick-planner.ts';
@@ -61,6 +62,7 @@ const DELAYED_READ_MS = 250;
  *
  * This class passes the components the core's output, the applied entries and the messages from
  * other nodes. Only `ParkedTakes` calls back into it, to route the takes that it wakes.
+ * `ParkedTable` ends the waits of takes and reads if their connection, the leader or this node goes away.
  *
  * Requests and replies are batched in both directions, because a message costs much more than its
  * contents. Simple puts and gets stay in fast-path batches (lib/protocol/client/fast-batch.ts) from
@@ -74,9 +76,9 @@ export class RequestHandler {
   readonly #admin: AdminRequests;
   readonly #snapshots: SnapshotRequests;
   readonly #consistencyCheck: ConsistencyCheck;
+  readonly #parked: ParkedTable;
   readonly #takes: ParkedTakes;
-  readonly #parkedReads: ParkedReads;
-  readonly #results: ParkedResults;
+  readonly #results: ResultWaits;
   readonly #lockWaits: LockWaits;
   readonly #sends: ChannelSends;
   readonly #wallClock: WallClockReports;
@@ -105,11 +107,15 @@ export class RequestHandler {
       getStatus,
     };
     this.#context = context;
-    this.#parkedReads = new ParkedReads(context, (request, requester) =>
-      this.#admission.reauthorize(request, requester),
+    this.#admin = new AdminRequests(context);
+    this.#admission = new Admission(context, this.#admin);
+    this.#parked = new ParkedTable(context);
+    this.#takes = new ParkedTakes(context, this.#parked, this.#admission, (woken) =>
+      this.#dispatch(woken),
     );
-    this.#results = new ParkedResults(context, this.#parkedReads);
-    this.#lockWaits = new LockWaits(context, this.#parkedReads);
+    const parkedReads = new ParkedReads(context, this.#parked, this.#admission);
+    this.#results = new ResultWaits(context, parkedReads);
+    this.#lockWaits = new LockWaits(context, parkedReads);
     this.#readQueue = new ReadQueue(context, (pending, reply) =>
       (pending.request.op === 'lock.wait' ? this.#lockWaits : this.#results).intercept(
         pending,
@@ -123,10 +129,7 @@ export class RequestHandler {
         else this.#readQueue.add(pending, index);
       },
     });
-    this.#admin = new AdminRequests(context);
-    this.#admission = new Admission(context, this.#admin);
     this.#consistencyCheck = new ConsistencyCheck(context);
-    this.#takes = new ParkedTakes(context, this.#admission, (woken) => this.#dispatch(woken));
     this.#sends = new ChannelSends(context);
     this.#wallClock = new WallClockReports(context);
     this.#planner = new TickPlanner(context, this.#wallClock);
@@ -138,7 +141,7 @@ export class RequestHandler {
   }
 
   get hasWaitingRequests(): boolean {
-    return this.#context.pending.size > 0 || this.#takes.hasParked || this.#parkedReads.hasParked;
+    return this.#context.pending.size > 0 || this.#parked.hasWaiting;
   }
 
   /** Sends the buffered replies. The caller must call it after any other method. */
@@ -160,16 +163,16 @@ export class RequestHandler {
     const closed = messages.filter(isDisconnect).map(({ client }) => client);
     for (const client of closed) this.#admission.rejectEmptyMessage(client);
     // The other messages can wake a take of a closed connection, or contain one.
-    this.#takes.onDisconnected(closed);
+    this.#parked.onDisconnected(closed, this.#takes);
     this.onClientMessages(messages.filter((message) => !isDisconnect(message)));
-    this.#takes.onDisconnected(closed);
-    this.#parkedReads.onDisconnected(closed);
+    this.#parked.onDisconnected(closed);
   }
 
   /** Replies `BUSY` to the requests of messages for which the intake queue has no room. */
   rejectClientMessages(messages: readonly ClientMessage[]): void {
     for (const message of messages) this.#admission.reject(message);
-    this.#takes.onDisconnected(messages.filter(isDisconnect).map(({ client }) => client));
+    const closed = messages.filter(isDisconnect).map(({ client }) => client);
+    this.#parked.onDisconnected(closed, this.#takes);
   }
 
   /** Handles messages from other nodes' request handlers, and ignores all other peer messages. */
@@ -220,8 +223,7 @@ export class RequestHandler {
     this.#status = status;
     if (applyBatch?.install) {
       this.#readQueue.pause(applyBatch.install.index);
-      this.#takes.onInstall();
-      this.#parkedReads.onInstall();
+      this.#parked.onInstall();
       failWritesInSnapshot(this.#context, applyBatch.install.index);
     }
     this.#admin.onOutput(output);
@@ -249,10 +251,7 @@ export class RequestHandler {
       this.#admin.failSubmitted(LEADERSHIP_LOST);
     }
     if (previous?.leader === leader) return;
-    if (leader === null) {
-      this.#takes.onLeaderLost();
-      this.#parkedReads.onLeaderLost();
-    }
+    if (leader === null) this.#parked.onLeaderLost();
     if (previous?.leader) shortenForwardDeadlines(this.#context, previous.leader);
     this.#reads.failRequests((target) => target !== leader);
   }
@@ -306,11 +305,10 @@ export class RequestHandler {
     forward(this.#context, this.#readQueue.removeDelayed(maxWaitMs));
   }
 
-  /** Stops accepting requests. A leader also starts a leadership transfer. */
+  /** Stops accepting requests, and rejects the parked ones. A leader also starts a leadership transfer. */
   close(): void {
     this.#admission.isClosing = true;
-    this.#takes.close();
-    this.#parkedReads.close();
+    this.#parked.close();
     if (this.#status?.role === 'leader') this.#admin.transferForShutdown();
   }
 
@@ -318,8 +316,7 @@ export class RequestHandler {
   stop(): void {
     this.#admission.stop();
     this.#consistencyCheck.stop();
-    this.#takes.stop();
-    this.#parkedReads.stop();
+    this.#parked.stop();
     this.#sends.stop();
     this.#planner.stop();
   }

@@ -18,7 +18,7 @@ import { CHECK_MS, RETRY_MS } from '../../storage/space/intervals.ts';
 import type { StorageUsage } from '../../storage/space/managed-storage.ts';
 import { isNoSpaceError } from '../../storage/space/volume.ts';
 import { Timer } from '../common/timer.ts';
-import type { ServiceContext } from '../context.ts';
+import { OWN_TRANSFER_ID, type ServiceContext } from '../context.ts';
 import {
   AMPLE_BYTES,
   type Budget,
@@ -30,7 +30,6 @@ import {
 } from '../disk/budget.ts';
 import type { DiskUsage } from '../disk/node-space.ts';
 import type { PeerTable, ReceivedReport } from '../peers/peer-table.ts';
-import { OWN_TRANSFER_ID } from '../requests/pending.ts';
 import type { StatusChange } from '../turns/status-change.ts';
 import type { SpaceLimits } from './disk-check.ts';
 import { SpaceGuard } from './guard.ts';

@@ -94,7 +94,7 @@ export const JOB_DELIVERY = {
     {
       ParkedTakes: (ParkedTakes) =>
         class extends ParkedTakes {
-          override onDisconnected(): void {}
+          override cancel(): void {}
         },
     },
   ),

@@ -55,14 +55,14 @@ const parkedModule = () => import('../../../../lib/server/parked/result-waits.ts
 /** Bugs in the wait for a result. */
 export const RESULT_WAITS = {
   'result-never-wakes-its-caller': replace(parkedModule, {
-    ParkedResults: (ParkedResults) =>
-      class extends ParkedResults {
+    ResultWaits: (ResultWaits) =>
+      class extends ResultWaits {
         override onApplied(): void {}
       },
   }),
   'callers-poll-for-results': replace(parkedModule, {
-    ParkedResults: (ParkedResults) =>
-      class extends ParkedResults {
+    ResultWaits: (ResultWaits) =>
+      class extends ResultWaits {
         override intercept<Reply>(_pending: unknown, reply: Reply): Reply {
           return reply;
         }

@@ -44,6 +44,33 @@ const CLIENT_LAYERS = [
   'client.ts',
 ];
 
+/** The layers of lib/server, lowest first. Every file belongs to one of them. */
+const SERVER_LAYERS = [
+  'common/',
+  'turns/',
+  'disk/',
+  'access/',
+  'observability/',
+  'context.ts',
+  'compat/',
+  'peers/',
+  'snapshots/',
+  'health/',
+  'space/',
+  'channels/',
+  'requests/',
+  'admission/',
+  'reads/',
+  'parked/',
+  'queues/',
+  'events/',
+  'service/',
+  'http/',
+  'worker/',
+  'startup/',
+  'embed/',
+];
+
 /** The folders that each folder may import from, besides itself. */
 const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   ...Object.fromEntries(LAYERS.map((folder, index) => [folder, LAYERS.slice(0, index)])),
@@ -139,21 +166,25 @@ test('each folder imports only from lower layers', (t) => {
   );
 });
 
-function findClientLayer(path: string): number {
-  return CLIENT_LAYERS.findIndex((layer) => path.startsWith(`lib/client/${layer}`));
-}
+for (const [part, layers] of [
+  ['client', CLIENT_LAYERS],
+  ['server', SERVER_LAYERS],
+] as const) {
+  const findLayer = (path: string): number =>
+    layers.findIndex((layer) => path.startsWith(`lib/${part}/${layer}`));
 
-test('each file of the client is in a layer, and imports from no higher one', (t) => {
-  assertNoViolations(t, ({ path, folder, imports }) => {
-    if (folder !== 'lib/client') return [];
-    const layer = findClientLayer(path);
-    if (layer === -1) return ['move the file into one of the layers of the client'];
-    return imports
-      .map((target) => posix.join(posix.dirname(path), target))
-      .filter((target) => findClientLayer(target) > layer)
-      .map((target) => `${CLIENT_LAYERS[layer]} may not import ${target}`);
+  test(`each file of the ${part} is in a layer, and imports from no higher one`, (t) => {
+    assertNoViolations(t, ({ path, folder, imports }) => {
+      if (folder !== `lib/${part}`) return [];
+      const layer = findLayer(path);
+      if (layer === -1) return [`move the file into one of the layers of the ${part}`];
+      return imports
+        .map((target) => posix.join(posix.dirname(path), target))
+        .filter((target) => findLayer(target) > layer)
+        .map((target) => `${layers[layer]} may not import ${target}`);
+    });
   });
-});
+}
 
 test('only the compat folders of the client know the cluster versions', (t) => {
   assertNoViolations(t, ({ path, folder, imports }) =>

@@ -11,6 +11,7 @@ import type { AuthMetrics } from '../transport/auth-metrics.ts';
 import type { RaftNetwork, ServiceNetwork } from '../transport/network.ts';
 import type { Logger } from '../util/logger.ts';
 import type { DashboardAuth } from './access/dashboard-auth.ts';
+import type { Clock } from './common/clock.ts';
 import type { GuardedStateMachine } from './common/install-guard.ts';
 import type { ShutdownSource } from './common/shutdown-signal.ts';
 import type { NodeSpace } from './disk/node-space.ts';
@@ -154,21 +155,6 @@ export type NodeLimits = Omit<Config['client'], 'sessions' | 'leases'> & {
   readonly recordBytes: number;
   /** The time after which a batch of entries ends early, so that heartbeats are not delayed. */
   readonly applyMs?: Millis;
-};
-
-export type Clock = {
-  readonly now: () => Millis;
-  /** Returns milliseconds since the epoch. It can jump, so timeouts and leases must use `now`. */
-  readonly wall: () => number;
-  /** Runs `task` in a later event loop iteration, like `setImmediate`. */
-  readonly defer: (task: () => void) => void;
-  /**
-   * Runs `task` before the process waits for I/O, like `process.nextTick`. A socket reader that calls
-   * this first receives the messages that have already arrived.
-   */
-  readonly next: (task: () => void) => void;
-  /** Runs `task` once after `ms`, and returns a function that cancels it. */
-  readonly after: (ms: Millis, task: () => void) => () => void;
 };
 
 /** What a joining node has learned from the replies to its requests. */

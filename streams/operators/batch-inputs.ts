@@ -1,8 +1,8 @@
 import { Observable, type OperatorFunction } from 'rxjs';
 import type { Input, Turn } from '../../lib/raft/input.ts';
 import type { Millis } from '../../lib/raft/types.ts';
+import type { Clock } from '../../lib/server/common/clock.ts';
 import { Timer } from '../../lib/server/common/timer.ts';
-import type { Clock } from '../../lib/server/context.ts';
 
 /**
  * Groups inputs into turns. A turn starts before the process waits for I/O again, so it holds the

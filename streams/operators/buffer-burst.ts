@@ -1,5 +1,5 @@
 import { Observable, type OperatorFunction } from 'rxjs';
-import type { Clock } from '../../lib/server/context.ts';
+import type { Clock } from '../../lib/server/common/clock.ts';
 
 /**
  * Groups the messages that are already waiting in a socket, and emits them before the process waits

@@ -1,5 +1,5 @@
 import { Observable } from 'rxjs';
-import type { Clock } from '../../lib/server/context.ts';
+import type { Clock } from '../../lib/server/common/clock.ts';
 
 /** A burst from one socket ends once it reaches this many messages or this many bytes. */
 const BURST_MESSAGES_MAX = 256;

@@ -1,6 +1,6 @@
 import { Observable, type OperatorFunction } from 'rxjs';
 import { type Intake, IntakeQueue } from '../../lib/server/admission/intake-queue.ts';
-import type { Clock } from '../../lib/server/context.ts';
+import type { Clock } from '../../lib/server/common/clock.ts';
 import type { ClientMessage } from '../../lib/transport/network.ts';
 
 /** Passes client messages through an `IntakeQueue`, and emits one burst per event loop iteration. */

@@ -7,7 +7,7 @@ import { type GuardedStateMachine, guardInstalls } from '../../lib/server/common
 import type { NodeContext, RaftContext } from '../../lib/server/context.ts';
 import { scanQueues } from '../../lib/server/observability/queue-scan.ts';
 import { shareScans } from '../../lib/server/observability/shared-scans.ts';
-import { withNameCheck } from '../../lib/server/requests/reserved-operations.ts';
+import { checkOperationNames } from '../../lib/server/requests/reserved-operations.ts';
 import type { NodeSetup } from '../../lib/server/startup/boot.ts';
 import { computeLimits } from '../../lib/server/startup/limits.ts';
 import {
@@ -60,8 +60,10 @@ function createAsyncRuntime(setup: NodeSetup): Runtime {
   return {
     openStateMachine: async (logLast) => {
       const imported = custom instanceof URL ? await importStateMachine(custom.href) : custom;
-      const open = imported ? withNameCheck(imported) : createDatabaseOpener(config);
-      stateMachine = guardInstalls(await open(directory.dbPath, logLast, logger));
+      const open = imported ?? createDatabaseOpener(config);
+      const opened = await open(directory.dbPath, logLast, logger);
+      if (imported) await checkOperationNames(opened, logLast, logger);
+      stateMachine = guardInstalls(opened);
       return stateMachine;
     },
     open: async (common, cleanup) => {

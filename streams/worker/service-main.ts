@@ -9,7 +9,7 @@ import { realClock } from '../../lib/server/common/clock.ts';
 import { guardInstalls } from '../../lib/server/common/install-guard.ts';
 import { createNodeSpace } from '../../lib/server/disk/node-space.ts';
 import { ServiceMetrics } from '../../lib/server/observability/metrics/requests.ts';
-import { withNameCheck } from '../../lib/server/requests/reserved-operations.ts';
+import { checkOperationNames } from '../../lib/server/requests/reserved-operations.ts';
 import { computeLimits, computeSpaceSettings } from '../../lib/server/startup/limits.ts';
 import {
   createDatabaseOpener,
@@ -37,9 +37,10 @@ const service = new ServiceHost(port, realClock, () => void close(), {
   open: async () => {
     const { config, dbPath, logLast, stateMachineUrl } = workerOptions;
     const openStateMachine = stateMachineUrl
-      ? withNameCheck(await importStateMachine(stateMachineUrl))
+      ? await importStateMachine(stateMachineUrl)
       : createDatabaseOpener(config);
     const stateMachine = await openStateMachine(dbPath, logLast, service.logger);
+    if (stateMachineUrl) await checkOperationNames(stateMachine, logLast, service.logger);
     return service.attach(cleanup.add(guardInstalls(stateMachine)));
   },
   serve,

@@ -1,4 +1,4 @@
-import type { Clock } from '../../lib/server/context.ts';
+import type { Clock } from '../../lib/server/common/clock.ts';
 
 /** A clock and event loop that advance only when the test says so. */
 export type ManualClock = Clock & {

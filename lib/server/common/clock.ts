@@ -1,3 +1,4 @@
+import type { Millis } from '../../raft/types.ts';
 import {
   clearTimeout,
   monotonicNow,
@@ -6,7 +7,22 @@ import {
   setTimeout,
   wallNow,
 } from '../../util/real-timers.ts';
-import type { Clock } from '../context.ts';
+
+/** The time and the event loop. The simulator and the tests replace them. */
+export type Clock = {
+  readonly now: () => Millis;
+  /** Returns milliseconds since the epoch. It can jump, so timeouts and leases must use `now`. */
+  readonly wall: () => number;
+  /** Runs `task` in a later event loop iteration, like `setImmediate`. */
+  readonly defer: (task: () => void) => void;
+  /**
+   * Runs `task` before the process waits for I/O, like `process.nextTick`. A socket reader that calls
+   * this first receives the messages that have already arrived.
+   */
+  readonly next: (task: () => void) => void;
+  /** Runs `task` once after `ms`, and returns a function that cancels it. */
+  readonly after: (ms: Millis, task: () => void) => () => void;
+};
 
 /** The clock and event loop of this process. */
 export const realClock: Clock = {

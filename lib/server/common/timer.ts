@@ -1,5 +1,5 @@
 import type { Millis } from '../../raft/types.ts';
-import type { Clock } from '../context.ts';
+import type { Clock } from './clock.ts';
 
 /** A restartable one-shot timer on an injected clock. At most one timeout is pending at a time. */
 export class Timer {

@@ -1,5 +1,5 @@
 import { RANGE_KEYS_MAX } from '../../kv/keys/range-page.ts';
-import type { Clock } from '../context.ts';
+import type { Clock } from '../common/clock.ts';
 
 /** The number of events per event loop iteration. It equals the largest batch of applied puts. */
 const STEP_EVENTS = 1024;

@@ -1,5 +1,5 @@
 import type { Millis, NodeId } from '../../raft/types.ts';
-import type { Clock } from '../context.ts';
+import type { Clock } from '../common/clock.ts';
 import type { PeerTable } from '../peers/peer-table.ts';
 
 const REPEAT_MS = 1000;

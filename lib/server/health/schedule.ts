@@ -1,5 +1,5 @@
+import type { Clock } from '../common/clock.ts';
 import { Timer } from '../common/timer.ts';
-import type { Clock } from '../context.ts';
 import type { IdleDetector } from '../turns/idle-detector.ts';
 import type { HealthMonitor } from './monitor.ts';
 

@@ -1,6 +1,7 @@
 import type { Millis } from '../../raft/types.ts';
 import { labelBy, type MetricValues } from '../../util/metrics.ts';
-import type { Clock, RaftContext } from '../context.ts';
+import type { Clock } from '../common/clock.ts';
+import type { RaftContext } from '../context.ts';
 import { formatSeconds, READINESS_CHECKS } from '../health/condition.ts';
 import type { HealthCheck } from './routes.ts';
 

@@ -1,4 +1,4 @@
-import type { Clock } from '../context.ts';
+import type { Clock } from '../common/clock.ts';
 import type { QueueOverview, QueueReader } from './queue-scan.ts';
 
 /** A scrape must succeed even if the thread that has the database is blocked. */

@@ -1,6 +1,6 @@
 import type { Hello, VersionInfo } from '../../protocol/peer/handshake.ts';
 import type { NodeId } from '../../raft/types.ts';
-import type { Clock } from '../context.ts';
+import type { Clock } from '../common/clock.ts';
 import type { AddressBook } from './address-book.ts';
 import { DuplicateDetector } from './duplicate-detector.ts';
 

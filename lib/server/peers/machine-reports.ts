@@ -1,5 +1,5 @@
 import type { Deployment, MachinePeers } from '../../storage/state-machine-hooks.ts';
-import type { Clock } from '../context.ts';
+import type { Clock } from '../common/clock.ts';
 import type { PeerTable, ReceivedReport } from './peer-table.ts';
 
 /** Returns an embedded machine's view of the table of peers. */

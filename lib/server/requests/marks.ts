@@ -1,7 +1,7 @@
 import type { Reply, Request } from '../../protocol/client/request.ts';
 import type { Raw } from '../../protocol/msgpack/raw.ts';
 import type { ClientRoute } from '../../transport/network.ts';
-import type { Clock } from '../context.ts';
+import type { Clock } from '../common/clock.ts';
 
 /** A client sends about one mark a second, and asks for it within a few seconds. */
 export const MARKS_KEPT = 16_384;

@@ -3,7 +3,7 @@ import { type ErrorReply, errorReply, type Request } from '../../protocol/client
 import { quote } from '../../protocol/quote.ts';
 import type { StateMachine } from '../../storage/state-machine.ts';
 import { ConfigError } from '../../util/errors.ts';
-import type { OpenStateMachine } from '../startup/open-state-machine.ts';
+import type { Logger } from '../../util/logger.ts';
 
 /** The operations that a node handles itself, even if a custom state machine defines them. */
 const RESERVED: ReadonlySet<string> = new Set(
@@ -15,23 +15,23 @@ const RESERVED: ReadonlySet<string> = new Set(
 const POLL_ARGUMENTS: readonly string[] = ['mark', 'findMark', 'withOffer'];
 
 /**
- * Wraps a function that opens a custom state machine, to report operations with reserved names.
+ * Reports the operations of a custom state machine that have reserved names, once it has been opened.
  * A node that already has a log only warns, so that an upgrade does not take it down.
+ *
+ * @throws {ConfigError} after closing the state machine, if the log is empty.
  */
-export function withNameCheck(open: OpenStateMachine): OpenStateMachine {
-  return async (path, logLast, logger) => {
-    const stateMachine = await open(path, logLast, logger);
-    // A state machine that accepts any name does not define these in particular.
-    if (isRouted(stateMachine, 'no.such.operation')) return stateMachine;
-    const ops = [...RESERVED].filter((op) => isRouted(stateMachine, op));
-    if (ops.length === 0) return stateMachine;
-    if (logLast > 0) {
-      logger.warn('operation.reserved', { ops });
-      return stateMachine;
-    }
-    await stateMachine.close();
-    throw new ConfigError(ops.map((op) => `the state machine defines ${op}, ${ADVICE}`));
-  };
+export async function checkOperationNames(
+  stateMachine: StateMachine,
+  logLast: number,
+  logger: Logger,
+): Promise<void> {
+  // A state machine that accepts any name does not define these in particular.
+  if (isRouted(stateMachine, 'no.such.operation')) return;
+  const ops = [...RESERVED].filter((op) => isRouted(stateMachine, op));
+  if (ops.length === 0) return;
+  if (logLast > 0) return logger.warn('operation.reserved', { ops });
+  await stateMachine.close();
+  throw new ConfigError(ops.map((op) => `the state machine defines ${op}, ${ADVICE}`));
 }
 
 /** Rejects a request for a reserved operation whose arguments are meant for the state machine. */

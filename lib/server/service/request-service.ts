@@ -1,7 +1,7 @@
 import type { Millis } from '../../raft/types.ts';
 import type { Intake } from '../admission/intake-queue.ts';
+import type { Clock } from '../common/clock.ts';
 import { Timer } from '../common/timer.ts';
-import type { Clock } from '../context.ts';
 import type { RequestHandler } from './request-handler.ts';
 
 /** The interval at which request deadlines are checked. */

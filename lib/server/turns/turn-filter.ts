@@ -3,7 +3,7 @@ import { isRepeatedHeartbeat, maxDelayMs } from '../../raft/input-priority.ts';
 import type { Output } from '../../raft/output.ts';
 import type { RaftState } from '../../raft/state/state.ts';
 import type { Millis } from '../../raft/types.ts';
-import type { Clock } from '../context.ts';
+import type { Clock } from '../common/clock.ts';
 
 /**
  * Decides which inputs need a Raft turn, based on the output of the latest turn. Until the first

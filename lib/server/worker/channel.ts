@@ -1,4 +1,4 @@
-import type { Clock } from '../context.ts';
+import type { Clock } from '../common/clock.ts';
 
 /**
  * Bytes with their own `ArrayBuffer`, which is transferred to the other thread without a copy.

@@ -1,5 +1,5 @@
 import type { Millis, NodeId } from '../../raft/types.ts';
-import type { Clock } from '../../server/context.ts';
+import type { Clock } from '../../server/common/clock.ts';
 import type { SimContext } from '../context.ts';
 import type { EventQueue } from '../event-queue.ts';
 import { derivePrng, type Prng } from '../prng.ts';

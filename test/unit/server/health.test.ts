@@ -1,7 +1,7 @@
 import test from 'ava';
 import type { RaftState } from '../../../lib/raft/state/state.ts';
 import type { RaftStatus } from '../../../lib/raft/state/status.ts';
-import type { Clock } from '../../../lib/server/context.ts';
+import type { Clock } from '../../../lib/server/common/clock.ts';
 import { SpaceGauges } from '../../../lib/server/disk/gauges.ts';
 import { HealthMonitor } from '../../../lib/server/health/monitor.ts';
 import { NodeHealth } from '../../../lib/server/http/readiness.ts';

@@ -10,8 +10,8 @@ import type { Output } from '../../../lib/raft/output.ts';
 import { classifyRequest } from '../../../lib/server/admission/validate.ts';
 import { toSendableReply } from '../../../lib/server/requests/check-reply.ts';
 import {
+  checkOperationNames,
   checkReservedName,
-  withNameCheck,
 } from '../../../lib/server/requests/reserved-operations.ts';
 import type { ApplyContext } from '../../../lib/server/service/applier.ts';
 import type { ApplyBudget, StateMachine } from '../../../lib/storage/state-machine.ts';
@@ -66,10 +66,12 @@ test('an operation is unknown if route returns a member of Object.prototype for 
 
 test('a reserved operation name fails a new node and is logged by an existing one', async (t) => {
   const { lines, logger } = recordingLogger();
-  const open = withNameCheck(async () => machineWith({ transfer: 'write', page: 'read' }));
-  await t.throwsAsync(open('', 0, logger), { message: /defines transfer, .* another name/ });
-  await open('', 1, logger);
-  await withNameCheck(async () => machineWith({}, { route: () => 'write' }))('', 0, logger);
+  const machine = machineWith({ transfer: 'write', page: 'read' });
+  await t.throwsAsync(checkOperationNames(machine, 0, logger), {
+    message: /defines transfer, .* another name/,
+  });
+  await checkOperationNames(machine, 1, logger);
+  await checkOperationNames(machineWith({}, { route: () => 'write' }), 0, logger);
   t.deepEqual(lines, [{ event: 'operation.reserved', ops: ['transfer'] }]);
 });
 

@@ -2,12 +2,12 @@ import { readdir, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import type { DataDirectory } from '../../../storage/data-dir/data-directory.ts';
+import type { Endpoints } from '../../../storage/data-dir/identity.ts';
 import { findBlockBytes } from '../../../storage/space/block-size.ts';
 import { countConnections } from '../../../transport/bind-retry.ts';
 import { countFiles, readFileLimit } from '../../../transport/connection-gate.ts';
 import { parseEndpoint } from '../../../util/endpoint.ts';
 import { labelBy, type MetricValues } from '../../../util/metrics.ts';
-import type { Endpoints } from '../../context.ts';
 
 /**
  * Collects process metrics under their standard Prometheus names. The default collectors of

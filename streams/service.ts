@@ -15,10 +15,13 @@ import type { PeerMessage } from '../lib/protocol/peer/envelope.ts';
 import type { Input } from '../lib/raft/input.ts';
 import type { ChannelSend } from '../lib/server/channels/messages.ts';
 import type { ServiceContext } from '../lib/server/context.ts';
-import { answerMachineRequest, createMachinePeers } from '../lib/server/peers/machine-reports.ts';
-import { PeerTable, type ReceivedReport } from '../lib/server/peers/peer-table.ts';
-import { ClockWarning } from '../lib/server/queues/clock-warning.ts';
-import { requestClockEntry } from '../lib/server/queues/wall-clock-reports.ts';
+import {
+  answerMachineRequest,
+  createMachinePeers,
+  PeerTable,
+  type ReceivedReport,
+} from '../lib/server/peers/peer-table.ts';
+import { ClockWarning, requestClockEntry } from '../lib/server/queues/wall-clock-reports.ts';
 import {
   Applier,
   type ApplyContext,

@@ -144,7 +144,7 @@ export const onHeartbeatReply: MessageHandler<'HeartbeatReply'> = (state, from, 
  * older copy of the data.
  *
  * The regression is reported only if it persists. When the original process and a copy both reply,
- * the original soon shows the entries again, and lib/server/peers/duplicate-detector.ts handles the
+ * the original soon shows the entries again, and lib/server/peers/duplicate-check.ts handles the
  * copy.
  */
 function checkLogRegression(

@@ -23,7 +23,7 @@ import { RecentEvents } from '../../lib/server/observability/recent-events.ts';
 import { Reporter } from '../../lib/server/observability/reporter.ts';
 import { withMachineCheck } from '../../lib/server/peers/machine-identity.ts';
 import { isBackup } from '../../lib/server/peers/origin-check.ts';
-import { takeFinalSnapshot } from '../../lib/server/snapshots/final-snapshot.ts';
+import { takeFinalSnapshot } from '../../lib/server/snapshots/snapshotter.ts';
 import {
   createInitialState,
   createSnapshotOptions,

@@ -10,6 +10,7 @@ import type { OutputSummary } from '../../lib/server/turns/output-summary.ts';
 import type { ChannelClock, ChannelPort } from '../../lib/server/worker/channel.ts';
 import {
   type ApplyProgress,
+  createStatusRestorer,
   deserializeOutput,
   deserializePeerMessage,
   type OpenedStateMachine,
@@ -20,7 +21,6 @@ import {
   withCopiedBytes,
 } from '../../lib/server/worker/messages.ts';
 import { RpcChannel, type RpcMessage, serializeError } from '../../lib/server/worker/rpc.ts';
-import { createStatusRestorer } from '../../lib/server/worker/status-identity.ts';
 import type { Applied, StateMachine } from '../../lib/storage/state-machine.ts';
 import { assert } from '../../lib/util/assert.ts';
 import { createLogger, type Logger } from '../../lib/util/logger.ts';

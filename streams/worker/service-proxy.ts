@@ -14,6 +14,7 @@ import {
 import type { ChannelClock, ChannelPort } from '../../lib/server/worker/channel.ts';
 import {
   type ApplyProgress,
+  createConfigurationsCounter,
   deserializeInput,
   type OpenedStateMachine,
   packEntries,
@@ -24,7 +25,6 @@ import {
   withCopiedBytes,
 } from '../../lib/server/worker/messages.ts';
 import { deserializeError, RpcChannel, type RpcMessage } from '../../lib/server/worker/rpc.ts';
-import { createConfigurationsCounter } from '../../lib/server/worker/status-identity.ts';
 import type {
   Applied,
   RecoverableStateMachine,

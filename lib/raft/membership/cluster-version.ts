@@ -114,7 +114,7 @@ export const FEATURES = {
   queueLimits: 9,
   /** Queues keep completed jobs with their results, and jobs report progress (see lib/kv/queues/completed/completion.ts). */
   jobHistory: 9,
-  /** The reply to a snapshot chunk has the follower's time (see lib/server/snapshots/reply-delay.ts). */
+  /** The reply to a snapshot chunk has the follower's time (see lib/server/snapshots/sender.ts). */
   snapshotReplyTime: 9,
   /** Nodes publish single keys and bundles of watches, and `changes` accepts `keys` and `prefixes`. */
   watchSelectors: 9,

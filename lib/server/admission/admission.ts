@@ -24,8 +24,8 @@ import type { Requester } from '../requests/reply-buffer.ts';
 import { checkReservedName } from '../requests/reserved-operations.ts';
 import type { RequestContext } from '../requests/responder.ts';
 import { AuditLog } from './audit-log.ts';
+import type { MessagePart, WholeMessage } from './intake-queue.ts';
 import { HistorySpace } from './job-history.ts';
-import type { MessagePart, WholeMessage } from './message-parts.ts';
 import { SessionOffers } from './session-offers.ts';
 import {
   type FramePart,

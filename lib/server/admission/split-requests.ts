@@ -14,8 +14,6 @@ import type { RequestContext } from '../requests/responder.ts';
 /** A fast-path batch, one request that is not parsed yet, or one that is already rejected. */
 export type FramePart = FastPathBatch | Uint8Array | InvalidRequest;
 
-type Context = Pick<RequestContext, 'limits' | 'exceptions'>;
-
 const TOO_MANY_REQUESTS: InvalidRequest = {
   id: null,
   refusal: errorReply(
@@ -26,7 +24,10 @@ const TOO_MANY_REQUESTS: InvalidRequest = {
 };
 
 /** Splits the frames of a client's message into their requests. */
-export function splitFrames(context: Context, frames: readonly Buffer[]): readonly FramePart[] {
+export function splitFrames(
+  context: RequestContext,
+  frames: readonly Buffer[],
+): readonly FramePart[] {
   if (frames.length === 1) return splitFrame(context, frames[0] as Buffer);
   const batched = batchAcrossFrames(context, frames);
   if (batched) return batched;
@@ -41,7 +42,7 @@ export function splitFrames(context: Context, frames: readonly Buffer[]): readon
  * than a single request. Returns null if they are too large for that, or any holds something else.
  */
 function batchAcrossFrames(
-  { limits }: Context,
+  { limits }: RequestContext,
   frames: readonly Buffer[],
 ): readonly FramePart[] | null {
   const bytes = totalLength(frames);
@@ -55,7 +56,7 @@ function batchAcrossFrames(
   }
 }
 
-function splitFrame(context: Context, frame: Buffer): readonly FramePart[] {
+function splitFrame(context: RequestContext, frame: Buffer): readonly FramePart[] {
   if (hasTooManyMaps(frame)) return [TOO_MANY_REQUESTS];
   try {
     return splitRequests(frame, context.limits.valueBytes);
@@ -67,7 +68,7 @@ function splitFrame(context: Context, frame: Buffer): readonly FramePart[] {
 
 /** Returns exactly one request for each forwarded item, in fast-path batches where possible. */
 export function splitForwarded(
-  context: Context,
+  context: RequestContext,
   items: readonly Uint8Array[],
 ): readonly FramePart[] {
   const joined = Buffer.concat(items);
@@ -79,7 +80,7 @@ export function splitForwarded(
   }
 }
 
-function parseAlone({ limits, exceptions }: Context, request: Uint8Array): FramePart {
+function parseAlone({ limits, exceptions }: RequestContext, request: Uint8Array): FramePart {
   try {
     // The state machine runs this parser again when it applies the entry, so a request that makes
     // the parser throw must not reach the log.

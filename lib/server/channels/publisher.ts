@@ -1,5 +1,11 @@
 import { parseBundleRequest } from '../../protocol/bundles.ts';
-import { channelTopic, PULSE_TOPIC, parseSyncTopic } from '../../protocol/channels.ts';
+import {
+  CHANNEL_TOPIC_PREFIX,
+  channelTopic,
+  PULSE_INTERVAL_MS,
+  PULSE_TOPIC,
+  parseSyncTopic,
+} from '../../protocol/channels.ts';
 import { pack } from '../../protocol/msgpack/encode.ts';
 import { listHeader, type MapWriter } from '../../protocol/msgpack/map-writer.ts';
 import {
@@ -8,17 +14,20 @@ import {
   presenceTopic,
 } from '../../protocol/presence.ts';
 import { RESTART_HOLD_MS } from '../../protocol/reconnect.ts';
-import type { LinkEvent } from '../../transport/network.ts';
+import type { RaftStatus } from '../../raft/state/status.ts';
+import type { LinkEvent, RaftNetwork } from '../../transport/network.ts';
+import { Timer } from '../common/timer.ts';
 import { Bundles } from './bundles.ts';
 import type { ChannelMessages, ChannelSend } from './messages.ts';
-import { EVENT_BYTES, PacedPort, startEvent } from './paced-port.ts';
-import { ChannelPositions } from './positions.ts';
-import { Pulse, type PulseContext } from './pulse.ts';
+import { EVENT_BYTES, PacedPort, type PortContext, startEvent } from './paced-port.ts';
 
 const DONE = Promise.resolve();
 const NO_VALUES = listHeader(0);
+/** Below this many channels, the positions of those without subscribers are simply kept. */
+const SWEEP_SIZE_MIN = 10_000;
 
-export type PublisherContext = PulseContext & {
+export type PublisherContext = PortContext & {
+  readonly getStatus: () => Pick<RaftStatus, 'term' | 'leader' | 'configurationIndex'>;
   readonly clusterId: () => number | null;
   readonly isRestart: boolean;
 };
@@ -43,7 +52,7 @@ export class ChannelPublisher {
   readonly #lines = new Map<string, Task[]>();
   readonly #peers = new Set<number>();
   readonly #port: PacedPort;
-  readonly #pulse: Pulse;
+  readonly #pulseTimer: Timer;
   readonly #bundles: Bundles;
 
   constructor(context: PublisherContext) {
@@ -52,7 +61,7 @@ export class ChannelPublisher {
     this.#positions = new ChannelPositions(network);
     this.#port = new PacedPort(context);
     this.#bundles = new Bundles(context, this.#port);
-    this.#pulse = new Pulse(context);
+    this.#pulseTimer = new Timer(clock, () => this.#pulse());
     this.#boot = Math.round(clock.wall());
     this.#holdUntil = isRestart ? clock.now() + RESTART_HOLD_MS : Number.NEGATIVE_INFINITY;
   }
@@ -68,7 +77,10 @@ export class ChannelPublisher {
 
   /** Answers the subscription of a sync topic, behind the channel's earlier messages. */
   sync(topic: string): void {
-    if (topic === PULSE_TOPIC) return this.#pulse.start();
+    if (topic === PULSE_TOPIC) {
+      if (!this.#pulseTimer.isPending) this.#pulseTimer.start(PULSE_INTERVAL_MS);
+      return;
+    }
     const request = parseBundleRequest(topic);
     if (request !== null) return this.#bundles.onRequest(request);
     const channel = parseSyncTopic(topic);
@@ -83,8 +95,19 @@ export class ChannelPublisher {
 
   stop(): void {
     this.#port.stop();
-    this.#pulse.stop();
+    this.#pulseTimer.stop();
     this.#bundles.stop();
+  }
+
+  /** Publishes `PULSE_TOPIC`, and repeats that for as long as it has a subscriber. */
+  #pulse(): void {
+    const { network, nextHeader, getStatus } = this.#context;
+    if (network.listSubscriptions(PULSE_TOPIC).length === 0) return;
+    const { term, leader, configurationIndex } = getStatus();
+    const event = startEvent(nextHeader(), 0).number('term', term).number('leader', leader);
+    event.number('membersIndex', configurationIndex).number('drops', network.countDrops());
+    network.publish(PULSE_TOPIC, event.finish());
+    this.#pulseTimer.start(PULSE_INTERVAL_MS);
   }
 
   #add(tasks: readonly Task[]): void {
@@ -175,5 +198,45 @@ export class ChannelPublisher {
     event.number('after', this.#positions.after(topic, seq));
     if (field === 'values' && list !== NO_VALUES) this.#positions.advance(topic, seq);
     return event.encoded(field, list);
+  }
+}
+
+/** Remembers the `seq` of the last message of each subscribed channel, by topic. */
+export class ChannelPositions {
+  readonly #network: Pick<RaftNetwork, 'listSubscriptions'>;
+  #positions = new Map<string, number>();
+  #sweepSize = SWEEP_SIZE_MIN;
+
+  constructor(network: Pick<RaftNetwork, 'listSubscriptions'>) {
+    this.#network = network;
+  }
+
+  /** Returns the `after` of the event `seq`. For an unknown channel, that claims nothing. */
+  after(topic: string, seq: number): number {
+    const known = this.#positions.get(topic);
+    if (known !== undefined) return known;
+    if (this.#positions.size >= this.#sweepSize) this.#sweep();
+    this.#positions.set(topic, seq - 1);
+    return seq - 1;
+  }
+
+  /** Records a message. Call `after` first. */
+  advance(topic: string, seq: number): void {
+    this.#positions.set(topic, seq);
+  }
+
+  forget(topic: string): void {
+    this.#positions.delete(topic);
+  }
+
+  /** Keeps only exact subscriptions, because a subscriber of all channels matches any number. */
+  #sweep(): void {
+    const kept = new Map<string, number>();
+    for (const topic of this.#network.listSubscriptions(CHANNEL_TOPIC_PREFIX)) {
+      const position = this.#positions.get(topic);
+      if (position !== undefined) kept.set(topic, position);
+    }
+    this.#positions = kept;
+    this.#sweepSize = Math.max(SWEEP_SIZE_MIN, 2 * kept.size);
   }
 }

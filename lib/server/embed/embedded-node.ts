@@ -2,12 +2,13 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client } from '../../client/client.ts';
 import { finishJobsOf } from '../../client/common/closure.ts';
 import { clientErrorReply, RaftmqError } from '../../client/common/error.ts';
+import { hasPolicy } from '../../client/common/error-policy.ts';
+import type { Revocations } from '../../client/common/revocations.ts';
 import { describeException } from '../../util/describe-exception.ts';
 import { describeValue } from '../../util/describe-value.ts';
-import { removeSelf } from './leave.ts';
+import type { NodeControl } from './node-control.ts';
 import type { EmbeddedOptions } from './options.ts';
 import type { NodeConnection } from './own-client.ts';
-import { finishRevocations } from './release.ts';
 
 /** A node that belongs to this application. Stop it, or declare it with `await using`. */
 export type EmbeddedNode = {
@@ -42,9 +43,15 @@ export type EmbeddedNode = {
 
 /** Stopping waits this long for the replies to the pending calls of the node's client. */
 const STOP_WAIT_MS = 1000;
-const SYNC_RETRY_MS = 50;
 const SYNC_WARN_AFTER_MS = 4000;
 const SYNC_WARN_EVERY_MS = 30_000;
+const LEAVE_TIMEOUT_MS = 10_000;
+const RETRY_MS = 50;
+/** The time for a shared node to come back, when its processes stop one after another. */
+const TAKEOVER_WAIT_MS = 10_000;
+/** The time for the caller's own node to find a leader. Its peers may all have stopped. */
+const LEADER_WAIT_MS = 3000;
+const REVOKE_ATTEMPT_MS = 1000;
 
 export type Hooks = {
   /** Called when the node begins to stop, or has stopped by itself. */
@@ -142,6 +149,35 @@ async function catchUp(client: Client, { logger, shared }: EmbeddedOptions): Pro
         warnAfterMs = ms + SYNC_WARN_EVERY_MS;
       }
     }
-    await sleep(SYNC_RETRY_MS);
+    await sleep(RETRY_MS);
+  }
+}
+
+/** Removes the node `id` from its cluster, through a client of that node. */
+async function removeSelf(id: number, node: NodeControl, client: Client): Promise<void> {
+  const deadline = performance.now() + LEAVE_TIMEOUT_MS;
+  for (;;) {
+    try {
+      await client.removeMember(id);
+      return;
+    } catch (error) {
+      // A removed node stops by itself, sometimes before it can relay the reply.
+      if (!node.isMember()) return;
+      if (!hasPolicy(error, 'delaysLeave') || performance.now() > deadline) throw error;
+    }
+    await sleep(RETRY_MS);
+  }
+}
+
+/** Keeps revoking the leases of a stopping caller, for as long as that can be expected to succeed. */
+async function finishRevocations(
+  revocations: Revocations,
+  node: NodeControl,
+  isClosed: () => boolean,
+): Promise<void> {
+  let deadline = performance.now() + TAKEOVER_WAIT_MS;
+  while (revocations.size > 0 && !isClosed() && performance.now() < deadline) {
+    if (!node.runsElsewhere?.()) deadline = Math.min(deadline, performance.now() + LEADER_WAIT_MS);
+    await Promise.all([revocations.resend(REVOKE_ATTEMPT_MS), sleep(RETRY_MS)]);
   }
 }

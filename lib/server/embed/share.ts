@@ -11,8 +11,8 @@ import {
 import { lockHolder, releaseLock, tryAcquireLock } from '../../storage/data-dir/lock.ts';
 import { readStoredNode } from '../../storage/data-dir/nodes.ts';
 import { findOtherOwner } from '../../storage/data-dir/owner.ts';
+import { clearTimeout, setTimeout } from '../../util/real-timers.ts';
 import { FileFlag } from './file-flag.ts';
-import { LockPoll } from './lock-poll.ts';
 import type { NodeControl, OwnNode, RunNode } from './node-control.ts';
 import type { EmbeddedOptions } from './options.ts';
 import { announceCredentials, readOptions, readPublishedOptions } from './options-file.ts';
@@ -23,6 +23,9 @@ import { watchHolder } from './watch-holder.ts';
 const HANDOVER_POLL_MS = 250;
 /** A caller that has not done its part of a handover after this many polls is blocked or paused. */
 const HANDOVER_POLLS_MAX = 50;
+const LOCK_POLL_MS = 100;
+/** The end of the holder normally closes the connection, so these polls are only a safeguard. */
+const IDLE_LOCK_POLL_MS = 1000;
 
 type Started = { readonly own: OwnNode; readonly options: ResolvedOptions };
 
@@ -297,5 +300,44 @@ class SharedNode implements NodeControl {
     if (lacksKeys && !this.#lacksKeys)
       logger.warn('shared.keys', { path: this.#path, hasKeys: false });
     this.#lacksKeys = lacksKeys;
+  }
+}
+
+/**
+ * Paces a caller that waits for the lock of a shared node. Waking up is most of what an idle
+ * process costs, so the caller polls rarely while its client can use the node.
+ */
+export class LockPoll {
+  #isServed = false;
+  /** Whether `wake` was called between two waits. */
+  #isDue = false;
+  #endWait: (() => void) | null = null;
+
+  /** Records whether the caller's client can use the node. */
+  update(isServed: boolean): void {
+    if (this.#isServed && !isServed) this.wake();
+    this.#isServed = isServed;
+  }
+
+  /** Ends the current wait, or else the next one. */
+  wake(): void {
+    if (this.#endWait === null) this.#isDue = true;
+    else this.#endWait();
+  }
+
+  /** @param isSettled whether the caller has reached the node, and is not asking for a handover. */
+  async wait(isSettled: boolean): Promise<void> {
+    if (!this.#isDue) {
+      const ms = isSettled && this.#isServed ? IDLE_LOCK_POLL_MS : LOCK_POLL_MS;
+      await new Promise<void>((resolve) => {
+        const timer = setTimeout(resolve, ms);
+        this.#endWait = (): void => {
+          clearTimeout(timer);
+          resolve();
+        };
+      });
+    }
+    this.#isDue = false;
+    this.#endWait = null;
   }
 }

@@ -1,5 +1,12 @@
 import { existsSync, realpathSync } from 'node:fs';
 import { dirname, join, resolve, sep } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import {
+  createLockedError,
+  isLockedHere,
+  lockHolder,
+  tryAcquireLock,
+} from '../../storage/data-dir/lock.ts';
 import { listChildren } from '../../storage/data-dir/misplaced.ts';
 import { hideFromGit, prepareDirectory } from '../../storage/data-dir/prepare.ts';
 import { checkNotBesideData } from '../startup/beside-data.ts';
@@ -9,10 +16,15 @@ import type { EmbeddedOptions } from './options.ts';
 import { recordOptions } from './options-file.ts';
 import { connectWhenRunning, type NodeConnection } from './own-client.ts';
 import { shareNode } from './share.ts';
-import { waitForLock } from './wait-for-lock.ts';
 
 /** A build or an installation deletes these directories with everything in them. */
 const BUILD_DIRECTORIES = ['.next', 'node_modules'];
+/** The time for the previous process of a reloaded application to finish its graceful shutdown. */
+const LOCK_TIMEOUT_MS = 10_000;
+/** A node of the same application is either stopping already, or will never be stopped. */
+const OWN_LOCK_TIMEOUT_MS = 2000;
+const LOCK_WARN_AFTER_MS = 1000;
+const LOCK_POLL_MS = 20;
 
 /**
  * The steps by which `startNode` and `replicate` start a node, once `resolveOptions` has checked the
@@ -64,4 +76,34 @@ async function createDirectory(path: string): Promise<void> {
   const wasEmpty = listChildren(data).length === 0;
   await prepareDirectory(path);
   if (wasEmpty) hideFromGit(data);
+}
+
+/**
+ * Locks a data directory. It waits for a while, because a reload often overlaps the previous process.
+ *
+ * @throws {StorageError} LOCKED after the timeout.
+ */
+async function waitForLock(
+  path: string,
+  { logger, signal, shared }: EmbeddedOptions,
+): Promise<number> {
+  const startedAt = performance.now();
+  let hasWarned = false;
+  for (;;) {
+    signal?.throwIfAborted();
+    const lock = tryAcquireLock(path);
+    if (lock !== null) return lock;
+    const isOwn = isLockedHere(path);
+    const waitedMs = performance.now() - startedAt;
+    if (waitedMs >= (isOwn ? OWN_LOCK_TIMEOUT_MS : LOCK_TIMEOUT_MS)) {
+      const option = shared === undefined ? '' : 'pass shared: true to startNode, or ';
+      throw createLockedError(path, `. To use the running node, ${option}call connect({ data })`);
+    }
+    if (waitedMs >= LOCK_WARN_AFTER_MS && !isOwn && !hasWarned) {
+      const holder = lockHolder(path);
+      logger.warn('start.waiting', { why: 'lock', path, holder, timeoutMs: LOCK_TIMEOUT_MS });
+      hasWarned = true;
+    }
+    await sleep(LOCK_POLL_MS);
+  }
 }

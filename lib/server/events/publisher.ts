@@ -1,3 +1,4 @@
+import { RANGE_KEYS_MAX } from '../../kv/keys/range-page.ts';
 import { partitionBySize } from '../../protocol/client/multi-request.ts';
 import {
   BATCH_TOPIC_PREFIX,
@@ -21,12 +22,12 @@ import type { Output } from '../../raft/output.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Applied, Change } from '../../storage/state-machine.ts';
 import type { LinkEvent } from '../../transport/network.ts';
+import type { Clock } from '../common/clock.ts';
 import type { RaftContext } from '../context.ts';
 import { type SnapshotEvent, snapshotPeerFields } from '../observability/snapshot-events.ts';
 import { buildMembersReply } from '../requests/local-queries.ts';
 import type { StatusChange } from '../turns/status-change.ts';
 import type { TurnFilter } from '../turns/turn-filter.ts';
-import { EventPacer } from './event-pacer.ts';
 import { ProgressPublisher } from './progress-publisher.ts';
 import type { Batch } from './watch-progress.ts';
 
@@ -38,6 +39,8 @@ const ANNOUNCE_START_TIMEOUT_MS = 5000;
 const BATCH_BYTES_MAX = 64 << 10;
 /** The size of the additional copies that bundles get of the changes that are applied together. */
 const COPIED_BYTES_MAX = 16 << 20;
+/** The number of events per event loop iteration. It equals the largest batch of applied puts. */
+const STEP_EVENTS = 1024;
 
 /** A change, with the rev of the last change that its log entry made. */
 type EntryChange = Change & { readonly entryEndRev: number };
@@ -257,4 +260,42 @@ function toKeyChange({ rev, key, value }: Change, continues: boolean): KeyChange
     return continues ? { rev, key, deleted: true, continues } : { rev, key, deleted: true };
   const raw = new Raw(value);
   return continues ? { rev, key, value: raw, continues } : { rev, key, value: raw };
+}
+
+/**
+ * Spreads events over event loop iterations, and keeps their order. One range delete can change
+ * thousands of keys, and the event of each costs more than its deletion.
+ */
+export class EventPacer {
+  readonly #clock: Pick<Clock, 'defer'>;
+  readonly #waiting: (() => void)[] = [];
+  #isScheduled = false;
+
+  constructor(clock: Pick<Clock, 'defer'>) {
+    this.#clock = clock;
+  }
+
+  get hasBacklog(): boolean {
+    return this.#waiting.length > 0;
+  }
+
+  /** Queues a function that publishes an event. Unless there was a backlog, `advance` must follow. */
+  add(publish: () => void): void {
+    this.#waiting.push(publish);
+  }
+
+  /** Publishes the next events. It leaves at most those of one write, so writes cannot outrun it. */
+  advance(): void {
+    this.flush(Math.max(STEP_EVENTS, this.#waiting.length - RANGE_KEYS_MAX));
+    if (!this.hasBacklog || this.#isScheduled) return;
+    this.#isScheduled = true;
+    this.#clock.defer(() => {
+      this.#isScheduled = false;
+      this.advance();
+    });
+  }
+
+  flush(count = this.#waiting.length): void {
+    for (const publish of this.#waiting.splice(0, count)) publish();
+  }
 }

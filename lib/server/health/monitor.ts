@@ -3,9 +3,12 @@ import { isMember, isVoter } from '../../raft/membership/quorum.ts';
 import { type Progress, trustedMatch } from '../../raft/state/progress.ts';
 import type { Leader, RaftState } from '../../raft/state/state.ts';
 import type { Index, Millis, NodeId } from '../../raft/types.ts';
+import type { Clock } from '../common/clock.ts';
+import { Timer } from '../common/timer.ts';
 import type { RaftContext } from '../context.ts';
 import type { PeerStatus } from '../observability/peer-status.ts';
 import { PeerTable } from '../peers/peer-table.ts';
+import type { IdleDetector } from '../turns/idle-detector.ts';
 import {
   deriveCondition,
   type LocalFacts,
@@ -18,18 +21,9 @@ import { countFailuresTolerated, isSpare } from './spares.ts';
 
 /** A longer gap between two samples means that this process was paused. */
 const SAMPLE_GAP_MS_MAX = 1000;
-
-type MonitorContext = Pick<
-  RaftContext,
-  | 'clock'
-  | 'identity'
-  | 'keyringWatcher'
-  | 'network'
-  | 'stateMachine'
-  | 'serviceMetrics'
-  | 'snapshots'
-  | 'space'
->;
+const SAMPLE_INTERVAL_MS = 250;
+/** The disk and the key files, which can change without a turn, are not checked more often. */
+const IDLE_SAMPLE_INTERVAL_MS = 1000;
 
 /**
  * Collects the facts about this node and, on a leader, about the other members. It publishes their
@@ -40,7 +34,7 @@ export class HealthMonitor {
   /** This table gets no link events, so that a follower does not become a spare by reconnecting. */
   readonly peers: PeerTable;
   readonly #reports: SpareReports;
-  readonly #context: MonitorContext;
+  readonly #context: RaftContext;
   readonly #peerStatus: PeerStatus;
   readonly #database = new Freshness();
   /** A leader creates new progress records in each term, so a follower's lag starts as unknown. */
@@ -53,7 +47,7 @@ export class HealthMonitor {
   /** On a leader with pending entries, its commit index and the time at which it was first seen. */
   #commitWait: { readonly commit: Index; readonly since: Millis } | null = null;
 
-  constructor(context: MonitorContext, peerStatus: PeerStatus) {
+  constructor(context: RaftContext, peerStatus: PeerStatus) {
     this.#context = context;
     this.#peerStatus = peerStatus;
     this.peers = new PeerTable(context);
@@ -192,5 +186,41 @@ export class HealthMonitor {
       commit,
     };
     return { id, limit: this.#findLimit(id), replication };
+  }
+}
+
+type Monitor = Pick<HealthMonitor, 'sample' | 'isAtRest'>;
+type Idle = Pick<IdleDetector, 'isIdle' | 'onWake'>;
+
+/** Samples the health of a node at regular intervals, and less often while a single node is idle. */
+export class HealthSchedule {
+  readonly #monitor: Monitor;
+  readonly #idle: Idle;
+  readonly #timer: Timer;
+  #hasWoken = false;
+  #isResting = false;
+
+  constructor(clock: Pick<Clock, 'after'>, monitor: Monitor, idle: Idle) {
+    this.#monitor = monitor;
+    this.#idle = idle;
+    this.#timer = new Timer(clock, () => this.#sample());
+    this.#timer.start(SAMPLE_INTERVAL_MS);
+    idle.onWake(() => {
+      this.#hasWoken = true;
+      // A stall is measured from the last good sample, which must not lie in the idle time.
+      if (this.#isResting) this.#sample();
+    });
+  }
+
+  stop(): void {
+    this.#isResting = false;
+    this.#timer.stop();
+  }
+
+  #sample(): void {
+    this.#monitor.sample();
+    this.#isResting = !this.#hasWoken && this.#idle.isIdle && this.#monitor.isAtRest;
+    this.#hasWoken = false;
+    this.#timer.start(this.#isResting ? IDLE_SAMPLE_INTERVAL_MS : SAMPLE_INTERVAL_MS);
   }
 }

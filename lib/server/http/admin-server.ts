@@ -10,12 +10,11 @@ import {
   collectProcessMetrics,
   createDiskMetricsReader,
 } from '../observability/metrics/process.ts';
-import { collectQueueMetrics } from '../observability/metrics/queues.ts';
 import { RaftMetrics } from '../observability/metrics/raft.ts';
 import { ServiceMetrics } from '../observability/metrics/requests.ts';
 import type { RecentEvents } from '../observability/recent-events.ts';
 import { buildStatusReply } from '../requests/local-queries.ts';
-import { collectMetrics, type PartialStatus } from './collect-metrics.ts';
+import { collectMetrics, collectQueueMetrics, type PartialStatus } from './collect-metrics.ts';
 import { DASHBOARD_ROUTES } from './dashboard/assets.ts';
 import { NodeHealth } from './readiness.ts';
 import { adminRoutes } from './routes.ts';

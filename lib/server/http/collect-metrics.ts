@@ -1,11 +1,15 @@
 import { BATCH_TOPIC_PREFIX, KEY_TOPIC_PREFIX, parseBatchTopic } from '../../protocol/events.ts';
 import { NEWEST_VERSION } from '../../raft/membership/cluster-version.ts';
-import type { MetricValues } from '../../util/metrics.ts';
+import type { QueueSummary } from '../../storage/queue-hooks.ts';
+import type { LabeledValue, MetricValues } from '../../util/metrics.ts';
 import type { RaftContext } from '../context.ts';
 import { collectRaftMetrics } from '../observability/metrics/raft.ts';
 import type { ServiceMetrics } from '../observability/metrics/requests.ts';
 import { CONFLICT_REASONS } from '../observability/peer-status.ts';
+import type { QueueOverview } from '../observability/queue-scan.ts';
 import type { buildStatusReply } from '../requests/local-queries.ts';
+
+const JOB_STATES = ['ready', 'running', 'delayed', 'dead'] as const;
 
 /** The node's status, which is empty until the node has started. */
 export type PartialStatus = Partial<ReturnType<typeof buildStatusReply>>;
@@ -80,5 +84,29 @@ function collectServiceMetrics({ limits }: RaftContext, metrics: ServiceMetrics)
     nodejs_gc_duration_seconds: threads.flatMap(([thread, { collections }]) =>
       [...collections].map(([kind, histogram]) => [{ thread, kind }, histogram] as const),
     ),
+  };
+}
+
+/** Returns the metrics of the work queues, or none if the queues could not be read. */
+export function collectQueueMetrics(overview: QueueOverview | null): MetricValues {
+  if (overview === null) return {};
+  const { count, first, others } = overview;
+  const byQueue = (read: (summary: QueueSummary) => number): readonly LabeledValue[] =>
+    first.map((summary) => [{ queue: summary.queue }, read(summary)]);
+  return {
+    raftmq_queues: count,
+    raftmq_queue_jobs: first.flatMap((summary) =>
+      JOB_STATES.map((state): LabeledValue => [{ queue: summary.queue, state }, summary[state]]),
+    ),
+    raftmq_queue_bytes: byQueue(({ bytes }) => bytes),
+    raftmq_queue_limit_bytes: byQueue(({ maxBytes }) => maxBytes),
+    raftmq_queue_oldest_age_seconds: byQueue(({ age }) => age / 1000),
+    raftmq_queue_suspect_jobs: byQueue(({ suspects }) => suspects ?? 0),
+    raftmq_queue_paused: byQueue(({ paused }) => Number(paused)),
+    raftmq_queue_published_total: byQueue(({ published }) => published),
+    raftmq_queue_acknowledged_total: byQueue(({ acknowledged }) => acknowledged),
+    raftmq_other_queues_oldest_age_seconds: others.age / 1000,
+    raftmq_other_queues_usage_ratio: others.usage,
+    raftmq_other_queues_dead_jobs: others.dead,
   };
 }

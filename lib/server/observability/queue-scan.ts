@@ -1,10 +1,15 @@
 import { setImmediate } from 'node:timers/promises';
 import type { QueueHooks, QueueSummary } from '../../storage/queue-hooks.ts';
+import type { Clock } from '../common/clock.ts';
 
 /** The most queues that get their own time series, or a row on the dashboard. */
 export const SHOWN_QUEUES_MAX = 100;
 /** The number of queues that a scan reads before it yields to the event loop. */
 const PAGE_SIZE = 250;
+/** A scrape must succeed even if the thread that has the database is blocked. */
+const TIMEOUT_MS = 2000;
+/** The result of a late scan must last until the next scrape, which may be a minute away. */
+const RESULT_AGE_MS_MAX = 120_000;
 
 /** A summary of all queues, whose size does not depend on their number. */
 export type QueueOverview = {
@@ -57,4 +62,32 @@ function compareBacklogs(a: QueueSummary, b: QueueSummary): number {
 
 function countJobs({ ready, running, delayed, dead }: QueueSummary): number {
   return ready + running + delayed + dead;
+}
+
+/**
+ * Returns a reader whose concurrent callers share one scan. If the scan is late, they get the
+ * previous result, because an overloaded node is the likeliest to have a backlog. If it fails, they
+ * get null, so that the other metrics and the rest of the dashboard stay available.
+ */
+export function shareScans(clock: Pick<Clock, 'now' | 'after'>, scan: QueueReader): QueueReader {
+  let current: Promise<QueueOverview | null> | null = null;
+  let previous: QueueOverview | null = null;
+  let finishedAt = Number.NEGATIVE_INFINITY;
+  const start = (): Promise<QueueOverview | null> =>
+    new Promise((resolve) => {
+      const cancelTimer = clock.after(TIMEOUT_MS, () => resolve(previous));
+      const finish = (overview: QueueOverview | null): void => {
+        cancelTimer();
+        current = null;
+        previous = overview;
+        finishedAt = clock.now();
+        resolve(overview);
+      };
+      scan().then(finish, () => finish(null));
+    });
+  return async () => {
+    current ??= start();
+    const overview = await current;
+    return clock.now() - finishedAt > RESULT_AGE_MS_MAX ? null : overview;
+  };
 }

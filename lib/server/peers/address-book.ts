@@ -2,7 +2,7 @@ import type { Hello, PeerRejectionReason } from '../../protocol/peer/handshake.t
 import { isFeatureEnabled } from '../../raft/membership/cluster-version.ts';
 import type { Message } from '../../raft/message.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
-import type { Member, Millis, NodeId } from '../../raft/types.ts';
+import type { ConfigurationAt, Member, Millis, NodeId } from '../../raft/types.ts';
 import type { Endpoints, RaftContext } from '../context.ts';
 
 /** A removed member stays connected for this long, so that it can learn of its removal. */
@@ -375,4 +375,21 @@ export function matchesIncarnation({ incarnation: pinned }: Member, incarnation:
 
 export function isSameEndpoints(a: Endpoints, b: Endpoints): boolean {
   return a.peer === b.peer && a.client === b.client && a.events === b.events;
+}
+
+/**
+ * Returns true if the node's own log proves that the entry that added it was committed. A leader
+ * appends a configuration only after the previous one is committed, so a later one is proof too.
+ */
+export function isAdditionCommitted(
+  { configurations, commit }: Pick<RaftStatus, 'configurations' | 'commit'>,
+  id: NodeId,
+  incarnation: number,
+): boolean {
+  const isCommitted = (at: ConfigurationAt): boolean =>
+    at.index <= commit || at !== configurations.at(-1);
+  const listsNode = ({ configuration: { members } }: ConfigurationAt): boolean =>
+    members.some((member) => member.id === id && matchesIncarnation(member, incarnation));
+  // Older configurations may be from before a removal, after which the node has asked again.
+  return configurations.slice(-2).filter(isCommitted).some(listsNode);
 }

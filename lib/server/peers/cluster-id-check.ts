@@ -9,8 +9,6 @@ import { OriginCheck } from './origin-check.ts';
 /** A peer repeats its report every two seconds, so an older one than this is out of date. */
 const REPORT_TTL_MS = 5000;
 
-type CheckContext = Pick<RaftContext, 'clock' | 'identity' | 'initialMembers' | 'persistIdentity'>;
-
 /** The sender of a message: a node ID and the incarnation of its data directory. */
 type Sender = Pick<ClusterInfo, 'from' | 'incarnation'>;
 
@@ -20,7 +18,7 @@ type Sender = Pick<ClusterInfo, 'from' | 'incarnation'>;
  * therefore exchange cluster ID reports (`ClusterInfo` messages).
  */
 export class ClusterIdCheck {
-  readonly #context: CheckContext;
+  readonly #context: RaftContext;
   readonly #addressBook: AddressBook;
   readonly #origins: OriginCheck;
   /** The latest report received under each node ID. */
@@ -29,7 +27,7 @@ export class ClusterIdCheck {
   readonly #rejectedBy = new Map<NodeId, number>();
   #clusterId: number | null;
 
-  constructor(context: CheckContext, addressBook: AddressBook) {
+  constructor(context: RaftContext, addressBook: AddressBook) {
     this.#context = context;
     this.#addressBook = addressBook;
     this.#origins = new OriginCheck(context, addressBook);

@@ -13,8 +13,7 @@ import {
 } from '../../util/errors.ts';
 import type { VersionNegotiation } from '../compat/version-negotiation.ts';
 import type { RaftContext } from '../context.ts';
-import { isAdditionCommitted } from './addition.ts';
-import { type AddressBook, matchesIncarnation } from './address-book.ts';
+import { type AddressBook, isAdditionCommitted, matchesIncarnation } from './address-book.ts';
 import type { ClusterIdCheck } from './cluster-id-check.ts';
 import type { DuplicateCheck } from './duplicate-check.ts';
 import {
@@ -34,16 +33,7 @@ const LEADERLESS_TIMEOUT_MS = 5000;
 /** Nodes that were started together are all running after this long, even on a slow host. */
 const STARTUP_TIMEOUT_MS = 30_000;
 
-type ExitContext = Pick<
-  RaftContext,
-  | 'clock'
-  | 'identity'
-  | 'isJoining'
-  | 'joinProgress'
-  | 'logger'
-  | 'persistIdentity'
-  | 'stateMachine'
-> & {
+type ExitContext = RaftContext & {
   readonly addressBook: AddressBook;
   readonly versions: Pick<VersionNegotiation, 'maxSupported'>;
   readonly clusterIds: ClusterIdCheck;

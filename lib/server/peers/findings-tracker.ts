@@ -13,18 +13,16 @@ const CONFLICTS_MAX = 32;
  */
 const SILENT_INTERVALS = 3;
 
-type TrackerContext = Pick<RaftContext, 'clock' | 'identity' | 'peerStatus'>;
-
 /** Collects the findings of the handshake, and publishes them to `PeerStatus` when they change. */
 export class FindingsTracker {
-  readonly #context: TrackerContext;
+  readonly #context: RaftContext;
   readonly #addressBook: AddressBook;
   readonly #conflicts = new Map<NodeId, PeerConflict & { readonly until: Millis }>();
   readonly #machineVersions = new Map<NodeId, number>();
   /** The intervals since the last message of each node that is not silent. All start as silent. */
   readonly #quietIntervals = new Map<NodeId, number>();
 
-  constructor(context: TrackerContext, addressBook: AddressBook) {
+  constructor(context: RaftContext, addressBook: AddressBook) {
     this.#context = context;
     this.#addressBook = addressBook;
   }

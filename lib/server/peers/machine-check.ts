@@ -6,8 +6,6 @@ import { describeMachine, isNewlyNamed, toMachineId } from './machine-identity.t
 /** The version of a state machine that does not declare one. */
 const DEFAULT_MACHINE_VERSION = 1;
 
-type MachineContext = Pick<RaftContext, 'identity' | 'stateMachine' | 'isBuiltInMachine'>;
-
 export type MachineMismatch = {
   /** Either the machines differ, or one node's code is older than the enabled machine version. */
   readonly kind: 'different' | 'peerOutdated' | 'selfOutdated';
@@ -19,10 +17,10 @@ export type MachineMismatch = {
  * different states from one log, so they must not vote for or follow each other.
  */
 export class MachineCheck {
-  readonly #context: MachineContext;
+  readonly #context: RaftContext;
   readonly #addressBook: Pick<AddressBook, 'status'>;
 
-  constructor(context: MachineContext, addressBook: Pick<AddressBook, 'status'>) {
+  constructor(context: RaftContext, addressBook: Pick<AddressBook, 'status'>) {
     this.#context = context;
     this.#addressBook = addressBook;
   }

@@ -4,7 +4,9 @@ import { hasFeature } from '../../raft/membership/cluster-version.ts';
 import { committedClusterId, committedVersion } from '../../raft/state/configurations.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Millis, NodeId } from '../../raft/types.ts';
+import type { Deployment, MachinePeers } from '../../storage/state-machine-hooks.ts';
 import type { LinkEvent } from '../../transport/network.ts';
+import type { Clock } from '../common/clock.ts';
 import { decodeOldReport, encodeOldReport, type ReportUpdate } from '../compat/reports.ts';
 import type { ServiceContext } from '../context.ts';
 
@@ -108,4 +110,25 @@ export class PeerTable {
     const { identity, network } = this.#context;
     network.toPeer(peer, encodeNodeReport(report, peer, identity));
   }
+}
+
+/** Returns an embedded machine's view of the table of peers. */
+export function createMachinePeers(peers: PeerTable, clock: Clock): MachinePeers {
+  return {
+    now: () => clock.now(),
+    list: () => new Map(peers.members.map((peer) => [peer, peers.get(peer, 'machine')])),
+    requestReports: (wantsTrial) =>
+      peers.send(peers.members, { machineRequest: wantsTrial ? 'trial' : 'report' }),
+    forget: (peer) => peers.forget(peer, 'machine'),
+  };
+}
+
+/** Sends this node's machine report to a peer, if the peer has asked for it. */
+export function answerMachineRequest(
+  peers: PeerTable,
+  deployment: Deployment | undefined,
+  { from, machineRequest }: ReceivedReport,
+): void {
+  if (deployment && machineRequest)
+    peers.reply(from, { machine: deployment.report(machineRequest === 'trial') });
 }

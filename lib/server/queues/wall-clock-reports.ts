@@ -12,6 +12,7 @@ import { hasFeature } from '../../raft/membership/cluster-version.ts';
 import { committedVersion } from '../../raft/state/configurations.ts';
 import type { Millis } from '../../raft/types.ts';
 import type { HistoryHooks, QueueHooks } from '../../storage/queue-hooks.ts';
+import { type Logger, rateLimited } from '../../util/logger.ts';
 import type { ServiceContext } from '../context.ts';
 import { queueOf } from '../parked/take-replies.ts';
 import type { PendingRequest } from '../requests/pending.ts';
@@ -19,6 +20,8 @@ import type { RequestContext } from '../requests/responder.ts';
 
 /** The precision of `startedAt` and `completedAt` in the queues that keep completed jobs. */
 const RUN_CLOCK_STEP_MS = 5;
+const AHEAD_MS_MAX = 5000;
+const LOG_INTERVAL_MS = 60_000;
 
 type Context = Pick<ServiceContext, 'clock' | 'stateMachine'>;
 
@@ -112,4 +115,28 @@ function report(context: Context): Input {
 /** Even an absurd clock must give a time that the log can store. */
 function readWallClock({ clock }: Context): number {
   return Math.min(Math.max(1, Math.floor(clock.wall())), EPOCH_MS_MAX);
+}
+
+/**
+ * Warns if a leader has logged a time that this node's clock has not reached. An earlier time proves
+ * nothing, because an entry can be applied late. The node whose clock is behind therefore reports a skew.
+ */
+export class ClockWarning {
+  readonly #context: Context;
+  readonly #logger: Logger;
+  #checkedWallMs = 0;
+
+  constructor(context: Context & Pick<ServiceContext, 'logger'>) {
+    const { logger, clock } = context;
+    this.#context = context;
+    this.#logger = rateLimited(logger, { by: [], intervalMs: LOG_INTERVAL_MS, now: clock.now });
+  }
+
+  onApplied(): void {
+    const wallMs = this.#context.stateMachine.queues?.recordedWallMs ?? 0;
+    if (wallMs === this.#checkedWallMs) return;
+    this.#checkedWallMs = wallMs;
+    const ms = Math.round(wallMs - this.#context.clock.wall());
+    if (ms > AHEAD_MS_MAX) this.#logger.warn('clock.differs', { ms });
+  }
 }

@@ -2,12 +2,12 @@ import { FastPathBatch } from '../../protocol/client/fast-batch.ts';
 import type { Request } from '../../protocol/client/request.ts';
 import { readUint } from '../../protocol/msgpack/scan.ts';
 import type { Index, Millis } from '../../raft/types.ts';
+import type { ReadSteps } from '../../storage/state-machine-hooks.ts';
 import { assert } from '../../util/assert.ts';
 import { toSendableReply } from '../requests/check-reply.ts';
 import { UNREAD_REPLIES } from '../requests/errors.ts';
 import type { AnyReply, PendingRequest } from '../requests/pending.ts';
 import type { RequestContext } from '../requests/responder.ts';
-import { SteppedReads } from './stepped-reads.ts';
 
 /**
  * The limit on reply bytes per event loop iteration, so that large reads do not block other work.
@@ -15,6 +15,11 @@ import { SteppedReads } from './stepped-reads.ts';
 const REPLY_BYTES_MAX = 1 << 20;
 /** The limit on their time, because a read with a small reply can be slow, or one of thousands. */
 const BUSY_MS_MAX = 10;
+/**
+ * The number of reads that advance in one event loop iteration. The others wait without having
+ * started, so they add no work to writes.
+ */
+const ACTIVE_READS_MAX = 8;
 
 /** Returns the reply to send for a read, or null after parking the read. */
 type Intercept = (pending: PendingRequest, reply: AnyReply) => AnyReply | null;
@@ -158,4 +163,61 @@ export class ReadQueue {
 function minRevision({ request }: PendingRequest): number {
   const atLeast = request instanceof FastPathBatch ? undefined : request.args.get('atLeast');
   return (atLeast && readUint(atLeast)) ?? 0;
+}
+
+type SteppedRead = { readonly pending: PendingRequest; readonly steps: ReadSteps };
+
+/** Runs long reads (`StateMachine.readInSteps`), one step per event loop iteration. */
+class SteppedReads {
+  readonly #context: RequestContext;
+  readonly #resume: () => void;
+  readonly #reads: SteppedRead[] = [];
+  #isYielding = false;
+
+  /** @param resume Called in the next iteration. It must call `run` once reads are allowed. */
+  constructor(context: RequestContext, resume: () => void) {
+    this.#context = context;
+    this.#resume = resume;
+  }
+
+  /** Takes over a read that is ready to be served, or returns false if it is an ordinary one. */
+  accept(pending: PendingRequest): boolean {
+    const { stateMachine, responder, exceptions } = this.#context;
+    const { request } = pending;
+    if (request instanceof FastPathBatch) return false;
+    try {
+      const steps = stateMachine.readInSteps?.(request);
+      if (!steps) return false;
+      this.#reads.push({ pending, steps });
+    } catch (error) {
+      responder.reply(pending, exceptions.report(error, request.op));
+    }
+    return true;
+  }
+
+  /** Advances the oldest reads, unless that has already happened in this iteration. */
+  run(): void {
+    if (this.#reads.length === 0 || this.#isYielding) return;
+    const active = this.#reads.splice(0, ACTIVE_READS_MAX);
+    this.#reads.unshift(...active.filter((read) => this.#advance(read)));
+    this.#isYielding = true;
+    this.#context.clock.defer(() => {
+      this.#isYielding = false;
+      if (this.#reads.length > 0) this.#resume();
+    });
+  }
+
+  /** Returns whether the read needs another step. One that has timed out is abandoned. */
+  #advance({ pending, steps }: SteppedRead): boolean {
+    const { responder, exceptions } = this.#context;
+    try {
+      const { done, value: reply } = pending.remaining > 0 ? steps.next() : steps.return(undefined);
+      const { term } = pending;
+      if (reply) responder.reply(pending, reply.ok && term !== null ? { ...reply, term } : reply);
+      return done !== true;
+    } catch (error) {
+      responder.reply(pending, exceptions.report(error, pending.request.op));
+      return false;
+    }
+  }
 }

@@ -7,14 +7,16 @@ import {
 } from '../../protocol/client/request.ts';
 import { readUint } from '../../protocol/msgpack/scan.ts';
 import type { RejectedRequests } from '../../raft/output.ts';
-import type { Member, Millis } from '../../raft/types.ts';
+import type { Index, Member, Millis } from '../../raft/types.ts';
 import { OWN_TRANSFER_ID } from '../context.ts';
 import { isSameEndpoints } from '../peers/address-book.ts';
 import type { OutputSummary } from '../turns/output-summary.ts';
-import { CatchUpWait } from './catch-up-wait.ts';
 import { buildMembersReply } from './local-queries.ts';
 import type { PendingRequest } from './pending.ts';
 import type { RequestContext } from './responder.ts';
+
+/** Longer than a healthy follower lags, and than a client pauses between its attempts. */
+const CATCH_UP_WAIT_MS = 1000;
 
 /**
  * Handles administrative requests: leadership transfers and membership changes.
@@ -148,3 +150,32 @@ const LEARNER_FULL = errorReply(
   'NOT_READY',
   'cannot promote a learner whose disk is full; free up space on that disk, and retry',
 );
+
+/**
+ * Remembers the entry that a new quorum must store before a membership change starts. That entry stays
+ * the same while the change is retried, because a distant follower never reaches a moving commit index.
+ */
+export class CatchUpWait {
+  #index: Index = 0;
+  #startedAt: Millis = 0;
+  #rejectedAt: Millis = Number.NEGATIVE_INFINITY;
+
+  /** Returns the index that the next attempt requires. */
+  startAttempt(commit: Index, now: Millis): Index {
+    if (now - this.#rejectedAt > CATCH_UP_WAIT_MS) [this.#index, this.#startedAt] = [commit, now];
+    return this.#index;
+  }
+
+  /**
+   * Returns whether the request should wait. Later attempts fail at once, so that the client reports
+   * the reason instead of a timeout.
+   */
+  onRejected(now: Millis): boolean {
+    this.#rejectedAt = now;
+    return now - this.#startedAt < CATCH_UP_WAIT_MS;
+  }
+
+  reset(): void {
+    this.#rejectedAt = Number.NEGATIVE_INFINITY;
+  }
+}

@@ -4,6 +4,7 @@ import {
   findOperation,
   formatVersionError,
   OPERATIONS,
+  type OperationSpec,
   type OperationsWith,
 } from '../../protocol/client/operations.ts';
 import { type ErrorReply, errorReply, type Reply } from '../../protocol/client/request.ts';
@@ -11,14 +12,14 @@ import { maxSupportedVersion } from '../../raft/membership/cluster-version.ts';
 import { isVoter } from '../../raft/membership/quorum.ts';
 import { committedClusterId, committedVersion } from '../../raft/state/configurations.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
+import type { NodeId } from '../../raft/types.ts';
 import type { Principal } from '../../transport/authenticator.ts';
 import { checkVersion } from '../compat/check-version.ts';
 import type { RaftContext, ServiceContext } from '../context.ts';
 import { addRaftThreadCheck } from '../health/condition.ts';
 import { SnapshotTransfers } from '../observability/snapshot-transfers.ts';
-import { keepsKeyOrder } from './built-in.ts';
-import { describeMachineVersions, findMachineVersion, listCustomWrites } from './machine-status.ts';
-import { isRouted } from './reserved-operations.ts';
+import { isBuiltIn, keepsKeyOrder } from './built-in.ts';
+import { isRouted, routeOf } from './reserved-operations.ts';
 
 /**
  * Replies to a query that any node can serve from its own state. Returns null for other operations.
@@ -153,4 +154,47 @@ export function buildMembersReply(status: RaftStatus) {
     // The leader's record of the learners that are still catching up.
     catchingUp: catchingUp.map(({ id, match, target, round }) => ({ id, match, target, round })),
   };
+}
+
+/** Returns the highest machine version of a member, or null if it is not connected. */
+function findMachineVersion(
+  { identity, stateMachine, peerStatus }: RaftContext | ServiceContext,
+  id: NodeId,
+): number | null {
+  if (id === identity.node) return stateMachine.machineVersion ?? null;
+  return peerStatus?.current.machineVersions.get(id) ?? null;
+}
+
+/** Returns the field `machine` of `status`, or null for a state machine without versions. */
+function describeMachineVersions(
+  context: RaftContext | ServiceContext,
+  { configuration }: RaftStatus,
+) {
+  const {
+    machineVersion: version,
+    enabledMachineVersion: enabled = 0,
+    deployment,
+  } = context.stateMachine;
+  if (version === undefined) return null;
+  const ids = configuration.members.map(({ id }) => id);
+  const versionOf = (id: NodeId): number => findMachineVersion(context, id) ?? 0;
+  const newest = Math.max(version, ...ids.map(versionOf));
+  const heldBackBy =
+    enabled > 0 && newest > enabled ? ids.filter((id) => versionOf(id) < newest) : [];
+  const upgradeError = deployment?.upgradeProblem;
+  return { version, enabled, heldBackBy, ...(upgradeError && { upgradeError }) };
+}
+
+/** The operations that clients resend after a failure, and whose names a state machine may use. */
+const RESENT = Object.entries<OperationSpec>(OPERATIONS)
+  .filter(
+    ([, { isIdempotent, touches, overridesMachine }]) =>
+      isIdempotent && touches !== 'sessions' && !overridesMachine,
+  )
+  .map(([op]) => op);
+
+/** Returns the names among them that are writes of a custom state machine, and must be sent once. */
+function listCustomWrites({ stateMachine }: ServiceContext): readonly string[] {
+  if (isBuiltIn(stateMachine)) return [];
+  return RESENT.filter((op) => routeOf(stateMachine, op) === 'write');
 }

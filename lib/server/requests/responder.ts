@@ -43,6 +43,8 @@ export type RequestContext = ServiceContext & {
   readonly getStatus: () => RaftStatus | null;
 };
 
+type ResponderContext = ServiceContext & Pick<RequestContext, 'pending' | 'replies' | 'exceptions'>;
+
 const OK: Reply = { ok: true };
 /** Fast-path replies are flushed at about this size, to stay within the frame size limit. */
 const FLUSH_THRESHOLD_BYTES = MULTI_FRAME_BYTES_MAX / 2;
@@ -52,10 +54,7 @@ const SMALL_REPLY_BYTES = 1024;
 
 /** Replies to pending requests, each at most once. The first reply to a request wins. */
 export class Responder {
-  readonly #context: Pick<
-    RequestContext,
-    'clock' | 'serviceMetrics' | 'stateMachine' | 'exceptions'
-  >;
+  readonly #context: ResponderContext;
   // `#pending` and `#replies` are used for every request, and reading them through the context is
   // measurably slower.
   readonly #pending: PendingTable;
@@ -65,12 +64,7 @@ export class Responder {
   /** The number of replies in `#fastReplies`. */
   #fastReplyCount = 0;
 
-  constructor(
-    context: Pick<
-      RequestContext,
-      'clock' | 'serviceMetrics' | 'stateMachine' | 'exceptions' | 'pending' | 'replies'
-    >,
-  ) {
+  constructor(context: ResponderContext) {
     this.#context = context;
     this.#pending = context.pending;
     this.#replies = context.replies;

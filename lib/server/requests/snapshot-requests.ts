@@ -12,11 +12,6 @@ import type { SnapshotService } from '../snapshots/manager.ts';
 import type { PendingRequest } from './pending.ts';
 import type { RequestContext } from './responder.ts';
 
-type SnapshotRequestContext = Pick<
-  RequestContext,
-  'responder' | 'replies' | 'stateMachine' | 'identity'
-> & { readonly snapshotter: SnapshotService | null };
-
 /**
  * Handles the `snapshot` operation, which always acts on the node that receives it. Its `backup`
  * argument selects a step of a download (docs/backup.md):
@@ -28,16 +23,13 @@ type SnapshotRequestContext = Pick<
  * The steps are not operations of their own, because a custom state machine may use any other name.
  */
 export class SnapshotRequests {
-  readonly #context: SnapshotRequestContext;
+  readonly #context: RequestContext;
   readonly #requestReadIndex: (pending: PendingRequest) => void;
   /** The `sync` requests that are waiting for their read index to be applied. */
   #syncing: { readonly pending: PendingRequest; readonly index: Index }[] = [];
 
   /** @param requestReadIndex confirms the commit index with a quorum, then calls `onReadIndex`. */
-  constructor(
-    context: SnapshotRequestContext,
-    requestReadIndex: (pending: PendingRequest) => void,
-  ) {
+  constructor(context: RequestContext, requestReadIndex: (pending: PendingRequest) => void) {
     this.#context = context;
     this.#requestReadIndex = requestReadIndex;
   }

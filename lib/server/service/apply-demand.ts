@@ -16,7 +16,7 @@ type DemandContext = Pick<ServiceContext, 'clock' | 'identity' | 'stateMachine' 
 export class ApplyDemand {
   /** Applies the collected entries. The applier sets it. */
   catchUp: () => void = () => {};
-  /** Returns whether a request is pending or a take is parked. The request stage sets it. */
+  /** Returns whether a request is pending or parked. The request stage sets it. */
   hasWaitingRequests: () => boolean = () => false;
   readonly #context: DemandContext;
   #activeUntil: Millis = Number.NEGATIVE_INFINITY;

@@ -1,14 +1,17 @@
 import type { Snapshot } from '../../raft/log/snapshot.ts';
 import { peersOf } from '../../raft/membership/quorum.ts';
 import type { Output, SnapshotAction } from '../../raft/output.ts';
+import type { RaftState } from '../../raft/state/state.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
-import type { NodeId } from '../../raft/types.ts';
+import type { Millis, NodeId } from '../../raft/types.ts';
 import type { SnapshotContext } from './context.ts';
 import { SnapshotDownloads, type SnapshotRange } from './downloads.ts';
 import { SnapshotReceiver } from './receiver.ts';
-import { RetentionWarning } from './retention-warning.ts';
 import { SnapshotSender } from './sender.ts';
 import { Snapshotter } from './snapshotter.ts';
+
+/** `RetentionWarning` is repeated at this interval for as long as its cause lasts. */
+const WARNING_INTERVAL_MS = 60_000;
 
 /** The snapshot operations that clients can request. */
 export type SnapshotService = {
@@ -89,5 +92,34 @@ export class SnapshotManager {
   #stopSender(to: NodeId): void {
     this.#senders.get(to)?.stop();
     this.#senders.delete(to);
+  }
+}
+
+/**
+ * Warns when the leader keeps more log than `snapshot.keepEntries` and `snapshot.keepBytes` allow,
+ * because a follower needs the entries after its snapshot (see lib/raft/snapshot.ts).
+ */
+export class RetentionWarning {
+  readonly #context: SnapshotContext;
+  #warnedAt: Millis = Number.NEGATIVE_INFINITY;
+
+  constructor(context: SnapshotContext) {
+    this.#context = context;
+  }
+
+  check({ role, snapshot, log, settings, retentionIndex, applyingIndex, now }: RaftState): void {
+    if (role.name !== 'leader' || snapshot === null || now - this.#warnedAt < WARNING_INTERVAL_MS)
+      return;
+    const configured = Math.max(snapshot.index - settings.keepEntries, retentionIndex);
+    const discardable = Math.min(configured, applyingIndex);
+    const base = log.base.index;
+    if (discardable <= base) return;
+    const { logger, log: store } = this.#context;
+    for (const [to, { pendingSnapshot, match }] of role.progress) {
+      if (pendingSnapshot === 0 || match >= discardable) continue;
+      this.#warnedAt = now;
+      const bytes = store.bytesAfter(base) - store.bytesAfter(discardable);
+      logger.warn('snapshot.retaining', { to, entries: discardable - base, bytes });
+    }
   }
 }

@@ -28,16 +28,16 @@ import {
   totalFileBytes,
   warningLevel,
 } from '../disk/budget.ts';
+import { Neighbors } from '../disk/neighbors.ts';
 import type { DiskUsage } from '../disk/node-space.ts';
+import { SteadySpace } from '../disk/steady-space.ts';
 import type { PeerTable, ReceivedReport } from '../peers/peer-table.ts';
 import type { StatusChange } from '../turns/status-change.ts';
 import type { SpaceLimits } from './disk-check.ts';
 import { SpaceGuard } from './guard.ts';
-import { Neighbors } from './neighbors.ts';
 import { findSuccessors, isNeeded } from './quorum.ts';
 import { Reclaimer, type ReclaimerContext } from './reclaimer.ts';
 import { SpaceSignals } from './signals.ts';
-import { SteadySpace } from './steady-space.ts';
 
 export type SpaceContext = Pick<ServiceContext, 'identity' | 'limits'> &
   Omit<ReclaimerContext, 'measureBudget' | 'onReclaimed'>;
@@ -54,6 +54,15 @@ type Check = {
  * Keeps a node from filling its disk (docs/disk-space.md). It computes the budget, exchanges reports
  * with the other nodes, and passes the results to the guard, the reclaimer and the gauges. A leader
  * that is out of space transfers leadership if a quorum is not.
+ *
+ *     disk/node-space.ts ─► disk/budget.ts ─► this class ─┬─► guard.ts       admits or rejects writes
+ *                                                 ▲       ├─► reclaimer.ts   frees garbage
+ *                               reports of peers ─┘       ├─► disk/gauges.ts for the core and `status`
+ *                                                         └─► signals.ts     logs the changes
+ *
+ * `Neighbors` and `SteadySpace` correct the measurement for other nodes on the same file system and for
+ * files being removed. The guard asks `DiskCheck` about the disks of a quorum and `Quota` about
+ * `db.quotaBytes`. Both add the writes that no measurement includes yet, from the `WriteLedger`.
  */
 export class SpaceManager {
   readonly guard: SpaceGuard;

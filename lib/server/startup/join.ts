@@ -17,8 +17,7 @@ import {
 } from '../../util/errors.ts';
 import { type Logger, rateLimited } from '../../util/logger.ts';
 import type { Endpoints, JoinProgress } from '../context.ts';
-import { isAdditionCommitted } from '../peers/addition.ts';
-import { isSameEndpoints, matchesIncarnation } from '../peers/address-book.ts';
+import { isAdditionCommitted, isSameEndpoints, matchesIncarnation } from '../peers/address-book.ts';
 import { describeUnsupportedVersion } from '../peers/exit-messages.ts';
 import { INITIAL_MEMBER, type JoinOptions, unknownNodeError } from './join-options.ts';
 import type { OpenStateMachine } from './open-state-machine.ts';

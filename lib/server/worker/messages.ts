@@ -11,6 +11,7 @@ import {
 import type { Input } from '../../raft/input.ts';
 import { copyRecords, decodeEntry, type Entry, recordBytes } from '../../raft/log/entry.ts';
 import type { Snapshot } from '../../raft/log/snapshot.ts';
+import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Index } from '../../raft/types.ts';
 import type { Applied, SnapshotPoint, StateMachine } from '../../storage/state-machine.ts';
 import type { DigestTracker } from '../../storage/state-machine-hooks.ts';
@@ -217,4 +218,31 @@ export function withCopiedBytes<T>(value: T): T {
   const copy: Record<string, unknown> = {};
   for (const name of Object.keys(value)) copy[name] = withCopiedBytes(value[name as keyof T]);
   return copy as T;
+}
+
+/**
+ * Returns a stateful function that gives the number to send with each status.
+ *
+ * Observers detect a membership change by the identity of `status.configurations`, which is lost
+ * when a status is posted to another thread. The sender therefore numbers the configurations, and
+ * the receiver reuses its objects while the number stays the same.
+ */
+export function createConfigurationsCounter(): (status: RaftStatus) => number {
+  let latest: RaftStatus['configurations'] | null = null;
+  let id = 0;
+  return ({ configurations }) => {
+    if (configurations !== latest) id += 1;
+    latest = configurations;
+    return id;
+  };
+}
+
+/** Returns a stateful function that restores the identity of unchanged configurations. */
+export function createStatusRestorer(): (status: RaftStatus, id: number) => RaftStatus {
+  let first: { readonly id: number; readonly status: RaftStatus } | null = null;
+  return (status, id) => {
+    if (first?.id !== id) first = { id, status };
+    const { configuration, configurations } = first.status;
+    return { ...status, configuration, configurations };
+  };
 }

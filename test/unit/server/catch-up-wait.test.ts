@@ -1,5 +1,5 @@
 import test from 'ava';
-import { CatchUpWait } from '../../../lib/server/requests/catch-up-wait.ts';
+import { CatchUpWait } from '../../../lib/server/requests/admin.ts';
 
 test('the retries of a membership change require the same entry, and soon stop waiting', (t) => {
   const wait = new CatchUpWait();

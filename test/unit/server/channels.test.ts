@@ -14,8 +14,7 @@ import {
 } from '../../../lib/protocol/channels.ts';
 import { unpackMap } from '../../../lib/protocol/msgpack/decode.ts';
 import { pack } from '../../../lib/protocol/msgpack/encode.ts';
-import { ChannelPositions } from '../../../lib/server/channels/positions.ts';
-import { ChannelPublisher } from '../../../lib/server/channels/publisher.ts';
+import { ChannelPositions, ChannelPublisher } from '../../../lib/server/channels/publisher.ts';
 import { FakeNetwork } from '../../support/fake-network.ts';
 import { manualClock } from '../../support/manual-clock.ts';
 

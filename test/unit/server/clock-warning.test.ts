@@ -1,5 +1,5 @@
 import test from 'ava';
-import { ClockWarning } from '../../../lib/server/queues/clock-warning.ts';
+import { ClockWarning } from '../../../lib/server/queues/wall-clock-reports.ts';
 import { createLogger } from '../../../lib/util/logger.ts';
 
 test('a node warns once a minute about logged times that its clock has not reached', (t) => {

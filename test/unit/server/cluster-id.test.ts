@@ -3,7 +3,7 @@ import test from 'ava';
 import { firstValueFrom } from 'rxjs';
 import { encodePeerMessage } from '../../../lib/protocol/peer/envelope.ts';
 import { bootstrapConfiguration } from '../../../lib/raft/membership/quorum.ts';
-import { DuplicateDetector } from '../../../lib/server/peers/duplicate-detector.ts';
+import { DuplicateDetector } from '../../../lib/server/peers/duplicate-check.ts';
 import { IdentityError } from '../../../lib/util/errors.ts';
 import { receivePeerMessages } from '../../../streams/inbound.ts';
 import {

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { EventPacer } from '../../../lib/server/events/event-pacer.ts';
+import { EventPacer } from '../../../lib/server/events/publisher.ts';
 
 test('the pacer publishes in order and in steps, and holds the events of at most one write', (t) => {
   const deferred: (() => void)[] = [];

@@ -2,7 +2,7 @@ import test from 'ava';
 import { Subject } from 'rxjs';
 import type { Input } from '../../../lib/raft/input.ts';
 import type { Output } from '../../../lib/raft/output.ts';
-import { HealthSchedule } from '../../../lib/server/health/schedule.ts';
+import { HealthSchedule } from '../../../lib/server/health/monitor.ts';
 import { IdleDetector } from '../../../lib/server/turns/idle-detector.ts';
 import { PauseDetector } from '../../../lib/server/turns/pause-detector.ts';
 import { scheduleTicks } from '../../../streams/timers.ts';

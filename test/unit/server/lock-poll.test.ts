@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import test from 'ava';
-import { LockPoll } from '../../../lib/server/embed/lock-poll.ts';
+import { LockPoll } from '../../../lib/server/embed/share.ts';
 
 /** Timers fire in the order of their deadlines, so the result does not depend on the host's load. */
 const endsWithin = (wait: Promise<void>, ms: number) =>

@@ -1,8 +1,8 @@
 import { cpSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'ava';
+import { Neighbors } from '../../../lib/server/disk/neighbors.ts';
 import { createNodeSpace } from '../../../lib/server/disk/node-space.ts';
-import { Neighbors } from '../../../lib/server/space/neighbors.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { FULL_REPORT } from '../protocol/report-fixture.ts';
 

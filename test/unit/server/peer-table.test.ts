@@ -9,8 +9,7 @@ import {
 } from '../../../lib/protocol/peer/envelope.ts';
 import { REPORT } from '../../../lib/protocol/peer/node-report.ts';
 import type { RaftStatus } from '../../../lib/raft/state/status.ts';
-import { answerMachineRequest } from '../../../lib/server/peers/machine-reports.ts';
-import { PeerTable } from '../../../lib/server/peers/peer-table.ts';
+import { answerMachineRequest, PeerTable } from '../../../lib/server/peers/peer-table.ts';
 import type { Deployment } from '../../../lib/storage/state-machine-hooks.ts';
 import { manualClock } from '../../support/manual-clock.ts';
 import { FULL_REPORT } from '../protocol/report-fixture.ts';

@@ -1,8 +1,11 @@
 import test from 'ava';
+import { collectQueueMetrics } from '../../../lib/server/http/collect-metrics.ts';
 import { formatMetrics } from '../../../lib/server/http/routes.ts';
-import { collectQueueMetrics } from '../../../lib/server/observability/metrics/queues.ts';
-import { type QueueOverview, scanQueues } from '../../../lib/server/observability/queue-scan.ts';
-import { shareScans } from '../../../lib/server/observability/shared-scans.ts';
+import {
+  type QueueOverview,
+  scanQueues,
+  shareScans,
+} from '../../../lib/server/observability/queue-scan.ts';
 import type { QueueSummary } from '../../../lib/storage/queue-hooks.ts';
 import { manualClock } from '../../support/manual-clock.ts';
 

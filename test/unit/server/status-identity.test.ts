@@ -6,7 +6,7 @@ import type { RaftStatus } from '../../../lib/raft/state/status.ts';
 import {
   createConfigurationsCounter,
   createStatusRestorer,
-} from '../../../lib/server/worker/status-identity.ts';
+} from '../../../lib/server/worker/messages.ts';
 import { deriveStatusChanges } from '../../../streams/changes.ts';
 import { SETTINGS } from '../raft/builders.ts';
 import { member } from '../streams/node-fixture.ts';

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { SteadySpace } from '../../../lib/server/space/steady-space.ts';
+import { SteadySpace } from '../../../lib/server/disk/steady-space.ts';
 
 const MIB = 1 << 20;
 

@@ -11,8 +11,7 @@ import {
   txn,
 } from '../../../lib/scenarios/models/kv-driver.ts';
 import { limitCopies } from '../../../lib/server/events/publisher.ts';
-import { WatchIndex } from '../../../lib/server/events/watch-index.ts';
-import { WatchProgress } from '../../../lib/server/events/watch-progress.ts';
+import { WatchIndex, WatchProgress } from '../../../lib/server/events/watch-progress.ts';
 
 const BUNDLE = bundleSelector('b');
 const add = (selector: string) => [{ selector, isAdded: true }];

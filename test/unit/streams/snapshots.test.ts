@@ -14,9 +14,9 @@ import type { SnapshotEvent } from '../../../lib/server/observability/snapshot-e
 import { SnapshotTransfers } from '../../../lib/server/observability/snapshot-transfers.ts';
 import type { SnapshotContext } from '../../../lib/server/snapshots/context.ts';
 import { DOWNLOAD_IDLE_MS, SnapshotDownloads } from '../../../lib/server/snapshots/downloads.ts';
+import { RetentionWarning } from '../../../lib/server/snapshots/manager.ts';
 import { SnapshotReceiver } from '../../../lib/server/snapshots/receiver.ts';
 import { computeRetentionIndex } from '../../../lib/server/snapshots/retention.ts';
-import { RetentionWarning } from '../../../lib/server/snapshots/retention-warning.ts';
 import { SnapshotSender } from '../../../lib/server/snapshots/sender.ts';
 import { Snapshotter } from '../../../lib/server/snapshots/snapshotter.ts';
 import type { LogStore } from '../../../lib/storage/log-store.ts';

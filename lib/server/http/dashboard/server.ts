@@ -17,13 +17,15 @@ import { toLocalEndpoint } from '../../../util/endpoint.ts';
 import { type AccessLevel, readToken, resolveAccessLevel } from '../../access/dashboard-auth.ts';
 import type { KeyringWatcher } from '../../access/keyring-watcher.ts';
 import type { RaftContext } from '../../context.ts';
+import type { QueueReader } from '../../observability/queue-scan.ts';
 import type { Reporter } from '../../observability/reporter.ts';
 import { sendJson } from '../server.ts';
 import { ReportCollector } from './collector.ts';
 import { readJobs } from './job-reader.ts';
 import { KeyReader } from './key-reader.ts';
-import { QueueFeed } from './queue-feed.ts';
 import { redactTimeline } from './redact.ts';
+
+const QUEUES_INTERVAL_MS = 1000;
 
 const LOGIN_REQUIRED =
   'open the dashboard with a login link: run `raftmq page` on the host of a node, or ' +
@@ -251,4 +253,51 @@ function writeOrDisconnect(response: ServerResponse, text: string): void {
 
 function formatEvent(message: DashboardMessage): string {
   return `data: ${toJson(message)}\n\n`;
+}
+
+/**
+ * Reads the queues at most once per second, however many browsers are connected. It reports nothing while
+ * they cannot be read, so the browsers keep the last listing.
+ */
+class QueueFeed {
+  readonly #read: QueueReader;
+  readonly #onListing: (listing: QueueListing) => void;
+  #readAt = Number.NEGATIVE_INFINITY;
+  #isReading = false;
+  #wasEmpty = true;
+
+  constructor(read: QueueReader, onListing: (listing: QueueListing) => void) {
+    this.#read = read;
+    this.#onListing = onListing;
+  }
+
+  /** The caller must call this periodically while a browser may see the queues. */
+  async poll(now: number): Promise<void> {
+    if (this.#isReading || now - this.#readAt < QUEUES_INTERVAL_MS) return;
+    this.#readAt = now;
+    this.#isReading = true;
+    const overview = await this.#read();
+    this.#isReading = false;
+    if (overview === null || (overview.count === 0 && this.#wasEmpty)) return;
+    this.#wasEmpty = overview.count === 0;
+    const rows = overview.busiest.map(
+      ({
+        queue,
+        ready,
+        running,
+        delayed,
+        dead,
+        bytes,
+        age,
+        paused,
+        suspects,
+        completed,
+        limitedBy,
+      }) => {
+        const counts = { ready, running, delayed, dead, suspects, completed };
+        return { queue, ...counts, bytes, age, paused, limitedBy };
+      },
+    );
+    this.#onListing({ count: overview.count, rows });
+  }
 }

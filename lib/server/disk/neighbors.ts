@@ -1,7 +1,7 @@
 import type { SpaceReport } from '../../protocol/peer/node-report.ts';
 import type { NodeId } from '../../raft/types.ts';
-import { measureSpace, totalFileBytes } from '../disk/budget.ts';
-import type { DiskUsage, NodeSpace } from '../disk/node-space.ts';
+import { measureSpace, totalFileBytes } from './budget.ts';
+import type { DiskUsage, NodeSpace } from './node-space.ts';
 
 /** The size of a neighbor is saved again once it has changed by this part of the node's space. */
 const SAVE_SHARE = 1 / 100;

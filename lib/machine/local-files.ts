@@ -1,12 +1,11 @@
-import { existsSync } from 'node:fs';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { Index } from '../raft/types.ts';
+import type { Index, NodeId } from '../raft/types.ts';
 import { describeException } from '../util/describe-exception.ts';
 import { IdentityError } from '../util/errors.ts';
 import type { Logger } from '../util/logger.ts';
 import { CrashMarker } from './crash-marker.ts';
-import { DifferingPeers } from './differing-peers.ts';
 import { CHECKSUMS_FILE, ReplayCheck } from './replay-check.ts';
 
 /** What a node keeps on its own disk about the entries that its handlers have run. */
@@ -48,4 +47,44 @@ export function replayError(
       'and start the node again. To keep the results that callers have seen, start the previous code instead, ' +
       'and make the change under a new `version`',
   );
+}
+
+export const DIFFERING_PEERS_FILE = 'differing';
+
+/**
+ * Remembers across a restart which peers have another state than this node. A difference that is
+ * older than the restart says nothing about the new code. The file is not synced, and may be lost.
+ */
+export class DifferingPeers {
+  readonly beforeStart: readonly NodeId[];
+  readonly #path: string;
+  readonly #onError: (error: unknown) => void;
+  readonly #current: Set<NodeId>;
+
+  constructor(directory: string, onError: (error: unknown) => void) {
+    this.#path = join(directory, DIFFERING_PEERS_FILE);
+    this.#onError = onError;
+    this.beforeStart = this.#read();
+    this.#current = new Set(this.beforeStart);
+  }
+
+  record(peer: NodeId, differs: boolean): void {
+    if (this.#current.has(peer) === differs) return;
+    if (differs) this.#current.add(peer);
+    else this.#current.delete(peer);
+    try {
+      writeFileSync(this.#path, [...this.#current].join(' '), { mode: 0o600 });
+    } catch (error) {
+      this.#onError(error);
+    }
+  }
+
+  #read(): readonly NodeId[] {
+    try {
+      return readFileSync(this.#path, 'latin1').match(/\d+/g)?.map(Number) ?? [];
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'ENOENT') this.#onError(error);
+      return [];
+    }
+  }
 }

@@ -2,8 +2,10 @@ import { randomInt } from 'node:crypto';
 import { join } from 'node:path';
 import { BehaviorSubject, filter, from, type Observable, takeUntil } from 'rxjs';
 import type { Config } from '../../config/schema.ts';
-import type { FlightRecorder } from '../../lib/diagnostics/recorder/recorder.ts';
-import { computeRecordingBytes } from '../../lib/diagnostics/recorder/size-limit.ts';
+import {
+  computeRecordingBytes,
+  type FlightRecorder,
+} from '../../lib/diagnostics/recorder/recorder.ts';
 import type { Input } from '../../lib/raft/input.ts';
 import { enabledVersion } from '../../lib/raft/membership/cluster-version.ts';
 import type { Output } from '../../lib/raft/output.ts';

@@ -195,3 +195,8 @@ const OPEN_RECORDERS = new Set<FlightRecorder>();
 function flushAll(): void {
   for (const recorder of OPEN_RECORDERS) recorder.flush();
 }
+
+/** Returns the size of a node's flight recordings, which must not crowd out its data. */
+export function computeRecordingBytes(configured: number, diskSize: number): number {
+  return Math.min(configured, Math.max(1 << 20, Math.floor(diskSize / 16)));
+}

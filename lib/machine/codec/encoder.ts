@@ -1,15 +1,8 @@
-import { types } from 'node:util';
+import { inspect, isDeepStrictEqual, types } from 'node:util';
 import { pack } from '../../protocol/msgpack/encode.ts';
 import { UnsupportedValueError } from '../../util/errors.ts';
-import { findBuiltIn } from './built-ins.ts';
 import { findLock, type LayoutRecorder, type Lock } from './layout.ts';
-import {
-  findBinaryLoss,
-  hasNamedProperty,
-  hasOwnAttributes,
-  LISTED_ARRAY_LENGTH_MAX,
-} from './losses.ts';
-import { TAG } from './tags.ts';
+import { TAG, TYPED_ARRAYS } from './tags.ts';
 
 /** The size of a chunk. Encoding one takes a few milliseconds. */
 const CHUNK_TOKENS = 8192;
@@ -239,4 +232,71 @@ function formatStep({ tag, key, position }: Frame): string {
   const literal = typeof key === 'string' ? JSON.stringify(key.slice(0, 64)) : String(key);
   if (tag === TAG.map) return `.get(${literal})`;
   return typeof key === 'string' && /^[a-z_$][\w$]{0,63}$/i.test(key) ? `.${key}` : `[${literal}]`;
+}
+
+const TYPES = { Object, Array, Map, Set, Date, Buffer, ArrayBuffer, ...TYPED_ARRAYS };
+
+export type BuiltInName = keyof typeof TYPES;
+
+const namesByPrototype = new WeakMap<object, BuiltInName | null>(
+  Object.entries(TYPES).map(([name, type]) => [type.prototype, name as BuiltInName]),
+);
+
+/**
+ * Returns the name of the supported type that has this prototype, or null. Each realm, such as the
+ * `vm` context in which Jest runs a test, has prototypes of its own.
+ */
+export function findBuiltIn(prototype: object): BuiltInName | null {
+  if (prototype === Object.prototype) return 'Object';
+  const known = namesByPrototype.get(prototype);
+  if (known !== undefined) return known;
+  const type: unknown = prototype.constructor;
+  const isBuiltIn =
+    typeof type === 'function' &&
+    type.prototype === prototype &&
+    Object.hasOwn(TYPES, type.name) &&
+    /\{\s*\[native code\]\s*\}$/.test(Function.prototype.toString.call(type));
+  const name = isBuiltIn ? (type.name as BuiltInName) : null;
+  namesByPrototype.set(prototype, name);
+  return name;
+}
+
+// The rest finds the features of an object that decoding would lose. An input or a result may have
+// them, since every node gets the same copy. In the state, they would make a restored node differ.
+
+/** This prints the named properties of an array without visiting its elements. */
+const NAMED_PROPERTIES_ONLY = {
+  maxArrayLength: 0,
+  maxStringLength: 0,
+  depth: 0,
+  showHidden: true,
+  customInspect: false,
+  breakLength: Number.POSITIVE_INFINITY,
+  compact: true,
+  colors: false,
+  sorted: false,
+} as const;
+
+/** Listing the keys of a longer array costs too much. */
+const LISTED_ARRAY_LENGTH_MAX = 256;
+
+function hasNamedProperty(array: readonly unknown[]): boolean {
+  if (array.length <= LISTED_ARRAY_LENGTH_MAX) return Reflect.ownKeys(array).at(-1) !== 'length';
+  return !/\[length\]: [\d_]+ \]$/.test(inspect(array, NAMED_PROPERTIES_ONLY));
+}
+
+/** Describes what a binary value would lose, or returns null. */
+function findBinaryLoss(value: object, { buffer }: Uint8Array): string | null {
+  if (types.isSharedArrayBuffer(buffer)) return 'a view of a SharedArrayBuffer';
+  if ((buffer as ArrayBuffer).resizable) return 'resizable binary data';
+  const hasProperty = types.isTypedArray(value)
+    ? !isDeepStrictEqual(value, value.subarray())
+    : Reflect.ownKeys(value).length > 0;
+  return hasProperty ? 'binary data with extra properties' : null;
+}
+
+/** Returns true if a property has attributes that do not follow from the lock of its object. */
+function hasOwnAttributes(property: PropertyDescriptor, lock: Lock | null): boolean {
+  if (lock === 'freeze') return false;
+  return !property.writable || (!property.configurable && lock !== 'seal');
 }

@@ -2,10 +2,10 @@
  * Encodes inputs and results. Data that msgpack can represent is sent as ordinary msgpack, so that
  * clients in any language can use it. Anything else is sent as the chunks of an `ExactEncoder`.
  */
-import { findBuiltIn } from './built-ins.ts';
+
 import { ExactDecoder } from './decoder.ts';
 import type { ValueDigest } from './digest.ts';
-import { type EncoderOptions, ExactEncoder, packTokens } from './encoder.ts';
+import { type EncoderOptions, ExactEncoder, findBuiltIn, packTokens } from './encoder.ts';
 import type { Layout } from './layout.ts';
 
 /** Deeper or larger values use the exact codec, which also handles cycles. */

@@ -1,4 +1,4 @@
-import { computeRecordingBytes } from '../../diagnostics/recorder/size-limit.ts';
+import { computeRecordingBytes } from '../../diagnostics/recorder/recorder.ts';
 import { isSpare } from '../identity.ts';
 import { derivePrng, type Prng } from '../prng.ts';
 import type { Simulation } from '../simulation.ts';

@@ -1,19 +1,23 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { readStateRow } from '../../kv/apply/meta.ts';
+import type { ByteSlice } from '../../kv/engine/byte-slice.ts';
 import { FILE_NAME } from '../../kv/lmdb/database-file.ts';
 import { corruptionError } from '../../kv/lmdb/errors.ts';
 import { readPageCacheId } from '../../kv/lmdb/page-cache.ts';
 import { verifyFile } from '../../kv/lmdb/verify-file.ts';
 import { checkAheadOfLog, findRebuildReason, isUnreadable } from '../../kv/open.ts';
+import { NEW_QUEUE } from '../../kv/queues/queue.ts';
+import { decodeFields } from '../../kv/queues/tables/catalog.ts';
+import { ROW_KINDS } from '../../kv/queues/tables/rows.ts';
 import { CHECKSUMS_FILE } from '../../machine/replay-check.ts';
 import type { Index } from '../../raft/types.ts';
 import { lockHolder } from '../../storage/data-dir/lock.ts';
 import { isDirectory } from '../../storage/fs/files.ts';
 import { storageError } from '../../storage/fs/node-disk.ts';
 import { StorageError } from '../../util/errors.ts';
+import { plural } from '../../util/plural.ts';
 import { type CheckResult, fatal, isSystemError, note, ok, warning } from './finding.ts';
-import { QueueCounter } from './queue-counter.ts';
 
 /**
  * Checks whether a starting node would trust the database, and whether it is intact and consistent
@@ -93,4 +97,23 @@ async function verifyDatabase(directory: string, queues: QueueCounter): Promise<
   const get = (key: Uint8Array): Buffer | null =>
     meta.get(Buffer.from(key).toString('hex')) ?? null;
   return readStateRow({ get }, () => hasKeys).applied.index;
+}
+
+/** Counts the work queues and their jobs while the rows of a database are being verified. */
+class QueueCounter {
+  #queues = 0;
+  #jobs = 0;
+
+  onRow(table: string, key: ByteSlice, value: ByteSlice): void {
+    if (table !== 'queues' || key.bytes[key.start] !== ROW_KINDS.queue) return;
+    const { ready, isolated, delayed, dead, running } = decodeFields(NEW_QUEUE, value.view);
+    this.#queues += 1;
+    this.#jobs += ready + isolated + delayed + dead + running;
+  }
+
+  /** Returns the end of a sentence about the database, which is empty if it has no queues. */
+  describe(): string {
+    if (this.#queues === 0) return '';
+    return `, with ${plural(this.#jobs, 'job')} in ${plural(this.#queues, 'queue')}`;
+  }
 }

@@ -11,7 +11,7 @@ import {
   TEMPORARY_NAME,
 } from '../../kv/lmdb/shutdown-marker.ts';
 import { CRASH_MARKER_FILE } from '../../machine/crash-marker.ts';
-import { DIFFERING_PEERS_FILE } from '../../machine/differing-peers.ts';
+import { DIFFERING_PEERS_FILE } from '../../machine/local-files.ts';
 import { CHECKSUMS_FILE } from '../../machine/replay-check.ts';
 import {
   ENDPOINTS_FILE,

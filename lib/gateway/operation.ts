@@ -4,12 +4,14 @@ import type { Arguments, SubmitOptions } from '../client/common/request.ts';
 import { KEY_BYTES_MAX } from '../protocol/client/arguments.ts';
 import { parseOperation } from '../protocol/client/command.ts';
 import {
+  type Argument,
   type ArgumentTable,
   OPERATIONS,
   type OperationName,
   type OperationSpec,
   type ParsedOperation,
 } from '../protocol/client/operations.ts';
+import { QUEUE_SETTINGS } from '../protocol/client/queue-fields.ts';
 import { JOBS_PER_OPERATION_MAX } from '../protocol/client/queue-operations.ts';
 import { RequestArguments } from '../protocol/client/request-arguments.ts';
 import { isObject } from '../protocol/msgpack/decode.ts';
@@ -26,8 +28,10 @@ import { HttpError, throwBadRequest } from './errors.ts';
 import { WAIT_MS_MAX } from './limits.ts';
 
 const TIMEOUT = { type: 'uint', optional: true, min: 1, max: WAIT_MS_MAX } as const;
-/** The protocol reads null as omitted, so it has other values that remove these settings of a queue. */
-const REMOVALS = { rateLimit: {}, maxRunning: 0, keepCompleted: { count: 0 } } as const;
+/** The settings of a queue that null removes. A null `keepDead` counts as omitted, like any other argument. */
+const REMOVABLE = Object.entries<Argument>(QUEUE_SETTINGS).filter(
+  ([name, { removal }]) => removal !== undefined && name !== 'keepDead',
+);
 
 /** The operations that the gateway offers, with the fields that their bodies may have. */
 export const OFFERED_OPERATIONS: ReadonlyMap<string, ArgumentTable> = new Map(
@@ -67,8 +71,7 @@ export function prepareOperation(
   const conversion: Conversion = { token, isTyped, leases: [] };
   const args = convertFields(fields, '', conversion);
   if (op === 'queue.configure')
-    for (const [name, removal] of Object.entries(REMOVALS))
-      if (args[name] === null) args[name] = removal;
+    for (const [name, { removal }] of REMOVABLE) if (args[name] === null) args[name] = removal;
   const parsed = parseAsNode(op, args);
   authorizeOperation(token, parsed, conversion.leases);
   // The protocol reads a missing TTL as null, but the library wants to see it.

@@ -1,5 +1,6 @@
 import type { Configuration, Index, NodeId, Term } from '../raft/types.ts';
 import type { LogFields, LogLevel } from '../util/logger.ts';
+import type { QueueSummary, WireRecord } from './client/queue-fields.ts';
 import type { HealthReport } from './health.ts';
 
 /**
@@ -158,17 +159,11 @@ export type KeyVersion = readonly [rev: number, value: string | null];
 /** The number of work queues, and a limited selection of them. */
 export type QueueListing = { readonly count: number; readonly rows: readonly QueueRow[] };
 
-/** The state of a queue, with the fields of `queue.info` (docs/protocol.md). */
-export type QueueRow = {
-  readonly queue: string;
-  readonly paused: boolean;
-  /** Clusters below version 7 omit these counts. */
-  readonly suspects?: number | undefined;
-  readonly crashed?: number | undefined;
-  /** It is absent unless the queue keeps completed jobs. */
-  readonly completed?: number | undefined;
-  readonly limitedBy?: 'rateLimit' | 'maxRunning' | undefined;
-} & Readonly<Record<'ready' | 'running' | 'delayed' | 'dead' | 'bytes' | 'age', number>>;
+/** The fields of `queue.info` that the table of queues shows. */
+export type QueueRow = Pick<
+  QueueSummary,
+  'queue' | 'paused' | 'ready' | 'running' | 'delayed' | 'dead' | 'bytes' | 'age'
+> & { readonly [Name in 'suspects' | 'completed' | 'limitedBy']?: QueueSummary[Name] | undefined };
 
 /** Asks for a page of the jobs in one state, or of the `repeating` ones. `after` is the `next` of the previous page. */
 export type JobQuery = {
@@ -180,48 +175,12 @@ export type JobQuery = {
 };
 
 /** A record of `queue.jobs` (docs/protocol.md), with previews of its value, result and progress. */
-export type JobRow = {
-  readonly id: number;
-  readonly state: string;
-  readonly value: string;
-  readonly attempts: number;
-  readonly priority: number;
-  readonly reason?: string;
-  readonly key?: string;
-  readonly repeat?:
-    | { readonly cron: string; readonly timeZone?: string }
-    | { readonly every: number };
-  readonly maxAttempts?: number;
-  readonly crashes?: number;
-  readonly publishedAt?: number;
-  readonly readyAt?: number;
-  readonly startedAt?: number;
-  readonly worker?: string;
-  readonly failedAt?: number;
-  readonly deliveries?: number;
-  readonly shutdowns?: number;
-  readonly tickAt?: number;
-  readonly completedAt?: number;
-  readonly result?: string;
-  readonly resultError?: string;
-  readonly progress?: string;
-  readonly replacement?: Pick<JobRow, 'value' | 'repeat'>;
-};
+export type JobRow = WireRecord<string>;
 
 export type JobListing =
   | { readonly problem: string }
   | {
-      readonly info: QueueRow &
-        Readonly<
-          Record<'published' | 'acknowledged' | 'maxAttempts' | 'maxBytes' | 'backoff', number>
-        > & {
-          readonly keepDead?: { readonly count?: number; readonly age?: number };
-          readonly keepCompleted?: { readonly count?: number; readonly age?: number };
-          readonly rateLimit?: { readonly count: number; readonly period: number };
-          readonly maxRunning?: number;
-          /** Clusters below version 8 omit this count. */
-          readonly repeating?: number;
-        };
+      readonly info: QueueSummary;
       readonly jobs: readonly JobRow[];
       readonly next: string | null;
       /** Why the jobs are missing, as before the cluster has been upgraded. */

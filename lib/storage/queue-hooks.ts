@@ -1,4 +1,5 @@
 import type { ParsedOperation, Step } from '../protocol/client/operations.ts';
+import type { QueueSummary, TakenJob } from '../protocol/client/queue-fields.ts';
 import type { ErrorReply } from '../protocol/client/request.ts';
 import type { Raw } from '../protocol/msgpack/raw.ts';
 
@@ -34,7 +35,7 @@ export interface QueueHooks {
   /** Predicts how a take would be applied now. */
   previewTake(take: ParsedOperation<'queue.take'>): TakePreview;
   /** Returns the jobs that a claim still holds, with their values. */
-  readClaim(queue: string, claim: number): readonly DeliveredJob[];
+  readClaim(queue: string, claim: number): readonly TakenJob<Raw>[];
   /** Returns the setting of a queue for the reply to a take, or null below cluster version 7. */
   findMaxAttempts(queue: string): number | null;
   redelivers(queue: string): boolean;
@@ -104,19 +105,6 @@ export type JobSizes = {
  */
 export type TakePreview = 'decided' | 'any' | 'ordinary' | 'isolated' | 'none';
 
-export type DeliveredJob = {
-  readonly id: number;
-  readonly attempt: number;
-  readonly value: Raw;
-  readonly publishedAt?: number;
-  readonly delivery?: number;
-  readonly key?: string;
-  readonly tickAt?: number;
-  /** Set only if the job has a limit of its own. */
-  readonly maxAttempts?: number;
-  readonly crashes?: number;
-};
-
 export type InterruptionReport = {
   /** The term of the log entry. */
   readonly term: number;
@@ -134,38 +122,4 @@ export type UnplannedTick = {
   readonly afterMs: number;
   /** Set if the job can continue without this tick, for example because it has a new expression. */
   readonly isOptional?: true;
-};
-
-/** The state of a queue, as `queue.info` reports it (docs/protocol.md). */
-export type QueueSummary = {
-  readonly queue: string;
-  readonly ready: number;
-  readonly running: number;
-  readonly delayed: number;
-  readonly dead: number;
-  readonly bytes: number;
-  /** The time in ms for which the oldest ready job has been ready, or 0 if there is none. */
-  readonly age: number;
-  /** The totals since the queue was created. */
-  readonly published: number;
-  readonly acknowledged: number;
-  readonly maxAttempts: number;
-  readonly maxBytes: number;
-  readonly backoff: number;
-  readonly paused: boolean;
-  /** These exist from cluster version 7, and the last one only while it is set. */
-  readonly suspects?: number;
-  readonly crashed?: number;
-  readonly keepDead?: { readonly count?: number; readonly age?: number };
-  /** These exist from cluster version 8, and the last one only while it is set. */
-  readonly repeating?: number;
-  readonly redeliver?: true;
-  /** The limits exist from cluster version 9, each only while it is set. */
-  readonly rateLimit?: { readonly count: number; readonly period: number };
-  readonly maxRunning?: number;
-  /** The limit that is holding ready jobs back, if any. */
-  readonly limitedBy?: 'rateLimit' | 'maxRunning';
-  /** These exist only while the queue keeps completed jobs. */
-  readonly completed?: number;
-  readonly keepCompleted?: { readonly count?: number; readonly age?: number };
 };

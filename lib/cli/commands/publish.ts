@@ -32,8 +32,8 @@ export async function run(args: ParsedArgs): Promise<number> {
   const options = { ...target.options, [QUICK_CLOSE]: true, ...parseTimeout(args) };
   if (text === undefined) {
     await using client = connect(options);
-    const { delay, at, priority, once, 'max-attempts': maxAttempts } = values;
-    const spec = { queue, delay, at, priority: priority || undefined, once, maxAttempts };
+    const { delayMs: delay, at, priority, ...others } = jobOptions;
+    const spec = { queue, delay, at, priority: priority || undefined, ...others };
     return await publishLines(client, target, spec, json);
   }
   const value = await readValueArgument(text, bytes);
@@ -41,7 +41,7 @@ export async function run(args: ParsedArgs): Promise<number> {
   try {
     if (values.result && !(await checkKeepsResults(client.queue(queue)))) return 1;
     const { id, added } = await client.queue(queue).publish(value, jobOptions);
-    const hasKey = (values.key ?? values.unique) !== undefined;
+    const hasKey = (jobOptions.key ?? jobOptions.unique) !== undefined;
     const job = { id, ...(hasKey && { added }) };
     if (values.result) return await printResult(client.queue(queue), job, values, target);
     printLine(json ? JSON.stringify(job) : `${id}`);

@@ -1,10 +1,13 @@
 import type { DeadLetter, JobRecord, QueueInfo, QueueSettings } from '../../client/client.ts';
 import { removeFrames } from '../../client/features/queues/reason.ts';
+import { moveToFront } from '../../protocol/client/field-spec.ts';
+import { QUEUE_SETTINGS } from '../../protocol/client/queue-fields.ts';
 import { toText } from '../../protocol/msgpack/to-text.ts';
 import { printable } from '../../util/characters.ts';
 import { plural } from '../../util/plural.ts';
 import { formatKey } from '../format/reply.ts';
 import { formatTable } from '../terminal.ts';
+import { formatFlags } from './field-flags.ts';
 
 const HEADER = ['QUEUE', 'READY', 'RUNNING', 'DELAYED', 'DEAD', 'BYTES', 'OLDEST'];
 const CRASH_HEADER = ['SUSPECTS', 'CRASHED'];
@@ -40,18 +43,10 @@ function formatRestriction({ paused, limitedBy }: Pick<QueueInfo, 'paused' | 'li
 }
 
 export function formatSettings(settings: QueueSettings): string {
-  const { maxAttempts, maxBytes, backoffMs, keepDead, redeliver } = settings;
-  const { keepCompleted, rateLimit, maxRunning } = settings;
-  return [
-    `max-attempts ${maxAttempts}, max-bytes ${maxBytes}, backoff ${backoffMs} ms`,
-    ...(redeliver ? ['redeliver'] : []),
-    ...(keepDead?.count === undefined ? [] : [`keep-dead ${keepDead.count}`]),
-    ...(keepDead?.ageMs === undefined ? [] : [`keep-dead-age ${keepDead.ageMs} ms`]),
-    ...(keepCompleted ? [`keep-completed ${keepCompleted.count ?? 'all'}`] : []),
-    ...(keepCompleted?.ageMs === undefined ? [] : [`keep-completed-age ${keepCompleted.ageMs} ms`]),
-    ...(rateLimit ? [`rate-limit ${rateLimit.count}, rate-period ${rateLimit.periodMs} ms`] : []),
-    ...(maxRunning ? [`max-running ${maxRunning}`] : []),
-  ].join(', ');
+  // Without its count, `keepCompleted` would look as if it were not set.
+  const keepCompleted = settings.keepCompleted && { count: 'all', ...settings.keepCompleted };
+  const table = moveToFront(QUEUE_SETTINGS, ['maxAttempts', 'maxBytes', 'backoff', 'redeliver']);
+  return formatFlags(table, { ...settings, keepCompleted }).join(', ');
 }
 
 export function formatDeadLetter(letter: DeadLetter): string {

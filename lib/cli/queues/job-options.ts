@@ -1,10 +1,8 @@
 import type { PublishOptions } from '../../client/client.ts';
+import { JOB_OPTIONS } from '../../protocol/client/queue-fields.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { findCronProblem } from '../../util/cron.ts';
-import type { OptionValues } from '../options.ts';
-import type { PUBLISH_OPTIONS } from './options.ts';
-
-type Flags = OptionValues<typeof PUBLISH_OPTIONS>;
+import { readFlags, type Values } from './field-flags.ts';
 
 /** Each of these says when the job becomes ready. */
 const TIMINGS = ['delay', 'at', 'cron', 'every'] as const;
@@ -15,41 +13,39 @@ const KEYS = ['key', 'unique'] as const;
  *
  * @throws {ConfigError} if the flags do not fit together.
  */
-export function parseJobOptions(flags: Flags, hasValue: boolean): PublishOptions {
-  const { delay: delayMs, at, priority, once, unique, key, replace } = flags;
+export function parseJobOptions(flags: Values, hasValue: boolean): PublishOptions {
+  const options = readFlags(JOB_OPTIONS, flags) as PublishOptions;
+  const { result, wait } = flags;
   chooseOne(flags, TIMINGS);
   const keyFlag = chooseOne(flags, KEYS);
-  if (replace && !keyFlag) throwConfigError('--replace requires --key KEY or --unique KEY');
+  if (options.replace && !keyFlag) throwConfigError('--replace requires --key KEY or --unique KEY');
   if (keyFlag && !hasValue)
     throwConfigError(`--${keyFlag} requires VALUE, because the key belongs to one job`);
-  const [maxAttempts, repeat] = [flags['max-attempts'], parseRepeat(flags)];
-  if (flags.wait !== undefined && !flags.result) throwConfigError('--wait requires --result');
-  if (flags.result && !hasValue)
+  if (options.repeat) checkRepeat(options.repeat, options.key);
+  if (wait !== undefined && !result) throwConfigError('--wait requires --result');
+  if (result && !hasValue)
     throwConfigError('--result requires VALUE, because it waits for one job');
-  if (flags.result && repeat)
+  if (result && options.repeat)
     throwConfigError(
       '--result cannot be combined with --cron or --every, because a repeating job has no single result',
     );
-  return { delayMs, at, priority, once, unique, key, replace, maxAttempts, repeat };
+  return options;
 }
 
-function chooseOne(flags: Flags, names: readonly (keyof Flags)[]): string | undefined {
+function chooseOne(flags: Values, names: readonly string[]): string | undefined {
   const [first, second] = names.filter((name) => flags[name] !== undefined);
   if (second) throwConfigError(`--${first} and --${second} cannot be combined; choose one`);
   return first;
 }
 
-function parseRepeat(flags: Flags): PublishOptions['repeat'] {
-  const { cron, 'time-zone': timeZone, every: everyMs, key } = flags;
+function checkRepeat({ cron, timeZone }: Values, key: string | undefined): void {
   if (timeZone !== undefined && cron === undefined)
     throwConfigError('--time-zone requires --cron EXPRESSION');
-  if (key === undefined && (cron ?? everyMs) !== undefined) {
+  if (key === undefined) {
     const flag = cron === undefined ? '--every' : '--cron';
     throwConfigError(`${flag} requires --key KEY, by which the job can be replaced or removed`);
   }
-  if (cron === undefined) return everyMs === undefined ? undefined : { everyMs };
-  const problem = findCronProblem(cron, timeZone);
+  const problem = cron === undefined ? null : findCronProblem(cron, timeZone);
   // The message starts with the library's name for the option.
   if (problem !== null) throwConfigError(`--${problem.replace(/^timeZone/, 'time-zone')}`);
-  return timeZone === undefined ? { cron } : { cron, timeZone };
 }

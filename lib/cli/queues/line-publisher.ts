@@ -6,13 +6,10 @@ import { describeProgress, type LineSink } from '../input/forward-lines.ts';
 import type { Line } from '../input/line-batches.ts';
 import { SkippedLines } from './skipped-lines.ts';
 
-export type PublishSpec = {
+/** The arguments of `queue.publish`, except for the values. */
+export type PublishSpec = Arguments & {
   readonly queue: string;
-  readonly delay: number | undefined;
-  readonly once: string | undefined;
-  readonly at?: number | undefined;
-  readonly priority?: number | undefined;
-  readonly maxAttempts?: number | undefined;
+  readonly once?: string | undefined;
 };
 
 /** A cluster reports `added` from version 6. */

@@ -1,17 +1,17 @@
 import { choice, integer, integerList, type ValueType } from '../../../config/values.ts';
+import { moveToFront } from '../../protocol/client/field-spec.ts';
 import {
+  DELAY,
+  JOB_OPTIONS,
   JOB_STATES,
-  KEEP_DEAD_FIELDS,
-  QUEUE_OPERATIONS,
-  REPEAT_FIELDS,
-} from '../../protocol/client/queue-operations.ts';
+  QUEUE_SETTINGS,
+} from '../../protocol/client/queue-fields.ts';
+import { QUEUE_OPERATIONS } from '../../protocol/client/queue-operations.ts';
 import { CONNECTION_OPTIONS, jsonOption, type OptionTable, TIMEOUT } from '../options.ts';
+import { describeFlags } from './field-flags.ts';
 
 /** The longest delay that a timer supports. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
-const SETTINGS = QUEUE_OPERATIONS['queue.configure'].args;
-
-const PUBLISH = QUEUE_OPERATIONS['queue.publish'].args;
 const JOB_ID = rangeOf(QUEUE_OPERATIONS['queue.get'].args.job);
 const JOB_IDS = integerList<readonly number[]>('job IDs such as 7 or 7,8,12', [1, 100_000], JOB_ID);
 /** It requires an offset, because a script would otherwise depend on the time zone of its host. */
@@ -20,7 +20,7 @@ const ISO_TIME = /^(\d{4}-\d\d-\d\d)[T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d
 const EPOCH_MS = /^\d{12,}$/;
 
 const TIME: ValueType<number> = {
-  ...rangeOf(PUBLISH.at),
+  ...rangeOf(JOB_OPTIONS.at),
   expected: 'a time with its offset, such as 2030-01-31T09:00Z, or epoch milliseconds',
   parse(input) {
     if (EPOCH_MS.test(input)) return Number(input);
@@ -30,49 +30,32 @@ const TIME: ValueType<number> = {
   },
 };
 
-const COUNT_OR_ALL = orWord(rangeOf(KEEP_DEAD_FIELDS.count), 'all');
 const RESULT_WAIT = [
   'MS',
   'with --result, stop waiting after this time (default: no limit)',
   integer(1, TIMER_MS_MAX),
 ] as const;
 
-function orWord<Word extends string>(
-  type: ValueType<number>,
-  word: Word,
-): ValueType<number | Word> {
-  return {
-    expected: `${type.expected}, or ${word}`,
-    parse: type.parse,
-    validate: (value) => (value === word ? [] : type.validate(value)),
-  };
-}
-
 function rangeOf({ min, max }: { readonly min: number; readonly max: number }) {
   return integer(min, max);
 }
 
+/** The help lists the given flags first, and the others in the order of their table. */
+const JOB_FLAGS: OptionTable = moveToFront(
+  { ...describeFlags(JOB_OPTIONS), at: ['TIME', JOB_OPTIONS.at.help, TIME] },
+  'delay at priority max-attempts key unique replace cron time-zone every'.split(' '),
+);
+const SETTING_OPTIONS: OptionTable = moveToFront(
+  {
+    ...describeFlags(QUEUE_SETTINGS),
+    'no-redeliver': [null, 'never run such a job twice, which is the default'],
+  },
+  ['max-attempts', 'redeliver', 'no-redeliver'],
+);
+
 export const PUBLISH_OPTIONS = {
   ...CONNECTION_OPTIONS,
-  delay: [
-    'MS',
-    'let no worker have the jobs until this time has passed (default: 0)',
-    rangeOf(PUBLISH.delay),
-  ],
-  at: ['TIME', 'let no worker have the jobs before this time, such as 2030-01-31T09:00Z', TIME],
-  priority: ['N', 'from 0 to 9; higher goes first (default: 0)', rangeOf(PUBLISH.priority)],
-  'max-attempts': [
-    'N',
-    'the number of failed attempts after which a job is a dead letter (default: that of QUEUE)',
-    rangeOf(SETTINGS.maxAttempts),
-  ],
-  key: ['KEY', 'with VALUE, add no job while a ready, delayed or running one has KEY'],
-  unique: ['KEY', 'with VALUE, add no job while a ready or delayed one has KEY'],
-  replace: [null, 'with --key or --unique, give that job the new value and options'],
-  cron: ['EXPRESSION', "with --key, run the job at each tick, such as '0 6 * * 1-5'"],
-  'time-zone': ['ZONE', 'the time zone of --cron, such as Europe/Berlin (default: UTC)'],
-  every: ['MS', 'with --key, run the job at this interval', rangeOf(REPEAT_FIELDS.every)],
-  once: ['KEY', 'add no job if KEY was used in the last 24 hours; line N has the key KEY/N'],
+  ...JOB_FLAGS,
   bytes: [null, 'with - as VALUE, publish standard input as raw bytes'],
   result: [
     null,
@@ -126,7 +109,7 @@ export const WORK_OPTIONS = {
   snooze: [
     'MS',
     'if a command exits with 75, return its job after this time without using an attempt',
-    rangeOf(PUBLISH.delay),
+    rangeOf(DELAY),
   ],
 } as const satisfies OptionTable;
 
@@ -168,57 +151,7 @@ export const QUEUES_OPTIONS = {
   purge: [null, 'remove all jobs of QUEUE that are not running, including completed and dead ones'],
   'keep-repeating': [null, 'with --purge, keep the repeating jobs'],
   delete: [null, 'remove QUEUE with all its jobs, settings and --once keys'],
-  'max-attempts': [
-    'N',
-    'set the number of failed attempts after which a job of QUEUE is a dead letter',
-    rangeOf(SETTINGS.maxAttempts),
-  ],
-  redeliver: [
-    null,
-    'let a job of QUEUE that has one attempt run again after a crash or a shutdown',
-  ],
-  'no-redeliver': [null, 'never run such a job twice, which is the default'],
-  'max-bytes': [
-    'BYTES',
-    'set the limit on the total size of the values in QUEUE',
-    rangeOf(SETTINGS.maxBytes),
-  ],
-  backoff: [
-    'MS',
-    'set the delay before the first retry in QUEUE, which doubles with each attempt',
-    rangeOf(SETTINGS.backoff),
-  ],
-  'keep-dead': [
-    'N',
-    'keep only the newest N dead letters of QUEUE, or all; without --keep-dead-age, of any age',
-    COUNT_OR_ALL,
-  ],
-  'keep-dead-age': [
-    'MS',
-    'keep the dead letters of QUEUE for this time; without --keep-dead, any number of them',
-    rangeOf(KEEP_DEAD_FIELDS.age),
-  ],
-  'keep-completed': [
-    'N',
-    'keep the newest N completed jobs of QUEUE with their results, or all; 0 keeps none',
-    COUNT_OR_ALL,
-  ],
-  'keep-completed-age': [
-    'MS',
-    'keep the completed jobs of QUEUE for this time; without --keep-completed, any number of them',
-    rangeOf(KEEP_DEAD_FIELDS.age),
-  ],
-  'rate-limit': [
-    'N',
-    'deliver at most N jobs of QUEUE in each --rate-period; none removes the limit',
-    orWord(rangeOf(SETTINGS.rateLimit.fields.count), 'none'),
-  ],
-  'rate-period': ['MS', 'the period of --rate-limit', rangeOf(SETTINGS.rateLimit.fields.period)],
-  'max-running': [
-    'N',
-    'run at most N jobs of QUEUE at once, on all workers together; none removes the limit',
-    orWord(integer(1, SETTINGS.maxRunning.max), 'none'),
-  ],
+  ...SETTING_OPTIONS,
   json: jsonOption('each queue, job or result'),
   timeout: TIMEOUT,
 } as const satisfies OptionTable;

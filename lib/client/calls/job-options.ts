@@ -1,14 +1,10 @@
 /** The rules for the options of a job, which `Queue.publish` and the steps of a transaction share. */
 import { isDate } from 'node:util/types';
-import { DELAY_MS_MAX, EPOCH_MS_MAX } from '../../protocol/client/queue-operations.ts';
+import { DELAY_MS_MAX, EPOCH_MS_MAX, type WireRepeat } from '../../protocol/client/queue-fields.ts';
 import { findCronProblem } from '../../util/cron.ts';
 import { describeValue } from '../../util/describe-value.ts';
 import { findUnknownOptions } from '../common/options.ts';
 import type { Arguments } from '../common/request.ts';
-
-export type WireRepeat =
-  | { readonly cron: string; readonly timeZone?: string | undefined }
-  | { readonly every: number };
 
 /** What to do instead of using an option of BullMQ, by the name of that option. */
 export type Hints = ReadonlyMap<string, string>;

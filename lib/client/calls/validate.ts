@@ -23,11 +23,15 @@ import {
   type OperationName,
 } from '../../protocol/client/operations.ts';
 import {
+  JOB_OPTIONS,
+  JOB_STATES,
+  type JobState,
+  QUEUE_SETTINGS,
+} from '../../protocol/client/queue-fields.ts';
+import {
   isQueueName,
   JOB_RESULT_FIELDS,
-  JOB_STATES,
   JOBS_PER_OPERATION_MAX,
-  type JobState,
   QUEUE_NAME_BYTES_MAX,
   REASON_BYTES_MAX,
   RELEASE_KINDS,
@@ -129,7 +133,8 @@ const RULES: { readonly [Type in Argument['type']]: Rule } = {
   changes: listRule(1, CHANGES_MAX, (change) => findItemProblem(change, CHANGE_OPERATIONS)),
   queue: {
     expected: `a string of 1 to ${QUEUE_NAME_BYTES_MAX} bytes without control characters`,
-    accepts: (name) => isQueueName(name) && name.isWellFormed(),
+    accepts: (name, { removal }) =>
+      name === '' ? removal === '' : isQueueName(name) && name.isWellFormed(),
   },
   values: jobListRule('values', 'value'),
   valueSpans: jobListRule('values', 'value'),
@@ -230,8 +235,9 @@ function findValueProblem(name: string, value: unknown, argument: Argument): Pro
 /** The wire names of the durations, which the library calls by a name that has the unit. */
 export const DURATION_NAMES: ReadonlyMap<string, string> = new Map([
   ['ttlMs', 'ttl'],
-  ['delayMs', 'delay'],
-  ['backoffMs', 'backoff'],
+  ...Object.entries<Argument>({ ...JOB_OPTIONS, ...QUEUE_SETTINGS }).flatMap(
+    ([name, { libraryName }]) => (libraryName ? [[libraryName, name] as const] : []),
+  ),
 ]);
 
 /** Looks up an argument by its name in the library. */

@@ -1,5 +1,6 @@
 import type { ArgumentTable } from '../../protocol/client/operations.ts';
-import { QUEUE_OPERATIONS, REPEAT_FIELDS } from '../../protocol/client/queue-operations.ts';
+import { REPEAT_FIELDS } from '../../protocol/client/queue-fields.ts';
+import { QUEUE_OPERATIONS } from '../../protocol/client/queue-operations.ts';
 import { readBody } from '../body.ts';
 import { throwBadRequest } from '../errors.ts';
 import { formatResult, parseBody } from '../json.ts';

@@ -1,6 +1,16 @@
 /** The JSON Schemas of the replies. They allow further fields, which a newer node may add. */
+
+import type { FieldTable } from '../../protocol/client/field-spec.ts';
 import type { OperationName } from '../../protocol/client/operations.ts';
-import { JOB_STATES } from '../../protocol/client/queue-operations.ts';
+import {
+  DEAD_LETTER,
+  JOB_RECORD,
+  JOB_STATES,
+  QUEUE_SETTINGS,
+  QUEUE_SUMMARY,
+  REPEAT_FIELDS,
+  TAKEN_JOB,
+} from '../../protocol/client/queue-fields.ts';
 import { LEASE, TEXT, VALUE } from './schemas.ts';
 
 /** The schema of each field. A name that ends in `?` is optional, as in docs/protocol.md. */
@@ -39,35 +49,28 @@ function makeOptional(fields: Fields): Fields {
   );
 }
 
+/** The schemas of the types in queue-fields.ts that are not maps or plain strings. */
+const FIELD_SCHEMAS: Readonly<Record<string, object>> = {
+  uint: INTEGER,
+  boolean: FLAG,
+  value: VALUE,
+  jobState: { ...TEXT, enum: JOB_STATES },
+  repeat: refer('Repeat'),
+};
+
+function toFields(table: FieldTable): Fields {
+  const entries = Object.entries(table).map(([name, { type, fields, isAlwaysSet }]) => [
+    isAlwaysSet ? name : `${name}?`,
+    FIELD_SCHEMAS[type] ?? (fields ? describeFields(toFields(fields)) : TEXT),
+  ]);
+  return Object.fromEntries(entries);
+}
+
 const KEY = { 'value?': VALUE, ...integers('rev', 'created', 'version'), 'lease?': LEASE_ID };
 const GAPS = listOf(listOf(INTEGER));
 const WRITTEN = integers('rev', 'index');
 const OWN_LEASE = { lease: LEASE, ttl: INTEGER };
 const SETTLED = { lost: listOf(INTEGER), index: INTEGER };
-
-const QUEUE_OPTIONS = {
-  ...integers('maxAttempts', 'maxBytes', 'backoff'),
-  'keepDead?': describeFields(integers('count?', 'age?')),
-  'keepCompleted?': describeFields(integers('count?', 'age?')),
-  'redeliver?': FLAG,
-  'rateLimit?': describeFields(integers('count', 'period')),
-  'maxRunning?': INTEGER,
-};
-const QUEUE = {
-  queue: TEXT,
-  ...integers('ready', 'running', 'delayed', 'dead', 'bytes', 'age', 'published', 'acknowledged'),
-  ...integers('suspects?', 'crashed?', 'repeating?', 'completed?'),
-  ...QUEUE_OPTIONS,
-  paused: FLAG,
-  'limitedBy?': TEXT,
-};
-const JOB = {
-  id: INTEGER,
-  value: VALUE,
-  'key?': TEXT,
-  ...integers('maxAttempts?', 'crashes?', 'publishedAt?', 'tickAt?'),
-};
-const STORED_JOB = { ...JOB, ...integers('attempts', 'deliveries?', 'shutdowns?', 'failedAt?') };
 
 /** The operations that a `txn` can also run as steps. */
 const STEP_RESULTS = {
@@ -121,14 +124,14 @@ export const RESULTS: Readonly<Partial<Record<OperationName, Fields>>> = {
   'queue.release': SETTLED,
   'queue.progress': SETTLED,
   'queue.result': { completed: FLAG, 'value?': VALUE },
-  'queue.configure': { ...QUEUE_OPTIONS, index: INTEGER },
+  'queue.configure': { ...toFields(QUEUE_SETTINGS), index: INTEGER },
   'queue.promote': integers('promoted', 'index'),
   'queue.retry': { next: NULLABLE_INTEGER, ...integers('retried', 'superseded?', 'index') },
   'queue.purge': { 'next?': CURSOR, ...integers('purged', 'remaining?', 'repeating?', 'index') },
   'queue.pause': { paused: FLAG, index: INTEGER },
   'queue.resume': { paused: FLAG, index: INTEGER },
   'queue.delete': { deleted: FLAG, index: INTEGER },
-  'queue.info': { found: FLAG, ...QUEUE },
+  'queue.info': { found: FLAG, ...toFields(QUEUE_SUMMARY) },
   'queue.list': { queues: listOf(refer('Queue')), more: FLAG },
   'queue.dead': { jobs: listOf(refer('DeadLetter')), more: FLAG },
   'queue.get': { job: { anyOf: [refer('JobRecord'), { type: 'null' }] } },
@@ -149,18 +152,11 @@ export const NAMED_OBJECTS: Readonly<Record<string, Fields>> = {
   // A result does not name its operation, so generated code could not select from a union.
   StepResult: makeOptional({ ...STEP_FIELDS, value: VALUE, deleted: { anyOf: [FLAG, INTEGER] } }),
   Lease: { lease: LEASE_ID, ...integers('ttl', 'remaining') },
-  Queue: QUEUE,
-  Job: { ...JOB, ...integers('attempt', 'delivery?') },
-  DeadLetter: { ...STORED_JOB, reason: TEXT },
-  JobRecord: {
-    ...STORED_JOB,
-    state: { ...TEXT, enum: JOB_STATES },
-    ...integers('priority', 'readyAt?', 'startedAt?', 'completedAt?'),
-    ...makeOptional({ result: VALUE, resultError: TEXT, progress: VALUE }),
-    ...makeOptional({ reason: TEXT, worker: TEXT, repeat: refer('Repeat') }),
-    'replacement?': describeFields({ value: VALUE, 'repeat?': refer('Repeat') }),
-  },
-  Repeat: makeOptional({ cron: TEXT, timeZone: TEXT, every: INTEGER }),
+  Queue: toFields(QUEUE_SUMMARY),
+  Job: toFields(TAKEN_JOB),
+  DeadLetter: toFields(DEAD_LETTER),
+  JobRecord: toFields(JOB_RECORD),
+  Repeat: toFields(REPEAT_FIELDS),
   PublishedJob: {
     id: INTEGER,
     added: FLAG,

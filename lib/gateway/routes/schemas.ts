@@ -1,8 +1,8 @@
 /** Converts the arguments in the table of operations to JSON Schema. */
 import { READ_MODES, TXN_ITEMS_MAX, TXN_OPERATIONS } from '../../protocol/client/arguments.ts';
 import { type Argument, type ArgumentTable, CONDITION } from '../../protocol/client/operations.ts';
+import { JOB_STATES } from '../../protocol/client/queue-fields.ts';
 import {
-  JOB_STATES,
   JOBS_PER_OPERATION_MAX,
   QUEUE_OPERATIONS,
   RELEASE_KINDS,
@@ -23,7 +23,7 @@ const TXN_LIST = { type: 'array', maxItems: TXN_ITEMS_MAX };
 /** The types that no offered argument has are null. */
 const SCHEMAS: Readonly<Record<Argument['type'], ((argument: Argument) => object) | null>> = {
   key: () => NAME,
-  queue: () => NAME,
+  queue: ({ removal }) => (removal === '' ? TEXT : NAME),
   bound: () => TEXT,
   reason: () => TEXT,
   value: () => VALUE,

@@ -1,7 +1,7 @@
 import type { ParsedOperation } from '../../protocol/client/operations.ts';
+import type { TakenJob } from '../../protocol/client/queue-fields.ts';
 import type { Raw } from '../../protocol/msgpack/raw.ts';
 import type {
-  DeliveredJob,
   HistoryHooks,
   QueueHooks,
   TakePreview,
@@ -107,7 +107,7 @@ function createHistoryHooks(queues: QueueStore): HistoryHooks {
   };
 }
 
-function toDeliveredJob({ keys }: QueueStore, job: Job, value: Raw): DeliveredJob {
+function toDeliveredJob({ keys }: QueueStore, job: Job, value: Raw): TakenJob<Raw> {
   const { id, attempts: attempt, publishedAt, extras } = job;
   const delivery = countDeliveries(job);
   if (extras === NO_EXTRAS && publishedAt > 0) return { id, attempt, value, publishedAt, delivery };

@@ -1,4 +1,4 @@
-import type { JobState } from '../../protocol/client/queue-operations.ts';
+import type { JobState } from '../../protocol/client/queue-fields.ts';
 import { U48_BYTES } from '../engine/u48.ts';
 import { JOB_BYTES, type Job } from './job.ts';
 

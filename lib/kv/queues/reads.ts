@@ -1,11 +1,10 @@
 import type { ParsedOperation } from '../../protocol/client/operations.ts';
-import type { QueueSummary } from '../../storage/queue-hooks.ts';
-import { describeKeepCompleted } from './completed/completed-retention.ts';
-import { describeKeepDead } from './dead-letters/retention.ts';
+import type { QueueSummary } from '../../protocol/client/queue-fields.ts';
 import { getJob, listDeadLetters, listJobs, readResult } from './listing/job-records.ts';
 import { NEW_QUEUE, type Queue, UNSTORED_FIELDS } from './queue.ts';
+import { describeSettings } from './settings.ts';
 import type { QueueDatabase } from './store.ts';
-import { describeLimits, describeReachedLimit } from './take/limits.ts';
+import { describeReachedLimit } from './take/limits.ts';
 
 /** The implementation of each read of a queue. A queue that does not exist reads as an empty one. */
 export const QUEUE_READ_HANDLERS = {
@@ -28,7 +27,7 @@ export const QUEUE_READ_HANDLERS = {
 export function summarizeQueue(database: QueueDatabase, queue: Queue): QueueSummary {
   const { queues, now, lagMs } = database;
   const { running, delayed, dead, bytes, published, acknowledged } = queue;
-  const { maxAttempts, maxBytes, backoff } = queue;
+  const { maxAttempts, maxBytes, backoff, ...newerSettings } = describeSettings(queue);
   const oldestAt = queues.lists.findOldest(queue);
   const time = Math.floor(now + lagMs());
   const age = oldestAt === null ? 0 : Math.max(0, time - oldestAt);
@@ -43,19 +42,7 @@ export function summarizeQueue(database: QueueDatabase, queue: Queue): QueueSumm
     suspects,
     crashed,
     repeating,
-    ...describeOptions(queue),
+    ...newerSettings,
     ...describeReachedLimit(queue, time),
   });
-}
-
-/** Returns the settings that replies omit while they have their defaults. */
-export function describeOptions(
-  queue: Queue,
-): Pick<QueueSummary, 'keepDead' | 'keepCompleted' | 'redeliver' | 'rateLimit' | 'maxRunning'> {
-  return {
-    ...describeKeepDead(queue),
-    ...describeKeepCompleted(queue),
-    ...(queue.redeliver === 1 && { redeliver: true }),
-    ...describeLimits(queue),
-  };
 }

@@ -3,18 +3,16 @@ import { JOBS_PER_OPERATION_MAX } from '../../protocol/client/queue-operations.t
 import type { ErrorReply } from '../../protocol/client/request.ts';
 import { startTask } from './cleanup/cleanup.ts';
 import { purge, purgeAll, removeJobs } from './cleanup/removal.ts';
-import { retrimCompleted, setKeepCompleted, trimToCount } from './completed/completed-retention.ts';
-import { setKeepDead, trimDeadLetters } from './dead-letters/retention.ts';
+import { retrimCompleted, trimToCount } from './completed/completed-retention.ts';
 import { retryDead } from './dead-letters/retry-dead.ts';
 import { promoteJobs } from './publish/promotion.ts';
 import { publish } from './publish/publish.ts';
 import type { Queue } from './queue.ts';
-import { describeOptions } from './reads.ts';
 import { planTicks } from './repeat/repetition.ts';
+import { changeSettings, describeSettings } from './settings.ts';
 import { acknowledge, release } from './settle/settle.ts';
 import type { QueueDatabase, QueueStore } from './store.ts';
 import { findCreationError } from './tables/catalog.ts';
-import { setLimits } from './take/limits.ts';
 import { take } from './take/take.ts';
 
 /** The implementation of each write of a queue. See `WriteHandlers` in ../writes.ts. */
@@ -87,18 +85,8 @@ function setPaused(queues: QueueStore, queue: Queue | null, paused: boolean) {
 function configure(database: QueueDatabase, command: ParsedOperation<'queue.configure'>) {
   const queue = findOrCreate(database.queues, command);
   if ('ok' in queue) return queue;
-  queue.maxAttempts = command.maxAttempts ?? queue.maxAttempts;
-  queue.maxBytes = command.maxBytes ?? queue.maxBytes;
-  queue.backoff = command.backoff ?? queue.backoff;
-  if (command.redeliver !== null) queue.redeliver = command.redeliver ? 1 : 0;
-  setLimits(queue, command);
-  if (command.keepDead) {
-    setKeepDead(database, queue, command.keepDead);
-    trimDeadLetters(database, queue, JOBS_PER_OPERATION_MAX);
-  }
-  if (command.keepCompleted) setKeepCompleted(database.queues, queue, command.keepCompleted);
+  changeSettings(database, queue, command);
   retrimCompleted(database, queue, JOBS_PER_OPERATION_MAX);
   database.queues.touch(queue);
-  const { maxAttempts, maxBytes, backoff } = queue;
-  return { maxAttempts, maxBytes, backoff, ...describeOptions(queue) };
+  return describeSettings(queue);
 }

@@ -23,17 +23,14 @@ import {
   takesMemberIdOnly,
 } from './operations.ts';
 import { findQueueConflict, findRepeatConflict } from './queue-conflicts.ts';
+import { JOB_STATES, KEEP_DEAD_FIELDS, RATE_LIMIT_FIELDS, REPEAT_FIELDS } from './queue-fields.ts';
 import {
   isQueueName,
   JOB_RESULT_FIELDS,
-  JOB_STATES,
   JOBS_PER_OPERATION_MAX,
-  KEEP_DEAD_FIELDS,
   QUEUE_NAME_BYTES_MAX,
-  RATE_LIMIT_FIELDS,
   REASON_BYTES_MAX,
   RELEASE_KINDS,
-  REPEAT_FIELDS,
 } from './queue-operations.ts';
 import { READ_OPTIONS } from './read-options.ts';
 import { type ErrorReply, errorReply, type Request, TOO_LARGE_ADVICE } from './request.ts';
@@ -160,9 +157,9 @@ const ARGUMENT_TYPES: {
   changes: listType(1, CHANGES_MAX, readChange),
   queue: {
     expected: `a name of 1 to ${QUEUE_NAME_BYTES_MAX} bytes without control characters`,
-    read(span) {
+    read(span, _context, _name, { removal }) {
       const name = readShortString(span, QUEUE_NAME_BYTES_MAX);
-      return isQueueName(name) ? name : null;
+      return isQueueName(name) || name === removal ? name : null;
     },
   },
   values: {

@@ -4,13 +4,14 @@ import { NODE_MAX } from '../codec.ts';
 import type { Raw } from '../msgpack/raw.ts';
 import type { Span } from '../msgpack/span.ts';
 import { VERSION_MAX } from '../peer/handshake.ts';
+import type { FieldSpec } from './field-spec.ts';
 import { MACHINE_OPERATIONS } from './machine-operations.ts';
 import * as needs from './needs.ts';
 import { PLAIN_READ, READ, WRITE } from './operation-kinds.ts';
+import type { JobState } from './queue-fields.ts';
 import {
   GATEWAY_OPTION,
   type JobResult,
-  type JobState,
   type KeepDead,
   OWNER,
   QUEUE_OPERATIONS,
@@ -138,12 +139,11 @@ export type Role = (typeof ROLES)[number];
 /** Arguments by name, in the order in which they are parsed and given on the command line. */
 export type ArgumentTable = { readonly [name: string]: Argument };
 
-export type Argument = {
+export type Argument = Omit<FieldSpec, 'fields'> & {
   /** Selects the parser in arguments.ts. */
   readonly type: keyof ArgumentValues;
+  /** Set if the argument may be omitted. It is then null, unless it has a `defaultValue`. */
   readonly optional?: true;
-  /** The value of an omitted argument. Without a default, an omitted argument is null. */
-  readonly defaultValue?: number | string | false;
   /** The request field that supplies the value of an omitted argument. */
   readonly defaultFrom?: 'id' | 'session';
   /** The cluster version that introduced the argument, if it is newer than the operation. */

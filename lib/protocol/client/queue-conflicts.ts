@@ -3,12 +3,8 @@
 import { hasFeature } from '../../raft/membership/cluster-version.ts';
 import type { Raw } from '../msgpack/raw.ts';
 import { quote } from '../quote.ts';
-import {
-  JOB_STATES,
-  type JobResult,
-  PROGRESS_BYTES_MAX,
-  REMOVE_IDS_MAX,
-} from './queue-operations.ts';
+import { JOB_STATES } from './queue-fields.ts';
+import { type JobResult, PROGRESS_BYTES_MAX, REMOVE_IDS_MAX } from './queue-operations.ts';
 
 /** Parsed arguments, of which the omitted ones are null. */
 type Parsed = Readonly<Record<string, unknown>>;

@@ -4,6 +4,7 @@ import { FEATURES } from '../../raft/membership/cluster-version.ts';
 import type { Raw } from '../msgpack/raw.ts';
 import * as needs from './needs.ts';
 import { PLAIN_READ, WRITE } from './operation-kinds.ts';
+import { DELAY, DELAY_MS_MAX, EPOCH_MS_MAX, JOB_OPTIONS, QUEUE_SETTINGS } from './queue-fields.ts';
 import { READ_OPTIONS } from './read-options.ts';
 
 export const QUEUE_NAME_BYTES_MAX = 255;
@@ -17,10 +18,7 @@ export const REASON_BYTES_MAX = 1024;
 export const SHORT_REASON_BYTES = 64;
 export const RELEASE_KINDS = ['retry', 'dead', 'unused', 'interrupted'] as const;
 export type ReleaseKind = (typeof RELEASE_KINDS)[number];
-export const JOB_STATES = ['ready', 'delayed', 'running', 'dead', 'completed'] as const;
-export type JobState = (typeof JOB_STATES)[number];
 export const PROGRESS_BYTES_MAX = 1024;
-export const PRIORITY_MAX = 9;
 /** Removing or promoting a job can split a row, which costs several times as much as any other change to a job. */
 export const REMOVE_IDS_MAX = 100;
 
@@ -51,25 +49,17 @@ export function isQueueName(name: unknown): name is string {
   return Buffer.byteLength(name) <= QUEUE_NAME_BYTES_MAX && !/\p{Cc}/u.test(name);
 }
 
-/** The longest delay is a year. */
-export const DELAY_MS_MAX = 31_536_000_000;
-/** The latest time in epoch milliseconds, in the year 4199. A row stores it with a margin in 48 bits. */
-export const EPOCH_MS_MAX = 2 ** 46;
-
 /** It covers a schedule for the 29th of February, whose ticks can be eight years apart. */
 export const ONCE_WINDOW_MS_MAX = 10 * DELAY_MS_MAX;
 
 const QUEUE = { type: 'queue' } as const;
 /** The database stores IDs in 48 bits. */
 const ID = { type: 'uint', min: 1, max: 2 ** 48 - 1 } as const;
-const DELAY = { type: 'uint', optional: true, min: 0, max: DELAY_MS_MAX } as const;
 const JOB_IDS = { ...ID, type: 'ids' } as const;
 const FROM_ID = { ...ID, min: 0, optional: true, defaultValue: 0 } as const;
 const LIMIT = { type: 'uint', optional: true, min: 1, max: JOBS_PER_OPERATION_MAX } as const;
 const NEW_OPTION = { optional: true, since: FEATURES.jobControl } as const;
-const KEY_OPTION = { optional: true, since: FEATURES.jobKeys } as const;
-const JOB_KEY = { ...KEY_OPTION, type: 'key' } as const;
-const MAX_ATTEMPTS = { type: 'uint', optional: true, min: 1, max: 10_000 } as const;
+const JOB_KEY = { type: 'key', optional: true, since: FEATURES.jobKeys } as const;
 const SCHEDULE_OPTION = { optional: true, since: FEATURES.runTicks } as const;
 const HISTORY_OPTION = { optional: true, since: FEATURES.jobHistory } as const;
 export const WAIT = {
@@ -89,25 +79,12 @@ export const GATEWAY_OPTION = {
 } as const;
 export const OWNER = { ...ID, ...GATEWAY_OPTION } as const;
 
-export const REPEAT_FIELDS = {
-  cron: { type: 'key', optional: true },
-  timeZone: { type: 'key', optional: true },
-  every: { ...DELAY, min: 1 },
-} as const;
 export const JOB_RESULT_FIELDS = {
   id: ID,
   value: { type: 'value', optional: true },
   error: { type: 'reason', optional: true },
 } as const;
-export const KEEP_DEAD_FIELDS = {
-  count: { type: 'uint', optional: true, min: 0, max: 2 ** 32 },
-  age: { ...DELAY, max: 10 * DELAY_MS_MAX },
-} as const;
-export const RATE_LIMIT_FIELDS = {
-  count: { type: 'uint', optional: true, min: 1, max: 2 ** 32 },
-  period: { ...DELAY, min: 1 },
-} as const;
-const LIMIT_OPTION = { optional: true, since: FEATURES.queueLimits } as const;
+const { delay, once, ...NEWER_JOB_OPTIONS } = JOB_OPTIONS;
 
 const QUEUE_WRITE = { ...WRITE, touches: 'queues', renewsTtl: false } as const;
 /** These writes record when a job becomes ready, so log time must be current. */
@@ -126,16 +103,10 @@ export const QUEUE_OPERATIONS = {
     args: {
       queue: QUEUE,
       values: { type: 'values' },
-      delay: DELAY,
-      once: { type: 'key', optional: true },
+      delay,
+      once,
       window: { ...NEW_OPTION, type: 'uint', min: 1, max: ONCE_WINDOW_MS_MAX },
-      at: { ...NEW_OPTION, type: 'uint', min: 0, max: EPOCH_MS_MAX },
-      priority: { ...NEW_OPTION, type: 'uint', min: 0, max: PRIORITY_MAX, defaultValue: 0 },
-      unique: { ...NEW_OPTION, type: 'key' },
-      replace: { ...NEW_OPTION, type: 'boolean', defaultValue: false },
-      key: JOB_KEY,
-      repeat: { ...KEY_OPTION, type: 'repeat', fields: REPEAT_FIELDS },
-      maxAttempts: { ...MAX_ATTEMPTS, since: FEATURES.jobTimes },
+      ...NEWER_JOB_OPTIONS,
       owner: OWNER,
     },
   },
@@ -211,23 +182,7 @@ export const QUEUE_OPERATIONS = {
     mayGrow: true,
     amplification: 'low',
     isIdempotent: true,
-    args: {
-      queue: QUEUE,
-      maxAttempts: MAX_ATTEMPTS,
-      maxBytes: { type: 'uint', optional: true, min: 1, max: 2 ** 30 },
-      backoff: DELAY,
-      keepDead: {
-        type: 'keepDead',
-        optional: true,
-        since: FEATURES.jobTimes,
-        fields: KEEP_DEAD_FIELDS,
-      },
-      keepCompleted: { ...HISTORY_OPTION, type: 'keepDead', fields: KEEP_DEAD_FIELDS },
-      redeliver: { type: 'boolean', optional: true, since: FEATURES.deliveries },
-      rateLimit: { ...LIMIT_OPTION, type: 'rateLimit', fields: RATE_LIMIT_FIELDS },
-      maxRunning: { ...LIMIT_OPTION, type: 'uint', min: 0, max: 2 ** 32 },
-      owner: OWNER,
-    },
+    args: { queue: QUEUE, ...QUEUE_SETTINGS, owner: OWNER },
     isAudited: true,
   },
   'queue.retry': {

@@ -1,6 +1,6 @@
+import type { QueueSummary } from '../../protocol/client/queue-fields.ts';
 import { BATCH_TOPIC_PREFIX, KEY_TOPIC_PREFIX, parseBatchTopic } from '../../protocol/events.ts';
 import { NEWEST_VERSION } from '../../raft/membership/cluster-version.ts';
-import type { QueueSummary } from '../../storage/queue-hooks.ts';
 import type { LabeledValue, MetricValues } from '../../util/metrics.ts';
 import type { RaftContext } from '../context.ts';
 import { collectRaftMetrics } from '../observability/metrics/raft.ts';

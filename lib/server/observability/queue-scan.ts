@@ -1,5 +1,6 @@
 import { setImmediate } from 'node:timers/promises';
-import type { QueueHooks, QueueSummary } from '../../storage/queue-hooks.ts';
+import type { QueueSummary } from '../../protocol/client/queue-fields.ts';
+import type { QueueHooks } from '../../storage/queue-hooks.ts';
 import type { Clock } from '../common/clock.ts';
 
 /** The most queues that get their own time series, or a row on the dashboard. */

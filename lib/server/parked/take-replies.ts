@@ -1,7 +1,8 @@
 import { encodePlainJobs, type PlainJob } from '../../protocol/client/fast-jobs.ts';
+import type { TakenJob } from '../../protocol/client/queue-fields.ts';
 import type { Reply, Request } from '../../protocol/client/request.ts';
+import type { Raw } from '../../protocol/msgpack/raw.ts';
 import { readString } from '../../protocol/msgpack/scan.ts';
-import type { DeliveredJob } from '../../storage/queue-hooks.ts';
 import { StorageError } from '../../util/errors.ts';
 import type { PendingRequest } from '../requests/pending.ts';
 import type { RequestContext } from '../requests/responder.ts';
@@ -86,7 +87,8 @@ export class TakeReplies {
   }
 }
 
-function isPlain(job: DeliveredJob): job is PlainJob {
+/** Returns whether the fast encoder can write all fields of a job. Only a job with a key has `tickAt`. */
+function isPlain(job: TakenJob<Raw>): job is PlainJob {
   const { publishedAt, key, maxAttempts, crashes } = job;
   return publishedAt !== undefined && !key && !maxAttempts && !crashes;
 }

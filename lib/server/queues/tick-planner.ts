@@ -1,4 +1,4 @@
-import { EPOCH_MS_MAX } from '../../protocol/client/queue-operations.ts';
+import { EPOCH_MS_MAX } from '../../protocol/client/queue-fields.ts';
 import { pack } from '../../protocol/msgpack/encode.ts';
 import { CLOCK_STEP_MS } from '../../raft/log-clock.ts';
 import type { UnplannedTick } from '../../storage/queue-hooks.ts';

@@ -4,7 +4,7 @@ import { acknowledges } from '../../protocol/client/acknowledgements.ts';
 import { outlineSteps } from '../../protocol/client/command.ts';
 import { FastPathBatch } from '../../protocol/client/fast-batch.ts';
 import { findOperation } from '../../protocol/client/operations.ts';
-import { EPOCH_MS_MAX } from '../../protocol/client/queue-operations.ts';
+import { EPOCH_MS_MAX } from '../../protocol/client/queue-fields.ts';
 import type { Request } from '../../protocol/client/request.ts';
 import type { Input } from '../../raft/input.ts';
 import { CLOCK_STEP_MS } from '../../raft/log-clock.ts';

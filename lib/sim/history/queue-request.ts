@@ -1,5 +1,5 @@
 /** The requests and replies of work queues, as simulated clients see them on the wire. */
-import type { JobState } from '../../protocol/client/queue-operations.ts';
+import type { JobState } from '../../protocol/client/queue-fields.ts';
 import { FEATURES } from '../../raft/membership/cluster-version.ts';
 
 export type Repeat = {

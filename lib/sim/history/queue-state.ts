@@ -1,5 +1,5 @@
 /** The jobs and queues of the reference model (queue-model.ts). */
-import type { JobState } from '../../protocol/client/queue-operations.ts';
+import type { JobState } from '../../protocol/client/queue-fields.ts';
 import type { KeepDead, QueueRequest, Repeat } from './queue-request.ts';
 
 /** What a publish gives a job, and what `replace` exchanges. */

@@ -1,4 +1,4 @@
-import { JOB_STATES } from '../../protocol/client/queue-operations.ts';
+import { JOB_STATES } from '../../protocol/client/queue-fields.ts';
 import type { QueueRequest } from '../history/queue-request.ts';
 import type { Prng } from '../prng.ts';
 

@@ -1,4 +1,4 @@
-import { JOB_STATES } from '../../protocol/client/queue-operations.ts';
+import { JOB_STATES } from '../../protocol/client/queue-fields.ts';
 import { EPOCH_MS } from '../env/epoch.ts';
 import type { KvRequest, OperationResult, ReplyFields } from '../history/operation.ts';
 import type { QueueRequest, TakenJob } from '../history/queue-request.ts';

@@ -1,4 +1,5 @@
 import test from 'ava';
+import type { QueueSummary } from '../../../lib/protocol/client/queue-fields.ts';
 import { collectQueueMetrics } from '../../../lib/server/http/collect-metrics.ts';
 import { formatMetrics } from '../../../lib/server/http/routes.ts';
 import {
@@ -6,7 +7,6 @@ import {
   scanQueues,
   shareScans,
 } from '../../../lib/server/observability/queue-scan.ts';
-import type { QueueSummary } from '../../../lib/storage/queue-hooks.ts';
 import { manualClock } from '../../support/manual-clock.ts';
 
 const IDLE = {

@@ -1,7 +1,8 @@
 /** The changes to a queue that can take several requests. */
+
+import type { JobState } from '../../../protocol/client/queue-fields.ts';
 import {
   JOBS_PER_OPERATION_MAX,
-  type JobState,
   QUEUE_OPERATIONS,
   REMOVE_IDS_MAX,
 } from '../../../protocol/client/queue-operations.ts';

@@ -1,3 +1,4 @@
+import type { TakenJob } from '../../../protocol/client/queue-fields.ts';
 import { JOBS_PER_OPERATION_MAX } from '../../../protocol/client/queue-operations.ts';
 import { abortable, onAbort } from '../../common/abort.ts';
 import type { RaftmqError } from '../../common/error.ts';
@@ -9,7 +10,6 @@ import type { Stall } from '../../time/stalls.ts';
 import type { RecipeEnvironment } from '../leases/environment.ts';
 import { KeepAliveLease } from '../leases/keep-alive-lease.ts';
 import { OldClusters } from './compat/old-clusters.ts';
-import type { TakenJob } from './delivered-job.ts';
 import { Delivery, type DeliveryListener } from './delivery.ts';
 import { type ErrorHandler, ErrorReporter } from './error-reporter.ts';
 import { withoutStack } from './reason.ts';

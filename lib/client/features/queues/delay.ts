@@ -1,4 +1,4 @@
-import { DELAY_MS_MAX } from '../../../protocol/client/queue-operations.ts';
+import { DELAY_MS_MAX } from '../../../protocol/client/queue-fields.ts';
 import { describeValue } from '../../../util/describe-value.ts';
 import { clientError } from '../../common/request.ts';
 

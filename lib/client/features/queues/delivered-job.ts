@@ -1,3 +1,4 @@
+import type { TakenJob } from '../../../protocol/client/queue-fields.ts';
 import { renameStepTimes } from '../../calls/ttl.ts';
 import { checkCall, checkOptions, encodeValue } from '../../calls/validate.ts';
 import { NO_OPTIONS } from '../../common/request.ts';
@@ -5,19 +6,6 @@ import { resolveDelay } from './delay.ts';
 import type { Outcome, Release } from './outcome.ts';
 import { describeReason } from './reason.ts';
 import type { Job } from './types.ts';
-
-/** A job as `queue.take` returns it. */
-export type TakenJob = {
-  readonly id: number;
-  readonly attempt: number;
-  readonly value: unknown;
-  readonly delivery?: number;
-  readonly key?: string;
-  readonly tickAt?: number;
-  readonly maxAttempts?: number;
-  readonly publishedAt?: number;
-  readonly crashes?: number;
-};
 
 /** The methods of `Delivery` that a job uses. */
 type JobControl = {

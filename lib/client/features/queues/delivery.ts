@@ -1,7 +1,8 @@
+import type { TakenJob } from '../../../protocol/client/queue-fields.ts';
 import { SUSPECT_CRASHES } from '../../../protocol/suspects.ts';
 import { clientErrorReply, RaftmqError } from '../../common/error.ts';
 import { clientError } from '../../common/request.ts';
-import { DeliveredJob, type TakenJob } from './delivered-job.ts';
+import { DeliveredJob } from './delivered-job.ts';
 import { encodeResult, type OutgoingResult } from './job-result.ts';
 import {
   type Abort,

@@ -1,4 +1,4 @@
-import type { QueueSummary } from '../../../storage/queue-hooks.ts';
+import type { QueueSummary } from '../../../protocol/client/queue-fields.ts';
 import { abortable } from '../../common/abort.ts';
 import type { RequestOptions } from '../../common/request.ts';
 import { sleep } from '../../time/clock.ts';

@@ -1,9 +1,10 @@
+import type { WireRecord } from '../../../protocol/client/queue-fields.ts';
 import { JOBS_PER_OPERATION_MAX } from '../../../protocol/client/queue-operations.ts';
 import { readPages } from '../../calls/pages.ts';
 import { checkArgument, checkOptions, REQUEST_OPTIONS } from '../../calls/validate.ts';
 import type { Arguments } from '../../common/request.ts';
 import type { Queues } from './queues.ts';
-import { toJobRecord, type WireRecord } from './records.ts';
+import { toJobRecord } from './records.ts';
 import type { JobRecord } from './types.ts';
 
 const OPTIONS = ['state', 'repeating', 'reverse', 'offset', 'limit', 'read', ...REQUEST_OPTIONS];

@@ -1,47 +1,36 @@
-import { OPERATIONS } from '../../../protocol/client/operations.ts';
-import { KEEP_DEAD_FIELDS } from '../../../protocol/client/queue-operations.ts';
-import { describeValue } from '../../../util/describe-value.ts';
+/** Checks the options of jobs and the settings of queues, and converts them to their wire form. */
+import { excludeRemoval, moveToFront } from '../../../protocol/client/field-spec.ts';
+import type { Argument, ArgumentTable } from '../../../protocol/client/operations.ts';
 import {
-  findJobProblem,
-  JOB_HINTS,
-  toWireRepeat,
-  toWireTime,
-  type WireRepeat,
-} from '../../calls/job-options.ts';
+  JOB_OPTIONS,
+  QUEUE_SETTINGS,
+  type WireOptions,
+} from '../../../protocol/client/queue-fields.ts';
+import { describeValue } from '../../../util/describe-value.ts';
+import { findJobProblem, JOB_HINTS, toWireRepeat, toWireTime } from '../../calls/job-options.ts';
 import { checkArgument, checkOptions, REQUEST_OPTIONS } from '../../calls/validate.ts';
 import { isOptionsObject } from '../../common/options.ts';
 import { type Arguments, checkTimeout, clientError, NO_OPTIONS } from '../../common/request.ts';
 import { resolveDelay } from './delay.ts';
 import type { PublishOptions } from './types.ts';
 
-/** The arguments of `queue.publish` that the options of a job set. Defaults are left undefined. */
+/** The arguments of `queue.publish` that the options of a job or a schedule set. Defaults are left undefined. */
 export type JobArguments = {
-  readonly delay?: number | undefined;
-  readonly at?: number | undefined;
-  readonly priority?: number | undefined;
-  readonly once?: string | undefined;
-  readonly window?: number | undefined;
-  readonly unique?: string | undefined;
-  readonly replace?: true | undefined;
-  readonly key?: string | undefined;
-  readonly maxAttempts?: number | undefined;
-  readonly repeat?: WireRepeat | undefined;
-};
+  readonly [Name in keyof WireOptions]?: WireOptions[Name] | undefined;
+} & { readonly window?: number | undefined };
 
-const PUBLISH = OPERATIONS['queue.publish'].args;
-const JOB_OPTIONS = ['delayMs', 'key', 'once', 'at', 'priority', 'unique', 'replace'];
-const PUBLISH_OPTIONS = [...JOB_OPTIONS, 'maxAttempts', 'repeat', ...REQUEST_OPTIONS];
 const NO_ARGUMENTS: JobArguments = {};
-const SETTINGS = [
-  'maxAttempts',
-  'maxBytes',
-  'backoffMs',
-  'keepDead',
-  'keepCompleted',
-  'redeliver',
-  'rateLimit',
-  'maxRunning',
+/** Errors suggest these names in this order. */
+const PUBLISH_OPTIONS = [
+  ...listNames(
+    moveToFront(JOB_OPTIONS, 'delay key once at priority unique replace maxAttempts'.split(' ')),
+  ),
+  ...REQUEST_OPTIONS,
 ];
+const RATE_HINTS = new Map([
+  ['max', 'use rateLimit: { count, periodMs }'],
+  ['duration', 'use rateLimit: { count, periodMs }'],
+]);
 const SETTING_HINTS = new Map([
   ['attempts', 'use maxAttempts, with redeliver: true if an interrupted job must run again'],
   ['limiter', 'use rateLimit: { count, periodMs }'],
@@ -50,19 +39,28 @@ const SETTING_HINTS = new Map([
   ['removeOnFail', 'use keepDead: { count, ageMs }'],
 ]);
 
-/** @throws {RaftmqError} With code `BAD_REQUEST`, as do the other functions of this file. */
+/** Returns the names that the library has for the rows of a table. */
+function listNames(table: ArgumentTable): readonly string[] {
+  return Object.entries(table).map(([name, { libraryName }]) => libraryName ?? name);
+}
+
+/**
+ * Returns the arguments of `queue.publish`. It names each option, because a loop over their table
+ * makes it about 50% slower, and it runs for every job.
+ * @throws {RaftmqError} With code `BAD_REQUEST`, as do the other functions of this file.
+ */
 export function resolvePublishOptions(options: PublishOptions): JobArguments {
   if (options === NO_OPTIONS) return NO_ARGUMENTS;
   const op = 'queue.publish';
   checkOptions(op, options, PUBLISH_OPTIONS, JOB_HINTS);
   const { delayMs, at, priority, once, unique, replace, key, maxAttempts, repeat } = options;
-  if (priority != null) checkArgument(op, 'priority', priority, PUBLISH.priority);
-  if (once != null) checkArgument(op, 'once', once, PUBLISH.once);
-  if (unique != null) checkArgument(op, 'unique', unique, PUBLISH.unique);
-  if (replace != null) checkArgument(op, 'replace', replace, PUBLISH.replace);
-  if (key != null) checkArgument(op, 'key', key, PUBLISH.key);
-  if (maxAttempts != null) checkArgument(op, 'maxAttempts', maxAttempts, PUBLISH.maxAttempts);
-  if (repeat != null) checkArgument(op, 'repeat', repeat, PUBLISH.repeat);
+  if (priority != null) checkArgument(op, 'priority', priority, JOB_OPTIONS.priority);
+  if (once != null) checkArgument(op, 'once', once, JOB_OPTIONS.once);
+  if (unique != null) checkArgument(op, 'unique', unique, JOB_OPTIONS.unique);
+  if (replace != null) checkArgument(op, 'replace', replace, JOB_OPTIONS.replace);
+  if (key != null) checkArgument(op, 'key', key, JOB_OPTIONS.key);
+  if (maxAttempts != null) checkArgument(op, 'maxAttempts', maxAttempts, JOB_OPTIONS.maxAttempts);
+  if (repeat != null) checkArgument(op, 'repeat', repeat, JOB_OPTIONS.repeat);
   checkTimeout(op, options.timeoutMs);
   const problem = findJobProblem(options);
   if (problem !== null) throw clientError(op, 'BAD_REQUEST', problem);
@@ -77,36 +75,46 @@ export function resolvePublishOptions(options: PublishOptions): JobArguments {
     key: key ?? undefined,
     maxAttempts: maxAttempts ?? undefined,
     repeat: repeat == null ? undefined : toWireRepeat(repeat),
-  };
+  } satisfies Record<keyof WireOptions, unknown>;
 }
 
-/** Returns the arguments of `queue.configure`. Null removes a setting that has no default value. */
+/**
+ * Returns the arguments of `queue.configure`. It converts the maps, and the settings that null removes.
+ * The call checks and renames the others, and rejects a map that is not an object.
+ */
 export function resolveSettings(settings: Arguments): Arguments {
-  checkOptions('queue.configure', settings, SETTINGS, SETTING_HINTS);
-  const { keepDead, keepCompleted } = settings;
-  return {
-    ...settings,
-    keepDead: keepDead === null ? {} : resolveRetention('keepDead', keepDead),
-    keepCompleted:
-      keepCompleted === null ? { count: 0 } : resolveRetention('keepCompleted', keepCompleted),
-  };
+  const op = 'queue.configure';
+  checkOptions(op, settings, listNames(QUEUE_SETTINGS), SETTING_HINTS);
+  const args = { ...settings };
+  for (const [wireName, argument] of Object.entries<Argument>(QUEUE_SETTINGS)) {
+    const { libraryName: name = wireName, fields, removal } = argument;
+    const value = settings[name];
+    if (fields && isOptionsObject(value)) args[name] = resolveMap(name, value, fields);
+    else if (removal === undefined || value === undefined) continue;
+    else if (value === null) args[name] = removal;
+    else if (!fields) checkArgument(op, name, value, excludeRemoval(argument));
+  }
+  return args;
 }
 
-function resolveRetention(name: string, limits: unknown): unknown {
+function resolveMap(setting: string, map: Arguments, fields: ArgumentTable): Arguments {
   const op = 'queue.configure';
-  // The call rejects a value that is not an object.
-  if (!isOptionsObject(limits)) return limits;
-  checkOptions(op, limits, ['count', 'ageMs']);
-  const { count, ageMs } = limits;
-  if (ageMs != null) checkArgument(op, `${name}: ageMs`, ageMs, KEEP_DEAD_FIELDS.age);
-  return { count: count ?? undefined, age: ageMs ?? undefined };
+  checkOptions(op, map, listNames(fields), setting === 'rateLimit' ? RATE_HINTS : undefined);
+  const entries = Object.entries(fields).map(([name, argument]) => {
+    const { libraryName = name } = argument;
+    const value = map[libraryName];
+    if (value != null || argument.isAlwaysSet)
+      checkArgument(op, `${setting}: ${libraryName}`, value, argument);
+    return [name, value ?? undefined];
+  });
+  return Object.fromEntries(entries);
 }
 
 /** Returns the key of an argument such as `{ key: 'a' }`. */
 export function resolveKey(op: string, job: object): string {
   checkOptions(op, job, ['key']);
   const { key } = job as Arguments;
-  checkArgument(op, 'key', key, PUBLISH.key);
+  checkArgument(op, 'key', key, JOB_OPTIONS.key);
   return key as string;
 }
 

@@ -1,5 +1,5 @@
+import type { QueueSummary, WireRecord } from '../../../protocol/client/queue-fields.ts';
 import { QUEUE_OPERATIONS } from '../../../protocol/client/queue-operations.ts';
-import type { QueueSummary } from '../../../storage/queue-hooks.ts';
 import { describeValue } from '../../../util/describe-value.ts';
 import type { Inlined } from '../../../util/inlined.ts';
 import { collect, readPages } from '../../calls/pages.ts';
@@ -12,12 +12,11 @@ import { byIds, purgeJobs, retryDeadLetters, runInPages } from './bulk.ts';
 import { resolveConsumerOptions, resolveJobTimeout } from './consumer-options.ts';
 import { waitUntilIdle } from './idle.ts';
 import { JobStream } from './job-stream.ts';
-import { resolveLimits } from './limit-settings.ts';
 import { listJobs } from './listing.ts';
 import { rejectBareKey, resolveKey, resolveSettings } from './options.ts';
 import type { Queues } from './queues.ts';
 import { removeFrames } from './reason.ts';
-import { toJobRecord, toQueueInfo, toQueueSettings, type WireRecord } from './records.ts';
+import { toJobRecord, toQueueInfo, toQueueSettings } from './records.ts';
 import { waitForResult } from './result-wait.ts';
 import type { Schedule } from './schedule.ts';
 import type * as Types from './types.ts';
@@ -133,10 +132,9 @@ export class Queue<Value = unknown> {
     },
     options: RequestOptions = NO_OPTIONS,
   ): Promise<Types.QueueSettings> {
-    const args = resolveLimits(resolveSettings(settings));
+    const args = resolveSettings(settings);
     checkOptions('queue.configure', options, REQUEST_OPTIONS);
-    const result = await this.#call('queue.configure', { ...args, ...options });
-    return toQueueSettings(result as QueueSummary);
+    return toQueueSettings(await this.#call('queue.configure', { ...args, ...options }));
   }
 
   /**

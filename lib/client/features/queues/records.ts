@@ -1,70 +1,48 @@
 /** Gives the replies about queues and jobs the names that the library uses. */
-import type { QueueSummary } from '../../../storage/queue-hooks.ts';
-import type { WireRepeat } from '../../calls/job-options.ts';
+import { type FieldTable, moveToFront } from '../../../protocol/client/field-spec.ts';
+import {
+  QUEUE_SETTINGS,
+  QUEUE_SUMMARY,
+  type QueueSummary,
+  type WireRecord,
+} from '../../../protocol/client/queue-fields.ts';
+import type { Arguments } from '../../common/request.ts';
 import type { JobRecord, QueueInfo, QueueSettings } from './types.ts';
 
-export type WireRecord<Value> = Omit<JobRecord<Value>, 'repeat' | 'replacement'> & {
-  readonly repeat?: WireRepeat;
-  readonly replacement?: { readonly value: Value; readonly repeat?: WireRepeat };
-};
+// These tables have the order in which `--json` prints the fields.
+const { keepDead, keepCompleted, ...OTHER_SETTINGS } = QUEUE_SETTINGS;
+const SETTINGS = { ...OTHER_SETTINGS, keepDead, keepCompleted };
+const INFO = moveToFront(QUEUE_SUMMARY, [
+  ...'queue ready running delayed dead completed suspects crashed repeating'.split(' '),
+  ...Object.keys(QUEUE_SUMMARY).filter((name) => !(name in SETTINGS)),
+  ...Object.keys(SETTINGS),
+]);
 
 export function toJobRecord<Value>(record: WireRecord<Value>): JobRecord<Value> {
   const replacement = record.replacement && { replacement: renameInterval(record.replacement) };
   return { ...renameInterval(record), ...replacement } as JobRecord<Value>;
 }
 
-function renameInterval(fields: { readonly repeat?: WireRepeat }): object {
+function renameInterval(fields: Pick<WireRecord, 'repeat'>): object {
   const { repeat } = fields;
   return repeat && 'every' in repeat ? { ...fields, repeat: { everyMs: repeat.every } } : fields;
 }
 
-export function toQueueSettings(summary: QueueSummary): QueueSettings {
-  const { maxAttempts, maxBytes, backoff: backoffMs, keepDead, redeliver } = summary;
-  const settings = { maxAttempts, maxBytes, backoffMs, ...(redeliver && { redeliver }) };
-  return {
-    ...settings,
-    ...toLimits(summary),
-    ...(keepDead && { keepDead: renameAge(keepDead) }),
-    ...(summary.keepCompleted && { keepCompleted: renameAge(summary.keepCompleted) }),
-  };
-}
-
-function renameAge({
-  count,
-  age: ageMs,
-}: NonNullable<QueueSummary['keepDead']>): NonNullable<QueueSettings['keepDead']> {
-  return { ...(count != null && { count }), ...(ageMs != null && { ageMs }) };
-}
-
-function toLimits({ rateLimit, maxRunning }: QueueSummary): Partial<QueueSettings> {
-  return {
-    ...(rateLimit && { rateLimit: { count: rateLimit.count, periodMs: rateLimit.period } }),
-    ...(maxRunning && { maxRunning }),
-  };
+export function toQueueSettings(reply: Arguments): QueueSettings {
+  return renameFields(reply, SETTINGS) as QueueSettings;
 }
 
 export function toQueueInfo(summary: QueueSummary): QueueInfo {
-  const { queue: name, ready, running, delayed, dead, bytes, age: ageMs } = summary;
-  // Older clusters do not report the last three.
-  const { published, acknowledged, paused = false, suspects = 0, crashed = 0 } = summary;
-  const counts = {
-    ready,
-    running,
-    delayed,
-    dead,
-    completed: summary.completed ?? 0,
-    suspects,
-    crashed,
-  };
-  const totals = { bytes, ageMs, published, acknowledged };
-  const reached = summary.limitedBy && { limitedBy: summary.limitedBy };
-  return {
-    name,
-    ...counts,
-    ...(summary.repeating && { repeating: summary.repeating }),
-    ...totals,
-    paused,
-    ...reached,
-    ...toQueueSettings(summary),
-  };
+  return renameFields({ ...summary, repeating: summary.repeating || undefined }, INFO) as QueueInfo;
+}
+
+/** Returns the fields that `table` lists, by their names in the library. */
+function renameFields(reply: Arguments, table: FieldTable): Arguments {
+  const renamed: Record<string, unknown> = {};
+  for (const [name, { libraryName = name, defaultValue, fields }] of Object.entries(table)) {
+    const value = reply[name] ?? defaultValue;
+    if (value === undefined) continue;
+    renamed[libraryName] = fields ? renameFields(value as Arguments, fields) : value;
+  }
+  return renamed;
 }

@@ -1,6 +1,6 @@
 /** The argument and result types of work queues. See docs/queues.md. */
 
-import type { JobState } from '../../../protocol/client/queue-operations.ts';
+import type { JobState } from '../../../protocol/client/queue-fields.ts';
 import type { RepeatOptions, TxnOp } from '../../common/operations.ts';
 import type { RequestOptions } from '../../common/request.ts';
 

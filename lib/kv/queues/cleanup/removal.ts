@@ -1,8 +1,6 @@
 import type { ParsedOperation } from '../../../protocol/client/operations.ts';
-import {
-  JOBS_PER_OPERATION_MAX,
-  type JobState,
-} from '../../../protocol/client/queue-operations.ts';
+import type { JobState } from '../../../protocol/client/queue-fields.ts';
+import { JOBS_PER_OPERATION_MAX } from '../../../protocol/client/queue-operations.ts';
 import type { ErrorReply } from '../../../protocol/client/request.ts';
 import { findUpgradeError } from '../compat/location-upgrade.ts';
 import { purgeCompleted, retrimCompleted } from '../completed/completed-retention.ts';

@@ -5,8 +5,7 @@ import {
   type KeepDead,
 } from '../../../protocol/client/queue-operations.ts';
 import { CLOCK_STEP_MS } from '../../../raft/log-clock.ts';
-import type { QueueSummary } from '../../../storage/queue-hooks.ts';
-import { AT_ONCE, describeRetention, TRIM_SLACK } from '../dead-letters/retention.ts';
+import { AT_ONCE, TRIM_SLACK } from '../dead-letters/retention.ts';
 import type { Queue } from '../queue.ts';
 import type { QueueDatabase, QueueStore } from '../store.ts';
 import { COMPLETED_DEADLINE_ID } from '../tables/wall-clock.ts';
@@ -23,12 +22,6 @@ export function setKeepCompleted(queues: QueueStore, queue: Queue, { count, age 
   }
   queue.keepCompletedCount = count === null ? 0 : count + 1;
   queue.keepCompletedAge = age === null ? 0 : age + 1;
-}
-
-/** Returns the setting as a field of a reply, which is omitted while the queue keeps no completed jobs. */
-export function describeKeepCompleted(queue: Queue): Pick<QueueSummary, 'keepCompleted'> {
-  if (queue.completedList === 0) return {};
-  return { keepCompleted: describeRetention(queue.keepCompletedCount, queue.keepCompletedAge) };
 }
 
 /** Gives a queue an empty list of completed jobs, and returns the length of the old one. Clock entries remove its rows. */

@@ -17,21 +17,6 @@ export function setKeepDead(database: QueueDatabase, queue: Queue, { count, age 
   setDeadline(database.queues, queue, 0);
 }
 
-/** Returns the setting as a field of a reply, which is omitted while nothing is limited. */
-export function describeKeepDead({ keepCount, keepAge }: Queue): {
-  readonly keepDead?: { readonly count?: number; readonly age?: number };
-} {
-  return keepCount + keepAge === 0 ? {} : { keepDead: describeRetention(keepCount, keepAge) };
-}
-
-/** Converts the stored limits of `keepDead` or `keepCompleted`. */
-export function describeRetention(
-  count: number,
-  age: number,
-): { readonly count?: number; readonly age?: number } {
-  return { ...(count > 0 && { count: count - 1 }), ...(age > 0 && { age: age - 1 }) };
-}
-
 /**
  * Examines up to `budget` dead letters, and returns their number. It sets a deadline for the rest of
  * the work. The caller must touch the queue.

@@ -1,7 +1,7 @@
 /** The reads that show jobs and their results. listing.ts finds the jobs of each page. */
 
 import type { ParsedOperation } from '../../../protocol/client/operations.ts';
-import type { JobState, Repeat } from '../../../protocol/client/queue-operations.ts';
+import type { WireRecord } from '../../../protocol/client/queue-fields.ts';
 import type { ErrorReply } from '../../../protocol/client/request.ts';
 import { Raw } from '../../../protocol/msgpack/raw.ts';
 import type { ResultReply } from '../../../storage/queue-hooks.ts';
@@ -28,36 +28,9 @@ import { WALL_MARGIN_MS } from '../tables/wall-clock.ts';
 import { CLAIM_BYTES_MAX } from '../take/take.ts';
 import { findRepeating, type ListedJob, parseCursor, readJobs, skipJobs } from './listing.ts';
 
+type JobRecord = WireRecord<Raw>;
 /** The fields that replies add to a job from cluster version 7. Each is omitted unless it applies. */
-type JobDetails = {
-  maxAttempts?: number;
-  key?: string;
-  repeat?: Repeat;
-  crashes?: number;
-  publishedAt?: number;
-  readyAt?: number;
-  startedAt?: number;
-  worker?: string;
-  failedAt?: number;
-  // The rest exists from cluster version 8.
-  deliveries?: number;
-  shutdowns?: number;
-  tickAt?: number;
-  replacement?: { readonly value: Raw; readonly repeat?: Repeat };
-};
-
-type JobRecord = JobDetails & {
-  readonly id: number;
-  readonly state: JobState;
-  readonly value: Raw;
-  readonly attempts: number;
-  readonly priority: number;
-  readonly reason?: string;
-  readonly progress?: Raw;
-  readonly result?: Raw;
-  readonly resultError?: string;
-  readonly completedAt?: number;
-};
+type JobDetails = Omit<JobRecord, 'id' | 'state' | 'value' | 'attempts' | 'priority'>;
 
 export function getJob(
   database: QueueDatabase,

@@ -1,6 +1,6 @@
 /** Finds the jobs of a queue in pages, for listings and purges. A walk skips a row without decoding its jobs. */
 
-import type { JobState } from '../../../protocol/client/queue-operations.ts';
+import type { JobState } from '../../../protocol/client/queue-fields.ts';
 import type { Row } from '../../engine/store.ts';
 import { readU48BE, u48 } from '../../engine/u48.ts';
 import {

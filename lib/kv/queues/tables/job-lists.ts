@@ -13,11 +13,8 @@
  * After the job, a dead letter has its reason. Another row may have a u48 wall clock deadline and a unique key.
  */
 
-import {
-  type JobState,
-  PRIORITY_MAX,
-  SHORT_REASON_BYTES,
-} from '../../../protocol/client/queue-operations.ts';
+import { type JobState, PRIORITY_MAX } from '../../../protocol/client/queue-fields.ts';
+import { SHORT_REASON_BYTES } from '../../../protocol/client/queue-operations.ts';
 import type { Row } from '../../engine/store.ts';
 import { readU48BE, U48_BYTES, u48 } from '../../engine/u48.ts';
 import {

@@ -4,8 +4,10 @@
  * A period of the rate limit begins with a delivery and is measured in log time, which never runs fast.
  * Nothing is written when it ends: the next take finds that it has.
  */
-import type { ParsedOperation } from '../../../protocol/client/operations.ts';
-import type { Allowance, QueueSummary } from '../../../storage/queue-hooks.ts';
+
+import type { QueueSummary } from '../../../protocol/client/queue-fields.ts';
+import type { RateLimit } from '../../../protocol/client/queue-operations.ts';
+import type { Allowance } from '../../../storage/queue-hooks.ts';
 import type { Queue } from '../queue.ts';
 import type { QueueDatabase } from '../store.ts';
 
@@ -16,18 +18,13 @@ export function hasLimits({ maxRunning, rateCount }: Queue): boolean {
 }
 
 /**
- * Sets or removes the limits that a command names. The current period of the rate limit continues,
- * because an application configures its queues at every start.
+ * Sets the rate limit, or removes it if `count` is 0. The current period continues, because an
+ * application configures its queues at every start.
  */
-export function setLimits(
-  queue: Queue,
-  { rateLimit, maxRunning }: ParsedOperation<'queue.configure'>,
-): void {
-  queue.maxRunning = maxRunning ?? queue.maxRunning;
-  if (rateLimit === null) return;
-  queue.rateCount = rateLimit.count;
-  queue.ratePeriod = rateLimit.period;
-  if (rateLimit.count === 0) queue.periodStart = queue.periodDeliveries = 0;
+export function setRateLimit(queue: Queue, { count, period }: RateLimit): void {
+  queue.rateCount = count;
+  queue.ratePeriod = period;
+  if (count === 0) queue.periodStart = queue.periodDeliveries = 0;
 }
 
 /** Returns the number of jobs that the queue may deliver at a log time. */
@@ -53,18 +50,6 @@ export function estimateAllowance({ now, lagMs }: QueueDatabase, queue: Queue): 
     jobsMax: Math.min(maxRunning || UNLIMITED, rateCount || UNLIMITED),
     waitMs: countLeftInPeriod(queue, time) > 0 ? 0 : periodStart + ratePeriod - time,
     hasRateLimit: rateCount > 0,
-  };
-}
-
-/** Returns the settings as fields of a reply, each of which is omitted unless it is set. */
-export function describeLimits({
-  maxRunning,
-  rateCount: count,
-  ratePeriod: period,
-}: Queue): Pick<QueueSummary, 'rateLimit' | 'maxRunning'> {
-  return {
-    ...(count > 0 && { rateLimit: { count, period } }),
-    ...(maxRunning > 0 && { maxRunning }),
   };
 }
 

@@ -1,7 +1,7 @@
 import type { Row } from '../../../kv/engine/store.ts';
 import { ROW_KINDS } from '../../../kv/queues/tables/rows.ts';
 import type { KvStateMachine } from '../../../kv/state-machine.ts';
-import { JOB_STATES } from '../../../protocol/client/queue-operations.ts';
+import { JOB_STATES } from '../../../protocol/client/queue-fields.ts';
 import { pack } from '../../../protocol/msgpack/encode.ts';
 import { type AnyReply, QueueDriver } from '../queue-driver.ts';
 

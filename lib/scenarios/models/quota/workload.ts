@@ -1,5 +1,5 @@
 import type { KvStateMachine } from '../../../kv/state-machine.ts';
-import { JOB_STATES } from '../../../protocol/client/queue-operations.ts';
+import { JOB_STATES } from '../../../protocol/client/queue-fields.ts';
 import { makeEntry } from '../../../raft/log/entry.ts';
 import { encodeClock } from '../../../raft/log-clock.ts';
 import { hasFeature, NEWEST_VERSION } from '../../../raft/membership/cluster-version.ts';

@@ -1,21 +1,15 @@
 import type { Client } from '../../../client/client.ts';
 import { RaftmqError } from '../../../client/common/error.ts';
+import type { QueueSummary, WireRecord } from '../../../protocol/client/queue-fields.ts';
 import { QUEUE_OPERATIONS } from '../../../protocol/client/queue-operations.ts';
-import type { JobListing, JobQuery, JobRow } from '../../../protocol/dashboard-events.ts';
-import type { QueueSummary } from '../../../storage/queue-hooks.ts';
+import type { JobListing, JobQuery } from '../../../protocol/dashboard-events.ts';
 import { formatPreview } from './preview.ts';
 
 const MAX_JOBS = 25;
 const MAX_PREVIEW_LENGTH = 400;
 const OPTIONS = { timeoutMs: 2000, builtIn: true } as const;
 
-type WireJob = Omit<JobRow, 'value' | 'replacement' | 'result' | 'progress'> & {
-  readonly result?: unknown;
-  readonly progress?: unknown;
-  readonly value: unknown;
-  readonly replacement?: Pick<WireJob, 'value' | 'repeat'>;
-};
-type Page = { readonly jobs: readonly WireJob[]; readonly next: string | null };
+type Page = { readonly jobs: readonly WireRecord[]; readonly next: string | null };
 type Read = (op: string, args: object) => Promise<unknown>;
 
 /** Reads a queue for its page of the dashboard. The reads are stale, so they need no leader. */
@@ -61,9 +55,9 @@ function withPreview<Fields extends { readonly value: unknown }>(
 }
 
 /** A key may consist of digits, so one text can find two jobs. */
-async function findJobs(read: Read, text: string): Promise<readonly WireJob[]> {
-  const get = async (args: object): Promise<WireJob | null> =>
-    ((await read('queue.get', args)) as { readonly job: WireJob | null }).job;
+async function findJobs(read: Read, text: string): Promise<readonly WireRecord[]> {
+  const get = async (args: object): Promise<WireRecord | null> =>
+    ((await read('queue.get', args)) as { readonly job: WireRecord | null }).job;
   const isId =
     /^[1-9]\d*$/.test(text) && Number(text) <= QUEUE_OPERATIONS['queue.get'].args.job.max;
   const byId = isId ? await get({ job: Number(text) }) : null;

@@ -15,9 +15,9 @@ export const QUEUE_LIMITS = {
     },
   }),
   'configure-resets-the-period': replace(limitsModule, {
-    setLimits: (setLimits, queue, command) => {
-      setLimits(queue, command);
-      if (command.rateLimit) queue.periodDeliveries = 0;
+    setRateLimit: (setRateLimit, queue, limit) => {
+      setRateLimit(queue, limit);
+      queue.periodDeliveries = 0;
     },
   }),
   'max-running-applies-to-each-take': replace(limitsModule, {

@@ -12,6 +12,7 @@ import { checkAdmission, checkStoredBytes } from './models/quota/checks.ts';
 import { checkStalledClients, STALL_SCENARIOS } from './models/stalled-clients.ts';
 import { checkBundleModel } from './models/watch/bundles.ts';
 import { checkWatchModel } from './models/watch/check.ts';
+import { checkReloads } from './reload/check.ts';
 import { checkRestoredOffers, runRestored } from './restored.ts';
 import type { Scenario } from './scenario.ts';
 import { BACKLOG_SCENARIOS } from './scripted/backlog.ts';
@@ -38,6 +39,10 @@ import { SLOW_LEADER_SCENARIOS } from './scripted/slow-leader.ts';
 import { SPACE_SCENARIOS } from './scripted/space.ts';
 import { runSituation, SITUATIONS } from './situations.ts';
 import { checkStoredLog, checkStoredQueues } from './stored-state.ts';
+import { runCases } from './timeliness/cluster.ts';
+import { EXPIRY_CASES, WATCH_CASES } from './timeliness/keys.ts';
+import { HANDOVER_CASES } from './timeliness/locks.ts';
+import { RESULT_CASES, TAKE_CASES } from './timeliness/queues.ts';
 
 type Entry = Omit<CatalogEntry, 'name' | 'suite'>;
 
@@ -155,6 +160,14 @@ const RANDOM_SUITES: Readonly<Record<string, Entry | readonly Entry[]>> = {
   'blocked-calls': listScripted(BLOCKED_CALL_SCENARIOS),
   'queue-limits': listScripted(QUEUE_LIMIT_SCENARIOS),
   'queue-results': listScripted(QUEUE_RESULT_SCENARIOS),
+  reload: define('a database that is reloaded between any two entries', checkReloads),
+  timeliness: [
+    define('locks and elections are handed over on time', runCases(HANDOVER_CASES)),
+    define('keys, leases and sessions expire on time', runCases(EXPIRY_CASES)),
+    define('watches report changes on time', runCases(WATCH_CASES)),
+    define('workers get their jobs on time', runCases(TAKE_CASES)),
+    define('results arrive and old jobs are removed on time', runCases(RESULT_CASES)),
+  ],
 };
 
 /** The scenarios of `raftmq simulate`. Each suite is also a detector of the mutation tests. */

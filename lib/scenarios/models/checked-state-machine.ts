@@ -33,7 +33,7 @@ export class CheckedKvStateMachine extends KvStateMachine {
 }
 
 /** Returns the replicated state that a database keeps in memory. */
-function describeState(machine: KvStateMachine): object {
+export function describeState(machine: KvStateMachine): object {
   const { applied, database } = machine.context;
   const { state, queues, deadlines, digests, now, clusterId, appliedVersion } = database;
   const { rev, version4Rev, changeLog, leases, keyDeadlines } = state;

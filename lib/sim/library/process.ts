@@ -26,7 +26,7 @@ import { SimNodeSocket, type SocketOwner } from './node-socket.ts';
 
 const SESSION_PROBABILITY = 0.75;
 /** A session lasts this many TTLs of the workload, so that a long pause or outage ends it. */
-const SESSION_TTLS = 4;
+export const SESSION_TTLS = 4;
 /** The timeout of the clients that set one, in maximum election timeouts. */
 const REQUEST_ELECTION_TIMEOUTS = [2, 10];
 /** The probability that the reply to a write is slow. A holder's belief depends on its renewals. */

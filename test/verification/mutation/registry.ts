@@ -32,8 +32,10 @@ import { QUORUM_READS } from './mutants/quorum-reads.ts';
 import { ADMISSION, DRAINING, SPARED_ATTEMPTS, STORED_BYTES } from './mutants/quota.ts';
 import { ELECTIONS, LOG, MEMBERSHIP, READS, REPLICATION, SNAPSHOTS } from './mutants/raft.ts';
 import { LOCK_LIFE_CYCLE } from './mutants/recipes.ts';
+import { RELOADS } from './mutants/reloads.ts';
 import { SPACE } from './mutants/space.ts';
 import { LARGE_NUMBERS, UNSTORED_CHANGES } from './mutants/state.ts';
+import { LATE_EVENTS } from './mutants/timeliness.ts';
 import { KEY_WATCHES, WATCH_BUNDLES } from './mutants/watches.ts';
 
 /** A named mutation, with its group and its detectors in the order in which they are tried. */
@@ -100,6 +102,8 @@ const GROUPS: readonly (readonly [
   ['watch', 'watch-bundles', WATCH_BUNDLES],
   ['restored', 'restored', LARGE_NUMBERS],
   ['stored-state', 'stored-state', UNSTORED_CHANGES],
+  ['reload', 'reload', RELOADS],
+  ['timeliness', 'timeliness', LATE_EVENTS],
   ['channels', 'channels sim', CHANNELS],
   ['service', 'service sim', SERVICE],
   ['space', 'space small-disks', SPACE],

@@ -2,17 +2,23 @@ import type { WriteCommand } from '../protocol/client/command.ts';
 import { type KeyRange, toBounds } from '../protocol/client/key-bounds.ts';
 import type { Key, ParsedOperation, Step, TxnStep } from '../protocol/client/operations.ts';
 import type { ErrorReply } from '../protocol/client/request.ts';
-import { storedConditionHolds } from './conditions.ts';
-import { expiryTime, type KvDatabase, renewSession } from './expiry.ts';
-import { isInBounds } from './key-range.ts';
-import { findKeyStep, findStepError, KEY_STEPS, type KeyStepName } from './key-steps.ts';
-import { joinLock } from './lock-join.ts';
-import { onLeaseEnded } from './queues/cleanup.ts';
+import { expiryTime, type KvDatabase, renewSession } from './apply/expiry.ts';
+import {
+  findKeyStep,
+  findStepError,
+  KEY_STEPS,
+  type KeyStepName,
+  storedConditionHolds,
+} from './keys/key-steps.ts';
+import { isInBounds, type RangePage } from './keys/range-page.ts';
+import type { KvState } from './keys/state.ts';
+import { LEASE_KEYS_MAX, type Lease } from './locks/leases.ts';
+import { joinLock } from './locks/locks.ts';
+import { onLeaseEnded } from './queues/cleanup/cleanup.ts';
 import { findQueueStepError } from './queues/dry-run.ts';
 import { QUEUE_WRITE_HANDLERS } from './queues/writes.ts';
-import type { RangePage } from './range-page.ts';
 import { executeLoggedGet, type ResultFields, readStepPage } from './reads.ts';
-import type { KvState } from './state.ts';
+import type { KvSession } from './sessions/sessions.ts';
 import {
   leaseExpired,
   leaseFull,
@@ -20,8 +26,6 @@ import {
   sessionExpired,
   txnReplyTooLarge,
 } from './stored-errors.ts';
-import { LEASE_KEYS_MAX, type Lease } from './tables/leases.ts';
-import type { KvSession } from './tables/sessions.ts';
 
 /**
  * The implementation of each write that is not in `KEY_STEPS`. A handler depends only on the command
@@ -95,8 +99,9 @@ function dispatch(
 }
 
 /**
- * An offered session cannot expire before its offer does. Otherwise a delayed copy of this request
- * could open it again without its cached replies, and the copies of its writes would apply twice.
+ * Opens a session, or renews one that its offer has already opened. An offered session cannot expire
+ * before its offer does. Otherwise a delayed copy of this request could open it again without its
+ * cached replies, and the copies of its writes would apply twice.
  */
 function openSession(
   { sessions, now }: KvDatabase,

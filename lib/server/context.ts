@@ -10,17 +10,18 @@ import type { BuiltInHooks, DigestTracker } from '../storage/state-machine-hooks
 import type { AuthMetrics } from '../transport/auth-metrics.ts';
 import type { RaftNetwork, ServiceNetwork } from '../transport/network.ts';
 import type { Logger } from '../util/logger.ts';
-import type { DashboardAuth } from './observability/dashboard/auth.ts';
-import type { Reporter } from './observability/dashboard/reporter.ts';
+import type { DashboardAuth } from './access/dashboard-auth.ts';
+import type { Clock } from './common/clock.ts';
+import type { GuardedStateMachine } from './common/install-guard.ts';
+import type { ShutdownSource } from './common/shutdown-signal.ts';
+import type { NodeSpace } from './disk/node-space.ts';
 import type { RaftMetrics } from './observability/metrics/raft.ts';
 import type { ServiceMetrics } from './observability/metrics/requests.ts';
+import type { PeerStatus } from './observability/peer-status.ts';
 import type { QueueReader } from './observability/queue-scan.ts';
-import type { PeerStatus } from './peers/peer-status.ts';
-import type { GuardedStateMachine } from './service/install-guard.ts';
-import type { NodeSpace } from './service/space/node-space.ts';
-import type { ShutdownSource } from './shutdown-signal.ts';
-import type { SnapshotTransfers } from './snapshots/transfers.ts';
-import type { TurnRecorder } from './turn-recorder.ts';
+import type { Reporter } from './observability/reporter.ts';
+import type { SnapshotTransfers } from './observability/snapshot-transfers.ts';
+import type { TurnRecorder } from './turns/turn-recorder.ts';
 
 /**
  * All the dependencies of a node. streams/startup/run-node.ts assembles the real ones. The simulator
@@ -91,7 +92,7 @@ export type ServiceContext = CommonContext & {
   /** The snapshot transfers in progress. Omitted if snapshots are unsupported. */
   readonly snapshots?: Pick<SnapshotOptions, 'transfers'>;
   /**
-   * The ID that identifies this node in the `quorum` argument of a read (see requests/reads.ts).
+   * The ID that identifies this node in the `quorum` argument of a read (see reads/reads.ts).
    * Omitted in the threaded runtime, where the service learns of a new term late, and for custom
    * state machines.
    */
@@ -104,6 +105,9 @@ export type ServiceContext = CommonContext & {
    */
   readonly firstInternalId: number;
 };
+
+/** The internal ID of a transfer that a leader starts itself, to shut down or for lack of space. */
+export const OWN_TRANSFER_ID = 0;
 
 /** The nodes whose database differs from this node's (see requests/consistency-check.ts). */
 type DigestMismatches = { readonly digests?: Pick<DigestTracker, 'differing'> | undefined };
@@ -151,21 +155,6 @@ export type NodeLimits = Omit<Config['client'], 'sessions' | 'leases'> & {
   readonly recordBytes: number;
   /** The time after which a batch of entries ends early, so that heartbeats are not delayed. */
   readonly applyMs?: Millis;
-};
-
-export type Clock = {
-  readonly now: () => Millis;
-  /** Returns milliseconds since the epoch. It can jump, so timeouts and leases must use `now`. */
-  readonly wall: () => number;
-  /** Runs `task` in a later event loop iteration, like `setImmediate`. */
-  readonly defer: (task: () => void) => void;
-  /**
-   * Runs `task` before the process waits for I/O, like `process.nextTick`. A socket reader that calls
-   * this first receives the messages that have already arrived.
-   */
-  readonly next: (task: () => void) => void;
-  /** Runs `task` once after `ms`, and returns a function that cancels it. */
-  readonly after: (ms: Millis, task: () => void) => () => void;
 };
 
 /** What a joining node has learned from the replies to its requests. */

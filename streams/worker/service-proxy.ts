@@ -1,19 +1,20 @@
 import { merge, Subject, share } from 'rxjs';
 import type { PeerMessage } from '../../lib/protocol/peer/envelope.ts';
 import type { Input } from '../../lib/raft/input.ts';
+import type { ChannelSend } from '../../lib/server/channels/messages.ts';
 import type { RaftContext } from '../../lib/server/context.ts';
+import { hasObservers, hasWatchers } from '../../lib/server/events/publisher.ts';
 import {
   isUrgent,
   mergeSummaries,
   type OutputSummary,
   summarizeOutput,
   withoutEntries,
-} from '../../lib/server/output-summary.ts';
-import type { ChannelSend } from '../../lib/server/service/channels/messages.ts';
-import { hasObservers, hasWatchers } from '../../lib/server/service/events/publisher.ts';
+} from '../../lib/server/turns/output-summary.ts';
 import type { ChannelClock, ChannelPort } from '../../lib/server/worker/channel.ts';
 import {
   type ApplyProgress,
+  createConfigurationsCounter,
   deserializeInput,
   type OpenedStateMachine,
   packEntries,
@@ -24,7 +25,6 @@ import {
   withCopiedBytes,
 } from '../../lib/server/worker/messages.ts';
 import { deserializeError, RpcChannel, type RpcMessage } from '../../lib/server/worker/rpc.ts';
-import { createConfigurationsCounter } from '../../lib/server/worker/status-identity.ts';
 import type {
   Applied,
   RecoverableStateMachine,

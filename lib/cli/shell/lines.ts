@@ -4,7 +4,7 @@ import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { clearLine, createInterface, cursorTo, type Interface } from 'node:readline';
 import type { Client } from '../../client/client.ts';
-import { JOB_STATES } from '../../protocol/client/queue-operations.ts';
+import { JOB_STATES } from '../../protocol/client/queue-fields.ts';
 import { readLines } from '../../util/decode.ts';
 import { formatKey } from '../format/reply.ts';
 import { findCommand } from '../request-parser.ts';

@@ -1,5 +1,5 @@
 import type { Client } from '../../client/client.ts';
-import type { JobState } from '../../protocol/client/queue-operations.ts';
+import type { JobState } from '../../protocol/client/queue-fields.ts';
 import { toJson } from '../../protocol/msgpack/to-text.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { plural } from '../../util/plural.ts';

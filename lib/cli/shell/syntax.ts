@@ -1,4 +1,4 @@
-import { JOB_STATES, type JobState } from '../../protocol/client/queue-operations.ts';
+import { JOB_STATES, type JobState } from '../../protocol/client/queue-fields.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import type { Undecodable } from '../../util/decode.ts';
 import { ConfigError } from '../../util/errors.ts';

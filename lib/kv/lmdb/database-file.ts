@@ -1,3 +1,5 @@
+/** The database on disk: LMDB's tables (store.ts), and the code that verifies, copies and repacks its file. */
+
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import type { Disk } from '../../storage/fs/disk.ts';
@@ -5,19 +7,18 @@ import { realDisk, removeFile } from '../../storage/fs/node-disk.ts';
 import { type FreeSpace, isFull } from '../../storage/space/volume.ts';
 import type { SnapshotPoint } from '../../storage/state-machine.ts';
 import { assert } from '../../util/assert.ts';
-import { hasApplied } from '../applied-version.ts';
+import { hasApplied } from '../apply/applied-version.ts';
 import { DEFAULT_LIMITS, WriteBackStore } from '../engine/write-back-store.ts';
+import { KEY_DRAFT_MERGER } from '../keys/key-table.ts';
 import { QUEUE_TABLES } from '../queues/store.ts';
 import type { DatabaseFile, WriteBytes } from '../snapshot-support.ts';
 import type { KvLimits, KvStateMachine } from '../state-machine.ts';
-import { KEY_DRAFT_MERGER } from '../tables/keys.ts';
 import { CrashDetectingStore } from './crash-detecting-store.ts';
 import { COPY_NAMES, Defragmentation } from './defragment.ts';
 import { corruptionError } from './errors.ts';
-import { clearInPlace, prepareLockFile } from './in-place.ts';
+import { clearInPlace, prepareLockFile, shrinkInPlace } from './in-place.ts';
 import { holdsData, LmdbMaintenance, type OpenFile } from './maintenance.ts';
 import type { PageCacheId } from './page-cache.ts';
-import { shrinkInPlace } from './shrink-in-place.ts';
 import { discardMarker, FORMAT, type ShutdownMarker, writeMarker } from './shutdown-marker.ts';
 import { verifyAndMeasure } from './verify-file.ts';
 

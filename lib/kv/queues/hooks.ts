@@ -1,20 +1,20 @@
 import type { ParsedOperation } from '../../protocol/client/operations.ts';
+import type { TakenJob } from '../../protocol/client/queue-fields.ts';
 import type { Raw } from '../../protocol/msgpack/raw.ts';
 import type {
-  DeliveredJob,
   HistoryHooks,
   QueueHooks,
   TakePreview,
   UnplannedTick,
 } from '../../storage/queue-hooks.ts';
-import { measureRecords } from './completion.ts';
-import { countDeliveries, findRunTick } from './current-run.ts';
+import { measureRecords } from './completed/completion.ts';
 import { JOB_BYTES, type Job, NO_EXTRAS } from './job.ts';
-import { estimateAllowance, hasLimits } from './limits.ts';
 import { summarizeQueue } from './reads.ts';
-import { findTickQuery } from './schedule-change.ts';
+import { findTickQuery } from './repeat/schedule-change.ts';
+import { countDeliveries, findRunTick } from './settle/current-run.ts';
 import type { QueueDatabase, QueueStore } from './store.ts';
-import { WALL_TOLERANCE_MS } from './wall-clock.ts';
+import { WALL_TOLERANCE_MS } from './tables/wall-clock.ts';
+import { estimateAllowance, hasLimits } from './take/limits.ts';
 
 export function createQueueHooks(database: QueueDatabase): QueueHooks {
   const { queues } = database;
@@ -107,7 +107,7 @@ function createHistoryHooks(queues: QueueStore): HistoryHooks {
   };
 }
 
-function toDeliveredJob({ keys }: QueueStore, job: Job, value: Raw): DeliveredJob {
+function toDeliveredJob({ keys }: QueueStore, job: Job, value: Raw): TakenJob<Raw> {
   const { id, attempts: attempt, publishedAt, extras } = job;
   const delivery = countDeliveries(job);
   if (extras === NO_EXTRAS && publishedAt > 0) return { id, attempt, value, publishedAt, delivery };

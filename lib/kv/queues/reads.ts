@@ -1,14 +1,10 @@
 import type { ParsedOperation } from '../../protocol/client/operations.ts';
-import type { QueueSummary } from '../../storage/queue-hooks.ts';
-import { describeKeepCompleted } from './completed-retention.ts';
-import { describeJob } from './job-details.ts';
-import { getJob, listJobs } from './job-records.ts';
-import { describeLimits, describeReachedLimit } from './limits.ts';
+import type { QueueSummary } from '../../protocol/client/queue-fields.ts';
+import { getJob, listDeadLetters, listJobs, readResult } from './listing/job-records.ts';
 import { NEW_QUEUE, type Queue, UNSTORED_FIELDS } from './queue.ts';
-import { readResult } from './result-read.ts';
-import { describeKeepDead } from './retention.ts';
+import { describeSettings } from './settings.ts';
 import type { QueueDatabase } from './store.ts';
-import { CLAIM_BYTES_MAX } from './take.ts';
+import { describeReachedLimit } from './take/limits.ts';
 
 /** The implementation of each read of a queue. A queue that does not exist reads as an empty one. */
 export const QUEUE_READ_HANDLERS = {
@@ -31,7 +27,7 @@ export const QUEUE_READ_HANDLERS = {
 export function summarizeQueue(database: QueueDatabase, queue: Queue): QueueSummary {
   const { queues, now, lagMs } = database;
   const { running, delayed, dead, bytes, published, acknowledged } = queue;
-  const { maxAttempts, maxBytes, backoff } = queue;
+  const { maxAttempts, maxBytes, backoff, ...newerSettings } = describeSettings(queue);
   const oldestAt = queues.lists.findOldest(queue);
   const time = Math.floor(now + lagMs());
   const age = oldestAt === null ? 0 : Math.max(0, time - oldestAt);
@@ -46,40 +42,7 @@ export function summarizeQueue(database: QueueDatabase, queue: Queue): QueueSumm
     suspects,
     crashed,
     repeating,
-    ...describeOptions(queue),
+    ...newerSettings,
     ...describeReachedLimit(queue, time),
   });
-}
-
-/** Returns the settings that replies omit while they have their defaults. */
-export function describeOptions(
-  queue: Queue,
-): Pick<QueueSummary, 'keepDead' | 'keepCompleted' | 'redeliver' | 'rateLimit' | 'maxRunning'> {
-  return {
-    ...describeKeepDead(queue),
-    ...describeKeepCompleted(queue),
-    ...(queue.redeliver === 1 && { redeliver: true }),
-    ...describeLimits(queue),
-  };
-}
-
-function listDeadLetters(
-  database: QueueDatabase,
-  { queue: name, from, limit }: ParsedOperation<'queue.dead'>,
-) {
-  const { queues } = database;
-  const queue = queues.catalog.find(name);
-  if (queue === null) return { jobs: [], more: false };
-  const found = queues.lists.listDead(queue, from, limit + 1);
-  const jobs: object[] = [];
-  let bytes = 0;
-  for (const row of found.slice(0, limit)) {
-    const [job, reason] = [row.run, String(row.details.reason)];
-    const details = describeJob(database, queue, { job, row, claim: null });
-    bytes += job.bytes + reason.length + (details.key?.length ?? 0);
-    if (jobs.length > 0 && bytes > CLAIM_BYTES_MAX) break;
-    const [value] = queues.values.read([job]);
-    jobs.push({ id: job.id, value, attempts: job.attempts, reason, ...details });
-  }
-  return { jobs, more: jobs.length < found.length };
 }

@@ -1,22 +1,19 @@
 import type { ParsedOperation } from '../../protocol/client/operations.ts';
 import { JOBS_PER_OPERATION_MAX } from '../../protocol/client/queue-operations.ts';
 import type { ErrorReply } from '../../protocol/client/request.ts';
-import { findCreationError } from './catalog.ts';
-import { startTask } from './cleanup.ts';
-import { retrimCompleted, setKeepCompleted, trimToCount } from './completed-retention.ts';
-import { setLimits } from './limits.ts';
-import { promoteJobs } from './promotion.ts';
-import { publish } from './publish.ts';
-import { purge } from './purge.ts';
+import { startTask } from './cleanup/cleanup.ts';
+import { purge, purgeAll, removeJobs } from './cleanup/removal.ts';
+import { retrimCompleted, trimToCount } from './completed/completed-retention.ts';
+import { retryDead } from './dead-letters/retry-dead.ts';
+import { promoteJobs } from './publish/promotion.ts';
+import { publish } from './publish/publish.ts';
 import type { Queue } from './queue.ts';
-import { describeOptions } from './reads.ts';
-import { purgeAll, removeJobs } from './removal.ts';
-import { setKeepDead, trimDeadLetters } from './retention.ts';
-import { retryDead } from './retry-dead.ts';
-import { acknowledge, release } from './settle.ts';
+import { planTicks } from './repeat/repetition.ts';
+import { changeSettings, describeSettings } from './settings.ts';
+import { acknowledge, release } from './settle/settle.ts';
 import type { QueueDatabase, QueueStore } from './store.ts';
-import { take } from './take.ts';
-import { planTicks } from './tick-plans.ts';
+import { findCreationError } from './tables/catalog.ts';
+import { take } from './take/take.ts';
 
 /** The implementation of each write of a queue. See `WriteHandlers` in ../writes.ts. */
 export const QUEUE_WRITE_HANDLERS = {
@@ -88,18 +85,8 @@ function setPaused(queues: QueueStore, queue: Queue | null, paused: boolean) {
 function configure(database: QueueDatabase, command: ParsedOperation<'queue.configure'>) {
   const queue = findOrCreate(database.queues, command);
   if ('ok' in queue) return queue;
-  queue.maxAttempts = command.maxAttempts ?? queue.maxAttempts;
-  queue.maxBytes = command.maxBytes ?? queue.maxBytes;
-  queue.backoff = command.backoff ?? queue.backoff;
-  if (command.redeliver !== null) queue.redeliver = command.redeliver ? 1 : 0;
-  setLimits(queue, command);
-  if (command.keepDead) {
-    setKeepDead(database, queue, command.keepDead);
-    trimDeadLetters(database, queue, JOBS_PER_OPERATION_MAX);
-  }
-  if (command.keepCompleted) setKeepCompleted(database.queues, queue, command.keepCompleted);
+  changeSettings(database, queue, command);
   retrimCompleted(database, queue, JOBS_PER_OPERATION_MAX);
   database.queues.touch(queue);
-  const { maxAttempts, maxBytes, backoff } = queue;
-  return { maxAttempts, maxBytes, backoff, ...describeOptions(queue) };
+  return describeSettings(queue);
 }

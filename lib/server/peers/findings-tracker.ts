@@ -1,7 +1,7 @@
 import type { Millis, NodeId } from '../../raft/types.ts';
 import type { RaftContext } from '../context.ts';
+import type { PeerConflict } from '../observability/peer-status.ts';
 import type { AddressBook } from './address-book.ts';
-import type { PeerConflict } from './peer-status.ts';
 
 /** A conflict is forgotten once the peer has stopped repeating its handshake for this long. */
 const CONFLICT_TTL_MS = 10_000;
@@ -13,18 +13,16 @@ const CONFLICTS_MAX = 32;
  */
 const SILENT_INTERVALS = 3;
 
-type TrackerContext = Pick<RaftContext, 'clock' | 'identity' | 'peerStatus'>;
-
 /** Collects the findings of the handshake, and publishes them to `PeerStatus` when they change. */
 export class FindingsTracker {
-  readonly #context: TrackerContext;
+  readonly #context: RaftContext;
   readonly #addressBook: AddressBook;
   readonly #conflicts = new Map<NodeId, PeerConflict & { readonly until: Millis }>();
   readonly #machineVersions = new Map<NodeId, number>();
   /** The intervals since the last message of each node that is not silent. All start as silent. */
   readonly #quietIntervals = new Map<NodeId, number>();
 
-  constructor(context: TrackerContext, addressBook: AddressBook) {
+  constructor(context: RaftContext, addressBook: AddressBook) {
     this.#context = context;
     this.#addressBook = addressBook;
   }

@@ -1,7 +1,7 @@
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Millis } from '../../raft/types.ts';
 import type { ServiceContext } from '../context.ts';
-import { isBuiltIn } from './requests/built-in.ts';
+import { isBuiltIn } from '../requests/built-in.ts';
 
 /** After a message from a client, a follower applies each entry at once for this long. */
 const CLIENT_ACTIVE_MS = 2000;
@@ -16,7 +16,7 @@ type DemandContext = Pick<ServiceContext, 'clock' | 'identity' | 'stateMachine' 
 export class ApplyDemand {
   /** Applies the collected entries. The applier sets it. */
   catchUp: () => void = () => {};
-  /** Returns whether a request is pending or a take is parked. The request stage sets it. */
+  /** Returns whether a request is pending or parked. The request stage sets it. */
   hasWaitingRequests: () => boolean = () => false;
   readonly #context: DemandContext;
   #activeUntil: Millis = Number.NEGATIVE_INFINITY;

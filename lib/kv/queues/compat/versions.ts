@@ -1,6 +1,6 @@
 /** Chooses the rules for an entry. No other file of the queues knows the cluster version. */
 import { type Feature, hasFeature } from '../../../raft/membership/cluster-version.ts';
-import { DEADLINES_PER_ENTRY, ROWS_PER_ENTRY } from '../cleanup.ts';
+import { DEADLINES_PER_ENTRY, ROWS_PER_ENTRY } from '../cleanup/cleanup.ts';
 import { CURRENT_RULES } from '../rules.ts';
 import type { QueueRules, QueueStore } from '../store.ts';
 import { indexOlderJobs } from './location-upgrade.ts';
@@ -18,7 +18,7 @@ const RULES_BY_FEATURE: readonly (readonly [Feature, QueueRules])[] = [
   ['jobControl', VERSION_6],
 ];
 
-/** @param version The version that the applied entries have enabled (../../applied-version.ts). */
+/** @param version The version that the applied entries have enabled (../../apply/applied-version.ts). */
 export function chooseRules(version: number | null): QueueRules {
   return RULES_BY_FEATURE.find(([feature]) => hasFeature(version ?? 0, feature))?.[1] ?? VERSION_5;
 }

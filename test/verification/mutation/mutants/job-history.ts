@@ -1,9 +1,9 @@
 import { patch, replace } from '../inject.ts';
 
-const completionModule = () => import('../../../../lib/kv/queues/completion.ts');
-const retentionModule = () => import('../../../../lib/kv/queues/completed-retention.ts');
-const listingModule = () => import('../../../../lib/kv/queues/listing.ts');
-const runEndModule = () => import('../../../../lib/kv/queues/run-end.ts');
+const completionModule = () => import('../../../../lib/kv/queues/completed/completion.ts');
+const retentionModule = () => import('../../../../lib/kv/queues/completed/completed-retention.ts');
+const listingModule = () => import('../../../../lib/kv/queues/listing/listing.ts');
+const runEndModule = () => import('../../../../lib/kv/queues/settle/run-end.ts');
 
 /** Bugs in completed jobs, results, progress and pages, which the model of queues finds. */
 export const JOB_HISTORY = {
@@ -50,19 +50,19 @@ export const JOB_HISTORY = {
   }),
 };
 
-const parkedModule = () => import('../../../../lib/server/service/queues/parked-results.ts');
+const parkedModule = () => import('../../../../lib/server/parked/result-waits.ts');
 
 /** Bugs in the wait for a result. */
 export const RESULT_WAITS = {
   'result-never-wakes-its-caller': replace(parkedModule, {
-    ParkedResults: (ParkedResults) =>
-      class extends ParkedResults {
+    ResultWaits: (ResultWaits) =>
+      class extends ResultWaits {
         override onApplied(): void {}
       },
   }),
   'callers-poll-for-results': replace(parkedModule, {
-    ParkedResults: (ParkedResults) =>
-      class extends ParkedResults {
+    ResultWaits: (ResultWaits) =>
+      class extends ResultWaits {
         override intercept<Reply>(_pending: unknown, reply: Reply): Reply {
           return reply;
         }

@@ -1,7 +1,7 @@
 import { patch, replace } from '../inject.ts';
 
-const limitsModule = () => import('../../../../lib/kv/queues/limits.ts');
-const takesModule = () => import('../../../../lib/server/service/queues/limited-takes.ts');
+const limitsModule = () => import('../../../../lib/kv/queues/take/limits.ts');
+const takesModule = () => import('../../../../lib/server/parked/limited-takes.ts');
 
 /** Bugs in `rateLimit`, `maxRunning` and `promote`, which the model of queues finds. */
 export const QUEUE_LIMITS = {
@@ -15,9 +15,9 @@ export const QUEUE_LIMITS = {
     },
   }),
   'configure-resets-the-period': replace(limitsModule, {
-    setLimits: (setLimits, queue, command) => {
-      setLimits(queue, command);
-      if (command.rateLimit) queue.periodDeliveries = 0;
+    setRateLimit: (setRateLimit, queue, limit) => {
+      setRateLimit(queue, limit);
+      queue.periodDeliveries = 0;
     },
   }),
   'max-running-applies-to-each-take': replace(limitsModule, {
@@ -25,7 +25,7 @@ export const QUEUE_LIMITS = {
   }),
   'info-hides-the-reached-limit': replace(limitsModule, { describeReachedLimit: () => ({}) }),
   'promote-handles-only-its-first-id': replace(
-    () => import('../../../../lib/kv/queues/promotion.ts'),
+    () => import('../../../../lib/kv/queues/publish/promotion.ts'),
     {
       promoteJobs: (promoteJobs, database, command) =>
         promoteJobs(database, patch(command, { ids: command.ids.slice(0, 1) })),
@@ -38,7 +38,7 @@ export const LIMITED_TAKES = {
   'takes-race-for-a-limit': replace(takesModule, { canWaitOnLeader: () => false }),
   'end-of-a-period-wakes-no-take': replace(takesModule, { findWakeDelay: () => 0 }),
   'served-lease-keeps-its-ticket': replace(
-    () => import('../../../../lib/server/service/queues/tickets.ts'),
+    () => import('../../../../lib/server/parked/tickets.ts'),
     {
       Tickets: (Tickets) =>
         class extends Tickets {

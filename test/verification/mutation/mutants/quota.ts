@@ -3,31 +3,37 @@ import { patch, replace } from '../inject.ts';
 /** Bugs that leave stored data uncounted, or keep a client from freeing it. */
 export const STORED_BYTES = {
   'reasons-are-not-counted-after-a-restart': replace(
-    () => import('../../../../lib/kv/queues/list-rows.ts'),
+    () => import('../../../../lib/kv/queues/tables/job-lists.ts'),
     { countReasonBytes: () => 0 },
   ),
-  'cached-replies-are-not-counted': replace(() => import('../../../../lib/kv/tables/sessions.ts'), {
-    SessionTable: (SessionTable) =>
-      class extends SessionTable {
-        override get storedBytes(): number {
-          return 0;
-        }
-      },
-  }),
-  'successors-are-not-counted': replace(() => import('../../../../lib/kv/queues/job-keys.ts'), {
-    JobKeys: (JobKeys) =>
-      class extends JobKeys {
-        override update(...args: Parameters<typeof JobKeys.prototype.update>) {
-          const [queue, , , changes] = args;
-          const { keyBytes } = queue;
-          const entry = super.update(...args);
-          if ('successor' in changes) queue.keyBytes = keyBytes;
-          return entry;
-        }
-      },
-  }),
+  'cached-replies-are-not-counted': replace(
+    () => import('../../../../lib/kv/sessions/sessions.ts'),
+    {
+      SessionTable: (SessionTable) =>
+        class extends SessionTable {
+          override get storedBytes(): number {
+            return 0;
+          }
+        },
+    },
+  ),
+  'successors-are-not-counted': replace(
+    () => import('../../../../lib/kv/queues/tables/job-keys.ts'),
+    {
+      JobKeys: (JobKeys) =>
+        class extends JobKeys {
+          override update(...args: Parameters<typeof JobKeys.prototype.update>) {
+            const [queue, , , changes] = args;
+            const { keyBytes } = queue;
+            const entry = super.update(...args);
+            if ('successor' in changes) queue.keyBytes = keyBytes;
+            return entry;
+          }
+        },
+    },
+  ),
   'deleted-queue-keeps-its-once-keys': replace(
-    () => import('../../../../lib/kv/queues/once-keys.ts'),
+    () => import('../../../../lib/kv/queues/tables/once-keys.ts'),
     {
       OnceKeys: (OnceKeys) =>
         class extends OnceKeys {
@@ -42,7 +48,7 @@ export const STORED_BYTES = {
 /** Bugs in the leader's decision at the quota. */
 export const ADMISSION = {
   'freed-jobs-do-not-offset-growth': replace(
-    () => import('../../../../lib/kv/queues/catalog-fork.ts'),
+    () => import('../../../../lib/kv/queues/tables/catalog.ts'),
     {
       CatalogFork: (CatalogFork) =>
         class extends CatalogFork {
@@ -53,7 +59,7 @@ export const ADMISSION = {
     },
   ),
   'dry-run-ignores-writes-in-progress': replace(
-    () => import('../../../../lib/server/service/quota/dry-runs.ts'),
+    () => import('../../../../lib/server/space/dry-runs.ts'),
     {
       DryRuns: (DryRuns) =>
         class extends DryRuns {
@@ -77,7 +83,7 @@ export const SPARED_ATTEMPTS = {
     { findSpaceError: () => null },
   ),
   'delayed-unused-job-uses-an-attempt': replace(
-    () => import('../../../../lib/kv/queues/settle.ts'),
+    () => import('../../../../lib/kv/queues/settle/settle.ts'),
     {
       release: (release, database, command) =>
         release(database, command.delay ? patch(command, { as: 'retry' }) : command),
@@ -88,7 +94,7 @@ export const SPARED_ATTEMPTS = {
 /** Bugs that keep a backlog from draining, or that let it do harm. */
 export const DRAINING = {
   'running-jobs-give-no-credit': replace(
-    () => import('../../../../lib/server/service/space/job-credit.ts'),
+    () => import('../../../../lib/server/space/job-credit.ts'),
     {
       JobCredit: (Real) =>
         class extends Real {
@@ -99,7 +105,7 @@ export const DRAINING = {
     },
   ),
   'failed-jobs-repay-their-debt': replace(
-    () => import('../../../../lib/server/service/space/job-credit.ts'),
+    () => import('../../../../lib/server/space/job-credit.ts'),
     {
       JobCredit: (Real) =>
         class extends Real {
@@ -115,7 +121,7 @@ export const DRAINING = {
     },
   ),
   'other-clients-use-up-the-credit': replace(
-    () => import('../../../../lib/server/service/space/job-credit.ts'),
+    () => import('../../../../lib/server/space/job-credit.ts'),
     {
       JobCredit: (Real) =>
         class extends Real {

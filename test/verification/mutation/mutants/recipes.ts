@@ -26,13 +26,13 @@ export const LOCK_LIFE_CYCLE = {
         },
     },
   ),
-  'release-wakes-no-waiter': replace(() => import('../../../../lib/server/service/lock-waits.ts'), {
+  'release-wakes-no-waiter': replace(() => import('../../../../lib/server/parked/lock-waits.ts'), {
     LockWaits: (LockWaits) =>
       class extends LockWaits {
         override onApplied(): void {}
       },
   }),
-  'node-overlooks-older-keys': replace(() => import('../../../../lib/kv/lock-turn.ts'), {
+  'node-overlooks-older-keys': replace(() => import('../../../../lib/kv/locks/locks.ts'), {
     readLockTurn: (real, database, command) => real(database, { ...command, prefix: command.key }),
   }),
   'waiting-candidate-cannot-resign': replace(

@@ -1,0 +1,163 @@
+import type { ParsedOperation } from '../../../protocol/client/operations.ts';
+import type { JobState } from '../../../protocol/client/queue-fields.ts';
+import { JOBS_PER_OPERATION_MAX } from '../../../protocol/client/queue-operations.ts';
+import type { ErrorReply } from '../../../protocol/client/request.ts';
+import { findUpgradeError } from '../compat/location-upgrade.ts';
+import { purgeCompleted, retrimCompleted } from '../completed/completed-retention.ts';
+import { setDeadline } from '../dead-letters/retention.ts';
+import type { Job } from '../job.ts';
+import { findRunning, findWaiting, parseCursor } from '../listing/listing.ts';
+import { countJobs, countState, PRIORITY_FIELDS, type Queue } from '../queue.ts';
+import type { QueueDatabase, QueueStore } from '../store.ts';
+import type { Claim } from '../tables/claims.ts';
+import { LANES } from '../tables/job-lists.ts';
+import { startTask } from './cleanup.ts';
+
+/** Removes jobs in any state. An ID or a key that the queue does not have is skipped. */
+export function removeJobs(
+  database: QueueDatabase,
+  { op, queue: name, ids, key }: ParsedOperation<'queue.remove'>,
+): { readonly removed: number } | ErrorReply {
+  const { queues } = database;
+  const error = findUpgradeError(queues, op);
+  if (error) return error;
+  const queue = queues.catalog.find(name);
+  if (queue === null) return { removed: 0 };
+  const holder = key && queues.findKeyHolder(queue, key.text);
+  const pending = new Set(holder ? [holder.job.id] : ids);
+  const waiting: Job[] = [];
+  let removed = 0;
+  for (const id of pending) {
+    const found = queues.findJob(queue, id);
+    // All the named jobs of a claim go at once, so that its row is rewritten only once.
+    if (found?.claim) removed += removeRunning(queues, queue, found.claim, pending);
+    else if (found) {
+      queues.lists.removeJob(queue, found.row, id);
+      queues.discard(queue, [found.job]);
+      waiting.push(found.job);
+      removed += 1;
+    } else {
+      const completed = queues.completed.remove(queue, id);
+      if (completed === null) continue;
+      waiting.push(completed);
+      removed += 1;
+    }
+  }
+  queues.rules.eraseValues(database, waiting);
+  retrimCompleted(database, queue);
+  queues.touch(queue);
+  return { removed };
+}
+
+/** Removes the jobs of a claim that are in `ids`, also from that set, and returns their number. */
+function removeRunning(queues: QueueStore, queue: Queue, claim: Claim, ids: Set<number>): number {
+  const jobs = queues.detachJobs(queue, claim, ids);
+  queues.discard(queue, jobs);
+  return jobs.length;
+}
+
+/**
+ * Removes one page of the jobs in a state. Unlike `purgeAll`, it cannot leave the rows to a later
+ * task, because the size of a single state is known only by reading them.
+ */
+function purgeState(
+  queues: QueueStore,
+  queue: Queue,
+  state: Exclude<JobState, 'completed'>,
+): { readonly purged: number; readonly remaining: number } {
+  let purged = 0;
+  if (state === 'running') {
+    for (const claim of queues.claims.firstOfQueue(queue.id, JOBS_PER_OPERATION_MAX))
+      purged += removeRunning(queues, queue, claim, new Set(claim.jobs.map(({ id }) => id)));
+  }
+  for (const lane of state === 'running' ? [] : LANES[state]) {
+    for (const row of queues.lists.first(queue, lane, JOBS_PER_OPERATION_MAX - purged)) {
+      queues.lists.shift(queue, row, row.run.count);
+      queues.discard(queue, [row.run]);
+      purged += row.run.count;
+    }
+  }
+  queues.touch(queue);
+  return { purged, remaining: countState(queue, state) };
+}
+
+/** Gives a queue new, empty lists, and returns the number of jobs in the old ones. */
+export function purgeAll(database: QueueDatabase, queue: Queue): number {
+  const { queues } = database;
+  const { lists, ready, isolated, delayed, dead } = queue;
+  Object.assign(queue, { ready: 0, isolated: 0, delayed: 0, dead: 0, dueAt: 0 });
+  Object.assign(queue, { reasonBytes: 0, uniqueBytes: 0, readyFrom: [], oldestAt: null });
+  Object.assign(queue, { waitingSuspects: 0, crashed: 0, datedDead: 0, deadFrom: null });
+  for (const field of PRIORITY_FIELDS) queue[field] = 0;
+  queue.lists = queues.catalog.allocateNumber();
+  queue.bytes = queue.runningBytes;
+  queue.retryReasonBytes = queue.runningReasonBytes;
+  queue.keyBytes = queue.runningKeyBytes;
+  queue.repeating = queue.runningRepeating;
+  setDeadline(queues, queue, 0);
+  queues.touch(queue);
+  startTask(database, { kind: 'lists', target: lists });
+  return ready + isolated + delayed + dead + purgeCompleted(queues, queue);
+}
+
+type Purge = ParsedOperation<'queue.purge'>;
+type Purged = {
+  readonly purged: number;
+  readonly remaining?: number;
+  readonly next?: string | null;
+  readonly repeating?: number;
+};
+
+/** The lanes that a purge visits. Ready jobs come last, because a delayed job can become ready between pages. */
+const WAITING_LANES = [...LANES.dead, ...LANES.delayed, ...LANES.ready];
+const LAST_PAGE = { remaining: 0, next: null };
+
+/** Chooses how to purge a queue, and keeps or counts its repeating jobs. */
+export function purge(database: QueueDatabase, command: Purge): Purged {
+  const [{ queues }, { state, keepRepeating }] = [database, command];
+  const queue = queues.catalog.find(command.queue);
+  if (state === 'completed') {
+    const purged = queue ? purgeCompleted(queues, queue) : 0;
+    return keepRepeating ? { purged, ...LAST_PAGE } : { purged, remaining: 0 };
+  }
+  if (keepRepeating)
+    return queue ? purgeOthers(queues, queue, state, command.after) : { purged: 0, ...LAST_PAGE };
+  if (queue === null) return state ? { purged: 0, remaining: 0 } : { purged: 0 };
+  const before = queue.repeating;
+  const result = state ? purgeState(queues, queue, state) : { purged: purgeAll(database, queue) };
+  return before > queue.repeating ? { ...result, repeating: before - queue.repeating } : result;
+}
+
+/** Examines one page of jobs. It needs a cursor, because the repeating ones can fill any number of pages. */
+function purgeOthers(
+  queues: QueueStore,
+  queue: Queue,
+  state: Exclude<Purge['state'], 'completed'>,
+  after: string | null,
+): Purged {
+  const [cursor, limit] = [parseCursor(after), JOBS_PER_OPERATION_MAX];
+  const found =
+    state === 'running'
+      ? findRunning(queues, queue, cursor, limit)
+      : findWaiting(queues, queue, state ? LANES[state] : WAITING_LANES, cursor, limit);
+  const others = found.filter(({ job }) => !repeats(queues, job));
+  const [before, ids] = [countJobs(queue), new Set(others.map(({ job }) => job.id))];
+  for (const claim of new Set(others.flatMap((it) => it.claim ?? [])))
+    removeRunning(queues, queue, claim, ids);
+  // A job with a key has a row of its own, so no row has jobs of both kinds.
+  for (const row of new Set(others.flatMap((it) => it.row ?? []))) {
+    queues.lists.remove(queue, row);
+    queues.discard(queue, [row.run]);
+  }
+  queues.touch(queue);
+  const completed = state === null ? purgeCompleted(queues, queue) : 0;
+  const [purged, last] = [before - countJobs(queue) + completed, found.at(-1)];
+  const remaining = state ? countState(queue, state) : countJobs(queue) - queue.running;
+  if (!last || found.length < limit || remaining === 0) return { purged, ...LAST_PAGE };
+  return { purged, remaining, next: last.position.toString('hex') };
+}
+
+function repeats({ keys }: QueueStore, { id, extras }: Job): boolean {
+  const entry = extras.hasKey ? keys.read(id) : null;
+  return (entry?.repeat ?? entry?.successor?.repeat) != null;
+}

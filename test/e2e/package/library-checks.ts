@@ -145,16 +145,15 @@ export async function checkEntryPoints(project: Project, tarball: string): Promi
   await run('attw', tarball);
 }
 
-/** Checks the relative links of the manual. architecture.md is exempt because it links to the sources. */
+/** Checks the relative links of the manual. The pages on internals also link to sources, which are not shipped. */
 export function checkLinks({ packagePath }: Project): void {
   const manual = ['docs', 'docs/internals'].flatMap((folder) =>
-    listNames(join(packagePath, folder), '.md')
-      .filter((name) => name !== 'architecture')
-      .map((name) => `${folder}/${name}.md`),
+    listNames(join(packagePath, folder), '.md').map((name) => `${folder}/${name}.md`),
   );
   const broken = ['README.md', 'examples/README.md', ...manual].flatMap((page) =>
     [...readFileSync(join(packagePath, page), 'utf8').matchAll(/\]\(([^)#\s]+)/g)]
       .map(([, link = '']) => link)
+      .filter((link) => !/^\.\.\/\.\.\/(?:lib|streams)\//.test(link))
       .filter((link) => !link.includes(':') && !existsSync(join(packagePath, dirname(page), link)))
       .map((link) => `${page} links to ${link}`),
   );

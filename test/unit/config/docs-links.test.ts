@@ -97,6 +97,18 @@ test('each released section of the pages for applications keeps its anchor', (t)
   );
 });
 
+test('architecture.md keeps the anchors of the sections that have moved to other pages', (t) => {
+  const page = readFileSync('docs/internals/architecture.md', 'utf8');
+  const anchors = `elections reads reads-by-lease membership-changes quorums-during-a-change snapshots
+    the-order-of-a-clients-calls locks the-choice-of-a-node slow-and-dead-connections watches work-queues
+    channels the-socketio-adapter the-http-gateway the-process-of-an-embedded-node embedded-machines
+    the-threaded-runtime the-flight-recorder design-decisions extending-raftmq adding-an-operation`;
+  t.deepEqual(
+    anchors.split(/\s+/).filter((anchor) => !page.includes(`<a id="${anchor}">`)),
+    [],
+  );
+});
+
 test('the source, alerts and manifests name only pages and headings that exist', (t) => {
   const links = SHIPPED_FOLDERS.flatMap((folder) =>
     listFiles(folder, /\.(?:ts|mjs|py|yaml|json|service)$/),

@@ -23,6 +23,8 @@ export const RECIPE = {
     'start',
     'check',
   ]),
+  ...readBlocks('Volumes that appear late', ['fstab']),
+  ...readBlocks('Using another data directory', ['allowDataPath']),
   ...readBlocks('Adding a host', ['members']),
   ...readBlocks('Removing or replacing a host', ['remove', 'retire']),
   ...readBlocks('Restarting a node', ['restart']),

@@ -19,6 +19,7 @@ export function listSteps(seed: number): readonly Step[] {
     { name: 'calls', command: 'npm run -s check:calls' },
     { name: 'seeds', command: `npm run -s simulate -- --seed ${seed} --seeds 300` },
     { name: 'space', command: `npm run -s check:space -- --seed ${seed} --seeds 100` },
+    { name: 'guest', command: 'npm run -s check:guest' },
     { name: 'mutants', command: 'npm run -s check:mutants' },
     { name: 'soak', command: `npm run -s soak -- --minutes 30 --seed ${seed}` },
   ];

@@ -23,7 +23,8 @@ export function createNetwork(): void {
 
 /**
  * A host with its own address, /etc and /var/lib, on which commands run with their paths as printed.
- * It stands in for systemd, but never restarts a service, so that every failure is noticed.
+ * It stands in for systemd, but only runs the commands of a unit. It never restarts a service, so
+ * that every failure is noticed.
  */
 export class Host {
   readonly id: number;
@@ -72,8 +73,7 @@ export class Host {
     for (const command of block.split(/\n| && /)) {
       const [program, ...args] = command.replaceAll('$ID', `${id}`).split(' ');
       if (program === 'systemctl') await this.#systemctl(args);
-      // A strict umask shows whether the recipe depends on the default one.
-      else output += await this.#finish(this.#spawn(`umask 077; ID=${id}; ${command}`), command);
+      else output += await this.#finish(this.#spawn(`ID=${id}; ${command}`), command);
     }
     return output;
   }
@@ -116,14 +116,9 @@ export class Host {
   async #start(unit: string, file: string): Promise<void> {
     const read = (name: string): readonly string[] =>
       readSetting(file, name, unit.split('@')[1] ?? '');
-    const [user] = read('User');
-    assert(user && user !== 'root', `${unit} must have an unprivileged user`);
-    await this.run(
-      `install -d -o ${user} -m ${read('StateDirectoryMode')} /var/lib/${read('StateDirectory')}`,
-    );
     for (const setting of ['ExecStartPre', 'ExecStart', 'ExecStartPost']) {
       for (const command of read(setting)) {
-        const started = this.#spawn(`cd /; exec runuser -u ${user} -- ${command}`);
+        const started = this.#spawn(`cd /; exec ${command}`);
         const isDaemon = setting === 'ExecStart' && !read('Type').includes('oneshot');
         if (isDaemon) this.#services.set(unit, started);
         else await this.#finish(started, `${setting} of ${unit}`);

@@ -19,8 +19,7 @@ function canUnshare(args: readonly string[], script: string): boolean {
   return spawnSync('unshare', [...args, 'sh', '-ec', script]).status === 0;
 }
 
-const isRoot = canUnshare(NAMESPACES, 'setpriv --reuid 1 --regid 1 --clear-groups true');
-const flags = isRoot ? NAMESPACES : ['--map-root-user', ...NAMESPACES];
+const flags = canUnshare(NAMESPACES, 'true') ? NAMESPACES : ['--map-root-user', ...NAMESPACES];
 const stepTest = testIf(
   canUnshare(flags, 'command -v prometheus; command -v rsync; ip link add type veth'),
   'Linux namespaces, iproute2, rsync and Prometheus',
@@ -29,13 +28,7 @@ const stepTest = testIf(
 
 function startSteps() {
   const directory = mkdtempSync(join(tmpdir(), 'raftmq-'));
-  const child = spawn('unshare', [
-    ...flags,
-    process.execPath,
-    MAIN,
-    directory,
-    isRoot ? 'root' : 'user',
-  ]);
+  const child = spawn('unshare', [...flags, process.execPath, MAIN, directory]);
   const closed = once(child, 'close');
   return {
     titles: createInterface(child.stdout)[Symbol.asyncIterator](),

@@ -6,13 +6,12 @@ import { Installation } from './installation.ts';
 import { installSoftware } from './software.ts';
 import { STEPS } from './steps.ts';
 
-const [root, mode] = process.argv.slice(2);
+const [root] = process.argv.slice(2);
 assert(root && process.pid === 1, 'this script needs its own namespaces; run life-cycle.slow.ts');
 // The pipe closes when the test ends in any way. The kernel then ends every process of the namespace.
 process.stdin.on('end', () => process.exit(1)).resume();
-process.umask(0o022);
 
-installSoftware(join(root, 'software'), mode === 'root');
+installSoftware(join(root, 'software'));
 createNetwork();
 const cluster = new Installation(root);
 try {

@@ -11,10 +11,10 @@ const RUN_CONTAINER = `docker run --detach --name node --read-only --cap-drop AL
 
 /** `COPY --from=build` uses the image of that name, which has the output of the build stage. */
 async function buildImage({ guest, journal }: Deployment): Promise<void> {
-  await guest.run(`systemctl disable --now raftmq@1 raftmq-backup.timer
-    docker import base.tar $(sed -n 's/^FROM //p' final-stage)
-    docker import build.tar build
-    docker build --tag raftmq - < final-stage`);
+  await guest.run('systemctl disable --now raftmq@1 raftmq-backup.timer; systemctl start docker');
+  await guest.run("docker import base.tar $(sed -n 's/^FROM //p' final-stage)");
+  await guest.run('docker import build.tar build');
+  await guest.run('docker build --tag raftmq - < final-stage');
   await journal.check({ starts: 0 });
 }
 

@@ -50,10 +50,16 @@ async function cutPower(deployment: Deployment): Promise<void> {
   await deployment.check({ starts: 1, problems: [/discarded the database.*host has rebooted/] });
 }
 
-/** Moves the clock past the latest time at which the unchanged timer can elapse. */
+/**
+ * Moves the clock past the timer's time. The random delay is removed, because systemd counts it from
+ * the boot, whose time moves with the clock.
+ */
 async function runTimer(deployment: Deployment): Promise<void> {
   const { guest } = deployment;
-  await guest.run('date --set "tomorrow 03:05"');
+  await guest.run(`cd /etc/systemd/system; mkdir raftmq-backup.timer.d
+    printf '[Timer]\\nRandomizedDelaySec=0\\n' > raftmq-backup.timer.d/delay.conf
+    systemctl daemon-reload
+    date --set 'tomorrow 03:05'`);
   const hasEnded = async (): Promise<boolean> => {
     const script =
       'sleep 2; systemctl show --property InactiveEnterTimestampMonotonic --value raftmq-backup';

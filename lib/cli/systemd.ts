@@ -1,4 +1,4 @@
-/** Tells systemd when `raftmq node` has started, as a unit with `Type=notify` expects. */
+/** Notifies systemd when `raftmq node` has started, as a unit with `Type=notify` expects. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import type { RunningNode } from '../../streams/startup/run-node.ts';

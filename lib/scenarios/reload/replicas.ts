@@ -127,7 +127,7 @@ function describeResult({ index, reply, changes }: Applied): object {
   };
 }
 
-/** Returns what the last entry tells its node, which wakes takes and compares digests accordingly. */
+/** Returns what the last entry reports to its node, which wakes takes and compares digests accordingly. */
 function describeNotifications({ queues, digests, applied }: KvStateMachine): object {
   const { activity, interruptions } = queues;
   return { activity, interruptions, digest: digests.recent.find(({ index }) => index === applied) };

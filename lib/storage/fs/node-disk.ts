@@ -232,7 +232,7 @@ export async function withStorageError<T>(
 /**
  * Converts a system error into a StorageError that names the action, the path and a remedy.
  *
- * @param directory The directory that the remedy tells the user to make writable.
+ * @param directory The directory that the user must make writable.
  */
 export function storageError(
   action: string,

@@ -129,7 +129,7 @@ function deliver(
   }
 }
 
-/** Returns whether a crash is harmless to a job. The cluster cannot tell whether a prefetched job has started. */
+/** Returns whether a crash is harmless to a job. The cluster does not know whether a prefetched job has started. */
 function mayPrefetch(queue: Queue, job: Job): boolean {
   return job.extras.crashes === 0 && survivesInterruption(queue, job);
 }

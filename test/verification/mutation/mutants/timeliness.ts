@@ -4,7 +4,7 @@ import { patch, replace } from '../inject.ts';
 
 const LATE_MS = 500;
 
-/** Returns a mutation with which an operation does not tell its node that it has changed a queue. */
+/** Returns a mutation with which an operation does not report to its node that it has changed a queue. */
 function wakeNoTake(op: string) {
   return replace(() => import('../../../../lib/kv/writes.ts'), {
     executeWrite: (execute, database, command, id) => {

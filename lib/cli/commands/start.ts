@@ -46,8 +46,8 @@ export async function run(parsed: ParsedArgs): Promise<number> {
   output.print(formatBanner(config, plan, output.paint));
   const startedAt = performance.now();
   const present = [...plan.starting, ...plan.running.keys()];
-  const holdsLock = (id: number): boolean => lockHolder(join(config.data, `${id}`)) !== null;
-  const progress = trackProgress(present, holdsLock, output.print, (leader) => {
+  const isLocked = (id: number): boolean => holdsLock(config.data, id);
+  const progress = trackProgress(present, isLocked, output.print, (leader) => {
     const seconds = ((performance.now() - startedAt) / 1000).toFixed(1);
     output.print(`node ${leader} leads; the cluster is ready after ${seconds} s`);
     output.print(formatUsageHints(config, args, output));
@@ -113,8 +113,7 @@ async function runNodes(
   const signals = listenForSignals(output);
   const running = new Set(starting);
   // A child that is still starting has no lock yet, and another terminal may have restarted a node.
-  const isRunning = (id: number): boolean =>
-    running.has(id) || lockHolder(join(data, `${id}`)) !== null;
+  const isRunning = (id: number): boolean => running.has(id) || holdsLock(data, id);
   const removed = new Set<number>();
   let isStopping = false;
   let hasFailed = false;
@@ -173,4 +172,9 @@ function isFailure({ code, signal }: ExitStatus): boolean {
 function describeExit({ code, signal }: ExitStatus): string {
   if (code === 0) return 'has stopped';
   return signal === null ? `has failed with exit code ${code}` : `was killed by ${signal}`;
+}
+
+/** Returns whether any process runs the node `id` in this data directory. */
+function holdsLock(data: string, id: number): boolean {
+  return lockHolder(join(data, `${id}`)) !== null;
 }

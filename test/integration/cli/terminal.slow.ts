@@ -92,7 +92,9 @@ test('a node serves requests while its terminal is paused, and then prints its l
   const { commit } = await client.status();
   terminal.type(CTRL_Q);
   await terminal.waitFor(new RegExp(`requested snapshot[^]*commit ${commit} `));
-  t.pass();
+  const output = await terminal.finish(CTRL_C);
+  t.is(output.match(/requested snapshot/g)?.length, 1);
+  t.notRegex(output, /dropped \d+ log line/);
 });
 
 for (const [condition, wrap] of Object.entries<(node: string, file: string) => string>({

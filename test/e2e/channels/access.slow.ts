@@ -7,7 +7,7 @@ import { startProcess } from '../../integration/cli/process.ts';
 import { record } from '../../support/channels.ts';
 import { testIf } from '../../support/prerequisite.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
-import { retryUntilDone, testCluster } from '../cluster.ts';
+import { processCluster, retryUntilDone } from '../support/cluster.ts';
 
 const PYTHON = '/usr/bin/python3';
 const hasPython = spawnSync(PYTHON, ['-c', 'import zmq, msgpack']).status === 0;
@@ -17,7 +17,7 @@ for (const [run, command, script] of [
   [testIf(hasPython, 'python3-zmq and python3-msgpack'), PYTHON, 'examples/python/channel.py'],
 ] as const) {
   run(`${script} sends with a DEALER and receives with a SUB`, async (t) => {
-    const cluster = await testCluster(t, { nodes: 2 });
+    const cluster = await processCluster(t, { nodes: 2 });
     const client = cluster.client();
     await retryUntilDone(() => client.put('started', true));
     const { until } = await record(client.channel('example/news'));
@@ -34,7 +34,7 @@ test('sending needs the role write, and subscribing the role read', async (t) =>
   createClusterKeys(keys, 'cluster');
   for (const role of ['read', 'write'] as const)
     addClient(keys, role, role, { publicFile: null, outputDirectory: keys });
-  const cluster = await testCluster(t, { nodes: 1, settings: { access: { keys } } });
+  const cluster = await processCluster(t, { nodes: 1, settings: { access: { keys } } });
   const endpoints = [cluster.address(1).client];
   const as = (name?: string) => {
     const file = name && join(keys, `${name}.key_secret`);

@@ -12,9 +12,9 @@ import { startInProcessCluster } from '../../support/in-process-cluster.ts';
 import { loopClock } from '../../support/loop-clock.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { eventually, withTimeout } from '../../support/wait.ts';
-import { retryUntilDone, testCluster } from '../cluster.ts';
 import { packetTest } from '../conditions/packet-test.ts';
 import { ProxyNetwork } from '../conditions/proxy-network.ts';
+import { processCluster, retryUntilDone } from '../support/cluster.ts';
 
 /** Starts a node. `connectProxy` makes the endpoint `proxied` lead to its events port. */
 async function setUp(t: ExecutionContext) {
@@ -194,7 +194,7 @@ test('the client of an embedded node subscribes although the advertised address 
 });
 
 packetTest('a loss of packets that TCP repairs is no gap', async (t, network) => {
-  const cluster = await testCluster(t, { nodes: 1, network });
+  const cluster = await processCluster(t, { nodes: 1, network });
   const sender = cluster.client();
   await retryUntilDone(() => sender.put('started', true));
   const records = await Promise.all(sequence(30).map(() => record(cluster.client().channel('a'))));

@@ -4,13 +4,13 @@ import type { Channel } from '../../../lib/client/client.ts';
 import { startProcess } from '../../integration/cli/process.ts';
 import { findDisorder, GAP, record, sequence } from '../../support/channels.ts';
 import { eventually } from '../../support/wait.ts';
-import { retryUntilDone, type TestCluster, testCluster } from '../cluster.ts';
+import { type ProcessCluster, processCluster, retryUntilDone } from '../support/cluster.ts';
 
 const LIBRARY = new URL('../../../lib/client/client.js', import.meta.url).href;
 const SLOW_ELECTIONS = { raft: { heartbeat: 100, election: [2000, 4000] } };
 
 /** Returns a client that prefers these nodes, once they all serve. A late node would be a gap. */
-async function connectTo(cluster: TestCluster, ids: readonly number[]) {
+async function connectTo(cluster: ProcessCluster, ids: readonly number[]) {
   const endpoints = ids.map((id) => cluster.address(id).client);
   const client = cluster.connect({ endpoints, timeoutMs: 60_000, silenceMs: 3000 });
   await retryUntilDone(() => client.put('started', true));
@@ -35,7 +35,7 @@ function keepSending(t: ExecutionContext, channel: Channel) {
 }
 
 test.serial('order holds through kills, freezes, restarts and membership changes', async (t) => {
-  const cluster = await testCluster(t, { nodes: 3, reserve: 1 });
+  const cluster = await processCluster(t, { nodes: 3, reserve: 1 });
   const client = await connectTo(cluster, [1, 2, 3]);
   const records = await Promise.all([1, 2, 3].map((id) => record(client.channel(`${id}`))));
   const senders = await Promise.all([1, 2, 3].map((id) => connectTo(cluster, [id])));
@@ -90,7 +90,7 @@ async function stall(t: ExecutionContext, endpoint: string, channel: Channel) {
 
 const flood = test.macro({
   async exec(t, runtime: string, bytes: number, count: number) {
-    const cluster = await testCluster(t, { nodes: 3, settings: SLOW_ELECTIONS });
+    const cluster = await processCluster(t, { nodes: 3, settings: SLOW_ELECTIONS });
     // The nodes of a test cluster alternate between the runtimes.
     const id = runtime === 'async' ? 1 : 2;
     const { events, http } = cluster.address(id);
@@ -135,7 +135,7 @@ test.serial(flood, 'threaded', 40_000, 5000);
 test.serial(
   'a process that was frozen learns of its loss although no message follows',
   async (t) => {
-    const cluster = await testCluster(t, { nodes: 1 });
+    const cluster = await processCluster(t, { nodes: 1 });
     const client = await connectTo(cluster, [1]);
     const program = `
     const client = (await import('${LIBRARY}')).connect({ endpoints: ['${cluster.address(1).client}'] });
@@ -164,7 +164,7 @@ test.serial(
 test.serial(
   'a subscriber that cannot reach every events port gets gaps and a warning',
   async (t) => {
-    const cluster = await testCluster(t, { nodes: 2 });
+    const cluster = await processCluster(t, { nodes: 2 });
     const { client: endpoint, events } = cluster.address(1);
     await connectTo(cluster, cluster.ids);
     const warnings: string[] = [];

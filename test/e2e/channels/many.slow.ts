@@ -4,13 +4,13 @@ import type { Platform } from '../../../lib/client/platform/platform.ts';
 import { SYSTEM_PLATFORM } from '../../../lib/client/platform/system-platform.ts';
 import { sequence } from '../../support/channels.ts';
 import { eventually } from '../../support/wait.ts';
-import { retryUntilDone, type TestCluster, testCluster } from '../cluster.ts';
+import { type ProcessCluster, processCluster, retryUntilDone } from '../support/cluster.ts';
 
 const SLOW_ELECTIONS = { raft: { heartbeat: 100, election: [2000, 4000] } };
 const [REPLICAS, USERS_PER_REPLICA] = [4, 25_000];
 
 /** Returns a client, and the topics to which it subscribes. Their number is what a disconnect costs. */
-function connectCounting(t: ExecutionContext, cluster: TestCluster) {
+function connectCounting(t: ExecutionContext, cluster: ProcessCluster) {
   const topics = new Set<string>();
   const subscribe: Platform['subscribe'] = (options) => {
     const source = SYSTEM_PLATFORM.subscribe(options);
@@ -36,7 +36,7 @@ function connectCounting(t: ExecutionContext, cluster: TestCluster) {
 test.serial(
   'a rolling restart of the clients of 100,000 channels causes no election',
   async (t) => {
-    const cluster = await testCluster(t, { nodes: 3, settings: SLOW_ELECTIONS });
+    const cluster = await processCluster(t, { nodes: 3, settings: SLOW_ELECTIONS });
     const sender = connectCounting(t, cluster).client;
     await retryUntilDone(() => sender.put('started', true));
     for (const id of cluster.ids) await cluster.caughtUp(id, 1);
@@ -71,7 +71,7 @@ test.serial(
 );
 
 test.serial('a thousand watches need few topics, and each gets its own transactions', async (t) => {
-  const { client, topics } = connectCounting(t, await testCluster(t, { nodes: 1 }));
+  const { client, topics } = connectCounting(t, await processCluster(t, { nodes: 1 }));
   await retryUntilDone(() => client.put('started', true));
   const watches = sequence(1000).map((i) => client.watch({ prefix: `user/${i}/` }));
   await Promise.all(watches.map(({ ready }) => ready));

@@ -3,11 +3,11 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client, QueueInfo } from '../../../lib/client/client.ts';
 import { ChannelChecker, type ChannelValue } from '../../../lib/sim/checkers/channels.ts';
 import { eventually, until } from '../../support/wait.ts';
-import { retryUntilDone, type TestCluster } from '../cluster.ts';
 import { createValue, JobTracker, type JobValue } from '../soak/checks/jobs.ts';
 import { LockHolders } from '../soak/checks/lock-holders.ts';
 import { Sequence } from '../soak/checks/sequence.ts';
 import { isOutage } from '../soak/load.ts';
+import { type ProcessCluster, retryUntilDone } from '../support/cluster.ts';
 
 /** The TTL is shorter than an outage, so that holders lose locks and jobs. */
 const TTL_MS = 2000;
@@ -19,18 +19,18 @@ const WORK_OPTIONS = { concurrency: 4, ttlMs: TTL_MS, onError: (): void => {} } 
 export class CheckedLoad {
   readonly counts = { changes: 0, locks: 0, jobs: 0, singleAttempts: 0, messages: 0 };
   readonly #problems: string[] = [];
-  readonly #cluster: TestCluster;
+  readonly #cluster: ProcessCluster;
   readonly #clients: readonly [Client, Client];
   readonly #loops: Promise<void>[] = [];
   readonly #audits: (() => Promise<unknown>)[] = [];
   #isStopped = false;
 
-  private constructor(cluster: TestCluster) {
+  private constructor(cluster: ProcessCluster) {
     this.#cluster = cluster;
     this.#clients = [cluster.client(), cluster.client()];
   }
 
-  static async start(cluster: TestCluster): Promise<CheckedLoad> {
+  static async start(cluster: ProcessCluster): Promise<CheckedLoad> {
     const load = new CheckedLoad(cluster);
     await load.#startSingleAttempts();
     load.#startJobs();

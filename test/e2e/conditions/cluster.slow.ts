@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ExecutionContext } from 'ava';
 import { testIf } from '../../support/prerequisite.ts';
-import { retryUntilDone, type TestCluster, testCluster } from '../cluster.ts';
+import { type ProcessCluster, processCluster, retryUntilDone } from '../support/cluster.ts';
 import { CheckedLoad } from './checked-load.ts';
 import { measureMs } from './echo.ts';
 import type { Network } from './network.ts';
@@ -17,7 +17,7 @@ const STEPS = 4;
 const proxyTest = testIf(process.platform === 'linux', 'Linux', { isSerial: true });
 
 async function setUp(t: ExecutionContext, network: Network) {
-  const cluster = await testCluster(t, { nodes: 3, network, canSlowDown: true });
+  const cluster = await processCluster(t, { nodes: 3, network, canSlowDown: true });
   await cluster.leader();
   const [load, client] = [await CheckedLoad.start(cluster), cluster.client()];
   const progress = () => load.waitForProgress(STEPS);
@@ -45,7 +45,7 @@ async function setUp(t: ExecutionContext, network: Network) {
   };
 }
 
-function listOthers({ ids }: TestCluster, id: number): readonly number[] {
+function listOthers({ ids }: ProcessCluster, id: number): readonly number[] {
   return ids.filter((other) => other !== id);
 }
 

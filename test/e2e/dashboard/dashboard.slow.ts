@@ -6,7 +6,7 @@ import type { AxeResults } from 'axe-core';
 import type { Browser, Page } from 'playwright-core';
 import { testIf } from '../../support/prerequisite.ts';
 import { startSingleNode } from '../../support/single-node.ts';
-import { TestCluster } from '../cluster.ts';
+import { ProcessCluster } from '../support/cluster.ts';
 import { findBrowser, openBrowser } from './browser.ts';
 import { PROXY_CREDENTIALS, startProxy } from './proxy.ts';
 
@@ -17,7 +17,7 @@ const MARKUP = '<img src="x" onerror="document.title = 1"><b>tea</b>';
 
 const path = findBrowser();
 let browser: Browser;
-let cluster: TestCluster;
+let cluster: ProcessCluster;
 /** The leaders killed so far, and the term of the last one. */
 const killed: number[] = [];
 let killedTerm = 0;
@@ -26,7 +26,7 @@ test.before(async () => {
   if (path === null) return;
   // Long election timeouts keep a busy host from changing leaders during a test.
   const settings = { raft: { election: [1500, 3000] } };
-  const starting = TestCluster.start({ nodes: 3, settings });
+  const starting = ProcessCluster.start({ nodes: 3, settings });
   [browser, cluster] = await Promise.all([openBrowser(path), starting]);
   await cluster.leader();
   await cluster.client().put(`orders/${MARKUP}`, { item: MARKUP });

@@ -1,5 +1,5 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import { TestCluster } from '../cluster.ts';
+import { ProcessCluster } from '../support/cluster.ts';
 import { findBrowser, openBrowser } from './browser.ts';
 
 /**
@@ -13,7 +13,7 @@ const LOAD_MS = 6000;
 const path = findBrowser();
 if (path === null)
   throw new Error('Chromium was not found; add it to the PATH or set RAFTMQ_CHROMIUM');
-const cluster = await TestCluster.start({ nodes: 3, settings: { cluster: 'orders' } });
+const cluster = await ProcessCluster.start({ nodes: 3, settings: { cluster: 'orders' } });
 const browser = await openBrowser(path);
 try {
   const { leader } = await cluster.leader();

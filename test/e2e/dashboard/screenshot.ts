@@ -1,7 +1,7 @@
 import { writeFile } from 'node:fs/promises';
 import { setTimeout as pause } from 'node:timers/promises';
 import { type Client, RaftmqError } from '../../../lib/client/client.ts';
-import { TestCluster } from '../cluster.ts';
+import { ProcessCluster } from '../support/cluster.ts';
 import { findBrowser, openBrowser } from './browser.ts';
 
 /**
@@ -20,7 +20,7 @@ const ITEMS = ['tea', 'salt', 'rice', 'olives', 'bread', 'coffee', 'lemons', 'fi
 const path = findBrowser();
 if (path === null)
   throw new Error('Chromium was not found; add it to the PATH or set RAFTMQ_CHROMIUM');
-const cluster = await TestCluster.start({ nodes: 5, settings: { cluster: 'orders' } });
+const cluster = await ProcessCluster.start({ nodes: 5, settings: { cluster: 'orders' } });
 const browser = await openBrowser(path);
 try {
   const { leader } = await cluster.leader();

@@ -17,7 +17,7 @@ import { freeAddress, PATIENT, planCluster } from '../../integration/machine/emb
 import { testOnLinux } from '../../support/prerequisite.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { eventually, until } from '../../support/wait.ts';
-import { openStateMachine as openBlobMachine } from '../blob-machine.ts';
+import { openStateMachine as openBlobMachine } from '../backup/blob-machine.ts';
 
 const v1 = defineMachine({
   name: 'shop',

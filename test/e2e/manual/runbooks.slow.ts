@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import test from 'ava';
 import { COMMANDS, REQUEST_COMMANDS } from '../../../lib/cli/commands.ts';
-import { retryUntilDone, type TestCluster, testCluster } from '../cluster.ts';
+import { type ProcessCluster, processCluster, retryUntilDone } from '../support/cluster.ts';
 
 const MAIN = fileURLToPath(new URL('../../../lib/cli/main.js', import.meta.url));
 const ALERTS = readFileSync('monitoring/alerts.yaml', 'utf8');
@@ -14,7 +14,7 @@ const RUNBOOKS = `${ALERTS.match(/runbook: >-\n(?: {12}.*\n)+/g)}`.replace(/\s+/
 const COMMAND = /`raftmq ([^`]+)`/g;
 
 /** Fills in the placeholders for the node `id`. It rejects unless the command exits with 0. */
-function run(cluster: TestCluster, line: string, id: number): Promise<unknown> {
+function run(cluster: ProcessCluster, line: string, id: number): Promise<unknown> {
   const values: Readonly<Record<string, string>> = {
     N: `${id}`,
     'DATA/N': cluster.dataOf(id),
@@ -41,7 +41,7 @@ test('the runbooks quote every command, so that the next test finds it', (t) => 
 test('every command in the runbooks works as printed', async (t) => {
   const lines = [...new Set([...RUNBOOKS.matchAll(COMMAND)].map(([, line = '']) => line))];
   t.true(lines.length > 10, 'the commands are found');
-  const cluster = await testCluster(t, { nodes: 3 });
+  const cluster = await processCluster(t, { nodes: 3 });
   await cluster.leader();
   const emails = cluster.client().queue('emails');
   await retryUntilDone(() => emails.publish('job'));

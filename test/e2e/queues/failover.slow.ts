@@ -7,15 +7,15 @@ import { freePorts } from '../../../lib/util/free-ports.ts';
 import { outcomeOf, untilCounts } from '../../integration/queues/queue-fixture.ts';
 import { fileContext } from '../../support/file-context.ts';
 import { eventually } from '../../support/wait.ts';
-import { retryUntilDone, type TestCluster, testCluster } from '../cluster.ts';
 import { ProxyNetwork } from '../conditions/proxy-network.ts';
+import { type ProcessCluster, processCluster, retryUntilDone } from '../support/cluster.ts';
 import { jobValues, Ledger } from './ledger.ts';
 
 const TIMEOUT_MS = 60_000;
 
 /** One cluster for all tests. Its low limit on pending requests lets a test cause `BUSY`. */
 const settings = { raft: { election: [800, 1600] }, client: { pendingRequests: 16 } };
-const started = testCluster(fileContext(), { nodes: 3, settings });
+const started = processCluster(fileContext(), { nodes: 3, settings });
 
 async function setUp(t: ExecutionContext, queue: string) {
   const cluster = (await started).ensureRunning();
@@ -31,13 +31,13 @@ async function setUp(t: ExecutionContext, queue: string) {
   return { cluster, connect, client, ledger: new Ledger(client, queue) };
 }
 
-async function untilAllCaughtUp(cluster: TestCluster, client: Client): Promise<void> {
+async function untilAllCaughtUp(cluster: ProcessCluster, client: Client): Promise<void> {
   const { rev } = await client.put('mark', 0);
   for (const id of cluster.ids) await (await cluster.caughtUp(id, rev)).close();
 }
 
 /** Kills the leader, starts it again once it has a successor, and returns that. */
-async function replaceLeader(cluster: TestCluster): Promise<number> {
+async function replaceLeader(cluster: ProcessCluster): Promise<number> {
   const { leader, term } = await cluster.leader();
   await cluster.kill(leader);
   const next = await cluster.leader(term);
@@ -45,7 +45,7 @@ async function replaceLeader(cluster: TestCluster): Promise<number> {
   return next.leader;
 }
 
-async function killAndRestartAll(cluster: TestCluster): Promise<void> {
+async function killAndRestartAll(cluster: ProcessCluster): Promise<void> {
   await Promise.all(cluster.ids.map((id) => cluster.kill(id)));
   cluster.ensureRunning();
 }

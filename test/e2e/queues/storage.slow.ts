@@ -1,20 +1,20 @@
 import test from 'ava';
 import { outcomeOf, untilCounts } from '../../integration/queues/queue-fixture.ts';
 import { eventually } from '../../support/wait.ts';
-import { TestCluster, testCluster } from '../cluster.ts';
-import { untilVoters } from '../members.ts';
-import { mountSmallDisk, smallDiskTest } from '../small-disk.ts';
 import { MIB, measureDiskMib } from '../soak/process-usage.ts';
+import { ProcessCluster, processCluster } from '../support/cluster.ts';
+import { untilVoters } from '../support/members.ts';
+import { mountSmallDisk, smallDiskTest } from '../support/small-disk.ts';
 import { jobValues, Ledger } from './ledger.ts';
 
-function connect(cluster: TestCluster) {
+function connect(cluster: ProcessCluster) {
   return cluster.connect({ endpoints: [cluster.address(1).client], timeoutMs: 60_000 });
 }
 
 test.serial('disk use levels off while the first job is held', async (t) => {
   const snapshot = { everyBytes: MIB, keepBytes: MIB / 8 };
   const limits = { raft: { messageBytes: MIB / 8 }, client: { valueBytes: MIB / 16 } };
-  const cluster = await testCluster(t, {
+  const cluster = await processCluster(t, {
     nodes: 1,
     settings: { ...limits, snapshot, wal: { segmentBytes: MIB / 4 } },
   });
@@ -43,7 +43,7 @@ test.serial('disk use levels off while the first job is held', async (t) => {
 
 smallDiskTest('a full queue and a full disk reject jobs, keep a lock, and drain', async (t) => {
   const settings = { raft: { election: [1500, 3000] } };
-  const cluster = await TestCluster.start({ nodes: 1, reserve: 1, settings, deferStart: true });
+  const cluster = await ProcessCluster.start({ nodes: 1, reserve: 1, settings, deferStart: true });
   mountSmallDisk(t, cluster, cluster.dataOf(1), 40);
   cluster.boot(1);
   const client = connect(cluster);

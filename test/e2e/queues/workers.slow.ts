@@ -6,7 +6,7 @@ import { startProcess } from '../../integration/cli/process.ts';
 import { collect, createGate, untilCounts } from '../../integration/queues/queue-fixture.ts';
 import { fileContext } from '../../support/file-context.ts';
 import { eventually } from '../../support/wait.ts';
-import { testCluster } from '../cluster.ts';
+import { processCluster } from '../support/cluster.ts';
 import { jobValues, Ledger } from './ledger.ts';
 
 const WORKER = fileURLToPath(new URL('./worker-process.js', import.meta.url));
@@ -14,7 +14,7 @@ const TTL_MS = 3000;
 
 /** One cluster for all tests, which mostly wait for leases and therefore run concurrently. */
 const settings = { raft: { election: [1500, 3000] } };
-const started = testCluster(fileContext(), { nodes: 3, settings });
+const started = processCluster(fileContext(), { nodes: 3, settings });
 
 async function setUp(t: ExecutionContext, queue: string) {
   const cluster = await started;

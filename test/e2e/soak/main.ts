@@ -8,8 +8,8 @@ import { randomInt } from 'node:crypto';
 import { fileURLToPath } from 'node:url';
 import { derivePrng } from '../../../lib/sim/prng.ts';
 import { until } from '../../support/wait.ts';
-import { retryUntilDone } from '../cluster.ts';
 import { ProxyNetwork } from '../conditions/proxy-network.ts';
+import { retryUntilDone } from '../support/cluster.ts';
 import { type Audit, type Fault, importAll, type Soak, type Workload } from './context.ts';
 import { exitWithUsage, findBinary, Harness, parseFlags, parsePositive } from './harness.ts';
 import { startHosts } from './hosts/hosts.ts';
@@ -58,7 +58,7 @@ async function startTarget(cluster: SupervisedCluster): Promise<Target> {
 
 async function startClusters(harness: Harness): Promise<Soak> {
   const { report } = harness;
-  // An empty `wal` restores the default segment size, which `TestCluster` reduces.
+  // An empty `wal` restores the default segment size, which `ProcessCluster` reduces.
   const shape = {
     nodes: INITIAL_MEMBERS.length,
     reserve: 1,

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { retryUntilDone } from '../cluster.ts';
+import { retryUntilDone } from '../support/cluster.ts';
 import { measureCapacity, PACE_MIN } from './capacity.ts';
 import { checkLevels } from './checks/levels.ts';
 import { checkElection, type LogEntry } from './checks/logs.ts';

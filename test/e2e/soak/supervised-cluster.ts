@@ -3,8 +3,13 @@ import { rm } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client, Status } from '../../../lib/client/client.ts';
 import { orNull, until } from '../../support/wait.ts';
-import { type ClusterOptions, type NodeExit, retryUntilDone, TestCluster } from '../cluster.ts';
-import { hasVoters, untilChanged } from '../members.ts';
+import {
+  type ClusterOptions,
+  type NodeExit,
+  ProcessCluster,
+  retryUntilDone,
+} from '../support/cluster.ts';
+import { hasVoters, untilChanged } from '../support/members.ts';
 import { checkExit, checkLogEntry, type LogEntry, parseLogLine } from './checks/logs.ts';
 import type { Report } from './report.ts';
 
@@ -29,7 +34,7 @@ export type SupervisedOptions = Omit<ClusterOptions, 'observer' | 'deferStart'> 
  */
 export class SupervisedCluster {
   readonly name: string;
-  readonly nodes: TestCluster;
+  readonly nodes: ProcessCluster;
   readonly client: Client;
   readonly recoveryTimeoutMs: number;
   /** The nodes that should be members. A node is listed from just before it joins. */
@@ -53,7 +58,7 @@ export class SupervisedCluster {
   /** The log index of the configuration that the latest change resulted in. */
   #membersIndex = 0;
 
-  private constructor(report: Report, nodes: TestCluster, options: SupervisedOptions) {
+  private constructor(report: Report, nodes: ProcessCluster, options: SupervisedOptions) {
     this.name = options.name;
     this.nodes = nodes;
     this.recoveryTimeoutMs = options.recoveryTimeoutMs ?? RECOVERY_TIMEOUT_MS;
@@ -63,7 +68,7 @@ export class SupervisedCluster {
   }
 
   static async create(report: Report, options: SupervisedOptions): Promise<SupervisedCluster> {
-    const nodes = await TestCluster.start({
+    const nodes = await ProcessCluster.start({
       ...options,
       deferStart: true,
       observer: {

@@ -1,7 +1,7 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import { appendFileSync, mkdirSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { FileSystem } from '../filled-disk.ts';
+import type { FileSystem } from '../support/filled-disk.ts';
 
 const INODES = 256;
 /** The size of a disk, as a multiple of the space that it leaves to the nodes at first. */

@@ -1,6 +1,6 @@
 import { spawnSync } from 'node:child_process';
 import { testIf } from '../../support/prerequisite.ts';
-import { smallDiskTest } from '../small-disk.ts';
+import { smallDiskTest } from '../support/small-disk.ts';
 import { CAUSES, createPlan } from './plan.ts';
 import { compileOlder, OLDER_COMMIT, runTrial } from './run.ts';
 

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { eventually } from '../../support/wait.ts';
 import { compileRelease } from '../../verification/previous-release/build.ts';
 import { RECORDED_RELEASES } from '../../verification/previous-release/releases.ts';
-import { TestCluster } from '../cluster.ts';
+import { ProcessCluster } from '../support/cluster.ts';
 import { PREPARE } from './causes.ts';
 import type { Plan } from './plan.ts';
 import { type Builds, Trial } from './trial.ts';
@@ -28,7 +28,7 @@ export function compileOlder(): string {
  */
 export async function runTrial(plan: Plan, builds: Builds): Promise<string> {
   const raft = { diskStall: 30_000, ...(plan.nodes > 1 && { election: [1500, 3000] }) };
-  const cluster = await TestCluster.start({
+  const cluster = await ProcessCluster.start({
     nodes: plan.nodes,
     settings: { raft },
     deferStart: true,

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { type Client, RaftmqError } from '../../../lib/client/client.ts';
 import { derivePrng } from '../../../lib/sim/prng.ts';
-import { retryUntilDone, type TestCluster } from '../cluster.ts';
-import { canMount } from '../filled-disk.ts';
+import { type ProcessCluster, retryUntilDone } from '../support/cluster.ts';
+import { canMount } from '../support/filled-disk.ts';
 import { type Contents, Jobs, Keys } from './contents.ts';
 import { SharedDisk } from './disk.ts';
 import { MIB, type Plan } from './plan.ts';
@@ -22,13 +22,13 @@ export type Builds = {
 /** The cluster, the disk and the application of one seed. */
 export class Trial {
   readonly plan: Plan;
-  readonly cluster: TestCluster;
+  readonly cluster: ProcessCluster;
   readonly builds: Builds;
   readonly disk: SharedDisk;
   readonly contents: Contents;
   #client: Client | null = null;
 
-  constructor(plan: Plan, cluster: TestCluster, builds: Builds) {
+  constructor(plan: Plan, cluster: ProcessCluster, builds: Builds) {
     const { seed, hasJobs, valueBytes } = plan;
     this.plan = plan;
     this.cluster = cluster;

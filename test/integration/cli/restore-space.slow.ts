@@ -3,7 +3,7 @@ import { cpSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import type { ExecutionContext } from 'ava';
-import { smallDiskTest } from '../../e2e/small-disk.ts';
+import { smallDiskTest } from '../../e2e/support/small-disk.ts';
 import { copyRunningDirectory } from '../../support/running-directory.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { eventually } from '../../support/wait.ts';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { openDatabase } from '../../../lib/kv/open.ts';
 import { isNoSpaceError } from '../../../lib/storage/space/volume.ts';
-import { smallDiskTest } from '../../e2e/small-disk.ts';
+import { smallDiskTest } from '../../e2e/support/small-disk.ts';
 import { apply, LIMITS, request } from '../../unit/kv/state-machine-fixture.ts';
 import { seededRandom } from '../../unit/storage/wal-fixture.ts';
 

@@ -2,7 +2,7 @@ import { rmSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ExecutionContext } from 'ava';
 import type { Job } from '../../../lib/client/client.ts';
-import { smallDiskTest } from '../../e2e/small-disk.ts';
+import { smallDiskTest } from '../../e2e/support/small-disk.ts';
 import { fillDisk, startSingleNode } from '../../support/single-node.ts';
 import { eventually } from '../../support/wait.ts';
 import { command } from '../cli/command.ts';

@@ -5,7 +5,7 @@ import type { Client } from '../../../lib/client/client.ts';
 import { checkDirectory } from '../../../lib/tools/doctor/check-directory.ts';
 import { measureDatabase } from '../../../lib/tools/doctor/measure-database.ts';
 import { formatBytes } from '../../../lib/util/bytes.ts';
-import { smallDiskTest } from '../../e2e/small-disk.ts';
+import { smallDiskTest } from '../../e2e/support/small-disk.ts';
 import { fillDisk, startSingleNode } from '../../support/single-node.ts';
 import { until } from '../../support/wait.ts';
 import { outcomeOf, range } from '../queues/queue-fixture.ts';

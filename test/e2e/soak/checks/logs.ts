@@ -1,4 +1,4 @@
-import type { NodeExit } from '../../cluster.ts';
+import type { NodeExit } from '../../support/cluster.ts';
 
 export type LogEntry = {
   readonly level: string;

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { isDeepStrictEqual } from 'node:util';
 import type { KeyValue } from '../../../../lib/client/client.ts';
 import { until } from '../../../support/wait.ts';
-import type { WriteTracker } from '../../write-tracker.ts';
+import type { WriteTracker } from '../../support/write-tracker.ts';
 import type { Report } from '../report.ts';
 import type { SupervisedCluster } from '../supervised-cluster.ts';
 

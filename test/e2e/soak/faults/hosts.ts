@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { removeDirectory } from '../../../support/temporary.ts';
-import { untilChanged, untilPinned } from '../../members.ts';
+import { untilChanged, untilPinned } from '../../support/members.ts';
 import type { LogEntry } from '../checks/logs.ts';
 import { type Fault, pickNode } from '../context.ts';
 import type { Hosts } from '../hosts/hosts.ts';

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { until } from '../../../support/wait.ts';
-import { retryUntilDone } from '../../cluster.ts';
+import { retryUntilDone } from '../../support/cluster.ts';
 import type { Fault, Soak } from '../context.ts';
 import type { SupervisedCluster } from '../supervised-cluster.ts';
 import { MEMBERSHIP_WARNINGS } from './members.ts';

@@ -4,7 +4,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { orNull } from '../../../support/wait.ts';
-import { exit } from '../../cluster.ts';
+import { exit } from '../../support/cluster.ts';
 import { type Fault, pickNode, pickTarget } from '../context.ts';
 
 /** Runs the `raftmq` command, which ends with the harness. */

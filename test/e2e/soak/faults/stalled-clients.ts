@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client } from '../../../../lib/client/client.ts';
-import { exit, retryUntilDone } from '../../cluster.ts';
+import { exit, retryUntilDone } from '../../support/cluster.ts';
 import { checkMemoryGrowth } from '../checks/levels.ts';
 import { type Fault, pickNode, withNodes } from '../context.ts';
 import { readProcess } from '../process-usage.ts';

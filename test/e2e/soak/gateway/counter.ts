@@ -3,7 +3,7 @@ import { json } from 'node:stream/consumers';
 import { RaftmqError } from '../../../../lib/client/client.ts';
 import { collectEvents } from '../../../support/http-caller.ts';
 import { eventually, until } from '../../../support/wait.ts';
-import { retryUntilDone } from '../../cluster.ts';
+import { retryUntilDone } from '../../support/cluster.ts';
 import type { Audit, Soak } from '../context.ts';
 import { PREFIX, type SoakGateway } from './gateway.ts';
 

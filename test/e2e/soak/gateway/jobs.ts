@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import type { Prng } from '../../../../lib/sim/prng.ts';
 import { until } from '../../../support/wait.ts';
-import { retryUntilDone } from '../../cluster.ts';
+import { retryUntilDone } from '../../support/cluster.ts';
 import type { Audit, Soak } from '../context.ts';
 import { QUEUE as queue, type SoakGateway } from './gateway.ts';
 

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { eventually } from '../../../support/wait.ts';
-import { retryUntilDone } from '../../cluster.ts';
+import { retryUntilDone } from '../../support/cluster.ts';
 import { WriteCounts } from '../checks/host-writes.ts';
 import { type CalmStart, checkHostEntry } from '../checks/hosts.ts';
 import type { LogEntry } from '../checks/logs.ts';

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { WriteTracker } from '../../write-tracker.ts';
+import type { WriteTracker } from '../../support/write-tracker.ts';
 import { auditWrites } from '../checks/replicas.ts';
 import { Harness, parseFlags, parsePositive } from '../harness.ts';
 import type { SupervisedCluster } from '../supervised-cluster.ts';

@@ -4,9 +4,9 @@
  */
 import assert from 'node:assert/strict';
 import { until } from '../../../support/wait.ts';
-import { TestCluster } from '../../cluster.ts';
 import { CheckedLoad } from '../../conditions/checked-load.ts';
 import { PacketNetwork } from '../../conditions/packet-network.ts';
+import { ProcessCluster } from '../../support/cluster.ts';
 
 /** This is shorter than `raft.diskStall`, so only a hand-over ends it. */
 const SYNC_MS = 1200;
@@ -14,7 +14,7 @@ const HAND_OVER_TIMEOUT_MS = 180_000;
 
 const network = await PacketNetwork.open();
 const binary = process.argv[2] as string;
-const cluster = await TestCluster.start({ nodes: 3, network, canSlowDown: true, binary });
+const cluster = await ProcessCluster.start({ nodes: 3, network, canSlowDown: true, binary });
 try {
   await cluster.leader();
   const [load, client] = [await CheckedLoad.start(cluster), cluster.client()];

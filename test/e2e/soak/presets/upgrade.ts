@@ -3,8 +3,8 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { NEWEST_VERSION, OLDEST_VERSION } from '../../../../lib/raft/membership/cluster-version.ts';
 import { until } from '../../../support/wait.ts';
-import { retryUntilDone, type TestCluster } from '../../cluster.ts';
-import { RollingUpgrade } from '../../rolling.ts';
+import { type ProcessCluster, retryUntilDone } from '../../support/cluster.ts';
+import { RollingUpgrade } from '../../support/rolling.ts';
 import { auditWrites } from '../checks/replicas.ts';
 import { exitWithUsage, findBinary, Harness, parseFlags, parsePositive } from '../harness.ts';
 import { UpgradedWorkers } from '../queues/upgraded-workers.ts';
@@ -146,7 +146,7 @@ async function checkQueues(report: Report, { client }: SupervisedCluster): Promi
 }
 
 /** Returns the number of snapshots that a node has installed. */
-function countSnapshotInstalls(cluster: TestCluster, id: number): number {
+function countSnapshotInstalls(cluster: ProcessCluster, id: number): number {
   return cluster.log(id).split('"event":"snapshot.install"').length - 1;
 }
 

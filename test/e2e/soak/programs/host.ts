@@ -1,6 +1,6 @@
 /**
  * An application that runs a node with `startNode`, uses it, and blocks its own event loop. It accepts
- * the command line that `TestCluster` gives to `raftmq node`, and loads raftmq from the build whose
+ * the command line that `ProcessCluster` gives to `raftmq node`, and loads raftmq from the build whose
  * command is in SOAK_BINARY. SOAK_SEED and `--instance` fix its blocks. The hosts whose IDs are in
  * SOAK_SHARED share their node between processes.
  */

@@ -1,5 +1,5 @@
 /**
- * A process that embeds the ledger machine. It accepts the command line that `TestCluster` gives to
+ * A process that embeds the ledger machine. It accepts the command line that `ProcessCluster` gives to
  * `raftmq node`, and loads raftmq from the build whose command is in SOAK_BINARY.
  */
 import assert from 'node:assert/strict';

@@ -1,6 +1,6 @@
 import { type Client, type Job, type Queue, RaftmqError } from '../../../../lib/client/client.ts';
 import { FEATURES } from '../../../../lib/raft/membership/cluster-version.ts';
-import { retryUntilDone } from '../../cluster.ts';
+import { retryUntilDone } from '../../support/cluster.ts';
 import {
   createValue,
   type JobPlan,

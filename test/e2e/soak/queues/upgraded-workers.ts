@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { type Client, connect, type Job } from '../../../../lib/client/client.ts';
 import { eventually, until } from '../../../support/wait.ts';
-import { retryUntilDone } from '../../cluster.ts';
+import { retryUntilDone } from '../../support/cluster.ts';
 import type { Report } from '../report.ts';
 import type { SupervisedCluster } from '../supervised-cluster.ts';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import type { TxnOp } from '../../../../lib/client/client.ts';
 import { until } from '../../../support/wait.ts';
-import { retryUntilDone } from '../../cluster.ts';
+import { retryUntilDone } from '../../support/cluster.ts';
 import type { Workload } from '../context.ts';
 import { settleAll } from '../load.ts';
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { DeadLetter, Queue } from '../../../../lib/client/client.ts';
 import { FEATURES } from '../../../../lib/raft/membership/cluster-version.ts';
-import { retryUntilDone } from '../../cluster.ts';
+import { retryUntilDone } from '../../support/cluster.ts';
 import { checkDeadLetters } from '../checks/jobs.ts';
 import type { Soak, Workload } from '../context.ts';
 import { settleAll } from '../load.ts';

@@ -1,5 +1,5 @@
 import { until } from '../../../support/wait.ts';
-import { retryUntilDone } from '../../cluster.ts';
+import { retryUntilDone } from '../../support/cluster.ts';
 import { checkResults } from '../checks/hosts.ts';
 import type { Workload } from '../context.ts';
 import { QUEUE, RESULT_PREFIX } from '../hosts/protocol.ts';

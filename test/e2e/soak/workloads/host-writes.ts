@@ -1,4 +1,4 @@
-import { retryUntilDone } from '../../cluster.ts';
+import { retryUntilDone } from '../../support/cluster.ts';
 import type { Workload } from '../context.ts';
 import { WRITE_PREFIX } from '../hosts/protocol.ts';
 import { isRunning } from '../process-usage.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { withTimeout } from '../../../support/wait.ts';
-import { retryUntilDone } from '../../cluster.ts';
+import { retryUntilDone } from '../../support/cluster.ts';
 import { DeliveryOrder } from '../checks/jobs.ts';
 import type { Workload } from '../context.ts';
 import { settleAll } from '../load.ts';

@@ -1,6 +1,6 @@
 import type { Prng } from '../../../../lib/sim/prng.ts';
 import { until } from '../../../support/wait.ts';
-import { retryUntilDone } from '../../cluster.ts';
+import { retryUntilDone } from '../../support/cluster.ts';
 import { WorkerProgress } from '../checks/jobs.ts';
 import type { Audit, Soak, Workload } from '../context.ts';
 import { settleAll } from '../load.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { Client, KeyValue, ReadOptions } from '../../../../lib/client/client.ts';
-import { retryUntilDone } from '../../cluster.ts';
+import { retryUntilDone } from '../../support/cluster.ts';
 import type { Workload } from '../context.ts';
 import { settleAll } from '../load.ts';
 

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Job, PublishOptions } from '../../../../lib/client/client.ts';
 import { FEATURES } from '../../../../lib/raft/membership/cluster-version.ts';
 import type { Prng } from '../../../../lib/sim/prng.ts';
-import { retryUntilDone } from '../../cluster.ts';
+import { retryUntilDone } from '../../support/cluster.ts';
 import { checkRunCount, KeyRuns } from '../checks/job-runs.ts';
 import type { Audit, Soak, Workload } from '../context.ts';
 import { settleAll } from '../load.ts';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import type { Job, Queue } from '../../../../lib/client/client.ts';
 import { FEATURES } from '../../../../lib/raft/membership/cluster-version.ts';
-import { retryUntilDone } from '../../cluster.ts';
+import { retryUntilDone } from '../../support/cluster.ts';
 import type { Soak, Workload } from '../context.ts';
 import { settleAll } from '../load.ts';
 import { IDLE_OPTIONS, poll, startRounds } from '../queues/rounds.ts';

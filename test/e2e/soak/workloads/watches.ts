@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Change, Client } from '../../../../lib/client/client.ts';
 import { until } from '../../../support/wait.ts';
-import { retryUntilDone } from '../../cluster.ts';
+import { retryUntilDone } from '../../support/cluster.ts';
 import { Sequence } from '../checks/sequence.ts';
 import type { Workload } from '../context.ts';
 import { isOutage } from '../load.ts';

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Job, Queue } from '../../../../lib/client/client.ts';
 import { clientError } from '../../../../lib/client/common/request.ts';
 import { FEATURES } from '../../../../lib/raft/membership/cluster-version.ts';
-import { exit } from '../../cluster.ts';
+import { exit } from '../../support/cluster.ts';
 import { checkRate } from '../checks/job-runs.ts';
 import type { Soak, Workload } from '../context.ts';
 import { settleAll } from '../load.ts';

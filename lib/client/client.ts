@@ -30,7 +30,6 @@ import type { ClientState } from './connections/state.ts';
 import { Channel } from './features/channels/channel.ts';
 import { Channels } from './features/channels/channels.ts';
 import type { ChannelSubscription } from './features/channels/subscription.ts';
-import { createFeedContext } from './features/feeds/context.ts';
 import { HeldLeases } from './features/leases/held-leases.ts';
 import type { KeepAliveLease } from './features/leases/keep-alive-lease.ts';
 import type { RegisterOptions, Registration } from './features/leases/registration.ts';
@@ -147,22 +146,16 @@ export class Client {
     const platform = ownPlatform ?? testClock?.applyTo(SYSTEM_PLATFORM) ?? SYSTEM_PLATFORM;
     const closure = new Closure(this);
     this.#coordinator = new Coordinator(platform, settings, closure);
-    this.#calls = new Calls(this.#coordinator, platform);
-    const { clock, stalls, jobContext } = this.#coordinator;
-    const feedContext = createFeedContext(this.#coordinator, platform, settings);
-    this.#watches = createWatchManager(feedContext, this.#coordinator.monitor);
-    this.#events = new EventFeeds(feedContext);
-    const client = new UpkeepClient(
-      this.#coordinator,
-      this.#watches,
-      this.#calls.queueTxns,
-      settings.session,
-    );
+    this.#calls = new Calls(this.#coordinator);
+    const { clock, stalls, dispatcher } = this.#coordinator;
+    this.#watches = createWatchManager(this.#coordinator);
+    this.#events = new EventFeeds(this.#coordinator);
+    const client = new UpkeepClient(this.#coordinator, this.#watches, this.#calls.queueTxns);
     const context = {
       client,
       clock,
       stalls,
-      jobContext,
+      jobContext: dispatcher.jobContext,
       closure,
       processName: platform.processName,
       omitsStackFrames: platform.omitsStackFrames,
@@ -172,7 +165,7 @@ export class Client {
     this.#leases = new HeldLeases(context);
     this.#queues = new Queues(this.#calls, context, settings, options.pendingMax);
     closure.finishJobs = (waitMs) => finishJobs(this.#queues, waitMs);
-    this.#channels = new Channels(feedContext, options.pendingMax);
+    this.#channels = new Channels(this.#coordinator, options.pendingMax);
     testClock?.listen(this.#queues, this.#queues.closed);
   }
 
@@ -750,18 +743,18 @@ export class Client {
   async #close(): Promise<void> {
     this.#coordinator.monitor.states.close();
     const released = Promise.all([
-      this.#contenders.close(() => this.#coordinator.awaitsOutcome('lock.join')),
+      this.#contenders.close(() => this.#coordinator.dispatcher.awaitsOutcome('lock.join')),
       this.#leases.close(),
       this.#queues.close(),
     ]);
     // Wait only if there is something to release. Otherwise close synchronously, so that the client
     // rejects further requests immediately.
     if (this.#contenders.isBusy || this.#leases.isBusy || this.#queues.hasConsumers) await released;
-    const revocations = this.#coordinator.closure?.revocations;
+    const revocations = this.#coordinator.closure.revocations;
     if (revocations?.size) await revocations.beforeDisconnect?.();
     const feeds = [this.#channels.close(), this.#watches.close(), this.#events.close()];
     await this.#coordinator.close(Promise.all(feeds));
-    this.#coordinator.closure?.finished.abort();
+    this.#coordinator.closure.finished.abort();
   }
 
   /** Calls `close`, for `await using`. */

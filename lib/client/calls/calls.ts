@@ -13,7 +13,6 @@ import {
 } from '../common/request.ts';
 import { isUnsetFlag } from '../compat/requests.ts';
 import { isEnabled, type VersionContext } from '../compat/versions.ts';
-import type { Platform } from '../platform/platform.ts';
 import type { Coordinator } from '../requests/coordinator.ts';
 import { checkRawArguments } from './arguments.ts';
 import { type CasRequests, casByValue, expectsContainer } from './cas-by-value.ts';
@@ -57,10 +56,10 @@ export class Calls {
   readonly sendChained = (op: string, args: Arguments, options: SubmitOptions): Promise<Result> =>
     this.#coordinator.submit(op, args, { ...options, builtIn: true });
 
-  constructor(coordinator: Coordinator, { random }: Platform) {
-    this.#updater = new Updater(random);
+  constructor(coordinator: Coordinator) {
+    this.#updater = new Updater(coordinator.platform.random);
     this.#coordinator = coordinator;
-    this.#cluster = { request: this.send, clusterVersion: () => coordinator.clusterVersion };
+    this.#cluster = { request: this.send, clusterVersion: () => coordinator.nodes.clusterVersion };
     this.#ttlWriter = new TtlWriter({
       ...this.#cluster,
       request: this.#sendAs({ position: null }),
@@ -101,7 +100,7 @@ export class Calls {
   async putWithTtl(key: string, value: unknown, options: RequestOptions): Promise<Op.PutResult> {
     const args = prepareCall('put', { key, value }, options);
     const deadline = this.deadline('put', options);
-    return await this.#coordinator.order.during('put', args, (position) =>
+    return await this.#coordinator.dispatcher.order.during('put', args, (position) =>
       this.#ttlWriter.put(args, deadline, this.#sendAs({ position, isLast: true })),
     );
   }
@@ -124,7 +123,7 @@ export class Calls {
   ): Promise<Op.CasResult<Value>> {
     const args = prepareCall('cas', { key, expect, value }, options);
     const deadline = this.deadline('cas', options);
-    return await this.#coordinator.order.during('cas', args, (position) => {
+    return await this.#coordinator.dispatcher.order.during('cas', args, (position) => {
       const send = <T>(op: string, fields: Arguments, isLast = false) =>
         this.#sendAs({ position, isLast })(op, fields, deadline.requestOptions()) as Promise<T>;
       const requests: CasRequests<Value> = {
@@ -179,7 +178,7 @@ export class Calls {
       return await request.catch((reason) => rethrowWithRemedy(reason, 'pass { atomic: false }'));
     }
     const deadline = this.deadline(op, options);
-    return await this.#coordinator.order.during(op, args, (position) => {
+    return await this.#coordinator.dispatcher.order.during(op, args, (position) => {
       // The listing only chooses the size of a part, so it need not wait for earlier writes.
       const send = (op: string) => (op === 'range' ? this.send : this.#sendAs({ position }));
       return deleteInParts((op, args) => send(op)(op, args, deadline.requestOptions()), args);
@@ -201,8 +200,11 @@ export class Calls {
 
   /** Starts the deadline of a call that makes several requests. */
   deadline(op: string, { timeoutMs, signal }: RequestOptions): Deadline {
-    const { clock, timeoutMs: clientTimeoutMs } = this.#coordinator;
-    return new Deadline(clock, op, { timeoutMs: timeoutMs ?? clientTimeoutMs, signal });
+    const { clock, settings } = this.#coordinator;
+    return new Deadline(clock, op, {
+      timeoutMs: timeoutMs ?? settings.timeoutMs ?? undefined,
+      signal,
+    });
   }
 }
 

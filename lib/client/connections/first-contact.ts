@@ -26,7 +26,7 @@ export class FirstContact {
   /** Call this when a node of the client's cluster has reported its status. */
   onStatus(roundTripMs: number): void {
     if (!this.isPending) return;
-    const voters = this.#nodes.voters();
+    const voters = this.#nodes.connections.voters();
     const available = voters.filter(isAvailable);
     const hasLeader = available.some((node) => this.#nodes.isLeader(node));
     const isEnough = hasLeader && 2 * available.length > voters.length;

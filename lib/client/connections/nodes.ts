@@ -1,4 +1,3 @@
-import type { ClientErrorReply } from '../common/error.ts';
 import type { Status } from '../common/operations.ts';
 import type { ClientSettings } from '../common/options.ts';
 import type { ClientAuth } from '../platform/auth.ts';
@@ -93,18 +92,6 @@ export class NodePool implements ClusterFacts {
 
   connected(): Connection[] {
     return this.connections.connected();
-  }
-
-  voters(): readonly Connection[] {
-    return this.connections.voters();
-  }
-
-  get fatalError(): ClientErrorReply | null {
-    return this.diagnosis.fatalError;
-  }
-
-  describeUnreachable(withinMs: number): string {
-    return this.diagnosis.describeUnreachable(withinMs);
   }
 
   /** Whether the data directory may lead to a node that the client does not reach at present. */

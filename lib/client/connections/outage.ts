@@ -24,7 +24,7 @@ export async function detectOutage(
   nodes: NodePool,
   waitForCluster: boolean,
 ): Promise<QuorumOutage | null> {
-  const voters = nodes.voters();
+  const voters = nodes.connections.voters();
   const quorumSize = majority(voters.length);
   const unavailable = voters.filter((node) => !isAvailable(node));
   if (voters.length - unavailable.length >= quorumSize) return null;

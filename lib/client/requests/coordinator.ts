@@ -10,30 +10,31 @@ import type { Platform } from '../platform/platform.ts';
 import { type ClientClock, SOCKET_CLOSE_MS_MAX, sleep, waitAtMost } from '../time/clock.ts';
 import { StallReporter } from '../time/stalls.ts';
 import { Dispatcher } from './dispatcher.ts';
-
 import { NodeMonitor } from './monitor/node-monitor.ts';
 
 const DRAIN_POLL_MS = 5;
 
 /** Connects the node pool, the dispatcher and the monitor, and offers them to calls and features. */
 export class Coordinator {
+  readonly platform: Platform;
+  readonly settings: ClientSettings;
   readonly clock: ClientClock;
   readonly stalls: StallReporter;
-  readonly closure: Closure | undefined;
+  readonly closure: Closure;
   readonly auth: ClientAuth;
   readonly nodes: NodePool;
+  readonly dispatcher: Dispatcher;
   readonly monitor: NodeMonitor;
-  readonly #settings: ClientSettings;
-  readonly #dispatcher: Dispatcher;
 
-  constructor(platform: Platform, settings: ClientSettings, closure?: Closure) {
+  constructor(platform: Platform, settings: ClientSettings, closure: Closure) {
     this.auth = new ClientAuth({ file: settings.keys, plain: settings.plain });
     this.closure = closure;
     this.clock = platform.clock;
     this.stalls = new StallReporter(platform);
-    this.#settings = settings;
+    this.platform = platform;
+    this.settings = settings;
     this.nodes = new NodePool(platform, settings, this.auth, this.#createListener());
-    this.#dispatcher = new Dispatcher(platform, settings, this.nodes, {
+    this.dispatcher = new Dispatcher(platform, settings, this.nodes, {
       closure,
       onErrorReply: (connection, reply) => this.monitor.onErrorReply(connection, reply),
       wake: () => this.monitor.onRequest(),
@@ -41,74 +42,37 @@ export class Coordinator {
       refreshVersion: () => this.refreshVersion(),
       outage: () => this.monitor.outage.errorReply,
     });
-    this.monitor = new NodeMonitor({
-      platform,
-      settings,
-      nodes: this.nodes,
-      dispatcher: this.#dispatcher,
-    });
+    this.monitor = new NodeMonitor(this);
   }
 
   #createListener(): ConnectionListener {
     return {
-      rawValues: this.#settings.rawValues,
+      rawValues: this.settings.rawValues,
       createDetector: (connection) => this.monitor.createDetector(connection),
       beforeUpload: (connection) => this.monitor.poller.requestStatus(connection),
       onUp: (connection) => this.monitor.onUp(connection),
       onDown: (connection) => this.monitor.onDown(connection),
       onMessage: (connection) => this.monitor.onMessage(connection),
-      onReply: (connection, decoded) => this.#dispatcher.onReply(connection, decoded),
+      onReply: (connection, decoded) => this.dispatcher.onReply(connection, decoded),
       onLost: (connection, epoch) => {
-        this.#dispatcher.onLost(connection, epoch);
+        this.dispatcher.onLost(connection, epoch);
         if (!connection.up) this.nodes.connections.dropIfRemoved(connection);
       },
       onAuthRejected: () => {
         this.nodes.diagnosis.onAuthRejected();
-        this.#dispatcher.queue.scheduleFlush(); // Queued requests may have to fail now.
+        this.dispatcher.queue.scheduleFlush(); // Queued requests may have to fail now.
       },
     };
   }
 
-  get order(): Dispatcher['order'] {
-    return this.#dispatcher.order;
-  }
-
-  get jobContext(): Dispatcher['jobContext'] {
-    return this.#dispatcher.jobContext;
-  }
-
-  /** The client's `timeoutMs` option, if it is set. */
-  get timeoutMs(): number | undefined {
-    return this.#settings.timeoutMs ?? undefined;
-  }
-
-  /** The highest cluster version that a node has reported, or 0. */
-  get clusterVersion(): number {
-    return this.nodes.clusterVersion;
-  }
-
   /** Keeps the backlog of requests short enough for the renewals of a lease with this TTL. */
   onLeaseRenewed(ttlMs: number): void {
-    this.#dispatcher.queue.window.onLeaseRenewed(ttlMs, this.clock.now());
-  }
-
-  /** Polls the serving node if a renewal may have to wait behind other requests, to notice that early. */
-  beforeRenewal(): void {
-    const node = this.nodes.choose();
-    if (node !== null && node.inflightPlaces > 0) this.monitor.poller.requestStatus(node);
-  }
-
-  awaitsOutcome(op: string): boolean {
-    return this.#dispatcher.awaitsOutcome(op);
-  }
-
-  flushNow(): void {
-    this.#dispatcher.queue.flushNow();
+    this.dispatcher.queue.window.onLeaseRenewed(ttlMs, this.clock.now());
   }
 
   /** Polls a node in the background, unless the newest cluster version is known to be enabled. */
   refreshVersion(): void {
-    const node = mayBeUpgraded(this.clusterVersion) ? this.nodes.choose() : null;
+    const node = mayBeUpgraded(this.nodes.clusterVersion) ? this.nodes.choose() : null;
     if (node !== null) this.monitor.poller.requestStatus(node);
   }
 
@@ -120,21 +84,21 @@ export class Coordinator {
   ): Promise<Result> {
     const home = target ? null : this.nodes.unreadyHome;
     if (home && isAboutNode(op, options) && home !== this.nodes.choose())
-      return this.#dispatcher.submit(op, args, { ...options, isUpkeep: true }, home);
-    return this.#dispatcher.submit(op, args, options, target);
+      return this.dispatcher.submit(op, args, { ...options, isUpkeep: true }, home);
+    return this.dispatcher.submit(op, args, options, target);
   }
 
   /** Waits up to `waitMs` for all pending requests to settle, and while `hasMore` returns true. */
   async drain(waitMs: number, hasMore: () => boolean): Promise<void> {
     const endMs = this.clock.now() + waitMs;
-    const isBusy = (): boolean => this.#dispatcher.isBusy || hasMore();
+    const isBusy = (): boolean => this.dispatcher.isBusy || hasMore();
     while (isBusy() && this.clock.now() < endMs) await sleep(this.clock, DRAIN_POLL_MS);
   }
 
   /** @param otherSockets Resolves when the sockets of the features have closed. They share one time limit. */
   async close(otherSockets: Promise<unknown>): Promise<void> {
     this.monitor.close();
-    await this.#dispatcher.close();
+    await this.dispatcher.close();
     const closed = Promise.all([
       otherSockets,
       this.nodes.connections.close(),

@@ -43,7 +43,7 @@ import type { SendQueue } from './send-queue.ts';
 import type { SessionManager } from './session.ts';
 
 export type DispatcherContext = {
-  readonly closure?: Closure | undefined;
+  readonly closure: Closure;
   readonly onErrorReply: (connection: Connection, errorReply: ErrorReply) => void;
   /** Called for each request that is not internal, so that an idle client polls more often. */
   readonly wake: () => void;
@@ -66,6 +66,10 @@ export class Dispatcher {
   readonly customWrites = new Set<string>();
   /** The number of requests that have succeeded, without the internal ones. */
   successCount = 0;
+  readonly jobContext: JobContext;
+  readonly queue: SendQueue;
+  readonly session: Pick<SessionManager, 'wantsOffer' | 'acceptOffer'>;
+  readonly order: Pick<CallOrder, 'during'>;
   readonly #platform: Platform;
   readonly #settings: ClientSettings;
   readonly #defaults: ClientDefaults;
@@ -95,6 +99,10 @@ export class Dispatcher {
       explainTimeout: (pending) => this.#explainTimeout(pending),
     });
     this.#intake = new Intake(platform.clock, settings, nodes, this.#lifecycle);
+    this.jobContext = this.#intake.jobContext;
+    this.queue = this.#lifecycle.queue;
+    this.session = this.#lifecycle.session;
+    this.order = this.#lifecycle.order;
     this.#pending = this.#lifecycle.table;
   }
 
@@ -117,22 +125,6 @@ export class Dispatcher {
       if (spec.origin !== 'internal') this.#context.wake();
       this.#intake.admit(spec, args, follows);
     });
-  }
-
-  get queue(): SendQueue {
-    return this.#lifecycle.queue;
-  }
-
-  get session(): Pick<SessionManager, 'wantsOffer' | 'acceptOffer'> {
-    return this.#lifecycle.session;
-  }
-
-  get order(): Pick<CallOrder, 'during'> {
-    return this.#lifecycle.order;
-  }
-
-  get jobContext(): JobContext {
-    return this.#intake.jobContext;
   }
 
   get isBusy(): boolean {

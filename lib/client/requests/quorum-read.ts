@@ -41,7 +41,7 @@ export class QuorumReadPlanner {
   selectQuorum(leader: Connection): QuorumCheck | null {
     if (leader.quorumId === null || !this.#nodes.isLeader(leader)) return null;
     if (this.#clock.now() < this.#cooldownUntilMs) return null;
-    const voters = this.#nodes.voters();
+    const voters = this.#nodes.connections.voters();
     const followers = voters.filter(
       (node) =>
         node !== leader && node.quorumId !== null && isAvailable(node) && !node.isRestarting,

@@ -46,7 +46,7 @@ export function explainUnsent(
   const { spec, needsSeq, state, lastAttempt } = pending;
   const { timeoutMs } = spec;
   if (!nodes.hasReplied(timeoutMs))
-    return clientErrorReply('UNREACHABLE', nodes.describeUnreachable(timeoutMs));
+    return clientErrorReply('UNREACHABLE', nodes.diagnosis.describeUnreachable(timeoutMs));
   const loggedRead = findLoggedRead(pending);
   if (loggedRead !== null && loggedRead.state.name !== 'held')
     return explainLoggedRead(timeoutMs, loggedRead);

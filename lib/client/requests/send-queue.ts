@@ -191,7 +191,7 @@ export class SendQueue {
    * Leaves requests in the queue, unless a fatal error means that no node will become available.
    */
   #onNoNodeAvailable(): void {
-    const { fatalError } = this.#nodes;
+    const { fatalError } = this.#nodes.diagnosis;
     const queued = this.#queue.filter(({ isSettled }) => !isSettled);
     this.#queue = fatalError === null ? queued : [];
     if (fatalError !== null) for (const pending of queued) this.#context.fail(pending, fatalError);

@@ -11,8 +11,8 @@ import {
 import { scanArray } from '../../../protocol/msgpack/scan.ts';
 import type { Span } from '../../../protocol/msgpack/span.ts';
 import { presenceQuery } from '../../../protocol/presence.ts';
+import type { Coordinator } from '../../requests/coordinator.ts';
 import { waitAtMost } from '../../time/clock.ts';
-import type { FeedContext } from '../feeds/context.ts';
 import { NodeFeed } from '../feeds/node-feed.ts';
 import { Bundle } from './bundle.ts';
 
@@ -65,8 +65,8 @@ export class ChannelFeed extends NodeFeed {
   #drops: number | null = null;
   #hasNewEvents = false;
 
-  constructor(context: FeedContext, endpoint: string, listener: FeedListener) {
-    super(context, endpoint);
+  constructor(coordinator: Coordinator, endpoint: string, listener: FeedListener) {
+    super(coordinator, endpoint);
     this.#listener = listener;
   }
 
@@ -93,7 +93,7 @@ export class ChannelFeed extends NodeFeed {
   /** Resolves to whether `id` may be connected to the node, or to null if the node gives no usable answer. */
   async queryPresence(id: string): Promise<boolean | null> {
     if (!this.isConfirmed) return null;
-    const { clock } = this.context.platform;
+    const { clock } = this.coordinator.platform;
     const askedAtMs = clock.now();
     const topic = this.#request(presenceQuery(id));
     let answer = null as ChannelEvent | null;
@@ -165,7 +165,7 @@ export class ChannelFeed extends NodeFeed {
   }
 
   #openBundle(): Bundle {
-    return new Bundle(this.context.platform, this, {
+    return new Bundle(this.coordinator.platform, this, {
       onAdded: (channel) => this.#listener.onBundled(this, channel),
       onMessages: (messages) => this.#listener.onBundledMessages(this, messages),
       onGap: (channel) => this.#listener.onGap(channel),
@@ -196,7 +196,7 @@ export class ChannelFeed extends NodeFeed {
     if (answered.length === 0) return;
     for (const probe of answered) this.removeTopic(probe);
     if (this.isConfirmed && event.boot !== this.#boot) this.lose();
-    const { clusterId } = this.context.nodes.cluster;
+    const { clusterId } = this.coordinator.nodes.cluster;
     if (clusterId === null || event.history === clusterId) return this.#onNodeSynced(event);
     this.#boot = null;
     // A new member may not have learned the cluster ID yet, so the next check asks again.
@@ -212,7 +212,7 @@ export class ChannelFeed extends NodeFeed {
     this.#boot = boot;
     this.#drops = drops;
     this.#hasBundles = hasBundles;
-    if (isNew) this.#confirmedAtMs = this.context.platform.clock.now();
+    if (isNew) this.#confirmedAtMs = this.coordinator.platform.clock.now();
     this.confirm();
     if (isNew) for (const channel of this.#listener.channels()) this.subscribe(channel);
     else if (hasDropped) for (const channel of this.#direct) this.#sync(channel);

@@ -9,8 +9,8 @@ import {
   NO_OPTIONS,
   type RequestOptions,
 } from '../../common/request.ts';
+import type { Coordinator } from '../../requests/coordinator.ts';
 import { createValueLimits, type PendingLimits } from '../../requests/pending-limits.ts';
-import type { FeedContext } from '../feeds/context.ts';
 import { ChannelSender } from './sender.ts';
 import { ChannelSubscriber } from './subscriber.ts';
 import { ActiveSubscription, type ChannelSubscription } from './subscription.ts';
@@ -19,7 +19,7 @@ const SEND: CallKind = { op: CHANNEL_SEND, subject: 'the message', sentGraceMs: 
 
 /** Holds the sender and the subscriptions of one client, which all handles of a channel share. */
 export class Channels {
-  readonly #context: FeedContext;
+  readonly #coordinator: Coordinator;
   readonly #limits: PendingLimits;
   #sender: ChannelSender | null = null;
   #subscriber: ChannelSubscriber | null = null;
@@ -27,9 +27,9 @@ export class Channels {
   #isClosed = false;
 
   /** @param pendingMax The option as the application set it. */
-  constructor(context: FeedContext, pendingMax: number | undefined) {
-    this.#context = context;
-    this.#limits = createValueLimits(context.settings, pendingMax);
+  constructor(coordinator: Coordinator, pendingMax: number | undefined) {
+    this.#coordinator = coordinator;
+    this.#limits = createValueLimits(coordinator.settings, pendingMax);
   }
 
   get isSending(): boolean {
@@ -38,14 +38,14 @@ export class Channels {
 
   /** @throws {RaftmqError} If an argument is invalid, or too many messages are waiting. */
   send(channel: string, value: unknown, options: RequestOptions): Promise<void> {
-    const { closure, platform } = this.#context;
+    const { closure, platform } = this.#coordinator;
     if (this.#isClosed) throw clientError(CHANNEL_SEND, 'CLOSED', describeClosed(closure));
     if (options !== NO_OPTIONS) checkOptions(CHANNEL_SEND, options, REQUEST_OPTIONS);
     checkTimeout(CHANNEL_SEND, options.timeoutMs);
     const encoded = encodeValue(CHANNEL_SEND, value);
     const message = new WaitingCall<void>(SEND, encoded, options, this.#limits, platform.clock);
     this.#sender ??= new ChannelSender(
-      this.#context,
+      this.#coordinator,
       (name, node) => this.#subscriber?.isListening(name, node) === true,
     );
     this.#sender.add(channel, message);
@@ -54,7 +54,7 @@ export class Channels {
 
   /** @throws {ConfigError} If an option is invalid. */
   subscribe(channel: string, options: SubscribeOptions): ChannelSubscription<unknown> {
-    const { settings, closure } = this.#context;
+    const { settings, closure } = this.#coordinator;
     const { signal, onGap } = resolveSubscribeOptions(options);
     const subscription = new ActiveSubscription({
       signal,
@@ -69,7 +69,7 @@ export class Channels {
   }
 
   getSubscriber(): ChannelSubscriber {
-    this.#subscriber ??= new ChannelSubscriber(this.#context, (name, node, values) =>
+    this.#subscriber ??= new ChannelSubscriber(this.#coordinator, (name, node, values) =>
       this.#sender?.onReceived(name, node, values),
     );
     return this.#subscriber;
@@ -78,7 +78,7 @@ export class Channels {
   #warnAboutGap(channel: string): void {
     if (this.#hasWarnedAboutGap) return;
     this.#hasWarnedAboutGap = true;
-    this.#context.stalls.warn(
+    this.#coordinator.stalls.warn(
       `a subscriber of the channel ${channel} may have missed messages; pass onGap to subscribe ` +
         'to handle that. This warning is shown once',
     );

@@ -10,10 +10,10 @@ import { type ClientErrorReply, clientErrorReply, RaftmqError } from '../../comm
 import { policyOf } from '../../common/error-policy.ts';
 import type { SubmitOptions } from '../../common/request.ts';
 import type { Connection } from '../../connections/connection.ts';
+import type { Coordinator } from '../../requests/coordinator.ts';
 import { BlockedTime } from '../../time/blocked-time.ts';
 import { type ClientClock, sleep } from '../../time/clock.ts';
 import { backoffMs } from '../../time/retry.ts';
-import type { FeedContext } from '../feeds/context.ts';
 import { groupLines, Line, type OutgoingMessage } from './line.ts';
 import { canPublish, DISCOVERY_MS, UNSUPPORTED } from './support.ts';
 
@@ -37,7 +37,7 @@ type Echo = { readonly node: number | null; readonly end: number; readonly resol
  * another node: subscribers discard those that they already have, and those that were overtaken.
  */
 export class ChannelSender {
-  readonly #context: FeedContext;
+  readonly #coordinator: Coordinator;
   readonly #clock: ClientClock;
   readonly #id: number;
   readonly #isListening: IsListening;
@@ -52,12 +52,12 @@ export class ChannelSender {
   #count = 0;
   #node: Connection | null = null;
 
-  constructor(context: FeedContext, isListening: IsListening) {
+  constructor(coordinator: Coordinator, isListening: IsListening) {
     this.#isListening = isListening;
-    this.#context = context;
-    this.#clock = context.platform.clock;
-    this.#id = Math.floor(context.platform.random() * 2 ** 52);
-    this.#timeoutMs = context.settings.timeoutMs ?? TIMEOUT_MS_DEFAULT;
+    this.#coordinator = coordinator;
+    this.#clock = coordinator.platform.clock;
+    this.#id = Math.floor(coordinator.platform.random() * 2 ** 52);
+    this.#timeoutMs = coordinator.settings.timeoutMs ?? TIMEOUT_MS_DEFAULT;
   }
 
   get isBusy(): boolean {
@@ -87,7 +87,7 @@ export class ChannelSender {
   }
 
   close(): void {
-    const reply = clientErrorReply('CLOSED', describeClosed(this.#context.closure));
+    const reply = clientErrorReply('CLOSED', describeClosed(this.#coordinator.closure));
     for (const { waiting } of this.#lines.values())
       for (const message of waiting) message.fail(reply);
   }
@@ -114,7 +114,7 @@ export class ChannelSender {
     }
     this.#forgetIdleLines();
     if (lines.length === 0) return;
-    const { nodes } = this.#context;
+    const { nodes } = this.#coordinator;
     if (this.#node === null || !canPublish(this.#node) || !nodes.connections.all.has(this.#node))
       this.#node = nodes.chooseNear(canPublish);
     const node = this.#node;
@@ -127,7 +127,7 @@ export class ChannelSender {
   #continueAfter(task: Promise<void>, lines: readonly Line[]): void {
     task.then(() => {
       for (const line of lines) this.#continue(line);
-    }, this.#context.platform.onError);
+    }, this.#coordinator.platform.onError);
   }
 
   #rest(line: Line): void {
@@ -175,7 +175,7 @@ export class ChannelSender {
             end: only.number + values.length,
             resolve: resolve as () => void,
           });
-        this.#context
+        this.#coordinator
           .submit(CHANNEL_SEND, {}, { builtIn: true, isUpkeep: true, encode, timeoutMs }, node)
           .then(resolve, reject);
       });
@@ -205,16 +205,16 @@ export class ChannelSender {
         line.lastError = reply;
       }
       const { failures } = lines[0] as Line;
-      await sleep(this.#clock, backoffMs(failures, this.#context.platform.random()));
+      await sleep(this.#clock, backoffMs(failures, this.#coordinator.platform.random()));
     }
   }
 
   async #waitForNode(lines: readonly Line[]): Promise<void> {
-    const { nodes } = this.#context;
+    const { nodes } = this.#coordinator;
     const waitedMs =
       this.#clock.now() - ((lines[0] as Line).batch[0] as OutgoingMessage).createdAtMs;
     const isUnsupported = waitedMs >= DISCOVERY_MS && nodes.lacksChannels;
-    const error = nodes.fatalError ?? (isUnsupported ? UNSUPPORTED : null);
+    const error = nodes.diagnosis.fatalError ?? (isUnsupported ? UNSUPPORTED : null);
     if (error === null)
       await sleep(this.#clock, Math.min(NODE_POLL_MS + waitedMs / 10, NODE_POLL_MS_MAX));
     else for (const { waiting } of lines) for (const message of waiting) message.fail(error);
@@ -234,12 +234,12 @@ export class ChannelSender {
   }
 
   #explainTimeout({ lastError }: Line): ClientErrorReply {
-    const { nodes } = this.#context;
+    const { nodes } = this.#coordinator;
     const failure = `the message was not published within ${this.#timeoutMs} ms`;
     if (lastError) return { ...lastError, message: `${failure}: ${lastError.message}` };
     if (nodes.lacksChannels) return UNSUPPORTED;
     if (nodes.choose(canPublish) === null)
-      return clientErrorReply('UNREACHABLE', nodes.describeUnreachable(this.#timeoutMs));
+      return clientErrorReply('UNREACHABLE', nodes.diagnosis.describeUnreachable(this.#timeoutMs));
     const advice = 'send fewer messages at once, or raise the timeout';
     return clientErrorReply(
       'TIMEOUT',

@@ -2,7 +2,7 @@ import type { BundledMessages } from '../../../protocol/bundles.ts';
 import type { ChannelEvent, NumberedValues } from '../../../protocol/channels.ts';
 import { presenceTopic } from '../../../protocol/presence.ts';
 import { RaftmqError } from '../../common/error.ts';
-import type { FeedContext } from '../feeds/context.ts';
+import type { Coordinator } from '../../requests/coordinator.ts';
 import { MemberFeeds } from '../feeds/member-feeds.ts';
 import { CHECK_MS } from '../feeds/node-feed.ts';
 import { ChannelFeed, type FeedListener } from './channel-feed.ts';
@@ -26,10 +26,10 @@ export class ChannelSubscriber
   /** The inboxes that are not ready, with the number of checks at which no node had channels. */
   readonly #unready = new Map<Inbox, number>();
 
-  constructor(context: FeedContext, onReceived: OnReceived) {
-    super(context, 'subscribe', 'a subscription to a channel');
+  constructor(coordinator: Coordinator, onReceived: OnReceived) {
+    super(coordinator, 'subscribe', 'a subscription to a channel');
     this.#onReceived = onReceived;
-    this.#unheard = new UnheardNodes(context);
+    this.#unheard = new UnheardNodes(coordinator);
   }
 
   add(channel: string, subscription: ActiveSubscription): void {
@@ -111,7 +111,7 @@ export class ChannelSubscriber
   }
 
   protected createFeed(endpoint: string): ChannelFeed {
-    const feed = new ChannelFeed(this.context, endpoint, this);
+    const feed = new ChannelFeed(this.coordinator, endpoint, this);
     for (const topic of this.#presenceTopics) feed.addTopic(topic);
     return feed;
   }
@@ -121,7 +121,7 @@ export class ChannelSubscriber
   }
 
   protected onUnreachable(reason: unknown): void {
-    if (this.context.nodes.lacksChannels) return;
+    if (this.coordinator.nodes.lacksChannels) return;
     for (const { subscriptions } of this.#unready.keys())
       for (const subscription of subscriptions) subscription.rejectReady(reason);
   }
@@ -135,7 +135,7 @@ export class ChannelSubscriber
   }
 
   protected override onChecked(): void {
-    const { lacksChannels } = this.context.nodes;
+    const { lacksChannels } = this.coordinator.nodes;
     for (const [inbox, previous] of this.#unready) {
       const checks = lacksChannels ? previous + 1 : 0;
       this.#unready.set(inbox, checks);
@@ -152,7 +152,7 @@ export class ChannelSubscriber
   }
 
   #open(channel: string): Inbox {
-    const inbox = new Inbox(this.context.platform.clock);
+    const inbox = new Inbox(this.coordinator.platform.clock);
     this.#inboxes.set(channel, inbox);
     this.#unready.set(inbox, 0);
     for (const feed of this.feeds.values()) feed.subscribe(channel);

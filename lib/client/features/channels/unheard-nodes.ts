@@ -1,8 +1,8 @@
 import type { Member } from '../../common/operations.ts';
 import { clientError } from '../../common/request.ts';
 import { supportsChannels } from '../../compat/versions.ts';
+import type { Coordinator } from '../../requests/coordinator.ts';
 import type { Stall } from '../../time/stalls.ts';
-import type { FeedContext } from '../feeds/context.ts';
 import { EVENTS_PORT_REMEDY } from '../feeds/member-feeds.ts';
 import type { ChannelFeed } from './channel-feed.ts';
 import { canPublish } from './support.ts';
@@ -12,11 +12,11 @@ import { canPublish } from './support.ts';
  * member that is down publishes nothing, so it must not cause gaps for as long as it stays down.
  */
 export class UnheardNodes {
-  readonly #nodes: FeedContext['nodes'];
+  readonly #nodes: Coordinator['nodes'];
   readonly #stall: Stall;
   #previous: readonly Member[] = [];
 
-  constructor({ nodes, stalls }: FeedContext) {
+  constructor({ nodes, stalls }: Coordinator) {
     this.#nodes = nodes;
     this.#stall = stalls.track('channel port', 'a subscription to a channel');
   }

@@ -5,10 +5,10 @@ import { isFatal } from '../../common/error-policy.ts';
 import type { Member, MembersResult } from '../../common/operations.ts';
 import { clientError } from '../../common/request.ts';
 import { isAvailable } from '../../connections/node-choice.ts';
+import type { Coordinator } from '../../requests/coordinator.ts';
 import { every, SOCKET_CLOSE_MS_MAX, waitAtMost } from '../../time/clock.ts';
 import { DetectorClock } from '../../time/detector-clock.ts';
 import type { Stall } from '../../time/stalls.ts';
-import type { FeedContext } from './context.ts';
 import { CHECK_MS, type NodeFeed } from './node-feed.ts';
 import { SharedEndpoints } from './shared-endpoints.ts';
 
@@ -26,7 +26,7 @@ export const EVENTS_PORT_REMEDY =
  * need not find out again which nodes are down.
  */
 export abstract class MemberFeeds<Feed extends NodeFeed> {
-  protected readonly context: FeedContext;
+  protected readonly coordinator: Coordinator;
   /** By advertised endpoint, or by a key of `SharedEndpoints.slots`. */
   protected readonly feeds = new Map<string, Feed>();
   protected members: readonly Member[] = [];
@@ -43,11 +43,11 @@ export abstract class MemberFeeds<Feed extends NodeFeed> {
   #released: Promise<unknown> = Promise.resolve();
 
   /** @param subject Names a subscription in a warning. */
-  constructor(context: FeedContext, op: string, subject: string) {
-    this.context = context;
+  constructor(coordinator: Coordinator, op: string, subject: string) {
+    this.coordinator = coordinator;
     this.#op = op;
-    this.#shared = new SharedEndpoints(context.settings.eventEndpoints);
-    this.#stall = context.stalls.track(op, subject);
+    this.#shared = new SharedEndpoints(coordinator.settings.eventEndpoints);
+    this.#stall = coordinator.stalls.track(op, subject);
   }
 
   protected abstract get isIdle(): boolean;
@@ -65,7 +65,7 @@ export abstract class MemberFeeds<Feed extends NodeFeed> {
   /** Call it for each new subscription. */
   protected start(): void {
     if (this.#stopChecks !== null) return;
-    const { clock } = this.context.platform;
+    const { clock } = this.coordinator.platform;
     const checks = new DetectorClock(CHECK_MS, clock.now());
     this.#stopChecks = every(clock, CHECK_MS, () => this.#check(checks.tick(clock.now())));
     this.#refresh();
@@ -76,7 +76,7 @@ export abstract class MemberFeeds<Feed extends NodeFeed> {
     // Disconnecting first avoids cancelling each subscription separately.
     for (const [endpoint, feed] of this.feeds) this.#remove(endpoint, feed);
     for (const stream of this.listStreams()) stream.close();
-    await waitAtMost(this.context.platform.clock, SOCKET_CLOSE_MS_MAX, this.#released);
+    await waitAtMost(this.coordinator.platform.clock, SOCKET_CLOSE_MS_MAX, this.#released);
   }
 
   protected stop(): void {
@@ -100,13 +100,13 @@ export abstract class MemberFeeds<Feed extends NodeFeed> {
     this.#incompleteChecks = checks;
     const isDue = checks > 0 && (checks < MEMBER_POLL_CHECKS || checks % MEMBER_POLL_CHECKS === 0);
     // The event that announces a change can be lost, or come before the answering node knows of it.
-    const isOutdated = this.context.nodes.connections.membersIndex > this.#membersIndex;
+    const isOutdated = this.coordinator.nodes.connections.membersIndex > this.#membersIndex;
     if (this.#mustFetch || isOutdated || isDue || this.#unreachableChecks > 0) this.#refresh();
   }
 
   /** The client ports can be reachable while the events ports are not, as through a forwarded port. */
   #checkReachable(feeds: readonly Feed[]): void {
-    const { nodes, settings } = this.context;
+    const { nodes, settings } = this.coordinator;
     const isDeaf = feeds.length > 0 && !feeds.some((it) => it.isConfirmed);
     if (!isDeaf || !nodes.connected().some(isAvailable)) {
       this.#unreachableChecks = 0;
@@ -125,7 +125,7 @@ export abstract class MemberFeeds<Feed extends NodeFeed> {
 
   #refresh(): void {
     this.#mustFetch = true;
-    if (!this.#isFetching) this.#fetchMembers().catch(this.context.platform.onError);
+    if (!this.#isFetching) this.#fetchMembers().catch(this.coordinator.platform.onError);
   }
 
   async #fetchMembers(): Promise<void> {
@@ -134,7 +134,7 @@ export abstract class MemberFeeds<Feed extends NodeFeed> {
       while (this.#mustFetch && this.#stopChecks !== null) {
         this.#mustFetch = false;
         // The request also establishes the cluster ID, against which the nodes are checked.
-        const reply = await this.context.submit('members', {}, { isUpkeep: true });
+        const reply = await this.coordinator.submit('members', {}, { isUpkeep: true });
         if (this.#unreachableChecks === 0) this.#stall.onProgress();
         if (this.#stopChecks !== null) this.#follow(reply as MembersResult);
       }
@@ -148,7 +148,7 @@ export abstract class MemberFeeds<Feed extends NodeFeed> {
   }
 
   #follow({ members, index }: MembersResult): void {
-    const { settings, nodes } = this.context;
+    const { settings, nodes } = this.coordinator;
     const endpoints = settings.eventEndpoints ?? members.map(({ events }) => events);
     this.members = members;
     this.#membersIndex = index;

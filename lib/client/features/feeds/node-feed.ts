@@ -2,8 +2,8 @@ import { PULSE_INTERVAL_MS, PULSE_TOPIC } from '../../../protocol/channels.ts';
 import { type DecodedEvent, decodeEvent } from '../../../protocol/events.ts';
 import { RECONNECT_MS_MAX } from '../../../protocol/reconnect.ts';
 import type { Subscription } from '../../platform/platform.ts';
+import type { Coordinator } from '../../requests/coordinator.ts';
 import { TRANSFER_MS_MAX } from '../../time/clock.ts';
-import type { FeedContext } from './context.ts';
 import { SideFeed } from './side-feed.ts';
 
 const MEMBERS_TOPIC = 'raft.members';
@@ -34,7 +34,7 @@ export abstract class NodeFeed {
   /** Returns whether the feed may use the node that has answered. Otherwise its owner closes it. */
   claimNode = (_id: number | null): boolean => true;
   onMembersChanged = (): void => {};
-  protected readonly context: FeedContext;
+  protected readonly coordinator: Coordinator;
   protected isUp = false;
   readonly endpoint: string;
   /** The number of users of each topic. */
@@ -52,10 +52,10 @@ export abstract class NodeFeed {
   #explainedMs = 0;
   #side: SideFeed | null = null;
 
-  constructor(context: FeedContext, endpoint: string) {
-    this.context = context;
+  constructor(coordinator: Coordinator, endpoint: string) {
+    this.coordinator = coordinator;
     this.endpoint = endpoint;
-    this.#noncePrefix = Math.floor(context.platform.random() * 2 ** 52).toString(36);
+    this.#noncePrefix = Math.floor(coordinator.platform.random() * 2 ** 52).toString(36);
     this.#source = this.#dial();
   }
 
@@ -84,7 +84,7 @@ export abstract class NodeFeed {
 
   #openSide(): void {
     const main = { endpoint: this.endpoint, source: this.#source, nonce: this.createNonce() };
-    this.#side = new SideFeed(this.context, main, () => {
+    this.#side = new SideFeed(this.coordinator, main, () => {
       this.#explainedMs = this.#silentMs;
     });
   }
@@ -137,9 +137,9 @@ export abstract class NodeFeed {
   }
 
   #dial(): Subscription {
-    return this.context.platform.subscribe({
+    return this.coordinator.platform.subscribe({
       endpoint: this.endpoint,
-      auth: this.context.auth,
+      auth: this.coordinator.auth,
       topics: [...this.#topics.keys()],
       reconnectMsMax: RECONNECT_MS_MAX,
       onMessage: ([topic, body]) => topic && body && this.#onMessage(topic.toString(), body),
@@ -171,7 +171,7 @@ export abstract class NodeFeed {
     // A pulse does not show that the node receives subscriptions.
     if (!this.isWaiting) this.confirm();
     this.onPulse?.(decoded.event);
-    this.context.onPulse(decoded.event);
+    this.coordinator.monitor.schedule.onPulse(decoded.event);
   }
 
   #onMessage(topic: string, body: Buffer): void {

@@ -1,6 +1,6 @@
 import { SYNC_TOPIC_PREFIX, syncTopic } from '../../../protocol/channels.ts';
 import type { Subscription } from '../../platform/platform.ts';
-import type { FeedContext } from './context.ts';
+import type { Coordinator } from '../../requests/coordinator.ts';
 
 /**
  * Tests a silent connection to an events port, which may be busy with one large event. It makes sync
@@ -14,7 +14,7 @@ export class SideFeed {
   #requestCount = 0;
 
   constructor(
-    { platform, auth }: FeedContext,
+    { platform, auth }: Coordinator,
     main: { readonly endpoint: string; readonly source: Subscription; readonly nonce: string },
     onAnswer: () => void,
   ) {

@@ -21,24 +21,17 @@ export class UpkeepClient implements RecipeRequests {
   readonly #coordinator: Coordinator;
   readonly #watches: WatchManager;
   readonly #queueTxns: QueueTxns;
-  readonly #hasSession: boolean;
   #firstStatus: Promise<unknown> | null = null;
 
-  constructor(
-    coordinator: Coordinator,
-    watches: WatchManager,
-    queueTxns: QueueTxns,
-    hasSession: boolean,
-  ) {
+  constructor(coordinator: Coordinator, watches: WatchManager, queueTxns: QueueTxns) {
     this.renewals = new RenewalSchedule(coordinator.clock);
-    this.#hasSession = hasSession;
     this.#queueTxns = queueTxns;
     this.#coordinator = coordinator;
     this.#watches = watches;
   }
 
   get clusterVersion(): number {
-    return this.#coordinator.clusterVersion;
+    return this.#coordinator.nodes.clusterVersion;
   }
 
   request(op: string, args: Arguments, options: UpkeepOptions = {}): Promise<Result> {
@@ -58,14 +51,14 @@ export class UpkeepClient implements RecipeRequests {
     });
     if (op === 'lease.revoke') {
       const resend = (timeoutMs: number): Promise<Result> => this.request(op, args, { timeoutMs });
-      this.#coordinator.closure?.revocations?.track(args['lease'], request, resend);
+      this.#coordinator.closure.revocations?.track(args['lease'], request, resend);
     }
     return op === 'txn' ? this.#queueTxns.track(args, request) : request;
   }
 
   async canJoinAtOnce(ttlMs: number): Promise<boolean> {
     // Only a session can repeat a lost reply, without which the key blocks the lock until it expires.
-    if (!this.#hasSession || ttlMs > SESSION_TTL_MS) return false;
+    if (!this.#coordinator.settings.session || ttlMs > SESSION_TTL_MS) return false;
     if (this.clusterVersion === 0) {
       this.#firstStatus ??= this.request('status', {}).finally(() => {
         this.#firstStatus = null;
@@ -85,7 +78,10 @@ export class UpkeepClient implements RecipeRequests {
   }
 
   async renewLease(lease: number, options?: RequestOptions): Promise<LeaseResult> {
-    this.#coordinator.beforeRenewal();
+    const { nodes, monitor } = this.#coordinator;
+    const node = nodes.choose();
+    // Poll the serving node if the renewal may have to wait behind other requests, to notice that early.
+    if (node !== null && node.inflightPlaces > 0) monitor.poller.requestStatus(node);
     const result = (await this.request('lease.keep', { lease }, options)) as LeaseResult;
     this.#coordinator.onLeaseRenewed(result.ttl);
     return result;
@@ -96,7 +92,7 @@ export class UpkeepClient implements RecipeRequests {
   }
 
   flushNow(): void {
-    this.#coordinator.flushNow();
+    this.#coordinator.dispatcher.queue.flushNow();
   }
 
   watch(options: WatchOptions): Watch<Change> {

@@ -2,7 +2,7 @@ import { decodeEvent, progressTopic } from '../../../protocol/events.ts';
 import { describeClosed } from '../../common/closure.ts';
 import type { EventsOptions } from '../../common/options.ts';
 import { clientError } from '../../common/request.ts';
-import type { FeedContext } from '../feeds/context.ts';
+import type { Coordinator } from '../../requests/coordinator.ts';
 import { MemberFeeds } from '../feeds/member-feeds.ts';
 import { NodeFeed } from '../feeds/node-feed.ts';
 import { ActiveEventStream, type EventStream } from './events.ts';
@@ -19,13 +19,13 @@ export class EventFeeds extends MemberFeeds<EventFeed> {
   readonly #unready = new Map<ActiveEventStream, number>();
   #isClosed = false;
 
-  constructor(context: FeedContext) {
-    super(context, 'events', 'a stream of events');
+  constructor(coordinator: Coordinator) {
+    super(coordinator, 'events', 'a stream of events');
   }
 
   /** @throws {ConfigError} If a topic or an option is invalid. */
   open(topics: string | readonly string[], options: EventsOptions): EventStream {
-    const { settings, closure } = this.context;
+    const { settings, closure } = this.coordinator;
     const stream = new ActiveEventStream(topics, options, settings.rawValues);
     if (this.#isClosed) stream.fail(clientError('events', 'CLOSED', describeClosed(closure)));
     if (!stream.hasEnded) this.#add(stream);
@@ -69,7 +69,7 @@ export class EventFeeds extends MemberFeeds<EventFeed> {
   }
 
   protected createFeed(endpoint: string): EventFeed {
-    const feed = new EventFeed(this.context, endpoint, this);
+    const feed = new EventFeed(this.coordinator, endpoint, this);
     for (const { topics } of this.#streams) feed.subscribe(topics);
     return feed;
   }
@@ -97,8 +97,8 @@ class EventFeed extends NodeFeed {
   /** The events that wait for the node's cluster ID, or null if they need not wait. */
   #held: [topic: string, body: Buffer][] | null = [];
 
-  constructor(context: FeedContext, endpoint: string, owner: EventFeeds) {
-    super(context, endpoint);
+  constructor(coordinator: Coordinator, endpoint: string, owner: EventFeeds) {
+    super(coordinator, endpoint);
     this.#owner = owner;
   }
 
@@ -144,7 +144,7 @@ class EventFeed extends NodeFeed {
     const decoded = decodeEvent(Buffer.from(topic), body);
     if (typeof decoded === 'string') return;
     const { history, node } = decoded.event;
-    const { clusterId } = this.context.nodes.cluster;
+    const { clusterId } = this.coordinator.nodes.cluster;
     // A node that has not reached a leader since it started may not know the cluster ID.
     this.#isUnproven = clusterId !== null && history === undefined;
     if (clusterId !== null && !this.#isUnproven && history !== clusterId) return this.lose();

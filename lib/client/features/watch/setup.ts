@@ -1,20 +1,19 @@
 import type { SubmitOptions } from '../../common/request.ts';
-import type { NodeMonitor } from '../../requests/monitor/node-monitor.ts';
-import type { FeedContext } from '../feeds/context.ts';
+import type { Coordinator } from '../../requests/coordinator.ts';
 import { WatchManager } from './watches.ts';
 
 const WATCH_QUERY: SubmitOptions = { isUpkeep: true, isPatient: true };
 
 /** Creates the manager of a client's watches, and lets it share what it learns with the monitor. */
-export function createWatchManager(context: FeedContext, monitor: NodeMonitor): WatchManager {
-  const { platform, settings, auth, closure, stalls, nodes, submit } = context;
+export function createWatchManager(coordinator: Coordinator): WatchManager {
+  const { platform, settings, auth, closure, stalls, nodes, monitor } = coordinator;
   const watches = new WatchManager(
     {
       platform,
       auth,
       closure,
       stalls,
-      submit: (op, args) => submit(op, args, WATCH_QUERY),
+      submit: (op, args) => coordinator.submit(op, args, WATCH_QUERY),
       clusterId: () => nodes.cluster.clusterId,
       clusterVersion: () => nodes.clusterVersion,
       distances: {

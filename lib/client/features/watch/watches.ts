@@ -54,13 +54,11 @@ const TICK_MS = 100;
  * connections.
  */
 export class WatchManager {
+  readonly #context: WatchContext;
   readonly #clock: ClientClock;
   readonly #stall: Stall;
-  readonly #submit: SubmitRequest;
-  readonly #closure: Closure | undefined;
   readonly #eventEndpoints: readonly string[] | null;
   readonly #subscriber: EventSubscriber;
-  readonly #clusterVersion: () => number;
   readonly #bundleContext: BundleContext;
   #groups: PrefixGroups;
   /** Whether the subscriptions use single keys and bundles. Otherwise they use only prefixes. */
@@ -79,13 +77,11 @@ export class WatchManager {
     context: WatchContext,
     settings: Partial<Pick<ClientSettings, 'rawValues' | 'eventEndpoints'>> = {},
   ) {
-    const { platform, auth, stalls, submit, clusterId, closure, locateEvents, onStatus } = context;
+    const { platform, auth, stalls, clusterId, locateEvents, onStatus } = context;
+    this.#context = context;
     this.#clock = platform.clock;
     this.#stall = stalls.track('watch', 'a watch');
-    this.#submit = submit;
-    this.#closure = closure;
     this.#eventEndpoints = settings.eventEndpoints ?? null;
-    this.#clusterVersion = context.clusterVersion;
     const filters = new ChangeFilters(context.clusterVersion, (op, args) =>
       this.#request(op, args),
     );
@@ -135,7 +131,7 @@ export class WatchManager {
 
   /** Subscribes again if the cluster version has changed the topics that its nodes have. */
   #followClusterVersion(): void {
-    if (this.#usesSelectors === supportsWatchSelectors(this.#clusterVersion())) return;
+    if (this.#usesSelectors === supportsWatchSelectors(this.#context.clusterVersion())) return;
     for (const watch of this.#watches) this.#unsubscribe(watch);
     this.#usesSelectors = !this.#usesSelectors;
     this.#groups = this.#createGroups();
@@ -148,7 +144,8 @@ export class WatchManager {
     const { signal } = settings;
     const watch: ActiveWatch = new ActiveWatch(settings, () => this.#sendNextQuery(watch));
     const close = (): void => watch.close();
-    if (this.#isClosed) watch.fail(clientError('watch', 'CLOSED', describeClosed(this.#closure)));
+    if (this.#isClosed)
+      watch.fail(clientError('watch', 'CLOSED', describeClosed(this.#context.closure)));
     else if (signal?.aborted) close();
     else {
       const stopListening = signal && onAbort(signal, close);
@@ -180,7 +177,7 @@ export class WatchManager {
     locate = ({ events }: Member): string => events,
   ): Promise<readonly PublisherAddress[]> {
     // The request also establishes the cluster ID, against which events are checked.
-    const { members } = (await this.#submit('members', {})) as MembersResult;
+    const { members } = (await this.#context.submit('members', {})) as MembersResult;
     this.#followClusterVersion();
     return (
       this.#eventEndpoints?.map((events, id) => ({ id, events })) ??
@@ -280,7 +277,7 @@ export class WatchManager {
   /** Resolves with the result or the error reply. */
   async #request(op: string, args: Arguments): Promise<object> {
     try {
-      const result = await this.#submit(op, args);
+      const result = await this.#context.submit(op, args);
       this.#stall.onProgress();
       return result;
     } catch (reason) {

@@ -12,7 +12,6 @@ import { Redialer } from '../../connections/redialer.ts';
 import { StateTracker } from '../../connections/state.ts';
 import type { Platform } from '../../platform/platform.ts';
 import type { Dispatcher } from '../dispatcher.ts';
-
 import type { MonitorContext } from './context.ts';
 import { OutageCheck } from './outage-check.ts';
 import { PollSchedule } from './poll-schedule.ts';

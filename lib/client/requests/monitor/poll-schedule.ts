@@ -1,11 +1,6 @@
 import { PULSE_INTERVAL_MS } from '../../../protocol/channels.ts';
 import { WATCH_STATUS_INTERVAL_MS } from '../../../protocol/events.ts';
-import type { ClientSettings } from '../../common/options.ts';
 import type { Connection } from '../../connections/connection.ts';
-import type { NodePool } from '../../connections/nodes.ts';
-import type { Platform } from '../../platform/platform.ts';
-import type { Dispatcher } from '../dispatcher.ts';
-
 import type { MonitorContext } from './context.ts';
 import type { StatusPoller } from './status-poller.ts';
 
@@ -27,10 +22,7 @@ type StatusEvent = Readonly<Record<string, unknown>>;
 export class PollSchedule {
   /** Returns whether a watch is open. Watches need recent statuses, even without any request. */
   isWatching = (): boolean => false;
-  readonly #platform: Platform;
-  readonly #settings: ClientSettings;
-  readonly #nodes: NodePool;
-  readonly #dispatcher: Dispatcher;
+  readonly #context: MonitorContext;
   readonly #poller: StatusPoller;
   #isClosed = false;
   #cancelPoll: (() => void) | null = null;
@@ -38,13 +30,10 @@ export class PollSchedule {
   #isIdle = true;
   #polledAtMs = Number.NEGATIVE_INFINITY;
 
-  constructor({ platform, settings, nodes, dispatcher }: MonitorContext, poller: StatusPoller) {
-    this.#platform = platform;
-    this.#settings = settings;
-    this.#nodes = nodes;
-    this.#dispatcher = dispatcher;
+  constructor(context: MonitorContext, poller: StatusPoller) {
+    this.#context = context;
     this.#poller = poller;
-    this.#schedulePoll(settings.silenceMs);
+    this.#schedulePoll(context.settings.silenceMs);
   }
 
   close(): void {
@@ -58,7 +47,7 @@ export class PollSchedule {
 
   onPulse(pulse: StatusEvent): void {
     // A new request ends the delay only for an idle client.
-    if (this.#isIdle && this.#nodes.isConfirmedBy(pulse))
+    if (this.#isIdle && this.#context.nodes.isConfirmedBy(pulse))
       this.#onStatusEvent(pulse, PULSE_OVERDUE_MS);
   }
 
@@ -67,48 +56,49 @@ export class PollSchedule {
     this.#hasNewRequests = true;
     if (!this.#isIdle || this.#isClosed) return;
     this.#isIdle = false;
-    const elapsedMs = this.#platform.clock.now() - this.#polledAtMs;
-    if (elapsedMs >= this.#settings.silenceMs) this.#poll();
-    else this.#schedulePoll(this.#settings.silenceMs - elapsedMs);
+    const { platform, settings } = this.#context;
+    const elapsedMs = platform.clock.now() - this.#polledAtMs;
+    if (elapsedMs >= settings.silenceMs) this.#poll();
+    else this.#schedulePoll(settings.silenceMs - elapsedMs);
   }
 
   #schedulePoll(ms: number): void {
     this.#cancelPoll?.();
     // This timer keeps the process alive until the client is closed.
     if (!this.#isClosed)
-      this.#cancelPoll = this.#platform.clock.after(ms, () => this.#poll(), true);
+      this.#cancelPoll = this.#context.platform.clock.after(ms, () => this.#poll(), true);
   }
 
   /** Postpones the next poll if a status event makes it unnecessary, and otherwise ends the delay. */
   #onStatusEvent(status: StatusEvent, overdueMs: number): void {
-    const elapsedMs = this.#platform.clock.now() - this.#polledAtMs;
-    const isBusy = this.#hasNewRequests || this.#dispatcher.isBusy;
-    const canWait =
-      !isBusy && elapsedMs < POLL_POSTPONED_MS_MAX && this.#nodes.isConfirmedBy(status);
-    const dueMs = this.#settings.silenceMs - elapsedMs;
+    const { platform, settings, nodes, dispatcher } = this.#context;
+    const elapsedMs = platform.clock.now() - this.#polledAtMs;
+    const isBusy = this.#hasNewRequests || dispatcher.isBusy;
+    const canWait = !isBusy && elapsedMs < POLL_POSTPONED_MS_MAX && nodes.isConfirmedBy(status);
+    const dueMs = settings.silenceMs - elapsedMs;
     this.#schedulePoll(Math.max(dueMs, canWait ? overdueMs : 0));
   }
 
   #poll(): void {
-    const { silenceMs } = this.#settings;
-    const isBusy = this.#hasNewRequests || this.#dispatcher.isBusy || this.isWatching();
-    this.#polledAtMs = this.#platform.clock.now();
+    const { platform, nodes, dispatcher } = this.#context;
+    const { silenceMs } = this.#context.settings;
+    const isBusy = this.#hasNewRequests || dispatcher.isBusy || this.isWatching();
+    this.#polledAtMs = platform.clock.now();
     this.#hasNewRequests = false;
     this.#isIdle = !isBusy;
     // Jitter keeps clients that started together from polling in lockstep.
-    const idleMs = Math.max(silenceMs, IDLE_POLL_MS * (0.75 + this.#platform.random() / 2));
+    const idleMs = Math.max(silenceMs, IDLE_POLL_MS * (0.75 + platform.random() / 2));
     this.#schedulePoll(isBusy ? silenceMs : idleMs);
-    this.#nodes.connections.checkAddresses();
-    const isServed = this.#nodes.choose()?.isReady === true;
-    const pollsAll = !isServed || (isBusy && this.#nodes.leaderId === null);
-    this.#poller.requestStatuses(pollsAll ? this.#nodes.connected() : this.#nodesToPoll());
+    nodes.connections.checkAddresses();
+    const isServed = nodes.choose()?.isReady === true;
+    const pollsAll = !isServed || (isBusy && nodes.leaderId === null);
+    this.#poller.requestStatuses(pollsAll ? nodes.connected() : this.#nodesToPoll());
   }
 
   /** Returns the preferred node, the nodes with requests in flight, and the unverified nodes. */
   #nodesToPoll(): Iterable<Connection> {
-    const preferred = this.#nodes.choose() ?? [];
-    return new Set(
-      [preferred, this.#dispatcher.connectionsInUse(), this.#nodes.unverified()].flat(),
-    );
+    const { nodes, dispatcher } = this.#context;
+    const preferred = nodes.choose() ?? [];
+    return new Set([preferred, dispatcher.connectionsInUse(), nodes.unverified()].flat());
   }
 }

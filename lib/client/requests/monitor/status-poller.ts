@@ -1,13 +1,8 @@
 import { RaftmqError } from '../../common/error.ts';
 import type { MembersResult, Status } from '../../common/operations.ts';
-import type { ClientSettings } from '../../common/options.ts';
 import type { SubmitOptions } from '../../common/request.ts';
 import type { Connection } from '../../connections/connection.ts';
-import type { NodePool } from '../../connections/nodes.ts';
-import type { Platform } from '../../platform/platform.ts';
 import { backoffMs } from '../../time/retry.ts';
-import type { Dispatcher } from '../dispatcher.ts';
-
 import type { MonitorContext } from './context.ts';
 
 /** The minimum interval between two refreshes of all nodes' statuses. */
@@ -21,19 +16,13 @@ type OnStatus = (connection: Connection, status: Status, askedAtMs: number) => v
 
 /** Asks nodes for their status and their members. A `FailureDetector` judges a node that does not reply. */
 export class StatusPoller {
-  readonly #platform: Platform;
-  readonly #settings: ClientSettings;
-  readonly #nodes: NodePool;
-  readonly #dispatcher: Dispatcher;
+  readonly #context: MonitorContext;
   readonly #onStatus: OnStatus;
   #refreshedAtMs = Number.NEGATIVE_INFINITY;
   #isClosed = false;
 
-  constructor({ platform, settings, nodes, dispatcher }: MonitorContext, onStatus: OnStatus) {
-    this.#platform = platform;
-    this.#settings = settings;
-    this.#nodes = nodes;
-    this.#dispatcher = dispatcher;
+  constructor(context: MonitorContext, onStatus: OnStatus) {
+    this.#context = context;
     this.#onStatus = onStatus;
   }
 
@@ -42,6 +31,7 @@ export class StatusPoller {
   }
 
   requestStatus(connection: Connection): void {
+    const { platform, settings, dispatcher } = this.#context;
     const { epoch } = connection;
     if (this.#isClosed || !connection.up || connection.polledInEpoch === epoch) return;
     connection.polledInEpoch = epoch;
@@ -50,11 +40,11 @@ export class StatusPoller {
     const allowNextPoll = (): void => {
       if (connection.polledInEpoch === epoch) connection.polledInEpoch = null;
     };
-    const cancelTimer = this.#platform.clock.after(this.#settings.silenceMs, allowNextPoll);
-    const { queue, session } = this.#dispatcher;
+    const cancelTimer = platform.clock.after(settings.silenceMs, allowNextPoll);
+    const { queue, session } = dispatcher;
     const withOffer = (queue.firstContact.isPending && session.wantsOffer) || undefined;
     const args = connection.rejectsPollArguments ? {} : { mark: poll.mark, withOffer };
-    this.#dispatcher
+    dispatcher
       .submit('status', args, this.#pollOptions, connection)
       .finally(() => {
         cancelTimer();
@@ -78,7 +68,7 @@ export class StatusPoller {
           else this.retryStatus(connection);
         },
       )
-      .catch(this.#platform.onError);
+      .catch(platform.onError);
   }
 
   requestStatuses(connections: Iterable<Connection>): void {
@@ -87,10 +77,10 @@ export class StatusPoller {
 
   /** Polls all nodes after an event that suggests a leader change. */
   refreshLeader(): void {
-    const now = this.#platform.clock.now();
+    const now = this.#context.platform.clock.now();
     if (now - this.#refreshedAtMs < REFRESH_COOLDOWN_MS) return;
     this.#refreshedAtMs = now;
-    this.requestStatuses(this.#nodes.connected());
+    this.requestStatuses(this.#context.nodes.connected());
   }
 
   /**
@@ -101,27 +91,28 @@ export class StatusPoller {
     const retries = connection.statusRetries;
     // Beyond this, regular polling is enough.
     if (retries > STATUS_RETRIES_MAX) return;
-    const delayMs = backoffMs(retries, this.#platform.random());
-    this.#platform.clock.after(delayMs, () => this.requestStatus(connection));
+    const delayMs = backoffMs(retries, this.#context.platform.random());
+    this.#context.platform.clock.after(delayMs, () => this.requestStatus(connection));
   }
 
   requestMembers(connection: Connection): void {
-    this.#dispatcher
+    const { platform, nodes, dispatcher } = this.#context;
+    dispatcher
       .submit('members', {}, this.#pollOptions, connection)
       .then((reply) => {
         const { members, index, committed } = reply as MembersResult;
         if (committed === false) return; // An uncommitted change may be rolled back.
-        this.#nodes.connections.updateMembers(members, index);
-        this.#dispatcher.queue.scheduleFlush();
+        nodes.connections.updateMembers(members, index);
+        dispatcher.queue.scheduleFlush();
       })
       .catch((reason: unknown) => {
         // The next status reply triggers another attempt.
-        if (!(reason instanceof RaftmqError)) this.#platform.onError(reason);
+        if (!(reason instanceof RaftmqError)) platform.onError(reason);
       });
   }
 
   /** The long timeout accepts a late reply, whether the node, the link or this process was slow. */
   get #pollOptions(): SubmitOptions {
-    return { timeoutMs: this.#settings.silenceMs + STATUS_GRACE_MS };
+    return { timeoutMs: this.#context.settings.silenceMs + STATUS_GRACE_MS };
   }
 }

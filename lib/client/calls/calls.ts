@@ -14,7 +14,6 @@ import {
 import { isUnsetFlag } from '../compat/requests.ts';
 import { isEnabled, type VersionContext } from '../compat/versions.ts';
 import type { Coordinator } from '../requests/coordinator.ts';
-import { checkRawArguments } from './arguments.ts';
 import { type CasRequests, casByValue, expectsContainer } from './cas-by-value.ts';
 import { TtlWriter } from './compat/ttl-writer.ts';
 import { Deadline } from './deadline.ts';
@@ -28,6 +27,7 @@ import {
   checkArgument,
   checkCall,
   checkOptions,
+  checkRawArguments,
   listOptions,
   REQUEST_OPTIONS,
 } from './validate.ts';

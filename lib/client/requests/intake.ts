@@ -1,11 +1,17 @@
-import { NO_ROUTING, type RequestRouting } from '../../protocol/client/request.ts';
+import { FastRequestEncoder } from '../../protocol/client/fast-request.ts';
+import {
+  encodeRequest,
+  NO_ROUTING,
+  type RequestRouting,
+  TIMEOUT_MS_DEFAULT,
+} from '../../protocol/client/request.ts';
+import { RaftmqError } from '../common/error.ts';
 import type { ClientSettings } from '../common/options.ts';
-import type { Arguments } from '../common/request.ts';
+import { type Arguments, clientError, describeEncodingError } from '../common/request.ts';
 import { supportsChains, supportsJobWrites } from '../compat/versions.ts';
 import type { NodePool } from '../connections/nodes.ts';
 import { BlockedTime, CallClock } from '../time/blocked-time.ts';
 import type { ClientClock } from '../time/clock.ts';
-import { RequestEncoder } from './encoder.ts';
 import { JobContext } from './job-context.ts';
 import type { RequestLifecycle } from './lifecycle.ts';
 import { PendingLimits } from './pending-limits.ts';
@@ -20,7 +26,8 @@ export class Intake {
   readonly #blockedTime: BlockedTime;
   readonly #nodes: NodePool;
   readonly #lifecycle: RequestLifecycle;
-  readonly #encoder: RequestEncoder;
+  readonly #fastPath = new FastRequestEncoder();
+  readonly #bytesMax: number;
   readonly #limits: PendingLimits;
   /** The number of pending requests, without the internal and parked ones. */
   #pendingCount = 0;
@@ -35,7 +42,7 @@ export class Intake {
     this.#blockedTime = BlockedTime.of(clock);
     this.#nodes = nodes;
     this.#lifecycle = lifecycle;
-    this.#encoder = new RequestEncoder(settings.requestBytesMax);
+    this.#bytesMax = settings.requestBytesMax;
     this.#limits = new PendingLimits(settings);
   }
 
@@ -59,8 +66,8 @@ export class Intake {
     let frame: Uint8Array;
     try {
       frame = usesSession
-        ? this.#encoder.encode(id, spec, this.#flagJobWrite(args), sessionFields ?? NO_ROUTING)
-        : this.#encoder.encode(id, spec, args, this.#clusterIdFields(spec, args));
+        ? this.#encode(id, spec, this.#flagJobWrite(args), sessionFields ?? NO_ROUTING)
+        : this.#encode(id, spec, args, this.#clusterIdFields(spec, args));
       if (isLimited(spec)) this.#limits.check(op, frame.length);
     } catch (reason) {
       if (sessionFields) session.settle(sessionFields, false);
@@ -80,6 +87,36 @@ export class Intake {
 
   onSettled(pending: ClientRequest): void {
     this.#count(pending, -1);
+  }
+
+  /**
+   * Encodes a request when it is submitted, because the caller may change its arguments afterwards.
+   * @throws {RaftmqError} With code `BAD_REQUEST` or `TOO_LARGE`.
+   */
+  #encode(id: number, spec: RequestSpec, args: Arguments, routing: RequestRouting): Uint8Array {
+    const frame = this.#pack(id, spec, args, routing);
+    if (frame.length <= this.#bytesMax || spec.origin === 'internal') return frame;
+    const message = `the request is ${frame.length} bytes, which exceeds requestBytesMax (${this.#bytesMax})`;
+    throw clientError(spec.op, 'TOO_LARGE', message);
+  }
+
+  #pack(
+    id: number,
+    { op, timeoutMs, options }: RequestSpec,
+    args: Arguments,
+    routing: RequestRouting,
+  ): Uint8Array {
+    try {
+      if (options.encode) return options.encode(id, routing.history ?? null);
+      if (timeoutMs !== TIMEOUT_MS_DEFAULT) return encodeRequest(id, op, args, timeoutMs, routing);
+      return (
+        this.#fastPath.encode(id, op, args, routing) ??
+        encodeRequest(id, op, args, undefined, routing)
+      );
+    } catch (reason) {
+      if (reason instanceof RaftmqError) throw reason;
+      throw clientError(op, 'BAD_REQUEST', describeEncodingError(reason));
+    }
   }
 
   /** Returns the session fields of a write that can be queued at once, which saves encoding it again. */

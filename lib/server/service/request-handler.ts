@@ -29,8 +29,7 @@ import {
 } from '../requests/forward.ts';
 import { type PendingRequest, PendingTable } from '../requests/pending.ts';
 import { ReplyBuffer } from '../requests/reply-buffer.ts';
-import { RequestExceptions } from '../requests/request-exceptions.ts';
-import { type RequestContext, Responder } from '../requests/responder.ts';
+import { type RequestContext, RequestExceptions, Responder } from '../requests/responder.ts';
 import { SnapshotRequests } from '../requests/snapshot-requests.ts';
 import {
   assignLogIndexes,

@@ -4,7 +4,7 @@ import type { RaftStatus } from '../../../lib/raft/state/status.ts';
 import type { Clock } from '../../../lib/server/common/clock.ts';
 import { SpaceGauges } from '../../../lib/server/disk/gauges.ts';
 import { HealthMonitor } from '../../../lib/server/health/monitor.ts';
-import { NodeHealth } from '../../../lib/server/http/readiness.ts';
+import { NodeHealth } from '../../../lib/server/http/admin-server.ts';
 import { PeerStatus } from '../../../lib/server/observability/peer-status.ts';
 import { SnapshotTransfers } from '../../../lib/server/observability/snapshot-transfers.ts';
 import { idleOutput } from '../../support/idle-output.ts';

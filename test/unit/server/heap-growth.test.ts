@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import test from 'ava';
-import { adaptHeapGrowth, HeapGrowth } from '../../../lib/server/startup/heap-growth.ts';
+import { adaptHeapGrowth, HeapGrowth } from '../../../lib/server/startup/tune-process.ts';
 
 /** Returns the growth after collections with these intervals. */
 function growthAfter(...intervals: readonly number[]): number {

@@ -2,15 +2,18 @@ import type { BundledMessages } from '../../../protocol/bundles.ts';
 import type { ChannelEvent, NumberedValues } from '../../../protocol/channels.ts';
 import { presenceTopic } from '../../../protocol/presence.ts';
 import { RaftmqError } from '../../common/error.ts';
+import type { Member } from '../../common/operations.ts';
+import { clientError } from '../../common/request.ts';
+import { supportsChannels } from '../../compat/versions.ts';
 import type { Coordinator } from '../../requests/coordinator.ts';
-import { MemberFeeds } from '../feeds/member-feeds.ts';
+import type { Stall } from '../../time/stalls.ts';
+import { EVENTS_PORT_REMEDY, MemberFeeds } from '../feeds/member-feeds.ts';
 import { CHECK_MS } from '../feeds/node-feed.ts';
 import { ChannelFeed, type FeedListener } from './channel-feed.ts';
 import { Inbox } from './inbox.ts';
 import type { ConnectionPresence } from './presence.ts';
 import type { ActiveSubscription } from './subscription.ts';
-import { DISCOVERY_MS, UNSUPPORTED } from './support.ts';
-import { isHeard, UnheardNodes } from './unheard-nodes.ts';
+import { canPublish, DISCOVERY_MS, UNSUPPORTED } from './support.ts';
 
 type OnReceived = (channel: string, node: number | null, values: NumberedValues) => void;
 
@@ -164,4 +167,42 @@ export class ChannelSubscriber
     inbox.checkReady(this.feeds.values());
     if (inbox.isReady) this.#unready.delete(inbox);
   }
+}
+
+/**
+ * Finds the members that are up, but whose events do not reach this client, as behind a firewall. A
+ * member that is down publishes nothing, so it must not cause gaps for as long as it stays down.
+ */
+class UnheardNodes {
+  readonly #nodes: Coordinator['nodes'];
+  readonly #stall: Stall;
+  #previous: readonly Member[] = [];
+
+  constructor({ nodes, stalls }: Coordinator) {
+    this.#nodes = nodes;
+    this.#stall = stalls.track('channel port', 'a subscription to a channel');
+  }
+
+  /** Returns whether a member was unheard at this check and the previous one, and warns if that lasts. */
+  check(members: readonly Member[], feeds: readonly ChannelFeed[]): boolean {
+    const serving = this.#nodes.connected().filter(canPublish);
+    const isUp = (member: Member): boolean =>
+      serving.some((node) => node.id === member.id) ||
+      (supportsChannels(member) && feeds.some(({ peers }) => peers.includes(member.id)));
+    const unheard = members.filter((member) => !isHeard(member, feeds) && isUp(member));
+    const lasting = unheard.filter(({ id }) => this.#previous.some((it) => it.id === id));
+    this.#previous = unheard;
+    if (lasting.length === 0) {
+      this.#stall.onProgress();
+      return false;
+    }
+    const ports = lasting.map(({ id, events }) => `node ${id} (${events})`).join(', ');
+    const message = `the messages that are sent through ${ports} do not arrive; ${EVENTS_PORT_REMEDY}`;
+    this.#stall.onFailure(clientError('subscribe', 'UNREACHABLE', message));
+    return true;
+  }
+}
+
+export function isHeard({ id }: Member, feeds: readonly ChannelFeed[]): boolean {
+  return feeds.some(({ nodeId }) => nodeId === id);
 }

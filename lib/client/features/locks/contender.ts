@@ -1,15 +1,19 @@
 import { Deadline } from '../../calls/deadline.ts';
 import { abortable, onAbort } from '../../common/abort.ts';
-import type { RaftmqError } from '../../common/error.ts';
+import { RaftmqError } from '../../common/error.ts';
 import { hasCode, isTransient } from '../../common/error-policy.ts';
-import { clientError, type RequestOptions } from '../../common/request.ts';
+import { type Arguments, clientError, type RequestOptions } from '../../common/request.ts';
+import { supportsLockWait } from '../../compat/versions.ts';
 import { RELEASE_WAIT_MS_MAX, sleep, waitAtMost } from '../../time/clock.ts';
 import { retry } from '../../time/retry.ts';
 import type { Stall } from '../../time/stalls.ts';
-import type { RecipeEnvironment } from '../leases/environment.ts';
-import { KeepAliveLease, LOST_LEASES_MAX, ttlTooShort } from '../leases/keep-alive-lease.ts';
-import { type JoinSpec, joinAtOnce } from './join.ts';
-import { removeEntry } from './leave.ts';
+import type { JoinResult, RecipeEnvironment } from '../leases/environment.ts';
+import {
+  KeepAliveLease,
+  type LeaseClient,
+  LOST_LEASES_MAX,
+  ttlTooShort,
+} from '../leases/keep-alive-lease.ts';
 import { Lock, type LockState } from './lock.ts';
 import { LockEntry, type Position } from './lock-entry.ts';
 
@@ -289,5 +293,83 @@ export class Contender {
       this.#removals.delete(removal),
     );
     this.#removals.add(removal);
+  }
+}
+
+type JoinSpec = {
+  readonly prefix: string;
+  readonly value: unknown;
+  readonly ttlMs: number;
+  /** Whether to wait behind an older key. If false, the contender gives up instead. */
+  readonly waits: boolean;
+};
+
+type JoinListener = {
+  /** Called at each timeout of the request, which is resent until its outcome is known. */
+  readonly onOverdue: (error: RaftmqError) => void;
+  /** Called with a lease that has a key, but could not be kept alive. */
+  readonly onUnusable: (lease: number) => void;
+};
+
+const TAKEN = new Error('the lock is taken');
+
+/**
+ * Gets a lease, a key and the keys ahead of it with one `lock.join`.
+ * @returns Null if the contender does not wait and the lock is taken.
+ */
+async function joinAtOnce(
+  { client, clock }: RecipeEnvironment,
+  { prefix, value, ttlMs, waits }: JoinSpec,
+  { onOverdue, onUnusable }: JoinListener,
+): Promise<{ readonly lease: KeepAliveLease; readonly result: JoinResult } | null> {
+  let result: JoinResult | undefined;
+  const requests: LeaseClient = {
+    renewals: client.renewals,
+    async grantLease(ttl) {
+      const args = { prefix, value, ttl, ifFree: !waits };
+      result = (await client.request('lock.join', args, { onOverdue })) as JoinResult;
+      if (result.lease === undefined) throw TAKEN;
+      return { ...result, lease: result.lease, ttl };
+    },
+    renewLease: (lease, options) => client.renewLease(lease, options),
+    revokeLease: (lease, options) => client.revokeLease(lease, options),
+  };
+  try {
+    const lease = await KeepAliveLease.open(requests, ttlMs, {}, clock);
+    return { lease, result: result as JoinResult };
+  } catch (reason) {
+    if (reason === TAKEN) return null;
+    if (result?.lease !== undefined) onUnusable(result.lease);
+    throw reason;
+  }
+}
+
+/**
+ * Deletes an entry's key and revokes its lease. Both are needed: an overwritten key may have no lease,
+ * and only a revocation stops a `create` that is still in flight. This keeps trying throughout an
+ * outage, because the lease may outlast it, and gives up when the client is closed.
+ */
+async function removeEntry(
+  { client, clock, stalls }: RecipeEnvironment,
+  prefix: string,
+  lease: number,
+): Promise<void> {
+  const key = `${prefix}${lease}`;
+  const stall = stalls.track('release', `the removal of the key ${key}`);
+  const succeeds = async (op: string, args: Arguments): Promise<boolean> => {
+    try {
+      await retry(clock, { stall }, () => client.request(op, args));
+      return true;
+    } catch (reason) {
+      // After a permanent error the lease still expires, because it is no longer renewed.
+      if (reason instanceof RaftmqError) return false;
+      throw reason;
+    }
+  };
+  if (!supportsLockWait(client.clusterVersion)) {
+    await Promise.all([succeeds('delete', { key }), succeeds('lease.revoke', { lease })]);
+  } else if (!(await succeeds('lease.revoke', { lease, deleteKey: key }))) {
+    // The revocation of a lease that has ended has no effect.
+    await succeeds('delete', { key });
   }
 }

@@ -1,12 +1,14 @@
 import { Deadline } from '../../calls/deadline.ts';
+import { readAll } from '../../calls/read-all.ts';
 import { checkOptions, encodeValue, REQUEST_OPTIONS } from '../../calls/validate.ts';
 import { abortable, interruptible } from '../../common/abort.ts';
 import { hasCode } from '../../common/error-policy.ts';
-import { clientError, type RequestOptions } from '../../common/request.ts';
+import type { Change, KeyValue } from '../../common/operations.ts';
+import { type Arguments, clientError, type RequestOptions } from '../../common/request.ts';
 import { retry } from '../../time/retry.ts';
 import { startWait } from '../../time/wait.ts';
+import type { RecipeRequests } from '../leases/environment.ts';
 import type { WaitOptions } from '../leases/wait-options.ts';
-import { type Candidate, CandidateList } from './candidate-list.ts';
 import type { Contender } from './contender.ts';
 import type { Contenders } from './contenders.ts';
 import type { Lock } from './lock.ts';
@@ -182,4 +184,43 @@ export class Election<Value = unknown> {
 
 function toLeader<Value>(candidate: Candidate | null): ElectionLeader<Value> | null {
   return candidate && { value: candidate.value as Value, fence: candidate.created };
+}
+
+type Candidate = Pick<KeyValue, 'value' | 'rev' | 'created'>;
+
+/** The candidates of an election in queue order. Applying a change takes constant time. */
+class CandidateList {
+  /** The revision at which the list was read. */
+  readonly at: number;
+  /** A `Map` keeps insertion order, and a new key is always the youngest. */
+  readonly #byKey: Map<string, Candidate>;
+
+  /** Reads the candidates as of one revision, even if that takes several pages. */
+  static async read(
+    client: RecipeRequests,
+    prefix: string,
+    options: () => RequestOptions,
+  ): Promise<CandidateList> {
+    const request = (op: string, args: Arguments) => client.request(op, args, options());
+    const { entries, at } = await readAll(
+      { request, reportsLeases: async () => false },
+      { prefix },
+    );
+    return new CandidateList(entries, at);
+  }
+
+  private constructor(entries: readonly KeyValue[], at: number) {
+    const oldestFirst = entries.toSorted((a, b) => a.created - b.created);
+    this.#byKey = new Map(oldestFirst.map((entry) => [entry.key, entry]));
+    this.at = at;
+  }
+
+  get leader(): Candidate | null {
+    return this.#byKey.values().next().value ?? null;
+  }
+
+  apply({ key, value, rev, deleted }: Change): void {
+    if (deleted) this.#byKey.delete(key);
+    else this.#byKey.set(key, { value, rev, created: this.#byKey.get(key)?.created ?? rev });
+  }
 }

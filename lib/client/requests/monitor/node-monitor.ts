@@ -1,5 +1,6 @@
 import type { ErrorReply } from '../../../protocol/client/request.ts';
 import type { SessionOffer } from '../../../protocol/client/sessions.ts';
+import type { ClientErrorReply } from '../../common/error.ts';
 import { policyOf } from '../../common/error-policy.ts';
 import type { Status } from '../../common/operations.ts';
 import type { ClientSettings } from '../../common/options.ts';
@@ -8,12 +9,12 @@ import { FailureDetector } from '../../connections/failure-detector.ts';
 import { LeaderSearch, STALL_MS } from '../../connections/leader-search.ts';
 import { canServe } from '../../connections/node-choice.ts';
 import type { NodePool } from '../../connections/nodes.ts';
+import { detectOutage, type QuorumOutage } from '../../connections/outage.ts';
 import { Redialer } from '../../connections/redialer.ts';
 import { StateTracker } from '../../connections/state.ts';
 import type { Platform } from '../../platform/platform.ts';
 import type { Dispatcher } from '../dispatcher.ts';
 import type { MonitorContext } from './context.ts';
-import { OutageCheck } from './outage-check.ts';
 import { PollSchedule } from './poll-schedule.ts';
 import { StatusPoller } from './status-poller.ts';
 
@@ -255,5 +256,49 @@ export class NodeMonitor {
     });
     this.#nodes.followDirectory();
     this.#dispatcher.queue.scheduleFlush(); // Queued requests may have to fail now.
+  }
+}
+
+/** The interval at which the quorum is checked while requests are pending. */
+const OUTAGE_CHECK_MS = 300;
+
+/** Checks for a quorum while requests are pending, and fails them early if an outage is certain. */
+class OutageCheck {
+  readonly #context: MonitorContext;
+  /** The current outage, or null if none has been detected. */
+  #outage: QuorumOutage | null = null;
+  #cancelCheck: (() => void) | null = null;
+  #isClosed = false;
+
+  constructor(context: MonitorContext) {
+    this.#context = context;
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#cancelCheck?.();
+  }
+
+  get errorReply(): ClientErrorReply | null {
+    return this.#outage?.errorReply ?? null;
+  }
+
+  schedule(): void {
+    if (this.#isClosed) return;
+    this.#cancelCheck ??= this.#context.platform.clock.after(OUTAGE_CHECK_MS, () => {
+      this.#check().catch(this.#context.platform.onError);
+    });
+  }
+
+  async #check(): Promise<void> {
+    const { platform, settings, nodes, dispatcher } = this.#context;
+    const previous = this.#outage;
+    const { isBusy } = dispatcher;
+    this.#outage = isBusy ? await detectOutage(platform, nodes, settings.awaitStart) : null;
+    this.#cancelCheck = null;
+    if (dispatcher.isBusy) this.schedule();
+    // Require two consecutive checks, because a restarting node is briefly down.
+    const isCertain = this.#outage?.isCertain && previous?.isCertain;
+    if (this.#outage && isCertain && !this.#isClosed) dispatcher.onOutage(this.#outage.errorReply);
   }
 }

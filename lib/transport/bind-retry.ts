@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { setTimeout } from 'node:timers/promises';
+import { attempt } from '../util/attempt.ts';
 import { isAddress, isLoopback, isWildcard } from '../util/endpoint.ts';
 import { TransportError } from '../util/errors.ts';
 import { lookUpAddresses } from '../util/hosts.ts';
@@ -163,9 +164,5 @@ function readEphemeralRange() {
 }
 
 function readOptionalFile(path: string): string {
-  try {
-    return readFileSync(path, 'utf8').trim();
-  } catch {
-    return '';
-  }
+  return attempt(() => readFileSync(path, 'utf8').trim()) ?? '';
 }

@@ -1,5 +1,6 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
+import { attempt } from '../../util/attempt.ts';
 import { StorageError } from '../../util/errors.ts';
 import { IDENTITY_FILE, type Identity, parseIdentity } from './identity.ts';
 
@@ -49,11 +50,8 @@ function isNodeDirectory(path: string): boolean {
 }
 
 export function listChildren(path: string): readonly string[] {
-  try {
-    return readdirSync(path).map((name) => join(path, name));
-  } catch {
-    return []; // A missing or unreadable directory holds no data of this node.
-  }
+  // A missing or unreadable directory holds no data of this node.
+  return attempt(() => readdirSync(path).map((name) => join(path, name))) ?? [];
 }
 
 /**
@@ -61,10 +59,7 @@ export function listChildren(path: string): readonly string[] {
  * too, because several clusters may keep their data side by side.
  */
 function belongsTo(path: string, { cluster, node }: NodeName): boolean {
-  try {
-    const identity = parseIdentity(readFileSync(join(path, IDENTITY_FILE)), path);
-    return identity.cluster === cluster && identity.node === node;
-  } catch {
-    return false; // The file is invalid, or belongs to another user.
-  }
+  // The file may be invalid, or belong to another user.
+  const identity = attempt(() => parseIdentity(readFileSync(join(path, IDENTITY_FILE)), path));
+  return identity !== null && identity.cluster === cluster && identity.node === node;
 }

@@ -4,6 +4,7 @@
  */
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
+import { attempt } from '../../util/attempt.ts';
 import { validateEndpoint } from '../../util/endpoint.ts';
 import { ENDPOINTS_FILE, IDENTITY_FILE, isNodeId, LOCK_FILE } from './file-names.ts';
 import type { Endpoints, Identity } from './identity.ts';
@@ -113,12 +114,4 @@ export function readObject<T>(path: string): Partial<T> | null {
   // `trim` removes the byte order mark that an editor may have added.
   const value: unknown = attempt(() => JSON.parse(readFileSync(path, 'utf8').trim()));
   return typeof value === 'object' ? value : null;
-}
-
-function attempt<T>(read: () => T): T | null {
-  try {
-    return read();
-  } catch {
-    return null;
-  }
 }

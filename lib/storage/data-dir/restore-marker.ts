@@ -1,5 +1,6 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { attempt } from '../../util/attempt.ts';
 import { StorageError } from '../../util/errors.ts';
 
 /**
@@ -16,12 +17,8 @@ export function hasRestoreMarker(root: string): boolean {
 
 /** Returns the origin that a restore recorded, or null if there is no readable record. */
 export function readRestoreOrigin(root: string): number | null {
-  try {
-    const { origin } = JSON.parse(readFileSync(join(root, RESTORE_RECORD), 'utf8'));
-    return Number.isSafeInteger(origin) ? origin : null;
-  } catch {
-    return null;
-  }
+  const origin = attempt(() => JSON.parse(readFileSync(join(root, RESTORE_RECORD), 'utf8')).origin);
+  return Number.isSafeInteger(origin) ? origin : null;
 }
 
 /** @throws {StorageError} CORRUPT if the directory holds an unfinished restore. */

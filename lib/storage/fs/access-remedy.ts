@@ -1,6 +1,7 @@
 import { type Stats, statSync } from 'node:fs';
 import { userInfo } from 'node:os';
 import { dirname, resolve } from 'node:path';
+import { attempt } from '../../util/attempt.ts';
 import { readMountOptions } from '../../util/mounts.ts';
 
 /**
@@ -49,7 +50,7 @@ export function explainDenied(path: string, directory: string): string {
     return `${facts}. systemd's ProtectHome=yes hides it in that way, so use a directory elsewhere`;
   if (stats.uid === uid) return facts;
   const target = resolve(directory);
-  return target.length > existing.path.length && !isVisible(target)
+  return target.length > existing.path.length && attempt(() => statSync(target)) === null
     ? `${facts}. If ${target} does not exist, create it with: install -d -o ${user} ${quoteIfNeeded(target)}`
     : `${facts}. Run as its owner, or change the owner with chown`;
 }
@@ -57,31 +58,15 @@ export function explainDenied(path: string, directory: string): string {
 /** Returns `path` or its nearest ancestor that this process can see. */
 function findExisting(path: string): { readonly path: string; readonly stats: Stats } | null {
   for (let current = resolve(path); ; current = dirname(current)) {
-    const stats = statIfPossible(current);
+    const stats = attempt(() => statSync(current));
     if (stats !== null) return { path: current, stats };
     if (current === dirname(current)) return null;
   }
 }
 
-function isVisible(path: string): boolean {
-  return statIfPossible(path) !== null;
-}
-
-function statIfPossible(path: string): Stats | null {
-  try {
-    return statSync(path);
-  } catch {
-    return null;
-  }
-}
-
 function readUserName(): string {
-  try {
-    return userInfo().username;
-  } catch {
-    // The user of a container often has no name.
-    return `${process.getuid?.()}`;
-  }
+  // The user of a container often has no name.
+  return attempt(() => userInfo().username) ?? `${process.getuid?.()}`;
 }
 
 /** Both systemd and the shell accept a path in double quotes. */

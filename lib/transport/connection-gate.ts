@@ -1,12 +1,14 @@
+import { randomBytes } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
-import { type Context, Router } from 'zeromq';
-import { encodeZ85 } from '../auth/curve.ts';
+import { type Context, Pair, Router } from 'zeromq';
+import { encodeZ85, generateKeyPair } from '../auth/curve.ts';
+import { attempt } from '../util/attempt.ts';
 import { type Logger, rateLimited } from '../util/logger.ts';
 import type { Authenticator } from './authenticator.ts';
-import { IoThreadBarrier } from './barrier.ts';
 import { closeSocket } from './listen.ts';
 import type { Port } from './ports.ts';
 import { receiveMessages } from './receive.ts';
+import { createSocket } from './sockets.ts';
 
 /** With a limit of at least this many open files, memory runs out before file descriptors do. */
 const AMPLE_FILE_LIMIT = 16_384;
@@ -179,11 +181,8 @@ function encodeIdentityProperty(routingId: Buffer): Buffer {
 
 /** Returns the number of file descriptors that this process has open. */
 export function countFiles(): number {
-  try {
-    return readdirSync('/proc/self/fd').length;
-  } catch {
-    return Number.POSITIVE_INFINITY; // No descriptor is left to read the directory.
-  }
+  // Reading the directory fails if no descriptor is left.
+  return attempt(() => readdirSync('/proc/self/fd').length) ?? Number.POSITIVE_INFINITY;
 }
 
 /** Returns this process's limit on open files, or null if the system does not report it. */
@@ -200,4 +199,68 @@ export function readFileLimit(): number | null {
 export function readLowFileLimit(): number | null {
   const max = readFileLimit();
   return max !== null && max < AMPLE_FILE_LIMIT ? max : null;
+}
+
+/**
+ * Waits until ZeroMQ's I/O thread has finished its current work, by sending a message through it. A
+ * context has exactly one I/O thread.
+ *
+ * In libzmq 4.3.5, if a ZAP reply arrives before the client's metadata has been processed, the
+ * routing ID that the client claims overrides the one in the reply. A reply sent after the barrier
+ * is never overridden.
+ */
+class IoThreadBarrier {
+  readonly #receiver: Pair;
+  readonly #sender: Pair;
+  /** The tasks that run when the message in flight arrives. */
+  #currentTasks: (() => void)[] = [];
+  /** The tasks that were added after the message in flight was sent. They wait for the next one. */
+  #nextTasks: (() => void)[] = [];
+
+  constructor(context: Context) {
+    const [receiverKeys, senderKeys] = [generateKeyPair(), generateKeyPair()];
+    // CURVE keeps out other processes that discover the endpoint.
+    this.#receiver = createSocket(Pair, context, {
+      linger: 0,
+      curveServer: true,
+      curveSecretKey: receiverKeys.secretKey,
+      zapEnforceDomain: true,
+    });
+    this.#sender = createSocket(Pair, context, {
+      linger: 0,
+      sendTimeout: 0,
+      curveServerKey: receiverKeys.publicKey,
+      curvePublicKey: senderKeys.publicKey,
+      curveSecretKey: senderKeys.secretKey,
+    });
+    const isLinux = process.platform === 'linux';
+    this.#receiver.bindSync(
+      isLinux ? `ipc://@raftmq-${randomBytes(16).toString('hex')}` : 'tcp://127.0.0.1:*',
+    );
+    this.#sender.connect(this.#receiver.lastEndpoint ?? '');
+    void this.#serve();
+  }
+
+  /** Calls `task` after the I/O thread has finished the work that is now in progress. */
+  runAfter(task: () => void): void {
+    this.#nextTasks.push(task);
+    if (this.#currentTasks.length === 0) this.#send();
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([closeSocket(this.#sender), closeSocket(this.#receiver)]);
+  }
+
+  #send(): void {
+    this.#currentTasks = this.#nextTasks;
+    this.#nextTasks = [];
+    if (!this.#sender.closed) this.#sender.send('').catch(() => {});
+  }
+
+  async #serve(): Promise<void> {
+    for await (const _ of receiveMessages(this.#receiver, (message) => message)) {
+      for (const task of this.#currentTasks.splice(0)) task();
+      if (this.#nextTasks.length > 0) this.#send();
+    }
+  }
 }

@@ -43,9 +43,7 @@ export class PeerLinks {
   readonly links = new AsyncQueue<LinkEvent>();
   readonly pings = new AsyncQueue<LinkEvent>();
   readonly #context: Context;
-  readonly #limits: NetworkLimits;
-  readonly #authenticator: Authenticator | null;
-  readonly #logger: Logger;
+  readonly #options: PeerLinksOptions;
   readonly #receivesHeartbeats: boolean;
   readonly #inSockets = new RetainedBytes<Dealer>((retained) => this.#resetFullLinks(retained));
   readonly #connections = new Map<number, PeerConnections>();
@@ -53,15 +51,9 @@ export class PeerLinks {
   #closing: Promise<void> = Promise.resolve();
 
   /** @param receivesHeartbeats false if another thread receives the heartbeats and pings the peers. */
-  constructor(
-    context: Context,
-    { limits, authenticator, logger }: PeerLinksOptions,
-    receivesHeartbeats = true,
-  ) {
+  constructor(context: Context, options: PeerLinksOptions, receivesHeartbeats = true) {
     this.#context = context;
-    this.#limits = limits;
-    this.#authenticator = authenticator;
-    this.#logger = logger;
+    this.#options = options;
     this.#receivesHeartbeats = receivesHeartbeats;
   }
 
@@ -112,11 +104,11 @@ export class PeerLinks {
    * forwarded requests and their replies have no such window.
    */
   #resetFullLinks(retained: ReadonlySet<Retained<Dealer>>): void {
-    const { peerQueueBytes = Number.POSITIVE_INFINITY } = this.#limits;
+    const { peerQueueBytes = Number.POSITIVE_INFINITY } = this.#options.limits;
     for (const [peer, { messages }] of this.#connections) {
       const bytes = sumBytes([...retained].filter(({ owner }) => owner === messages.socket));
       if (bytes <= peerQueueBytes) continue;
-      this.#logger.warn('link.reset', { peer, bytes });
+      this.#options.logger.warn('link.reset', { peer, bytes });
       messages.redial();
     }
   }
@@ -141,7 +133,8 @@ export class PeerLinks {
   }
 
   #connect(peer: PeerEndpoints): PeerConnections {
-    const messages = this.#dial(peer.peer, (options) => createPeerSocket(options, this.#limits), {
+    const { limits } = this.#options;
+    const messages = this.#dial(peer.peer, (options) => createPeerSocket(options, limits), {
       onStateChange: (up) => this.links.push({ peer: peer.id, up }),
     });
     if (!this.#receivesHeartbeats) return { peer, messages, heartbeats: null, pings: null };
@@ -153,7 +146,7 @@ export class PeerLinks {
   }
 
   #dialPings({ id, peer }: PeerEndpoints): Dial<Request> | null {
-    const { pingTimeoutMs } = this.#limits;
+    const { pingTimeoutMs } = this.#options.limits;
     if (pingTimeoutMs === undefined) return null;
     return this.#dial(peer, (options) => createPingSocket(options, pingTimeoutMs), {
       onStateChange: (up) => this.pings.push({ peer: id, up }),
@@ -166,7 +159,8 @@ export class PeerLinks {
     handlers: Pick<DialOptions<S>, 'onStateChange' | 'onMessage'>,
   ): Dial<S> {
     const [context, ipv6] = [this.#context, isIpv6(endpoint)];
-    const strategy = this.#authenticator && new PeerDialStrategy(this.#authenticator, endpoint);
+    const { authenticator } = this.#options;
+    const strategy = authenticator && new PeerDialStrategy(authenticator, endpoint);
     return new Dial<S>({
       ...handlers,
       endpoint,

@@ -100,7 +100,7 @@ export class Calls {
   async putWithTtl(key: string, value: unknown, options: RequestOptions): Promise<Op.PutResult> {
     const args = prepareCall('put', { key, value }, options);
     const deadline = this.deadline('put', options);
-    return await this.#coordinator.dispatcher.order.during('put', args, (position) =>
+    return await this.#coordinator.dispatcher.lifecycle.order.during('put', args, (position) =>
       this.#ttlWriter.put(args, deadline, this.#sendAs({ position, isLast: true })),
     );
   }
@@ -123,7 +123,7 @@ export class Calls {
   ): Promise<Op.CasResult<Value>> {
     const args = prepareCall('cas', { key, expect, value }, options);
     const deadline = this.deadline('cas', options);
-    return await this.#coordinator.dispatcher.order.during('cas', args, (position) => {
+    return await this.#coordinator.dispatcher.lifecycle.order.during('cas', args, (position) => {
       const send = <T>(op: string, fields: Arguments, isLast = false) =>
         this.#sendAs({ position, isLast })(op, fields, deadline.requestOptions()) as Promise<T>;
       const requests: CasRequests<Value> = {
@@ -178,7 +178,7 @@ export class Calls {
       return await request.catch((reason) => rethrowWithRemedy(reason, 'pass { atomic: false }'));
     }
     const deadline = this.deadline(op, options);
-    return await this.#coordinator.dispatcher.order.during(op, args, (position) => {
+    return await this.#coordinator.dispatcher.lifecycle.order.during(op, args, (position) => {
       // The listing only chooses the size of a part, so it need not wait for earlier writes.
       const send = (op: string) => (op === 'range' ? this.send : this.#sendAs({ position }));
       return deleteInParts((op, args) => send(op)(op, args, deadline.requestOptions()), args);

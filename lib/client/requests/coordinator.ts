@@ -60,14 +60,14 @@ export class Coordinator {
       },
       onAuthRejected: () => {
         this.nodes.diagnosis.onAuthRejected();
-        this.dispatcher.queue.scheduleFlush(); // Queued requests may have to fail now.
+        this.dispatcher.lifecycle.queue.scheduleFlush(); // Queued requests may have to fail now.
       },
     };
   }
 
   /** Keeps the backlog of requests short enough for the renewals of a lease with this TTL. */
   onLeaseRenewed(ttlMs: number): void {
-    this.dispatcher.queue.window.onLeaseRenewed(ttlMs, this.clock.now());
+    this.dispatcher.lifecycle.queue.window.onLeaseRenewed(ttlMs, this.clock.now());
   }
 
   /** Polls a node in the background, unless the newest cluster version is known to be enabled. */

@@ -26,7 +26,6 @@ import { waitAtMost } from '../time/clock.ts';
 import { Intake } from './intake.ts';
 import type { JobContext } from './job-context.ts';
 import { RequestLifecycle } from './lifecycle.ts';
-import type { CallOrder } from './order/call-order.ts';
 import {
   type Attempt,
   type ClientRequest,
@@ -38,8 +37,6 @@ import {
 import type { PendingRequests } from './pending-table.ts';
 import { createDeadlineError, createNoReplyError, explainUnsent } from './request-errors.ts';
 import { type ClientDefaults, createSpec } from './request-spec.ts';
-import type { SendQueue } from './send-queue.ts';
-import type { SessionManager } from './session.ts';
 
 export type DispatcherContext = {
   readonly closure: Closure;
@@ -66,15 +63,12 @@ export class Dispatcher {
   /** The number of requests that have succeeded, without the internal ones. */
   successCount = 0;
   readonly jobContext: JobContext;
-  readonly queue: SendQueue;
-  readonly session: Pick<SessionManager, 'wantsOffer' | 'acceptOffer'>;
-  readonly order: Pick<CallOrder, 'during'>;
+  readonly lifecycle: RequestLifecycle;
   readonly #platform: Platform;
   readonly #settings: ClientSettings;
   readonly #defaults: ClientDefaults;
   readonly #nodes: NodePool;
   readonly #context: DispatcherContext;
-  readonly #lifecycle: RequestLifecycle;
   readonly #intake: Intake;
   readonly #pending: PendingRequests;
   #isClosed = false;
@@ -92,17 +86,14 @@ export class Dispatcher {
     this.#defaults = { timeoutMs: settings.timeoutMs, customWrites: this.customWrites };
     this.#nodes = nodes;
     this.#context = context;
-    this.#lifecycle = new RequestLifecycle(platform, settings, nodes, {
+    this.lifecycle = new RequestLifecycle(platform, settings, nodes, {
       submit: (op, args, options, target) => this.submit(op, args, options, target),
       onSettled: (pending, succeeded) => this.#onSettled(pending, succeeded),
       explainTimeout: (pending) => this.#explainTimeout(pending),
     });
-    this.#intake = new Intake(platform.clock, settings, nodes, this.#lifecycle);
+    this.#intake = new Intake(platform.clock, settings, nodes, this.lifecycle);
     this.jobContext = this.#intake.jobContext;
-    this.queue = this.#lifecycle.queue;
-    this.session = this.#lifecycle.session;
-    this.order = this.#lifecycle.order;
-    this.#pending = this.#lifecycle.table;
+    this.#pending = this.lifecycle.table;
   }
 
   /** Sends a request and resolves with its reply. With `target`, it is sent once, to that node only. */
@@ -138,7 +129,7 @@ export class Dispatcher {
   }
 
   get isWaitingForLeader(): boolean {
-    return this.#lifecycle.isWaitingForLeader;
+    return this.lifecycle.isWaitingForLeader;
   }
 
   /** Returns the connections that have requests in flight. */
@@ -172,20 +163,20 @@ export class Dispatcher {
     // A later write has been sent since, so only its logged read can answer this get.
     if (findLoggedRead(pending) !== null) return;
     if (pending.spec.origin === 'application' && pending.spec.waitMs === 0)
-      this.queue.window.onReply(pending.sentAtMs, connection.lastContactAtMs);
+      this.lifecycle.queue.window.onReply(pending.sentAtMs, connection.lastContactAtMs);
     if (reply.ok && pending.position?.line && isSkippedBehind(reply)) {
-      if (pending.sentOn === connection) this.#lifecycle.onSkipped(pending);
+      if (pending.sentOn === connection) this.lifecycle.onSkipped(pending);
     } else if (reply.ok) {
       if (pending.quorum !== null && 'term' in reply)
         this.#confirmQuorumRead(pending, reply).catch(this.#platform.onError);
       else {
         if (needsLeader(pending)) this.#context.onServed(connection);
-        this.#lifecycle.succeed(pending, reply);
+        this.lifecycle.succeed(pending, reply);
       }
     } else if (pending.sentOn === connection) {
       const error = excuseLaggingNode(reply, pending);
       this.#context.onErrorReply(connection, error);
-      this.#lifecycle.onErrorReply(pending, connection, error);
+      this.lifecycle.onErrorReply(pending, connection, error);
     }
   }
 
@@ -193,7 +184,7 @@ export class Dispatcher {
   #failUnreadable(connection: Connection): void {
     for (const [pending] of this.#inFlightOn(connection)) {
       const request = decodeRequest(pending.frame);
-      if (isInvalid(request) && request.id === null) this.#lifecycle.fail(pending, request.refusal);
+      if (isInvalid(request) && request.id === null) this.lifecycle.fail(pending, request.refusal);
     }
   }
 
@@ -204,30 +195,26 @@ export class Dispatcher {
   async #confirmQuorumRead(pending: ClientRequest, { term, ...result }: Result): Promise<void> {
     const isConfirmed = await pending.quorum?.confirmsTerm(term);
     if (pending.isSettled) return;
-    if (isConfirmed) this.#lifecycle.succeed(pending, result);
-    else if (pending.attempts === 1 && pending.sentOn !== null) this.#lifecycle.resend(pending);
+    if (isConfirmed) this.lifecycle.succeed(pending, result);
+    else if (pending.attempts === 1 && pending.sentOn !== null) this.lifecycle.resend(pending);
   }
 
   /** Resends or fails the requests sent in `epoch`, whose replies can no longer arrive. */
   onLost(connection: Connection, epoch: number): void {
     for (const [pending, attempt] of this.#inFlightOn(connection))
-      if (attempt.epoch === epoch) this.#lifecycle.onConnectionLost(pending, attempt);
+      if (attempt.epoch === epoch) this.lifecycle.onConnectionLost(pending, attempt);
   }
 
   /** Moves queued requests, and in-flight requests that are safe to resend, to another node. */
   onUnresponsive(connection: Connection): void {
     for (const [pending, attempt] of this.#inFlightOn(connection))
-      this.#lifecycle.onNodeSilent(pending, attempt);
-    this.queue.scheduleFlush();
+      this.lifecycle.onNodeSilent(pending, attempt);
+    this.lifecycle.queue.scheduleFlush();
   }
 
   /** Call it for each status of a node of the client's cluster. */
   onStatus(status: Status): void {
-    this.#lifecycle.setOrderSupport(findOrderSupport(this.#lifecycle.order.support, status));
-  }
-
-  onLeaderElected(): void {
-    this.#lifecycle.onLeaderElected();
+    this.lifecycle.setOrderSupport(findOrderSupport(this.lifecycle.order.support, status));
   }
 
   /** Resends the requests that `connection` may be holding for a former leader, where it is safe. */
@@ -235,7 +222,7 @@ export class Dispatcher {
     for (const [pending] of this.#inFlightOn(connection)) {
       // A snapshot or a defragmentation needs no leader, and can take long.
       const isStalled = findOperation(pending.spec.op, true)?.kind !== 'snapshot';
-      if (isStalled && isSafeToResend(pending)) this.#lifecycle.resend(pending);
+      if (isStalled && isSafeToResend(pending)) this.lifecycle.resend(pending);
     }
   }
 
@@ -255,7 +242,7 @@ export class Dispatcher {
     for (const pending of this.#pending.all) {
       const isOutcomeUnknown = pending.sentOn !== null || isInDoubt(pending);
       if (!pending.spec.hasExplicitTimeout && !isOutcomeUnknown)
-        this.#lifecycle.fail(pending, errorReply);
+        this.lifecycle.fail(pending, errorReply);
     }
   }
 
@@ -265,10 +252,10 @@ export class Dispatcher {
       this.#context.closure,
       'the client was closed before the reply arrived',
     );
-    for (const pending of this.#pending.all) this.#lifecycle.cancel(pending, 'CLOSED', message);
-    const sessionClosed = this.#lifecycle.session.close(this.#nodes.choose() !== null);
+    for (const pending of this.#pending.all) this.lifecycle.cancel(pending, 'CLOSED', message);
+    const sessionClosed = this.lifecycle.session.close(this.#nodes.choose() !== null);
     this.#isClosed = true;
-    if (this.#settings.closesQuickly) this.queue.flushNow();
+    if (this.#settings.closesQuickly) this.lifecycle.queue.flushNow();
     const { clock } = this.#platform;
     const closed = this.#settings.closesQuickly
       ? waitAtMost(clock, QUICK_CLOSE_MS, sessionClosed)
@@ -280,7 +267,7 @@ export class Dispatcher {
     const { origin, target } = pending.spec;
     this.#intake.onSettled(pending);
     // The writes of a key take turns until the version is known, so the next regular poll would be too late.
-    if (succeeded && pending.position?.hasLater && this.#lifecycle.order.support === 'unknown')
+    if (succeeded && pending.position?.hasLater && this.lifecycle.order.support === 'unknown')
       this.#context.refreshVersion();
     // A request for a specific node needs no leader, so its success says nothing about one.
     if (succeeded && origin !== 'internal' && target === null) this.successCount += 1;
@@ -290,7 +277,7 @@ export class Dispatcher {
     const hint = this.#decodeErrorHint;
     if (pending.sentOn !== null) return createNoReplyError(pending, pending.sentOn, hint);
     const explain = (): ClientErrorReply =>
-      explainUnsent(pending, this.#nodes, this.#lifecycle.session.isOpening);
+      explainUnsent(pending, this.#nodes, this.lifecycle.session.isOpening);
     return createDeadlineError(pending, explain, this.#context.outage(), hint);
   }
 }

@@ -1,4 +1,5 @@
 import { FastRequestEncoder } from '../../protocol/client/fast-request.ts';
+import { findOperation, isReadOnly } from '../../protocol/client/operations.ts';
 import {
   encodeRequest,
   NO_ROUTING,
@@ -17,7 +18,6 @@ import type { RequestLifecycle } from './lifecycle.ts';
 import { PendingLimits } from './pending-limits.ts';
 import { type CallPosition, ClientRequest } from './pending-request.ts';
 import { isLimited, type RequestSpec } from './request-spec.ts';
-import { needsClusterId } from './resend.ts';
 
 /** Admits new requests within the client's limits, numbers and encodes them, and starts their life cycle. */
 export class Intake {
@@ -156,4 +156,12 @@ export class Intake {
     }
     if (isLimited(spec)) this.#limits.update(bytes, delta);
   }
+}
+
+/** Whether a request must carry the cluster ID, because it would mean something else in another cluster. */
+function needsClusterId(op: string, args: Arguments, isBuiltIn = false): boolean {
+  const operation = findOperation(op, isBuiltIn);
+  if (operation === undefined) return false;
+  if (isReadOnly(op, isBuiltIn)) return operation.needsClusterId || args['atLeast'] !== undefined;
+  return args['session'] === undefined;
 }

@@ -2,6 +2,7 @@ import type { ErrorReply } from '../../protocol/client/request.ts';
 import { isReplyEvicted } from '../../protocol/client/sessions.ts';
 import { onAbort } from '../common/abort.ts';
 import { type ClientErrorReply, clientErrorReply, RaftmqError } from '../common/error.ts';
+import { policyOf } from '../common/error-policy.ts';
 import type { ClientSettings } from '../common/options.ts';
 import {
   ABORTED_MESSAGE,
@@ -31,7 +32,6 @@ import {
 } from './pending-request.ts';
 import { PendingRequests } from './pending-table.ts';
 import { rejectWithAsyncStack, withFinalOutcome } from './request-errors.ts';
-import { shouldResend, skipsBackoff } from './resend.ts';
 import { SendQueue } from './send-queue.ts';
 import { SessionManager } from './session.ts';
 
@@ -326,4 +326,35 @@ export class RequestLifecycle {
     pending.state = next;
     if (next.name === 'sent') countInflight(pending, next, 1);
   }
+}
+
+/**
+ * Whether to resend after an error reply. The error must be transient, and the request must either
+ * have had no effect or be idempotent.
+ */
+function shouldResend(errorReply: ErrorReply, op: string, isIdempotent: boolean): boolean {
+  const { code, outcome, limit } = errorReply;
+  const { isResent = false, endsTransfer } = policyOf(code);
+  if (op === 'transfer' && endsTransfer) return false;
+  return (outcome === 'rejected' || isIdempotent) && limit === undefined && isResent;
+}
+
+/**
+ * The number of redirects followed without backoff. The limit prevents a tight loop when two
+ * nodes name each other as the leader.
+ */
+const REDIRECTS_MAX = 2;
+
+/**
+ * Whether the client already knows a better node for a rejected request.
+ * @param electedAtMs The time at which the client last learned of a new leader.
+ */
+function skipsBackoff(
+  { attempts, sentAtMs }: ClientRequest,
+  { code, leader }: ErrorReply,
+  electedAtMs: number,
+): boolean {
+  // The request was in flight at that time, so nothing else would end its backoff.
+  if (policyOf(code).expectsElection && sentAtMs < electedAtMs) return true;
+  return leader !== undefined && attempts <= REDIRECTS_MAX;
 }

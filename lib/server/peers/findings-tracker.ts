@@ -33,25 +33,21 @@ export class FindingsTracker {
     if (oldest !== undefined && this.#conflicts.size >= CONFLICTS_MAX)
       this.#conflicts.delete(oldest);
     this.#conflicts.set(node, { node, reason, until: this.#context.clock.now() + CONFLICT_TTL_MS });
-    this.#publish();
+    this.publish();
   }
 
   /** @param version null if it is not known, because the peer is gone or does not report it. */
   recordMachineVersion(node: NodeId, version: number | null): void {
     if (version === null) this.#machineVersions.delete(node);
     else this.#machineVersions.set(node, version);
-    this.#publish();
+    this.publish();
   }
 
   onMessage(from: NodeId): void {
     const intervals = this.#quietIntervals.get(from);
     if (intervals === 0 || this.#addressBook.member(from) === null) return;
     this.#quietIntervals.set(from, 0);
-    if (intervals === undefined) this.#publish();
-  }
-
-  onMembersChanged(): void {
-    this.#publish();
+    if (intervals === undefined) this.publish();
   }
 
   onInterval(): void {
@@ -61,10 +57,10 @@ export class FindingsTracker {
       if (intervals + 1 < SILENT_INTERVALS) this.#quietIntervals.set(node, intervals + 1);
       else this.#quietIntervals.delete(node);
     }
-    this.#publish();
+    this.publish();
   }
 
-  #publish(): void {
+  publish(): void {
     const { peerStatus, identity } = this.#context;
     if (!peerStatus) return;
     const conflicts = [...this.#conflicts.values()].map(({ node, reason }) => ({ node, reason }));

@@ -12,6 +12,7 @@ import type {
 } from '../../protocol/peer/handshake.ts';
 import type { Input } from '../../raft/input.ts';
 import { isFeatureEnabled, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
+import { isQuorum, votersOf } from '../../raft/membership/quorum.ts';
 import type { LogRegression, Output } from '../../raft/output.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Member, NodeId } from '../../raft/types.ts';
@@ -26,7 +27,6 @@ import { ExitPolicy } from './exit-policy.ts';
 import { FindingsTracker } from './findings-tracker.ts';
 import { MachineCheck } from './machine-check.ts';
 import { MemberInfoUpdater } from './member-info-updater.ts';
-import { WaitReporter } from './wait-reporter.ts';
 
 /** The values of `reason` in the log event `node.refused`, which are public. */
 const LOGGED_REASONS = {
@@ -95,7 +95,7 @@ export class Handshake {
     this.#exitPolicy.exitIfVersionUnsupported(status);
     this.#versions.onConfigurationChanged(status);
     this.#clusterIds.onConfigurationChanged(status);
-    this.#findings.onMembersChanged();
+    this.#findings.publish();
   }
 
   onStatusChange(status: RaftStatus): void {
@@ -366,5 +366,61 @@ export class Handshake {
     const to = { from: id, cluster: identity.cluster, incarnation: member.incarnation };
     const details = { index: ackedIndex, version: OLDEST_VERSION, processId: 0 };
     network.toPeer(id, encodeRejection(to, 'LogRegression', details, identity));
+  }
+}
+
+/** A wait that does not change is reported again after this many handshake intervals. */
+const REPEAT_INTERVALS = 15;
+/** Connected nodes get this many handshake intervals for an election, which may take several rounds. */
+const ELECTION_INTERVALS = 5;
+
+type Wait = readonly [event: string, fields: LogFields];
+type Peers = Pick<AddressBook, 'status' | 'awaitedNodes' | 'hasNoMembers' | 'member'>;
+
+/** Logs what a node without a leader is waiting for, once it has waited for a whole interval. */
+export class WaitReporter {
+  readonly #context: Pick<RaftContext, 'logger'>;
+  readonly #peers: Peers;
+  /** The number of interval ends since the node last had a leader. */
+  #intervals = 0;
+  #lastReport: { readonly key: string; readonly interval: number } | null = null;
+
+  constructor(context: Pick<RaftContext, 'logger'>, peers: Peers) {
+    this.#context = context;
+    this.#peers = peers;
+  }
+
+  onStatus({ leader }: Pick<RaftStatus, 'leader'>): void {
+    if (leader === null) return;
+    this.#intervals = 0;
+    this.#lastReport = null;
+  }
+
+  /** @param connected the IDs of the nodes to which a link is up. */
+  onInterval(connected: ReadonlySet<NodeId>): void {
+    // A node that has not been added yet reports the progress of its join instead.
+    if (this.#peers.status.leader !== null || this.#peers.hasNoMembers) return;
+    this.#intervals += 1;
+    const wait = this.#intervals > 1 ? this.#findWait(connected) : null;
+    if (wait === null) return;
+    const key = JSON.stringify(wait);
+    const last = this.#lastReport;
+    if (last?.key === key && this.#intervals < last.interval + REPEAT_INTERVALS) return;
+    this.#lastReport = { key, interval: this.#intervals };
+    this.#context.logger.warn(...wait);
+  }
+
+  #findWait(connected: ReadonlySet<NodeId>): Wait | null {
+    const { awaitedNodes, status } = this.#peers;
+    if (awaitedNodes.length > 0) return ['bootstrap.waiting', { nodes: awaitedNodes }];
+    const voters = votersOf(status.configuration).toSorted((a, b) => a - b);
+    const isReachable = (id: NodeId): boolean => id === status.id || connected.has(id);
+    if (isQuorum(status.configuration, isReachable)) {
+      const isOverdue = this.#intervals > ELECTION_INTERVALS;
+      return isOverdue ? ['leader.waiting', { why: 'silent', voters }] : null;
+    }
+    const nodes = voters.filter((id) => !isReachable(id));
+    const addresses = nodes.map((id) => this.#peers.member(id)?.peer);
+    return ['leader.waiting', { why: 'gone', voters, nodes, addresses }];
   }
 }

@@ -1,7 +1,7 @@
 import test, { type ExecutionContext } from 'ava';
 import { Dealer, Request } from 'zeromq';
 import { encodeRequest } from '../../../lib/protocol/client/request.ts';
-import { scheduleInBatches } from '../../../lib/transport/context-pool.ts';
+import { scheduleInBatches } from '../../../lib/transport/io-scheduling.ts';
 import type { ClientMessage } from '../../../lib/transport/network.ts';
 import { CopyingContext } from '../../../lib/transport/sockets.ts';
 import { type Logger, SILENT } from '../../../lib/util/logger.ts';

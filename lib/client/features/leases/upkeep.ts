@@ -92,7 +92,7 @@ export class UpkeepClient implements RecipeRequests {
   }
 
   flushNow(): void {
-    this.#coordinator.dispatcher.queue.flushNow();
+    this.#coordinator.dispatcher.lifecycle.queue.flushNow();
   }
 
   watch(options: WatchOptions): Watch<Change> {

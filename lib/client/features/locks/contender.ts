@@ -19,7 +19,12 @@ import { LockEntry, type Position } from './lock-entry.ts';
 
 export type ContenderState = 'waiting' | LockState;
 
-export type ContenderSpec = JoinSpec & {
+export type ContenderSpec = {
+  readonly prefix: string;
+  readonly value: unknown;
+  readonly ttlMs: number;
+  /** Whether to wait behind an older key. If false, the contender gives up instead. */
+  readonly waits: boolean;
   /** The operation name in errors. */
   readonly op: string;
   /** Whether to try again after an error. `hasJoined` is true once a lease was granted. */
@@ -38,6 +43,7 @@ type Holding = { readonly entry: LockEntry; readonly at: number };
 const CANCEL_WAIT_MS = 200;
 /** A holder starts to watch its key after this delay, so that a brief hold needs no subscription. */
 const MONITOR_DELAY_MS = 20;
+const TAKEN = new Error('the lock is taken');
 
 /**
  * The life cycle of one call to `lock`, `tryLock` or `campaign`. docs/locks.md has the state table.
@@ -173,22 +179,52 @@ export class Contender {
    */
   async #join(stall: Stall): Promise<Position | null> {
     const { client, clock } = this.#context;
-    const { value, ttlMs, retries } = this.#spec;
+    const { value, ttlMs } = this.#spec;
     const { signal } = this.#ended;
     signal.throwIfAborted();
     const isAtOnce = await client.canJoinAtOnce?.(ttlMs);
     signal.throwIfAborted();
     if (isAtOnce) {
-      const joined = await joinAtOnce(this.#context, this.#spec, {
-        onOverdue: (error) => (retries(error, true) ? stall.onFailure(error) : this.stop(error)),
-        onUnusable: (lease) => this.#remove(lease),
-      });
+      const joined = await this.#joinAtOnce(stall);
       if (joined === null) return null;
       return this.#enter(joined.lease).onJoined(joined.result);
     }
     const entry = this.#enter(await KeepAliveLease.open(client, ttlMs, {}, clock));
     await entry.create(value);
     return await entry.findPosition();
+  }
+
+  /**
+   * Gets a lease, a key and the keys ahead of it with one `lock.join`.
+   * @returns Null if the contender does not wait and the lock is taken.
+   */
+  async #joinAtOnce(stall: Stall): Promise<{ lease: KeepAliveLease; result: JoinResult } | null> {
+    const { client, clock } = this.#context;
+    const { prefix, value, ttlMs, waits, retries } = this.#spec;
+    // This handles each timeout of the request, which is resent until its outcome is known.
+    const onOverdue = (error: RaftmqError): void =>
+      retries(error, true) ? stall.onFailure(error) : this.stop(error);
+    let result: JoinResult | undefined;
+    const requests: LeaseClient = {
+      renewals: client.renewals,
+      async grantLease(ttl) {
+        const args = { prefix, value, ttl, ifFree: !waits };
+        result = (await client.request('lock.join', args, { onOverdue })) as JoinResult;
+        if (result.lease === undefined) throw TAKEN;
+        return { ...result, lease: result.lease, ttl };
+      },
+      renewLease: (lease, options) => client.renewLease(lease, options),
+      revokeLease: (lease, options) => client.revokeLease(lease, options),
+    };
+    try {
+      const lease = await KeepAliveLease.open(requests, ttlMs, {}, clock);
+      return { lease, result: result as JoinResult };
+    } catch (reason) {
+      if (reason === TAKEN) return null;
+      // The lease has a key, but could not be kept alive.
+      if (result?.lease !== undefined) this.#remove(result.lease);
+      throw reason;
+    }
   }
 
   #enter(lease: KeepAliveLease): LockEntry {
@@ -293,54 +329,6 @@ export class Contender {
       this.#removals.delete(removal),
     );
     this.#removals.add(removal);
-  }
-}
-
-type JoinSpec = {
-  readonly prefix: string;
-  readonly value: unknown;
-  readonly ttlMs: number;
-  /** Whether to wait behind an older key. If false, the contender gives up instead. */
-  readonly waits: boolean;
-};
-
-type JoinListener = {
-  /** Called at each timeout of the request, which is resent until its outcome is known. */
-  readonly onOverdue: (error: RaftmqError) => void;
-  /** Called with a lease that has a key, but could not be kept alive. */
-  readonly onUnusable: (lease: number) => void;
-};
-
-const TAKEN = new Error('the lock is taken');
-
-/**
- * Gets a lease, a key and the keys ahead of it with one `lock.join`.
- * @returns Null if the contender does not wait and the lock is taken.
- */
-async function joinAtOnce(
-  { client, clock }: RecipeEnvironment,
-  { prefix, value, ttlMs, waits }: JoinSpec,
-  { onOverdue, onUnusable }: JoinListener,
-): Promise<{ readonly lease: KeepAliveLease; readonly result: JoinResult } | null> {
-  let result: JoinResult | undefined;
-  const requests: LeaseClient = {
-    renewals: client.renewals,
-    async grantLease(ttl) {
-      const args = { prefix, value, ttl, ifFree: !waits };
-      result = (await client.request('lock.join', args, { onOverdue })) as JoinResult;
-      if (result.lease === undefined) throw TAKEN;
-      return { ...result, lease: result.lease, ttl };
-    },
-    renewLease: (lease, options) => client.renewLease(lease, options),
-    revokeLease: (lease, options) => client.revokeLease(lease, options),
-  };
-  try {
-    const lease = await KeepAliveLease.open(requests, ttlMs, {}, clock);
-    return { lease, result: result as JoinResult };
-  } catch (reason) {
-    if (reason === TAKEN) return null;
-    if (result?.lease !== undefined) onUnusable(result.lease);
-    throw reason;
   }
 }
 

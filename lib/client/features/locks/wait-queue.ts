@@ -9,8 +9,6 @@ import type { Contender } from './contender.ts';
 import type { Contenders } from './contenders.ts';
 import type { Lock } from './lock.ts';
 
-export type { WaitOptions };
-
 /**
  * A fair queue for locks and elections. Each waiter creates a key, and the oldest key holds the
  * lock. Only the first few waiters watch the whole queue, so that a release does not wake them all.

@@ -142,8 +142,8 @@ export class NodeMonitor {
     if (!connection.isUnresponsive) return;
     const resume = (): void => {
       connection.isUnresponsive = false;
-      this.#dispatcher.queue.restoreTo(connection);
-      this.#dispatcher.queue.scheduleFlush();
+      this.#dispatcher.lifecycle.queue.restoreTo(connection);
+      this.#dispatcher.lifecycle.queue.scheduleFlush();
     };
     // When this client's own link recovers, its connections do so in any order.
     const awaited = this.#nodes.connected().filter((it) => it.isUnresponsive && this.#isInUse(it));
@@ -202,7 +202,7 @@ export class NodeMonitor {
     if (this.#nodes.cluster.clusterId !== previousClusterId)
       this.poller.requestStatuses(this.#nodes.connected());
     // Queued requests may be able to proceed, or may have to fail.
-    this.#dispatcher.queue.scheduleFlush();
+    this.#dispatcher.lifecycle.queue.scheduleFlush();
     if (clusterMatch !== 'same') return;
     this.#dispatcher.onStatus(status);
     if (canServe(connection)) this.#leaveUnreadyNodes(askedAtMs);
@@ -229,7 +229,7 @@ export class NodeMonitor {
     { offer, offeredAt }: Status & Partial<SessionOffer>,
     askedAtMs: number,
   ): void {
-    const { queue, session } = this.#dispatcher;
+    const { queue, session } = this.#dispatcher.lifecycle;
     if (queue.firstContact.isPending && offer !== undefined && offeredAt !== undefined)
       session.acceptOffer({ offer, offeredAt });
     queue.firstContact.onStatus(this.#platform.clock.now() - askedAtMs);
@@ -237,7 +237,7 @@ export class NodeMonitor {
 
   /** Moves waiting requests to a new leader, without waiting for a backoff or a node timeout. */
   #onLeaderElected(hadLeader: boolean): void {
-    this.#dispatcher.onLeaderElected();
+    this.#dispatcher.lifecycle.onLeaderElected();
     if (!hadLeader || !this.#leaderSearch.isActive) return;
     for (const connection of new Set(this.#dispatcher.connectionsInUse())) {
       if (this.#nodes.isLeader(connection)) continue;
@@ -255,7 +255,7 @@ export class NodeMonitor {
       this.#followDirectory();
     });
     this.#nodes.followDirectory();
-    this.#dispatcher.queue.scheduleFlush(); // Queued requests may have to fail now.
+    this.#dispatcher.lifecycle.queue.scheduleFlush(); // Queued requests may have to fail now.
   }
 }
 

@@ -41,7 +41,7 @@ export class StatusPoller {
       if (connection.polledInEpoch === epoch) connection.polledInEpoch = null;
     };
     const cancelTimer = platform.clock.after(settings.silenceMs, allowNextPoll);
-    const { queue, session } = dispatcher;
+    const { queue, session } = dispatcher.lifecycle;
     const withOffer = (queue.firstContact.isPending && session.wantsOffer) || undefined;
     const args = connection.rejectsPollArguments ? {} : { mark: poll.mark, withOffer };
     dispatcher
@@ -103,7 +103,7 @@ export class StatusPoller {
         const { members, index, committed } = reply as MembersResult;
         if (committed === false) return; // An uncommitted change may be rolled back.
         nodes.connections.updateMembers(members, index);
-        dispatcher.queue.scheduleFlush();
+        dispatcher.lifecycle.queue.scheduleFlush();
       })
       .catch((reason: unknown) => {
         // The next status reply triggers another attempt.

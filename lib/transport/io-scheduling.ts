@@ -1,27 +1,6 @@
 import { readFileSync } from 'node:fs';
 import type { Context } from 'zeromq';
-import { CopyingContext } from './sockets.ts';
-
-/**
- * zeromq.js cannot close a context. Its two threads and their descriptors stay until it is garbage
- * collected, which may never happen, so a node that starts reuses the contexts of stopped ones.
- */
-const idle: Context[] = [];
-
-export function takeContext(): Context {
-  return idle.pop() ?? createContext();
-}
-
-function createContext(): Context {
-  const context = new CopyingContext();
-  scheduleInBatches(context);
-  return context;
-}
-
-/** Call it once every socket of the context has been released. */
-export function returnContext(context: Context): void {
-  idle.push(context);
-}
+import { attempt } from '../util/attempt.ts';
 
 const SCHED_BATCH = 3;
 
@@ -41,9 +20,5 @@ export function scheduleInBatches(context: Context, schedulerState = readSchedul
 
 /** Returns an empty string unless the node runs directly on a Linux kernel. */
 function readSchedulerState(): string {
-  try {
-    return readFileSync('/proc/thread-self/sched', 'latin1');
-  } catch {
-    return '';
-  }
+  return attempt(() => readFileSync('/proc/thread-self/sched', 'latin1')) ?? '';
 }

@@ -11,7 +11,7 @@ import { AsyncQueue, receiveMessages } from './receive.ts';
 import { detach, RetainedBytes, sumBytes } from './retained-bytes.ts';
 import type { SlowConsumerAction, SlowConsumerMetrics } from './slow-consumers.ts';
 import { EVENT_PORT_OPTIONS } from './sockets.ts';
-import { PREFIXES_MAX, Subscriptions } from './subscriptions.ts';
+import { PREFIXES_MAX, SubscriptionTable } from './subscriptions.ts';
 
 /** The limit on unread events. Subscribers share one copy of an event, so it is also the total. */
 const UNREAD_BYTES_MAX = 64 << 20;
@@ -53,7 +53,7 @@ export class EventPort {
   #socket!: XPublisher;
   #closeSocket!: () => Promise<void>;
   #inSocket!: RetainedBytes<null>;
-  subscriptions: Subscriptions;
+  subscriptions: SubscriptionTable;
   /** Called after `subscriptions` may have changed. */
   onSubscriptionChange = (): void => {};
   readonly syncRequests = new AsyncQueue<string>(PREFIXES_MAX);
@@ -79,7 +79,7 @@ export class EventPort {
   }
 
   /** Binds a new socket, and returns its subscriptions. */
-  #open(): Subscriptions {
+  #open(): SubscriptionTable {
     const { self, authenticator } = this.#options;
     const [socket, close] = listenAt(
       XPublisher,
@@ -94,7 +94,7 @@ export class EventPort {
     this.#inSocket = new RetainedBytes((retained) => {
       if (!socket.closed) this.#checkUnread(sumBytes(retained));
     });
-    const subscriptions = new Subscriptions();
+    const subscriptions = new SubscriptionTable();
     const onMessage = (message: Buffer): void => {
       subscriptions.handleMessage(message);
       this.onSubscriptionChange();
@@ -136,7 +136,7 @@ export class EventPort {
     await closed;
   }
 
-  async #bindAgain(): Promise<Subscriptions | null> {
+  async #bindAgain(): Promise<SubscriptionTable | null> {
     for (let delayMs = 1; ; delayMs = Math.min(2 * delayMs, RETRY_MS_MAX)) {
       await sleep(delayMs);
       if (this.#isClosed) return null;

@@ -34,7 +34,7 @@ const NON_ASCII = /[^\0-\x7f]/;
  *
  * Prefixes are bytes and may end inside a UTF-8 character, so they are stored as Latin-1 strings.
  */
-export class Subscriptions {
+export class SubscriptionTable {
   readonly #prefixes = new Set<string>();
   #totalBytes = 0;
   /** The number of prefixes of each length. There are few distinct lengths. */

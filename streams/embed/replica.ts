@@ -25,7 +25,7 @@ import { type VerifyContext, verifyState } from '../../lib/server/embed/verify-s
 import {
   enableVersions,
   findCommonVersion,
-  type VersionContext,
+  type UpgradeContext,
   waitForUpgrade,
 } from '../../lib/server/embed/versions.ts';
 import type { MemberOptions } from '../../lib/server/startup/join.ts';
@@ -113,7 +113,7 @@ function createChangeNotifier() {
 
 /** Resolves once a node that has caught up has the state that its application expects. */
 async function untilServing(
-  context: VersionContext & VerifyContext,
+  context: UpgradeContext & VerifyContext,
   changed$: Observable<void>,
   stopping$: Observable<void>,
 ): Promise<void> {

@@ -23,7 +23,7 @@ import type { Connection } from '../connections/connection.ts';
 import type { NodePool } from '../connections/nodes.ts';
 import type { Platform } from '../platform/platform.ts';
 import { waitAtMost } from '../time/clock.ts';
-import { Intake } from './intake.ts';
+import { RequestIntake } from './intake.ts';
 import type { JobContext } from './job-context.ts';
 import { RequestLifecycle } from './lifecycle.ts';
 import {
@@ -69,7 +69,7 @@ export class Dispatcher {
   readonly #defaults: ClientDefaults;
   readonly #nodes: NodePool;
   readonly #context: DispatcherContext;
-  readonly #intake: Intake;
+  readonly #intake: RequestIntake;
   readonly #pending: PendingRequests;
   #isClosed = false;
   /** Describes the last reply that could not be decoded, which is a likely cause of a timeout. */
@@ -91,7 +91,7 @@ export class Dispatcher {
       onSettled: (pending, succeeded) => this.#onSettled(pending, succeeded),
       explainTimeout: (pending) => this.#explainTimeout(pending),
     });
-    this.#intake = new Intake(platform.clock, settings, nodes, this.lifecycle);
+    this.#intake = new RequestIntake(platform.clock, settings, nodes, this.lifecycle);
     this.jobContext = this.#intake.jobContext;
     this.#pending = this.lifecycle.table;
   }

@@ -17,10 +17,10 @@ import { JobContext } from './job-context.ts';
 import type { RequestLifecycle } from './lifecycle.ts';
 import { PendingLimits } from './pending-limits.ts';
 import { type CallPosition, ClientRequest } from './pending-request.ts';
-import { isLimited, type RequestSpec } from './request-spec.ts';
+import { type ClientRequestSpec, isLimited } from './request-spec.ts';
 
 /** Admits new requests within the client's limits, numbers and encodes them, and starts their life cycle. */
-export class Intake {
+export class RequestIntake {
   readonly jobContext = new JobContext();
   readonly #clock: ClientClock;
   readonly #blockedTime: BlockedTime;
@@ -54,7 +54,7 @@ export class Intake {
    * @param follows The sequence number of the previous write in the request's chain.
    * @throws {RaftmqError} If the request exceeds a limit or cannot be encoded.
    */
-  admit(spec: RequestSpec, args: Arguments, follows: number | null): void {
+  admit(spec: ClientRequestSpec, args: Arguments, follows: number | null): void {
     const { op, isBuiltIn, options } = spec;
     const { order, session, table } = this.#lifecycle;
     if (isLimited(spec)) this.#limits.check(op);
@@ -93,7 +93,12 @@ export class Intake {
    * Encodes a request when it is submitted, because the caller may change its arguments afterwards.
    * @throws {RaftmqError} With code `BAD_REQUEST` or `TOO_LARGE`.
    */
-  #encode(id: number, spec: RequestSpec, args: Arguments, routing: RequestRouting): Uint8Array {
+  #encode(
+    id: number,
+    spec: ClientRequestSpec,
+    args: Arguments,
+    routing: RequestRouting,
+  ): Uint8Array {
     const frame = this.#pack(id, spec, args, routing);
     if (frame.length <= this.#bytesMax || spec.origin === 'internal') return frame;
     const message = `the request is ${frame.length} bytes, which exceeds requestBytesMax (${this.#bytesMax})`;
@@ -102,7 +107,7 @@ export class Intake {
 
   #pack(
     id: number,
-    { op, timeoutMs, options }: RequestSpec,
+    { op, timeoutMs, options }: ClientRequestSpec,
     args: Arguments,
     routing: RequestRouting,
   ): Uint8Array {
@@ -130,7 +135,7 @@ export class Intake {
   }
 
   /** Returns the cluster ID field for a request that would mean something else in another cluster. */
-  #clusterIdFields({ op, isBuiltIn }: RequestSpec, args: Arguments): RequestRouting {
+  #clusterIdFields({ op, isBuiltIn }: ClientRequestSpec, args: Arguments): RequestRouting {
     if (!needsClusterId(op, args, isBuiltIn) || 'history' in args) return NO_ROUTING;
     const { clusterId } = this.#nodes.cluster;
     return clusterId === null ? NO_ROUTING : { history: clusterId };

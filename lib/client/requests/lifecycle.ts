@@ -27,8 +27,8 @@ import {
   type ClientRequest,
   HELD,
   isSafeToResend,
+  type RequestSettlement,
   type RequestState,
-  type Settlement,
 } from './pending-request.ts';
 import { PendingRequests } from './pending-table.ts';
 import { rejectWithAsyncStack, withFinalOutcome } from './request-errors.ts';
@@ -304,7 +304,7 @@ export class RequestLifecycle {
     resolve(rejectWithAsyncStack(new RaftmqError(op, error)));
   }
 
-  #settle(pending: ClientRequest, settlement: Settlement): void {
+  #settle(pending: ClientRequest, settlement: RequestSettlement): void {
     const succeeded = 'result' in settlement;
     this.#enter(pending, SETTLED);
     this.table.remove(pending);

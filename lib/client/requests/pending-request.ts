@@ -8,9 +8,9 @@ import type { ClientErrorReply } from '../common/error.ts';
 import type { Result } from '../common/request.ts';
 import type { Connection } from '../connections/connection.ts';
 import type { CallClock } from '../time/blocked-time.ts';
-import type { Position } from './order/position.ts';
+import type { OrderPosition } from './order/position.ts';
 import type { QuorumCheck } from './quorum-read.ts';
-import type { RequestSpec } from './request-spec.ts';
+import type { ClientRequestSpec } from './request-spec.ts';
 
 /** What a request waits for. lifecycle.ts describes the states, and makes all transitions. */
 export type RequestState =
@@ -34,17 +34,17 @@ export type Attempt = {
   readonly sentAtMs: number;
 };
 
-export type CallPosition = Position<ClientRequest>;
+export type CallPosition = OrderPosition<ClientRequest>;
 
 /** The end of a request. */
-export type Settlement = { readonly result: Result } | { readonly error: ClientErrorReply };
+export type RequestSettlement = { readonly result: Result } | { readonly error: ClientErrorReply };
 
 export const HELD: RequestState = { name: 'held' };
 
 /** A request that has been submitted, with what it keeps through all of its states. */
 export class ClientRequest {
   readonly id: number;
-  readonly spec: RequestSpec;
+  readonly spec: ClientRequestSpec;
   state: RequestState = HELD;
 
   frame: Uint8Array;
@@ -76,7 +76,7 @@ export class ClientRequest {
 
   constructor(
     id: number,
-    spec: RequestSpec,
+    spec: ClientRequestSpec,
     frame: Uint8Array,
     sessionFields: RequestRouting | null,
     callClock: CallClock,

@@ -16,7 +16,7 @@ import {
 import type { Connection } from '../connections/connection.ts';
 
 /** What the caller has asked for. It does not change during the life of a request. */
-export type RequestSpec = {
+export type ClientRequestSpec = {
   readonly op: string;
   /** Whether `op` is known to be an operation of the key-value database (see `findOperation`). */
   readonly isBuiltIn: boolean;
@@ -51,7 +51,7 @@ export type RequestSpec = {
   readonly resolve: (result: Result | Promise<never>) => void;
 };
 
-export type ClientDefaults = Pick<RequestSpec, 'customWrites'> & {
+export type ClientDefaults = Pick<ClientRequestSpec, 'customWrites'> & {
   readonly timeoutMs: number | null;
 };
 
@@ -62,8 +62,8 @@ export function createSpec(
   args: Arguments,
   options: SubmitOptions,
   target: Connection | null,
-  resolve: RequestSpec['resolve'],
-): RequestSpec {
+  resolve: ClientRequestSpec['resolve'],
+): ClientRequestSpec {
   const explicitTimeoutMs = options.timeoutMs ?? args['timeout'] ?? defaults.timeoutMs;
   const timeoutMs = explicitTimeoutMs ?? TIMEOUT_MS_DEFAULT;
   if (!isTimeout(timeoutMs))
@@ -102,6 +102,6 @@ function isLinearizable({ read }: Arguments): boolean {
 }
 
 /** Whether the request counts against `pendingMax` and `pendingBytesMax`. */
-export function isLimited({ origin, isRelayed, options }: RequestSpec): boolean {
+export function isLimited({ origin, isRelayed, options }: ClientRequestSpec): boolean {
   return origin === 'application' && !isRelayed && !options.isUnlimited;
 }

@@ -3,7 +3,7 @@ import type { NodeIdentity } from '../../protocol/peer/envelope.ts';
 import type { Turn } from '../../raft/input.ts';
 import type { Output } from '../../raft/output.ts';
 import type { RaftState } from '../../raft/state/state.ts';
-import type { DiskFile, Scheduler } from '../../storage/fs/disk.ts';
+import type { BackgroundTimer, DiskFile } from '../../storage/fs/disk.ts';
 import { makeDirectory, realDisk } from '../../storage/fs/node-disk.ts';
 import type { Logger } from '../../util/logger.ts';
 import { encodeTurn } from './codecs.ts';
@@ -28,7 +28,7 @@ export type RecorderOptions = {
   readonly owner: NodeIdentity;
   readonly version: string;
   /** `now` is the monotonic clock that turns use. `wall` returns milliseconds since the epoch. */
-  readonly clock: Scheduler & { readonly wall: () => number };
+  readonly clock: BackgroundTimer & { readonly wall: () => number };
   readonly logger: Logger;
 };
 

@@ -26,7 +26,7 @@ const NO_VALUES = listHeader(0);
 /** Below this many channels, the positions of those without subscribers are simply kept. */
 const SWEEP_SIZE_MIN = 10_000;
 
-export type PublisherContext = PortContext & {
+export type ChannelPublisherContext = PortContext & {
   readonly getStatus: () => Pick<RaftStatus, 'term' | 'leader' | 'configurationIndex'>;
   readonly clusterId: () => number | null;
   readonly isRestart: boolean;
@@ -44,7 +44,7 @@ type Task = {
  * line of tasks, so a channel that waits for a subscriber delays no other channel or event.
  */
 export class ChannelPublisher {
-  readonly #context: PublisherContext;
+  readonly #context: ChannelPublisherContext;
   readonly #positions: ChannelPositions;
   readonly #boot: number;
   readonly #holdUntil: number;
@@ -55,7 +55,7 @@ export class ChannelPublisher {
   readonly #pulseTimer: Timer;
   readonly #bundles: Bundles;
 
-  constructor(context: PublisherContext) {
+  constructor(context: ChannelPublisherContext) {
     const { clock, network, isRestart } = context;
     this.#context = context;
     this.#positions = new ChannelPositions(network);

@@ -32,14 +32,14 @@ export function findCommonVersion(
   return peers ? Math.min(ownVersion, ...peers.map((peer) => versions.get(peer.id) ?? absent)) : 0;
 }
 
-export type VersionContext = {
+export type UpgradeContext = {
   readonly client: Client;
   readonly adapter: MachineAdapter;
   readonly commonVersion: (absent?: number) => number;
 };
 
 /** Logs the initial state of a new cluster, and later each version that all members can apply. */
-export async function enableVersions(context: VersionContext, signal: AbortSignal): Promise<void> {
+export async function enableVersions(context: UpgradeContext, signal: AbortSignal): Promise<void> {
   const { client, adapter, commonVersion } = context;
   const { machineName: machine, machineVersion, initialArguments } = adapter;
   while (adapter.enabledMachineVersion < machineVersion) {
@@ -63,7 +63,7 @@ export async function enableVersions(context: VersionContext, signal: AbortSigna
  * wait at once. Any other obstacle, such as a member that is down or a full disk, ends it after
  * `UPGRADE_WAIT_MS`. The time that a large state takes to be copied does not count.
  */
-export async function waitForUpgrade(context: VersionContext, signal: AbortSignal): Promise<void> {
+export async function waitForUpgrade(context: UpgradeContext, signal: AbortSignal): Promise<void> {
   const { adapter, commonVersion } = context;
   const { deployment, machineVersion } = adapter;
   let endMs = performance.now() + UPGRADE_WAIT_MS;

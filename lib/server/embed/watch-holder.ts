@@ -11,7 +11,7 @@ const CHECK_EVERY_MS = 1000;
 const RETRY_MS = 100;
 const WARN_EVERY_MS = 30_000;
 
-type Watch = {
+type HolderWatch = {
   readonly client: Client;
   readonly signal: AbortSignal;
   /** Returns the options with which the caller would run the node, or null if they have worked. */
@@ -29,7 +29,7 @@ type Watch = {
 export async function watchHolder(
   path: string,
   options: EmbeddedOptions,
-  { client, signal, resolve, onReached }: Watch,
+  { client, signal, resolve, onReached }: HolderWatch,
 ): Promise<void> {
   const logger = rateLimited(options.logger, { intervalMs: WARN_EVERY_MS, by: [] });
   const isAnswering = async (): Promise<boolean> => {

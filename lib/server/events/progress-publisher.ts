@@ -14,7 +14,7 @@ import type { RaftState } from '../../raft/state/state.ts';
 import type { Millis, NodeId } from '../../raft/types.ts';
 import { Timer } from '../common/timer.ts';
 import type { RaftContext } from '../context.ts';
-import { Freshness, findLeaderCommit } from '../health/freshness.ts';
+import { findLeaderCommit, LagMeter } from '../health/freshness.ts';
 import type { TurnFilter } from '../turns/turn-filter.ts';
 import { type KeyRevision, PROGRESS_INTERVAL_MS, WatchProgress } from './watch-progress.ts';
 
@@ -39,7 +39,7 @@ export class ProgressPublisher<C extends KeyRevision> {
   readonly #turnFilter: Pick<TurnFilter, 'electionDelayMs'>;
   readonly #publish: Publish;
   readonly #timer: Timer;
-  readonly #freshness = new Freshness();
+  readonly #freshness = new LagMeter();
   /** Null before the first turn and after `stop`. */
   #state: RaftState | null = null;
   #progressRound = 0;

@@ -29,7 +29,7 @@ import { buildMembersReply } from '../requests/local-queries.ts';
 import type { StatusChange } from '../turns/status-change.ts';
 import type { TurnFilter } from '../turns/turn-filter.ts';
 import { ProgressPublisher } from './progress-publisher.ts';
-import type { Batch } from './watch-progress.ts';
+import type { PrefixBatch } from './watch-progress.ts';
 
 /** The minimum interval between two `raft.commit` events. */
 const COMMIT_INTERVAL_MS = 10;
@@ -199,7 +199,7 @@ export class EventPublisher {
     });
   }
 
-  #publishBatch({ prefix, after: since, changes: all, confirms }: Batch<EntryChange>): void {
+  #publishBatch({ prefix, after: since, changes: all, confirms }: PrefixBatch<EntryChange>): void {
     const topic = batchTopic(prefix);
     let after = since;
     let nextIndex = 0;
@@ -224,7 +224,9 @@ export class EventPublisher {
  * Omits the batches of bundles once they have repeated too much, as when many clients watch one large
  * value. The copies would overflow the event port, so those clients fetch the changes instead.
  */
-export function limitCopies<C extends Change>(batches: readonly Batch<C>[]): readonly Batch<C>[] {
+export function limitCopies<C extends Change>(
+  batches: readonly PrefixBatch<C>[],
+): readonly PrefixBatch<C>[] {
   if (batches.length < 2) return batches;
   const seen = new Set<C>();
   let copiedBytes = 0;

@@ -42,7 +42,7 @@ type Notification = {
 type TopicKind = 'periodic' | 'batches' | 'exact';
 
 /** All changes to keys with `prefix` that follow the rev `after`. */
-export type Batch<C> = {
+export type PrefixBatch<C> = {
   readonly prefix: Selector;
   readonly after: number;
   readonly changes: C[];
@@ -64,7 +64,7 @@ type WatchedPrefix<C> = {
   /** The rev in the last notification on the exact topic, or null if its subscriber has had none. */
   exactRev: number | null;
   /** The changes recorded since the last call to `drainBatches`. */
-  batch: Batch<C> | null;
+  batch: PrefixBatch<C> | null;
 };
 
 /**
@@ -99,7 +99,7 @@ export class WatchProgress<C extends KeyRevision> {
    * subscribers may have missed an event, and should not wait a whole rotation to find out.
    */
   readonly #outOfTurn = new Set<WatchedPrefix<C>>();
-  #batches: Batch<C>[] = [];
+  #batches: PrefixBatch<C>[] = [];
 
   /** @param rev the rev of the state machine at startup. */
   constructor(rev: number) {
@@ -232,7 +232,7 @@ export class WatchProgress<C extends KeyRevision> {
   }
 
   /** Returns and clears the batches collected since the last call. */
-  drainBatches(): readonly Batch<C>[] {
+  drainBatches(): readonly PrefixBatch<C>[] {
     const batches = this.#batches;
     if (batches.length === 0) return batches;
     this.#batches = [];

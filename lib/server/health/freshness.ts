@@ -5,7 +5,7 @@ import type { Index, Millis } from '../../raft/types.ts';
  * Measures how far a log or a database lags behind the leader, in rounds: it notes the leader's
  * commit index, and waits until that is reached. A lag in entries would depend on the write rate.
  */
-export class Freshness {
+export class LagMeter {
   /** Everything that the leader had committed at this time has been reached. */
   #freshAt: Millis = Number.NEGATIVE_INFINITY;
   #round: { readonly index: Index; readonly startedAt: Millis } | null = null;

@@ -15,7 +15,7 @@ import {
   MAX_STALENESS_MS,
   type MemberFacts,
 } from './condition.ts';
-import { Freshness, findLeaderCommit } from './freshness.ts';
+import { findLeaderCommit, LagMeter } from './freshness.ts';
 import { SpareReports } from './reports.ts';
 import { countFailuresTolerated, isSpare } from './spares.ts';
 
@@ -36,9 +36,9 @@ export class HealthMonitor {
   readonly #reports: SpareReports;
   readonly #context: RaftContext;
   readonly #peerStatus: PeerStatus;
-  readonly #database = new Freshness();
+  readonly #database = new LagMeter();
   /** A leader creates new progress records in each term, so a follower's lag starts as unknown. */
-  readonly #logs = new WeakMap<Progress, Freshness>();
+  readonly #logs = new WeakMap<Progress, LagMeter>();
   #state: RaftState | null = null;
   #isShuttingDown = false;
   #leaderlessSince: Millis | null = null;
@@ -174,7 +174,7 @@ export class HealthMonitor {
   #collectFollowerFacts(state: RaftState, id: NodeId, progress: Progress): MemberFacts {
     const { commit, failover, settings } = state;
     const now = this.#context.clock.now();
-    const log = this.#logs.get(progress) ?? new Freshness();
+    const log = this.#logs.get(progress) ?? new LagMeter();
     this.#logs.set(progress, log);
     const match = trustedMatch(progress);
     const hasReplied = now - progress.lastContactAt < settings.electionMsMax;

@@ -19,7 +19,7 @@ import { buildStatusReply } from '../requests/local-queries.ts';
 import { collectMetrics, collectQueueMetrics, type PartialStatus } from './collect-metrics.ts';
 import { DASHBOARD_ROUTES } from './dashboard/assets.ts';
 import { adminRoutes, type HealthCheck } from './routes.ts';
-import { type HttpHandler, openHttp, type Routes } from './server.ts';
+import { openHttp, type RouteHandler, type Routes } from './server.ts';
 
 /**
  * The HTTP server of a node, for health checks, metrics and the dashboard. It opens as soon as the
@@ -30,7 +30,7 @@ export class AdminServer {
   /** The metrics that the node updates. */
   readonly metrics = { serviceMetrics: new ServiceMetrics(), raftMetrics: new RaftMetrics() };
   readonly #health = new NodeHealth(realClock);
-  readonly #routes: Record<string, HttpHandler> = {
+  readonly #routes: Record<string, RouteHandler> = {
     ...adminRoutes({
       status: () => this.#status(),
       healthy: () => this.#health.isHealthy,

@@ -7,14 +7,14 @@ import { withoutBrackets } from '../../util/endpoint.ts';
 import type { Logger } from '../../util/logger.ts';
 
 /** Handles one request. It may respond asynchronously. */
-export type HttpHandler = (request: IncomingMessage, response: ServerResponse) => void;
+export type RouteHandler = (request: IncomingMessage, response: ServerResponse) => void;
 
 /**
  * Handlers by route. A route is a path for `GET` and `HEAD`, or a method and a path for other
  * methods (`POST /session`). A path that ends in `/` matches everything below it, except that `/`
  * matches only itself.
  */
-export type Routes = Readonly<Record<string, HttpHandler>>;
+export type Routes = Readonly<Record<string, RouteHandler>>;
 
 /** Scrapers and load balancers need only a few connections. Those beyond this limit are closed. */
 const MAX_CONNECTIONS = 64;

@@ -10,7 +10,7 @@ import type { RequestContext } from './responder.ts';
 const OLD_LEADER_GRACE_MS = 150;
 
 /**
- * Forwards requests to the leader; the `Responder` relays its replies. A request is forwarded at
+ * Forwards requests to the leader; the `RequestResponder` relays its replies. A request is forwarded at
  * most once, so one that came from another node gets `NOT_LEADER` instead.
  */
 export function forward(context: RequestContext, pendingRequests: readonly PendingRequest[]): void {

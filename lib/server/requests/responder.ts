@@ -29,7 +29,7 @@ import type { ReplyBuffer, Requester } from './reply-buffer.ts';
 /** The dependencies that the components of the request handler share. */
 export type RequestContext = ServiceContext & {
   readonly pending: PendingTable;
-  readonly responder: Responder;
+  readonly responder: RequestResponder;
   readonly replies: ReplyBuffer;
   readonly exceptions: RequestExceptions;
   readonly connectedPeers: ReadonlySet<NodeId>;
@@ -57,7 +57,7 @@ const FLUSH_THRESHOLD_BYTES = MULTI_FRAME_BYTES_MAX / 2;
 const SMALL_REPLY_BYTES = 1024;
 
 /** Replies to pending requests, each at most once. The first reply to a request wins. */
-export class Responder {
+export class RequestResponder {
   readonly #context: ResponderContext;
   // `#pending` and `#replies` are used for every request, and reading them through the context is
   // measurably slower.

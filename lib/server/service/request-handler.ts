@@ -29,7 +29,7 @@ import {
 } from '../requests/forward.ts';
 import { type PendingRequest, PendingTable } from '../requests/pending.ts';
 import { ReplyBuffer } from '../requests/reply-buffer.ts';
-import { type RequestContext, RequestExceptions, Responder } from '../requests/responder.ts';
+import { type RequestContext, RequestExceptions, RequestResponder } from '../requests/responder.ts';
 import { SnapshotRequests } from '../requests/snapshot-requests.ts';
 import {
   assignLogIndexes,
@@ -53,7 +53,7 @@ const DELAYED_READ_MS = 250;
  *                           ├─ read with a wait ──► as a read, then ParkedReads ──┤
  *                           ├─ write, on leader ──► writes.ts ────────────────────┤
  *                           ├─ take with a wait ──► ParkedTakes, then as a write ─┤
- *                           ├─ admin, on leader ──► AdminRequests ────────────────┼─► Responder
+ *                           ├─ admin, on leader ──► AdminRequests ────────────────┼─► RequestResponder
  *                           ├─ snapshot ──────────► SnapshotRequests ─────────────┤       │
  *                           ├─ channel.send ──────► ChannelSends ─────────────────┤       │
  *                           ├─ on a follower ─────► forward.ts ───────────────────┘       │
@@ -94,7 +94,7 @@ export class RequestHandler {
     const pending = new PendingTable(service.firstInternalId, service.limits);
     const replies = new ReplyBuffer({ ...service, connectedPeers: core.connectedPeers });
     const exceptions = new RequestExceptions(service);
-    const responder = new Responder({ ...service, pending, replies, exceptions });
+    const responder = new RequestResponder({ ...service, pending, replies, exceptions });
     const getStatus = (): RaftStatus | null => this.#status;
     const context = {
       ...service,

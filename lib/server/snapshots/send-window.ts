@@ -25,7 +25,7 @@ export type WindowSample = {
  * start an election. This window therefore reacts to delay, as TCP Vegas does. It doubles in each
  * round trip while chunks hardly queue, and shrinks when they queue for longer than the target.
  */
-export class SendWindow {
+export class ChunkWindow {
   bytes = WINDOW_BYTES_MIN;
   readonly #targetDelayMs: Millis;
   /** The round-trip time without queueing. */

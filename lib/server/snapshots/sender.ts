@@ -4,7 +4,7 @@ import type { Millis } from '../../raft/types.ts';
 import { Timer } from '../common/timer.ts';
 import type { OutgoingSnapshot } from '../observability/snapshot-transfers.ts';
 import { type SnapshotContext, sendToPeer } from './context.ts';
-import { SendWindow } from './send-window.ts';
+import { ChunkWindow } from './send-window.ts';
 
 /** The sender probes if the follower has not replied for this long, or longer on a slow link. */
 const PROBE_MS_MIN = 500;
@@ -37,7 +37,7 @@ type SentChunk = {
  *       └── timeout                        └───────────────────────────────────────────────┘
  *
  * Each reply grants an offset up to which chunks may be sent, which bounds the follower's memory.
- * The `SendWindow` adapts the size and number of chunks in flight to the link.
+ * The `ChunkWindow` adapts the size and number of chunks in flight to the link.
  *
  * Silence never causes chunks to be sent again, because a slow link may still be delivering them.
  * It causes a probe, which is an empty chunk. The sender goes back only if the follower asks to
@@ -49,7 +49,7 @@ export class SnapshotSender {
   readonly #unpinSnapshot: () => void;
   /** The progress that `status` reports. `done` is the offset acknowledged by the follower. */
   readonly #progress: OutgoingSnapshot;
-  readonly #window: SendWindow;
+  readonly #window: ChunkWindow;
   readonly #replyDelay = new ReplyDelay();
   /** The unacknowledged chunks, oldest first. */
   #inflight: SentChunk[] = [];
@@ -67,7 +67,7 @@ export class SnapshotSender {
     const { to, attempt, snapshot } = action;
     this.action = action;
     this.#context = context;
-    this.#window = new SendWindow(Math.min(electionMs / 4, TARGET_DELAY_MS_MAX));
+    this.#window = new ChunkWindow(Math.min(electionMs / 4, TARGET_DELAY_MS_MAX));
     this.#probeTimer = new Timer(context.clock, () => this.#probe());
     this.#resendTimer = new Timer(context.clock, () => this.#resend());
     this.#unpinSnapshot = context.store.pin(snapshot);

@@ -50,7 +50,7 @@ export interface DiskFile {
 }
 
 /** A clock and timer for background work. */
-export interface Scheduler {
+export interface BackgroundTimer {
   /** Returns monotonic time in milliseconds. */
   readonly now: () => Millis;
   /** Runs `task` after `ms`, and returns a function that cancels it. */

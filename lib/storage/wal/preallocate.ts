@@ -1,5 +1,5 @@
 import { StorageError } from '../../util/errors.ts';
-import type { Scheduler } from '../fs/disk.ts';
+import type { BackgroundTimer } from '../fs/disk.ts';
 import type { SegmentFiles, WalSegment } from './segment-files.ts';
 
 /** The pause between background writes, which leaves most of the disk's bandwidth to commits. */
@@ -8,13 +8,13 @@ const PAUSE_MS = 20;
 /** Preallocates the next segment in the background, so that commits do not have to wait for it. */
 export class PreallocatedSegment {
   readonly #files: SegmentFiles;
-  readonly #timer: Scheduler;
+  readonly #timer: BackgroundTimer;
   /** Resolves to null if preallocation failed. That is harmless until the segment is needed. */
   #segment: Promise<WalSegment | null> | null = null;
   #isUrgent = false;
   #endPause = (): void => {};
 
-  constructor(files: SegmentFiles, timer: Scheduler) {
+  constructor(files: SegmentFiles, timer: BackgroundTimer) {
     this.#files = files;
     this.#timer = timer;
   }

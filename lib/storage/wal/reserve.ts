@@ -1,6 +1,6 @@
 import { StorageError } from '../../util/errors.ts';
 import { SerialQueue } from '../../util/serial-queue.ts';
-import type { Disk, DiskFile, Scheduler } from '../fs/disk.ts';
+import type { BackgroundTimer, Disk, DiskFile } from '../fs/disk.ts';
 import { withFile } from '../fs/files.ts';
 import { CHECK_MS } from '../space/intervals.ts';
 import { type FreeSpace, RESERVE_BYTES } from '../space/volume.ts';
@@ -20,7 +20,7 @@ export type AllocationListener = (file: 'segment' | 'reserve', error: StorageErr
 export class Reserve {
   readonly volume: FreeSpace;
   readonly #disk: Disk;
-  readonly #timer: Scheduler;
+  readonly #timer: BackgroundTimer;
   readonly #onAllocation: AllocationListener | undefined;
   /** Each job expects that no other one renames the file. */
   readonly #jobs = new SerialQueue();
@@ -29,7 +29,12 @@ export class Reserve {
   #isClosed = false;
   #stopTimer = (): void => {};
 
-  constructor(disk: Disk, volume: FreeSpace, timer: Scheduler, onAllocation?: AllocationListener) {
+  constructor(
+    disk: Disk,
+    volume: FreeSpace,
+    timer: BackgroundTimer,
+    onAllocation?: AllocationListener,
+  ) {
     this.#disk = disk;
     this.volume = volume;
     this.#timer = timer;

@@ -2,7 +2,7 @@ import type { Entry } from '../../raft/log/entry.ts';
 import type { EntryId, HardState, Index, Millis } from '../../raft/types.ts';
 import { assert } from '../../util/assert.ts';
 import { InvariantViolation } from '../../util/errors.ts';
-import type { Scheduler } from '../fs/disk.ts';
+import type { BackgroundTimer } from '../fs/disk.ts';
 import type { LogStore } from '../log-store.ts';
 import { CHECK_MS } from '../space/intervals.ts';
 import { HEADROOM_BYTES, isNoSpaceError, MINOR_SHARE } from '../space/volume.ts';
@@ -19,7 +19,7 @@ export type WalOptions = {
    * one batch needs more space.
    */
   readonly segmentBytes: number;
-  readonly timer: Scheduler;
+  readonly timer: BackgroundTimer;
   /**
    * The size of the largest batch that may be synced in the calling thread instead of the thread
    * pool, or 0 to always use the pool.

@@ -21,7 +21,7 @@ import {
   EVENT_PORT_OPTIONS,
   peerPortOptions,
 } from '../../../lib/transport/sockets.ts';
-import { PREFIXES_MAX, Subscriptions } from '../../../lib/transport/subscriptions.ts';
+import { PREFIXES_MAX, SubscriptionTable } from '../../../lib/transport/subscriptions.ts';
 import { TransportError } from '../../../lib/util/errors.ts';
 import { type LogFields, SILENT } from '../../../lib/util/logger.ts';
 import fc from '../../support/fast-check.ts';
@@ -112,18 +112,18 @@ function cancel(prefix: string | Uint8Array): Buffer {
   return Buffer.concat([Buffer.from([0]), Buffer.from(prefix as string)]);
 }
 
-function createSubscriptions(...messages: readonly Buffer[]): Subscriptions {
-  const subscriptions = new Subscriptions();
+function createSubscriptions(...messages: readonly Buffer[]): SubscriptionTable {
+  const subscriptions = new SubscriptionTable();
   for (const message of messages) subscriptions.handleMessage(message);
   return subscriptions;
 }
 
-test('Subscriptions agrees with a linear scan of all prefixes', (t) => {
+test('SubscriptionTable agrees with a linear scan of all prefixes', (t) => {
   const letters = fc.string({ unit: fc.constantFrom('a', 'b', 'é'), maxLength: 5 });
   const event = fc.record({ prefix: letters, subscribes: fc.boolean() });
   fc.assert(
     fc.property(fc.array(event, { maxLength: 30 }), fc.array(letters), (events, topics) => {
-      const subscriptions = new Subscriptions();
+      const subscriptions = new SubscriptionTable();
       const prefixes = new Set<string>();
       for (const { prefix, subscribes } of events) {
         subscriptions.handleMessage(subscribes ? subscribe(prefix) : cancel(prefix));

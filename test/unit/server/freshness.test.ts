@@ -1,9 +1,9 @@
 import test from 'ava';
-import { Freshness } from '../../../lib/server/health/freshness.ts';
+import { LagMeter } from '../../../lib/server/health/freshness.ts';
 
 /** Returns the backlog, in entries, of a node at the time at which it counts as caught up. */
 function findBacklog(commitAt: (ms: number) => number, appliedAt: (ms: number) => number) {
-  const freshness = new Freshness();
+  const freshness = new LagMeter();
   for (let ms = 0; ms < 60_000; ms += 250) {
     const applied = Math.min(commitAt(ms), appliedAt(ms));
     freshness.sample(ms, commitAt(ms), applied);

@@ -2,7 +2,7 @@ import { type Entry, makeEntry, payloadOf } from '../../../lib/raft/log/entry.ts
 import type { LogWrite } from '../../../lib/raft/output.ts';
 import type { HardState, Index, NodeId, Term } from '../../../lib/raft/types.ts';
 import { MemoryDisk } from '../../../lib/sim/env/disk-memory.ts';
-import type { Disk, Scheduler } from '../../../lib/storage/fs/disk.ts';
+import type { BackgroundTimer, Disk } from '../../../lib/storage/fs/disk.ts';
 import type { LogStore, RecoveredLog } from '../../../lib/storage/log-store.ts';
 import { type RecoverOptions, recoverLog } from '../../../lib/storage/wal/recover.ts';
 import { type LogOwner, segmentId } from '../../../lib/storage/wal/segment.ts';
@@ -14,7 +14,7 @@ import { fraction, nextRandom } from '../../../lib/util/random.ts';
 export const OWNER: LogOwner = { cluster: 'test', node: 1, incarnation: 7 };
 
 /** A timer that moves only when `advance` is called. */
-export class ManualTimer implements Scheduler {
+export class ManualTimer implements BackgroundTimer {
   #now = 0;
   #tasks: { readonly at: number; readonly task: () => void }[] = [];
 

@@ -32,20 +32,20 @@ export type FeedListener = {
   readonly needsPeers: boolean;
   /** Returns the subscribed channels. */
   channels(): Iterable<string>;
-  onEvent(feed: ChannelFeed, channel: string, event: ChannelEvent): void;
+  onEvent(feed: NodeChannelFeed, channel: string, event: ChannelEvent): void;
   /** Called when the node has added a channel to the bundle. */
-  onBundled(feed: ChannelFeed, channel: string): void;
-  onBundledMessages(feed: ChannelFeed, messages: BundledMessages): void;
+  onBundled(feed: NodeChannelFeed, channel: string): void;
+  onBundledMessages(feed: NodeChannelFeed, messages: BundledMessages): void;
   onGap(channel: string): void;
   /** @param wasConfirmed Whether the node has delivered events until now. */
-  onUnavailable(feed: ChannelFeed, wasConfirmed: boolean): void;
+  onUnavailable(feed: NodeChannelFeed, wasConfirmed: boolean): void;
 };
 
 /**
  * The subscription to the channels of one node. Sync requests verify the node's cluster, confirm each
  * subscription, and reveal dropped events that no message follows.
  */
-export class ChannelFeed extends NodeFeed {
+export class NodeChannelFeed extends NodeFeed {
   /** The nodes to which this one was connected at its last answer. */
   peers: readonly unknown[] = [];
   readonly #listener: FeedListener;

@@ -9,14 +9,14 @@ import type { ActiveSubscription } from './subscription.ts';
 const SHARED_FRAME_BYTES = 8192;
 
 /** The last event that a node has published for a channel, and that has arrived. */
-type Position = { readonly boot: number; seq: number };
+type FeedCursor = { readonly boot: number; seq: number };
 
 /** Merges what the nodes publish on one channel, finds the gaps, and feeds the subscriptions. */
 export class Inbox {
   readonly subscriptions = new Set<ActiveSubscription>();
   readonly #clock: ClientClock;
   /** The position is null in a bundle, which finds its own gaps. */
-  readonly #positions = new Map<NodeFeed, Position | null>();
+  readonly #positions = new Map<NodeFeed, FeedCursor | null>();
   readonly #order = new SenderOrder();
   #readyAtMs: number | null = null;
 

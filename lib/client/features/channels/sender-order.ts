@@ -7,9 +7,9 @@ const SENDERS_MAX = 10_000;
 type Accounted = { from: number; next: number };
 
 /** What to do with an event: how many of its values to discard, and whether to report a gap first. */
-export type Verdict = { readonly skip: number; readonly isGap: boolean };
+export type DeliveryVerdict = { readonly skip: number; readonly isGap: boolean };
 
-const DELIVER: Verdict = { skip: 0, isGap: false };
+const DELIVER: DeliveryVerdict = { skip: 0, isGap: false };
 
 /**
  * Keeps each sender's messages on one channel in order. One node publishes them in order, but after a
@@ -20,7 +20,7 @@ export class SenderOrder {
   readonly #senders = new Map<number, Accounted>();
 
   /** @param readyForMs The time for which the channel has been subscribed. */
-  judge({ sender, number, moved }: Numbering, count: number, readyForMs: number): Verdict {
+  judge({ sender, number, moved }: Numbering, count: number, readyForMs: number): DeliveryVerdict {
     if (sender === null || number === null) return DELIVER;
     const known = this.#senders.get(sender);
     if (known === undefined) {

@@ -14,13 +14,13 @@ import type { Coordinator } from '../../requests/coordinator.ts';
 import { BlockedTime } from '../../time/blocked-time.ts';
 import { type ClientClock, sleep } from '../../time/clock.ts';
 import { backoffMs } from '../../time/retry.ts';
-import { groupLines, Line, type OutgoingMessage } from './line.ts';
+import { groupOutboxes, Outbox, type PendingSend } from './outbox.ts';
 import { canPublish, DISCOVERY_MS, UNSUPPORTED } from './support.ts';
 
 /** Up to this many channels get a request each, so that none waits for a slow subscriber of another. */
 export const SEPARATE_REQUESTS_MAX = 8;
 /** The number of idle channels whose numbering is always remembered. */
-const IDLE_LINES_KEPT = 10_000;
+const IDLE_OUTBOXES_KEPT = 10_000;
 /** The first pause while no node is available. It grows with the time waited. */
 const NODE_POLL_MS = 5;
 const NODE_POLL_MS_MAX = 100;
@@ -42,13 +42,13 @@ export class ChannelSender {
   readonly #id: number;
   readonly #isListening: IsListening;
   readonly #timeoutMs: number;
-  readonly #lines = new Map<string, Line>();
+  readonly #outboxes = new Map<string, Outbox>();
   #busyCount = 0;
   /** By channel. */
   readonly #echoes = new Map<string, Echo>();
-  /** The lines that continue in the next tick. */
-  readonly #due: Line[] = [];
-  /** The number of messages so far. A new line starts there, above any that it had earlier. */
+  /** The outboxes that continue in the next tick. */
+  readonly #due: Outbox[] = [];
+  /** The number of messages so far. A new outbox starts there, above any that it had earlier. */
   #count = 0;
   #node: Connection | null = null;
 
@@ -64,15 +64,15 @@ export class ChannelSender {
     return this.#busyCount > 0;
   }
 
-  add(channel: string, message: OutgoingMessage): void {
-    const line = this.#lines.get(channel) ?? this.#createLine(channel);
+  add(channel: string, message: PendingSend): void {
+    const outbox = this.#outboxes.get(channel) ?? this.#createOutbox(channel);
     this.#count += 1;
-    if (line.isBusy) return void line.waiting.push(message);
-    line.waiting = [message];
-    line.isBusy = true;
+    if (outbox.isBusy) return void outbox.waiting.push(message);
+    outbox.waiting = [message];
+    outbox.isBusy = true;
     if (!this.isBusy) BlockedTime.of(this.#clock).measure(this);
     this.#busyCount += 1;
-    this.#continue(line);
+    this.#continue(outbox);
   }
 
   /** Takes the client's own messages, when its subscription receives them, as their acknowledgement. */
@@ -88,81 +88,81 @@ export class ChannelSender {
 
   close(): void {
     const reply = clientErrorReply('CLOSED', describeClosed(this.#coordinator.closure));
-    for (const { waiting } of this.#lines.values())
+    for (const { waiting } of this.#outboxes.values())
       for (const message of waiting) message.fail(reply);
   }
 
-  #createLine(channel: string): Line {
-    const line = new Line(channel, this.#count);
-    this.#lines.set(channel, line);
-    return line;
+  #createOutbox(channel: string): Outbox {
+    const outbox = new Outbox(channel, this.#count);
+    this.#outboxes.set(channel, outbox);
+    return outbox;
   }
 
   /** Waiting for the next tick lets the calls of this one share a request. */
-  #continue(line: Line): void {
-    if (this.#due.push(line) === 1) this.#clock.next(() => this.#flush());
+  #continue(outbox: Outbox): void {
+    if (this.#due.push(outbox) === 1) this.#clock.next(() => this.#flush());
   }
 
   #flush(): void {
     const cutoffMs = this.#clock.now() - this.#timeoutMs;
-    const lines: Line[] = [];
-    for (const line of this.#due.splice(0)) {
-      this.#expire(line, cutoffMs);
-      line.takeBatch();
-      if (line.batch.length > 0) lines.push(line);
-      else this.#rest(line);
+    const outboxes: Outbox[] = [];
+    for (const outbox of this.#due.splice(0)) {
+      this.#expire(outbox, cutoffMs);
+      outbox.takeBatch();
+      if (outbox.batch.length > 0) outboxes.push(outbox);
+      else this.#rest(outbox);
     }
-    this.#forgetIdleLines();
-    if (lines.length === 0) return;
+    this.#forgetIdleOutboxes();
+    if (outboxes.length === 0) return;
     const { nodes } = this.#coordinator;
     if (this.#node === null || !canPublish(this.#node) || !nodes.connections.all.has(this.#node))
       this.#node = nodes.chooseNear(canPublish);
     const node = this.#node;
-    if (node === null) return this.#continueAfter(this.#waitForNode(lines), lines);
-    const isShared = node.supportsBundles && lines.length > SEPARATE_REQUESTS_MAX;
-    for (const group of isShared ? groupLines(lines) : lines.map((line) => [line]))
+    if (node === null) return this.#continueAfter(this.#waitForNode(outboxes), outboxes);
+    const isShared = node.supportsBundles && outboxes.length > SEPARATE_REQUESTS_MAX;
+    for (const group of isShared ? groupOutboxes(outboxes) : outboxes.map((outbox) => [outbox]))
       this.#continueAfter(this.#send(group, node), group);
   }
 
-  #continueAfter(task: Promise<void>, lines: readonly Line[]): void {
+  #continueAfter(task: Promise<void>, outboxes: readonly Outbox[]): void {
     task.then(() => {
-      for (const line of lines) this.#continue(line);
+      for (const outbox of outboxes) this.#continue(outbox);
     }, this.#coordinator.platform.onError);
   }
 
-  #rest(line: Line): void {
-    line.failures = 0;
-    line.lastError = null;
-    line.isBusy = false;
+  #rest(outbox: Outbox): void {
+    outbox.failures = 0;
+    outbox.lastError = null;
+    outbox.isBusy = false;
     this.#busyCount -= 1;
   }
 
-  /** Forgetting many at once costs less than keeping the lines in the order of their use. */
-  #forgetIdleLines(): void {
-    if (this.#lines.size - this.#busyCount <= 2 * IDLE_LINES_KEPT) return;
-    const idle = [...this.#lines.values()].filter(({ isBusy }) => !isBusy);
+  /** Forgetting many at once costs less than keeping the outboxes in the order of their use. */
+  #forgetIdleOutboxes(): void {
+    if (this.#outboxes.size - this.#busyCount <= 2 * IDLE_OUTBOXES_KEPT) return;
+    const idle = [...this.#outboxes.values()].filter(({ isBusy }) => !isBusy);
     idle.sort((a, b) => b.sentAtMs - a.sentAtMs);
-    for (const { channel } of idle.slice(IDLE_LINES_KEPT)) this.#lines.delete(channel);
+    for (const { channel } of idle.slice(IDLE_OUTBOXES_KEPT)) this.#outboxes.delete(channel);
   }
 
-  async #send(lines: readonly Line[], node: Connection): Promise<void> {
+  async #send(outboxes: readonly Outbox[], node: Connection): Promise<void> {
     const now = this.#clock.now();
     const values: Uint8Array[] = [];
-    const firstAttempts: OutgoingMessage[] = [];
+    const firstAttempts: PendingSend[] = [];
     let shortestMs = Number.POSITIVE_INFINITY;
-    const shares = lines.map((line) => {
-      const { channel, batch, number } = line;
+    const shares = outboxes.map((outbox) => {
+      const { channel, batch, number } = outbox;
       for (const message of batch) {
         values.push(message.value.bytes);
         if (!message.isSent) firstAttempts.push(message);
         message.isSent = true;
         shortestMs = Math.min(shortestMs, message.timeoutMs ?? 0);
       }
-      return { channel, count: batch.length, number, moved: line.measureMove(node, now) };
+      return { channel, count: batch.length, number, moved: outbox.measureMove(node, now) };
     });
     // The request lasts as long as its calls allow, or a slow upload would start over and over.
     const timeoutMs = shortestMs > this.#timeoutMs ? shortestMs : undefined;
-    const only = lines.length === 1 ? lines[0] : undefined;
+    const only = outboxes.length === 1 ? outboxes[0] : undefined;
     // A reply costs as much as the message, and is needed only if the message does not return.
     const lazy = only !== undefined && this.#isListening(only.channel, node.id);
     const args: SendArguments = { shares, values, sender: this.#id, lazy };
@@ -183,57 +183,61 @@ export class ChannelSender {
       if (!(reason instanceof RaftmqError)) throw reason;
       if (reason.outcome === 'rejected')
         for (const message of firstAttempts) message.isSent = false;
-      return this.#onError(lines, node, reason.reply);
+      return this.#onError(outboxes, node, reason.reply);
     } finally {
       if (only) this.#echoes.delete(only.channel);
     }
-    for (const line of lines) line.onPublished(node, now);
+    for (const outbox of outboxes) outbox.onPublished(node, now);
   }
 
-  async #onError(lines: readonly Line[], node: Connection, reply: ClientErrorReply): Promise<void> {
+  async #onError(
+    outboxes: readonly Outbox[],
+    node: Connection,
+    reply: ClientErrorReply,
+  ): Promise<void> {
     const { recovery, isResent, avoidsNode, splitsBatch } = policyOf(reply.code);
-    const messages = lines.flatMap(({ batch }) => batch);
+    const messages = outboxes.flatMap(({ batch }) => batch);
     if (splitsBatch && messages.length > 1)
-      for (const line of lines)
-        line.batchMax = Math.min(line.batchMax, Math.floor(messages.length / 2));
+      for (const outbox of outboxes)
+        outbox.batchMax = Math.min(outbox.batchMax, Math.floor(messages.length / 2));
     else if (recovery !== 'transient' && !isResent)
       for (const message of messages) message.fail(reply);
     else {
       if (avoidsNode && this.#node === node) this.#node = null;
-      for (const line of lines) {
-        line.failures += 1;
-        line.lastError = reply;
+      for (const outbox of outboxes) {
+        outbox.failures += 1;
+        outbox.lastError = reply;
       }
-      const { failures } = lines[0] as Line;
+      const { failures } = outboxes[0] as Outbox;
       await sleep(this.#clock, backoffMs(failures, this.#coordinator.platform.random()));
     }
   }
 
-  async #waitForNode(lines: readonly Line[]): Promise<void> {
+  async #waitForNode(outboxes: readonly Outbox[]): Promise<void> {
     const { nodes } = this.#coordinator;
     const waitedMs =
-      this.#clock.now() - ((lines[0] as Line).batch[0] as OutgoingMessage).createdAtMs;
+      this.#clock.now() - ((outboxes[0] as Outbox).batch[0] as PendingSend).createdAtMs;
     const isUnsupported = waitedMs >= DISCOVERY_MS && nodes.lacksChannels;
     const error = nodes.diagnosis.fatalError ?? (isUnsupported ? UNSUPPORTED : null);
     if (error === null)
       await sleep(this.#clock, Math.min(NODE_POLL_MS + waitedMs / 10, NODE_POLL_MS_MAX));
-    else for (const { waiting } of lines) for (const message of waiting) message.fail(error);
+    else for (const { waiting } of outboxes) for (const message of waiting) message.fail(error);
   }
 
   /** Fails the messages that have waited for longer than the client's timeout. */
-  #expire(line: Line, cutoffMs: number): void {
+  #expire(outbox: Outbox, cutoffMs: number): void {
     let error: ClientErrorReply | undefined;
-    for (const message of line.waiting) {
+    for (const message of outbox.waiting) {
       if (message.createdAtMs > cutoffMs) break;
       if (message.isSettled || message.timeoutMs !== undefined) continue;
       const usedMs = message.callClock.read(this.#clock.now()) - message.createdAtMs;
       if (!message.isSent && usedMs < this.#timeoutMs) break;
-      error ??= this.#explainTimeout(line);
+      error ??= this.#explainTimeout(outbox);
       message.fail(error);
     }
   }
 
-  #explainTimeout({ lastError }: Line): ClientErrorReply {
+  #explainTimeout({ lastError }: Outbox): ClientErrorReply {
     const { nodes } = this.#coordinator;
     const failure = `the message was not published within ${this.#timeoutMs} ms`;
     if (lastError) return { ...lastError, message: `${failure}: ${lastError.message}` };

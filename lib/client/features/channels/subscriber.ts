@@ -9,7 +9,7 @@ import type { Coordinator } from '../../requests/coordinator.ts';
 import type { Stall } from '../../time/stalls.ts';
 import { EVENTS_PORT_REMEDY, MemberFeeds } from '../feeds/member-feeds.ts';
 import { CHECK_MS } from '../feeds/node-feed.ts';
-import { ChannelFeed, type FeedListener } from './channel-feed.ts';
+import { type FeedListener, NodeChannelFeed } from './channel-feed.ts';
 import { Inbox } from './inbox.ts';
 import type { ConnectionPresence } from './presence.ts';
 import type { ActiveSubscription } from './subscription.ts';
@@ -19,7 +19,7 @@ type OnReceived = (channel: string, node: number | null, values: NumberedValues)
 
 /** Connects a client's subscriptions to every member. */
 export class ChannelSubscriber
-  extends MemberFeeds<ChannelFeed>
+  extends MemberFeeds<NodeChannelFeed>
   implements FeedListener, ConnectionPresence
 {
   readonly #onReceived: OnReceived;
@@ -78,20 +78,20 @@ export class ChannelSubscriber
     return this.#inboxes.keys();
   }
 
-  onEvent(feed: ChannelFeed, channel: string, event: ChannelEvent): void {
+  onEvent(feed: NodeChannelFeed, channel: string, event: ChannelEvent): void {
     const inbox = this.#inboxes.get(channel);
     this.#onReceived(channel, event.node, event);
     inbox?.onEvent(feed, event);
     if (inbox && !inbox.isReady) this.#checkReady(inbox);
   }
 
-  onBundled(feed: ChannelFeed, channel: string): void {
+  onBundled(feed: NodeChannelFeed, channel: string): void {
     const inbox = this.#inboxes.get(channel);
     inbox?.onBundled(feed);
     if (inbox && !inbox.isReady) this.#checkReady(inbox);
   }
 
-  onBundledMessages(feed: ChannelFeed, messages: BundledMessages): void {
+  onBundledMessages(feed: NodeChannelFeed, messages: BundledMessages): void {
     this.#onReceived(messages.channel, feed.nodeId, messages);
     this.#inboxes.get(messages.channel)?.deliver(messages, messages.values);
   }
@@ -100,7 +100,7 @@ export class ChannelSubscriber
     this.#inboxes.get(channel)?.reportGap();
   }
 
-  onUnavailable(feed: ChannelFeed, wasConfirmed: boolean): void {
+  onUnavailable(feed: NodeChannelFeed, wasConfirmed: boolean): void {
     if (wasConfirmed) for (const inbox of this.#inboxes.values()) inbox.onFeedLost(feed, false);
     this.checkReady();
   }
@@ -113,8 +113,8 @@ export class ChannelSubscriber
     return this.#inboxes.size === 0;
   }
 
-  protected createFeed(endpoint: string): ChannelFeed {
-    const feed = new ChannelFeed(this.coordinator, endpoint, this);
+  protected createFeed(endpoint: string): NodeChannelFeed {
+    const feed = new NodeChannelFeed(this.coordinator, endpoint, this);
     for (const topic of this.#presenceTopics) feed.addTopic(topic);
     return feed;
   }
@@ -129,11 +129,11 @@ export class ChannelSubscriber
       for (const subscription of subscriptions) subscription.rejectReady(reason);
   }
 
-  protected override onRemoved(feed: ChannelFeed): void {
+  protected override onRemoved(feed: NodeChannelFeed): void {
     for (const inbox of this.#inboxes.values()) inbox.onFeedLost(feed, true);
   }
 
-  protected override onDuplicate(feed: ChannelFeed): void {
+  protected override onDuplicate(feed: NodeChannelFeed): void {
     for (const inbox of this.#inboxes.values()) inbox.forget(feed);
   }
 
@@ -184,7 +184,7 @@ class UnheardNodes {
   }
 
   /** Returns whether a member was unheard at this check and the previous one, and warns if that lasts. */
-  check(members: readonly Member[], feeds: readonly ChannelFeed[]): boolean {
+  check(members: readonly Member[], feeds: readonly NodeChannelFeed[]): boolean {
     const serving = this.#nodes.connected().filter(canPublish);
     const isUp = (member: Member): boolean =>
       serving.some((node) => node.id === member.id) ||
@@ -203,6 +203,6 @@ class UnheardNodes {
   }
 }
 
-export function isHeard({ id }: Member, feeds: readonly ChannelFeed[]): boolean {
+export function isHeard({ id }: Member, feeds: readonly NodeChannelFeed[]): boolean {
   return feeds.some(({ nodeId }) => nodeId === id);
 }

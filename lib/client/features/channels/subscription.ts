@@ -15,9 +15,13 @@ export interface ChannelSubscription<Value = unknown> extends ItemStream<Value> 
 const BUFFER_BYTES_MAX = 32 << 20;
 
 /** An encoded list of values, which all subscriptions share. The first `skip` are duplicates. */
-export type Batch = { readonly values: Uint8Array; readonly bytes: number; readonly skip: number };
+export type EncodedValues = {
+  readonly values: Uint8Array;
+  readonly bytes: number;
+  readonly skip: number;
+};
 
-const GAP: Batch = { values: new Uint8Array(), bytes: 0, skip: 0 };
+const GAP: EncodedValues = { values: new Uint8Array(), bytes: 0, skip: 0 };
 const NO_VALUES: readonly unknown[] = [];
 
 type Options = {
@@ -28,7 +32,7 @@ type Options = {
 
 /** Buffers messages and gaps in order, and decodes the messages when the consumer reaches them. */
 export class ActiveSubscription
-  extends BufferedStream<unknown, Batch>
+  extends BufferedStream<unknown, EncodedValues>
   implements ChannelSubscription
 {
   readonly #options: Options;
@@ -41,7 +45,7 @@ export class ActiveSubscription
     this.#options = options;
   }
 
-  push(batch: Batch): void {
+  push(batch: EncodedValues): void {
     if (this.isFull) this.pushGap();
     else this.append(batch);
   }

@@ -15,7 +15,7 @@ import {
   ttlTooShort,
 } from '../leases/keep-alive-lease.ts';
 import { Lock, type LockState } from './lock.ts';
-import { LockEntry, type Position } from './lock-entry.ts';
+import { LockEntry, type WaiterPosition } from './lock-entry.ts';
 
 export type ContenderState = 'waiting' | LockState;
 
@@ -177,7 +177,7 @@ export class Contender {
    * Adds a key with a new lease to the end of the queue, or returns null if the contender gives up
    * without one. A grant is never canceled, because only its reply identifies the lease to revoke.
    */
-  async #join(stall: Stall): Promise<Position | null> {
+  async #join(stall: Stall): Promise<WaiterPosition | null> {
     const { client, clock } = this.#context;
     const { value, ttlMs } = this.#spec;
     const { signal } = this.#ended;

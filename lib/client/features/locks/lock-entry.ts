@@ -18,7 +18,7 @@ import type { JoinResult, RecipeEnvironment } from '../leases/environment.ts';
 import type { KeepAliveLease } from '../leases/keep-alive-lease.ts';
 
 /** The place of an entry in its queue at revision `at`. */
-export type Position = {
+export type WaiterPosition = {
   /** Older keys, the nearest first. The list is empty only if the entry is the oldest. */
   readonly ahead: readonly string[];
   /** Whether there may be other older keys. */
@@ -88,7 +88,7 @@ export class LockEntry {
   }
 
   /** Records that `lock.join` has created the key. */
-  onJoined({ ahead, more, rev }: JoinResult): Position {
+  onJoined({ ahead, more, rev }: JoinResult): WaiterPosition {
     this.fence = rev;
     this.rev = rev;
     this.#isLeaseReported = true;
@@ -98,7 +98,7 @@ export class LockEntry {
   }
 
   /** @throws {RaftmqError} With code `LEASE_EXPIRED` if this entry is no longer in the queue. */
-  async findPosition(): Promise<Position> {
+  async findPosition(): Promise<WaiterPosition> {
     const { entries, more, at } = await this.#range({ to: this.#end, limit: SAMPLE_SIZE });
     if (more) {
       const ahead = await this.#searchLongQueue();
@@ -176,7 +176,7 @@ export class LockEntry {
    * Waits until this entry has moved up, its key has changed or its lease has ended.
    * @returns The new position, or null if that has to be read.
    */
-  async advance(position: Position): Promise<Position | null> {
+  async advance(position: WaiterPosition): Promise<WaiterPosition | null> {
     if (supportsLockWait(this.#context.client.clusterVersion)) {
       const { held, more, at } = await this.#waitOnNode(position);
       if (!more) return held ? { ahead: [], more: false, at } : null;
@@ -186,7 +186,7 @@ export class LockEntry {
   }
 
   /** No key can become older than this one, so any node that has reached `at` may reply. */
-  #waitOnNode({ at }: Position): Promise<WaitResult> {
+  #waitOnNode({ at }: WaiterPosition): Promise<WaitResult> {
     const { key, rev } = this;
     const args = { prefix: this.#prefix, key, rev, to: this.#end, wait: WAIT_MS };
     return this.#request('lock.wait', { ...args, read: 'stale', atLeast: Math.max(at, rev) });
@@ -196,7 +196,7 @@ export class LockEntry {
    * One watch delivers the changes of all keys in order. It therefore proves that this key has
    * outlasted the older ones, and the entry takes its turn without a read.
    */
-  async #waitAtFront({ ahead, at }: Position): Promise<Position | null> {
+  async #waitAtFront({ ahead, at }: WaiterPosition): Promise<WaiterPosition | null> {
     const remaining = new Set(ahead);
     const options = { prefix: this.#prefix, since: at, signal: this.lease.signal };
     let latestRev = at;
@@ -212,7 +212,7 @@ export class LockEntry {
   }
 
   /** Any older key will do, because all of them must be deleted before this entry's turn. */
-  async #waitAtBack({ ahead, at }: Position): Promise<null> {
+  async #waitAtBack({ ahead, at }: WaiterPosition): Promise<null> {
     const older = ahead[Math.min(EARLY_PLACES, ahead.length - 1)] as string;
     const ended = new AbortController();
     const stopListening = onAbort(this.lease.signal, () => ended.abort());

@@ -4,12 +4,12 @@ import type { RequestRouting } from '../../../protocol/client/request.ts';
 import type { Arguments } from '../../common/request.ts';
 import type { OrderSupport } from '../../compat/versions.ts';
 import type { Platform } from '../../platform/platform.ts';
-import type { CallPosition, ClientRequest, Settlement } from '../pending-request.ts';
-import { isRenewal, type RequestSpec } from '../request-spec.ts';
+import type { CallPosition, ClientRequest, RequestSettlement } from '../pending-request.ts';
+import { type ClientRequestSpec, isRenewal } from '../request-spec.ts';
 import { KeyIndex } from './key-index.ts';
 import { type LoggedReadContext, LoggedReads, readGetOptions } from './logged-read.ts';
 import { findNamedKeys } from './named-keys.ts';
-import { Position } from './position.ts';
+import { OrderPosition } from './position.ts';
 
 /** The session of a request: its ID, `next` while it has yet to get one, or null if it uses none. */
 type Session = number | 'next' | null;
@@ -48,7 +48,7 @@ export class CallOrder {
   }
 
   /** Returns the position of a new request, or null if it needs none. The caller passes it to `leave`. */
-  enter({ op, origin, options }: RequestSpec, args: Arguments): CallPosition | null {
+  enter({ op, origin, options }: ClientRequestSpec, args: Arguments): CallPosition | null {
     if (origin !== 'application') return null;
     const { part, caller } = options;
     const position = part ? (part.position as CallPosition | null) : this.#find(op, args, caller);
@@ -101,13 +101,13 @@ export class CallOrder {
     if (named === null) return null;
     const index = caller === undefined ? this.#index : this.#indexOf(caller);
     if (findOperation(op, true)?.kind === 'write') {
-      const position = new Position(index, named, false);
+      const position = new OrderPosition(index, named, false);
       // A logged read must get its number before this write does.
       for (const other of position.earlier) if (other.isRead) this.#logIfOverlapping(other);
       return position;
     }
     const newest = index.get(named as string);
-    return newest && acceptsGet(newest, args) ? newest : new Position(index, named, true);
+    return newest && acceptsGet(newest, args) ? newest : new OrderPosition(index, named, true);
   }
 
   #indexOf(caller: string): KeyIndex<CallPosition> {
@@ -122,7 +122,7 @@ export class CallOrder {
   }
 
   /** Whether a new request has to start in `delay`. */
-  willDelay(spec: RequestSpec, position: CallPosition | null): boolean {
+  willDelay(spec: ClientRequestSpec, position: CallPosition | null): boolean {
     return this.support !== 'none' && this.delayed.mustWait(spec, position);
   }
 
@@ -175,7 +175,7 @@ export class CallOrder {
     position?.line?.onTurnedAway(sentAtMs, this.#context.clock.now());
   }
 
-  onSettled(pending: ClientRequest, position: CallPosition, settlement: Settlement): void {
+  onSettled(pending: ClientRequest, position: CallPosition, settlement: RequestSettlement): void {
     if ('result' in settlement && position.line) {
       position.line.repliedAtMs = this.#context.clock.now();
       if (this.support === 'writes' && position.gets?.has(pending))
@@ -293,7 +293,7 @@ export class CallOrder {
   }
 
   /** The gets that their logged read does not settle become ordinary reads. */
-  #onLoggedReadSettled(position: CallPosition, op: string, settlement: Settlement): void {
+  #onLoggedReadSettled(position: CallPosition, op: string, settlement: RequestSettlement): void {
     this.#loggedReads.onSettled(position, op, settlement);
     if ('error' in settlement) {
       position.gets = null;
@@ -338,7 +338,7 @@ class DelayedWrites {
   }
 
   /** Whether a new request has to wait here. */
-  mustWait(spec: RequestSpec, position: CallPosition | null): boolean {
+  mustWait(spec: ClientRequestSpec, position: CallPosition | null): boolean {
     if (this.isEmpty && !position?.earlier.some(isOrdinaryRead)) return false;
     // A part of an earlier call must pass, because the writes here may be waiting for that call.
     if (spec.origin === 'internal' || spec.isRelayed || position?.hasLater || position?.isRead)

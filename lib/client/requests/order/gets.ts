@@ -1,19 +1,19 @@
 /** The options of a get that a logged read has to apply to its result. */
-export type GetOptions = { readonly withTtl: boolean; readonly atLeast: number };
+export type LoggedGetOptions = { readonly withTtl: boolean; readonly atLeast: number };
 
 /**
  * The unfinished gets of a position, with their options. Most positions have only one, for which a `Map`
  * would add a tenth to the CPU time of the call.
  */
 export class Gets<Request> {
-  #first: readonly [Request, GetOptions] | null = null;
-  #others: Map<Request, GetOptions> | null = null;
+  #first: readonly [Request, LoggedGetOptions] | null = null;
+  #others: Map<Request, LoggedGetOptions> | null = null;
 
   get size(): number {
     return (this.#first === null ? 0 : 1) + (this.#others?.size ?? 0);
   }
 
-  add(get: Request, options: GetOptions): void {
+  add(get: Request, options: LoggedGetOptions): void {
     if (this.size === 0) this.#first = [get, options];
     else this.#others = (this.#others ?? new Map()).set(get, options);
   }
@@ -28,7 +28,7 @@ export class Gets<Request> {
   }
 
   /** Returns a copy, oldest first. */
-  list(): (readonly [Request, GetOptions])[] {
+  list(): (readonly [Request, LoggedGetOptions])[] {
     return [...(this.#first === null ? [] : [this.#first]), ...(this.#others ?? [])];
   }
 }

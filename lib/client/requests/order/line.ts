@@ -1,5 +1,5 @@
 /**
- * What the positions that stand behind each other have in common.
+ * The state that the positions which stand behind each other have in common.
  *
  * If a node turns one write away, it skips all that were sent behind it, and they must be sent again. To send
  * the whole backlog each time would keep a busy node busy. So, as in TCP, a line then starts with as many
@@ -10,7 +10,7 @@ export class CallLine {
   repliedAtMs = Number.NEGATIVE_INFINITY;
   /** The writes that were in flight at this time may be skipped too, so none is sent behind them. */
   #turnedAwayAtMs = Number.NEGATIVE_INFINITY;
-  /** The highest `Position.depth` that has ended. */
+  /** The highest `OrderPosition.depth` that has ended. */
   #endedDepth = 0;
   /** The number of positions that had ended at `#turnedAwayAtMs`, and between the last two such times. */
   #startDepth = 0;

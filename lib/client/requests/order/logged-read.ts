@@ -4,9 +4,9 @@ import { pack } from '../../../protocol/msgpack/encode.ts';
 import { Raw } from '../../../protocol/msgpack/raw.ts';
 import { type ClientErrorReply, clientErrorReply } from '../../common/error.ts';
 import type { Arguments, Result, SubmitOptions } from '../../common/request.ts';
-import type { CallPosition, ClientRequest, Settlement } from '../pending-request.ts';
+import type { CallPosition, ClientRequest, RequestSettlement } from '../pending-request.ts';
 import { TxnReads } from './compat/txn-reads.ts';
-import type { GetOptions } from './gets.ts';
+import type { LoggedGetOptions } from './gets.ts';
 
 export type LoggedReadContext = {
   readonly submit: (op: string, args: Arguments, options: SubmitOptions) => Promise<Result>;
@@ -14,7 +14,7 @@ export type LoggedReadContext = {
   readonly fail: (pending: ClientRequest, reply: ClientErrorReply) => void;
 };
 
-const NO_GET_OPTIONS: GetOptions = { withTtl: false, atLeast: 0 };
+const NO_GET_OPTIONS: LoggedGetOptions = { withTtl: false, atLeast: 0 };
 
 const VALUE_GONE = clientErrorReply(
   'TIMEOUT',
@@ -63,7 +63,7 @@ export class LoggedReads {
    * Passes the outcome of a logged read to its gets. After a result, only those remain that require a later
    * revision. After an error, they all remain if an ordinary read can still give them the right value.
    */
-  onSettled(position: CallPosition, op: string, settlement: Settlement): void {
+  onSettled(position: CallPosition, op: string, settlement: RequestSettlement): void {
     const gets = position.gets?.list() ?? [];
     this.txnReads.release(position);
     if ('result' in settlement) {
@@ -77,7 +77,7 @@ export class LoggedReads {
   }
 
   #answer(
-    gets: readonly (readonly [ClientRequest, GetOptions])[],
+    gets: readonly (readonly [ClientRequest, LoggedGetOptions])[],
     { index: _, remaining, ...result }: Result,
   ): void {
     const answered = gets.filter(([, { atLeast }]) => atLeast <= Number(result['at']));
@@ -89,7 +89,7 @@ export class LoggedReads {
 }
 
 /** Returns null if a logged read cannot answer a get, because only a node can judge one of its arguments. */
-export function readGetOptions(args: Arguments): GetOptions | null {
+export function readGetOptions(args: Arguments): LoggedGetOptions | null {
   let options = NO_GET_OPTIONS;
   for (const name in args) {
     const value = args[name];

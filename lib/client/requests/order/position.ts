@@ -7,11 +7,11 @@ import type { NamedKeys } from './named-keys.ts';
  * The position of one write, or of consecutive gets, among the client's calls for its keys. It ends when
  * its calls and all earlier positions have ended, so later ones need to know only their neighbors.
  */
-export class Position<Request> {
+export class OrderPosition<Request> {
   readonly named: NamedKeys;
   readonly isRead: boolean;
   /** The positions directly ahead. Those that have ended are removed when they are found. */
-  readonly earlier: Position<Request>[];
+  readonly earlier: OrderPosition<Request>[];
   /** Null until the position has a neighbor. */
   line: CallLine | null = null;
   /** The length of the longest chain of positions in its line that ends here. */
@@ -31,12 +31,12 @@ export class Position<Request> {
   gets: Gets<Request> | null;
   held: Set<Request> | null = null;
   /** The later positions that wait for this one to be sent or to end. */
-  waiters: Set<Position<Request>> | null = null;
+  waiters: Set<OrderPosition<Request>> | null = null;
   /** The value of `line.repliedAtMs` when a held request last moved on. */
   releasedAfterMs = Number.NEGATIVE_INFINITY;
-  readonly #index: KeyIndex<Position<Request>>;
+  readonly #index: KeyIndex<OrderPosition<Request>>;
 
-  constructor(index: KeyIndex<Position<Request>>, named: NamedKeys, isRead: boolean) {
+  constructor(index: KeyIndex<OrderPosition<Request>>, named: NamedKeys, isRead: boolean) {
     this.#index = index;
     this.named = named;
     this.isRead = isRead;

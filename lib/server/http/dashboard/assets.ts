@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { posix } from 'node:path';
-import { type HttpHandler, type Routes, sendJson } from '../server.ts';
+import { type RouteHandler, type Routes, sendJson } from '../server.ts';
 import type { DashboardServer } from './server.ts';
 
 // Each path is a literal, so that file tracers such as `@vercel/nft` find the file. tsc does not copy
@@ -58,7 +58,7 @@ type Asset = { readonly type: string; readonly etag: string; readonly body: Buff
 /** The assets by URL path, loaded on the first request. */
 let assets: ReadonlyMap<string, Asset> | null = null;
 
-const serveAsset: HttpHandler = (request, response) => {
+const serveAsset: RouteHandler = (request, response) => {
   try {
     assets ??= loadAssets();
   } catch (error) {
@@ -90,7 +90,7 @@ export const DASHBOARD_ROUTES: Routes = {
  */
 export function createLazyDashboard(...args: ConstructorParameters<typeof DashboardServer>) {
   let server: Promise<DashboardServer> | null = null;
-  const handler: HttpHandler = (request, response) => {
+  const handler: RouteHandler = (request, response) => {
     server ??= import('./server.ts').then(({ DashboardServer }) => new DashboardServer(...args));
     server
       .then((loaded) => loaded.handle(request, response))

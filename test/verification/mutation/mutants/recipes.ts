@@ -1,5 +1,5 @@
 import type { Contender } from '../../../../lib/client/features/locks/contender.ts';
-import type { Position } from '../../../../lib/client/features/locks/lock-entry.ts';
+import type { WaiterPosition } from '../../../../lib/client/features/locks/lock-entry.ts';
 import { replace } from '../inject.ts';
 
 /** Bugs in the life cycle of locks and elections. */
@@ -20,7 +20,7 @@ export const LOCK_LIFE_CYCLE = {
     {
       LockEntry: (LockEntry) =>
         class extends LockEntry {
-          override async advance(position: Position) {
+          override async advance(position: WaiterPosition) {
             return { ...position, ahead: [] };
           }
         },

@@ -22,7 +22,7 @@ import { toJson, toText } from '../../../../../lib/protocol/msgpack/to-text.ts';
 import { MESSAGE_DEPTH_MAX, valueEnd } from '../../../../../lib/protocol/msgpack/walk.ts';
 import { WatchProgress } from '../../../../../lib/server/events/watch-progress.ts';
 import type { Prng } from '../../../../../lib/sim/prng.ts';
-import { Subscriptions } from '../../../../../lib/transport/subscriptions.ts';
+import { SubscriptionTable } from '../../../../../lib/transport/subscriptions.ts';
 import { mutate, randomBytes } from '../../mutate.ts';
 import type { FuzzTarget } from '../../target.ts';
 import { hostileValue } from './generate-request.ts';
@@ -117,7 +117,7 @@ export const subscriptions: FuzzTarget = {
   start: () => ({
     samples: TOPICS.map((topic) => Buffer.concat([Buffer.of(1), topic])),
     check(input) {
-      const table = new Subscriptions();
+      const table = new SubscriptionTable();
       table.handleMessage(input);
       for (const topic of TOPICS) {
         const prefix = input.subarray(1);

@@ -9,14 +9,14 @@ const REQUEST_BYTES_MAX = 1_000_000;
 const CHANNEL_OVERHEAD_BYTES = 24;
 
 /** A call of `send` that has no result yet. */
-export type OutgoingMessage = WaitingCall<void>;
+export type PendingSend = WaitingCall<void>;
 
 /** The messages of one channel that wait or are in flight, and their numbering. */
-export class Line {
+export class Outbox {
   readonly channel: string;
-  waiting: OutgoingMessage[] = [];
+  waiting: PendingSend[] = [];
   /** The leading messages that are being sent, and their size. */
-  batch: readonly OutgoingMessage[] = [];
+  batch: readonly PendingSend[] = [];
   batchBytes = 0;
   /** The number of the first waiting message. */
   number: number;
@@ -46,7 +46,7 @@ export class Line {
       this.batchBytes = first.bytes;
       return;
     }
-    const batch: OutgoingMessage[] = [];
+    const batch: PendingSend[] = [];
     let scanned = 0;
     this.batchBytes = 0;
     for (const message of this.waiting) {
@@ -78,19 +78,19 @@ export class Line {
   }
 }
 
-/** Divides lines into groups whose batches fit into one request. */
-export function groupLines(lines: readonly Line[]): readonly Line[][] {
-  const groups: Line[][] = [];
-  let [group, valuesLeft, bytesLeft]: [Line[], number, number] = [[], 0, 0];
-  for (const line of lines) {
+/** Divides outboxes into groups whose batches fit into one request. */
+export function groupOutboxes(outboxes: readonly Outbox[]): readonly Outbox[][] {
+  const groups: Outbox[][] = [];
+  let [group, valuesLeft, bytesLeft]: [Outbox[], number, number] = [[], 0, 0];
+  for (const outbox of outboxes) {
     // A UTF-16 code unit takes at most three bytes.
-    const bytes = line.batchBytes + 3 * line.channel.length + CHANNEL_OVERHEAD_BYTES;
-    if (line.batch.length > valuesLeft || bytes > bytesLeft) {
-      [group, valuesLeft, bytesLeft] = [[], line.batchMax, REQUEST_BYTES_MAX];
+    const bytes = outbox.batchBytes + 3 * outbox.channel.length + CHANNEL_OVERHEAD_BYTES;
+    if (outbox.batch.length > valuesLeft || bytes > bytesLeft) {
+      [group, valuesLeft, bytesLeft] = [[], outbox.batchMax, REQUEST_BYTES_MAX];
       groups.push(group);
     }
-    group.push(line);
-    valuesLeft = Math.min(valuesLeft, line.batchMax) - line.batch.length;
+    group.push(outbox);
+    valuesLeft = Math.min(valuesLeft, outbox.batchMax) - outbox.batch.length;
     bytesLeft -= bytes;
   }
   return groups;

@@ -7,7 +7,7 @@ import { groupEndpoints } from './diagnosis.ts';
 import { isAvailable } from './node-choice.ts';
 import type { NodePool } from './nodes.ts';
 
-/** If a node started within this time, other nodes may be about to start too. */
+/** The time after the start of a node in which other nodes may be about to start too. */
 const STARTUP_GRACE_MS = 10_000;
 
 /** A loss of quorum. `isCertain` means that it will last until an operator starts more nodes. */

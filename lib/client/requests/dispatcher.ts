@@ -180,7 +180,7 @@ export class Dispatcher {
     }
   }
 
-  /** A node cannot name a request whose ID it could not read, so this parses them as it does. */
+  /** Fails the requests whose ID a node could not read. It cannot name them, so this parses them as it does. */
   #failUnreadable(connection: Connection): void {
     for (const [pending] of this.#inFlightOn(connection)) {
       const request = decodeRequest(pending.frame);

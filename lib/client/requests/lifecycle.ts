@@ -185,7 +185,7 @@ export class RequestLifecycle {
     return true;
   }
 
-  /** The connection has closed, so the reply to the attempt in flight can no longer arrive. */
+  /** Resends or fails a request whose connection has closed, so that its reply can no longer arrive. */
   onConnectionLost(pending: ClientRequest, { connection }: Attempt): void {
     if (isSafeToResend(pending)) return this.resend(pending);
     const message = `the connection to ${connection.endpoint} was lost before the reply arrived`;
@@ -241,7 +241,7 @@ export class RequestLifecycle {
     else this.#backOff(pending, connection, reply);
   }
 
-  /** The cluster has forgotten the session or the reply, so resending the same number would never help. */
+  /** Handles a session or a reply that the cluster has forgotten. Resending the same number would never help. */
   #onSeqUnusable(pending: ClientRequest, reply: ErrorReply): void {
     const isExpired = reply.code === 'SESSION_EXPIRED';
     this.#enter(pending, AWAITING_SESSION);

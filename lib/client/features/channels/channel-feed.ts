@@ -24,7 +24,7 @@ export const DIRECT_CHANNELS_MAX = 4;
 /** Stands for the node itself in a sync request. No channel has this name. */
 const NODE = '';
 const PRESENCE_ANSWER_MS = 1000;
-/** A new connection may mean that the node has restarted, so other clients get this long to connect too. */
+/** The time that other clients get to connect too, because a new connection may mean a restart of the node. */
 const PRESENCE_RECONNECT_MS = 1000;
 
 export type FeedListener = {

@@ -17,7 +17,7 @@ import { backoffMs } from '../../time/retry.ts';
 import { groupOutboxes, Outbox, type PendingSend } from './outbox.ts';
 import { canPublish, DISCOVERY_MS, UNSUPPORTED } from './support.ts';
 
-/** Up to this many channels get a request each, so that none waits for a slow subscriber of another. */
+/** The most channels that get a request each, so that none waits for a slow subscriber of another. */
 export const SEPARATE_REQUESTS_MAX = 8;
 /** The number of idle channels whose numbering is always remembered. */
 const IDLE_OUTBOXES_KEPT = 10_000;
@@ -137,7 +137,7 @@ export class ChannelSender {
     this.#busyCount -= 1;
   }
 
-  /** Forgetting many at once costs less than keeping the outboxes in the order of their use. */
+  /** Forgets many idle outboxes at once, which costs less than keeping them in the order of their use. */
   #forgetIdleOutboxes(): void {
     if (this.#outboxes.size - this.#busyCount <= 2 * IDLE_OUTBOXES_KEPT) return;
     const idle = [...this.#outboxes.values()].filter(({ isBusy }) => !isBusy);

@@ -15,7 +15,7 @@ import { SharedEndpoints } from './shared-endpoints.ts';
 /** A node that is down may have moved. The members are fetched at this many checks, and then that many apart. */
 const MEMBER_POLL_CHECKS = 5;
 
-/** Silence does not show its cause, so the remedy starts with the command that finds it. */
+/** The advice for a silent events port. It starts with the command that finds the cause. */
 export const EVENTS_PORT_REMEDY =
   "raftmq health shows whether a node has stopped responding, or cannot use this client's key file. " +
   'Otherwise, open the events port of every node to this host, or list the addresses at which this ' +

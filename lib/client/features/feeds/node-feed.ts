@@ -14,7 +14,7 @@ export const CHECK_MS = 1000;
 const UNANSWERED_MS_MAX = 2500;
 /** A feed probes its node after this long without an event. Older nodes have no pulse. */
 const PROBE_AFTER_MS = 2 * PULSE_INTERVAL_MS - CHECK_MS / 2;
-/** It then allows TCP five retransmissions, which take over 6 s, before it replaces the connection. */
+/** The silence after which a feed redials. It allows TCP five retransmissions of the probe, which take over 6 s. */
 const REDIAL_AFTER_MS = PROBE_AFTER_MS + 7000;
 const SILENT_MS_MAX = TRANSFER_MS_MAX - CHECK_MS / 2;
 
@@ -113,7 +113,7 @@ export abstract class NodeFeed {
     else if (this.#topics.delete(topic)) this.#source.unsubscribe([topic]);
   }
 
-  /** A node sees only the first subscriber of a topic, so the topic of a probe must be unique. */
+  /** Makes the topic of a probe unique, because a node sees only the first subscriber of a topic. */
   protected createNonce(): string {
     this.#nonceCount += 1;
     return `${this.#noncePrefix}-${this.#nonceCount}`;
@@ -158,7 +158,7 @@ export abstract class NodeFeed {
     this.#source = this.#dial();
   }
 
-  /** Each failed attempt to connect also calls it. */
+  /** Handles the end of a connection, and also each failed attempt to connect. */
   #onDisconnected(): void {
     if (!this.isUp && this.isUnavailable) return;
     this.isUp = false;

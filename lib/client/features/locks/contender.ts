@@ -37,11 +37,11 @@ export type ContenderSpec = {
 type Holding = { readonly entry: LockEntry; readonly at: number };
 
 /**
- * A failed wait is reported once its key is deleted, so that the caller finds no trace of it, but
- * no later than this, so that an outage does not delay the caller.
+ * The longest delay of the report of a failed wait. The report waits for the deletion of the key, so
+ * that the caller finds no trace of it, but an outage must not delay the caller.
  */
 const CANCEL_WAIT_MS = 200;
-/** A holder starts to watch its key after this delay, so that a brief hold needs no subscription. */
+/** The delay before a holder starts to watch its key, so that a brief hold needs no subscription. */
 const MONITOR_DELAY_MS = 20;
 const TAKEN = new Error('the lock is taken');
 

@@ -9,7 +9,7 @@ const IDLE_POLL_MS = 2000;
 /** An idle client with a watch polls when its node's next status event is this old. */
 const WATCH_STATUS_OVERDUE_MS = 1.5 * WATCH_STATUS_INTERVAL_MS;
 const PULSE_OVERDUE_MS = 1.2 * PULSE_INTERVAL_MS;
-/** Status events say nothing about the client port, so they postpone a poll at most this long. */
+/** The longest that status events postpone a poll, because they say nothing about the client port. */
 const POLL_POSTPONED_MS_MAX = 30_000;
 
 /** An event in which a node reports its state. Its fields have not been validated. */

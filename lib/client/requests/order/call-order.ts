@@ -35,7 +35,7 @@ export class CallOrder {
   readonly delayed = new DelayedWrites();
   readonly #context: OrderContext;
   readonly #index = new KeyIndex<CallPosition>();
-  /** Each token of a gateway has an order of its own, so that none waits for another. */
+  /** A separate order for each token of a gateway, so that none waits for another. */
   readonly #indexByCaller = new Map<string, KeyIndex<CallPosition>>();
   /** The positions to look at again, once the current batch of replies has been handled. */
   readonly #due = new Set<CallPosition>();
@@ -162,7 +162,7 @@ export class CallOrder {
     else if (position.isRead && this.support === 'none') this.#detach(pending, position);
   }
 
-  /** An ordinary read could now see the later write, so the gets in flight wait for their logged read. */
+  /** Makes the gets in flight wait for their logged read, because an ordinary read could now see the later write. */
   #onFollowed(position: CallPosition): void {
     if (position.isFollowed) return;
     position.isFollowed = true;

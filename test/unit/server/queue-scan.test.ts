@@ -1,6 +1,6 @@
 import test from 'ava';
 import type { QueueSummary } from '../../../lib/protocol/client/queue-fields.ts';
-import { collectQueueMetrics } from '../../../lib/server/http/collect-metrics.ts';
+import { collectQueueMetrics } from '../../../lib/server/http/admin-server.ts';
 import { formatMetrics } from '../../../lib/server/http/routes.ts';
 import {
   type QueueOverview,

@@ -14,8 +14,8 @@ import { Redialer } from '../../connections/redialer.ts';
 import { StateTracker } from '../../connections/state.ts';
 import type { Platform } from '../../platform/platform.ts';
 import type { Dispatcher } from '../dispatcher.ts';
-import type { MonitorContext } from './context.ts';
 import { PollSchedule } from './poll-schedule.ts';
+import type { MonitorContext } from './status-poller.ts';
 import { StatusPoller } from './status-poller.ts';
 
 /** The interval at which the client polls all nodes after the loss of the leader, until it is unavailable. */

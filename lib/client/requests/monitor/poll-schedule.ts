@@ -1,8 +1,7 @@
 import { PULSE_INTERVAL_MS } from '../../../protocol/channels.ts';
 import { WATCH_STATUS_INTERVAL_MS } from '../../../protocol/events.ts';
 import type { Connection } from '../../connections/connection.ts';
-import type { MonitorContext } from './context.ts';
-import type { StatusPoller } from './status-poller.ts';
+import type { MonitorContext, StatusPoller } from './status-poller.ts';
 
 /** The average interval at which an idle client polls one node, to keep its state accurate. */
 const IDLE_POLL_MS = 2000;

@@ -1,9 +1,12 @@
 import { RaftmqError } from '../../common/error.ts';
 import type { MembersResult, Status } from '../../common/operations.ts';
+import type { ClientSettings } from '../../common/options.ts';
 import type { SubmitOptions } from '../../common/request.ts';
 import type { Connection } from '../../connections/connection.ts';
+import type { NodePool } from '../../connections/nodes.ts';
+import type { Platform } from '../../platform/platform.ts';
 import { backoffMs } from '../../time/retry.ts';
-import type { MonitorContext } from './context.ts';
+import type { Dispatcher } from '../dispatcher.ts';
 
 /** The minimum interval between two refreshes of all nodes' statuses. */
 const REFRESH_COOLDOWN_MS = 100;
@@ -116,3 +119,11 @@ export class StatusPoller {
     return { timeoutMs: this.#context.settings.silenceMs + STATUS_GRACE_MS };
   }
 }
+
+/** The parts of the client with which it monitors the nodes. */
+export type MonitorContext = {
+  readonly platform: Platform;
+  readonly settings: ClientSettings;
+  readonly nodes: NodePool;
+  readonly dispatcher: Dispatcher;
+};

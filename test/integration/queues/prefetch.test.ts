@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { hostname } from 'node:os';
 import test, { type ExecutionContext } from 'ava';
 import { Client, type Job } from '../../../lib/client/client.ts';
-import type { RecipeRequests } from '../../../lib/client/features/leases/environment.ts';
+import type { FeatureRequests } from '../../../lib/client/features/leases/environment.ts';
 import { Worker } from '../../../lib/client/features/queues/worker.ts';
 import { SYSTEM_PLATFORM } from '../../../lib/client/platform/system-platform.ts';
 import { StallReporter } from '../../../lib/client/time/stalls.ts';
@@ -71,7 +71,7 @@ test('a finished job is acknowledged while a later one runs, and close returns t
 test('fast jobs that were prefetched together share one acknowledgement', async (t) => {
   const queue = await fill('shared', 30);
   const sizes: number[] = [];
-  const request: RecipeRequests['request'] = (op, args, { signal } = {}) => {
+  const request: FeatureRequests['request'] = (op, args, { signal } = {}) => {
     if (op === 'queue.ack') sizes.push((args['ids'] as number[]).length);
     return client.request(op, args, { signal });
   };

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import test from 'ava';
 import type { Client, Job } from '../../../lib/client/client.ts';
-import type { RecipeRequests } from '../../../lib/client/features/leases/environment.ts';
+import type { FeatureRequests } from '../../../lib/client/features/leases/environment.ts';
 import { Worker } from '../../../lib/client/features/queues/worker.ts';
 import { SYSTEM_PLATFORM } from '../../../lib/client/platform/system-platform.ts';
 import { StallReporter } from '../../../lib/client/time/stalls.ts';
@@ -96,7 +96,7 @@ test('a job with one attempt survives a shutdown while its take is in flight', a
   await queue.publish('starts');
   const gate = createGate();
   let [takes, starts] = [0, 0];
-  const requests: RecipeRequests = {
+  const requests: FeatureRequests = {
     watch: client.watch.bind(client),
     grantLease: client.grantLease.bind(client),
     revokeLease: client.revokeLease.bind(client),

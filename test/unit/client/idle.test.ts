@@ -3,7 +3,7 @@ import test from 'ava';
 import type { Calls } from '../../../lib/client/calls/calls.ts';
 import { QueueTxns } from '../../../lib/client/calls/queue-txns.ts';
 import { resolveClientOptions } from '../../../lib/client/common/options.ts';
-import type { RecipeEnvironment } from '../../../lib/client/features/leases/environment.ts';
+import type { FeatureEnvironment } from '../../../lib/client/features/leases/environment.ts';
 import { Queue } from '../../../lib/client/features/queues/queue.ts';
 import { Queues } from '../../../lib/client/features/queues/queues.ts';
 import { StallReporter } from '../../../lib/client/time/stalls.ts';
@@ -13,7 +13,7 @@ test('many calls of idle share their reads, and warn once when the queue is stuc
   const [clock, warnings] = [manualClock(), [] as string[]];
   const warn = (message: string) => warnings.push(message);
   const stalls = new StallReporter({ clock, warn, printError: warn });
-  const environment = { clock, stalls, client: { request() {} } } as unknown as RecipeEnvironment;
+  const environment = { clock, stalls, client: { request() {} } } as unknown as FeatureEnvironment;
   let [ready, readCount] = [30, 0];
   const call = async () => {
     readCount += 1;

@@ -7,7 +7,7 @@ import {
 import type { Change, KeyValue } from '../../../lib/client/common/operations.ts';
 import type { WatchOptions } from '../../../lib/client/common/options.ts';
 import type { Arguments, RequestOptions, Result } from '../../../lib/client/common/request.ts';
-import type { RecipeRequests } from '../../../lib/client/features/leases/environment.ts';
+import type { FeatureRequests } from '../../../lib/client/features/leases/environment.ts';
 import { HeldLeases } from '../../../lib/client/features/leases/held-leases.ts';
 import { Contenders } from '../../../lib/client/features/locks/contenders.ts';
 import { Election } from '../../../lib/client/features/locks/election.ts';
@@ -98,7 +98,7 @@ export class MemoryCluster {
       const reply = this.#send(op, args, options?.signal) as Promise<never>;
       return onReply ? reply.finally(() => onReply(op)) : reply;
     };
-    const client: RecipeRequests = {
+    const client: FeatureRequests = {
       request,
       ...(version >= 8 && { clusterVersion: version, canJoinAtOnce: async () => true }),
       grantLease: (ttl) => request('lease.grant', { ttl }),

@@ -3,7 +3,7 @@ import test from 'ava';
 import type { Calls } from '../../../lib/client/calls/calls.ts';
 import { resolveClientOptions } from '../../../lib/client/common/options.ts';
 import { type Arguments, clientError } from '../../../lib/client/common/request.ts';
-import type { RecipeEnvironment } from '../../../lib/client/features/leases/environment.ts';
+import type { FeatureEnvironment } from '../../../lib/client/features/leases/environment.ts';
 import { Queues } from '../../../lib/client/features/queues/queues.ts';
 import { StallReporter } from '../../../lib/client/time/stalls.ts';
 import { manualClock } from '../../support/manual-clock.ts';
@@ -38,7 +38,7 @@ function createSchedule(options: object) {
     },
   };
   const stalls = new StallReporter({ clock, warn, printError: warn });
-  const environment = { clock, stalls, client } as unknown as RecipeEnvironment;
+  const environment = { clock, stalls, client } as unknown as FeatureEnvironment;
   const settings = resolveClientOptions({ endpoints: ['tcp://a:1'], requestBytesMax: 10_000 });
   const queues = new Queues({} as Calls, environment, settings, undefined);
   const declare = (name: string, own: object, queue = 'q') =>

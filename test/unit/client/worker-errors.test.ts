@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
 import { clientError } from '../../../lib/client/common/request.ts';
-import type { RecipeEnvironment } from '../../../lib/client/features/leases/environment.ts';
+import type { FeatureEnvironment } from '../../../lib/client/features/leases/environment.ts';
 import {
   type ErrorHandler,
   ErrorReporter,
@@ -20,7 +20,7 @@ function createReporter(onError: ErrorHandler | null, queue = 'q') {
     warn: (text) => printed.push(text),
     printError: (text) => printed.push(text),
   });
-  const environment = { clock, stalls } as unknown as RecipeEnvironment;
+  const environment = { clock, stalls } as unknown as FeatureEnvironment;
   return { clock, printed, reporter: new ErrorReporter(environment, queue, onError) };
 }
 

@@ -20,8 +20,8 @@ export type JoinResult = Omit<LeaseResult, 'lease' | 'ttl'> & {
   readonly rev: number;
 };
 
-/** The requests that locks, elections and registrations are built on. */
-export interface RecipeRequests extends LeaseClient {
+/** The requests that locks, elections, registrations and workers are built on. */
+export interface FeatureRequests extends LeaseClient {
   /** The highest cluster version that a node has reported, if any has. */
   readonly clusterVersion?: number;
   request(op: string, args: Arguments, options?: UpkeepOptions): Promise<Result>;
@@ -32,8 +32,9 @@ export interface RecipeRequests extends LeaseClient {
   watch(options: WatchOptions): { batches(): AsyncIterable<readonly Change[]> };
 }
 
-export type RecipeEnvironment = {
-  readonly client: RecipeRequests;
+/** The parts of the client on which leases, locks and queues depend. */
+export type FeatureEnvironment = {
+  readonly client: FeatureRequests;
   readonly clock: ClientClock;
   readonly stalls: StallReporter;
   readonly jobContext?: JobContext;

@@ -11,7 +11,7 @@ import { onAbort } from '../../common/abort.ts';
 import { describeClosed } from '../../common/closure.ts';
 import { clientError, type RequestOptions } from '../../common/request.ts';
 import { waitForCleanup } from '../../time/clock.ts';
-import type { RecipeEnvironment } from './environment.ts';
+import type { FeatureEnvironment } from './environment.ts';
 import { KeepAliveLease } from './keep-alive-lease.ts';
 import { type RegisterOptions, Registration } from './registration.ts';
 import { DEFAULT_TTL_MS } from './wait-options.ts';
@@ -20,11 +20,11 @@ type Held = { readonly signal: AbortSignal; close(): Promise<void> };
 
 /** Tracks the leases and registrations of one client, so that closing the client deletes their keys. */
 export class HeldLeases {
-  readonly #context: RecipeEnvironment;
+  readonly #context: FeatureEnvironment;
   readonly #held = new Set<Held>();
   #isClosed = false;
 
-  constructor(context: RecipeEnvironment) {
+  constructor(context: FeatureEnvironment) {
     this.#context = context;
   }
 

@@ -5,7 +5,7 @@ import type { GetResult, MissingKeyResult, PutResult } from '../../common/operat
 import { clientError, type RequestOptions } from '../../common/request.ts';
 import { RELEASE_WAIT_MS_MAX, sleep, waitAtMost } from '../../time/clock.ts';
 import { retry } from '../../time/retry.ts';
-import type { RecipeEnvironment } from './environment.ts';
+import type { FeatureEnvironment } from './environment.ts';
 import { KeepAliveLease, LOST_LEASES_MAX, ttlTooShort } from './keep-alive-lease.ts';
 
 /** The options of `register`. */
@@ -28,7 +28,7 @@ const REPAIR_INTERVAL_MS = { min: 100, max: 2000 };
 
 /** A leased key that is written again whenever it disappears, until the registration is closed. */
 export class Registration {
-  readonly #context: RecipeEnvironment;
+  readonly #context: FeatureEnvironment;
   readonly #spec: RegistrationSpec;
   readonly #ended = new AbortController();
   /** The leases that the key may be attached to. Only the last one is renewed. */
@@ -38,7 +38,7 @@ export class Registration {
   #closed: Promise<void> | null = null;
 
   /** @internal */
-  constructor(context: RecipeEnvironment, spec: RegistrationSpec) {
+  constructor(context: FeatureEnvironment, spec: RegistrationSpec) {
     this.#context = context;
     this.#spec = spec;
   }

@@ -7,7 +7,7 @@ import { supportsLockJoin } from '../../compat/versions.ts';
 import type { Coordinator } from '../../requests/coordinator.ts';
 import type { Watch } from '../watch/watch.ts';
 import type { WatchManager } from '../watch/watches.ts';
-import type { RecipeRequests, UpkeepOptions } from './environment.ts';
+import type { FeatureRequests, UpkeepOptions } from './environment.ts';
 import { RenewalSchedule } from './renewal-schedule.ts';
 
 const SESSION_TTL_MS = OPERATIONS['session.open'].args.ttl.defaultValue;
@@ -16,7 +16,7 @@ const SESSION_TTL_MS = OPERATIONS['session.open'].args.ttl.defaultValue;
  * The client that locks, elections, leases, registrations and workers use. Its requests are exempt from the
  * limits on pending requests, and overtake the application's requests that have to wait.
  */
-export class UpkeepClient implements RecipeRequests {
+export class UpkeepClient implements FeatureRequests {
   readonly renewals: RenewalSchedule;
   readonly #coordinator: Coordinator;
   readonly #watches: WatchManager;

@@ -4,7 +4,7 @@ import { describeClosed } from '../../common/closure.ts';
 import { ABORTED_MESSAGE, clientError } from '../../common/request.ts';
 import { TIMER_MS_MAX } from '../../time/clock.ts';
 import { startWait } from '../../time/wait.ts';
-import type { RecipeEnvironment } from './environment.ts';
+import type { FeatureEnvironment } from './environment.ts';
 
 /** The options of `lock`, `tryLock` and `campaign`. */
 export type WaitOptions = {
@@ -36,7 +36,7 @@ type WaitSpec = {
  * whose reason is the call's error. The action decides when to reject, so that it can clean up first.
  */
 export async function runWait<T>(
-  { clock, closure }: RecipeEnvironment,
+  { clock, closure }: FeatureEnvironment,
   { op, describeTimeout, isLock, closed = closure?.finished.signal }: WaitSpec,
   options: WaitOptions,
   action: (signal: AbortSignal) => Promise<T>,

@@ -7,7 +7,7 @@ import { supportsLockWait } from '../../compat/versions.ts';
 import { RELEASE_WAIT_MS_MAX, sleep, waitAtMost } from '../../time/clock.ts';
 import { retry } from '../../time/retry.ts';
 import type { Stall } from '../../time/stalls.ts';
-import type { JoinResult, RecipeEnvironment } from '../leases/environment.ts';
+import type { FeatureEnvironment, JoinResult } from '../leases/environment.ts';
 import {
   KeepAliveLease,
   type LeaseClient,
@@ -59,7 +59,7 @@ export class Contender {
   readonly acquired: Promise<Lock | null>;
   /** Resolves once the contender has reached a final state and removed its keys. */
   readonly finished: Promise<unknown>;
-  readonly #context: RecipeEnvironment;
+  readonly #context: FeatureEnvironment;
   readonly #spec: ContenderSpec;
   /** Aborts on the transition to a final state. */
   readonly #ended = new AbortController();
@@ -72,7 +72,7 @@ export class Contender {
   /** The number of consecutive attempts whose lease ran out although no request failed. */
   #lostLeases = 0;
 
-  constructor(context: RecipeEnvironment, spec: ContenderSpec) {
+  constructor(context: FeatureEnvironment, spec: ContenderSpec) {
     this.#context = context;
     this.#spec = spec;
     const waiting = this.#wait();
@@ -338,7 +338,7 @@ export class Contender {
  * outage, because the lease may outlast it, and gives up when the client is closed.
  */
 async function removeEntry(
-  { client, clock, stalls }: RecipeEnvironment,
+  { client, clock, stalls }: FeatureEnvironment,
   prefix: string,
   lease: number,
 ): Promise<void> {

@@ -2,7 +2,7 @@ import { describeClosed } from '../../common/closure.ts';
 import { hasCode, isTransient } from '../../common/error-policy.ts';
 import { clientError } from '../../common/request.ts';
 import { RELEASE_WAIT_MS_MAX, waitAtMost, waitForCleanup } from '../../time/clock.ts';
-import type { RecipeEnvironment } from '../leases/environment.ts';
+import type { FeatureEnvironment } from '../leases/environment.ts';
 import { Contender, type ContenderSpec } from './contender.ts';
 
 /**
@@ -18,7 +18,7 @@ const UNANSWERED_JOIN =
 
 /** Tracks the contenders of one client, so that closing the client removes them from their queues. */
 export class Contenders {
-  readonly context: RecipeEnvironment;
+  readonly context: FeatureEnvironment;
   readonly #awaitStart: boolean;
   readonly #unfinished = new Set<Contender>();
   readonly #joins = new ConcurrencyLimit(JOINS_MAX);
@@ -26,7 +26,7 @@ export class Contenders {
   #isClosed = false;
 
   /** @param awaitStart Whether a new waiter waits for a cluster that it cannot reach. */
-  constructor(context: RecipeEnvironment, awaitStart = true) {
+  constructor(context: FeatureEnvironment, awaitStart = true) {
     this.context = context;
     this.#awaitStart = awaitStart;
   }

@@ -7,7 +7,7 @@ import type { Change, KeyValue } from '../../common/operations.ts';
 import { type Arguments, clientError, type RequestOptions } from '../../common/request.ts';
 import { retry } from '../../time/retry.ts';
 import { startWait } from '../../time/wait.ts';
-import type { RecipeRequests } from '../leases/environment.ts';
+import type { FeatureRequests } from '../leases/environment.ts';
 import type { WaitOptions } from '../leases/wait-options.ts';
 import type { Contender } from './contender.ts';
 import type { Contenders } from './contenders.ts';
@@ -197,7 +197,7 @@ class CandidateList {
 
   /** Reads the candidates as of one revision, even if that takes several pages. */
   static async read(
-    client: RecipeRequests,
+    client: FeatureRequests,
     prefix: string,
     options: () => RequestOptions,
   ): Promise<CandidateList> {

@@ -14,7 +14,7 @@ import type {
 import { type Arguments, clientError, type RequestOptions } from '../../common/request.ts';
 import { expectSameKey, lacksReverseRanges } from '../../compat/requests.ts';
 import { supportsLockWait } from '../../compat/versions.ts';
-import type { JoinResult, RecipeEnvironment } from '../leases/environment.ts';
+import type { FeatureEnvironment, JoinResult } from '../leases/environment.ts';
 import type { KeepAliveLease } from '../leases/keep-alive-lease.ts';
 
 /** The place of an entry in its queue at revision `at`. */
@@ -57,14 +57,14 @@ export class LockEntry {
   fence = 0;
   /** The latest known revision of the key. */
   rev = 0;
-  readonly #context: RecipeEnvironment;
+  readonly #context: FeatureEnvironment;
   readonly #prefix: string;
   /** All older keys, and this one, sort before this bound. It is unknown until the first read. */
   #end: string | undefined;
   /** Whether reads include the lease of a key. Older nodes omit it. */
   #isLeaseReported = false;
 
-  constructor(context: RecipeEnvironment, prefix: string, lease: KeepAliveLease) {
+  constructor(context: FeatureEnvironment, prefix: string, lease: KeepAliveLease) {
     this.#context = context;
     this.#prefix = prefix;
     this.lease = lease;

@@ -7,7 +7,7 @@ import { clientError } from '../../common/request.ts';
 import { waitAtMost } from '../../time/clock.ts';
 import { retry } from '../../time/retry.ts';
 import type { Stall } from '../../time/stalls.ts';
-import type { RecipeEnvironment } from '../leases/environment.ts';
+import type { FeatureEnvironment } from '../leases/environment.ts';
 import { KeepAliveLease } from '../leases/keep-alive-lease.ts';
 import { OldClusters } from './compat/old-clusters.ts';
 import { Delivery, type DeliveryListener } from './delivery.ts';
@@ -56,7 +56,7 @@ export class Consumer {
   /** Resolves when the consumer has stopped, all its jobs are settled and its leases have ended. */
   readonly ended: Promise<void>;
   readonly reporter: ErrorReporter;
-  readonly #environment: RecipeEnvironment;
+  readonly #environment: FeatureEnvironment;
   readonly #spec: ConsumerSpec;
   readonly #listener: ConsumerListener;
   readonly #oldClusters: OldClusters;
@@ -74,7 +74,7 @@ export class Consumer {
   /** Resolves when the last suspension has ended. */
   #resumed: Promise<void> | null = null;
 
-  constructor(environment: RecipeEnvironment, spec: ConsumerSpec, listener: ConsumerListener) {
+  constructor(environment: FeatureEnvironment, spec: ConsumerSpec, listener: ConsumerListener) {
     this.#environment = environment;
     this.#spec = spec;
     this.#listener = listener;

@@ -2,7 +2,7 @@ import { isNativeError } from 'node:util/types';
 import { printable } from '../../../util/characters.ts';
 import { plural } from '../../../util/plural.ts';
 import type { Stall } from '../../time/stalls.ts';
-import type { RecipeEnvironment } from '../leases/environment.ts';
+import type { FeatureEnvironment } from '../leases/environment.ts';
 import { describeReason, withoutStack } from './reason.ts';
 import type { Job } from './types.ts';
 
@@ -17,7 +17,7 @@ const OUTAGE_REPEAT_MS = 1000;
 
 /** Passes the failures of one worker to its `onError`, or prints them. */
 export class ErrorReporter {
-  readonly #environment: RecipeEnvironment;
+  readonly #environment: FeatureEnvironment;
   readonly #queue: string;
   readonly #onError: ErrorHandler | null;
   readonly #failedJobs = new WeakSet<Job>();
@@ -25,7 +25,7 @@ export class ErrorReporter {
   #count = 0;
   #outageReportedAtMs = Number.NEGATIVE_INFINITY;
 
-  constructor(environment: RecipeEnvironment, queue: string, onError: ErrorHandler | null) {
+  constructor(environment: FeatureEnvironment, queue: string, onError: ErrorHandler | null) {
     this.#environment = environment;
     this.#queue = queue;
     this.#onError = onError;

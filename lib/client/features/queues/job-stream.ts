@@ -1,7 +1,7 @@
 import { onAbort } from '../../common/abort.ts';
 import { hasCode } from '../../common/error-policy.ts';
 import { DONE, PullStream } from '../../common/item-stream.ts';
-import type { RecipeEnvironment } from '../leases/environment.ts';
+import type { FeatureEnvironment } from '../leases/environment.ts';
 import { Consumer, type ConsumerSpec } from './consumer.ts';
 import type { Delivery } from './delivery.ts';
 import type { Job } from './types.ts';
@@ -10,7 +10,7 @@ import type { Job } from './types.ts';
 export class JobStream extends PullStream<Job> {
   readonly consumer: Consumer;
   protected override readonly isExclusive = true;
-  readonly #environment: RecipeEnvironment;
+  readonly #environment: FeatureEnvironment;
   readonly #concurrency: number;
   /** The jobs that have been taken but not yielded. */
   readonly #buffered = new Set<Delivery>();
@@ -18,7 +18,7 @@ export class JobStream extends PullStream<Job> {
   #isWakeScheduled = false;
   #hasReportedEnd = false;
 
-  constructor(environment: RecipeEnvironment, spec: ConsumerSpec, signal?: AbortSignal) {
+  constructor(environment: FeatureEnvironment, spec: ConsumerSpec, signal?: AbortSignal) {
     super();
     this.#environment = environment;
     this.#concurrency = spec.concurrency;

@@ -2,7 +2,7 @@ import { findProgressProblem } from '../../../protocol/client/queue-conflicts.ts
 import { encodeValue } from '../../calls/validate.ts';
 import { isTransient } from '../../common/error-policy.ts';
 import { type Arguments, clientError } from '../../common/request.ts';
-import type { RecipeEnvironment } from '../leases/environment.ts';
+import type { FeatureEnvironment } from '../leases/environment.ts';
 
 const OP = 'queue.progress';
 /** A handler that reports faster than the cluster replies costs one write in this time. */
@@ -13,7 +13,7 @@ type Report = { value: unknown; readonly done: Promise<void>; readonly resolve: 
 
 /** Sends the progress of one delivery, with one request in flight. A newer value replaces one that waits. */
 export class ProgressReporter {
-  readonly #environment: RecipeEnvironment;
+  readonly #environment: FeatureEnvironment;
   readonly #job: Arguments;
   readonly #signal: AbortSignal;
   #onFailure: ((reason: unknown) => void) | null;
@@ -29,7 +29,7 @@ export class ProgressReporter {
    * @param onFailure Called for the first failure only.
    */
   constructor(
-    environment: RecipeEnvironment,
+    environment: FeatureEnvironment,
     job: Arguments,
     signal: AbortSignal,
     onFailure: (reason: unknown) => void,

@@ -14,7 +14,7 @@ import {
 import type { SkipListener } from '../../platform/test-clock.ts';
 import { createValueLimits, type PendingLimits } from '../../requests/pending-limits.ts';
 import { TIMER_MS_MAX, waitAtMost, waitForCleanup } from '../../time/clock.ts';
-import type { RecipeEnvironment } from '../leases/environment.ts';
+import type { FeatureEnvironment } from '../leases/environment.ts';
 import type { Consumer } from './consumer.ts';
 import { type KeyCall, KeyOrder } from './key-order.ts';
 import { resolvePublishOptions } from './options.ts';
@@ -30,7 +30,7 @@ import type { Worker } from './worker.ts';
 
 /** Holds the publishers, workers and schedules of one client, which all handles of a queue share. */
 export class Queues implements SkipListener {
-  readonly environment: RecipeEnvironment;
+  readonly environment: FeatureEnvironment;
   /** The polls of `Queue.idle`. */
   readonly infoReads = new SharedReads((queue) => this.call('queue.info', { queue }, {}));
   /** The queues about which `Queue.idle` has warned. */
@@ -50,7 +50,7 @@ export class Queues implements SkipListener {
   /** @param pendingMax The option as the application set it. */
   constructor(
     calls: Calls,
-    environment: RecipeEnvironment,
+    environment: FeatureEnvironment,
     settings: ClientSettings,
     pendingMax: number | undefined,
   ) {

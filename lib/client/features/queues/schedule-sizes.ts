@@ -2,7 +2,7 @@ import { SerialQueue } from '../../../util/serial-queue.ts';
 import { RaftmqError } from '../../common/error.ts';
 import { clientError } from '../../common/request.ts';
 import { retry } from '../../time/retry.ts';
-import type { RecipeEnvironment } from '../leases/environment.ts';
+import type { FeatureEnvironment } from '../leases/environment.ts';
 import type { ScheduleDeclaration } from './schedule-declaration.ts';
 
 /** No node has a lower `client.valueBytes`. */
@@ -10,12 +10,12 @@ const ALWAYS_ACCEPTED_BYTES = 1024;
 
 /** Reports a schedule whose value is too large when it is declared, since its tick may be weeks away. */
 export class ScheduleSizes {
-  readonly #environment: RecipeEnvironment;
+  readonly #environment: FeatureEnvironment;
   readonly #requestBytesMax: number;
   readonly #probes = new SerialQueue();
   #acceptedBytes = ALWAYS_ACCEPTED_BYTES;
 
-  constructor(environment: RecipeEnvironment, requestBytesMax: number) {
+  constructor(environment: FeatureEnvironment, requestBytesMax: number) {
     this.#environment = environment;
     this.#requestBytesMax = requestBytesMax;
   }

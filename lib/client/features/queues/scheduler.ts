@@ -3,7 +3,7 @@ import { warn } from '../../common/warning.ts';
 import { explainScheduleError } from '../../compat/requests.ts';
 import { PendingLimits } from '../../requests/pending-limits.ts';
 import { backoffMs, retry } from '../../time/retry.ts';
-import type { RecipeEnvironment } from '../leases/environment.ts';
+import type { FeatureEnvironment } from '../leases/environment.ts';
 import { KeyOrder } from './key-order.ts';
 import { OutgoingJob } from './outgoing-job.ts';
 import { Publishers } from './publishers.ts';
@@ -30,14 +30,14 @@ type Entry = {
 export class Scheduler {
   /** Ticks have publishers of their own, so that the application's backlog does not delay them. */
   readonly publishers: Publishers;
-  readonly #environment: RecipeEnvironment;
+  readonly #environment: FeatureEnvironment;
   /** A schedule has at most one pending job, so ticks need no limit. */
   readonly #limits = new PendingLimits({ pendingMax: NEVER, pendingBytesMax: NEVER });
   /** By queue and name. */
   readonly #entries = new Map<string, Entry>();
   #timer: { readonly dueAtMs: number; readonly cancel: () => void } | null = null;
 
-  constructor(environment: RecipeEnvironment, timeoutMs: number) {
+  constructor(environment: FeatureEnvironment, timeoutMs: number) {
     const { client, clock } = environment;
     this.#environment = environment;
     const request = client.request.bind(client);

@@ -5,7 +5,7 @@ import type { Arguments } from '../../common/request.ts';
 import { sleep } from '../../time/clock.ts';
 import { backoffMs } from '../../time/retry.ts';
 import type { Stall } from '../../time/stalls.ts';
-import type { RecipeEnvironment } from '../leases/environment.ts';
+import type { FeatureEnvironment } from '../leases/environment.ts';
 import type { OldClusters } from './compat/old-clusters.ts';
 import type { ErrorReporter } from './error-reporter.ts';
 import { dropValue, measureResult, type OutgoingResult } from './job-result.ts';
@@ -65,13 +65,13 @@ export class Settler {
   readonly shortage: Shortage;
   readonly reporter: ErrorReporter;
   readonly oldClusters: OldClusters;
-  readonly #environment: RecipeEnvironment;
+  readonly #environment: FeatureEnvironment;
   readonly #queue: string;
   readonly #resultBytesMax: number;
   readonly #batches = new Map<number | string, Batch>();
 
   constructor(
-    environment: RecipeEnvironment,
+    environment: FeatureEnvironment,
     queue: string,
     reporter: ErrorReporter,
     oldClusters: OldClusters,

@@ -1,7 +1,7 @@
 import { onAbort } from '../../common/abort.ts';
 import type { RaftmqError } from '../../common/error.ts';
 import { sleep, TIMER_MS_MAX } from '../../time/clock.ts';
-import type { RecipeEnvironment } from '../leases/environment.ts';
+import type { FeatureEnvironment } from '../leases/environment.ts';
 
 /** A worker pauses for half as long as the shortage has lasted, within these limits. */
 const PAUSE_MS = { min: 250, max: 10_000 };
@@ -35,7 +35,7 @@ export class Shortage {
    * (see `JobContext`), so no later success shows that the shortage is over.
    */
   flagsWrites = false;
-  readonly #environment: RecipeEnvironment;
+  readonly #environment: FeatureEnvironment;
   readonly #queue: string;
   readonly #worker: ShortageListener;
   /** The running jobs that count against `jobsMax`, which all started after `#probesSinceMs`. */
@@ -49,7 +49,7 @@ export class Shortage {
   #warnedAtMs = Number.NEGATIVE_INFINITY;
   #cancelQuietTimer: (() => void) | undefined;
 
-  constructor(environment: RecipeEnvironment, queue: string, worker: ShortageListener) {
+  constructor(environment: FeatureEnvironment, queue: string, worker: ShortageListener) {
     this.#environment = environment;
     this.#queue = queue;
     this.#worker = worker;

@@ -1,4 +1,4 @@
-import type { RecipeEnvironment } from '../leases/environment.ts';
+import type { FeatureEnvironment } from '../leases/environment.ts';
 
 /** A worker lets the event loop run once its handlers have blocked it for this long. */
 const SLICE_MS = 25;
@@ -17,12 +17,12 @@ export type Backlog = {
  * that they took.
  */
 export class StartPacer {
-  readonly #environment: RecipeEnvironment;
+  readonly #environment: FeatureEnvironment;
   readonly #backlog: Backlog;
   #groupSize = 1;
   #sliceEndMs = 0;
 
-  constructor(environment: RecipeEnvironment, backlog: Backlog) {
+  constructor(environment: FeatureEnvironment, backlog: Backlog) {
     this.#environment = environment;
     this.#backlog = backlog;
   }

@@ -2,7 +2,7 @@ import { onAbort } from '../../common/abort.ts';
 import { RaftmqError } from '../../common/error.ts';
 import { clientError } from '../../common/request.ts';
 import { RELEASE_WAIT_MS_MAX, TIMER_MS_MAX } from '../../time/clock.ts';
-import type { RecipeEnvironment } from '../leases/environment.ts';
+import type { FeatureEnvironment } from '../leases/environment.ts';
 import type { KeepAliveLease } from '../leases/keep-alive-lease.ts';
 
 export type HeldJob = {
@@ -22,7 +22,7 @@ export class WorkerLease {
   isTaking = false;
   /** Resolves when the lease has been revoked, or left to expire. */
   readonly ended: Promise<void>;
-  readonly #environment: RecipeEnvironment;
+  readonly #environment: FeatureEnvironment;
   readonly #lease: KeepAliveLease;
   readonly #jobs = new Set<HeldJob>();
   #onEnded!: () => void;
@@ -32,7 +32,7 @@ export class WorkerLease {
   #hasUnsettledJobs = false;
   #cancelTimer: (() => void) | undefined;
 
-  constructor(environment: RecipeEnvironment, lease: KeepAliveLease, ttlMs: number) {
+  constructor(environment: FeatureEnvironment, lease: KeepAliveLease, ttlMs: number) {
     this.#environment = environment;
     this.#lease = lease;
     this.ended = new Promise((resolve) => {

@@ -3,7 +3,7 @@ import { onAbort } from '../../common/abort.ts';
 import { hasCode } from '../../common/error-policy.ts';
 import { clientError } from '../../common/request.ts';
 import { waitAtMost } from '../../time/clock.ts';
-import type { RecipeEnvironment } from '../leases/environment.ts';
+import type { FeatureEnvironment } from '../leases/environment.ts';
 import { CLEANUP_MS, Consumer, type ConsumerSpec } from './consumer.ts';
 import { resolveCloseWait } from './consumer-options.ts';
 import type { Delivery } from './delivery.ts';
@@ -34,7 +34,7 @@ const RETURNED: Outcome = { kind: 'returned' };
 export class Worker {
   /** @internal */
   readonly consumer: Consumer;
-  readonly #environment: RecipeEnvironment;
+  readonly #environment: FeatureEnvironment;
   readonly #spec: WorkerSpec;
   #runningCount = 0;
   #onIdle = (): void => {};
@@ -43,7 +43,7 @@ export class Worker {
   #onClosed = (): void => {};
 
   /** @internal */
-  constructor(environment: RecipeEnvironment, spec: WorkerSpec) {
+  constructor(environment: FeatureEnvironment, spec: WorkerSpec) {
     this.#environment = environment;
     this.#spec = spec;
     this.consumer = new Consumer(environment, spec, {

@@ -8,7 +8,7 @@ import {
   type WorkOptions,
 } from '../../../../lib/client/client.ts';
 import { clientError } from '../../../../lib/client/common/request.ts';
-import type { RecipeEnvironment } from '../../../../lib/client/features/leases/environment.ts';
+import type { FeatureEnvironment } from '../../../../lib/client/features/leases/environment.ts';
 import { JobStream } from '../../../../lib/client/features/queues/job-stream.ts';
 import { SYSTEM_PLATFORM } from '../../../../lib/client/platform/system-platform.ts';
 import { SYSTEM_CLOCK } from '../../../../lib/client/time/clock.ts';
@@ -33,7 +33,7 @@ const STALL_MS = 1.6 * TEMPORARY.ttlMs;
 export function ignore(): void {}
 
 /** Blocking the event loop would stall the whole harness, so only the renewals of a worker are dropped. */
-function createEnvironment(client: Client, isStalled: () => boolean): RecipeEnvironment {
+function createEnvironment(client: Client, isStalled: () => boolean): FeatureEnvironment {
   return {
     clock: SYSTEM_CLOCK,
     stalls: new StallReporter(SYSTEM_PLATFORM),

@@ -4,7 +4,7 @@ import { hasCode, hasPolicy, isFatal } from '../../../common/error-policy.ts';
 import type { Status } from '../../../common/operations.ts';
 import type { Arguments } from '../../../common/request.ts';
 import { retry } from '../../../time/retry.ts';
-import type { RecipeEnvironment } from '../../leases/environment.ts';
+import type { FeatureEnvironment } from '../../leases/environment.ts';
 import type { Release } from '../outcome.ts';
 
 const NO_ARGUMENTS: Arguments = {};
@@ -14,7 +14,7 @@ const NO_ARGUMENTS: Arguments = {};
  * the latest upgrade of its cluster yet.
  */
 export class OldClusters {
-  readonly #environment: RecipeEnvironment;
+  readonly #environment: FeatureEnvironment;
   readonly #queue: string;
   readonly #takeArguments: Arguments;
   readonly #warnings = new Set<string>();
@@ -22,7 +22,7 @@ export class OldClusters {
   /** The version that was known when the last take, or the probe before it, was sent. */
   #versionAtTake = 0;
 
-  constructor(environment: RecipeEnvironment, queue: string, prefetch: number) {
+  constructor(environment: FeatureEnvironment, queue: string, prefetch: number) {
     this.#environment = environment;
     this.#queue = queue;
     this.#takeArguments = { worker: environment.processName, prefetch: prefetch || undefined };

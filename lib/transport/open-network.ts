@@ -124,7 +124,7 @@ async function openAndWarn<T>(options: NetworkOptions, create: (attempt: OpenAtt
   return network;
 }
 
-/** Each node and thread has its own context, so nodes in one process do not affect each other. */
+/** Returns a context for one node and thread, so that nodes in one process do not affect each other. */
 function createContext({ logger, authenticator, resources }: OpenAttempt): Context {
   const context = resources.takeContext();
   const filesMax = readLowFileLimit();

@@ -10,10 +10,7 @@ import type { Attempt, ClientRequest } from './pending-request.ts';
 import { type QuorumCheck, QuorumReadPlanner } from './quorum-read.ts';
 import { SendWindow } from './send-window.ts';
 
-/**
- * A request for a specific node fails on a disconnect, because another process may listen there
- * next.
- */
+/** The error of a request for a specific node after a disconnect. Another process may listen there next. */
 const NODE_DISCONNECTED = clientErrorReply('UNREACHABLE', 'the connection to the node was lost');
 /** The maximum number of event loop iterations that a flush waits for pending disconnect events. */
 const YIELDS_MAX = 3;

@@ -133,7 +133,7 @@ export class Handshake {
     this.#waitReporter.onInterval(this.#openLinks);
   }
 
-  /** On a slow link the handshake queues behind entries, so those also show that the link works. */
+  /** Records that a link works. On a slow link, the handshake queues behind entries. */
   onRaftMessage(from: NodeId): void {
     this.#findings.onMessage(from);
   }

@@ -66,7 +66,7 @@ export class HeapGrowth {
   }
 }
 
-/** Only a full collection frees a registered object, so minor ones cost nothing here. */
+/** Reports full collections. Only those free a registered object, so minor ones cost nothing here. */
 const COLLECTIONS = new FinalizationRegistry<() => void>((onCollected) => onCollected());
 
 /** Keeps V8's flag up to date. It is only for a process that runs nothing but a node. */

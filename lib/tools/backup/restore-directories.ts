@@ -59,7 +59,11 @@ export async function fillDirectories<T extends { readonly origin: number }>(
     // A node or another restore may have used a directory before this process locked it.
     for (const root of roots) checkRestorable(root);
     isOwner = true;
-    for (const root of roots) await prepare(root);
+    // This removes the files of an interrupted run, and makes the markers durable.
+    for (const root of roots) {
+      remove(root, CONTENTS);
+      await syncDirectory(root);
+    }
     const result = await fill();
     await removeMarkers(roots, result.origin);
     return result;
@@ -170,12 +174,6 @@ async function markDirectories(roots: readonly string[]): Promise<() => void> {
     throw error;
   }
   return undo;
-}
-
-/** Makes the marker durable, and removes the files of an interrupted run. */
-async function prepare(root: string): Promise<void> {
-  remove(root, CONTENTS);
-  await syncDirectory(root);
 }
 
 async function removeMarkers(roots: readonly string[], origin: number): Promise<void> {

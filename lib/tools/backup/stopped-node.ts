@@ -33,23 +33,19 @@ export type StoppedNode = Awaited<ReturnType<typeof inspectStoppedNode>>;
 export async function inspectStoppedNode(root: string, progress: Progress = NO_PROGRESS) {
   checkNotRunning(root);
   const identity = await requireIdentity(root);
-  const log = await openIntactLog(root, progress);
-  try {
-    progress.start('verifying the snapshot');
-    const snapshot = await findUsableSnapshot(root, log);
-    const entryIndex = log.scan?.entryIndex;
-    // A snapshot whose last entry is not in the log replaces the log, including any later entries.
-    const replacesLog = snapshot !== null && !entryIndex?.contains(snapshot.position);
-    const { index, term } = replacesLog ? snapshot.position : (entryIndex?.last ?? ORIGIN);
-    const initial = { index: 0, configuration: bootstrapConfiguration(identity.members) };
-    const membership = findLatestConfiguration(log) ?? initial;
-    // The highest cluster version that this node knows to be enabled.
-    const version = Math.max(identity.version, enabledVersion(membership.configuration));
-    const { cluster, node, machine } = identity;
-    return { root, cluster, node, machine, snapshot, last: { index, term }, membership, version };
-  } finally {
-    await log.close();
-  }
+  await using log = await openIntactLog(root, progress);
+  progress.start('verifying the snapshot');
+  const snapshot = await findUsableSnapshot(root, log);
+  const entryIndex = log.scan?.entryIndex;
+  // A snapshot whose last entry is not in the log replaces the log, including any later entries.
+  const replacesLog = snapshot !== null && !entryIndex?.contains(snapshot.position);
+  const { index, term } = replacesLog ? snapshot.position : (entryIndex?.last ?? ORIGIN);
+  const initial = { index: 0, configuration: bootstrapConfiguration(identity.members) };
+  const membership = findLatestConfiguration(log) ?? initial;
+  // The highest cluster version that this node knows to be enabled.
+  const version = Math.max(identity.version, enabledVersion(membership.configuration));
+  const { cluster, node, machine } = identity;
+  return { root, cluster, node, machine, snapshot, last: { index, term }, membership, version };
 }
 
 /** Returns true if the node is known to run the built-in database, so tools can apply its log. */
@@ -60,17 +56,13 @@ export function runsDatabase({ root, machine }: StoppedNode): boolean {
 
 /** Returns true if the log has commands that the node's snapshot lacks. */
 export async function hasCommandsAfterSnapshot({ root, snapshot, last }: StoppedNode) {
-  const log = await openIntactLog(root, NO_PROGRESS);
-  try {
-    if (log.scan === null) return false;
-    const first = (snapshot?.position.index ?? 0) + 1;
-    for await (const entries of readEntries(log.scan, first, last.index)) {
-      if (entries.some(({ kind }) => kind === 'command')) return true;
-    }
-    return false;
-  } finally {
-    await log.close();
+  await using log = await openIntactLog(root, NO_PROGRESS);
+  if (log.scan === null) return false;
+  const first = (snapshot?.position.index ?? 0) + 1;
+  for await (const entries of readEntries(log.scan, first, last.index)) {
+    if (entries.some(({ kind }) => kind === 'command')) return true;
   }
+  return false;
 }
 
 /**
@@ -133,18 +125,14 @@ async function applyLog(
   { root, last }: StoppedNode,
   progress: Progress,
 ): Promise<void> {
-  const log = await openIntactLog(root, progress);
-  try {
-    if (log.scan === null) return;
-    progress.start('applying the log', last.index - database.applied, 'entries');
-    for await (const entries of readEntries(log.scan, database.applied + 1, last.index)) {
-      database.apply(entries);
-      // The journal stays within its limit only if the flushes can keep up.
-      await database.applyPausedUntil;
-      progress.advance(entries.length);
-    }
-  } finally {
-    await log.close();
+  await using log = await openIntactLog(root, progress);
+  if (log.scan === null) return;
+  progress.start('applying the log', last.index - database.applied, 'entries');
+  for await (const entries of readEntries(log.scan, database.applied + 1, last.index)) {
+    database.apply(entries);
+    // The journal stays within its limit only if the flushes can keep up.
+    await database.applyPausedUntil;
+    progress.advance(entries.length);
   }
 }
 

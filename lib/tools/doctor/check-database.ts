@@ -1,7 +1,6 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { readStateRow } from '../../kv/apply/meta.ts';
-import type { ByteSlice } from '../../kv/engine/byte-slice.ts';
 import { FILE_NAME } from '../../kv/lmdb/database-file.ts';
 import { corruptionError } from '../../kv/lmdb/errors.ts';
 import { readPageCacheId } from '../../kv/lmdb/page-cache.ts';
@@ -51,11 +50,12 @@ export async function* checkDatabase(
     return 0;
   }
   try {
-    const queues = new QueueCounter();
-    const applied = await verifyDatabase(directory, queues);
+    const { applied, queues, jobs } = await verifyDatabase(directory);
+    const contents =
+      queues === 0 ? '' : `, with ${plural(jobs, 'job')} in ${plural(queues, 'queue')}`;
     const error = logLast === null ? null : checkAheadOfLog(directory, applied, logLast);
     if (error !== null) yield fatal(error);
-    else yield ok(`${directory}/${FILE_NAME}: applied up to entry ${applied}${queues.describe()}`);
+    else yield ok(`${directory}/${FILE_NAME}: applied up to entry ${applied}${contents}`);
     return applied;
   } catch (thrown) {
     if (lockHolder(root) !== null) {
@@ -83,37 +83,24 @@ function describeRebuild(directory: string, cause: string): string {
 
 const NOT_A_DIRECTORY = { code: 'ENOTDIR', message: 'ENOTDIR: not a directory' };
 
-/** Verifies the file of a database that is not in use, and returns its applied index. */
-async function verifyDatabase(directory: string, queues: QueueCounter): Promise<Index> {
+/** Verifies the file of a database that is not in use, and counts its queues and their jobs. */
+async function verifyDatabase(
+  directory: string,
+): Promise<Record<'applied' | 'queues' | 'jobs', number>> {
   const path = join(directory, FILE_NAME);
   const meta = new Map<string, Buffer>();
   let hasKeys = false;
+  let [queues, jobs] = [0, 0];
   const damaged = (reason: string): Error => corruptionError(path, reason);
   await verifyFile({ path, damaged }, (table, key, value) => {
     if (table === 'meta') meta.set(key.view.toString('hex'), Buffer.from(value.view));
     hasKeys ||= table === 'keys';
-    queues.onRow(table, key, value);
+    if (table !== 'queues' || key.bytes[key.start] !== ROW_KINDS.queue) return;
+    const { ready, isolated, delayed, dead, running } = decodeFields(NEW_QUEUE, value.view);
+    queues += 1;
+    jobs += ready + isolated + delayed + dead + running;
   });
   const get = (key: Uint8Array): Buffer | null =>
     meta.get(Buffer.from(key).toString('hex')) ?? null;
-  return readStateRow({ get }, () => hasKeys).applied.index;
-}
-
-/** Counts the work queues and their jobs while the rows of a database are being verified. */
-class QueueCounter {
-  #queues = 0;
-  #jobs = 0;
-
-  onRow(table: string, key: ByteSlice, value: ByteSlice): void {
-    if (table !== 'queues' || key.bytes[key.start] !== ROW_KINDS.queue) return;
-    const { ready, isolated, delayed, dead, running } = decodeFields(NEW_QUEUE, value.view);
-    this.#queues += 1;
-    this.#jobs += ready + isolated + delayed + dead + running;
-  }
-
-  /** Returns the end of a sentence about the database, which is empty if it has no queues. */
-  describe(): string {
-    if (this.#queues === 0) return '';
-    return `, with ${plural(this.#jobs, 'job')} in ${plural(this.#queues, 'queue')}`;
-  }
+  return { applied: readStateRow({ get }, () => hasKeys).applied.index, queues, jobs };
 }

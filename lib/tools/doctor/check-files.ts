@@ -1,14 +1,25 @@
-import { accessSync, constants, type Stats, statSync } from 'node:fs';
+import {
+  accessSync,
+  closeSync,
+  constants,
+  fdatasyncSync,
+  openSync,
+  type Stats,
+  statSync,
+  writeSync,
+} from 'node:fs';
 import { dirname, join, relative, sep } from 'node:path';
 import { RecordingError, readRecording } from '../../diagnostics/recorder/read-recording.ts';
 import { STAMP_NAME } from '../../kv/lmdb/shutdown-marker.ts';
+import { IDENTITY_FILE } from '../../storage/data-dir/identity.ts';
+import { LOCK_FILE } from '../../storage/data-dir/lock.ts';
 import { RESTORE_RECORD } from '../../storage/data-dir/restore-marker.ts';
 import { explainReadOnly, isReadOnlyView } from '../../storage/fs/access-remedy.ts';
-import { storageError } from '../../storage/fs/node-disk.ts';
+import { FILE_MODE, storageError } from '../../storage/fs/node-disk.ts';
 import { classifyFileName } from '../../storage/snapshot/format.ts';
 import { isTemporary, RESERVE_FILE } from '../../storage/wal/segment.ts';
 import { StorageError } from '../../util/errors.ts';
-import { findWriteError } from './check-writes.ts';
+import { plural } from '../../util/plural.ts';
 import { type CheckResult, fatal, note, ok, warning } from './finding.ts';
 import { isKnownFile, listNames, SUBDIRECTORIES } from './layout.ts';
 
@@ -121,7 +132,43 @@ export function* checkRecordings(root: string): Generator<CheckResult> {
     }
   }
   const readable = names.length - unreadable;
-  if (readable === 0) return;
-  const fileNoun = readable === 1 ? 'file' : 'files';
-  yield ok(`${readable} ${fileNoun} with ${turns} ${turns === 1 ? 'turn' : 'turns'}`);
+  if (readable > 0) yield ok(`${plural(readable, 'file')} with ${plural(turns, 'turn')}`);
+}
+
+/** Linux's flag for a file without a name. Node.js does not export it. */
+const O_TMPFILE = 0o20000000 | constants.O_DIRECTORY;
+/** The errors that show a failed, read-only or full file system, rather than a missing feature. */
+const FAILURE_CODES: readonly unknown[] = ['EROFS', 'EIO', 'ENOSPC', 'EDQUOT', 'EUCLEAN', 'ESTALE'];
+
+/**
+ * Tries what a starting node does first, without changing the directory, and returns the error if
+ * that fails. `access` is not enough: a file system that has shut down after a disk error still
+ * reports its files as writable, and neither `access` nor `statfs` knows of user quotas.
+ */
+function findWriteError(root: string): NodeJS.ErrnoException | null {
+  const attempts = [
+    ...[LOCK_FILE, IDENTITY_FILE].map((name) => () => closeSync(openSync(join(root, name), 'r+'))),
+    () => writeUnnamedFile(root),
+  ];
+  for (const attempt of attempts) {
+    try {
+      attempt();
+    } catch (error) {
+      const systemError = error as NodeJS.ErrnoException;
+      if (FAILURE_CODES.includes(systemError.code)) return systemError;
+    }
+  }
+  return null;
+}
+
+/** Writes and syncs a file that never appears in the directory, and vanishes when it is closed. */
+function writeUnnamedFile(directory: string): void {
+  if (process.platform !== 'linux') return;
+  const fd = openSync(directory, O_TMPFILE | constants.O_RDWR, FILE_MODE);
+  try {
+    writeSync(fd, Buffer.alloc(4096, 1));
+    fdatasyncSync(fd);
+  } finally {
+    closeSync(fd);
+  }
 }

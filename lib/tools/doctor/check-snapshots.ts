@@ -1,7 +1,6 @@
 import { existsSync, lstatSync } from 'node:fs';
 import type { Snapshot } from '../../raft/log/snapshot.ts';
 import { enabledVersion, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
-import type { Configuration } from '../../raft/types.ts';
 import { nodePaths } from '../../storage/data-dir/data-directory.ts';
 import { readOnlyDisk } from '../../storage/fs/node-disk.ts';
 import type { SnapshotFile } from '../../storage/snapshot/content.ts';
@@ -75,11 +74,6 @@ function describeSnapshot({ path, metadata }: SnapshotFile): string {
 }
 
 export function describeMembership({ configuration, configurationIndex }: Snapshot): string {
-  const members = describeConfiguration(configuration);
-  return configurationIndex === undefined ? members : `${members} (entry ${configurationIndex})`;
-}
-
-function describeConfiguration(configuration: Configuration): string {
   const { voters, outgoing, learners } = configuration;
   const parts = [`voters ${voters.join(', ')}`];
   if (outgoing.length > 0) parts.push(`outgoing ${outgoing.join(', ')}`);
@@ -87,7 +81,8 @@ function describeConfiguration(configuration: Configuration): string {
   const version = enabledVersion(configuration);
   if (version > OLDEST_VERSION) parts.push(`cluster version ${version}`);
   if (configuration.history !== undefined) parts.push(`cluster ID ${configuration.history}`);
-  return parts.join('; ');
+  const members = parts.join('; ');
+  return configurationIndex === undefined ? members : `${members} (entry ${configurationIndex})`;
 }
 
 function damageWarning({ path }: SnapshotFile): CheckResult {

@@ -13,6 +13,7 @@ import {
 import { CRASH_MARKER_FILE } from '../../machine/crash-marker.ts';
 import { DIFFERING_PEERS_FILE } from '../../machine/local-files.ts';
 import { CHECKSUMS_FILE } from '../../machine/replay-check.ts';
+import { readIdentity } from '../../storage/data-dir/data-directory.ts';
 import {
   ENDPOINTS_FILE,
   HANDOVER_FILE,
@@ -21,12 +22,17 @@ import {
   NEIGHBORS_FILE,
   OPTIONS_FILE,
 } from '../../storage/data-dir/file-names.ts';
-import { IDENTITY_FILE, IDENTITY_TEMP_FILE } from '../../storage/data-dir/identity.ts';
+import {
+  IDENTITY_FILE,
+  IDENTITY_TEMP_FILE,
+  type Identity,
+} from '../../storage/data-dir/identity.ts';
 import { LOCK_FILE } from '../../storage/data-dir/lock.ts';
 import { RESTORE_MARKER, RESTORE_RECORD } from '../../storage/data-dir/restore-marker.ts';
 import { isDirectory } from '../../storage/fs/files.ts';
 import { classifyFileName } from '../../storage/snapshot/format.ts';
 import { isLogFile, RESERVE_FILE } from '../../storage/wal/segment.ts';
+import { StorageError } from '../../util/errors.ts';
 
 /** The directories of a node, relative to its root. The empty string is the root itself. */
 export const SUBDIRECTORIES = ['', 'wal', 'snapshots', 'db', 'flight'] as const;
@@ -50,10 +56,7 @@ const KNOWN_FILES: Readonly<Record<string, readonly string[]>> = {
     RESTORE_MARKER,
     RESTORE_RECORD,
     RESERVE_FILE,
-    'wal',
-    'snapshots',
-    'db',
-    'flight',
+    ...SUBDIRECTORIES,
   ],
   db: [
     FILE_NAME,
@@ -94,4 +97,12 @@ export function isKnownFile(subdirectory: (typeof SUBDIRECTORIES)[number], name:
   if (subdirectory === 'wal') return isLogFile(name);
   if (subdirectory === 'flight') return recordingSegmentId(name) !== null;
   return KNOWN_FILES[subdirectory]?.includes(name) === true;
+}
+
+/** Returns null if the identity file is missing or unreadable. */
+export async function tryReadIdentity(root: string): Promise<Identity | null> {
+  return await readIdentity(root).catch((error: unknown) => {
+    if (error instanceof StorageError) return null;
+    throw error;
+  });
 }

@@ -1,7 +1,7 @@
 import { dirname, resolve } from 'node:path';
 import { enabledVersion } from '../../raft/membership/cluster-version.ts';
 import type { Configuration, Index } from '../../raft/types.ts';
-import { nodePaths, readIdentity } from '../../storage/data-dir/data-directory.ts';
+import { nodePaths } from '../../storage/data-dir/data-directory.ts';
 import { toStoredIdentity } from '../../storage/data-dir/identity.ts';
 import { lockHolder } from '../../storage/data-dir/lock.ts';
 import { readRestoreOrigin } from '../../storage/data-dir/restore-marker.ts';
@@ -18,8 +18,9 @@ import {
   segmentName,
 } from '../../storage/wal/segment.ts';
 import { SegmentFiles } from '../../storage/wal/segment-files.ts';
-import { StorageError } from '../../util/errors.ts';
+import { listVoters } from '../backup/embedded-cluster.ts';
 import { listNodeSnapshots } from './check-snapshots.ts';
+import { tryReadIdentity } from './layout.ts';
 
 /** A log opened read-only, with the result of inspecting it and the node's snapshots. */
 export type ReadableLog = NonNullable<Awaited<ReturnType<typeof readLog>>>;
@@ -32,8 +33,8 @@ export async function readLog(walPath: string, disk: Disk = readOnlyDisk(walPath
   const [oldest] = (await listLogFiles(disk)).ids;
   if (oldest === undefined) return null;
   const root = dirname(resolve(walPath));
-  /** Null if there is no readable identity file. */
-  const owner = await readOwner(root);
+  /** Null if there is no readable identity file. The log can still be shown in that case. */
+  const owner = await tryReadIdentity(root);
   /** The owner checksum that every segment header must have (segment.ts). */
   const check = owner === null ? await readSegmentOwner(disk, oldest) : ownerChecksum(owner);
   const { files, ...inspection } = await inspectUntilStable(
@@ -57,17 +58,8 @@ export async function readLog(walPath: string, disk: Disk = readOnlyDisk(walPath
     });
     await rescan.close();
   };
-  return { ...inspection, owner, check, segments, batches, close: () => files.close() };
-}
-
-/** Returns null if the identity file is unreadable. The log can still be shown in that case. */
-async function readOwner(root: string): Promise<LogOwner | null> {
-  try {
-    return await readIdentity(root);
-  } catch (error) {
-    if (!(error instanceof StorageError)) throw error;
-    return null;
-  }
+  const close = (): Promise<void> => files.close();
+  return { ...inspection, owner, check, segments, batches, close, [Symbol.asyncDispose]: close };
 }
 
 function readSegmentOwner(disk: Disk, id: number): Promise<number> {
@@ -159,9 +151,7 @@ export async function findLostIdentity(
   const [first] = configurations;
   const last = logConfigurations.at(-1) ?? configurations.at(-1);
   if (!owner || !first || !last) return null;
-  const members = first.members
-    .filter(({ id }) => first.voters.includes(id))
-    .map(({ id, peer, client, events }) => ({ id, peer, client, events, incarnation: null }));
+  const members = listVoters(first);
   const version = enabledVersion(last);
   const cluster = { version, history: last.history ?? null, origin: readRestoreOrigin(root) };
   const identity = { ...owner, members, listens: null, removed: null, ...cluster, hasLog: true };

@@ -40,6 +40,15 @@ export class Call {
     if (this.interruption !== null) throw this.interruption;
   }
 
+  /** Waits for `promise`, or forever without one. It rejects as soon as the call is interrupted. */
+  waitFor<T = never>(promise?: Promise<T>): Promise<T> {
+    return new Promise((resolve, reject) => {
+      promise?.then(resolve, reject);
+      this.onInterrupt = reject;
+      this.throwIfInterrupted();
+    });
+  }
+
   /** Counts buffered bytes until they are released or the call ends. Returns false if they do not fit. */
   tryHold(bytes: number): boolean {
     const { usage } = this.token;

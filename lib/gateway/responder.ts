@@ -4,7 +4,6 @@ import type { Socket } from 'node:net';
 import { clearTimeout, setTimeout } from '../util/real-timers.ts';
 import type { HttpError } from './errors.ts';
 import { TRANSFER_MS_MAX } from './limits.ts';
-import { isEventSource, STREAM_HEADERS } from './streams/event-source.ts';
 
 /** How long a connection stays open after an early refusal, or after the last event of a stream. */
 const LINGER_MS = 2000;
@@ -132,4 +131,24 @@ export function hasBody(request: IncomingMessage | Http2ServerRequest): boolean 
     return !(request as Http2ServerRequest).stream.endAfterHeaders;
   const { headers } = request;
   return Number(headers['content-length']) > 0 || headers['transfer-encoding'] !== undefined;
+}
+
+/** The headers on which a standard `EventSource` depends. */
+export const STREAM_HEADERS = {
+  'Content-Type': 'text/event-stream; charset=utf-8',
+  'X-Content-Type-Options': 'nosniff',
+  // These keep compression middleware and nginx from holding events back.
+  'Cache-Control': 'no-store, no-transform',
+  'X-Accel-Buffering': 'no',
+};
+
+const STREAM_PATH = /\/v1\/(?:watch(?:\?|$)|channels\/)/;
+
+/**
+ * Returns whether a request may come from an `EventSource`, which never reconnects after a status
+ * other than 200. The standard makes `Accept` optional, but requires `Last-Event-ID` on a reconnection.
+ */
+export function isEventSource({ method, url = '', headers }: IncomingMessage): boolean {
+  if (method !== 'GET' || !STREAM_PATH.test(url)) return false;
+  return Boolean(headers['last-event-id']) || /text\/event-stream/i.test(headers.accept ?? '');
 }

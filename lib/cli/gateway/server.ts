@@ -1,23 +1,25 @@
 /** The HTTP server of `raftmq gateway`. It bounds the connections, and the gateway bounds the requests. */
+
+import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import { createServer as createHttpsServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
+import { createSecureContext } from 'node:tls';
 import type { Gateway } from '../../gateway/gateway.ts';
 import { GATEWAY_CAPACITY, TRANSFER_MS_MAX } from '../../gateway/limits.ts';
-import { ProblemLog } from '../../gateway/problem-log.ts';
+import { ProblemLog, RELOAD_INTERVAL_MS, readFileVersion } from '../../gateway/reload.ts';
 import { readTarget } from '../../gateway/routes/router.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { withoutBrackets } from '../../util/endpoint.ts';
 import { type Logger, rateLimited } from '../../util/logger.ts';
-import { type CertificateFiles, createSecureServer } from './certificate.ts';
 
 export type ListenOptions = {
   readonly host: string;
   readonly port: number;
   readonly certificate: CertificateFiles | null;
 };
-
-type Context = { readonly gateway: Gateway; readonly certificateLog: ProblemLog };
 
 const SERVER_OPTIONS = {
   handshakeTimeout: TRANSFER_MS_MAX / 2,
@@ -35,16 +37,20 @@ export async function listen(
   logger: Logger,
 ): Promise<Server> {
   const certificateLog = new ProblemLog(logger, 'certificate');
-  const context = { gateway, certificateLog };
   const server: Server = certificate
-    ? createSecureServer(certificate, SERVER_OPTIONS, logger, certificateLog)
+    ? createSecureServer(certificate, logger, certificateLog)
     : createServer(SERVER_OPTIONS);
   server.maxConnections = 2 * GATEWAY_CAPACITY.requests;
-  server.on('request', (request, response) => serve(context, request, response));
+  const serve = (request: IncomingMessage, response: ServerResponse): void => {
+    const probe = /^\/(livez|readyz)(?:\?|$)/.exec(readTarget(request))?.[1];
+    if (probe === undefined) gateway.handle(request, response);
+    else void serveProbe(gateway, certificateLog, probe, response);
+  };
+  server.on('request', serve);
   server.on('checkContinue', (request, response) => {
     // The caller is asked for its body only if the gateway begins to read it.
     request.once('resume', () => response.headersSent || response.writeContinue());
-    serve(context, request, response);
+    serve(request, response);
   });
   server.listen({
     port,
@@ -67,14 +73,9 @@ export async function listen(
   return server;
 }
 
-function serve(context: Context, request: IncomingMessage, response: ServerResponse): void {
-  const probe = /^\/(livez|readyz)(?:\?|$)/.exec(readTarget(request))?.[1];
-  if (probe === undefined) return context.gateway.handle(request, response);
-  void serveProbe(context, probe, response);
-}
-
 async function serveProbe(
-  { gateway, certificateLog }: Context,
+  gateway: Gateway,
+  certificateLog: ProblemLog,
   probe: string,
   response: ServerResponse,
 ): Promise<void> {
@@ -92,4 +93,47 @@ async function serveProbe(
   if (probe === 'readyz' && certificateLog.hasProblem)
     lines.push('warning: the gateway cannot restart with its certificate files; see the log');
   response.end(lines.join('\n'));
+}
+
+type CertificateFiles = { readonly cert: string; readonly key: string };
+
+/** Creates an HTTPS server that picks up a renewed certificate. */
+function createSecureServer(
+  files: CertificateFiles,
+  logger: Logger,
+  problemLog: ProblemLog,
+): Server {
+  const readVersion = (): string => [files.cert, files.key].map(readFileVersion).join();
+  let version = readVersion();
+  const server = createHttpsServer({ ...SERVER_OPTIONS, ...readCertificate(files) });
+  const reload = (): void => {
+    const previous = version;
+    version = readVersion();
+    if (version === previous) return problemLog.update();
+    try {
+      server.setSecureContext(readCertificate(files));
+      problemLog.update(null);
+      logger.info('gateway.reloaded', { path: files.cert });
+    } catch (error) {
+      problemLog.update((error as Error).message);
+    }
+  };
+  const timer = setInterval(reload, RELOAD_INTERVAL_MS).unref();
+  return server.once('close', () => clearInterval(timer));
+}
+
+function readCertificate(files: CertificateFiles): { readonly cert: Buffer; readonly key: Buffer } {
+  let problem = 'the key belongs to another certificate';
+  try {
+    const [cert, key] = [readFileSync(files.cert), readFileSync(files.key)];
+    createSecureContext({ cert, key });
+    // OpenSSL accepts a key of another type than the certificate's, and then fails every handshake.
+    if (new X509Certificate(cert).checkPrivateKey(createPrivateKey(key))) return { cert, key };
+  } catch (error) {
+    problem = (error as Error).message;
+  }
+  return throwConfigError(
+    `cannot use --tls-cert ${files.cert} with --tls-key ${files.key}: ${problem}; ` +
+      'they must be a PEM certificate and its unencrypted private key',
+  );
 }

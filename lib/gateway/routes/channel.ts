@@ -1,10 +1,9 @@
 import type { IncomingMessage } from 'node:http';
 import { authorize } from '../access/authorize.ts';
+import { isEventSource } from '../responder.ts';
 import { encodeBlocks } from '../streams/backlog.ts';
-import { GAP_EVENT } from '../streams/channel-feed.ts';
-import { isEventSource } from '../streams/event-source.ts';
-import { EventStream } from '../streams/event-stream.ts';
-import { interruptOnOutage, waitUnlessInterrupted } from '../streams/interruptions.ts';
+import { EventStream, interruptOnOutage } from '../streams/event-stream.ts';
+import { GAP_EVENT } from '../streams/feed.ts';
 import type { RouteRequest, Services } from './context.ts';
 
 const KEEP_ALIVE = ': subscribed\n\n';
@@ -42,10 +41,10 @@ export async function serveChannel(
     needsId &&= isFull;
   });
   try {
-    await waitUnlessInterrupted(call, feed.ready);
+    await call.waitFor(feed.ready);
     events = new EventStream(call.responder, streams.backlog, () => KEEP_ALIVE);
     events.write(encodeBlocks(formatOpening(call.responder.request)));
-    await waitUnlessInterrupted(call);
+    await call.waitFor();
   } finally {
     feed.leave(call);
     await events?.finish();

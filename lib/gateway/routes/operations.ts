@@ -1,4 +1,6 @@
 import type { Result } from '../../client/client.ts';
+import { RELAYED } from '../../client/common/internal-options.ts';
+import type { SubmitOptions } from '../../client/common/request.ts';
 import { formatArgs } from '../../protocol/client/audit-text.ts';
 import { findOperation, isReadOnly } from '../../protocol/client/operations.ts';
 import type { Logger } from '../../util/logger.ts';
@@ -18,7 +20,7 @@ import {
 import type { RouteRequest, Services } from './context.ts';
 import { applyIdempotencyKey } from './idempotency-key.ts';
 import { waitForResult } from './job-results.ts';
-import { createFastOptions, relay } from './relay.ts';
+import { relay } from './relay.ts';
 
 /** `POST /v1/OPERATION` */
 export async function serveOperation(services: Services, request: RouteRequest): Promise<void> {
@@ -26,7 +28,9 @@ export async function serveOperation(services: Services, request: RouteRequest):
   const { call, name: op, isTyped } = request;
   const operation = parseRequest(request, await parseQueue.admit(call, await readBody(call)));
   if (operation.parsed === null) {
-    const result = await client.request(op, operation.args, createFastOptions(call));
+    // A plain `put` or `get` needs neither an owner nor priority.
+    const options: SubmitOptions = { [RELAYED]: 'application', caller: call.token.name };
+    const result = await client.request(op, operation.args, options);
     return call.reply(formatResult(result, isTyped), op === 'get' ? 'rejected' : 'unknown');
   }
   const { parsed } = operation;

@@ -1,19 +1,14 @@
 import { type Arguments, RaftmqError, type Result } from '../../client/client.ts';
-import { RELAYED } from '../../client/common/internal-options.ts';
-import type { SubmitOptions } from '../../client/common/request.ts';
 import { describeReason } from '../../client/features/queues/reason.ts';
-import { findOperation } from '../../protocol/client/operations.ts';
+import { findOperation, OPERATIONS } from '../../protocol/client/operations.ts';
 import { SHORT_REASON_BYTES } from '../../protocol/client/queue-operations.ts';
-import { addOwner } from '../access/owners.ts';
+import { monotonicNow } from '../../util/real-timers.ts';
+import type { Token } from '../access/tokens.ts';
 import type { Call } from '../call.ts';
+import { throwBadRequest } from '../errors.ts';
 import { asUpkeep, type Operation, OUTSIDE_SESSION } from '../operation.ts';
 import type { Services } from './context.ts';
 import { acknowledgeWithResults } from './job-results.ts';
-
-/** Returns the options of a plain `put` or `get`, which needs neither an owner nor priority. */
-export function createFastOptions({ token }: Call): SubmitOptions {
-  return { [RELAYED]: 'application', caller: token.name };
-}
 
 /** Sends the operation of a caller to the cluster. */
 export async function relay(services: Services, call: Call, operation: Operation): Promise<Result> {
@@ -46,4 +41,51 @@ function isUpkeep(call: Call, { parsed }: Operation): boolean {
 
 function isUpkeepOperation({ op }: { readonly op: string }): boolean {
   return findOperation(op, true)?.isUpkeep === true;
+}
+
+const CREATING_OPERATIONS: ReadonlySet<unknown> = new Set(
+  Object.entries(OPERATIONS).flatMap(([op, { args }]) => ('owner' in args ? op : [])),
+);
+const BRANCHES = ['then', 'else'];
+
+/**
+ * Returns the operation with the token as its `owner` wherever it may create a lease or a queue. The
+ * cluster has a limited number of those, and gives each owner a share (lib/kv/owners.ts).
+ */
+async function addOwner(
+  { limits, tokens }: Services,
+  token: Token,
+  operation: Operation,
+): Promise<Operation> {
+  const { op } = operation.parsed;
+  const args = op === 'txn' ? addToSteps(token, operation.args) : addTo(token, op, operation.args);
+  if (args === operation.args) return operation;
+  // A share of the queues protects other tokens. The application's locks and workers also need leases.
+  if (op !== 'lease.grant' && tokens.count === 1) return operation;
+  if (op !== 'lease.grant' && limits.supportsOwners) return { ...operation, args };
+  const [{ timeoutMs }, startMs] = [operation.options, monotonicNow()];
+  const { leasesMax } = await limits.read(timeoutMs);
+  const leftMs = timeoutMs && Math.max(1, Math.ceil(startMs + timeoutMs - monotonicNow()));
+  const options = { ...operation.options, timeoutMs: leftMs };
+  if (!limits.supportsOwners) return { ...operation, options };
+  return { ...operation, args: op === 'lease.grant' ? { ...args, leasesMax } : args, options };
+}
+
+function addTo({ grants, owner }: Token, op: unknown, args: Arguments): Arguments {
+  if (!CREATING_OPERATIONS.has(op)) return args;
+  if ('owner' in args)
+    throwBadRequest(`${op}: only the gateway sets the argument owner; remove it`);
+  // The token file bounds the queues that are granted by their whole name.
+  const isNamed = grants.some(({ target, isPrefix }) => !isPrefix && target === args['queue']);
+  return isNamed ? args : { ...args, owner };
+}
+
+function addToSteps(token: Token, txn: Arguments): Arguments {
+  let result = txn;
+  for (const branch of BRANCHES) {
+    const steps = (txn[branch] ?? []) as readonly Arguments[];
+    const owned = steps.map((step) => addTo(token, step['op'], step));
+    if (owned.some((step, i) => step !== steps[i])) result = { ...result, [branch]: owned };
+  }
+  return result;
 }

@@ -1,8 +1,9 @@
+import type { Client } from '../../client/client.ts';
 import { clearInterval, clearTimeout, setInterval, setTimeout } from '../../util/real-timers.ts';
+import type { Call } from '../call.ts';
 import { TRANSFER_MS_MAX } from '../limits.ts';
-import type { Responder } from '../responder.ts';
+import { type Responder, STREAM_HEADERS } from '../responder.ts';
 import { type Backlog, type Block, encodeBlocks } from './backlog.ts';
-import { STREAM_HEADERS } from './event-source.ts';
 
 /** Proxies close a connection that has been idle for longer. */
 const KEEP_ALIVE_MS = 15_000;
@@ -123,4 +124,17 @@ export class EventStream {
     this.#backlog.remove(this);
     this.#release(this.#queue.length);
   }
+}
+
+const PROBE_INTERVAL_MS = 15_000;
+
+/**
+ * Ends a stream with the error of `probe` during an outage. The client would retry forever, and the
+ * keep-alives would hide from the caller that it must try another gateway.
+ */
+export function interruptOnOutage(call: Call, client: Client, probe: () => Promise<unknown>): void {
+  const timer = setInterval(() => {
+    if (client.state === 'unavailable') probe().catch((error: Error) => call.interrupt(error));
+  }, PROBE_INTERVAL_MS);
+  void call.responder.ended.then(() => clearInterval(timer));
 }

@@ -2,7 +2,6 @@ import type { Change, Client } from '../../client/client.ts';
 import type { Call } from '../call.ts';
 import type { Block } from './backlog.ts';
 import { type Batch, type ChangeEncoder, lastRevOf, type WatchTarget } from './change-events.ts';
-import { waitUnlessInterrupted } from './interruptions.ts';
 
 /** A page has about 1 MiB, and thousands of watches may resume at once. */
 const CONCURRENT_READS_MAX = 8;
@@ -31,7 +30,7 @@ export class History {
     const key = JSON.stringify(query);
     const { calls, page } = this.#reads.get(key) ?? this.#schedule(key, query, atLeast);
     calls.add(call);
-    return await waitUnlessInterrupted(call, page).finally(() => calls.delete(call));
+    return await call.waitFor(page).finally(() => calls.delete(call));
   }
 
   #schedule(key: string, query: Query, atLeast: number): Read {

@@ -1,9 +1,8 @@
 import type { Channel, Client } from '../../client/client.ts';
 import { Backlog } from './backlog.ts';
 import { ChangeEncoder, type WatchTarget } from './change-events.ts';
-import { ChannelFeed } from './channel-feed.ts';
+import { ChannelFeed, WatchFeed } from './feed.ts';
 import { History } from './history.ts';
-import { WatchFeed } from './watch-feed.ts';
 
 /**
  * The state that the streams of one gateway share. A caller that opens a feed must join it at once.

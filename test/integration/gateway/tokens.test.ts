@@ -2,7 +2,7 @@
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import test from 'ava';
 import { createHttpHandler } from '../../../lib/gateway/index.ts';
-import { ProblemLog } from '../../../lib/gateway/problem-log.ts';
+import { ProblemLog } from '../../../lib/gateway/reload.ts';
 import { createLogger, SILENT } from '../../../lib/util/logger.ts';
 import { HttpCaller } from '../../support/http-caller.ts';
 import { eventually } from '../../support/wait.ts';

@@ -32,35 +32,25 @@ export function buildElectionDiagram(
   previous: Leadership | null,
 ) {
   const { node, term, from: electedAt, gapMs } = leadership;
-  const firstRequest = [...(model.nodes.get(node)?.messages.values() ?? [])].find(
-    ([, direction, , kind, messageTerm]) => {
-      return direction === 'to' && messageTerm === term && kind !== 'Heartbeat';
-    },
-  );
+  const firstRequest = model.listMessages(node).find(([, direction, , kind, messageTerm]) => {
+    return direction === 'to' && messageTerm === term && kind !== 'Heartbeat';
+  });
   const startedAt = gapMs === null ? (firstRequest?.[0] ?? electedAt) : electedAt - gapMs;
   const from =
     Math.max(startedAt, electedAt - MAX_GAP_MS) -
     (gapMs === null ? MARGIN_BEFORE_MS / 4 : MARGIN_BEFORE_MS);
   const to = electedAt + MARGIN_AFTER_MS;
   const ids = model.memberNodes.map(({ id }) => id);
-  const messages = new Map(
-    ids.map((id) => [id, [...(model.nodes.get(id)?.messages.values() ?? [])]]),
-  );
-  const offsets = estimateClockOffsets(
-    leadership.node,
-    ids,
-    messages,
-    from - MAX_GAP_MS,
-    to + MAX_GAP_MS,
-  );
+  const messages = new Map(ids.map((id) => [id, model.listMessages(id)]));
+  const offsets = estimateClockOffsets(node, ids, messages, from - MAX_GAP_MS, to + MAX_GAP_MS);
   for (const [id, offset] of offsets) {
-    const nodeMessages = messages.get(id) ?? [];
-    messages.set(
-      id,
-      nodeMessages.map(([at, ...rest]): TracedMessage => [at + offset, ...rest]),
-    );
+    const shift = ([at, ...rest]: TracedMessage): TracedMessage => [at + offset, ...rest];
+    messages.set(id, model.listMessages(id).map(shift));
   }
-  const arrows = matchAllMessages(ids, messages).filter(({ sentAt, receivedAt }) => {
+  const matched = ids.flatMap((sender) =>
+    ids.filter((id) => id !== sender).flatMap((id) => matchMessages(sender, id, messages)),
+  );
+  const arrows = matched.filter(({ sentAt, receivedAt }) => {
     const moment = sentAt ?? receivedAt ?? 0;
     return moment >= from && moment <= to;
   });
@@ -73,15 +63,6 @@ type MessagesByNode = ReadonlyMap<number, readonly TracedMessage[]>;
  * Pairs sent and received records: the n-th message of a kind that one node sent is the n-th of
  * that kind that the other node received.
  */
-function matchAllMessages(
-  ids: readonly number[],
-  messages: MessagesByNode,
-): readonly MessageArrow[] {
-  return ids.flatMap((from) =>
-    ids.filter((to) => to !== from).flatMap((to) => matchMessages(from, to, messages)),
-  );
-}
-
 function matchMessages(
   from: number,
   to: number,

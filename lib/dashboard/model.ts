@@ -6,6 +6,7 @@ import {
   type NodeReport,
   type NodeTimeline,
   type QueueListing,
+  type TracedMessage,
 } from '../protocol/dashboard-events.ts';
 import { listProblems, type Problem } from '../protocol/health.ts';
 import { majority } from '../util/majority.ts';
@@ -111,6 +112,10 @@ export class DashboardModel {
     return ids.sort((a, b) => a - b).map((id) => this.#node(id));
   }
 
+  listMessages(id: number): readonly TracedMessage[] {
+    return [...(this.nodes.get(id)?.messages.values() ?? [])];
+  }
+
   isReachable(node: NodeModel): boolean {
     if (node.id === this.hello?.node) return this.isConnected;
     const lostAt = this.#disconnectedAt.get(node.id);
@@ -145,9 +150,8 @@ export class DashboardModel {
     const leaders = this.memberNodes.filter((node) => {
       return node.report?.role === 'leader' && this.isReachable(node);
     });
-    const term = Math.max(...leaders.map(({ report }) => report?.term ?? 0));
     const highestTerm = Math.max(...this.memberNodes.map(({ report }) => report?.term ?? 0));
-    return leaders.find(({ report }) => report?.term === term && term === highestTerm) ?? null;
+    return leaders.find(({ report }) => report?.term === highestTerm) ?? null;
   }
 
   role(node: NodeModel): DisplayRole {

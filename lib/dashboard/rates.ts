@@ -1,4 +1,4 @@
-import type { LatencyHistograms, NodeReport } from '../protocol/dashboard-events.ts';
+import type { NodeReport } from '../protocol/dashboard-events.ts';
 
 /** Counts are aggregated into intervals of this length. */
 const INTERVAL_MS = 2000;
@@ -13,24 +13,22 @@ type Interval = { readonly at: number } & Record<RateKind, number[]>;
 /** Computes recent rates and latency quantiles from the cumulative histograms in node reports. */
 export class Rates {
   readonly #intervals: Interval[] = [];
-  readonly #previousReports = new Map<
-    number,
-    { readonly startedAt: number; readonly histograms: LatencyHistograms }
-  >();
+  readonly #previousReports = new Map<number, NodeReport>();
   /** The upper bounds of the histogram buckets, in seconds. */
   #bounds: readonly number[] = [];
 
-  record(node: number, { run: startedAt, work: histograms }: NodeReport, now: number): void {
+  record(node: number, report: NodeReport, now: number): void {
+    const { run, work: histograms } = report;
     if (!histograms) return;
     const previous = this.#previousReports.get(node);
-    this.#previousReports.set(node, { startedAt, histograms });
+    this.#previousReports.set(node, report);
     // The counts start at zero in each process, so only reports of the same process are comparable.
-    if (previous?.startedAt !== startedAt) return;
+    if (previous?.run !== run) return;
     this.#bounds = histograms.bounds;
     const interval = this.#intervalAt(now);
     for (const kind of ['writes', 'reads', 'syncs'] as const) {
       histograms[kind].forEach((count, i) => {
-        interval[kind][i] = (interval[kind][i] ?? 0) + count - (previous.histograms[kind][i] ?? 0);
+        interval[kind][i] = (interval[kind][i] ?? 0) + count - (previous.work?.[kind][i] ?? 0);
       });
     }
   }

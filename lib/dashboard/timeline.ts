@@ -121,7 +121,6 @@ function findLastHeartbeat(
   previous: Leadership,
   before: number,
 ): number | null {
-  const messages = [...(model.nodes.get(observer)?.messages.values() ?? [])];
   const isHeartbeat = ([at, direction, peer, kind, term]: TracedMessage): boolean => {
     const isFromPreviousTerm = kind === 'Heartbeat' && term === previous.term && at <= before;
     return (
@@ -129,7 +128,7 @@ function findLastHeartbeat(
       (direction === 'from' ? peer === previous.node : observer === previous.node)
     );
   };
-  return messages.findLast(isHeartbeat)?.[0] ?? null;
+  return model.listMessages(observer).findLast(isHeartbeat)?.[0] ?? null;
 }
 
 function isLeadershipLoss(
@@ -150,8 +149,7 @@ function explainEnd(
   const windowStart = Math.max(from, (until ?? from) - CORRELATION_WINDOW_MS);
   const isNear = (at: number): boolean => at > windowStart && at <= windowEnd;
   const near = events.filter(({ at }) => isNear(at));
-  const messages = [...(model.nodes.get(node)?.messages.values() ?? [])];
-  const sentTimeoutNow = messages.some(([at, direction, , kind]) => {
+  const sentTimeoutNow = model.listMessages(node).some(([at, direction, , kind]) => {
     return kind === 'TimeoutNow' && direction === 'to' && isNear(at);
   });
   if (near.some((record) => record.event === 'stopping' && record.node === node)) {
@@ -191,14 +189,8 @@ const LEADER_LOST_REASONS: Readonly<Record<string, string>> = {
   paused: 'a follower was paused and missed its heartbeats',
 };
 
-function leadershipItems({
-  node,
-  term,
-  from,
-  until,
-  endReason,
-  gapMs,
-}: Leadership): readonly TimelineItem[] {
+function leadershipItems(leadership: Leadership): readonly TimelineItem[] {
+  const { node, term, from, until, endReason, gapMs } = leadership;
   const gap = gapMs === null ? '' : ` after ${formatDuration(gapMs)} without a leader`;
   const text = `Node ${node} became leader in term ${term}${gap}`;
   const elected: TimelineItem = { id: `leads ${term}`, at: from, kind: 'leader', text, term };

@@ -1,5 +1,4 @@
 import { recordBytes } from '../raft/log/entry.ts';
-import type { Log } from '../raft/log/log.ts';
 import { enabledVersion } from '../raft/membership/cluster-version.ts';
 import { isMember, isQuorum, peersOf } from '../raft/membership/quorum.ts';
 import { REQUIRES_SYNC } from '../raft/message.ts';
@@ -111,8 +110,8 @@ function check<Args extends readonly unknown[]>(
 }
 
 const STATE_INVARIANTS = Object.entries<Invariant<[RaftState]>>({
-  'the persisted index is at most the last index': ({ log }) => log.persisted <= lastIndex(log),
-  'the commit index is at most the last index': ({ commit, log }) => commit <= lastIndex(log),
+  'the persisted index is at most the last index': ({ log }) => log.persisted <= log.last.index,
+  'the commit index is at most the last index': ({ commit, log }) => commit <= log.last.index,
   'the applying index is the lower of the commit and persisted indexes': ({
     applyingIndex,
     commit,
@@ -123,7 +122,7 @@ const STATE_INVARIANTS = Object.entries<Invariant<[RaftState]>>({
     return index === 0 || ((state.snapshot?.index ?? 0) >= index && index <= state.applyingIndex);
   },
   'the snapshot index is at most the last index': ({ snapshot, log }) =>
-    (snapshot?.index ?? 0) <= lastIndex(log),
+    (snapshot?.index ?? 0) <= log.last.index,
   'no entry is from a future term': ({ log, hard }) => log.last.term <= hard.term,
   'every unpersisted entry is in the cache': ({ log }) => log.firstCached <= log.persisted + 1,
   'no vote is cast in term 0': ({ hard }) => hard.vote === null || hard.term > 0,
@@ -155,13 +154,13 @@ const STATE_INVARIANTS = Object.entries<Invariant<[RaftState]>>({
     hard,
     log,
   }) =>
-    capacity.delayedAcks.every(({ term, index }) => term === hard.term && index <= lastIndex(log)),
+    capacity.delayedAcks.every(({ term, index }) => term === hard.term && index <= log.last.index),
   // Membership.
   'the latest configuration is the active one': ({ configuration, configurations }) =>
     configurations.at(-1)?.configuration === configuration,
   'configuration indexes increase and are within the log': ({ configurations, log }) =>
     configurations.every(
-      ({ index }, i) => index > (configurations[i - 1]?.index ?? -1) && index <= lastIndex(log),
+      ({ index }, i) => index > (configurations[i - 1]?.index ?? -1) && index <= log.last.index,
     ),
   'only learners are promoted, and no node is both voter and learner': ({ configuration }) =>
     configuration.promoting.every((id) => configuration.learners.includes(id)) &&
@@ -189,7 +188,7 @@ const STATE_INVARIANTS = Object.entries<Invariant<[RaftState]>>({
 const LEADER_INVARIANTS = Object.entries<Invariant<[state: RaftState, role: Leader]>>({
   "the leader's last entry is from its own term": ({ log, hard }) => log.last.term === hard.term,
   'uncommittedBytes is the size of the entries after the commit index': ({ log, commit }, role) =>
-    role.uncommittedBytes === recordBytes(log.cached(commit + 1, lastIndex(log))),
+    role.uncommittedBytes === recordBytes(log.cached(commit + 1, log.last.index)),
   'the announced commit index is at most the commit index': (state, role) =>
     role.announcedCommit <= state.commit,
   'in-flight reads belong to a heartbeat that was sent, at a committed index': (
@@ -239,7 +238,7 @@ const PROGRESS_INVARIANTS = Object.entries<
   Invariant<[progress: Progress, state: RaftState, role: Leader]>
 >({
   'match is less than next': ({ match, next }) => match < next,
-  'next is at most one past the last index': ({ next }, { log }) => next <= lastIndex(log) + 1,
+  'next is at most one past the last index': ({ next }, { log }) => next <= log.last.index + 1,
   'no follower has replied to a future heartbeat': (progress, _state, role) =>
     progress.round <= role.round,
   'the last contact is not in the future': (progress, state) => progress.lastContactAt <= state.now,
@@ -260,14 +259,14 @@ const PROGRESS_INVARIANTS = Object.entries<
   ) =>
     mode === 'snapshot' ||
     pendingSnapshot === 0 ||
-    (pendingSnapshot > match && pendingSnapshot <= lastIndex(log)),
+    (pendingSnapshot > match && pendingSnapshot <= log.last.index),
   'only a follower in replicate mode has messages in flight': ({ mode, inflight }) =>
     mode === 'replicate' || inflight.length === 0,
   'probeSent is set only in probe mode': ({ mode, probeSent }) => mode === 'probe' || !probeSent,
   'a follower that lacks entries has been sent as many as flow control allows': (
     progress,
     { log, settings },
-  ) => progress.next > lastIndex(log) || !canSend(progress, settings),
+  ) => progress.next > log.last.index || !canSend(progress, settings),
 });
 
 const TURN_INVARIANTS = Object.entries<Invariant<[Output, before: StateSummary]>>({
@@ -457,10 +456,6 @@ function isTransferTargetCaughtUp({ messages, state }: Output): boolean {
     if (message.kind !== 'TimeoutNow' || role.name !== 'leader') return true;
     return commit === log.last.index && role.progress.get(to)?.match === log.last.index;
   });
-}
-
-function lastIndex({ last }: Log): Index {
-  return last.index;
 }
 
 /** Duplicates a function of the Raft core, because a check must not rely on the code under test. */

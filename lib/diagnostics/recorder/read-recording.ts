@@ -21,7 +21,7 @@ export class RecordingError extends Error {
 export type RecordingSegment = ReturnType<typeof readSegment>;
 
 /** A turn and its digest. `digest` is null if the turn did not finish. */
-export type RecordedTurn = { readonly turn: Turn; readonly digest: number | null };
+export type RecordedTurn = { readonly turn: Turn; digest: number | null };
 
 /**
  * How a segment ends:
@@ -109,7 +109,7 @@ const END_REASON_FULL = 'f'.charCodeAt(0);
  * Appends the turns of a block to `turns`. A number in the block is the digest of the preceding
  * turn.
  */
-function decodeTurns(body: Buffer, format: number, turns: PendingTurn[]): void {
+function decodeTurns(body: Buffer, format: number, turns: RecordedTurn[]): void {
   for (let offset = 0; offset < body.length; ) {
     const unpacked = unpackAt(body, offset);
     if (typeof unpacked === 'string')
@@ -123,15 +123,12 @@ function decodeTurns(body: Buffer, format: number, turns: PendingTurn[]): void {
   }
 }
 
-/** A turn whose digest may still follow. */
-type PendingTurn = { readonly turn: Turn; digest: number | null };
-
 /**
  * Decodes and validates a turn that occupies `bytes` in the file. A few bytes can stand for
  * millions of entries, so a turn with more entries than bytes is not cached, but decoded again on
  * each use. That keeps a segment's memory use proportional to its file size.
  */
-function toRecordedTurn(value: unknown, format: number, bytes: number): PendingTurn {
+function toRecordedTurn(value: unknown, format: number, bytes: number): RecordedTurn {
   const turn = decodeTurn(value, format);
   const entryCount = turn.inputs.reduce((sum, input) => sum + countEntries(input), 0);
   if (entryCount <= bytes) return { turn, digest: null };

@@ -4,7 +4,7 @@ import type { TestClock } from '../client/platform/test-clock.ts';
 import { CLOCK_STEP_MS } from '../raft/log-clock.ts';
 import type { LogTime, StateMachine } from '../storage/state-machine.ts';
 import type { BuiltInHooks } from '../storage/state-machine-hooks.ts';
-import { ConfigError } from '../util/errors.ts';
+import { throwConfigError } from '../util/config-errors.ts';
 
 /** A request for a clock entry is repeated after this time, since a transfer drops it. */
 const SKIP_TIMEOUT_MS = 2000;
@@ -17,9 +17,7 @@ export function stateMachineOf(node: RunningNode): Pick<StateMachine, 'applied' 
 function logTimeOf(node: RunningNode): LogTime {
   const { logTime } = stateMachineOf(node);
   if (logTime) return logTime;
-  throw new ConfigError([
-    'advance: the threaded runtime does not support it; use the async runtime',
-  ]);
+  throwConfigError('advance: the threaded runtime does not support it; use the async runtime');
 }
 
 /**
@@ -91,4 +89,24 @@ async function skip(leader: RunningNode, skipMs: number): Promise<boolean> {
     if (isApplied && logTime.now >= now + skipMs) return true;
   }
   return false;
+}
+
+/**
+ * Runs `skip` while the clients of a cluster rest, and then lets them catch up. Otherwise the result
+ * would depend on a race between their requests and the clock entries.
+ */
+export async function skipWithClients<T>(clock: TestClock, skip: () => Promise<T>): Promise<T> {
+  let onSkipped!: () => void;
+  const skipped = new Promise<void>((resolve) => {
+    onSkipped = resolve;
+  });
+  let result: T;
+  try {
+    await Promise.all([...clock.listeners].map((client) => client.prepareForSkip(skipped)));
+    result = await skip();
+  } finally {
+    onSkipped();
+  }
+  await Promise.all([...clock.listeners].map((client) => client.catchUp()));
+  return result;
 }

@@ -24,9 +24,8 @@ import { freePorts } from '../util/free-ports.ts';
 import type { Logger } from '../util/logger.ts';
 import { checkPlatform } from '../util/platform.ts';
 import { SerialQueue } from '../util/serial-queue.ts';
-import { advanceLogTime, stateMachineOf } from './advance.ts';
+import { advanceLogTime, skipWithClients, stateMachineOf } from './advance.ts';
 import { MistakeDetector } from './mistakes.ts';
-import { skipWithClients } from './skip-with-clients.ts';
 
 /** The options of `testCluster`. */
 export type TestClusterOptions = {

@@ -3,7 +3,7 @@ import { ClosedLoop } from '../lib/cli/bench/closed-loop.ts';
 import type { RaftmqCluster } from '../lib/cli/bench/cluster.ts';
 import { BenchError } from '../lib/cli/bench/errors.ts';
 import type { Harness } from '../lib/cli/bench/harness.ts';
-import { DRAIN_TIMEOUT_MS } from '../lib/cli/bench/job.ts';
+import { DRAIN_TIMEOUT_MS } from '../lib/cli/bench/run-driver.ts';
 import { formatFailures } from '../lib/cli/bench/table.ts';
 import type { OpenTarget } from '../lib/cli/bench/target.ts';
 import {

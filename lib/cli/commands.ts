@@ -360,9 +360,7 @@ const COMMANDS_BY_NAME: Readonly<Record<string, Omit<Subcommand, 'name'>>> = {
 };
 
 export const COMMANDS: readonly Subcommand[] = Object.entries(COMMANDS_BY_NAME).map(
-  ([name, command]) => {
-    return { name, ...command };
-  },
+  ([name, command]) => ({ name, ...command }),
 );
 
 export const REQUEST_COMMANDS: readonly Subcommand[] = LINE_COMMANDS.filter(

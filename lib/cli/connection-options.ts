@@ -2,14 +2,22 @@ import { accessSync, constants } from 'node:fs';
 import { join } from 'node:path';
 import type { Config } from '../../config/schema.ts';
 import { hasVariable } from '../../config/sources.ts';
+import { type Client, connect, RaftmqError } from '../client/client.ts';
 import { EVENTS_BY_SEED } from '../client/common/internal-options.ts';
+import type { Status } from '../client/common/operations.ts';
 import { type ClientOptions, checkEndpoints, type LocalOptions } from '../client/common/options.ts';
 import { isTimeout, TIMEOUT_RANGE, withoutTimeoutAdvice } from '../client/common/request.ts';
-import { throwConfigError } from '../util/config-errors.ts';
+import { lockHolder } from '../storage/data-dir/lock.ts';
+import {
+  describeNoNode,
+  findRunningNodes,
+  type RunningNodeInfo,
+} from '../storage/data-dir/nodes.ts';
+import { printable } from '../util/characters.ts';
+import { throwConfigError, tryParse } from '../util/config-errors.ts';
 import { validateEndpoint } from '../util/endpoint.ts';
-import { ConfigError } from '../util/errors.ts';
-import { type ParsedArgs, resolveConfig } from './arguments.ts';
-import { findLocalNodes, type LocalNodes } from './data-option.ts';
+import { StorageError, TransportError } from '../util/errors.ts';
+import { isConfigured, type ParsedArgs, resolveConfig } from './arguments.ts';
 import { formatInvocation } from './program.ts';
 import { warn } from './terminal.ts';
 
@@ -144,17 +152,8 @@ export function resolveCredentials(args: ParsedArgs, hasNodes = hasEndpoints(arg
   }
   // The configuration then provides only keys, so it need not be valid.
   if (args.configFile === null && !hasVariable('access.keys')) return {};
-  const config = resolveConfigOrNull(args);
+  const config = tryParse([], () => resolveConfig(args));
   return config ? nodeCredentials(config) : {};
-}
-
-function resolveConfigOrNull(args: ParsedArgs): Config | null {
-  try {
-    return resolveConfig(args);
-  } catch (reason) {
-    if (reason instanceof ConfigError) return null;
-    throw reason;
-  }
 }
 
 /** Returns the credentials that a node uses: the cluster key, if `access.keys` is set. */
@@ -183,4 +182,65 @@ export function parseTimeout({ options }: ParsedArgs): { readonly timeoutMs?: nu
   if (timeout === undefined) return {};
   if (isTimeout(Number(timeout))) return { timeoutMs: Number(timeout) };
   throwConfigError(`--timeout ${timeout}: expected ${TIMEOUT_RANGE}`);
+}
+
+/** Connects to one node only. The client opens no session, and never turns to another member. */
+export function connectToEndpoint(
+  endpoint: string,
+  options: Omit<ClientOptions, 'endpoints'>,
+): Client {
+  return connect({ ...options, endpoints: [endpoint], follow: false, session: false });
+}
+
+/** Returns the status of the client's node, or null if the request fails. */
+export function tryStatus(client: Client, timeoutMs?: number): Promise<Status | null> {
+  return client.status({ timeoutMs }).catch((reason: unknown) => {
+    if (reason instanceof RaftmqError) return null;
+    throw reason;
+  });
+}
+
+/** A command warns after this time that no node is reachable, which would look like an idle cluster. */
+export const CONNECT_WARNING_MS = 2000;
+
+/** Warns if no node answers soon, for a command that would otherwise wait in silence. */
+export function warnIfUnreachable(client: Client, target: Target): void {
+  client.status({ timeoutMs: CONNECT_WARNING_MS }).catch((error: RaftmqError) => {
+    // An authorization error also ends the command's stream, which reports it.
+    const hasEnded = error.code === 'UNAUTHORIZED' || error.code === 'CLOSED';
+    if (hasEnded) return;
+    const message = withoutTimeoutAdvice(error.reply.message);
+    warn(`${printable(message)}; still trying${adviceFor(target, error.code)}`);
+  });
+}
+
+/** A data directory, and the nodes that are running in it. There is at least one. */
+type LocalNodes = { readonly data: string; readonly nodes: readonly RunningNodeInfo[] };
+
+/**
+ * Returns the nodes that run in the directory of `--data`. Returns null without that option, or if
+ * none runs and the configuration lists nodes, which may be on other hosts.
+ *
+ * @throws {TransportError} if there is no other way to find a node.
+ */
+export function findLocalNodes(args: ParsedArgs): LocalNodes | null {
+  const { data } = args.settings;
+  if (data === undefined) return null;
+  const nodes = findLiveNodes(data);
+  if (nodes.length > 0) return { data, nodes };
+  if (isConfigured(args, 'nodes')) return null;
+  throw new TransportError(describeNoNode(data));
+}
+
+/** Like `findRunningNodes`, but leaves out the nodes that have crashed. */
+export function findLiveNodes(data: string): readonly RunningNodeInfo[] {
+  return findRunningNodes(data).filter(({ path }) => {
+    try {
+      return lockHolder(path) !== null;
+    } catch (error) {
+      // If the lock cannot be tested, the connection shows whether the node is running.
+      if (error instanceof StorageError) return true;
+      throw error;
+    }
+  });
 }

@@ -1,8 +1,8 @@
-import { type Client, connect, RaftmqError } from '../client/client.ts';
+import type { Client } from '../client/client.ts';
 import type { Member, Status } from '../client/common/operations.ts';
 import type { IncomingSnapshot } from '../server/observability/snapshot-transfers.ts';
 import { printable } from '../util/characters.ts';
-import type { Target } from './connection-options.ts';
+import { connectToEndpoint, type Target, tryStatus } from './connection-options.ts';
 import { readCondition } from './health/condition.ts';
 import { isOtherCluster } from './health/survey.ts';
 import { formatTable } from './terminal.ts';
@@ -70,10 +70,12 @@ async function findNodes(
   const endpoints = new Set([...target.endpoints, ...members.map((member) => member.client)]);
   const silent = members.filter(({ id }) => own.silent?.includes(id)).map(({ client }) => client);
   const replies = await Promise.all(
-    [...endpoints].map(async (endpoint) => ({
-      endpoint,
-      status: await fetchStatus(endpoint, target, silent.includes(endpoint)),
-    })),
+    [...endpoints].map(async (endpoint) => {
+      await using client = connectToEndpoint(endpoint, { ...target.connection, awaitStart: false });
+      // Without a timeout of its own, the call fails early if nothing is listening.
+      const timeoutMs = silent.includes(endpoint) ? SILENT_NODE_TIMEOUT_MS : undefined;
+      return { endpoint, status: await tryStatus(client, timeoutMs) };
+    }),
   );
   // Behind a forwarded port, an address may lead to another node or another cluster.
   return replies.flatMap(({ endpoint, status }) =>
@@ -88,28 +90,6 @@ function describeUpgrade({ machine }: Status): readonly string[] {
   if (upgradeError) return [`${inEffect}; upgrade fails: ${printable(upgradeError)}`];
   if (heldBackBy.length === 0) return [inEffect];
   return [`${inEffect}; the next one is held back by node ${heldBackBy.join(', ')}`];
-}
-
-/** Returns the status of the node at an endpoint, or null if none replies. */
-async function fetchStatus(
-  endpoint: string,
-  { connection }: Seeds,
-  isSilent: boolean,
-): Promise<Status | null> {
-  await using client = connect({
-    ...connection,
-    endpoints: [endpoint],
-    session: false,
-    follow: false,
-    awaitStart: false,
-  });
-  try {
-    // Without a timeout of its own, the call fails early if nothing is listening.
-    return await client.status(isSilent ? { timeoutMs: SILENT_NODE_TIMEOUT_MS } : {});
-  } catch (reason) {
-    if (!(reason instanceof RaftmqError)) throw reason;
-    return null;
-  }
 }
 
 /** A node with a stalled disk keeps its new entries in memory, so only its applied index lags. */

@@ -1,7 +1,8 @@
+import type { Arguments } from '../client/common/request.ts';
 import { INT64_MAX, INT64_MIN, isInt64 } from '../protocol/client/int64.ts';
-import type { ArgumentValues } from '../protocol/client/operations.ts';
 import {
   type ArgumentTable,
+  type ArgumentValues,
   findOperation,
   OPERATIONS,
   type OperationName,
@@ -22,16 +23,14 @@ export type ParsedLine =
   | { readonly kind: 'Blank' }
   | { readonly kind: 'Invalid'; readonly message: string };
 
-type Request = {
+export type Request = {
   readonly kind: 'Request';
   readonly op: string;
-  readonly args: RequestArgs;
+  readonly args: Arguments;
   readonly id?: number;
   /** Set by a command whose operation name a custom state machine may also use (`findOperation`). */
   readonly isBuiltIn?: true;
 };
-
-type RequestArgs = { readonly [name: string]: unknown };
 
 /** A command such as `put KEY VALUE`. These definitions drive parsing, help and completion. */
 export type LineCommand = {
@@ -40,7 +39,7 @@ export type LineCommand = {
   readonly help: string;
   readonly op: OperationName | typeof WATCH;
   /** Builds the request arguments from the parsed parameters. */
-  readonly args: (...values: readonly unknown[]) => RequestArgs;
+  readonly args: (...values: readonly unknown[]) => Arguments;
 };
 
 /** The part of a command that help and error messages need. */
@@ -288,26 +287,15 @@ export function parseLine(
   const trimmed = line.trim();
   if (trimmed === '' || trimmed.startsWith('#')) return { kind: 'Blank' };
   try {
-    return trimmed.startsWith('{')
-      ? parseRaw(line, isTyped)
-      : parseCommand(new Tokenizer(line), isTyped, suggestions);
+    if (trimmed.startsWith('{')) return parseRaw(line, isTyped);
+    const words = new Tokenizer(line);
+    const name = words.next()?.text ?? '';
+    const command = findCommand(name.toLowerCase()) ?? throwUnknownCommand(name, suggestions);
+    return readArguments(command, words, isTyped);
   } catch (reason) {
     if (!(reason instanceof ConfigError)) throw reason;
     return { kind: 'Invalid', message: reason.message };
   }
-}
-
-function parseCommand(
-  words: Tokenizer,
-  isTyped: boolean,
-  suggestions: readonly CommandSyntax[],
-): Request {
-  const name = words.next()?.text ?? '';
-  return readArguments(
-    findCommand(name.toLowerCase()) ?? throwUnknownCommand(name, suggestions),
-    words,
-    isTyped,
-  );
 }
 
 /** Parses a command whose arguments the operating system's shell has already split. */

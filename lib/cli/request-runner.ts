@@ -7,14 +7,10 @@ import { toText } from '../protocol/msgpack/to-text.ts';
 import { unicodeEscape } from '../util/characters.ts';
 import type { Undecodable } from '../util/decode.ts';
 import { type FormattedReply, formatFailure, formatReply } from './format/reply.ts';
-import { type ParsedLine, parseLine, WATCH } from './request-parser.ts';
+import { type ParsedLine, parseLine, type Request, WATCH } from './request-parser.ts';
 import type { Paint } from './terminal.ts';
 
-export type CliRequest = {
-  readonly op: string;
-  readonly args: Arguments;
-  readonly isBuiltIn?: true;
-};
+export type CliRequest = Pick<Request, 'op' | 'args' | 'isBuiltIn'>;
 export type CliResult = CliRequest & { readonly reply: Result | ClientErrorReply };
 
 /** @throws {RaftmqError} if the request fails. */
@@ -178,13 +174,10 @@ export class KeyedSerialQueue {
    * Runs `task` after all conflicting earlier tasks. The cost is linear in the number of unfinished
    * tasks.
    */
-  async run<T>(
-    op: string,
-    args: Readonly<Record<string, unknown>>,
-    task: () => Promise<T>,
-    isBuiltIn = false,
-  ) {
-    const footprint = getFootprint(op, args, isBuiltIn);
+  async run<T>(op: string, args: Arguments, task: () => Promise<T>, isBuiltIn = false) {
+    const { key } = args;
+    const isSingleKey = findOperation(op, isBuiltIn)?.touches === 'key' && typeof key === 'string';
+    const footprint = { key: isSingleKey ? key : null, writes: !isReadOnly(op, isBuiltIn) };
     const blockers = [...this.#running].filter((other) => conflicts(footprint, other));
     const done = this.#runAfter(blockers, footprint, task);
     const running = { ...footprint, done };
@@ -210,16 +203,6 @@ export class KeyedSerialQueue {
       if (this.#lastWriteStarted === started) this.#lastWriteStarted = null;
     });
   }
-}
-
-function getFootprint(
-  op: string,
-  args: Readonly<Record<string, unknown>>,
-  isBuiltIn: boolean,
-): Footprint {
-  const { key } = args;
-  const isSingleKey = findOperation(op, isBuiltIn)?.touches === 'key' && typeof key === 'string';
-  return { key: isSingleKey ? key : null, writes: !isReadOnly(op, isBuiltIn) };
 }
 
 function conflicts(a: Footprint, b: Footprint): boolean {

@@ -27,7 +27,12 @@ export async function runCommand(argv: readonly string[]): Promise<number> {
   try {
     return await dispatch(argv);
   } catch (error) {
-    return reportFailure(error);
+    if (error instanceof ConfigError) {
+      for (const problem of error.problems) warn(`raftmq: ${printable(problem)}`);
+      return 2;
+    }
+    printError(toErrorReport(error));
+    return 1;
   }
 }
 
@@ -87,13 +92,4 @@ function lookUpCommand(name: string): Subcommand {
       ? `to list the commands, run: ${formatInvocation('help')}`
       : `did you mean ${suggested}?`;
   return throwConfigError(`unknown command ${JSON.stringify(name)}; ${hint}`);
-}
-
-function reportFailure(error: unknown): number {
-  if (error instanceof ConfigError) {
-    for (const problem of error.problems) warn(`raftmq: ${printable(problem)}`);
-    return 2;
-  }
-  printError(toErrorReport(error));
-  return 1;
 }

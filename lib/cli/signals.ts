@@ -24,10 +24,10 @@ const IGNORED_SIGNALS: readonly NodeJS.Signals[] = [
   'SIGSTKFLT',
 ];
 
-export type SignalHandlers = {
-  stop(signal: string): void;
-  onIgnored(signal: string): void;
-};
+/** The signals other than SIGINT and SIGTERM that end a process or open the inspector by default. */
+export const INTERCEPTED_SIGNALS: readonly NodeJS.Signals[] = [...STOP_SIGNALS, ...IGNORED_SIGNALS];
+
+type SignalHandler = (signal: string) => void;
 
 /** The signals that arrived before the command was ready for them. */
 const earlySignals = new Set<NodeJS.Signals>();
@@ -43,13 +43,11 @@ export function interceptSignals(command: string): void {
     for (const fd of terminals) if (!isatty(fd)) closeSync(fd);
   });
   if (!SERVER_COMMANDS.includes(command)) return;
-  for (const signal of [...STOP_SIGNALS, ...IGNORED_SIGNALS]) {
-    process.on(signal, () => onSignal(signal));
-  }
+  for (const signal of INTERCEPTED_SIGNALS) process.on(signal, () => onSignal(signal));
 }
 
-/** Passes the intercepted signals to `handlers`, starting with those that have already arrived. */
-export function handleSignals({ stop, onIgnored }: SignalHandlers): void {
+/** Passes the intercepted signals to the handlers, starting with those that have already arrived. */
+export function handleSignals(stop: SignalHandler, onIgnored: SignalHandler): void {
   // On a terminal, SIGHUP means that the user has left. Elsewhere it comes from log rotation.
   const isOnTerminal = process.stdout.isTTY || process.stderr.isTTY;
   onSignal = (signal) => {

@@ -6,7 +6,6 @@ import { TransportError } from '../../util/errors.ts';
 import {
   type BackupContext,
   connectToNode,
-  isNodeFailure,
   notCurrentError,
   SNAPSHOT_TIMEOUT_MS,
   servesBackups,
@@ -69,7 +68,8 @@ export async function downloadBackup(
       try {
         return await downloadWithRetry(await synced, context);
       } catch (error) {
-        if (!isNodeFailure(error)) throw error;
+        // Any other error is a local failure or a bug, as opposed to a failure of this node.
+        if (!(error instanceof RaftmqError || error instanceof TransportError)) throw error;
         failures.set(endpoint, error);
       }
     }

@@ -1,8 +1,11 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { Config } from '../../../config/schema.ts';
-import { RaftmqError } from '../../client/client.ts';
+import { type Client, RaftmqError } from '../../client/client.ts';
+import { hasCode } from '../../client/common/error-policy.ts';
 import type { Status } from '../../client/common/operations.ts';
 import { diagnoseEndpoint } from '../../client/platform/probe.ts';
 import { isVoter } from '../../raft/membership/quorum.ts';
+import type { Index } from '../../raft/types.ts';
 import { computeDatabaseLimits } from '../../server/startup/limits.ts';
 import { nodePaths } from '../../storage/data-dir/data-directory.ts';
 import type { Identity } from '../../storage/data-dir/identity.ts';
@@ -11,15 +14,21 @@ import { findRunningNodes } from '../../storage/data-dir/nodes.ts';
 import type { SnapshotMetadata } from '../../storage/snapshot/format.ts';
 import { requireIdentity } from '../../tools/backup/backup.ts';
 import { isEmbedded } from '../../tools/backup/embedded-cluster.ts';
-import { backUpStoppedNode } from '../../tools/backup/from-directory.ts';
+import { backUpStoppedNode, copyNewestSnapshot } from '../../tools/backup/from-directory.ts';
 import { findLatestConfiguration, inspectStoppedNode } from '../../tools/backup/stopped-node.ts';
 import { readLog } from '../../tools/doctor/read-log.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { StorageError, TransportError } from '../../util/errors.ts';
+import { tryStatus } from '../connection-options.ts';
 import { warn } from '../terminal.ts';
 import { DownloadError, downloadBackup } from './download.ts';
-import { type BackupContext, connectToNode, servesBackups } from './node-client.ts';
-import { backUpOlderNode } from './older-node.ts';
+import {
+  type BackupContext,
+  connectToNode,
+  notCurrentError,
+  SNAPSHOT_TIMEOUT_MS,
+  servesBackups,
+} from './node-client.ts';
 
 /** A node's data directory, and what the command line says about where the nodes listen. */
 export type LocalNode = {
@@ -186,4 +195,87 @@ async function readLoggedEndpoints(root: string, node: number): Promise<readonly
   await log?.close();
   const members = (log && findLatestConfiguration(log))?.configuration.members ?? [];
   return members.filter(({ id }) => id === node).flatMap(({ client }) => client || []);
+}
+
+const POLL_MS = 100;
+/** The time for one status request to another member, or for one snapshot request. */
+const ATTEMPT_MS = 2000;
+
+/**
+ * Backs up a running node of a release that cannot serve downloads. This function makes sure that
+ * the node is up to date, has it take a snapshot, and copies that from its directory.
+ */
+async function backUpOlderNode(
+  root: string,
+  endpoint: string,
+  context: BackupContext,
+): Promise<SnapshotMetadata> {
+  const { file, progress } = context;
+  await using client = connectToNode(endpoint, context);
+  progress.start('waiting for the node to be up to date');
+  const index = await waitUntilCurrent(client, context);
+  progress.start('the node is taking a snapshot');
+  await takeSnapshot(client, index);
+  return await copyNewestSnapshot(root, index, file, progress);
+}
+
+/** Returns an applied index that covers every write acknowledged before the call. */
+async function waitUntilCurrent(client: Client, context: BackupContext): Promise<Index> {
+  const { timeoutMs } = context;
+  const deadline = performance.now() + timeoutMs;
+  let index: Index | null = null;
+  for (; ; await sleep(POLL_MS)) {
+    index ??= await findLeaderIndex(client, context);
+    const { node, applied } = await client.status({ timeoutMs });
+    if (index !== null && applied >= index) return index;
+    if (performance.now() < deadline) continue;
+    throw notCurrentError(
+      node,
+      index === null
+        ? 'the leader and a majority of the voters did not reply on their client endpoints'
+        : `it has applied entry ${applied} of ${index}`,
+    );
+  }
+}
+
+/**
+ * Returns the end of the leader's log, or null if no leader can be confirmed. A leader has every
+ * acknowledged write unless a later one was elected, of which a majority would know the term.
+ */
+async function findLeaderIndex(client: Client, context: BackupContext): Promise<Index | null> {
+  const own = await client.status({ timeoutMs: context.timeoutMs });
+  const { members, joint, index } = await client.members({ timeoutMs: context.timeoutMs });
+  const voters = members.filter(({ role }) => role === 'voter');
+  const statuses = await Promise.all(
+    voters.map(async ({ id, client: endpoint }) => {
+      if (id === own.node) return [own];
+      await using other = connectToNode(endpoint, context);
+      const status = await tryStatus(other, ATTEMPT_MS);
+      return status?.node === id ? [status] : [];
+    }),
+  ).then((lists) => lists.flat());
+  const term = Math.max(...statuses.map((status) => status.term));
+  const leader = statuses.find((status) => status.role === 'leader' && status.term === term);
+  const hasSameMembers = !joint && (leader?.membersIndex ?? index) === index;
+  return leader && hasSameMembers && 2 * statuses.length > voters.length ? leader.last : null;
+}
+
+/**
+ * Requests snapshots until one includes `minIndex`. An older node reports a full disk as NOT_READY,
+ * which the client retries until its timeout. Each request is therefore short, and the next one
+ * joins the snapshot in progress.
+ */
+async function takeSnapshot(client: Client, minIndex: Index): Promise<void> {
+  const deadline = performance.now() + SNAPSHOT_TIMEOUT_MS;
+  while (performance.now() < deadline) {
+    try {
+      const { index } = await client.snapshot({ timeoutMs: ATTEMPT_MS });
+      if (index >= minIndex) return;
+    } catch (error) {
+      if (!hasCode(error, 'TIMEOUT')) throw error;
+    }
+  }
+  throw new TransportError(
+    `the node did not finish a snapshot within ${SNAPSHOT_TIMEOUT_MS} ms; check its log`,
+  );
 }

@@ -1,8 +1,9 @@
-import { type Client, type ClientOptions, connect, RaftmqError } from '../../client/client.ts';
+import type { Client, ClientOptions } from '../../client/client.ts';
 import type { Status } from '../../client/common/operations.ts';
 import type { BackupFile } from '../../tools/backup/backup-file.ts';
 import type { Progress } from '../../tools/progress.ts';
 import { TransportError } from '../../util/errors.ts';
+import { connectToEndpoint } from '../connection-options.ts';
 
 /** The inputs that all ways of creating a backup share. */
 export type BackupContext = {
@@ -20,24 +21,12 @@ export const SNAPSHOT_TIMEOUT_MS = 600_000;
 /** Connects to one node only. The client never sends a request to another member. */
 export function connectToNode(endpoint: string, { connection }: BackupContext): Client {
   // On a slow link, the client would take a late reply for a failure and repeat its requests.
-  const silenceMs = 60_000;
-  return connect({
-    ...connection,
-    endpoints: [endpoint],
-    follow: false,
-    session: false,
-    silenceMs,
-  });
+  return connectToEndpoint(endpoint, { ...connection, silenceMs: 60_000 });
 }
 
 /** Returns false for a node of a release that cannot serve downloads. */
 export function servesBackups(status: Status): boolean {
   return status.backups === true;
-}
-
-/** Returns true for a failure of one node, as opposed to a local failure or a bug. */
-export function isNodeFailure(error: unknown): error is RaftmqError | TransportError {
-  return error instanceof RaftmqError || error instanceof TransportError;
 }
 
 export function notCurrentError(node: number, reason: string): TransportError {

@@ -5,9 +5,14 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ClosedLoop } from './closed-loop.ts';
 import { readCpuMicros } from './host-info.ts';
-import { DRAIN_TIMEOUT_MS, type DriverJob, type DriverMessage, type DriverReport } from './job.ts';
 import { loadLibraryTarget } from './library-target.ts';
 import { openProtocolTarget } from './protocol-target.ts';
+import {
+  DRAIN_TIMEOUT_MS,
+  type DriverJob,
+  type DriverMessage,
+  type DriverReport,
+} from './run-driver.ts';
 import { round3 } from './stats.ts';
 import type { OpenTarget } from './target.ts';
 import { preloadOperations, randomOperations } from './workload.ts';

@@ -1,16 +1,15 @@
-import { mkdirSync } from 'node:fs';
-import { join } from 'node:path';
+import { mkdirSync, mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs';
+import { join, resolve } from 'node:path';
 import { CleanupStack } from '../../util/cleanup-stack.ts';
+import { throwConfigError } from '../../util/config-errors.ts';
 import { plural } from '../../util/plural.ts';
 import { listenForStop } from '../processes.ts';
 import { type BenchCluster, RaftmqCluster, type RaftmqClusterOptions } from './cluster.ts';
 import { BenchError } from './errors.ts';
-import { describeHost } from './host-info.ts';
-import type { DriverJob, DriverReport } from './job.ts';
+import { describeHost, detectFileSystem } from './host-info.ts';
 import type { BenchOptions } from './options.ts';
-import { runDriver } from './run-driver.ts';
+import { type DriverJob, type DriverReport, runDriver } from './run-driver.ts';
 import { formatFailures } from './table.ts';
-import { createWorkDirectory, removeWorkDirectory } from './work-directory.ts';
 import type { BenchWorkload } from './workload.ts';
 
 /** Overrides for the load. Omitted fields come from the benchmark's options. */
@@ -23,10 +22,7 @@ export type LoadSpec = LoadOverrides & Pick<DriverJob, 'concurrency' | 'timing' 
 /** A driver's report and the endpoint that received the load. */
 export type LoadResult = DriverReport & Pick<DriverJob, 'endpoint'>;
 
-type ClusterUnderLoad = Pick<
-  BenchCluster,
-  'leaderEndpoint' | 'crashed' | 'keyFile' | 'targetModule'
->;
+export type ClusterUnderLoad = Omit<BenchCluster, 'system' | 'close'>;
 
 const PRELOAD_CONCURRENCY = 500;
 
@@ -173,5 +169,51 @@ export async function withHarness(
     const closed = harness.close().finally(() => removeWorkDirectory(directory));
     await Promise.race([closed, signals.exitForced]);
     signals.close();
+  }
+}
+
+/**
+ * Creates a temporary directory in `parent` for one benchmark run. It also removes the directories
+ * of earlier runs that were killed before they could clean up.
+ *
+ * @throws {ConfigError} if `parent` is not a writable directory on a disk.
+ */
+export function createWorkDirectory(parent: string): string {
+  validateParent(parent);
+  try {
+    for (const name of readdirSync(parent)) {
+      const pid = Number(/^\.raftmq-bench-(\d+)-/.exec(name)?.[1] ?? process.pid);
+      if (!isProcessAlive(pid)) removeWorkDirectory(join(parent, name));
+    }
+    return mkdtempSync(join(resolve(parent), `.raftmq-bench-${process.pid}-`));
+  } catch (error) {
+    throwConfigError(
+      `--data ${parent}: cannot create a work directory: ${(error as Error).message}`,
+    );
+  }
+}
+
+export function removeWorkDirectory(directory: string): void {
+  rmSync(directory, { recursive: true, force: true, maxRetries: 3 });
+}
+
+function isProcessAlive(pid: number): boolean {
+  try {
+    return process.kill(pid, 0);
+  } catch (error) {
+    // EPERM means that the process exists but belongs to another user.
+    return (error as NodeJS.ErrnoException).code === 'EPERM';
+  }
+}
+
+function validateParent(parent: string): void {
+  if (!statSync(parent, { throwIfNoEntry: false })?.isDirectory()) {
+    throwConfigError(`--data ${parent}: no such directory`);
+  }
+  const fileSystem = detectFileSystem(parent);
+  if (fileSystem === 'tmpfs' || fileSystem === 'ramfs') {
+    throwConfigError(
+      `--data ${parent}: ${fileSystem} is an in-memory file system, where fsync costs nothing; choose a directory on a disk`,
+    );
   }
 }

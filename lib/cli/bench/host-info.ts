@@ -11,6 +11,7 @@ import {
 } from 'node:fs';
 import { cpus, release, type } from 'node:os';
 import { join } from 'node:path';
+import { tryOrNull } from '../try-or-null.ts';
 
 const BLOCK_BYTES = 4096;
 const PROBE_FILE_BLOCKS = 256;
@@ -73,14 +74,11 @@ function measureSyncLatency(path: string): number {
  */
 export function readCpuMicros(pid: number | undefined): number {
   const tasks = `/proc/${pid}/task`;
-  try {
-    const nanos = readdirSync(tasks).map((task) => {
-      return Number.parseInt(readFileSync(`${tasks}/${task}/schedstat`, 'utf8'), 10);
-    });
-    return nanos.reduce((sum, threadNanos) => sum + threadNanos, 0) / 1000;
-  } catch {
-    return Number.NaN;
-  }
+  const readNanos = (task: string): number =>
+    Number.parseInt(readFileSync(`${tasks}/${task}/schedstat`, 'utf8'), 10);
+  const nanos = tryOrNull(() => readdirSync(tasks).map(readNanos));
+  if (nanos === null) return Number.NaN;
+  return nanos.reduce((sum, threadNanos) => sum + threadNanos, 0) / 1000;
 }
 
 /**
@@ -88,12 +86,8 @@ export function readCpuMicros(pid: number | undefined): number {
  * file pages, such as those of the database; `anonymous` does not. Both are NaN if unavailable.
  */
 export function readMemoryUsage(pid: number | undefined): { resident: number; anonymous: number } {
-  let text = '';
-  try {
-    text = readFileSync(`/proc/${pid}/status`, 'utf8');
-  } catch {
-    // The process has exited, or the platform has no /proc.
-  }
+  // The process may have exited, or the platform may have no /proc.
+  const text = tryOrNull(() => readFileSync(`/proc/${pid}/status`, 'utf8')) ?? '';
   const field = (name: string): number =>
     Number(new RegExp(`^${name}:\\s+(\\d+) kB$`, 'm').exec(text)?.[1]) * 1024;
   return { resident: field('VmRSS'), anonymous: field('RssAnon') };

@@ -1,7 +1,7 @@
 import { plural } from '../../util/plural.ts';
 import type { RaftmqCluster } from './cluster.ts';
 import { BenchError } from './errors.ts';
-import type { Harness } from './harness.ts';
+import type { ClusterUnderLoad, Harness } from './harness.ts';
 import {
   computeMedians,
   createLevelResult,
@@ -15,10 +15,7 @@ import type { BenchWorkload } from './workload.ts';
 /** One of the two clusters in a comparison. */
 export type Side = {
   readonly name: string;
-  readonly cluster: Pick<
-    RaftmqCluster,
-    'addresses' | 'leaderEndpoint' | 'pid' | 'keyFile' | 'crashed'
-  >;
+  readonly cluster: ClusterUnderLoad & Pick<RaftmqCluster, 'addresses' | 'pid'>;
   /** The module URL of the client library to use. If omitted, the load uses the raw protocol. */
   readonly library?: string | undefined;
   /** Overrides the number of keys, when key counts are being compared. */

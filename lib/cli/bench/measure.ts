@@ -1,35 +1,24 @@
 import type { BenchCluster } from './cluster.ts';
 import type { Harness, LoadOverrides } from './harness.ts';
-import type { DriverReport } from './job.ts';
 import type { BenchOptions } from './options.ts';
+import type { DriverReport } from './run-driver.ts';
 import { median, operationsPerSecond, round3 } from './stats.ts';
 import { createTable, formatFailures } from './table.ts';
 import type { BenchWorkload } from './workload.ts';
 
 /** The result at one concurrency level. `--json` prints it as one line. */
-export type LevelResult = DriverReport['stats'] & {
-  readonly system: string;
-  readonly op: BenchWorkload['op'];
-  /** The concurrency level: the number of requests in flight. */
-  readonly outstanding: number;
-  readonly ops_per_s: number;
-  readonly nodes: number;
-  readonly fsync: true;
-  readonly size: number;
-  readonly keys: number;
-  readonly library: boolean;
-  readonly seconds: number;
-};
+export type LevelResult = Readonly<ReturnType<typeof createLevelResult>>;
 
 export function createLevelResult(
   system: string,
   { op, nodes, size, keys, library }: Omit<BenchOptions, 'op'> & Pick<BenchWorkload, 'op'>,
   concurrency: number,
   report: DriverReport,
-): LevelResult {
+) {
   return {
     system,
     op,
+    /** The concurrency level: the number of requests in flight. */
     outstanding: concurrency,
     ops_per_s: operationsPerSecond(report),
     ...report.stats,

@@ -1,4 +1,4 @@
-import type { DriverReport } from './job.ts';
+import type { DriverReport } from './run-driver.ts';
 
 /** Rounds to three decimal places. */
 export function round3(value: number): number {

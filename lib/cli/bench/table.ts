@@ -1,16 +1,9 @@
-/** A text table whose columns are named after the fields of the `--json` output. */
-export type ResultTable<Column extends string> = {
-  readonly header: string;
-  readonly row: (record: Readonly<Record<Column, string | number>>) => string;
-};
-
 const MIN_WIDTH = 9;
 /** Fits "10000000 keys", the longest name of a compared cluster in the `side` column. */
 const SIDE_WIDTH = 13;
 
-export function createTable<Column extends string>(
-  ...columns: readonly Column[]
-): ResultTable<Column> {
+/** Creates a text table whose columns are named after the fields of the `--json` output. */
+export function createTable<Column extends string>(...columns: readonly Column[]) {
   const widths = columns.map((name) =>
     Math.max(name === 'side' ? SIDE_WIDTH : MIN_WIDTH, name.length),
   );
@@ -18,7 +11,8 @@ export function createTable<Column extends string>(
     cells.map((cell, i) => cell.padStart(widths[i] ?? 0)).join('  ');
   return {
     header: formatLine(columns),
-    row: (record) => formatLine(columns.map((name) => formatCell(name, record[name]))),
+    row: (record: Readonly<Record<Column, string | number>>): string =>
+      formatLine(columns.map((name) => formatCell(name, record[name]))),
   };
 }
 

@@ -9,13 +9,13 @@ import { DownloadError, downloadBackup } from '../backup/download.ts';
 import { backUpLocalNode } from '../backup/local-node.ts';
 import type { BackupContext } from '../backup/node-client.ts';
 import {
+  findLiveNodes,
   hasEndpoints,
   listEndpoints,
   parseTimeout,
   resolveCredentials,
   resolveTarget,
 } from '../connection-options.ts';
-import { findLiveNodes } from '../data-option.ts';
 import { findNodeDirectory } from '../node-paths.ts';
 import { withProgress } from '../progress.ts';
 import { clearStatusLine, printLine, warn } from '../terminal.ts';

@@ -62,20 +62,18 @@ class ScriptInput {
       for await (const line of readLines(process.stdin)) {
         number += 1;
         this.isCutShort = isOutputClosed && parseLine(line).kind !== 'Blank';
-        if (this.isCutShort) return warn(describeSkippedLines(number));
+        if (this.isCutShort) {
+          return warn(
+            `raftmq: standard output was closed, so the commands from line ${number} on did not run; ` +
+              'to run all of them, redirect the output to a file',
+          );
+        }
         yield line;
       }
     } finally {
       process.stdout.off('error', onOutputError);
     }
   }
-}
-
-function describeSkippedLines(first: number): string {
-  return (
-    `raftmq: standard output was closed, so the commands from line ${first} on did not run; ` +
-    'to run all of them, redirect the output to a file'
-  );
 }
 
 const HINT =

@@ -15,13 +15,11 @@ import { BufferedOutput, type Paint, paintFor, type Style } from '../terminal.ts
  * @returns 1 if any finding needs the operator's attention.
  */
 export function run(args: ParsedArgs): Promise<number> {
-  return withProgress((progress) => checkAll(parseOptions(args), progress));
+  return withProgress((progress) => checkAll(args, progress));
 }
 
-async function checkAll(
-  { paths, expected, json }: ReturnType<typeof parseOptions>,
-  progress: Progress,
-): Promise<number> {
+async function checkAll(args: ParsedArgs, progress: Progress): Promise<number> {
+  const { paths, expected, json } = parseOptions(args);
   const out = new BufferedOutput();
   const paint = paintFor(process.stdout);
   let exitCode = 0;

@@ -32,10 +32,7 @@ export async function run(args: ParsedArgs): Promise<number> {
   // Every request has a deadline, so the shutdown needs none of its own.
   const signals = listenForStop(process, Infinity);
   void signals.exitForced.then(() => process.exit(1));
-  handleSignals({
-    stop: signals.requestStop,
-    onIgnored: (signal) => logger.info('signal.ignored', { signal }),
-  });
+  handleSignals(signals.requestStop, (signal) => logger.info('signal.ignored', { signal }));
   try {
     const server = await listen(gateway, options, logger);
     void logStates(client, target, logger);

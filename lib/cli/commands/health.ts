@@ -11,12 +11,12 @@ import { type ProbeMethod, probeCommit } from '../health/probe.ts';
 import {
   describeMembers,
   findClusterProblem,
+  findProblemWithout,
   findSpaceProblem,
   listReached,
   type MemberHealth,
 } from '../health/report.ts';
 import { compareKnowledge, isReached, Surveyor } from '../health/survey.ts';
-import { findProblemWithout } from '../health/without.ts';
 import { adaptCommands } from '../program.ts';
 import { formatTable, printLine, warn } from '../terminal.ts';
 

@@ -9,14 +9,18 @@ import {
 } from '../../auth/edit-keys.ts';
 import { readKeyFile, shellQuote } from '../../auth/key-file.ts';
 import { CLUSTER_KEY_NAME, ROTATION_KEY_NAMES, readKeyring } from '../../auth/keyring.ts';
-import { connect, RaftmqError } from '../../client/client.ts';
+import { RaftmqError } from '../../client/client.ts';
 import { withoutTimeoutAdvice } from '../../client/common/request.ts';
 import { ROLES, type Role } from '../../protocol/client/operations.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { suggestion } from '../../util/suggest.ts';
 import { type ParsedArgs, resolveConfig } from '../arguments.ts';
-import { listEndpoints, nodeCredentials } from '../connection-options.ts';
-import { findLocalNodes } from '../data-option.ts';
+import {
+  connectToEndpoint,
+  findLocalNodes,
+  listEndpoints,
+  nodeCredentials,
+} from '../connection-options.ts';
 import { describeKeyDifference } from '../key-difference.ts';
 import { adaptCommands } from '../program.ts';
 import { formatTable, printLine } from '../terminal.ts';
@@ -32,22 +36,15 @@ export async function run(args: ParsedArgs): Promise<number> {
   const [action = '', ...names] = args.positionals;
   const handler = Object.hasOwn(ACTIONS, action) ? ACTIONS[action] : undefined;
   if (handler === undefined) {
-    const hint = suggestion(action, Object.keys(ACTIONS));
-    throwConfigError(
-      action === ''
-        ? `keys: no action specified; ${hint}`
-        : `keys: unknown action ${JSON.stringify(action)}; ${hint}`,
-    );
+    const problem =
+      action === '' ? 'no action specified' : `unknown action ${JSON.stringify(action)}`;
+    throwConfigError(`keys: ${problem}; ${suggestion(action, Object.keys(ACTIONS))}`);
   }
   const { access } = resolveConfig(args);
   const nodes = action === 'list' ? findNodesToCompare(args) : null;
   const configuredDirectory = access.keys || (nodes?.directory ?? '');
-  const context = {
-    directory: configuredDirectory || DEFAULT_DIRECTORY,
-    isConfigured: configuredDirectory !== '',
-    names,
-    args,
-  };
+  const directory = configuredDirectory || DEFAULT_DIRECTORY;
+  const context = { directory, isConfigured: configuredDirectory !== '', names, args };
   try {
     for (const line of handler(context)) printLine(adaptCommands(line));
   } catch (reason) {
@@ -57,8 +54,7 @@ export async function run(args: ParsedArgs): Promise<number> {
     throw reason;
   }
   if (nodes === null) return 0;
-  const nodeAccess = { ...access, keys: configuredDirectory || DEFAULT_DIRECTORY };
-  return await compareWithNodes(nodes.endpoints, nodeAccess);
+  return await compareWithNodes(nodes.endpoints, { ...access, keys: directory });
 }
 
 /** Returns the nodes that `--endpoints` or `--data` names, and their key directory if it is known. */
@@ -83,12 +79,7 @@ async function compareWithNodes(
 ): Promise<number> {
   const keyring = readKeyring(access.keys);
   const checkNode = async (endpoint: string): Promise<string | null> => {
-    await using client = connect({
-      endpoints: [endpoint],
-      follow: false,
-      session: false,
-      ...nodeCredentials({ access }),
-    });
+    await using client = connectToEndpoint(endpoint, nodeCredentials({ access }));
     try {
       const { keys, keyProblems } = await client.status();
       // The node has those files, so the advice to copy them would not help.

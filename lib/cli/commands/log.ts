@@ -47,7 +47,7 @@ export async function run(args: ParsedArgs): Promise<number> {
 /** Prints one log. Returns the reason why it could not be read to the end, or null. */
 async function printLog(path: string, options: LogOptions): Promise<string | null> {
   const { json, listing } = options;
-  const log = await withProgress((progress) => {
+  await using log = await withProgress((progress) => {
     progress.start(`reading ${path}`);
     return readLog(path, countReads(readOnlyDisk(path), progress));
   });
@@ -77,7 +77,6 @@ async function printLog(path: string, options: LogOptions): Promise<string | nul
     return log.error?.message ?? null;
   } finally {
     await out.flush();
-    await log.close();
   }
 }
 
@@ -98,17 +97,12 @@ function selectRange({ entryIndex }: LogScan, { from, to, term, limit }: LogOpti
   ] as const;
 }
 
-function parseOptions({ positionals, options }: ParsedArgs) {
+function parseOptions(args: ParsedArgs) {
+  const missingMessage = "no log specified; pass a node's data directory, such as data/1";
   const { values, ...parsed } = parseAll({
-    values: () => parseOptionValues(options, LOG),
-    paths: () =>
-      findLogs(
-        singlePositional(
-          positionals,
-          "no log specified; pass a node's data directory, such as data/1",
-        ),
-      ),
-    listing: () => parseListingMode(options),
+    values: () => parseOptionValues(args.options, LOG),
+    paths: () => findLogs(singlePositional(args.positionals, missingMessage)),
+    listing: () => parseListingMode(args),
   });
   // Term 0 selects all terms.
   const { from = 1, to = Infinity, term = 0, limit = Infinity, json = false } = values;
@@ -121,14 +115,8 @@ function findLogs(path: string): readonly string[] {
   return isLog ? [path] : resolveNodeDirectories(path).map((root) => nodePaths(root).walPath);
 }
 
-function parseListingMode({
-  batches,
-  entries,
-  from,
-  to,
-  term,
-  limit,
-}: Readonly<Record<string, string>>) {
+function parseListingMode({ options }: ParsedArgs) {
+  const { batches, entries, from, to, term, limit } = options;
   const wantsEntries = [entries, from, to, term].some((option) => option !== undefined);
   if (batches !== undefined && wantsEntries) {
     throwConfigError('--batches cannot be combined with --entries, --from, --to or --term');

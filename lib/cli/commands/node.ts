@@ -45,10 +45,7 @@ export async function run(args: ParsedArgs): Promise<number> {
     process.exit(1);
   });
   const signals = listenForStop(process, SHUTDOWN_TIMEOUT_MS);
-  handleSignals({
-    stop: signals.requestStop,
-    onIgnored: (signal) => logger.info('signal.ignored', { signal }),
-  });
+  handleSignals(signals.requestStop, (signal) => logger.info('signal.ignored', { signal }));
   const start = async () => {
     tuneProcess();
     // The node's modules are slow to load, so import them only after the arguments are validated.
@@ -157,12 +154,10 @@ async function runUntilStopped(
   const stopping = signals.stopRequested.then((reason) => logger.info('stopping', { reason }));
   const graceExpired = stopping.then(() => setTimeout(STARTUP_GRACE_MS, null));
   const node = await Promise.race([start(), graceExpired]);
-  if (node === null) {
-    logger.info('stopped');
-    return 0;
+  if (node !== null) {
+    await Promise.race([stopping, node.closed]);
+    await node.stop();
   }
-  await Promise.race([stopping, node.closed]);
-  await node.stop();
   logger.info('stopped');
   return 0;
 }

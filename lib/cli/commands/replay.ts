@@ -77,12 +77,10 @@ function* addSegmentsTo(
   }
 }
 
-async function printTurn(
-  { path, json, out, progress }: QueryContext,
-  turn: number,
-): Promise<number> {
+async function printTurn(context: QueryContext, turn: number): Promise<number> {
+  const { path, json, out } = context;
   let lastTurn = 0;
-  for (const { replayed, startTime } of replayWithStartTime(path, progress)) {
+  for (const { replayed, startTime } of replayWithStartTime(context)) {
     lastTurn = replayed.number;
     if (lastTurn !== turn) continue;
     const summary = summarizeTurn(replayed, startTime);
@@ -107,14 +105,10 @@ function findTurnAt(path: string, ms: number, isWallTime: boolean): number {
   return turn;
 }
 
-async function printTurns(
-  { path, json, out, progress }: QueryContext,
-  from: number,
-  to: number,
-  text: string,
-) {
+async function printTurns(context: QueryContext, from: number, to: number, text: string) {
+  const { path, json, out } = context;
   let printed = 0;
-  for (const { replayed, startTime } of replayWithStartTime(path, progress)) {
+  for (const { replayed, startTime } of replayWithStartTime(context)) {
     if (replayed.number > to) break;
     if (replayed.number < from) continue;
     const summary = summarizeTurn(replayed, startTime);
@@ -131,10 +125,10 @@ async function printTurns(
   );
 }
 
-function* replayWithStartTime(
-  path: string,
-  progress: Progress,
-): Generator<{ replayed: ReplayedTurn; startTime: number }> {
+function* replayWithStartTime({
+  path,
+  progress,
+}: QueryContext): Generator<{ replayed: ReplayedTurn; startTime: number }> {
   let startTime: number | null = null;
   progress.start('replaying', 0, 'turns');
   for (const replayed of replay(readRecording(path))) {

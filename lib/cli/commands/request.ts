@@ -1,5 +1,6 @@
 import { type Client, connect, RaftmqError, type Result } from '../../client/client.ts';
 import { QUICK_CLOSE } from '../../client/common/internal-options.ts';
+import type { Arguments } from '../../client/common/request.ts';
 import { findOperation } from '../../protocol/client/operations.ts';
 import { TIMEOUT_MS_MAX } from '../../protocol/client/request.ts';
 import { StoredValue } from '../../protocol/client/stored-value.ts';
@@ -9,12 +10,11 @@ import { throwConfigError } from '../../util/config-errors.ts';
 import type { ParsedArgs } from '../arguments.ts';
 import { adviceFor, parseTimeout, resolveTarget, type Target } from '../connection-options.ts';
 import { formatFailure, formatReply } from '../format/reply.ts';
+import { checkBytesOption, readValue } from '../input/value-argument.ts';
 import { formatMemberTable } from '../member-table.ts';
-import { parseOptionValues, TTL } from '../options.ts';
-import { flagArguments } from '../request-flags.ts';
+import { flagArguments, parseOptionValues, TTL } from '../options.ts';
 import { type LineCommand, parseRaw, parseWords, takesValue } from '../request-parser.ts';
 import { type CliRequest, formatKeyEscapes, submitRequest } from '../request-runner.ts';
-import { readValue } from '../stdin-value.ts';
 import { paintFor, warn } from '../terminal.ts';
 import { loadTypedArguments } from '../typed-input.ts';
 
@@ -106,12 +106,9 @@ async function readRequest(
   if (options['stale'] !== undefined)
     return { ...request, args: { ...request.args, read: 'stale' } };
   if (isRaw || isTyped || !takesValue(command)) return request;
-  if (positionals.at(-1) === '-') {
-    return { ...request, args: { ...request.args, value: await readValue(isBytes) } };
-  }
-  if (isBytes)
-    throwConfigError('--bytes requires - as VALUE, to read the value from standard input');
-  return request;
+  checkBytesOption(isBytes, positionals.at(-1));
+  if (positionals.at(-1) !== '-') return request;
+  return { ...request, args: { ...request.args, value: await readValue(isBytes) } };
 }
 
 async function parseArguments(
@@ -176,7 +173,7 @@ async function mergePages(op: string, pages: AsyncIterable<Result> | readonly Re
   for await (const page of pages) replies.push(page);
   const [first = {}, last = first] = [replies[0], replies.at(-1)];
   if (replies.length < 2) return first;
-  const field = listField(op);
+  const field = LIST_FIELDS[op] ?? '';
   return {
     ...(op === 'range' ? first : last),
     more: false,
@@ -196,8 +193,6 @@ function print(text: string): void {
   process.stdout.write(`${text}\n`);
 }
 
-type Fields = { readonly [name: string]: unknown };
-
 /** The field of a reply that holds one page of items, by operation. */
 const LIST_FIELDS: Readonly<Record<string, string>> = {
   range: 'entries',
@@ -205,14 +200,10 @@ const LIST_FIELDS: Readonly<Record<string, string>> = {
   'lease.list': 'leases',
 };
 
-function listField(op: string): string {
-  return LIST_FIELDS[op] ?? '';
-}
-
 /** Returns the arguments that request the page after `page`, or null if it is the last one. */
-function nextPageArguments(op: string, args: Fields, page: Fields): Fields | null {
-  const items = page[listField(op)];
-  const last: Fields | undefined = Array.isArray(items) ? items.at(-1) : undefined;
+function nextPageArguments(op: string, args: Arguments, page: Result): Arguments | null {
+  const items = page[LIST_FIELDS[op] ?? ''];
+  const last: Result | undefined = Array.isArray(items) ? items.at(-1) : undefined;
   if (page['more'] !== true || last === undefined) return null;
   if (op === 'changes') return { ...args, since: last['rev'] };
   if (op === 'lease.list') return { ...args, from: Number(last['lease']) + 1 };

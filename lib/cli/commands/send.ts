@@ -1,9 +1,9 @@
-import { connect } from '../../client/client.ts';
+import { type Channel, connect, RaftmqError } from '../../client/client.ts';
 import type { ParsedArgs } from '../arguments.ts';
-import { LineSender } from '../channels/line-sender.ts';
 import { SEND_OPTIONS } from '../channels/options.ts';
 import { parseTimeout, resolveTarget } from '../connection-options.ts';
-import { forwardLines } from '../input/forward-lines.ts';
+import { describeProgress, forwardLines, type LineSink } from '../input/forward-lines.ts';
+import type { Line } from '../input/line-batches.ts';
 import { checkBytesOption, readValueArgument } from '../input/value-argument.ts';
 import { parseOptionValues } from '../options.ts';
 import { reportRequestFailure } from '../queues/failure.ts';
@@ -36,4 +36,41 @@ export async function run(args: ParsedArgs): Promise<number> {
   } catch (reason) {
     return reportRequestFailure(reason, false, target);
   }
+}
+
+/**
+ * Sends the lines of a batch together, and the next batch only if all of them were sent. It uses
+ * `Channel.send` instead of atomic requests, because only that keeps the order across a failover.
+ */
+export class LineSender implements LineSink {
+  readonly linesMax = 1000;
+  readonly #channel: Pick<Channel, 'send'>;
+  #lastSent = 0;
+  /** The last line that was or may have been sent, although it or an earlier one has failed. */
+  #lastUncertain: number | null = null;
+
+  constructor(channel: Pick<Channel, 'send'>) {
+    this.#channel = channel;
+  }
+
+  async publish(lines: readonly Line[]): Promise<void> {
+    const results = await Promise.allSettled(lines.map(({ value }) => this.#channel.send(value)));
+    let failure: PromiseRejectedResult | null = null;
+    for (const [i, result] of results.entries()) {
+      const { number } = lines[i] as Line;
+      if (result.status === 'rejected') failure ??= result;
+      if (failure === null) this.#lastSent = number;
+      else if (mayHaveSent(result)) this.#lastUncertain = number;
+    }
+    if (failure !== null) throw failure.reason;
+  }
+
+  describeProgress(): string {
+    return describeProgress('sent', this.#lastSent, this.#lastUncertain);
+  }
+}
+
+function mayHaveSent(result: PromiseSettledResult<unknown>): boolean {
+  if (result.status === 'fulfilled') return true;
+  return !(result.reason instanceof RaftmqError) || result.reason.outcome !== 'rejected';
 }

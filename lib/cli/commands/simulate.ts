@@ -185,6 +185,7 @@ function formatCount(count: number): string {
 /** How long to simulate if no seeds or duration are specified. */
 const DEFAULT_SECONDS = 20;
 
+type Options = ParsedArgs['options'];
 type SimulateOptions = ReturnType<typeof readSimulateOptions>;
 
 export function readSimulateOptions({ options }: Pick<ParsedArgs, 'options'>) {
@@ -225,11 +226,7 @@ function omitUndefined<T extends object>(record: T): { [Name in keyof T]?: NonNu
 }
 
 /** Returns an error for each option that has no effect in combination with the others. */
-function findConflicts(
-  options: Readonly<Record<string, string>>,
-  watchMode: string | null,
-  isSingleRun: boolean,
-): string[] {
+function findConflicts(options: Options, watchMode: string | null, isSingleRun: boolean): string[] {
   const isDiagram = watchMode === 'diagram' || watchMode === 'svg';
   const conflicts: readonly (readonly [
     applies: boolean,
@@ -268,10 +265,7 @@ function findUnknownActions(seed: number, { size, keep = [] }: PlanChanges): rea
     .map((index) => `--keep ${index}: the script of seed ${seed} has actions 0 to ${length - 1}`);
 }
 
-function parseScenarios({
-  scenario,
-  watch,
-}: Readonly<Record<string, string>>): readonly CatalogEntry[] | undefined {
+function parseScenarios({ scenario, watch }: Options): readonly CatalogEntry[] | undefined {
   if (scenario === undefined) return undefined;
   const found = findScenarios(scenario);
   const suites = [...new Set(CATALOG.map(({ suite }) => suite))];
@@ -288,9 +282,7 @@ function parseScenarios({
 const LATE_FAULT_ALIASES = ['replay', 'stale'];
 
 /** Returns the faults to disable, which are those that `--faults` does not list. */
-function parseDisabledFaults({
-  faults,
-}: Readonly<Record<string, string>>): readonly Fault[] | undefined {
+function parseDisabledFaults({ faults }: Options): readonly Fault[] | undefined {
   if (faults === undefined) return undefined;
   const listed = faults === 'none' ? [] : faults.split(',');
   const names = listed.map((name) => (LATE_FAULT_ALIASES.includes(name) ? 'late' : name));

@@ -12,7 +12,7 @@ import {
   toClientArgv,
 } from '../arguments.ts';
 import { parseLogRecord } from '../format/log.ts';
-import { type ExitStatus, listenForStop, type StopSignals, spawnNode } from '../processes.ts';
+import { type ExitStatus, listenForStop, spawnNode } from '../processes.ts';
 import { formatInvocation } from '../program.ts';
 import { handleSignals } from '../signals.ts';
 import { formatBanner, formatUsageHints } from '../start/banner.ts';
@@ -52,12 +52,7 @@ export async function run(parsed: ParsedArgs): Promise<number> {
     output.print(`node ${leader} leads; the cluster is ready after ${seconds} s`);
     output.print(formatUsageHints(config, args, output));
   });
-  return await runNodes(plan, createNodeArgv(config, args, plan), {
-    args,
-    output,
-    progress,
-    data: resolve(config.data),
-  });
+  return await runNodes(config, args, plan, output, progress);
 }
 
 function nothingToStartError({ data }: Config, args: ParsedArgs, plan: StartPlan): StorageError {
@@ -88,32 +83,23 @@ function createNodeArgv(config: Config, args: ParsedArgs, { joining }: StartPlan
   return (id: number) => (joining.includes(id) ? [joinFlag, ...argv] : argv);
 }
 
-type StartContext = {
-  readonly args: ParsedArgs;
-  readonly data: string;
-  readonly output: StartConsole;
-  readonly progress: ReturnType<typeof trackProgress>;
-};
-
-function listenForSignals(output: StartConsole): StopSignals {
-  const signals = listenForStop(process, SHUTDOWN_TIMEOUT_MS);
-  handleSignals({
-    stop: signals.requestStop,
-    onIgnored: (signal) => output.print(`ignoring ${signal}; press Ctrl-C to stop the nodes`),
-  });
-  return signals;
-}
-
 /** Runs the nodes until all have exited, and stops them on a signal. */
 async function runNodes(
-  { starting }: StartPlan,
-  nodeArgv: (id: number) => readonly string[],
-  { args, data, output, progress }: StartContext,
+  config: Config,
+  args: ParsedArgs,
+  plan: StartPlan,
+  output: StartConsole,
+  progress: ReturnType<typeof trackProgress>,
 ): Promise<number> {
-  const signals = listenForSignals(output);
+  const { starting } = plan;
+  const nodeArgv = createNodeArgv(config, args, plan);
+  const signals = listenForStop(process, SHUTDOWN_TIMEOUT_MS);
+  handleSignals(signals.requestStop, (signal) =>
+    output.print(`ignoring ${signal}; press Ctrl-C to stop the nodes`),
+  );
   const running = new Set(starting);
   // A child that is still starting has no lock yet, and another terminal may have restarted a node.
-  const isRunning = (id: number): boolean => running.has(id) || holdsLock(data, id);
+  const isRunning = (id: number): boolean => running.has(id) || holdsLock(resolve(config.data), id);
   const removed = new Set<number>();
   let isStopping = false;
   let hasFailed = false;

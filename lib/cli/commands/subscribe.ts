@@ -1,10 +1,9 @@
 import { connect, RaftmqError } from '../../client/client.ts';
 import { toJson, toText } from '../../protocol/msgpack/to-text.ts';
 import { printable } from '../../util/characters.ts';
-import { ConfigError } from '../../util/errors.ts';
+import { tryParse } from '../../util/config-errors.ts';
 import type { ParsedArgs } from '../arguments.ts';
-import { resolveTarget } from '../connection-options.ts';
-import { warnIfUnreachable } from '../connection-warning.ts';
+import { resolveTarget, warnIfUnreachable } from '../connection-options.ts';
 import { onStopSignal } from '../processes.ts';
 import { parseChannelName, rejectExtraArgument } from '../queues/queue-name.ts';
 import { BufferedOutput, warn } from '../terminal.ts';
@@ -62,10 +61,5 @@ function formatMessage(value: unknown): string {
 
 function isPlainText(text: string): boolean {
   if (text.trim() === '' || printable(text) !== text) return false;
-  try {
-    return parseJobValue({ text, quote: '', column: 1 }) === text;
-  } catch (reason) {
-    if (reason instanceof ConfigError) return false;
-    throw reason;
-  }
+  return tryParse([], () => parseJobValue({ text, quote: '', column: 1 })) === text;
 }

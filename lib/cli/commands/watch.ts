@@ -2,8 +2,7 @@ import { connect, RaftmqError, type WatchOptions } from '../../client/client.ts'
 import { toJson } from '../../protocol/msgpack/to-text.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import type { ParsedArgs } from '../arguments.ts';
-import { resolveTarget } from '../connection-options.ts';
-import { warnIfUnreachable } from '../connection-warning.ts';
+import { resolveTarget, warnIfUnreachable } from '../connection-options.ts';
 import { formatWatchItem } from '../format/reply.ts';
 import { onStopSignal } from '../processes.ts';
 import { BufferedOutput, paintFor, warn } from '../terminal.ts';
@@ -57,12 +56,9 @@ function describeWatchError({ code, message, reply }: RaftmqError): string {
 }
 
 /** @throws {ConfigError} if an argument is invalid. */
-function parseWatchOptions({
-  options,
-  positionals,
-}: ParsedArgs): WatchOptions & { onCompacted: 'reread' } {
-  const { since, reread } = options;
-  const [prefix = '', ...others] = positionals;
+function parseWatchOptions(args: ParsedArgs): WatchOptions & { onCompacted: 'reread' } {
+  const { since, reread } = args.options;
+  const [prefix = '', ...others] = args.positionals;
   const problems: string[] = [];
   if (others.length > 0) {
     problems.push(

@@ -4,6 +4,7 @@ import { formatLogMessage, formatLogValue } from '../../util/log-messages.ts';
 import { createLogger, type LogFields, type Logger, RESERVED_FIELDS } from '../../util/logger.ts';
 import { adaptCommands } from '../program.ts';
 import { type Paint, paintFor, plain, type Style, timeOfDay } from '../terminal.ts';
+import { tryOrNull } from '../try-or-null.ts';
 import { LineOutput } from './line-output.ts';
 
 /** @param node null for the HTTP gateway. */
@@ -48,12 +49,8 @@ export type LogRecord = {
  */
 export function parseLogRecord(line: string): LogRecord | null {
   if (!line.startsWith('{')) return null;
-  let parsed: Record<string, unknown>;
-  try {
-    parsed = JSON.parse(line);
-  } catch {
-    return null; // The caller prints such a line unchanged.
-  }
+  const parsed = tryOrNull<Record<string, unknown>>(() => JSON.parse(line));
+  if (parsed === null) return null; // The caller prints such a line unchanged.
   const { level, time, node, event } = parsed;
   if (typeof level !== 'string' || typeof time !== 'string') return null;
   if (typeof node !== 'number' || typeof event !== 'string') return null;

@@ -172,10 +172,7 @@ function formatEvents(events: readonly TurnEvent[]): readonly string[] {
 export function summarizeTurn(replayed: ReplayedTurn, startTime: number) {
   const { number, segment, turn, before, state, result, isVerified, isOlder } = replayed;
   const at = toWallTime(segment, turn.now);
-  const crash =
-    'thrown' in result
-      ? `${isOlder ? 'the replay failed' : 'the node crashed'} in this turn: ${result.thrown}`
-      : null;
+  const subject = isOlder ? 'the replay failed' : 'the node crashed';
   return {
     turn: number,
     ms: elapsed(at, startTime),
@@ -183,7 +180,10 @@ export function summarizeTurn(replayed: ReplayedTurn, startTime: number) {
     in: turn.inputs.map(formatInput),
     out: 'outcome' in result ? formatOutput(result.outcome) : [],
     state: formatState(state),
-    why: 'outcome' in result ? explainTurn(before, turn, result.outcome) : [crash ?? ''],
+    why:
+      'outcome' in result
+        ? explainTurn(before, turn, result.outcome)
+        : [`${subject} in this turn: ${result.thrown}`],
     /** False if the node exited before it recorded the turn's digest, or ran an older version. */
     proven: isVerified,
     older: isOlder,

@@ -17,7 +17,8 @@ import { toCommandTerms } from './command-terms.ts';
 export type FormattedReply = { readonly head: string; readonly items: readonly string[] };
 
 type Reply = { readonly [field: string]: unknown };
-type Formatter = (reply: Reply, paint: Paint) => FormattedReply;
+/** Formats the reply of one operation. A string is a headline without items. */
+type Formatter = (reply: Reply, paint: Paint) => FormattedReply | string;
 /** The parts of a request that decide how its reply is shown. */
 type FormattedRequest = { readonly args?: Reply; readonly isBuiltIn?: boolean | undefined };
 
@@ -29,15 +30,19 @@ export function formatReply(
   op: string,
   reply: Reply,
   paint: Paint,
-  { args, isBuiltIn }: FormattedRequest = {},
+  request: FormattedRequest = {},
 ): FormattedReply {
-  if (op === 'get' && args?.['withTtl'] === true) return formatTtl(reply, paint);
-  const kind = findOperation(op, isBuiltIn)?.kind;
-  if (kind === 'change') return formatMembership(reply, paint);
-  if (kind === undefined) return formatFields(reply, paint);
+  const formatted = selectFormatter(op, reply, request)(reply, paint);
+  return typeof formatted === 'string' ? { head: formatted, items: [] } : formatted;
+}
+
+function selectFormatter(op: string, reply: Reply, request: FormattedRequest): Formatter {
+  if (op === 'get' && request.args?.['withTtl'] === true) return formatTtl;
+  const kind = findOperation(op, request.isBuiltIn)?.kind;
+  if (kind === 'change') return formatMembership;
   const isCustom = REQUIRED_FIELDS[op as OperationName]?.some((field) => !(field in reply));
-  const formatter = isCustom ? undefined : FORMATTERS[op as OperationName];
-  return (formatter ?? formatFields)(reply, paint);
+  if (kind === undefined || isCustom) return formatFields;
+  return FORMATTERS[op as OperationName] ?? formatFields;
 }
 
 /** A reply without these fields comes from a custom state machine that uses the same name. */
@@ -62,51 +67,50 @@ export function formatFailure(
 }
 
 const FORMATTERS: Readonly<Partial<Record<OperationName, Formatter>>> = {
-  put: ({ rev }, paint) => singleLineReply(`ok  ${paint('dim', `rev ${rev}`)}`),
+  put: ({ rev }, paint) => `ok  ${paint('dim', `rev ${rev}`)}`,
   delete: ({ deleted, rev }, paint) =>
-    singleLineReply(deleted === true ? `deleted  ${paint('dim', `rev ${rev}`)}` : 'absent'),
+    deleted === true ? `deleted  ${paint('dim', `rev ${rev}`)}` : 'absent',
   get: (reply, paint) => {
     const { found, value, rev, version } = reply as Partial<Op.GetResult>;
-    if (found !== true) return singleLineReply('absent');
-    return singleLineReply(`${toText(value)}  ${paint('dim', `rev ${rev}, version ${version}`)}`);
+    if (found !== true) return 'absent';
+    return `${toText(value)}  ${paint('dim', `rev ${rev}, version ${version}`)}`;
   },
   cas: (reply, paint) => {
     const { swapped, rev } = reply;
-    if (swapped === true) return singleLineReply(`swapped  ${paint('dim', `rev ${rev}`)}`);
+    if (swapped === true) return `swapped  ${paint('dim', `rev ${rev}`)}`;
     const current = 'current' in reply ? toText(reply['current']) : 'absent';
-    return singleLineReply(`not swapped, it is ${current}`);
+    return `not swapped, it is ${current}`;
   },
-  increment: ({ value, rev }, paint) =>
-    singleLineReply(`${toText(value)}  ${paint('dim', `rev ${rev}`)}`),
+  increment: ({ value, rev }, paint) => `${toText(value)}  ${paint('dim', `rev ${rev}`)}`,
   expire: ({ found, rev }, paint) =>
-    singleLineReply(found === true ? `ok  ${paint('dim', `rev ${rev}`)}` : 'absent'),
+    found === true ? `ok  ${paint('dim', `rev ${rev}`)}` : 'absent',
   'delete.range': ({ deleted, rev }, paint) =>
-    singleLineReply(`deleted ${plural(Number(deleted), 'key')}  ${paint('dim', `rev ${rev}`)}`),
+    `deleted ${plural(Number(deleted), 'key')}  ${paint('dim', `rev ${rev}`)}`,
   range: (reply, paint) => {
-    if ('count' in reply) return singleLineReply(plural(Number(reply['count']), 'key'));
+    if ('count' in reply) return plural(Number(reply['count']), 'key');
     const { entries, more } = reply as Partial<Op.RangeResult>;
     const items = asArray(entries).map((entry) => {
-      const { key, value, rev } = entry as Op.KeyValue;
-      const shown = 'value' in (entry as object) ? ` = ${toText(value)}` : '';
+      const { key, value, rev } = entry;
+      const shown = 'value' in entry ? ` = ${toText(value)}` : '';
       return `${formatKey(key)}${shown}  ${paint('dim', `rev ${rev}`)}`;
     });
     return listReply(items, 'key', more);
   },
   changes: (reply, paint) => {
     const { changes, more } = reply as Partial<Op.ChangesResult>;
-    const items = asArray(changes).map((change) => formatChange(change as Op.Change, paint));
+    const items = asArray(changes).map((change) => formatChange(change, paint));
     return listReply(items, 'change', more);
   },
   'lease.grant': formatLease,
   'lease.keep': formatLease,
   'lease.revoke': ({ lease, rev }, paint) =>
-    singleLineReply(`revoked lease ${lease}  ${paint('dim', `rev ${rev}`)}`),
+    `revoked lease ${lease}  ${paint('dim', `rev ${rev}`)}`,
   'lease.get': (reply, paint) => {
     const items = asArray(reply['keys'] as unknown[]).map((key) => formatKey(String(key)));
     return { head: `${formatLeaseInfo(reply, paint)}, ${plural(items.length, 'key')}`, items };
   },
   'lease.list': ({ leases, more }, paint) => {
-    const items = asArray(leases as unknown[]).map((item) => formatLeaseInfo(item as Reply, paint));
+    const items = asArray(leases as Reply[]).map((item) => formatLeaseInfo(item, paint));
     return listReply(items, 'lease', more);
   },
   status: (reply, paint) => {
@@ -117,27 +121,21 @@ const FORMATTERS: Readonly<Partial<Record<OperationName, Formatter>>> = {
     const details = printable(
       `commit ${commit}, applied ${applied}, up ${formatSeconds(uptime)}, version ${version}, cluster version ${clusterVersion}`,
     );
-    return singleLineReply(
-      `node ${node} of ${toText(cluster)} ${state} in term ${term}  ${paint('dim', details)}`,
-    );
+    return `node ${node} of ${toText(cluster)} ${state} in term ${term}  ${paint('dim', details)}`;
   },
-  page: ({ link }) => singleLineReply(String(link)),
-  defrag: ({ before, after }) =>
-    singleLineReply(`defragmented the database from ${before} to ${after} bytes`),
+  page: ({ link }) => String(link),
+  defrag: ({ before, after }) => `defragmented the database from ${before} to ${after} bytes`,
   snapshot: ({ index, bytes }, paint) =>
-    singleLineReply(`snapshot up to entry ${index}  ${paint('dim', `${bytes} bytes`)}`),
+    `snapshot up to entry ${index}  ${paint('dim', `${bytes} bytes`)}`,
   members: formatMembership,
-  transfer: ({ leader, term }, paint) =>
-    singleLineReply(`node ${leader} leads  ${paint('dim', `term ${term}`)}`),
+  transfer: ({ leader, term }, paint) => `node ${leader} leads  ${paint('dim', `term ${term}`)}`,
 };
 
 function formatMembership(reply: Reply, paint: Paint): FormattedReply {
   const { members, joint, catchingUp } = reply as Partial<Op.MembersResult>;
   const items = asArray(members).map((member) => {
-    const { id, role, client, version = OLDEST_VERSION } = member as Op.Member;
-    const catchUpProgress = asArray(catchingUp).find(
-      (entry) => (entry as Op.LearnerProgress).id === id,
-    );
+    const { id, role, client, version = OLDEST_VERSION } = member;
+    const catchUpProgress = asArray(catchingUp).find((entry) => entry.id === id);
     const details = printable(`${client}, speaks version ${version}`);
     return `${id} ${role}${catchUpProgress ? ', catches up' : ''}  ${paint('dim', details)}`;
   });
@@ -145,18 +143,14 @@ function formatMembership(reply: Reply, paint: Paint): FormattedReply {
   return { head: joint === true ? `${head} (changing)` : head, items };
 }
 
-function formatFields(reply: Reply, paint: Paint): FormattedReply {
+function formatFields(reply: Reply, paint: Paint): string {
   const fields = Object.entries(reply).filter(([name]) => name !== 'ok');
-  if (fields.length === 0) return singleLineReply('ok');
-  return singleLineReply(
-    fields.map(([name, value]) => `${paint('dim', name)} ${toText(value)}`).join('  '),
-  );
+  if (fields.length === 0) return 'ok';
+  return fields.map(([name, value]) => `${paint('dim', name)} ${toText(value)}`).join('  ');
 }
 
-function formatLease({ lease, ttl }: Reply, paint: Paint): FormattedReply {
-  return singleLineReply(
-    `lease ${lease}  ${paint('dim', `lives for ${formatSeconds(ttl)} unless it is kept`)}`,
-  );
+function formatLease({ lease, ttl }: Reply, paint: Paint): string {
+  return `lease ${lease}  ${paint('dim', `lives for ${formatSeconds(ttl)} unless it is kept`)}`;
 }
 
 function formatLeaseInfo({ lease, ttl, remaining }: Reply, paint: Paint): string {
@@ -164,15 +158,11 @@ function formatLeaseInfo({ lease, ttl, remaining }: Reply, paint: Paint): string
   return `lease ${lease}  ${paint('dim', times)}`;
 }
 
-function formatTtl({ found, lease, remaining }: Reply, paint: Paint): FormattedReply {
-  if (found !== true) return singleLineReply('absent');
-  if (remaining === undefined) return singleLineReply('does not expire');
+function formatTtl({ found, lease, remaining }: Reply, paint: Paint): string {
+  if (found !== true) return 'absent';
+  if (remaining === undefined) return 'does not expire';
   const cause = lease === undefined ? '' : `  ${paint('dim', `lease ${lease}`)}`;
-  return singleLineReply(`expires in ${formatSeconds(remaining)}${cause}`);
-}
-
-function singleLineReply(head: string): FormattedReply {
-  return { head, items: [] };
+  return `expires in ${formatSeconds(remaining)}${cause}`;
 }
 
 function listReply(items: readonly string[], noun: string, more: unknown): FormattedReply {
@@ -180,7 +170,7 @@ function listReply(items: readonly string[], noun: string, more: unknown): Forma
   return { head: more === true ? `${count}, and more` : count, items };
 }
 
-function asArray(items: readonly unknown[] | undefined): readonly unknown[] {
+function asArray<T>(items: readonly T[] | undefined): readonly T[] {
   return Array.isArray(items) ? items : [];
 }
 

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { RaftmqError } from '../../client/client.ts';
 import type { Status } from '../../client/common/operations.ts';
+import { tryStatus } from '../connection-options.ts';
 import { readCondition } from './condition.ts';
 import { listReached } from './report.ts';
 import { compareKnowledge, isReached, type Survey, type Surveyor } from './survey.ts';
@@ -30,11 +30,8 @@ export async function waitForCatchUp(
   const statuses = new Map(nodes.map(({ endpoint, status }) => [endpoint, status]));
   const refresh = async (endpoint: string): Promise<void> => {
     const timeoutMs = Math.max(POLL_MS, Math.ceil(deadline - performance.now()));
-    try {
-      statuses.set(endpoint, await surveyor.client(endpoint).status({ timeoutMs }));
-    } catch (reason) {
-      if (!(reason instanceof RaftmqError)) throw reason;
-    }
+    const status = await tryStatus(surveyor.client(endpoint), timeoutMs);
+    if (status !== null) statuses.set(endpoint, status);
   };
   if (nodes[0]) await refresh(nodes[0].endpoint);
   const commit = Math.max(0, ...[...statuses.values()].map((status) => status.commit));

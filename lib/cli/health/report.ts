@@ -4,6 +4,7 @@ import { hasFeature, OLDEST_VERSION } from '../../raft/membership/cluster-versio
 import { publishLimit } from '../../server/disk/budget.ts';
 import { listSpaceWarnings } from '../../server/disk/space-warnings.ts';
 import { describeLimit } from '../../server/health/condition.ts';
+import { findRiskOfStopping, type Voter } from '../../server/health/spares.ts';
 import { formatBytes } from '../../util/bytes.ts';
 import { majority } from '../../util/majority.ts';
 import { readCondition } from './condition.ts';
@@ -160,4 +161,36 @@ function findSplit(nodes: readonly Reached[]): string | null {
     if (other) return `the nodes at ${endpoint} and ${other.endpoint} belong to different clusters`;
   }
   return null;
+}
+
+/**
+ * Returns the reason why node `stopped` must not be stopped, or null if it can be. The cluster must
+ * be able to commit with that node.
+ *
+ * @param lagging The problem of each member that has not caught up with the leader.
+ */
+export function findProblemWithout(
+  stopped: number,
+  survey: Survey,
+  lagging: ReadonlyMap<number, string>,
+): string | null {
+  const { members } = survey;
+  if (!members.some(({ member }) => member.id === stopped))
+    return `node ${stopped} is not a member`;
+  if (listReached(survey).some(({ isChanging }) => isChanging)) {
+    return 'a membership change is in progress';
+  }
+  const voters = members
+    .filter(({ member }) => member.role === 'voter')
+    .map(({ member: { id }, contact }): Voter => {
+      if (!isReached(contact)) {
+        const message = `no reply to this host: ${contact.error}`;
+        const problems: Problem[] = [{ node: id, check: 'replication', message }];
+        return { id, isLeader: false, isReached: false, problems, silent: [] };
+      }
+      const { role, silent = [] } = contact.status;
+      const problems = findMemberProblems(contact.status, survey, lagging);
+      return { id, isLeader: role === 'leader', isReached: true, problems, silent };
+    });
+  return findRiskOfStopping(stopped, voters);
 }

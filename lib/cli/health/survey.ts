@@ -1,5 +1,6 @@
-import { type Client, type ClientOptions, connect, RaftmqError } from '../../client/client.ts';
+import { type Client, RaftmqError } from '../../client/client.ts';
 import type { Member, Status } from '../../client/common/operations.ts';
+import { connectToEndpoint, type Target } from '../connection-options.ts';
 
 /** A node that has replied. */
 export type Reached = {
@@ -25,18 +26,16 @@ export function isReached(contact: Reached | Unreached): contact is Reached {
 
 /** Asks nodes for their status, over one connection per endpoint that it keeps until disposed. */
 export class Surveyor {
-  readonly #options: Pick<ClientOptions, 'keys' | 'plain' | 'history'>;
+  readonly #options: Target['connection'];
   readonly #clients = new Map<string, Client>();
 
-  constructor(options: Pick<ClientOptions, 'keys' | 'plain' | 'history'>) {
+  constructor(options: Target['connection']) {
     this.#options = options;
   }
 
   /** Returns a client that uses only this endpoint, and that opens no session. */
   client(endpoint: string): Client {
-    const client =
-      this.#clients.get(endpoint) ??
-      connect({ ...this.#options, endpoints: [endpoint], follow: false, session: false });
+    const client = this.#clients.get(endpoint) ?? connectToEndpoint(endpoint, this.#options);
     this.#clients.set(endpoint, client);
     return client;
   }

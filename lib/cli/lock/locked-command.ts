@@ -6,9 +6,9 @@ import {
   includeChild,
   listProcesses,
   type ProcessTable,
+  ProcessTree,
   signalIfPossible,
 } from '../supervision/process-table.ts';
-import { ProcessTree } from '../supervision/process-tree.ts';
 import type { Exit, ProcessSet } from '../supervision/stop.ts';
 import { warn } from '../terminal.ts';
 
@@ -153,10 +153,6 @@ function inheritedDescriptors(argv: readonly string[]): StdioOptions {
     .flatMap((arg) => /(?:^|=)\/dev\/fd\/(\d{1,3})$/.exec(arg)?.[1] ?? [])
     .map(Number);
   return Array.from({ length: Math.max(2, ...named) + 1 }, (_, fd) =>
-    fd <= 2 || (named.includes(fd) && isOpen(fd)) ? fd : 'ignore',
+    fd <= 2 || (named.includes(fd) && existsSync(`/dev/fd/${fd}`)) ? fd : 'ignore',
   );
-}
-
-function isOpen(fd: number): boolean {
-  return existsSync(`/dev/fd/${fd}`);
 }

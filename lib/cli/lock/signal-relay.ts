@@ -1,23 +1,11 @@
 import { spawn } from 'node:child_process';
+import { INTERCEPTED_SIGNALS } from '../signals.ts';
 import type { LockedCommand } from './locked-command.ts';
 
 const STOP_SIGNALS: readonly NodeJS.Signals[] = ['SIGINT', 'SIGQUIT', 'SIGTERM'];
 
 /** The signals whose default action would end this process and leave the command without its lock. */
-const FORWARDED_SIGNALS: readonly NodeJS.Signals[] = [
-  'SIGHUP',
-  'SIGINT',
-  'SIGQUIT',
-  'SIGTERM',
-  'SIGUSR1',
-  'SIGUSR2',
-  'SIGALRM',
-  'SIGVTALRM',
-  'SIGXCPU',
-  'SIGIO',
-  'SIGPWR',
-  'SIGSTKFLT',
-];
+const FORWARDED_SIGNALS: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', ...INTERCEPTED_SIGNALS];
 
 /**
  * Makes each signal reach the command exactly once. Before the command starts, a signal ends the wait

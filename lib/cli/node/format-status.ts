@@ -46,9 +46,7 @@ function describeRole(id: number, { status, isJoining }: NodeSample): string {
 }
 
 function describeLeader(leader: number | null): Field {
-  return leader === null
-    ? ['no leader', 'no leader', 'L-']
-    : [`leader ${leader}`, `leader ${leader}`, `L${leader}`];
+  return leader === null ? ['no leader', 'no leader', 'L-'] : labeled('leader', leader, 'L');
 }
 
 function describeHeartbeats({ status, heartbeats }: NodeSample): Field {
@@ -61,8 +59,8 @@ function describeHeartbeats({ status, heartbeats }: NodeSample): Field {
   return [`heartbeats ${direction} ${count}`, `hb ${count}`, `hb${count}`];
 }
 
-function labeled(label: string, value: number): Field {
-  return [`${label} ${value}`, `${label} ${value}`, `${label[0]}${value}`];
+function labeled(label: string, value: number, initial = label[0]): Field {
+  return [`${label} ${value}`, `${label} ${value}`, `${initial}${value}`];
 }
 
 function unabridged(text: string): Field {

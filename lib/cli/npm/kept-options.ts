@@ -2,11 +2,14 @@
  * npm keeps every option that comes before `--`, so `npm run raftmq put a 1 --ttl=500` would write
  * a key that never expires. This module makes the scripts of this package refuse such a command.
  */
+
+import { spawnSync } from 'node:child_process';
+import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { shellQuote } from '../../auth/key-file.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { warn } from '../terminal.ts';
-import { listNpmSettings, readNpmArguments } from './ask-npm.ts';
+import { tryOrNull } from '../try-or-null.ts';
 
 /** An argument as the user typed it. An option includes its value if npm has taken that too. */
 type Word = { readonly text: string; readonly option?: string };
@@ -153,4 +156,36 @@ function findInEnvironment({ args, names, command }: ScriptRun): Finding {
     ? [...args, ...options].map(shellQuote)
     : [...start, '…', ...options.map(shellQuote), '…'];
   return { kept: kept.map((name) => `--${name}`), words };
+}
+
+/**
+ * Returns the arguments of the parent process, with shorthands expanded and `--name=value` split
+ * in two. They come from the log that npm has open, because npm overwrites its own command line.
+ *
+ * @returns null on systems other than Linux, and if npm writes no log.
+ */
+function readNpmArguments(): readonly string[] | null {
+  const directory = `/proc/${process.ppid}/fd`;
+  for (const fd of tryOrNull(() => readdirSync(directory)) ?? []) {
+    const path = `${directory}/${fd}`;
+    if (!tryOrNull(() => readlinkSync(path))?.includes('-debug-0.log')) continue;
+    const line = /^\d+ verbose argv (.*)$/m.exec(tryOrNull(() => readFileSync(path, 'utf8')) ?? '');
+    const words = line?.[1]?.match(/"(?:[^"\\]|\\.)*"/g);
+    if (words) return tryOrNull(() => words.map((word) => JSON.parse(word) as string));
+  }
+  return null;
+}
+
+/** Returns the names of npm's own settings and of those in .npmrc files, or none if npm fails. */
+function listNpmSettings(): readonly string[] {
+  // npm would read the options that it has exported as further settings.
+  const inherited = Object.entries(process.env).filter(
+    ([name]) => !/^npm_config_(?!userconfig$|globalconfig$)/.test(name),
+  );
+  const args = ['config', 'list', '--json', '--no-update-notifier'];
+  const { stdout } = spawnSync(process.execPath, [process.env['npm_execpath'] ?? '', ...args], {
+    env: Object.fromEntries(inherited),
+    encoding: 'utf8',
+  });
+  return tryOrNull(() => Object.keys(JSON.parse(stdout))) ?? [];
 }

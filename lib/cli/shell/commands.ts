@@ -8,15 +8,20 @@ import {
   type WatchOptions,
 } from '../../client/client.ts';
 import { abortable } from '../../client/common/abort.ts';
+import type { JobState } from '../../protocol/client/queue-fields.ts';
+import { toJson } from '../../protocol/msgpack/to-text.ts';
+import { throwConfigError } from '../../util/config-errors.ts';
 import { ConfigError } from '../../util/errors.ts';
+import { plural } from '../../util/plural.ts';
 import type { adviseOnce } from '../connection-options.ts';
 import { formatFailure, formatWatchItem } from '../format/reply.ts';
+import { formatCounts, formatJob, formatSummary } from '../queues/format.ts';
+import { queueExists } from '../queues/queue-name.ts';
 import { type ParsedLine, usage, WATCH } from '../request-parser.ts';
 import { type CliRequest, formatResult, sendRequest } from '../request-runner.ts';
 import { formatTable, type Paint, printLine } from '../terminal.ts';
 import type { ShellLocks } from './locks.ts';
-import { inspectQueues, publishJob } from './queues.ts';
-import { type LibraryCall, SHELL_COMMANDS } from './syntax.ts';
+import { LISTED_JOBS_MAX, type LibraryCall, SHELL_COMMANDS } from './syntax.ts';
 
 export type ShellContext = {
   readonly client: Client;
@@ -169,4 +174,37 @@ function describeJoinState({ members, catchingUp, joint }: MembersResult, id: nu
         `node ${id} is a learner; waiting for it to start and catch up (press Ctrl-C to stop waiting)`,
       ]
     : [`node ${id} is catching up: ${match} of ${target} entries (round ${round})`];
+}
+
+/** Returns the output of `publish`. */
+async function publishJob(
+  client: Client,
+  queue: string,
+  value: unknown,
+): Promise<readonly string[]> {
+  const { id } = await client.queue(queue).publish(value);
+  return [`ok  job ${id}`];
+}
+
+/**
+ * Returns the output of `queues`.
+ *
+ * @throws {ConfigError} if the queue does not exist.
+ */
+async function inspectQueues(
+  client: Client,
+  name?: string,
+  state?: JobState,
+): Promise<readonly string[]> {
+  if (name === undefined) return formatCounts(await client.queues());
+  if (!(await queueExists(client, name)))
+    throwConfigError(`there is no queue ${toJson(name)}; to list the queues, type queues`);
+  const queue = client.queue(name);
+  if (state === undefined) return formatSummary(await queue.info());
+  const jobs: string[] = [];
+  for await (const job of queue.list({ state, limit: LISTED_JOBS_MAX + 1 }))
+    jobs.push(`  ${formatJob(job)}`);
+  if (jobs.length <= LISTED_JOBS_MAX) return [plural(jobs.length, `${state} job`), ...jobs];
+  const head = `the first ${LISTED_JOBS_MAX} ${state} jobs; to list all, use raftmq queues with --state ${state}`;
+  return [head, ...jobs.slice(0, LISTED_JOBS_MAX)];
 }

@@ -9,6 +9,7 @@ import { readLines } from '../../util/decode.ts';
 import { formatKey } from '../format/reply.ts';
 import { findCommand } from '../request-parser.ts';
 import { printLine } from '../terminal.ts';
+import { tryOrNull } from '../try-or-null.ts';
 import { SHELL_COMMANDS } from './syntax.ts';
 
 export type LineReader = EventEmitter & Pick<Interface, 'close' | 'prompt' | 'write'>;
@@ -76,12 +77,9 @@ export function openHistory(option: string | undefined) {
 }
 
 function readHistory(file: string): string[] {
-  try {
-    const lines = readFileSync(file, 'utf8').split('\n').filter(Boolean);
-    return lines.reverse().slice(0, HISTORY_MAX);
-  } catch {
-    return []; // The file does not exist yet. If it is inaccessible, `save` reports that.
-  }
+  // The file may not exist yet. If it is inaccessible, `save` reports that.
+  const text = tryOrNull(() => readFileSync(file, 'utf8')) ?? '';
+  return text.split('\n').filter(Boolean).reverse().slice(0, HISTORY_MAX);
 }
 
 /**

@@ -33,7 +33,7 @@ type LibraryCommand = Omit<CommandSyntax, 'parameters'> & {
 /** The parser of each parameter. The library validates the names of queues and locks. */
 const PARSERS = {
   QUEUE: ({ text }: Word) => text,
-  VALUE: parseValue,
+  VALUE: (word: Word, isTyped: boolean) => (isTyped ? parseTypedValue(word) : parseJobValue(word)),
   STATE: ({ text }: Word) =>
     JOB_STATES.find((state) => state === text) ??
     throwConfigError(
@@ -101,10 +101,6 @@ export function parseShellLine(
 export function findLibraryCommand(line: string | Undecodable): LibraryCommand | undefined {
   const firstWord = typeof line === 'string' ? /\S+/.exec(line)?.[0].toLowerCase() : undefined;
   return LIBRARY_COMMANDS.find(({ name }) => name === firstWord);
-}
-
-function parseValue(word: Word, isTyped: boolean): unknown {
-  return isTyped ? parseTypedValue(word) : parseJobValue(word);
 }
 
 /**

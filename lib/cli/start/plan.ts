@@ -5,11 +5,10 @@ import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Config } from '../../../config/schema.ts';
 import type { NodeAddress } from '../../../config/values.ts';
-import { readIdentity } from '../../storage/data-dir/data-directory.ts';
 import type { Identity } from '../../storage/data-dir/identity.ts';
 import { lockHolder } from '../../storage/data-dir/lock.ts';
 import { makeDirectory, storageError } from '../../storage/fs/node-disk.ts';
-import { listNames } from '../../tools/doctor/layout.ts';
+import { listNames, tryReadIdentity } from '../../tools/doctor/layout.ts';
 import { isUsedByConnectionsOnly } from '../../transport/bind-retry.ts';
 import { ListenError, toBindAddress } from '../../transport/listen.ts';
 import { withoutBrackets } from '../../util/endpoint.ts';
@@ -76,10 +75,8 @@ function findJoiningNodes(
 async function readIdentities(data: string, cluster: string): Promise<Map<number, Identity>> {
   const found = new Map<number, Identity>();
   for (const name of listNames(data).filter((entry) => /^[1-9]\d*$/.test(entry))) {
-    const identity = await readIdentity(join(data, name)).catch((reason: unknown) => {
-      if (reason instanceof StorageError) return null; // The node reports the error when it starts.
-      throw reason;
-    });
+    // A node reports an unreadable identity when it starts.
+    const identity = await tryReadIdentity(join(data, name));
     if (identity?.cluster === cluster && `${identity.node}` === name) {
       found.set(identity.node, identity);
     }

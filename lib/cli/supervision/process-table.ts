@@ -1,6 +1,7 @@
 import { type ChildProcess, execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { tryOrNull } from '../try-or-null.ts';
 
 export type ProcessInfo = {
   readonly pid: number;
@@ -20,11 +21,7 @@ let nextTable: Promise<ProcessTable> | null = null;
 
 /** Lists the running processes. The list is empty on a system that has neither /proc nor `ps`. */
 export function listProcesses(): readonly ProcessInfo[] {
-  try {
-    return process.platform === 'linux' ? readProc() : runPs();
-  } catch {
-    return [];
-  }
+  return tryOrNull(process.platform === 'linux' ? readProc : runPs) ?? [];
 }
 
 /**
@@ -95,9 +92,23 @@ function runPs(): readonly ProcessInfo[] {
 
 /** A process can exit at any time, or belong to another user. */
 function readIfPossible(path: string): string {
-  try {
-    return readFileSync(path, 'utf8');
-  } catch {
-    return '';
+  return tryOrNull(() => readFileSync(path, 'utf8')) ?? '';
+}
+
+/** Tracks some processes and their descendants, even after those have lost their parents. */
+export class ProcessTree {
+  /** The start times of the processes found so far, by their IDs. */
+  readonly #known = new Map<number, string>();
+
+  /** Adds `roots`, and returns the members of the tree that are in the process table `all`. */
+  update(all: ProcessTable, roots: ProcessTable = []): ProcessTable {
+    const known = all.filter(({ pid, startedAt }) => this.#known.get(pid) === startedAt);
+    const found = new Set([...roots, ...known]);
+    // A `Set` iterator also visits the entries that are added during the loop.
+    for (const { pid, startedAt } of found) {
+      this.#known.set(pid, startedAt);
+      for (const other of all) if (other.parent === pid) found.add(other);
+    }
+    return [...found];
   }
 }

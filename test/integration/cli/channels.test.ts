@@ -1,5 +1,5 @@
 import test, { type ExecutionContext } from 'ava';
-import { LineSender } from '../../../lib/cli/channels/line-sender.ts';
+import { LineSender } from '../../../lib/cli/commands/send.ts';
 import { type Client, RaftmqError } from '../../../lib/client/client.ts';
 import { fileContext } from '../../support/file-context.ts';
 import { startInProcessCluster } from '../../support/in-process-cluster.ts';

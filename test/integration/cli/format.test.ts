@@ -14,8 +14,8 @@ import { join, relative } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
 import test from 'ava';
 import { parseCommandLine, resolveConfig } from '../../../lib/cli/arguments.ts';
+import { EventDeduplicator, formatEvent } from '../../../lib/cli/commands/events.ts';
 import { formatCommand } from '../../../lib/cli/commands/log.ts';
-import { EventDeduplicator, formatEvent } from '../../../lib/cli/events.ts';
 import { type DroppedLines, LineOutput } from '../../../lib/cli/format/line-output.ts';
 import { formatLogRecord, openLogger, parseLogRecord } from '../../../lib/cli/format/log.ts';
 import {

@@ -1,6 +1,6 @@
 import test from 'ava';
+import { findProblemWithout } from '../../../lib/cli/health/report.ts';
 import type { Survey } from '../../../lib/cli/health/survey.ts';
-import { findProblemWithout } from '../../../lib/cli/health/without.ts';
 
 type Options = {
   silent?: Record<number, number[]>;

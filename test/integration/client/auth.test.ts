@@ -7,11 +7,13 @@ import { Router } from 'zeromq';
 import { encodeZ85 } from '../../../lib/auth/curve.ts';
 import { addClient, createClusterKeys } from '../../../lib/auth/edit-keys.ts';
 import { readKeyring } from '../../../lib/auth/keyring.ts';
-import { type ClientOptions, connect } from '../../../lib/client/client.ts';
+import { Client, type ClientOptions, connect } from '../../../lib/client/client.ts';
 import { ClientAuth } from '../../../lib/client/platform/auth.ts';
+import { SYSTEM_PLATFORM } from '../../../lib/client/platform/system-platform.ts';
 import { receiveMessages } from '../../../lib/transport/receive.ts';
 import { ConfigError } from '../../../lib/util/errors.ts';
-import { eventually } from '../../support/wait.ts';
+import { shortTimerClock } from '../../support/short-timer-clock.ts';
+import { eventually, withTimeout } from '../../support/wait.ts';
 import { expectError } from './client-fixture.ts';
 import { FakeNode, FakeStore, fakeErrorReply } from './fake-node.ts';
 
@@ -197,8 +199,10 @@ test('a client redials when the node rejects every request on a connection', asy
     if (!routes.includes(node.route)) routes.push(node.route);
     return node.route === routes[0] ? fakeErrorReply('UNAUTHORIZED') : undefined;
   };
-  const client = connectTo(t, [node], { timeoutMs: DEADLINE_MS });
-  t.false((await client.get('a')).found);
+  // The `Redialer` would open a spare connection every 200 ms, and any of them could serve the get.
+  const platform = { ...SYSTEM_PLATFORM, clock: shortTimerClock(100) };
+  await using client = new Client({ endpoints: [node.endpoint], session: false }, platform);
+  t.false((await withTimeout(client.get('a'), 'the client did not redial')).found);
   t.is(routes.length, 2);
 });
 

@@ -55,6 +55,7 @@ async function withStreams(
     capture('stderr', onOutput),
     saveListeners('SIGINT'),
     saveListeners('SIGTERM'),
+    saveWarningListeners(),
   ];
   Object.defineProperty(process, 'stdin', { configurable: true, value: stdin });
   try {
@@ -90,5 +91,14 @@ function saveListeners(signal: 'SIGINT' | 'SIGTERM'): () => void {
     for (const listener of process.listeners(signal)) {
       if (!originalListeners.includes(listener)) process.off(signal, listener);
     }
+  };
+}
+
+/** Returns a function that restores the printing of warnings, which `raftmq work` ends when it stops. */
+function saveWarningListeners(): () => void {
+  const originalListeners = process.listeners('warning');
+  return () => {
+    process.removeAllListeners('warning');
+    for (const listener of originalListeners) process.on('warning', listener);
   };
 }

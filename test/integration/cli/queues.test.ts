@@ -184,7 +184,7 @@ test.serial(
     const configured = await run('queues sms --max-attempts 2 --backoff 0');
     t.is(configured.stdout, 'max-attempts 2, max-bytes 268435456, backoff 0 ms\n');
     const { id } = await client.queue('sms').publish('\u001b[2J\u009b');
-    for await (const job of client.queue('sms').jobs()) {
+    for await (const job of client.queue('sms').jobs({ onError() {} })) {
       await job.fail('\u001b[31m\nred');
       break;
     }

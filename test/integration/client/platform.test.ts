@@ -2,6 +2,7 @@ import { mock } from 'node:test';
 import test, { type ExecutionContext } from 'ava';
 import { Client, type ClientOptions } from '../../../lib/client/client.ts';
 import { SYSTEM_PLATFORM } from '../../../lib/client/platform/system-platform.ts';
+import { captureOutput } from '../../support/capture-output.ts';
 import { loopClock } from '../../support/loop-clock.ts';
 import { eventually } from '../../support/wait.ts';
 import { expectError, start } from './client-fixture.ts';
@@ -12,25 +13,31 @@ const SPEED = 10;
 const FAST_CLOCK = loopClock(SPEED);
 
 function connectFast(t: ExecutionContext, options: ClientOptions) {
-  const warnings: string[] = [];
+  const [warnings, printed]: [string[], string[]] = [[], []];
   const warn = (message: string) => void warnings.push(message);
-  const client = new Client(options, { ...SYSTEM_PLATFORM, clock: FAST_CLOCK, warn });
+  const printError = (text: string) => void printed.push(text);
+  const client = new Client(options, { ...SYSTEM_PLATFORM, clock: FAST_CLOCK, warn, printError });
   t.teardown(() => client.close());
-  return { client, warnings };
+  return { client, warnings, printed };
 }
 
 async function startFast(t: ExecutionContext, behaviour: Behaviour, options = {}) {
   const [node] = (await fakeCluster(1)) as [FakeNode];
   node.behaviour = behaviour;
-  const { client } = connectFast(t, { endpoints: [node.endpoint], silenceMs: 60_000, ...options });
+  const { client, printed } = connectFast(t, {
+    endpoints: [node.endpoint],
+    silenceMs: 60_000,
+    ...options,
+  });
   t.teardown(() => node.close());
   await client.status({ timeoutMs: 600_000 });
-  return { node, client };
+  return { node, client, printed };
 }
 
 test.serial('a request under fake timers leaves the client working', async (t) => {
   const { client } = await start(t, 1);
   await client.put('before', 1);
+  captureOutput(t, /^The MockTimers API is an experimental feature/);
   mock.timers.enable({ apis: ['setImmediate', 'setTimeout', 'setInterval', 'Date'] });
   const during = client.put('during', 1);
   mock.timers.reset();
@@ -105,7 +112,7 @@ test('one timeout covers all pages of queues and retryDead', async (t) => {
 async function takeJob(t: ExecutionContext, session: boolean, reply: Record<string, unknown>) {
   const takes = [{ ok: true, claim: 1, jobs: [{ id: 1, attempt: 1, value: 'job' }] }];
   const attempts: unknown[] = [];
-  const { client } = await startFast(
+  const { client, printed } = await startFast(
     t,
     ({ op, seq }) => {
       if (op === 'queue.info') return { ok: true };
@@ -117,7 +124,7 @@ async function takeJob(t: ExecutionContext, session: boolean, reply: Record<stri
     { session },
   );
   const { value: job } = await client.queue('q').jobs({ ttlMs: 600_000 }).next();
-  return { job: job as NonNullable<typeof job>, attempts };
+  return { job: job as NonNullable<typeof job>, attempts, printed };
 }
 
 const STEPS = [{ op: 'put', key: 'shipped', value: true }] as const;
@@ -140,4 +147,5 @@ test('without a session, a settlement that may not have happened has an unknown 
   const calls = [acked.job.ack({ then }), failed.job.fail()];
   for (const error of await Promise.all(calls.map((call) => expectError(t, call))))
     t.like(error, { code: 'JOB_LOST', outcome: 'unknown' });
+  t.regex(String(failed.printed[0]), /^raftmq: job 1 of the queue q failed on attempt 1: /);
 });

@@ -51,7 +51,7 @@ async function prepareJob(name: string): Promise<{ id: number; unblock: () => un
   const queue = other.queue(name);
   await queue.configure({ keepCompleted: {} });
   const { id } = await queue.publish(1);
-  return { id, unblock: () => queue.work(() => 'done') };
+  return { id, unblock: () => queue.work(() => 'done', { onError() {} }) };
 }
 
 const prepareResult: Call['prepare'] = async (client, name) => {
@@ -229,7 +229,11 @@ test.before(async () => {
 async function prepareRun(t: ExecutionContext, call: Call) {
   const clock = trackedClock();
   const endpoints = cluster.config.nodes.map(({ client }) => client);
-  const { client, link } = connectThroughLink(t, { endpoints }, { clock, warn() {} });
+  const { client, link } = connectThroughLink(
+    t,
+    { endpoints },
+    { clock, warn() {}, printError() {} },
+  );
   const name = `name${++nameCount}`;
   await client.put(`session/${name}`, 0);
   const prepared = await call.prepare(client, name);

@@ -1,4 +1,4 @@
-import { execFileSync, spawn } from 'node:child_process';
+import { execFile, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import {
   cpSync,
@@ -15,6 +15,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
 import { type PageCacheId, readPageCacheId } from '../../../lib/kv/lmdb/page-cache.ts';
 import { type OpenedDatabase, openDatabase } from '../../../lib/kv/open.ts';
@@ -237,31 +238,15 @@ test('corruption found at run time throws, and the next start rebuilds the datab
   // A snapshot flushes all rows from the journal to the table.
   await whole.machine.copy(async () => {});
   await whole.machine.close();
-  const opened = await reopen(directory);
-  const file = join(directory, 'data.mdb');
-  const bytes = readFileSync(file);
-  for (let at = 2 * 4096; at < bytes.length; at += 4096) {
-    if (isLeafWith(bytes.subarray(at, at + 4096), 'k123')) bytes.fill(0, at, at + 4096);
-  }
-  writeFileSync(file, bytes, { flag: 'r+' });
-  const thrown = t.throws(() => read(opened.machine, { op: 'get', key: 'k123' }), {
-    instanceOf: StorageError,
-  });
-  t.is(thrown?.code, 'CORRUPT');
-  await opened.machine.close();
+  const program = fileURLToPath(new URL('./read-zeroed-page.js', import.meta.url));
+  const options = JSON.stringify({ directory, lastLogIndex: LAST, cache: CURRENT_CACHE });
+  const { stdout } = await promisify(execFile)(process.execPath, [program, options]);
+  t.is(stdout, 'CORRUPT');
   const { machine, notes } = await reopen(directory);
   t.is(machine.applied, 0);
   t.is(notes.length, 1);
   await machine.close();
 });
-
-/**
- * Whether a page is a leaf that contains `key`. In mdb.c, the flags are at offset 18 and P_LEAF is
- * 2.
- */
-function isLeafWith(page: Buffer, key: string): boolean {
-  return page.readUInt16LE(18) === 2 && page.includes(key);
-}
 
 test('closing a database aborts a snapshot in progress', async (t) => {
   const { machine } = await reopen(await copyTemplate(t, 'closed'));

@@ -8,6 +8,7 @@ import {
   type Replica,
   replicate,
 } from '../../../streams/index.ts';
+import { captureOutput } from '../../support/capture-output.ts';
 import { bank } from '../../unit/machine/bank.ts';
 
 const until = <T>(source$: Observable<T>, isDone: (value: T) => boolean) =>
@@ -58,7 +59,8 @@ test('commands take effect once across a leader change, a snapshot and a restart
   t.true(term > 0);
 });
 
-test('a test cluster fails on close if a handler is not deterministic', async (t) => {
+test.serial('a test cluster fails on close if a handler is not deterministic', async (t) => {
+  const { printed } = captureOutput(t, /a handler is not deterministic/);
   const machine = defineMachine({
     name: 'dice',
     initial: () => [0],
@@ -75,6 +77,7 @@ test('a test cluster fails on close if a handler is not deterministic', async (t
     ),
   );
   await t.throwsAsync(cluster.close(), { message: /not deterministic/ });
+  t.regex(String(printed[0]), /^raftmq node \d error: /);
 });
 
 test('a test cluster without a machine runs the database', async (t) => {

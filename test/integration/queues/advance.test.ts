@@ -1,7 +1,7 @@
-import { once } from 'node:events';
 import test from 'ava';
 import { connect } from '../../../lib/client/client.ts';
 import { testCluster } from '../../../lib/testing/index.ts';
+import { captureOutput } from '../../support/capture-output.ts';
 import { eventually } from '../../support/wait.ts';
 import { collect, createGate, range } from './queue-fixture.ts';
 
@@ -74,12 +74,13 @@ test.serial(
 );
 
 test.serial('a schedule warns at once if the nodes would reject its value', async (t) => {
+  const { warnings } = captureOutput(t, /^the schedule /);
   await using cluster = await testCluster({ size: 1, settings });
-  const [queue, warned] = [cluster.client.queue('q'), once(process, 'warning')];
+  const queue = cluster.client.queue('q');
   queue.schedule('fits', { cron: '@yearly', value: 'x'.repeat(100_000) });
   queue.schedule('large', { cron: '@yearly', value: 'x'.repeat(2 << 20) });
   t.regex(
-    (await warned)[0].message,
+    await eventually(() => warnings[0] ?? false),
     /schedule large of the queue q cannot publish .* the limit is/,
   );
   t.deepEqual(await cluster.client.queues(), []);

@@ -5,7 +5,14 @@ import { Raw } from '../../../lib/protocol/msgpack/raw.ts';
 import { freeAddress } from '../../../lib/util/free-ports.ts';
 import { fileContext } from '../../support/file-context.ts';
 import { type InProcessCluster, startInProcessCluster } from '../../support/in-process-cluster.ts';
-import { collect, outcomeOf, range, takeAll, untilCounts } from './queue-fixture.ts';
+import {
+  collect,
+  outcomeOf,
+  range,
+  recordMessages,
+  takeAll,
+  untilCounts,
+} from './queue-fixture.ts';
 
 /** One node for all tests. Each test uses its own queues. */
 const file = fileContext();
@@ -196,9 +203,11 @@ test('queues lists more queues than fit in a page, by name', async (t) => {
 test('deadLetters and retryDead cover more jobs than fit in a page', async (t) => {
   const queue = client.queue<number>('dead');
   const published = await Promise.all(range(1100).map((n) => queue.publish(n)));
-  const worker = queue.work(({ fail }) => fail('no'), { concurrency: 1000 });
+  const { messages, onError } = recordMessages();
+  const worker = queue.work(({ fail }) => fail('no'), { concurrency: 1000, onError });
   await untilCounts(queue, { dead: 1100 });
   await worker.close();
+  t.deepEqual(messages, Array(1100).fill('no'));
   t.deepEqual(
     (await collect(queue.deadLetters())).map(({ id, value, attempts, reason }) => ({
       id,
@@ -253,7 +262,7 @@ test('a client with rawValues gets encoded values, and decoded IDs and reasons',
   const queue = cluster.client({ rawValues: true }).queue<Raw>('raw');
   const bytes = pack({ n: 1 });
   const { id } = await queue.publish(new Raw(bytes));
-  for await (const job of queue.jobs()) {
+  for await (const job of queue.jobs({ onError() {} })) {
     t.deepEqual([job.id, job.attempt, Buffer.from(job.value.bytes)], [id, 1, bytes]);
     await job.fail('raw');
     break;

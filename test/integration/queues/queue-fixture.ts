@@ -54,3 +54,9 @@ export function createGate(): { readonly opened: Promise<void>; readonly open: (
   });
   return { opened, open };
 }
+
+/** Returns an `onError` for a worker, and the messages of the errors that it has received. */
+export function recordMessages(): { messages: string[]; onError: (error: Error) => void } {
+  const messages: string[] = [];
+  return { messages, onError: ({ message }) => void messages.push(message) };
+}

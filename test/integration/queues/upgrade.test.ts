@@ -6,7 +6,7 @@ import { readOptions } from '../../../lib/server/embed/options-file.ts';
 import { NeighborsFile } from '../../../lib/storage/data-dir/neighbors-file.ts';
 import { readInode } from '../../../lib/storage/data-dir/nodes.ts';
 import { eventually, until } from '../../support/wait.ts';
-import { collect, range, untilCounts } from './queue-fixture.ts';
+import { collect, range, recordMessages, untilCounts } from './queue-fixture.ts';
 import { extractFixture, upgrade } from './upgrade-fixture.ts';
 
 /** The jobs of the fixtures have these values, by ID. test/fixtures/README.md describes them. */
@@ -140,13 +140,19 @@ test('the schedules, runs and suspects of release 0.6.0 survive the upgrade', as
 
   for (const { lease } of (await client.request('lease.list', {}))['leases'] as { lease: number }[])
     await client.revokeLease(lease);
-  const takeFirst = async (name: string) => (await client.queue(name).jobs().next()).value;
+  const { messages, onError } = recordMessages();
+  const takeFirst = async (name: string) =>
+    (await client.queue(name).jobs({ onError }).next()).value;
   const tickAt = Number(running?.publishedAt) + 500;
   const jobs = [await takeFirst('kept'), await takeFirst('crashed')];
   t.like(jobs, [
     { value: 'A', attempt: 1, delivery: 2, tickAt },
     { value: 'e', attempt: 1, delivery: 3 },
   ]);
+  t.regex(
+    messages.join('\n'),
+    /^starting job 5 of the queue crashed, whose worker has crashed 2 times/m,
+  );
   for (const job of jobs) await job?.ack();
 });
 

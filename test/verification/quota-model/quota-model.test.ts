@@ -1,5 +1,6 @@
 import test from 'ava';
 import { checkAdmission, checkStoredBytes } from '../../../lib/scenarios/models/quota/checks.ts';
+import { captureOutput } from '../../support/capture-output.ts';
 import { runLength } from '../../support/run-length.ts';
 import { createDiskSource } from './disk-source.ts';
 import { checkAttemptsAtQuota } from './workers.ts';
@@ -20,5 +21,7 @@ test.serial(
 );
 
 test.serial('lack of space costs a job no attempt, however its handler meets it', async (t) => {
+  const { warnings } = captureOutput(t, /at the limit that the quota|are waiting for space/);
   await t.notThrowsAsync(checkAttemptsAtQuota());
+  t.true(warnings.length > 0);
 });

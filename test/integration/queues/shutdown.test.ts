@@ -3,11 +3,14 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import test from 'ava';
 import type { Client, Job } from '../../../lib/client/client.ts';
 import type { RecipeRequests } from '../../../lib/client/features/leases/environment.ts';
+import { CLEANUP_MS } from '../../../lib/client/features/queues/consumer.ts';
 import { Worker } from '../../../lib/client/features/queues/worker.ts';
 import { SYSTEM_PLATFORM } from '../../../lib/client/platform/system-platform.ts';
 import { StallReporter } from '../../../lib/client/time/stalls.ts';
+import { captureOutput } from '../../support/capture-output.ts';
 import { fileContext } from '../../support/file-context.ts';
 import { type InProcessCluster, startInProcessCluster } from '../../support/in-process-cluster.ts';
+import { shortTimerClock } from '../../support/short-timer-clock.ts';
 import { eventually } from '../../support/wait.ts';
 import { collect, createGate, outcomeOf, range, untilCounts } from './queue-fixture.ts';
 
@@ -34,9 +37,18 @@ const INTERRUPTED: readonly ((job: Job) => unknown)[] = [
 ];
 
 for (const [name, shutDown] of Object.entries(SHUTDOWNS)) {
-  /** Runs one job for each handler, and shuts the worker down. Returns the reported errors. */
-  const interrupt = async (queue: string, handlers: typeof INTERRUPTED): Promise<Error[]> => {
-    const [owner, errors] = [cluster.client(), [] as Error[]];
+  /**
+   * Runs one job for each handler, and shuts the worker down. Returns the reported errors.
+   *
+   * @param timerMsMax the longest timer of the client that fires. By default the time for the cleanup
+   * ends, but the later deadline of `close` does not, which on a busy host could precede the revocation.
+   */
+  const interrupt = async (
+    queue: string,
+    handlers: typeof INTERRUPTED,
+    timerMsMax = CLEANUP_MS,
+  ): Promise<Error[]> => {
+    const [owner, errors] = [cluster.client({}, shortTimerClock(timerMsMax)), [] as Error[]];
     let started = 0;
     const handler = (job: Job<number>) => {
       started += 1;
@@ -84,7 +96,8 @@ for (const [name, shutDown] of Object.entries(SHUTDOWNS)) {
       (job) => job.snooze(HOUR_MS),
       (job) => job.retry({ delayMs: 2 * HOUR_MS }),
     ];
-    t.deepEqual(await interrupt(queue.name, settles.map(afterCleanup)), []);
+    // The handlers have more than 500 ms, so the end of that time cannot overtake their settlements.
+    t.deepEqual(await interrupt(queue.name, settles.map(afterCleanup), 500), []);
     t.deepEqual(await Promise.all(outcomes), ['ok', 'ok', 'ok']);
     t.like(await queue.info(), { acknowledged: 1, delayed: 2 });
     t.like(await collect(queue.list({ state: 'delayed' })), [{ attempts: 0 }, { attempts: 1 }]);
@@ -139,12 +152,17 @@ test('redeliver spares a running job with one attempt, also if it is set after t
   t.like(await queue.info(), { redeliver: true, bytes: 2 });
 });
 
-test('a running job whose queue is lowered to one attempt does not wait for space', async (t) => {
-  const [queue, full] = [client.queue('lowered'), client.queue('lowered, full')];
-  await full.configure({ maxBytes: 1 });
-  const { id } = await queue.publish('a');
-  const handler = () => queue.configure({ maxAttempts: 1 }).then(() => full.publish('large'));
-  await using _ = queue.work(handler, { onError: () => {} });
-  await untilCounts(queue, { dead: 1 });
-  t.is((await queue.get(id))?.deliveries, 1);
-});
+test.serial(
+  'a running job whose queue is lowered to one attempt does not wait for space',
+  async (t) => {
+    // The worker knows only the limit that came with the job, so it expects the job to wait.
+    captureOutput(t, /^jobs of the queue lowered are waiting for space/);
+    const [queue, full] = [client.queue('lowered'), client.queue('lowered, full')];
+    await full.configure({ maxBytes: 1 });
+    const { id } = await queue.publish('a');
+    const handler = () => queue.configure({ maxAttempts: 1 }).then(() => full.publish('large'));
+    await using _ = queue.work(handler, { onError: () => {} });
+    await untilCounts(queue, { dead: 1 });
+    t.is((await queue.get(id))?.deliveries, 1);
+  },
+);

@@ -1,6 +1,10 @@
 import test, { type ExecutionContext } from 'ava';
-import { connect } from '../../../lib/client/client.ts';
+import { Client } from '../../../lib/client/client.ts';
+import { CLEANUP_MS } from '../../../lib/client/features/queues/consumer.ts';
+import { SYSTEM_PLATFORM } from '../../../lib/client/platform/system-platform.ts';
 import { testCluster } from '../../../lib/testing/index.ts';
+import { captureOutput } from '../../support/capture-output.ts';
+import { shortTimerClock } from '../../support/short-timer-clock.ts';
 import { eventually } from '../../support/wait.ts';
 import { command } from '../cli/command.ts';
 import { collect, outcomeOf, untilCounts } from './queue-fixture.ts';
@@ -9,9 +13,12 @@ import { checkBacklogDrains } from './space-drain.ts';
 const LARGE = 'x'.repeat(5000);
 // biome-ignore lint/suspicious/noThenProperty: the protocol defines this field name
 const GROWING = { then: [{ op: 'put', key: 'result', value: LARGE }] } as const;
+/** The error that the node logs, and the warning of a worker whose acknowledgement lacks space. */
+const LACK_OF_SPACE = /at the limit that the quota|are waiting for space, .*?: txn: /;
 
 /** Starts a node whose quota is exactly full, with a queue whose jobs have two attempts. */
 async function startFull(t: ExecutionContext, values: readonly unknown[], clusterVersion = 6) {
+  const { warnings } = captureOutput(t, LACK_OF_SPACE);
   const settings = { 'db.quotaBytes': 20_000, clusterVersion };
   const cluster = await testCluster({ size: 1, settings });
   t.teardown(() => cluster.close());
@@ -25,7 +32,7 @@ async function startFull(t: ExecutionContext, values: readonly unknown[], cluste
   const free = 20_000 - 91 - bytes - 22 * values.length - 'ballast'.length - 3;
   t.deepEqual([await fill(free), await fill(free + 1)], ['ok', 'NO_SPACE rejected']);
   const endpoint = (await client.members()).members[0]?.client as string;
-  return { queue, endpoint, firstId: Number(ids[0]) };
+  return { queue, endpoint, firstId: Number(ids[0]), warnings };
 }
 
 test.serial(
@@ -33,16 +40,18 @@ test.serial(
   async (t) => {
     const { queue } = await startFull(t, [1]);
     await queue.configure({ maxAttempts: 1 });
-    await using _ = queue.work(() => Promise.reject(new Error('é'.repeat(500))));
+    await using _ = queue.work(() => Promise.reject(new Error('é'.repeat(500))), { onError() {} });
     await untilCounts(queue, { dead: 1 });
     t.like(await collect(queue.deadLetters()), [{ reason: 'é'.repeat(32) }]);
   },
 );
 
 test.serial('a backlog at the quota drains, although its handler writes', async (t) => {
+  const { printed } = captureOutput(t, LACK_OF_SPACE);
   const cluster = await testCluster({ size: 1, settings: { 'db.quotaBytes': 50_000 } });
   t.teardown(() => cluster.close());
   await checkBacklogDrains(t, cluster.client, 2000);
+  t.regex(String(printed[0]), /^raftmq node 1 error: .* the quota of 48\.8 KiB/);
 });
 
 test.serial('a job that lacks space lets the jobs behind it free that space', async (t) => {
@@ -55,11 +64,7 @@ test.serial('a job that lacks space lets the jobs behind it free that space', as
 });
 
 test.serial('a worker warns once and pauses, also below cluster version 6', async (t) => {
-  const { queue } = await startFull(t, [1], 5);
-  const warnings: string[] = [];
-  const onWarning = ({ message }: Error) => warnings.push(message);
-  process.on('warning', onWarning);
-  t.teardown(() => void process.off('warning', onWarning));
+  const { queue, warnings } = await startFull(t, [1], 5);
   const startsMs: number[] = [];
   const worker = queue.work((job) => {
     t.is(job.attempt, 1);
@@ -77,7 +82,9 @@ test.serial('a worker warns once and pauses, also below cluster version 6', asyn
 
 test.serial('closing a client returns a job that lacks space with its attempt', async (t) => {
   const { queue, endpoint, firstId } = await startFull(t, [1]);
-  const other = connect({ endpoints: [endpoint] });
+  // The deadlines of `close` never pass, so it waits for the job to return however busy the host is.
+  const clock = shortTimerClock(CLEANUP_MS);
+  const other = new Client({ endpoints: [endpoint] }, { ...SYSTEM_PLATFORM, clock });
   const consume = async (): Promise<void> => {
     for await (const job of other.queue('q').jobs()) await job.ack(GROWING);
   };

@@ -4,8 +4,17 @@ import { from, lastValueFrom, mergeMap, take, toArray } from 'rxjs';
 import type { Client, Job } from '../../../lib/client/client.ts';
 import { fileContext } from '../../support/file-context.ts';
 import { type InProcessCluster, startInProcessCluster } from '../../support/in-process-cluster.ts';
+import { shortTimerClock } from '../../support/short-timer-clock.ts';
 import { eventually } from '../../support/wait.ts';
-import { collect, createGate, outcomeOf, range, takeAll, untilCounts } from './queue-fixture.ts';
+import {
+  collect,
+  createGate,
+  outcomeOf,
+  range,
+  recordMessages,
+  takeAll,
+  untilCounts,
+} from './queue-fixture.ts';
 
 /** One node for all tests. Each test uses its own queues. */
 const file = fileContext();
@@ -60,8 +69,10 @@ test('a job that times out is aborted and retried, and frees its slot', async (t
   const queue = await fill('timeout', 2);
   await queue.configure({ maxAttempts: 2, backoffMs: 0 });
   const stuck: Job[] = [];
+  const { messages, onError } = recordMessages();
   const worker = queue.work((job) => job.value === 0 && new Promise(() => stuck.push(job)), {
     timeoutMs: 20,
+    onError,
   });
   await untilCounts(queue, { dead: 1, acknowledged: 1 });
   await worker.close();
@@ -71,20 +82,24 @@ test('a job that times out is aborted and retried, and frees its slot', async (t
   );
   t.is(await outcomeOf((stuck[0] as Job).ack()), LOST);
   t.regex(`${(await collect(queue.deadLetters()))[0]?.reason}`, /timed out after 20 ms/);
+  t.is(messages.filter((message) => message.includes('timed out after 20 ms')).length, 2);
 });
 
 test('a job that throws waits for the backoff, and retry can override that', async (t) => {
   const queue = await fill('backoff', 2);
   await queue.configure({ backoffMs: HOUR_MS });
   const runs: string[] = [];
-  const worker = queue.work(async ({ value, attempt, retry }) => {
+  const { messages, onError } = recordMessages();
+  const handler = async ({ value, attempt, retry }: Job<number>) => {
     runs.push(`${value}/${attempt}`);
     if (value === 0) throw new Error('not now');
     if (attempt < 3) await retry({ delayMs: attempt - 1 });
-  });
+  };
+  const worker = queue.work(handler, { onError });
   await untilCounts(queue, { delayed: 1, acknowledged: 1 });
   await worker.close();
   t.deepEqual(runs, ['0/1', '1/1', '1/2', '1/3']);
+  t.deepEqual(messages, ['not now']);
 });
 
 test('whatever a handler throws becomes the reason of the dead letter', async (t) => {
@@ -102,17 +117,21 @@ test('whatever a handler throws becomes the reason of the dead letter', async (t
   ];
   const queue = await fill('reasons', cases.length);
   await queue.configure({ maxAttempts: 1 });
-  const worker = queue.work(({ value }) => Promise.reject(cases[value]?.[0]), { concurrency: 9 });
+  const { messages, onError } = recordMessages();
+  const handler = ({ value }: Job<number>) => Promise.reject(cases[value]?.[0]);
+  const worker = queue.work(handler, { concurrency: 9, onError });
   await untilCounts(queue, { dead: cases.length });
   await worker.close();
   for (const { value, reason } of await collect(queue.deadLetters())) {
     t.regex(reason, cases[value]?.[1] as RegExp);
   }
+  t.is(messages.length, cases.length);
 });
 
 test('a handler may acknowledge with steps, awaited or not, and throw afterwards', async (t) => {
   const queue = await fill('steps', 3);
-  const worker = queue.work(async ({ value, ack }) => {
+  const { messages, onError } = recordMessages();
+  const handler = async ({ value, ack }: Job<number>) => {
     const then = [
       { op: 'increment', key: 'steps/count' },
       { op: 'queue.publish', queue: 'steps/next', values: [value] },
@@ -120,11 +139,13 @@ test('a handler may acknowledge with steps, awaited or not, and throw afterwards
     const acknowledged = ack({ then });
     if (value > 0) await acknowledged;
     if (value > 1) throw new Error('too late to matter');
-  });
+  };
+  const worker = queue.work(handler, { onError });
   await untilCounts(queue, { acknowledged: 3, delayed: 0 });
   await worker.close();
   t.is((await client.get('steps/count')).value, 3);
   t.like(await client.queue('steps/next').info(), { ready: 3 });
+  t.deepEqual(messages, ['too late to matter']);
 });
 
 test('a job whose steps fail is still running, and can be settled again', async (t) => {
@@ -206,7 +227,8 @@ test('a handler that closes its worker returns the other jobs of its take unused
 });
 
 test('closing the client aborts a running job, which returns at once', async (t) => {
-  const owner = cluster.client();
+  // The deadlines of `close` never pass, so it waits for the job to return however busy the host is.
+  const owner = cluster.client({}, shortTimerClock(500));
   const queue = await fill('client-close', 1, owner);
   const started: Job[] = [];
   const worker = queue.work((job) => started.push(job) && once(job.signal, 'abort'));

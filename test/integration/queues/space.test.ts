@@ -1,6 +1,5 @@
 import test, { type ExecutionContext } from 'ava';
 import { Client } from '../../../lib/client/client.ts';
-import { CLEANUP_MS } from '../../../lib/client/features/queues/consumer.ts';
 import { SYSTEM_PLATFORM } from '../../../lib/client/platform/system-platform.ts';
 import { testCluster } from '../../../lib/testing/index.ts';
 import { captureOutput } from '../../support/capture-output.ts';
@@ -83,7 +82,7 @@ test.serial('a worker warns once and pauses, also below cluster version 6', asyn
 test.serial('closing a client returns a job that lacks space with its attempt', async (t) => {
   const { queue, endpoint, firstId } = await startFull(t, [1]);
   // The deadlines of `close` never pass, so it waits for the job to return however busy the host is.
-  const clock = shortTimerClock(CLEANUP_MS);
+  const clock = shortTimerClock(500);
   const other = new Client({ endpoints: [endpoint] }, { ...SYSTEM_PLATFORM, clock });
   const consume = async (): Promise<void> => {
     for await (const job of other.queue('q').jobs()) await job.ack(GROWING);

@@ -1,15 +1,12 @@
 import { Client, type ClientOptions, connect } from '../../lib/client/client.ts';
 import { SYSTEM_PLATFORM } from '../../lib/client/platform/system-platform.ts';
 import type { ClientClock } from '../../lib/client/time/clock.ts';
+import { committedVersion } from '../../lib/raft/state/configurations.ts';
 import { freeAddress } from '../../lib/util/free-ports.ts';
-import {
-  type Config,
-  createConfig,
-  type RunningNode,
-  runNode,
-  SILENT,
-} from '../../streams/index.ts';
+import { type Config, createConfig, type RunningNode, SILENT } from '../../streams/index.ts';
+import { runNode } from '../../streams/startup/run-node.ts';
 import { temporaryDirectory } from './temporary.ts';
+import { eventually } from './wait.ts';
 
 /** Long timeouts prevent spurious elections, since the nodes share one thread on a busy host. */
 const SLOW_ELECTIONS = { 'raft.heartbeat': 100, 'raft.election': [1000, 2000] };
@@ -28,6 +25,20 @@ export class InProcessCluster {
   /** @param settings overrides for this node only. */
   async boot(id: number, settings: Partial<Config> = {}, logger = SILENT): Promise<void> {
     this.#running.set(id, await runNode({ ...this.config, ...settings }, id, logger));
+  }
+
+  /**
+   * Starts the only node of a new cluster without the election timeout, which is a wait for a former
+   * cluster. It resolves once the node has enabled its cluster version, which no request then precedes.
+   */
+  async bootAlone(id: number): Promise<void> {
+    const node = await runNode(this.config, id, SILENT, null, {}, { hasNewAddress: true });
+    this.#running.set(id, node);
+    const version = this.config.clusterVersion;
+    await eventually(() => {
+      const status = node.status();
+      return status?.hasCommitted === true && committedVersion(status) === version;
+    }, `node ${id} did not enable cluster version ${version}`);
   }
 
   async stop(id: number): Promise<void> {
@@ -51,8 +62,12 @@ export class InProcessCluster {
   }
 }
 
-/** @param historyRevs the minimum number of revs that each node keeps in its change log. */
-export async function startInProcessCluster(
+/**
+ * Returns a cluster whose nodes have not started.
+ *
+ * @param historyRevs the minimum number of revs that each node keeps in its change log.
+ */
+export async function createInProcessCluster(
   t: { teardown(cleanup: () => unknown): void },
   nodeCount: number,
   historyRevs = 100_000,
@@ -68,6 +83,16 @@ export async function startInProcessCluster(
     createConfig({ ...SLOW_ELECTIONS, data, nodes, 'db.historyRevs': historyRevs, ...settings }),
   );
   t.teardown(() => cluster.close());
-  await Promise.all(nodes.map(({ id }) => cluster.boot(id)));
+  return cluster;
+}
+
+/** Starts all nodes of a new cluster. A single node is ready then, whereas several have no leader yet. */
+export async function startInProcessCluster(
+  ...args: Parameters<typeof createInProcessCluster>
+): Promise<InProcessCluster> {
+  const cluster = await createInProcessCluster(...args);
+  const { nodes } = cluster.config;
+  if (nodes.length === 1) await cluster.bootAlone(1);
+  else await Promise.all(nodes.map(({ id }) => cluster.boot(id)));
   return cluster;
 }

@@ -3,12 +3,16 @@ import test from 'ava';
 import { firstValueFrom, from } from 'rxjs';
 import type { Change, Client, TxnOp } from '../../../lib/client/client.ts';
 import { fileContext } from '../../support/file-context.ts';
-import { startInProcessCluster } from '../../support/in-process-cluster.ts';
+import { createInProcessCluster } from '../../support/in-process-cluster.ts';
 import { eventually } from '../../support/wait.ts';
 import { expectError } from './client-fixture.ts';
 
 const HISTORY_REVS = 300;
-const started = startInProcessCluster(fileContext(), 1, HISTORY_REVS);
+// The node waits for its election timeout, so that the first write can precede the cluster version.
+const started = createInProcessCluster(fileContext(), 1, HISTORY_REVS).then(async (cluster) => {
+  await cluster.boot(1);
+  return cluster;
+});
 
 async function connectClient(): Promise<Client> {
   return (await started).client({ timeoutMs: undefined });

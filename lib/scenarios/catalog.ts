@@ -1,12 +1,12 @@
 import type { CoveragePoint } from '../sim/coverage.ts';
 import { EXPIRY_COVERAGE_POINTS } from '../sim/expiry-coverage.ts';
-import { ORIGIN_SCENARIOS, type OriginScenario, runOriginScenario } from '../sim/faults/origins.ts';
+import { ORIGIN_SCENARIO_NAMES, runOriginScenario } from '../sim/faults/origins.ts';
 import { kvSystem } from '../sim/kv-system.ts';
 import { generatePlan } from '../sim/plan.ts';
 import { QUEUE_COVERAGE_POINTS } from '../sim/queue-coverage.ts';
 import { type CatalogEntry, SCENARIO_CYCLE } from '../sim/run-scenario.ts';
-import { runChannels } from './channel-run.ts';
 import * as focused from './focused.ts';
+import { CheckedKvStateMachine } from './models/checked-state-machine.ts';
 import { checkQueueModel } from './models/queue-model-run.ts';
 import { checkAdmission, checkStoredBytes } from './models/quota/checks.ts';
 import { checkStalledClients, STALL_SCENARIOS } from './models/stalled-clients.ts';
@@ -21,6 +21,7 @@ import { CALL_ORDER_SCENARIOS } from './scripted/call-order.ts';
 import { CLIENT_SCENARIOS } from './scripted/client.ts';
 import { DATABASE_SCENARIOS } from './scripted/database.ts';
 import { FAILOVER_SCENARIOS } from './scripted/failover.ts';
+import { FULL_QUEUE_SCENARIOS } from './scripted/full-queues.ts';
 import { runWorkersAtQuota } from './scripted/full-workers.ts';
 import { LINK_SCENARIOS } from './scripted/link.ts';
 import { MEMBERSHIP_SCENARIOS } from './scripted/membership.ts';
@@ -38,7 +39,6 @@ import { SERVING_SCENARIOS } from './scripted/serving.ts';
 import { SLOW_LEADER_SCENARIOS } from './scripted/slow-leader.ts';
 import { SPACE_SCENARIOS } from './scripted/space.ts';
 import { runSituation, SITUATIONS } from './situations.ts';
-import { checkStoredLog, checkStoredQueues } from './stored-state.ts';
 import { runCases } from './timeliness/cluster.ts';
 import { EXPIRY_CASES, WATCH_CASES } from './timeliness/keys.ts';
 import { HANDOVER_CASES } from './timeliness/locks.ts';
@@ -91,14 +91,14 @@ const RANDOM_SUITES: Readonly<Record<string, Entry | readonly Entry[]>> = {
   situations: SITUATIONS.map((it) =>
     define(it.title, (seed) => runSituation(it, seed), it.rounds, it.reaches),
   ),
-  origins: (Object.keys(ORIGIN_SCENARIOS) as readonly OriginScenario[]).map((name) =>
+  origins: ORIGIN_SCENARIO_NAMES.map((name) =>
     define(name, (seed) => runOriginScenario(name, generatePlan(seed), kvSystem)),
   ),
   calls: define('calls with slow and lost replies', focused.runCalls, 1, [
     'slowReply',
     'replyLost',
   ]),
-  channels: define('channels on nodes that are killed in turn', runChannels, 2, [
+  channels: define('channels on nodes that are killed in turn', focused.runChannels, 2, [
     'channelLoss',
     'channelMoved',
     'channelQueueFull',
@@ -141,15 +141,17 @@ const RANDOM_SUITES: Readonly<Record<string, Entry | readonly Entry[]>> = {
   watches: define('the watch protocol against a model cluster', checkWatchModel),
   'slow-leader': listScripted(SLOW_LEADER_SCENARIOS),
   serving: listScripted(SERVING_SCENARIOS),
-  backlog: BACKLOG_SCENARIOS.map(([title, run]) => define(title, run)),
+  backlog: listScripted({ ...BACKLOG_SCENARIOS, ...FULL_QUEUE_SCENARIOS }),
   'watch-bundles': define('a bundle of watches whose members come and go', checkBundleModel),
   restored: [
     define('each leader of a restored cluster offers new sessions', checkRestoredOffers),
     define('random faults with the terms and revisions of a restore', runRestored),
   ],
   'stored-state': [
-    define('queues in memory against their rows', checkStoredQueues),
-    define('sessions, leases and counters in memory against their rows', checkStoredLog),
+    define('queues in memory against their rows', (seed) =>
+      checkQueueModel(seed, new CheckedKvStateMachine()),
+    ),
+    define('sessions, leases and counters in memory against their rows', focused.checkStoredLog),
   ],
   'call-order': listScripted(CALL_ORDER_SCENARIOS),
   'unawaited-calls': define(

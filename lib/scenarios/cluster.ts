@@ -1,9 +1,11 @@
 import type { Millis, NodeId } from '../raft/types.ts';
 import { createRaftSettings, type RaftConfig } from '../server/startup/boot.ts';
+import { HEARTBEAT_LINK, PEER_LINK } from '../sim/env/connections.ts';
 import type { SimNode } from '../sim/env/node.ts';
 import { FAULT_NAMES } from '../sim/faults/kinds.ts';
 import type { KvRequest, Operation } from '../sim/history/operation.ts';
 import { kvSystem } from '../sim/kv-system.ts';
+import { finishWithin } from '../sim/library/finish.ts';
 import { generatePlan, type Plan } from '../sim/plan.ts';
 import { Simulation } from '../sim/simulation.ts';
 import { Violation } from '../sim/violation.ts';
@@ -79,6 +81,7 @@ const FAULT_FREE_PLAN: Omit<Plan, 'size'> = {
   },
 };
 
+type Answer = Operation<KvRequest>['answer'];
 type Section = 'settings' | 'network' | 'disk' | 'snapshots' | 'database' | 'clients';
 
 /** Overrides for the fault-free plan. */
@@ -105,6 +108,8 @@ export function quietPlan(size: number, changes: PlanOverrides = {}): Plan {
 const LEADER_DEADLINE_MS = 20 * ELECTION_MS;
 /** The deadline for replicating a value, in simulated milliseconds. */
 const REPLICATION_DEADLINE_MS = 10_000;
+/** The deadline for a call of the client library, in simulated milliseconds. */
+export const CALL_DEADLINE_MS = 60_000;
 /** The number of keys that generated writes cycle through. */
 const KEYS = 3;
 
@@ -139,6 +144,10 @@ export class ScriptedCluster {
     return ((id - 1 + steps) % this.ids.length) + 1;
   }
 
+  peersOf(id: NodeId): NodeId[] {
+    return this.ids.filter((other) => other !== id);
+  }
+
   start(...ids: readonly NodeId[]): void {
     for (const id of ids) this.node(id).start();
   }
@@ -156,6 +165,27 @@ export class ScriptedCluster {
   /** Cuts the power to the hosts, which lose all unsynced data. */
   powerCut(...ids: readonly NodeId[]): void {
     for (const id of ids) this.node(id).losePower({ kept: 0, torn: 0 });
+  }
+
+  stallDisks(ids: readonly NodeId[], ms: Millis): void {
+    for (const id of ids) this.node(id).storage.injectFaults({ stalledUntil: this.now + ms });
+  }
+
+  /**
+   * Holds back what `from` sends to `to`, by default both peer messages and published heartbeats.
+   * Returns a function that releases them.
+   */
+  silence(from: NodeId, to: NodeId, names = [PEER_LINK, HEARTBEAT_LINK]): () => void {
+    const { connections } = this.sim.network;
+    const unblocks = names.map((name) => connections.find(name, from, to)?.block('blackhole'));
+    return () => {
+      for (const unblock of unblocks) unblock?.();
+    };
+  }
+
+  /** Holds back everything between a node and its peers. Returns a function that ends the fault. */
+  isolate(id: NodeId): () => void {
+    return this.sim.network.connections.cutBetween(id, this.peersOf(id));
   }
 
   run(ms: Millis): Promise<void> {
@@ -176,13 +206,17 @@ export class ScriptedCluster {
     );
   }
 
+  /** Runs the cluster until a call of the client library has returned. */
+  async complete<T>(call: Promise<T>): Promise<T> {
+    const failure = `a call of the client library did not return within ${CALL_DEADLINE_MS} ms`;
+    await finishWithin(this.sim, CALL_DEADLINE_MS, call, failure);
+    return call;
+  }
+
   /** Waits for a leader in the highest term, and returns its ID. */
   async leader(): Promise<NodeId> {
-    await this.waitFor(
-      () => this.#findLeader() !== null,
-      'a leader is elected',
-      LEADER_DEADLINE_MS,
-    );
+    const hasLeader = (): boolean => this.#findLeader() !== null;
+    await this.waitFor(hasLeader, 'a leader is elected', LEADER_DEADLINE_MS);
     return this.#findLeader() as NodeId;
   }
 
@@ -199,18 +233,14 @@ export class ScriptedCluster {
   }
 
   /** Waits for the result of a request, whether or not it succeeds. */
-  async waitForResult(id: number): Promise<Operation<KvRequest>['answer']> {
+  async waitForResult(id: number): Promise<Answer> {
     const findOperation = () =>
       this.sim.clients.operations.findLast((operation) => operation.id === id);
     await this.waitFor(() => findOperation() !== undefined, `request ${id} completes`);
     return findOperation()?.answer ?? { kind: 'unknown' };
   }
 
-  request(
-    node: NodeId,
-    request: KvRequest,
-    timeoutMs?: Millis,
-  ): Promise<Operation<KvRequest>['answer']> {
+  request(node: NodeId, request: KvRequest, timeoutMs?: Millis): Promise<Answer> {
     return this.waitForResult(this.send(node, request, timeoutMs));
   }
 
@@ -239,10 +269,8 @@ export class ScriptedCluster {
         const id = this.send(node, request, timeoutMs);
         if ((await this.waitForResult(id)).kind !== 'ok') continue;
         const index = this.indexOf(id) as number;
-        await this.waitFor(
-          () => this.countApplied(index) >= count,
-          `${count} nodes apply entry ${index}`,
-        );
+        const isApplied = (): boolean => this.countApplied(index) >= count;
+        await this.waitFor(isApplied, `${count} nodes apply entry ${index}`);
         return index;
       }
       await this.run(ELECTION_MS / 4);
@@ -280,21 +308,14 @@ export class ScriptedCluster {
     for (const id of ids) this.sim.checker.checkHasCommitted(id);
   }
 
-  /** Lists the log files of all nodes, with their sizes. */
-  files(): readonly string[] {
-    return this.ids.flatMap((id) => {
-      const { disk } = this.node(id).storage;
-      return disk.names.map((name) => `n${id} ${name}: ${disk.sizeOf(name)}`);
-    });
-  }
-
   term(id: NodeId): number {
     return this.node(id).state?.hard.term ?? 0;
   }
 
-  /** Checks the client history. Returns the violation, or null. */
-  checkHistory(): string | null {
+  /** Checks the replies that clients have received against the committed log. */
+  checkHistory(): void {
     const { clients, committed, plan, system } = this.sim;
-    return system.checkHistory({ operations: clients.operations, committed }, plan);
+    const problem = system.checkHistory({ operations: clients.operations, committed }, plan);
+    if (problem !== null) throw new Violation('history', problem);
   }
 }

@@ -2,15 +2,18 @@ import { machineSystem } from '../sim/built-in-systems.ts';
 import { HealedCluster } from '../sim/checkers/healed-cluster.ts';
 import { checkSafeToStop } from '../sim/checkers/health.ts';
 import { checkAvailability } from '../sim/checkers/latency.ts';
+import { FaultInjector } from '../sim/faults/injector.ts';
 import { FAULT_NAMES } from '../sim/faults/kinds.ts';
 import { generateSchedule } from '../sim/faults/schedule.ts';
-import { isSpare, SPARES } from '../sim/identity.ts';
+import { SPARES } from '../sim/identity.ts';
 import { kvSystem, queueSystem } from '../sim/kv-system.ts';
-import { generatePlan } from '../sim/plan.ts';
+import { generatePlan, type Plan } from '../sim/plan.ts';
 import { derivePrng } from '../sim/prng.ts';
+import { runSimulation } from '../sim/run-seed.ts';
 import { Simulation } from '../sim/simulation.ts';
 import { CallWorkload } from '../sim/workloads/calls.ts';
 import { ELECTION_MS_MAX, quietPlan } from './cluster.ts';
+import { CheckedKvStateMachine } from './models/checked-state-machine.ts';
 import { checkPlan } from './scenario.ts';
 
 /** Runs the lock and election workload with accurate clocks and little other traffic. */
@@ -115,23 +118,21 @@ export async function runFailover(seed: number): Promise<void> {
 export async function runLatencyBounds(seed: number): Promise<void> {
   const size = derivePrng(seed, 'size').pick([3, 5]);
   const plan = generatePlan(seed, { size, keep: [], connections: 1, without: FAULT_NAMES });
-  const sim = new Simulation(plan, kvSystem);
-  const cluster = new HealedCluster(
-    sim,
-    sim.nodes.filter(({ id }) => !isSpare(id)),
-  );
-  sim.start();
-  await cluster.waitUntilReady();
-  await checkAvailability(cluster);
+  await checkAvailability(await startMembers(plan));
 }
 
 /** Runs three nodes without scheduled faults through the check of the health signals. */
 export async function runHealthSignals(seed: number): Promise<void> {
-  const sim = new Simulation(quietPlan(3, { seed }), kvSystem);
-  const cluster = new HealedCluster(sim, sim.nodes);
+  await checkSafeToStop(await startMembers(quietPlan(3, { seed })));
+}
+
+/** Starts the initial members without any workload, and waits until they are ready. */
+async function startMembers(plan: Plan): Promise<HealedCluster> {
+  const sim = new Simulation(plan, kvSystem);
+  const cluster = new HealedCluster(sim, sim.nodes.slice(0, plan.size));
   sim.start();
   await cluster.waitUntilReady();
-  await checkSafeToStop(cluster);
+  return cluster;
 }
 
 const PLANNED_OPERATIONS: readonly string[] = [
@@ -170,8 +171,42 @@ export async function runPlannedOperations(seed: number): Promise<void> {
 
 /** Sends raw requests to one healthy node until they have reached every coverage point of queues. */
 export async function runQueueCoverage(seed: number): Promise<void> {
-  await checkPlan(
-    quietPlan(1, { seed, hasQueueDrills: true, clients: { ttlMs: 300 } }),
-    queueSystem,
-  );
+  const plan = quietPlan(1, { seed, hasQueueDrills: true, clients: { ttlMs: 300 } });
+  await checkPlan(plan, queueSystem);
+}
+
+const KILL_INTERVAL_MS = 1000;
+
+/** Runs only the channel workload, on three nodes that are killed in turn. */
+export async function runChannels(seed: number): Promise<Simulation> {
+  const actions = [1, 2, 3].map((id) => ({
+    at: id * KILL_INTERVAL_MS,
+    fault: 'kill' as const,
+    whom: { id, leader: false },
+    downMs: KILL_INTERVAL_MS / 4,
+  }));
+  const clients = { perConnection: 0, hasChannels: true };
+  const plan = quietPlan(3, { seed, troubleMs: 6 * KILL_INTERVAL_MS, actions, clients });
+  const sim = new Simulation(plan, kvSystem);
+  try {
+    sim.start();
+    sim.channels?.start();
+    new FaultInjector(sim).start();
+    await sim.run(plan.troubleMs);
+    await new HealedCluster(sim, sim.nodes).waitUntilReady();
+    await sim.channels?.checkLiveness(true);
+  } catch (reason) {
+    sim.fail(reason);
+  }
+  return sim;
+}
+
+/** Applies the log of a run again, because a node stores its rows only after many entries. */
+export async function checkStoredLog(seed: number): Promise<void> {
+  const features = { hasSessions: true, hasLeases: true, hasTransactions: true };
+  const clients = { ...features, perConnection: 3, ttlMs: 300 };
+  const sim = new Simulation(quietPlan(1, { seed, troubleMs: 1000, clients }), queueSystem);
+  const { violation } = await runSimulation(sim);
+  if (violation) throw violation;
+  new CheckedKvStateMachine().apply(sim.checker.oracle.log.entries);
 }

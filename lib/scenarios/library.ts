@@ -1,14 +1,10 @@
-import { inspect, isDeepStrictEqual } from 'node:util';
 import { type Client, type ClientOptions, RaftmqError } from '../client/client.ts';
-import { finishWithin } from '../sim/library/finish.ts';
 import { LibraryProcess } from '../sim/library/process.ts';
-import type { ScriptedCluster } from './cluster.ts';
-import { expect } from './scenario.ts';
+import { CALL_DEADLINE_MS, type ScriptedCluster } from './cluster.ts';
 
 const FIRST_HOST_ID = 9000;
 /** A session lasts four times as long, and so outlasts the outages of the scenarios. */
 const TTL_MS = 5000;
-const DEADLINE_MS = 60_000;
 
 export type Application = { readonly process: LibraryProcess; readonly client: Client };
 
@@ -19,25 +15,13 @@ export function startApplication(
   changes: Partial<ClientOptions> = {},
 ): Application {
   const process = new LibraryProcess(sim, FIRST_HOST_ID + index, TTL_MS);
-  const options = { session: true, timeoutMs: DEADLINE_MS / 4, silenceMs: undefined };
+  const options = { session: true, timeoutMs: CALL_DEADLINE_MS / 4, silenceMs: undefined };
   return { process, client: process.connect({ ...options, ...changes }) };
 }
 
 /** Resets every connection of a process, which loses the messages in transit. */
 export function resetLinks({ links }: LibraryProcess): void {
   for (const link of [...links]) link.refuse()();
-}
-
-/** Runs the cluster until a call of the client library has returned. */
-export async function complete<T>({ sim }: ScriptedCluster, call: Promise<T>): Promise<T> {
-  const failure = `a call of the client library did not return within ${DEADLINE_MS} ms`;
-  await finishWithin(
-    sim,
-    DEADLINE_MS,
-    call.then(() => {}),
-    failure,
-  );
-  return call;
 }
 
 /** Resolves to `ok`, or to the code and the outcome of the error. */
@@ -49,13 +33,4 @@ export async function getOutcome(call: Promise<unknown>): Promise<string> {
     if (reason instanceof RaftmqError) return `${reason.code} ${reason.outcome}`;
     throw reason;
   }
-}
-
-export function expectEqual(actual: unknown, expected: unknown, subject: string): void {
-  const format = (value: unknown): string =>
-    inspect(value, { maxStringLength: 40, breakLength: Infinity });
-  expect(
-    isDeepStrictEqual(actual, expected),
-    `${subject} is ${format(expected)}, not ${format(actual)}`,
-  );
 }

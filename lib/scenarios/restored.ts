@@ -12,8 +12,8 @@ import { derivePrng } from '../sim/prng.ts';
 import { runSimulation } from '../sim/run-seed.ts';
 import { Simulation } from '../sim/simulation.ts';
 import { ScriptedCluster } from './cluster.ts';
-import { complete, startApplication } from './library.ts';
-import { checkHistory, expect } from './scenario.ts';
+import { startApplication } from './library.ts';
+import { expect } from './scenario.ts';
 
 /** Terms pass 2^31 in 2030 and 2^32 in 2037, and revisions pass 2^47 in 2041. */
 const RESTORE_YEARS = [2027, 2033, 2050];
@@ -50,16 +50,16 @@ export async function checkRestoredOffers(seed: number): Promise<void> {
   for (let i = 0; i < 6; i += 1) {
     await healed.waitUntilReady();
     const { client } = startApplication(cluster, i);
-    await complete(cluster, client.increment('n'));
-    const { offer, term } = await complete(cluster, client.request('status', { withOffer: true }));
+    await cluster.complete(client.increment('n'));
+    const { offer, term } = await cluster.complete(client.request('status', { withOffer: true }));
     const id = Number(offer);
     expect(
       isOfferedId(id) && !offers.has(id),
       `the leader of term ${term} offers a new ID, not ${offer}`,
     );
     offers.add(id);
-    await complete(cluster, client.close());
+    await cluster.complete(client.close());
     if (i % 2 === 1) cluster.restart(healed.leader.id);
   }
-  checkHistory(cluster);
+  cluster.checkHistory();
 }

@@ -29,6 +29,10 @@ function faultAt(at: number, id: NodeId, details: object): FaultAction {
   return { at, whom: { id, leader: false }, ...details } as FaultAction;
 }
 
+const COMMIT_CUTS = [2, 4, 6, 8].map((n) =>
+  faultAt(n * ELECTION_MS_MAX, 1, { fault: 'commitCut', ms: 2 * ELECTION_MS_MAX }),
+);
+
 export const SITUATIONS: readonly Situation[] = [
   {
     title: 'a node that lost its disk is rejected, and the others continue',
@@ -149,9 +153,7 @@ export const SITUATIONS: readonly Situation[] = [
     changes: {
       troubleMs: 10 * ELECTION_MS_MAX,
       clients: { thinkMs: 20 },
-      actions: [2, 4, 6, 8].map((n) =>
-        faultAt(n * ELECTION_MS_MAX, 1, { fault: 'commitCut', ms: 2 * ELECTION_MS_MAX }),
-      ),
+      actions: COMMIT_CUTS,
     },
     reaches: ['quorumRead', 'quorumRefuted'],
   },
@@ -172,9 +174,7 @@ export const SITUATIONS: readonly Situation[] = [
     changes: {
       troubleMs: 10 * ELECTION_MS_MAX,
       clients: { perConnection: 3, thinkMs: 20 },
-      actions: [2, 4, 6, 8].map((n) =>
-        faultAt(n * ELECTION_MS_MAX, 1, { fault: 'commitCut', ms: 2 * ELECTION_MS_MAX }),
-      ),
+      actions: COMMIT_CUTS,
     },
     reaches: ['readAtNewLeader'],
   },

@@ -4,9 +4,8 @@ import type { Client, Job, Worker } from '../../client/client.ts';
 import type { Millis } from '../../raft/types.ts';
 import type { SizedDisk } from '../../sim/env/sized-disk.ts';
 import { ScriptedCluster } from '../cluster.ts';
-import { complete, getOutcome, startApplication } from '../library.ts';
-import { expect } from '../scenario.ts';
-import { FULL_QUEUE_SCENARIOS } from './full-queues.ts';
+import { getOutcome, startApplication } from '../library.ts';
+import { expect, type Scenario } from '../scenario.ts';
 
 const MIB = 1 << 20;
 const JOBS = 32;
@@ -46,8 +45,8 @@ class Backlog {
     await cluster.leader();
     this.client = this.connect();
     const queue = this.client.queue('backlog');
-    await complete(cluster, queue.configure({ maxAttempts: 1000, backoffMs: 200 }));
-    for (let i = 0; i < JOBS; i += 1) await complete(cluster, queue.publish('j'.repeat(JOB_BYTES)));
+    await cluster.complete(queue.configure({ maxAttempts: 1000, backoffMs: 200 }));
+    for (let i = 0; i < JOBS; i += 1) await cluster.complete(queue.publish('j'.repeat(JOB_BYTES)));
     for (const node of cluster.sim.nodes) {
       const disk = node.storage.sized as SizedDisk;
       disk.foreignBytes = disk.free - freeBytes;
@@ -55,7 +54,7 @@ class Backlog {
     }
     cluster.restart(...cluster.ids);
     await cluster.leader();
-    const outcome = await complete(cluster, getOutcome(this.client.put('probe', RESULT)));
+    const outcome = await cluster.complete(getOutcome(this.client.put('probe', RESULT)));
     expect(outcome === 'NO_SPACE rejected', `a write without a job is rejected, not ${outcome}`);
     this.#initialBytes = this.#measure();
     return this;
@@ -92,7 +91,7 @@ class Backlog {
       return acknowledged === published;
     };
     const endMs = this.cluster.now + 60_000;
-    while (!(await complete(this.cluster, isDrained()))) {
+    while (!(await this.cluster.complete(isDrained()))) {
       expect(this.cluster.now < endMs, `the queue ${name} drains within a minute`);
       await this.cluster.run(200);
     }
@@ -196,7 +195,7 @@ async function drainAfterFailures(seed: number): Promise<void> {
   await backlog.cluster.run(50_000);
   // Both debts can reach the size of the running jobs, and five write-offs fit into this time.
   backlog.checkGrowth(2 * CONCURRENCY + 5);
-  await complete(backlog.cluster, failing.close());
+  await backlog.cluster.complete(failing.close());
   backlog.work(putResult);
   await backlog.checkDrains();
 }
@@ -231,33 +230,25 @@ async function probeBesideLongJobs(seed: number): Promise<void> {
   expect(probes > 5, `the worker keeps trying jobs beside the long ones, but tried ${probes}`);
   [result, endless] = [RESULT, 1];
   await backlog.cluster.run(35_000);
-  const { acknowledged } = await complete(backlog.cluster, backlog.client.queue('backlog').info());
+  const { acknowledged } = await backlog.cluster.complete(backlog.client.queue('backlog').info());
   expect(acknowledged === JOBS - 3, `all ${JOBS - 3} short jobs finish, not ${acknowledged}`);
 }
 
-type Run = (seed: number) => Promise<void>;
+function listDrains(limit: Limit): Readonly<Record<string, Scenario>> {
+  const title = `a backlog drains despite ${limit} and`;
+  return {
+    [`a pipeline drains despite ${limit} and a new leader`]: (seed) => drainPipeline(seed, limit),
+    [`${title} a busy writer in the handler's client`]: (seed) => drainBesideOwnWriter(seed, limit),
+    [`${title} the other writes of the worker's client`]: (seed) =>
+      drainBesideApplication(seed, limit),
+    [`${title} another busy client`]: (seed) => drainBesideOtherWriter(seed, limit),
+  };
+}
 
-export const BACKLOG_SCENARIOS: readonly (readonly [title: string, run: Run])[] = [
-  ...(Object.keys(LIMITS) as Limit[]).flatMap((limit): [string, Run][] => [
-    [`a pipeline drains despite ${limit} and a new leader`, (seed) => drainPipeline(seed, limit)],
-    [
-      `a backlog drains despite ${limit} and a busy writer in the handler's client`,
-      (seed) => drainBesideOwnWriter(seed, limit),
-    ],
-    [
-      `a backlog drains despite ${limit} and the other writes of the worker's client`,
-      (seed) => drainBesideApplication(seed, limit),
-    ],
-    [
-      `a backlog drains despite ${limit} and another busy client`,
-      (seed) => drainBesideOtherWriter(seed, limit),
-    ],
-  ]),
-  [
-    'jobs that write and then fail add little data, and drain once they succeed',
-    drainAfterFailures,
-  ],
-  ['a worker that lacks space tries one job at a time, at growing intervals', probeWithoutSpace],
-  ['long jobs do not keep a worker from recovering from a shortage', probeBesideLongJobs],
-  ...FULL_QUEUE_SCENARIOS,
-];
+export const BACKLOG_SCENARIOS: Readonly<Record<string, Scenario>> = {
+  ...listDrains('a lowered quota'),
+  ...listDrains('a disk without room for a snapshot'),
+  'jobs that write and then fail add little data, and drain once they succeed': drainAfterFailures,
+  'a worker that lacks space tries one job at a time, at growing intervals': probeWithoutSpace,
+  'long jobs do not keep a worker from recovering from a shortage': probeBesideLongJobs,
+};

@@ -6,15 +6,8 @@ import { FEATURES } from '../../raft/membership/cluster-version.ts';
 import type { KvRequest } from '../../sim/history/operation.ts';
 import { ignoreRequestError } from '../../sim/library/process.ts';
 import type { ScriptedCluster } from '../cluster.ts';
-import {
-  type Application,
-  complete,
-  expectEqual,
-  getOutcome,
-  resetLinks,
-  startApplication,
-} from '../library.ts';
-import { checkHistory, expect, type Scenario, startCluster } from '../scenario.ts';
+import { type Application, getOutcome, resetLinks, startApplication } from '../library.ts';
+import { expect, expectEqual, type Scenario, startCluster } from '../scenario.ts';
 
 /** Only an older cluster evicts small replies for large ones. */
 const PLAN = {
@@ -40,12 +33,12 @@ function defineEviction(script: (fixture: Fixture) => Promise<void>): Scenario {
     for (const loss of LOSSES) {
       const { cluster } = await startCluster(1, seed, PLAN);
       const { client, process } = startApplication(cluster);
-      await complete(cluster, client.put('document', 'x'.repeat(DOCUMENT_BYTES)));
+      await cluster.complete(client.put('document', 'x'.repeat(DOCUMENT_BYTES)));
       await script({ cluster, client, process, loss });
       const puts = Array.from({ length: SESSION_WINDOW + 1 }, (_, i) =>
         getOutcome(client.put(`later/${i % 8}`, i)),
       );
-      const outcomes = new Set(await complete(cluster, Promise.all(puts)));
+      const outcomes = new Set(await cluster.complete(Promise.all(puts)));
       expectEqual([...outcomes], ['ok'], `the outcome of the writes after a lost ${loss}`);
     }
   };
@@ -82,8 +75,8 @@ async function completeAfterEviction<T>(
   await cluster.run(20);
   resetLinks(process);
   for (const resume of resumes) resume();
-  await complete(cluster, Promise.all(reads));
-  return complete(cluster, result);
+  await cluster.complete(Promise.all(reads));
+  return cluster.complete(result);
 }
 
 function defineJoin(join: (client: Client) => Promise<Lock | null>): Scenario {
@@ -92,15 +85,12 @@ function defineJoin(join: (client: Client) => Promise<Lock | null>): Scenario {
     const lock = await completeAfterEviction(fixture, 'lock.join', () => join(client));
     const { client: other } = startApplication(cluster, 1);
     if (lock) {
-      expect((await complete(cluster, other.tryLock('l'))) === null, 'the lock has one holder');
-      await complete(cluster, lock.release());
+      expect((await cluster.complete(other.tryLock('l'))) === null, 'the lock has one holder');
+      await cluster.complete(lock.release());
     }
     // The key of the first attempt must not keep the lock from either client.
     for (const next of [other, client])
-      await complete(
-        cluster,
-        next.lock('l').then((it) => it.release()),
-      );
+      await cluster.complete(next.lock('l').then((it) => it.release()));
   });
 }
 
@@ -113,11 +103,11 @@ function defineSettlement(
   return defineEviction(async (fixture) => {
     const { cluster, client } = fixture;
     const queue = client.queue('q');
-    await complete(cluster, queue.publish(1));
-    const job = (await complete(cluster, queue.jobs().next())).value as Job;
+    await cluster.complete(queue.publish(1));
+    const job = (await cluster.complete(queue.jobs().next())).value as Job;
     await completeAfterEviction(fixture, op, () => settle(job));
-    const { acknowledged, dead } = await complete(cluster, queue.info());
-    const { value: counter } = await complete(cluster, client.get('counter'));
+    const { acknowledged, dead } = await cluster.complete(queue.info());
+    const { value: counter } = await cluster.complete(client.get('counter'));
     expectEqual(
       { acknowledged, dead, counter },
       { counter: undefined, ...expected },
@@ -139,11 +129,11 @@ export const BLOCKED_CALL_SCENARIOS: Readonly<Record<string, Scenario>> = {
     async (fixture) => {
       const { cluster, client } = fixture;
       const [queue, runs] = [client.queue('q'), [] as unknown[]];
-      await complete(cluster, queue.publish(1));
+      await cluster.complete(queue.publish(1));
       await completeAfterEviction(fixture, 'queue.take', async () =>
         queue.work(({ value }) => runs.push(value)),
       );
-      await complete(cluster, queue.idle());
+      await cluster.complete(queue.idle());
       expectEqual(runs, [1], 'the list of runs');
     },
   ),
@@ -175,12 +165,9 @@ export const BLOCKED_CALL_SCENARIOS: Readonly<Record<string, Scenario>> = {
       const first = await completeAfterEviction(fixture, 'increment', increment, () => {
         later = increment();
       });
-      expectEqual(
-        [first, await complete(cluster, later)],
-        ['TIMEOUT unknown', 'ok'],
-        'the list of outcomes',
-      );
-      const { value } = await complete(cluster, client.get('n'));
+      const outcomes = [first, await cluster.complete(later)];
+      expectEqual(outcomes, ['TIMEOUT unknown', 'ok'], 'the list of outcomes');
+      const { value } = await cluster.complete(client.get('n'));
       expectEqual(value, loss === 'reply' ? 2 : 1, `the counter after a lost ${loss}`);
     }),
 
@@ -189,7 +176,7 @@ export const BLOCKED_CALL_SCENARIOS: Readonly<Record<string, Scenario>> = {
   ) {
     const { cluster } = await startCluster(1, seed);
     const { client, process } = startApplication(cluster);
-    await complete(cluster, client.increment('n'));
+    await cluster.complete(client.increment('n'));
     // The call comes either before or after the timers that became due during the sleep.
     for (const [i, isBeforeTimers] of [true, false].entries()) {
       const sleepMs = 1.1 * process.sessionTtlMs;
@@ -206,9 +193,9 @@ export const BLOCKED_CALL_SCENARIOS: Readonly<Record<string, Scenario>> = {
       await cluster.run(100);
       process.dropsRequest = () => false;
       resetLinks(process);
-      expectEqual(await complete(cluster, outcome), 'ok', 'the outcome of the first write');
-      expectEqual((await complete(cluster, client.get('n'))).value, i + 2, 'the counter');
+      expectEqual(await cluster.complete(outcome), 'ok', 'the outcome of the first write');
+      expectEqual((await cluster.complete(client.get('n'))).value, i + 2, 'the counter');
     }
-    checkHistory(cluster);
+    cluster.checkHistory();
   },
 };

@@ -8,14 +8,8 @@ import type { NodeId } from '../../raft/types.ts';
 import type { KvRequest } from '../../sim/history/operation.ts';
 import { Burst } from '../../sim/workloads/order/burst.ts';
 import { ELECTION_MS_MAX, type ScriptedCluster } from '../cluster.ts';
-import {
-  type Application,
-  complete,
-  expectEqual,
-  resetLinks,
-  startApplication,
-} from '../library.ts';
-import { checkHistory, expect, isolate, type Scenario, startCluster } from '../scenario.ts';
+import { type Application, resetLinks, startApplication } from '../library.ts';
+import { expect, expectEqual, type Scenario, startCluster } from '../scenario.ts';
 
 const LARGE_SEGMENTS = { disk: { segmentBytes: 1 << 20 } };
 const LEASE_TTL_MS = 1000;
@@ -25,12 +19,12 @@ const LEADER_FAULTS: readonly ((cluster: ScriptedCluster, leader: NodeId) => unk
   (cluster, leader) => cluster.node(leader).shutDown(),
   (cluster, leader) => cluster.restart(leader),
   (cluster, leader) => cluster.sim.clients.sendAndForget(leader, 'transfer', {}),
-  (cluster, leader) => cluster.sim.eventQueue.after(2 * ELECTION_MS_MAX, isolate(cluster, leader)),
+  (cluster, leader) => cluster.sim.eventQueue.after(2 * ELECTION_MS_MAX, cluster.isolate(leader)),
 ];
 
 /** Also checks that no call has failed, except by its own arguments, signal or timeout. */
 async function checkSuccess(cluster: ScriptedCluster, burst: Burst): Promise<void> {
-  await complete(cluster, burst.check());
+  await cluster.complete(burst.check());
   expectEqual(burst.failures[0]?.message, undefined, 'the first unexplained error');
 }
 
@@ -40,7 +34,7 @@ async function startWriter(
   options: Partial<ClientOptions> = {},
 ): Promise<Application> {
   const application = startApplication(cluster, index, options);
-  await complete(cluster, application.client.put('started', index));
+  await cluster.complete(application.client.put('started', index));
   return application;
 }
 
@@ -99,7 +93,7 @@ export const CALL_ORDER_SCENARIOS: Readonly<Record<string, Scenario>> = {
       await loseFirstCalls(cluster, application, call(i), call(j));
       await checkSuccess(cluster, burst);
     }
-    checkHistory(cluster);
+    cluster.checkHistory();
   },
 
   async 'calls keep their order while the leader stops, crashes, hands over or is cut off'(seed) {
@@ -115,10 +109,10 @@ export const CALL_ORDER_SCENARIOS: Readonly<Record<string, Scenario>> = {
       }
       await checkSuccess(cluster, bursts[0]);
       // Without a session, a write that was in flight has an unknown outcome.
-      await complete(cluster, bursts[1].check());
+      await cluster.complete(bursts[1].check());
       await healed.waitUntilReady();
     }
-    checkHistory(cluster);
+    cluster.checkHistory();
   },
 
   async 'calls keep their order on a new client, and after its session was idle or has expired'(
@@ -137,7 +131,7 @@ export const CALL_ORDER_SCENARIOS: Readonly<Record<string, Scenario>> = {
       }
       for (const burst of bursts) await checkSuccess(cluster, burst);
     }
-    checkHistory(cluster);
+    cluster.checkHistory();
   },
 
   async 'more calls than a session has places keep their order across a crash'(seed) {
@@ -152,7 +146,7 @@ export const CALL_ORDER_SCENARIOS: Readonly<Record<string, Scenario>> = {
     cluster.restart(leader);
     burst.callAtRandom(50);
     await checkSuccess(cluster, burst);
-    checkHistory(cluster);
+    cluster.checkHistory();
   },
 
   async 'a backlog of gets between writes keeps its order while the leader fails'(seed) {
@@ -169,7 +163,7 @@ export const CALL_ORDER_SCENARIOS: Readonly<Record<string, Scenario>> = {
       await checkSuccess(cluster, burst);
       await healed.waitUntilReady();
     }
-    checkHistory(cluster);
+    cluster.checkHistory();
   },
 
   async 'gets of large values whose replies are lost fail no call, whichever node leads next'(
@@ -207,21 +201,21 @@ export const CALL_ORDER_SCENARIOS: Readonly<Record<string, Scenario>> = {
       for (const op of ['increment', 'get']) burst.call({ op, key });
       await checkSuccess(cluster, burst);
     }
-    checkHistory(cluster);
+    cluster.checkHistory();
   },
 
   async 'calls keep their order although large replies evict those of earlier writes'(seed) {
     const plan = { ...LARGE_SEGMENTS, old: [1], oldVersion: FEATURES.largeReplies - 1 };
     const { cluster } = await startCluster(1, seed, plan);
     const application = await startWriter(cluster);
-    await complete(cluster, application.client.put('document', 'x'.repeat(60_000)));
+    await cluster.complete(application.client.put('document', 'x'.repeat(60_000)));
     const then = Array(3).fill({ op: 'get', key: 'document' });
     const burst = new Burst(application, 'small', 8);
     const reads = Array.from({ length: 12 }, () => {
       burst.callAtRandom(4);
       return application.client.txn({ then });
     });
-    await complete(cluster, Promise.all(reads));
+    await cluster.complete(Promise.all(reads));
     await checkSuccess(cluster, burst);
   },
 
@@ -242,7 +236,7 @@ export const CALL_ORDER_SCENARIOS: Readonly<Record<string, Scenario>> = {
       );
       await checkSuccess(cluster, burst);
     }
-    checkHistory(cluster);
+    cluster.checkHistory();
   },
 
   async 'calls keep their order on a node that is too busy to accept all of them'(seed) {
@@ -255,7 +249,7 @@ export const CALL_ORDER_SCENARIOS: Readonly<Record<string, Scenario>> = {
       }
       await checkSuccess(cluster, burst);
     }
-    checkHistory(cluster);
+    cluster.checkHistory();
   },
 
   async 'a call that is rejected, aborted or late neither fails nor reorders the others'(seed) {
@@ -268,7 +262,7 @@ export const CALL_ORDER_SCENARIOS: Readonly<Record<string, Scenario>> = {
       burst.callAtRandom(2);
       await checkSuccess(cluster, burst);
     }
-    checkHistory(cluster);
+    cluster.checkHistory();
   },
 
   async 'a client that has outlived an upgrade keeps its calls in order'(seed) {
@@ -276,19 +270,19 @@ export const CALL_ORDER_SCENARIOS: Readonly<Record<string, Scenario>> = {
     const { cluster, healed } = await startCluster(3, seed, plan);
     const application = await startWriter(cluster);
     const { client } = application;
-    await complete(cluster, Promise.all([client.increment('n'), client.increment('n')]));
+    await cluster.complete(Promise.all([client.increment('n'), client.increment('n')]));
     cluster.node(3).version = NEWEST_VERSION;
     cluster.restart(3);
     await healed.waitUntilReady();
     for (let second = 0; second < 10; second += 1) {
-      await complete(cluster, client.increment('n'));
+      await cluster.complete(client.increment('n'));
       await cluster.run(1000);
     }
     const burst = new Burst(application, 'upgraded', 1);
     const call = (): void => burst.call({ op: 'increment', key: burst.keys[0] as string });
     await loseFirstCalls(cluster, application, call, call);
     await checkSuccess(cluster, burst);
-    checkHistory(cluster);
+    cluster.checkHistory();
   },
 
   async 'calls keep their order while the cluster enables logged reads'(seed) {
@@ -308,24 +302,22 @@ export const CALL_ORDER_SCENARIOS: Readonly<Record<string, Scenario>> = {
       await checkSuccess(cluster, burst);
     }
     expect(ops.has(LOGGED_GET), 'the client has started to use logged reads');
-    checkHistory(cluster);
+    cluster.checkHistory();
   },
 
   async 'a stuck write and the calls behind it delay no renewal of a lease'(seed) {
-    const { cluster } = await startCluster(1, seed, {
-      ...LARGE_SEGMENTS,
-      clients: { isWatched: true },
-    });
+    const plan = { ...LARGE_SEGMENTS, clients: { isWatched: true } };
+    const { cluster } = await startCluster(1, seed, plan);
     const application = await startWriter(cluster);
     const { client, process } = application;
-    const lease = await complete(cluster, client.lease(LEASE_TTL_MS));
-    const lock = await complete(cluster, client.lock('l', { ttlMs: LEASE_TTL_MS }));
+    const lease = await cluster.complete(client.lease(LEASE_TTL_MS));
+    const lock = await cluster.complete(client.lock('l', { ttlMs: LEASE_TTL_MS }));
     const burst = new Burst(application, 'stuck', 1);
     const [key = ''] = burst.keys;
     process.dropsRequest = ({ op }) => op === 'put';
     burst.call({ op: 'put', key, value: 1 });
     for (let i = 0; i < SESSION_WINDOW + 10; i += 1) burst.call({ op: 'increment', key });
-    await complete(cluster, client.renewLease(lease.id, { timeoutMs: LEASE_TTL_MS }));
+    await cluster.complete(client.renewLease(lease.id, { timeoutMs: LEASE_TTL_MS }));
     await cluster.run(3 * LEASE_TTL_MS);
     expect(!lease.signal.aborted && !lock.signal.aborted, 'the lease and the lock are still held');
     process.dropsRequest = () => false;

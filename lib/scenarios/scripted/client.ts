@@ -2,14 +2,8 @@ import type { Client, TxnOp } from '../../client/client.ts';
 import { LEASE_KEYS_MAX } from '../../kv/locks/leases.ts';
 import type { HealedCluster } from '../../sim/checkers/healed-cluster.ts';
 import { ELECTION_MS, type ScriptedCluster } from '../cluster.ts';
-import {
-  type Application,
-  complete,
-  expectEqual,
-  getOutcome,
-  startApplication,
-} from '../library.ts';
-import { checkHistory, expect, type Scenario, startCluster } from '../scenario.ts';
+import { type Application, getOutcome, startApplication } from '../library.ts';
+import { expect, expectEqual, type Scenario, startCluster } from '../scenario.ts';
 
 const TTL_MS = 2000;
 const LARGE_SEGMENTS = { disk: { segmentBytes: 1 << 20 } };
@@ -41,7 +35,7 @@ async function completeAcrossCrash<T>(
     'a write is committed',
   );
   cluster.restart(leader.id);
-  return complete(cluster, result);
+  return cluster.complete(result);
 }
 
 function putAll(client: Client, count: number, value: unknown): Promise<unknown> {
@@ -76,11 +70,8 @@ async function controlJobs({ client, process }: Application): Promise<void> {
     runs.push(value);
     if (value === 1) throw new Error('the handler failed');
   });
-  expectEqual(
-    await getOutcome(queue.idle({ timeoutMs: 500 })),
-    'TIMEOUT rejected',
-    'idle() of a paused queue',
-  );
+  const idleOutcome = await getOutcome(queue.idle({ timeoutMs: 500 }));
+  expectEqual(idleOutcome, 'TIMEOUT rejected', 'idle() of a paused queue');
   expectEqual(runs, [], 'the list of runs in a paused queue');
   await queue.resume();
   await process.waitUntil(() => runs.length >= 3);
@@ -94,8 +85,9 @@ async function controlJobs({ client, process }: Application): Promise<void> {
     getOutcome(client.queue('q').publish(value)),
   );
   await client.close({ waitMs: TTL_MS });
+  const outcomes = await Promise.all(batch);
   expectEqual(
-    await Promise.all(batch),
+    outcomes,
     ['ok', 'QUEUE_FULL rejected', 'ok'],
     'the outcome of a batch that close() drains',
   );
@@ -130,28 +122,23 @@ export const CLIENT_SCENARIOS: Readonly<Record<string, Scenario>> = {
     const { client } = startApplication(cluster);
     const run = <T>(call: () => Promise<T>): Promise<T> =>
       completeAcrossCrash(cluster, healed, call);
-    await complete(cluster, client.put('a', 'first'));
-    expect(
-      (await run(() => client.cas('a', { value: 'first' }, 'second'))).swapped,
-      'cas succeeds',
-    );
+    await cluster.complete(client.put('a', 'first'));
+    const { swapped } = await run(() => client.cas('a', { value: 'first' }, 'second'));
+    expect(swapped, 'cas succeeds');
     const steps = [{ op: 'put', key: 'b', value: 'first' } as const];
     const txn = { if: [{ key: 'b', expect: { value: 'first' } }], else: steps };
     expect(!(await run(() => client.txn(txn))).succeeded, 'txn does not see its own write');
     expect((await run(() => client.delete('a'))).deleted, 'delete finds its key');
-    expectEqual(
-      (await run(() => client.deletePrefix('b'))).deleted,
-      1,
-      'the number of deleted keys',
-    );
-    checkHistory(cluster);
+    const { deleted } = await run(() => client.deletePrefix('b'));
+    expectEqual(deleted, 1, 'the number of deleted keys');
+    cluster.checkHistory();
   },
 
   async 'readAll returns the keys of one revision although they change between its pages'(seed) {
     const { cluster } = await startCluster(1, seed, LARGE_SEGMENTS);
     const { client: writer } = startApplication(cluster, 0);
     const { client, process } = startApplication(cluster, 1);
-    await complete(cluster, putAll(writer, 24, 'x'.repeat(60_000)));
+    await cluster.complete(putAll(writer, 24, 'x'.repeat(60_000)));
     let writes: Promise<unknown> | undefined;
     process.lagMs = (direction) => (direction === 'toNode' ? ELECTION_MS / 4 : 0);
     process.onReply = ({ op }, { more }) => {
@@ -161,28 +148,21 @@ export const CLIENT_SCENARIOS: Readonly<Record<string, Scenario>> = {
         ...['p/0', 'p/1002', 'p/1023'].map((key) => writer.put(key, 1)),
       ]);
     };
-    const during = await complete(cluster, client.readAll({ prefix: 'p/' }));
+    const during = await cluster.complete(client.readAll({ prefix: 'p/' }));
     expect(writes !== undefined, 'the keys take several pages');
-    expectEqual(
-      during,
-      await complete(cluster, client.readAll({ prefix: 'p/' })),
-      'the result during the writes',
-    );
+    const after = await cluster.complete(client.readAll({ prefix: 'p/' }));
+    expectEqual(during, after, 'the result during the writes');
   },
 
   async 'a deletion in parts removes exactly the keys of its prefix'(seed) {
     const { cluster } = await startCluster(1, seed, LARGE_SEGMENTS);
     const { client } = startApplication(cluster);
-    await complete(
-      cluster,
+    await cluster.complete(
       Promise.all([putAll(client, 1100, 1), client.put('p0', 1), client.put('p', 1)]),
     );
-    const { deleted } = await complete(cluster, client.deletePrefix('p/', { atomic: false }));
-    expectEqual(
-      [deleted, await complete(cluster, client.count('p'))],
-      [1100, 2],
-      'the number of deleted and remaining keys',
-    );
+    const { deleted } = await cluster.complete(client.deletePrefix('p/', { atomic: false }));
+    const remaining = await cluster.complete(client.count('p'));
+    expectEqual([deleted, remaining], [1100, 2], 'the number of deleted and remaining keys');
   },
 
   async 'watches and mirrors catch up, with and without the missed changes'(seed) {
@@ -192,20 +172,19 @@ export const CLIENT_SCENARIOS: Readonly<Record<string, Scenario>> = {
     });
     const { client: writer } = startApplication(cluster, 0);
     const { client, process } = startApplication(cluster, 1);
-    await complete(cluster, putAll(writer, 30, 0));
-    await complete(cluster, watchInBurst(startApplication(cluster, 2)));
+    await cluster.complete(putAll(writer, 30, 0));
+    await cluster.complete(watchInBurst(startApplication(cluster, 2)));
     const prefixes = ['p/', 'p/100', 'p/101', 'p/102'];
-    const mirrors = await complete(
-      cluster,
+    const mirrors = await cluster.complete(
       Promise.all(prefixes.map((prefix) => client.mirror(prefix))),
     );
     for (const count of [3, 25]) {
       const ends = [...process.links].map((link) => link.refuse());
-      await complete(cluster, writer.delete(`p/${1000 + count}`));
-      await complete(cluster, putAll(writer, count, count));
+      await cluster.complete(writer.delete(`p/${1000 + count}`));
+      await cluster.complete(putAll(writer, count, count));
       for (const end of ends) end();
       for (const [i, mirror] of mirrors.entries()) {
-        const { entries } = await complete(cluster, writer.readAll({ prefix: prefixes[i] }));
+        const { entries } = await cluster.complete(writer.readAll({ prefix: prefixes[i] }));
         const isEqual = (): boolean =>
           mirror.size === entries.length &&
           entries.every(({ key, value }) => mirror.get(key) === value);
@@ -219,30 +198,26 @@ export const CLIENT_SCENARIOS: Readonly<Record<string, Scenario>> = {
     const application = startApplication(cluster);
     const { client } = application;
     const election = client.election<string>('e');
-    const registration = await complete(
-      cluster,
+    const registration = await cluster.complete(
       client.register('service', 'up', { ttlMs: TTL_MS }),
     );
-    const lease = await complete(cluster, client.lease(TTL_MS));
-    const leadership = await complete(cluster, election.campaign('first', { ttlMs: TTL_MS }));
+    const lease = await cluster.complete(client.lease(TTL_MS));
+    const leadership = await cluster.complete(election.campaign('first', { ttlMs: TTL_MS }));
     const leaders = election.observe();
-    expectEqual(
-      (await complete(cluster, leaders.next())).value?.value,
-      'first',
-      'the observed leader',
-    );
-    await complete(cluster, client.put('temporary', 1, { ttlMs: TTL_MS }));
+    const { value: observed } = await cluster.complete(leaders.next());
+    expectEqual(observed?.value, 'first', 'the observed leader');
+    await cluster.complete(client.put('temporary', 1, { ttlMs: TTL_MS }));
     const reconnect = disconnect(cluster, application);
     await cluster.run(2 * TTL_MS);
     expect(lease.signal.aborted && leadership.signal.aborted, 'the holder knows of its losses');
     reconnect();
-    expectEqual((await complete(cluster, leaders.next())).value, null, 'the observed leader');
+    expectEqual((await cluster.complete(leaders.next())).value, null, 'the observed leader');
     await cluster.run(3 * TTL_MS);
     const exists = async (key: string): Promise<boolean> =>
-      (await complete(cluster, client.get(key))).found;
+      (await cluster.complete(client.get(key))).found;
     expect(await exists('service'), 'the registration is restored');
     expect(!(await exists('temporary')), 'a key with a TTL has expired');
-    await complete(cluster, registration.close());
+    await cluster.complete(registration.close());
     expect(!(await exists('service')), 'a closed registration has no key');
   },
 
@@ -257,19 +232,18 @@ export const CLIENT_SCENARIOS: Readonly<Record<string, Scenario>> = {
       expectEqual(fences.at(-1), lock.fence, 'the latest fence while a lock is held');
       await lock.release();
     };
-    await complete(
-      cluster,
+    await cluster.complete(
       Promise.all(Array.from({ length: 24 }, (_, i) => hold(startApplication(cluster, i)))),
     );
   },
 
   async 'a transaction whose later step exceeds a limit changes nothing'(seed) {
     const { cluster } = await startCluster(1, seed, LARGE_SEGMENTS);
-    await complete(cluster, exceedLimits(startApplication(cluster).client));
+    await cluster.complete(exceedLimits(startApplication(cluster).client));
   },
 
   async 'a failing job, and one that is too large, do not affect the other jobs'(seed) {
     const { cluster } = await startCluster(1, seed);
-    await complete(cluster, controlJobs(startApplication(cluster)));
+    await cluster.complete(controlJobs(startApplication(cluster)));
   },
 };

@@ -1,7 +1,6 @@
-import type { NodeId } from '../../raft/types.ts';
 import type { KvRequest, ReplyFields } from '../../sim/history/operation.ts';
 import { ELECTION_MS } from '../cluster.ts';
-import { checkHistory, expect, type Scenario, startCluster } from '../scenario.ts';
+import { expect, type Scenario, startCluster } from '../scenario.ts';
 
 const TTL_MS = 2 * ELECTION_MS;
 
@@ -34,15 +33,15 @@ function withDatabase(
         await healed.waitUntilReady();
       },
     });
-    checkHistory(cluster);
+    cluster.checkHistory();
   };
 }
 
 /** Transfers leadership to a node whose database is closed, and sends it requests of every kind. */
 async function electDuringInstall(seed: number, threadedPart: number): Promise<void> {
   const changes = { threadedPart, snapshots: { everyEntries: 5 }, settings: { keepEntries: 0 } };
-  const { cluster, healed, leader, followers } = await startCluster(3, seed, changes);
-  const node = cluster.node(followers[0] as NodeId);
+  const { cluster, healed, leader, follower } = await startCluster(3, seed, changes);
+  const node = cluster.node(follower);
   // After a power failure, the node has no deadlines in memory and must look them up.
   cluster.powerCut(node.id);
   for (let i = 0; i < 10; i += 1) await cluster.replicate(2);
@@ -73,7 +72,7 @@ async function electDuringInstall(seed: number, threadedPart: number): Promise<v
     'the new leader expires the key',
   );
   await healed.checkDatabasesEqual();
-  checkHistory(cluster);
+  cluster.checkHistory();
 }
 
 /** Sequences of requests that a random workload rarely sends without another write in between. */

@@ -2,16 +2,8 @@ import type { Millis, NodeId } from '../../raft/types.ts';
 import { sendUnansweredPreVotes } from '../../sim/checkers/link-failures.ts';
 import { HEARTBEAT_LINK, PEER_LINK } from '../../sim/env/connections.ts';
 import { derivePrng } from '../../sim/prng.ts';
-import { Violation } from '../../sim/violation.ts';
 import type { ScriptedCluster } from '../cluster.ts';
-import {
-  checkLeaderStays,
-  expect,
-  isolate,
-  type Scenario,
-  silence,
-  startCluster,
-} from '../scenario.ts';
+import { checkLeaderStays, expect, type Scenario, startCluster } from '../scenario.ts';
 
 const HEARTBEAT_MS = 100;
 const ELECTION_MS = 600;
@@ -105,8 +97,7 @@ async function readAtReplacedLeader(
   await cluster.waitFor(() => findSuccessor() !== undefined, 'the leader is replaced');
   await cluster.request(findSuccessor() as NodeId, { op: 'put', key: 'k1', value: 'new' });
   await cluster.request(leader, LEASE_READ);
-  const problem = cluster.checkHistory();
-  if (problem !== null) throw new Violation('history', problem);
+  cluster.checkHistory();
 }
 
 /** Fast failover, and the connection resets and leases that must restrain it. */
@@ -127,23 +118,22 @@ export const FAILOVER_SCENARIOS: Readonly<Record<string, Scenario>> = {
   },
 
   async 'the follower with the longest log replaces a killed leader at once'(seed) {
-    const { cluster, leader, followers } = await start(3, seed);
-    silence(cluster, leader, followers[0] as NodeId);
+    const { cluster, leader, follower } = await start(3, seed);
+    cluster.silence(leader, follower);
     await cluster.replicate(2);
     await checkFailover(cluster, leader, RANK_MS);
   },
 
   async 'the second candidate replaces a killed leader if the first has lost power'(seed) {
-    const { cluster, leader, followers } = await start(5, seed);
-    cluster.powerCut(followers[0] as NodeId);
+    const { cluster, leader, follower } = await start(5, seed);
+    cluster.powerCut(follower);
     await checkFailover(cluster, leader, 2 * RANK_MS);
   },
 
   async 'a killed leader is replaced promptly although one follower notices late'(seed) {
-    const { cluster, leader, followers } = await start(3, seed);
-    const [first, second] = followers as [NodeId, NodeId];
+    const { cluster, leader, follower: first, other: second } = await start(3, seed);
     // The second follower cannot campaign, because it knows that it lacks a committed entry.
-    silence(cluster, leader, second, [PEER_LINK]);
+    cluster.silence(leader, second, [PEER_LINK]);
     await cluster.replicate(2);
     await cluster.run(RANK_MS);
     cluster.sim.network.connections.find(PEER_LINK, first, leader)?.break();
@@ -163,7 +153,7 @@ export const FAILOVER_SCENARIOS: Readonly<Record<string, Scenario>> = {
     const hasCommitted = (): boolean => cluster.node(slowest).state?.status.hasCommitted === true;
     await cluster.waitFor(hasCommitted, 'the node with the slowest clock leads');
     await acquireLease(cluster, slowest);
-    isolate(cluster, slowest);
+    cluster.isolate(slowest);
     // The checkers test the lease in each turn of the leader.
     for (let ms = 0; ms < 1.1 * cluster.sim.plan.settings.electionMsMin; ms += 2) {
       cluster.send(slowest, LEASE_READ);
@@ -175,7 +165,7 @@ export const FAILOVER_SCENARIOS: Readonly<Record<string, Scenario>> = {
     const { cluster, leader, followers } = await start(5, seed);
     const [oldVoters, newVoters] = [followers.slice(0, 2), followers.slice(2)];
     await changeVotes(cluster, leader, toChanges('demote', newVoters));
-    for (const id of newVoters) silence(cluster, leader, id, [HEARTBEAT_LINK]);
+    for (const id of newVoters) cluster.silence(leader, id, [HEARTBEAT_LINK]);
     await acquireLease(cluster, leader);
     const changes = [...toChanges('promote', newVoters), ...toChanges('demote', oldVoters)];
     await changeVotes(cluster, leader, changes);
@@ -184,8 +174,7 @@ export const FAILOVER_SCENARIOS: Readonly<Record<string, Scenario>> = {
   },
 
   async 'a demoted leader holds no lease from the only remaining voter'(seed) {
-    const { cluster, leader, followers } = await start(2, seed);
-    const [last] = followers as [NodeId];
+    const { cluster, leader, follower: last } = await start(2, seed);
     const { clients, network } = cluster.sim;
     const { coverage } = cluster.sim.checker;
     await acquireLease(cluster, leader);
@@ -203,8 +192,7 @@ export const FAILOVER_SCENARIOS: Readonly<Record<string, Scenario>> = {
   },
 
   async 'a leader keeps its role when its links are lost one at a time'(seed) {
-    const { cluster, leader, followers } = await start(3, seed);
-    const [first, second] = followers as [NodeId, NodeId];
+    const { cluster, leader, follower: first, other: second } = await start(3, seed);
     await checkLeaderStays(cluster, leader, async () => {
       cluster.sim.network.connections.find(PEER_LINK, first, leader)?.block('reject');
       await cluster.run(ELECTION_MS);
@@ -219,11 +207,7 @@ export const FAILOVER_SCENARIOS: Readonly<Record<string, Scenario>> = {
     const term = cluster.term(leader);
     for (let i = 0; i < 10; i += 1) {
       const current = await cluster.leader();
-      reset(
-        cluster,
-        current,
-        cluster.ids.filter((id) => id !== current),
-      );
+      reset(cluster, current, cluster.peersOf(current));
       await cluster.run(RECONNECT_MS + prng.between(1.5, 4) * HEARTBEAT_MS);
     }
     const elections = cluster.term(await cluster.leader()) - term;
@@ -243,13 +227,12 @@ export const FAILOVER_SCENARIOS: Readonly<Record<string, Scenario>> = {
   },
 
   async 'a follower that restarts keeps the lease that it may have granted'(seed) {
-    const { cluster, leader, followers } = await start(3, seed);
-    const [granting, other] = followers as [NodeId, NodeId];
-    silence(cluster, leader, other);
+    const { cluster, leader, followers, follower: granting, other } = await start(3, seed);
+    cluster.silence(leader, other);
     await acquireLease(cluster, leader);
     await cluster.replicate(2);
     // The new process learns of the leader from entries alone, which grant no lease.
-    silence(cluster, leader, granting, [HEARTBEAT_LINK]);
+    cluster.silence(leader, granting, [HEARTBEAT_LINK]);
     cluster.restart(granting);
     await cluster.run(2 * RECONNECT_MS);
     cluster.send(leader, cluster.command());
@@ -263,7 +246,7 @@ export const FAILOVER_SCENARIOS: Readonly<Record<string, Scenario>> = {
     cluster.sim.clients.sendAndForget(leader, 'transfer', {});
     const hasSent = (): boolean => cluster.node(leader).state?.transfer?.sentTimeoutNow === true;
     await cluster.waitFor(hasSent, 'the leader sends TimeoutNow');
-    for (const id of followers) silence(cluster, id, leader);
+    for (const id of followers) cluster.silence(id, leader);
     await cluster.run(HEARTBEAT_MS / 2);
     await readAtReplacedLeader(cluster, leader, followers);
   },
@@ -271,10 +254,10 @@ export const FAILOVER_SCENARIOS: Readonly<Record<string, Scenario>> = {
   async 'late heartbeat replies do not extend a lease'(seed) {
     const { cluster, leader, followers } = await start(3, seed);
     await acquireLease(cluster, leader);
-    const releases = followers.map((id) => silence(cluster, id, leader));
+    const releases = followers.map((id) => cluster.silence(id, leader));
     cluster.send(leader, cluster.command());
     await cluster.run(1.5 * HEARTBEAT_MS);
-    for (const id of followers) silence(cluster, leader, id);
+    for (const id of followers) cluster.silence(leader, id);
     await cluster.run(3 * HEARTBEAT_MS);
     for (const release of releases) release();
     await cluster.run(ELECTION_MS);

@@ -2,8 +2,8 @@
 
 import type { Client, Job } from '../../client/client.ts';
 import { ScriptedCluster } from '../cluster.ts';
-import { complete, startApplication } from '../library.ts';
-import { expect } from '../scenario.ts';
+import { startApplication } from '../library.ts';
+import { expect, type Scenario } from '../scenario.ts';
 
 const VALUE = 'x'.repeat(100);
 /** The queue `small` has room for ten values. */
@@ -25,8 +25,8 @@ class Router {
     cluster.start(...cluster.ids);
     await cluster.leader();
     this.client = startApplication(cluster, 0).client;
-    await complete(cluster, this.client.queue('small').configure({ maxBytes: SMALL_BYTES }));
-    await complete(cluster, this.client.queue('inbox').configure({ maxAttempts }));
+    await cluster.complete(this.client.queue('small').configure({ maxBytes: SMALL_BYTES }));
+    await cluster.complete(this.client.queue('inbox').configure({ maxAttempts }));
     await this.publish('small');
     const route = async (job: Job<string>): Promise<void> => {
       this.calls += 1;
@@ -39,12 +39,12 @@ class Router {
 
   async publish(target: string): Promise<void> {
     const jobs = Array.from({ length: JOBS }, () => this.client.queue('inbox').publish(target));
-    await complete(this.cluster, Promise.all(jobs));
+    await this.cluster.complete(Promise.all(jobs));
   }
 
   async checkArrival(target: string, withinMs: number): Promise<void> {
     await this.cluster.run(withinMs);
-    const { published } = await complete(this.cluster, this.client.queue(target).info());
+    const { published } = await this.cluster.complete(this.client.queue(target).info());
     expect(published === JOBS, `${JOBS} jobs reach ${target} in ${withinMs} ms, not ${published}`);
   }
 }
@@ -55,7 +55,7 @@ async function routeBesideFullQueue(seed: number): Promise<void> {
   expect(router.calls < 10 * JOBS, `the delays grow, but the handler ran ${router.calls} times`);
   await router.publish('other');
   await router.checkArrival('other', 1000);
-  await complete(router.cluster, router.client.queue('small').configure({ maxBytes: 1 << 20 }));
+  await router.cluster.complete(router.client.queue('small').configure({ maxBytes: 1 << 20 }));
   await router.checkArrival('small', 10_000);
 }
 
@@ -71,12 +71,12 @@ async function feedSlowStage(seed: number): Promise<void> {
 async function spareSingleAttempts(seed: number): Promise<void> {
   const { cluster, client } = await new Router(seed).start(1);
   await cluster.run(5000);
-  const { dead } = await complete(cluster, client.queue('inbox').info());
+  const { dead } = await cluster.complete(client.queue('inbox').info());
   expect(dead > 0 && dead < JOBS / 2, `most of the ${JOBS} jobs survive, but ${dead} are dead`);
 }
 
-export const FULL_QUEUE_SCENARIOS = [
-  ['a full queue delays only the jobs that publish to it', routeBesideFullQueue],
-  ['a bounded pipeline keeps its slow stage busy', feedSlowStage],
-  ['a full queue does not end a whole backlog of jobs with one attempt', spareSingleAttempts],
-] as const;
+export const FULL_QUEUE_SCENARIOS: Readonly<Record<string, Scenario>> = {
+  'a full queue delays only the jobs that publish to it': routeBesideFullQueue,
+  'a bounded pipeline keeps its slow stage busy': feedSlowStage,
+  'a full queue does not end a whole backlog of jobs with one attempt': spareSingleAttempts,
+};

@@ -1,7 +1,7 @@
 import type { Client, Job } from '../../client/client.ts';
 import { ScriptedCluster } from '../cluster.ts';
-import { complete, expectEqual, getOutcome, startApplication } from '../library.ts';
-import { expect } from '../scenario.ts';
+import { getOutcome, startApplication } from '../library.ts';
+import { expect, expectEqual } from '../scenario.ts';
 
 export const QUOTA_BYTES = 50_000;
 export const LARGE = 'x'.repeat(20_000);
@@ -35,22 +35,21 @@ export async function runWorkersAtQuota(seed: number): Promise<void> {
   cluster.start(1);
   await cluster.replicate(1);
   const { client } = startApplication(cluster);
-  await complete(cluster, client.queue('next').configure({ maxBytes: 1 }));
-  await complete(cluster, client.put('ballast', 'x'.repeat(40_000)));
-  const outcome = await complete(cluster, getOutcome(client.put('result', LARGE)));
+  await cluster.complete(client.queue('next').configure({ maxBytes: 1 }));
+  await cluster.complete(client.put('ballast', 'x'.repeat(40_000)));
+  const outcome = await cluster.complete(getOutcome(client.put('result', LARGE)));
   expectEqual(outcome, 'NO_SPACE rejected', 'the outcome of a write above the quota');
-  const checks = await complete(
-    cluster,
+  const checks = await cluster.complete(
     Promise.all(
       Object.keys(HANDLERS).flatMap((name) => [1, 2].map((limit) => startJob(client, name, limit))),
     ),
   );
   await cluster.run(3000);
-  await complete(cluster, client.delete('ballast'));
-  await complete(cluster, client.queue('next').configure({ maxBytes: 1000 }));
+  await cluster.complete(client.delete('ballast'));
+  await cluster.complete(client.queue('next').configure({ maxBytes: 1000 }));
   // A job that lacked space returns after a delay, which `idle` does not wait for.
   await cluster.run(15_000);
-  for (const check of checks) await complete(cluster, check());
+  for (const check of checks) await cluster.complete(check());
 }
 
 /** Resolves to a function that waits for the job to finish, and checks its attempts. */

@@ -28,11 +28,8 @@ export const LINK_SCENARIOS: Readonly<Record<string, Scenario>> = {
     const prng = derivePrng(seed, 'firewall');
     const stride = FIREWALL_RULES.length / RULES_PER_SEED;
     for (let i = 0; i < RULES_PER_SEED; i += 1) {
-      await blockLeaderConnections(
-        healed,
-        prng,
-        FIREWALL_RULES[i * stride + ((seed + i) % stride)],
-      );
+      const rule = FIREWALL_RULES[i * stride + ((seed + i) % stride)];
+      await blockLeaderConnections(healed, prng, rule);
       await healed.waitUntilReady();
     }
   },
@@ -86,8 +83,7 @@ export const LINK_SCENARIOS: Readonly<Record<string, Scenario>> = {
 
   async 'a leader keeps its role while the disks of all followers are stalled'(seed) {
     const { cluster, leader, followers } = await startCluster(3, seed);
-    for (const id of followers)
-      cluster.node(id).storage.injectFaults({ stalledUntil: cluster.now + LONG_MS });
+    cluster.stallDisks(followers, LONG_MS);
     await checkLeaderStays(cluster, leader, async () => {
       const id = cluster.send(leader, cluster.command(), 2 * LONG_MS);
       await cluster.run(ELECTION_MS_MAX);
@@ -110,8 +106,7 @@ export const LINK_SCENARIOS: Readonly<Record<string, Scenario>> = {
   async 'a leader keeps its role while its quorum waits for a snapshot on a slow link'(seed) {
     const snapshots = { everyEntries: 5, chunkBytes: 1 << 16 };
     const changes = { snapshots, settings: { keepEntries: 0 } };
-    const { cluster, leader, followers } = await startCluster(3, seed, changes);
-    const [lagging, other] = followers as [NodeId, NodeId];
+    const { cluster, leader, follower: lagging, other } = await startCluster(3, seed, changes);
     cluster.crash(lagging);
     await cluster.replicate(2, LARGE_PUT);
     for (let i = 0; i < 10; i += 1) await cluster.replicate(2);

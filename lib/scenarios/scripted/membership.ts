@@ -1,5 +1,4 @@
 import { OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
-import type { NodeId } from '../../raft/types.ts';
 import { MembershipOperator } from '../../sim/faults/membership-changes.ts';
 import { checkRebootstrap } from '../../sim/faults/rebootstrap.ts';
 import { ELECTION_MS, ScriptedCluster } from '../cluster.ts';
@@ -44,8 +43,7 @@ export const MEMBERSHIP_SCENARIOS: Readonly<Record<string, Scenario>> = {
   },
 
   async 'an older binary refuses the data directory of an upgraded cluster'(seed) {
-    const { cluster, followers } = await startCluster(3, seed);
-    const [follower] = followers as [NodeId];
+    const { cluster, follower } = await startCluster(3, seed);
     await cluster.run(ELECTION_MS);
     // Without peers, only the data directory can show that the node is too old.
     cluster.crash(...cluster.ids);

@@ -1,8 +1,8 @@
 import type { NodeId } from '../../raft/types.ts';
 import { createMember } from '../../sim/identity.ts';
 import { ELECTION_MS, ELECTION_MS_MAX, type ScriptedCluster } from '../cluster.ts';
-import { complete, expectEqual, startApplication } from '../library.ts';
-import { expect, isolate, type Scenario, startCluster } from '../scenario.ts';
+import { startApplication } from '../library.ts';
+import { expect, expectEqual, type Scenario, startCluster } from '../scenario.ts';
 
 /** With an odd size, the connection of single requests has the role `write`, which is not enough. */
 const SIZE = 4;
@@ -34,21 +34,18 @@ export const OPERATOR_SCENARIOS: Readonly<Record<string, Scenario>> = {
   async 'a leader that is demoted hands over, and leads again after a promotion'(seed) {
     const { cluster, healed, leader } = await startCluster(SIZE, seed);
     const { client } = startApplication(cluster);
-    await complete(cluster, client.demoteMember(leader));
+    await cluster.complete(client.demoteMember(leader));
     await healed.waitForConvergence();
     expect(healed.leader.id !== leader, 'a learner does not lead');
-    await complete(cluster, client.promoteMember(leader));
-    const { members } = await complete(cluster, client.promoteMember(leader));
+    await cluster.complete(client.promoteMember(leader));
+    const { members } = await cluster.complete(client.promoteMember(leader));
     expect(
       members.every(({ role }) => role === 'voter'),
       'a repeated promotion changes nothing',
     );
-    const result = await complete(cluster, client.transfer(leader));
-    expectEqual(
-      [result.leader, await cluster.leader()],
-      [leader, leader],
-      'the reported and the real leader',
-    );
+    const result = await cluster.complete(client.transfer(leader));
+    const leaders = [result.leader, await cluster.leader()];
+    expectEqual(leaders, [leader, leader], 'the reported and the real leader');
   },
 
   async 'a leader rejects changes that are invalid or would cost it its quorum'(seed) {
@@ -62,23 +59,15 @@ export const OPERATOR_SCENARIOS: Readonly<Record<string, Scenario>> = {
     await expectRejected(cluster, leader, { op: 'add', node, learner: true });
     cluster.crash(down);
     await cluster.run(2 * ELECTION_MS_MAX);
-    await expectRejected(
-      cluster,
-      leader,
-      ...followers.slice(1).map((id) => ({ op: 'remove', id })),
-    );
+    const removals = followers.slice(1).map((id) => ({ op: 'remove', id }));
+    await expectRejected(cluster, leader, ...removals);
     await cluster.replicate(SIZE - 1);
   },
 
   async 'a learner that is behind is not promoted'(seed) {
-    const { cluster, leader, followers } = await startCluster(SIZE, seed);
-    const [id] = followers as [NodeId];
-    await expectResult(
-      cluster,
-      send(cluster, leader, { op: 'member.change', changes: [{ op: 'demote', id }] }),
-      'ok',
-      'a demotion',
-    );
+    const { cluster, leader, follower: id } = await startCluster(SIZE, seed);
+    const demotion = { op: 'member.change', changes: [{ op: 'demote', id }] };
+    await expectResult(cluster, send(cluster, leader, demotion), 'ok', 'a demotion');
     cluster.crash(id);
     for (let i = 0; i < 5; i += 1) await cluster.replicate(SIZE - 1);
     await cluster.run(2 * ELECTION_MS_MAX);
@@ -86,9 +75,8 @@ export const OPERATOR_SCENARIOS: Readonly<Record<string, Scenario>> = {
   },
 
   async 'a transfer to a node that is cut off gives way to another transfer'(seed) {
-    const { cluster, leader, followers } = await startCluster(SIZE, seed);
-    const [lost, other] = followers as [NodeId, NodeId];
-    isolate(cluster, lost);
+    const { cluster, leader, follower: lost, other } = await startCluster(SIZE, seed);
+    cluster.isolate(lost);
     const first = [1, 2].map(() => send(cluster, leader, { op: 'transfer', to: lost }));
     await cluster.run(ELECTION_MS / 8);
     const second = send(cluster, leader, { op: 'transfer', to: other });
@@ -98,11 +86,10 @@ export const OPERATOR_SCENARIOS: Readonly<Record<string, Scenario>> = {
   },
 
   async 'a leader accepts writes again if the target of its transfer vanishes'(seed) {
-    const { cluster, leader, followers } = await startCluster(SIZE, seed);
-    const [to] = followers as [NodeId];
+    const { cluster, leader, follower: to } = await startCluster(SIZE, seed);
     const id = send(cluster, leader, { op: 'transfer', to });
     await cluster.waitFor(() => cluster.term(to) > cluster.term(leader), 'an election starts');
-    isolate(cluster, to);
+    cluster.isolate(to);
     await expectResult(cluster, id, 'unknown', 'a transfer whose target may still win');
     await cluster.replicate(SIZE - 1);
   },

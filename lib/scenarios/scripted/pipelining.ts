@@ -2,14 +2,8 @@
 import type { KvRequest } from '../../sim/history/operation.ts';
 import { createMember } from '../../sim/identity.ts';
 import type { ScriptedCluster } from '../cluster.ts';
-import {
-  type Application,
-  complete,
-  expectEqual,
-  getOutcome,
-  startApplication,
-} from '../library.ts';
-import { checkHistory, expect, isolate, type Scenario, startCluster } from '../scenario.ts';
+import { type Application, getOutcome, startApplication } from '../library.ts';
+import { expect, expectEqual, type Scenario, startCluster } from '../scenario.ts';
 
 /** Far longer than a commit, so that the time of a call counts the round trips of its client. */
 const ROUND_TRIP_MS = 100;
@@ -32,10 +26,7 @@ function startFarApplication(cluster: ScriptedCluster, index = 0): FarApplicatio
 
 async function countRoundTrips(cluster: ScriptedCluster, call: Promise<unknown>): Promise<number> {
   const startMs = cluster.now;
-  const endMs = await complete(
-    cluster,
-    call.then(() => cluster.now),
-  );
+  const endMs = await cluster.complete(call.then(() => cluster.now));
   return Math.floor((endMs - startMs) / ROUND_TRIP_MS);
 }
 
@@ -50,16 +41,16 @@ export const PIPELINING_SCENARIOS: Readonly<Record<string, Scenario>> = {
     const { client } = startFarApplication(cluster);
     const trips = await countRoundTrips(cluster, client.put('a', 1));
     expectEqual(trips, 2, 'the number of round trips for the status and a put');
-    await complete(cluster, client.close());
+    await cluster.complete(client.close());
     expectEqual(cluster.node(leader).stateMachine?.sizes?.sessions, 0, 'the number of sessions');
     const reader = startFarApplication(cluster, 1);
     let isQuorumRead = false;
     reader.process.onReply = ({ op }, reply) => {
       isQuorumRead ||= op === 'get' && 'term' in reply;
     };
-    await complete(cluster, reader.client.get('a'));
+    await cluster.complete(reader.client.get('a'));
     expect(isQuorumRead, 'the leader serves the first read without a heartbeat round');
-    checkHistory(cluster);
+    cluster.checkHistory();
   },
 
   async 'a first write takes effect once if the leader that offered its session fails'(seed) {
@@ -70,11 +61,11 @@ export const PIPELINING_SCENARIOS: Readonly<Record<string, Scenario>> = {
       await cluster.waitFor(() => sent.length > 0, 'the client opens its session');
       await cluster.run(part * ROUND_TRIP_MS);
       cluster.restart(healed.leader.id);
-      expectEqual((await complete(cluster, written)).value, i + 1, 'the counter');
-      await complete(cluster, client.close());
+      expectEqual((await cluster.complete(written)).value, i + 1, 'the counter');
+      await cluster.complete(client.close());
       await healed.waitUntilReady();
     }
-    checkHistory(cluster);
+    cluster.checkHistory();
   },
 
   async 'a delayed copy of a first write has no effect after its client has closed'(seed) {
@@ -89,10 +80,7 @@ export const PIPELINING_SCENARIOS: Readonly<Record<string, Scenario>> = {
       'the first message',
     );
     for (const link of process.links) link.refuse()();
-    await complete(
-      cluster,
-      written.then(() => client.close()),
-    );
+    await cluster.complete(written.then(() => client.close()));
     for (const delayMs of [0, 1.2 * process.sessionTtlMs]) {
       await cluster.run(delayMs);
       for (const copy of copies) await cluster.request(leader, copy);
@@ -104,21 +92,21 @@ export const PIPELINING_SCENARIOS: Readonly<Record<string, Scenario>> = {
   async 'publishes do not wait for the replies to earlier ones'(seed) {
     const { cluster } = await startCluster(1, seed, LARGE_SEGMENTS);
     const queue = startFarApplication(cluster).client.queue('q');
-    await complete(cluster, queue.publish(0));
+    await cluster.complete(queue.publish(0));
     const first = queue.publish(1);
     await cluster.run(1);
     const others = Array.from({ length: 300 }, (_, i) => queue.publish(i, { key: `${i}` }));
     const all = Promise.all([first, ...others]);
     expectEqual(await countRoundTrips(cluster, all), 1, 'the number of round trips');
     expectAscending(await all);
-    checkHistory(cluster);
+    cluster.checkHistory();
   },
 
   async 'a batch does not time out while the batches ahead of it make progress'(seed) {
     const { cluster } = await startCluster(1, seed, LARGE_SEGMENTS);
     const { process } = startApplication(cluster);
     const queue = process.connect({ session: true, timeoutMs: 500, silenceMs: 5000 }).queue('q');
-    await complete(cluster, queue.publish(0));
+    await cluster.complete(queue.publish(0));
     // Each message arrives 400 ms after the previous one, as on a narrow link.
     let lagMs = 400;
     process.lagMs = (direction) => (direction === 'toNode' ? lagMs : 0);
@@ -127,27 +115,27 @@ export const PIPELINING_SCENARIOS: Readonly<Record<string, Scenario>> = {
     };
     const value = 'x'.repeat(100);
     const calls = Array.from({ length: 300 }, (_, i) => queue.publish(value, { key: `${i}` }));
-    expectAscending(await complete(cluster, Promise.all(calls)));
+    expectAscending(await cluster.complete(Promise.all(calls)));
   },
 
   async 'publishes keep their order behind a batch that is rejected or lost'(seed) {
     const { cluster, leader } = await startCluster(3, seed, LARGE_SEGMENTS);
     const queue = startFarApplication(cluster).client.queue('q');
-    await complete(cluster, queue.configure({ maxBytes: 100 }));
-    const heal = isolate(cluster, leader);
+    await cluster.complete(queue.configure({ maxBytes: 100 }));
+    const heal = cluster.isolate(leader);
     const calls = [queue.publish(0)];
     await cluster.run(1);
     calls.push(queue.publish(1));
-    await complete(cluster, Promise.all(calls));
+    await cluster.complete(Promise.all(calls));
     heal();
     const tooLarge = getOutcome(queue.publish('x'.repeat(200)));
     calls.push(queue.publish(2));
     await cluster.run(1);
     calls.push(queue.publish(3), queue.publish(4, { key: 'k' }));
-    expectAscending(await complete(cluster, Promise.all(calls)));
+    expectAscending(await cluster.complete(Promise.all(calls)));
     expectEqual(await tooLarge, 'QUEUE_FULL rejected', 'the outcome of the large job');
-    expectEqual((await complete(cluster, queue.info())).ready, calls.length, 'the number of jobs');
-    checkHistory(cluster);
+    expectEqual((await cluster.complete(queue.info())).ready, calls.length, 'the number of jobs');
+    cluster.checkHistory();
   },
 
   async 'a follower forwards a parked take together with the publish that wakes it'(seed) {

@@ -6,8 +6,8 @@ import type { NodeId } from '../../raft/types.ts';
 import type { KvRequest } from '../../sim/history/operation.ts';
 import { createMember } from '../../sim/identity.ts';
 import type { ScriptedCluster } from '../cluster.ts';
-import { complete, expectEqual, startApplication } from '../library.ts';
-import { checkHistory, expect, type Scenario, startCluster } from '../scenario.ts';
+import { startApplication } from '../library.ts';
+import { expect, expectEqual, type Scenario, startCluster } from '../scenario.ts';
 
 type Start = { readonly node: NodeId; readonly atMs: number };
 
@@ -23,7 +23,7 @@ async function startWorkers(
   jobMs = 0,
 ): Promise<readonly Start[]> {
   const queue = startApplication(cluster).client.queue('q');
-  await complete(cluster, queue.configure(settings));
+  await cluster.complete(queue.configure(settings));
   const starts: Start[] = [];
   for (const node of cluster.ids) {
     const endpoints = [createMember(node).client];
@@ -35,7 +35,7 @@ async function startWorkers(
     client.queue('q').work(handler, { concurrency: 4, prefetch: 10, onError() {} });
   }
   await cluster.run(500);
-  await complete(cluster, Promise.all(Array.from({ length: JOBS }, (_, i) => queue.publish(i))));
+  await cluster.complete(Promise.all(Array.from({ length: JOBS }, (_, i) => queue.publish(i))));
   return starts;
 }
 
@@ -72,11 +72,10 @@ async function shareLimit(
     Math.min(...shares) >= JOBS / 4,
     `each worker gets at least a quarter of the jobs, not ${shares}`,
   );
-  const takes = cluster.sim.committed.filter(
-    ({ ask }) => (ask as KvRequest | null)?.op === 'queue.take',
-  );
+  const requests = cluster.sim.committed.map(({ ask }) => ask as KvRequest | null);
+  const takes = requests.filter((request) => request?.op === 'queue.take');
   expectEqual(takes.length, JOBS, 'the number of takes in the log');
-  checkHistory(cluster);
+  cluster.checkHistory();
 }
 
 async function keepPeriod(seed: number): Promise<void> {
@@ -92,7 +91,7 @@ async function keepPeriod(seed: number): Promise<void> {
   }
   await waitForStarts(cluster, starts, 3);
   expectGaps(starts, periodMs - JITTER_MS, periodMs * 1.5);
-  checkHistory(cluster);
+  cluster.checkHistory();
 }
 
 export const QUEUE_LIMIT_SCENARIOS: Readonly<Record<string, Scenario>> = {

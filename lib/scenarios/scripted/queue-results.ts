@@ -3,8 +3,8 @@
 import type { NodeId } from '../../raft/types.ts';
 import { createMember } from '../../sim/identity.ts';
 import type { ScriptedCluster } from '../cluster.ts';
-import { complete, expectEqual, resetLinks, startApplication } from '../library.ts';
-import { checkHistory, expect, type Scenario, startCluster } from '../scenario.ts';
+import { resetLinks, startApplication } from '../library.ts';
+import { expect, expectEqual, type Scenario, startCluster } from '../scenario.ts';
 
 const VALUES = [1, 2, 3, 4, 5];
 /** This is far below the time after which a client asks again, so only a reply of its node can meet it. */
@@ -17,8 +17,8 @@ type Fault = (cluster: ScriptedCluster, leader: NodeId) => void;
 async function awaitResults(seed: number, fault: Fault): Promise<void> {
   const { cluster, leader } = await startCluster(3, seed);
   const queue = startApplication(cluster).client.queue<number>('q');
-  await complete(cluster, queue.configure({ keepCompleted: { count: 1 }, backoffMs: 0 }));
-  const jobs = await complete(cluster, Promise.all(VALUES.map((value) => queue.publish(value))));
+  await cluster.complete(queue.configure({ keepCompleted: { count: 1 }, backoffMs: 0 }));
+  const jobs = await cluster.complete(Promise.all(VALUES.map((value) => queue.publish(value))));
   const callers = cluster.ids.map((node) =>
     startApplication(cluster, node, { endpoints: [createMember(node).client], follow: false }),
   );
@@ -38,13 +38,11 @@ async function awaitResults(seed: number, fault: Fault): Promise<void> {
     },
     { concurrency: VALUES.length, onError() {} },
   );
-  expectEqual(
-    await complete(cluster, Promise.all(results)),
-    callers.flatMap(() => VALUES),
-    'the list of results',
-  );
+  const received = await cluster.complete(Promise.all(results));
+  const expected = callers.flatMap(() => VALUES);
+  expectEqual(received, expected, 'the list of results');
   expect(cluster.now - lastRunAt <= REPLY_MS_MAX, 'the results arrive when the jobs end');
-  checkHistory(cluster);
+  cluster.checkHistory();
 }
 
 export const QUEUE_RESULT_SCENARIOS: Readonly<Record<string, Scenario>> = {

@@ -1,9 +1,8 @@
 import type { KvRequest, ReplyFields } from '../../sim/history/operation.ts';
 import type { QueueRequest } from '../../sim/history/queue-request.ts';
-import { expectEqual } from '../library.ts';
 import { advanceTime, enableVersion, grantLease } from '../models/kv-driver.ts';
 import { QueueDriver } from '../models/queue-driver.ts';
-import { checkHistory, expect, type Scenario, startCluster } from '../scenario.ts';
+import { expect, expectEqual, type Scenario, startCluster } from '../scenario.ts';
 
 /** Longer than the delay, so that an estimate of the wall clock that lags by it ends the delay at once. */
 const IDLE_MS = 3000;
@@ -41,7 +40,7 @@ async function delayAfterIdleTime(seed: number): Promise<void> {
   expect((await send('info'))['ready'] === 0, 'the job is not ready after half of its delay');
   await cluster.run(DELAY_MS);
   expect((await send('info'))['ready'] === 1, 'the job is ready after its delay');
-  checkHistory(cluster);
+  cluster.checkHistory();
 }
 
 /** Version 6 adds an index by job ID, which the jobs of version 5 must enter in the background. */

@@ -2,8 +2,8 @@ import type { NodeId } from '../../raft/types.ts';
 import type { KvRequest } from '../../sim/history/operation.ts';
 import type { ClientLink } from '../../sim/library/link.ts';
 import { ELECTION_MS, type ScriptedCluster } from '../cluster.ts';
-import { type Application, complete, expectEqual, startApplication } from '../library.ts';
-import { checkHistory, expect, type Scenario, startCluster } from '../scenario.ts';
+import { type Application, startApplication } from '../library.ts';
+import { expect, expectEqual, type Scenario, startCluster } from '../scenario.ts';
 
 const KEY = 'k1';
 /** Longer than a round trip, and shorter than the time for which the library waits for a follower. */
@@ -25,7 +25,7 @@ async function startReader(
   const reader: Reader = { ...startApplication(cluster, index), replies: [] };
   const { process, client, replies } = reader;
   const reachable = [await cluster.leader(), faster, slower];
-  await complete(cluster, client.get(KEY));
+  await cluster.complete(client.get(KEY));
   for (const link of process.links) if (!reachable.includes(link.node)) link.refuse();
   await cluster.run(ELECTION_MS);
   process.onReply = ({ op }, reply) => {
@@ -33,7 +33,7 @@ async function startReader(
   };
   for (const link of findLinks(reader, [slower]))
     cluster.sim.eventQueue.after(LAG_MS, link.stall());
-  await complete(cluster, client.get(KEY));
+  await cluster.complete(client.get(KEY));
   const [isQuorumRead = false, ...resent] = replies.splice(0);
   expect(isQuorumRead && resent.length === 0, 'a read of the library takes one round trip');
   cluster.sim.checker.coverage.libraryQuorumRead += 1;
@@ -75,27 +75,25 @@ export const QUORUM_READ_SCENARIOS: Readonly<Record<string, Scenario>> = {
     expect(kind === 'ok', 'the successor commits a write');
     const resumes = findLinks(unanswered, [current]).map((link) => link.stall());
     for (const end of [heal, ...resumes]) cluster.sim.eventQueue.after(ELECTION_MS, end);
-    const results = await complete(
-      cluster,
+    const results = await cluster.complete(
       Promise.all(readers.map(({ client }) => client.get(KEY))),
     );
     for (const { value } of results)
       expectEqual(value, 'new', 'the value of a quorum read after an acknowledged write');
     if (readers.every(({ replies }) => replies[0]))
       cluster.sim.checker.coverage.libraryQuorumRefuted += 1;
-    checkHistory(cluster);
+    cluster.checkHistory();
   },
 
   async 'a leader confirms a read itself unless the client queries two other voters'(seed) {
-    const { cluster, leader, followers } = await startCluster(5, seed);
-    const [first, second] = followers as [NodeId, NodeId];
+    const { cluster, leader, follower, other } = await startCluster(5, seed);
     const isLeftToClient = async (ids: readonly NodeId[]): Promise<boolean> => {
       const quorum = ids.map((id) => cluster.node(id).incarnation);
       const result = await cluster.request(leader, { op: 'get', key: KEY, quorum } as KvRequest);
       return result.kind === 'ok' && 'term' in result.reply;
     };
-    expect(await isLeftToClient([first, second]), 'two followers may confirm a read');
-    for (const ids of [[first], [first, first], [first, leader]])
+    expect(await isLeftToClient([follower, other]), 'two followers may confirm a read');
+    for (const ids of [[follower], [follower, follower], [follower, leader]])
       expect(
         !(await isLeftToClient(ids)),
         `n${ids.join(' and n')} may not confirm a read at n${leader}`,

@@ -2,7 +2,9 @@ import type { NodeId } from '../../raft/types.ts';
 import { PEER_LINK } from '../../sim/env/connections.ts';
 import { MembershipOperator } from '../../sim/faults/membership-changes.ts';
 import { ELECTION_MS, ELECTION_MS_MAX, ScriptedCluster } from '../cluster.ts';
-import { expect, isolate, type Scenario, silence, startCluster } from '../scenario.ts';
+import { expect, type Scenario, startCluster } from '../scenario.ts';
+
+const COMPACTING = { snapshots: { everyEntries: 5 }, settings: { keepEntries: 0 } };
 
 function demote(cluster: ScriptedCluster, leader: NodeId, ids: readonly NodeId[]): void {
   const changes = ids.map((id) => ({ op: 'demote', id }));
@@ -14,8 +16,8 @@ function demote(cluster: ScriptedCluster, leader: NodeId, ids: readonly NodeId[]
  * successor commits `writes` entries.
  */
 async function divergeLeader(cluster: ScriptedCluster, leader: NodeId, writes = 1) {
-  const followers = cluster.ids.filter((id) => id !== leader);
-  const heal = isolate(cluster, leader);
+  const followers = cluster.peersOf(leader);
+  const heal = cluster.isolate(leader);
   demote(cluster, leader, followers.slice(1));
   for (let i = 0; i < 20; i += 1) cluster.send(leader, cluster.command());
   const findSuccessor = (): NodeId | undefined =>
@@ -39,7 +41,7 @@ export const RAFT_SCENARIOS: Readonly<Record<string, Scenario>> = {
   async 'a deposed leader commits none of its own tail, and reverts its configuration'(seed) {
     const { cluster, healed, leader } = await startCluster(3, seed);
     const { heal, successor } = await divergeLeader(cluster, leader);
-    const resume = silence(cluster, successor, leader, [PEER_LINK]);
+    const resume = cluster.silence(successor, leader, [PEER_LINK]);
     heal();
     await cluster.run(ELECTION_MS);
     resume();
@@ -53,7 +55,7 @@ export const RAFT_SCENARIOS: Readonly<Record<string, Scenario>> = {
     await cluster.run(ELECTION_MS);
     const stalledUntil = cluster.now + 3 * ELECTION_MS_MAX;
     cluster.node(leader).storage.injectFaults({ stalledUntil, slowness: 50 });
-    const heal = isolate(cluster, leader);
+    const heal = cluster.isolate(leader);
     for (let i = 0; i < 20; i += 1) cluster.send(leader, cluster.command());
     await cluster.run(1.5 * ELECTION_MS_MAX);
     heal();
@@ -66,16 +68,13 @@ export const RAFT_SCENARIOS: Readonly<Record<string, Scenario>> = {
   },
 
   async 'a snapshot replaces a longer log that conflicts with it'(seed) {
-    const changes = { snapshots: { everyEntries: 5 }, settings: { keepEntries: 0 } };
-    const { cluster, healed, leader } = await startCluster(3, seed, changes);
+    const { cluster, healed, leader } = await startCluster(3, seed, COMPACTING);
     (await divergeLeader(cluster, leader, 12)).heal();
     await healed.checkDatabasesEqual();
   },
 
   async 'a leader whose snapshot is damaged sends another one'(seed) {
-    const changes = { snapshots: { everyEntries: 5 }, settings: { keepEntries: 0 } };
-    const { cluster, healed, leader, followers } = await startCluster(3, seed, changes);
-    const [follower] = followers as [NodeId];
+    const { cluster, healed, leader, follower } = await startCluster(3, seed, COMPACTING);
     cluster.crash(follower);
     // The value fills most of the file, so that the flipped bit is in the content.
     await cluster.replicate(2, { op: 'put', key: 'large', value: 'x'.repeat(2000) });
@@ -89,16 +88,14 @@ export const RAFT_SCENARIOS: Readonly<Record<string, Scenario>> = {
 
   async 'a leader limits the messages in flight to a slow follower'(seed) {
     const changes = { settings: { inflightMessagesMax: 2 } };
-    const { cluster, healed, followers } = await startCluster(3, seed, changes);
-    const { storage } = cluster.node(followers[0] as NodeId);
-    storage.injectFaults({ stalledUntil: cluster.now + ELECTION_MS });
+    const { cluster, healed, follower } = await startCluster(3, seed, changes);
+    cluster.stallDisks([follower], ELECTION_MS);
     for (let i = 0; i < 5; i += 1) await cluster.replicate(2);
     await healed.waitForConvergence();
   },
 
   async 'a node whose term has run ahead of the leader rejoins'(seed) {
-    const { cluster, healed, leader, followers } = await startCluster(3, seed);
-    const [target] = followers as [NodeId];
+    const { cluster, healed, leader, follower: target } = await startCluster(3, seed);
     const term = cluster.term(leader);
     cluster.sim.clients.sendAndForget(leader, 'transfer', { to: target });
     await cluster.waitFor(() => cluster.term(target) > term, 'the target starts an election');
@@ -112,8 +109,8 @@ export const RAFT_SCENARIOS: Readonly<Record<string, Scenario>> = {
   },
 
   async 'a leader asks again for an acknowledgement that was lost'(seed) {
-    const { cluster, healed, leader, followers } = await startCluster(3, seed);
-    const link = cluster.sim.network.connections.find(PEER_LINK, followers[0] as NodeId, leader);
+    const { cluster, healed, leader, follower } = await startCluster(3, seed);
+    const link = cluster.sim.network.connections.find(PEER_LINK, follower, leader);
     const unblock = link?.block('reject');
     await cluster.replicate(3);
     unblock?.();
@@ -121,8 +118,7 @@ export const RAFT_SCENARIOS: Readonly<Record<string, Scenario>> = {
   },
 
   async 'replication to a follower that has caught up does not wait for heartbeats'(seed) {
-    const { cluster, healed, leader, followers } = await startCluster(3, seed);
-    const [follower, other] = followers as [NodeId, NodeId];
+    const { cluster, healed, leader, follower, other } = await startCluster(3, seed);
     cluster.crash(follower);
     await cluster.replicate(2);
     cluster.start(follower);
@@ -136,7 +132,7 @@ export const RAFT_SCENARIOS: Readonly<Record<string, Scenario>> = {
 
   async 'a leader whose disk stalls is replaced'(seed) {
     const { cluster, leader, followers } = await startCluster(3, seed);
-    cluster.node(leader).storage.injectFaults({ stalledUntil: cluster.now + 100 * ELECTION_MS });
+    cluster.stallDisks([leader], 100 * ELECTION_MS);
     cluster.send(leader, cluster.command());
     const isReplaced = (): boolean => followers.some((id) => cluster.node(id).isLeader);
     await cluster.waitFor(isReplaced, 'the leader is replaced', 20 * ELECTION_MS);
@@ -165,12 +161,11 @@ export const RAFT_SCENARIOS: Readonly<Record<string, Scenario>> = {
   },
 
   async 'the new voters of a joint configuration cannot elect a leader alone'(seed) {
-    const { cluster, leader, followers } = await startCluster(3, seed);
-    const [remaining, other] = followers as [NodeId, NodeId];
+    const { cluster, leader, follower: remaining, other } = await startCluster(3, seed);
     demote(cluster, leader, [leader, other]);
     const isJoint = (): boolean => !!cluster.node(remaining).state?.configuration.outgoing.length;
     await cluster.waitFor(isJoint, 'the remaining voter has the joint configuration');
-    isolate(cluster, remaining);
+    cluster.isolate(remaining);
     await cluster.run(2 * ELECTION_MS_MAX);
     expect(!cluster.node(remaining).isLeader, `n${remaining} is not elected`);
   },

@@ -1,18 +1,17 @@
-import type { NodeId } from '../../raft/types.ts';
 import { PEER_LINK } from '../../sim/env/connections.ts';
 import { ELECTION_MS, ELECTION_MS_MAX } from '../cluster.ts';
-import { checkHistory, isolate, type Scenario, startCluster } from '../scenario.ts';
+import { type Scenario, startCluster } from '../scenario.ts';
 
 const LARGE_PUT = { op: 'put', key: 'large', value: 'x'.repeat(3000) };
 
 /** Failures in the middle of a write, a snapshot transfer or an election. */
 export const RECOVERY_SCENARIOS: Readonly<Record<string, Scenario>> = {
   async 'a follower recovers from power failures that keep all or part of a write'(seed) {
-    const { cluster, healed, followers } = await startCluster(3, seed, {
+    const { cluster, healed, follower } = await startCluster(3, seed, {
       disk: { segmentBytes: 1 << 16 },
       settings: { windowBytesMax: 0 },
     });
-    const node = cluster.node(followers[0] as NodeId);
+    const node = cluster.node(follower);
     for (const kept of [1, 0.7, 0.5]) {
       await cluster.run(ELECTION_MS);
       node.storage.injectFaults({ stalledUntil: cluster.now + ELECTION_MS });
@@ -29,8 +28,7 @@ export const RECOVERY_SCENARIOS: Readonly<Record<string, Scenario>> = {
       snapshots: { everyEntries: 5, chunkBytes: 64 },
       settings: { keepEntries: 0 },
     };
-    const { cluster, healed, leader, followers } = await startCluster(3, seed, changes);
-    const [follower] = followers as [NodeId];
+    const { cluster, healed, leader, follower } = await startCluster(3, seed, changes);
     const { network, checker } = cluster.sim;
     cluster.crash(follower);
     for (let i = 0; i < 10; i += 1) await cluster.replicate(2, LARGE_PUT);
@@ -47,7 +45,7 @@ export const RECOVERY_SCENARIOS: Readonly<Record<string, Scenario>> = {
     const { cluster, healed, leader } = await startCluster(3, seed, {
       settings: { uncommittedBytesMax: 1000 },
     });
-    const heal = isolate(cluster, leader);
+    const heal = cluster.isolate(leader);
     await cluster.request(leader, cluster.command(), ELECTION_MS / 10);
     await cluster.request(leader, LARGE_PUT, ELECTION_MS / 10);
     const ids = [cluster.command(), { op: 'get', key: 'k1' }].map((request) =>
@@ -57,6 +55,6 @@ export const RECOVERY_SCENARIOS: Readonly<Record<string, Scenario>> = {
     await cluster.request(leader, cluster.command());
     heal();
     await healed.checkDatabasesEqual();
-    checkHistory(cluster);
+    cluster.checkHistory();
   },
 };

@@ -5,15 +5,7 @@ import {
 } from '../../sim/faults/malformed-messages.ts';
 import { derivePrng } from '../../sim/prng.ts';
 import { ELECTION_MS, ELECTION_MS_MAX, type ScriptedCluster } from '../cluster.ts';
-import {
-  checkHistory,
-  checkLeaderStays,
-  expect,
-  isolate,
-  type Scenario,
-  silence,
-  startCluster,
-} from '../scenario.ts';
+import { checkLeaderStays, expect, type Scenario, startCluster } from '../scenario.ts';
 
 /** A request timeout that outlasts a leader change. */
 const LONG_TIMEOUT_MS = 10 * ELECTION_MS_MAX;
@@ -22,10 +14,6 @@ const INVALID_MESSAGES = 60;
 const ATTEMPTS = 10;
 /** After this long without a client, a follower applies entries in batches. */
 const QUIET_MS = 2100;
-
-function stallDisks(cluster: ScriptedCluster, ids: readonly NodeId[], ms: number): void {
-  for (const id of ids) cluster.node(id).storage.injectFaults({ stalledUntil: cluster.now + ms });
-}
 
 /** Commits a write, and returns whether the follower applies it as soon as it learns of that. */
 async function appliesAtOnce(
@@ -58,7 +46,7 @@ export const REQUEST_SCENARIOS: Readonly<Record<string, Scenario>> = {
       const previous = lastHeartbeatAt();
       for (let ms = 0; ms < 200 && lastHeartbeatAt() === previous; ms += 1) await cluster.run(1);
       await cluster.run(10);
-      stallDisks(cluster, followers, 60);
+      cluster.stallDisks(followers, 60);
       cluster.send(leader, cluster.command());
       await cluster.run(20);
       const before = lastIndex();
@@ -71,23 +59,20 @@ export const REQUEST_SCENARIOS: Readonly<Record<string, Scenario>> = {
     }
     expect(counts.held > ATTEMPTS / 2, 'writes wait for the batch in flight');
     expect(counts.released === ATTEMPTS, 'every write is appended before that batch commits');
-    checkHistory(cluster);
+    cluster.checkHistory();
   },
 
   async 'a follower delays applying only while no client could notice'(seed) {
-    const { cluster, leader, followers } = await startCluster(3, seed);
-    const [follower] = followers as [NodeId];
+    const { cluster, leader, follower } = await startCluster(3, seed);
     await cluster.run(QUIET_MS);
     expect(!(await appliesAtOnce(cluster, leader, follower)), 'a quiet follower collects entries');
     const read = await cluster.request(follower, { op: 'get', key: 'k1', read: 'stale' });
     const rev = cluster.node(leader).stateMachine?.rev;
     expect(read.kind === 'ok' && read.reply['rev'] === rev, 'a stale read sees those entries');
-    expect(
-      await appliesAtOnce(cluster, leader, follower),
-      'a follower with a client does not wait',
-    );
+    const isApplied = await appliesAtOnce(cluster, leader, follower);
+    expect(isApplied, 'a follower with a client does not wait');
     await cluster.checkConverged(...cluster.ids);
-    checkHistory(cluster);
+    cluster.checkHistory();
   },
 
   async 'a watched follower applies each entry at once'(seed) {
@@ -110,31 +95,28 @@ export const REQUEST_SCENARIOS: Readonly<Record<string, Scenario>> = {
 
   async 'a write that the next leader commits is not reported as rejected'(seed) {
     const { cluster, healed, leader, followers } = await startCluster(3, seed);
-    const resumes = followers.map((id) => silence(cluster, id, leader));
+    const resumes = followers.map((id) => cluster.silence(id, leader));
     await cluster.request(leader, cluster.command(), LONG_TIMEOUT_MS);
     for (const resume of resumes) resume();
     await cluster.replicate(3);
     await healed.waitForConvergence();
-    checkHistory(cluster);
+    cluster.checkHistory();
   },
 
   async 'a write whose entry is replaced does not get the reply of the new entry'(seed) {
     const { cluster, leader, followers } = await startCluster(3, seed);
-    const heal = isolate(cluster, leader);
+    const heal = cluster.isolate(leader);
     const ids = [1, 2, 3, 4].map(() => cluster.send(leader, cluster.command(), LONG_TIMEOUT_MS));
-    await cluster.waitFor(
-      () => followers.some((id) => cluster.node(id).isLeader),
-      'the leader is replaced',
-    );
+    const isReplaced = (): boolean => followers.some((id) => cluster.node(id).isLeader);
+    await cluster.waitFor(isReplaced, 'the leader is replaced');
     for (let i = 0; i < ids.length; i += 1) await cluster.replicate(2);
     heal();
     for (const id of ids) await cluster.waitForResult(id);
-    checkHistory(cluster);
+    cluster.checkHistory();
   },
 
   async 'a forwarded write is not reported as rejected when the leader crashes'(seed) {
-    const { cluster, leader, followers } = await startCluster(3, seed);
-    const [follower] = followers as [NodeId];
+    const { cluster, leader, follower } = await startCluster(3, seed);
     const findLastIndex = (): number => cluster.node(follower).state?.log.last.index ?? 0;
     const before = findLastIndex();
     const id = cluster.send(follower, cluster.command(), LONG_TIMEOUT_MS);
@@ -142,12 +124,11 @@ export const REQUEST_SCENARIOS: Readonly<Record<string, Scenario>> = {
     cluster.crash(leader);
     await cluster.waitForResult(id);
     await cluster.replicate(2);
-    checkHistory(cluster);
+    cluster.checkHistory();
   },
 
   async 'a restarted follower ignores the replies to its previous process'(seed) {
-    const { cluster, leader, followers } = await startCluster(3, seed);
-    const [follower, other] = followers as [NodeId, NodeId];
+    const { cluster, leader, follower, other } = await startCluster(3, seed);
     // Both processes forward their first request, so only the process distinguishes the replies.
     const forwardAfterRestart = async (): Promise<number> => {
       cluster.restart(follower);
@@ -156,17 +137,16 @@ export const REQUEST_SCENARIOS: Readonly<Record<string, Scenario>> = {
       await cluster.run(ELECTION_MS / 4);
       return id;
     };
-    stallDisks(cluster, [leader, other], 2 * ELECTION_MS);
+    cluster.stallDisks([leader, other], 2 * ELECTION_MS);
     await forwardAfterRestart();
     await cluster.waitForResult(await forwardAfterRestart());
     await cluster.replicate(3);
-    checkHistory(cluster);
+    cluster.checkHistory();
   },
 
   async 'a read at a lagging follower waits for the writes that it must see'(seed) {
-    const { cluster, leader, followers } = await startCluster(3, seed);
-    const [follower] = followers as [NodeId];
-    stallDisks(cluster, [follower], ELECTION_MS);
+    const { cluster, leader, follower } = await startCluster(3, seed);
+    cluster.stallDisks([follower], ELECTION_MS);
     const write = await cluster.request(leader, { op: 'put', key: 'k1', value: 'new' });
     const atLeast = write.kind === 'ok' ? Number(write.reply['rev']) : 0;
     const reads = [
@@ -174,7 +154,7 @@ export const REQUEST_SCENARIOS: Readonly<Record<string, Scenario>> = {
       cluster.send(follower, { op: 'get', key: 'k1', read: 'stale', atLeast }),
     ];
     for (const id of reads) await cluster.waitForResult(id);
-    checkHistory(cluster);
+    cluster.checkHistory();
   },
 
   async 'a client whose key was revoked cannot write'(seed) {
@@ -189,8 +169,7 @@ export const REQUEST_SCENARIOS: Readonly<Record<string, Scenario>> = {
   },
 
   async 'invalid peer messages and heartbeats do not depose the leader'(seed) {
-    const { cluster, leader, followers } = await startCluster(3, seed);
-    const [from, to] = followers as [NodeId, NodeId];
+    const { cluster, leader, follower: from, other: to } = await startCluster(3, seed);
     const { network } = cluster.sim;
     const prng = derivePrng(seed, 'invalid messages');
     await checkLeaderStays(cluster, leader, async () => {

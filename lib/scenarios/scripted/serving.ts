@@ -6,14 +6,8 @@ import { createMember } from '../../sim/identity.ts';
 import { BALANCER } from '../../sim/library/balancer.ts';
 import { LibraryProcess } from '../../sim/library/process.ts';
 import type { ScriptedCluster } from '../cluster.ts';
-import {
-  type Application,
-  complete,
-  expectEqual,
-  getOutcome,
-  startApplication,
-} from '../library.ts';
-import { checkHistory, expect, isolate, type Scenario, startCluster } from '../scenario.ts';
+import { type Application, getOutcome, startApplication } from '../library.ts';
+import { expect, expectEqual, type Scenario, startCluster } from '../scenario.ts';
 
 const FOREVER_MS = 600_000;
 /** The time in which every client must have left a faulty node. It is shorter than the wait of a take. */
@@ -23,12 +17,11 @@ const FIRST_HOST_ID = 9100;
 type Fault = (cluster: ScriptedCluster, node: NodeId) => unknown;
 type Route = (nodes: readonly string[]) => Partial<ClientOptions>;
 
-const hangDisk: Fault = (cluster, node) =>
-  cluster.node(node).storage.injectFaults({ stalledUntil: cluster.now + FOREVER_MS });
+const hangDisk: Fault = (cluster, node) => cluster.stallDisks([node], FOREVER_MS);
 
 const FAULTS: Readonly<Record<string, Fault>> = {
   'whose disk hangs': hangDisk,
-  'that is cut off from its peers': isolate,
+  'that is cut off from its peers': (cluster, node) => cluster.isolate(node),
   'that is frozen': (cluster, node) => cluster.node(node).host.pause(FOREVER_MS),
   'that stops': (cluster, node) => cluster.node(node).shutDown(),
 };
@@ -127,13 +120,13 @@ async function checkClientsLeave(seed: number, role: string, fault: Fault): Prom
   for (const [way, route] of Object.entries(ROUTES)) {
     for (const [title, use] of Object.entries(USES)) {
       const prepared = use(start(route).client, other, `use-${pending.size}-`);
-      pending.set(`${title} through ${way}`, await complete(cluster, prepared));
+      pending.set(`${title} through ${way}`, await cluster.complete(prepared));
     }
   }
   await cluster.run(1000);
   fault(cluster, node);
   // A node still applies the entry whose write hangs.
-  await complete(cluster, other.put('unrelated', 1));
+  await cluster.complete(other.put('unrelated', 1));
   for (const [title, finish] of pending)
     finish().then(
       () => pending.delete(title),
@@ -141,7 +134,7 @@ async function checkClientsLeave(seed: number, role: string, fault: Fault): Prom
     );
   await cluster.sim.run(cluster.now + RECOVERY_MS, () => pending.size === 0);
   expectEqual([...pending.keys()], [], `the list of uses that still wait for n${node}`);
-  checkHistory(cluster);
+  cluster.checkHistory();
 }
 
 export const SERVING_SCENARIOS: Readonly<Record<string, Scenario>> = {
@@ -167,16 +160,16 @@ export const SERVING_SCENARIOS: Readonly<Record<string, Scenario>> = {
       follow: false,
     }));
     const operator = start(ONE_NODE).client;
-    const mirror = await complete(cluster, client.mirror('k'));
+    const mirror = await cluster.complete(client.mirror('k'));
     hangDisk(cluster, node);
     for (let i = 0; i < 3; i += 1) await cluster.replicate(2);
     // The node still forwards reads to the leader.
     await cluster.waitFor(() => mirror.size === 3, 'the mirror has every key');
-    isolate(cluster, node);
+    cluster.isolate(node);
     await cluster.waitFor(() => process.warnings.length > 0, 'the mirror warns', 15_000);
     expectEqual(client.state, 'unavailable', 'the state of the client');
     for (const it of [client, operator])
-      expectEqual((await complete(cluster, it.status())).node, node, 'the node that reports');
+      expectEqual((await cluster.complete(it.status())).node, node, 'the node that reports');
   },
 
   async 'without a majority, a mirror warns and a channel works through a balancer'(seed) {
@@ -184,11 +177,11 @@ export const SERVING_SCENARIOS: Readonly<Record<string, Scenario>> = {
     const start = createStarter(cluster, leader);
     const { client, process } = start(BALANCED);
     const messages = client.channel('news').subscribe();
-    await complete(cluster, messages.ready);
+    await cluster.complete(messages.ready);
     process.balancer.backends = [cluster.after(leader, 2)];
-    await complete(cluster, client.mirror('k'));
+    await cluster.complete(client.mirror('k'));
     for (const id of [leader, cluster.after(leader)]) cluster.node(id).host.pause(FOREVER_MS);
-    await complete(cluster, Promise.all([client.channel('news').send(1), messages.next()]));
+    await cluster.complete(Promise.all([client.channel('news').send(1), messages.next()]));
     const hasWarned = (): boolean => process.warnings.some((it) => it.startsWith('a watch'));
     await cluster.waitFor(hasWarned, 'the mirror warns', 15_000);
   },
@@ -197,7 +190,7 @@ export const SERVING_SCENARIOS: Readonly<Record<string, Scenario>> = {
     const { cluster, leader } = await startCluster(3, seed);
     const node = cluster.after(leader);
     const { client, process } = createStarter(cluster, node)(BALANCED);
-    const { signal } = await complete(cluster, client.lock('a', { ttlMs: 3000 }));
+    const { signal } = await cluster.complete(client.lock('a', { ttlMs: 3000 }));
     process.balancer.backends = [leader, node, node, node];
     cluster.node(node).shutDown();
     await cluster.run(5000);
@@ -207,14 +200,14 @@ export const SERVING_SCENARIOS: Readonly<Record<string, Scenario>> = {
   async 'a slow download through a balancer is not repeated'(seed) {
     const { cluster, leader } = await startCluster(5, seed);
     const { client, process } = createStarter(cluster, leader)(BALANCED);
-    await complete(cluster, client.put('large', 'x'.repeat(40_000)));
+    await cluster.complete(client.put('large', 'x'.repeat(40_000)));
     await cluster.run(3000);
     let gets = 0;
     process.onRequest = ({ op }) => {
       if (op === 'get') gets += 1;
     };
     for (const link of process.links) link.throttle(10);
-    await complete(cluster, client.get('large'));
+    await cluster.complete(client.get('large'));
     expect(gets === 1, `the client sends one get, not ${gets}`);
   },
 };

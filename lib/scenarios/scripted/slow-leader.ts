@@ -1,12 +1,6 @@
 import type { Millis, NodeId } from '../../raft/types.ts';
 import { ELECTION_MS, ELECTION_MS_MAX, type ScriptedCluster } from '../cluster.ts';
-import {
-  checkHistory,
-  checkLeaderStays,
-  expect,
-  type Scenario,
-  startCluster,
-} from '../scenario.ts';
+import { checkLeaderStays, expect, type Scenario, startCluster } from '../scenario.ts';
 
 /** This is enough for a hand-over, but not for one after another that has not helped. */
 const LONG_MS = 30 * ELECTION_MS_MAX;
@@ -50,7 +44,7 @@ export const SLOW_LEADER_SCENARIOS: Readonly<Record<string, Scenario>> = {
     await checkMovesOnce(cluster, () => runLoad(cluster, 1.5 * LONG_MS, () => [leader]));
     cluster.node(await cluster.leader()).storage.slowDown(ELECTION_MS_MAX);
     await checkMovesOnce(cluster, () => runLoad(cluster, LONG_MS));
-    checkHistory(cluster);
+    cluster.checkHistory();
   },
 
   async 'leadership does not circle under a load that follows the leader'(seed) {

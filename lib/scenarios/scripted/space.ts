@@ -131,10 +131,8 @@ export const SPACE_SCENARIOS: Readonly<Record<string, Scenario>> = {
     await episodes.deleteData(cluster);
     await cluster.checkCatchesUp();
     await cluster.run(1500);
-    expect(
-      await tryToRemove(cluster, node),
-      'the removal succeeds once the follower has caught up',
-    );
+    const isRemoved = await tryToRemove(cluster, node);
+    expect(isRemoved, 'the removal succeeds once the follower has caught up');
   },
 
   async 'a voter stays while a full follower holds committed entries only in memory'(seed) {

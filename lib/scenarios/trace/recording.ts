@@ -6,8 +6,7 @@ import type { Output } from '../../raft/output.ts';
 import type { RaftState } from '../../raft/state/state.ts';
 import type { RoleName } from '../../raft/state/status.ts';
 import type { Index, Millis, NodeId, Term } from '../../raft/types.ts';
-import type { SimAddress } from '../../sim/identity.ts';
-import { CLUSTER } from '../../sim/identity.ts';
+import { CLUSTER, type SimAddress } from '../../sim/identity.ts';
 import type { Plan } from '../../sim/plan.ts';
 import type { Tracer } from '../../sim/tracer.ts';
 
@@ -108,16 +107,9 @@ export class TraceRecorder implements Tracer {
   onReceive(at: Millis, from: SimAddress, to: NodeId, frames: readonly Uint8Array[]): void {
     const transmission = this.#sent.get(frames)?.get(to);
     const { sentAt = null } = transmission ?? {};
+    const isDuplicate = transmission !== undefined;
     if (transmission?.at === null) transmission.at = at;
-    else
-      this.#transmissions.push({
-        from,
-        to,
-        frames,
-        sentAt,
-        at,
-        isDuplicate: transmission !== undefined,
-      });
+    else this.#transmissions.push({ from, to, frames, sentAt, at, isDuplicate });
     this.#end = at;
   }
 
@@ -191,15 +183,8 @@ export function formatRoleChange({ id, role, term }: RoleChange): string {
 }
 
 /** Formats a message with its sender, receiver, content and delivery status. */
-export function formatDiagramMessage({
-  from,
-  to,
-  description,
-  sentAt,
-  at,
-  isDuplicate,
-  isInFlight,
-}: DiagramMessage): string {
+export function formatDiagramMessage(message: DiagramMessage): string {
+  const { from, to, description, sentAt, at, isDuplicate, isInFlight } = message;
   const head = `n${from} → n${to}  ${description.text}`;
   if (at === null) return `${head}  (${isInFlight ? 'in flight' : 'lost'})`;
   const sent = sentAt === null ? 'corrupted or injected' : `sent ${sentAt.toFixed(2)}`;

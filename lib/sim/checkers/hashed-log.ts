@@ -1,5 +1,5 @@
 import { type Entry, payloadOf } from '../../raft/log/entry.ts';
-import type { Configuration, ConfigurationAt, Index } from '../../raft/types.ts';
+import type { Configuration, ConfigurationAt, HardState, Index, NodeId } from '../../raft/types.ts';
 
 /** A log with a running hash, so that two prefixes can be compared in constant time. */
 export class HashedLog {
@@ -74,3 +74,14 @@ function mix(before: number, value: number): number {
   const hash = Math.imul(before ^ value, 0x9e3779b1);
   return hash ^ (hash >>> 15);
 }
+
+/** The log and durable state of a node, as tracked by the checkers. */
+export type ObservedNode = {
+  readonly id: NodeId;
+  /** The log as the core sees it, including entries that are not durable yet. */
+  readonly log: HashedLog;
+  readonly disk: DurableState;
+};
+
+/** The state that was reported as durable, and must therefore survive any crash. */
+export type DurableState = { readonly hard: HardState; readonly log: HashedLog };

@@ -103,12 +103,8 @@ async function checkLatency(cluster: HealedCluster, nodes: readonly SimNode[]): 
   checkBound(cluster, 'followers', eventQueue.now - startMs, 3 * baseline);
   startMs = eventQueue.now;
   await checkRequestsSucceed(cluster, nodes, BURST_REQUESTS);
-  checkBound(
-    cluster,
-    'crowd',
-    eventQueue.now - startMs,
-    (6 + 0.7 * countRoundTrips(plan, BURST_REQUESTS)) * baseline,
-  );
+  const burstLimitMs = (6 + 0.7 * countRoundTrips(plan, BURST_REQUESTS)) * baseline;
+  checkBound(cluster, 'crowd', eventQueue.now - startMs, burstLimitMs);
   await checkRequestsSucceed(cluster, nodes, 2 * WAVE_REQUESTS, plan.network.delayMs);
 }
 
@@ -264,18 +260,11 @@ async function partitionPartially(cluster: HealedCluster, prng: Prng): Promise<v
   const problem = findLeaderProblem();
   if (problem !== null)
     throw new Violation('service', `${problem}, although n${hub.id} can reach all other nodes`);
-  await cluster.checkTermsStable(
-    [hub],
-    cluster.electionTimeouts(STABLE_ELECTION_TIMEOUTS),
-    'during a partial partition',
-  );
+  const stableMs = cluster.electionTimeouts(STABLE_ELECTION_TIMEOUTS);
+  await cluster.checkTermsStable([hub], stableMs, 'during a partial partition');
   await checkRequestsSucceed(cluster, [hub], 1);
   heal();
-  await cluster.checkTermsStable(
-    [hub],
-    cluster.electionTimeouts(STABLE_ELECTION_TIMEOUTS),
-    'after a partial partition healed',
-  );
+  await cluster.checkTermsStable([hub], stableMs, 'after a partial partition healed');
 }
 
 /**
@@ -291,12 +280,8 @@ async function isolateLeader(cluster: HealedCluster): Promise<void> {
   cluster.sendRequests(leader, IN_FLIGHT_REQUESTS, 10 * leaderDeadlineMs);
   const hasLeader = (): boolean => others.some(({ isLeader }) => isLeader);
   await cluster.run(leaderDeadlineMs, hasLeader);
-  checkBound(
-    cluster,
-    'leaderless',
-    hasLeader() ? sim.eventQueue.now - startMs : 2 * leaderDeadlineMs,
-    leaderDeadlineMs,
-  );
+  const leaderlessMs = hasLeader() ? sim.eventQueue.now - startMs : 2 * leaderDeadlineMs;
+  checkBound(cluster, 'leaderless', leaderlessMs, leaderDeadlineMs);
   heal();
   startMs = sim.eventQueue.now;
   const limitMs = cluster.electionTimeouts(REPLY_ELECTION_TIMEOUTS) + detectMs + reconnectMs;
@@ -325,10 +310,8 @@ async function readAtStaleLeader(cluster: HealedCluster): Promise<void> {
 
 /** Partitions a node from all others. Returns a function that heals the partition. */
 function isolate(cluster: HealedCluster, { id }: SimNode): () => void {
-  const others = cluster.healthy.filter((node) => node.id !== id);
-  return cluster.sim.network.connections.cut(
-    others.flatMap((node) => [[id, node.id] as const, [node.id, id] as const]),
-  );
+  const others = cluster.healthy.map((node) => node.id).filter((other) => other !== id);
+  return cluster.sim.network.connections.cutBetween(id, others);
 }
 
 /** Pauses one follower or slows its disk. The other nodes must not wait for it. */

@@ -1,7 +1,7 @@
 import { HEARTBEAT_LINK, PEER_LINK } from '../env/connections.ts';
 import type { SimNode } from '../env/node.ts';
 import { applyFirewallRule } from '../faults/firewall.ts';
-import { type FirewallRule, generateFirewallRule } from '../faults/firewall-rules.ts';
+import { FIREWALL_RULES, type FirewallRule } from '../faults/firewall-rules.ts';
 import type { Prng } from '../prng.ts';
 import { Violation } from '../violation.ts';
 import type { HealedCluster } from './healed-cluster.ts';
@@ -18,7 +18,7 @@ const STABLE_ELECTION_TIMEOUTS = 5;
 export async function blockLeaderConnections(
   cluster: HealedCluster,
   prng: Prng,
-  rule: FirewallRule = generateFirewallRule(prng),
+  rule: FirewallRule = prng.pick(FIREWALL_RULES),
 ): Promise<void> {
   const { leader, sim, leaderDeadlineMs } = cluster;
   const others = cluster.without(leader);

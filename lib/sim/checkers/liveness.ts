@@ -10,8 +10,8 @@ import { checkDiskRollback, checkDuplicateProcess } from '../faults/identity-fau
 import type { MembershipOperator } from '../faults/membership-changes.ts';
 import { isSpare } from '../identity.ts';
 import { derivePrng } from '../prng.ts';
+import { findMissedQueuePoints } from '../queue-coverage.ts';
 import type { Simulation } from '../simulation.ts';
-import { completeQueueCoverage, sendQueueRequests } from '../workloads/queue-rounds.ts';
 import {
   CONVERGED_ELECTION_TIMEOUTS,
   findConvergenceProblem,
@@ -35,6 +35,10 @@ const MEMBERSHIP_MS = 40_000;
 const WATCH_MS = 60_000;
 /** The check of the health signals takes about as much simulated time as the rest of a run. */
 const HEALTH_CHECK_PROBABILITY = 0.3;
+/** The number of queue requests that are sent at once, and the pause in which leases can expire. */
+const BURST = { requests: 3, pauseMs: 3 };
+const BURSTS_PER_ROUND = 100;
+const ROUNDS_MAX = 24;
 
 /**
  * Runs the liveness phase: heals a majority permanently, leaves the other nodes down, and checks
@@ -89,11 +93,8 @@ async function checkLibraryWorkloads(sim: Simulation): Promise<void> {
 
 async function checkHealedCluster(cluster: HealedCluster): Promise<void> {
   const { sim, healthy } = cluster;
-  await cluster.checkTermsStable(
-    healthy,
-    cluster.electionTimeouts(STABLE_ELECTION_TIMEOUTS),
-    'in a healthy cluster',
-  );
+  const stableMs = cluster.electionTimeouts(STABLE_ELECTION_TIMEOUTS);
+  await cluster.checkTermsStable(healthy, stableMs, 'in a healthy cluster');
   await checkChannels(cluster);
   // The restart below completes any upgrade, which these jobs must survive.
   if (sim.queues && sim.plan.old.length > 0) await sendQueueRequests(cluster);
@@ -193,4 +194,31 @@ function chooseHealthyNodes(sim: Simulation, operator: MembershipOperator): read
     unrecoverable.set(node.id, 'stays down permanently');
   }
   return healthy;
+}
+
+/**
+ * Sends random requests until the run has reached every coverage point of work queues. The fault phase
+ * alone does not, because it is short and the cluster rejects most of its requests.
+ */
+async function completeQueueCoverage(cluster: HealedCluster): Promise<void> {
+  const { sim } = cluster;
+  for (let round = 0; round < ROUNDS_MAX; round += 1) {
+    if (findMissedQueuePoints(sim.clients.operations, sim.committed).length === 0) return;
+    await sendQueueRequests(cluster);
+  }
+}
+
+/** Sends one round of the random workload's requests. */
+async function sendQueueRequests(cluster: HealedCluster): Promise<void> {
+  const { sim, healthy, leaderDeadlineMs } = cluster;
+  const { clients } = sim;
+  const prng = derivePrng(sim.plan.seed, 'queue requests', clients.operations.length);
+  for (let i = 0; i < BURSTS_PER_ROUND; i += 1) {
+    const { id } = prng.pick(healthy);
+    const send = (): number => clients.sendOnce(id, null, leaderDeadlineMs);
+    const ids = Array.from({ length: BURST.requests }, send);
+    await cluster.run(2 * leaderDeadlineMs, () => !ids.some((it) => clients.isPending(it)));
+    await cluster.run(BURST.pauseMs);
+  }
+  await cluster.waitUntilReady();
 }

@@ -12,7 +12,7 @@ import type { RaftState } from '../../raft/state/state.ts';
 import type { Configuration, ConfigurationAt, Index, NodeId } from '../../raft/types.ts';
 import { StorageError, UnsupportedVersionError } from '../../util/errors.ts';
 import { invariant } from '../violation.ts';
-import type { ObservedNode } from './observed-node.ts';
+import type { ObservedNode } from './hashed-log.ts';
 
 /** Checks a membership change that is reported to a client as complete at `index`. */
 export function checkChangeComplete(

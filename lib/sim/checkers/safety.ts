@@ -5,11 +5,10 @@ import type { Output } from '../../raft/output.ts';
 import type { RaftState } from '../../raft/state/state.ts';
 import type { Configuration, HardState, Index, NodeId, Term } from '../../raft/types.ts';
 import { invariant } from '../violation.ts';
-import { HashedLog } from './hashed-log.ts';
+import { HashedLog, type ObservedNode } from './hashed-log.ts';
 import { checkChangeComplete, checkMembership, isQuorum, VersionChecker } from './members.ts';
-import type { ObservedNode } from './observed-node.ts';
 
-export type { DurableState, ObservedNode } from './observed-node.ts';
+export type { DurableState, ObservedNode } from './hashed-log.ts';
 
 /** A message that is being sent, and what must be durable by then. */
 export type OutgoingMessage = {

@@ -1,8 +1,7 @@
-import { raftLoop, raftNode } from '../../../streams/node.ts';
-import type { ClientService } from '../../../streams/service.ts';
+import { type raftLoop, raftNode } from '../../../streams/node.ts';
 import type { Output } from '../../raft/output.ts';
 import type { RaftState } from '../../raft/state/state.ts';
-import type { NodeContext, RaftContext } from '../../server/context.ts';
+import type { NodeContext } from '../../server/context.ts';
 
 /** Controls a running pipeline, for callers that do not use RxJS. */
 export type Pipeline = {
@@ -27,20 +26,14 @@ export function runPipeline(
   context: NodeContext,
   listener: NodeListener,
 ): Pipeline {
-  return start(raftNode(initialState, context), listener);
+  return startPipeline(raftNode(initialState, context), listener);
 }
 
-/** Starts a node that applies entries and serves clients through `service`. */
-export function runPipelineWithService(
-  initialState: RaftState,
-  context: RaftContext,
-  service: ClientService,
+/** Starts the pipeline of either runtime. */
+export function startPipeline(
+  node$: ReturnType<typeof raftLoop>,
   listener: NodeListener,
 ): Pipeline {
-  return start(raftLoop(initialState, context, service), listener);
-}
-
-function start(node$: ReturnType<typeof raftLoop>, listener: NodeListener): Pipeline {
   const { onOutput, onError, onComplete } = listener;
   const subscription = node$.subscribe({
     ...(onOutput && { next: onOutput }),

@@ -1,3 +1,4 @@
+import { raftLoop } from '../../../streams/node.ts';
 import { ServiceHost } from '../../../streams/worker/service-host.ts';
 import { ServiceProxy } from '../../../streams/worker/service-proxy.ts';
 import type { RaftState } from '../../raft/state/state.ts';
@@ -6,7 +7,7 @@ import type { ChannelClock, ChannelPort } from '../../server/worker/channel.ts';
 import type { DiskSnapshots } from '../../storage/snapshot/store.ts';
 import { AsyncQueue } from '../../transport/receive.ts';
 import { withOverrides } from './instrumented.ts';
-import { type NodeListener, type Pipeline, runPipelineWithService } from './pipeline.ts';
+import { type NodeListener, type Pipeline, startPipeline } from './pipeline.ts';
 
 /**
  * Starts a node with the threaded runtime. Both threads run on the same simulated host.
@@ -30,7 +31,7 @@ export function startThreadedNode(
   store.attach(proxy);
   const service = proxy.service(context);
   const overrides = { stateMachine: proxy, network: withOverrides(network, { links: mainLinks }) };
-  const node = runPipelineWithService(boot, { ...context, ...overrides }, service, listener);
+  const node = startPipeline(raftLoop(boot, { ...context, ...overrides }, service), listener);
   node.addCleanup(() => host.end());
   return node;
 }

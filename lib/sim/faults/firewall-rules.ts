@@ -1,5 +1,3 @@
-import type { Prng } from '../prng.ts';
-
 /**
  * How a blocked connection fails:
  *
@@ -25,7 +23,3 @@ export const FIREWALL_RULES: readonly FirewallRule[] = (['outgoing', 'incoming']
       (['reject', 'drop', 'blackhole'] as const).map((mode) => ({ direction, port, mode })),
     ),
 );
-
-export function generateFirewallRule(prng: Prng): FirewallRule {
-  return prng.pick(FIREWALL_RULES);
-}

@@ -210,12 +210,8 @@ export class FaultInjector {
       const prng = derivePrng(plan.seed, 'stranger', at, kind);
       if (!isServing) return false;
       // If this write succeeded, other clients would read a value that is not in the history.
-      clients.sendAndForget(
-        id,
-        'put',
-        { key: 'k1', value: 'stolen' },
-        prng.pick(UNAUTHORIZED_CLIENTS),
-      );
+      const write = { key: 'k1', value: 'stolen' };
+      clients.sendAndForget(id, 'put', write, prng.pick(UNAUTHORIZED_CLIENTS));
       if (prng.happens(0.3))
         return network.inject('heartbeats', peer, id, generateInvalidHeartbeat(prng, peer));
       return network.inject('fromPeers', peer, id, generateInvalidMessage(prng, peer, id));

@@ -5,6 +5,7 @@ import { initialSnapshotInfo } from '../../tools/backup/backup.ts';
 import { checksum } from '../../util/checksum.ts';
 import type { SimNode } from '../env/node.ts';
 import { CLUSTER, createMember } from '../identity.ts';
+import { finishWithin } from '../library/finish.ts';
 import type { Plan } from '../plan.ts';
 import type { Prng } from '../prng.ts';
 import { Simulation } from '../simulation.ts';
@@ -138,16 +139,10 @@ export async function takeBackup(
     await cluster.checkServes([node], prng.integer(1, 8));
   }
   const chunks: Buffer[] = [];
-  let isDone = false;
   const copying = node.stateMachine?.copy?.(async (bytes) => void chunks.push(Buffer.from(bytes)));
-  const finish = (): boolean => (isDone = true);
-  Promise.resolve(copying).then(finish, finish);
   // A copy pauses between its steps, so the simulation must keep running.
-  await cluster.sim.waitFor(
-    BACKUP_MS,
-    () => isDone,
-    () => 'the backup did not finish',
-  );
+  const settled = Promise.allSettled([copying]);
+  await finishWithin(cluster.sim, BACKUP_MS, settled, 'the backup did not finish');
   const point = await copying;
   const { changes } = cluster.sim.watches;
   return point ? { ...point, content: Buffer.concat(chunks), changes } : null;

@@ -20,7 +20,7 @@ type Scenario = (context: {
 }) => Promise<void>;
 
 /** Operator mistakes that bring together nodes whose logs did not start from the same state. */
-export const ORIGIN_SCENARIOS = {
+const ORIGIN_SCENARIOS = {
   async 'a minority is restored, and the majority starts empty'({ cluster, prng, backUp }) {
     const backup = await backUp();
     if (backup) await checkMinorityExits(cluster, prng, null, backup);
@@ -112,17 +112,14 @@ export const ORIGIN_SCENARIOS = {
   },
 } as const satisfies Record<string, Scenario>;
 
-export type OriginScenario = keyof typeof ORIGIN_SCENARIOS;
+type OriginScenario = keyof typeof ORIGIN_SCENARIOS;
+export const ORIGIN_SCENARIO_NAMES = Object.keys(ORIGIN_SCENARIOS) as readonly OriginScenario[];
 
 /** Plays a random scenario at the end of some runs. */
 export async function checkOrigins({ plan, system }: Simulation): Promise<void> {
   const prng = derivePrng(plan.seed, 'origin scenario');
   if (!plan.endings.includes('relic') || !prng.happens(SCENARIO_PROBABILITY)) return;
-  await runOriginScenario(
-    prng.pick(Object.keys(ORIGIN_SCENARIOS) as OriginScenario[]),
-    plan,
-    system,
-  );
+  await runOriginScenario(prng.pick(ORIGIN_SCENARIO_NAMES), plan, system);
 }
 
 /** Plays a scenario with the timings of `basePlan`, on new disks and without faults. */

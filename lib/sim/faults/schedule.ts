@@ -2,7 +2,7 @@ import { NEWEST_VERSION, OLDEST_VERSION } from '../../raft/membership/cluster-ve
 import type { NodeId } from '../../raft/types.ts';
 import { isSpare, SPARES } from '../identity.ts';
 import type { Prng } from '../prng.ts';
-import { generateFirewallRule } from './firewall-rules.ts';
+import { FIREWALL_RULES } from './firewall-rules.ts';
 import type { Fault } from './kinds.ts';
 
 /**
@@ -72,7 +72,7 @@ const SCHEDULED_FAULTS = {
     return { links: generateLinks(prng, size), ms: randomTimeouts(0.5, 6) };
   }),
   firewall: weighted(3, ({ prng, size, randomTimeouts }) => ({
-    ...generateFirewallRule(prng),
+    ...prng.pick(FIREWALL_RULES),
     /** The peers that the rule does not apply to. */
     except: prng.happens(0.6) ? [] : prng.some(idsUpTo(size), size / 2),
     ms: randomTimeouts(0.5, 7),

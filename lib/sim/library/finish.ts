@@ -9,7 +9,7 @@ import type { LibraryContext } from './context.ts';
 export function finishWithin(
   sim: LibraryContext,
   ms: Millis,
-  task: Promise<void>,
+  task: Promise<unknown>,
   failure: string | (() => string),
 ): Promise<void> {
   let isDone = false;

@@ -1,12 +1,17 @@
 import { computeRecordingBytes } from '../../diagnostics/recorder/recorder.ts';
+import { FaultInjector } from '../faults/injector.ts';
+import { FAULT_NAMES, type Fault } from '../faults/kinds.ts';
+import { generateSchedule } from '../faults/schedule.ts';
 import { isSpare } from '../identity.ts';
 import { derivePrng, type Prng } from '../prng.ts';
 import type { Simulation } from '../simulation.ts';
 import type { TracerFactory } from '../tracer.ts';
-import { startApplications } from './applications.ts';
+import { CallWorkload } from '../workloads/calls.ts';
+import { InterruptionWorkload } from '../workloads/queues/interruptions.ts';
+import { RecipeWorkload } from '../workloads/recipes.ts';
+import { ViewWorkload } from '../workloads/views.ts';
 import { SmallDiskCluster } from './cluster.ts';
 import * as episodes from './episodes.ts';
-import { runWithFaults } from './faults.ts';
 import { createSimulation, MIB } from './setup.ts';
 
 const { overwrite, load, failJobs, deleteData, join, stopOne, startAll, restart } = episodes;
@@ -19,6 +24,13 @@ const ROUNDS = 3;
 const DISK_MIBS = [14, 16, 24, 40, 4096];
 const QUOTA_BYTES = 3 * MIB;
 const RECORDING_BYTES = 64 * MIB;
+/** As large as the values that fill the cluster, so that a handler is rejected when those are. */
+const RESULT_BYTES = 60_000;
+/**
+ * An episode adds the node that joins, because it chooses its disk, and the episodes need the newest
+ * version. Bit rot and a wipe destroy a node, without which there may be no quorum that has room.
+ */
+const OMITTED_FAULTS: readonly Fault[] = ['join', 'upgrade', 'rot', 'wipe'];
 
 /**
  * Runs a cluster on small disks of different sizes. Clients write more than fits, another program
@@ -86,4 +98,46 @@ async function checkRecovers(cluster: SmallDiskCluster): Promise<void> {
   await cluster.checkCatchesUp();
   await cluster.send([{ op: 'put', key: 'hot/0', value: 'last' }], cluster.hasRoom);
   await cluster.checkCatchesUp();
+}
+
+/**
+ * Starts workers and one other workload of the client library, whose promises must hold however full the
+ * cluster is. Returns a function that checks that they finish, which needs room.
+ */
+function startApplications(sim: Simulation): () => Promise<void> {
+  const createOther = derivePrng(sim.plan.seed, 'applications').pick([
+    () => new CallWorkload(sim),
+    () => new ViewWorkload(sim),
+    () => new RecipeWorkload(sim, 'lock'),
+  ]);
+  const workloads = [createOther(), new InterruptionWorkload(sim, RESULT_BYTES)];
+  for (const workload of workloads) workload.start();
+  return async () => {
+    for (const workload of workloads) await workload.checkLiveness();
+  };
+}
+
+/**
+ * Runs `work` under a random schedule of the usual faults. Requests may fail meanwhile, but the cluster
+ * must stay safe. Afterwards, the nodes that were running are started again.
+ */
+async function runWithFaults(cluster: SmallDiskCluster, work: () => Promise<void>): Promise<void> {
+  const { sim, prng } = cluster;
+  const { size, settings, network, clients } = sim.plan;
+  const { electionMsMax } = settings;
+  const troubleMs = electionMsMax * prng.between(5, 10);
+  const without = FAULT_NAMES.filter((it) => OMITTED_FAULTS.includes(it) || prng.happens(0.35));
+  if (clients.hasLeaseReads) without.push('jump');
+  const options = { size, troubleMs, electionMsMax, without, actions: prng.integer(3, 12) };
+  const stopped = cluster.nodes.filter(({ isUp }) => !isUp);
+  const injector = new FaultInjector(sim);
+  const endMs = sim.eventQueue.now + troubleMs;
+  cluster.faultsEndMs = endMs;
+  injector.start(generateSchedule(prng, options));
+  await work();
+  await sim.run(Math.max(endMs, sim.eventQueue.now));
+  injector.stop();
+  for (const node of cluster.nodes) if (!stopped.includes(node)) node.start();
+  await cluster.run(network.lateMs + network.detectMs);
+  cluster.faultsEndMs = null;
 }

@@ -1,6 +1,7 @@
 import { type Client, RaftmqError } from '../../client/client.ts';
 import type { Millis } from '../../raft/types.ts';
 import { LIBRARY_TIMEOUTS_MS, type LibraryContext } from '../library/context.ts';
+import { finishWithin } from '../library/finish.ts';
 import { ignoreRequestError, LibraryProcess } from '../library/process.ts';
 import { invariant } from '../violation.ts';
 import {
@@ -44,7 +45,7 @@ export class CallWorkload {
   readonly #prefix: string;
   readonly #counters = new Map<string, Counter>();
   #isStopping = false;
-  #isDone = false;
+  #rounds: Promise<void> = Promise.resolve();
 
   /** @param index Gives each call workload of a run its own hosts and keys. */
   constructor(sim: LibraryContext, index: number = 0) {
@@ -62,7 +63,7 @@ export class CallWorkload {
     const callers = this.#processes.map((process) => ({ process, client: process.connect() }));
     const { client } = callers[0] as Caller;
     const fail = (reason: unknown): void => this.#sim.fail(reason);
-    this.#run(client, callers).catch(fail);
+    this.#rounds = this.#run(client, callers).catch(fail);
     this.#watch(client).catch(fail);
   }
 
@@ -71,11 +72,8 @@ export class CallWorkload {
     const { electionMsMax } = this.#sim.plan.settings;
     const ms = 2 * LIBRARY_TIMEOUTS_MS + DEADLINE_ELECTION_TIMEOUTS * electionMsMax;
     this.#isStopping = true;
-    await this.#sim.waitFor(
-      ms,
-      () => this.#isDone,
-      () => `the calls and the watch of a client did not finish within ${ms} ms`,
-    );
+    const failure = `the calls and the watch of a client did not finish within ${ms} ms`;
+    await finishWithin(this.#sim, ms, this.#rounds, failure);
     for (const process of this.#processes) process.kill();
   }
 
@@ -105,7 +103,6 @@ export class CallWorkload {
       checkValue(counter, value);
       while (counter.watched < value) await this.#process.sleep(1 / 4);
     }
-    this.#isDone = true;
   }
 
   async #addOne(caller: Caller, counter: Counter): Promise<void> {

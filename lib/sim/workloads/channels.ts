@@ -234,7 +234,7 @@ export class ChannelWorkload {
 
   #finish(task: Promise<unknown>, failure: string): Promise<void> {
     const ms = this.#deadlineMs;
-    return finishWithin(this.#sim, ms, task.then(), `${failure} within ${ms} ms`);
+    return finishWithin(this.#sim, ms, task, `${failure} within ${ms} ms`);
   }
 
   #waitForGaps(): Promise<void> {

@@ -15,8 +15,7 @@ import type { SimAddress } from '../identity.ts';
 import { derivePrng, type Prng } from '../prng.ts';
 import { type Workload, withSessions } from '../system-under-test.ts';
 import { Violation } from '../violation.ts';
-import type { QuorumReadContext } from './quorum-reads.ts';
-import { QuorumReads } from './quorum-reads.ts';
+import { type QuorumReadContext, QuorumReads } from './quorum-reads.ts';
 
 type ClientsContext = QuorumReadContext & { readonly network: SimNetwork };
 
@@ -219,14 +218,14 @@ export class SimClients {
       const answer = toResult(reply);
       this.#logicalTime += 1;
       this.operations[position] = { ...call, returnedAt: this.#logicalTime, answer };
-      this.#sim.trace(
-        'onClient',
-        client,
-        node,
-        () => `receives reply ${id}: ${JSON.stringify(reply)}`,
-      );
+      this.#traceReply(client, node, id, reply);
     };
     return { id, onReply };
+  }
+
+  #traceReply(client: number, node: NodeId, id: number, reply: object): void {
+    const describe = (): string => `receives reply ${id}: ${JSON.stringify(reply)}`;
+    this.#sim.trace('onClient', client, node, describe);
   }
 
   #send(pending: PendingRequest): void {
@@ -241,22 +240,16 @@ export class SimClients {
     const isFresh = attempts === 1 && this.#workload.isFresh?.(request) === true;
     const isQuorumRead =
       isFresh && (client.usesFullQuorum || client.prng.happens(QUORUM_READ_PROBABILITY));
-    this.#enqueue(
-      client,
-      encodeFrame(pending, isQuorumRead ? { quorum: this.#queryQuorum(pending) } : {}),
-    );
+    const extra = isQuorumRead ? { quorum: this.#queryQuorum(pending) } : {};
+    this.#enqueue(client, encodeFrame(pending, extra));
   }
 
   #queryQuorum(pending: PendingRequest): readonly number[] {
     const { network } = this.#sim;
     return this.#quorumReads.start(pending, (peer) => {
       this.#lastId += 1;
-      network.sendRequest(
-        pending.client.connection,
-        peer,
-        [encodeRequest(this.#lastId, 'status', {})],
-        false,
-      );
+      const frame = encodeRequest(this.#lastId, 'status', {});
+      network.sendRequest(pending.client.connection, peer, [frame], false);
       return this.#lastId;
     });
   }
@@ -301,7 +294,7 @@ export class SimClients {
     const canRetry =
       this.#workload.sessions?.hasPlace(request) && !client.isOnce && !this.#isStopped;
     if (canRetry && code !== 'SESSION_EXPIRED' && attempts < ATTEMPTS_MAX) this.#retry(pending);
-    else this.#complete(pending, { kind: 'unknown' }, error);
+    else this.#complete(pending, UNKNOWN, error);
   }
 
   /**
@@ -398,12 +391,7 @@ export class SimClients {
     };
     const isLocal = this.#workload.isLocal(request);
     this.operations.push(isLocal ? { ...operation, servedBy } : operation);
-    this.#sim.trace(
-      'onClient',
-      number,
-      node,
-      () => `receives reply ${id}: ${JSON.stringify(result)}`,
-    );
+    this.#traceReply(number, node, id, result);
     // A result with its own callback is hidden from the workload, so that other clients do not
     // touch the keys and leases of that request.
     if (onReply) onReply(received);

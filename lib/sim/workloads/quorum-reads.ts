@@ -26,6 +26,8 @@ type Read = {
   reply: Reply | null;
 };
 
+type StatusQuery = readonly [node: NodeId, expectedQuorumId: number | undefined, read: Read];
+
 /**
  * The probability that a client queries too few nodes, which the leader must detect. Such a client
  * queries the read's own node in place of one of the others. One-off clients query only that node,
@@ -39,8 +41,8 @@ export class QuorumReads {
   /** The quorum ID that each node last reported. */
   readonly #quorumIds = new Map<NodeId, number>();
   readonly #reads = new Map<number, Read>();
-  /** For each status request ID: the queried node, its expected quorum ID, and the read. */
-  readonly #queries = new Map<number, readonly [NodeId, number | undefined, Read]>();
+  /** The status requests, by their ID. */
+  readonly #queries = new Map<number, StatusQuery>();
 
   constructor(sim: QuorumReadContext) {
     this.#sim = sim;
@@ -107,10 +109,7 @@ export class QuorumReads {
     return [read.id, isConfirmed ? { ...rest, ok: true } : null];
   }
 
-  #onStatus(
-    [node, expectedId, read]: readonly [NodeId, number | undefined, Read],
-    reply: Reply | ErrorReply,
-  ) {
+  #onStatus([node, expectedId, read]: StatusQuery, reply: Reply | ErrorReply): void {
     const status: Reply | null = reply.ok ? reply : null;
     const quorumId = status?.['quorumId'];
     if (typeof quorumId === 'number') this.#quorumIds.set(node, quorumId);

@@ -23,7 +23,7 @@ export class ViewWorkload {
   readonly #sim: LibraryContext;
   readonly #ttlMs: Millis;
   readonly #process: LibraryProcess;
-  #tasks: Promise<void> = Promise.resolve();
+  #tasks: Promise<unknown> = Promise.resolve();
   #isStopping = false;
 
   constructor(sim: LibraryContext) {
@@ -35,21 +35,14 @@ export class ViewWorkload {
   start(): void {
     const client = this.#process.connect();
     const tasks = [this.#mirror(client, this.#write(client)), this.#register(client)];
-    this.#tasks = Promise.all(tasks).then(
-      () => {},
-      (reason: unknown) => this.#sim.fail(reason),
-    );
+    this.#tasks = Promise.all(tasks).catch((reason: unknown) => this.#sim.fail(reason));
   }
 
   async checkLiveness(): Promise<void> {
     this.#isStopping = true;
     const ms = 2 * LIBRARY_TIMEOUTS_MS + DEADLINE_TTLS * this.#ttlMs;
-    await finishWithin(
-      this.#sim,
-      ms,
-      this.#tasks,
-      `a mirror or a registration did not catch up within ${ms} ms`,
-    );
+    const failure = `a mirror or a registration did not catch up within ${ms} ms`;
+    await finishWithin(this.#sim, ms, this.#tasks, failure);
     this.#process.kill();
   }
 

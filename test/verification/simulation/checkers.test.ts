@@ -6,9 +6,8 @@ import { encodeConfiguration } from '../../../lib/raft/membership/codec.ts';
 import { votersOnly } from '../../../lib/raft/membership/quorum.ts';
 import type { Configuration, Index } from '../../../lib/raft/types.ts';
 import { CommittedChanges, WatchChecker } from '../../../lib/sim/checkers/changes.ts';
-import { HashedLog } from '../../../lib/sim/checkers/hashed-log.ts';
+import { HashedLog, type ObservedNode } from '../../../lib/sim/checkers/hashed-log.ts';
 import { checkChangeComplete } from '../../../lib/sim/checkers/members.ts';
-import type { ObservedNode } from '../../../lib/sim/checkers/safety.ts';
 import { createNode } from '../../unit/raft/builders.ts';
 
 const INITIAL = votersOnly([1, 2, 3]);

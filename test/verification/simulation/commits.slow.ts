@@ -1,8 +1,8 @@
 /** Each commit costs a round trip and a sync on every node, so no operation may gain one unnoticed. */
 import test from 'ava';
 import type { Client } from '../../../lib/client/client.ts';
-import { complete, startApplication } from '../../../lib/scenarios/library.ts';
-import { checkHistory, startCluster } from '../../../lib/scenarios/scenario.ts';
+import { startApplication } from '../../../lib/scenarios/library.ts';
+import { startCluster } from '../../../lib/scenarios/scenario.ts';
 import type { KvRequest } from '../../../lib/sim/history/operation.ts';
 
 type Action = () => Promise<unknown>;
@@ -82,8 +82,8 @@ for (const [operation, [expected, prepare]] of Object.entries(OPERATIONS)) {
     const { sim } = cluster;
     const { client } = startApplication(cluster);
     const connect = (): Client => startApplication(cluster, 1).client;
-    await complete(cluster, client.put('k', 0));
-    const action = await complete(cluster, Promise.resolve(prepare(client, connect)));
+    await cluster.complete(client.put('k', 0));
+    const action = await cluster.complete(Promise.resolve(prepare(client, connect)));
     await cluster.run(SETTLE_MS);
     const commits: string[] = [];
     let index: number = sim.checker.oracle.committed;
@@ -96,9 +96,9 @@ for (const [operation, [expected, prepare]] of Object.entries(OPERATIONS)) {
         if (ops.length > 0) commits.push(ops.join('+'));
       },
     });
-    await complete(cluster, action());
+    await cluster.complete(action());
     await cluster.run(SETTLE_MS);
     t.deepEqual(commits, [...expected]);
-    checkHistory(cluster);
+    cluster.checkHistory();
   });
 }

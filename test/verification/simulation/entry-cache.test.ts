@@ -24,5 +24,5 @@ test('a new leader serves a lagging follower the entries that it has released', 
   await healed.checkDatabasesEqual();
   await cluster.replicate(3, PUT);
   for (const id of cluster.ids) t.true(cachedBytes(id) <= 2 * settings.messageBytesMax);
-  t.is(cluster.checkHistory(), null);
+  t.notThrows(() => cluster.checkHistory());
 });

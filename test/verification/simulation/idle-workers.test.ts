@@ -1,5 +1,5 @@
 import test from 'ava';
-import { complete, startApplication } from '../../../lib/scenarios/library.ts';
+import { startApplication } from '../../../lib/scenarios/library.ts';
 import { startCluster } from '../../../lib/scenarios/scenario.ts';
 
 const WORKERS = 30;
@@ -34,7 +34,7 @@ test('workers that start at different times renew their leases and takes togethe
 
 test('the job of a killed worker returns one TTL after its last renewal', async (t) => {
   const { cluster, client, process } = await startWorkers();
-  await complete(cluster, client.queue('q7').publish('job'));
+  await cluster.complete(client.queue('q7').publish('job'));
   let renewedAt = 0;
   process.onReply = ({ op }, _, sentAt) => {
     if (op === 'lease.keep') renewedAt = sentAt;
@@ -55,7 +55,7 @@ test('locks that were acquired at different times are renewed together', async (
   const { cluster } = await startCluster(1, 1);
   const { client, process } = startApplication(cluster);
   for (let i = 0; i < 5; i += 1) {
-    await complete(cluster, client.lock(`l${i}`, { ttlMs: TTL_MS }));
+    await cluster.complete(client.lock(`l${i}`, { ttlMs: TTL_MS }));
     await cluster.run(INTERVAL_MS / 6);
   }
   const renewals: number[] = [];

@@ -1,7 +1,7 @@
 import test from 'ava';
 import type { Client } from '../../../lib/client/client.ts';
-import { complete, startApplication } from '../../../lib/scenarios/library.ts';
-import { checkHistory, startCluster } from '../../../lib/scenarios/scenario.ts';
+import { startApplication } from '../../../lib/scenarios/library.ts';
+import { startCluster } from '../../../lib/scenarios/scenario.ts';
 import type { KvRequest } from '../../../lib/sim/history/operation.ts';
 import { track } from '../../unit/client/recipes-fixture.ts';
 
@@ -14,7 +14,7 @@ async function loseJoinReply<T>(call: (client: Client) => Promise<T>) {
   const { sim } = cluster;
   const { process } = startApplication(cluster);
   const client = process.connect({ session: true, timeoutMs: TIMEOUT_MS });
-  await complete(cluster, client.put('k', 0));
+  await cluster.complete(client.put('k', 0));
   const { committed } = sim.checker.oracle;
   const outcome = track(call(client));
   await cluster.waitFor(
@@ -26,8 +26,8 @@ async function loseJoinReply<T>(call: (client: Client) => Promise<T>) {
   const duringOutage = { ...outcome };
   for (const end of ends) end();
   await cluster.run(4 * TIMEOUT_MS);
-  const { entries } = await complete(cluster, client.prefix('locks/'));
-  checkHistory(cluster);
+  const { entries } = await cluster.complete(client.prefix('locks/'));
+  cluster.checkHistory();
   return { duringOutage, outcome, keys: entries.map(({ key }) => key) };
 }
 
@@ -52,15 +52,15 @@ test.serial('a client that is closed while its join awaits the reply leaves no k
   const { cluster } = await startCluster(3, 1);
   const { client: other, process } = startApplication(cluster);
   const client = process.connect({ session: true });
-  await complete(cluster, client.put('k', 0));
+  await cluster.complete(client.put('k', 0));
   const untilMs = cluster.now + 3000;
   process.lagMs = (to) => (to === 'toClient' ? Math.max(0, untilMs - cluster.now) : 0);
   const outcome = track(client.lock('l', TTL));
   await cluster.run(200);
-  await complete(cluster, client.close());
+  await cluster.complete(client.close());
   await cluster.run(3000);
   t.is(outcome.error?.code, 'CLOSED');
-  const { changes } = await complete(cluster, other.changes(0, { prefix: 'locks/' }));
+  const { changes } = await cluster.complete(other.changes(0, { prefix: 'locks/' }));
   t.deepEqual(
     changes.map(({ deleted }) => deleted === true),
     [false, true],
@@ -72,10 +72,10 @@ test.serial('a lock and its handover read no keys', async (t) => {
   const { client, process } = startApplication(cluster);
   const ops: string[] = [];
   process.onReply = ({ op }) => void ops.push(op);
-  const held = await complete(cluster, client.lock('l'));
+  const held = await cluster.complete(client.lock('l'));
   const waiting = client.lock('l');
   await cluster.run(200);
-  await complete(cluster, Promise.all([held.release(), waiting]));
+  await cluster.complete(Promise.all([held.release(), waiting]));
   t.deepEqual(
     ops.filter((op) => ['lock.join', 'range', 'get'].includes(op)),
     ['lock.join', 'lock.join'],
@@ -85,7 +85,7 @@ test.serial('a lock and its handover read no keys', async (t) => {
 test.serial('each of many waiters sends one lock.wait, and no other read', async (t) => {
   const { cluster } = await startCluster(3, 1);
   const { client, process } = startApplication(cluster);
-  const held = await complete(cluster, client.lock('l'));
+  const held = await cluster.complete(client.lock('l'));
   const [ops, order]: [string[], number[]] = [[], []];
   process.onReply = ({ op }) => void ops.push(op);
   const waiters = Array.from({ length: 30 }, async (_, i) => {
@@ -94,7 +94,7 @@ test.serial('each of many waiters sends one lock.wait, and no other read', async
     await lock.release();
   });
   await cluster.run(10);
-  await complete(cluster, Promise.all([held.release(), ...waiters]));
+  await cluster.complete(Promise.all([held.release(), ...waiters]));
   t.deepEqual(order, [...waiters.keys()]);
   const count = (...names: string[]) => ops.filter((op) => names.includes(op)).length;
   t.deepEqual([count('lock.wait'), count('range', 'get', 'delete')], [30, 0]);
@@ -103,12 +103,12 @@ test.serial('each of many waiters sends one lock.wait, and no other read', async
 test.serial('a waiter keeps its place beyond one wait, and when those ahead give up', async (t) => {
   const { cluster } = await startCluster(3, 1);
   const { client } = startApplication(cluster);
-  const held = await complete(cluster, client.lock('l', TTL));
+  const held = await cluster.complete(client.lock('l', TTL));
   const impatient = track(client.lock('l', { ...TTL, timeoutMs: 1000 }));
   const patient = track(client.lock('l', TTL));
   await cluster.run(65_000);
   t.deepEqual([impatient.error?.code, patient], ['TIMEOUT', {}]);
-  await complete(cluster, held.release());
+  await cluster.complete(held.release());
   await cluster.run(100);
   t.is(patient.value?.fence, held.fence + 2);
 });

@@ -17,7 +17,7 @@ test('a write that is newer than the backup can be retried until the database ha
   t.like(await cluster.request(leader, increment), { kind: 'rejected', code: 'NOT_READY' });
   await cluster.run(500);
   t.like(await cluster.request(leader, increment), { kind: 'ok', reply: { value: 1 } });
-  t.is(cluster.checkHistory(), null);
+  t.notThrows(() => cluster.checkHistory());
 });
 
 test("a write that the backup's version has is accepted before the cluster ID is assigned", async (t) => {

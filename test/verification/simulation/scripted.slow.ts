@@ -24,7 +24,7 @@ function testScripted(
     c.start(...c.ids);
     await script(c, t);
     await c.waitFor(() => c.sim.clients.pendingCount === 0, 'all requests complete');
-    t.is(c.checkHistory(), null);
+    t.notThrows(() => c.checkHistory());
   });
 }
 
@@ -55,13 +55,13 @@ for (const [title, entryOf] of [
     await c.run(ELECTION_MS);
     c.powerCut(...c.ids);
     for (const id of c.ids) await damage(c, id, `${MARKER} to n${entryOf(id)}`);
-    const files = c.files();
+    const files = listFiles(c);
     c.start(...c.ids);
     await c.run(5 * ELECTION_MS);
     t.is(c.running.length, 0, 'no node is running');
     for (const id of c.ids)
       t.regex(c.sim.unrecoverable.get(id) ?? '', /wal/, 'the error names the file');
-    t.deepEqual(c.files(), files, 'no file was changed');
+    t.deepEqual(listFiles(c), files, 'no file was changed');
   });
 }
 
@@ -184,7 +184,7 @@ testScripted(
     const captureState = (): unknown =>
       c.ids.map((id) => {
         const { hard, log, role } = c.node(id).state ?? {};
-        return [hard, log?.last, role?.name, ...c.files()];
+        return [hard, log?.last, role?.name, ...listFiles(c)];
       });
     const before = captureState();
     await c.run(60 * MINUTE_MS);
@@ -219,3 +219,11 @@ testScripted(
     );
   },
 );
+
+/** Lists the log files of all nodes, with their sizes. */
+function listFiles(cluster: ScriptedCluster): readonly string[] {
+  return cluster.ids.flatMap((id) => {
+    const { disk } = cluster.node(id).storage;
+    return disk.names.map((name) => `n${id} ${name}: ${disk.sizeOf(name)}`);
+  });
+}

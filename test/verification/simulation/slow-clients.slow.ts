@@ -2,7 +2,7 @@ import test from 'ava';
 import type { Client, ClientOptions } from '../../../lib/client/client.ts';
 import { asUpkeep } from '../../../lib/gateway/operation.ts';
 import { ScriptedCluster } from '../../../lib/scenarios/cluster.ts';
-import { complete, getOutcome } from '../../../lib/scenarios/library.ts';
+import { getOutcome } from '../../../lib/scenarios/library.ts';
 import { createMember } from '../../../lib/sim/identity.ts';
 import { LibraryProcess } from '../../../lib/sim/library/process.ts';
 
@@ -19,7 +19,7 @@ async function start(size: number, options: Partial<ClientOptions> = {}, seed = 
   const defaults = { session: true, timeoutMs: undefined, silenceMs: undefined };
   const connect = (): Client => process.connect({ ...defaults, ...options });
   const client = connect();
-  await complete(cluster, client.put('large', VALUE));
+  await cluster.complete(client.put('large', VALUE));
   await cluster.run(3000);
   const ops: string[] = [];
   process.onRequest = ({ op }) => void ops.push(op);
@@ -31,12 +31,7 @@ async function start(size: number, options: Partial<ClientOptions> = {}, seed = 
   /** Resolves to the simulated time that a call takes. */
   const time = async (call: Promise<unknown>): Promise<number> => {
     const startedAt = cluster.now;
-    return (
-      (await complete(
-        cluster,
-        call.then(() => cluster.now),
-      )) - startedAt
-    );
+    return (await cluster.complete(call.then(() => cluster.now))) - startedAt;
   };
   return { cluster, leader, process, client, connect, links, count, throttle, time };
 }
@@ -53,10 +48,10 @@ for (const size of [1, 3]) {
 
   test(`a lock outlasts slow transfers, in a cluster of ${size}`, async (t) => {
     const { cluster, client, throttle } = await start(size);
-    const lock = await complete(cluster, client.lock('a', { ttlMs: 1500 }));
+    const lock = await cluster.complete(client.lock('a', { ttlMs: 1500 }));
     throttle();
-    await complete(cluster, client.get('large', PATIENT));
-    await complete(cluster, client.put('copy', VALUE, PATIENT));
+    await cluster.complete(client.get('large', PATIENT));
+    await cluster.complete(client.put('copy', VALUE, PATIENT));
     t.is(lock.signal.reason, undefined);
   });
 
@@ -65,9 +60,9 @@ for (const size of [1, 3]) {
     const options = asUpkeep({ builtIn: true });
     const relay = (op: string, args: Record<string, unknown>) => client.request(op, args, options);
     const queue = 'jobs';
-    await complete(cluster, relay('queue.publish', { queue, values: [1, 2] }));
-    const { lease } = await complete(cluster, relay('lease.grant', { ttl: 60_000 }));
-    const { claim } = await complete(cluster, relay('queue.take', { queue, lease, limit: 2 }));
+    await cluster.complete(relay('queue.publish', { queue, values: [1, 2] }));
+    const { lease } = await cluster.complete(relay('lease.grant', { ttl: 60_000 }));
+    const { claim } = await cluster.complete(relay('queue.take', { queue, lease, limit: 2 }));
     throttle();
     const transfers = [
       () => client.put('copy', VALUE, PATIENT),
@@ -83,7 +78,7 @@ for (const size of [1, 3]) {
       await time(Promise.all([transferred, counted]));
     }
     await cluster.run(1000);
-    t.like(await complete(cluster, client.get('count')), { value: 2 });
+    t.like(await cluster.complete(client.get('count')), { value: 2 });
   });
 
   test(`an upload does not hide that a NAT forgot the connection, in a cluster of ${size}`, async (t) => {
@@ -109,7 +104,7 @@ for (const size of [1, 3]) {
 test('a timeout names a slow link, and the abandoned reply delays no later call', async (t) => {
   const { cluster, client, links, time } = await start(1);
   for (const link of links) link.throttle(1);
-  const error = await complete(cluster, client.get('large').catch(String));
+  const error = await cluster.complete(client.get('large').catch(String));
   t.regex(String(error), /is running, but the link to it is too slow/);
   t.true((await time(client.get('a'))) < 2000);
 });
@@ -143,10 +138,10 @@ test('a subscription waits for a slow event, and reports a broken connection', a
   const channel = client.channel('a');
   const subscription = channel.subscribe({ onGap: () => seen.push('gap') });
   subscription.subscribe((message) => void seen.push(message));
-  await complete(cluster, subscription.ready);
+  await cluster.complete(subscription.ready);
   const feed = [...process.links].find((link) => !links.includes(link));
   const resume = feed?.stall();
-  await complete(cluster, channel.send('slow'));
+  await cluster.complete(channel.send('slow'));
   await cluster.run(30_000);
   resume?.();
   await cluster.run(1000);
@@ -162,7 +157,7 @@ test('a watch fetches a page that takes longer than the timeout of a request', a
   process.onRequest = ({ op }) => {
     if (op !== 'status') for (const link of process.links) link.throttle(BYTES_PER_MS);
   };
-  const mirror = await complete(cluster, client.mirror('large'));
+  const mirror = await cluster.complete(client.mirror('large'));
   t.is(mirror.get('large'), VALUE);
 });
 
@@ -190,7 +185,7 @@ for (const timeoutMs of [undefined, 1000]) {
       client.lock(`g${i}`, options),
     ]);
     process.host.block(6000);
-    const outcomes = await complete(cluster, Promise.all(calls.map(getOutcome)));
+    const outcomes = await cluster.complete(Promise.all(calls.map(getOutcome)));
     t.deepEqual(outcomes, Array(calls.length).fill('ok'));
   });
 }

@@ -39,13 +39,8 @@ export class OrderWorkload {
     const { electionMsMax } = this.#sim.plan.settings;
     const ms = 2 * LIBRARY_TIMEOUTS_MS + DEADLINE_ELECTION_TIMEOUTS * electionMsMax;
     this.#isStopping = true;
-    for (const task of this.#tasks)
-      await finishWithin(
-        this.#sim,
-        ms,
-        task,
-        `calls that were not awaited still block their client after ${ms} ms`,
-      );
+    const failure = `calls that were not awaited still block their client after ${ms} ms`;
+    for (const task of this.#tasks) await finishWithin(this.#sim, ms, task, failure);
   }
 
   async #run(process: LibraryProcess): Promise<void> {

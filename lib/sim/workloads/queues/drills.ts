@@ -22,7 +22,7 @@ export const DRILLS: Readonly<Record<string, (context: QueueContext) => Promise<
 /** Long jobs outlive several generations of workers and lose no attempt. */
 async function deployRepeatedly(context: QueueContext): Promise<void> {
   const { sim, ttlMs } = context;
-  const [operator, queue] = await openQueue(context, 'deployed', 2);
+  const [operator, queue] = await openQueue(context, 'deployed');
   await publishAll(operator, queue, ['long 1', 'long 2']);
   await operator.insist(() => queue.publish('single', { maxAttempts: 1, once: 'single' }));
   let singleRuns = 0;
@@ -52,7 +52,7 @@ async function deployRepeatedly(context: QueueContext): Promise<void> {
 /** Crashes hit two jobs that are being retried, until they are isolated. Other jobs must still be delivered. */
 async function crashDuringRetries(context: QueueContext): Promise<void> {
   const { sim, ttlMs } = context;
-  const [operator, queue] = await openQueue(context, 'retried', 2);
+  const [operator, queue] = await openQueue(context, 'retried');
   await publishAll(operator, queue, ['long 1', 'long 2']);
   const finished = new Set<unknown>();
   let isReleased = false;
@@ -89,8 +89,8 @@ async function crashDuringRetries(context: QueueContext): Promise<void> {
 /** A job kills every process that runs it. The jobs of another queue in that process must survive. */
 async function runPoisonJob(context: QueueContext): Promise<void> {
   const { ttlMs } = context;
-  const [operator, poisoned] = await openQueue(context, 'poisoned', 2);
-  const [reader, bystanders] = await openQueue(context, 'bystanders', 2);
+  const [operator, poisoned] = await openQueue(context, 'poisoned');
+  const [reader, bystanders] = await openQueue(context, 'bystanders');
   await operator.insist(() => poisoned.publish('poison', { once: 'poison' }));
   await publishAll(reader, bystanders, ['sound 1', 'sound 2']);
   const startWorkers = (): LibraryProcess => {
@@ -118,14 +118,10 @@ async function runPoisonJob(context: QueueContext): Promise<void> {
   );
 }
 
-async function openQueue(
-  context: QueueContext,
-  name: string,
-  maxAttempts: number,
-): Promise<readonly [LibraryProcess, Queue]> {
+async function openQueue(context: QueueContext, name: string): Promise<[LibraryProcess, Queue]> {
   const process = context.startProcess();
   const queue = process.connect().queue(name);
-  await process.insist(() => queue.configure({ maxAttempts, backoffMs: 0 }));
+  await process.insist(() => queue.configure({ maxAttempts: 2, backoffMs: 0 }));
   return [process, queue];
 }
 

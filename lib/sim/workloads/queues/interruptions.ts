@@ -47,12 +47,8 @@ export class InterruptionWorkload implements InterruptionContext {
   async checkLiveness(): Promise<void> {
     this.isDraining = true;
     const ms = LIBRARY_TIMEOUTS_MS + DEADLINE_TTLS * this.ttlMs;
-    await finishWithin(
-      this.#sim,
-      ms,
-      this.#producer,
-      `the interrupted jobs did not end within ${ms} ms`,
-    );
+    const failure = `the interrupted jobs did not end within ${ms} ms`;
+    await finishWithin(this.#sim, ms, this.#producer, failure);
     this.stop();
   }
 
@@ -61,11 +57,8 @@ export class InterruptionWorkload implements InterruptionContext {
   }
 
   #startProcess(): LibraryProcess {
-    const process = new LibraryProcess(
-      this.#sim,
-      HOST_ID_BASE + this.#processes.length,
-      this.ttlMs,
-    );
+    const id = HOST_ID_BASE + this.#processes.length;
+    const process = new LibraryProcess(this.#sim, id, this.ttlMs);
     this.#processes.push(process);
     return process;
   }

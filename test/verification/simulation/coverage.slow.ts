@@ -1,12 +1,18 @@
-/** Runs what `raftmq simulate --seeds 20` runs, with one test for each run. */
+/** A short form of `raftmq simulate --seeds 20`: a random run of each role, and the scenarios. */
 import test from 'ava';
 import { getScenariosOfSeed } from '../../../lib/scenarios/catalog.ts';
-import { Campaign } from '../../../lib/sim/campaign.ts';
+import { selectSystem } from '../../../lib/sim/built-in-systems.ts';
 import { COVERAGE_POINT_NAMES, type CoveragePoint } from '../../../lib/sim/coverage.ts';
 import { FAULT_NAMES } from '../../../lib/sim/faults/kinds.ts';
-import type { RunResult } from '../../../lib/sim/run-seed.ts';
+import { generatePlan } from '../../../lib/sim/plan.ts';
+import { runScenario, SCENARIO_CYCLE } from '../../../lib/sim/run-scenario.ts';
+import { type RunResult, runPlan } from '../../../lib/sim/run-seed.ts';
+import { getSeedRole } from '../../../lib/sim/seed-cycle.ts';
 
-const SEEDS = 20;
+/** Any eight consecutive seeds have every role of seed-cycle.ts. These were chosen only for their speed. */
+const FIRST_SEED = 5;
+const LAST_SEED = 12;
+const RUNS_MAX = 20;
 /** Situations that random runs must reach often, and not just once in a long campaign. */
 const COMMON_POINTS: readonly CoveragePoint[] = [
   'flushOverlapped',
@@ -16,48 +22,101 @@ const COMMON_POINTS: readonly CoveragePoint[] = [
   'watchReread',
   'machineCalled',
 ];
+/** The suites that are left out, because other tests run them or their workloads. */
+const OMITTED_SUITES = [
+  // `npm test` and small-disks.slow.ts run these.
+  'reload',
+  'timeliness',
+  'watches',
+  'watch-bundles',
+  'space',
+  // These run one workload under random faults, as the random runs below do.
+  'queues',
+  'unawaited-calls',
+];
+/** The suites in which a job fails with an error that has a stack. */
+const SUITES_WITH_FAILING_JOBS = ['workers', 'full-workers'];
 
-const campaign = new Campaign();
-const reached: CoveragePoint[] = [];
+const runs: RunResult[] = [];
+const reached = new Set<CoveragePoint>();
 
-for (let seed = 1; seed <= SEEDS; seed += 1) {
+/** Runs the random plan of a seed. small-disks.slow.ts has the runs on small disks. */
+async function runAtRandom(seed: number): Promise<RunResult> {
+  const result = await runPlan(generatePlan(seed), selectSystem(seed));
+  runs.push(result);
+  return result;
+}
+
+function findRarePoints(): readonly CoveragePoint[] {
+  const countRuns = (point: CoveragePoint): number =>
+    runs.filter(({ coverage }) => coverage[point] > 0).length;
+  return COMMON_POINTS.filter((point) => countRuns(point) < 2);
+}
+
+function listInjectedFaults(): readonly string[] {
+  return FAULT_NAMES.filter((name) => runs.some(({ faults }) => faults[name] > 0));
+}
+
+function hasMostFaults(): boolean {
+  return listInjectedFaults().length > 0.8 * FAULT_NAMES.length;
+}
+
+for (let seed = FIRST_SEED; seed <= LAST_SEED; seed += 1) {
   test.serial(`the random run of seed ${seed} has no violation`, async (t) => {
-    const runs: RunResult[] = [];
-    const options = { firstSeed: seed, seeds: 1, shrinkSeconds: 0 };
-    const failed = await campaign.run(options, (result) => runs.push(result));
-    t.is(failed?.original.violation, undefined);
-    // A second run is the one on small disks.
-    const { tally, coverage } = runs[0] as RunResult;
+    const { violation, tally } = await runAtRandom(seed);
+    t.is(violation, null);
     t.true(tally.elections > 0);
-    reached.push(...COMMON_POINTS.filter((point) => coverage[point] > 0));
   });
+}
 
+test.serial(
+  'random runs inject nearly every fault, and repeat the common situations',
+  async (t) => {
+    const isCovered = (): boolean => hasMostFaults() && findRarePoints().length === 0;
+    for (let seed = LAST_SEED + 1; runs.length < RUNS_MAX && !isCovered(); seed += 1) {
+      // A seed with queues has the same kinds of fault, and can take a minute.
+      if (getSeedRole(seed).system === 'queues') continue;
+      t.is((await runAtRandom(seed)).violation, null, `seed ${seed}`);
+    }
+    t.log(`${runs.length} runs`);
+    t.true(hasMostFaults(), `only ${listInjectedFaults()}`);
+    t.deepEqual(findRarePoints(), []);
+  },
+);
+
+for (let seed = 1; seed <= SCENARIO_CYCLE; seed += 1) {
   for (const scenario of getScenariosOfSeed(seed)) {
+    if (OMITTED_SUITES.includes(scenario.suite)) continue;
     test.serial(`seed ${seed}, scenario ${scenario.name}: ${scenario.title}`, async (t) => {
-      const before = { ...campaign.coverage };
-      t.is((await campaign.runScenarios([scenario], seed, false))?.violation, undefined);
+      const hasFailingJobs = SUITES_WITH_FAILING_JOBS.includes(scenario.suite);
+      const lines: string[] = [];
+      // Further rounds follow only until the scenario has reached its points.
+      const { violation, coverage } = await runScenario({ ...scenario, rounds: 1 }, seed, (sim) => {
+        if (hasFailingJobs)
+          sim.addTracer({ onClient: (_at, _client, _node, text) => void lines.push(text()) });
+      });
+      t.is(violation, null);
       t.deepEqual(
-        scenario.reaches.filter((point) => campaign.coverage[point] === before[point]),
+        scenario.reaches.filter((point) => coverage[point] === 0),
         [],
+      );
+      for (const point of COVERAGE_POINT_NAMES) if (coverage[point] > 0) reached.add(point);
+      if (!hasFailingJobs) return;
+      // A frame has the path of the checkout, whose length would change the run of a seed.
+      const releases = lines.filter((line) => /^sends \d+: queue\.release .*reason=/.test(line));
+      t.true(releases.length > 0);
+      t.deepEqual(
+        releases.filter((line) => line.includes('\n  at ')),
+        [],
+        'a failed job has no stack frames',
       );
     });
   }
 }
 
-test.serial('twenty seeds reach every coverage point', (t) => {
+test.serial('the scenarios reach every coverage point', (t) => {
   t.deepEqual(
-    COVERAGE_POINT_NAMES.filter((point) => campaign.coverage[point] === 0),
+    COVERAGE_POINT_NAMES.filter((point) => !reached.has(point)),
     [],
   );
-});
-
-test.serial('nearly all kinds of fault take effect in the random runs', (t) => {
-  const injected = FAULT_NAMES.filter((name) => campaign.faults[name] > 0);
-  t.true(injected.length > 0.8 * FAULT_NAMES.length, `only ${injected}`);
-});
-
-test.serial('each common situation occurs in at least two of the random runs', (t) => {
-  const isRare = (point: CoveragePoint): boolean =>
-    reached.filter((other) => other === point).length < 2;
-  t.deepEqual(COMMON_POINTS.filter(isRare), []);
 });

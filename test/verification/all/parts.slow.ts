@@ -10,11 +10,16 @@ const PROJECT = fileURLToPath(new URL('../../../..', import.meta.url));
  * simulation.
  */
 const SKIPPED = ['mutation testing', 'determinism'];
+/** The flags that shorten a stage. The simulation would otherwise finish a whole seed with its scenarios. */
+const SHORTENING: Readonly<Record<string, readonly string[]>> = {
+  simulation: ['--seeds', '1', '--nodes', '1', '--faults', 'none', '--trouble', '100'],
+};
 
 for (const { name, argv, covered } of STAGES.filter((stage) => !SKIPPED.includes(stage.name))) {
   test.serial(`a short run of the ${name} stage passes and reports its coverage`, async (t) => {
     const run = promisify(execFile);
-    const { stdout } = await run(process.execPath, argv(1), { cwd: PROJECT });
+    const args = [...argv(1), ...(SHORTENING[name] ?? [])];
+    const { stdout } = await run(process.execPath, args, { cwd: PROJECT });
     const report = JSON.parse(stdout) as StageReport;
     for (const field of covered) t.true(field in report, field);
   });

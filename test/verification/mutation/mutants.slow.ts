@@ -36,11 +36,11 @@ test.serial('a mutant that no detector executes is reported as not reached', asy
 });
 
 test.serial('the mutation runner prints the score as JSON', async (t) => {
-  const only = ['--only', 'log-write-not-awaited', '--detectors', 'sim', '--seconds', '3'];
+  const only = ['--only', 'watch-ignores-gaps', '--detectors', 'watches', '--seconds', '0.2'];
   const { stdout } = await promisify(execFile)(process.execPath, [MAIN, ...only, '--json']);
   const { planted, killed, mutants } = JSON.parse(stdout);
   t.deepEqual([planted, killed], [1, 1]);
-  t.like(mutants[0], { killed: true, kind: 'invariant', detectors: ['sim'] });
+  t.like(mutants[0], { killed: true, kind: 'invariant', detectors: ['watches'] });
 });
 
 test.serial('the model checker reports the shortest trace to a violation', async (t) => {

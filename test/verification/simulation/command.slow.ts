@@ -10,12 +10,16 @@ const FLAGS = ['--seed', '8', '--nodes', '1', '--faults', 'none', '--trouble', '
 
 /** Replacements for `SmallDiskCluster.send`, through which every request of such a run goes. */
 const FAILING = `async function () { await this.run(2000); throw new Error('planted fault'); }`;
-const IDLE = 'async function () { await this.run(20); return []; }';
-const DRIFTING = 'async function () { await this.run(++calls); return []; }';
+/** Adds an event to the fingerprint of the first run only. */
+const DRIFTING = `function (...args) {
+  if (calls++ === 0) this.sim.fingerprint.onReceive(0, 1, 1, []);
+  return send.apply(this, args);
+}`;
 
 /** Runs `raftmq simulate`, optionally with a replacement for the requests on small disks. */
 function runCommand(flags: readonly string[], send?: string): { code: number | null; out: string } {
   const patch = `import { SmallDiskCluster } from '${new URL('sim/small-disks/cluster.js', LIB)}';
+    const { send } = SmallDiskCluster.prototype;
     let calls = 0;
     SmallDiskCluster.prototype.send = ${send};`;
   const preload = send ? ['--import', `data:text/javascript,${encodeURIComponent(patch)}`] : [];
@@ -55,7 +59,7 @@ for (const mode of ['story', 'diagram', 'transcript']) {
 }
 
 test.serial('--watch story shows the main run if the run on small disks passes', (t) => {
-  t.regex(runCommand(['--watch', 'story'], IDLE).out, /^seed 8: 1 nodes.*no violations\n$/s);
+  t.regex(runCommand(['--watch', 'story']).out, /^seed 8: 1 nodes.*no violations\n$/s);
 });
 
 test.serial('--twice fails if two runs on small disks differ', (t) => {

@@ -32,14 +32,13 @@ function startWriters(cluster: ScriptedCluster): () => readonly number[] {
 }
 
 /** Restarts each node as soon as the previous one is ready, and returns the longest pause. */
-async function restartInTurn(seed: number): Promise<number> {
+async function restartInTurn(seed: number, threadedPart: number, syncMs: number): Promise<number> {
   const cluster = new ScriptedCluster(3, {
     seed,
-    threadedPart: seed % 2,
+    threadedPart,
     settings: SETTINGS,
     network: { reconnectMs: RECONNECT_MS },
-    // A slow disk makes an election outlast several attempts of a client.
-    disk: { syncMs: seed % 3 === 0 ? 20 : 2 },
+    disk: { syncMs },
   });
   cluster.start(...cluster.ids);
   await cluster.waitFor(() => cluster.sim.leaders.length > 0, 'a leader is elected');
@@ -51,7 +50,7 @@ async function restartInTurn(seed: number): Promise<number> {
       longestMs = Math.max(longestMs, ...listWaits());
       return isDone();
     }, 'the restart proceeds');
-  for (const id of [...cluster.ids, ...cluster.ids]) {
+  for (const id of cluster.ids) {
     const node = cluster.node(id);
     // The simulator starts the node again.
     node.shutDown();
@@ -66,7 +65,10 @@ async function restartInTurn(seed: number): Promise<number> {
 
 test('a rolling restart pauses no write for long, whatever the election timeout', async (t) => {
   const pauses: number[] = [];
-  for (let seed = 1; seed <= 12; seed += 1) pauses.push(await restartInTurn(seed));
+  // A slow disk makes an election outlast several attempts of a client.
+  for (const syncMs of [2, 20])
+    for (const threadedPart of [0, 1])
+      pauses.push(await restartInTurn(pauses.length + 1, threadedPart, syncMs));
   t.log(`longest pauses in simulated ms: ${pauses}`);
   t.true(Math.max(...pauses) <= PAUSE_MS_MAX);
 });

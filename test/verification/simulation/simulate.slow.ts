@@ -30,7 +30,7 @@ test.serial(
   'a seed produces the same run in another process, and another seed does not',
   async (t) => {
     const { hash } = await runSeed(13, SHORT);
-    t.not((await runSeed(1, SHORT)).hash, hash);
+    t.not((await runSeed(5, SHORT)).hash, hash);
     t.is(await runInChildProcess(13), hash);
   },
 );

@@ -1,10 +1,13 @@
-import test from 'ava';
+import ava from 'ava';
 import type { Client, ClientOptions } from '../../../lib/client/client.ts';
 import { asUpkeep } from '../../../lib/gateway/operation.ts';
 import { ScriptedCluster } from '../../../lib/scenarios/cluster.ts';
 import { getOutcome } from '../../../lib/scenarios/library.ts';
 import { createMember } from '../../../lib/sim/identity.ts';
 import { LibraryProcess } from '../../../lib/sim/library/process.ts';
+
+/** The simulations share one thread, so concurrent tests would each report the time of all. */
+const test = ava.serial;
 
 /** All times are simulated. The value takes four seconds on the slow link. */
 const VALUE = 'x'.repeat(40_000);

@@ -5,7 +5,7 @@ import { dirname, relative } from 'node:path/posix';
 /** Test files are listed from their sources, so that stale output of a deleted test does not run. */
 function listFiles() {
   return readdirSync('test', { recursive: true, encoding: 'utf8' })
-    .filter((path) => /\.(test|slow)\.ts$/.test(path))
+    .filter((path) => /\.(test|slow|long)\.ts$/.test(path))
     .map((path) => `dist/test/${path.replaceAll('\\', '/').replace(/\.ts$/, '.js')}`);
 }
 
@@ -49,6 +49,7 @@ const LONGEST = [
   ...['client', 'queues', 'cli', 'streams', 'kv', 'gateway', 'embed', 'transport'].map(
     (it) => `integration/${it}.`,
   ),
+  'e2e/systemd/',
   'simulation',
   'e2e/',
   'verification/',
@@ -60,13 +61,13 @@ const place = (file) => {
   return found === -1 ? LONGEST.length : found;
 };
 
-const IS_SLOW = process.argv.some((arg) => arg.includes('.slow.'));
+const IS_SLOW = process.argv.some((arg) => /\.(slow|long)\./.test(arg));
 
 export default {
   files: selectFiles(),
   sortTestFiles: (a, b) => place(a) - place(b) || (a < b ? -1 : 1),
   // Tests with sockets spend half of their time waiting, but a slow file runs several at once.
-  concurrency: availableParallelism() + (IS_SLOW ? 1 : 3),
+  concurrency: availableParallelism() + (IS_SLOW ? 2 : 3),
   require: ['./dist/test/support/tune-process.js'],
   // No test needs these certificates, and Node.js 20 parses them at the start of every process.
   environmentVariables: { NODE_EXTRA_CA_CERTS: '' },

@@ -3,7 +3,9 @@
  * there. It covers the tarball and the git URL, hoisted and nested dependencies, and both this Node.js and
  * the latest release. The git URL installs the last commit, not the working tree.
  *
- *     npm run check:package
+ *     npm run check:package -- [--quick]
+ *
+ * `--quick` leaves out the git URL, which builds the project again, and the tools and frameworks of others.
  */
 import { equal } from 'node:assert/strict';
 import { execFile } from 'node:child_process';
@@ -13,6 +15,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { inspect, promisify } from 'node:util';
 import { findBrowser } from '../dashboard/browser.ts';
+import { parseFlags } from '../soak/harness.ts';
 import { checkBackupAndRestore } from './backup-checks.ts';
 import { checkBullBoard } from './bull-board-checks.ts';
 import * as cli from './cli-checks.ts';
@@ -32,6 +35,7 @@ import { checkSocketIo } from './socket-io-checks.ts';
 import * as tools from './tool-checks.ts';
 import { checkPlugAndPlay, YARN } from './yarn-checks.ts';
 
+const flags = parseFlags({ quick: { type: 'boolean', default: false } });
 const OLDEST_TYPESCRIPT = '5.4';
 const CHROMIUM = findBrowser();
 const DASHBOARD = `the dashboard opens ${CHROMIUM ? 'in Chromium' : '(Chromium not found: HTML only)'}`;
@@ -124,13 +128,16 @@ async function checkSecureCluster(project: Project): Promise<void> {
 }
 
 /** Repeats the checks that load native addons or locate files, with nested dependencies and the latest Node.js. */
-async function checkGitUrl(project: Project, nodeProject: Project): Promise<void> {
+async function checkNested(project: Project, nodeProject: Project, tarball: string): Promise<void> {
   const installNode = () => nodeProject.install('node@latest');
   if (!(await check('the latest Node.js installs', installNode))) return;
   project.node = join(nodeProject.path, 'node_modules/node/bin/node');
   const version = (await project.spawn(project.node, ['--version']).succeeded()).trim();
-  const install = () => project.install('--install-strategy=nested', `git+file://${resolve('.')}`);
-  if (!(await check('the git URL installs with nested dependencies', install))) return;
+  const [name, source] = flags.quick
+    ? ['the tarball', tarball]
+    : ['the git URL', `git+file://${resolve('.')}`];
+  const install = () => project.install('--install-strategy=nested', source);
+  if (!(await check(`${name} installs with nested dependencies`, install))) return;
   await check(`the library and embedded nodes work on Node.js ${version}`, () =>
     library.checkLibrary(project),
   );
@@ -197,32 +204,40 @@ async function checkKeyv(project: Project, tarball: string): Promise<void> {
 
 const root = await mkdtemp(join(tmpdir(), 'raftmq-installed-'));
 const fromTarball = new Project(join(root, 'tarball'));
-const fromGit = new Project(join(root, 'git'));
+const nested = new Project(join(root, 'nested'));
 const withTools = new Project(join(root, 'tools'));
 const withProcesses = new Project(join(root, 'processes'));
 const withKeyv = new Project(join(root, 'keyv'));
 const withNest = new Project(join(root, 'nestjs'));
 const latestNode = new Project(join(root, 'node'));
+
+async function checkThirdParties(tarball: string): Promise<void> {
+  await checkTools(withTools, tarball);
+  await checkSharedNodes(withProcesses, tarball);
+  await checkKeyv(withKeyv, tarball);
+  await check('the NestJS example builds, serves and finishes its job before it stops', () =>
+    checkNestExample(withNest, fromTarball, tarball),
+  );
+}
+
 try {
   if (await check('the checkout packs', () => pack(root))) {
     const name = readdirSync(root).find((file) => file.endsWith('.tgz')) ?? 'missing.tgz';
     const tarball = join(root, name);
-    await Promise.all([checkTarball(fromTarball, tarball), checkGitUrl(fromGit, latestNode)]);
+    await Promise.all([
+      checkTarball(fromTarball, tarball),
+      checkNested(nested, latestNode, tarball),
+    ]);
     await check("the README's programs run as printed", () =>
       manual.checkReadme(join(root, 'readme'), tarball),
     );
     await check('the tutorial works as printed', () =>
       manual.checkTutorial(join(root, 'tutorial'), tarball),
     );
-    await checkTools(withTools, tarball);
-    await checkSharedNodes(withProcesses, tarball);
-    await checkKeyv(withKeyv, tarball);
-    await check('the NestJS example builds, serves and finishes its job before it stops', () =>
-      checkNestExample(withNest, fromTarball, tarball),
-    );
+    if (!flags.quick) await checkThirdParties(tarball);
   }
 } finally {
-  const projects = [fromTarball, fromGit, withTools, withProcesses, withKeyv, withNest, latestNode];
+  const projects = [fromTarball, nested, withTools, withProcesses, withKeyv, withNest, latestNode];
   await Promise.all(projects.map((project) => project.stopAll()));
   await rm(root, { recursive: true, force: true, maxRetries: 5 });
 }

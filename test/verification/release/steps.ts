@@ -14,6 +14,8 @@ export function listSteps(seed: number): readonly Step[] {
   const upgrade = 'npm ci --prefix "$RELEASE" && npm run -s upgrade -- --from "$RELEASE"';
   return [
     { name: 'ci', command: 'bash .ci/run' },
+    { name: 'long', command: 'npm run -s test:long' },
+    { name: 'package', command: 'npm run -s check:package' },
     ...RELEASED_COMMITS.map((commit) => ({ name: `upgrade-${commit}`, command: upgrade, commit })),
     { name: 'logs', command: 'npm run -s check:release' },
     { name: 'calls', command: 'npm run -s check:calls' },

@@ -11,7 +11,7 @@ import {
 } from 'node:fs';
 import { cpus, release, type } from 'node:os';
 import { join } from 'node:path';
-import { tryOrNull } from '../try-or-null.ts';
+import { attempt } from '../../util/attempt.ts';
 
 const BLOCK_BYTES = 4096;
 const PROBE_FILE_BLOCKS = 256;
@@ -76,7 +76,7 @@ export function readCpuMicros(pid: number | undefined): number {
   const tasks = `/proc/${pid}/task`;
   const readNanos = (task: string): number =>
     Number.parseInt(readFileSync(`${tasks}/${task}/schedstat`, 'utf8'), 10);
-  const nanos = tryOrNull(() => readdirSync(tasks).map(readNanos));
+  const nanos = attempt(() => readdirSync(tasks).map(readNanos));
   if (nanos === null) return Number.NaN;
   return nanos.reduce((sum, threadNanos) => sum + threadNanos, 0) / 1000;
 }
@@ -87,7 +87,7 @@ export function readCpuMicros(pid: number | undefined): number {
  */
 export function readMemoryUsage(pid: number | undefined): { resident: number; anonymous: number } {
   // The process may have exited, or the platform may have no /proc.
-  const text = tryOrNull(() => readFileSync(`/proc/${pid}/status`, 'utf8')) ?? '';
+  const text = attempt(() => readFileSync(`/proc/${pid}/status`, 'utf8')) ?? '';
   const field = (name: string): number =>
     Number(new RegExp(`^${name}:\\s+(\\d+) kB$`, 'm').exec(text)?.[1]) * 1024;
   return { resident: field('VmRSS'), anonymous: field('RssAnon') };

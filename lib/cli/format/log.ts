@@ -1,10 +1,10 @@
 import { type DestinationStream, pino } from 'pino';
 import type { Config } from '../../../config/schema.ts';
+import { attempt } from '../../util/attempt.ts';
 import { formatLogMessage, formatLogValue } from '../../util/log-messages.ts';
 import { createLogger, type LogFields, type Logger, RESERVED_FIELDS } from '../../util/logger.ts';
 import { adaptCommands } from '../program.ts';
 import { type Paint, paintFor, plain, type Style, timeOfDay } from '../terminal.ts';
-import { tryOrNull } from '../try-or-null.ts';
 import { LineOutput } from './line-output.ts';
 
 /** @param node null for the HTTP gateway. */
@@ -49,7 +49,7 @@ export type LogRecord = {
  */
 export function parseLogRecord(line: string): LogRecord | null {
   if (!line.startsWith('{')) return null;
-  const parsed = tryOrNull<Record<string, unknown>>(() => JSON.parse(line));
+  const parsed = attempt<Record<string, unknown>>(() => JSON.parse(line));
   if (parsed === null) return null; // The caller prints such a line unchanged.
   const { level, time, node, event } = parsed;
   if (typeof level !== 'string' || typeof time !== 'string') return null;

@@ -7,9 +7,9 @@ import { spawnSync } from 'node:child_process';
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { shellQuote } from '../../auth/key-file.ts';
+import { attempt } from '../../util/attempt.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { warn } from '../terminal.ts';
-import { tryOrNull } from '../try-or-null.ts';
 
 /** An argument as the user typed it. An option includes its value if npm has taken that too. */
 type Word = { readonly text: string; readonly option?: string };
@@ -166,12 +166,12 @@ function findInEnvironment({ args, names, command }: ScriptRun): Finding {
  */
 function readNpmArguments(): readonly string[] | null {
   const directory = `/proc/${process.ppid}/fd`;
-  for (const fd of tryOrNull(() => readdirSync(directory)) ?? []) {
+  for (const fd of attempt(() => readdirSync(directory)) ?? []) {
     const path = `${directory}/${fd}`;
-    if (!tryOrNull(() => readlinkSync(path))?.includes('-debug-0.log')) continue;
-    const line = /^\d+ verbose argv (.*)$/m.exec(tryOrNull(() => readFileSync(path, 'utf8')) ?? '');
+    if (!attempt(() => readlinkSync(path))?.includes('-debug-0.log')) continue;
+    const line = /^\d+ verbose argv (.*)$/m.exec(attempt(() => readFileSync(path, 'utf8')) ?? '');
     const words = line?.[1]?.match(/"(?:[^"\\]|\\.)*"/g);
-    if (words) return tryOrNull(() => words.map((word) => JSON.parse(word) as string));
+    if (words) return attempt(() => words.map((word) => JSON.parse(word) as string));
   }
   return null;
 }
@@ -187,5 +187,5 @@ function listNpmSettings(): readonly string[] {
     env: Object.fromEntries(inherited),
     encoding: 'utf8',
   });
-  return tryOrNull(() => Object.keys(JSON.parse(stdout))) ?? [];
+  return attempt(() => Object.keys(JSON.parse(stdout))) ?? [];
 }

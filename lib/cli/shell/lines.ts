@@ -5,11 +5,11 @@ import { dirname, join } from 'node:path';
 import { clearLine, createInterface, cursorTo, type Interface } from 'node:readline';
 import type { Client } from '../../client/client.ts';
 import { JOB_STATES } from '../../protocol/client/queue-fields.ts';
+import { attempt } from '../../util/attempt.ts';
 import { readLines } from '../../util/decode.ts';
 import { formatKey } from '../format/reply.ts';
 import { findCommand } from '../request-parser.ts';
 import { printLine } from '../terminal.ts';
-import { tryOrNull } from '../try-or-null.ts';
 import { SHELL_COMMANDS } from './syntax.ts';
 
 export type LineReader = EventEmitter & Pick<Interface, 'close' | 'prompt' | 'write'>;
@@ -78,7 +78,7 @@ export function openHistory(option: string | undefined) {
 
 function readHistory(file: string): string[] {
   // The file may not exist yet. If it is inaccessible, `save` reports that.
-  const text = tryOrNull(() => readFileSync(file, 'utf8')) ?? '';
+  const text = attempt(() => readFileSync(file, 'utf8')) ?? '';
   return text.split('\n').filter(Boolean).reverse().slice(0, HISTORY_MAX);
 }
 

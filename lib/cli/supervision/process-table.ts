@@ -1,7 +1,7 @@
 import { type ChildProcess, execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { tryOrNull } from '../try-or-null.ts';
+import { attempt } from '../../util/attempt.ts';
 
 export type ProcessInfo = {
   readonly pid: number;
@@ -21,7 +21,7 @@ let nextTable: Promise<ProcessTable> | null = null;
 
 /** Lists the running processes. The list is empty on a system that has neither /proc nor `ps`. */
 export function listProcesses(): readonly ProcessInfo[] {
-  return tryOrNull(process.platform === 'linux' ? readProc : runPs) ?? [];
+  return attempt(process.platform === 'linux' ? readProc : runPs) ?? [];
 }
 
 /**
@@ -92,7 +92,7 @@ function runPs(): readonly ProcessInfo[] {
 
 /** A process can exit at any time, or belong to another user. */
 function readIfPossible(path: string): string {
-  return tryOrNull(() => readFileSync(path, 'utf8')) ?? '';
+  return attempt(() => readFileSync(path, 'utf8')) ?? '';
 }
 
 /** Tracks some processes and their descendants, even after those have lost their parents. */

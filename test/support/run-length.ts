@@ -1,6 +1,6 @@
 /**
- * Lets one test file serve both test commands. `NAME.long.ts` calls `useLongRuns` and then imports
- * `NAME.test.ts`, whose tests take their counts from `runLength`.
+ * Lets one test file run at two lengths. `NAME.long.ts` calls `useLongRuns` and then imports
+ * `NAME.test.ts` or `NAME.slow.ts`, whose tests take their counts from `runLength`.
  */
 let isLong = false;
 
@@ -8,7 +8,7 @@ export function useLongRuns(): void {
   isLong = true;
 }
 
-/** Returns `short` in `npm test`, and `long` in `npm run test:long`. */
+/** Returns `long` in `npm run test:long`, and otherwise `short`. */
 export function runLength<T>(short: T, long: T): T {
   return isLong ? long : short;
 }

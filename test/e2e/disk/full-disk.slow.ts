@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { findRunningNodes } from '../../../lib/storage/data-dir/nodes.ts';
 import { testIf } from '../../support/prerequisite.ts';
+import { runLength } from '../../support/run-length.ts';
 import { eventually } from '../../support/wait.ts';
 import { ProcessCluster, retryUntilDone } from '../support/cluster.ts';
 import { canMount, type FileSystem, mountDisk } from '../support/filled-disk.ts';
@@ -54,7 +55,9 @@ async function reboot(cluster: ProcessCluster): Promise<void> {
   cluster.boot(1);
 }
 
-for (const fileSystem of ['ext4', 'tmpfs'] as const) {
+const FILE_SYSTEMS = canMount('ext4') ? (['ext4', 'tmpfs'] as const) : (['tmpfs', 'ext4'] as const);
+
+for (const fileSystem of FILE_SYSTEMS.slice(0, runLength(1, 2))) {
   const prerequisite = `root on Linux, to mount ${fileSystem} and to run as another user`;
   const diskTest = testIf(canMount(fileSystem), prerequisite, { isSerial: true });
 

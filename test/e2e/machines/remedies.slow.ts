@@ -1,4 +1,5 @@
 /** Follows the remedies of docs/deploying-state-machines.md and of the error messages, word for word. */
+
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -6,6 +7,7 @@ import test from 'ava';
 import type { Status } from '../../../lib/client/client.ts';
 import { raftmq } from '../../integration/cli/process.ts';
 import { PATIENT } from '../../integration/machine/embedding.ts';
+import { runLength } from '../../support/run-length.ts';
 import { until } from '../../support/wait.ts';
 import { BankCluster, bankOf } from './bank-cluster.ts';
 
@@ -24,7 +26,9 @@ async function untilAllReport(
     await until(what, () => client.status(), check);
 }
 
-for (const [position, when] of ['first', 'in between', 'last'].entries()) {
+const POSITIONS = [...['first', 'in between', 'last'].entries()];
+
+for (const [position, when] of runLength(POSITIONS.slice(1, 2), POSITIONS)) {
   test.serial(
     `each remedy keeps the data under traffic, with the leader restarted ${when}`,
     async (t) => {

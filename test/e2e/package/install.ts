@@ -211,6 +211,16 @@ const withKeyv = new Project(join(root, 'keyv'));
 const withNest = new Project(join(root, 'nestjs'));
 const latestNode = new Project(join(root, 'node'));
 
+/** These two use the same fixed ports, so they run one after the other. */
+async function checkManual(tarball: string): Promise<void> {
+  await check("the README's programs run as printed", () =>
+    manual.checkReadme(join(root, 'readme'), tarball),
+  );
+  await check('the tutorial works as printed', () =>
+    manual.checkTutorial(join(root, 'tutorial'), tarball),
+  );
+}
+
 async function checkThirdParties(tarball: string): Promise<void> {
   await checkTools(withTools, tarball);
   await checkSharedNodes(withProcesses, tarball);
@@ -226,14 +236,8 @@ try {
     const tarball = join(root, name);
     await Promise.all([
       checkTarball(fromTarball, tarball),
-      checkNested(nested, latestNode, tarball),
+      checkNested(nested, latestNode, tarball).then(() => checkManual(tarball)),
     ]);
-    await check("the README's programs run as printed", () =>
-      manual.checkReadme(join(root, 'readme'), tarball),
-    );
-    await check('the tutorial works as printed', () =>
-      manual.checkTutorial(join(root, 'tutorial'), tarball),
-    );
     if (!flags.quick) await checkThirdParties(tarball);
   }
 } finally {

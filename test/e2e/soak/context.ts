@@ -49,6 +49,8 @@ export type Fault = {
   readonly isExclusive?: boolean;
   /** Makes the fault take effect in a timed phase too, because it has a limit on time. */
   readonly isTimed?: boolean;
+  /** Set if the fault starts another cluster, and leaves those of the soak test alone. */
+  readonly hasOwnCluster?: boolean;
   /** Skips the fault if the build has no `shared` option. */
   readonly needsSharedNodes?: boolean;
   /** The log events that this fault may cause as warnings, besides those of any outage. */

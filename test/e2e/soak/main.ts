@@ -2,7 +2,7 @@
  * The soak test: three clusters of real processes under a steady load, through calm phases and phases
  * of overlapping faults. docs/internals/testing.md describes its checks.
  *
- *     npm run soak -- --minutes N [--seed S] [--build DIR] [--ignore-timing]
+ *     npm run soak -- --minutes N [--seed S] [--build DIR] [--ignore-timing] [--quick]
  */
 import { randomInt } from 'node:crypto';
 import { fileURLToPath } from 'node:url';
@@ -32,6 +32,7 @@ const flags = parseFlags({
   seed: { type: 'string', default: `${randomInt(1_000_000)}` },
   build: { type: 'string', default: THIS_BUILD },
   'ignore-timing': { type: 'boolean', default: false },
+  quick: { type: 'boolean', default: false },
 });
 const minutes = parsePositive('--minutes', flags.minutes);
 const binary = findBinary('--build', flags.build);
@@ -105,6 +106,7 @@ await Harness.run(async (harness) => {
   const modules = await importAll<{ faults: readonly Fault[] }>('faults');
   const faults = [...modules.values()]
     .flatMap((module) => module.faults)
+    .filter(({ isTimed, hasOwnCluster }) => !flags.quick || !(isTimed || hasOwnCluster))
     .filter(({ lane }) => lane !== 'hosts' || soak.hosts !== null)
     .filter(({ needsSharedNodes }) => !needsSharedNodes || soak.hosts?.sharedIds.length);
   const phases = new Phases(soak, {

@@ -1,4 +1,4 @@
-/** Runs the steps of life-cycle.slow.ts, which starts this script in namespaces of its own. */
+/** Runs the steps of life-cycle.long.ts, which starts this script in namespaces of its own. */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { createNetwork } from './host.ts';
@@ -7,7 +7,7 @@ import { installSoftware } from './software.ts';
 import { STEPS } from './steps.ts';
 
 const [root] = process.argv.slice(2);
-assert(root && process.pid === 1, 'this script needs its own namespaces; run life-cycle.slow.ts');
+assert(root && process.pid === 1, 'this script needs its own namespaces; run life-cycle.long.ts');
 // The pipe closes when the test ends in any way. The kernel then ends every process of the namespace.
 process.stdin.on('end', () => process.exit(1)).resume();
 

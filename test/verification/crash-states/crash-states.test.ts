@@ -1,7 +1,7 @@
 import test from 'ava';
 import { explore, replay, SETTINGS } from './search.ts';
 
-// crash-states.slow.ts explores the other settings.
+// crash-states.long.ts explores the other settings.
 test('no acknowledged write is lost in any crash state or corruption of one operation', async (t) => {
   const options = { operations: 1, seconds: 100, settings: SETTINGS.slice(0, 1) };
   const { exhaustiveTo, failure } = await explore(options);

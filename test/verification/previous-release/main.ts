@@ -13,7 +13,7 @@ import { readReference } from './api-reference.ts';
 import { type Build, bundleRelease, compileRelease, loadBuild } from './build.ts';
 import { listLogVersions, nameLog, runLog } from './random-log.ts';
 import { createRecord, formatObservation, hashResults, readRecord, writeRecord } from './record.ts';
-import { RECORDED_RELEASES } from './releases.ts';
+import { RECORDED_RELEASES, RELEASED_COMMITS } from './releases.ts';
 import { runPrograms } from './run-programs.ts';
 
 const flags = parseFlags({
@@ -71,6 +71,6 @@ for (const source of sources) {
   await compareLogs(directory);
   if (source !== sources.at(-1)) continue;
   compareReferences(directory);
-  if (flags.from === undefined) bundleRelease(source, directory);
+  if (source === RELEASED_COMMITS.at(-1)) bundleRelease(source, directory);
   for (const build of [directory, '.']) if (!runPrograms(build)) process.exitCode = 1;
 }

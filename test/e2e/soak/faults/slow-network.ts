@@ -24,6 +24,7 @@ export const faults: readonly Fault[] = [
     name: 'slow leader on lossy links',
     lane: 'links',
     isExclusive: true,
+    hasOwnCluster: true,
     // On saturated cores, every node would be slow, and any election would pass for a hand-over.
     inject: (soak, random) => soak.load.hold(() => runPreset(soak, random)),
   },

@@ -27,5 +27,11 @@ async function runPreset({ binary }: Soak, random: Prng): Promise<string> {
 }
 
 export const faults: readonly Fault[] = [
-  { name: 'voters on small disks', lane: 'members', isExclusive: true, inject: runPreset },
+  {
+    name: 'voters on small disks',
+    lane: 'members',
+    isExclusive: true,
+    hasOwnCluster: true,
+    inject: runPreset,
+  },
 ];

@@ -27,7 +27,7 @@ export type ClientRequestSpec = {
   readonly origin: 'application' | 'upkeep' | 'internal';
   /** Whether the gateway has made the request for one of its callers. */
   readonly isRelayed: boolean;
-  /** Whether it does no harm if the request is executed twice. */
+  /** Whether it does no harm if the request is executed twice. features/leases/upkeep.ts sets it for takes and leases. */
   readonly isRepeatable: boolean;
   /** The cluster's `customWrites`, which may become known only after the request was sent. */
   readonly customWrites: ReadonlySet<string>;

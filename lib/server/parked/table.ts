@@ -39,7 +39,8 @@ export type ParkedKind<Parked extends ParkedRequest = ParkedRequest> = {
 /**
  * The life cycle of all parked requests. A parked request is neither in the log nor in the table of
  * pending requests, so it leaves room for the writes that it waits for. It has had no effect, so each
- * error below has the outcome `rejected`, and the client library asks again, if necessary elsewhere.
+ * error below has the outcome `rejected`, and the client library asks again, if necessary elsewhere
+ * (lib/client/requests/lifecycle.ts).
  *
  *     pending ─► park ─► waiting ─► endWait ─► unpark ─► pending again, for its reply or its write
  *

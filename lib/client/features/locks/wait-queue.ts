@@ -11,7 +11,7 @@ import type { Lock } from './lock.ts';
 
 /**
  * A fair queue for locks and elections. Each waiter creates a key, and the oldest key holds the
- * lock. Only the first few waiters watch the whole queue, so that a release does not wake them all.
+ * lock. A waiter parks a request on a node, so that a release wakes only the next one (lock-entry.ts).
  */
 export class WaitQueue {
   readonly prefix: string;

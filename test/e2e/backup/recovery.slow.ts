@@ -164,8 +164,8 @@ test.serial(
       /"event":"peer.foreign".*"id":3.*"cluster":"e2e-3"/,
       HANDSHAKE_TIMEOUT_MS,
     );
-    t.regex(
-      cluster.log(SURVIVOR),
+    await cluster.waitForLog(
+      SURVIVOR,
       /"event":"node.refused".*"id":1,"reason":"foreign","cluster":"e2e"/,
     );
     await client.put('new', 'undisturbed');

@@ -4,6 +4,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
+import { finished } from 'node:stream/promises';
 import { fileURLToPath } from 'node:url';
 import type { Config } from '../../../config/schema.ts';
 import { type Client, type ClientOptions, connect } from '../../../lib/client/client.ts';
@@ -19,6 +20,8 @@ const MAIN = fileURLToPath(new URL('../../../lib/cli/main.js', import.meta.url))
 const START_MS = 60_000;
 const EXIT_MS = 60_000;
 const CATCH_UP_MS = 60_000;
+/** The longest wait for the output of a process that has exited. */
+const DRAIN_MS = 1000;
 
 /** Nodes alternate between the runtimes, because behavior must not depend on the runtime. */
 const RUNTIMES: readonly Config['runtime'][] = ['threaded', 'async'];
@@ -217,7 +220,13 @@ export class ProcessCluster {
   async waitForExit(id: number): Promise<number | null> {
     const child = this.#children.get(id);
     if (!child) throw new Error(`node ${id} was never started`);
-    return await exit(child);
+    const code = await exit(child);
+    // The exit can be reported before the last output. A child of the node may keep the pipes open.
+    const signal = AbortSignal.timeout(DRAIN_MS);
+    await Promise.allSettled(
+      [child.stdout, child.stderr].map((it) => it && finished(it, { signal })),
+    );
+    return code;
   }
 
   /** Starts an additional process for node `id` and waits for it to exit. */

@@ -15,6 +15,22 @@ function hasGivenUp(cluster: ScriptedCluster, leader: NodeId, ids: readonly Node
   return ids.some((id) => cluster.node(id).state?.status.leader !== leader);
 }
 
+/** Runs the cluster for `ms`, and returns the longest time between a follower's contacts with its leader. */
+async function measureLongestSilence(
+  cluster: ScriptedCluster,
+  id: NodeId,
+  ms: number,
+): Promise<number> {
+  let [longestMs, lastAt] = [0, Number.POSITIVE_INFINITY];
+  for (const endMs = cluster.now + ms; cluster.now < endMs; await cluster.run(10)) {
+    const role = cluster.node(id).state?.role;
+    if (role?.name !== 'follower') return Number.POSITIVE_INFINITY;
+    longestMs = Math.max(longestMs, role.lastContactAt - lastAt);
+    lastAt = role.lastContactAt;
+  }
+  return Math.round(longestMs);
+}
+
 const LARGE_PUT = { op: 'put', key: 'large', value: 'v'.repeat(60_000) } as const;
 /** At this bandwidth, `LARGE_PUT` takes longer than a leader waits for a small message. */
 const SLOW_BYTES_PER_MS = 30;
@@ -74,11 +90,16 @@ export const LINK_SCENARIOS: Readonly<Record<string, Scenario>> = {
 
   async 'an idle leader keeps its role when the event ports of all nodes are blocked'(seed) {
     const settings = { heartbeatMs: 50, electionMsMin: 300, electionMsMax: 600, leaseMs: 272 };
-    const { cluster, leader } = await startCluster(3, seed, { settings });
+    const { cluster, leader, follower } = await startCluster(3, seed, { settings });
+    await cluster.run(LONG_MS + (seed % 6) * settings.heartbeatMs);
     const rule = { direction: 'incoming', port: 'events', mode: 'reject' } as const;
     for (const id of cluster.ids)
       applyFirewallRule(cluster.sim.network.connections, id, cluster.ids, rule);
-    await checkLeaderStays(cluster, leader, () => cluster.run(2 * LONG_MS));
+    await checkLeaderStays(cluster, leader, async () => {
+      // Followers wait for a leader that answers pings, so only the gap shows a late heartbeat.
+      const gapMs = await measureLongestSilence(cluster, follower, 2 * LONG_MS);
+      expect(gapMs < settings.electionMsMin, `direct heartbeats leave no gap of ${gapMs} ms`);
+    });
   },
 
   async 'a leader keeps its role while the disks of all followers are stalled'(seed) {
@@ -125,10 +146,17 @@ export const LINK_SCENARIOS: Readonly<Record<string, Scenario>> = {
     for (const link of linksFrom(cluster, leader, followers)) link.messageBytesMax = 1500;
     cluster.send(leader, LARGE_PUT);
     // From here on the links break at different times, so the entry is always in transit on one.
-    await cluster.run(network.detectMs / 2);
+    await cluster.run(
+      network.detectMs / 2 + derivePrng(seed, 'break').between(0, ELECTION_MS_MAX / 2),
+    );
     linksFrom(cluster, leader, followers)[0]?.block('reject')();
-    const findCandidate = (): NodeId | undefined =>
-      cluster.ids.find((id) => cluster.term(id) > term);
+    const brokenAt = cluster.node(leader).state?.now ?? 0;
+    const findCandidate = (): NodeId | undefined => {
+      const role = cluster.node(leader).state?.role;
+      for (const { deliveredAt } of role?.name === 'leader' ? role.progress.values() : [])
+        expect(deliveredAt <= brokenAt, 'no link check passes ahead of the large entry');
+      return cluster.ids.find((id) => cluster.term(id) > term);
+    };
     await cluster.waitFor(() => findCandidate() !== undefined, 'an election starts', LONG_MS);
     expect(findCandidate() !== leader, `another node than n${leader} starts the next election`);
   },

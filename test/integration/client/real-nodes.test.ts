@@ -8,7 +8,7 @@ import { expectError } from './client-fixture.ts';
 /** One cluster for all tests. Each test uses its own keys. */
 const three = startInProcessCluster(fileContext(), 3);
 /** Much longer than the intervening requests take, even on a busy host. */
-const TTL_MS = 1500;
+const TTL_MS = 4000;
 const DONE = { done: true, value: undefined };
 
 /** Reads the next `count` items from a watch. */

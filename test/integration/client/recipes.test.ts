@@ -1,9 +1,9 @@
-import { setTimeout } from 'node:timers/promises';
 import test from 'ava';
 import { type Client, RaftmqError } from '../../../lib/client/client.ts';
 import type { AnyItem } from '../../../lib/client/features/watch/items.ts';
 import { WatchState } from '../../../lib/client/features/watch/watch-state.ts';
 import { startInProcessCluster } from '../../support/in-process-cluster.ts';
+import { eventually } from '../../support/wait.ts';
 
 /** Blocks the event loop, as if the process were paused, so that no timer fires. */
 function pause(ms: number): void {
@@ -20,11 +20,20 @@ test.serial(
   async (t) => {
     const cluster = await startInProcessCluster(t, 3);
     const client = cluster.client();
-    const lease = await client.lease(3000);
+    // A leader change can take seconds on a busy host, so the TTL is several times as long.
+    const lease = await client.lease(15_000);
     await client.put('worker', 'here', { lease: lease.id });
     const { leader } = await client.status();
     await cluster.stop(leader ?? 0);
-    await setTimeout(4000);
+    // The remaining time rises only when the new leader renews the lease.
+    let least = Number.POSITIVE_INFINITY;
+    await eventually(async () => {
+      const remaining = Number(
+        (await client.request('lease.get', { lease: lease.id }))['remaining'],
+      );
+      least = Math.min(least, remaining);
+      return remaining > least + 1000;
+    });
     t.true(await exists(client, 'worker'));
     t.false(lease.signal.aborted);
     await lease.close();

@@ -6,7 +6,9 @@ import { ViewCache } from './view-cache.ts';
  * `zlib.crc32`, which returns 0 instead of the seed for an empty buffer that has no memory behind it.
  */
 export function checksum(bytes: Uint8Array, seed = 0): number {
-  return bytes.length === 0 ? seed : crc32(bytes, seed);
+  return bytes.length > LOOP_BYTES_MAX
+    ? crc32(bytes, seed)
+    : sumInLoop(bytes, 0, bytes.length, seed);
 }
 
 /** Up to this length, which covers most keys, a loop is faster than a view and a native call. */
@@ -17,8 +19,12 @@ const VIEWS = new ViewCache();
 export function checksumRange(bytes: Uint8Array, start: number, end: number): number {
   const last = Math.min(end, bytes.length);
   if (last - start > LOOP_BYTES_MAX) return crc32(VIEWS.get(bytes, start, last));
-  let sum = -1;
-  for (let at = start; at < last; at += 1)
+  return sumInLoop(bytes, start, last, 0);
+}
+
+function sumInLoop(bytes: Uint8Array, start: number, end: number, seed: number): number {
+  let sum = ~seed;
+  for (let at = start; at < end; at += 1)
     sum = (sum >>> 8) ^ (BYTE_REMAINDERS[(sum ^ (bytes[at] as number)) & 0xff] as number);
   return ~sum >>> 0;
 }

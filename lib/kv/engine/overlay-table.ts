@@ -27,6 +27,8 @@ export type WriteBackState = {
   inTransaction: boolean;
   rows: number;
   bytes: number;
+  /** The part of `rows` that needs no write-back, because the row was removed before it was stored. */
+  cancelledRows: number;
   readonly arena: Arena;
 };
 
@@ -37,12 +39,12 @@ export type WriteBackState = {
 export abstract class OverlayTable implements Table {
   protected readonly backing: Table;
   protected readonly drafts: DraftMerger | null;
-  readonly #shared: WriteBackState;
+  protected readonly shared: WriteBackState;
 
   constructor(backing: Table, shared: WriteBackState, drafts: DraftMerger | null = null) {
     this.backing = backing;
     this.drafts = drafts;
-    this.#shared = shared;
+    this.shared = shared;
   }
 
   /** The first memtable is the one that most writes go to. */
@@ -132,9 +134,9 @@ export abstract class OverlayTable implements Table {
   }
 
   protected countWrite(bytes: number): void {
-    assert(this.#shared.inTransaction, 'a write requires a transaction');
-    this.#shared.rows += 1;
-    this.#shared.bytes += bytes;
+    assert(this.shared.inTransaction, 'a write requires a transaction');
+    this.shared.rows += 1;
+    this.shared.bytes += bytes;
   }
 }
 
@@ -227,6 +229,7 @@ class MemtableMerge {
 export class BufferedTable extends OverlayTable {
   readonly #memtable: Memtable;
   protected readonly layers: readonly [Memtable];
+  #cancelledBytes = 0;
 
   constructor(backing: Table, shared: WriteBackState) {
     super(backing, shared);
@@ -238,14 +241,23 @@ export class BufferedTable extends OverlayTable {
     return this.#memtable;
   }
 
+  /** A row that comes and goes between two write-backs, as most rows of a busy queue do, is never stored. */
   remove(key: Uint8Array): void {
     this.countWrite(key.length);
-    this.#memtable.write(key, null);
+    const [memtable, row] = [this.#memtable, this.#memtable.find(key)];
+    // A read of the backing table can overwrite `key`, if that is the result of an earlier one.
+    const ownKey = row === NO_ROW ? key : memtable.keyOf(row);
+    if (row === NO_ROW || this.backing.get(ownKey) !== null) memtable.write(ownKey, null);
+    else {
+      memtable.delete(row);
+      this.#cancelledBytes += ownKey.length;
+      this.shared.cancelledRows += 2;
+    }
   }
 
-  /** The size of the rows that the next `write` will store. */
+  /** The size of the rows that the next `write` will store, and of the keys that take memory until then. */
   get pendingBytes(): number {
-    return this.#memtable.bytes;
+    return this.#memtable.bytes + this.#cancelledBytes;
   }
 
   /** Writes the buffered rows. Must be called inside a transaction of the backing store. */
@@ -256,6 +268,9 @@ export class BufferedTable extends OverlayTable {
       if (value) this.backing.put(memtable.keyOf(row), value);
       else this.backing.remove(memtable.keyOf(row));
     }
-    return () => memtable.clear();
+    return () => {
+      memtable.clear();
+      this.#cancelledBytes = 0;
+    };
   }
 }

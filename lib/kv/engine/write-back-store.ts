@@ -85,6 +85,7 @@ export class WriteBackStore implements Tables {
     inTransaction: false,
     rows: 0,
     bytes: 0,
+    cancelledRows: 0,
     arena: new Arena(),
   };
   /** The number of rows to flush, accumulated since the last write-back. */
@@ -179,9 +180,10 @@ export class WriteBackStore implements Tables {
     const [limits, before] = [this.#limits, this.#shared.rows];
     this.#write(work);
     this.#beforeWriteBack = flush ?? this.#beforeWriteBack;
-    const { rows, bytes } = this.#shared;
+    const { rows, bytes, cancelledRows } = this.#shared;
     if (this.#journaled?.isFlushing) this.#rowsDue += (rows - before) * FLUSH_RATIO;
-    if (rows < limits.rows && bytes < limits.bytes && this.#rowsDue < limits.rows / 2) return;
+    const isBelowLimits = rows - cancelledRows < limits.rows && bytes < limits.bytes;
+    if (isBelowLimits && this.#rowsDue < limits.rows / 2) return;
     // A failed write-back costs as much as a successful one, so the attempts become rarer.
     if (bytes < 2 * (this.#rejectedBytes ?? 0) && !this.#isWaitingForSpace) return;
     const pause = this.#busyUntil === null ? this.#pause : null;
@@ -403,6 +405,7 @@ export class WriteBackStore implements Tables {
     this.#rejectedBytes = null;
     for (const onCommit of callbacks) onCommit();
     this.#shared.rows = 0;
+    this.#shared.cancelledRows = 0;
     this.#shared.bytes = 0;
   }
 

@@ -140,6 +140,7 @@ export class LmdbStore implements Tables {
     }
     const table = new LmdbTable(databases, {
       fill: this.#fills.get(name) ?? null,
+      isWriting: () => this.#isWriting,
       translateError: this.#translateError,
       damaged: (reason) => this.#corruptionError(`table ${name} has ${reason}`),
       beforeWrite: (key, value) => {

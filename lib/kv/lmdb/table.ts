@@ -24,6 +24,7 @@ import {
 import type { PageFill } from './page-fill.ts';
 import { leafBytesOf } from './page-format.ts';
 import { CHECKSUM_BYTES, isIntact, withChecksum } from './row-checksum.ts';
+import { VerifiedGaps } from './verified-gaps.ts';
 
 export type LmdbDatabase = Database<Buffer, Buffer>;
 
@@ -40,6 +41,7 @@ export type TableContext = {
   /** Null if the fill factor of the table is not tracked. */
   readonly fill: PageFill | null;
   readonly beforeWrite: (key: Uint8Array, value: Uint8Array | null) => void;
+  readonly isWriting: () => boolean;
   readonly translateError: (error: unknown) => unknown;
   /** Creates the error to throw if the table is corrupt. */
   readonly damaged: (reason: string) => Error;
@@ -61,6 +63,7 @@ export class LmdbTable implements Table {
   /** Replaced by `LmdbStore.switchTo`. */
   databases: TableDatabases;
   readonly #context: TableContext;
+  readonly #gaps = new VerifiedGaps();
   /** The key that a scan has just yielded and its value, so that it is not read twice. */
   #scanned: { readonly key: Uint8Array; readonly value: ValueHead } | null = null;
 
@@ -72,10 +75,12 @@ export class LmdbTable implements Table {
   get(key: Uint8Array): Buffer | null {
     const scanned = this.#scanned?.key === key ? this.#scanned.value : null;
     if (scanned && scanned.head.length === scanned.length) return scanned.head;
+    if (this.#gaps.includes(key)) return null;
     const value = this.#read(this.databases.rows, key);
     if (value !== null) return value;
-    this.#verifyNeighbor(key, true);
-    this.#verifyNeighbor(key, false);
+    const [below, above] = [this.#verifyNeighbor(key, true), this.#verifyNeighbor(key, false)];
+    // The rollback of a transaction would restore the rows that it has removed.
+    if (!this.#context.isWriting()) this.#gaps.add(key, { below, above });
     return null;
   }
 
@@ -209,13 +214,14 @@ export class LmdbTable implements Table {
     } else throw this.#context.damaged('a row that does not match its checksum');
   }
 
-  /** Verifies the last row below `key`, or the first one that is not below it. */
-  #verifyNeighbor(key: Uint8Array, isBelow: boolean): void {
+  /** Verifies the last row below `key`, or the first one that is not below it, and returns its key. */
+  #verifyNeighbor(key: Uint8Array, isBelow: boolean): Buffer | null {
     try {
       const [neighbor] = this.#openCursor(key, isBelow);
-      if (!neighbor) return;
+      if (!neighbor) return null;
       this.#verifyFound(neighbor);
       this.#checkSide(neighbor, key, isBelow);
+      return neighbor;
     } catch (error) {
       throw this.#context.translateError(error);
     }
@@ -256,6 +262,7 @@ export class LmdbTable implements Table {
   #write(key: Uint8Array, value: Uint8Array | null): void {
     this.#context.beforeWrite(key, value);
     this.#scanned = null;
+    this.#gaps.clear();
     const { rows, heads, hasHeads } = this.databases;
     try {
       // The value may be in LMDB's scratch buffer, so it is copied before the old row is read.

@@ -50,6 +50,7 @@ function measureRow(key: string, value: Buffer | undefined): number {
  */
 export class MemoryTables implements Tables {
   readonly #tables = new Map<string, MemoryTable>();
+  readonly #reads = new ReadBuffer();
   /** The undo log of the current transaction, or null outside a transaction. */
   #undo: (() => void)[] | null = null;
   readonly host: TablesHost;
@@ -98,7 +99,7 @@ export class MemoryTables implements Tables {
       assert(this.#undo !== null, 'cannot write outside a transaction');
       this.#undo.push(undo);
     };
-    const table = this.#tables.get(name) ?? new MemoryTable(recordUndo);
+    const table = this.#tables.get(name) ?? new MemoryTable(recordUndo, this.#reads);
     this.#tables.set(name, table);
     return table;
   }
@@ -158,11 +159,24 @@ export class MemoryTables implements Tables {
   }
 }
 
+/** Overwrites each result at the next read or removal, as LMDB can, so that tests notice a later use of it. */
+class ReadBuffer {
+  #lent: Buffer | null = null;
+
+  lend(value: Buffer | null): Buffer | null {
+    this.#lent?.fill(0xa5);
+    // Copying long values would slow down the simulator.
+    this.#lent = value && value.length <= PAGE_BYTES ? Buffer.from(value) : null;
+    return this.#lent ?? value;
+  }
+}
+
 /**
  * A table whose keys are stored as Latin-1 strings, which sort in the same order as their bytes.
  */
 class MemoryTable implements Table {
   readonly #recordUndo: (undo: () => void) => void;
+  readonly #reads: ReadBuffer;
   readonly #values = new Map<string, Buffer>();
   /** The sorted keys, or null after a key was added or removed. */
   #sortedKeys: readonly string[] | null = null;
@@ -173,13 +187,14 @@ class MemoryTable implements Table {
   writtenBytes = 0;
 
   /** @param recordUndo receives, for each write, a function that reverts it. */
-  constructor(recordUndo: (undo: () => void) => void) {
+  constructor(recordUndo: (undo: () => void) => void, reads: ReadBuffer) {
+    this.#reads = reads;
     this.#recordUndo = recordUndo;
   }
 
   get(key: Uint8Array): Buffer | null {
     this.#assertOpen();
-    return this.#values.get(encodeKey(key)) ?? null;
+    return this.#reads.lend(this.#values.get(encodeKey(key)) ?? null);
   }
 
   /** Returns no more than LMDB does for a long value, so that tests notice a use of the rest. */
@@ -198,6 +213,7 @@ class MemoryTable implements Table {
 
   remove(key: Uint8Array): void {
     this.#write(encodeKey(key), undefined);
+    this.#reads.lend(null);
   }
 
   *rows(from: Uint8Array | null, to: Uint8Array | null, order?: ScanOrder): Iterable<Row> {

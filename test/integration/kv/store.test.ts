@@ -40,9 +40,12 @@ test('LMDB and the in-memory store hold the same rows after the same writes', as
               if (value) table.put(key, value);
               else table.remove(key);
             }
+            for (const { key } of writes) table.get(key);
             if (fails) throw FAILURE;
           });
         }
+        for (const key of [from, to, ...runs.flatMap((it) => it.writes.map(({ key }) => key))])
+          assertEqual(sides[0].get(key), sides[1].get(key));
         for (const order of ['ascending', 'descending'] as const) {
           const [one, two] = sides.map((table) => [...table.rows(from, to, order)]);
           assertEqual(one, two);
@@ -145,6 +148,20 @@ test('the write-back store matches a plain store across checkpoints, restarts an
     { numRuns: runLength(60, 500) },
   );
   t.pass();
+});
+
+test('rows that are removed before a write-back never reach the backing store', async (t) => {
+  const backing = new MemoryTables();
+  const store = new WriteBackStore(backing, { rows: 8, bytes: 1000, generationBytes: 99 });
+  const table = store.open('t');
+  const addAndRemove = (i: number): void => {
+    store.transaction(() => void table.put(Buffer.of(i), Buffer.alloc(8)));
+    store.transaction(() => void table.remove(Buffer.of(i)));
+  };
+  for (let i = 0; i < 50; i += 1) addAndRemove(i);
+  t.is(store.bufferedBytes, 500, 'their memory still counts');
+  await store.close();
+  t.is(backing.countWrites('t'), 0);
 });
 
 test('a flush ends although writes arrive faster than it flushes', async (t) => {

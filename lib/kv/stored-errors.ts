@@ -60,6 +60,11 @@ export function queueFull(queue: string, bytes: number, added: number, max: numb
   return errorReply('QUEUE_FULL', message);
 }
 
+export function groupedJobReplaced(queue: string, id: number): ErrorReply {
+  const message = `job ${id} of the queue ${JSON.stringify(queue)} has a group, so it cannot be replaced; omit replace, or remove the job and publish it again`;
+  return errorReply('BAD_REQUEST', message);
+}
+
 export function tooManyQueues(queue: string, max: number): ErrorReply {
   const message = `cannot create the queue ${JSON.stringify(queue)}: the limit of ${max} queues is reached; delete unused queues`;
   return errorReply('TOO_LARGE', message);

@@ -60,6 +60,7 @@ export const QUEUE_COVERAGE_POINTS = {
   removedInTxn: 'a transaction removes jobs',
   retrySuperseded: 'a dead letter stays dead because a later job has taken its key',
   jobRepeated: 'a repeating job returns after a run',
+  'queue.forward': 'the leader logs the room for notices',
   'queue.plan': 'the leader computes the tick of a job with a cron expression',
   deadCopyMade: 'a job continues after a copy of it has become a dead letter',
   deadLetterDropped: 'a dead letter is removed because its queue keeps fewer',

@@ -14,6 +14,8 @@ export interface QueueHooks {
   readonly interruptions: readonly InterruptionReport[];
   /** @internal */
   readonly history: HistoryHooks;
+  /** @internal */
+  readonly notices: NoticeHooks;
   /** The number of queues. */
   readonly count: number;
   /** @internal */
@@ -70,6 +72,32 @@ export type HistoryHooks = {
   measureRecords(ack: Step<'queue.ack'>): number;
   /** Returns the queue whose completed jobs take the most space, or null while `queue.trim` has work left. */
   findLargest(): { readonly name: string; readonly completed: number } | null;
+};
+
+/** @internal What the leader needs to know about the notices of dead letters. */
+export type NoticeHooks = {
+  /** Whether any queue has `deadLetterQueue` or an unforwarded letter. */
+  readonly isUsed: boolean;
+  readonly hasUnforwarded: boolean;
+  /** The space that new notices may take. It is infinite until a leader has limited it. */
+  readonly room: number;
+  /** The number of times that `queue.forward` was applied since the database was opened. */
+  readonly updates: number;
+  listUnforwarded(limits: NoticeLimits): readonly Unforwarded[];
+};
+
+/** @internal The space that notices may take together, and the size above which one could never fit. */
+export type NoticeLimits = { readonly room: number; readonly bytesMax: number | null };
+
+/** @internal What a notice lacks: room in the other queue, space in the cluster, or a place for a new queue. */
+export type NoticeObstacle = 'maxBytes' | 'space' | 'queues';
+
+/** @internal The unforwarded letters of a queue. `obstacle` is null if the oldest can be forwarded now. */
+export type Unforwarded = {
+  readonly queue: string;
+  readonly target: string;
+  readonly count: number;
+  readonly obstacle: NoticeObstacle | null;
 };
 
 /** @internal Reports how the given jobs end. */

@@ -1,7 +1,7 @@
 import type { DeadLetter, JobRecord, QueueInfo, QueueSettings } from '../../client/client.ts';
-import { removeFrames } from '../../client/features/queues/reason.ts';
 import { moveToFront } from '../../protocol/client/field-spec.ts';
 import { QUEUE_SETTINGS } from '../../protocol/client/queue-fields.ts';
+import { removeFrames } from '../../protocol/client/queue-operations.ts';
 import { toText } from '../../protocol/msgpack/to-text.ts';
 import { printable } from '../../util/characters.ts';
 import { plural } from '../../util/plural.ts';

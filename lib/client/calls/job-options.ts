@@ -1,5 +1,7 @@
 /** The rules for the options of a job, which `Queue.publish` and the steps of a transaction share. */
+
 import { isDate } from 'node:util/types';
+import { GROUP_EXCLUDES_REPLACE } from '../../protocol/client/queue-conflicts.ts';
 import { DELAY_MS_MAX, EPOCH_MS_MAX, type WireRepeat } from '../../protocol/client/queue-fields.ts';
 import { findCronProblem } from '../../util/cron.ts';
 import { describeValue } from '../../util/describe-value.ts';
@@ -43,11 +45,12 @@ export function findHint(options: object, hints: Hints): string | null {
 
 /** Checks `at`, and the options that need or exclude each other. */
 export function findJobProblem(options: Arguments): string | null {
-  const { delayMs, at, key, unique, replace, repeat } = options;
+  const { delayMs, at, key, unique, replace, repeat, group } = options;
   if (delayMs != null && at != null) return 'specify either delayMs or at, not both';
   if (key != null && unique != null) return 'specify either key or unique, not both';
   if (replace && key == null && unique == null)
     return 'replace needs the key of the job to replace; set unique or key';
+  if (replace && group != null) return GROUP_EXCLUDES_REPLACE;
   if (repeat != null && key == null)
     return 'repeat needs a key with which to replace or remove the job; set key';
   if (repeat != null && (delayMs != null || at != null))

@@ -140,6 +140,11 @@ const RULES: { readonly [Type in Argument['type']]: Rule } = {
   values: jobListRule('values', 'value'),
   valueSpans: jobListRule('values', 'value'),
   ids: jobListRule('job IDs', 'uint'),
+  labels: {
+    expected: 'an array with a string or null for each value',
+    accepts: (labels, argument) =>
+      Array.isArray(labels) && labels.every((it) => it == null || RULES.key.accepts(it, argument)),
+  },
   jobResults: listRule(0, JOBS_PER_OPERATION_MAX, (item) =>
     findFieldProblem(item, JOB_RESULT_FIELDS),
   ),

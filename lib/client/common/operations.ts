@@ -266,6 +266,7 @@ export type TxnOp =
       readonly key?: string | undefined;
       readonly maxAttempts?: number | undefined;
       readonly repeat?: RepeatOptions | undefined;
+      readonly group?: string | undefined;
     }
   | ({ readonly op: 'queue.remove'; readonly queue: string } & (
       | { readonly ids: readonly number[] }

@@ -6,6 +6,7 @@ import type { ClientErrorReply } from '../common/error.ts';
 
 const UNKNOWN_ARGUMENT = /unknown argument "(\w+)"/;
 
+const LABEL_LIST = /argument (?:keys|groups) requires/;
 /** The errors of releases up to 0.7.0 for the values that the library now accepts. */
 const NEWER_VALUES =
   /state must be one of ready, delayed, running, dead$|reverse applies only to the state dead/;
@@ -38,7 +39,7 @@ function findNewerName(
 }
 
 /**
- * The client uses `behind` and `get.logged` only once the cluster has enabled them. A node that rejects one
+ * The client uses `behind`, `get.logged` and the lists of a publish only once the cluster has enabled them. A node that rejects one
  * has yet to receive that upgrade, which is no fault of the request.
  */
 export function excuseLaggingNode(
@@ -49,7 +50,8 @@ export function excuseLaggingNode(
   const behind = sessionFields?.behind;
   const isBitmap = Array.isArray(behind) && behind[1] instanceof Uint8Array;
   const isLagging =
-    ((spec.op === LOGGED_GET || isBitmap) && requiresVersion !== undefined) ||
+    ((spec.op === LOGGED_GET || isBitmap || LABEL_LIST.test(reply.message)) &&
+      requiresVersion !== undefined) ||
     (behind !== undefined && requiresVersion === FEATURES.keyOrder);
   return isLagging ? { ...reply, code: 'NOT_READY' } : reply;
 }

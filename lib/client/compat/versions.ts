@@ -53,6 +53,11 @@ export function supportsJobWrites(clusterVersion: number): boolean {
   return hasFeature(clusterVersion, 'jobWrites');
 }
 
+/** An older cluster needs a `queue.publish` for each job that has a key. */
+export function supportsJobLabels(clusterVersion = 0): boolean {
+  return hasFeature(clusterVersion, 'jobLabels');
+}
+
 export function supportsWatchSelectors(clusterVersion: number): boolean {
   return hasFeature(clusterVersion, 'watchSelectors');
 }

@@ -29,6 +29,7 @@ const SCHEMAS: Readonly<Record<Argument['type'], ((argument: Argument) => object
   value: () => VALUE,
   values: () => ({ ...JOB_LIST, items: VALUE }),
   valueSpans: () => ({ ...JOB_LIST, items: VALUE }),
+  labels: () => ({ ...JOB_LIST, items: { ...NAME, type: ['string', 'null'] } }),
   uint: describeInteger,
   ids: (argument) => ({ ...JOB_LIST, items: describeInteger(argument) }),
   int64: () => ({ type: 'integer', format: 'int64' }),

@@ -80,6 +80,7 @@ function recordDigest(database: KvDatabase, index: Index): void {
 function applyEntry(database: KvDatabase, entry: Entry): Applied {
   let reply: Reply | ErrorReply | null = null;
   database.queues.term = entry.term;
+  database.queues.groups.startEntry();
   if (entry.kind === 'command') reply = applyCommand(database, entry);
   else if (entry.kind === 'clock') applyClock(database, payloadOf(entry));
   else if (entry.kind === 'config') applyConfiguration(database, entry);

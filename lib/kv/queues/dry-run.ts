@@ -64,8 +64,17 @@ function needsFork({ catalog }: QueueStore, steps: readonly QueueStep[]): boolea
   const publishes = steps.some(({ op }) => op === 'queue.publish');
   return steps.some((step) => {
     if (step.op === 'queue.ack') return publishes && Number(catalog.find(step.queue)?.keyBytes) > 0;
-    return step.op === 'queue.remove' || step.key !== null;
+    if (step.op === 'queue.remove' || step.key !== null || step.keys !== null) return true;
+    return step.replace && mayHaveGroups(catalog.find(step.queue), steps);
   });
+}
+
+/** Returns whether a step that replaces a job may find one with a group, which is an error. */
+function mayHaveGroups(queue: Queue | null, steps: readonly TxnStep[]): boolean {
+  return (
+    queue?.usesGroups === 1 ||
+    steps.some((step) => step.op === 'queue.publish' && (step.group ?? step.groups) !== null)
+  );
 }
 
 /** Runs a step on a fork of the queues, and returns its error. That is exact, but doubles its cost. */
@@ -93,6 +102,8 @@ function canAllBePublished(queues: QueueStore, steps: readonly TxnStep[]): boole
     jobs += step.values.length;
     bytes += findGrowth(step, null);
   }
+  const replaces = steps.some((step) => step.op === 'queue.publish' && step.replace);
+  if (replaces && mayHaveGroups(queue, steps)) return false;
   return jobs <= TXN_JOBS_MAX && bytes <= queue.maxBytes;
 }
 

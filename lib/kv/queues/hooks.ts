@@ -3,12 +3,14 @@ import type { TakenJob } from '../../protocol/client/queue-fields.ts';
 import type { Raw } from '../../protocol/msgpack/raw.ts';
 import type {
   HistoryHooks,
+  NoticeHooks,
   QueueHooks,
   TakePreview,
   UnplannedTick,
 } from '../../storage/queue-hooks.ts';
 import { measureRecords } from './completed/completion.ts';
-import { JOB_BYTES, type Job, NO_EXTRAS } from './job.ts';
+import { listUnforwarded, readNoticeRoom } from './dead-letters/notices.ts';
+import { groupOf, JOB_BYTES, type Job, NO_EXTRAS } from './job.ts';
 import { summarizeQueue } from './reads.ts';
 import { findTickQuery } from './repeat/schedule-change.ts';
 import { countDeliveries, findRunTick } from './settle/current-run.ts';
@@ -23,6 +25,7 @@ export function createQueueHooks(database: QueueDatabase): QueueHooks {
     activity,
     interruptions,
     history: createHistoryHooks(queues),
+    notices: createNoticeHooks(queues),
     get count() {
       return catalog.count;
     },
@@ -107,16 +110,49 @@ function createHistoryHooks(queues: QueueStore): HistoryHooks {
   };
 }
 
+function createNoticeHooks(queues: QueueStore): NoticeHooks {
+  return {
+    get isUsed() {
+      const { forwarding, unforwarded } = queues.catalog.totals;
+      return forwarding + unforwarded.size > 0;
+    },
+    get hasUnforwarded() {
+      return queues.catalog.totals.unforwarded.size > 0;
+    },
+    get room() {
+      return readNoticeRoom(queues);
+    },
+    get updates() {
+      return queues.noticeUpdates;
+    },
+    listUnforwarded: (limits) => listUnforwarded(queues, limits),
+  };
+}
+
 function toDeliveredJob({ keys }: QueueStore, job: Job, value: Raw): TakenJob<Raw> {
   const { id, attempts: attempt, publishedAt, extras } = job;
   const delivery = countDeliveries(job);
-  if (extras === NO_EXTRAS && publishedAt > 0) return { id, attempt, value, publishedAt, delivery };
+  const [key, group] = [job.labels?.[0]?.key, groupOf(job)];
+  if (extras === NO_EXTRAS && publishedAt > 0) {
+    const taken: TakenJob<Raw> & { key?: string; group?: string } = {
+      id,
+      attempt,
+      value,
+      publishedAt,
+      delivery,
+    };
+    if (key) taken.key = key;
+    if (group) taken.group = group;
+    return taken;
+  }
   const common = publishedAt > 0 ? { id, attempt, value, publishedAt } : { id, attempt, value };
   const { hasKey, maxAttempts, crashes } = extras;
   const entry = hasKey ? keys.read(id) : null;
   return {
     ...common,
     delivery,
+    ...(key && { key }),
+    ...(group && { group }),
     ...(entry && { key: entry.key }),
     ...(entry?.repeat && { tickAt: findRunTick(job, entry) }),
     ...(maxAttempts > 0 && { maxAttempts }),

@@ -1,4 +1,6 @@
 import { readU48BE, U48_BYTES, writeU48BE } from '../engine/u48.ts';
+import type { Label } from './labels.ts';
+import { decodeLabels, encodeLabels, measureLabels, readLabelBytes } from './labels.ts';
 
 /**
  * A job without its value, or a run of jobs with consecutive IDs that have never been delivered and
@@ -10,6 +12,8 @@ import { readU48BE, U48_BYTES, writeU48BE } from '../engine/u48.ts';
  * From cluster version 7, a flag can announce an extension. Most jobs need only its first two fields:
  *
  *     offset 22  u8 length of the extension    23  u48 publishedAt    29  the fields of `Extras`
+ *
+ * From cluster version 10, the highest bit of that length announces labels after the extension (labels.ts).
  */
 export type Job = {
   /** The ID of the first job of the run. */
@@ -34,6 +38,8 @@ export type Job = {
   /** The time on the wall clock, or 0 if it is unknown. */
   publishedAt: number;
   extras: Extras;
+  /** One for each job of the run, or null if none of them has a key or a group. */
+  labels: readonly Label[] | null;
 };
 
 /** The fields that few jobs use, in their stored order. */
@@ -44,6 +50,9 @@ export type Extras = {
   readonly hasKey: boolean;
   /** Set if the job has a row in progress.ts. It shares a byte with `hasKey`. */
   readonly hasProgress: boolean;
+  /** Set for the notice of a dead letter, and for a letter whose notice waits for room (notices.ts). They share that byte too. */
+  readonly isNotice: boolean;
+  readonly isUnforwarded: boolean;
   /** Two u8 and a u16 (crashes.ts). */
   readonly crashes: number;
   readonly strikes: number;
@@ -66,6 +75,8 @@ export const NO_EXTRAS: Extras = {
   maxAttempts: 0,
   hasKey: false,
   hasProgress: false,
+  isNotice: false,
+  isUnforwarded: false,
   crashes: 0,
   strikes: 0,
   suspectsSeen: 0,
@@ -91,6 +102,9 @@ const IS_EXTENDED = 8;
 const PRIORITY_SHIFT = 4;
 const HAS_KEY = 1;
 const HAS_PROGRESS = 2;
+const IS_NOTICE = 4;
+const IS_UNFORWARDED = 8;
+const HAS_LABELS = 0x80;
 
 /** Changes the extras of a job. It replaces the object, because other jobs of a run may share it. */
 export function setExtras(job: Job, changes: Partial<Extras>): void {
@@ -99,8 +113,13 @@ export function setExtras(job: Job, changes: Partial<Extras>): void {
   job.extras = Object.values(extras).some(Boolean) ? extras : NO_EXTRAS;
 }
 
-export function measureRecord({ publishedAt, extras }: Job): number {
-  if (extras === NO_EXTRAS) return publishedAt > 0 ? EXTRAS_AT : JOB_BYTES;
+export function measureRecord(job: Job): number {
+  return measureFields(job) + (job.labels ? measureLabels(job.labels) : 0);
+}
+
+/** Returns the size of a record without its labels. */
+function measureFields({ publishedAt, extras, labels }: Job): number {
+  if (extras === NO_EXTRAS) return publishedAt > 0 || labels ? EXTRAS_AT : JOB_BYTES;
   if (extras.keptPlace > 0) return EXTRAS_AT + EXTRAS_BYTES.full;
   return EXTRAS_AT + (areLong(extras) ? EXTRAS_BYTES.long : EXTRAS_BYTES.short);
 }
@@ -115,7 +134,7 @@ export function encodeJobs(jobs: readonly Job[], headerBytes = 0): Buffer {
   for (const job of jobs) length += measureRecord(job);
   const row = Buffer.allocUnsafe(length);
   for (const job of jobs) {
-    const recordBytes = measureRecord(job);
+    const recordBytes = measureFields(job);
     writeU48BE(row, job.id, at);
     writeU48BE(row, job.readyAt, at + 6);
     row.writeUInt32BE(job.bytes, at + 12);
@@ -130,18 +149,23 @@ export function encodeJobs(jobs: readonly Job[], headerBytes = 0): Buffer {
       (job.hasExpired ? HAS_EXPIRED : 0) |
       (recordBytes > JOB_BYTES ? IS_EXTENDED : 0);
     if (recordBytes > JOB_BYTES) {
-      row[at + JOB_BYTES] = recordBytes - JOB_BYTES;
+      row[at + JOB_BYTES] = (recordBytes - JOB_BYTES) | (job.labels ? HAS_LABELS : 0);
       writeU48BE(row, job.publishedAt, at + JOB_BYTES + 1);
       if (recordBytes > EXTRAS_AT) encodeExtras(job.extras, row, at + EXTRAS_AT);
     }
     at += recordBytes;
+    if (job.labels) at = encodeLabels(job.labels, row, at);
   }
   return row;
 }
 
 function encodeExtras(extras: Extras, row: Buffer, at: number): void {
   row.writeUInt16BE(extras.maxAttempts, at);
-  row[at + 2] = (extras.hasKey ? HAS_KEY : 0) | (extras.hasProgress ? HAS_PROGRESS : 0);
+  row[at + 2] =
+    (extras.hasKey ? HAS_KEY : 0) |
+    (extras.hasProgress ? HAS_PROGRESS : 0) |
+    (extras.isNotice ? IS_NOTICE : 0) |
+    (extras.isUnforwarded ? IS_UNFORWARDED : 0);
   row[at + 3] = extras.crashes;
   row[at + 4] = extras.strikes;
   row.writeUInt16BE(extras.suspectsSeen, at + 5);
@@ -157,12 +181,24 @@ function encodeExtras(extras: Extras, row: Buffer, at: number): void {
 
 /** Returns the size of the job that is stored at `at`. */
 export function readRecordBytes(row: Buffer, at = 0): number {
-  const isExtended = ((row[at + 21] as number) & IS_EXTENDED) !== 0;
-  return isExtended ? JOB_BYTES + (row[at + JOB_BYTES] as number) : JOB_BYTES;
+  const extension = readExtension(row, at);
+  const bytes = JOB_BYTES + (extension & ~HAS_LABELS);
+  return extension & HAS_LABELS ? bytes + readLabelBytes(row, at + bytes) : bytes;
+}
+
+/** Returns the byte with the length of the extension, or 0 if there is none. */
+function readExtension(row: Buffer, at: number): number {
+  return (row[at + 21] as number) & IS_EXTENDED ? (row[at + JOB_BYTES] as number) : 0;
+}
+
+/** Returns the number of jobs in a stored run, without decoding it. */
+export function readRunCount(row: Buffer): number {
+  return row[18] as number;
 }
 
 export function decodeJob(row: Buffer, at = 0): Job {
-  const [flags, recordBytes] = [row[at + 21] as number, readRecordBytes(row, at)];
+  const [flags, extension] = [row[at + 21] as number, readExtension(row, at)];
+  const recordBytes = JOB_BYTES + (extension & ~HAS_LABELS);
   return {
     id: readU48BE(row, at),
     count: row[at + 18] as number,
@@ -177,6 +213,7 @@ export function decodeJob(row: Buffer, at = 0): Job {
     hasExpired: (flags & HAS_EXPIRED) !== 0,
     publishedAt: recordBytes > JOB_BYTES ? readU48BE(row, at + JOB_BYTES + 1) : 0,
     extras: decodeExtras(row, at + EXTRAS_AT, recordBytes - EXTRAS_AT),
+    labels: extension & HAS_LABELS ? decodeLabels(row, at + recordBytes) : null,
   };
 }
 
@@ -187,6 +224,8 @@ function decodeExtras(row: Buffer, at: number, bytes: number): Extras {
     maxAttempts: row.readUInt16BE(at),
     hasKey: ((row[at + 2] as number) & HAS_KEY) !== 0,
     hasProgress: ((row[at + 2] as number) & HAS_PROGRESS) !== 0,
+    isNotice: ((row[at + 2] as number) & IS_NOTICE) !== 0,
+    isUnforwarded: ((row[at + 2] as number) & IS_UNFORWARDED) !== 0,
     crashes: row[at + 3] as number,
     strikes: row[at + 4] as number,
     suspectsSeen: row.readUInt16BE(at + 5),
@@ -216,7 +255,13 @@ export function sliceRun(run: Job, first: number, count: number): Job {
     hasExpired: run.hasExpired,
     publishedAt: run.publishedAt,
     extras: run.extras,
+    labels: run.labels?.slice(first, first + count) ?? null,
   };
+}
+
+/** Returns the group of a single job, or null. */
+export function groupOf({ labels }: Job): string | null {
+  return labels?.[0]?.group ?? null;
 }
 
 export function lastIdOf({ id, count }: Job): number {

@@ -47,7 +47,7 @@ export const NEW_QUEUE = {
   waitingSuspects: 0,
   runningSuspects: 0,
   crashed: 0,
-  /** The size of the entries in job-keys.ts, for all jobs and for the running ones. */
+  /** The size of the labels and of the entries in job-keys.ts, for all jobs and for the running ones. */
   keyBytes: 0,
   runningKeyBytes: 0,
   /** The number of dead letters that have a time. None of the others has an ID below `undatedFrom`. */
@@ -92,6 +92,17 @@ export const NEW_QUEUE = {
   completedExcess: 0,
   /** The deadline on the wall clock at which completed jobs must be removed, or 0. */
   trimCompletedAt: 0,
+  // The rest is 0 until cluster version 10.
+  /** The number of turns in each group (turns.ts), or 0 if the groups keep their order. */
+  maxRunningPerGroup: 0,
+  /** The length of the list of jobs that wait for a turn. */
+  held: 0,
+  /** 1 once a job has had a group. */
+  usesGroups: 0,
+  /** The number of dead letters whose notices wait for room (notices.ts). */
+  unforwarded: 0,
+  /** The owner that has set `deadLetterQueue`. If a notice creates that queue, it counts toward this owner's share. */
+  noticeOwner: 0,
 } as const;
 
 /** The number of fields that every row of a queue has. */
@@ -99,13 +110,17 @@ export const QUEUE_FIELDS_MIN = 15;
 
 export type Queue = Record<keyof typeof NEW_QUEUE, number> & {
   readonly name: string;
+  /** The setting, or an empty string. It has a row of its own (catalog.ts). */
+  deadLetterQueue: string;
   /**
    * For each priority, a lower bound of the keys of the ready jobs. A scan starts there, so that it
    * does not pass the tombstones of earlier takes. It is not stored, and does not affect any result.
    */
   readyFrom: readonly (Buffer | undefined)[];
-  /** The same for the index of the dead letters by time. */
+  /** The same for each index by time (job-lists.ts). */
   deadFrom: Buffer | null;
+  unforwardedFrom: Buffer | null;
+  heldFrom: Buffer | null;
   /** Caches the `readyAt` of the oldest ready job. */
   oldestAt: number | null;
   /**
@@ -116,10 +131,13 @@ export type Queue = Record<keyof typeof NEW_QUEUE, number> & {
   reasonBytes: number;
 };
 
-/** The initial values of the fields of a queue that are not stored. */
+/** The initial values of the fields that are not in the row of a queue. */
 export const UNSTORED_FIELDS = {
+  deadLetterQueue: '',
   readyFrom: [],
   deadFrom: null,
+  unforwardedFrom: null,
+  heldFrom: null,
   oldestAt: null,
   onceBytes: 0,
   reasonBytes: 0,
@@ -134,12 +152,15 @@ export function findMaxAttempts(queue: Queue, { extras }: Job): number {
   return extras.maxAttempts || queue.maxAttempts;
 }
 
-export function countJobs({ ready, isolated, delayed, dead, running }: Queue): number {
-  return ready + isolated + delayed + dead + running;
+export function countJobs({ ready, isolated, held, delayed, dead, running }: Queue): number {
+  return ready + isolated + held + delayed + dead + running;
 }
 
-export function countState(queue: Pick<Queue, JobState | 'isolated'>, state: JobState): number {
-  return queue[state] + (state === 'ready' ? queue.isolated : 0);
+export function countState(
+  queue: Pick<Queue, JobState | 'isolated' | 'held'>,
+  state: JobState,
+): number {
+  return queue[state] + (state === 'ready' ? queue.isolated + queue.held : 0);
 }
 
 /**
@@ -148,7 +169,7 @@ export function countState(queue: Pick<Queue, JobState | 'isolated'>, state: Job
  */
 export function countStoredBytes(queue: Queue): number {
   const { name, bytes, onceBytes, uniqueBytes, keyBytes, reasonBytes, retryReasonBytes } = queue;
-  const ownBytes = Buffer.byteLength(name) + QUEUE_FIELDS_MIN * U48_BYTES;
+  const ownBytes = Buffer.byteLength(name + queue.deadLetterQueue) + QUEUE_FIELDS_MIN * U48_BYTES;
   const valueBytes = bytes + queue.completedBytes + queue.progressBytes;
   const jobBytes = valueBytes + (countJobs(queue) + queue.completed) * JOB_BYTES;
   return ownBytes + jobBytes + onceBytes + uniqueBytes + keyBytes + reasonBytes + retryReasonBytes;

@@ -1,7 +1,7 @@
 import type { ParsedOperation } from '../../protocol/client/operations.ts';
 import type { QueueSummary } from '../../protocol/client/queue-fields.ts';
 import { getJob, listDeadLetters, listJobs, readResult } from './listing/job-records.ts';
-import { NEW_QUEUE, type Queue, UNSTORED_FIELDS } from './queue.ts';
+import { countState, NEW_QUEUE, type Queue, UNSTORED_FIELDS } from './queue.ts';
 import { describeSettings } from './settings.ts';
 import type { QueueDatabase } from './store.ts';
 import { describeReachedLimit } from './take/limits.ts';
@@ -32,16 +32,18 @@ export function summarizeQueue(database: QueueDatabase, queue: Queue): QueueSumm
   const time = Math.floor(now + lagMs());
   const age = oldestAt === null ? 0 : Math.max(0, time - oldestAt);
   const history = queue.completedList > 0 && { completed: queue.completed };
-  const counts = { ready: queue.ready + queue.isolated, running, delayed, dead, ...history, bytes };
+  const counts = { ready: countState(queue, 'ready'), running, delayed, dead, ...history, bytes };
   const options = { maxAttempts, maxBytes, backoff, paused: queue.paused === 1 };
   const summary = { queue: queue.name, ...counts, age, published, acknowledged, ...options };
   const suspects = queue.isolated + queue.waitingSuspects + queue.runningSuspects;
-  const { crashed, repeating } = queue;
+  const { crashed, repeating, held, unforwarded } = queue;
   return queues.rules.omitNewerFields({
     ...summary,
     suspects,
     crashed,
     repeating,
+    held,
+    ...(unforwarded > 0 && { unforwarded }),
     ...newerSettings,
     ...describeReachedLimit(queue, time),
   });

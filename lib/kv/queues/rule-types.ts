@@ -30,6 +30,8 @@ export type Rules<Database> = {
   // Stored rows
   readonly indexesLocations: boolean;
   readonly indexesRepeatingJobs: boolean;
+  /** Whether the key of a new job is stored in its label (labels.ts). */
+  readonly labelsKeys: boolean;
   /** Whether deleting a queue removes its deduplication keys. */
   readonly removesOnceKeys: boolean;
   /** Sets the fields of a job that belong to its current run (current-run.ts). */

@@ -14,6 +14,7 @@ export const CURRENT_RULES: QueueRules = {
   omitNewerDetails: (details) => details,
   indexesLocations: true,
   indexesRepeatingJobs: true,
+  labelsKeys: true,
   removesOnceKeys: true,
   updateRun: setExtras,
   storeRetryReason: ({ queues }, queue, job, reason) => queues.reasons.set(queue, job, reason),

@@ -1,17 +1,19 @@
 /** Stores and reports the settings of a queue, which `QUEUE_SETTINGS` declares. */
+
 import type { Argument, ParsedOperation } from '../../protocol/client/operations.ts';
 import { QUEUE_SETTINGS, type WireSettings } from '../../protocol/client/queue-fields.ts';
 import { JOBS_PER_OPERATION_MAX } from '../../protocol/client/queue-operations.ts';
 import { setKeepCompleted } from './completed/completed-retention.ts';
+import { setDeadLetterQueue } from './dead-letters/notices.ts';
 import { setKeepDead, trimDeadLetters } from './dead-letters/retention.ts';
-import type { Queue } from './queue.ts';
+import type { NEW_QUEUE, Queue } from './queue.ts';
 import type { QueueDatabase } from './store.ts';
 import { setRateLimit } from './take/limits.ts';
 
 type Changes = ParsedOperation<'queue.configure'>;
 type Name = keyof WireSettings;
 type SettingStore<Change = unknown, Shown = unknown> = {
-  write(database: QueueDatabase, queue: Queue, change: Change): void;
+  write(database: QueueDatabase, queue: Queue, change: Change, command: Changes): void;
   /** Returns undefined while the setting is not set. */
   read(queue: Queue): Shown | undefined;
 };
@@ -40,6 +42,10 @@ const STORES: {
     read: ({ completedList, keepCompletedCount, keepCompletedAge }) =>
       completedList > 0 ? describeRetention(keepCompletedCount, keepCompletedAge) : undefined,
   },
+  deadLetterQueue: {
+    write: ({ queues }, queue, name, { owner }) => setDeadLetterQueue(queues, queue, name, owner),
+    read: ({ deadLetterQueue }) => deadLetterQueue || undefined,
+  },
   rateLimit: {
     write: (_database, queue, limit) => setRateLimit(queue, limit),
     read: ({ rateCount: count, ratePeriod: period }) => (count > 0 ? { count, period } : undefined),
@@ -48,11 +54,17 @@ const STORES: {
 
 const SETTINGS = Object.entries<Argument>(QUEUE_SETTINGS).map(([name, setting]) => {
   const store = (STORES as Partial<Record<string, SettingStore>>)[name];
-  return { name: name as Name, ...(store ?? storeInField(name as Name & keyof Queue, setting)) };
+  return {
+    name: name as Name,
+    ...(store ?? storeInField(name as Name & keyof typeof NEW_QUEUE, setting)),
+  };
 });
 
 /** Stores a number, or a boolean as 1 or 0. Unless the setting is always set, 0 means that it is not. */
-function storeInField(name: Name & keyof Queue, { type, isAlwaysSet }: Argument): SettingStore {
+function storeInField(
+  name: Name & keyof typeof NEW_QUEUE,
+  { type, isAlwaysSet }: Argument,
+): SettingStore {
   return {
     write(_database, queue, value) {
       queue[name] = Number(value);
@@ -72,7 +84,7 @@ function describeRetention(count: number, age: number): WireSettings['keepDead']
 /** Changes the settings that a command names, in the order of their table. The caller must touch the queue. */
 export function changeSettings(database: QueueDatabase, queue: Queue, changes: Changes): void {
   for (const { name, write } of SETTINGS) {
-    if (changes[name] !== null) write(database, queue, changes[name]);
+    if (changes[name] !== null) write(database, queue, changes[name], changes);
   }
 }
 

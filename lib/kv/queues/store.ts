@@ -11,12 +11,14 @@ import { CleanupTasks } from './cleanup/cleanup-tasks.ts';
 import { CompletedJobs } from './completed/completed-jobs.ts';
 import { AwaitedJobs } from './completed/result-replies.ts';
 import { type Job, sliceRun } from './job.ts';
+import { countLabelBytes } from './labels.ts';
 import { countRunningBytes, type Queue } from './queue.ts';
 import type { Rules } from './rule-types.ts';
 import { isSuspect } from './settle/crashes.ts';
 import { CatalogFork, QueueCatalog } from './tables/catalog.ts';
 import { type Claim, Claims } from './tables/claims.ts';
 import { FailureReasons } from './tables/failure-reasons.ts';
+import { JobGroups } from './tables/job-groups.ts';
 import { JobKeys, measureEntry } from './tables/job-keys.ts';
 import { countReasonBytes, decodeListRow, JobLists, type ListRow } from './tables/job-lists.ts';
 import { JobValues } from './tables/job-values.ts';
@@ -65,7 +67,8 @@ export function readWallTime(database: QueueDatabase): number {
  *                   └── retry, repeat, suspect ────┤
  *                            dead ◄── failed ──────┘
  *
- * An isolated suspect waits in the list `isolated` instead of `ready`.
+ * An isolated suspect waits in the list `isolated` instead of `ready`, and a job that needs a turn in
+ * its group waits in the list `held` first.
  *
  * Jobs are not keys: they have no revision, and do not enter the change history.
  */
@@ -80,6 +83,7 @@ export class QueueStore {
   readonly progress: JobProgress;
   readonly awaited = new AwaitedJobs();
   readonly keys: JobKeys;
+  readonly groups: JobGroups;
   readonly onceKeys: OnceKeys;
   readonly tasks: CleanupTasks;
   readonly locations: Locations;
@@ -96,6 +100,9 @@ export class QueueStore {
   /** See `JobSizes`. These are not part of the replicated state. */
   endedBytes = 0;
   finishedBytes = 0;
+  /** See `NoticeHooks.updates`. */
+  noticeUpdates = 0;
+  readonly isFork: boolean;
   readonly #source: Pick<Tables, 'open'>;
   readonly #tables: readonly [index: SummedTable, values: SummedTable];
 
@@ -125,6 +132,8 @@ export class QueueStore {
     this.completed = new CompletedJobs(index, this.locations, this.values);
     this.progress = new JobProgress(index, this.catalog);
     this.keys = new JobKeys(index, counters);
+    this.groups = new JobGroups(index);
+    this.isFork = fork !== undefined;
     this.onceKeys = new OnceKeys(index, this.catalog, fork?.nextOnceExpiry);
     this.tasks = new CleanupTasks(index, counters);
   }
@@ -172,6 +181,7 @@ export class QueueStore {
       queue.runningReasonBytes += sign * this.reasons.measure(job);
       // A job that was isolated at an earlier cluster version may have been taken without being counted.
       if (job.extras.crashes > 0 && isSuspect(job)) queue.runningSuspects += sign;
+      queue.runningKeyBytes += sign * countLabelBytes(job.labels);
       if (!job.extras.hasKey) continue;
       const entry = this.keys.read(job.id);
       if (entry.isListed) queue.runningRepeating += sign;
@@ -190,32 +200,6 @@ export class QueueStore {
     this.claims.shrink(claim, kept);
     this.countRunning(queue, claim.lease, detached, -1);
     return detached;
-  }
-
-  /**
-   * Removes what is left of jobs that are in no list or claim.
-   *
-   * @param queue Null if the jobs no longer count toward any queue.
-   */
-  discard(queue: Queue | null, runs: readonly Job[]): void {
-    for (const run of runs) this.discardDetails(queue, run);
-    this.values.remove(runs);
-    this.awaited.onDiscarded(runs);
-  }
-
-  /** Like `discard`, but keeps the values, which no longer count toward `bytes`. */
-  discardDetails(queue: Queue | null, run: Job): void {
-    if (queue) queue.bytes -= run.bytes || this.values.measure(run).reduce((a, b) => a + b);
-    this.reasons.clear(queue, run);
-    this.progress.clear(run);
-    if (run.extras.hasKey) this.#discardKey(queue, run.id);
-  }
-
-  #discardKey(queue: Queue | null, id: number): void {
-    const { successor } = this.keys.remove(queue, id);
-    if (successor === null) return;
-    this.values.removeSuccessor(id);
-    if (queue) queue.bytes -= successor.bytes;
   }
 
   /** Records that a queue has changed, and that the jobs of `lease` have if one is given. */

@@ -4,6 +4,7 @@ import type { ErrorReply } from '../../protocol/client/request.ts';
 import { startTask } from './cleanup/cleanup.ts';
 import { purge, purgeAll, removeJobs } from './cleanup/removal.ts';
 import { retrimCompleted, trimToCount } from './completed/completed-retention.ts';
+import { forwardNotices, setDeadLetterQueue } from './dead-letters/notices.ts';
 import { retryDead } from './dead-letters/retry-dead.ts';
 import { promoteJobs } from './publish/promotion.ts';
 import { publish } from './publish/publish.ts';
@@ -23,6 +24,7 @@ export const QUEUE_WRITE_HANDLERS = {
   'queue.release': release,
   'queue.progress': reportProgress,
   'queue.trim': trimToCount,
+  'queue.forward': forwardNotices,
   'queue.configure': configure,
   'queue.retry': retryDead,
   'queue.promote': promoteJobs,
@@ -41,6 +43,7 @@ export const QUEUE_WRITE_HANDLERS = {
     const queue = queues.catalog.find(name);
     if (queue === null) return { deleted: false };
     purgeAll(database, queue);
+    setDeadLetterQueue(queues, queue, '', null);
     queues.catalog.remove(queue);
     startTask(database, { kind: 'claims', target: queue.id });
     if (queues.rules.removesOnceKeys) startTask(database, { kind: 'onceKeys', target: queue.id });

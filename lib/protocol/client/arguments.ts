@@ -178,6 +178,14 @@ const ARGUMENT_TYPES: {
       return ids?.every((id) => id !== null) ? ids : null;
     },
   },
+  labels: {
+    expected: 'a list with a string or nil for each value',
+    read(span, context, name) {
+      const read = (item: Span) => (item.isNil ? null : (readKey(item, context, name) ?? false));
+      const labels = readJobList(span)?.map(read);
+      return labels?.every((label) => label !== false) ? labels : null;
+    },
+  },
   releaseKind: {
     expected: `one of ${RELEASE_KINDS.join(', ')}`,
     read(span, context, name) {

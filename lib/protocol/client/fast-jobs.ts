@@ -7,25 +7,29 @@ export type PlainJob = {
   readonly value: Raw;
   readonly publishedAt: number;
   readonly delivery?: number;
+  readonly key?: string;
+  readonly group?: string;
 };
 
-const [ID, ATTEMPT, VALUE, PUBLISHED_AT, DELIVERY] = [0, 1, 2, 3, 4] as const;
-const NAMES = ['id', 'attempt', 'value', 'publishedAt', 'delivery'].map((name) =>
+const [ID, ATTEMPT, VALUE, PUBLISHED_AT, DELIVERY, KEY, GROUP] = [0, 1, 2, 3, 4, 5, 6] as const;
+const NAMES = ['id', 'attempt', 'value', 'publishedAt', 'delivery', 'key', 'group'].map((name) =>
   Buffer.from([0xa0 | name.length, ...Buffer.from(name)]),
 );
 const NUMBER_BYTES_MAX = 9;
-/** The header of the map, the names and four numbers. */
-const JOB_BYTES_MAX = 1 + Buffer.concat(NAMES).length + 4 * NUMBER_BYTES_MAX;
+/** The header of the map, the names, four numbers and the headers of two strings. */
+const JOB_BYTES_MAX = 1 + Buffer.concat(NAMES).length + 4 * NUMBER_BYTES_MAX + 2 * 3;
 
 /** Returns a msgpack array of up to 65,535 maps, which decodes to what `packPortable` would give. */
 export function encodePlainJobs(jobs: readonly PlainJob[]): Raw {
   let bytesMax = 3;
-  for (const { value } of jobs) bytesMax += JOB_BYTES_MAX + value.bytes.length;
+  for (const { value, key = '', group = '' } of jobs)
+    bytesMax += JOB_BYTES_MAX + value.bytes.length + 3 * (key.length + group.length);
   const bytes = Buffer.allocUnsafe(bytesMax);
   bytes[0] = 0xdc;
   let at = bytes.writeUInt16BE(jobs.length, 1);
-  for (const { id, attempt, publishedAt, value, delivery } of jobs) {
-    bytes[at] = 0x80 | (delivery === undefined ? NAMES.length - 1 : NAMES.length);
+  for (const { id, attempt, publishedAt, value, delivery, key, group } of jobs) {
+    bytes[at] =
+      0x80 | (DELIVERY + (delivery === undefined ? 0 : 1) + (key ? 1 : 0) + (group ? 1 : 0));
     at = writeNumber(bytes, id, writeName(bytes, ID, at + 1));
     at = writeNumber(bytes, attempt, writeName(bytes, ATTEMPT, at));
     at = writeName(bytes, VALUE, at);
@@ -33,6 +37,8 @@ export function encodePlainJobs(jobs: readonly PlainJob[]): Raw {
     at += value.bytes.length;
     at = writeNumber(bytes, publishedAt, writeName(bytes, PUBLISHED_AT, at));
     if (delivery !== undefined) at = writeNumber(bytes, delivery, writeName(bytes, DELIVERY, at));
+    if (key) at = writeText(bytes, key, writeName(bytes, KEY, at));
+    if (group) at = writeText(bytes, group, writeName(bytes, GROUP, at));
   }
   return new Raw(bytes.subarray(0, at));
 }
@@ -41,6 +47,12 @@ function writeName(bytes: Buffer, field: number, at: number): number {
   const name = NAMES[field] as Buffer;
   for (let i = 0; i < name.length; i += 1) bytes[at + i] = name[i] as number;
   return at + name.length;
+}
+
+function writeText(bytes: Buffer, text: string, at: number): number {
+  const length = bytes.write(text, at + 3);
+  bytes[at] = 0xda;
+  return bytes.writeUInt16BE(length, at + 1) + length;
 }
 
 /** As in all replies, an integer above 32 bits is a float64. */

@@ -77,6 +77,14 @@ export function manages({ queue }: WithQueue): readonly Need[] {
   return [{ kind: 'name', action: 'manage', name: queue }];
 }
 
+/** A queue publishes the notices of its dead letters on behalf of whoever names their target. */
+export function configures(
+  args: WithQueue & { readonly deadLetterQueue: string | null },
+): readonly Need[] {
+  const { deadLetterQueue: queue } = args;
+  return [...manages(args), ...(queue ? publishes({ queue }) : [])];
+}
+
 export function managesEverything(): readonly Need[] {
   return manages({ queue: '' });
 }

@@ -679,6 +679,7 @@ export type ArgumentValues = {
   /** Values that are only passed on. A view of each would cost more than the rest of the request. */
   readonly valueSpans: readonly Span[];
   readonly ids: readonly number[];
+  readonly labels: readonly (Key | null)[];
   readonly releaseKind: ReleaseKind;
   readonly jobState: JobState;
   readonly jobResults: readonly JobResult[];

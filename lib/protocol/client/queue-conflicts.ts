@@ -16,7 +16,10 @@ const CURSOR = /^[0-9a-f]{2}(?:[0-9a-f]{12}){2,6}$/;
 export function findQueueConflict(op: string, args: Parsed, version: number): string | null {
   switch (op) {
     case 'queue.publish':
-      return findPublishConflict(args);
+      return findPublishConflict(args) ?? findLabelConflict(args);
+    case 'queue.configure':
+      if (args['deadLetterQueue'] !== args['queue']) return null;
+      return 'deadLetterQueue names the queue itself; name another queue';
     case 'queue.release':
       return findReleaseConflict(args, version);
     case 'queue.ack':
@@ -63,6 +66,22 @@ function findPublishConflict(args: Parsed): string | null {
   return `a ${key === null ? 'unique key' : 'key'} belongs to one job, but there are ${count} values; publish each in its own step of a txn`;
 }
 
+export const GROUP_EXCLUDES_REPLACE =
+  'a job with a group cannot be replaced; omit replace, or remove the job and publish it again';
+
+function findLabelConflict(args: Parsed): string | null {
+  const { values, keys, groups, group, replace, key, unique, once } = args;
+  if (replace && (group !== null || groups !== null)) return GROUP_EXCLUDES_REPLACE;
+  if (group !== null && groups !== null) return 'set either group or groups, not both';
+  if (keys !== null && (key ?? unique ?? once) !== null)
+    return 'keys excludes key, unique and once; publish such a job by itself';
+  for (const name of ['keys', 'groups']) {
+    if (args[name] === null || lengthOf(args[name]) === lengthOf(values)) continue;
+    return `${name} has ${lengthOf(args[name])} items, but values has ${lengthOf(values)}; give a string or nil for each value`;
+  }
+  return null;
+}
+
 function findReleaseConflict({ as, delay }: Parsed, version: number): string | null {
   if (!delay || as === 'retry' || as === 'interrupted') return null;
   if (as === 'unused' && hasFeature(version, 'unusedDelay')) return null;
@@ -82,7 +101,11 @@ export function findProgressProblem({ bytes }: Raw): string | null {
   return `the progress has ${bytes.length} bytes, but the limit is ${PROGRESS_BYTES_MAX}; report a smaller value, such as a percentage`;
 }
 
-function findListingConflict({ state, repeating, reverse, offset }: Parsed): string | null {
+function findListingConflict({ state, repeating, reverse, offset, group }: Parsed): string | null {
+  if (group !== null) {
+    if (state === null && !repeating && !reverse && !offset) return null;
+    return 'a group is listed whole and in order; omit state, repeating, reverse and offset';
+  }
   if (repeating && (reverse || offset))
     return 'reverse and offset apply only to a state; omit them, or set state instead of repeating';
   if (repeating) return state === null ? null : 'set either state or repeating, not both';

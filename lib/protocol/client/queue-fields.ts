@@ -137,6 +137,23 @@ export const QUEUE_SETTINGS = {
     flag: ['max-running', 'N', 'none'],
     help: 'run at most N jobs of QUEUE at once, on all workers together; none removes the limit',
   },
+  maxRunningPerGroup: {
+    ...UINT,
+    min: 0,
+    max: 2 ** 32,
+    since: FEATURES.jobGroups,
+    removal: 0,
+    flag: ['max-running-per-group', 'N', 'none'],
+    help: 'run up to N jobs of each group at once; none runs them one at a time, in order',
+  },
+  deadLetterQueue: {
+    type: 'queue',
+    optional: true,
+    since: FEATURES.deadLetterQueues,
+    removal: '',
+    flag: ['dead-letter-queue', 'NAME', 'none'],
+    help: 'publish a notice to the queue NAME for each new dead letter of QUEUE; none ends that',
+  },
 } as const;
 
 /** The options of a job. Each is an argument of `queue.publish`. */
@@ -195,6 +212,12 @@ export const JOB_OPTIONS = {
     flag: ['max-attempts', 'N'],
     help: 'the number of failed attempts after which a job is a dead letter (default: that of QUEUE)',
   },
+  group: {
+    ...KEY,
+    since: FEATURES.jobGroups,
+    flag: ['group', 'NAME'],
+    help: 'run the jobs of the group NAME one at a time, in order',
+  },
 } as const;
 
 const INTEGER = { type: 'uint', isAlwaysSet: true } as const;
@@ -221,6 +244,10 @@ export const QUEUE_SUMMARY = {
   repeating: UINT,
   /** It exists only while the queue keeps completed jobs. */
   completed: { ...UINT, defaultValue: 0 },
+  /** The part of `ready` that waits for a turn in its group. It exists from cluster version 10. */
+  held: { ...UINT, defaultValue: 0 },
+  /** The dead letters whose notices wait for room. It exists only while there are any. */
+  unforwarded: UINT,
   ...QUEUE_SETTINGS,
   /** Nodes that support only cluster version 5 omit it. */
   paused: { ...BOOLEAN, isAlwaysSet: true, defaultValue: false },
@@ -236,6 +263,7 @@ const JOB = {
   id: INTEGER,
   value: { ...VALUE, isAlwaysSet: true },
   key: TEXT,
+  group: TEXT,
   /** A take reports it only if the job has a limit of its own. */
   maxAttempts: UINT,
   crashes: UINT,
@@ -261,6 +289,7 @@ export const JOB_RECORD = {
   ...STORED_JOB,
   state: { type: 'jobState', isAlwaysSet: true },
   priority: INTEGER,
+  held: BOOLEAN,
   readyAt: UINT,
   startedAt: UINT,
   completedAt: UINT,

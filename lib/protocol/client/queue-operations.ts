@@ -43,6 +43,14 @@ export type JobResult = {
   readonly error: string | null;
 };
 
+/**
+ * Removes the frames of a stack that a worker has added to a reason. Those of a stack that was passed
+ * as text remain. The result is stored in notices, so this rule can never change.
+ */
+export function removeFrames(reason: string): string {
+  return reason.replace(/(?:\n {2}at .*)+$/, '');
+}
+
 /** A queue name is shown in terminals, logs and metrics, so it has no control characters. */
 export function isQueueName(name: unknown): name is string {
   if (typeof name !== 'string' || name === '') return false;
@@ -84,6 +92,9 @@ export const JOB_RESULT_FIELDS = {
   value: { type: 'value', optional: true },
   error: { type: 'reason', optional: true },
 } as const;
+/** One key or group for each value of a publish, or nil for a job that has none. */
+const LABELS = { type: 'labels', optional: true, since: FEATURES.jobLabels } as const;
+
 const { delay, once, ...NEWER_JOB_OPTIONS } = JOB_OPTIONS;
 
 const QUEUE_WRITE = { ...WRITE, touches: 'queues', renewsTtl: false } as const;
@@ -107,6 +118,8 @@ export const QUEUE_OPERATIONS = {
       once,
       window: { ...NEW_OPTION, type: 'uint', min: 1, max: ONCE_WINDOW_MS_MAX },
       ...NEWER_JOB_OPTIONS,
+      keys: LABELS,
+      groups: LABELS,
       owner: OWNER,
     },
   },
@@ -177,7 +190,7 @@ export const QUEUE_OPERATIONS = {
   },
   'queue.configure': {
     ...QUEUE_WRITE,
-    needs: needs.manages,
+    needs: needs.configures,
     since: FEATURES.queues,
     mayGrow: true,
     amplification: 'low',
@@ -242,6 +255,15 @@ export const QUEUE_OPERATIONS = {
     role: 'admin',
     mayGrow: false,
     args: { queue: QUEUE, keep: { ...ID, min: 0 } },
+  },
+  /** The leader logs how much space the notices of dead letters may take (lib/server/queues/notice-room.ts). */
+  'queue.forward': {
+    ...TIMED_WRITE,
+    needs: null,
+    since: FEATURES.deadLetterQueues,
+    role: 'admin',
+    mayGrow: false,
+    args: { room: { ...ID, min: 0 }, bytesMax: { ...ID, optional: true } },
   },
   'queue.pause': {
     ...QUEUE_WRITE,
@@ -317,6 +339,7 @@ export const QUEUE_OPERATIONS = {
       repeating: { ...SCHEDULE_OPTION, type: 'boolean' },
       reverse: { ...SCHEDULE_OPTION, type: 'boolean' },
       offset: { ...FROM_ID, ...HISTORY_OPTION },
+      group: { type: 'key', optional: true, since: FEATURES.jobGroups },
       ...READ_OPTIONS,
     },
   },

@@ -128,6 +128,12 @@ export const FEATURES = {
   largeReplies: 10,
   /** `behind` can be a bitmap, which names any number of a session's writes. */
   behindBitmap: 10,
+  /** One publish can give each job its own key, which is stored with the job (see lib/kv/queues/labels.ts). */
+  jobLabels: 10,
+  /** Jobs can belong to groups (see lib/kv/queues/groups/turns.ts). */
+  jobGroups: 10,
+  /** Queues have `deadLetterQueue` (see lib/kv/queues/dead-letters/notices.ts). */
+  deadLetterQueues: 10,
 } as const satisfies Record<string, number>;
 
 export type Feature = keyof typeof FEATURES;

@@ -37,11 +37,12 @@ export class HistorySpace {
     const lacksRoom = bytes > 0 && !guard.hasRoom(bytes);
     const logged = lacksRoom ? withoutRecords(request) : request;
     const error = lacksRoom && guard.hasRoom(bytes, history.bytes) ? TRIMMING : guard.admit(logged);
-    if (error === TRIMMING) this.#trim(history);
+    if (error === TRIMMING) this.trim(history);
     return error ?? logged;
   }
 
-  #trim(history: HistoryHooks): void {
+  /** Proposes to remove the older half of the largest history. */
+  trim(history: HistoryHooks): void {
     const { clock, pending, submit, logger } = this.#context;
     if (clock.now() - this.#trimmedAt < TRIM_INTERVAL_MS) return;
     this.#trimmedAt = clock.now();

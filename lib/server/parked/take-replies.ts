@@ -87,10 +87,10 @@ export class TakeReplies {
   }
 }
 
-/** Returns whether the fast encoder can write all fields of a job. Only a job with a key has `tickAt`. */
+/** Returns whether the fast encoder can write all fields of a job. */
 function isPlain(job: TakenJob<Raw>): job is PlainJob {
-  const { publishedAt, key, maxAttempts, crashes } = job;
-  return publishedAt !== undefined && !key && !maxAttempts && !crashes;
+  const { publishedAt, tickAt, maxAttempts, crashes } = job;
+  return publishedAt !== undefined && tickAt === undefined && !maxAttempts && !crashes;
 }
 
 export function queueOf({ args }: Request): string {

@@ -12,6 +12,7 @@ import { ResultWaits } from '../parked/result-waits.ts';
 import { ParkedTable } from '../parked/table.ts';
 import { ParkedTakes } from '../parked/takes.ts';
 import { logInterruptions } from '../queues/interruption-log.ts';
+import { NoticeRoom } from '../queues/notice-room.ts';
 import { TickPlanner } from '../queues/tick-planner.ts';
 import { WallClockReports } from '../queues/wall-clock-reports.ts';
 import { ReadQueue } from '../reads/read-queue.ts';
@@ -82,6 +83,7 @@ export class RequestHandler {
   readonly #sends: ChannelSends;
   readonly #wallClock: WallClockReports;
   readonly #planner: TickPlanner;
+  readonly #noticeRoom: NoticeRoom;
   #status: RaftStatus | null = null;
 
   constructor(
@@ -132,6 +134,7 @@ export class RequestHandler {
     this.#sends = new ChannelSends(context);
     this.#wallClock = new WallClockReports(context);
     this.#planner = new TickPlanner(context, this.#wallClock);
+    this.#noticeRoom = new NoticeRoom(context, this.#wallClock);
   }
 
   /** True if no request is pending and no leadership transfer for a shutdown is in progress. */
@@ -245,6 +248,7 @@ export class RequestHandler {
   #onLeadershipChange(previous: RaftStatus | null, { leader }: RaftStatus): void {
     this.#wallClock.onLeadershipChange();
     this.#planner.onLeadershipChange();
+    this.#noticeRoom.onLeadershipChange();
     if (previous?.role === 'leader') {
       failUncommittedWrites(this.#context, previous.commit, LEADERSHIP_LOST);
       this.#admin.failSubmitted(LEADERSHIP_LOST);
@@ -259,6 +263,7 @@ export class RequestHandler {
     const error = toErrorReply(rejection, this.#status);
     for (const requestId of rejection.requestIds) {
       this.#planner.onRejected(requestId);
+      this.#noticeRoom.onRejected(requestId);
       if (this.#admin.deferIfBlocked(requestId, rejection)) continue;
       const pending = this.#context.pending.find(requestId);
       if (pending) this.#context.responder.reply(pending, error);
@@ -273,6 +278,7 @@ export class RequestHandler {
     this.#results.onApplied();
     this.#lockWaits.onApplied(batch);
     this.#planner.onApplied();
+    this.#noticeRoom.onApplied();
     const { logger, stateMachine } = this.#context;
     const reports = stateMachine.queues?.interruptions;
     if (reports?.length && this.#status) logInterruptions(logger, this.#status, reports);
@@ -318,6 +324,7 @@ export class RequestHandler {
     this.#parked.stop();
     this.#sends.stop();
     this.#planner.stop();
+    this.#noticeRoom.stop();
   }
 
   /** Replies `SHUTTING_DOWN` to every request. It uses neither the core nor the database. */

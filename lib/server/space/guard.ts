@@ -151,6 +151,15 @@ export class SpaceGuard {
     );
   }
 
+  /** Returns how much publishes can certainly add, or null while a new leader cannot know. */
+  findPublishRoom(): number | null {
+    const { stateMachine, refresh, clock } = this.#context;
+    if (stateMachine.applied < this.#ledger.inheritedIndex) return null;
+    refresh(clock.now());
+    const diskEnd = this.#limits ? this.disks.findEnd(this.#limits) : Number.POSITIVE_INFINITY;
+    return Math.max(0, Math.floor(Math.min(diskEnd, this.quota.findEnd()) - this.#ledger.total));
+  }
+
   get #hasAmpleSpace(): boolean {
     return this.#openUntil - this.#ledger.total > AMPLE_BYTES;
   }

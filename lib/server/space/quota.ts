@@ -34,6 +34,12 @@ export class Quota {
     return stored >= quotaBytes || (stored >= storedBytes && clock.now() - at < LIMIT_REACHED_MS);
   }
 
+  /** The size above which a copy of stored data can never be published, or null without a quota. */
+  get copyBytesMax(): number | null {
+    const { quotaBytes } = this.#context;
+    return quotaBytes > 0 ? Math.ceil(publishLimit(quotaBytes) / 2) : null;
+  }
+
   /** The size of the data that counts against the quota, or null if no quota applies. */
   get #storedBytes(): number | null {
     const { quotaBytes, stateMachine } = this.#context;

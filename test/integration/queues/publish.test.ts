@@ -167,6 +167,7 @@ test('configure changes only the given settings, and delete resets them', async 
     ...counts,
     published: 0,
     acknowledged: 0,
+    held: 0,
     suspects: 0,
     crashed: 0,
     completed: 0,

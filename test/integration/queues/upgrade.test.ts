@@ -184,6 +184,25 @@ test('the results, progress and limits of release 0.8.0 survive the upgrade', as
   t.like(await limited.info(), { ready: 1, running: 1, limitedBy: 'rateLimit' });
 });
 
+test('the keys of older jobs are taken for a publish of several, and older queues accept groups', async (t) => {
+  const client = await upgrade(t, 9, async (client) => {
+    const queue = client.queue('old');
+    await Promise.all(['a', 'b'].map((key) => queue.publish(key, { key })));
+    const message = /requires cluster version 10/;
+    await t.throwsAsync(queue.publish('c', { group: 'g' }), { message });
+    await t.throwsAsync(queue.configure({ maxAttempts: 1, maxRunningPerGroup: 2 }), { message });
+    await t.throwsAsync(queue.configure({ maxAttempts: 1, deadLetterQueue: 'dead' }), { message });
+    await t.throwsAsync(collect(queue.list({ group: 'g' })), { message });
+    t.like(await queue.info(), { ready: 2, held: 0, maxAttempts: 5 });
+  });
+  const [queue, keys] = [client.queue('old'), ['a', 'c', 'b', 'd']];
+  const args = { queue: 'old', values: keys, keys, group: 'g' };
+  t.like(await client.request('queue.publish', args), { existing: [0, 2] });
+  t.like(await queue.info(), { ready: 4, held: 1 });
+  t.deepEqual(await drain(queue, 4), ['a', 'b', 'c', 'd']);
+  t.true((await queue.publish('again', { key: 'a' })).added);
+});
+
 test('the locks and ordered writes of release 0.8.0 survive the upgrade', async (t) => {
   const client = await upgrade(t, 9);
   t.like((await client.prefix('lock/')).entries, [{ value: 'waiter' }, undefined]);

@@ -79,10 +79,10 @@ export type DocumentedTypeChecks = [
 ];
 
 /** The fields for which `isPlain` (lib/server/parked/take-replies.ts) avoids the fast encoder, which would drop them. */
-type SlowFields = 'key' | 'tickAt' | 'maxAttempts' | 'crashes';
-/** The options that `OutgoingJob.canShareStep` compares, and those that imply `hasKey`. Jobs that share a step get the same options. */
+type SlowFields = 'tickAt' | 'maxAttempts' | 'crashes';
+/** The options that `OutgoingJob.canShareStep` compares, and those that imply `isOrdered`. Jobs that share a step get the same options. */
 type StepOptions = 'delay' | 'at' | 'priority' | 'maxAttempts';
-type KeyOptions = 'once' | 'unique' | 'key' | 'replace' | 'repeat';
+type KeyOptions = 'once' | 'unique' | 'key' | 'replace' | 'repeat' | 'group';
 
 /** The hot paths name each field for speed. If a check fails, handle the new field there, and then list it above. */
 export type HotPathChecks = [

@@ -268,6 +268,10 @@ const VERSION_10_EXAMPLES: typeof EXAMPLES = [
     { op: 'get.logged', key: 'g' },
     { found: true, value: 1, rev: 15, created: 15, version: 1, remaining: 9, at: 15, index: 48 },
   ],
+  [
+    { op: 'queue.forward', room: 0 },
+    { forwarded: 0, index: 49 },
+  ],
 ];
 
 test('every operation returns the reply in its example', (t) => {

@@ -59,6 +59,7 @@ const VALUES: Partial<Record<Argument['type'], fc.Arbitrary<unknown>>> = {
   repeat: fc.constant({ every: 1000 }),
   queue: fc.constantFrom('q', 'q', 'other'),
   values: fc.array(fc.constantFrom(1, 'text'), { minLength: 1, maxLength: 2 }),
+  labels: fc.array(fc.constantFrom('a', 'b', null), { minLength: 1, maxLength: 2 }),
   ids: fc.array(fc.integer({ min: 1, max: 3 }), { minLength: 1, maxLength: 2 }),
   jobResults: fc.tuple(fc.record({ id: fc.integer({ min: 1, max: 2 }), value: VALUE })),
 };

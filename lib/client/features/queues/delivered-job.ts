@@ -25,6 +25,7 @@ export class DeliveredJob implements Job {
   readonly attempt: number;
   readonly delivery: Job['delivery'];
   readonly key: Job['key'];
+  readonly group: Job['group'];
   readonly tickAt: Job['tickAt'];
   readonly maxAttempts: Job['maxAttempts'];
   readonly publishedAt: Job['publishedAt'];
@@ -37,6 +38,7 @@ export class DeliveredJob implements Job {
     this.attempt = taken.attempt;
     this.delivery = taken.delivery;
     this.key = taken.key;
+    this.group = taken.group;
     this.tickAt = taken.tickAt;
     this.maxAttempts = taken.maxAttempts ?? maxAttempts;
     this.publishedAt = taken.publishedAt;

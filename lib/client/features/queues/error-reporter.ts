@@ -47,7 +47,7 @@ export class ErrorReporter {
   /** Reports a job that may kill this process. No rate applies, because any one may be the last. */
   onSuspect(job: Job, crashes: number): void {
     const message = `starting job ${job.id} of the queue ${this.#queue}, whose worker has crashed ${crashes} times while holding it; if this process dies now, that job may be the cause`;
-    if (this.#onError) this.#call(withoutStack(new Error(message)), job);
+    if (this.#onError) this.#call(createNotice('JOB_SUSPECT', message), job);
     else this.#environment.stalls.print(printable(`raftmq: ${message}`));
   }
 
@@ -56,7 +56,7 @@ export class ErrorReporter {
     const subject = `the ${what} of job ${job.id} of the queue ${this.#queue} was not stored`;
     const cause = describeReason(withoutFrames(reason));
     if (this.#onError)
-      this.#call(withoutStack(new Error(`${subject}: ${cause}`, { cause: reason })), job);
+      this.#call(createNotice('NOT_STORED', `${subject}: ${cause}`, { cause: reason }), job);
     else this.#print(subject, cause);
   }
 
@@ -114,6 +114,15 @@ export class ErrorReporter {
       `raftmq: the worker of the queue ${printable(this.#queue)} had ${plural(hidden, 'more error')} in ${PRINT_INTERVAL_MS / 1000} s; pass onError to see all of them`,
     );
   }
+}
+
+/** Returns an error about a job that has not failed. Its code distinguishes it from what a handler throws. */
+function createNotice(
+  code: 'JOB_SUSPECT' | 'NOT_STORED',
+  message: string,
+  options?: ErrorOptions,
+): Error {
+  return Object.assign(withoutStack(new Error(message, options)), { code });
 }
 
 function toError(reason: unknown): Error {

@@ -79,9 +79,11 @@ function watchProgress(queues: Queues, queue: string): (summary: QueueSummary) =
 
 function explain(summary: QueueSummary | null): string {
   if (summary === null) return 'its counts could not be read in that time';
-  const { ready, running, paused, limitedBy } = summary;
+  const { ready, running, paused, limitedBy, held } = summary;
   const counts = `it has ${ready} ready and ${running} running jobs`;
   if (paused && ready > 0) return `${counts}, and is paused`;
   if (limitedBy) return `${counts}, and has reached its ${limitedBy}`;
+  if (held && held === ready)
+    return `${counts}, and the ready ones wait for a turn in their groups`;
   return ready > 0 && running === 0 ? `${counts}, so check that it has a worker` : counts;
 }

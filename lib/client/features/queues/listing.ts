@@ -7,7 +7,16 @@ import type { Queues } from './queues.ts';
 import { toJobRecord } from './records.ts';
 import type { JobRecord } from './types.ts';
 
-const OPTIONS = ['state', 'repeating', 'reverse', 'offset', 'limit', 'read', ...REQUEST_OPTIONS];
+const OPTIONS = [
+  'state',
+  'repeating',
+  'group',
+  'reverse',
+  'offset',
+  'limit',
+  'read',
+  ...REQUEST_OPTIONS,
+];
 const LIMIT = { type: 'uint', min: 1, max: Number.MAX_SAFE_INTEGER } as const;
 
 /** Implements `Queue.list`. Only the first request has the offset, and the others continue from its cursor. */
@@ -19,10 +28,14 @@ export async function* listJobs<Value>(
   type Page = { readonly jobs: WireRecord<Value>[]; readonly next: string | null };
   const op = 'queue.jobs';
   checkOptions(op, options, OPTIONS);
-  const { state, repeating, reverse, offset, limit, ...others } = options;
+  const { state, repeating, group, reverse, offset, limit, ...others } = options;
   if (limit != null) checkArgument(op, 'limit', limit, LIMIT);
-  const isByState = repeating == null || repeating === false;
-  const wanted = isByState ? { state } : { repeating, ...(state != null && { state }) };
+  const selectors = {
+    ...(repeating != null && repeating !== false && { repeating }),
+    ...(group != null && { group }),
+  };
+  const wanted =
+    Object.keys(selectors).length === 0 || state != null ? { ...selectors, state } : selectors;
   let remaining = Number(limit ?? Number.POSITIVE_INFINITY);
   const read = async (after: string | undefined): Promise<Page> => {
     // Older clusters reject the newer arguments even if they have their default values.

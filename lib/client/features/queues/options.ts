@@ -53,7 +53,7 @@ export function resolvePublishOptions(options: PublishOptions): JobArguments {
   if (options === NO_OPTIONS) return NO_ARGUMENTS;
   const op = 'queue.publish';
   checkOptions(op, options, PUBLISH_OPTIONS, JOB_HINTS);
-  const { delayMs, at, priority, once, unique, replace, key, maxAttempts, repeat } = options;
+  const { delayMs, at, priority, once, unique, replace, key, maxAttempts, repeat, group } = options;
   if (priority != null) checkArgument(op, 'priority', priority, JOB_OPTIONS.priority);
   if (once != null) checkArgument(op, 'once', once, JOB_OPTIONS.once);
   if (unique != null) checkArgument(op, 'unique', unique, JOB_OPTIONS.unique);
@@ -61,6 +61,7 @@ export function resolvePublishOptions(options: PublishOptions): JobArguments {
   if (key != null) checkArgument(op, 'key', key, JOB_OPTIONS.key);
   if (maxAttempts != null) checkArgument(op, 'maxAttempts', maxAttempts, JOB_OPTIONS.maxAttempts);
   if (repeat != null) checkArgument(op, 'repeat', repeat, JOB_OPTIONS.repeat);
+  if (group != null) checkArgument(op, 'group', group, JOB_OPTIONS.group);
   checkTimeout(op, options.timeoutMs);
   const problem = findJobProblem(options);
   if (problem !== null) throw clientError(op, 'BAD_REQUEST', problem);
@@ -75,6 +76,7 @@ export function resolvePublishOptions(options: PublishOptions): JobArguments {
     key: key ?? undefined,
     maxAttempts: maxAttempts ?? undefined,
     repeat: repeat == null ? undefined : toWireRepeat(repeat),
+    group: group ?? undefined,
   } satisfies Record<keyof WireOptions, unknown>;
 }
 

@@ -13,6 +13,7 @@ import {
 import type { ClientClock } from '../../time/clock.ts';
 import type { KeyOrder } from './key-order.ts';
 import type { OutgoingJob } from './outgoing-job.ts';
+import { toPublishArguments } from './outgoing-job.ts';
 
 export type PublisherContext = {
   readonly clock: ClientClock;
@@ -20,6 +21,8 @@ export type PublisherContext = {
   /** The timeout of a request that has none of its own. */
   readonly timeoutMs: number;
   readonly keyOrder: KeyOrder;
+  /** Returns whether the cluster accepts a key and a group for each value. Without it, each such job is a step. */
+  readonly hasLabels?: () => boolean;
   /** Called when no job is waiting or in flight. */
   readonly onIdle: (queue: string) => void;
 };
@@ -34,7 +37,11 @@ type Batch = {
 };
 
 /** Below cluster version 6, the result does not say whether `once` has found an earlier job. */
-type Published = { readonly ids: readonly number[]; readonly added?: boolean };
+type Published = {
+  readonly ids: readonly number[];
+  readonly added?: boolean;
+  readonly existing?: readonly number[];
+};
 
 /** The results are null if the cluster has skipped the batch. */
 type Outcome = { readonly results: readonly Published[] | null } | { readonly reason: unknown };
@@ -58,6 +65,8 @@ const BATCHES_MAX = 8;
 const BATCH_BYTES_MAX = 1_000_000;
 /** The most that a `txn` step takes in addition to its values and its keys. */
 const STEP_BYTES = 384;
+/** The same for the headers of a key and a group in their lists. */
+const LABEL_BYTES = 6;
 
 /**
  * Publishes the jobs of one queue in the order of the calls. The batches in flight form a chain, in
@@ -88,7 +97,7 @@ export class Publisher {
   add(job: OutgoingJob): void {
     const { key } = job.args;
     if (key !== undefined)
-      job.group = this.#context.keyOrder.enter('queue.publish', this.#queue, key);
+      job.keyCalls = this.#context.keyOrder.enter('queue.publish', this.#queue, key);
     this.#waiting.push(job);
     this.#addedCount += 1;
     if (this.#inFlight.length < BUSY_BATCHES) this.#scheduleFlush();
@@ -129,7 +138,7 @@ export class Publisher {
     if (this.#inFlight.length > 0) return;
     // The first job waits for an earlier `get` or `remove` of its key, and all others wait for it.
     this.#isFlushScheduled = true;
-    void this.#waiting[0]?.group?.blocked?.then(() => this.#context.clock.next(this.#flush));
+    void this.#waiting[0]?.keyCalls?.blocked?.then(() => this.#context.clock.next(this.#flush));
   };
 
   get #canSend(): boolean {
@@ -150,18 +159,20 @@ export class Publisher {
   #takeBatch(): Batch {
     const room = this.#inFlight.reduce((left, { bytes }) => left - bytes, BATCH_BYTES_MAX);
     const steps: OutgoingJob[][] = [];
-    // Only jobs of one priority have an order, so the others need not split a step.
+    // Most jobs have an order only within their priority, so the others need not split a step.
     const lastByPriority: OutgoingJob[][] = [];
+    const hasLabels = this.#context.hasLabels?.() === true;
     let [taken, count, bytes] = [0, 0, 0];
     for (; taken < this.#waiting.length && count < this.#batchJobsMax; taken += 1) {
       const job = this.#waiting[taken] as OutgoingJob;
       if (job.isSettled) continue;
-      if (job.group?.blocked) break;
+      if (job.keyCalls?.blocked) break;
       const { priority = 0 } = job.args;
       const [first, step] = [steps[0]?.[0], lastByPriority[priority]];
-      // Jobs with keys never share a step, so they keep their order whatever their priorities.
-      const isSameStep = step?.[0]?.canShareStep(job) === true;
-      const jobBytes = isSameStep ? job.bytes : job.bytes + STEP_BYTES;
+      const keepsOrder = !job.isOrdered || step === steps.at(-1);
+      const isSameStep = keepsOrder && step?.[0]?.canShareStep(job, hasLabels) === true;
+      const jobBytes =
+        job.bytes + (job.isOrdered ? LABEL_BYTES : 0) + (isSameStep ? 0 : STEP_BYTES);
       if (bytes + jobBytes > room && (first || this.#inFlight.length > 0)) break;
       if (first && first.timeoutMs !== job.timeoutMs) break;
       if (isSameStep) step?.push(job);
@@ -185,10 +196,7 @@ export class Publisher {
   async #request(steps: Batch['steps']): Promise<Outcome> {
     if (steps.length === 0) return { results: [] };
     const options = { timeoutMs: steps[0]?.[0]?.timeoutMs, chain: this.#chain };
-    const publishes = steps.map((jobs) => {
-      const values = jobs.map(({ value }) => value);
-      return { queue: this.#queue, values, ...jobs[0]?.args };
-    });
+    const publishes = steps.map((jobs) => toPublishArguments(this.#queue, jobs));
     const then = steps.length > 1 && publishes.map((args) => ({ op: 'queue.publish', ...args }));
     try {
       const reply = then
@@ -213,8 +221,8 @@ export class Publisher {
           job.isSent = false;
           this.#returned.push(job);
         }
-        // A job that was cancelled in flight keeps its group until now, because it may still be added.
-        else if (job.group !== null) this.#context.keyOrder.leave(job.group);
+        // A job that was cancelled in flight keeps its place among the calls for its key until now, because it may still be added.
+        else if (job.keyCalls !== null) this.#context.keyOrder.leave(job.keyCalls);
       }
       this.#inFlight.shift();
       this.#scheduleFlush();
@@ -225,8 +233,11 @@ export class Publisher {
   #onReply({ steps }: SentBatch, results: readonly Published[] | null): boolean {
     if (results === null) return false;
     // A key that an earlier publish of several values has used returns all their IDs.
-    for (const [i, { ids, added = true }] of results.entries())
-      steps[i]?.forEach((job, at) => void job.resolve({ id: ids[at] as number, added }));
+    for (const [i, { ids, added = true, existing }] of results.entries()) {
+      const found = existing && new Set(existing);
+      for (const [at, job] of (steps[i] ?? []).entries())
+        job.resolve({ id: ids[at] as number, added: added && !found?.has(at) });
+    }
     this.#batchJobsMax = Math.min(JOBS_PER_OPERATION_MAX, 2 * this.#batchJobsMax);
     return true;
   }

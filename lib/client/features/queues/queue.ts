@@ -1,5 +1,5 @@
 import type { QueueSummary, WireRecord } from '../../../protocol/client/queue-fields.ts';
-import { QUEUE_OPERATIONS } from '../../../protocol/client/queue-operations.ts';
+import { QUEUE_OPERATIONS, removeFrames } from '../../../protocol/client/queue-operations.ts';
 import { describeValue } from '../../../util/describe-value.ts';
 import type { Inlined } from '../../../util/inlined.ts';
 import { collect, readPages } from '../../calls/pages.ts';
@@ -15,7 +15,6 @@ import { JobStream } from './job-stream.ts';
 import { listJobs } from './listing.ts';
 import { rejectBareKey, resolveKey, resolveSettings } from './options.ts';
 import type { Queues } from './queues.ts';
-import { removeFrames } from './reason.ts';
 import { toJobRecord, toQueueInfo, toQueueSettings } from './records.ts';
 import { waitForResult } from './result-wait.ts';
 import type { Schedule } from './schedule.ts';
@@ -129,6 +128,8 @@ export class Queue<Value = unknown> {
       readonly redeliver?: boolean | undefined;
       readonly rateLimit?: Types.QueueSettings['rateLimit'] | null;
       readonly maxRunning?: number | null | undefined;
+      readonly maxRunningPerGroup?: number | null | undefined;
+      readonly deadLetterQueue?: string | null | undefined;
     },
     options: RequestOptions = NO_OPTIONS,
   ): Promise<Types.QueueSettings> {
@@ -200,6 +201,7 @@ export class Queue<Value = unknown> {
    * Yields the jobs in a state, and ready jobs in the order of delivery. It reads them in pages, so it can
    * miss or repeat a job whose state changes meanwhile. `timeoutMs` applies to each page.
    * With `repeating: true` instead of a state, it yields every repeating job once.
+   * With a `group` instead, it yields the jobs of that group that have a turn, and then the held ones in order.
    * It skips `offset` jobs, and yields at most `limit`. `reverse` starts at the end: with the job that
    * completed last, or with the newest dead letter by ID.
    * @example
@@ -213,6 +215,7 @@ export class Queue<Value = unknown> {
             readonly offset?: number | undefined;
           }
         | { readonly repeating: true; readonly state?: never }
+        | { readonly group: string; readonly state?: never }
       ),
   ): AsyncGenerator<Types.JobRecord<Value>, void, undefined> {
     return listJobs(this.#queues, this.name, options);

@@ -11,6 +11,7 @@ import {
   type RequestOptions,
   type Result,
 } from '../../common/request.ts';
+import { supportsJobLabels } from '../../compat/versions.ts';
 import type { SkipListener } from '../../platform/test-clock.ts';
 import { createValueLimits, type PendingLimits } from '../../requests/pending-limits.ts';
 import { TIMER_MS_MAX, waitAtMost, waitForCleanup } from '../../time/clock.ts';
@@ -59,7 +60,8 @@ export class Queues implements SkipListener {
     this.#calls = calls;
     this.#limits = createValueLimits(settings, pendingMax);
     const context = { clock: environment.clock, request: calls.sendChained, timeoutMs };
-    this.#publishers = new Publishers({ ...context, keyOrder: this.#keyOrder });
+    const hasLabels = (): boolean => supportsJobLabels(environment.client.clusterVersion);
+    this.#publishers = new Publishers({ ...context, keyOrder: this.#keyOrder, hasLabels });
     this.#scheduler = new Scheduler(environment, timeoutMs);
     this.#scheduleSizes = new ScheduleSizes(environment, settings.requestBytesMax);
   }
@@ -110,12 +112,12 @@ export class Queues implements SkipListener {
     options: RequestOptions,
   ): Promise<Result> {
     const deadline = this.deadline(op, options);
-    const group = this.#keyOrder.enter(op, queue, key);
+    const calls = this.#keyOrder.enter(op, queue, key);
     try {
-      if (group.blocked) await deadline.race(group.blocked);
+      if (calls.blocked) await deadline.race(calls.blocked);
       return await this.call(op, { queue, key }, { ...options, ...deadline.requestOptions() });
     } finally {
-      this.#keyOrder.leave(group);
+      this.#keyOrder.leave(calls);
     }
   }
 

@@ -33,11 +33,6 @@ export function describeReason(reason: unknown, maxBytes: number = REASON_BYTES_
   }
 }
 
-/** Removes the frames that `describeReason` has added. Those of a stack that was passed as text remain. */
-export function removeFrames(reason: string): string {
-  return reason.replace(/(?:\n {2}at .*)+$/, '');
-}
-
 function listCauses(reason: unknown): readonly unknown[] {
   const chain = [reason];
   while (chain.length <= CAUSES_MAX) {

@@ -13,7 +13,7 @@ import type { JobRecord, QueueInfo, QueueSettings } from './types.ts';
 const { keepDead, keepCompleted, ...OTHER_SETTINGS } = QUEUE_SETTINGS;
 const SETTINGS = { ...OTHER_SETTINGS, keepDead, keepCompleted };
 const INFO = moveToFront(QUEUE_SUMMARY, [
-  ...'queue ready running delayed dead completed suspects crashed repeating'.split(' '),
+  ...'queue ready held running delayed dead completed suspects crashed repeating'.split(' '),
   ...Object.keys(QUEUE_SUMMARY).filter((name) => !(name in SETTINGS)),
   ...Object.keys(SETTINGS),
 ]);

@@ -1,4 +1,4 @@
-import { SHORT_REASON_BYTES } from '../../../protocol/client/queue-operations.ts';
+import { removeFrames, SHORT_REASON_BYTES } from '../../../protocol/client/queue-operations.ts';
 import { RaftmqError } from '../../common/error.ts';
 import { hasCode, hasPolicy, isFatal, isTransient } from '../../common/error-policy.ts';
 import type { Arguments } from '../../common/request.ts';
@@ -11,7 +11,7 @@ import type { ErrorReporter } from './error-reporter.ts';
 import { dropValue, measureResult, type OutgoingResult } from './job-result.ts';
 import type { Release } from './outcome.ts';
 import { ProgressReporter } from './progress-reporter.ts';
-import { describeReason, removeFrames } from './reason.ts';
+import { describeReason } from './reason.ts';
 import type { Shortage } from './shortage.ts';
 import type { Job } from './types.ts';
 import type { WorkerLease } from './worker-lease.ts';

@@ -38,6 +38,11 @@ export type PublishOptions = RequestOptions & {
   readonly repeat?: RepeatOptions | undefined;
   /** Overrides the queue's setting for this job. */
   readonly maxAttempts?: number | undefined;
+  /**
+   * The jobs of a group run one at a time, in the order in which they became due, unless the queue has
+   * `maxRunningPerGroup`. It excludes `replace`, and needs cluster version 10.
+   */
+  readonly group?: string | undefined;
 };
 
 /** The result of `Queue.publish`. */
@@ -66,9 +71,12 @@ type ConsumerOptions<Value> = {
   /**
    * Called for each failed attempt, and before a job starts whose worker has crashed at least twice. It is
    * called without a job when the worker cannot reach the cluster or loses its lease. By default, errors
-   * are written to standard error at a bounded rate.
+   * are written to standard error at a bounded rate. An error with the `code` `JOB_SUSPECT` or `NOT_STORED`
+   * is a notice about a job that has not failed.
    */
-  readonly onError?: ((error: Error, job?: Job<Value>) => unknown) | undefined;
+  readonly onError?:
+    | ((error: Error & { readonly code?: unknown }, job?: Job<Value>) => unknown)
+    | undefined;
   /**
    * The most jobs that run at once.
    * @default 1
@@ -121,6 +129,8 @@ export type Job<Value = unknown> = {
   readonly tickAt?: number | undefined;
   /** The `key` with which the job was published, if any. */
   readonly key?: string | undefined;
+  /** The `group` with which the job was published, if any. */
+  readonly group?: string | undefined;
   /** The limit on the attempts of this job. It is undefined below cluster version 7. */
   readonly maxAttempts?: number | undefined;
   /** The time of the publish in epoch milliseconds, unless that was below cluster version 7. */
@@ -190,6 +200,16 @@ export type QueueSettings = {
    * a limit, and `null` removes it. It needs cluster version 9.
    */
   readonly maxRunning?: number;
+  /**
+   * Replaces the order within each group with a limit: at most this many of its jobs have a turn. It is absent
+   * while groups keep their order, and `null` removes it. It needs cluster version 10.
+   */
+  readonly maxRunningPerGroup?: number;
+  /**
+   * The name of another queue, which gets `{ queue, id, key, group, attempts, reason, value }` for each new dead
+   * letter. It is absent if there is none, and `null` removes it. It needs cluster version 10.
+   */
+  readonly deadLetterQueue?: string;
 };
 
 /** The settings of a queue, and the number of its jobs in each state. */
@@ -197,12 +217,16 @@ export type QueueInfo = QueueSettings & {
   readonly name: string;
   /** The number of jobs that wait for a worker. */
   readonly ready: number;
+  /** How many of the `ready` jobs wait for a turn in their group. */
+  readonly held: number;
   /** The number of jobs that workers hold. */
   readonly running: number;
   /** The number of jobs that wait for a delay or a backoff. */
   readonly delayed: number;
   /** The number of dead letters. */
   readonly dead: number;
+  /** How many of them wait for room in the `deadLetterQueue` or the cluster. It is absent if none do. */
+  readonly unforwarded?: number;
   /** The number of completed jobs that the queue keeps. `bytes` does not include them. */
   readonly completed: number;
   /** The number of ready, delayed and running jobs whose worker has crashed at least twice. */
@@ -238,6 +262,9 @@ export type JobRecord<Value = unknown> = {
   /** Describes the last failed attempt, if there was one. */
   readonly reason?: string;
   readonly key?: string;
+  readonly group?: string;
+  /** Set for a ready job that waits for a turn in its group. */
+  readonly held?: boolean;
   /** The job's own limit, or else that of its queue. */
   readonly maxAttempts?: number;
   readonly repeat?: RepeatOptions;
@@ -274,6 +301,7 @@ export type JobRecord<Value = unknown> = {
 export type DeadLetter<Value = unknown> = Pick<
   JobRecord,
   | 'key'
+  | 'group'
   | 'maxAttempts'
   | 'crashes'
   | 'publishedAt'

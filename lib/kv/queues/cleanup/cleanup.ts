@@ -2,12 +2,16 @@
 
 import { indexOlderJobs } from '../compat/location-upgrade.ts';
 import { listOlderRepeatingJobs } from '../compat/repeating-upgrade.ts';
+import { estimateWork } from '../completed/completed-jobs.ts';
 import { trimCompleted } from '../completed/completed-retention.ts';
 import { trimDeadLetters } from '../dead-letters/retention.ts';
+import { holdBack } from '../groups/turns.ts';
 import { returnClaim } from '../settle/settle.ts';
 import type { QueueDatabase, QueueStore } from '../store.ts';
+import { weighRun } from '../tables/job-lists.ts';
 import { COMPLETED_DEADLINE_ID } from '../tables/wall-clock.ts';
 import type { CleanupTask, LeaseEnd } from './cleanup-tasks.ts';
+import { discard } from './discard.ts';
 
 /**
  * The approximate number of jobs or runs that one entry handles for each kind of background work.
@@ -37,7 +41,9 @@ function promoteDueJobs(queues: QueueStore, now: number): void {
   // The list does not change until `totals` is read again.
   for (const queue of queues.catalog.totals.delaying) {
     if (queue.dueAt > now || budget <= 0) return;
-    const promoted = queues.lists.promoteDue(queue, now, budget);
+    const promoted = queues.lists.promoteDue(queue, now, budget, (job, details) =>
+      holdBack(queues, queue, job, details),
+    );
     // If the job that was due has been removed, the search for the next one is work too.
     budget -= Math.max(1, promoted);
     queues.touch(queue);
@@ -70,7 +76,11 @@ export function advanceWallClock(database: QueueDatabase, wallMs: number): void 
     // The job has been purged, and its rows are about to be removed.
     if (!queue || !row) continue;
     lists.remove(queue, row);
-    lists.addLast(queue, { ...row.run, readyAt: now }, { ...row.details, wallAt: 0 });
+    const [run, details] = [
+      { ...row.run, readyAt: now },
+      { ...row.details, wallAt: 0 },
+    ];
+    if (!holdBack(queues, queue, run, details)) lists.addLast(queue, run, details);
     queues.touch(queue);
   }
 }
@@ -99,8 +109,8 @@ function runTask(database: QueueDatabase, task: CleanupTask, budget: number): nu
   let used = 0;
   if (kind === 'lists') {
     const runs = queues.lists.removeAbandoned(target, budget);
-    queues.discard(null, runs);
-    used = runs.length;
+    discard(database, null, runs);
+    used = runs.reduce((sum, run) => sum + weighRun(run), 0);
   } else if (kind === 'completed') {
     used = queues.completed.removeAbandoned(target, budget);
   } else if (kind === 'onceKeys') {
@@ -114,6 +124,13 @@ function runTask(database: QueueDatabase, task: CleanupTask, budget: number): nu
       // The jobs of a deleted queue are discarded, however their claim ends.
       returnClaim(database, claim, isOfQueue ? 'revoked' : kind);
       used += claim.jobs.length;
+      if (!queues.catalog.findById(claim.queueId)?.deadLetterQueue) continue;
+      // The notices of dead letters copy their values.
+      used += estimateWork(
+        0,
+        claim.jobs.reduce((sum, { bytes }) => sum + bytes, 0),
+      );
+      if (used >= budget) break;
     }
   }
   if (used < budget) queues.tasks.remove(task);

@@ -10,8 +10,9 @@ import { findRunning, findWaiting, parseCursor } from '../listing/listing.ts';
 import { countJobs, countState, PRIORITY_FIELDS, type Queue } from '../queue.ts';
 import type { QueueDatabase, QueueStore } from '../store.ts';
 import type { Claim } from '../tables/claims.ts';
-import { LANES } from '../tables/job-lists.ts';
+import { DELIVERY_LANES, HELD_LANE, LANES } from '../tables/job-lists.ts';
 import { startTask } from './cleanup.ts';
+import { discard } from './discard.ts';
 
 /** Removes jobs in any state. An ID or a key that the queue does not have is skipped. */
 export function removeJobs(
@@ -30,10 +31,10 @@ export function removeJobs(
   for (const id of pending) {
     const found = queues.findJob(queue, id);
     // All the named jobs of a claim go at once, so that its row is rewritten only once.
-    if (found?.claim) removed += removeRunning(queues, queue, found.claim, pending);
+    if (found?.claim) removed += removeRunning(database, queue, found.claim, pending);
     else if (found) {
       queues.lists.removeJob(queue, found.row, id);
-      queues.discard(queue, [found.job]);
+      discard(database, queue, [found.job]);
       waiting.push(found.job);
       removed += 1;
     } else {
@@ -50,30 +51,39 @@ export function removeJobs(
 }
 
 /** Removes the jobs of a claim that are in `ids`, also from that set, and returns their number. */
-function removeRunning(queues: QueueStore, queue: Queue, claim: Claim, ids: Set<number>): number {
-  const jobs = queues.detachJobs(queue, claim, ids);
-  queues.discard(queue, jobs);
+function removeRunning(
+  database: QueueDatabase,
+  queue: Queue,
+  claim: Claim,
+  ids: Set<number>,
+): number {
+  const jobs = database.queues.detachJobs(queue, claim, ids);
+  discard(database, queue, jobs);
   return jobs.length;
 }
+
+/** The lanes of each state, in the order of a purge. Held jobs go first, or they would get the turns of the others. */
+const PURGE_LANES = { ...LANES, ready: [HELD_LANE, ...DELIVERY_LANES] };
 
 /**
  * Removes one page of the jobs in a state. Unlike `purgeAll`, it cannot leave the rows to a later
  * task, because the size of a single state is known only by reading them.
  */
 function purgeState(
-  queues: QueueStore,
+  database: QueueDatabase,
   queue: Queue,
   state: Exclude<JobState, 'completed'>,
 ): { readonly purged: number; readonly remaining: number } {
+  const { queues } = database;
   let purged = 0;
   if (state === 'running') {
     for (const claim of queues.claims.firstOfQueue(queue.id, JOBS_PER_OPERATION_MAX))
-      purged += removeRunning(queues, queue, claim, new Set(claim.jobs.map(({ id }) => id)));
+      purged += removeRunning(database, queue, claim, new Set(claim.jobs.map(({ id }) => id)));
   }
-  for (const lane of state === 'running' ? [] : LANES[state]) {
+  for (const lane of state === 'running' ? [] : PURGE_LANES[state]) {
     for (const row of queues.lists.first(queue, lane, JOBS_PER_OPERATION_MAX - purged)) {
       queues.lists.shift(queue, row, row.run.count);
-      queues.discard(queue, [row.run]);
+      discard(database, queue, [row.run]);
       purged += row.run.count;
     }
   }
@@ -84,8 +94,9 @@ function purgeState(
 /** Gives a queue new, empty lists, and returns the number of jobs in the old ones. */
 export function purgeAll(database: QueueDatabase, queue: Queue): number {
   const { queues } = database;
-  const { lists, ready, isolated, delayed, dead } = queue;
-  Object.assign(queue, { ready: 0, isolated: 0, delayed: 0, dead: 0, dueAt: 0 });
+  const [{ lists }, purged] = [queue, countJobs(queue) - queue.running];
+  Object.assign(queue, { ready: 0, isolated: 0, held: 0, delayed: 0, dead: 0, dueAt: 0 });
+  Object.assign(queue, { unforwarded: 0, unforwardedFrom: null, heldFrom: null });
   Object.assign(queue, { reasonBytes: 0, uniqueBytes: 0, readyFrom: [], oldestAt: null });
   Object.assign(queue, { waitingSuspects: 0, crashed: 0, datedDead: 0, deadFrom: null });
   for (const field of PRIORITY_FIELDS) queue[field] = 0;
@@ -97,7 +108,7 @@ export function purgeAll(database: QueueDatabase, queue: Queue): number {
   setDeadline(queues, queue, 0);
   queues.touch(queue);
   startTask(database, { kind: 'lists', target: lists });
-  return ready + isolated + delayed + dead + purgeCompleted(queues, queue);
+  return purged + purgeCompleted(queues, queue);
 }
 
 type Purge = ParsedOperation<'queue.purge'>;
@@ -109,7 +120,7 @@ type Purged = {
 };
 
 /** The lanes that a purge visits. Ready jobs come last, because a delayed job can become ready between pages. */
-const WAITING_LANES = [...LANES.dead, ...LANES.delayed, ...LANES.ready];
+const WAITING_LANES = [...LANES.dead, ...LANES.delayed, ...PURGE_LANES.ready];
 const LAST_PAGE = { remaining: 0, next: null };
 
 /** Chooses how to purge a queue, and keeps or counts its repeating jobs. */
@@ -121,33 +132,35 @@ export function purge(database: QueueDatabase, command: Purge): Purged {
     return keepRepeating ? { purged, ...LAST_PAGE } : { purged, remaining: 0 };
   }
   if (keepRepeating)
-    return queue ? purgeOthers(queues, queue, state, command.after) : { purged: 0, ...LAST_PAGE };
+    return queue ? purgeOthers(database, queue, state, command.after) : { purged: 0, ...LAST_PAGE };
   if (queue === null) return state ? { purged: 0, remaining: 0 } : { purged: 0 };
   const before = queue.repeating;
-  const result = state ? purgeState(queues, queue, state) : { purged: purgeAll(database, queue) };
+  const result = state ? purgeState(database, queue, state) : { purged: purgeAll(database, queue) };
   return before > queue.repeating ? { ...result, repeating: before - queue.repeating } : result;
 }
 
 /** Examines one page of jobs. It needs a cursor, because the repeating ones can fill any number of pages. */
 function purgeOthers(
-  queues: QueueStore,
+  database: QueueDatabase,
   queue: Queue,
   state: Exclude<Purge['state'], 'completed'>,
   after: string | null,
 ): Purged {
-  const [cursor, limit] = [parseCursor(after), JOBS_PER_OPERATION_MAX];
+  const [{ queues }, cursor, limit] = [database, parseCursor(after), JOBS_PER_OPERATION_MAX];
   const found =
     state === 'running'
       ? findRunning(queues, queue, cursor, limit)
-      : findWaiting(queues, queue, state ? LANES[state] : WAITING_LANES, cursor, limit);
+      : findWaiting(queues, queue, state ? PURGE_LANES[state] : WAITING_LANES, cursor, limit);
   const others = found.filter(({ job }) => !repeats(queues, job));
   const [before, ids] = [countJobs(queue), new Set(others.map(({ job }) => job.id))];
   for (const claim of new Set(others.flatMap((it) => it.claim ?? [])))
-    removeRunning(queues, queue, claim, ids);
-  // A job with a key has a row of its own, so no row has jobs of both kinds.
-  for (const row of new Set(others.flatMap((it) => it.row ?? []))) {
+    removeRunning(database, queue, claim, ids);
+  // A repeating job has a row of its own, so no row has jobs of both kinds.
+  const rows = [...new Set(others.flatMap((it) => it.row ?? []))];
+  // The end of a turn moves a held row, so those must be gone by then.
+  for (const row of rows.sort((a, b) => Number(b.list === 'held') - Number(a.list === 'held'))) {
     queues.lists.remove(queue, row);
-    queues.discard(queue, [row.run]);
+    discard(database, queue, [row.run]);
   }
   queues.touch(queue);
   const completed = state === null ? purgeCompleted(queues, queue) : 0;

@@ -1,4 +1,5 @@
 import { SUSPECT_CRASHES } from '../../../protocol/suspects.ts';
+import { discard } from '../cleanup/discard.ts';
 import {
   EARLY_MS_MAX,
   findIntervalTick,
@@ -56,7 +57,7 @@ export const VERSION_7: QueueRules = {
   retryRun(database, queue, dead, { row }, entry) {
     if (row === null) return false;
     database.queues.lists.remove(queue, dead);
-    database.queues.discard(queue, [dead.run]);
+    discard(database, queue, [dead.run]);
     runEarly(database, queue, row, entry);
     return true;
   },

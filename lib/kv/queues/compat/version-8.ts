@@ -1,8 +1,8 @@
-import { CURRENT_RULES } from '../rules.ts';
 import type { QueueRules } from '../store.ts';
+import { VERSION_9 } from './version-9.ts';
 
-/** The differences of cluster version 8 from the current rules. */
+/** At cluster version 8, a job that shutdowns have delayed loses its place. */
 export const VERSION_8: QueueRules = {
-  ...CURRENT_RULES,
+  ...VERSION_9,
   keepsPlaceAfterShutdowns: false,
 };

@@ -1,4 +1,5 @@
 /** Chooses the rules for an entry. No other file of the queues knows the cluster version. */
+
 import { type Feature, hasFeature } from '../../../raft/membership/cluster-version.ts';
 import { DEADLINES_PER_ENTRY, ROWS_PER_ENTRY } from '../cleanup/cleanup.ts';
 import { CURRENT_RULES } from '../rules.ts';
@@ -9,10 +10,12 @@ import { VERSION_5 } from './version-5.ts';
 import { VERSION_6 } from './version-6.ts';
 import { VERSION_7 } from './version-7.ts';
 import { VERSION_8 } from './version-8.ts';
+import { VERSION_9 } from './version-9.ts';
 
 /** Each set of rules with a feature of its version, the newest first. */
 const RULES_BY_FEATURE: readonly (readonly [Feature, QueueRules])[] = [
-  ['queueLimits', CURRENT_RULES],
+  ['jobLabels', CURRENT_RULES],
+  ['queueLimits', VERSION_9],
   ['deliveries', VERSION_8],
   ['crashCount', VERSION_7],
   ['jobControl', VERSION_6],

@@ -1,6 +1,7 @@
 import type { Row } from '../../engine/store.ts';
 import { readU48BE, U48_BYTES, writeU48BE } from '../../engine/u48.ts';
 import { decodeJob, encodeJobs, type Job, measureRecord, readRecordBytes } from '../job.ts';
+import { countLabelBytes } from '../labels.ts';
 import type { Queue } from '../queue.ts';
 import type { JobValues } from '../tables/job-values.ts';
 import { type Locations, readOwner } from '../tables/locations.ts';
@@ -171,6 +172,7 @@ export function measureCompleted({
 }: CompletedJob): number {
   return (
     job.bytes +
+    countLabelBytes(job.labels) +
     ((result ?? resultError)?.length ?? 0) +
     (progress?.length ?? 0) +
     (key?.length ?? 0)

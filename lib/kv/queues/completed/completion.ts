@@ -3,11 +3,14 @@
  * a queue that keeps them, and completed-jobs.ts stores them. Nothing here can fail an acknowledgement: a
  * result that does not fit is dropped, and then a record that does not fit.
  */
+
 import type { Step } from '../../../protocol/client/operations.ts';
 import type { JobResult } from '../../../protocol/client/queue-operations.ts';
 import { RESULT_NOT_REQUESTED, resultExceedsQueue } from '../../stored-errors.ts';
+import { discardDetails } from '../cleanup/discard.ts';
 import { TRIM_SLACK } from '../dead-letters/retention.ts';
 import { JOB_BYTES, type Job, NO_EXTRAS, setExtras, sliceRun } from '../job.ts';
+import { countLabelBytes } from '../labels.ts';
 import { countStoredBytes, type Queue } from '../queue.ts';
 import { findRunTick } from '../settle/current-run.ts';
 import { continueAfterSuccess, findContinuation, type Run, succeed } from '../settle/run-end.ts';
@@ -90,7 +93,7 @@ function endRun(run: Run, job: Job, { value, error }: Omit<JobResult, 'id'>): Co
   if (continuation) continueAfterSuccess(run, job, continuation);
   else {
     queues.awaited.end(job.id, (name) => jobCompleted(name, record));
-    queues.discardDetails(queue, job);
+    discardDetails(database, queue, job);
   }
   return record;
 }
@@ -105,7 +108,8 @@ export function measureRecords(queues: QueueStore, { queue: name, claim: id, ids
   const acknowledged = new Set(ids);
   for (const job of claim.jobs) {
     const entry = acknowledged.has(job.id) && findContinuation(queues, job);
-    if (entry) bytes += JOB_BYTES + job.bytes + Buffer.byteLength(entry.key);
+    if (entry)
+      bytes += JOB_BYTES + job.bytes + Buffer.byteLength(entry.key) + countLabelBytes(job.labels);
   }
   return bytes;
 }

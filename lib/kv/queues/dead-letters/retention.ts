@@ -1,6 +1,7 @@
-/** Dead letters. This file removes those that exceed `keepDead`, the oldest first. retry-dead.ts retries them. */
+/** Dead letters. This file removes those that exceed `keepDead`, the oldest first, except for the unforwarded ones (notices.ts). */
 
 import type { KeepDead } from '../../../protocol/client/queue-operations.ts';
+import { discard } from '../cleanup/discard.ts';
 import type { Queue } from '../queue.ts';
 import { type QueueDatabase, type QueueStore, readWallTime } from '../store.ts';
 import type { ListRow } from '../tables/job-lists.ts';
@@ -44,7 +45,7 @@ export function trimDeadLetters(database: QueueDatabase, queue: Queue, budget: n
           break;
         }
         lists.remove(queue, row);
-        queues.discard(queue, [row.run]);
+        discard(database, queue, [row.run]);
       }
       if (isUndated) queue.undatedFrom = row.run.id + 1;
     }
@@ -55,7 +56,7 @@ export function trimDeadLetters(database: QueueDatabase, queue: Queue, budget: n
 
 /** Returns the time at which the oldest dead letter must go, or 0 if it may stay. */
 function findExpiry(queue: Queue, { run: { extras } }: ListRow): number {
-  if (queue.keepCount > 0 && queue.dead >= queue.keepCount) return AT_ONCE;
+  if (queue.keepCount > 0 && queue.dead - queue.unforwarded >= queue.keepCount) return AT_ONCE;
   if (queue.keepAge === 0) return 0;
   return Math.max(AT_ONCE, (extras.failedAt || queue.keepAgeSince) + queue.keepAge - 1);
 }

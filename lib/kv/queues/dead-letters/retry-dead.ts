@@ -1,5 +1,6 @@
 import type { ParsedOperation } from '../../../protocol/client/operations.ts';
 import { JOBS_PER_OPERATION_MAX } from '../../../protocol/client/queue-operations.ts';
+import { discard } from '../cleanup/discard.ts';
 import { type Job, setExtras } from '../job.ts';
 import { dueAfter, schedule } from '../publish/scheduling.ts';
 import type { Queue } from '../queue.ts';
@@ -41,20 +42,19 @@ export function retryDead(
 /** Retries a dead letter, unless a later job has had its key: an older value must not run after a newer one. */
 function retry(database: QueueDatabase, queue: Queue, row: ListRow): boolean {
   const { queues } = database;
-  const { id, extras } = row.run;
-  const key = extras.hasKey ? queues.keys.read(id).key : null;
+  const [{ id }, key] = [row.run, queues.keys.findKey(row.run)];
   if (key === null || queues.keys.findId(queue.id, key) === id) {
     queues.lists.remove(queue, row);
     const job = { ...row.run };
     refundAttempts(database, job, job.attempts);
     clearInterruptions(job);
-    setExtras(job, { failedAt: 0, deathNumber: 0 });
+    setExtras(job, { failedAt: 0, deathNumber: 0, isUnforwarded: false });
     schedule(database, queue, job, dueAfter(database, 0));
     return true;
   }
   // A repeating job makes up for its failed run itself.
   const holder = queues.findKeyHolder(queue, key);
-  const entry = holder && queues.keys.read(holder.job.id);
+  const entry = holder?.job.extras.hasKey ? queues.keys.read(holder.job.id) : null;
   if (!holder || !entry?.repeat) return false;
   return queues.rules.retryRun(database, queue, row, holder, entry);
 }
@@ -69,7 +69,7 @@ export function retryRun(
 ): boolean {
   if (!canRepeat(dead.run, holder.job, entry)) return false;
   database.queues.lists.remove(queue, dead);
-  database.queues.discard(queue, [dead.run]);
+  discard(database, queue, [dead.run]);
   repeatRun(database, queue, dead.run, holder, entry);
   return true;
 }

@@ -17,7 +17,8 @@ import {
   jobRepeats,
   keepsNoResults,
 } from '../completed/result-replies.ts';
-import { type Job, lastIdOf } from '../job.ts';
+import { findMembers } from '../groups/members.ts';
+import { groupOf, type Job, lastIdOf } from '../job.ts';
 import { countState, findMaxAttempts, NEW_QUEUE, type Queue } from '../queue.ts';
 import { isUnplanned } from '../repeat/repetition.ts';
 import { countDeliveries, findRunTick } from '../settle/current-run.ts';
@@ -99,7 +100,7 @@ export function listDeadLetters(
   for (const row of found.slice(0, limit)) {
     const [job, reason] = [row.run, String(row.details.reason)];
     const details = describeJob(database, queue, { job, row, claim: null });
-    bytes += job.bytes + reason.length + (details.key?.length ?? 0);
+    bytes += job.bytes + reason.length + (details.key?.length ?? 0) + (details.group?.length ?? 0);
     if (jobs.length > 0 && bytes > CLAIM_BYTES_MAX) break;
     const [value] = queues.values.read([job]);
     jobs.push({ id: job.id, value, attempts: job.attempts, reason, ...details });
@@ -133,9 +134,10 @@ function readPage(
 function findPage(
   queues: QueueStore,
   queue: Queue,
-  { state, limit, reverse }: Listing,
+  { state, limit, reverse, group }: Listing,
   cursor: Buffer | null,
 ): { readonly found: readonly ListedJob[]; readonly next: Buffer | null } {
+  if (group) return findMembers(queues, queue, group, cursor, limit);
   if (state === null) return findRepeating(queues, queue, cursor, limit);
   const { found, hasMore } = readJobs(
     queues,
@@ -148,7 +150,7 @@ function findPage(
 
 function countRecordBytes(record: JobRecord): number {
   const { value, replacement, result, progress, reason = '', resultError = '', key = '' } = record;
-  let bytes = reason.length + resultError.length + key.length;
+  let bytes = reason.length + resultError.length + key.length + (record.group?.length ?? 0);
   for (const raw of [value, replacement?.value, result, progress]) bytes += raw?.bytes.length ?? 0;
   return bytes;
 }
@@ -162,7 +164,7 @@ function toRecord(
   const [{ values, reasons }, { job, row }] = [database.queues, found];
   const { id, attempts, priority } = job;
   const list = row?.list ?? 'running';
-  const state = list === 'isolated' ? 'ready' : list;
+  const state = list === 'isolated' || list === 'held' ? 'ready' : list;
   const record = { id, state, value: values.read([job])[0] as Raw, attempts, priority } as const;
   const reason = row?.details.reason?.toString() ?? reasons.find(job);
   const progress = database.queues.progress.find(job);
@@ -190,7 +192,8 @@ function toCompletedRecord(
     maxAttempts: findMaxAttempts(queue, job),
     deliveries: countDeliveries(job),
     ...omitUnset({
-      key: key && Buffer.from(key).toString(),
+      key: key ? Buffer.from(key).toString() : job.labels?.[0]?.key,
+      group: groupOf(job),
       publishedAt,
       startedAt,
       completedAt,
@@ -208,7 +211,9 @@ function describeJob(database: QueueDatabase, queue: Queue, found: FoundJob): Jo
   const nextTick = entry && isUnplanned(job) ? predictTick(entry) : null;
   const fields = {
     maxAttempts: findMaxAttempts(queue, job),
-    key: entry?.key,
+    key: entry?.key ?? job.labels?.[0]?.key,
+    group: groupOf(job),
+    held: row?.list === 'held',
     repeat: entry?.repeat,
     crashes: job.extras.crashes,
     publishedAt: job.publishedAt,

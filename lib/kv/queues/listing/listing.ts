@@ -10,7 +10,7 @@ import {
   estimateWork,
   type FoundCompleted,
 } from '../completed/completed-jobs.ts';
-import { decodeJob, sliceRun } from '../job.ts';
+import { readRunCount, sliceRun } from '../job.ts';
 import type { Queue } from '../queue.ts';
 import type { FoundJob, QueueStore } from '../store.ts';
 import { countClaimJobs, decodeClaim } from '../tables/claims.ts';
@@ -18,12 +18,13 @@ import {
   countLane,
   decodeListRow,
   findLowerBound,
+  findPosition,
   LANES,
   type Lane,
   laneRange,
 } from '../tables/job-lists.ts';
 import { readOwner } from '../tables/locations.ts';
-import { fieldOffset, ROW_KINDS, rowKey, rowRange, withLastField } from '../tables/rows.ts';
+import { fieldOffset, ROW_KINDS, rowKey, rowRange } from '../tables/rows.ts';
 
 /** The number of small rows that one step reads, which takes a few milliseconds. It exceeds any `limit`. */
 const STEP_ROWS = 1024;
@@ -133,7 +134,7 @@ function findSections(queue: Queue, state: JobState): Section[] {
 
 function countRow(state: JobState, { value }: Row): number {
   if (state === 'running') return countClaimJobs(value);
-  return state === 'completed' ? countCompleted(value) : decodeJob(value).count;
+  return state === 'completed' ? countCompleted(value) : readRunCount(value);
 }
 
 /** Yields the jobs of a row that follow the cursor. */
@@ -165,7 +166,7 @@ function openRow(state: JobState, { key, value }: Row): (index: number) => Liste
   const row = decodeListRow({ key, value });
   return (index) => {
     const job = sliceRun(row.run, index, 1);
-    return { job, row, claim: null, position: withLastField(key, job.id) };
+    return { job, row, claim: null, position: findPosition(row, job.id) };
   };
 }
 
@@ -218,7 +219,7 @@ export function findWaiting(
     for (const row of lists.first(queue, lane, wanted, after ?? undefined)) {
       for (let i = 0; i < row.run.count; i += 1) {
         const job = sliceRun(row.run, i, 1);
-        const position = withLastField(row.key, job.id);
+        const position = findPosition(row, job.id);
         if (!after || position.compare(after) > 0) found.push({ job, row, claim: null, position });
       }
     }

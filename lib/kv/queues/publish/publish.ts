@@ -1,15 +1,15 @@
-/** Adds jobs to a queue. scheduling.ts decides when they are ready, and replacement.ts updates one with a key. */
+/** Decides which jobs a publish adds. new-jobs.ts stores them, and replacement.ts updates one with a key. */
 
-import type { ParsedOperation } from '../../../protocol/client/operations.ts';
+import type { Key, ParsedOperation } from '../../../protocol/client/operations.ts';
 import type { ErrorReply } from '../../../protocol/client/request.ts';
 import type { Raw } from '../../../protocol/msgpack/raw.ts';
-import { queueFull, wallClockUnknown } from '../../stored-errors.ts';
+import { groupedJobReplaced, queueFull, wallClockUnknown } from '../../stored-errors.ts';
 import { trimCompleted } from '../completed/completed-retention.ts';
 import { jobRepeats } from '../completed/result-replies.ts';
 import { TRIM_SLACK } from '../dead-letters/retention.ts';
-import { type Job, NO_EXTRAS } from '../job.ts';
+import { groupOf } from '../job.ts';
+import type { Label } from '../labels.ts';
 import { NEW_QUEUE, type Queue } from '../queue.ts';
-import { scheduleTick } from '../repeat/repetition.ts';
 import {
   allocateJobIds,
   type FoundJob,
@@ -20,11 +20,17 @@ import {
 import { findCreationError } from '../tables/catalog.ts';
 import type { JobOptions } from '../tables/job-keys.ts';
 import { type IdRange, ONCE_WINDOW_MS } from '../tables/once-keys.ts';
-import { replaceWaiting, setSuccessor } from './replacement.ts';
-import { dueAfter, schedule, timeAfter } from './scheduling.ts';
+import { addJobs, createJob, createLabel, findGroup, storeJobs } from './new-jobs.ts';
+import { moveKeyToEntry, replaceWaiting, setSuccessor } from './replacement.ts';
+import { dueAfter, timeAfter } from './scheduling.ts';
 
 type Publish = ParsedOperation<'queue.publish'>;
-type Published = { readonly ids: readonly number[]; readonly added?: boolean };
+type Published = {
+  readonly ids: readonly number[];
+  readonly added?: boolean;
+  /** The positions in `keys` that have found an earlier job, if any have. */
+  readonly existing?: readonly number[];
+};
 
 /** Adds all the jobs or none. */
 export function publish(database: QueueDatabase, command: Publish): Published | ErrorReply {
@@ -37,7 +43,10 @@ export function publish(database: QueueDatabase, command: Publish): Published | 
   const creationError = existing === null && findCreationError(catalog, command);
   if (creationError) return creationError;
   if (lacksWallClock(queues, command)) return wallClockUnknown();
+  if (command.keys) return publishWithKeys(database, existing, command, command.keys);
   const holder = existing && findHolder(queues, existing, command);
+  if (holder && command.replace && groupOf(holder.job) !== null)
+    return groupedJobReplaced(name, holder.job.id);
   const { bytes, maxBytes } = existing ?? NEW_QUEUE;
   const [value, options] = [values[0] as Raw, resolveOptions(database, command)];
   // An application declares its schedules at every start, which must also work in a full queue.
@@ -51,7 +60,8 @@ export function publish(database: QueueDatabase, command: Publish): Published | 
   const ids = { first: holder?.job.id ?? allocateJobIds(database, count), count };
   if (holder === null) addJobs(database, queue, command, options, ids.first);
   else if (command.replace && !isUnchanged) {
-    if (holder.row) replaceWaiting(database, queue, holder.row, value, options);
+    const row = holder.job.labels ? moveKeyToEntry(queues, queue, holder) : holder.row;
+    if (row) replaceWaiting(database, queue, row, value, options);
     else setSuccessor(queues, queue, ids.first, value, options);
     if (command.repeat) queues.awaited.end(ids.first, jobRepeats);
   }
@@ -64,50 +74,64 @@ export function publish(database: QueueDatabase, command: Publish): Published | 
   return toResult(queues, ids, holder === null);
 }
 
+/** Adds the jobs whose keys are free. Of several with the same key, it adds the first. */
+function publishWithKeys(
+  database: QueueDatabase,
+  found: Queue | null,
+  command: Publish,
+  keys: readonly (Key | null)[],
+): Published | ErrorReply {
+  const [{ queues }, { queue: name, values }] = [database, command];
+  const { bytes, maxBytes } = found ?? NEW_QUEUE;
+  const growth = bytes + countBytes(command) > maxBytes ? measureNew(queues, found, command) : 0;
+  if (growth > 0 && bytes + growth > maxBytes) return queueFull(name, bytes, growth, maxBytes);
+
+  const queue = found ?? queues.catalog.create(name, command.owner ?? 0);
+  const [ids, existing, added, labels]: [number[], number[], Raw[], Label[]] = [[], [], [], []];
+  let firstId = Number.POSITIVE_INFINITY;
+  for (let i = 0; i < values.length; i += 1) {
+    const key = keys[i] ?? null;
+    const lastId = key && queues.keys.findId(queue.id, key.text, key.bytes.length);
+    // The jobs of this publish have their keys already, but are in no list yet.
+    if (key && lastId !== null && (lastId >= firstId || queues.findKeyHolder(queue, key.text))) {
+      existing.push(i);
+      ids.push(lastId);
+      continue;
+    }
+    const [id, label] = [
+      allocateJobIds(database, 1),
+      createLabel(queue, key, findGroup(command, i)),
+    ];
+    firstId = Math.min(firstId, id);
+    queues.keys.addLabelled(label, id);
+    ids.push(id);
+    added.push(values[i] as Raw);
+    labels.push(label);
+  }
+  const options = resolveOptions(database, command);
+  if (added.length > 0)
+    storeJobs(database, queue, createJob(firstId, options, labels), added, options);
+  trimCompleted(database, queue, added.length + TRIM_SLACK);
+  queues.touch(queue);
+  return existing.length === 0 ? { ids, added: true } : { ids, added: added.length > 0, existing };
+}
+
+/** Returns the size of the values that `publishWithKeys` would add. */
+function measureNew(queues: QueueStore, queue: Queue | null, { keys, values }: Publish): number {
+  const seen = new Set<string>();
+  return values.reduce((sum, { bytes }, i) => {
+    const key = keys?.[i]?.text;
+    if (key === undefined) return sum + bytes.length;
+    const isTaken = seen.has(key) || (queue !== null && queues.findKeyHolder(queue, key) !== null);
+    seen.add(key);
+    return isTaken ? sum : sum + bytes.length;
+  }, 0);
+}
+
 /** Returns the job that has the `key` or the `unique` key of a publish, or null. */
 function findHolder(queues: QueueStore, queue: Queue, { key, unique }: Publish): FoundJob | null {
   if (key) return queues.findKeyHolder(queue, key.text);
   return unique && queues.findUniqueJob(queue, unique.bytes);
-}
-
-function addJobs(
-  database: QueueDatabase,
-  queue: Queue,
-  command: Publish,
-  options: JobOptions,
-  id: number,
-): void {
-  const [{ queues }, { values, unique, key }] = [database, command];
-  const { repeat, publishedAt } = options;
-  const entry = key && queues.keys.add(queue, id, key.text, true);
-  for (const run of queues.values.add(createJob(id, options, key !== null), values)) {
-    if (entry && repeat) {
-      const changes = { repeat, tick: publishedAt, isListed: queues.rules.indexesRepeatingJobs };
-      const repeating = queues.keys.update(queue, id, entry, changes);
-      scheduleTick(database, queue, run, repeating, publishedAt);
-    } else schedule(database, queue, run, options, true, unique?.bytes);
-  }
-  queue.bytes += countBytes(command);
-  queue.published += values.length;
-}
-
-function createJob(id: number, options: JobOptions, hasKey: boolean): Job {
-  const { priority, publishedAt, maxAttempts } = options;
-  return {
-    id,
-    count: 1,
-    readyAt: 0,
-    bytes: 0,
-    attempts: 0,
-    slot: 0,
-    rowJobs: 1,
-    priority,
-    isIsolated: false,
-    hasReason: false,
-    hasExpired: false,
-    publishedAt,
-    extras: hasKey || maxAttempts > 0 ? { ...NO_EXTRAS, maxAttempts, hasKey } : NO_EXTRAS,
-  };
 }
 
 function resolveOptions(database: QueueDatabase, command: Publish): JobOptions {
@@ -135,7 +159,8 @@ export function findGrowth(command: Publish, replacedBytes: number | null): numb
 
 /** Returns the size of the value that replacing a job frees. A running job keeps its own. */
 export function measureReplaced({ values, keys }: QueueStore, { job, row }: FoundJob): number {
-  return row ? (values.measure(job)[0] as number) : (keys.read(job.id).successor?.bytes ?? 0);
+  if (row) return values.measure(job)[0] as number;
+  return job.extras.hasKey ? (keys.read(job.id).successor?.bytes ?? 0) : 0;
 }
 
 function countBytes({ values }: Publish): number {

@@ -1,15 +1,35 @@
 /** Gives a job the value and the options of a later publish with the same key. */
+
 import type { Repeat } from '../../../protocol/client/queue-operations.ts';
 import type { Raw } from '../../../protocol/msgpack/raw.ts';
 import { type Job, setExtras } from '../job.ts';
+import type { Label } from '../labels.ts';
 import type { Queue } from '../queue.ts';
 import { scheduleTick } from '../repeat/repetition.ts';
 import { changeSchedule } from '../repeat/schedule-change.ts';
 import { resetRun } from '../settle/current-run.ts';
-import type { QueueDatabase, QueueStore } from '../store.ts';
+import type { FoundJob, QueueDatabase, QueueStore } from '../store.ts';
 import { type JobOptions, measureEntry } from '../tables/job-keys.ts';
 import type { ListRow } from '../tables/job-lists.ts';
 import { hasPassed, schedule } from './scheduling.ts';
+
+/**
+ * Prepares a job that has a label, but no group, for its replacement: the job gets a row of its own, and
+ * its key an entry. Returns that row, or null if the job is running.
+ */
+export function moveKeyToEntry(queues: QueueStore, queue: Queue, found: FoundJob): ListRow | null {
+  const [{ job, row, claim }, { key, keyBytes }] = [found, found.job.labels?.[0] as Label];
+  // An entry counts as much as the label did.
+  queue.keyBytes -= keyBytes;
+  job.labels = null;
+  if (key !== null) {
+    queues.keys.add(queue, job.id, key, false);
+    setExtras(job, { hasKey: true });
+  }
+  if (row) return queues.lists.replaceJob(queue, row, job);
+  queues.claims.shrink(claim, claim.jobs);
+  return null;
+}
 
 /**
  * Replaces a ready or delayed job. It keeps its crashes, because an application that publishes a job at
@@ -61,7 +81,7 @@ export function isDeclaredAs(
   value: Raw,
   options: JobOptions,
 ): boolean {
-  if (options.repeat === null) return false;
+  if (options.repeat === null || !job.extras.hasKey) return false;
   const { keys, values } = database.queues;
   const { repeat, successor } = keys.read(job.id);
   const stored = successor ?? {

@@ -1,4 +1,5 @@
 import { CLOCK_STEP_MS } from '../../../raft/log-clock.ts';
+import { holdBack } from '../groups/turns.ts';
 import type { Job } from '../job.ts';
 import type { Queue } from '../queue.ts';
 import type { QueueDatabase } from '../store.ts';
@@ -33,7 +34,8 @@ export function backoffMs({ backoff }: Queue, failures: number): number {
 /**
  * Adds a run to the delayed jobs, or behind the ready jobs if its time has passed. It sets `readyAt`.
  *
- * @param isNew Whether the run has just got its IDs, which already put it behind the other jobs.
+ * @param isNew Whether the run has just got its IDs, which already put it behind the other jobs,
+ * and has any turns that it needs.
  */
 export function schedule(
   database: QueueDatabase,
@@ -50,5 +52,7 @@ export function schedule(
   run.readyAt = isDelayed ? due.readyAt : now;
   if (isDelayed) return queues.lists.add(queue, 'delayed', run, details);
   if (isNew) return queues.lists.add(queue, 'ready', run, details);
-  return queues.rules.requeue(database, queue, run, details);
+  return (
+    holdBack(queues, queue, run, details) ?? queues.rules.requeue(database, queue, run, details)
+  );
 }

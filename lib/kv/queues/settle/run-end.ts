@@ -1,7 +1,11 @@
 /** Ends the run of a job that has left its claim. A job that repeats or has a successor continues. */
 
+import { discard } from '../cleanup/discard.ts';
 import { jobFailed } from '../completed/result-replies.ts';
+import { publishNotice } from '../dead-letters/notices.ts';
+import { leaveGroups } from '../groups/turns.ts';
 import { JOB_BYTES, type Job, setExtras, sliceRun } from '../job.ts';
+import { countLabelBytes } from '../labels.ts';
 import { applySuccessor } from '../publish/replacement.ts';
 import { dueAfter, schedule } from '../publish/scheduling.ts';
 import { countStoredBytes, type Queue } from '../queue.ts';
@@ -31,7 +35,7 @@ export function succeed(run: Run, jobs: readonly Job[]): void {
     if (entry === null) ended.push(job);
     else continueAfterSuccess(run, job, entry);
   }
-  queues.discard(run.queue, ended);
+  discard(run.database, run.queue, ended);
   queues.finishedBytes += Math.max(0, bytesBefore - countStoredBytes(run.queue));
   run.queue.acknowledged += jobs.length;
 }
@@ -59,9 +63,10 @@ export function failPermanently(run: Run, job: Job, reason: string): void {
     queues.keys.add(queue, copy.id, entry.key, false);
     queues.progress.move(job, copy);
     queue.bytes += copy.bytes;
+    queue.keyBytes += countLabelBytes(copy.labels);
     queue.published += 1;
     addDeadLetter(run, copy, reason);
-  }
+  } else publishNotice(database, queue, job, reason);
   queues.reasons.set(queue, job, reason);
   startAgain(run, job, entry);
 }
@@ -75,6 +80,7 @@ export function findContinuation({ keys }: QueueStore, { id, extras }: Job): Key
 function startAgain(run: Run, job: Job, entry: KeyEntry): void {
   const { database, queue } = run;
   const startedAt = job.extras.startedAt || run.startedAt;
+  leaveGroups(database, job);
   clearInterruptions(job);
   resetRun(job);
   database.queues.progress.clear(job);
@@ -88,6 +94,8 @@ function addDeadLetter({ database, queue }: Run, job: Job, reason: string): void
   const { lists, rules } = database.queues;
   job.isIsolated = false;
   rules.dateDeadLetter(database, job);
+  leaveGroups(database, job);
+  if (!publishNotice(database, queue, job, reason)) setExtras(job, { isUnforwarded: true });
   lists.addDead(queue, job, reason);
   database.queues.awaited.end(job.id, (name, id) => jobFailed(name, id, reason));
 }

@@ -2,9 +2,11 @@
 
 import type { ParsedOperation } from '../../../protocol/client/operations.ts';
 import type { LeaseEnd } from '../cleanup/cleanup-tasks.ts';
+import { discard } from '../cleanup/discard.ts';
 import { trimCompleted } from '../completed/completed-retention.ts';
 import { complete } from '../completed/completion.ts';
 import { TRIM_SLACK, trimDeadLetters } from '../dead-letters/retention.ts';
+import { leaveForDelay } from '../groups/turns.ts';
 import type { Job } from '../job.ts';
 import { applySuccessor } from '../publish/replacement.ts';
 import { backoffMs, dueAfter, schedule } from '../publish/scheduling.ts';
@@ -93,7 +95,7 @@ export function returnClaim(database: QueueDatabase, claim: Claim, end: LeaseEnd
   const queue = queues.catalog.findById(claim.queueId);
   const startedAt = findStart(queues, claim);
   queues.claims.shrink(claim, []);
-  if (queue === null) return queues.discard(null, claim.jobs);
+  if (queue === null) return discard(database, null, claim.jobs);
   queues.countRunning(queue, claim.lease, claim.jobs, -1);
   returnJobs({ database, queue, startedAt }, claim.jobs, end);
   trimEndedJobs(database, queue, claim.jobs.length);
@@ -138,6 +140,7 @@ function returnJob({ database, queue }: Run, job: Job): void {
 }
 
 function delayJob({ database, queue }: Run, job: Job, delayMs: number): void {
+  leaveForDelay(database, queue, job);
   applySuccessor(database, queue, schedule(database, queue, job, dueAfter(database, delayMs)));
 }
 

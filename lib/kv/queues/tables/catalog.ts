@@ -7,13 +7,14 @@ import { queueShareUsed, tooManyQueues } from '../../stored-errors.ts';
 import {
   countJobs,
   countRunningBytes,
+  countState,
   countStoredBytes,
   NEW_QUEUE,
   QUEUE_FIELDS_MIN,
   type Queue,
   UNSTORED_FIELDS,
 } from '../queue.ts';
-import { rowKey, rowRange } from './rows.ts';
+import { fieldOffset, rowKey, rowRange } from './rows.ts';
 
 /** The most queues in a database. Their number is limited because all of them are kept in memory. */
 export const QUEUES_MAX = 10_000;
@@ -63,6 +64,9 @@ const NEW_COUNTERS = {
   // The rest is 0 until cluster version 8.
   /** The job ID at which repeating-upgrade.ts continues, or 0 if it has no work left. */
   unlistedFrom: 0,
+  // The rest is 0 until cluster version 10.
+  /** The space that new notices may take plus 1, or 0 if no leader has limited it (notices.ts). */
+  noticeRoom: 0,
 };
 const COUNTER_FIELDS_MIN = 5;
 
@@ -72,7 +76,9 @@ const COUNTERS_KEY = rowKey('counters', []);
 
 /**
  * The queues by name. Each is a row of u48 fields, keyed by its name. They change with nearly every
- * entry, so they are written only when the database is.
+ * entry, so they are written only when the database is. The setting that is not a number is written at once:
+ *
+ *     deadLetterQueue    u48 queue ID    ─►  the name of the other queue
  */
 export class QueueCatalog {
   readonly counters: Counters;
@@ -94,6 +100,10 @@ export class QueueCatalog {
       const name = key.toString('utf8', 1);
       const queue = this.add({ ...decodeFields(NEW_QUEUE, value), name, ...UNSTORED_FIELDS });
       this.owners.add(queue.owner, 1);
+    }
+    for (const { key, value } of table.rows(...rowRange('deadLetterQueue'))) {
+      const queue = this.#byId.get(readU48BE(key, fieldOffset(0))) as Queue;
+      queue.deadLetterQueue = value.toString();
     }
   }
 
@@ -216,6 +226,7 @@ const SUMS = [
   'completed',
   'completedBytes',
   'keepingCompleted',
+  'forwarding',
 ] as const;
 
 /** What a queue has contributed to the totals. `dueAt` is null if it had no delayed job. */
@@ -235,6 +246,9 @@ class QueueTotals {
   completedBytes = 0;
   /** The number of queues that have `keepCompleted`. */
   keepingCompleted = 0;
+  /** The number of queues that have `deadLetterQueue`, and the queues that have unforwarded dead letters. */
+  forwarding = 0;
+  readonly unforwarded = new Set<Queue>();
   /** The queues that have delayed jobs, ordered by `dueAt` and then by `id`, as on every node. */
   readonly delaying: Queue[] = [];
   readonly #shares = new Map<Queue, Share>();
@@ -248,6 +262,8 @@ class QueueTotals {
     if (from !== to && to !== null) this.delaying.splice(this.#findPosition(queue, to), 0, queue);
     if (after) this.#shares.set(queue, after);
     else this.#shares.delete(queue);
+    if (exists && queue.unforwarded > 0) this.unforwarded.add(queue);
+    else if (this.unforwarded.size > 0) this.unforwarded.delete(queue);
   }
 
   #findPosition({ id }: Queue, dueAt: number): number {
@@ -267,13 +283,14 @@ function measure(queue: Queue): Share {
   return {
     jobs: countJobs(queue),
     running: queue.running,
-    ready: queue.ready + queue.isolated,
+    ready: countState(queue, 'ready'),
     bytes: queue.bytes,
     storedBytes: countStoredBytes(queue),
     runningBytes: countRunningBytes(queue),
     completed: queue.completed,
     completedBytes: queue.completedBytes,
     keepingCompleted: queue.completedList > 0 ? 1 : 0,
+    forwarding: queue.deadLetterQueue === '' ? 0 : 1,
     dueAt: queue.delayed > 0 ? queue.dueAt : null,
   };
 }

@@ -1,10 +1,12 @@
 import type { Repeat } from '../../../protocol/client/queue-operations.ts';
 import { PRESENT } from '../../engine/store.ts';
 import { readU48BE, u48 } from '../../engine/u48.ts';
+import type { Job } from '../job.ts';
 import { JOB_BYTES } from '../job.ts';
+import type { Label } from '../labels.ts';
 import type { Queue } from '../queue.ts';
 import type { Counters } from './catalog.ts';
-import { fieldOffset, rowKey, rowRange, type SummedTable } from './rows.ts';
+import { fieldOffset, rowKey, rowRange, type SummedTable, textKey } from './rows.ts';
 
 /** What a publish gives a job, apart from its value. */
 export type JobOptions = {
@@ -60,6 +62,7 @@ const NO_SCHEDULE = { repeat: null, tick: 0, plan: 0, isListed: false, query: nu
  *     repeating    u48 queue ID    u48 job ID
  *
  * The first row can lead to a dead letter or a purged job, and the key is then free (`findKeyHolder`).
+ * From cluster version 10, only a job that repeats or may be replaced has an entry. Any other has a label.
  */
 export class JobKeys {
   readonly #table: SummedTable;
@@ -70,9 +73,27 @@ export class JobKeys {
     this.#counters = counters;
   }
 
-  findId(queueId: number, key: string): number | null {
-    const row = this.#table.get(indexKey(queueId, key));
+  findId(queueId: number, key: string, bytes?: number): number | null {
+    const row = this.#table.get(indexKey(queueId, key, bytes));
     return row && readU48BE(row, 0);
+  }
+
+  /** Returns the key of a single job, or null. */
+  findKey({ id, extras, labels }: Job): string | null {
+    return extras.hasKey ? this.read(id).key : (labels?.[0]?.key ?? null);
+  }
+
+  /** Gives a job the key in its label. */
+  addLabelled({ queueId, key, keyBytes }: Label, id: number): void {
+    if (key !== null) this.#table.put(indexKey(queueId, key, keyBytes), u48(id));
+  }
+
+  /** Frees the key in a job's label, unless a later job has taken it. */
+  removeLabelled({ queueId, key, keyBytes }: Label, id: number): void {
+    if (key === null) return;
+    const rowKey = indexKey(queueId, key, keyBytes);
+    const row = this.#table.get(rowKey);
+    if (row && readU48BE(row, 0) === id) this.#table.remove(rowKey);
   }
 
   /** Returns the entry of a job, which must have a key. */
@@ -183,6 +204,6 @@ function measureRepeat(repeat: Repeat | null): number {
   return repeat && 'cron' in repeat ? Buffer.byteLength(repeat.cron + repeat.timeZone) : 0;
 }
 
-function indexKey(queueId: number, key: string): Buffer {
-  return rowKey('key', [queueId], Buffer.from(key));
+function indexKey(queueId: number, key: string, bytes = Buffer.byteLength(key)): Buffer {
+  return textKey('key', queueId, key, bytes);
 }

@@ -5,6 +5,7 @@
  *     ready, isolated or delayed    lists    readyAt    [place]    last ID
  *     prioritized                   lists    priority    readyAt    [place]    last ID
  *     dead                          lists    ID
+ *     held                          lists    number of the group    place in the group
  *
  * A run is keyed by its last job, so that taking its first jobs does not move it. Many jobs have the same
  * `readyAt`, and their IDs then order them. An older job that must go behind them has a `place`: the last
@@ -23,17 +24,27 @@ import {
   type Job,
   lastIdOf,
   readRecordBytes,
+  readRunCount,
   restorePlace,
   sliceRun,
 } from '../job.ts';
-import { PRIORITY_FIELDS, type Queue } from '../queue.ts';
+import { countState, PRIORITY_FIELDS, type Queue } from '../queue.ts';
 import { isSuspect } from '../settle/crashes.ts';
 import type { Counters } from './catalog.ts';
 import { type Locations, readOwner } from './locations.ts';
-import { ROW_KINDS, rowKey, rowRange, type SummedTable, withLastField } from './rows.ts';
+import {
+  fieldOffset,
+  ROW_KINDS,
+  rowKey,
+  rowRange,
+  type SummedTable,
+  withLastField,
+} from './rows.ts';
 import type { WallClock } from './wall-clock.ts';
 
-export type List = 'ready' | 'isolated' | 'delayed' | 'dead';
+export type List = 'ready' | 'isolated' | 'held' | 'delayed' | 'dead';
+
+export type HeldPlace = readonly [group: number, place: number];
 
 /** What a row holds besides its job. */
 export type Details = {
@@ -64,10 +75,14 @@ const PRIORITY_LANES: readonly Lane[] = Array.from({ length: PRIORITY_MAX + 1 },
 }));
 const PLAIN_LANES = PRIORITY_LANES.slice(-1);
 
+export const HELD_LANE: Lane = { list: 'held', priority: 0 };
+/** The lanes from which jobs are delivered. */
+export const DELIVERY_LANES: readonly Lane[] = [ISOLATED_LANE, ...PRIORITY_LANES];
+
 /** The lanes of each state, in the order in which their jobs are listed. */
 export const LANES: Readonly<Record<Exclude<JobState, 'running' | 'completed'>, readonly Lane[]>> =
   {
-    ready: [ISOLATED_LANE, ...PRIORITY_LANES],
+    ready: [...DELIVERY_LANES, HELD_LANE],
     delayed: [{ list: 'delayed', priority: 0 }],
     dead: [{ list: 'dead', priority: 0 }],
   };
@@ -97,11 +112,26 @@ export function findReadyList({ isIsolated }: Job): List {
   return isIsolated ? 'isolated' : 'ready';
 }
 
-function listKey(queue: Queue, list: List, run: Job, place: readonly number[]): Buffer {
+function listKey(
+  queue: Queue,
+  list: List,
+  run: Job,
+  place: readonly number[],
+  at = run.readyAt,
+): Buffer {
   if (list === 'dead') return rowKey(list, [queue.lists, run.id]);
   if (list !== 'ready' || run.priority === 0)
-    return rowKey(list, [queue.lists, run.readyAt, ...place, lastIdOf(run)]);
-  return rowKey('prioritized', [queue.lists, run.priority, run.readyAt, ...place, lastIdOf(run)]);
+    return rowKey(list, [queue.lists, at, ...place, lastIdOf(run)]);
+  return rowKey('prioritized', [queue.lists, run.priority, at, ...place, lastIdOf(run)]);
+}
+
+export function readHeldPlace(key: Buffer): HeldPlace {
+  return [readU48BE(key, fieldOffset(1)), readU48BE(key, fieldOffset(2))];
+}
+
+/** Returns the position of a job in a listing: the key that its row would have if it held no other. */
+export function findPosition({ list, key }: ListRow, id: number): Buffer {
+  return list === 'held' ? key : withLastField(key, id);
 }
 
 function encodeListRow({ run, details: { wallAt, unique, reason } }: ListRow): Buffer {
@@ -115,6 +145,7 @@ const LISTS_BY_KIND: Readonly<Record<number, List>> = {
   [ROW_KINDS.ready]: 'ready',
   [ROW_KINDS.prioritized]: 'ready',
   [ROW_KINDS.isolated]: 'isolated',
+  [ROW_KINDS.held]: 'held',
   [ROW_KINDS.delayed]: 'delayed',
   [ROW_KINDS.dead]: 'dead',
 };
@@ -139,14 +170,24 @@ export function countReasonBytes({ reason }: Details): number {
   return Math.max(0, (reason?.length ?? 0) - SHORT_REASON_BYTES);
 }
 
-const ALL_KINDS = ['ready', 'isolated', 'delayed', 'dead', 'prioritized'] as const;
+const ALL_KINDS = ['ready', 'isolated', 'delayed', 'dead', 'prioritized', 'held'] as const;
+
+/** The field of a queue with the lower bound of each index by time. */
+const TIME_BOUNDS = {
+  deadByTime: 'deadFrom',
+  unforwarded: 'unforwardedFrom',
+  heldByTime: 'heldFrom',
+} as const;
+
+type TimeIndex = keyof typeof TIME_BOUNDS;
 
 /**
  * The jobs that are not running. These methods also update the counts of the queue, and
- * the indexes that lead to a row: its location, its wall clock deadline, its unique key and its time of death.
+ * the indexes that lead to a row: its location, its wall clock deadline, its unique key and its time.
  *
- *     unique        u48 lists    key                              ─►  u48 job ID
- *     deadByTime    u48 lists    u48 failedAt    u48 deathNumber  ─►  u48 job ID
+ *     unique                       u48 lists    key                              ─►  u48 job ID
+ *     deadByTime or unforwarded    u48 lists    u48 failedAt    u48 deathNumber  ─►  u48 job ID
+ *     heldByTime                   u48 lists    u48 readyAt     u48 job ID       ─►  u48 job ID
  */
 export class JobLists {
   readonly #table: SummedTable;
@@ -166,13 +207,39 @@ export class JobLists {
     return this.#insert(queue, { list, key: listKey(queue, list, run, []), run, details });
   }
 
-  /** Adds a run whose `readyAt` is the current time behind all ready jobs of its priority, or in its kept place. */
-  addLast(queue: Queue, run: Job, details = NO_DETAILS): ListRow {
+  /**
+   * Adds a run behind all ready jobs of its priority, or in its kept place.
+   *
+   * @param now The current time. A job that was held has an earlier `readyAt`, which remains its age.
+   */
+  addLast(queue: Queue, run: Job, details = NO_DETAILS, now = run.readyAt): ListRow {
     if (restorePlace(run)) return this.add(queue, findReadyList(run), run, details);
     this.#counters.lastRequeue += 1;
     const place = [this.#counters.lastJob, this.#counters.lastRequeue];
     const list = findReadyList(run);
-    return this.#insert(queue, { list, key: listKey(queue, list, run, place), run, details });
+    return this.#insert(queue, { list, key: listKey(queue, list, run, place, now), run, details });
+  }
+
+  addHeld(queue: Queue, job: Job, place: HeldPlace, details = NO_DETAILS): ListRow {
+    restorePlace(job);
+    const key = rowKey('held', [queue.lists, ...place]);
+    return this.#insert(queue, { list: 'held', key, run: job, details });
+  }
+
+  /** Returns up to `limit` held jobs of one group, starting at a place. */
+  listHeld(queue: Queue, [group, place]: HeldPlace, limit: number): readonly ListRow[] {
+    const from = rowKey('held', [queue.lists, group, place]);
+    // The places are consecutive unless jobs were removed, and a scan costs far more.
+    const head = limit === 1 ? this.find(queue, from) : null;
+    if (head) return [head];
+    const range = [from, rowKey('held', [queue.lists, group + 1])] as const;
+    return this.#table.firstRows(range, Math.min(limit, queue.held)).map(decodeListRow);
+  }
+
+  /** Moves one job of a row to a row of its own in the same place, as `changed`. */
+  replaceJob(queue: Queue, row: ListRow, changed: Job): ListRow {
+    this.removeJob(queue, row, changed.id);
+    return this.#insert(queue, { ...row, key: findPosition(row, changed.id), run: changed });
   }
 
   /** Gives `run` the time and the place of a row that was just removed, which had the same job. */
@@ -247,14 +314,24 @@ export class JobLists {
     if (after > 0) this.#insert(queue, { ...row, run: sliceRun(run, before + 1, after) });
   }
 
-  /** Makes up to `limit` delayed runs ready if they are due, and returns their number. */
-  promoteDue(queue: Queue, now: number, limit: number): number {
+  /**
+   * Makes up to `limit` delayed runs ready if they are due, and returns their number.
+   *
+   * @param holdBack Returns a row if it has put the job elsewhere.
+   */
+  promoteDue(
+    queue: Queue,
+    now: number,
+    limit: number,
+    holdBack: (job: Job, details: Details) => ListRow | null,
+  ): number {
     const from = rowKey('delayed', [queue.lists, queue.dueAt]);
     const due = this.#table.firstRows([from, rowKey('delayed', [queue.lists, now + 1])], limit);
     for (const row of due.map(decodeListRow)) {
+      const [{ run }, details] = [row, { ...row.details, wallAt: 0 }];
       this.remove(queue, row);
-      restorePlace(row.run);
-      this.add(queue, findReadyList(row.run), row.run, { ...row.details, wallAt: 0 });
+      restorePlace(run);
+      if (!holdBack(run, details)) this.add(queue, findReadyList(run), run, details);
     }
     const rest = [due.at(-1)?.key ?? from, rowKey('delayed', [queue.lists + 1])] as const;
     const [next] = this.#table.firstRows(rest, Math.min(1, queue.delayed));
@@ -264,9 +341,10 @@ export class JobLists {
 
   /** Returns the log time since which the oldest ready job has been ready, or null. */
   findOldest(queue: Queue): number | null {
-    if (queue.ready + queue.isolated === 0) return null;
+    if (countState(queue, 'ready') === 0) return null;
     queue.oldestAt ??= Math.min(
-      ...LANES.ready.flatMap((lane) => this.first(queue, lane, 1)).map(({ run }) => run.readyAt),
+      ...DELIVERY_LANES.flatMap((lane) => this.first(queue, lane, 1)).map(({ run }) => run.readyAt),
+      ...this.#listOldest(queue, 'heldByTime', 1).map(({ key }) => readU48BE(key, fieldOffset(1))),
     );
     return queue.oldestAt;
   }
@@ -276,26 +354,37 @@ export class JobLists {
     return this.first(queue, LANES.dead[0] as Lane, limit, rowKey('dead', [queue.lists, from]));
   }
 
-  /** Returns up to `limit` dead letters that have a time, the oldest first. */
-  listOldestDead(queue: Queue, limit: number): readonly ListRow[] {
-    const [start, end] = rowRange('deadByTime', queue.lists);
-    const range = [queue.deadFrom ?? start, end] as const;
-    const entries = this.#table.firstRows(range, Math.min(limit, queue.datedDead));
-    queue.deadFrom = entries[0]?.key ?? queue.deadFrom;
-    return entries.map(({ value }) => {
+  /** Returns up to `limit` dead letters that have a time, the oldest first: the unforwarded ones, or the others. */
+  listOldestDead(
+    queue: Queue,
+    limit: number,
+    index: 'deadByTime' | 'unforwarded' = 'deadByTime',
+  ): readonly ListRow[] {
+    return this.#listOldest(queue, index, limit).map(({ value }) => {
       const key = rowKey('dead', [queue.lists, readU48BE(value, 0)]);
       return decodeListRow({ key, value: Buffer.from(this.#table.require(key)) });
     });
   }
 
-  /** Removes and returns up to `limit` runs from lists that no queue uses any more. */
+  #listOldest(queue: Queue, index: TimeIndex, limit: number): readonly Row[] {
+    const [[start, end], bound] = [rowRange(index, queue.lists), TIME_BOUNDS[index]];
+    const count = Math.min(limit, countIndexed(queue, index));
+    const entries = this.#table.firstRows([queue[bound] ?? start, end], count);
+    queue[bound] = entries[0]?.key ?? queue[bound];
+    return entries;
+  }
+
+  /** Removes and returns runs from lists that no queue uses any more, up to a total `weighRun` of `limit`. */
   removeAbandoned(lists: number, limit: number): readonly Job[] {
     const runs: Job[] = [];
+    const weigh = ({ value }: Row): number => weighRun(decodeJob(value));
+    let left = limit;
     for (const kind of ALL_KINDS) {
-      for (const stored of this.#table.firstRows(rowRange(kind, lists), limit - runs.length)) {
+      for (const stored of this.#table.firstRows(rowRange(kind, lists), left, weigh)) {
         const row = decodeListRow(stored);
         this.#erase(lists, row);
         runs.push(row.run);
+        left -= weighRun(row.run);
       }
     }
     return runs;
@@ -314,38 +403,61 @@ export class JobLists {
       const isFirst = countLane(queue, { list, priority: run.priority }) === 0;
       if (isFirst || queue.readyFrom[run.priority]?.compare(key) === 1)
         setLowerBound(queue, run, key);
-    } else if (run.extras.deathNumber > 0) {
-      const timeKey = deadByTimeKey(queue.lists, run);
-      this.#table.put(timeKey, u48(run.id));
-      if (queue.datedDead === 0 || queue.deadFrom?.compare(timeKey) === 1) queue.deadFrom = timeKey;
+    }
+    const index = findTimeIndex(row);
+    if (index !== null) {
+      const [entry, bound] = [timeKey(index, queue.lists, run), TIME_BOUNDS[index]];
+      this.#table.put(entry, u48(run.id));
+      if (countIndexed(queue, index) === 0 || queue[bound]?.compare(entry) === 1)
+        queue[bound] = entry;
     }
     addToCounts(queue, row, run.count);
     addToSizes(queue, details, 1);
     return row;
   }
 
-  #erase(lists: number, { key, run, details: { wallAt, unique } }: ListRow): void {
+  #erase(lists: number, row: ListRow): void {
+    const [{ key, run }, { wallAt, unique }, index] = [row, row.details, findTimeIndex(row)];
     this.#table.remove(key);
     this.#locations.remove(lastIdOf(run));
     if (wallAt > 0) this.#wallClock.remove({ wallAt, lastId: lastIdOf(run), queueId: 0 });
     if (unique) this.#table.remove(rowKey('unique', [lists], unique));
-    if (run.extras.deathNumber > 0) this.#table.remove(deadByTimeKey(lists, run));
+    if (index !== null) this.#table.remove(timeKey(index, lists, run));
   }
 }
 
-function deadByTimeKey(lists: number, { extras }: Job): Buffer {
-  return rowKey('deadByTime', [lists, extras.failedAt, extras.deathNumber]);
+/** Returns the cost of removing a run, in rows. Each label can have a row of its own for its key or group. */
+export function weighRun({ labels }: Job): number {
+  return labels?.length ?? 1;
+}
+
+function findTimeIndex({ list, run: { extras } }: ListRow): TimeIndex | null {
+  if (list === 'held') return 'heldByTime';
+  if (extras.deathNumber === 0) return null;
+  return extras.isUnforwarded ? 'unforwarded' : 'deadByTime';
+}
+
+function timeKey(index: TimeIndex, lists: number, { id, readyAt, extras }: Job): Buffer {
+  if (index === 'heldByTime') return rowKey(index, [lists, readyAt, id]);
+  return rowKey(index, [lists, extras.failedAt, extras.deathNumber]);
+}
+
+function countIndexed({ held, datedDead, unforwarded }: Queue, index: TimeIndex): number {
+  if (index === 'heldByTime') return held;
+  return index === 'unforwarded' ? unforwarded : datedDead - unforwarded;
 }
 
 function addToCounts(queue: Queue, { list, run }: ListRow, count: number): void {
   queue[list] += count;
-  if ((list === 'delayed' || list === 'ready') && isSuspect(run)) queue.waitingSuspects += count;
+  if (list !== 'isolated' && list !== 'dead' && isSuspect(run)) queue.waitingSuspects += count;
   if (list === 'dead' && run.extras.deathNumber > 0) queue.datedDead += count;
+  if (run.extras.isUnforwarded) queue.unforwarded += count;
   if (list === 'dead' && run.extras.crashes > 0) queue.crashed += count;
   if (list === 'delayed' || list === 'dead') return;
-  if (count < 0) queue.oldestAt = null;
+  // A job that was held can be older than the jobs ahead of it, so only a scan gives a repeatable result.
+  if (count < 0 || queue.usesGroups === 1) queue.oldestAt = null;
   else if (queue.oldestAt !== null) queue.oldestAt = Math.min(queue.oldestAt, run.readyAt);
-  if (list === 'isolated' || run.priority === 0) return;
+  if (list !== 'ready' || run.priority === 0) return;
   queue.prioritized += count;
   queue[priorityField(run.priority)] += count;
 }
@@ -369,5 +481,5 @@ function setLowerBound(queue: Queue, { priority }: Job, key: Buffer): void {
 }
 
 function countJobs({ value }: Row): number {
-  return decodeJob(value).count;
+  return readRunCount(value);
 }

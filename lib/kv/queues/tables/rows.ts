@@ -4,6 +4,7 @@ import { checksum } from '../../../util/checksum.ts';
 import { StorageError } from '../../../util/errors.ts';
 import type { RangeBounds, Row, Table } from '../../engine/store.ts';
 import { U48_BYTES, writeU48BE } from '../../engine/u48.ts';
+import { writeText } from '../labels.ts';
 
 /** The first byte of a key in the table `queues`. The named file describes the rest of the row. */
 export const ROW_KINDS = {
@@ -49,6 +50,15 @@ export const ROW_KINDS = {
   completed: 24,
   /** progress.ts */
   progress: 25,
+  /** job-groups.ts */
+  group: 26,
+  turn: 27,
+  /** job-lists.ts */
+  held: 28,
+  heldByTime: 29,
+  unforwarded: 30,
+  /** catalog.ts */
+  deadLetterQueue: 31,
 } as const;
 
 const PAGE_ROWS = 1024;
@@ -62,6 +72,15 @@ export function rowKey(kind: RowKind, fields: readonly number[], suffix?: Uint8A
   key[0] = ROW_KINDS[kind];
   for (let i = 0; i < fields.length; i += 1) writeU48BE(key, fields[i] as number, fieldOffset(i));
   if (suffix) key.set(suffix, suffixAt);
+  return key;
+}
+
+/** Returns the key that consists of a kind, the ID of a queue, and a text whose size in UTF-8 is `bytes`. */
+export function textKey(kind: RowKind, queueId: number, text: string, bytes: number): Buffer {
+  const key = Buffer.allocUnsafe(fieldOffset(1) + bytes);
+  key[0] = ROW_KINDS[kind];
+  writeU48BE(key, queueId, fieldOffset(0));
+  writeText(key, text, bytes, fieldOffset(1));
   return key;
 }
 

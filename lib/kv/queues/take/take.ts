@@ -14,7 +14,7 @@ import { NEW_WORKER, type Worker } from '../tables/claims.ts';
 import { findPriorityLanes, ISOLATED_LANE, type Lane } from '../tables/job-lists.ts';
 import { countAllowed, hasLimits, recordDeliveries } from './limits.ts';
 
-/** The size limit for the values of one claim. The first value is delivered whatever its size. */
+/** The size limit for the values and labels of one claim. The first value is delivered whatever its size. */
 export const CLAIM_BYTES_MAX = 1 << 20;
 const ONE_JOB = { limit: 1, prefetch: 0 };
 
@@ -114,14 +114,16 @@ function deliver(
     const countMax = mayPrefetch(queue, row.run) ? total : limit;
     let count = 0;
     for (const bytes of values.measure(row.run)) {
-      const isTooLarge = jobs.length > 0 && delivery.bytes + bytes > CLAIM_BYTES_MAX;
+      const label = row.run.labels?.[count];
+      const jobBytes = label ? bytes + label.keyBytes + label.groupBytes : bytes;
+      const isTooLarge = jobs.length > 0 && delivery.bytes + jobBytes > CLAIM_BYTES_MAX;
       delivery.isFull = isTooLarge || jobs.length >= countMax;
       if (delivery.isFull) break;
       const job = sliceRun(row.run, count, 1);
       job.bytes = bytes;
       job.attempts += 1;
       jobs.push(job);
-      delivery.bytes += bytes;
+      delivery.bytes += jobBytes;
       count += 1;
     }
     if (count > 0) lists.shift(queue, row, count);

@@ -92,6 +92,7 @@ const PLAUSIBLE: Record<Argument['type'], (random: Prng, argument: Argument) => 
   values: (random) => listOf(random, () => hostileValue(random)),
   valueSpans: (random) => listOf(random, () => hostileValue(random)),
   ids: (random) => listOf(random, () => random.pick([1, 2, 3, ...NUMBERS])),
+  labels: (random) => listOf(random, () => random.pick([null, ...KEYS])),
   releaseKind: (random) => random.pick(['retry', 'dead', 'unused', 'interrupted']),
   jobState: (random) => random.pick(['ready', 'delayed', 'running', 'dead']),
   reason: (random) => random.pick(['', ...KEYS]),

@@ -1,0 +1,100 @@
+/**
+ * The rules of groups (docs/queue-groups.md). A job with a group is in the ready jobs or in a claim only
+ * while it has a turn, so takes, leases and limits know nothing of groups:
+ *
+ *     due ─► joinGroup ─┬─ a turn is free ──────────────► ready ─► claim ─► leaveGroup
+ *                       └─ otherwise ─► held ─► a turn ends ─┘
+ *
+ * A group with a held job has at least one turn taken, and the end of that turn moves the group on.
+ * docs/internals/queue-design.md lists every way in which a job enters, moves or leaves.
+ */
+
+import type { Job } from '../job.ts';
+import type { Label } from '../labels.ts';
+import type { Queue } from '../queue.ts';
+import type { QueueDatabase, QueueStore } from '../store.ts';
+import type { Group, GroupName } from '../tables/job-groups.ts';
+import type { Details, HeldPlace, ListRow } from '../tables/job-lists.ts';
+import { readHeldPlace } from '../tables/job-lists.ts';
+
+/** Gives a job that has become due a turn, and returns null. If none is free, it returns the job's place among the held ones. */
+export function joinGroup(
+  queues: QueueStore,
+  queue: Queue,
+  name: GroupName,
+  id: number,
+): HeldPlace | null {
+  const { groups } = queues;
+  const group = groups.open(name, id);
+  if (groups.hasTurn(group, id)) return null;
+  const isFree = group.turns < countTurns(queue) && findFirstHeld(queues, queue, group) === null;
+  if (isFree) groups.addTurn(group, id);
+  else group.tail += 1;
+  groups.save(group);
+  return isFree ? null : [group.number, group.tail - 1];
+}
+
+/** Lets a due job that is in no list join its group, if it has one. Returns its row if it is held, and otherwise null. */
+export function holdBack(
+  queues: QueueStore,
+  queue: Queue,
+  job: Job,
+  details: Details,
+): ListRow | null {
+  // A delayed job with a group has a row of its own, so the first label decides.
+  const label = job.labels?.[0];
+  const place = label && hasGroup(label) ? joinGroup(queues, queue, label, job.id) : null;
+  return place && queues.lists.addHeld(queue, job, place, details);
+}
+
+/** Ends the turn of each job of a run that has one. The run must be in no list or claim. */
+export function leaveGroups(database: QueueDatabase, { id, labels }: Job): void {
+  if (labels === null) return;
+  const { groups } = database.queues;
+  for (let i = 0; i < labels.length; i += 1) {
+    const label = labels[i] as Label;
+    if (!hasGroup(label)) continue;
+    const group = groups.open(label);
+    if (!groups.hasTurn(group, id + i)) continue;
+    groups.removeTurn(group, id + i);
+    const queue = group.head < group.tail && database.queues.catalog.findById(label.queueId);
+    if (queue) giveTurns(database, queue, group);
+    groups.save(group);
+  }
+}
+
+/** Ends the turn of a job that is about to be delayed, unless its group keeps an order. */
+export function leaveForDelay(database: QueueDatabase, queue: Queue, job: Job): void {
+  if (queue.maxRunningPerGroup > 0) leaveGroups(database, job);
+}
+
+/** Makes held jobs ready while turns are free. More than one is free only after the limit has been raised. */
+function giveTurns({ queues, now }: QueueDatabase, queue: Queue, group: Group): void {
+  const { groups, lists } = queues;
+  for (let isSpare = false; group.turns < countTurns(queue); isSpare = true) {
+    const row = isSpare && groups.spareTurns === 0 ? null : findFirstHeld(queues, queue, group);
+    if (row === null) return;
+    if (isSpare) groups.spareTurns -= 1;
+    group.head += 1;
+    groups.addTurn(group, row.run.id);
+    lists.remove(queue, row);
+    lists.addLast(queue, row.run, row.details, now);
+    queues.touch(queue);
+  }
+}
+
+/** Returns the held job whose turn is next, and moves `head` to it. */
+function findFirstHeld({ lists }: QueueStore, queue: Queue, group: Group): ListRow | null {
+  if (group.head === group.tail) return null;
+  const [row = null] = lists.listHeld(queue, [group.number, group.head], 1);
+  group.head = row ? readHeldPlace(row.key)[1] : group.tail;
+  return row;
+}
+
+function countTurns({ maxRunningPerGroup }: Queue): number {
+  return Math.max(1, maxRunningPerGroup);
+}
+
+export function hasGroup(label: Label): label is Label & GroupName {
+  return label.group !== null;
+}

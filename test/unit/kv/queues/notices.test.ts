@@ -1,0 +1,113 @@
+import test from 'ava';
+import { pack } from '../../../../lib/protocol/msgpack/encode.ts';
+import { Raw } from '../../../../lib/protocol/msgpack/raw.ts';
+import { DEPTH_MAX } from '../../../../lib/protocol/msgpack/walk.ts';
+import { GroupDriver } from './groups-fixture.ts';
+import type { AnyReply } from './queues-fixture.ts';
+import { LONG_MS } from './version-7-fixture.ts';
+
+const ROOM = 1 << 20;
+const createDriver = (settings: object = {}) =>
+  new GroupDriver({ deadLetterQueue: 'dead', ...settings });
+const listNotices = (driver: GroupDriver): AnyReply[] =>
+  driver.run('jobs', { queue: 'dead', state: 'ready' }).jobs.map(({ value }: AnyReply) => value);
+
+test('the entry that makes a dead letter publishes its notice, whatever the cause', (t) => {
+  const driver = createDriver({ keepDead: { count: 0 } });
+  const [id] = driver.add('a1', { key: 'k' });
+  driver.finish({ as: 'dead', reason: 'no such file\n  at read (files.js:1:1)' });
+  driver.publish('retried', { maxAttempts: 1 });
+  driver.finish({ as: 'retry' });
+  driver.publish('fatal');
+  while (driver.crash().length > 0) driver.pass(LONG_MS);
+  const [first, ...others] = listNotices(driver);
+  const fields = { key: 'k', group: 'a', attempts: 1, reason: 'no such file', value: 'a1' };
+  t.deepEqual(first, { queue: 'q', id, ...fields });
+  t.like(others, [
+    { value: 'retried', reason: 'the job has no attempts left' },
+    { value: 'fatal', reason: 'its worker crashed 5 times while running it' },
+  ]);
+  t.is(driver.run('info').dead, 0);
+});
+
+test('a letter whose notice does not fit stays beyond keepDead, until there is room', (t) => {
+  const driver = createDriver({ keepDead: { count: 0 } });
+  driver.run('configure', { queue: 'dead', maxBytes: 100 });
+  driver.add('a1 b1 c1');
+  for (const _ of [1, 2, 3]) driver.finish({ as: 'dead' });
+  t.like(driver.run('info'), { dead: 2, unforwarded: 2 });
+  t.is(driver.forward(ROOM), 0);
+  for (const value of ['b1', 'c1']) {
+    driver.run('purge', { queue: 'dead' });
+    t.is(driver.forward(ROOM), 1);
+    t.like(listNotices(driver), [{ value }]);
+  }
+  t.like(driver.run('info'), { dead: 0, unforwarded: undefined });
+});
+
+test('notices stay within the room that the leader has logged', (t) => {
+  const driver = createDriver();
+  driver.run('configure', { queue: 'dead' });
+  driver.forward(250);
+  driver.add('a1 b1');
+  for (const _ of [1, 2]) driver.finish({ as: 'dead' });
+  t.like(driver.run('info'), { dead: 2, unforwarded: 1 });
+  t.deepEqual([driver.forward(50), driver.forward(150), driver.forward(ROOM)], [0, 1, 0]);
+  t.is(listNotices(driver).length, 2);
+});
+
+test('a notice that could never fit omits the value', (t) => {
+  const driver = createDriver();
+  driver.run('configure', { queue: 'dead', maxBytes: 500 });
+  driver.publish('x'.repeat(500));
+  driver.finish({ as: 'dead' });
+  t.deepEqual(Object.keys(listNotices(driver)[0] ?? {}), ['queue', 'id', 'attempts', 'reason']);
+});
+
+test('the notice of the most deeply nested value is still a valid value', (t) => {
+  const driver = createDriver();
+  const nest = (length: number) =>
+    new Raw(pack(Array.from({ length }).reduce((value) => [value], 0)));
+  t.like(driver.run('publish', { values: [nest(DEPTH_MAX)] }), { ok: false });
+  driver.publish(nest(DEPTH_MAX - 1));
+  driver.finish({ as: 'dead' });
+  t.notThrows(() => pack(listNotices(driver)[0]));
+});
+
+test('the queue that a notice creates belongs to the owner that has named it', (t) => {
+  const driver = new GroupDriver();
+  driver.add('a1');
+  driver.run('configure', { deadLetterQueue: 'dead', owner: 7 });
+  driver.finish({ as: 'dead' });
+  t.is(driver.machine.context.database.queues.catalog.find('dead')?.owner, 7);
+});
+
+test('neither a notice nor a letter from before the setting is forwarded', (t) => {
+  const driver = new GroupDriver();
+  driver.add('a1 b1');
+  driver.finish({ as: 'dead' });
+  driver.run('configure', { deadLetterQueue: 'dead' });
+  driver.run('configure', { queue: 'dead', deadLetterQueue: 'q' });
+  driver.finish({ as: 'dead' });
+  const { claim, ids } = driver.take(driver.lease, 10, { queue: 'dead' });
+  driver.run('release', { queue: 'dead', claim, ids, as: 'dead' });
+  t.is(driver.forward(ROOM), 0);
+  t.like(driver.run('info', { queue: 'dead' }), { published: 1, dead: 1, unforwarded: undefined });
+  t.like(driver.run('info'), { ready: 0, dead: 2 });
+});
+
+test('removing the setting returns unforwarded letters to keepDead', (t) => {
+  const driver = createDriver({ keepDead: { count: 1 } });
+  driver.forward(0);
+  const [retried] = driver.add('a1 b1 c1');
+  for (const _ of [1, 2, 3]) driver.finish({ as: 'dead' });
+  driver.run('retry', { ids: [retried] });
+  t.like(driver.run('info'), { dead: 2, unforwarded: 2 });
+  t.is(driver.run('configure', { deadLetterQueue: '' }).deadLetterQueue, undefined);
+  t.is(driver.forward(ROOM), 0);
+  t.like(driver.run('info'), { dead: 1, unforwarded: undefined });
+});
+
+test('a queue cannot be its own dead letter queue', (t) => {
+  t.regex(createDriver().run('configure', { deadLetterQueue: 'q' }).message, /name another queue/);
+});

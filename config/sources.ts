@@ -52,6 +52,7 @@ const CLI_VARIABLES: readonly string[] = [
   'RAFTMQ_JOB_ATTEMPT',
   'RAFTMQ_JOB_DELIVERY',
   'RAFTMQ_JOB_KEY',
+  'RAFTMQ_JOB_GROUP',
   'RAFTMQ_JOB_TICK_AT',
 ];
 

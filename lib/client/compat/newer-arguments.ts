@@ -1,7 +1,7 @@
 import { findOperation } from '../../protocol/client/operations.ts';
 import type { ErrorReply, RequestRouting } from '../../protocol/client/request.ts';
 import { LOGGED_GET } from '../../protocol/client/sessions.ts';
-import { FEATURES } from '../../raft/membership/cluster-version.ts';
+import { FEATURES, hasFeature } from '../../raft/membership/cluster-version.ts';
 import type { ClientErrorReply } from '../common/error.ts';
 
 const UNKNOWN_ARGUMENT = /unknown argument "(\w+)"/;
@@ -40,18 +40,19 @@ function findNewerName(
 
 /**
  * The client uses `behind`, `get.logged` and the lists of a publish only once the cluster has enabled them. A node that rejects one
- * has yet to receive that upgrade, which is no fault of the request.
+ * has yet to receive that upgrade, which is no fault of the request. A caller of `request` can send the lists earlier.
  */
 export function excuseLaggingNode(
   reply: ErrorReply,
   { spec, sessionFields }: { spec: { op: string }; sessionFields: RequestRouting | null },
+  clusterVersion: number,
 ): ErrorReply {
   const { requiresVersion } = reply;
   const behind = sessionFields?.behind;
   const isBitmap = Array.isArray(behind) && behind[1] instanceof Uint8Array;
+  const isLabelList = hasFeature(clusterVersion, 'jobLabels') && LABEL_LIST.test(reply.message);
   const isLagging =
-    ((spec.op === LOGGED_GET || isBitmap || LABEL_LIST.test(reply.message)) &&
-      requiresVersion !== undefined) ||
+    ((spec.op === LOGGED_GET || isBitmap || isLabelList) && requiresVersion !== undefined) ||
     (behind !== undefined && requiresVersion === FEATURES.keyOrder);
   return isLagging ? { ...reply, code: 'NOT_READY' } : reply;
 }

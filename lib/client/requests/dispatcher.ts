@@ -174,7 +174,7 @@ export class Dispatcher {
         this.lifecycle.succeed(pending, reply);
       }
     } else if (pending.sentOn === connection) {
-      const error = excuseLaggingNode(reply, pending);
+      const error = excuseLaggingNode(reply, pending, this.#nodes.clusterVersion);
       this.#context.onErrorReply(connection, error);
       this.lifecycle.onErrorReply(pending, connection, error);
     }

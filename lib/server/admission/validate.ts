@@ -9,6 +9,7 @@ import { type Logger, rateLimited } from '../../util/logger.ts';
 import type { GuardedStateMachine } from '../common/install-guard.ts';
 import { checkVersion } from '../compat/check-version.ts';
 import type { ServiceContext } from '../context.ts';
+import { isBuiltIn } from '../requests/built-in.ts';
 import type { RequestKind } from '../requests/pending.ts';
 import { isRouted } from '../requests/reserved-operations.ts';
 
@@ -155,7 +156,7 @@ export class Authorizer {
   #requiredRole(op: string): Role {
     const { stateMachine } = this.#context;
     const isOwn = isRouted(stateMachine, op);
-    const builtInRole = findOperation(op, !isOwn)?.role ?? 'read';
+    const builtInRole = findOperation(op, !isOwn || isBuiltIn(stateMachine))?.role ?? 'read';
     const isWrite = isOwn && stateMachine.route(op) === 'write';
     return builtInRole !== 'admin' && isWrite ? 'write' : builtInRole;
   }

@@ -26,6 +26,7 @@ type Options = OptionValues<typeof QUEUES_OPTIONS>;
 const USAGE = 'queues [QUEUE]';
 const ACTIONS = [
   'repeating',
+  'group',
   'get',
   'get-key',
   'result',
@@ -45,7 +46,7 @@ const QUALIFIERS = {
   wait: ['result'],
   reverse: ['state'],
   offset: ['state'],
-  limit: ['state', 'repeating'],
+  limit: ['state', 'repeating', 'group'],
 } as const;
 
 /**
@@ -57,9 +58,9 @@ export async function run(args: ParsedArgs): Promise<number> {
   const options = parseOptionValues(args.options, QUEUES_OPTIONS);
   const isJson = options.json === true;
   const action = chooseAction(options);
-  const settings = parseSettings(options);
   const isSetting = SETTING_FLAGS.some((flag) => flag === action);
   const [word, extra] = args.positionals;
+  const settings = parseSettings(options, word);
   rejectExtraArgument(extra, USAGE);
   const usage = action ? `queues QUEUE --${action}` : USAGE;
   const name = word === undefined && !action ? null : parseQueueName(word, usage);
@@ -79,7 +80,7 @@ export async function run(args: ParsedArgs): Promise<number> {
     else if (options.remove) return await removeJobs(client.queue(name), options.remove, isJson);
     else if (removedKey) return await removeByKey(client.queue(name), removedKey, isJson);
     else if (options.retry) return await retryJobs(client.queue(name), options.retry, isJson);
-    else if (action === 'state' || action === 'repeating')
+    else if (action === 'state' || action === 'repeating' || action === 'group')
       await listJobs(client.queue(name), options);
     else if (action) {
       const [result, text] = await change(client.queue(name), options, settings);
@@ -123,8 +124,9 @@ async function showQueue(queue: Queue, isJson: boolean): Promise<void> {
 }
 
 async function listJobs(queue: Queue, options: Options): Promise<void> {
-  const { state, reverse, offset, limit, json } = options;
-  const jobs = queue.list(state ? { state, reverse, offset, limit } : { repeating: true, limit });
+  const { state, group, reverse, offset, limit, json } = options;
+  const others = group === undefined ? ({ repeating: true } as const) : { group };
+  const jobs = queue.list(state ? { state, reverse, offset, limit } : { ...others, limit });
   await printEach(jobs, json ? toJson : formatJob);
 }
 

@@ -135,7 +135,7 @@ export class CommandWorker {
   }
 
   #start(job: Job, output: number | undefined): Promise<JobProcess> {
-    const { id, attempt, delivery, key, tickAt, value } = job;
+    const { id, attempt, delivery, key, group, tickAt, value } = job;
     const { program, argv } = this.#spec;
     const variables = {
       RAFTMQ_QUEUE: this.#queue,
@@ -144,8 +144,8 @@ export class CommandWorker {
       // These are always set, so that none is inherited.
       RAFTMQ_JOB_DELIVERY: `${delivery ?? ''}`,
       RAFTMQ_JOB_TICK_AT: `${tickAt ?? ''}`,
-      // An environment cannot hold a NUL character.
-      RAFTMQ_JOB_KEY: (key ?? '').replaceAll('\0', '\\u0000'),
+      RAFTMQ_JOB_KEY: escapeNul(key ?? ''),
+      RAFTMQ_JOB_GROUP: escapeNul(group ?? ''),
     };
     const input = typeof value === 'string' || value instanceof Uint8Array ? value : toText(value);
     const onProgress = this.#spec.progress ? job.progress : undefined;
@@ -198,6 +198,11 @@ export class CommandWorker {
     if (!this.worker.signal.aborted) await sleep(SIGNAL_SKEW_MS);
     return this.worker.signal.aborted;
   }
+}
+
+/** An environment cannot hold a NUL character. */
+function escapeNul(text: string): string {
+  return text.replaceAll('\0', '\\u0000');
 }
 
 /** Only a write reveals that a pipe has no reader, so this prints an empty line if it has one. */

@@ -17,21 +17,27 @@ const VALUE_LENGTH_MAX = 200;
 /** A label and its text. The text is undefined if the job lacks the field. */
 type Fact = readonly [label: string, text: string | undefined];
 
-/** The columns for crashes and completed jobs appear only if a queue has something to show in them. */
+/** The columns after `HEADER` appear only if a queue has something to show in them. */
 export function formatCounts(queues: readonly QueueInfo[]): readonly string[] {
   const hasCrashes = queues.some(({ suspects, crashed }) => suspects || crashed);
   const hasCompleted = queues.some(({ keepCompleted }) => keepCompleted);
+  const hasHeld = queues.some(({ held }) => held);
+  const hasUnforwarded = queues.some(({ unforwarded }) => unforwarded);
   const rows = queues.map(({ name, ready, running, delayed, dead, bytes, ...info }) => [
     formatKey(name) + formatRestriction(info),
     ...[ready, running, delayed, dead, bytes].map(String),
     ready === 0 ? '-' : `${(info.ageMs / 1000).toFixed(1)} s`,
     ...(hasCrashes ? [info.suspects, info.crashed].map((count) => `${count ?? 0}`) : []),
     ...(hasCompleted ? [info.keepCompleted ? `${info.completed}` : '-'] : []),
+    ...(hasHeld ? [`${info.held}`] : []),
+    ...(hasUnforwarded ? [`${info.unforwarded ?? 0}`] : []),
   ]);
   const header = [
     ...HEADER,
     ...(hasCrashes ? CRASH_HEADER : []),
     ...(hasCompleted ? ['COMPLETED'] : []),
+    ...(hasHeld ? ['HELD'] : []),
+    ...(hasUnforwarded ? ['UNFORWARDED'] : []),
   ];
   return formatTable([header, ...rows]);
 }
@@ -39,7 +45,21 @@ export function formatCounts(queues: readonly QueueInfo[]): readonly string[] {
 /** Formats the counts, totals and settings of one queue. */
 export function formatSummary(info: QueueInfo): readonly string[] {
   const totals = `${info.published} published, ${info.acknowledged} acknowledged`;
-  return [...formatCounts([info]), '', totals, formatSettings(info)];
+  return [...formatCounts([info]), '', totals, formatSettings(info), ...explainWaits(info)];
+}
+
+/** Explains the backlogs that more workers for this queue would not reduce. */
+function explainWaits({ held, unforwarded, deadLetterQueue }: QueueInfo): readonly string[] {
+  const lines: string[] = [];
+  if (held)
+    lines.push(
+      `held: ${plural(held, 'ready job')} waiting for a turn in a group, not for a worker; --group NAME lists the jobs that have the turn first`,
+    );
+  if (unforwarded && deadLetterQueue !== undefined)
+    lines.push(
+      `unforwarded: ${plural(unforwarded, 'dead letter')} waiting for room in the queue ${formatKey(deadLetterQueue)} or in the cluster; the leader logs the cause as queue.unforwarded`,
+    );
+  return lines;
 }
 
 function formatRestriction({ paused, limitedBy }: Pick<QueueInfo, 'paused' | 'limitedBy'>): string {
@@ -52,7 +72,10 @@ export function formatSettings(settings: QueueSettings): string {
   // Without its count, `keepCompleted` would look as if it were not set.
   const keepCompleted = settings.keepCompleted && { count: 'all', ...settings.keepCompleted };
   const table = moveToFront(QUEUE_SETTINGS, ['maxAttempts', 'maxBytes', 'backoff', 'redeliver']);
-  return formatFlags(table, { ...settings, keepCompleted }).join(', ');
+  // The flag reads a bare `none` as no queue.
+  const { deadLetterQueue: target } = settings;
+  const deadLetterQueue = target && (target === 'none' ? toText(target) : formatKey(target));
+  return formatFlags(table, { ...settings, keepCompleted, deadLetterQueue }).join(', ');
 }
 
 export function formatDeadLetter(letter: DeadLetter): string {
@@ -85,13 +108,15 @@ function formatLine(head: string, job: Partial<JobRecord>): string {
   return `${facts}${formatCause(job.reason)}: ${truncate(job.value)}`;
 }
 
-function describeJob({ id, state, priority, attempts }: JobRecord): string {
-  return `job ${id}, ${state}, priority ${priority}, ${plural(attempts, 'attempt')}`;
+function describeJob({ id, state, held, priority, attempts }: JobRecord): string {
+  const wait = held ? " (held: waits for its group's turn)" : '';
+  return `job ${id}, ${state}${wait}, priority ${priority}, ${plural(attempts, 'attempt')}`;
 }
 
 function listFacts(job: Partial<JobRecord>): readonly Fact[] {
   return [
     ['key', job.key && formatKey(job.key)],
+    ['group', job.group && formatKey(job.group)],
     ['repeats', job.repeat && formatRepeat(job.repeat)],
     ['will repeat', job.replacement?.repeat && formatRepeat(job.replacement.repeat)],
     ['tick', job.tickAt === job.readyAt ? undefined : formatTime(job.tickAt)],

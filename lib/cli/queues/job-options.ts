@@ -19,6 +19,10 @@ export function parseJobOptions(flags: Values, hasValue: boolean): PublishOption
   chooseOne(flags, TIMINGS);
   const keyFlag = chooseOne(flags, KEYS);
   if (options.replace && !keyFlag) throwConfigError('--replace requires --key KEY or --unique KEY');
+  if (options.replace && options.group !== undefined)
+    throwConfigError(
+      '--replace cannot be combined with --group; remove the job, and publish it again',
+    );
   if (keyFlag && !hasValue)
     throwConfigError(`--${keyFlag} requires VALUE, because the key belongs to one job`);
   if (options.repeat) checkRepeat(options.repeat, options.key);

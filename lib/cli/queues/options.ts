@@ -43,7 +43,7 @@ function rangeOf({ min, max }: { readonly min: number; readonly max: number }) {
 /** The help lists the given flags first, and the others in the order of their table. */
 const JOB_FLAGS: OptionTable = moveToFront(
   { ...describeFlags(JOB_OPTIONS), at: ['TIME', JOB_OPTIONS.at.help, TIME] },
-  'delay at priority max-attempts key unique replace cron time-zone every'.split(' '),
+  'delay at priority max-attempts key unique replace group cron time-zone every'.split(' '),
 );
 const SETTING_OPTIONS: OptionTable = moveToFront(
   {
@@ -72,6 +72,7 @@ input that is not blank becomes a job, in order. The command prints the ID of ea
 
   raftmq publish emails '{"to": "ada@example.com"}' --once welcome/ada
   raftmq publish reports sales --key daily --replace --cron '0 6 * * *'
+  raftmq publish webhooks order.paid --group endpoint-7
   find photos -name '*.jpg' | raftmq publish thumbnails
 `;
 
@@ -115,8 +116,8 @@ export const WORK_OPTIONS = {
 
 export const WORK_MANUAL = `
 The command runs without a shell, once for each job. It reads the value from standard input, and finds
-RAFTMQ_QUEUE, RAFTMQ_JOB_ID, RAFTMQ_JOB_ATTEMPT, RAFTMQ_JOB_DELIVERY, RAFTMQ_JOB_KEY and
-RAFTMQ_JOB_TICK_AT in its environment. Exit code 0 acknowledges the job, and any other retries it.
+RAFTMQ_QUEUE, RAFTMQ_JOB_ID, RAFTMQ_JOB_ATTEMPT, RAFTMQ_JOB_DELIVERY, RAFTMQ_JOB_KEY, RAFTMQ_JOB_GROUP
+and RAFTMQ_JOB_TICK_AT in its environment. Exit code 0 acknowledges the job, and any other retries it.
 Ctrl-C or SIGTERM waits for the running jobs, and a second one kills them.
 
   raftmq work thumbnails --concurrency 4 -- ./resize.sh
@@ -135,8 +136,9 @@ export const QUEUES_OPTIONS = {
     'with --state, skip the first N jobs',
     rangeOf(QUEUE_OPERATIONS['queue.jobs'].args.offset),
   ],
-  limit: ['N', 'with --state or --repeating, list at most N jobs', integer(1, 2 ** 32)],
+  limit: ['N', 'with --state, --repeating or --group, list at most N jobs', integer(1, 2 ** 32)],
   repeating: [null, 'list the repeating jobs of QUEUE'],
+  group: ['NAME', 'list the jobs of QUEUE that have a turn in this group, and then the held ones'],
   get: ['ID', 'show one job of QUEUE, with its whole value, result and reason', JOB_ID],
   'get-key': ['KEY', 'show the ready, delayed or running job of QUEUE that has KEY'],
   result: ['ID', 'wait until this job of QUEUE has completed, and print its result', JOB_ID],

@@ -122,13 +122,13 @@ test.serial('queues counts suspects, and shows the crashes of a job', async (t) 
   t.notRegex(formatCounts([info]).join('\n'), /SUSPECTS/);
 });
 
-test('keys, names of workers and reasons cannot control the terminal', (t) => {
+test('keys, groups, names of workers and reasons cannot control the terminal', (t) => {
   const text = 'a\u001b[31m\u202e\u2028\r\nb';
   const repeat = { cron: text, timeZone: text };
-  const fields = { key: text, worker: text, reason: text, value: text, repeat };
+  const fields = { key: text, group: text, worker: text, reason: text, value: text, repeat };
   const job = { id: 1, state: 'running', attempts: 1, priority: 0, ...fields } as const;
   t.regex(formatJob(job), /^[ -~]+$/);
-  t.regex(formatJobDetails(job), /^job 1.*(?:\n(?:[a-z]+: | {2})[ -~]+){6}$/);
+  t.regex(formatJobDetails(job), /^job 1.*(?:\n(?:[a-z]+: | {2})[ -~]+){7}$/);
 });
 
 test.serial('the flags of keys, repetition and retention reject wrong combinations', async (t) => {

@@ -241,6 +241,23 @@ test.serial('work passes the key of a job to the command', async (t) => {
   t.deepEqual((await worker.finish()).lines, ['[]', '[a b]', '[nul\\u0000]']);
 });
 
+test.serial('work runs the jobs of a group one at a time, and passes their group', async (t) => {
+  const { queue, work, directory } = await setUp(t);
+  for (const value of ['1', '2', '3']) await queue.publish(value, { group: 'a b\0' });
+  await queue.publish('4');
+  // The first job waits for the test, while the worker has free slots for the others.
+  const script = `value=$(cat)
+    while [ "$value" = 1 ] && [ ! -e "$0/go" ]; do sleep 0.02; done
+    printf '%s[%s]\\n' "$value" "$RAFTMQ_JOB_GROUP"`;
+  const worker = work('--concurrency', '4', '--', 'sh', '-c', script, directory);
+  t.like(await waitForCount(queue, 'acknowledged', 1), { running: 1, held: 2 });
+  writeFileSync(join(directory, 'go'), '');
+  await waitForCount(queue, 'acknowledged', 4);
+  worker.signal('SIGTERM');
+  const grouped = [1, 2, 3].map((value) => `${value}[a b\\u0000]`);
+  t.deepEqual((await worker.finish()).lines, ['4[]', ...grouped]);
+});
+
 test.serial('work passes the delivery and the tick of a job to the command', async (t) => {
   const { queue, work } = await setUp(t, 1);
   const { id } = await queue.publish(2, { key: 'k', repeat: { everyMs: 300 } });

@@ -25,6 +25,8 @@ export function applyIdempotencyKey(call: Call, op: string, fields: unknown): un
   }
   if (fields['once'] != null)
     throwBadRequest('Idempotency-Key and once are the same option; give only one');
+  if (fields['keys'] != null)
+    throwBadRequest('Idempotency-Key cannot be combined with keys; remove one of them');
   // Another token cannot compute this key, so it cannot occupy it with an explicit `once` either.
   const hmac = createHmac('sha256', call.token.leaseKey).update(`once/${parseKey(header)}`);
   return { ...fields, once: `http/${hmac.digest().toString('base64url', 0, 16)}` };

@@ -15,11 +15,13 @@ const OP = 'queue.publish';
 const {
   queue: _queue,
   values: _values,
+  keys: _keys,
+  groups: _groups,
   repeat: _repeat,
   ...OPTIONS
 } = OFFERED_OPERATIONS.get(OP) as ArgumentTable;
 
-/** The options of a publish. A query is flat, so the fields of `repeat` are options of their own. */
+/** The options of one job. A query is flat, so the fields of `repeat` are options of their own. */
 export const JOB_QUERY: ArgumentTable = {
   ...OPTIONS,
   ...REPEAT_FIELDS,

@@ -94,7 +94,15 @@ const STEP_RESULTS = {
     at: INTEGER,
   },
   'delete.range': { deleted: INTEGER, ...WRITTEN },
-  'queue.publish': { ids: listOf(INTEGER), added: FLAG, existing: listOf(INTEGER), index: INTEGER },
+  'queue.publish': {
+    ids: listOf(INTEGER),
+    added: FLAG,
+    'existing?': {
+      ...listOf(INTEGER),
+      description: 'The positions in keys that have found an earlier job.',
+    },
+    index: INTEGER,
+  },
   'queue.ack': { ...SETTLED, 'unstored?': listOf(INTEGER) },
   'queue.remove': integers('removed', 'index'),
 };
@@ -160,7 +168,6 @@ export const NAMED_OBJECTS: Readonly<Record<string, Fields>> = {
   PublishedJob: {
     id: INTEGER,
     added: FLAG,
-    existing: listOf(INTEGER),
     ...makeOptional({
       completed: FLAG,
       result: VALUE,

@@ -64,13 +64,13 @@ async function readProtectedState(client: Client, grants: Grants, lease: number)
   };
 }
 
-/** Lists the keys whose state a successful request has revealed. A job's `key` is not one of them. */
+/** Lists the keys whose state a successful request has revealed. The keys of jobs are not among them. */
 function listRevealedKeys(request: object, reply: object): readonly string[] {
-  const keys: string[] = [];
+  // Only the reply of `lease.get` lists them as `keys`. In a request, that is an argument of a publish.
+  const keys = [...((reply as { readonly keys?: readonly string[] }).keys ?? [])];
   JSON.stringify([request, reply], (name, part) => {
     if (['if', 'entries', 'changes'].includes(name))
       keys.push(...part.map(({ key }: { key: string }) => key));
-    if (name === 'keys') keys.push(...part);
     return part;
   });
   return keys;

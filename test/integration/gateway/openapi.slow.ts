@@ -116,6 +116,30 @@ test('the optional fields of keys, queues and jobs match the description', async
   }
 });
 
+test('the fields of groups and dead letter queues match the description', async (t) => {
+  const { call, accepts, description } = await startCheckedGateway(t);
+  const run = async (op: string, fields: object = {}) => {
+    const body = { queue: 'q', ...fields };
+    const reply = await call(op, body);
+    t.deepEqual([accepts(op, body), reply.ok], [true, true], `${op}: ${reply.message}`);
+    return reply;
+  };
+  await run('queue.configure', { queue: 'failed', maxBytes: 1 });
+  await run('queue.configure', { maxRunningPerGroup: 1, deadLetterQueue: 'failed' });
+  const labels = { keys: ['k', 'k', null], groups: ['g', null, 'g'] };
+  t.like(await run('queue.publish', { values: [1, 2, 3], ...labels }), { existing: [1] });
+  await call('queues/q/jobs?group=g', 4, 'queues/{name}/jobs');
+  const { lease } = await call('lease.grant', { ttl: 3_600_000 });
+  const { claim, jobs } = await run('queue.take', { lease, serial: 1 });
+  await run('queue.release', { claim, ids: [jobs[0].id], as: 'dead' });
+  t.like(await run('queue.info'), { held: 1, unforwarded: 1 });
+  t.like(await run('queue.dead'), { jobs: [{ group: 'g' }] });
+  t.like(await run('queue.jobs', { group: 'g' }), { jobs: [{ group: 'g' }, { held: true }] });
+  await run('queue.configure', { maxRunningPerGroup: null, deadLetterQueue: null });
+  t.false('/v1/queue.forward' in description.paths);
+  t.notRegex(JSON.stringify(description.paths['/v1/queues/{name}/jobs']), /"keys"|"groups"/);
+});
+
 test('an optional argument may be null, and a required one may not', async (t) => {
   const { call, accepts } = await startCheckedGateway(t);
   for (const [op, body, isValid] of [

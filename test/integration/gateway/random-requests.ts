@@ -73,6 +73,7 @@ function generateArgument(name: string, { type }: Argument, knowledge: Knowledge
     queue: NAMES,
     values: [[1]],
     valueSpans: [[1]],
+    labels: [[null], ...KEYS.map((key) => [key])],
     ids: [ids],
     boolean: [true, false],
     expect: [{ absent: true }, { value: 1 }, { rev: 1 }],

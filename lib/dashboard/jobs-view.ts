@@ -4,17 +4,19 @@ import type { JobRow } from '../protocol/dashboard-events.ts';
 import { SUSPECT_CRASHES } from '../protocol/suspects.ts';
 import { printable, unambiguous } from '../util/characters.ts';
 import { formatCount, formatDuration, formatInterval, formatTime } from './format.ts';
+import { linkToGroup } from './queue-page.ts';
 
 const COLUMNS = ['ID', 'Priority', 'Attempts', 'Times', 'Value and outcome'];
 
 export type JobTable = {
+  readonly queue: string;
   readonly jobs: readonly JobRow[];
   /** The queue's setting, for clusters whose jobs do not report their own. */
   readonly maxAttempts: number;
   readonly showsState: boolean;
 };
 
-/** Keys, values, results, reasons and the names of workers are untrusted input, and must only be rendered as text. */
+/** Keys, groups, values, results, reasons and the names of workers are untrusted input, and must only be rendered as text. */
 export function renderJobTable(table: JobTable): TemplateResult {
   return html`<table>
     <thead><tr>${COLUMNS.map((name) => html`<th scope="col">${name}</th>`)}</tr></thead>
@@ -26,7 +28,7 @@ export function renderJobTable(table: JobTable): TemplateResult {
   </table>`;
 }
 
-function renderJob(job: JobRow, { maxAttempts, showsState }: JobTable): TemplateResult {
+function renderJob(job: JobRow, { queue, maxAttempts, showsState }: JobTable): TemplateResult {
   const { id, state, priority, attempts, key, value, reason } = job;
   return html`<tr>
     <th scope="row">${id}${showsState ? html`<p class="state">${state}</p>` : nothing}</th>
@@ -35,11 +37,18 @@ function renderJob(job: JobRow, { maxAttempts, showsState }: JobTable): Template
     <td class="times">${renderTimes(job)}</td>
     <td>
       ${key === undefined ? nothing : html`<p class="muted">Key <code>${unambiguous(key)}</code>${renderRepeat(job)}</p>`}
+      ${renderGroup(queue, job)}
       <pre>${printable(value)}</pre>
       ${renderReplacement(job)}${renderOutput(job)}
       ${reason ? html`<pre class="reason" tabindex="0">${reason.split('\n').map(printable).join('\n')}</pre>` : nothing}
     </td>
   </tr>`;
+}
+
+function renderGroup(queue: string, { group, held }: JobRow): TemplateResult | typeof nothing {
+  if (group === undefined) return nothing;
+  const wait = held ? html` <span class="held">Held: waits for its group's turn</span>` : nothing;
+  return html`<p class="muted">Group <a href=${linkToGroup(queue, group)}><code>${unambiguous(group)}</code></a>${wait}</p>`;
 }
 
 function renderCrashes({ state, crashes }: JobRow): TemplateResult | typeof nothing {

@@ -74,8 +74,9 @@ export class LiveConnection {
   }
 
   /** Returns null like `queryKeys`. */
-  queryJobs({ queue, state, after, job }: JobQuery): Promise<JobListing | null> {
-    return look({ queue, state, ...(after !== null && { after }), ...(job !== null && { job }) });
+  queryJobs({ queue, state, after, job, group }: JobQuery): Promise<JobListing | null> {
+    const selectors = { ...(job !== null && { job }), ...(group !== null && { group }) };
+    return look({ queue, state, ...(after !== null && { after }), ...selectors });
   }
 
   async #run(): Promise<void> {

@@ -11,7 +11,7 @@ import {
 } from './format.ts';
 import { renderJobTable } from './jobs-view.ts';
 import { formatQueueCommand } from './queue-commands.ts';
-import { linkToJob, linkToQueue, type QueuePage } from './queue-page.ts';
+import { linkToGroup, linkToJob, linkToQueue, type QueuePage } from './queue-page.ts';
 import { renderRestriction } from './queues-view.ts';
 
 type Listing = Extract<JobListing, { info: unknown }>;
@@ -30,7 +30,7 @@ export function renderQueuePage(page: QueuePage, target: CommandTarget): Templat
   </section>`;
   if (listing === null) return html`${title}<p class="muted">Loading the queue…</p>`;
   if ('problem' in listing) return html`${title}<p class="muted">${printable(listing.problem)}</p>`;
-  return html`${title}${renderFigures(page, listing)}${renderJobs(query, listing)}${renderCommands(query, listing, target)}`;
+  return html`${title}${renderFigures(page, listing)}${renderForwarding(listing)}${renderJobs(query, listing)}${renderCommands(query, listing, target)}`;
 }
 
 function renderFigures(page: QueuePage, { info }: Listing): TemplateResult {
@@ -54,6 +54,10 @@ function renderFigures(page: QueuePage, { info }: Listing): TemplateResult {
         ]
       : []),
     ...(info.maxRunning ? [[formatInteger(info.maxRunning), 'limit of running jobs']] : []),
+    ...(info.maxRunningPerGroup
+      ? [[formatInteger(info.maxRunningPerGroup), 'limit for each group']]
+      : []),
+    ...(info.held ? [[formatInteger(info.held), 'held for a turn in a group']] : []),
     ...(info.suspects
       ? [[formatInteger(info.suspects), info.suspects === 1 ? 'suspect' : 'suspects']]
       : []),
@@ -64,22 +68,39 @@ function renderFigures(page: QueuePage, { info }: Listing): TemplateResult {
   </div>`;
 }
 
+function renderForwarding({ info }: Listing): TemplateResult | typeof nothing {
+  const { deadLetterQueue: target, unforwarded } = info;
+  if (target === undefined) return nothing;
+  const backlog = unforwarded
+    ? html` <span class="unforwarded">${formatCount(unforwarded, 'unforwarded letter')}: that queue or the cluster has no room.</span>`
+    : nothing;
+  return html`<p class="legend forwarding">The dead letter queue is <a href=${linkToQueue(target)}><code>${unambiguous(target)}</code></a>.${backlog}</p>`;
+}
+
+/** Returns false for the page of one job or of a group, whose jobs can be in any state. */
+function isByState({ job, group }: JobQuery): boolean {
+  return job === null && group === null;
+}
+
 function renderJobs(query: JobQuery, listing: Listing): TemplateResult {
-  const { queue, state, after, job } = query;
+  const { queue, state, after, group } = query;
   const { info, jobs, next, jobsProblem } = listing;
+  const linkToPage = (cursor?: string): string =>
+    group === null ? linkToQueue(queue, state, cursor) : linkToGroup(queue, group, cursor);
   const tabs = TABS.map((name) => {
     const count = info[name];
     if (count === undefined) return nothing;
-    const current = name === state && job === null ? 'page' : 'false';
+    const current = name === state && isByState(query) ? 'page' : 'false';
     return html`<a href=${linkToQueue(queue, name)} aria-current=${current}
       >${capitalize(name)} <b>${formatInteger(count)}</b></a>`;
   });
   const content =
     jobs.length > 0
       ? renderJobTable({
+          queue,
           jobs,
           maxAttempts: info.maxAttempts,
-          showsState: job !== null || state === 'repeating',
+          showsState: !isByState(query) || state === 'repeating',
         })
       : html`<p class="muted empty">${printable(jobsProblem ?? describeEmptyList(query))}</p>`;
   return html`<section aria-label="Jobs">
@@ -87,18 +108,26 @@ function renderJobs(query: JobQuery, listing: Listing): TemplateResult {
       <nav class="choice" aria-label="State of the jobs">${tabs}</nav>
       ${renderLookup(query)}
     </div>
-    ${job === null ? renderRetention(state, listing) : nothing}
+    ${isByState(query) ? renderRetention(state, listing) : renderGroupLegend(query)}
     ${content}
     <p class="pages">
-      ${after === null ? nothing : html`<a href=${linkToQueue(queue, state)}>First page</a>`}
-      ${next === null ? nothing : html`<a href=${linkToQueue(queue, state, next)}>Next page</a>`}
+      ${after === null ? nothing : html`<a href=${linkToPage()}>First page</a>`}
+      ${next === null ? nothing : html`<a href=${linkToPage(next)}>Next page</a>`}
     </p>
   </section>`;
 }
 
-function describeEmptyList({ state, after, job }: JobQuery): string {
-  if (job === null) return `There are no ${after === null ? '' : 'more '}${state} jobs.`;
-  return 'No job has this ID or key. A finished job is gone unless the queue keeps it, and a key finds no completed or dead job.';
+function renderGroupLegend({ job, group }: JobQuery): TemplateResult | typeof nothing {
+  if (job !== null || group === null) return nothing;
+  return html`<p class="legend">The jobs that have a turn in the group <code>${unambiguous(group)}</code> come first, and then the held ones in order.</p>`;
+}
+
+function describeEmptyList({ state, after, job, group }: JobQuery): string {
+  if (job !== null)
+    return 'No job has this ID or key. A finished job is gone unless the queue keeps it, and a key finds no completed or dead job.';
+  const more = after === null ? '' : 'more ';
+  if (group === null) return `There are no ${more}${state} jobs.`;
+  return `There are no ${more}jobs in this group. A job joins its group when it is due, and leaves when it ends.`;
 }
 
 function renderLookup({ queue, job }: JobQuery): TemplateResult {
@@ -138,10 +167,11 @@ function describePurge(
 }
 
 function renderCommands(
-  { queue, state, job }: JobQuery,
+  query: JobQuery,
   { info, jobs }: Listing,
   target: CommandTarget,
 ): TemplateResult {
+  const { queue, state } = query;
   const shownState = STATES.find((name) => name === state);
   const actions: readonly (readonly [description: string, options: string])[] = [
     info.paused ? ['Deliver jobs again', '--resume'] : ['Stop delivering jobs', '--pause'],
@@ -161,7 +191,7 @@ function renderCommands(
     ...(jobs.some((it) => it.state === 'delayed')
       ? ([['Make a job ready now', '--promote ID']] as const)
       : []),
-    ...(job === null && shownState ? [describePurge(shownState, info)] : []),
+    ...(isByState(query) && shownState ? [describePurge(shownState, info)] : []),
     ['Change the settings', `--max-attempts ${info.maxAttempts} --backoff ${info.backoff}`],
   ];
   return html`<section aria-labelledby="commands-title">

@@ -15,6 +15,11 @@ export function linkToJob(queue: string, job: string): string {
   return `?${new URLSearchParams({ queue, ...(job && { job }) })}`;
 }
 
+/** Returns the address of the page that lists the jobs of a group. */
+export function linkToGroup(queue: string, group: string, after?: string): string {
+  return `?${new URLSearchParams({ queue, group, ...(after && { after }) })}`;
+}
+
 /** The state of the page of one queue. Its address selects the queue, so that it can be shared. */
 export class QueuePage {
   readonly query: JobQuery;
@@ -32,6 +37,7 @@ export class QueuePage {
       state: params.get('state') ?? 'ready',
       after: params.get('after'),
       job: params.get('job') || null,
+      group: params.get('group') || null,
     });
   }
 

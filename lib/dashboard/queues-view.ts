@@ -46,11 +46,15 @@ function renderCompleted({ queue, completed }: QueueRow): TemplateResult {
   return html`<td data-label="Completed"><a href=${linkToQueue(queue, 'completed')}>${formatInteger(completed)}</a></td>`;
 }
 
+function renderWarnings({ suspects, unforwarded }: QueueRow): TemplateResult {
+  return html`${suspects ? html` <span class="crashes">${formatCount(suspects, 'suspect')}</span>` : ''}${unforwarded ? html` <span class="unforwarded">${formatInteger(unforwarded)} unforwarded</span>` : ''}`;
+}
+
 function renderRow(row: QueueRow, hasCompleted: boolean): TemplateResult {
-  const { queue, ready, running, delayed, dead, bytes, age, suspects } = row;
+  const { queue, ready, running, delayed, dead, bytes, age, held } = row;
   return html`<tr>
-    <th scope="row"><a href=${linkToQueue(queue)}>${unambiguous(queue)}</a>${renderRestriction(row)}${suspects ? html` <span class="crashes">${formatCount(suspects, 'suspect')}</span>` : ''}</th>
-    <td data-label="Ready">${formatInteger(ready)}</td>
+    <th scope="row"><a href=${linkToQueue(queue)}>${unambiguous(queue)}</a>${renderRestriction(row)}${renderWarnings(row)}</th>
+    <td data-label="Ready">${formatInteger(ready)}${held ? html` <span class="muted">(${formatInteger(held)} held)</span>` : ''}</td>
     <td data-label="Running">${formatInteger(running)}</td>
     <td data-label="Delayed">${formatInteger(delayed)}</td>
     ${hasCompleted ? renderCompleted(row) : ''}

@@ -163,7 +163,11 @@ export type QueueListing = { readonly count: number; readonly rows: readonly Que
 export type QueueRow = Pick<
   QueueSummary,
   'queue' | 'paused' | 'ready' | 'running' | 'delayed' | 'dead' | 'bytes' | 'age'
-> & { readonly [Name in 'suspects' | 'completed' | 'limitedBy']?: QueueSummary[Name] | undefined };
+> & {
+  readonly [Name in 'suspects' | 'completed' | 'held' | 'unforwarded' | 'limitedBy']?:
+    | QueueSummary[Name]
+    | undefined;
+};
 
 /** Asks for a page of the jobs in one state, or of the `repeating` ones. `after` is the `next` of the previous page. */
 export type JobQuery = {
@@ -172,6 +176,8 @@ export type JobQuery = {
   readonly after: string | null;
   /** The ID or key of a job to look up instead. */
   readonly job: string | null;
+  /** The group whose jobs to list instead of a state. */
+  readonly group: string | null;
 };
 
 /** A record of `queue.jobs` (docs/protocol.md), with previews of its value, result and progress. */

@@ -236,6 +236,42 @@ browserTest('the page of a queue shows keys, times and workers, and finds a job'
   t.deepEqual(errors, []);
 });
 
+browserTest('the dashboard shows groups as text, and why jobs and letters wait', async (t) => {
+  const { page, errors } = await open(t);
+  const client = cluster.client();
+  const [queue, target] = [client.queue('hooks'), client.queue('failed-hooks')];
+  const group = `${MARKUP}&job=1\u202e`;
+  await target.configure({ maxBytes: 1 });
+  await queue.configure({ maxRunningPerGroup: 1, deadLetterQueue: target.name });
+  const publishes = Array.from({ length: 28 }, (_, i) => queue.publish(i, { group }));
+  const ids = (await Promise.all(publishes)).slice(0, 1).map(({ id }) => id);
+  const { lease } = await client.grantLease(600_000);
+  const { claim } = await client.request('queue.take', { queue: 'hooks', lease });
+  await client.request('queue.release', { queue: 'hooks', claim, ids, as: 'dead' });
+  await client.request('queue.take', { queue: 'hooks', lease });
+  await queue.publish('other', { group: 'other' });
+  await page.getByText('27 (26 held)').waitFor(WAIT);
+  await page.getByText('1 unforwarded').waitFor(WAIT);
+  await page.getByRole('link', { name: 'hooks', exact: true }).click(WAIT);
+  await page.getByRole('link', { name: MARKUP }).first().click(WAIT);
+  await page.getByText('The jobs that have a turn in the group').waitFor(WAIT);
+  const readText = async (selector: string): Promise<string> =>
+    `${(await page.locator(selector).allInnerTexts())[0]}`.replace(/\s+/g, ' ');
+  t.regex(await readText('#queue-page tbody tr'), /^\d+ running .* Group <img .*\\u202e 1$/);
+  t.regex(await readText('#queue-page tbody tr + tr'), /Held: waits for its group's turn 2$/);
+  t.regex(
+    await readText('#queue-page'),
+    /1 limit for each group 26 held .* queue is failed-hooks\. 1 unforwarded letter:/,
+  );
+  t.notRegex(await readText('#queue-page dl'), /--purge/);
+  t.is(await page.locator('img').count(), 0);
+  await page.getByRole('link', { name: 'Next page' }).click(WAIT);
+  await page.getByRole('link', { name: 'First page' }).waitFor(WAIT);
+  t.deepEqual(await page.locator('#queue-page pre').allTextContents(), ['26', '27']);
+  await Promise.all([queue.delete(), target.delete()]);
+  t.deepEqual(errors, []);
+});
+
 browserTest('a phone shows the whole election and every figure of a queue', async (t) => {
   const { page } = await open(t);
   await page.setViewportSize({ width: 390, height: 844 });

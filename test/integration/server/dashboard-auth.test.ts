@@ -66,12 +66,13 @@ test('without authentication, only local or logged-in browsers can read keys', a
   t.like(await hello(t, page, { host: 'elsewhere.example', authorization }), { seesKeys: true });
 });
 
-test('a browser without a login receives no name of a key or a queue', async (t) => {
+test('a browser without a login receives no name of a key, a queue or a group', async (t) => {
   const { page, endpoint } = await start(t);
   const client = connect({ endpoints: [endpoint], timeoutMs: 30_000 });
   t.teardown(() => client.close());
   await client.put('private-key/1', 1);
-  await client.queue('private-queue').publish(1);
+  await client.queue('private-queue').publish(1, { group: 'private-group' });
+  await client.queue('private-queue').configure({ deadLetterQueue: 'private-target' });
   await client.deletePrefix('private-key/');
   const proxied = { via: '1.1 proxy' };
   const streams = [{}, proxied].map((headers) => {
@@ -89,7 +90,12 @@ test('a browser without a login receives no name of a key or a queue', async (t)
   const [local, remote] = streams.map(({ text }) => text) as [string, string];
   t.regex(local, /private-key/);
   t.regex(local, /private-queue/);
+  t.regex(local, /private-target/);
   t.notRegex(remote, /private-/);
+  const look = (headers = {}) =>
+    fetch(`${page}/look?queue=private-queue&group=private-group`, { method: 'POST', headers });
+  t.like(await (await look()).json(), { jobs: [{ group: 'private-group' }] });
+  t.is((await look(proxied)).status, 403);
   for (const route of ['status', 'health', 'readyz?verbose', 'livez?verbose']) {
     const response = await fetch(`${page}/${route}`, { headers: proxied });
     t.notRegex(await response.text(), /private-/, route);

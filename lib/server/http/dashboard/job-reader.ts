@@ -15,7 +15,7 @@ type Read = (op: string, args: object) => Promise<unknown>;
 /** Reads a queue for its page of the dashboard. The reads are stale, so they need no leader. */
 export async function readJobs(
   client: Client,
-  { queue, state, after, job: wanted }: JobQuery,
+  { queue, state, after, job: wanted, group }: JobQuery,
 ): Promise<JobListing> {
   const read: Read = (op, args) => client.request(op, { queue, read: 'stale', ...args }, OPTIONS);
   let info: (QueueSummary & { readonly found: boolean }) | null = null;
@@ -25,10 +25,11 @@ export async function readJobs(
     // The version that counts repeating jobs can also list the newest dead letters first.
     const reverse =
       state === 'completed' || (state === 'dead' && info.repeating !== undefined) || undefined;
+    const byState = state === 'repeating' ? { repeating: true } : { state, reverse };
     const page =
       wanted === null
         ? ((await read('queue.jobs', {
-            ...(state === 'repeating' ? { repeating: true } : { state, reverse }),
+            ...(group === null ? byState : { group }),
             after: after ?? undefined,
             limit: MAX_JOBS,
           })) as Page)

@@ -4,10 +4,12 @@ import type { Config } from '../../../../config/schema.ts';
 import { createTicketRedeemer } from '../../../auth/dashboard-token.ts';
 import { type Client, type ClientOptions, connect } from '../../../client/client.ts';
 import { ClientAuth } from '../../../client/platform/auth.ts';
+import type { QueueSummary } from '../../../protocol/client/queue-fields.ts';
 import type {
   DashboardMessage,
   NodeReport,
   QueueListing,
+  QueueRow,
   TimelineUpdate,
 } from '../../../protocol/dashboard-events.ts';
 import type { DecodedEvent } from '../../../protocol/events.ts';
@@ -167,6 +169,7 @@ export class DashboardServer {
         state: params.get('state') ?? 'ready',
         after: params.get('after'),
         job: params.get('job') || null,
+        group: params.get('group') || null,
       };
       return sendJson(response, 200, await readJobs(this.#active.client, jobQuery));
     }
@@ -280,24 +283,13 @@ class QueueFeed {
     this.#isReading = false;
     if (overview === null || (overview.count === 0 && this.#wasEmpty)) return;
     this.#wasEmpty = overview.count === 0;
-    const rows = overview.busiest.map(
-      ({
-        queue,
-        ready,
-        running,
-        delayed,
-        dead,
-        bytes,
-        age,
-        paused,
-        suspects,
-        completed,
-        limitedBy,
-      }) => {
-        const counts = { ready, running, delayed, dead, suspects, completed };
-        return { queue, ...counts, bytes, age, paused, limitedBy };
-      },
-    );
-    this.#onListing({ count: overview.count, rows });
+    this.#onListing({ count: overview.count, rows: overview.busiest.map(toQueueRow) });
   }
+}
+
+function toQueueRow(summary: QueueSummary): QueueRow {
+  const { queue, ready, running, delayed, dead, bytes, age, paused, limitedBy } = summary;
+  const { suspects, completed, held, unforwarded } = summary;
+  const counts = { ready, running, delayed, dead, suspects, completed, held, unforwarded };
+  return { queue, ...counts, bytes, age, paused, limitedBy };
 }

@@ -1,8 +1,8 @@
 /** Completed jobs, results and progress in the reference model (queue-model.ts). */
 import { RESULT_NOT_REQUESTED, resultExceedsQueue } from '../../kv/stored-errors.ts';
 import { pack } from '../../protocol/msgpack/encode.ts';
-import { CLOCK_STEP_MS } from '../../raft/log-clock.ts';
 import type { ReplyFields } from './operation.ts';
+import { measure } from './queue-completed-retention.ts';
 import type { QueueRequest } from './queue-request.ts';
 import { acknowledge, type Run } from './queue-runs.ts';
 import {
@@ -10,7 +10,6 @@ import {
   countBytes,
   countEvent,
   type ModelQueue,
-  type ModelState,
   tickOf,
 } from './queue-state.ts';
 import { estimateWallClock, nextJobId } from './queue-times.ts';
@@ -19,7 +18,9 @@ import { estimateWallClock, nextJobId } from './queue-times.ts';
 export function complete(queue: ModelQueue, runs: readonly Run[], request: QueueRequest): number[] {
   const { keepCompleted, maxBytes } = queue.options;
   if (!keepCompleted || request.noRecord) {
-    for (const run of runs) acknowledge(run);
+    // The jobs that continue end their turns first.
+    const continues = ({ job }: Run): number => Number(Boolean(job.repeat ?? job.successor));
+    for (const run of runs.toSorted((a, b) => continues(b) - continues(a))) acknowledge(run);
     return keepCompleted ? runs.map(({ job }) => job.id) : [];
   }
   const ended = runs.map((run) => {
@@ -37,11 +38,19 @@ export function complete(queue: ModelQueue, runs: readonly Run[], request: Queue
 }
 
 function createRecord({ state, job, holder }: Run, { results }: QueueRequest): CompletedRecord {
-  const { value, attempts, priority, key, maxAttempts, publishedAt, progress } = job;
+  const { value, attempts, priority, key, group, maxAttempts, publishedAt, progress } = job;
   const { startedAt, expectsResults } = holder;
   const result = results?.find(({ id }) => id === job.id);
   const resultError = result || expectsResults ? result?.error : RESULT_NOT_REQUESTED;
-  const optional = { key, maxAttempts, publishedAt, startedAt, tickAt: tickOf(job), resultError };
+  const optional = {
+    key,
+    group,
+    maxAttempts,
+    publishedAt,
+    startedAt,
+    tickAt: tickOf(job),
+    resultError,
+  };
   return {
     id: job.repeat || job.successor ? nextJobId(state) : job.id,
     state: 'completed',
@@ -60,26 +69,6 @@ function dropResult({ result, ...record }: CompletedRecord): CompletedRecord {
   return result === undefined
     ? record
     : { ...record, resultError: resultExceedsQueue(pack(result).length) };
-}
-
-function measure({ value, result, progress, key = '', resultError = '' }: CompletedRecord): number {
-  const sizes = [value, result, progress].map((it) => (it === undefined ? 0 : pack(it).length));
-  return sizes.reduce((a, b) => a + b, Buffer.byteLength(`${key}${resultError}`));
-}
-
-/** Removes the oldest completed jobs until the queue is within `keepCompleted` and `maxBytes`. */
-export function trimCompleted(state: ModelState, queue: ModelQueue): void {
-  if (queue.completed.length === 0) return;
-  const { keepCompleted = { count: 0 }, maxBytes } = queue.options;
-  const { count = Number.POSITIVE_INFINITY, age = Number.POSITIVE_INFINITY } = keepCompleted;
-  let bytes = queue.completed.reduce((sum, record) => sum + measure(record), countBytes(queue));
-  for (const oldest of queue.completed) {
-    const isExpired = oldest.completedAt + age <= state.wallMs - (state.wallMs % CLOCK_STEP_MS);
-    if (!isExpired && queue.completed.length <= count && bytes <= maxBytes) return;
-    queue.completed = queue.completed.slice(1);
-    bytes -= measure(oldest);
-    countEvent(state, 'completedJobDropped');
-  }
 }
 
 /** Returns the number of the removed jobs. */

@@ -60,17 +60,22 @@ function resumeRun(state: ModelState, job: ModelJob, dead: ModelJob): boolean {
   return true;
 }
 
-/** Removes the oldest dead letters beyond the limits of `keepDead`. */
-export function trimDeadLetters(state: ModelState, queue: ModelQueue): void {
-  if (!queue.options.keepDead) return;
-  const { count = Number.POSITIVE_INFINITY, age = Number.POSITIVE_INFINITY } =
-    queue.options.keepDead;
-  const dead = listJobs(queue)
+/** Returns the dead letters, the oldest first. */
+export function listDeadByAge(queue: ModelQueue): ModelJob[] {
+  return listJobs(queue)
     .filter(({ isDead }) => isDead)
     .sort(
       (a, b) =>
         (a.failedAt ?? 0) - (b.failedAt ?? 0) || a.deathNumber - b.deathNumber || a.id - b.id,
     );
+}
+
+/** Removes the oldest dead letters beyond the limits of `keepDead`, which ignores the unforwarded ones. */
+export function trimDeadLetters(state: ModelState, queue: ModelQueue): void {
+  if (!queue.options.keepDead) return;
+  const { count = Number.POSITIVE_INFINITY, age = Number.POSITIVE_INFINITY } =
+    queue.options.keepDead;
+  const dead = listDeadByAge(queue).filter(({ isUnforwarded }) => !isUnforwarded);
   for (const [i, { id, failedAt }] of dead.entries()) {
     const expiresAt = (failedAt ?? queue.ageLimitedAt) + age;
     const isSurplus = dead.length - i > count;

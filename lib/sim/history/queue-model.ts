@@ -1,9 +1,13 @@
 import { hasFeature } from '../../raft/membership/cluster-version.ts';
 import type { ReplyFields } from './operation.ts';
-import { complete, removeCompleted, reportProgress, trimCompleted } from './queue-completed.ts';
+import { complete, removeCompleted, reportProgress } from './queue-completed.ts';
+import { trimCompleted } from './queue-completed-retention.ts';
 import { retryDead, trimDeadLetters } from './queue-dead-letters.ts';
+import { joinGroup } from './queue-groups.ts';
 import { admitJobs, configureLimits } from './queue-limits.ts';
+import { forwardNotices } from './queue-notices.ts';
 import { publish } from './queue-publish.ts';
+import { purge, remove } from './queue-removal.ts';
 import type { QueueRequest, TakenJob } from './queue-request.ts';
 import { EXPIRY_REASON, interrupt, type LeaseEnd, type Run, release } from './queue-runs.ts';
 import {
@@ -11,7 +15,7 @@ import {
   countEvent,
   createQueue,
   createState,
-  findByKey,
+  isHeld,
   listAllJobs,
   listInState,
   listJobs,
@@ -19,7 +23,6 @@ import {
   type ModelQueue,
   type ModelState,
   runsAtMostOnce,
-  stateOf,
   tickOf,
 } from './queue-state.ts';
 import {
@@ -59,12 +62,16 @@ export class QueueModel {
   /** Applies a clock entry, with the leases that it expires. */
   pass(now: number, wallMs: number | undefined, expiredLeases: readonly number[]): void {
     const state = this.#state;
+    const due = listAllJobs(state)
+      .filter(({ group, readyAt }) => group !== null && readyAt > state.now && readyAt <= now)
+      .sort((a, b) => a.readyAt - b.readyAt || a.id - b.id);
     state.now = now;
     for (const { jobs } of state.queues.values())
       for (const job of jobs.values()) returnToPlace(state, job);
     const hasWallClock = wallMs !== undefined && hasFeature(state.version, 'jobControl');
     if (hasWallClock) Object.assign(state, { wallMs, wallOffsetMs: wallMs - now });
     for (const lease of expiredLeases.toSorted((a, b) => a - b)) this.endLease(lease, 'expired');
+    for (const job of due) joinGroup(state, job);
     if (!hasWallClock) return;
     endDelays(state, wallMs);
     for (const queue of state.queues.values()) {
@@ -90,6 +97,7 @@ export class QueueModel {
 
   #apply(queue: ModelQueue, request: QueueRequest, claim: number): ReplyFields {
     const [{ op, queue: name = '', keep = 0 }, state] = [request, this.#state];
+    const listClaim = (id: number): ModelJob[] => this.#listRuns(queue, id).map(({ job }) => job);
     switch (op) {
       case 'queue.publish':
         return publish(state, queue, request);
@@ -109,9 +117,9 @@ export class QueueModel {
       case 'queue.promote':
         return { promoted: request.ids?.filter((id) => promote(state, queue.jobs.get(id))).length };
       case 'queue.remove':
-        return remove(queue, request);
+        return remove(state, queue, request, listClaim);
       case 'queue.purge':
-        return purge(state, queue, request);
+        return purge(state, queue, request, listClaim);
       case 'queue.pause':
       case 'queue.resume':
         queue.paused = op === 'queue.pause';
@@ -120,6 +128,8 @@ export class QueueModel {
         return { deleted: state.queues.delete(name) };
       case 'queue.plan':
         return { planned: planTicks(state, request) };
+      case 'queue.forward':
+        return forwardNotices(state, request);
       default:
         throw new Error(`the model of queues lacks the operation ${op}`);
     }
@@ -185,7 +195,7 @@ export class QueueModel {
       job.attempts += 1;
       // These crashes happened before the upgrade.
       if (hasRuns && job.reason === EXPIRY_REASON) job.spared ||= job.crashes;
-      Object.assign(job, { holder, unique: null, place: [], wallAt: 0 });
+      Object.assign(job, { holder, unique: null, place: [], turnAt: null, wallAt: 0 });
     }
     if (worker !== undefined) this.#state.workers.set(lease, worker);
     this.claims.set(
@@ -199,7 +209,7 @@ export class QueueModel {
   #findEligible(queue: ModelQueue, lease: number, worker?: string): readonly ModelJob[] {
     const { version, now, workers } = this.#state;
     if (queue.paused) return [];
-    const ready = listInState(queue, 'ready', now);
+    const ready = listInState(queue, 'ready', now).filter((job) => !isHeld(job));
     const held = listAllJobs(this.#state).filter(
       ({ holder }) =>
         holder && (holder.lease === lease || (worker && workers.get(holder.lease) === worker)),
@@ -237,13 +247,14 @@ function stop(run: Run): Run {
 }
 
 function toTakenJob(job: ModelJob, hasRuns: boolean): TakenJob {
-  const { id, attempts, value, publishedAt, key, maxAttempts, crashes } = job;
+  const { id, attempts, value, publishedAt, key, group, maxAttempts, crashes } = job;
   return {
     id,
     attempt: attempts,
     value,
     ...(publishedAt !== null && { publishedAt }),
     ...(key !== null && { key }),
+    ...(group !== null && { group }),
     ...(maxAttempts !== null && { maxAttempts }),
     ...(crashes > 0 && { crashes }),
     ...(hasRuns && { delivery: attempts + job.spared }),
@@ -260,6 +271,8 @@ function configure(state: ModelState, queue: ModelQueue, request: QueueRequest):
     keepDead = {},
     keepCompleted,
     redeliver,
+    maxRunningPerGroup,
+    deadLetterQueue,
   } = { ...queue.options, ...request };
   const isLimited = keepDead.count !== undefined || keepDead.age !== undefined;
   queue.options = {
@@ -269,34 +282,10 @@ function configure(state: ModelState, queue: ModelQueue, request: QueueRequest):
     ...(isLimited && { keepDead }),
     ...(keepCompleted && keepCompleted.count !== 0 && { keepCompleted }),
     ...(redeliver && { redeliver }),
+    ...(maxRunningPerGroup && { maxRunningPerGroup }),
+    ...(deadLetterQueue && { deadLetterQueue }),
   };
   if (request.keepDead) trimDeadLetters(state, queue);
   configureLimits(queue, request);
   return { ...queue.options, ...queue.limits };
-}
-
-function remove(queue: ModelQueue, { key, ids }: QueueRequest): ReplyFields {
-  const named = key === undefined ? [...new Set(ids)] : [findByKey(queue, key)?.id ?? 0];
-  const completed = removeCompleted(queue, ({ id }) => named.includes(id));
-  return { removed: named.filter((id) => queue.jobs.delete(id)).length + completed };
-}
-
-function purge(
-  { now, version }: ModelState,
-  queue: ModelQueue,
-  request: QueueRequest,
-): ReplyFields {
-  const { state, keepRepeating } = request;
-  const purged = listJobs(queue)
-    .filter((job) => (state ? stateOf(job, now) === state : !job.holder))
-    .filter(({ repeat, successor }) => !(keepRepeating && (repeat || successor?.repeat)));
-  for (const { id } of purged) queue.jobs.delete(id);
-  const count = purged.length + removeCompleted(queue, () => !state || state === 'completed');
-  if (keepRepeating) return { purged: count, remaining: 0, next: null };
-  const repeating = hasFeature(version, 'runTicks') ? purged.filter((job) => job.repeat).length : 0;
-  return {
-    purged: count,
-    ...(state && { remaining: 0 }),
-    ...(repeating > 0 && { repeating }),
-  };
 }

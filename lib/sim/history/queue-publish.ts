@@ -51,7 +51,9 @@ export function publish(state: ModelState, queue: ModelQueue, request: QueueRequ
   const wallMs = estimateWallClock(state);
   if ((at !== undefined || repeat) && wallMs === null) return { ok: false, code: 'NOT_READY' };
   const delayMs = request.delay ?? (at === undefined ? 0 : Math.max(0, at - Number(wallMs)));
+  if (request.keys) return publishWithKeys(state, queue, request, delayMs);
   const found = findExisting(queue, request);
+  if (replace && found?.group) return { ok: false, code: 'BAD_REQUEST' };
   const given = createContents(state, request);
   const isKept = found !== undefined && (!replace || isUnchanged(state, found, given[0]));
   const contents = isKept ? [] : given;
@@ -61,10 +63,46 @@ export function publish(state: ModelState, queue: ModelQueue, request: QueueRequ
     return { ok: false, code: 'QUEUE_FULL' };
   state.queues.set(name, queue);
   if (found && contents[0]) replaceJob(state, found, contents[0], delayMs);
-  const ids = found ? [found.id] : contents.map((it) => addJob(state, queue, it, request, delayMs));
+  const ids = found
+    ? [found.id]
+    : contents.map((it, i) => addJob(state, queue, it, findLabels(request, i), delayMs));
   const expiresAt = timeAfter(state.now, window);
   if (once !== undefined) queue.onceKeys.set(once, { ids, expiresAt });
   return toResult(ids, !found);
+}
+
+/** A publish with `keys` adds the jobs that one publish for each value would add, or none if they do not all fit. */
+function publishWithKeys(
+  state: ModelState,
+  queue: ModelQueue,
+  request: QueueRequest,
+  delayMs: number,
+): ReplyFields {
+  const [{ queue: name = '', keys = [] }, contents] = [request, createContents(state, request)];
+  const existing = keys.flatMap((key, i) =>
+    key !== null && (keys.indexOf(key) < i || findByKey(queue, key)) ? i : [],
+  );
+  const added = contents.filter((_, i) => !existing.includes(i));
+  const growth = added.reduce((sum, { bytes }) => sum + bytes, 0);
+  if (growth > 0 && countBytes(queue) + growth > queue.options.maxBytes)
+    return { ok: false, code: 'QUEUE_FULL' };
+  state.queues.set(name, queue);
+  const ids = contents.map((content, i) =>
+    existing.includes(i)
+      ? findByKey(queue, keys[i] as string)?.id
+      : addJob(state, queue, content, findLabels(request, i), delayMs),
+  );
+  return { ids, added: added.length > 0, ...(existing.length > 0 && { existing }) };
+}
+
+type Labels = Pick<ModelJob, 'key' | 'unique' | 'group'>;
+
+function findLabels({ key, keys, unique, group, groups }: QueueRequest, i: number): Labels {
+  return {
+    key: key ?? keys?.[i] ?? null,
+    unique: unique ?? null,
+    group: group ?? groups?.[i] ?? null,
+  };
 }
 
 function isUnchanged({ version }: ModelState, job: ModelJob, content?: JobContent): boolean {
@@ -91,11 +129,10 @@ function addJob(
   state: ModelState,
   queue: ModelQueue,
   content: JobContent,
-  { key, unique }: QueueRequest,
+  labels: Labels,
   delayMs: number,
 ): number {
-  const job = createJob(nextJobId(state), content, key ?? null);
-  job.unique = unique ?? null;
+  const job = { ...createJob(nextJobId(state), content, null), ...labels };
   supersedeDeadLetters(queue, job);
   queue.jobs.set(job.id, job);
   queue.published += 1;

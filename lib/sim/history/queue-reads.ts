@@ -2,6 +2,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { hasFeature } from '../../raft/membership/cluster-version.ts';
 import type { ReplyFields } from './operation.ts';
 import { listCompleted, readResult } from './queue-completed.ts';
+import { listMembers } from './queue-groups.ts';
 import { findReachedLimit } from './queue-limits.ts';
 import type { QueueRequest } from './queue-request.ts';
 import { SUSPECT_CRASHES } from './queue-runs.ts';
@@ -9,6 +10,7 @@ import {
   countBytes,
   createQueue,
   findByKey,
+  isHeld,
   listInState,
   listJobs,
   type ModelJob,
@@ -68,9 +70,7 @@ export function readQueues(state: ModelState, request: QueueRequest): ReplyField
     return { job: job ? toRecord(state, queue, job) : completed };
   }
   const isDead = op === 'queue.dead';
-  const listed = request.repeating
-    ? listRepeating(queue)
-    : listInState(queue, request.state ?? 'dead', state.now);
+  const listed = selectJobs(state, queue, request);
   const records =
     request.state === 'completed'
       ? listCompleted(queue)
@@ -80,6 +80,13 @@ export function readQueues(state: ModelState, request: QueueRequest): ReplyField
     .slice(request.offset);
   const page = jobs.slice(0, limit);
   return { jobs: isDead ? page.map(toDeadLetter) : page, more: jobs.length > limit };
+}
+
+function selectJobs({ now }: ModelState, queue: ModelQueue, request: QueueRequest): ModelJob[] {
+  if (request.group !== undefined) return listMembers(queue, request.group);
+  return request.repeating
+    ? listRepeating(queue)
+    : listInState(queue, request.state ?? 'dead', now);
 }
 
 function listRepeating(queue: ModelQueue): ModelJob[] {
@@ -100,6 +107,8 @@ function toRecord(state: ModelState, queue: ModelQueue, job: ModelJob): ReplyFie
   const record = { id, state: stateOf(job, state.now), value, attempts, priority, reason };
   const details = hasFeature(state.version, 'jobTimes') && {
     key,
+    group: job.group,
+    held: isHeld(job) || null,
     maxAttempts: maxAttemptsOf(queue, job),
     publishedAt,
     repeat,
@@ -131,12 +140,9 @@ function summarize({ queues, now, version }: ModelState, name: string, lagMs = 0
   const queue = queues.get(name) ?? createQueue();
   const counts = { ready: 0, running: 0, delayed: 0, dead: 0 };
   const jobs = listJobs(queue);
-  let age = 0;
-  for (const job of jobs) {
-    const state = stateOf(job, now);
-    counts[state] += 1;
-    if (state === 'ready') age = Math.max(age, now - job.readyAt);
-  }
+  for (const job of jobs) counts[stateOf(job, now)] += 1;
+  const held = jobs.filter(isHeld).length;
+  const unforwarded = jobs.filter(({ isUnforwarded }) => isUnforwarded).length;
   const crashCounts = hasFeature(version, 'crashCount') && {
     // A job that was isolated below version 7 counts only while it waits, until its next crash.
     suspects: jobs.filter(
@@ -147,9 +153,9 @@ function summarize({ queues, now, version }: ModelState, name: string, lagMs = 0
     ...(hasFeature(version, 'runTicks') && { repeating: listRepeating(queue).length }),
   };
   const { published, acknowledged, options, paused } = queue;
-  const totals = { bytes: countBytes(queue), age, published, acknowledged };
+  const totals = { bytes: countBytes(queue), age: findAge(queue, now), published, acknowledged };
   const history = options.keepCompleted && { completed: queue.completed.length };
-  const limitedBy = counts.ready > 0 && !paused && findReachedLimit(queue, now + lagMs);
+  const limitedBy = counts.ready > held && !paused && findReachedLimit(queue, now + lagMs);
   const limits = { ...queue.limits, ...(limitedBy && { limitedBy }) };
   return {
     queue: name,
@@ -160,7 +166,22 @@ function summarize({ queues, now, version }: ModelState, name: string, lagMs = 0
     ...options,
     paused,
     ...crashCounts,
+    ...(hasFeature(version, 'jobGroups') && { held }),
+    ...(unforwarded > 0 && { unforwarded }),
   };
+}
+
+/**
+ * Returns how long the oldest ready job has been due. A job that was held and has got its turn counts
+ * only while no job of its priority is ahead of it.
+ */
+function findAge(queue: ModelQueue, now: number): number {
+  const ready = listInState(queue, 'ready', now);
+  const laneOf = (job?: ModelJob): number | undefined => (job?.isIsolated ? -1 : job?.priority);
+  const counted = ready.filter(
+    (job, i) => job.turnAt === null || laneOf(job) !== laneOf(ready[i - 1]),
+  );
+  return counted.reduce((age, { readyAt }) => Math.max(age, now - readyAt), 0);
 }
 
 /**

@@ -21,6 +21,9 @@ export type QueueRequest = {
   readonly window?: number;
   readonly unique?: string;
   readonly key?: string;
+  readonly keys?: readonly (string | null)[];
+  readonly group?: string;
+  readonly groups?: readonly (string | null)[];
   readonly replace?: boolean;
   readonly repeat?: Repeat;
   readonly job?: number;
@@ -44,6 +47,10 @@ export type QueueRequest = {
   readonly redeliver?: boolean;
   readonly rateLimit?: { readonly count?: number; readonly period?: number };
   readonly maxRunning?: number;
+  readonly maxRunningPerGroup?: number;
+  readonly deadLetterQueue?: string;
+  readonly room?: number;
+  readonly bytesMax?: number | null;
   readonly keepCompleted?: KeepDead;
   readonly results?: readonly {
     readonly id: number;
@@ -67,8 +74,17 @@ export function isTooNewFor(request: QueueRequest, version: number): boolean {
     (version < FEATURES.jobHistory && needsHistory(request)) ||
     (version < FEATURES.jobKeys && needsVersion7(request)) ||
     (version < FEATURES.runTicks && needsVersion8(request)) ||
-    (version < FEATURES.queueLimits && needsLimits(request))
+    (version < FEATURES.queueLimits && needsLimits(request)) ||
+    (version < FEATURES.jobGroups && needsVersion10(request))
   );
+}
+
+function needsVersion10(request: QueueRequest): boolean {
+  const { op, keys, group, groups, maxRunningPerGroup, deadLetterQueue } = request;
+  const { then = [] } = request as { readonly then?: readonly QueueRequest[] };
+  if (!op.startsWith('queue.')) return then.some(needsVersion10);
+  const option = keys ?? group ?? groups ?? maxRunningPerGroup ?? deadLetterQueue;
+  return op === 'queue.forward' || option !== undefined;
 }
 
 function needsLimits({ op, rateLimit, maxRunning }: QueueRequest): boolean {
@@ -111,6 +127,7 @@ export type TakenJob = {
   readonly value: unknown;
   readonly publishedAt?: number;
   readonly key?: string;
+  readonly group?: string;
   readonly maxAttempts?: number;
   readonly crashes?: number;
   readonly delivery?: number;

@@ -1,6 +1,8 @@
 /** The ways in which the run of a job ends in the reference model (queue-model.ts). */
 import { findShutdownDelay } from '../../kv/queues/settle/interruptions.ts';
 import { hasFeature } from '../../raft/membership/cluster-version.ts';
+import { leaveForDelay, leaveGroup, removeJob } from './queue-groups.ts';
+import { publishNotice } from './queue-notices.ts';
 import { replaceWaitingJob } from './queue-publish.ts';
 import type { QueueRequest } from './queue-request.ts';
 import {
@@ -39,10 +41,10 @@ const CRASHES_MAX = 20;
 export const EXPIRY_REASON = 'the lease of the worker expired';
 
 export function acknowledge(run: Run): void {
-  const { queue, job } = run;
+  const { state, queue, job } = run;
   queue.acknowledged += 1;
   job.reason = null;
-  if (!job.successor && !job.repeat) return void queue.jobs.delete(job.id);
+  if (!job.successor && !job.repeat) return removeJob(state, queue, job);
   queue.published += 1;
   startAgain(run);
   startSuccessor(run);
@@ -60,13 +62,19 @@ export function release(run: Run, { as, delay, reason }: QueueRequest): void {
     failPermanently(run, reason ?? 'the job was interrupted during its only attempt');
   else if (as === 'retry') {
     if (hasFeature(state.version, 'jobControl')) job.reason = reason || null;
+    leaveForDelay(state, queue, job);
     if (delay === undefined) backOff(state, job, findBackoff(queue, job.attempts - 1));
     else schedule(state, job, delay);
   } else {
     spare(run);
-    if (delay) schedule(state, job, delay);
+    if (delay) delayJob(run, delay);
   }
   startSuccessor(run);
+}
+
+function delayJob({ state, queue, job }: Run, delayMs: number): void {
+  leaveForDelay(state, queue, job);
+  schedule(state, job, delayMs);
 }
 
 function spare({ state, job }: Run): void {
@@ -94,7 +102,7 @@ export function interrupt(run: Run, end: LeaseEnd): void {
     if (end === 'expired') recordCrash(run);
     else if (hasDeliveries && ++job.shutdowns > 1) {
       if (hasFeature(state.version, 'keptPlaces')) job.keptReadyAt = job.readyAt;
-      schedule(state, job, findShutdownDelay(job.id, job.shutdowns));
+      delayJob(run, findShutdownDelay(job.id, job.shutdowns));
     }
   }
   startSuccessor(run);
@@ -128,8 +136,10 @@ function recordCrash(run: Run): void {
   if (job.strikes >= STRIKES_MAX || job.crashes >= CRASHES_MAX) {
     countEvent(state, 'diedOfCrashes');
     failPermanently(run, `its worker crashed ${job.crashes} times while running it`);
-  } else if (job.crashes >= SUSPECT_CRASHES)
+  } else if (job.crashes >= SUSPECT_CRASHES) {
+    leaveForDelay(state, queue, job);
     backOff(state, job, findBackoff(queue, job.crashes - SUSPECT_CRASHES));
+  }
 }
 
 function findBackoff({ options: { backoff } }: ModelQueue, doublings: number): number {
@@ -142,7 +152,11 @@ function failPermanently(run: Run, reason: string): void {
   const deathNumber = hasFeature(state.version, 'jobTimes') ? ++state.lastDeath : 0;
   const failedAt = createTimestamp(state);
   const death = { isDead: true, isIsolated: false, reason, failedAt, deathNumber };
-  if (!job.successor && !job.repeat) return void Object.assign(job, death);
+  if (!job.successor && !job.repeat) {
+    leaveGroup(state, queue, Object.assign(job, death));
+    job.isUnforwarded = !publishNotice(state, queue, job);
+    return;
+  }
   // The value that a successor replaces is already counted.
   if (job.successor || countBytes(queue) + job.bytes <= queue.options.maxBytes) {
     const { attempts, spared, crashes, shutdowns, runStartedAt } = job;
@@ -155,18 +169,24 @@ function failPermanently(run: Run, reason: string): void {
       runTick,
       runStartedAt,
       isSuperseded: true,
+      group: job.group,
       progress: job.progress,
     };
     const copy = createJob(nextJobId(state), { ...job, repeat: null }, job.key);
-    queue.jobs.set(copy.id, { ...copy, ...death, ...failed });
+    queue.jobs.set(copy.id, Object.assign(copy, death, failed));
+    copy.isUnforwarded = !publishNotice(state, queue, copy);
     countEvent(state, 'deadCopyMade');
     queue.published += 1;
+  } else {
+    // Without a letter, the notice has nowhere to wait.
+    publishNotice(state, queue, { ...job, reason });
   }
   job.reason = reason;
   startAgain(run);
 }
 
-function startAgain({ state, job, holder }: Run): void {
+function startAgain({ state, queue, job, holder }: Run): void {
+  leaveGroup(state, queue, job);
   if (job.repeat) countEvent(state, 'jobRepeated');
   const startedAt = job.runStartedAt ?? holder.startedAt ?? 0;
   Object.assign(job, NEW_RUN, NO_INTERRUPTIONS, { progress: null });

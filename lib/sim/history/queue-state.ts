@@ -33,12 +33,28 @@ export type Holder = {
 /** A run that waits for the current one. With `untilMs`, it needs a plan, and counts only up to that time. */
 export type OwedRun = { readonly tick: number; readonly spared: number; readonly untilMs?: number };
 
+/** The place of a job that is in its group. */
+export type Membership = {
+  /** Orders the held jobs of a group. It is null if the job has a turn. */
+  readonly heldAs: number | null;
+  /** The ID of the job that began the group, which orders the groups in a listing. */
+  readonly founder: number;
+};
+
 export type ModelJob = JobContent &
   DueTime & {
     readonly id: number;
     /** Null once the job has started. */
     unique: string | null;
     readonly key: string | null;
+    group: string | null;
+    /** Null if the job has no group, or has yet to join it, or has left it. */
+    membership: Membership | null;
+    /** When a ready job that was held got its turn. It then orders the job instead of `readyAt`. */
+    turnAt: number | null;
+    isNotice: boolean;
+    /** True for a dead letter whose notice waits for room. */
+    isUnforwarded: boolean;
     /** The replacement that waits for the current run to end. */
     successor: Replacement | null;
     /** The tick that a repeating job waits or runs for. While `plan` is set, the tick comes after this. */
@@ -102,6 +118,8 @@ export type ModelQueue = {
     readonly keepDead?: KeepDead;
     readonly keepCompleted?: KeepDead;
     readonly redeliver?: true;
+    readonly maxRunningPerGroup?: number;
+    readonly deadLetterQueue?: string;
   };
   /** The time from which the age of a dead letter without `failedAt` counts. */
   ageLimitedAt: number;
@@ -130,7 +148,11 @@ export type ModelEvent =
   | 'prefetchStopped'
   | 'jobSuspected'
   | 'suspectWithheld'
-  | 'diedOfCrashes';
+  | 'diedOfCrashes'
+  | 'jobHeld'
+  | 'turnPassed'
+  | 'noticePublished'
+  | 'queue.forward';
 
 /** Everything that a transaction must be able to undo. */
 export type ModelState = {
@@ -148,6 +170,8 @@ export type ModelState = {
   lastPlace: number;
   lastPlanSerial: number;
   lastDeath: number;
+  /** The space that the leader has left for notices. */
+  noticeRoom: number;
   /** By lease, the name in its last take that had one and delivered jobs. */
   readonly workers: Map<number, string>;
   /** How often a job that was not isolated has come under suspicion. */
@@ -169,6 +193,7 @@ export const NOT_RUN = {
   failedAt: null,
   deathNumber: 0,
   isSuperseded: false,
+  isUnforwarded: false,
 } as const;
 
 export const NO_INTERRUPTIONS = {
@@ -190,6 +215,7 @@ export function createState(): ModelState {
     wallOffsetMs: null,
     wallMs: 0,
     isRestored: false,
+    noticeRoom: Number.POSITIVE_INFINITY,
     ...counters,
   };
 }
@@ -228,6 +254,10 @@ export function createJob(id: number, content: JobContent, key: string | null): 
   const times = { readyAt: 0, wallAt: 0, place: [], tick: 0, plan: null, expectedTick: null };
   const unset = {
     unique: null,
+    group: null,
+    membership: null,
+    turnAt: null,
+    isNotice: false,
     successor: null,
     holder: null,
     progress: null,
@@ -274,13 +304,20 @@ export function stateOf(job: ModelJob, now: number): Exclude<JobState, 'complete
   return job.readyAt > now ? 'delayed' : 'ready';
 }
 
+export function isHeld({ membership }: ModelJob): boolean {
+  return membership !== null && membership.heldAs !== null;
+}
+
 /** Returns the jobs in a state, in the order of `queue.jobs`. */
 export function listInState(queue: ModelQueue, state: JobState, now: number): ModelJob[] {
-  const sortKey = ({ id, readyAt, place, priority, isIsolated, holder }: ModelJob): number[] => {
+  const sortKey = (job: ModelJob): number[] => {
+    const { id, readyAt, turnAt, place, priority, isIsolated, holder, membership } = job;
     if (state === 'dead') return [id];
     if (state === 'running') return [Number(holder?.claim), id];
     if (state === 'delayed') return [readyAt, id];
-    return [isIsolated ? Number.NEGATIVE_INFINITY : -priority, readyAt, ...place, id];
+    if (membership?.heldAs)
+      return [Number.POSITIVE_INFINITY, membership.founder, membership.heldAs];
+    return [isIsolated ? Number.NEGATIVE_INFINITY : -priority, turnAt ?? readyAt, ...place, id];
   };
   return listJobs(queue)
     .filter((job) => stateOf(job, now) === state)

@@ -2,6 +2,7 @@
 import { CLOCK_STEP_MS } from '../../raft/log-clock.ts';
 import { hasFeature } from '../../raft/membership/cluster-version.ts';
 import { findNextTick } from '../../util/cron.ts';
+import { joinGroup } from './queue-groups.ts';
 import type { QueueRequest } from './queue-request.ts';
 import {
   countEvent,
@@ -66,7 +67,9 @@ export function scheduleAt(state: ModelState, job: ModelJob, due: DueTime, isNew
   job.place = goesLast ? [state.lastJobId, ++state.lastPlace] : [];
   job.readyAt = isReady ? state.now : due.readyAt;
   job.wallAt = isReady ? 0 : due.wallAt;
+  job.turnAt = null;
   returnToPlace(state, job);
+  if (isReady) joinGroup(state, job);
 }
 
 export function returnToPlace({ now }: ModelState, job: ModelJob): void {

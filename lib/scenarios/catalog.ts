@@ -7,7 +7,8 @@ import { QUEUE_COVERAGE_POINTS } from '../sim/queue-coverage.ts';
 import { type CatalogEntry, SCENARIO_CYCLE } from '../sim/run-scenario.ts';
 import * as focused from './focused.ts';
 import { CheckedKvStateMachine } from './models/checked-state-machine.ts';
-import { checkQueueModel } from './models/queue-model-run.ts';
+import { checkLargePurge } from './models/large-purges.ts';
+import { checkGroupModel, checkQueueModel } from './models/queue-model-run.ts';
 import { checkAdmission, checkStoredBytes } from './models/quota/checks.ts';
 import { checkStalledClients, STALL_SCENARIOS } from './models/stalled-clients.ts';
 import { checkBundleModel } from './models/watch/bundles.ts';
@@ -40,8 +41,10 @@ import { SLOW_LEADER_SCENARIOS } from './scripted/slow-leader.ts';
 import { SPACE_SCENARIOS } from './scripted/space.ts';
 import { runSituation, SITUATIONS } from './situations.ts';
 import { runCases } from './timeliness/cluster.ts';
+import { GROUP_CASES } from './timeliness/groups.ts';
 import { EXPIRY_CASES, WATCH_CASES } from './timeliness/keys.ts';
 import { HANDOVER_CASES } from './timeliness/locks.ts';
+import { runNoticeAtQuota } from './timeliness/notice-space.ts';
 import { RESULT_CASES, TAKE_CASES } from './timeliness/queues.ts';
 
 type Entry = Omit<CatalogEntry, 'name' | 'suite'>;
@@ -117,6 +120,7 @@ const RANDOM_SUITES: Readonly<Record<string, Entry | readonly Entry[]>> = {
     'deadLetterRetried',
     'publishesBatched',
     'keyedJobsDrained',
+    'groupsDrained',
     'singleAttemptLackedSpace',
     'poisonJobRan',
   ]),
@@ -169,6 +173,12 @@ const RANDOM_SUITES: Readonly<Record<string, Entry | readonly Entry[]>> = {
     define('watches report changes on time', runCases(WATCH_CASES)),
     define('workers get their jobs on time', runCases(TAKE_CASES)),
     define('results arrive and old jobs are removed on time', runCases(RESULT_CASES)),
+    define('groups continue and notices arrive on time', runCases(GROUP_CASES)),
+    define('a notice that waits for space arrives on time', runNoticeAtQuota),
+  ],
+  'group-model': [
+    define('groups and dead letter queues against their model', checkGroupModel, 3),
+    define('groups and keys during a large purge', checkLargePurge, 3),
   ],
 };
 

@@ -80,6 +80,7 @@ export const COVERAGE_POINTS = {
   deadLetterRetried: 'a dead letter returns to its queue',
   publishesBatched: 'the client library sends the jobs of several publishes in one request',
   keyedJobsDrained: 'replaced and repeating jobs run after the faults have ended',
+  groupsDrained: 'jobs with groups end, and their notices arrive, after the faults have ended',
   singleAttemptLackedSpace: 'the handler of a job with one attempt fails for lack of space',
   poisonJobRan: 'a job of the random workload kills its worker',
   mirrorUpdated: 'a mirror applies a transaction',

@@ -15,11 +15,15 @@ import type { Prng } from './prng.ts';
 import type { SystemUnderTest, Workload } from './system-under-test.ts';
 import { generateColdKeyRequest } from './workloads/cold-keys.ts';
 import { EXPIRING_IN_DATABASE } from './workloads/expiring-items.ts';
+import { GroupRequests, hasGroups } from './workloads/group-requests.ts';
 import { QueueRequests } from './workloads/queue-requests.ts';
 import { SharedSessions } from './workloads/shared-sessions.ts';
 import { generateVersionedRequest } from './workloads/versioned-requests.ts';
 
 export const LIMITS = { valueBytes: 1 << 16, sessions: 1000, leases: 1000, digestEvery: 16 };
+
+/** The share of the raw publishes that have groups. Held jobs make the other outcomes rarer. */
+const GROUP_SHARE = 0.2;
 
 /** raftmq's key-value database as a system under test. */
 export const kvSystem: SystemUnderTest<KvRequest> = {
@@ -46,7 +50,11 @@ export const kvSystem: SystemUnderTest<KvRequest> = {
  */
 export const queueSystem: ExpiringSystem<KvRequest> = {
   ...kvSystem,
-  asking: (plan) => new KvWorkload(plan, new QueueRequests(plan)),
+  asking: (plan) =>
+    new KvWorkload(
+      plan,
+      hasGroups(plan) ? new GroupRequests(plan, GROUP_SHARE) : new QueueRequests(plan),
+    ),
   hasQueues: true,
   expiring: EXPIRING_IN_DATABASE,
 };

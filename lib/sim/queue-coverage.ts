@@ -60,7 +60,6 @@ export const QUEUE_COVERAGE_POINTS = {
   removedInTxn: 'a transaction removes jobs',
   retrySuperseded: 'a dead letter stays dead because a later job has taken its key',
   jobRepeated: 'a repeating job returns after a run',
-  'queue.forward': 'the leader logs the room for notices',
   'queue.plan': 'the leader computes the tick of a job with a cron expression',
   deadCopyMade: 'a job continues after a copy of it has become a dead letter',
   deadLetterDropped: 'a dead letter is removed because its queue keeps fewer',
@@ -72,6 +71,10 @@ export const QUEUE_COVERAGE_POINTS = {
   jobSuspected: 'a job becomes a suspect',
   suspectWithheld: 'a take gets no suspect because its process is running one',
   diedOfCrashes: 'a suspect becomes a dead letter',
+  jobHeld: 'a job waits for a turn in its group',
+  turnPassed: 'a held job gets its turn',
+  noticePublished: 'the notice of a dead letter is published',
+  'queue.forward': 'the leader forwards a dead letter whose notice has waited for room',
 } as const satisfies Record<keyof typeof QUEUE_OPERATIONS | ModelEvent, string> &
   Record<string, string>;
 

@@ -266,11 +266,13 @@ function decodeCommitted(entry: Entry): DecodedEntry<unknown> {
   const fields = unpackMap(payloadOf(entry));
   invariant(typeof fields !== 'string', `cannot decode entry ${index}: ${fields}`);
   const { id, timeout: _, ...ask } = fields;
-  // Only the leader plans the ticks of repeating jobs.
+  // Only the leader plans the ticks of repeating jobs, and forwards dead letters.
   return {
     index,
     id:
-      ask['op'] === 'queue.plan' || (ask['op'] === 'queue.trim' && id === 0)
+      ask['op'] === 'queue.plan' ||
+      ask['op'] === 'queue.forward' ||
+      (ask['op'] === 'queue.trim' && id === 0)
         ? null
         : (id as number),
     ask,

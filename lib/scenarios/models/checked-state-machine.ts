@@ -47,7 +47,9 @@ export function describeState(machine: KvStateMachine): object {
     nextDeadline: deadlines.next,
     sessions: describeSessions(machine),
     counters: catalog.counters,
-    queues: catalog.list('', Infinity).map((queue) => ({ ...queue, ...UNSTORED_FIELDS })),
+    queues: catalog
+      .list('', Infinity)
+      .map((queue) => ({ ...queue, ...UNSTORED_FIELDS, deadLetterQueue: queue.deadLetterQueue })),
   };
 }
 

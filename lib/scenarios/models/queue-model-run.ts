@@ -8,15 +8,22 @@ import { EPOCH_MS } from '../../sim/env/epoch.ts';
 import { DatabaseModel } from '../../sim/history/database-model.ts';
 import { QUEUE_READS, readQueues } from '../../sim/history/queue-reads.ts';
 import { asTaken, isTooNewFor } from '../../sim/history/queue-request.ts';
+import { listJobs } from '../../sim/history/queue-state.ts';
 import { listUnplannedTicks } from '../../sim/history/queue-times.ts';
 import { Prng } from '../../sim/prng.ts';
+import { GROUPS, GroupRequests } from '../../sim/workloads/group-requests.ts';
 import { LISTINGS, QueueRequests } from '../../sim/workloads/queue-requests.ts';
 import { advanceTime, createMemoryStateMachine, enableVersion } from './kv-driver.ts';
 import { type AnyReply, QueueDriver } from './queue-driver.ts';
+import { checkNoJobRows, checkStoredTotal } from './queue-rows.ts';
 
 const TTL_MS = 600;
 const MEMORY_STEPS = 1080;
 const WALL_ERRORS_MS = [...Array<number>(12).fill(0), 1500, 1500, -5000, 86_400_000];
+const REQUEST_PLAN = { clients: { ttlMs: TTL_MS }, troubleMs: 10_000 };
+/** The room that a leader logs for notices. One without a large value takes about 100 bytes. */
+const NOTICE_ROOMS = [0, 150, 400, 1 << 20, 1 << 20, 1 << 20];
+const GROUP_LISTINGS = [...new Set(GROUPS)].map((group) => ({ group }));
 
 /** Runs a seed in memory. It starts with the queues of an earlier cluster version. */
 export function checkQueueModel(
@@ -32,6 +39,22 @@ export function checkQueueModel(
   run.checkCleanup();
 }
 
+/** Runs a seed with groups and dead letter queues, on top of the jobs of an earlier cluster version. */
+export function checkGroupModel(
+  seed: number,
+  machine: KvStateMachine = createMemoryStateMachine(),
+): void {
+  const run = new QueueModelRun(machine, FEATURES.jobGroups - 1 - (seed % 4), seed, true);
+  for (let step = 1; step <= MEMORY_STEPS; step += 1) {
+    if (step === MEMORY_STEPS / 12) run.enable(NEWEST_VERSION);
+    run.step();
+    if (step % 20 === 0) run.compareQueues();
+    if (step % 60 === 0) checkStoredTotal(machine);
+    if (step % (MEMORY_STEPS / 2) === 0) run.checkRemovals();
+  }
+  run.checkCleanup();
+}
+
 /**
  * Applies random queue operations to a state machine and to the model of the simulator. Its methods
  * throw an `AssertionError` if the two differ.
@@ -40,11 +63,16 @@ export class QueueModelRun {
   readonly driver: QueueDriver;
   readonly model = new DatabaseModel();
   readonly #random: Prng;
-  readonly #requests = new QueueRequests({ clients: { ttlMs: TTL_MS }, troubleMs: 10_000 });
+  readonly #requests: QueueRequests;
+  readonly #hasGroups: boolean;
   #steps = 0;
   #label = '';
 
-  constructor(machine: KvStateMachine, version: number, seed: number) {
+  constructor(machine: KvStateMachine, version: number, seed: number, hasGroups: boolean = false) {
+    this.#hasGroups = hasGroups;
+    this.#requests = hasGroups
+      ? new GroupRequests(REQUEST_PLAN, 0.7)
+      : new QueueRequests(REQUEST_PLAN);
     this.driver = new QueueDriver(machine);
     this.#random = new Prng(seed);
     this.enable(version);
@@ -60,6 +88,7 @@ export class QueueModelRun {
     this.#steps += 1;
     if (this.#random.happens(0.15)) this.#passTime(this.#random.happens(0.7));
     if (this.#random.happens(0.2)) this.#planTicks();
+    if (this.#hasGroups && this.#random.happens(0.06)) this.#forwardNotices();
     const request = this.#draw();
     const reply = this.#send(request);
     const jobs = reply.claim ? this.#readClaim(request.queue, reply.claim) : [];
@@ -73,13 +102,24 @@ export class QueueModelRun {
   compareQueues(): void {
     const { state } = this.model.queues;
     for (const queue of state.queues.keys()) {
-      for (const listing of LISTINGS) {
+      for (const listing of this.#hasGroups ? [...LISTINGS, ...GROUP_LISTINGS] : LISTINGS) {
         const request = { op: 'queue.jobs', queue, ...listing, limit: Infinity };
         if (isTooNewFor(request, state.version)) continue;
         this.#compare(this.#readAllPages(request), readQueues(state, request)['jobs']);
       }
     }
     this.#send({ op: 'queue.list' });
+  }
+
+  /** Removes the jobs one by one, and checks that no row of a job, a key or a group remains. */
+  checkRemovals(): void {
+    for (const [queue, it] of this.model.queues.state.queues) {
+      for (const { id } of listJobs(it)) this.#send({ op: 'queue.remove', queue, ids: [id] });
+      this.#send({ op: 'queue.purge', queue });
+    }
+    // A clock entry removes the rows of completed jobs.
+    this.#passTime(false);
+    checkNoJobRows(this.driver.machine);
   }
 
   /** Deletes every queue, and checks that only the row of the counters remains. */
@@ -117,6 +157,13 @@ export class QueueModelRun {
     const plan = [...ticks, stale];
     const [serials, times] = [plan.map(({ serial }) => serial), plan.map(({ tick }) => tick)];
     this.#send({ op: 'queue.plan', serials, times });
+  }
+
+  /** Acts as the leader of a cluster whose space comes and goes. */
+  #forwardNotices(): void {
+    const bytesMax = this.#random.happens(0.3) && { bytesMax: this.#random.pick([60, 1000]) };
+    const request = { op: 'queue.forward', room: this.#random.pick(NOTICE_ROOMS), ...bytesMax };
+    if (!isTooNewFor(request, this.model.queues.state.version)) this.#send(request);
   }
 
   #send(request: AnyReply): AnyReply {

@@ -18,6 +18,7 @@ import {
   generateRequest,
   HOUR_MS,
   KnownNames,
+  NOTICES_QUEUE,
   QUEUES,
   type RequestStyle,
 } from './requests.ts';
@@ -170,6 +171,20 @@ class ReloadedLog {
       this.#replicas.compareRows();
       this.#write({ op: 'queue.delete', queue });
     }
+    this.#purgeGroups();
+  }
+
+  /** Purges more groups than one entry can remove, and publishes to one that is still there. */
+  #purgeGroups(): void {
+    const [queue, values] = [QUEUES[0], Array.from({ length: 550 }, (_, i) => i)];
+    for (const prefix of ['a', 'b']) {
+      const groups = values.map((i) => `${prefix}${i}`);
+      this.#write({ op: 'queue.publish', queue, values, groups, keys: groups });
+    }
+    this.#write({ op: 'queue.purge', queue });
+    this.#write({ op: 'queue.publish', queue, values: [0], group: 'b549', key: 'b549' });
+    this.#advanceClock();
+    this.#replicas.compareRows();
   }
 
   /** Chooses an operation. A client without a lease or a session usually gets one first. */
@@ -180,11 +195,12 @@ class ReloadedLog {
     return this.#random.pick(this.#style.operations);
   }
 
-  /** Lets jobs become completed and dead from the start. */
+  /** Lets jobs become completed and dead, with notices, from the start. */
   #configureQueues(): void {
     for (const queue of this.#style.queues) {
       const fields = { op: 'queue.configure', queue, maxAttempts: 2, keepCompleted: { count: 20 } };
-      if (this.#isAccepted(fields)) this.#write(fields);
+      const forwarding = { op: 'queue.configure', queue, deadLetterQueue: NOTICES_QUEUE };
+      for (const it of [fields, forwarding]) if (this.#isAccepted(it)) this.#write(it);
     }
   }
 

@@ -12,6 +12,7 @@ import type { TestRequest } from '../models/kv-driver.ts';
 
 export const HOUR_MS = 3_600_000;
 export const QUEUES = ['a', 'b'];
+export const NOTICES_QUEUE = 'notices';
 export const OWNERS = [1, 2];
 const LOCK_PREFIX = 'lock/';
 const KEYS = ['k/1', 'k/2', 'k/3', 'l/1', 'n'];
@@ -87,7 +88,13 @@ function pickRecent<T>(random: Prng, items: readonly T[], count: number): T | un
   return random.pick(items.slice(-count));
 }
 
+/** Returns one of `labels` for each value of a publish. */
+function labelsOf(...labels: readonly (string | null)[]): Generate {
+  return ({ random, args }) => (args['values'] as unknown[]).map(() => random.pick(labels));
+}
+
 const duration = oneOf(...DURATIONS_MS);
+const group = oneOf('group 1', 'group 1', 'group 2');
 const key: Generate = ({ random, known }) =>
   (random.happens(0.15) && pickRecent(random, known.waiters, 3)?.key) || random.pick(KEYS);
 const value: Generate = ({ random, style }) =>
@@ -170,6 +177,12 @@ const VALUES: Readonly<Record<string, Generate>> = {
   priority: oneOf(0, 1, 9),
   maxBytes: oneOf(1000, 1 << 20, 1 << 24),
   maxRunning: oneOf(0, 2, 5),
+  maxRunningPerGroup: oneOf(0, 1, 2),
+  deadLetterQueue: oneOf(...QUEUES, NOTICES_QUEUE, ''),
+  group,
+  groups: labelsOf('group 1', 'group 1', 'group 2', null),
+  room: oneOf(0, 0, 300, 1 << 20),
+  bytesMax: oneOf(100, 1 << 20),
   keep: oneOf(0, 1, 2),
   after: oneOf(FIRST_POSITION),
   serials: ({ known }) => (known.unplanned.length > 0 ? known.unplanned : [1]),
@@ -179,6 +192,7 @@ const VALUES: Readonly<Record<string, Generate>> = {
   'queue.retry.from': jobId,
   'queue.take.serial': ({ random, known }) => known.jobs.length + random.integer(1, 3),
   'queue.publish.key': oneOf('key 1', 'key 2'),
+  'queue.publish.keys': labelsOf('key 1', 'key 2', 'key 3', null),
   'queue.remove.key': oneOf('key 1', 'key 2'),
   'queue.get.key': oneOf('key 1', 'key 2'),
   'lock.join.prefix': oneOf(LOCK_PREFIX),

@@ -6,7 +6,7 @@ import { type Case, type Due, HOUR_MS, SHORT_TTL_MS, type TimedCluster } from '.
 /** The limit on how much later than its time a deadline on the wall clock takes effect. */
 const WALL_CLOCK_MS = 100;
 
-type Setup = {
+export type Setup = {
   readonly cluster: TimedCluster;
   readonly client: Client;
   readonly queue: Queue;
@@ -15,19 +15,19 @@ type Setup = {
 };
 
 /** A job, and the worker that holds it and takes no other. */
-type Held = { readonly job: Job; readonly holder: Client };
+export type Held = { readonly job: Job; readonly holder: Client };
 
 /** Causes the awaited event, and returns when it is due. */
 type Cause = () => Promise<Due>;
 /** Brings a queue into the state in which a client has to wait. */
-type Obstacle = (setup: Setup) => Promise<Cause>;
+export type Obstacle = (setup: Setup) => Promise<Cause>;
 
 async function setUp(cluster: TimedCluster): Promise<Setup> {
   const client = await cluster.connect();
   return { cluster, client, queue: client.queue(cluster.name), ms: cluster.pickDuration() };
 }
 
-async function holdJob(
+export async function holdJob(
   { cluster, queue }: Setup,
   options: Parameters<Queue['publish']>[1] = {},
   ttlMs = HOUR_MS,
@@ -41,7 +41,7 @@ async function holdJob(
 }
 
 /** Returns an obstacle that `remove` ends at once. It gets the result of `prepare`. */
-function endedBy<T>(
+export function endedBy<T>(
   prepare: (setup: Setup) => Promise<T>,
   remove: (setup: Setup, prepared: T) => unknown,
 ): Obstacle {
@@ -63,7 +63,7 @@ function endedAfter<T>(
 }
 
 /** Returns an obstacle that ends with the lease of a worker that dies. */
-function endedByDeath(hold: (setup: Setup, ttlMs: Millis) => Promise<Held>): Obstacle {
+export function endedByDeath(hold: (setup: Setup, ttlMs: Millis) => Promise<Held>): Obstacle {
   return async (setup) => {
     const { holder } = await hold(setup, SHORT_TTL_MS);
     return () => setup.cluster.dueAfterDeath(holder);
@@ -74,8 +74,11 @@ const nothing = async (): Promise<void> => {};
 const delayJob = ({ queue }: Setup) => queue.publish(1, { delayMs: HOUR_MS, key: 'key' });
 
 /** Returns a client whose handler runs a job until its signal aborts. */
-async function runUntilAborted({ cluster, queue }: Setup): Promise<Client> {
-  const [holder] = await Promise.all([cluster.connect(), queue.publish(1)]);
+export async function runUntilAborted(
+  { cluster, queue }: Setup,
+  options: Parameters<Queue['publish']>[1] = {},
+): Promise<Client> {
+  const [holder] = await Promise.all([cluster.connect(), queue.publish(1, options)]);
   await new Promise<void>((onStarted) => {
     const handler = ({ signal }: Job) =>
       new Promise((_, reject) => {
@@ -111,7 +114,7 @@ const RUN_ENDS: Readonly<Record<string, (setup: Setup, held: Held) => unknown>> 
   'a purge': ({ queue }) => queue.purge({ state: 'running' }),
 };
 
-function forEachRunEnd(
+export function forEachRunEnd(
   title: string,
   hold: (setup: Setup) => Promise<Held>,
 ): Record<string, Obstacle> {
@@ -205,7 +208,7 @@ function timeOfStart(cluster: TimedCluster, client: Client, count = 1): Promise<
   });
 }
 
-function awaitJob(obstacle: Obstacle): Case {
+export function awaitJob(obstacle: Obstacle): Case {
   return async (cluster) => {
     const cause = await obstacle(await setUp(cluster));
     // The take of a worker that has left must not use up the wake-up.

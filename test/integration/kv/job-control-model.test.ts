@@ -1,5 +1,6 @@
 import test from 'ava';
 import { openDatabase } from '../../../lib/kv/open.ts';
+import { FEATURES } from '../../../lib/raft/membership/cluster-version.ts';
 import { QueueModelRun } from '../../../lib/scenarios/models/queue-model-run.ts';
 import { runLength } from '../../support/run-length.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
@@ -12,13 +13,14 @@ for (const [first, last] of [
   [7, 7],
   [6, 8],
   [7, 9],
+  [9, 10],
 ] as const) {
   const versions = first === last ? `in version ${first}` : `from version ${first} to ${last}`;
   test(`queues on disk follow the model of the simulator ${versions}, and leave no row behind`, async (t) => {
     const directory = temporaryDirectory(t);
     const open = async () =>
       (await openDatabase({ directory, lastLogIndex: 1e9, limits: LIMITS })).machine;
-    const run = new QueueModelRun(await open(), first, first + last);
+    const run = new QueueModelRun(await open(), first, first + last, last >= FEATURES.jobGroups);
     t.teardown(() => run.driver.machine.close());
     for (let step = 1; step <= STEPS; step += 1) {
       if (step === STEPS / 2) run.enable(last);

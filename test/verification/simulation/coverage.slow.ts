@@ -27,6 +27,7 @@ const OMITTED_SUITES = [
   // `npm test` and small-disks.slow.ts run these.
   'reload',
   'timeliness',
+  'group-model',
   'watches',
   'watch-bundles',
   'space',

@@ -12,7 +12,13 @@ const QUEUE_SEED = 3;
 const MACHINE_POINTS: readonly CoveragePoint[] = ['longTimerFired', 'idempotencyKeyExpired'];
 const QUEUE_SEED_POINTS: readonly CoveragePoint[] = [
   ...(Object.keys({ ...QUEUE_COVERAGE_POINTS, ...EXPIRY_COVERAGE_POINTS }) as CoveragePoint[]),
-  ...(['publishesBatched', 'keyedJobsDrained', 'workersDeployed', 'crashedDuringRetries'] as const),
+  ...([
+    'publishesBatched',
+    'keyedJobsDrained',
+    'groupsDrained',
+    'workersDeployed',
+    'crashedDuringRetries',
+  ] as const),
 ].filter((point) => !MACHINE_POINTS.includes(point));
 
 test.serial(

@@ -2,9 +2,13 @@ import test from 'ava';
 import { findScenarios } from '../../../lib/scenarios/catalog.ts';
 import { runScenario } from '../../../lib/sim/run-scenario.ts';
 
-for (const scenario of ['watches', 'watch-bundles', 'restored/1', 'timeliness'].flatMap(
-  findScenarios,
-)) {
+for (const scenario of [
+  'watches',
+  'watch-bundles',
+  'restored/1',
+  'timeliness',
+  'group-model',
+].flatMap(findScenarios)) {
   test.serial(`the scenario "${scenario.title}" violates no invariant`, async (t) => {
     t.is((await runScenario(scenario, 1)).violation, null);
   });

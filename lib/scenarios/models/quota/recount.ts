@@ -3,6 +3,7 @@ import { ROW_KINDS } from '../../../kv/queues/tables/rows.ts';
 import type { KvStateMachine } from '../../../kv/state-machine.ts';
 import { JOB_STATES } from '../../../protocol/client/queue-fields.ts';
 import { pack } from '../../../protocol/msgpack/encode.ts';
+import { hasFeature } from '../../../raft/membership/cluster-version.ts';
 import { type AnyReply, QueueDriver } from '../queue-driver.ts';
 
 /** These repeat the figures of the manual, so that a wrong constant in lib/kv is detected. */
@@ -22,25 +23,27 @@ export function recount(machine: KvStateMachine): number {
   return keyBytes + countQueues(machine) + Math.max(0, replyBytes - FREE_REPLY_BYTES);
 }
 
-function countQueues(machine: KvStateMachine): number {
+export function countQueues(machine: KvStateMachine): number {
   const driver = new QueueDriver(machine);
   const index = machine.context.tables.open('queues');
   const keysOf = (kind: number) => [...index.keys(Buffer.of(kind), Buffer.of(kind + 1))];
   const [onceKeys, uniqueKeys] = [keysOf(ROW_KINDS.once), keysOf(ROW_KINDS.unique)];
   return sum<AnyReply>(driver.send({ op: 'queue.list' }).queues, (info) => {
-    const { queue, ready, running, delayed, dead, bytes } = info;
+    const { queue, ready, running, delayed, dead, bytes, deadLetterQueue = '' } = info;
     const { id, lists } = machine.context.database.queues.catalog.find(queue) ?? {};
     const jobs = JOB_STATES.flatMap(
       (state) => driver.run('jobs', { queue, state, limit: 1000 }).jobs,
     );
     return (
       queue.length +
+      deadLetterQueue.length +
       QUEUE_BYTES +
       bytes +
       (ready + running + delayed + dead) * JOB_BYTES +
       sum(onceKeys, (key) => (key.readUIntBE(1, 6) === id ? key.length - 7 : 0)) +
       sum(uniqueKeys, (key) => (key.readUIntBE(1, 6) === lists ? key.length - 7 : 0)) +
       sum<AnyReply>(jobs, ({ reason = '' }) => Math.max(0, reason.length - SHORT_REASON_BYTES)) +
+      sum<AnyReply>(jobs, ({ group = '' }) => Buffer.byteLength(group)) +
       sum<AnyReply>(jobs, ({ progress }) => measureValue(progress)) +
       sum<AnyReply>(jobs, (job) =>
         job.state === 'completed' ? countCompleted(job) : countKey(machine, job),
@@ -57,12 +60,16 @@ function measureValue(value: unknown): number {
   return value === undefined ? 0 : pack(value).length;
 }
 
-/** A successor counts as a job of its own. No reply shows it, but its value is part of `bytes`. */
-function countKey(machine: KvStateMachine, { id, key, repeat }: AnyReply): number {
+/** A successor counts as a job of its own. Its value is part of `bytes`. */
+function countKey(machine: KvStateMachine, { id, key, repeat, replacement }: AnyReply): number {
   if (key === undefined) return 0;
   const measure = (it: AnyReply): number =>
     key.length + (it?.cron ? (it.cron + it.timeZone).length : 0);
-  const { successor } = machine.context.database.queues.keys.read(id);
+  // Below cluster version 8, no reply shows a successor. From version 10, a key need not have an entry.
+  const { appliedVersion, queues } = machine.context.database;
+  const successor = hasFeature(appliedVersion ?? 0, 'deliveries')
+    ? replacement
+    : queues.keys.read(id).successor;
   return measure(repeat) + (successor ? JOB_BYTES + measure(successor.repeat) : 0);
 }
 

@@ -10,6 +10,7 @@ import { enableVersion, grantLease, openSession, type TestRequest, txn } from '.
 export const KEYS = ['a', 'b', 'c', 'd', 'e'];
 export const QUEUES = ['first', 'second', 'third'];
 const JOB_KEYS = ['k', 'k', 'l'.repeat(200)];
+const GROUPS = ['g', 'h'.repeat(100), null];
 const YEAR_MS = 31_536_000_000;
 
 /** Applies a clock entry that also has the wall clock, which repeating jobs need. */
@@ -25,9 +26,12 @@ export class Workload {
   readonly #random: Prng;
   #seq = 0;
   #hasKeys: boolean;
+  #hasGroups: boolean;
+  #publishes = 0;
 
   constructor(random: Prng, machine: KvStateMachine, version: number) {
     this.#hasKeys = hasFeature(version, 'jobKeys');
+    this.#hasGroups = hasFeature(version, 'jobGroups');
     this.#random = random;
     this.lease = grantLease(machine, YEAR_MS);
     this.session = openSession(machine, YEAR_MS);
@@ -37,6 +41,7 @@ export class Workload {
   upgrade(machine: KvStateMachine): void {
     enableVersion(machine, NEWEST_VERSION);
     this.#hasKeys = true;
+    this.#hasGroups = true;
   }
 
   /** @param machine Provides the claims that the write may settle. */
@@ -88,7 +93,7 @@ export class Workload {
       () => ({ op: 'cas', key, expect: { absent: true }, value: this.#text() }),
       () => ({ op: 'increment', key, by: random.pick([1, 1e9]) }),
       () => ({ op: 'expire', key, ttl: 1000 }),
-      () => this.#publish(),
+      () => this.#addLabels(this.#publish()),
       () => this.#publish(),
       () => ({ op: 'queue.ack', ...this.#pickJobs(machine) }),
       ...(this.#hasKeys ? this.#keyedSteps(machine) : []),
@@ -109,7 +114,23 @@ export class Workload {
     });
     const repeat = random.pick([{ every: 100 }, { cron: '* * * * * *', timeZone: 'Asia/Tokyo' }]);
     const remove = () => ({ op: 'queue.remove', ...random.pick([job, this.#pickRecent(machine)]) });
-    return [publish, publish, publish, () => publish({ repeat }), remove];
+    const publishRepeating = () => this.#addLabels(publish({ repeat }));
+    return [publish, publish, () => this.#addLabels(publish()), publishRepeating, remove];
+  }
+
+  /** Gives a publish groups, or a key for each value, in turn. */
+  #addLabels(publish: TestRequest): TestRequest {
+    if (!this.#hasGroups || publish['replace']) return publish;
+    this.#publishes += 1;
+    const { values, key, once, unique } = publish;
+    const label = (names: readonly (string | null)[]) =>
+      (values as unknown[]).map((_, i) => names[(this.#publishes + i) % names.length]);
+    const hasKeys = (key ?? once ?? unique) === undefined && this.#publishes % 2 === 0;
+    return {
+      ...publish,
+      groups: label(GROUPS),
+      ...(hasKeys && { keys: label([...JOB_KEYS, 'm', null]) }),
+    };
   }
 
   #pickRecent(machine: KvStateMachine): object {

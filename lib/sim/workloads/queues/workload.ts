@@ -8,9 +8,11 @@ import { finishWithin } from '../../library/finish.ts';
 import { ignoreRequestError, LibraryProcess } from '../../library/process.ts';
 import { derivePrng } from '../../prng.ts';
 import { invariant } from '../../violation.ts';
+import { hasGroups } from '../group-requests.ts';
 import { runOrderedCalls } from './call-order.ts';
 import { COUNTER_KEY, QUEUE, type QueueContext, RECEIPTS_QUEUE, TICKS_QUEUE } from './context.ts';
 import { DRILLS } from './drills.ts';
+import { GroupedJobs } from './grouped-jobs.ts';
 import { InterruptionWorkload } from './interruptions.ts';
 import { KeyedJobs } from './keyed-jobs.ts';
 import { runProducer } from './producer.ts';
@@ -43,6 +45,7 @@ export class QueueWorkload implements QueueContext {
   isDraining = false;
   readonly #processes: LibraryProcess[] = [];
   readonly #keyedJobs: KeyedJobs;
+  readonly #groupedJobs: GroupedJobs | null;
   readonly #interruptions: InterruptionWorkload;
   #producers: readonly Promise<void>[] = [];
 
@@ -58,6 +61,7 @@ export class QueueWorkload implements QueueContext {
     };
     this.checker = new JobChecker(sim, this.options.maxAttempts);
     this.#keyedJobs = new KeyedJobs(this);
+    this.#groupedJobs = hasGroups(sim.plan) ? new GroupedJobs(this) : null;
     this.#interruptions = new InterruptionWorkload(sim);
   }
 
@@ -69,6 +73,7 @@ export class QueueWorkload implements QueueContext {
     for (let i = 0; i < WORKERS; i += 1) this.#superviseWorker().catch(fail);
     runOrderedCalls(this, this.startProcess()).catch(fail);
     this.#keyedJobs.start();
+    this.#groupedJobs?.start();
     this.#interruptions.start();
     if (!hasAccurateClocks(this.sim.plan)) this.#setWrongClocks().catch(fail);
     if (derivePrng(this.sim.plan.seed, 'queue limits').happens(LIMITS_PROBABILITY))
@@ -107,6 +112,12 @@ export class QueueWorkload implements QueueContext {
     if (this.#has('queues')) await this.#finish(this.#drain(), 'the queue was not drained');
     if (this.#has('jobKeys'))
       await this.#finish(this.#keyedJobs.drain(), 'keyed and repeating jobs did not run');
+    if (this.#groupedJobs && this.#has('jobGroups'))
+      await this.#finish(
+        this.#groupedJobs.drain(),
+        'jobs with groups or their notices did not run',
+      );
+    this.#groupedJobs?.stop();
     this.#stopProcesses();
     if (this.#has('queues')) await this.#interruptions.checkLiveness();
     else this.#interruptions.stop();

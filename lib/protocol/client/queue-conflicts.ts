@@ -33,7 +33,7 @@ export function findQueueConflict(op: string, args: Parsed, version: number): st
     case 'queue.promote':
       return findExcessIds(args);
     case 'queue.jobs':
-      return findListingConflict(args) ?? findCursorProblem(args);
+      return findListingConflict(args) ?? findOrderConflict(args) ?? findCursorProblem(args);
     case 'queue.purge':
       if (args['after'] === null || args['keepRepeating']) return findCursorProblem(args);
       return 'after continues a purge that keeps repeating jobs; set keepRepeating';
@@ -111,6 +111,11 @@ function findListingConflict({ state, repeating, reverse, offset, group }: Parse
   if (repeating) return state === null ? null : 'set either state or repeating, not both';
   if (state !== null) return null;
   return `argument state is missing; state must be one of ${JOB_STATES.join(', ')}, unless repeating is true`;
+}
+
+function findOrderConflict({ newestFirst, state, reverse }: Parsed): string | null {
+  if (!newestFirst || (state === 'dead' && !reverse)) return null;
+  return 'newestFirst orders dead letters by their failure; set state to "dead", and omit reverse';
 }
 
 function findCursorProblem({ after }: Parsed): string | null {

@@ -340,6 +340,7 @@ export const QUEUE_OPERATIONS = {
       reverse: { ...SCHEDULE_OPTION, type: 'boolean' },
       offset: { ...FROM_ID, ...HISTORY_OPTION },
       group: { type: 'key', optional: true, since: FEATURES.jobGroups },
+      newestFirst: { type: 'boolean', optional: true, since: FEATURES.newestFailures },
       ...READ_OPTIONS,
     },
   },

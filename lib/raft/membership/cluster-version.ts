@@ -128,6 +128,8 @@ export const FEATURES = {
   largeReplies: 10,
   /** `behind` can be a bitmap, which names any number of a session's writes. */
   behindBitmap: 10,
+  /** `queue.jobs` can list dead letters by the time of their failure. */
+  newestFailures: 10,
   /** One publish can give each job its own key, which is stored with the job (see lib/kv/queues/labels.ts). */
   jobLabels: 10,
   /** Jobs can belong to groups (see lib/kv/queues/groups/turns.ts). */

@@ -12,6 +12,7 @@ const OPTIONS = [
   'repeating',
   'group',
   'reverse',
+  'newestFirst',
   'offset',
   'limit',
   'read',
@@ -28,7 +29,7 @@ export async function* listJobs<Value>(
   type Page = { readonly jobs: WireRecord<Value>[]; readonly next: string | null };
   const op = 'queue.jobs';
   checkOptions(op, options, OPTIONS);
-  const { state, repeating, group, reverse, offset, limit, ...others } = options;
+  const { state, repeating, group, reverse, newestFirst, offset, limit, ...others } = options;
   if (limit != null) checkArgument(op, 'limit', limit, LIMIT);
   const selectors = {
     ...(repeating != null && repeating !== false && { repeating }),
@@ -42,6 +43,7 @@ export async function* listJobs<Value>(
     const paging: Arguments = {
       after,
       reverse: reverse === false ? undefined : reverse,
+      newestFirst: newestFirst === false ? undefined : newestFirst,
       offset: after !== undefined || offset === 0 ? undefined : offset,
       limit: limit == null ? undefined : Math.min(remaining, JOBS_PER_OPERATION_MAX),
     };

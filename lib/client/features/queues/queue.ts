@@ -203,7 +203,8 @@ export class Queue<Value = unknown> {
    * With `repeating: true` instead of a state, it yields every repeating job once.
    * With a `group` instead, it yields the jobs of that group that have a turn, and then the held ones in order.
    * It skips `offset` jobs, and yields at most `limit`. `reverse` starts at the end: with the job that
-   * completed last, or with the newest dead letter by ID.
+   * completed last, or with the newest dead letter by ID. `newestFirst` instead starts with the dead letter that
+   * failed last, and needs cluster version 10.
    * @example
    * for await (const { id, reason } of client.queue('emails').list({ state: 'delayed' })) console.log(id, reason);
    */
@@ -212,6 +213,7 @@ export class Queue<Value = unknown> {
         | {
             readonly state: Types.JobState;
             readonly reverse?: boolean | undefined;
+            readonly newestFirst?: boolean | undefined;
             readonly offset?: number | undefined;
           }
         | { readonly repeating: true; readonly state?: never }

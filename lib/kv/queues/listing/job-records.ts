@@ -28,6 +28,7 @@ import type { KeyEntry } from '../tables/job-keys.ts';
 import { WALL_MARGIN_MS } from '../tables/wall-clock.ts';
 import { CLAIM_BYTES_MAX } from '../take/take.ts';
 import { findRepeating, type ListedJob, parseCursor, readJobs, skipJobs } from './listing.ts';
+import { findNewestDead, skipNewestDead } from './newest-dead.ts';
 
 type JobRecord = WireRecord<Raw>;
 /** The fields that replies add to a job from cluster version 7. Each is omitted unless it applies. */
@@ -67,18 +68,19 @@ export function* listJobsInSteps(
   getDatabase: () => QueueDatabase,
   command: Listing,
 ): Generator<undefined, JobPage | ErrorReply> {
-  const { queue: name, state, offset, reverse } = command;
+  const { queue: name, state, offset, reverse, newestFirst } = command;
   let cursor = parseCursor(command.after);
   if (state === null || offset === 0) return readPage(getDatabase(), command, cursor);
   const total = countState(getDatabase().queues.catalog.find(name) ?? NEW_QUEUE, state);
   if (offset >= total) return EMPTY_PAGE;
   // The job before the page is found from the nearer end, so the last page costs as little as the first.
-  const isFromEnd = cursor === null && offset > total / 2;
+  const isFromEnd = cursor === null && !newestFirst && offset > total / 2;
   const isReverse = isFromEnd !== (reverse === true);
   for (let remaining = isFromEnd ? total - offset + 1 : offset; ; yield) {
     const { queues } = getDatabase();
     const queue = queues.catalog.find(name);
-    const step = queue && skipJobs(queues, queue, { state, isReverse, cursor }, remaining);
+    const skip = newestFirst ? skipNewestDead : skipJobs;
+    const step = queue && skip(queues, queue, { state, isReverse, cursor }, remaining);
     if (step === null) return isFromEnd ? readPage(getDatabase(), command, null) : EMPTY_PAGE;
     cursor = step.cursor;
     remaining -= step.skipped;
@@ -134,10 +136,11 @@ function readPage(
 function findPage(
   queues: QueueStore,
   queue: Queue,
-  { state, limit, reverse, group }: Listing,
+  { state, limit, reverse, group, newestFirst }: Listing,
   cursor: Buffer | null,
 ): { readonly found: readonly ListedJob[]; readonly next: Buffer | null } {
   if (group) return findMembers(queues, queue, group, cursor, limit);
+  if (newestFirst) return findNewestDead(queues, queue, cursor, limit);
   if (state === null) return findRepeating(queues, queue, cursor, limit);
   const { found, hasMore } = readJobs(
     queues,

@@ -27,7 +27,7 @@ import { readOwner } from '../tables/locations.ts';
 import { fieldOffset, ROW_KINDS, rowKey, rowRange } from '../tables/rows.ts';
 
 /** The number of small rows that one step reads, which takes a few milliseconds. It exceeds any `limit`. */
-const STEP_ROWS = 1024;
+export const STEP_ROWS = 1024;
 
 export type ListedJob = Listed | (FoundCompleted & { readonly position: Buffer });
 

@@ -46,9 +46,14 @@ export class CompletedJobs {
   }
 
   find(queue: Queue, id: number): FoundCompleted | null {
+    return this.#find(queue, id, Buffer.from);
+  }
+
+  /** The result has views of what `keep` returns for the stored row. */
+  #find(queue: Queue, id: number, keep: (stored: Buffer) => Buffer): FoundCompleted | null {
     const key = queue.completed > 0 ? this.#locations.find(id) : null;
     if (key?.[0] !== ROW_KINDS.completed || readOwner(key) !== queue.completedList) return null;
-    const row = decodeCompletedRow({ key, value: Buffer.from(this.#table.require(key)) });
+    const row = decodeCompletedRow({ key, value: keep(this.#table.require(key)) });
     const completed = row.jobs.find(({ job }) => job.id === id);
     return completed ? { completed, row } : null;
   }
@@ -73,7 +78,8 @@ export class CompletedJobs {
 
   /** Removes a job with its value, and returns it. Returns null if it is not a completed job of the queue. */
   remove(queue: Queue, id: number): Job | null {
-    const found = this.find(queue, id);
+    // A copy of each large result would block the node for longer than the removal itself.
+    const found = this.#find(queue, id, (stored) => stored);
     if (found === null) return null;
     const { completed, row } = found;
     this.#shrink(
@@ -100,19 +106,21 @@ export class CompletedJobs {
     this.#locations.updateClaim(key, [], toJobs(jobs));
   }
 
+  /** It reads the parts of the jobs before its first write, because they may be views of the table's buffer. */
   #shrink(
     queue: Queue | null,
     row: CompletedRow,
     removed: readonly CompletedJob[],
     kept: readonly CompletedJob[],
   ): void {
+    if (queue !== null) {
+      addToCounts(queue, removed, -1);
+      queue.completedExcess = Math.max(0, queue.completedExcess - removed.length);
+    }
     if (kept.length === 0) this.#table.remove(row.key);
     else this.#table.put(row.key, encodeCompletedRow({ ...row, jobs: kept }));
     this.#locations.updateClaim(row.key, toJobs(row.jobs), toJobs(kept));
     this.#values.remove(toJobs(removed));
-    if (queue === null) return;
-    addToCounts(queue, removed, -1);
-    queue.completedExcess = Math.max(0, queue.completedExcess - removed.length);
   }
 }
 

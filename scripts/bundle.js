@@ -30,6 +30,7 @@ const PROGRAMS = {
 
 /** These modules stay as they are, because they detect a user's bundler or guide a file tracer. */
 const FIXED = [
+  'lib/bull-board/peer.cjs',
   'lib/protocol/msgpack/msgpackr.js',
   'streams/startup/refuse-bundle.js',
   'streams/startup/traced-files.js',

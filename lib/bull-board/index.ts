@@ -1,10 +1,10 @@
 /** The entry point `raftmq/bull-board`, which shows work queues in Bull Board. */
-import { BaseAdapter } from '@bull-board/api/dist/queueAdapters/base.js';
 import type * as Board from '@bull-board/api/typings/app';
 import type { Queue, QueueInfo, QueueSettings } from '../client/client.ts';
 import { brand } from '../util/brand.ts';
 import { throwConfigError } from '../util/config-errors.ts';
 import { describeValue } from '../util/describe-value.ts';
+import { BaseAdapter } from './base-adapter.ts';
 import { throwConflict, throwUnsupported } from './errors.ts';
 import { addJob, toPublishOptions } from './job.ts';
 import { findJob, listJobs, promoteDelayed } from './listing.ts';

@@ -1,0 +1,49 @@
+/**
+ * Loads Bull Board's base class after checking its version. The peer range admits every version, because
+ * a narrower one would fail the installation of projects that never use this adapter.
+ */
+import { existsSync, readFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import type * as Base from '@bull-board/api/dist/queueAdapters/base.js';
+import { throwConfigError } from '../util/config-errors.ts';
+import peer from './peer.cts';
+
+/** Earlier versions ask every adapter for a Redis client, so the page of a job fails for all queues. */
+const [OLDEST_MAJOR, OLDEST_MINOR] = [8, 6];
+
+const { load, locate } = peer as { load(): typeof Base; locate(): string };
+
+/** Searches the folders above a file of the package, which does not export its package.json. */
+function findVersionAbove(path: string): string | null {
+  const folder = dirname(path);
+  if (folder === path) return null;
+  const file = join(folder, 'package.json');
+  const { name, version } = existsSync(file) ? JSON.parse(readFileSync(file, 'utf8')) : Object();
+  return name === '@bull-board/api' ? version : findVersionAbove(folder);
+}
+
+/** Returns null if the package is bundled or missing. `load` reports a missing one. */
+function findVersion(): string | null {
+  try {
+    return findVersionAbove(locate());
+  } catch {
+    return null;
+  }
+}
+
+function isTooOld(version: string): boolean {
+  const [major = 0, minor = 0] = version.split('.').map(Number);
+  return major < OLDEST_MAJOR || (major === OLDEST_MAJOR && minor < OLDEST_MINOR);
+}
+
+function loadBaseAdapter(): typeof Base.BaseAdapter {
+  const version = findVersion();
+  if (version !== null && isTooOld(version)) {
+    throwConfigError(
+      `raftmq/bull-board needs @bull-board/api version ${OLDEST_MAJOR}.${OLDEST_MINOR} or later, but ${version} is installed; run npm install @bull-board/api@9, and give your other @bull-board packages the same version`,
+    );
+  }
+  return load().BaseAdapter;
+}
+
+export const BaseAdapter: typeof Base.BaseAdapter = loadBaseAdapter();

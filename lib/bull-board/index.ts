@@ -7,7 +7,8 @@ import { describeValue } from '../util/describe-value.ts';
 import { BaseAdapter } from './base-adapter.ts';
 import { throwConflict, throwUnsupported } from './errors.ts';
 import { addJob, toPublishOptions } from './job.ts';
-import { findJob, listJobs, promoteDelayed } from './listing.ts';
+import { findJob, listRecords, promoteDelayed } from './listing.ts';
+import { RetryAll } from './retry-all.ts';
 import { listSchedulers, removeScheduler, runScheduler, updateScheduler } from './schedulers.ts';
 import { findState, STATES, STATUSES } from './statuses.ts';
 
@@ -18,6 +19,7 @@ export class RaftmqAdapter<Value = unknown> extends BaseAdapter {
   }
 
   readonly #queue: Queue;
+  readonly #retryAll: RetryAll;
   #pendingInfo: Promise<QueueInfo> | null = null;
   #settings: QueueSettings | null = null;
 
@@ -34,6 +36,7 @@ export class RaftmqAdapter<Value = unknown> extends BaseAdapter {
       );
     }
     this.#queue = queue as Queue;
+    this.#retryAll = new RetryAll(this.#queue);
   }
 
   getName(): string {
@@ -53,8 +56,10 @@ export class RaftmqAdapter<Value = unknown> extends BaseAdapter {
     return Object.fromEntries(STATES.map((state) => [STATUSES[state], info[state]]));
   }
 
-  getJobs(statuses: Board.JobStatus[], start = 0, end = -1): Promise<Board.QueueJob[]> {
-    return listJobs(this.#queue, statuses, start, end);
+  async getJobs(statuses: Board.JobStatus[], start = 0, end = -1): Promise<Board.QueueJob[]> {
+    if (this.#retryAll.nextPage) return this.#retryAll.nextPage;
+    const records = await listRecords(this.#queue, statuses, start, end);
+    return this.#retryAll.createPage(records);
   }
 
   getJob(id: string): Promise<Board.QueueJob | undefined> {
@@ -81,9 +86,15 @@ export class RaftmqAdapter<Value = unknown> extends BaseAdapter {
   }
 
   async obliterate({ force }: Board.ObliterateOptions = {}): Promise<void> {
-    if (!force && (await this.#readInfo()).running > 0)
+    const { running } = await this.#readInfo();
+    if (running > 0 && !force)
       throwConflict('the queue has active jobs; wait for them, or select "Force obliterate"');
-    await this.#queue.delete();
+    // `delete` would also remove the settings, on which the workers still rely. The running jobs go
+    // first, because they could return to the queue between the two requests.
+    if (running > 0) await this.#queue.purge({ state: 'running' });
+    await this.#queue.purge();
+    // As in BullMQ, the pause that the board requires ends too.
+    await this.#queue.resume();
   }
 
   promoteAll(): Promise<void> {

@@ -8,6 +8,8 @@ import { STATUSES } from './statuses.ts';
 export type JobOptions = {
   readonly attempts?: number | undefined;
   readonly delay?: number | undefined;
+  /** Bull Board shows the `id`, as it does for BullMQ Pro. `held` is only for display. */
+  readonly group?: { readonly id: string; readonly held?: boolean } | undefined;
   readonly jobId?: string | undefined;
   readonly priority?: number | undefined;
 };
@@ -15,6 +17,13 @@ export type JobOptions = {
 /** A publish with `replace` is no substitute for an edit: it would add a job that has just finished again. */
 const EDIT_REMEDY =
   'duplicate the job with your change, and remove the original; if it has a key (jobId), copy its data, remove it, and then add it again';
+
+/** Explains why `retryDead` has left a letter dead. */
+export const SUPERSEDED_CAUSE =
+  'a later job has its key, or its schedule is gone or has too many retries waiting';
+
+/** Bull Board has no state for a held job, so its name says why it waits. */
+const HELD_NOTE = '(held: waits for a turn in its group)';
 
 /** Presents the record of a job as a job of BullMQ. */
 export class BoardJob implements QueueJob {
@@ -25,17 +34,26 @@ export class BoardJob implements QueueJob {
   readonly repeatJobKey?: string;
   readonly #queue: Queue;
   readonly #record: JobRecord;
+  readonly #retryAll: (() => Promise<void>) | undefined;
 
-  constructor(queue: Queue, record: JobRecord) {
+  /** @param retryAll Replaces the retry of a job in a list (see retry-all.ts). */
+  constructor(queue: Queue, record: JobRecord, retryAll?: () => Promise<void>) {
     const { id, key, maxAttempts, priority, publishedAt = 0, repeat } = record;
     const readyAt = findReadyTime(record);
     this.#queue = queue;
     this.#record = record;
+    this.#retryAll = retryAll;
     this.id = `${id}`;
     this.queueName = queue.name;
     // Bull Board adds the delay to the time of the publish.
     const delay = readyAt === undefined ? undefined : Math.max(0, readyAt - publishedAt);
-    this.opts = { attempts: maxAttempts, delay, jobId: key, priority };
+    this.opts = {
+      attempts: maxAttempts,
+      delay,
+      group: toGroupOption(record),
+      jobId: key,
+      priority,
+    };
     if (repeat && key !== undefined) this.repeatJobKey = key;
   }
 
@@ -47,7 +65,7 @@ export class BoardJob implements QueueJob {
     const finishedOn = record.completedAt ?? record.failedAt ?? null;
     return {
       id: this.id,
-      name: record.key ?? '',
+      name: [record.key, record.held && HELD_NOTE].filter(Boolean).join(' '),
       data: toPlainJson(record.value),
       opts: this.opts,
       priority: record.priority,
@@ -85,11 +103,11 @@ export class BoardJob implements QueueJob {
   async retry(): Promise<void> {
     if (this.#record.state === 'completed')
       throwUnsupported('retrying a completed job', 'duplicate it instead');
+    if (this.#retryAll) return await this.#retryAll();
     const { superseded } = await this.#queue.retryDead([this.#record.id]);
     if (!superseded) return;
     throwConflict(
-      `job ${this.id} cannot be retried, because a later job has its key, or its schedule is gone or has too many retries waiting; ` +
-        'remove it, and duplicate it first if it must still run',
+      `job ${this.id} cannot be retried, because ${SUPERSEDED_CAUSE}; remove it, and duplicate it first if it must still run`,
     );
   }
 
@@ -112,12 +130,29 @@ export function findReadyTime({ readyAt }: JobRecord): number | undefined {
   return readyAt !== undefined && new Date(readyAt).toJSON() ? readyAt : undefined;
 }
 
+export function toGroupOption({ group, held }: JobRecord): JobOptions['group'] {
+  return group === undefined ? undefined : { id: group, ...(held && { held }) };
+}
+
 export function toPublishOptions(options: JobOptions): PublishOptions {
-  const { attempts, delay, jobId, priority, ...others } = options;
+  const { attempts, delay, group, jobId, priority, ...others } = options;
   const [other] = Object.keys(others);
   if (other !== undefined)
-    throwUnsupported(`the job option ${other}`, 'use only attempts, delay, jobId and priority');
-  return { maxAttempts: attempts, delayMs: delay, key: jobId, priority };
+    throwUnsupported(
+      `the job option ${other}`,
+      'use only attempts, delay, group, jobId and priority',
+    );
+  return { maxAttempts: attempts, delayMs: delay, group: readGroupId(group), key: jobId, priority };
+}
+
+function readGroupId(group: JobOptions['group']): string | undefined {
+  if (group == null) return undefined;
+  const { id, held: _, ...others } = group;
+  if (typeof id === 'string' && Object.keys(others).length === 0) return id;
+  return throwUnsupported(
+    `the group ${toJson(group)}`,
+    'give only its name, as in {"id": "tenant-7"}',
+  );
 }
 
 export async function addJob(
@@ -133,7 +168,8 @@ export async function addJob(
   }
   // The job is not read back, because a worker may already have finished it.
   const [state, priority] = [options.delayMs ? 'delayed' : 'ready', options.priority ?? 0] as const;
-  return new BoardJob(queue, { id, state, value, priority, attempts: 0, publishedAt: Date.now() });
+  const record = { id, state, value, priority, attempts: 0, publishedAt: Date.now() };
+  return new BoardJob(queue, options.group ? { ...record, group: options.group } : record);
 }
 
 /** Bull Board calls `JSON.stringify`, so one bigint would otherwise make a whole page fail. */

@@ -1,4 +1,4 @@
-import type { JobState, Queue } from '../client/client.ts';
+import type { JobRecord, JobState, Queue, RaftmqError } from '../client/client.ts';
 import { BoardJob } from './job.ts';
 import { findState } from './statuses.ts';
 
@@ -12,20 +12,17 @@ export async function findJob(queue: Queue, id: string): Promise<BoardJob | unde
 }
 
 /** As in BullMQ, the range applies to each status and includes `end`, which is -1 for the last job. */
-export async function listJobs(
+export async function listRecords(
   queue: Queue,
   statuses: readonly string[],
   start: number,
   end: number,
-): Promise<BoardJob[]> {
-  const readPage = async (state: JobState): Promise<readonly BoardJob[]> => {
-    const reverse = state === 'completed' || state === 'dead';
-    const limit = end < 0 ? undefined : end - start + 1;
-    const jobs: BoardJob[] = [];
-    for await (const record of queue.list({ state, reverse, offset: start, limit }))
-      jobs.push(new BoardJob(queue, record));
-    return jobs;
-  };
+): Promise<JobRecord[]> {
+  const range = { offset: start, limit: end < 0 ? undefined : end - start + 1 };
+  const readPage = (state: JobState): Promise<JobRecord[]> =>
+    state === 'dead'
+      ? listDead(queue, range)
+      : toArray(queue.list({ state, reverse: state === 'completed', ...range }));
   const states = statuses.flatMap((status) => findState(status) ?? []);
   // A cluster that has not been upgraded rejects the state `completed`.
   const hasCompleted = states.includes('completed') && (await queue.info()).completed > 0;
@@ -34,6 +31,26 @@ export async function listJobs(
   );
   // A job that changes its state meanwhile can be on two pages.
   return [...new Map(pages.flat().map((job) => [job.id, job])).values()];
+}
+
+/** Starts with the newest failure, or below cluster version 10 with the highest ID. */
+async function listDead(
+  queue: Queue,
+  range: { readonly offset: number; readonly limit: number | undefined },
+): Promise<JobRecord[]> {
+  try {
+    return await toArray(queue.list({ state: 'dead', newestFirst: true, ...range }));
+  } catch (reason) {
+    // A mistake in the range fails again, with its own error.
+    if ((reason as RaftmqError).code !== 'BAD_REQUEST') throw reason;
+    return await toArray(queue.list({ state: 'dead', reverse: true, ...range }));
+  }
+}
+
+async function toArray(records: AsyncIterable<JobRecord>): Promise<JobRecord[]> {
+  const array: JobRecord[] = [];
+  for await (const record of records) array.push(record);
+  return array;
 }
 
 export async function promoteDelayed(queue: Queue): Promise<void> {

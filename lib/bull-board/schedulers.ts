@@ -6,7 +6,7 @@ import type {
 } from '@bull-board/api/typings/app';
 import type { JobRecord, Queue } from '../client/client.ts';
 import { throwUnsupported } from './errors.ts';
-import { addJob, type BoardJob, findReadyTime, toPlainJson } from './job.ts';
+import { addJob, type BoardJob, findReadyTime, toGroupOption, toPlainJson } from './job.ts';
 
 export type Scheduler = Omit<AppJobScheduler, 'queueName'>;
 
@@ -22,7 +22,10 @@ export async function listSchedulers(queue: Queue): Promise<Scheduler[]> {
       every: repeat?.everyMs,
       next: findReadyTime(job),
       nextRunJobId: `${job.id}`,
-      template: { data: toPlainJson(value), opts: { attempts: maxAttempts, priority } },
+      template: {
+        data: toPlainJson(value),
+        opts: { attempts: maxAttempts, group: toGroupOption(job), priority },
+      },
     });
   }
   return schedulers;
@@ -42,6 +45,11 @@ export async function updateScheduler(
     throwUnsupported('an end date or a number of runs for a schedule', 'leave both fields empty');
   const [job, info] = await Promise.all([findRepeating(queue, key), queue.info()]);
   if (job === null) return 'not-found';
+  if (job.group !== undefined)
+    throwUnsupported(
+      'editing the schedule of a job in a group',
+      'remove the job, and publish it again',
+    );
   const repeat = pattern ? { cron: pattern, timeZone: tz } : { everyMs: Number(every) };
   // A job that has the limit of its queue must keep following that setting.
   const maxAttempts = job.maxAttempts === info.maxAttempts ? undefined : job.maxAttempts;
@@ -54,8 +62,8 @@ export async function updateScheduler(
 export async function runScheduler(queue: Queue, key: string): Promise<BoardJob | 'not-found'> {
   const job = await findRepeating(queue, key);
   if (job === null) return 'not-found';
-  const { value, priority, maxAttempts } = job;
-  return await addJob(queue, value, { key: `${key}/now`, priority, maxAttempts });
+  const { value, group, priority, maxAttempts } = job;
+  return await addJob(queue, value, { key: `${key}/now`, group, priority, maxAttempts });
 }
 
 /** A job that was replaced during its run is returned with its new value. */

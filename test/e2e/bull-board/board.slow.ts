@@ -4,7 +4,7 @@ import test, { type ExecutionContext } from 'ava';
 import express from 'express';
 import { RaftmqAdapter } from '../../../lib/bull-board/index.ts';
 import { listen } from '../../integration/gateway/fixture.ts';
-import { range, untilCounts } from '../../integration/queues/queue-fixture.ts';
+import { collect, range, untilCounts } from '../../integration/queues/queue-fixture.ts';
 import { startInProcessCluster } from '../../support/in-process-cluster.ts';
 import { testIf } from '../../support/prerequisite.ts';
 import { eventually } from '../../support/wait.ts';
@@ -165,6 +165,128 @@ test.serial(
   },
 );
 
+test.serial('"Retry all" gets past letters that cannot be retried, and counts them', async (t) => {
+  const { queue, change } = await startBoard(t);
+  const worker = queue.work((job) => job.fail(), { concurrency: 50, onError: () => {} });
+  await Promise.all(range(10).map((n) => queue.publish(n)));
+  for (const _ of range(2)) {
+    await Promise.all(range(120).map((n) => queue.publish(n, { key: `page/${n}` })));
+    await queue.idle();
+  }
+  await worker.close();
+  const reply = await change('PUT', 'retry/failed');
+  t.is(reply.http, 409);
+  t.regex(reply.message, /^retried 130 jobs, and left 120 failed/);
+  t.like(await queue.info(), { ready: 130, dead: 120 });
+});
+
+test.serial(
+  '"Retry all" retries each letter once and in order, even if it fails again',
+  async (t) => {
+    const { queue, change, listData } = await startBoard(t);
+    const runs: unknown[] = [];
+    queue.work((job) => runs.push(job.value) && job.fail(), {
+      concurrency: 500,
+      onError: () => {},
+    });
+    const values = range(1250);
+    await Promise.all(values.map((n) => queue.publish(n, n % 100 === 0 ? { group: 'g' } : {})));
+    await queue.idle();
+    runs.length = 0;
+    t.like(await change('PUT', 'retry/failed'), { retried: 1250, skipped: 0 });
+    await queue.idle();
+    t.deepEqual(
+      runs.map(Number).sort((a, b) => a - b),
+      values,
+    );
+    const isGrouped = (n: unknown): boolean => Number(n) % 100 === 0;
+    t.deepEqual(runs.filter(isGrouped), values.filter(isGrouped));
+    t.is((await listData('status=failed&jobsPerPage=3')).length, 3);
+  },
+);
+
+test.serial(
+  '"Promote all", "Empty" and "Clean all" reach every page, also of held jobs',
+  async (t) => {
+    const { queue, change } = await startBoard(t);
+    const publish = () =>
+      Promise.all(
+        range(1200).map((n) => queue.publish(n, { delayMs: HOUR_MS, group: `g${n % 7}` })),
+      );
+    await publish();
+    await change('PUT', 'promote');
+    t.like(await queue.info(), { ready: 1200, held: 1193, delayed: 0 });
+    await publish();
+    await change('PUT', 'empty');
+    t.like(await queue.info(), { ready: 0, held: 0, delayed: 1200 });
+    await change('PUT', 'clean/delayed');
+    t.like(await queue.info(), { ready: 0, delayed: 0 });
+  },
+);
+
+test.serial(
+  '"Obliterate" removes all jobs and ends the pause, but keeps the settings',
+  async (t) => {
+    const { queue, change, take } = await startBoard(t);
+    const settings = await queue.configure({
+      maxAttempts: 1,
+      rateLimit: { count: 50, periodMs: 1000 },
+      keepCompleted: { count: 5 },
+      deadLetterQueue: 'failed',
+    });
+    for (const n of range(4)) await queue.publish(n, { group: 'g', key: `k${n}` });
+    await (await take()).ack();
+    await (await take()).fail();
+    await take();
+    await queue.publish('hourly', { key: 'hourly', repeat: { everyMs: HOUR_MS } });
+    await change('PUT', 'pause');
+    t.like(await change('PUT', 'obliterate', { force: true }), { http: 200 });
+    const counts = { ready: 0, running: 0, delayed: 0, dead: 0, completed: 0, bytes: 0 };
+    t.like(await queue.info(), { ...settings, ...counts, paused: false });
+    await queue.publish('next', { group: 'g', key: 'k2' });
+    t.is((await take()).value, 'next');
+  },
+);
+
+for (const [clusterVersion, order, expected] of [
+  [10, 'the newest failure', ['first', 'third', 'second']],
+  [9, 'the highest ID', ['third', 'second', 'first']],
+] as const) {
+  test.serial(`failed jobs start with ${order} at cluster version ${clusterVersion}`, async (t) => {
+    const { queue, listData, take } = await startBoard(t, { clusterVersion });
+    for (const value of ['first', 'second', 'third']) await queue.publish(value);
+    const first = await take();
+    for (const job of [await take(), await take(), first]) await job.fail();
+    t.deepEqual(await listData('status=failed'), [...expected]);
+    t.deepEqual(await listData('status=failed&page=2&jobsPerPage=2'), [expected[2]]);
+  });
+}
+
+test.serial('the board shows a group and a held job, and a copy stays in the group', async (t) => {
+  const { queue, change, list } = await startBoard(t);
+  for (const key of ['a', 'b']) await queue.publish(key, { key, group: 'g' });
+  const { jobs } = await list('status=waiting');
+  t.like(jobs, [
+    { name: 'a', groupId: 'g' },
+    { name: 'b (held: waits for a turn in its group)', groupId: 'g' },
+  ]);
+  const options = { ...jobs[1].opts, jobId: 'copy' };
+  t.like(await change('POST', 'add', { data: 'copy', options }), { job: { groupId: 'g' } });
+  await queue.publish('tick', { key: 'hourly', group: 'g', repeat: { everyMs: HOUR_MS } });
+  await change('PUT', 'job-schedulers/hourly/run');
+  t.regex((await change('PATCH', 'job-schedulers/hourly', { every: 5000 })).message, /in a group/);
+  for (const group of ['g', { id: 7 }, { id: 'g', maxSize: 1 }])
+    t.regex(
+      (await change('POST', 'add', { data: 1, options: { group } })).message,
+      /only its name/,
+    );
+  const members = await collect(queue.list({ group: 'g' }));
+  t.deepEqual(
+    members.map(({ value }) => value),
+    ['a', 'b', 'copy', 'tick'],
+  );
+});
+
 async function openBoard(t: ExecutionContext, origin: string) {
   const browser = await openBrowser(CHROMIUM as string);
   t.teardown(() => browser.close());
@@ -257,6 +379,10 @@ browserTest(
     await page.getByRole('button', { name: 'Run now' }).first().click();
     await click('Confirm');
     await untilCounts(queue, { ready: 2 });
+    for (const n of range(2)) await queue.publish(n, { group: MARKUP });
+    await openTab('waiting');
+    await see(`group: ${MARKUP}`);
+    await see('held: waits for a turn in its group');
     t.deepEqual(errors, []);
   },
 );

@@ -83,22 +83,62 @@ test('the recipe for tracing links each delivery to its publish, and changes no 
     Array(6).fill(undefined),
     'a job without a context starts its own trace',
   );
+
+  exporter.reset();
+  const endings: Record<string, (job: Job) => unknown> = {
+    fail: (job) => job.fail('invalid address'),
+    retry: (job) => job.retry(),
+    hang: () => new Promise(() => {}),
+    ack: (job) => job.ack(),
+  };
+  const doomed = client.queue<string>('doomed');
+  doomed.work((job) => recipes.runTraced(doomed, job, endings[job.value]), {
+    timeoutMs: 2000,
+    onError: () => {},
+  });
+  for (const ending of Object.keys(endings)) await doomed.publish(ending, { maxAttempts: 1 });
+  await untilCounts(doomed, { dead: 3, acknowledged: 1 });
+  await eventually(() => findSpans('process doomed').length === 4);
+  const { ERROR, UNSET } = SpanStatusCode;
+  t.deepEqual(
+    findSpans('process doomed').map(({ status }) => status.code),
+    [ERROR, ERROR, ERROR, UNSET],
+  );
+});
+
+test('the replacement for events reports a job without a stored result as completed', async (t) => {
+  const emails = (await startInProcessCluster(t, 1)).client().queue('emails');
+  await emails.configure({ maxAttempts: 1, keepCompleted: {} });
+  const blocks = findCodeBlocks(PAGE, readFileSync(PAGE, 'utf8'));
+  const printed = blocks.find(({ code }) => code.includes("'active'"))?.code ?? '';
+  const program = printed.replace('job.ack()', 'job.ack({ result: () => {} })');
+  const events: string[] = [];
+  const send = (value: unknown) => value === 'bounces' && Promise.reject(new Error('bounced'));
+  const log = (event: string) => events.push(event);
+  new Function('emails', 'send', 'console', program)(emails, send, { log });
+  await emails.publish('arrives');
+  await eventually(() => events.includes('completed'));
+  await emails.publish('bounces');
+  await untilCounts(emails, { dead: 1 });
+  t.deepEqual(events, ['active', 'error', 'completed', 'active', 'failed']);
 });
 
 test('the recipes for schedules list them in any state, and run one without moving its tick', async (t) => {
   const { client, recipes } = await loadRecipes(t);
   const queue = client.queue('reports');
-  await queue.publish('sales', { key: 'hourly', repeat: HOURLY, maxAttempts: 2 });
+  await queue.publish('sales', { key: 'hourly', repeat: HOURLY, maxAttempts: 2, group: 'g' });
   await queue.publish('plain', { key: 'plain', delayMs: 3_600_000 });
   const next = Number((await queue.get({ key: 'hourly' }))?.readyAt);
   await t.throwsAsync(recipes.runNow(queue, 'plain'), { message: /no schedule plain/ });
   await recipes.runNow(queue, 'hourly');
   await recipes.runNow(queue, 'hourly');
   const runs: unknown[] = [];
-  const worker = queue.work((job) => runs.push([job.value, job.maxAttempts, job.tickAt]));
+  const worker = queue.work((job) =>
+    runs.push([job.value, job.maxAttempts, job.group, job.tickAt]),
+  );
   await queue.idle();
   await worker.close();
-  t.deepEqual(runs, [['sales', 2, undefined]]);
+  t.deepEqual(runs, [['sales', 2, 'g', undefined]]);
 
   await queue.publish('due', { key: 'due', repeat: { everyMs: 200 } });
   await untilCounts(queue, { ready: 1 });

@@ -5,6 +5,7 @@ import { CLIENT_CALLS, CLIENT_WORKERS } from './mutants/client.ts';
 import { DEPLOYMENTS } from './mutants/deployments.ts';
 import { HEALTH } from './mutants/health.ts';
 import { JOB_CONTROL, JOB_DELIVERY } from './mutants/job-control.ts';
+import { JOB_GROUPS, LATE_NOTICES } from './mutants/job-groups.ts';
 import { JOB_HISTORY, RESULT_WAITS } from './mutants/job-history.ts';
 import { JOB_KEYS, JOB_LIFE_CYCLE, WALL_CLOCK } from './mutants/job-keys.ts';
 import { FAST_FAILOVER, LINKS, SLOW_LEADER } from './mutants/links.ts';
@@ -80,6 +81,8 @@ const GROUPS: readonly (readonly [
   ['job-life-cycle', 'drills queues', JOB_LIFE_CYCLE],
   ['queue-limits', 'queue-model queue-requests', QUEUE_LIMITS],
   ['limited-takes', 'queue-limits', LIMITED_TAKES],
+  ['job-groups', 'group-model workers', JOB_GROUPS],
+  ['late-notices', 'timeliness', LATE_NOTICES],
   ['wall-clock', 'database', WALL_CLOCK],
   ['job-delivery', 'workers queues', JOB_DELIVERY],
   ['stored-bytes', 'stored-bytes', STORED_BYTES],

@@ -1,10 +1,16 @@
 import { Module } from '@nestjs/common';
-import { NestFactory } from '@nestjs/core';
+import { DiscoveryModule, NestFactory } from '@nestjs/core';
 import { AppController } from './app.controller.js';
-import { EmailsService } from './emails.service.js';
+import { EmailsModule } from './emails.module.js';
+import { ImportsModule } from './imports.module.js';
+import { ProcessorRunner } from './processors.js';
 import { RaftmqModule } from './raftmq.module.js';
 
-@Module({ imports: [RaftmqModule], controllers: [AppController], providers: [EmailsService] })
+@Module({
+  imports: [RaftmqModule, DiscoveryModule, EmailsModule, ImportsModule],
+  controllers: [AppController],
+  providers: [ProcessorRunner],
+})
 class AppModule {}
 
 const app = await NestFactory.create(AppModule);

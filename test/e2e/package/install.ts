@@ -225,7 +225,7 @@ async function checkThirdParties(tarball: string): Promise<void> {
   await checkTools(withTools, tarball);
   await checkSharedNodes(withProcesses, tarball);
   await checkKeyv(withKeyv, tarball);
-  await check('the NestJS example builds, serves and finishes its job before it stops', () =>
+  await check('the NestJS example builds, serves and finishes its jobs before it stops', () =>
     checkNestExample(withNest, fromTarball, tarball),
   );
 }

@@ -20,6 +20,23 @@ async function sendAndStop(service: Child, url: string, to: string): Promise<voi
   doesNotMatch(service.output, /error|warn/i);
 }
 
+/** Lets one import die between two others of its owner, and stops the service while two queues have running jobs. */
+async function importAndStop(service: Child, url: string): Promise<void> {
+  await eventually(() => fetch(`${url}/health`));
+  equal((await post(`${url}/imports?file=a.csv`)).status, 400);
+  for (const file of ['a.csv', 'b.exe', 'c.csv'])
+    equal((await post(`${url}/imports?file=${file}&owner=edsger`)).status, 202);
+  await service.printed(/importing c\.csv/);
+  await service.printed(/sending to edsger/);
+  await service.stop();
+  match(
+    service.output,
+    /imported a\.csv.*attempt 1 for b\.exe.*attempt 2 for b\.exe.*imported c\.csv/s,
+  );
+  match(service.output, /gave up on import \d+: .*b\.exe is not a CSV file.*sent to edsger/s);
+  doesNotMatch(service.output, /ERROR|WARN/);
+}
+
 /** `source` is a project that has installed the package. */
 export async function checkNestExample(
   project: Project,
@@ -37,5 +54,6 @@ export async function checkNestExample(
   const restarted = start();
   await sendAndStop(restarted, url, 'grace');
   doesNotMatch(restarted.output, /ada/, 'the job of the first run was not acknowledged');
+  await importAndStop(start(), url);
   await checkNoNodeIsLeft(project);
 }

@@ -370,10 +370,13 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: 'A job in {{ or $labels.queue "a queue" }} of {{ $labels.job }} has waited {{ $value | humanizeDuration }} for a worker'
+          summary: 'A job in {{ or $labels.queue "a queue" }} of {{ $labels.job }} has waited {{ $value | humanizeDuration }} to start'
           runbook: >-
-            No job is lost, but the workers are not keeping up. `raftmq queues` shows the counts of every queue. If
-            this one is paused, run `raftmq queues QUEUE --resume`. If no job is running, start the workers, and check
+            No job is lost, but the jobs are not starting in time. `raftmq queues` shows the counts of every queue. If
+            this one is paused, run `raftmq queues QUEUE --resume`. If HELD equals READY, the jobs wait for a turn in
+            their groups, and more workers do not help. `raftmq queues QUEUE --state ready` shows their groups, and
+            `raftmq queues QUEUE --group NAME` starts with the job that has the turn, which may be slow or waiting for a
+            retry. See docs/queue-groups.md. If other jobs are ready and none is running, start the workers, and check
             that they use this queue name and a key with the write role. If jobs are running but none is acknowledged,
             the handlers hang or fail, so read their logs and set timeoutMs. Otherwise add workers or raise their
             concurrency.
@@ -409,7 +412,9 @@ groups:
             They count toward the queue's size limit. `raftmq queues QUEUE --state dead` lists them with the time and
             reason of each failure. Fix the cause, and then run `raftmq queues QUEUE --retry-dead`. Remove those that
             remain with `raftmq queues QUEUE --purge --state dead`, or let them expire with
-            `raftmq queues QUEUE --keep-dead-age MS`.
+            `raftmq queues QUEUE --keep-dead-age MS`. If `raftmq queues` counts letters as UNFORWARDED, first make room
+            in their dead letter queue or in the cluster, as the leader's log event queue.unforwarded says. Those
+            letters do not expire, and get no notice if you retry or remove them.
 
       # Maintenance
 

@@ -48,6 +48,29 @@ async function watchListings(t: ExecutionContext, http: string, headers = {}) {
   return listings;
 }
 
+test('held jobs and unforwarded letters count in the metrics that the alerts use', async (t) => {
+  const { client, scrape, http } = await start(t, 'async');
+  const listings = await watchListings(t, http);
+  const call = (op: string, args = {}) => client.request(`queue.${op}`, { queue: 'q', ...args });
+  await client.queue('failed').configure({ maxBytes: 1 });
+  await client.queue('q').configure({ deadLetterQueue: 'failed', keepDead: { count: 0 } });
+  const ids = (await call('publish', { values: [1, 2, 3], group: 'g' }))['ids'] as number[];
+  const { lease } = await client.request('lease.grant', { ttl: 600_000 });
+  const { claim } = await call('take', { lease });
+  await call('release', { claim, ids: ids.slice(0, 1), as: 'dead' });
+  await call('take', { lease });
+
+  const values = await scrape();
+  t.like(values, {
+    'raftmq_queue_jobs{queue="q",state="ready"}': 1,
+    'raftmq_queue_jobs{queue="q",state="dead"}': 1,
+  });
+  const age = 'raftmq_queue_oldest_age_seconds{queue="q"}';
+  await eventually(async () => Number((await scrape())[age]) > Number(values[age]));
+  await eventually(() => listings.at(-1)?.rows[0]?.ready === 1);
+  t.like(listings.at(-1), { rows: [{ queue: 'q', held: 1, unforwarded: 1 }] });
+});
+
 for (const runtime of ['async', 'threaded']) {
   test(`metrics and the dashboard follow a queue until it is deleted (${runtime})`, async (t) => {
     const { client, scrape, http } = await start(t, runtime);

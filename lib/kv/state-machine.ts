@@ -249,7 +249,7 @@ export class KvStateMachine implements NodeStateMachine {
     const { rev, changeLog, version4Rev } = state;
     changeLog.flush(rev);
     sessions.flush();
-    queues.catalog.flush();
+    queues.flush();
     writeMeta(this.context.meta, {
       applied: this.context.applied,
       rev,
@@ -334,7 +334,7 @@ export class KvStateMachine implements NodeStateMachine {
     const { state, sessions, deadlines, queues, now } = this.#database;
     this.context.tables.transaction(() => {
       sessions.flush();
-      queues.catalog.flush();
+      queues.flush();
     });
     const hash = createHash('sha256').update(u48(this.rev)).update(u48(now));
     for (const part of [state.values, state.leases, sessions, deadlines, queues]) {

@@ -18,11 +18,13 @@ import { isSuspect } from './settle/crashes.ts';
 import { CatalogFork, QueueCatalog } from './tables/catalog.ts';
 import { type Claim, Claims } from './tables/claims.ts';
 import { FailureReasons } from './tables/failure-reasons.ts';
-import { JobGroups } from './tables/job-groups.ts';
-import { JobKeys, measureEntry } from './tables/job-keys.ts';
+import type { GroupIndex } from './tables/job-groups.ts';
+import { GROUP_ROWS, JobGroups } from './tables/job-groups.ts';
+import { JobKeys, KEY_ROWS, measureEntry } from './tables/job-keys.ts';
 import { countReasonBytes, decodeListRow, JobLists, type ListRow } from './tables/job-lists.ts';
 import { JobValues } from './tables/job-values.ts';
 import { Locations, readOwner } from './tables/locations.ts';
+import { NameIndex } from './tables/name-index.ts';
 import { OnceKeys } from './tables/once-keys.ts';
 import { JobProgress } from './tables/progress.ts';
 import { fieldOffset, ROW_KINDS, rowRange, SummedTable } from './tables/rows.ts';
@@ -103,14 +105,15 @@ export class QueueStore {
   /** See `NoticeHooks.updates`. */
   noticeUpdates = 0;
   readonly isFork: boolean;
+  readonly #names: readonly [keys: NameIndex<number>, groups: GroupIndex];
   readonly #source: Pick<Tables, 'open'>;
   readonly #tables: readonly [index: SummedTable, values: SummedTable];
 
-  /** @param fork For a dry run, the state that is otherwise read from the tables. */
+  /** @param fork For a dry run, the real store, which has state that is not in the tables, and a fork of its catalog. */
   constructor(
     tables: Pick<Tables, 'open'>,
     rules: QueueRules,
-    fork?: { readonly catalog: QueueCatalog; readonly nextOnceExpiry: number | null },
+    fork?: { readonly base: QueueStore; readonly catalog: QueueCatalog },
   ) {
     const table = tables.open(QUEUE_TABLES.index);
     const valueTable = tables.open(QUEUE_TABLES.values);
@@ -131,17 +134,28 @@ export class QueueStore {
     this.claims = new Claims(index, this.locations);
     this.completed = new CompletedJobs(index, this.locations, this.values);
     this.progress = new JobProgress(index, this.catalog);
-    this.keys = new JobKeys(index, counters);
-    this.groups = new JobGroups(index);
+    const baseNames = fork ? fork.base.#names : [];
+    this.#names = [
+      new NameIndex(table, KEY_ROWS, this.catalog, baseNames[0]),
+      new NameIndex(table, GROUP_ROWS, this.catalog, baseNames[1]),
+    ];
+    this.keys = new JobKeys(index, counters, this.#names[0]);
+    this.groups = new JobGroups(index, this.#names[1]);
     this.isFork = fork !== undefined;
-    this.onceKeys = new OnceKeys(index, this.catalog, fork?.nextOnceExpiry);
+    this.onceKeys = new OnceKeys(index, this.catalog, fork?.base.onceKeys.next);
     this.tasks = new CleanupTasks(index, counters);
   }
 
   /** Returns a copy-on-write view, on which writes can be tried. */
   fork(): QueueStore {
-    const state = { catalog: new CatalogFork(this.catalog), nextOnceExpiry: this.onceKeys.next };
+    const state = { base: this, catalog: new CatalogFork(this.catalog) };
     return new QueueStore(new ScratchTables(this.#source), this.rules, state);
+  }
+
+  /** Writes the state that is held only in memory. It requires a transaction. */
+  flush(): void {
+    for (const names of this.#names) names.flush();
+    this.catalog.flush();
   }
 
   /** Returns the job with this ID, or null if the queue has none. */

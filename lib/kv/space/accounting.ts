@@ -137,10 +137,7 @@ function forkDatabase(tables: ScratchTables, base: KvDatabase, catalog: CatalogF
     deadlines,
     sessions: new SessionTable(tables.open('sessions'), deadlines, base.sessions),
     state,
-    queues: new QueueStore(tables, base.queues.rules, {
-      catalog,
-      nextOnceExpiry: base.queues.onceKeys.next,
-    }),
+    queues: new QueueStore(tables, base.queues.rules, { base: base.queues, catalog }),
     now,
     entries,
     lagMs,

@@ -17,11 +17,11 @@ const TURNS_PER_PAGE = 100;
 export function findMembers(
   queues: QueueStore,
   queue: Queue,
-  { text, bytes }: Key,
+  { text }: Key,
   cursor: Buffer | null,
   limit: number,
 ): Page {
-  const group = queues.groups.open({ queueId: queue.id, group: text, groupBytes: bytes.length });
+  const group = queues.groups.open({ queueId: queue.id, group: text });
   if (group.turns === 0) return { found: [], next: null };
   // If the cursor has another number, the group has been empty since, and all its jobs are new.
   const isHeld = cursor?.[0] === ROW_KINDS.held && cursor.length === fieldOffset(3);

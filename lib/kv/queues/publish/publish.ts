@@ -91,7 +91,7 @@ function publishWithKeys(
   let firstId = Number.POSITIVE_INFINITY;
   for (let i = 0; i < values.length; i += 1) {
     const key = keys[i] ?? null;
-    const lastId = key && queues.keys.findId(queue.id, key.text, key.bytes.length);
+    const lastId = key && queues.keys.findId(queue.id, key.text);
     // The jobs of this publish have their keys already, but are in no list yet.
     if (key && lastId !== null && (lastId >= firstId || queues.findKeyHolder(queue, key.text))) {
       existing.push(i);

@@ -1,13 +1,14 @@
 import { PRESENT } from '../../engine/store.ts';
 import { readU48BE, U48_BYTES, u48s } from '../../engine/u48.ts';
 import type { Label } from '../labels.ts';
+import type { NameIndex, NameRows } from './name-index.ts';
 import type { SummedTable } from './rows.ts';
-import { fieldOffset, rowKey, textKey } from './rows.ts';
+import { fieldOffset, rowKey } from './rows.ts';
 
 /** The state of a group. It exists only while one of its jobs has a turn. */
 export type Group = {
-  /** The key of its row. */
-  readonly key: Buffer;
+  readonly queueId: number;
+  readonly name: string;
   /** The ID of the job that began the group. It stands for the name in other rows. */
   readonly number: number;
   /** The number of jobs that have a turn. */
@@ -19,7 +20,26 @@ export type Group = {
   tail: number;
 };
 
-export type GroupName = Pick<Label, 'queueId' | 'groupBytes'> & { readonly group: string };
+export type GroupName = Pick<Label, 'queueId'> & { readonly group: string };
+
+type StoredGroup = Readonly<Omit<Group, 'queueId' | 'name'>>;
+
+/** A group that has had only one job, as most have in a queue of very many, stores only its number. */
+export const GROUP_ROWS: NameRows<StoredGroup> = {
+  kind: 'group',
+  encode({ number, turns, firstTurn, head, tail }) {
+    const hasOneJob = turns === 1 && firstTurn === number && tail === 0;
+    return u48s(hasOneJob ? [number] : [number, turns, firstTurn, head, tail]);
+  },
+  decode(row) {
+    const at = (i: number): number => readU48BE(row, i * U48_BYTES);
+    const number = at(0);
+    if (row.length === U48_BYTES) return { number, turns: 1, firstTurn: number, head: 0, tail: 0 };
+    return { number, turns: at(1), firstTurn: at(2), head: at(3), tail: at(4) };
+  },
+};
+
+export type GroupIndex = NameIndex<StoredGroup>;
 
 /** The turns that one entry may give out beyond those that end in it. */
 const SPARE_TURNS_PER_ENTRY = 256;
@@ -36,9 +56,11 @@ export class JobGroups {
   /** What is left of `SPARE_TURNS_PER_ENTRY`. */
   spareTurns = SPARE_TURNS_PER_ENTRY;
   readonly #table: SummedTable;
+  readonly #groups: GroupIndex;
 
-  constructor(table: SummedTable) {
+  constructor(table: SummedTable, groups: GroupIndex) {
     this.#table = table;
+    this.#groups = groups;
   }
 
   startEntry(): void {
@@ -46,24 +68,18 @@ export class JobGroups {
   }
 
   /** Returns a group. If it does not exist, the result has no turns, and `newNumber` as its number. */
-  open({ queueId, group, groupBytes }: GroupName, newNumber = 0): Group {
-    const key = textKey('group', queueId, group, groupBytes);
-    const row = this.#table.get(key);
-    if (row === null) return { key, number: newNumber, turns: 0, firstTurn: 0, head: 0, tail: 0 };
-    return {
-      key,
-      number: readU48BE(row, 0),
-      turns: readU48BE(row, U48_BYTES),
-      firstTurn: readU48BE(row, 2 * U48_BYTES),
-      head: readU48BE(row, 3 * U48_BYTES),
-      tail: readU48BE(row, 4 * U48_BYTES),
-    };
+  open({ queueId, group: name }: GroupName, newNumber = 0): Group {
+    const stored = this.#groups.get(queueId, name);
+    if (stored === null)
+      return { queueId, name, number: newNumber, turns: 0, firstTurn: 0, head: 0, tail: 0 };
+    const { number, turns, firstTurn, head, tail } = stored;
+    return { queueId, name, number, turns, firstTurn, head, tail };
   }
 
   /** Stores the changes to a group, or removes it if no job has a turn. */
-  save({ key, number, turns, firstTurn, head, tail }: Group): void {
-    if (turns === 0) this.#table.remove(key);
-    else this.#table.put(key, u48s([number, turns, firstTurn, head, tail]));
+  save({ queueId, name, number, turns, firstTurn, head, tail }: Group): void {
+    this.#groups.set(queueId, name, turns === 0 ? null : { number, turns, firstTurn, head, tail });
+    this.#table.addNumberToSum(number + turns + firstTurn + tail);
   }
 
   hasTurn({ number, turns, firstTurn }: Group, id: number): boolean {

@@ -6,6 +6,7 @@ import { JOB_BYTES } from '../job.ts';
 import type { Label } from '../labels.ts';
 import type { Queue } from '../queue.ts';
 import type { Counters } from './catalog.ts';
+import type { NameIndex, NameRows } from './name-index.ts';
 import { fieldOffset, rowKey, rowRange, type SummedTable, textKey } from './rows.ts';
 
 /** What a publish gives a job, apart from its value. */
@@ -53,6 +54,12 @@ export type KeyEntry = {
 
 const NO_SCHEDULE = { repeat: null, tick: 0, plan: 0, isListed: false, query: null, owed: [] };
 
+export const KEY_ROWS: NameRows<number> = {
+  kind: 'key',
+  encode: u48,
+  decode: (row) => readU48BE(row, 0),
+};
+
 /**
  * The keys of jobs, which exist from cluster version 7:
  *
@@ -67,15 +74,16 @@ const NO_SCHEDULE = { repeat: null, tick: 0, plan: 0, isListed: false, query: nu
 export class JobKeys {
   readonly #table: SummedTable;
   readonly #counters: Counters;
+  readonly #ids: NameIndex<number>;
 
-  constructor(table: SummedTable, counters: Counters) {
+  constructor(table: SummedTable, counters: Counters, ids: NameIndex<number>) {
     this.#table = table;
     this.#counters = counters;
+    this.#ids = ids;
   }
 
-  findId(queueId: number, key: string, bytes?: number): number | null {
-    const row = this.#table.get(indexKey(queueId, key, bytes));
-    return row && readU48BE(row, 0);
+  findId(queueId: number, key: string): number | null {
+    return this.#ids.get(queueId, key);
   }
 
   /** Returns the key of a single job, or null. */
@@ -84,16 +92,17 @@ export class JobKeys {
   }
 
   /** Gives a job the key in its label. */
-  addLabelled({ queueId, key, keyBytes }: Label, id: number): void {
-    if (key !== null) this.#table.put(indexKey(queueId, key, keyBytes), u48(id));
+  addLabelled({ queueId, key }: Label, id: number): void {
+    if (key === null) return;
+    this.#ids.set(queueId, key, id);
+    this.#table.addNumberToSum(id);
   }
 
   /** Frees the key in a job's label, unless a later job has taken it. */
-  removeLabelled({ queueId, key, keyBytes }: Label, id: number): void {
-    if (key === null) return;
-    const rowKey = indexKey(queueId, key, keyBytes);
-    const row = this.#table.get(rowKey);
-    if (row && readU48BE(row, 0) === id) this.#table.remove(rowKey);
+  removeLabelled({ queueId, key }: Label, id: number): void {
+    if (key === null || this.findId(queueId, key) !== id) return;
+    this.#ids.set(queueId, key, null);
+    this.#table.addNumberToSum(id);
   }
 
   /** Returns the entry of a job, which must have a key. */
@@ -107,7 +116,7 @@ export class JobKeys {
   /** Stores the entry of a new job. @param holdsKey False if the job only shows the key. */
   add(queue: Queue, id: number, key: string, holdsKey: boolean): KeyEntry {
     const entry = { queueId: queue.id, key, successor: null, ...NO_SCHEDULE };
-    if (holdsKey) this.#table.put(indexKey(queue.id, key), u48(id));
+    if (holdsKey) this.#setHolder(queue.id, key, id);
     this.#write(id, entry);
     queue.keyBytes += measureEntry(entry);
     return entry;
@@ -131,7 +140,7 @@ export class JobKeys {
   remove(queue: Queue | null, id: number): KeyEntry {
     const entry = this.read(id);
     const { queueId, key } = entry;
-    if (this.findId(queueId, key) === id) this.#table.remove(indexKey(queueId, key));
+    if (this.findId(queueId, key) === id) this.#setHolder(queueId, key, null);
     this.#table.remove(rowKey('keyEntry', [id]));
     this.#removePlan(entry);
     if (entry.isListed) this.#setListed(queue, queueId, id, false);
@@ -170,6 +179,12 @@ export class JobKeys {
     return this.#table.firstRows(range, limit).map(({ key }) => readU48BE(key, fieldOffset(1)));
   }
 
+  /** Sets the job of a key that is in an entry. Earlier releases must arrive at the same checksum. */
+  #setHolder(queueId: number, key: string, id: number | null): void {
+    this.#ids.set(queueId, key, id);
+    this.#table.addRowToSum(textKey('key', queueId, key), id === null ? null : u48(id));
+  }
+
   #setListed(queue: Queue | null, queueId: number, id: number, isListed: boolean): void {
     if (isListed) this.#table.put(rowKey('repeating', [queueId, id]), PRESENT);
     else this.#table.remove(rowKey('repeating', [queueId, id]));
@@ -202,8 +217,4 @@ export function measureEntry({ key, repeat, successor }: KeyEntry): number {
 
 function measureRepeat(repeat: Repeat | null): number {
   return repeat && 'cron' in repeat ? Buffer.byteLength(repeat.cron + repeat.timeZone) : 0;
-}
-
-function indexKey(queueId: number, key: string, bytes = Buffer.byteLength(key)): Buffer {
-  return textKey('key', queueId, key, bytes);
 }

@@ -75,8 +75,9 @@ export function rowKey(kind: RowKind, fields: readonly number[], suffix?: Uint8A
   return key;
 }
 
-/** Returns the key that consists of a kind, the ID of a queue, and a text whose size in UTF-8 is `bytes`. */
-export function textKey(kind: RowKind, queueId: number, text: string, bytes: number): Buffer {
+/** Returns the key that consists of a kind, the ID of a queue and a text. */
+export function textKey(kind: RowKind, queueId: number, text: string): Buffer {
+  const bytes = Buffer.byteLength(text);
   const key = Buffer.allocUnsafe(fieldOffset(1) + bytes);
   key[0] = ROW_KINDS[kind];
   writeU48BE(key, queueId, fieldOffset(0));
@@ -129,15 +130,26 @@ export class SummedTable {
   }
 
   put(key: Uint8Array, value: Uint8Array): void {
-    this.#counters.sum = checksum(value, checksum(key, this.#counters.sum));
-    this.writes += 1;
+    this.addRowToSum(key, value);
     this.#table.put(key, value);
   }
 
   remove(key: Uint8Array): void {
-    this.#counters.sum = checksum(key, this.#counters.sum);
-    this.writes += 1;
+    this.addRowToSum(key, null);
     this.#table.remove(key);
+  }
+
+  /** Counts a write or a removal that does not pass through this object (name-index.ts). */
+  addRowToSum(key: Uint8Array, value: Uint8Array | null): void {
+    const sum = checksum(key, this.#counters.sum);
+    this.#counters.sum = value ? checksum(value, sum) : sum;
+    this.writes += 1;
+  }
+
+  /** A cheaper `addRowToSum`, for a write whose name is in the row of a job too. */
+  addNumberToSum(value: number): void {
+    this.#counters.sum = (Math.imul(this.#counters.sum, 31) + value) >>> 0;
+    this.writes += 1;
   }
 
   /** The caller must not write to the table while it iterates. */

@@ -1,0 +1,152 @@
+import type { Table } from '../../engine/store.ts';
+import { countJobs } from '../queue.ts';
+import type { QueueCatalog } from './catalog.ts';
+import { fieldOffset, type RowKind, rowRange, textKey } from './rows.ts';
+
+/** The rows of an index. Its values are never changed in place. */
+export type NameRows<Value> = {
+  readonly kind: RowKind;
+  encode(value: Value): Buffer;
+  decode(row: Buffer): Value;
+};
+
+/** All names of one queue, as they are now and as the table has them. */
+type CachedNames<Value> = {
+  readonly current: Map<string, Value>;
+  stored: ReadonlyMap<string, Value>;
+  /** The sum of `measureName` for `current`. */
+  size: number;
+  isChanged: boolean;
+  /** Whether a name was looked up since the last flush. */
+  isUsed: boolean;
+};
+
+/** The limit on the cached names of all queues. It also bounds the work of a flush. */
+const CACHE_SIZE_MAX = 512 << 10;
+const NAME_OVERHEAD = 64;
+/** The most rows that are read at once to fill the cache. */
+const LOAD_ROWS_MAX = 1024;
+
+/**
+ * An index from the names in a queue, which are the keys or the groups of its jobs, to a few numbers:
+ *
+ *     KIND    u48 queue ID    name    ─►  the value
+ *
+ * Most names of a busy queue come and go within milliseconds, and their rows would cost more than the
+ * rest of the jobs. While such a queue has few jobs, all its names are therefore kept in memory, and
+ * written only when the database is. That affects no result, so the caller keeps the checksum.
+ */
+export class NameIndex<Value> {
+  readonly #table: Table;
+  readonly #rows: NameRows<Value>;
+  readonly #catalog: Pick<QueueCatalog, 'findById'>;
+  /** For a dry run, the real index and the changes to it. The table of a dry run lacks the cached names. */
+  readonly #fork: {
+    readonly base: NameIndex<Value>;
+    readonly changes: Map<string, Value | null>;
+  } | null;
+  readonly #cache = new Map<number, CachedNames<Value>>();
+  #cacheSize = 0;
+  /** The lookups in each other queue since the last flush. */
+  readonly #lookups = new Map<number, number>();
+
+  constructor(
+    table: Table,
+    rows: NameRows<Value>,
+    catalog: Pick<QueueCatalog, 'findById'>,
+    base?: NameIndex<Value>,
+  ) {
+    this.#table = table;
+    this.#rows = rows;
+    this.#catalog = catalog;
+    this.#fork = base ? { base, changes: new Map() } : null;
+  }
+
+  get(queueId: number, name: string): Value | null {
+    if (this.#fork) {
+      const changed = this.#fork.changes.get(`${queueId} ${name}`);
+      return changed === undefined ? this.#fork.base.get(queueId, name) : changed;
+    }
+    const cached = this.#cache.get(queueId) ?? this.#tryLoad(queueId);
+    if (cached) {
+      cached.isUsed = true;
+      return cached.current.get(name) ?? null;
+    }
+    const row = this.#table.get(textKey(this.#rows.kind, queueId, name));
+    return row && this.#rows.decode(row);
+  }
+
+  /** Stores the value of a name, or removes the name if the value is null. */
+  set(queueId: number, name: string, value: Value | null): void {
+    this.#fork?.changes.set(`${queueId} ${name}`, value);
+    const cached = this.#cache.get(queueId);
+    if (cached === undefined) return this.#write(queueId, name, value);
+    const { current } = cached;
+    const countBefore = current.size;
+    if (value === null) current.delete(name);
+    else current.set(name, value);
+    const growth = (current.size - countBefore) * measureName(name);
+    cached.size += growth;
+    cached.isChanged = true;
+    this.#cacheSize += growth;
+    if (this.#cacheSize <= CACHE_SIZE_MAX) return;
+    this.#writeChanges(queueId, cached);
+    this.#drop(queueId, cached);
+  }
+
+  /** Writes the changes, and forgets the queues that have not been used. It requires a transaction. */
+  flush(): void {
+    this.#lookups.clear();
+    for (const [queueId, cached] of this.#cache) {
+      if (cached.isChanged) this.#writeChanges(queueId, cached);
+      if (!cached.isUsed) this.#drop(queueId, cached);
+      cached.isUsed = false;
+    }
+  }
+
+  /** Caches a queue once it has had as many lookups as it has jobs, so that reading its rows pays off. */
+  #tryLoad(queueId: number): CachedNames<Value> | null {
+    const lookups = (this.#lookups.get(queueId) ?? 0) + 1;
+    this.#lookups.set(queueId, lookups);
+    const isPowerOfTwo = (lookups & (lookups - 1)) === 0;
+    const queue = isPowerOfTwo && lookups <= LOAD_ROWS_MAX && this.#catalog.findById(queueId);
+    if (!queue || countJobs(queue) > lookups) return null;
+    const stored = new Map<string, Value>();
+    let size = 0;
+    for (const { key, value } of this.#table.rows(...rowRange(this.#rows.kind, queueId))) {
+      const name = key.toString('utf8', fieldOffset(1));
+      stored.set(name, this.#rows.decode(value));
+      size += measureName(name);
+      // Purged jobs can still have names. Half of the cache is left for the queues in it to grow.
+      if (stored.size > lookups || this.#cacheSize + size > CACHE_SIZE_MAX / 2) return null;
+    }
+    const cached = { current: new Map(stored), stored, size, isChanged: false, isUsed: true };
+    this.#cache.set(queueId, cached);
+    this.#cacheSize += size;
+    return cached;
+  }
+
+  #writeChanges(queueId: number, cached: CachedNames<Value>): void {
+    const { current, stored } = cached;
+    for (const name of stored.keys()) if (!current.has(name)) this.#write(queueId, name, null);
+    for (const [name, value] of current)
+      if (stored.get(name) !== value) this.#write(queueId, name, value);
+    cached.stored = new Map(current);
+    cached.isChanged = false;
+  }
+
+  #drop(queueId: number, { size }: CachedNames<Value>): void {
+    this.#cache.delete(queueId);
+    this.#cacheSize -= size;
+  }
+
+  #write(queueId: number, name: string, value: Value | null): void {
+    const key = textKey(this.#rows.kind, queueId, name);
+    if (value === null) this.#table.remove(key);
+    else this.#table.put(key, this.#rows.encode(value));
+  }
+}
+
+function measureName(name: string): number {
+  return NAME_OVERHEAD + name.length;
+}

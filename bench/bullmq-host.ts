@@ -1,18 +1,22 @@
-/** An application with an embedded node or with BullMQ, which runs the loads of `bench:bullmq`. */
+/** An application with an embedded node, BullMQ or GroupMQ, which runs the loads of `bench:bullmq`. */
+
 import { createRequire } from 'node:module';
 import type * as Raftmq from '../streams/index.ts';
 import { listProcesses } from './applications.ts';
 import type { HostSlice } from './host-process.ts';
+import { listRejectedLoads } from './queue-loads.ts';
 import type { RedisServer } from './redis-server.ts';
 import { runWorkerLoad, type WorkerSystem } from './worker-loads.ts';
 
 export type HostBackend = ({ readonly library: string; readonly data: string } | RedisServer) & {
   /** If set, handlers return a result, and the queue keeps this many completed jobs. */
   readonly keptJobs?: number;
+  /** Selects GroupMQ instead of BullMQ. */
+  readonly isGroupMq?: boolean;
 };
 
-/** `rejectsPrefetch` is set for an older build of raftmq, which lacks that option. */
-export type HostFeatures = { readonly rejectsPrefetch?: boolean };
+/** The kinds of load whose options the system lacks. */
+export type HostFeatures = { readonly rejectedLoads: readonly string[] };
 
 type Closable = { close(): Promise<void> };
 
@@ -26,6 +30,7 @@ type BullMq = {
     add(
       name: string,
       data: string,
+      options?: object,
     ): Promise<{ waitUntilFinished(events: object): Promise<unknown> }>;
   };
   readonly QueueEvents: new (
@@ -35,21 +40,28 @@ type BullMq = {
   readonly Worker: new (name: string, handler: () => Promise<unknown>, options: object) => Closable;
 };
 
+type GroupMq = {
+  readonly Queue: new (options: object) => { add(job: object): Promise<unknown> };
+  readonly Worker: new (options: object) => Closable & { run(): Promise<void> };
+};
+
 /** BullMQ stores JSON, in which a buffer would be several times as long. */
 const JOB_TEXT = 'm'.repeat(100);
+/** The compiler loads no types for a name in a constant. */
+const GROUPMQ: string = 'groupmq';
 const RESULT = { status: 'sent' };
 
 process.once('disconnect', () => process.exit());
 const backend: HostBackend = JSON.parse(process.argv[2] ?? '');
 const system: WorkerSystem & HostFeatures =
   'redis' in backend
-    ? useBullMq(backend.redis, backend.pid)
+    ? await (backend.isGroupMq ? useGroupMq : useBullMq)(backend.redis, backend.pid)
     : await useRaftmq(backend.library, backend.data);
 
 process.on('message', async ({ load, seconds }: HostSlice) => {
   process.send?.(await runWorkerLoad(system, load, seconds));
 });
-process.send?.({ rejectsPrefetch: system.rejectsPrefetch ?? false } satisfies HostFeatures);
+process.send?.({ rejectedLoads: system.rejectedLoads } satisfies HostFeatures);
 
 function run(handler: () => void): unknown {
   handler();
@@ -65,14 +77,20 @@ async function useRaftmq(library: string, data: string): Promise<WorkerSystem & 
   return {
     pids: listProcesses(process.pid),
     // Prefetching came in the same release as `idle`.
-    rejectsPrefetch: !('idle' in queue),
-    publish: () => queue.publish(JOB_TEXT),
+    rejectedLoads: [
+      ...(await listRejectedLoads(node.client)),
+      ...('idle' in queue ? [] : ['prefetch']),
+    ],
+    publish: (options) => queue.publish(JOB_TEXT, options),
     call: async () => queue.result((await queue.publish(JOB_TEXT)).id),
     work: (handler, options) => queue.work(() => run(handler), options),
   };
 }
 
-function useBullMq(connection: RedisServer['redis'], redisPid: number | undefined): WorkerSystem {
+function useBullMq(
+  connection: RedisServer['redis'],
+  redisPid: number | undefined,
+): WorkerSystem & HostFeatures {
   const { Queue, QueueEvents, Worker }: BullMq = createRequire(import.meta.url)('bullmq');
   const removeOnComplete = backend.keptJobs ?? true;
   const queue = new Queue('jobs', { connection, defaultJobOptions: { removeOnComplete } });
@@ -82,7 +100,8 @@ function useBullMq(connection: RedisServer['redis'], redisPid: number | undefine
   let events: InstanceType<typeof QueueEvents> | undefined;
   return {
     pids: [process.pid, redisPid],
-    publish: () => queue.add('job', JOB_TEXT),
+    rejectedLoads: ['groups'],
+    publish: (options) => queue.add('job', JOB_TEXT, options && { jobId: options.key }),
     async call() {
       if (events === undefined) {
         events = new QueueEvents('jobs', { connection, lastEventId: `${Date.now() - 1}-0` });
@@ -93,5 +112,27 @@ function useBullMq(connection: RedisServer['redis'], redisPid: number | undefine
     // BullMQ cannot prefetch, so `prefetch:N` is the same as `drain:N` for it.
     work: (handler, { concurrency }) =>
       new Worker('jobs', async () => run(handler), { connection, concurrency }),
+  };
+}
+
+/** GroupMQ keeps no completed jobs by default. Its `autoBatch` stays off, because its manual says that it can lose jobs. */
+async function useGroupMq(
+  connection: RedisServer['redis'],
+  redisPid: number | undefined,
+): Promise<WorkerSystem & HostFeatures> {
+  const require = createRequire(import.meta.url);
+  const { Queue, Worker }: GroupMq = await import(GROUPMQ);
+  const { Redis } = require('ioredis');
+  const queue = new Queue({ redis: new Redis(connection), namespace: 'jobs' });
+  return {
+    pids: [process.pid, redisPid],
+    rejectedLoads: ['jobs', 'keyed', 'drain', 'prefetch'],
+    publish: (options) => queue.add({ groupId: options?.group, data: JOB_TEXT }),
+    call: () => Promise.reject(new Error('no load waits for the results of GroupMQ')),
+    work(handler, { concurrency }) {
+      const worker = new Worker({ queue, concurrency, handler: async () => run(handler) });
+      void worker.run();
+      return worker;
+    },
   };
 }

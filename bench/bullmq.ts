@@ -1,5 +1,5 @@
 /**
- * `npm run bench:bullmq`: compares an application that embeds one node with one that uses BullMQ on
+ * `npm run bench:bullmq`: compares an application that embeds one node with one that uses BullMQ or GroupMQ on
  * a Redis that syncs every write. Each runs in its own process, and its CPU time includes that of
  * its server. See slices.ts for the method, and worker-loads.ts for the loads.
  */
@@ -14,18 +14,19 @@ import { compareInSlices, PEER_OPTIONS, SLICE_DEFAULTS, SLICE_OPTIONS } from './
 import { runStandalone } from './standalone.ts';
 
 const HOST = fileURLToPath(new URL('./bullmq-host.js', import.meta.url));
-const LOADS = 'jobs:1,drain:1,prefetch:1,drain:10,drain:100';
-const LOAD_PATTERN = '(?:jobs|drain|prefetch):[1-9]\\d{0,2}';
+const LOADS = 'jobs:1,drain:1,prefetch:1,drain:10,drain:100,keyed:256,groups:256';
+const LOAD_PATTERN = '(?:jobs|keyed|groups|drain|prefetch):[1-9]\\d{0,2}';
 
 type Application = Host & HostFeatures;
 
 await runStandalone(
   {
-    measures: 'the queues of an embedded node, and those of BullMQ if Redis is installed',
+    measures:
+      'the queues of an embedded node, and those of BullMQ and GroupMQ if Redis is installed',
     options: {
       loads: [
         'LIST',
-        `each is jobs:N, drain:N or prefetch:N, with concurrency N (default: ${LOADS})`,
+        `each is jobs:N, keyed:N, groups:N, drain:N or prefetch:N, with concurrency N (default: ${LOADS})`,
         matching(`a list such as ${LOADS}`, new RegExp(`^${LOAD_PATTERN}(?:,${LOAD_PATTERN})*$`)),
       ],
       ...SLICE_OPTIONS,
@@ -45,9 +46,10 @@ await runStandalone(
     }
     const redis = !noPeers && (await startRedis(harness, SYNC_EVERY_WRITE));
     if (redis) await start('bullmq', redis);
+    if (redis && loads.includes('groups')) await start('groupmq', { ...redis, isGroupMq: true });
     for (const load of loads.split(',')) {
       const contenders = applications
-        .filter(({ rejectsPrefetch }) => !(rejectsPrefetch && load.startsWith('prefetch')))
+        .filter(({ rejectedLoads }) => !rejectedLoads.some((kind) => load.startsWith(kind)))
         .map(({ system, runSlice }) => ({
           system,
           runSlice: (seconds: number) => runSlice(load, seconds),

@@ -44,11 +44,21 @@ async function measureLatency({ client, cluster }: CostContext): Promise<Figures
   return { put_ms, start_ms, ratio: round3(start_ms / put_ms) };
 }
 
-export async function fill(queue: Queue, count: number, value: Buffer): Promise<void> {
+/** @param groupOf Returns the group of the job with a sequence number. */
+export async function fill(
+  queue: Queue,
+  count: number,
+  value: Buffer,
+  groupOf?: (i: number) => string,
+): Promise<void> {
   const batch = Math.min(count, 10_000, Math.ceil((8 * MIB) / value.length));
   for (let done = 0; done < count; done += batch) {
     const length = Math.min(batch, count - done);
-    await Promise.all(Array.from({ length }, () => queue.publish(value, PATIENT)));
+    await Promise.all(
+      Array.from({ length }, (_, i) =>
+        queue.publish(value, { ...PATIENT, group: groupOf?.(done + i) }),
+      ),
+    );
   }
 }
 

@@ -2,15 +2,19 @@
  * Loads for one worker with concurrency N and an empty handler:
  *
  * - `jobs:N`: N producers each publish a job, and wait until a handler has run.
+ * - `keyed:N` and `groups:N`: the same, and each job has a key of its own, or one of 1,000 groups.
  * - `results:N`: one producer publishes N jobs at once, and waits for all their results.
  * - `drain:N`: the worker empties a backlog. The time to publish it is not measured.
  * - `prefetch:N`: the same, and the worker takes jobs ahead.
  *
  * The percentiles are those of the time from one call of the handler to the next.
  */
+
 import { createHistogram, type RecordableHistogram } from 'node:perf_hooks';
 import { readCpuMicros } from '../lib/cli/bench/host-info.ts';
 import { round3 } from '../lib/cli/bench/stats.ts';
+import type { PublishOptions } from '../lib/client/features/queues/types.ts';
+import { JOB_OPTIONS } from './queue-loads.ts';
 import { measureSlice, type Slice } from './slices.ts';
 
 type WorkerOptions = { readonly concurrency: number; readonly prefetch?: number };
@@ -19,7 +23,7 @@ type WorkerOptions = { readonly concurrency: number; readonly prefetch?: number 
 export type WorkerSystem = {
   /** The processes whose CPU time counts. */
   readonly pids: readonly (number | undefined)[];
-  publish(): Promise<unknown>;
+  publish(options?: PublishOptions): Promise<unknown>;
   /** Publishes a job, and waits for its result. The queue must keep results. */
   call(): Promise<unknown>;
   work(handler: () => void, options: WorkerOptions): { close(): Promise<void> };
@@ -28,9 +32,16 @@ export type WorkerSystem = {
 const BACKLOG = 1500;
 const PREFETCH = 32;
 
+let sequenceNumber = 0;
+
 export function runWorkerLoad(system: WorkerSystem, load: string, seconds: number): Promise<Slice> {
   const [kind, concurrency] = [load.split(':')[0], Number(load.split(':')[1])];
   if (kind === 'jobs') return measureJobs(system, concurrency, seconds);
+  const createOptions = JOB_OPTIONS[kind ?? ''];
+  if (createOptions) {
+    const publish = (): Promise<unknown> => system.publish(createOptions(++sequenceNumber));
+    return measureJobs({ ...system, publish }, concurrency, seconds);
+  }
   if (kind === 'results') return measureResults(system, concurrency, seconds);
   const options = { concurrency, ...(kind === 'prefetch' && { prefetch: PREFETCH }) };
   return measureDrains(system, options, seconds);
@@ -105,7 +116,7 @@ async function measureDrains(
   const deadline = performance.now() + seconds * 1000;
   let [elapsedMs, cpuMicros] = [0, 0];
   do {
-    await Promise.all(Array.from({ length: BACKLOG }, publish));
+    await Promise.all(Array.from({ length: BACKLOG }, () => publish()));
     const record = recordIntervals(intervals);
     const cpuBefore = readCpu();
     let [count, firstAt] = [0, 0];

@@ -1,18 +1,29 @@
-/** `npm run bench:queue-features`: measures limits, results and job history (docs/performance.md). */
+/** `npm run bench:queue-features`: measures limits, groups, results and job history (docs/performance.md). */
+
 import { integer, matching } from '../../config/values.ts';
 import { SLICE_DEFAULTS, SLICE_OPTIONS } from '../slices.ts';
 import { runStandalone } from '../standalone.ts';
 import { compareWithBuilds, compareWithBullMq } from './comparisons.ts';
+import { measureManyGroups, measureTenants } from './groups.ts';
 import { measureMemory, measurePages } from './large-queues.ts';
 import { measureRateShare } from './rate-share.ts';
 
-const LOADS = ['rate', 'kept', 'results', 'pages', 'memory', 'plain'] as const;
+const LOADS = [
+  'rate',
+  'kept',
+  'results',
+  'pages',
+  'memory',
+  'tenants',
+  'many-groups',
+  'plain',
+] as const;
 const LOAD_PATTERN = `(?:${LOADS.join('|')})`;
 const JOBS = 1_000_000;
 
 await runStandalone(
   {
-    measures: 'rate limits, results and job history, beside BullMQ if Redis is installed',
+    measures: 'rate limits, groups, results and job history, beside BullMQ if Redis is installed',
     options: {
       loads: [
         'LIST',
@@ -21,7 +32,7 @@ await runStandalone(
       ],
       jobs: [
         'N',
-        `size of the large queues in pages and memory (default: ${JOBS})`,
+        `size of the large queues; tenants uses a tenth of it (default: ${JOBS})`,
         integer(1000, 2 * JOBS),
       ],
       ...SLICE_OPTIONS,
@@ -40,6 +51,8 @@ await runStandalone(
       results: () => compareWithBullMq(harness, 'results', 'results:100'),
       pages: () => measurePages(harness, jobs),
       memory: () => measureMemory(harness, jobs),
+      tenants: () => measureTenants(harness, Math.ceil(jobs / 10)),
+      'many-groups': () => measureManyGroups(harness, jobs),
       plain: () => compareWithBuilds(harness, other),
     };
     for (const load of LOADS)

@@ -48,7 +48,15 @@ test('bench:queues measures a load of jobs', (t) => {
 });
 
 test('bench:bullmq measures single jobs and a backlog on an embedded node', (t) => {
-  const argv = ['--loads', 'jobs:1,prefetch:100', '--rounds', '1', '--seconds', '0.2', '--json'];
+  const argv = [
+    '--loads',
+    'jobs:1,prefetch:100,keyed:4,groups:4',
+    '--rounds',
+    '1',
+    '--seconds',
+    '0.2',
+    '--json',
+  ];
   const data = temporaryDirectory(t);
   const { status, stdout, stderr } = runBenchScript('bullmq', ...argv, '--data', data);
   t.is(status, 0, stderr);
@@ -59,7 +67,7 @@ test('bench:bullmq measures single jobs and a backlog on an embedded node', (t) 
   const measured = rows.filter(({ system, ops_per_s }) => system === 'raftmq' && ops_per_s > 0);
   t.deepEqual(
     measured.map(({ load }) => load),
-    ['jobs:1', 'prefetch:100'],
+    ['jobs:1', 'prefetch:100', 'keyed:4', 'groups:4'],
   );
 });
 
@@ -77,7 +85,10 @@ test('bench:queue-features reports a figure for each of its loads', (t) => {
     .split('\n')
     .map((line) => JSON.parse(line));
   const loads = rows.filter((row) => 'share' in row || 'ratio' in row).map(({ load }) => load);
-  t.deepEqual([...new Set(loads)], ['rate', 'kept', 'results', 'pages', 'memory', 'plain']);
+  t.deepEqual(
+    [...new Set(loads)],
+    ['rate', 'kept', 'results', 'pages', 'memory', 'tenants', 'many-groups', 'plain'],
+  );
 });
 
 test('bench:channels measures an embedded node and the subscribers of three nodes', (t) => {

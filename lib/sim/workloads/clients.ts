@@ -38,6 +38,8 @@ const READ_ATTEMPTS_MAX = 32;
 
 /** The identity of authenticated connections, which are half of all connections. */
 const WRITER: Principal = { name: 'writer', role: 'write' };
+/** The only operation of the workloads that this role does not allow. */
+const ADMIN_OPERATION = Buffer.from('queue.trim');
 
 /** A node's reply, or null if none arrived and the outcome is unknown. */
 export type ReceivedReply = Reply | ErrorReply | null;
@@ -314,7 +316,8 @@ export class SimClients {
     eventQueue.after(0, () => {
       this.#outbox.delete(name);
       const message = connection % 3 === 0 ? [Buffer.concat(frames)] : frames;
-      const principal = connection % 2 === 0 ? WRITER : undefined;
+      const needsAdmin = frames.some((it) => it.includes(ADMIN_OPERATION));
+      const principal = connection % 2 === 0 && !needsAdmin ? WRITER : undefined;
       const isAccepted = network.sendRequest(
         connection,
         node,

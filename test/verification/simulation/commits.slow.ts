@@ -58,7 +58,7 @@ const OPERATIONS: Record<string, readonly [commits: readonly string[], prepare: 
     (client) => () => times(50, (i) => client.queue('q').publish(i)),
   ],
   'a burst of publishes with keys': [
-    ['txn'],
+    ['queue.publish'],
     (client) => () => times(50, (i) => client.queue('q').publish(i, { key: `k${i}` })),
   ],
   'starting a worker': [

@@ -192,8 +192,8 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
     'than snapshot.keepEntries and snapshot.keepBytes allow; watch the free disk space',
   'snapshot.sent': 'finished sending the snapshot at entry {index} to node {to}',
   'snapshot.lost':
-    'stopped sending the snapshot at entry {index} to node {to}, because it was deleted or the ' +
-    'node had no space for it; sending a newer one',
+    'stopped sending the snapshot at entry {index} to node {to}, because it is outdated or was ' +
+    'deleted; sending a newer one',
   'snapshot.no-space':
     'no space for the snapshot at entry {index} ({bytes:size}): receiving and installing it ' +
     'needs {required:size}, but {free:size} are free; this node waits until you free up space',

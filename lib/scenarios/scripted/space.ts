@@ -1,17 +1,27 @@
+import { SMALL_LOG_BYTES } from '../../server/snapshots/retention.ts';
 import { PEER_LINK } from '../../sim/env/connections.ts';
 import type { SizedDisk } from '../../sim/env/sized-disk.ts';
 import { createMember, SPARES } from '../../sim/identity.ts';
+import type { Plan } from '../../sim/plan.ts';
 import { derivePrng } from '../../sim/prng.ts';
 import { SmallDiskCluster } from '../../sim/small-disks/cluster.ts';
 import * as episodes from '../../sim/small-disks/episodes.ts';
 import { createSimulation, MIB } from '../../sim/small-disks/setup.ts';
 import { RESERVE_FILE } from '../../storage/wal/segment.ts';
-import { expect, type Scenario } from '../scenario.ts';
+import { expect, expectEqual, type Scenario } from '../scenario.ts';
+
+/** A node with these settings takes no snapshot before its log is long, and keeps no log before one. */
+const RARE_SNAPSHOTS = { everyEntries: 100_000, everyBytes: 0, keepBytes: 0 };
 
 /** Starts all nodes but those in `late`, on disks of these sizes. */
-async function start(seed: number, diskMibs: readonly number[], late: readonly number[] = []) {
+async function start(
+  seed: number,
+  diskMibs: readonly number[],
+  late: readonly number[] = [],
+  snapshots: Partial<Plan['snapshots']> = {},
+) {
   const prng = derivePrng(seed, 'space scenario');
-  const sim = createSimulation(seed, diskMibs.length, prng);
+  const sim = createSimulation(seed, diskMibs.length, prng, snapshots);
   const cluster = new SmallDiskCluster(sim, prng);
   cluster.dataBytes = episodes.HOT_BYTES;
   for (const [i, mibs] of diskMibs.entries()) {
@@ -63,6 +73,31 @@ export const SPACE_SCENARIOS: Readonly<Record<string, Scenario>> = {
     await cluster.run(1000);
     expect(countSnapshotsSent(cluster) > 0, 'the leader sends a snapshot');
     for (let i = 0; i < 3; i += 1) await episodes.overwrite(cluster);
+  },
+
+  async 'a new member gets a new snapshot instead of a long log, once it is running'(seed) {
+    const cluster = await start(seed, [4096], [], RARE_SNAPSHOTS);
+    const { clients, offline } = cluster.sim;
+    const [leader, learner] = [cluster.sim.node(1), cluster.sim.node(SPARES[0] as number)];
+    await episodes.overwrite(cluster);
+    clients.sendAndForget(1, 'snapshot', {});
+    await cluster.run(1000);
+    const index = leader.state?.snapshot?.index ?? 0;
+    const value = Buffer.alloc(MIB / 16);
+    for (let bytes = 0; bytes <= SMALL_LOG_BYTES; bytes += value.length) {
+      await cluster.send([{ op: 'put', key: 'large', value }], true);
+    }
+    const last = leader.state?.log.last.index ?? 0;
+    learner.storage.limitSize(4096 * MIB);
+    clients.sendAndForget(1, 'member.add', { node: createMember(learner.id), learner: true });
+    await cluster.run(2000);
+    expectEqual(leader.state?.snapshot?.index, index, 'the snapshot for a stopped member');
+    offline.delete(learner.id);
+    learner.start();
+    await cluster.run(1000);
+    await cluster.checkCatchesUp();
+    expect((learner.state?.snapshot?.index ?? 0) >= last, 'the snapshot includes the long log');
+    expect((learner.state?.log.base.index ?? 0) >= last, 'the member has not received that log');
   },
 
   async 'a node logs deletes and survives a power failure while a runaway logger fills its disk'(

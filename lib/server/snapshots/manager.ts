@@ -7,6 +7,7 @@ import type { Millis, NodeId } from '../../raft/types.ts';
 import type { SnapshotContext } from './context.ts';
 import { SnapshotDownloads, type SnapshotRange } from './downloads.ts';
 import { SnapshotReceiver } from './receiver.ts';
+import { refreshSnapshot } from './refresh.ts';
 import { SnapshotSender } from './sender.ts';
 import { Snapshotter } from './snapshotter.ts';
 
@@ -84,9 +85,14 @@ export class SnapshotManager {
   #perform(action: SnapshotAction, state: Output['state']): void {
     if (action.kind === 'reply') this.#senders.get(action.from)?.onReply(action.message);
     if (action.kind !== 'send') return;
-    this.#stopSender(action.to);
+    const { to, snapshot } = action;
+    // Under heavy load, the log can be long again by the time that a snapshot is complete.
+    const refresh = this.#senders.get(to)?.hasRefreshed
+      ? null
+      : () => refreshSnapshot(this.#context, this.snapshotter, snapshot);
+    this.#stopSender(to);
     const { electionMsMin } = state.settings;
-    this.#senders.set(action.to, new SnapshotSender(action, this.#context, electionMsMin));
+    this.#senders.set(to, new SnapshotSender(action, this.#context, electionMsMin, refresh));
   }
 
   #stopSender(to: NodeId): void {

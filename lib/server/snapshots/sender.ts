@@ -4,6 +4,7 @@ import type { Millis } from '../../raft/types.ts';
 import { Timer } from '../common/timer.ts';
 import type { OutgoingSnapshot } from '../observability/snapshot-transfers.ts';
 import { type SnapshotContext, sendToPeer } from './context.ts';
+import { ReplyDelay } from './reply-delay.ts';
 import { ChunkWindow } from './send-window.ts';
 
 /** The sender probes if the follower has not replied for this long, or longer on a slow link. */
@@ -16,10 +17,11 @@ const TIMEOUT_ROUND_TRIPS = 2;
 const BACKOFF_MAX = 8;
 /** The queueing delay is limited even with long election timeouts, since writes wait too. */
 const TARGET_DELAY_MS_MAX = 250;
-/** Clock drift is measured between the fastest replies of two such periods. */
-const DRIFT_PERIOD_MS = 10_000;
 
 export type SendAction = SnapshotAction & { readonly kind: 'send' };
+
+/** Asks for a newer snapshot than the one that is about to be sent. See `refreshSnapshot`. */
+export type Refresh = () => Promise<unknown> | null;
 
 type SentChunk = {
   readonly end: number;
@@ -42,9 +44,14 @@ type SentChunk = {
  * Silence never causes chunks to be sent again, because a slow link may still be delivering them.
  * It causes a probe, which is an empty chunk. The sender goes back only if the follower asks to
  * resume at an earlier offset and then makes no progress.
+ *
+ * The first credit shows that the follower is running and has room. Unless it already has a part of
+ * the snapshot, the sender then calls `refresh`, and ends the transfer if that yields a newer one.
  */
 export class SnapshotSender {
   readonly action: SendAction;
+  /** True if this transfer has waited for a newer snapshot. */
+  hasRefreshed = false;
   readonly #context: SnapshotContext;
   readonly #unpinSnapshot: () => void;
   /** The progress that `status` reports. `done` is the offset acknowledged by the follower. */
@@ -57,14 +64,22 @@ export class SnapshotSender {
   #highestSentOffset = 0;
   #grantedOffset = 0;
   #backoff = 1;
+  #refresh: Refresh | null;
+  #isRefreshing = false;
   #isReading = false;
   #isStopped = false;
   readonly #probeTimer: Timer;
   readonly #resendTimer: Timer;
 
   /** @param electionMs the minimum election timeout, of which the transfer may use a quarter. */
-  constructor(action: SendAction, context: SnapshotContext, electionMs: Millis) {
+  constructor(
+    action: SendAction,
+    context: SnapshotContext,
+    electionMs: Millis,
+    refresh: Refresh | null = null,
+  ) {
     const { to, attempt, snapshot } = action;
+    this.#refresh = refresh;
     this.action = action;
     this.#context = context;
     this.#window = new ChunkWindow(Math.min(electionMs / 4, TARGET_DELAY_MS_MAX));
@@ -110,7 +125,23 @@ export class SnapshotSender {
     }
     this.#grantedOffset = granted;
     this.#probeTimer.start(this.#timeoutMs(PROBE_MS_MIN));
+    if (granted > offset) this.#refreshOnce();
     this.#sendNextChunk();
+  }
+
+  #refreshOnce(): void {
+    const refreshed = this.#progress.done === 0 ? this.#refresh?.() : null;
+    this.#refresh = null;
+    if (!refreshed) return;
+    this.hasRefreshed = true;
+    this.#isRefreshing = true;
+    refreshed
+      .then(() => {
+        this.#isRefreshing = false;
+        this.abortIfOutdated();
+        this.#sendNextChunk();
+      })
+      .catch(this.#context.onError);
   }
 
   #acknowledge({ offset, result, repliedAt }: Message<'InstallSnapshotReply'>): void {
@@ -160,7 +191,8 @@ export class SnapshotSender {
     const upTo = Math.min(this.#grantedOffset, snapshot.bytes);
     const length = Math.min(chunkBytes, this.#window.chunkBytes, upTo - offset);
     const isWindowFull = offset + length - this.#progress.done > this.#window.bytes;
-    if (this.#isReading || this.#isStopped || length <= 0 || isWindowFull) return;
+    const isBusy = this.#isReading || this.#isRefreshing;
+    if (isBusy || this.#isStopped || length <= 0 || isWindowFull) return;
     this.#isReading = true;
     store
       .read(snapshot, offset, length)
@@ -209,43 +241,3 @@ export class SnapshotSender {
 }
 
 const EMPTY_CHUNK = new Uint8Array(0);
-
-/**
- * Measures how much longer than the first one a follower's reply has taken, for example because a busy
- * leader read it late. That part of a round trip says nothing about the queue in front of the follower.
- * As in LEDBAT, the offset between the two clocks cancels out in the difference of two transit times.
- */
-class ReplyDelay {
-  /** The transit time that counts as no delay. */
-  #referenceMs = Number.POSITIVE_INFINITY;
-  #previousMinMs = Number.POSITIVE_INFINITY;
-  #currentMinMs = Number.POSITIVE_INFINITY;
-  #periodEnd: Millis = Number.NEGATIVE_INFINITY;
-
-  /**
-   * @param repliedAt the time on the follower's clock. The other times are on the leader's.
-   * @returns the delay, which is negative for a reply that was faster than the first one.
-   */
-  measure(sentAt: Millis, repliedAt: Millis, now: Millis): Millis {
-    const transitMs = now - repliedAt;
-    if (Math.abs(transitMs - this.#referenceMs) > now - sentAt + DRIFT_PERIOD_MS) {
-      // This is the first reply, or the follower has restarted with a new clock.
-      this.#referenceMs = transitMs;
-      this.#startPeriod(Number.POSITIVE_INFINITY, now);
-    } else if (now >= this.#periodEnd) {
-      // A follower's slow clock would hide a growing queue. A fast one only shrinks the window.
-      this.#referenceMs += Math.max(0, this.#currentMinMs - this.#previousMinMs);
-      this.#startPeriod(this.#currentMinMs, now);
-    }
-    this.#currentMinMs = Math.min(this.#currentMinMs, transitMs);
-    // No reply waits for longer than its round trip.
-    this.#referenceMs = Math.max(this.#referenceMs, transitMs - (now - sentAt));
-    return transitMs - this.#referenceMs;
-  }
-
-  #startPeriod(previousMinMs: Millis, now: Millis): void {
-    this.#previousMinMs = previousMinMs;
-    this.#currentMinMs = Number.POSITIVE_INFINITY;
-    this.#periodEnd = now + DRIFT_PERIOD_MS;
-  }
-}

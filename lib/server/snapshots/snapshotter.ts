@@ -34,9 +34,9 @@ const REPLACE_INTERVAL_MS = 5000;
 const NO_LIMIT = { entries: Number.POSITIVE_INFINITY, bytes: Number.POSITIVE_INFINITY };
 
 /**
- * Returns the growth of the log that justifies a snapshot. A new member replays all of that log, as
- * does a node after a power failure, so it exceeds `SMALL_LOG_BYTES` only if copying is expensive.
- * `everyBytes` asks for less of it.
+ * Returns the growth of the log that justifies a snapshot. A node replays all of that log after a
+ * power failure, so it exceeds `SMALL_LOG_BYTES` only if copying is expensive. `everyBytes` asks for
+ * less of it.
  */
 function computeRequiredBytes(snapshotBytes: number, everyBytes: number): number {
   const largeLogBytes = everyBytes

@@ -13,7 +13,12 @@ export const MIB = 1 << 20;
  * Creates a simulation that starts without faults. Unlike other runs, it has the sizes of a real node,
  * because the budget of a disk has fixed parts that do not scale down.
  */
-export function createSimulation(seed: number, size: number, prng: Prng): Simulation {
+export function createSimulation(
+  seed: number,
+  size: number,
+  prng: Prng,
+  snapshots: Partial<Plan['snapshots']> = {},
+): Simulation {
   const base = generatePlan(seed, { size, keep: [], without: ['twin', 'upgrade'] });
   const config = generateConfig(prng, base.config.raft.clockDrift);
   const plan: Plan = {
@@ -28,6 +33,7 @@ export function createSimulation(seed: number, size: number, prng: Prng): Simula
       everyBytes: prng.pick([8, 0]) * MIB,
       chunkBytes: MIB / 4,
       keepBytes: prng.pick([4, 256]) * MIB,
+      ...snapshots,
     },
     clients: {
       ...base.clients,

@@ -41,6 +41,10 @@ export const SPACE = {
     () => import('../../../../lib/server/snapshots/retention.ts'),
     { computeRetention: (real, ...args) => ({ ...real(...args), limitIndex: 0 }) },
   ),
+  'new-member-replays-a-long-log': replace(
+    () => import('../../../../lib/server/snapshots/refresh.ts'),
+    { refreshSnapshot: () => null },
+  ),
   'reserve-is-freed-instead-of-reused': replace(
     () => import('../../../../lib/storage/wal/reserve.ts'),
     {

@@ -23,7 +23,7 @@ const RELEASED_LINKS: Readonly<Record<string, string>> = {
   'docs/security.md': '--access.plain',
 };
 
-/** The sections of releases 0.7.0 and 0.8.0. A moved section leaves its heading behind, with a link. */
+/** The sections of releases 0.7.0 and 0.8.0. A moved section leaves its heading or an anchor behind, with a link. */
 const RELEASED_ANCHORS: Readonly<Record<string, string>> = {
   'docs/channels.md': `
     guarantees a-channel-per-user sending without-the-library subscribing causes-of-gaps`,
@@ -67,7 +67,9 @@ function follow(link: string): string {
   const [page = '', anchor] = link.split('#');
   const text = existsSync(page) ? readFileSync(page, 'utf8') : '';
   if (anchor === undefined) return text;
-  return text.split(/^#+ /m).find((section) => toAnchor(section) === anchor) ?? '';
+  const isTarget = (section: string): boolean =>
+    toAnchor(section) === anchor || section.includes(`<a id="${anchor}">`);
+  return text.split(/^#+ /m).find(isTarget) ?? '';
 }
 
 function toAnchor(section: string): string {

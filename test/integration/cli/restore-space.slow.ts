@@ -105,13 +105,16 @@ smallDiskTest('recover says so if data that was deleted later does not fit', asy
     const { client, stop } = await original.start();
     const queue = client.queue('jobs');
     for (let i = 0; i < 24; i += 1) await queue.publish(Buffer.alloc(1_000_000));
+    const flushAndMeasure = async (): Promise<number> => {
+      await client.request('put', { key: 'flush', value: Buffer.alloc(600_000) });
+      return Number((await client.status()).space?.data);
+    };
+    // The figure lags, so a low one shows the purge only after a high one.
+    await eventually(async () => (await flushAndMeasure()) > 20 << 20);
     if (isInSnapshot) await client.snapshot();
     await queue.purge();
     // The database applies the purge in the background, and a stop would take a snapshot.
-    await eventually(async () => {
-      await client.request('put', { key: 'flush', value: Buffer.alloc(600_000) });
-      return Number((await client.status()).space?.data) < 1 << 20;
-    });
+    await eventually(async () => (await flushAndMeasure()) < 1 << 20);
     const root = join(temporaryDirectory(t), '1');
     copyRunningDirectory(join(original.data, '1'), root);
     await stop();

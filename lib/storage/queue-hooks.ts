@@ -83,7 +83,7 @@ export type NoticeHooks = {
   readonly room: number;
   /** The number of times that `queue.forward` was applied since the database was opened. */
   readonly updates: number;
-  listUnforwarded(limits: NoticeLimits): readonly Unforwarded[];
+  listUnforwarded(limits: NoticeLimits, wallMs: number): readonly Unforwarded[];
 };
 
 /** @internal The space that notices may take together, and the size above which one could never fit. */

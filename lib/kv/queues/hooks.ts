@@ -125,7 +125,7 @@ function createNoticeHooks(queues: QueueStore): NoticeHooks {
     get updates() {
       return queues.noticeUpdates;
     },
-    listUnforwarded: (limits) => listUnforwarded(queues, limits),
+    listUnforwarded: (limits, wallMs) => listUnforwarded(queues, limits, wallMs),
   };
 }
 

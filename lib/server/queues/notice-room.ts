@@ -15,9 +15,10 @@ const CHECK_MS = { busy: 50, idle: 1000 };
 const LOG_INTERVAL_MS = 60_000;
 
 const REMEDIES: Readonly<Record<NoticeObstacle, string>> = {
-  maxBytes: 'that queue is full; run a worker for it, purge it, or raise its maxBytes',
+  maxBytes:
+    'the notice would exceed the maxBytes of that queue; raise it, or if that queue has jobs, run a worker for it or purge it',
   space:
-    'the cluster has no space for publishes; delete data, or enlarge the disks or db.quotaBytes',
+    'the cluster has no space for publishes; delete other data, or enlarge the disks or db.quotaBytes',
   queues: 'that queue cannot be created; delete unused queues',
 };
 
@@ -100,7 +101,7 @@ export class NoticeRoom {
     this.#timer.start(waitMs > 0 ? Math.ceil(waitMs) : CHECK_MS.idle);
     if (waitMs > 0) return false;
     this.#checkedAt = clock.now();
-    const waiting = notices.listUnforwarded(limits);
+    const waiting = notices.listUnforwarded(limits, clock.wall());
     for (const { obstacle, ...fields } of waiting) {
       if (obstacle)
         this.#logger.warn('queue.unforwarded', { ...fields, reason: REMEDIES[obstacle] });

@@ -13,11 +13,12 @@ import {
   type ModelQueue,
   type ModelState,
 } from './queue-state.ts';
-import { createTimestamp, nextJobId, schedule } from './queue-times.ts';
+import { createTimestamp, estimateWallClock, nextJobId, schedule } from './queue-times.ts';
 
 /** These repeat the figures of the manual, so that a wrong constant in lib/kv is detected. */
 const JOB_BYTES = 22;
 const QUEUE_BYTES = 90;
+const SHORT_REASON_BYTES = 64;
 const STACK_FRAMES = /(\n {2}at .*)+$/;
 
 /** Publishes the notice of a job that has died, if it needs one. Returns false if there is no room for it. */
@@ -26,6 +27,7 @@ export function publishNotice(
   queue: ModelQueue,
   letter: ModelJob,
   valueBytesMax: number = Number.POSITIVE_INFINITY,
+  freedBytes = 0,
 ): boolean {
   const name = queue.options.deadLetterQueue;
   if (name === undefined || letter.isNotice) return true;
@@ -33,7 +35,8 @@ export function publishNotice(
   const { maxBytes } = target.options;
   const value = createNotice(state, queue, letter, Math.min(maxBytes, valueBytesMax));
   const bytes = packPortable(value).length;
-  const cost = bytes + JOB_BYTES + (state.queues.has(name) ? 0 : QUEUE_BYTES + name.length);
+  const queueBytes = state.queues.has(name) ? 0 : QUEUE_BYTES + name.length;
+  const cost = Math.max(0, bytes + JOB_BYTES + queueBytes - freedBytes);
   if (countBytes(target) + bytes > maxBytes || cost > state.noticeRoom) return false;
 
   state.noticeRoom -= cost;
@@ -67,16 +70,33 @@ function createNotice(
   return packPortable({ ...short, value }).length <= bytesMax ? { ...short, value } : short;
 }
 
+/** Returns the size of the oldest of `waiting` letters if `keepDead` would have removed it, and otherwise 0. */
+function measureFreed(
+  state: ModelState,
+  queue: ModelQueue,
+  letter: ModelJob,
+  waiting: number,
+): number {
+  const { count = Number.POSITIVE_INFINITY, age = Number.POSITIVE_INFINITY } =
+    queue.options.keepDead ?? {};
+  const isExpired =
+    waiting > count || Number(letter.failedAt) + age <= Number(estimateWallClock(state));
+  const reasonBytes = Math.max(0, Buffer.byteLength(String(letter.reason)) - SHORT_REASON_BYTES);
+  return isExpired ? letter.bytes + JOB_BYTES + reasonBytes : 0;
+}
+
 /** Forwards the oldest waiting letters of each queue while they fit. Later deaths get half of the room that is left. */
 export function forwardNotices(state: ModelState, request: QueueRequest): ReplyFields {
   let forwarded = 0;
   state.noticeRoom = Number(request.room);
   for (const queue of [...state.queues.values()]) {
     const waiting = listDeadByAge(queue).filter(({ isUnforwarded }) => isUnforwarded);
-    for (const letter of waiting) {
-      if (!publishNotice(state, queue, letter, request.bytesMax ?? undefined)) break;
+    for (const [i, letter] of waiting.entries()) {
+      const freed = measureFreed(state, queue, letter, waiting.length - i);
+      if (!publishNotice(state, queue, letter, request.bytesMax ?? undefined, freed)) break;
       letter.isUnforwarded = false;
       if (queue.options.deadLetterQueue === undefined) continue;
+      if (freed > 0) queue.jobs.delete(letter.id);
       forwarded += 1;
       countEvent(state, 'queue.forward');
     }

@@ -3,7 +3,8 @@
  *
  * A death cannot be rejected, so a notice is published with it only if there is room: in the other queue,
  * and in the space that the leader has allowed. Otherwise the letter is unforwarded. `keepDead` then
- * ignores it, until the leader finds room and logs `queue.forward`.
+ * ignores it, until the leader finds room and logs `queue.forward`. If `keepDead` would have removed the letter
+ * by then, its space counts as room. Otherwise, letters that fill a cluster would hold back their own notices.
  */
 
 import type { ParsedOperation } from '../../../protocol/client/operations.ts';
@@ -11,6 +12,7 @@ import { removeFrames } from '../../../protocol/client/queue-operations.ts';
 import { packPortable } from '../../../protocol/msgpack/encode.ts';
 import { Raw } from '../../../protocol/msgpack/raw.ts';
 import type { NoticeLimits, NoticeObstacle, Unforwarded } from '../../../storage/queue-hooks.ts';
+import { discard } from '../cleanup/discard.ts';
 import { estimateWork } from '../completed/completed-jobs.ts';
 import { trimCompleted } from '../completed/completed-retention.ts';
 import type { Job } from '../job.ts';
@@ -22,9 +24,9 @@ import { countStoredBytes, NEW_QUEUE, UNSTORED_FIELDS } from '../queue.ts';
 import type { QueueDatabase, QueueStore } from '../store.ts';
 import { allocateJobIds, readWallTime } from '../store.ts';
 import { findCreationError } from '../tables/catalog.ts';
-import type { ListRow } from '../tables/job-lists.ts';
+import { countReasonBytes, type ListRow } from '../tables/job-lists.ts';
 import { rowKey } from '../tables/rows.ts';
-import { TRIM_SLACK, trimDeadLetters } from './retention.ts';
+import { isBeyondKeepDead, TRIM_SLACK, trimDeadLetters } from './retention.ts';
 
 /** The work of one `queue.forward`, in the units of `estimateWork`. */
 const FORWARDS_PER_ENTRY = 256;
@@ -80,13 +82,19 @@ export function forwardNotices(
   for (const queue of [...queues.catalog.totals.unforwarded].sort((a, b) => a.id - b.id)) {
     const before = budget;
     while (budget > 0) {
-      const { row, plan } = planNext(queues, queue, { ...command, room });
+      const { row, plan, freed } = planNext(
+        queues,
+        queue,
+        { ...command, room },
+        readWallTime(database),
+      );
       if (row === null || typeof plan === 'string') break;
       if (plan) addNotice(database, queue, row.run, plan);
       queues.lists.remove(queue, row);
       setExtras(row.run, { isUnforwarded: false });
-      queues.lists.add(queue, 'dead', row.run, row.details);
-      room -= plan?.cost ?? 0;
+      if (freed > 0) discard(database, queue, [row.run]);
+      else queues.lists.add(queue, 'dead', row.run, row.details);
+      room -= Math.max(0, (plan?.cost ?? 0) - freed);
       budget -= estimateWork(1, row.run.bytes);
       forwarded += plan ? 1 : 0;
     }
@@ -100,23 +108,41 @@ export function forwardNotices(
 }
 
 /** Returns each queue that has unforwarded letters, and what keeps its oldest one from being forwarded. */
-export function listUnforwarded(queues: QueueStore, limits: NoticeLimits): readonly Unforwarded[] {
+export function listUnforwarded(
+  queues: QueueStore,
+  limits: NoticeLimits,
+  wallMs: number,
+): readonly Unforwarded[] {
   return [...queues.catalog.totals.unforwarded].map((queue) => {
-    const { plan } = planNext(queues, queue, limits);
+    const { plan } = planNext(queues, queue, limits, wallMs);
     const obstacle = typeof plan === 'string' ? plan : null;
     return { queue: queue.name, target: queue.deadLetterQueue, count: queue.unforwarded, obstacle };
   });
 }
 
-/** Returns the oldest unforwarded letter and its plan, which is null if the setting has been removed. */
+/** The oldest unforwarded letter of a queue. */
+type NextLetter = {
+  readonly row: ListRow | null;
+  /** Null if the setting has been removed. */
+  readonly plan: Plan | NoticeObstacle | null;
+  /** The stored size of the letter if it goes when it is forwarded, and otherwise 0. */
+  readonly freed: number;
+};
+
 function planNext(
   queues: QueueStore,
   queue: Queue,
   limits: NoticeLimits,
-): { readonly row: ListRow | null; readonly plan: Plan | NoticeObstacle | null } {
+  wallMs: number,
+): NextLetter {
   const [row = null] = queues.lists.listOldestDead(queue, 1, 'unforwarded');
-  if (row === null || queue.deadLetterQueue === '') return { row, plan: null };
-  return { row, plan: planNotice(queues, queue, row.run, String(row.details.reason), limits) };
+  if (row === null || queue.deadLetterQueue === '') return { row, plan: null, freed: 0 };
+  const { run, details } = row;
+  const isExpired = isBeyondKeepDead(queue, row, queue.unforwarded, wallMs);
+  const freed = isExpired ? run.bytes + JOB_BYTES + countReasonBytes(details) : 0;
+  const room = limits.room + freed;
+  const plan = planNotice(queues, queue, run, String(details.reason), { ...limits, room });
+  return { row, plan, freed };
 }
 
 /** The name of the field `value` in msgpack. */

@@ -39,7 +39,7 @@ export function trimDeadLetters(database: QueueDatabase, queue: Queue, budget: n
       used += 1;
       // Those without a time are older, so the others are skipped until they are gone.
       if (!isUndated || row.run.extras.deathNumber === 0) {
-        const expiresAt = findExpiry(queue, row);
+        const expiresAt = findExpiry(queue, row, queue.dead - queue.unforwarded);
         if (expiresAt === 0 || expiresAt > wallMs) {
           deadline = expiresAt;
           break;
@@ -54,9 +54,20 @@ export function trimDeadLetters(database: QueueDatabase, queue: Queue, budget: n
   return used;
 }
 
-/** Returns the time at which the oldest dead letter must go, or 0 if it may stay. */
-function findExpiry(queue: Queue, { run: { extras } }: ListRow): number {
-  if (queue.keepCount > 0 && queue.dead - queue.unforwarded >= queue.keepCount) return AT_ONCE;
+/** Returns whether `keepDead` removes the oldest of `count` dead letters at a time. */
+export function isBeyondKeepDead(
+  queue: Queue,
+  row: ListRow,
+  count: number,
+  wallMs: number,
+): boolean {
+  const expiresAt = findExpiry(queue, row, count);
+  return expiresAt > 0 && expiresAt <= Math.max(AT_ONCE, wallMs);
+}
+
+/** Returns the time at which the oldest of `count` dead letters must go, or 0 if it may stay. */
+function findExpiry(queue: Queue, { run: { extras } }: ListRow, count: number): number {
+  if (queue.keepCount > 0 && count >= queue.keepCount) return AT_ONCE;
   if (queue.keepAge === 0) return 0;
   return Math.max(AT_ONCE, (extras.failedAt || queue.keepAgeSince) + queue.keepAge - 1);
 }

@@ -56,6 +56,41 @@ test('notices stay within the room that the leader has logged', (t) => {
   t.is(listNotices(driver).length, 2);
 });
 
+test('a letter that keepDead would have removed makes room for its own notice', (t) => {
+  const reason = `failed\n  at ${'x'.repeat(300)}`;
+  for (const [keepDead, forwarded] of [
+    [{ count: 1 }, ['a1', 'b1']],
+    [{ age: 1000 }, ['a1']],
+    [{ count: 3 }, []],
+  ] as const) {
+    const driver = createDriver({ keepDead });
+    driver.run('configure', { queue: 'dead' });
+    driver.forward(0);
+    driver.add('a1 b1 c1');
+    for (const ms of [0, 1000, 0]) {
+      driver.pass(ms);
+      driver.finish({ as: 'dead', reason });
+    }
+    const { queueBytes } = driver.machine.accounting;
+    t.is(driver.forward(0), forwarded.length);
+    t.deepEqual(
+      listNotices(driver).map(({ value }) => value),
+      [...forwarded],
+    );
+    t.like(driver.run('info'), { dead: 3 - forwarded.length, unforwarded: 3 - forwarded.length });
+    t.true(driver.machine.accounting.queueBytes <= queueBytes);
+  }
+});
+
+test('a notice that is larger than the letter that it replaces needs room for the difference', (t) => {
+  const driver = createDriver({ keepDead: { count: 0 } });
+  driver.run('configure', { queue: 'dead' });
+  driver.forward(0);
+  driver.publish('x'.repeat(1000));
+  driver.finish({ as: 'dead' });
+  t.deepEqual([driver.forward(0), driver.forward(200)], [0, 1]);
+});
+
 test('a notice that could never fit omits the value', (t) => {
   const driver = createDriver();
   driver.run('configure', { queue: 'dead', maxBytes: 500 });

@@ -8,6 +8,7 @@ import {
   countBytes,
   countEvent,
   createJob,
+  type DueTime,
   findByKey,
   type JobContent,
   listJobs,
@@ -32,7 +33,6 @@ import {
   isUnplanned,
   nextJobId,
   requestPlan,
-  schedule,
   scheduleAt,
   scheduleNextRun,
   scheduleNextTick,
@@ -51,7 +51,8 @@ export function publish(state: ModelState, queue: ModelQueue, request: QueueRequ
   const wallMs = estimateWallClock(state);
   if ((at !== undefined || repeat) && wallMs === null) return { ok: false, code: 'NOT_READY' };
   const delayMs = request.delay ?? (at === undefined ? 0 : Math.max(0, at - Number(wallMs)));
-  if (request.keys) return publishWithKeys(state, queue, request, delayMs);
+  const due = findPublishTime(state, request, delayMs);
+  if (request.keys) return publishWithKeys(state, queue, request, due);
   const found = findExisting(queue, request);
   if (replace && found?.group) return { ok: false, code: 'BAD_REQUEST' };
   const given = createContents(state, request);
@@ -65,10 +66,22 @@ export function publish(state: ModelState, queue: ModelQueue, request: QueueRequ
   if (found && contents[0]) replaceJob(state, found, contents[0], delayMs);
   const ids = found
     ? [found.id]
-    : contents.map((it, i) => addJob(state, queue, it, findLabels(request, i), delayMs));
+    : contents.map((it, i) => addJob(state, queue, it, findLabels(request, i), due));
   const expiresAt = timeAfter(state.now, window);
   if (once !== undefined) queue.onceKeys.set(once, { ids, expiresAt });
   return toResult(ids, !found);
+}
+
+/** Jobs with a group that name a time become due together with the first job that waits for that time. */
+function findPublishTime(state: ModelState, request: QueueRequest, delayMs: number): DueTime {
+  const due = findDueTime(state, delayMs);
+  if (request.at === undefined || !(request.group ?? request.groups) || due.wallAt === 0)
+    return due;
+  const [first] = [...state.queues.values()]
+    .flatMap(listJobs)
+    .filter((job) => job.wallAt === due.wallAt && stateOf(job, state.now) === 'delayed')
+    .sort((a, b) => a.id - b.id);
+  return { ...due, readyAt: first?.readyAt ?? due.readyAt };
 }
 
 /** A publish with `keys` adds the jobs that one publish for each value would add, or none if they do not all fit. */
@@ -76,7 +89,7 @@ function publishWithKeys(
   state: ModelState,
   queue: ModelQueue,
   request: QueueRequest,
-  delayMs: number,
+  due: DueTime,
 ): ReplyFields {
   const [{ queue: name = '', keys = [] }, contents] = [request, createContents(state, request)];
   const existing = keys.flatMap((key, i) =>
@@ -90,7 +103,7 @@ function publishWithKeys(
   const ids = contents.map((content, i) =>
     existing.includes(i)
       ? findByKey(queue, keys[i] as string)?.id
-      : addJob(state, queue, content, findLabels(request, i), delayMs),
+      : addJob(state, queue, content, findLabels(request, i), due),
   );
   return { ids, added: added.length > 0, ...(existing.length > 0 && { existing }) };
 }
@@ -130,14 +143,14 @@ function addJob(
   queue: ModelQueue,
   content: JobContent,
   labels: Labels,
-  delayMs: number,
+  due: DueTime,
 ): number {
   const job = { ...createJob(nextJobId(state), content, null), ...labels };
   supersedeDeadLetters(queue, job);
   queue.jobs.set(job.id, job);
   queue.published += 1;
   if (job.repeat) startRepeating(state, job);
-  else schedule(state, job, delayMs, true);
+  else scheduleAt(state, job, due, true);
   return job.id;
 }
 

@@ -199,7 +199,7 @@ export class Queue<Value = unknown> {
 
   /**
    * Yields the jobs in a state, and ready jobs in the order of delivery. It reads them in pages, so it can
-   * miss or repeat a job whose state changes meanwhile. `timeoutMs` applies to each page.
+   * miss or repeat a job whose state changes meanwhile, or that gets its group's turn. `timeoutMs` applies to each page.
    * With `repeating: true` instead of a state, it yields every repeating job once.
    * With a `group` instead, it yields the jobs of that group that have a turn, and then the held ones in order.
    * It skips `offset` jobs, and yields at most `limit`. `reverse` starts at the end: with the job that

@@ -26,7 +26,9 @@ export function findMembers(
   // If the cursor has another number, the group has been empty since, and all its jobs are new.
   const isHeld = cursor?.[0] === ROW_KINDS.held && cursor.length === fieldOffset(3);
   const [number, place] = isHeld ? readHeldPlace(cursor) : [0, 0];
-  if (number === group.number) return findHeld(queues, queue, group, place + 1, limit);
+  // If the job after the cursor has left the held ones, it may have a turn, so the listing starts over.
+  if (number === group.number && group.head <= place + 1)
+    return findHeld(queues, queue, group, place + 1, limit);
 
   const isOwn = cursor?.[0] === ROW_KINDS.turn && readOwner(cursor) === group.number;
   const from = isOwn ? Math.min(readU48BE(cursor, fieldOffset(1)) + 1, 2 ** 48 - 1) : 0;

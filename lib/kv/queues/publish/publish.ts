@@ -22,7 +22,7 @@ import type { JobOptions } from '../tables/job-keys.ts';
 import { type IdRange, ONCE_WINDOW_MS } from '../tables/once-keys.ts';
 import { addJobs, createJob, createLabel, findGroup, storeJobs } from './new-jobs.ts';
 import { moveKeyToEntry, replaceWaiting, setSuccessor } from './replacement.ts';
-import { dueAfter, timeAfter } from './scheduling.ts';
+import { alignWithFirstJob, dueAfter, timeAfter } from './scheduling.ts';
 
 type Publish = ParsedOperation<'queue.publish'>;
 type Published = {
@@ -137,7 +137,9 @@ function findHolder(queues: QueueStore, queue: Queue, { key, unique }: Publish):
 function resolveOptions(database: QueueDatabase, command: Publish): JobOptions {
   const [{ queues, now }, { delay, at, priority, maxAttempts, repeat }] = [database, command];
   const untilAt = at === null ? 0 : Math.max(0, at - Number(queues.wallClock.estimate(now)));
-  const { readyAt, wallAt } = dueAfter(database, delay ?? untilAt);
+  const due = dueAfter(database, delay ?? untilAt);
+  const keepsOrder = at !== null && (command.group ?? command.groups) !== null;
+  const { readyAt, wallAt } = keepsOrder ? alignWithFirstJob(database, due) : due;
   const publishedAt = readWallTime(database);
   return { priority, maxAttempts: maxAttempts ?? 0, repeat, publishedAt, readyAt, wallAt };
 }

@@ -21,6 +21,18 @@ export function dueAfter({ queues, now }: QueueDatabase, delayMs: number): Due {
   return { readyAt: timeAfter(now, delayMs), wallAt: queues.wallClock.timeAfter(now, delayMs) };
 }
 
+/**
+ * Gives `due` the log time of the first delayed job that is due at the same time on the wall clock. The
+ * offset between the two clocks varies from entry to entry, which would reorder the jobs that name one time.
+ */
+export function alignWithFirstJob({ queues }: QueueDatabase, due: Due): Due {
+  const first = due.wallAt > 0 ? queues.wallClock.findFirstJob(due.wallAt) : null;
+  const queue = first && queues.catalog.findById(first.queueId);
+  const key = first && queues.locations.findByLastId(first.lastId);
+  const row = queue && key && queues.lists.find(queue, key);
+  return row ? { ...due, readyAt: row.run.readyAt } : due;
+}
+
 export function hasPassed({ queues, now }: QueueDatabase, { readyAt, wallAt }: Due): boolean {
   return readyAt <= now || (wallAt > 0 && wallAt <= (queues.wallClock.estimate(now) ?? 0));
 }

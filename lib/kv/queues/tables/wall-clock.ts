@@ -1,4 +1,5 @@
 import { CLOCK_STEP_MS } from '../../../raft/log-clock.ts';
+import type { Row } from '../../engine/store.ts';
 import { readU48BE, u48 } from '../../engine/u48.ts';
 import type { Counters } from './catalog.ts';
 import { fieldOffset, rowKey, rowRange, type SummedTable } from './rows.ts';
@@ -93,22 +94,33 @@ export class WallClock {
     if (to > 0) this.add({ wallAt: to, lastId, queueId });
   }
 
+  /** Returns the deadline of the job with the lowest ID among those that are due at `wallAt`, or null. */
+  findFirstJob(wallAt: number): WallDeadline | null {
+    const keyOf = (lastId: number): Buffer => rowKey('wallDeadline', [wallAt, lastId]);
+    const [row] = this.#table.firstRows([keyOf(1), keyOf(COMPLETED_DEADLINE_ID)], 1);
+    return row ? decodeDeadline(row) : null;
+  }
+
   /** Removes and returns up to `limit` deadlines that the recorded wall clock has reached. */
   removeDue(limit: number): readonly WallDeadline[] {
     const counters = this.#counters;
     if (!this.hasDeadlines || counters.wallDueAt > counters.wallMs) return [];
     const from = rowKey('wallDeadline', [counters.wallDueAt]);
     const rows = this.#table.firstRows([from, rowRange('wallDeadline')[1]], limit + 1);
-    const deadlines = rows.map(({ key, value }) => ({
-      wallAt: readU48BE(key, fieldOffset(0)),
-      lastId: readU48BE(key, fieldOffset(1)),
-      queueId: readU48BE(value, 0),
-    }));
+    const deadlines = rows.map(decodeDeadline);
     const due = deadlines.slice(0, limit).filter(({ wallAt }) => wallAt <= counters.wallMs);
     for (const deadline of due) this.remove(deadline);
     counters.wallDueAt = deadlines[due.length]?.wallAt ?? 0;
     return due;
   }
+}
+
+function decodeDeadline({ key, value }: Row): WallDeadline {
+  return {
+    wallAt: readU48BE(key, fieldOffset(0)),
+    lastId: readU48BE(key, fieldOffset(1)),
+    queueId: readU48BE(value, 0),
+  };
 }
 
 function deadlineKey({ wallAt, lastId, queueId }: WallDeadline): Buffer {

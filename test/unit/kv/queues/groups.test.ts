@@ -212,6 +212,28 @@ test('replace is rejected for a job that has or would get a group, also in a txn
   t.is(driver.drain(), 'a1 a2');
 });
 
+test('jobs that name one time keep their order while the offset between the clocks varies', (t) => {
+  const driver = new GroupDriver();
+  const at = driver.wallMs + 10_000;
+  for (const [i, wallMs] of [100, 107, 80, 120, 95].entries()) {
+    driver.pass(100, wallMs);
+    driver.publish(`a${i}`, { group: 'a', at });
+  }
+  driver.pass(10_000);
+  t.is(driver.drain(), 'a0 a1 a2 a3 a4');
+});
+
+test('the listing of a group misses no job while the listed ones are removed', (t) => {
+  const driver = new GroupDriver();
+  driver.add('a1 a2 a3 a4 a5 a6 a7 b1');
+  for (let after: string | null | undefined; after !== null; ) {
+    const { jobs, next } = driver.run('jobs', { group: 'a', limit: 2, after });
+    for (const { id } of jobs) driver.run('remove', { ids: [id] });
+    after = next;
+  }
+  t.is(driver.drain(), 'b1');
+});
+
 test('groups need cluster version 10, and a list with one item for each value', (t) => {
   const older = new TimedDriver(9);
   for (const [op, args] of [

@@ -59,11 +59,12 @@ export class ExternalCluster implements BenchCluster {
     return this.#children.get(id)?.pid;
   }
 
-  startNode(id: number): void {
+  /** @param flags follow the member's own arguments, and so override them. */
+  startNode(id: number, flags: readonly string[] = []): void {
     const { argv, logPath } = this.addresses[id - 1] as ExternalMember;
     const log = openSync(logPath, 'a');
     // Detach so that Ctrl-C reaches only this process, which then stops the members.
-    const child = spawn('sh', ['-c', WRAPPER_SCRIPT, 'sh', ...argv], {
+    const child = spawn('sh', ['-c', WRAPPER_SCRIPT, 'sh', ...argv, ...flags], {
       stdio: ['pipe', log, log],
       detached: true,
     });

@@ -1,6 +1,7 @@
 import { spawnSync } from 'node:child_process';
 import { basename, join } from 'node:path';
 import test from 'ava';
+import { FIGURES } from '../../../bench/capacity/steps.ts';
 import { testWithNamespaces } from '../../e2e/conditions/packet-test.ts';
 import { testOnLinux } from '../../support/prerequisite.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
@@ -188,6 +189,18 @@ testOnLinux(
     t.regex(stderr, /^\| `put:1`, per put \|/m);
   },
 );
+
+testOnLinux('bench:capacity measures every operation of a small cluster', (t) => {
+  const argv = '--gb 0.002 --systems raftmq --seconds 0.2 --json'.split(' ');
+  const data = temporaryDirectory(t);
+  const { status, stdout, stderr } = runBenchScript('capacity/main', ...argv, '--data', data);
+  t.is(status, 0, stderr);
+  const figures = JSON.parse(stdout);
+  t.deepEqual(
+    Object.keys(FIGURES).filter((name) => !(figures[name] > 0)),
+    ['elections'],
+  );
+});
 
 test('bench:everyday rejects a row without its size', (t) => {
   const { status, stderr } = runBenchScript('everyday/main', '--rows', 'jobs');

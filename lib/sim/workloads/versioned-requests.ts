@@ -66,6 +66,8 @@ export function expectedErrors(
     (fields.behind !== undefined && version < FEATURES.keyOrder);
   if (isTooNew) return ['NOT_READY', 'BAD_REQUEST'];
   const queueErrors = parts.flatMap(({ op }) => QUEUE_ERRORS[op] ?? []);
+  // A job with a group cannot be replaced. The model of the queues checks which jobs have one.
+  if (parts.some((part: QueueRequest) => part.replace)) queueErrors.push('BAD_REQUEST');
   if (queueErrors.length > 0) return queueErrors;
   const mayFindString = parts.some(
     ({ op, key = '' }) => op === 'increment' && !COUNTERS.includes(key),

@@ -27,12 +27,20 @@ export async function bindWithRetry<T>(
 ): Promise<T> {
   const rateLimitedLogger = rateLimited(logger, { by: ['endpoint'] });
   const deadline = performance.now() + timeoutMs;
+  let wasFree = false;
   for (;;) {
     try {
       return await open();
     } catch (error) {
       if (!(error instanceof ListenError)) throw error;
-      const reason = await describeTransientError(error, lookUp);
+      const user = await findConflict(error);
+      // The socket may have closed since the bind, so a port that looks free gets one more attempt.
+      wasFree = user === 'none' && !wasFree;
+      if (wasFree) {
+        await setTimeout(RETRY_MS);
+        continue;
+      }
+      const reason = await describeTransientError(error, user, lookUp);
       if (reason === null) throw error;
       const { endpoint, setting } = error.address;
       if (performance.now() >= deadline) {
@@ -45,17 +53,23 @@ export async function bindWithRetry<T>(
   }
 }
 
+/** Returns what uses the port if that made the bind fail, and otherwise null. */
+async function findConflict({ address, cause }: ListenError): Promise<PortUser | null> {
+  if ((cause as NodeJS.ErrnoException).code !== 'EADDRINUSE') return null;
+  return await findPortUser(Number(new URL(address.endpoint).port));
+}
+
 /** Returns the cause of a bind error and its remedy, or null if retrying cannot help. */
 async function describeTransientError(
   { address, cause }: ListenError,
+  user: PortUser | null,
   lookUp: typeof lookUpAddresses,
 ): Promise<string | null> {
   const { hostname: host, port } = new URL(address.endpoint);
   const { code = '' } = cause as NodeJS.ErrnoException;
-  if (code === 'EADDRINUSE') {
-    const isUsedByConnection = await isUsedByConnectionsOnly(Number(port));
+  if (user === 'connection') {
     const reason = `port ${port} has no listener, but an outgoing connection from this host is using it`;
-    return isUsedByConnection ? `${reason}; ${formatReserveHint([port])}` : null;
+    return `${reason}; ${formatReserveHint([port])}`;
   }
   if (isAddress(host) || isWildcard(host) || !NAME_ERROR_CODES.includes(code)) return null;
   const remedy = 'correct the host name, or its entry in /etc/hosts or DNS';
@@ -96,10 +110,14 @@ async function readTcpStates(ports: readonly number[]): Promise<readonly (readon
   return texts.every((text) => text === '') ? [] : [...states.values()];
 }
 
-/** Returns whether connections occupy the port although nothing listens on it. False if unknown. */
-export async function isUsedByConnectionsOnly(port: number): Promise<boolean> {
-  const [states = []] = await readTcpStates([port]);
-  return states.length > 0 && !states.includes(TCP_LISTEN);
+/** The kind of socket that uses a port. `connection` means that none of them is a listener. */
+type PortUser = 'listener' | 'connection' | 'none';
+
+/** Returns what uses a port. Without /proc, it assumes a listener. */
+export async function findPortUser(port: number): Promise<PortUser> {
+  const [states] = await readTcpStates([port]);
+  if (states === undefined || states.includes(TCP_LISTEN)) return 'listener';
+  return states.length > 0 ? 'connection' : 'none';
 }
 
 /** Counts the established connections on each port. Returns an empty list without /proc. */

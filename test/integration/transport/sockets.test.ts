@@ -257,6 +257,23 @@ test(failsToListen, 'udp://127.0.0.1:7101', /tcp:\/\/HOST:PORT/);
   },
 );
 
+(process.platform === 'linux' ? test : test.skip)(
+  'bindWithRetry tries once more if the port was freed right after the bind failed',
+  async (t) => {
+    const [{ events: endpoint }] = (await addresses(1)) as [NodeEndpoints];
+    const error = new ListenError(
+      { endpoint, setting: 'events of node 1' },
+      { code: 'EADDRINUSE' },
+    );
+    const failTimes = (count: number) => {
+      let attempts = 0;
+      return async () => (++attempts > count ? attempts : Promise.reject(error));
+    };
+    t.is(await bindWithRetry(failTimes(1), SILENT), 2);
+    await t.throwsAsync(bindWithRetry(failTimes(2), SILENT), { is: error });
+  },
+);
+
 test('a node can listen on and dial a host name', async (t) => {
   const nodesWithHostNames = (await addresses(2)).map((node) => ({
     ...node,

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { mkdtempSync } from 'node:fs';
 import type { Server } from 'node:http';
 import { createRequire } from 'node:module';
-import type { AddressInfo } from 'node:net';
+import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -17,6 +17,15 @@ export interface Child {
   /** Resolves with the exit code or the signal once the output is complete. */
   readonly ended: Promise<number | string>;
   output: string;
+}
+
+export interface TcpProxy {
+  readonly endpoint: string;
+  /** Whether the bytes from the node are discarded. */
+  dropsReplies: boolean;
+  /** Closes the current connections, and keeps accepting new ones. */
+  disconnect(): void;
+  close(): void;
 }
 
 const children: Child[] = [];
@@ -54,6 +63,37 @@ export function createDirectory(): string {
 export async function listen(server: Server): Promise<string> {
   await once(server.listen(0, '127.0.0.1'), 'listening');
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+}
+
+/** Forwards a free port to the first of `targets`. Without one, it closes each connection. */
+export async function startProxy([target]: readonly string[]): Promise<TcpProxy> {
+  const sockets = new Set<Socket>();
+  const forward = (from: Socket, to: Socket, drops: () => boolean): void => {
+    sockets.add(from);
+    from.on('data', (bytes) => drops() || to.write(bytes));
+    from.on('error', () => {}).on('close', () => to.destroy());
+  };
+  const server = createServer((client) => {
+    if (target === undefined) return void client.destroy();
+    const { hostname, port } = new URL(target);
+    const node = connect(Number(port), hostname);
+    forward(client, node, () => false);
+    forward(node, client, () => proxy.dropsReplies);
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const proxy: TcpProxy = {
+    endpoint: `tcp://127.0.0.1:${(server.address() as AddressInfo).port}`,
+    dropsReplies: false,
+    disconnect() {
+      for (const socket of sockets) socket.destroy();
+      sockets.clear();
+    },
+    close() {
+      server.close();
+      proxy.disconnect();
+    },
+  };
+  return proxy;
 }
 
 export function startProcess(args: readonly string[]): Child {

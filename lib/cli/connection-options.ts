@@ -3,7 +3,6 @@ import { join } from 'node:path';
 import type { Config } from '../../config/schema.ts';
 import { hasVariable } from '../../config/sources.ts';
 import { type Client, connect, RaftmqError } from '../client/client.ts';
-import { EVENTS_BY_SEED } from '../client/common/internal-options.ts';
 import type { Status } from '../client/common/operations.ts';
 import { type ClientOptions, checkEndpoints, type LocalOptions } from '../client/common/options.ts';
 import { isTimeout, TIMEOUT_RANGE, withoutTimeoutAdvice } from '../client/common/request.ts';
@@ -56,17 +55,14 @@ function findTarget(args: ParsedArgs, port: 'client' | 'events'): Target {
   const listed = listEndpoints(args, port);
   const local = listed === null ? findLocalNodes(args) : null;
   if (local !== null) return toLocalTarget(args, local, port);
-  const nodes = listed === null ? resolveConfig(args).nodes : [];
-  const endpoints = listed ?? nodes.map((node) => node[port]);
+  const endpoints = listed ?? resolveConfig(args).nodes.map((node) => node[port]);
   const connection = resolveCredentials(args);
-  const eventsBySeed = new Map(nodes.map(({ client, events }) => [client, events]));
-  const options = { endpoints, ...connection, [EVENTS_BY_SEED]: eventsBySeed };
   const advice =
     listed === null
       ? '. To reach the node of an application, pass its data directory with --data DIR. ' +
         `To start a cluster, run: ${formatInvocation('start')}`
       : '';
-  return { options, data: null, endpoints, connection, advice };
+  return { options: { endpoints, ...connection }, data: null, endpoints, connection, advice };
 }
 
 function toLocalTarget(

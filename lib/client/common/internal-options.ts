@@ -2,12 +2,6 @@
 export const BESIDE_NODE: unique symbol = Symbol('beside node');
 
 /**
- * An internal option of `connect`, for a command that has read the nodes from a configuration. It maps
- * the client endpoint of each to its events endpoint.
- */
-export const EVENTS_BY_SEED: unique symbol = Symbol('events by seed');
-
-/**
  * An internal option of `connect`. The client calls it with whether it can reach a node that has a
  * leader. Unlike `state`, that changes as soon as a connection closes.
  */

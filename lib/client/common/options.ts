@@ -5,7 +5,7 @@ import { validateEndpoint } from '../../util/endpoint.ts';
 import { ConfigError } from '../../util/errors.ts';
 import type { Inlined } from '../../util/inlined.ts';
 import { suggestion } from '../../util/suggest.ts';
-import { BESIDE_NODE, EVENTS_BY_SEED, ON_SERVED, QUICK_CLOSE } from './internal-options.ts';
+import { BESIDE_NODE, ON_SERVED, QUICK_CLOSE } from './internal-options.ts';
 import { isTimeout, TIMEOUT_RANGE } from './request.ts';
 
 /** The options of `connect`. */
@@ -233,8 +233,6 @@ export type ClientSettings = ResolvedOptions<typeof CLIENT_RULES> & {
   readonly isBesideNode: boolean;
   /** See `QUICK_CLOSE`. */
   readonly closesQuickly: boolean;
-  /** See `EVENTS_BY_SEED`. */
-  readonly eventsBySeed?: ReadonlyMap<string, string> | undefined;
   /** See `ON_SERVED`. */
   readonly onServed?: ((isServed: boolean) => void) | undefined;
   /** Empty if the nodes are found through `data`. */
@@ -253,12 +251,9 @@ export function resolveClientOptions(options: ClientOptions | LocalOptions): Cli
     ]);
   }
   const closesQuickly = QUICK_CLOSE in options;
-  const { [ON_SERVED]: onServed, [EVENTS_BY_SEED]: eventsBySeed } = options as {
-    [ON_SERVED]?: ClientSettings['onServed'];
-    [EVENTS_BY_SEED]?: ClientSettings['eventsBySeed'];
-  };
+  const { [ON_SERVED]: onServed } = options as { [ON_SERVED]?: ClientSettings['onServed'] };
   const resolved = resolveOptions(options, CLIENT_RULES, ['endpoints']);
-  const settings = { ...resolved, closesQuickly, onServed, eventsBySeed };
+  const settings = { ...resolved, closesQuickly, onServed };
   const { endpoints } = options;
   if (settings.data === null)
     return {

@@ -99,15 +99,12 @@ export class ConnectionSet {
   }
 
   /**
-   * Returns the endpoint of a member's events. If the member answers at a seed that it does not
-   * advertise, as behind NAT or a published port, its advertised events port may be unreachable too.
-   * The client then uses the port that is configured with that seed, or where a local node listens.
+   * Returns the endpoint of a member's events. A node on this host is dialed where it listens, because
+   * behind NAT its advertised address may not be reachable from the inside.
    */
   locateEvents({ id, client, events }: Member): string {
     const seed = [...this.#connections].find((it) => it.isSeed && it.id === id);
-    if (!seed || seed.endpoint === client) return events;
-    const { isBesideNode, eventsBySeed } = this.#settings;
-    if (!isBesideNode) return eventsBySeed?.get(seed.endpoint) ?? events;
+    if (!this.#settings.isBesideNode || !seed || seed.endpoint === client) return events;
     const local = parseEndpoint(seed.endpoint);
     return typeof local === 'string' ? events : replaceHost(events, local.host);
   }

@@ -21,8 +21,8 @@ async function startPublishedNode(t: ExecutionContext) {
   const client = connect({ endpoints: [endpoint], timeoutMs: 60_000 });
   t.teardown(() => client.close());
   await client.put('ready', true);
-  const byOption = ['--endpoints', endpoint, '--event-endpoints', events];
-  return { client, directory, endpoint, ways: [byOption, ['--config', config]] };
+  const ways = [`--endpoints=${endpoint}`, `--config=${config}`];
+  return { client, directory, endpoint, ways: ways.map((it) => [it, '--event-endpoints', events]) };
 }
 
 test.serial('subscribe, watch and events receive through published ports', async (t) => {

@@ -169,7 +169,7 @@ export class Publisher {
       if (job.keyCalls?.blocked) break;
       const { priority = 0 } = job.args;
       const [first, step] = [steps[0]?.[0], lastByPriority[priority]];
-      const keepsOrder = !job.isOrdered || step === steps.at(-1);
+      const keepsOrder = step === steps.at(-1) || !(job.isOrdered || step?.at(-1)?.isOrdered);
       const isSameStep = keepsOrder && step?.[0]?.canShareStep(job, hasLabels) === true;
       const jobBytes =
         job.bytes + (job.isOrdered ? LABEL_BYTES : 0) + (isSameStep ? 0 : STEP_BYTES);

@@ -46,6 +46,18 @@ await check('publish, replace, get and remove of a key take effect in their orde
   assert.deepEqual(await drain(queue), ['other', 'third']);
 });
 
+await check('a job with a key gets a lower ID than a later job of another priority', async () => {
+  const queue = client.queue('mixed');
+  await queue.info(); // The client learns the cluster version.
+  const options = [{ key: 'a' }, { key: 'b', priority: 3 }, {}];
+  const results = await Promise.all(options.map((it, i) => queue.publish(i, it)));
+  const ids = results.map(({ id }) => id);
+  assert.deepEqual(
+    ids,
+    ids.toSorted((a, b) => a - b),
+  );
+});
+
 await check('a full queue rejects only the new jobs that do not fit', async () => {
   const queue = client.queue('uploads');
   await queue.configure({ maxBytes: 2500 });

@@ -44,7 +44,8 @@ class FakePublisher {
 async function start(t: ExecutionContext, count: number, others: readonly object[] = []) {
   const nodes: FakePublisher[] = [];
   for (let id = 1; id <= count; id += 1) {
-    const socket = new Publisher({ linger: 0 });
+    // Without `sendTimeout: 0`, every 513th send is deferred, and rejects if the socket closes first.
+    const socket = new Publisher({ linger: 0, sendTimeout: 0 });
     await socket.bind(await unusedEndpoint());
     nodes.push(new FakePublisher(id, socket));
   }

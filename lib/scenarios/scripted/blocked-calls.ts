@@ -198,4 +198,21 @@ export const BLOCKED_CALL_SCENARIOS: Readonly<Record<string, Scenario>> = {
     }
     cluster.checkHistory();
   },
+
+  async 'a write succeeds once if the cluster has ended its session before the client expects it'(
+    seed,
+  ) {
+    const { cluster } = await startCluster(1, seed);
+    const [{ client, process }, other] = [startApplication(cluster), startApplication(cluster, 1)];
+    let session: unknown;
+    process.dropsRequest = (request) => {
+      session = request.session ?? session;
+      return false;
+    };
+    for (let i = 0; i < 2; i += 1) await cluster.complete(client.increment('n'));
+    await cluster.complete(other.client.request('session.close', { session }));
+    const outcome = await cluster.complete(getOutcome(client.increment('n')));
+    expectEqual(outcome, 'ok', 'the outcome of the write after the end of the session');
+    expectEqual((await cluster.complete(client.get('n'))).value, 3, 'the counter');
+  },
 };

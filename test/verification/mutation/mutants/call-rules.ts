@@ -126,6 +126,14 @@ export const BLOCKED_CALLS = {
         }
       },
   }),
+  'client-keeps-an-expired-session': replace(loadSession, {
+    SessionManager: (Real) =>
+      class extends Real {
+        override renumber(): boolean {
+          return false;
+        }
+      },
+  }),
   'failed-write-keeps-its-place-in-the-window': replace(loadSession, {
     SessionManager: (Real) =>
       class extends Real {

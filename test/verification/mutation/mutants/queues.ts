@@ -272,15 +272,4 @@ export const EXPIRY = {
         }
       },
   }),
-  'client-keeps-an-expired-session': replace(
-    () => import('../../../../lib/client/requests/session.ts'),
-    {
-      SessionManager: (SessionManager) =>
-        class extends SessionManager {
-          override renumber(): boolean {
-            return false;
-          }
-        },
-    },
-  ),
 };

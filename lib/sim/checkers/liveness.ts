@@ -12,6 +12,7 @@ import { isSpare } from '../identity.ts';
 import { derivePrng } from '../prng.ts';
 import { findMissedQueuePoints } from '../queue-coverage.ts';
 import type { Simulation } from '../simulation.ts';
+import { RAW_QUEUES } from '../workloads/queue-requests.ts';
 import {
   CONVERGED_ELECTION_TIMEOUTS,
   findConvergenceProblem,
@@ -19,7 +20,7 @@ import {
 } from './healed-cluster.ts';
 import { checkSafeToStop } from './health.ts';
 import { checkAvailability } from './latency.ts';
-import { checkLongExpiry } from './long-expiry.ts';
+import { checkLongExpiry, HOUR_MS, sendToLeader } from './long-expiry.ts';
 import { isQuorum } from './members.ts';
 
 /** After converging, the term must stay the same for this many maximum election timeouts. */
@@ -203,9 +204,24 @@ function chooseHealthyNodes(sim: Simulation, operator: MembershipOperator): read
 async function completeQueueCoverage(cluster: HealedCluster): Promise<void> {
   const { sim } = cluster;
   for (let round = 0; round < ROUNDS_MAX; round += 1) {
-    if (findMissedQueuePoints(sim.clients.operations, sim.committed).length === 0) return;
+    const missed = findMissedQueuePoints(sim.clients.operations, sim.committed);
+    if (missed.length === 0) return;
+    if (missed.every((point) => point === 'retrySuperseded')) return retrySuperseded(cluster);
     await sendQueueRequests(cluster);
   }
+}
+
+/** Retries a dead letter whose key a later job has taken. Random requests seldom do that in this order. */
+async function retrySuperseded(cluster: HealedCluster): Promise<void> {
+  const send = (op: string, args: object = {}): ReturnType<typeof sendToLeader> =>
+    sendToLeader(cluster, { op, queue: RAW_QUEUES[0], ...args });
+  const { lease } = await sendToLeader(cluster, { op: 'lease.grant', ttl: HOUR_MS });
+  await send('queue.delete');
+  const { ids } = await send('queue.publish', { values: ['dead'], key: 'a' });
+  const { claim } = await send('queue.take', { lease });
+  await send('queue.release', { claim, ids, as: 'dead' });
+  await send('queue.publish', { values: ['later'], key: 'a' });
+  await send('queue.retry');
 }
 
 /** Sends one round of the random workload's requests. */

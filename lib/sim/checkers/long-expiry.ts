@@ -131,10 +131,11 @@ async function createItems(
   return items;
 }
 
-async function sendToLeader(
+/** Sends a request as `Send` describes. */
+export async function sendToLeader(
   cluster: HealedCluster,
   request: object,
-  expectedCode: string | undefined,
+  expectedCode?: string,
 ): Promise<ReplyFields> {
   const { sim, leaderDeadlineMs } = cluster;
   for (let attempt = 1; ; attempt += 1) {

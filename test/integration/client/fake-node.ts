@@ -194,9 +194,9 @@ export class FakeNode {
     if (this.#route !== null) void this.#socket?.send([this.#route, frame]);
   }
 
-  /** Resolves with the next request for `op`. */
+  /** Resolves with the next request for `op`. The deadline keeps one test from blocking those after it. */
   async nextRequest(op: string): Promise<FakeRequest> {
-    const [request] = await once(this.#events, op);
+    const [request] = await once(this.#events, op, { signal: AbortSignal.timeout(60_000) });
     return request;
   }
 

@@ -98,6 +98,8 @@ test('a client follows a seed node to its new endpoint', async (t) => {
   one.behaviour = reportMembers(one, nodes, 5);
   two.behaviour = reportMembers(two, nodes, 4);
   await Promise.all([one.nextRequest('members'), two.nextRequest('status')]);
+  // Replies are ordered. A client that has missed the old address takes the new one for an alias.
+  await repeatUntilServedBy(one, () => client.get('a'));
   const moved = await new FakeNode(1, one.store).open();
   t.teardown(() => moved.close());
   for (const node of [two, moved]) node.behaviour = reportMembers(node, [moved, two], 6);

@@ -78,16 +78,12 @@ export function forwardNotices(
   command: ParsedOperation<'queue.forward'>,
 ): { readonly forwarded: number } {
   const { queues } = database;
+  const wallTime = readWallTime(database);
   let [{ room }, budget, forwarded] = [command, FORWARDS_PER_ENTRY, 0];
   for (const queue of [...queues.catalog.totals.unforwarded].sort((a, b) => a.id - b.id)) {
     const before = budget;
     while (budget > 0) {
-      const { row, plan, freed } = planNext(
-        queues,
-        queue,
-        { ...command, room },
-        readWallTime(database),
-      );
+      const { row, plan, freed } = planNext(queues, queue, { ...command, room }, wallTime);
       if (row === null || typeof plan === 'string') break;
       if (plan) addNotice(database, queue, row.run, plan);
       queues.lists.remove(queue, row);

@@ -1,4 +1,4 @@
-# Build from the root of a checkout: docker build -f deploy/Dockerfile -t raftmq:0.8.0 .
+# Build from the root of a checkout: docker build -f deploy/Dockerfile -t raftmq:0.9.0 .
 
 FROM node:22-slim AS build
 WORKDIR /src

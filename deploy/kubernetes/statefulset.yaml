@@ -38,7 +38,7 @@ spec:
                   matchLabels: { app.kubernetes.io/name: raftmq, app.kubernetes.io/component: node }
       containers:
         - name: raftmq
-          image: raftmq:0.8.0
+          image: raftmq:0.9.0
           # Node IDs start at 1, so pod raftmq-0 is node 1.
           command:
             - sh

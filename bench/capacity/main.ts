@@ -2,6 +2,7 @@
  * `npm run bench:capacity`: measures the operations of a cluster whose cost depends on the size of its
  * data, beside etcd. It fails if raftmq holds an election. It needs Linux.
  */
+import { statfsSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
 import { BENCH } from '../../lib/cli/options.ts';
 import { throwConfigError } from '../../lib/util/config-errors.ts';
@@ -14,6 +15,18 @@ import { LargeRaftmq } from './raftmq.ts';
 import { CapacitySteps, FIGURES, type Figures } from './steps.ts';
 
 type Column = { readonly system: string; readonly gigabytes: number } & Figures;
+
+/** With less free space for each byte of data, the nodes take snapshots while the cost of a write is measured. */
+const DISK_FACTOR = 24;
+
+function checkFreeSpace(directory: string, gigabytes: number): void {
+  const { bavail, bsize } = statfsSync(directory);
+  const [free, needed] = [(bavail * bsize) / 1e9, DISK_FACTOR * gigabytes];
+  if (free >= needed) return;
+  throwConfigError(
+    `--gb ${gigabytes} needs ${needed} GB of free space, but the disk has ${free.toFixed(1)} GB; lower --gb, or choose a larger disk with --data`,
+  );
+}
 
 function parseSizes(list = '0.5,5'): readonly number[] {
   const sizes = list.split(',').map(Number);
@@ -48,7 +61,10 @@ await runStandalone(
   {
     measures: 'the cost of writes, restarts, backups and new nodes for each size of the data',
     options: {
-      gb: ['LIST', 'gigabytes of keys and jobs; the disk needs 22 times as much (default: 0.5,5)'],
+      gb: [
+        'LIST',
+        `gigabytes of keys and jobs; raftmq needs ${DISK_FACTOR} times as much free space (default: 0.5,5)`,
+      ],
       systems: ['LIST', 'the systems to measure (default: raftmq,etcd)'],
       build: ['DIR', 'measure the nodes of this built checkout instead'],
       seconds: ['S', 'how long the cost of a write is measured (default: 20)', BENCH.seconds[2]],
@@ -60,6 +76,7 @@ await runStandalone(
   },
   async (harness, values) => {
     const [sizes, systems] = [parseSizes(values.gb), parseSystems(values.systems)];
+    if (systems.includes('raftmq')) checkFreeSpace(harness.directory, Math.max(...sizes));
     const columns: Column[] = [];
     for (const name of systems) {
       const system = name === 'raftmq' && values.build ? basename(resolve(values.build)) : name;

@@ -50,7 +50,7 @@ export class CapacitySteps {
   constructor(cluster: LargeCluster, options: StepOptions) {
     this.#cluster = cluster;
     this.#options = options;
-    this.#keys = 2 * Math.ceil((options.gigabytes * 1e9) / VALUE_BYTES / 4);
+    this.#keys = Math.ceil((options.gigabytes * 1e9) / VALUE_BYTES / 2);
   }
 
   async run(): Promise<Figures> {
@@ -78,19 +78,22 @@ export class CapacitySteps {
     return this.#figures;
   }
 
-  /** A snapshot after the first half gives every size the same share of log to replay. */
+  /**
+   * Loads the data, with a snapshot before the last fifth. Every size then has the same share of log
+   * to replay, which is too little to start another snapshot during the measurements.
+   */
   async #fill(): Promise<void> {
     const cluster = this.#cluster;
-    const half = this.#keys / 2;
-    const add = (first: number): Promise<unknown> =>
+    const before = Math.floor((this.#keys * 4) / 5);
+    const add = (first: number, count: number): Promise<unknown> =>
       Promise.all([
-        repeat(half, (i) => cluster.put(keyOf('keys', first + i)), OUTSTANDING / 2),
-        repeat(half, (i) => cluster.publish(keyOf('jobs', first + i)), OUTSTANDING / 2),
+        repeat(count, (i) => cluster.put(keyOf('keys', first + i)), OUTSTANDING / 2),
+        repeat(count, (i) => cluster.publish(keyOf('jobs', first + i)), OUTSTANDING / 2),
       ]);
     await this.#time('loadS', async () => {
-      await add(0);
+      await add(0, before);
       for (const id of NODES) await cluster.snapshot?.(id);
-      await add(half);
+      await add(before, this.#keys - before);
     });
   }
 

@@ -202,6 +202,13 @@ testOnLinux('bench:capacity measures every operation of a small cluster', (t) =>
   );
 });
 
+testOnLinux('bench:capacity rejects a size that the disk cannot hold', (t) => {
+  const argv = ['--gb', '0.002,1000000000', '--systems', 'raftmq', '--data', temporaryDirectory(t)];
+  const { status, stderr } = runBenchScript('capacity/main', ...argv);
+  t.regex(stderr, /^--gb 1000000000 needs 24000000000 GB of free space, but the disk has /);
+  t.is(status, 2);
+});
+
 test('bench:everyday rejects a row without its size', (t) => {
   const { status, stderr } = runBenchScript('everyday/main', '--rows', 'jobs');
   t.regex(stderr, /^--rows jobs: /);

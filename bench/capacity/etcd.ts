@@ -13,6 +13,7 @@ import {
   runCommand,
   type Sizes,
   STEP_TIMEOUT_MS,
+  setAside,
   VALUE,
   waitUntil,
 } from './system.ts';
@@ -100,7 +101,7 @@ export class LargeEtcd implements LargeCluster {
     const peer = this.#cluster.addresses[id - 1]?.argv.find((it) => it.startsWith(flag));
     await this.#cluster.stopNode(id);
     await retry(() => post(leader, 'cluster/member/remove', { ID }));
-    await rm(join(this.#directory, `m${id}`), { recursive: true });
+    await setAside(join(this.#directory, `m${id}`));
     await retry(() => post(leader, 'cluster/member/add', { peerURLs: [peer?.slice(flag.length)] }));
     await this.#startMember(id, ['--initial-cluster-state=existing']);
   }

@@ -15,6 +15,7 @@ import {
   runCommand,
   type Sizes,
   STEP_TIMEOUT_MS,
+  setAside,
   VALUE,
   waitUntil,
 } from './system.ts';
@@ -24,6 +25,8 @@ const QUEUES = times(10, (i) => `backlog-${i}`);
 const RESTORED = 'restored';
 /** A follower that is this close to the leader has caught up. The light load makes as many changes in a second. */
 const LAG_REVS_MAX = 100;
+/** Matches the log lines that explain a failure or an election. */
+const WARNING = /"level":"(warn|error)"|"event":"leader\.(left|lost)"/;
 
 /** Three raftmq nodes with the default settings. The warnings that they log go to standard error. */
 export class LargeRaftmq implements LargeCluster {
@@ -55,7 +58,7 @@ export class LargeRaftmq implements LargeCluster {
     const spawn: typeof spawnNode = (id, argv, onLine) => {
       const joins = this.#joiners.has(id) ? [`--join=${this.#endpoints.join(',')}`] : [];
       const onOutput = (line: string): void => {
-        if (/level=(warn|error)/.test(line)) harness.warn(line);
+        if (WARNING.test(line)) harness.warn(line);
         onLine(line);
       };
       return spawnNode(id, [...argv, ...joins], onOutput, this.#main);
@@ -129,7 +132,7 @@ export class LargeRaftmq implements LargeCluster {
   async replace(id: number): Promise<void> {
     await this.#restart(id, async () => {
       await this.#client.removeMember(id);
-      await rm(join(this.#directory, String(id)), { recursive: true });
+      await setAside(join(this.#directory, String(id)));
       this.#joiners.add(id);
     });
     await waitUntil(`node ${id} is a voter`, async () => {

@@ -1,4 +1,5 @@
 import { execFile } from 'node:child_process';
+import { rename } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { BenchError } from '../../lib/cli/bench/errors.ts';
@@ -63,4 +64,12 @@ export async function waitUntil(subject: string, isDone: () => Promise<boolean>)
     await sleep(POLL_MS);
   }
   throw new BenchError(`timed out waiting until ${subject}${reason}`);
+}
+
+/**
+ * Moves the data directory of a node that is replaced out of the way. All nodes share one disk here,
+ * so deleting gigabytes would stall the others, which does not happen between separate hosts.
+ */
+export function setAside(directory: string): Promise<void> {
+  return rename(directory, `${directory}.replaced`);
 }

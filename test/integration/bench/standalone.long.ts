@@ -195,6 +195,7 @@ testOnLinux('bench:capacity measures every operation of a small cluster', (t) =>
   const data = temporaryDirectory(t);
   const { status, stdout, stderr } = runBenchScript('capacity/main', ...argv, '--data', data);
   t.is(status, 0, stderr);
+  t.regex(stderr, /"event":"peer.down"/);
   const figures = JSON.parse(stdout);
   t.deepEqual(
     Object.keys(FIGURES).filter((name) => !(figures[name] > 0)),

@@ -162,9 +162,12 @@ async function drainBesideApplication(seed: number, limit: Limit): Promise<void>
     await backlog.cluster.run(100);
     backlog.work(putResult);
     await backlog.checkDrains();
-    // The first jobs are not flagged. Each of the three debts can reach the size of the running jobs.
+    // The first jobs are not flagged, so they fail once.
     backlog.checkCalls(JOBS + CONCURRENCY);
-    backlog.checkGrowth(3 * CONCURRENCY);
+    // The application borrows the size of the running jobs before and after its session first settles one.
+    // On a full disk, the worker keeps the failed jobs, so twice as many are running the second time.
+    const [borrowed, writeOffs, results] = [CONCURRENCY + 2 * CONCURRENCY, 1, CONCURRENCY / 4];
+    backlog.checkGrowth(borrowed + writeOffs + results);
   }
 }
 

@@ -111,7 +111,7 @@ function listSafeNodes(
   ids: readonly number[],
   fault: HealthFault,
 ): readonly SimNode[] {
-  const leader = cluster.healthy.find(({ isLeader }) => isLeader);
+  const leader = findLeader(cluster);
   if (!leader) return [];
   const voters = readVoters(cluster, ids, leader);
   // The metric does not cover the connections between followers.
@@ -122,10 +122,21 @@ function listSafeNodes(
   );
 }
 
+/** Returns true if a node would reply now. One that is blocked in a sync keeps an outdated status. */
+function wouldReply({ sim }: HealedCluster, { isServing, host }: SimNode): boolean {
+  return isServing && host.unavailableUntil <= sim.eventQueue.now;
+}
+
+function findLeader(cluster: HealedCluster): SimNode | undefined {
+  return cluster.healthy.find((node) => node.isLeader && wouldReply(cluster, node));
+}
+
 /** Reads what the `status` reply of each voter would say. */
-function readVoters({ sim }: HealedCluster, ids: readonly number[], leader: SimNode): Voter[] {
+function readVoters(cluster: HealedCluster, ids: readonly number[], leader: SimNode): Voter[] {
   return ids.map((id) => {
-    const { isServing: isReached, isLeader, peerStatus } = sim.node(id);
+    const node = cluster.sim.node(id);
+    const { isLeader, peerStatus } = node;
+    const isReached = wouldReply(cluster, node);
     const { health, silent } = peerStatus.current;
     const problems = isReached
       ? listProblems(id, health, leader.peerStatus.current.health)
@@ -135,7 +146,7 @@ function readVoters({ sim }: HealedCluster, ids: readonly number[], leader: SimN
 }
 
 function findFalseAlarm(cluster: HealedCluster, ids: readonly number[]): string | null {
-  const leader = cluster.healthy.find(({ isLeader }) => isLeader);
+  const leader = findLeader(cluster);
   if (!leader) return 'there is no leader';
   const running = readVoters(cluster, ids, leader).filter(({ isReached }) => isReached);
   const [problem] = running.flatMap(({ problems }) => problems);

@@ -76,6 +76,8 @@ export class KeyedJobs {
           ignoreRequestError,
         );
     }
+    // A call that timed out may still take effect, until a later write of its client has succeeded.
+    await process.insist(() => queue.configure({ keepDead }));
   }
 
   /** An application declares its repeating jobs at every start, which must not shift their ticks. */

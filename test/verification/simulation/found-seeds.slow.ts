@@ -1,7 +1,25 @@
 /** Seeds of long campaigns that reach a situation for which no script exists. */
 import test from 'ava';
+import { findScenarios } from '../../../lib/scenarios/catalog.ts';
+import { runScenario } from '../../../lib/sim/run-scenario.ts';
+import { runSeed } from '../../../lib/sim/run-seed.ts';
 import { runOnSmallDisks } from '../../../lib/sim/small-disks/run.ts';
 
 test.serial('a node starts if its disk has filled up since a power failure', async (t) => {
   t.is((await runOnSmallDisks(792_176)).violation, null);
 });
+
+test.serial('the outdated status of a blocked leader makes no node safe to stop', async (t) => {
+  t.is((await runSeed(270_105_089, { keep: [1, 2] })).violation, null);
+});
+
+for (const [title, name, seed] of [
+  ['a backlog drains while a worker keeps its failed jobs', 'backlog/7', 270_105_014],
+  ['keyed jobs drain after a publish that arrives late', 'workers', 270_105_257],
+] as const) {
+  test.serial(title, async (t) => {
+    t.plan(1);
+    for (const scenario of findScenarios(name))
+      t.is((await runScenario(scenario, seed)).violation, null);
+  });
+}

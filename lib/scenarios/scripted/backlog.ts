@@ -164,10 +164,11 @@ async function drainBesideApplication(seed: number, limit: Limit): Promise<void>
     await backlog.checkDrains();
     // The first jobs are not flagged, so they fail once.
     backlog.checkCalls(JOBS + CONCURRENCY);
-    // The application borrows the size of the running jobs before and after its session first settles one.
-    // On a full disk, the worker keeps the failed jobs, so twice as many are running the second time.
-    const [borrowed, writeOffs, results] = [CONCURRENCY + 2 * CONCURRENCY, 1, CONCURRENCY / 4];
-    backlog.checkGrowth(borrowed + writeOffs + results);
+    // Each of the three debts can reach the size of the running jobs. On a full disk, the worker keeps its failed
+    // jobs, so they count as running. The application then borrows that much alone, plus a write-off and the results.
+    const [writeOffs, results] = [1, CONCURRENCY / 4];
+    const extraJobs = limit === 'a lowered quota' ? 0 : writeOffs + results;
+    backlog.checkGrowth(3 * CONCURRENCY + extraJobs);
   }
 }
 

@@ -70,6 +70,15 @@ onLinux('every option of every command is refused if npm keeps it', async (t) =>
   t.regex(run('npm start --verbose').stderr, /run: npm start -- --verbose\n.*missing\.json/s);
 });
 
+onLinux('a check lists its options when it is given an unknown one', async (t) => {
+  const run = await createProject(t);
+  for (const script of ['check:mutants', 'check:model', 'check:fuzz', 'soak']) {
+    const { status, stderr } = run(`npm run -s ${script} -- --unknown`);
+    t.regex(stderr, /^Unknown option '--unknown'.*\nThe options are --.*\n$/, script);
+    t.is(status, 2);
+  }
+});
+
 test('a kept option is found in the environment if npm writes no log', async (t) => {
   const run = await createProject(t, { npmrc: 'logs-max=0\ntimeout=9\njson=true' });
   t.regex(

@@ -75,12 +75,7 @@ export function exitWithUsage(problem: string): never {
 export function parseFlags<const Options extends NonNullable<ParseArgsConfig['options']>>(
   options: Options,
 ): ReturnType<typeof parseArgs<{ options: Options }>>['values'] {
-  try {
-    return parseScriptArgs({ options }).values;
-  } catch (error) {
-    const flags = Object.keys(options).map((name) => `--${name}`);
-    return exitWithUsage(`${(error as Error).message}; the flags are ${flags.join(', ')}`);
-  }
+  return parseScriptArgs({ options }).values;
 }
 
 export function parsePositive(flag: string, text: string): number {

@@ -21,11 +21,7 @@ function exitWithUsage(problem: string): never {
 function readFlags(): Record<string, string | boolean | undefined> {
   const text = { type: 'string' } as const;
   const options = { seconds: text, seed: text, only: text, inputs: text, from: text };
-  try {
-    return parseScriptArgs({ options: { ...options, help: { type: 'boolean' } } }).values;
-  } catch (error) {
-    return exitWithUsage((error as Error).message);
-  }
+  return parseScriptArgs({ options: { ...options, help: { type: 'boolean' } } }).values;
 }
 
 const flags = readFlags();

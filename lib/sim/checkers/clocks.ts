@@ -52,7 +52,7 @@ export class LogTimeChecker {
 }
 
 /** A node's Raft state, which is null while it is down, and the clock of its host. */
-type TimedNode = {
+export type TimedNode = {
   readonly id: NodeId;
   readonly state: RaftState | null;
   readonly host: { readonly aheadMs: Millis; now(): Millis };
@@ -64,14 +64,22 @@ type TimedNode = {
  * withholds its vote for an election timeout after it restarts.
  *
  * @param nodes the nodes whose votes count.
+ * @param duplicates the second process of each node that has one. The leader cannot tell their
+ * replies apart, so a lease that the duplicate has granted counts as the node's own.
  */
-export function checkLeaderLease({ id, state }: TimedNode, nodes: readonly TimedNode[]): void {
+export function checkLeaderLease(
+  { id, state }: TimedNode,
+  nodes: readonly TimedNode[],
+  duplicates: ReadonlyMap<NodeId, TimedNode>,
+): void {
   if (state?.role.name !== 'leader' || !holdsLease(state, state.role)) return;
   const successor = nodes.find(
     (node) => node.state?.role.name === 'leader' && node.state.hard.term > state.hard.term,
   );
   invariant(!successor, `n${id} holds a leader lease although n${successor?.id} has replaced it`);
-  const freeVoters = nodes.filter((node) => node.id !== id && canVote(node));
+  const freeVoters = nodes.filter(
+    (node) => node.id !== id && canVote(node) && canVote(duplicates.get(node.id) ?? node),
+  );
   const canElect = isQuorum(state.configuration, (voter) =>
     freeVoters.some((node) => node.id === voter),
   );

@@ -24,6 +24,7 @@ import { createCounters } from '../faults/kinds.ts';
 import { CLUSTER, initialIncarnation } from '../identity.ts';
 import type { Plan } from '../plan.ts';
 import { invariant } from '../violation.ts';
+import type { TimedNode } from './clocks.ts';
 import { LogTimeChecker } from './clocks.ts';
 import { HashedLog } from './hashed-log.ts';
 import { type DurableState, type ObservedNode, Oracle, type OutgoingMessage } from './safety.ts';
@@ -49,6 +50,8 @@ export class ClusterChecker {
    * checked.
    */
   readonly untrusted = new Set<NodeId>();
+  /** The process that was started from a copy of a node's data, by the ID of that node. */
+  readonly duplicates = new Map<NodeId, TimedNode>();
   /** Nodes whose disk was rolled back. A leader may report a log regression only for these. */
   readonly rolledBack = new Set<NodeId>();
   readonly coverage = createCounters(COVERAGE_POINTS);

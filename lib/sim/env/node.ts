@@ -362,7 +362,7 @@ export class SimNode {
     // A clock jump can end a lease before its leader knows.
     if (!plan.clients.hasLeaseReads || checker.untrusted.has(this.id)) return;
     const trusted = nodes.filter((item) => !checker.untrusted.has(item.id));
-    checkLeaderLease(this, trusted);
+    checkLeaderLease(this, trusted, checker.duplicates);
   }
 
   #run(

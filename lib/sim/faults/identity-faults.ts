@@ -94,6 +94,7 @@ export async function checkDuplicateProcess(cluster: HealedCluster): Promise<voi
   const original = prng.pick(healthy);
   const duplicate = sim.node(DUPLICATE_ID);
   checker.untrusted.add(DUPLICATE_ID);
+  checker.duplicates.set(original.id, duplicate);
   duplicate.copyDataFrom(original);
   duplicate.start();
   faults.twin += 1;

@@ -49,10 +49,10 @@ export class Diagnosis {
     const { clusterId } = this.#pool.cluster;
     if (this.#directory && (this.#directory.clusterId ?? clusterId) === clusterId) return null;
     const message =
-      `cluster mismatch: ${this.#describeClusterMismatch(foreign)}. Either the cluster was ` +
-      're-created or restored, or another cluster uses its addresses. No request was sent there. ' +
-      'To use that cluster, close this client and connect again, or restart the command; earlier sessions, leases and ' +
-      'revisions are not valid there';
+      `cluster mismatch: ${this.#describeClusterMismatch(foreign)}. No request was sent there. ` +
+      'Check the endpoints, and the options cluster and history if they are set. ' +
+      'If the cluster was re-created or restored, close this client and connect again, or restart ' +
+      'the command; earlier sessions, leases and revisions are not valid there';
     return clientErrorReply('OTHER_HISTORY', message);
   }
 

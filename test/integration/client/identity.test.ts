@@ -68,6 +68,7 @@ test('requests and watches fail early with OTHER_HISTORY when all nodes have ano
   const error = await expectError(t, client.put('b', 1));
   t.like(error, expected);
   t.regex(error?.message ?? '', /expects .*with ID 5, but found .*with ID 6 at .*connect again/);
+  t.regex(error?.message ?? '', /Check the endpoints, and the options cluster and history/);
   t.deepEqual(
     others.flatMap(({ requests }) => requests),
     [],

@@ -36,6 +36,9 @@ const MEMBERSHIP_MS = 40_000;
 const WATCH_MS = 60_000;
 /** The check of the health signals takes about as much simulated time as the rest of a run. */
 const HEALTH_CHECK_PROBABILITY = 0.3;
+/** A message of this size rarely has room for a second entry. */
+const ONE_ENTRY_BYTES = 100;
+const FAST_NETWORK_SPEEDUP = 8;
 /** The number of queue requests that are sent at once, and the pause in which leases can expire. */
 const BURST = { requests: 3, pauseMs: 3 };
 const BURSTS_PER_ROUND = 100;
@@ -80,15 +83,23 @@ export async function runLivenessPhase(
   );
 }
 
+/** Whether the leader can send a follower only about one entry in each round trip. */
+function replicatesOneByOne({ plan: { settings } }: Simulation): boolean {
+  return settings.inflightMessagesMax === 1 && settings.messageBytesMax <= ONE_ENTRY_BYTES;
+}
+
 async function checkLibraryWorkloads(sim: Simulation): Promise<void> {
   // Admission is not fair. Lease renewals alone can fill a tiny limit, and starve any other request.
   sim.isPendingLimitLifted = true;
+  // They can also exceed what such a leader commits over a slow network, so that no lease lasts.
+  if (replicatesOneByOne(sim)) sim.network.speedup = FAST_NETWORK_SPEEDUP;
   await sim.order?.checkLiveness();
   await sim.queues?.checkLiveness();
   await sim.calls?.checkLiveness();
   await sim.views?.checkLiveness();
   for (const workload of sim.recipes) await workload.checkLiveness();
   await sim.queues?.checkParkedTakes();
+  sim.network.speedup = 1;
   sim.isPendingLimitLifted = false;
 }
 

@@ -31,6 +31,8 @@ type NetworkContext = SocketsContext & {
  */
 export class SimNetwork {
   readonly connections: SimConnections;
+  /** The factor by which messages are currently faster than the plan says. */
+  speedup = 1;
   readonly #sim: NetworkContext;
   readonly #plan: NetworkPlan;
   readonly #hosts: ReadonlyMap<NodeId, SimHost>;
@@ -147,7 +149,7 @@ export class SimNetwork {
     const extraDelayMs = (this.#extraDelayMs.get(from) ?? 0) + (this.#extraDelayMs.get(to) ?? 0);
     // A message that is sent after blocking work leaves when that work has finished.
     const aheadMs = this.#hosts.get(from)?.aheadMs ?? 0;
-    return prng.between(0.1, 1) * this.#plan.delayMs + extraDelayMs + aheadMs;
+    return (prng.between(0.1, 1) * this.#plan.delayMs) / this.speedup + extraDelayMs + aheadMs;
   }
 
   #shouldInject(prng: Prng, fault: keyof NetworkPlan['parts']): boolean {

@@ -17,6 +17,10 @@ test.serial('a duplicate process grants a leader lease in the name of its origin
   t.is((await runSeed(270_106_168, { keep: [2, 3, 4, 5, 6, 7, 8] })).violation, null);
 });
 
+test.serial('a queue drains although the leader sends one entry in each round trip', async (t) => {
+  t.is((await runSeed(270_106_070)).violation, null);
+});
+
 for (const [title, name, seed] of [
   ['a backlog drains while a worker keeps its failed jobs', 'backlog/7', 270_105_014],
   ['keyed jobs drain after a publish that arrives late', 'workers', 270_105_257],

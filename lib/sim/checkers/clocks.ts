@@ -64,8 +64,8 @@ export type TimedNode = {
  * withholds its vote for an election timeout after it restarts.
  *
  * @param nodes the nodes whose votes count.
- * @param duplicates the second process of each node that has one. The leader cannot tell their
- * replies apart, so a lease that the duplicate has granted counts as the node's own.
+ * @param duplicates the second process of each node that has one. Both reply with the same node ID
+ * and incarnation, so a lease that the duplicate has granted counts as the node's own.
  */
 export function checkLeaderLease(
   { id, state }: TimedNode,

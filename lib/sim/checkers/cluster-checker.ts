@@ -24,8 +24,7 @@ import { createCounters } from '../faults/kinds.ts';
 import { CLUSTER, initialIncarnation } from '../identity.ts';
 import type { Plan } from '../plan.ts';
 import { invariant } from '../violation.ts';
-import type { TimedNode } from './clocks.ts';
-import { LogTimeChecker } from './clocks.ts';
+import { LogTimeChecker, type TimedNode } from './clocks.ts';
 import { HashedLog } from './hashed-log.ts';
 import { type DurableState, type ObservedNode, Oracle, type OutgoingMessage } from './safety.ts';
 

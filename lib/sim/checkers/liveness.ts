@@ -91,7 +91,7 @@ function replicatesOneByOne({ plan: { settings } }: Simulation): boolean {
 async function checkLibraryWorkloads(sim: Simulation): Promise<void> {
   // Admission is not fair. Lease renewals alone can fill a tiny limit, and starve any other request.
   sim.isPendingLimitLifted = true;
-  // They can also exceed what such a leader commits over a slow network, so that no lease lasts.
+  // On a slow network, they can also saturate a leader that sends one entry at a time.
   if (replicatesOneByOne(sim)) sim.network.speedup = FAST_NETWORK_SPEEDUP;
   await sim.order?.checkLiveness();
   await sim.queues?.checkLiveness();

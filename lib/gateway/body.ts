@@ -38,7 +38,8 @@ export async function readBody(call: Call): Promise<Buffer> {
   if (!request.complete || length !== Number(request.headers['content-length']))
     return await streamBody(call);
   if (!call.tryHold(length)) throw createBufferError('rejected');
-  return request.read() ?? (await streamBody(call));
+  // Without a size, `read` returns only the first of the buffered chunks.
+  return request.read(length) ?? (await streamBody(call));
 }
 
 function streamBody(call: Call): Promise<Buffer> {

@@ -9,7 +9,13 @@ import { throwConflict, throwUnsupported } from './errors.ts';
 import { addJob, toPublishOptions } from './job.ts';
 import { findJob, listRecords, promoteDelayed } from './listing.ts';
 import { RetryAll } from './retry-all.ts';
-import { listSchedulers, removeScheduler, runScheduler, updateScheduler } from './schedulers.ts';
+import {
+  createScheduler,
+  listSchedulers,
+  removeScheduler,
+  runScheduler,
+  updateScheduler,
+} from './schedulers.ts';
 import { findState, STATES, STATUSES } from './statuses.ts';
 
 /** Shows a queue in Bull Board, which calls its methods. */
@@ -169,6 +175,15 @@ export class RaftmqAdapter<Value = unknown> extends BaseAdapter {
   override async getArmedJobSchedulerId(job: Board.QueueJob): Promise<string | null> {
     // The board then asks whether to end the whole schedule, before it removes the job.
     return job.repeatJobKey ?? null;
+  }
+
+  createJobScheduler(
+    id: string,
+    _name: string,
+    data: unknown,
+    repeat: Board.JobSchedulerRepeatOptions,
+  ): Promise<'created'> {
+    return createScheduler(this.#queue, id, data, repeat);
   }
 
   removeJobScheduler(id: string): Promise<boolean> {

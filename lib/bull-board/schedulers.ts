@@ -36,13 +36,23 @@ export async function removeScheduler(queue: Queue, key: string): Promise<boolea
   return job !== null && (await queue.remove({ key })).removed > 0;
 }
 
+/** A job has no name apart from its key, so the scheduler's ID is also its name. */
+export async function createScheduler(
+  queue: Queue,
+  key: string,
+  value: unknown,
+  schedule: JobSchedulerRepeatOptions,
+): Promise<'created'> {
+  await queue.publish(value, { key, repeat: toRepeat(schedule), replace: true });
+  return 'created';
+}
+
 export async function updateScheduler(
   queue: Queue,
   key: string,
-  { pattern, tz, every, limit, endDate }: JobSchedulerRepeatOptions,
+  schedule: JobSchedulerRepeatOptions,
 ): Promise<JobSchedulerUpdateResult> {
-  if ((limit ?? endDate) !== undefined)
-    throwUnsupported('an end date or a number of runs for a schedule', 'leave both fields empty');
+  const repeat = toRepeat(schedule);
   const [job, info] = await Promise.all([findRepeating(queue, key), queue.info()]);
   if (job === null) return 'not-found';
   if (job.group !== undefined)
@@ -50,7 +60,6 @@ export async function updateScheduler(
       'editing the schedule of a job in a group',
       'remove the job, and publish it again',
     );
-  const repeat = pattern ? { cron: pattern, timeZone: tz } : { everyMs: Number(every) };
   // A job that has the limit of its queue must keep following that setting.
   const maxAttempts = job.maxAttempts === info.maxAttempts ? undefined : job.maxAttempts;
   const { value, priority } = job;
@@ -64,6 +73,12 @@ export async function runScheduler(queue: Queue, key: string): Promise<BoardJob 
   if (job === null) return 'not-found';
   const { value, group, priority, maxAttempts } = job;
   return await addJob(queue, value, { key: `${key}/now`, group, priority, maxAttempts });
+}
+
+function toRepeat({ pattern, tz, every, limit, endDate }: JobSchedulerRepeatOptions) {
+  if ((limit ?? endDate) !== undefined)
+    throwUnsupported('an end date or a number of runs for a schedule', 'leave both fields empty');
+  return pattern ? { cron: pattern, timeZone: tz } : { everyMs: Number(every) };
 }
 
 /** A job that was replaced during its run is returned with its new value. */

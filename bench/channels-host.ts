@@ -158,7 +158,7 @@ async function measureDisconnects(seconds: number): Promise<Slice> {
   const readCpu = (): number => servers.reduce((sum: number, pid) => sum + readCpuMicros(pid), 0);
   const latencies = createHistogram();
   let cpuMicros = 0;
-  for (const endAt = performance.now() + seconds * 1000; performance.now() < endAt; ) {
+  for (const endAt = performance.now() + seconds * 1000; performance.now() < endAt;) {
     const visitors = await Promise.all(Array.from({ length: VISITORS }, () => system.visit()));
     await sleep(SETTLE_MS);
     cpuMicros -= readCpu();

@@ -85,7 +85,7 @@ export class ExternalCluster implements BenchCluster {
   }
 
   async leaderEndpoint(): Promise<string> {
-    for (const deadline = performance.now() + READY_TIMEOUT_MS; performance.now() < deadline; ) {
+    for (const deadline = performance.now() + READY_TIMEOUT_MS; performance.now() < deadline;) {
       const found = await Promise.all(this.addresses.map(({ client }) => this.#isLeader(client)));
       const leader = this.addresses[found.indexOf(true)];
       if (leader !== undefined) return leader.client;

@@ -129,7 +129,7 @@ function subscribe(endpoint: string, topic: string): Subscriber {
 async function call(socket: Dealer, requests: readonly HeavyRequest[]): Promise<Uint8Array> {
   const encoded = requests.map(({ op, ...args }, id) => encodeRequest(id, op, args, TIMEOUT_MS));
   await socket.send(Buffer.concat(encoded));
-  for (let remaining = requests.length; ; ) {
+  for (let remaining = requests.length; ;) {
     for (const bytes of (await socket.receive()).flatMap(splitMaps)) {
       const reply = peekReply(bytes);
       if (!reply.ok) throw new BenchError(`${requests[0]?.op} failed: ${reply.message}`);

@@ -25,7 +25,7 @@ try {
   // The zero byte ends the name. Each node answers the sync topic once it has both subscriptions.
   subscriber.subscribe(`channel.${channel}\0`, `sync.${randomUUID()}.${channel}\0`);
   for (const events of eventEndpoints) subscriber.connect(events);
-  for (let confirmed = 0; confirmed < eventEndpoints.length; ) {
+  for (let confirmed = 0; confirmed < eventEndpoints.length;) {
     const [topic] = await subscriber.receive();
     if (String(topic).startsWith('sync.')) confirmed += 1;
   }

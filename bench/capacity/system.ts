@@ -55,7 +55,7 @@ export async function runCommand(command: string, ...args: readonly string[]): P
 /** Polls until `isDone` resolves to true. A node that is starting makes it reject. */
 export async function waitUntil(subject: string, isDone: () => Promise<boolean>): Promise<void> {
   let reason = '';
-  for (const end = performance.now() + STEP_TIMEOUT_MS; performance.now() < end; ) {
+  for (const end = performance.now() + STEP_TIMEOUT_MS; performance.now() < end;) {
     try {
       if (await isDone()) return;
     } catch (error) {

@@ -45,7 +45,7 @@ async function measurePart(system: System, jobs: number): Promise<Omit<Result, '
     serverAnonMib: readAnonymousMib(pids[i]),
   });
   const samples = metricsUrls.map((): Record<string, number>[] => []);
-  for (let isFinished = false; !isFinished; ) {
+  for (let isFinished = false; !isFinished;) {
     isFinished = await Promise.race([finished, sleep(SCRAPE_INTERVAL_MS, false)]);
     for (const [i, url] of metricsUrls.entries()) samples[i]?.push(await scrapeNode(url, i));
   }

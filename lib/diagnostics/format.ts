@@ -76,7 +76,7 @@ export function formatLog({ terms, last }: Log): string {
 /** Formats entries as ranges: `2..5/1 6/2` means entries 2 to 5 in term 1 and entry 6 in term 2. */
 export function formatEntries(entries: readonly EntryId[]): string {
   const ranges: string[] = [];
-  for (let from = 0; from < entries.length; ) {
+  for (let from = 0; from < entries.length;) {
     const { index, term } = entries[from] as EntryId;
     let to = from;
     while (entries[to + 1]?.term === term) to += 1;

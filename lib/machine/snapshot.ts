@@ -113,7 +113,7 @@ class ByteReader {
 
   async read(length: number): Promise<Buffer> {
     const parts: Buffer[] = [];
-    for (let missing = length; missing > 0; ) {
+    for (let missing = length; missing > 0;) {
       if (this.#rest.length === 0) {
         const { done, value } = await this.#chunks.next();
         if (done) throw corruptSnapshot('it ends too early');

@@ -119,12 +119,7 @@ export type TracedMessage = readonly [
 ];
 
 export type TracedMessageKind =
-  | 'PreVote'
-  | 'PreVoteReply'
-  | 'RequestVote'
-  | 'RequestVoteReply'
-  | 'TimeoutNow'
-  | 'Heartbeat';
+  'PreVote' | 'PreVoteReply' | 'RequestVote' | 'RequestVoteReply' | 'TimeoutNow' | 'Heartbeat';
 
 /** Selects the keys to display: all with a prefix, and optionally one key with its versions. */
 export type KeyQuery = { readonly prefix: string; readonly key: string | null };

@@ -48,7 +48,7 @@ export function parseWatchBundleRequest(topic: string): WatchBundleRequest | nul
     /^(\w+)\t(\d{1,15})\t/.exec(topic.slice(REQUEST_PREFIX.length)) ?? [];
   if (head === undefined) return null;
   const edits: BundleEdit[] = [];
-  for (let rest = topic.slice(REQUEST_PREFIX.length + head.length); rest !== ''; ) {
+  for (let rest = topic.slice(REQUEST_PREFIX.length + head.length); rest !== '';) {
     const [start, sign, length, kind] = /^([+-])(\d{1,4})([=*])/.exec(rest) ?? [];
     if (start === undefined) return null;
     const end = start.length + Number(length);

@@ -60,7 +60,7 @@ type TryChanges = (extra: PlanChanges) => Promise<boolean>;
 async function shrinkSchedule(indexes: readonly number[], tryChanges: TryChanges): Promise<void> {
   let kept = indexes;
   for (let size = kept.length; size >= 1; size = Math.floor(size / 2)) {
-    for (let at = 0; at < kept.length; ) {
+    for (let at = 0; at < kept.length;) {
       const keep = kept.filter((_, i) => i < at || i >= at + size);
       if (await tryChanges({ keep })) kept = keep;
       else at += size;

@@ -127,7 +127,7 @@ export class CausalOrder {
   }
 
   #release(): void {
-    for (let hasDelivered = true; hasDelivered; ) {
+    for (let hasDelivered = true; hasDelivered;) {
       hasDelivered = false;
       for (const sender of this.#blocked) {
         let count = 0;

@@ -83,7 +83,7 @@ export class Outbox {
   async #run(): Promise<void> {
     this.#isRunning = true;
     await this.#options.opened;
-    for (let unpacedBytes = 0; this.#entries.length > 0; ) {
+    for (let unpacedBytes = 0; this.#entries.length > 0;) {
       if (unpacedBytes >= WINDOW_BYTES) {
         unpacedBytes = 0;
         await this.#options.pace();

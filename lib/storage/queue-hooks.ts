@@ -110,8 +110,7 @@ export type JobObserver = {
 
 /** @internal The reply to `queue.result`. */
 export type ResultReply =
-  | { readonly ok: true; readonly completed: boolean; readonly value?: Raw }
-  | ErrorReply;
+  { readonly ok: true; readonly completed: boolean; readonly value?: Raw } | ErrorReply;
 
 /** @internal The space of jobs in bytes, as the quota counts it. */
 export type JobSizes = {

@@ -166,7 +166,7 @@ function stepNode(cluster: ScenarioCluster, id: NodeId, ids: readonly NodeId[]):
 /** Runs the given nodes for `ms`, with instantaneous messages and disks. */
 export function run(cluster: ScenarioCluster, ms: number, ids: readonly NodeId[]): void {
   settle(cluster, ids);
-  for (let remainingMs = ms; ; ) {
+  for (let remainingMs = ms; ;) {
     const next = findNextToWake(cluster, ids);
     const delay =
       next === null ? remainingMs : Math.min(remainingMs, cluster.msUntilDeadline(next));

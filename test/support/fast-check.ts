@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 // A failure must repeat on every run. Set TEST_SEED to try other inputs.
 fc.configureGlobal({ seed: Number(process.env['TEST_SEED'] ?? 1) });

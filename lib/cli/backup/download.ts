@@ -170,7 +170,7 @@ async function* readPipelined(
   read: (offset: number) => Promise<Uint8Array>,
 ): AsyncGenerator<Uint8Array> {
   const inflight: { readonly data: Promise<Uint8Array>; readonly sentAt: number }[] = [];
-  for (let offset = 0, depth = 1; offset < bytes || inflight.length > 0; ) {
+  for (let offset = 0, depth = 1; offset < bytes || inflight.length > 0;) {
     for (; offset < bytes && inflight.length < depth; offset += READ_BYTES) {
       const data = read(offset);
       data.catch(() => {}); // The error is thrown when this read's turn comes.

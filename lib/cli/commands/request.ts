@@ -156,7 +156,7 @@ function formatValue(value: unknown): string {
 }
 
 async function* fetchPages(client: Client, request: CliRequest, first: Result) {
-  for (let page = first; ; ) {
+  for (let page = first; ;) {
     yield page;
     const next = nextPageArguments(request.op, request.args, page);
     if (next === null) return;

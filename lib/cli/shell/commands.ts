@@ -137,7 +137,7 @@ async function printJoinProgress(
 ): Promise<void> {
   const id = (node as { readonly id?: unknown } | undefined)?.id;
   if (learner === true || typeof id !== 'number') return;
-  for (let previous = ''; ; ) {
+  for (let previous = ''; ;) {
     const [line, isFinal = false] = await fetchJoinState(client, id);
     if (abort.aborted) return;
     if (line !== previous) printLine(line);

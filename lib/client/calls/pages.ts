@@ -15,7 +15,7 @@ export async function* readPages<Cursor, Page>(
   read: (cursor: Cursor) => Promise<Page>,
   next: (page: Page) => Cursor | null,
 ): AsyncGenerator<Page, void, undefined> {
-  for (let cursor: Cursor | null = first; cursor !== null; ) {
+  for (let cursor: Cursor | null = first; cursor !== null;) {
     const page = await read(cursor);
     // The consumer may change the page.
     cursor = next(page);

@@ -81,7 +81,7 @@ export class Updater {
   ): Promise<Value | undefined> {
     const { clock } = deadline;
     let previous: { readonly input: Buffer; readonly next: Value } | undefined;
-    for (let conflicts = 0; ; ) {
+    for (let conflicts = 0; ;) {
       const startedAtMs = clock.now();
       const current = await requests.get();
       // `expire` gives a key a new revision but the same value. If that happens more often than

@@ -41,7 +41,7 @@ function encodeEntries(fields: unknown[], source: Iterable<Entry>): void {
   let end = 0;
   for (let i = 0, next = 0; i < entries.length; i = next) {
     const entry = entries[i] as Entry;
-    for (next = i + 1; next < entries.length && isSameRun(entry, entries[next] as Entry); )
+    for (next = i + 1; next < entries.length && isSameRun(entry, entries[next] as Entry);)
       next += 1;
     const payload = entry.kind === 'config' ? payloadOf(entry) : EMPTY;
     const needed = end + RUN_BYTES_MAX + payload.length;

@@ -31,8 +31,7 @@ export type RecordedTurn = { readonly turn: Turn; digest: number | null };
  * - `torn`: the file ends with an incomplete block.
  */
 export type SegmentEnd =
-  | { readonly kind: 'full' | 'closed' | 'open' }
-  | { readonly kind: 'torn'; readonly bytes: number };
+  { readonly kind: 'full' | 'closed' | 'open' } | { readonly kind: 'torn'; readonly bytes: number };
 
 /**
  * Reads the segments of a recording, oldest first.
@@ -110,7 +109,7 @@ const END_REASON_FULL = 'f'.charCodeAt(0);
  * turn.
  */
 function decodeTurns(body: Buffer, format: number, turns: RecordedTurn[]): void {
-  for (let offset = 0; offset < body.length; ) {
+  for (let offset = 0; offset < body.length;) {
     const unpacked = unpackAt(body, offset);
     if (typeof unpacked === 'string')
       throw new TypeError(`turn ${turns.length + 1} is malformed: ${unpacked}`);

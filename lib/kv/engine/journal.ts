@@ -124,7 +124,7 @@ export class Journal {
 
 /** @throws {StorageError} CORRUPT if the batch is malformed. */
 export function* decodeBatch(number: number, batch: Buffer): Iterable<JournalRow> {
-  for (let at = 0; at < batch.length; ) {
+  for (let at = 0; at < batch.length;) {
     const keyAt = at + HEADER_BYTES;
     if (keyAt > batch.length) throw corrupt(`batch ${number} ends inside a row header`);
     const keyEnd = keyAt + batch.readUInt16BE(at);

@@ -205,7 +205,7 @@ export class WriteBackStore implements Tables {
     const table = this.#journaled;
     if (table === null) return;
     table.hasDeletes = false;
-    for (const end = table.journalEnd; table.journalStart < end; ) {
+    for (const end = table.journalEnd; table.journalStart < end;) {
       if (!table.isFlushing) table.startFlush();
       // A step is about a millisecond of LMDB work on a large database.
       this.#requireSpace(1);

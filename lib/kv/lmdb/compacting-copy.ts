@@ -30,9 +30,8 @@ export type OlderFormat = {
  * deletes. The trees are verified first, which also finds the pages in use. Those are then copied
  * in file order and renumbered. The copy reflects the state at the time of the call.
  *
- * LMDB's own compacting copy (`mdb_env_copy2`) is not usable: lmdb 3.5.9 crashes on a write to such
- * a copy (see `FIRST_TRANSACTION` in page-format.ts), and making it would load all pages into
- * resident memory.
+ * LMDB's own compacting copy (`mdb_env_copy2`) is not used, because making it would load all
+ * pages into resident memory.
  *
  * @param emptied The tables whose rows are omitted.
  */
@@ -92,7 +91,7 @@ class LmdbCopy {
     await write(buildMetaPages(meta, { root: newRoot, tables, pages: this.#pageCount }));
     /** The remaining pages of an overflow value. They have no header. */
     let overflowPagesLeft = 0;
-    for (let first = this.#nextUsed(FIRST_DATA_PAGE); first < pageCount; ) {
+    for (let first = this.#nextUsed(FIRST_DATA_PAGE); first < pageCount;) {
       const end = Math.min(first + chunkPages, pageCount);
       const bytes = await this.#reader.read(first, end - first);
       let filled = 0;

@@ -38,7 +38,7 @@ export function corruptionError(
 }
 
 /**
- * Detects a bug in lmdb 3.5.9. When a commit saves the free list, `mdb_freelist_save` reads the
+ * Detects a bug in lmdb 3.5.12. When a commit saves the free list, `mdb_freelist_save` reads the
  * size of a record before checking that the record exists. If it does not, the size is
  * uninitialized memory, and a zero there aborts a valid transaction.
  */

@@ -54,8 +54,8 @@ const TRANSACTION_AT = 152;
 export const FIRST_DATA_PAGE = 2;
 
 /**
- * The transaction ID of all pages in a copy. With a higher ID, lmdb 3.5.9 looks for pages that
- * earlier transactions freed, and crashes if there never were any (`mdb_page_alloc`).
+ * The transaction ID of all pages in a copy. Nodes of 0.9.0 receive copies too: with a higher ID,
+ * their lmdb looks for pages that earlier transactions freed, and crashes if there never were any.
  */
 const FIRST_TRANSACTION = 1n;
 

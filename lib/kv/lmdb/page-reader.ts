@@ -105,7 +105,7 @@ export class PageReader {
   ): Promise<void> {
     const firsts = sortedKeys(runs);
     const endOf = (first: number): number => first + (runs.get(first) as Run).count;
-    for (let i = 0; i < firsts.length; ) {
+    for (let i = 0; i < firsts.length;) {
       const start = firsts[i] as number;
       let [next, end] = [i + 1, endOf(start)];
       for (; next < firsts.length; next += 1) {
@@ -138,7 +138,7 @@ export class RunReader {
     runs: readonly Run[],
   ): AsyncIterable<readonly { readonly run: Run; readonly bytes: Buffer }[]> {
     const { chunkPages, pageBytes } = this.#reader;
-    for (let next = 0; next < runs.length; ) {
+    for (let next = 0; next < runs.length;) {
       const batch: { readonly run: Run; readonly at: number }[] = [];
       const reads: { readonly first: number; count: number; readonly at: number }[] = [];
       let pages = 0;

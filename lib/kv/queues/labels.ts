@@ -53,7 +53,7 @@ export function readLabelBytes(row: Buffer, start: number): number {
 export function decodeLabels(row: Buffer, start: number): readonly Label[] {
   const [end, queueId] = [start + readLabelBytes(row, start), readU48BE(row, start + 2)];
   const labels: Label[] = [];
-  for (let at = start + HEADER_BYTES; at < end; ) {
+  for (let at = start + HEADER_BYTES; at < end;) {
     const keyBytes = readU16(row, at);
     const groupBytes = readU16(row, at + 2);
     const groupAt = at + LABEL_HEADER_BYTES + keyBytes;

@@ -304,8 +304,7 @@ export const JOB_RECORD = {
 
 /** When a job repeats: at the ticks of a cron expression, or at an interval in ms. */
 export type WireRepeat =
-  | { readonly cron: string; readonly timeZone?: string | undefined }
-  | { readonly every: number };
+  { readonly cron: string; readonly timeZone?: string | undefined } | { readonly every: number };
 
 /** The types of the fields that are not maps or strings. `Value` is a value of the application. */
 export type QueueFieldTypes<Value> = {

@@ -27,8 +27,7 @@ export const TXN_REMOVALS_MAX = 128;
 
 /** When a job repeats: at the ticks of a cron expression, or at an interval in ms. */
 export type Repeat =
-  | { readonly cron: string; readonly timeZone: string }
-  | { readonly every: number };
+  { readonly cron: string; readonly timeZone: string } | { readonly every: number };
 
 /** The limits on the dead letters or the completed jobs of a queue. Null means no limit. */
 export type KeepDead = { readonly count: number | null; readonly age: number | null };

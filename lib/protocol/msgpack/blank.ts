@@ -18,7 +18,7 @@ type Selection = {
  */
 export function blankFields(source: Buffer, selection: Selection): Buffer {
   const spans: Span[] = [];
-  for (let at = 0; at < source.length && valueEnd(source, at, MESSAGE_DEPTH_MAX) > 0; ) {
+  for (let at = 0; at < source.length && valueEnd(source, at, MESSAGE_DEPTH_MAX) > 0;) {
     at = findInMap(source, at, selection, spans);
   }
   if (spans.length === 0) return source;

@@ -130,7 +130,7 @@ class CanonicalOrder {
   /** Inserts a key among those from `first` on, or replaces an equal one. */
   #insertKey(keys: number[], first: number, key: number): void {
     let low = first;
-    for (let high = keys.length; low < high; ) {
+    for (let high = keys.length; low < high;) {
       const middle = (low + high) >>> 1;
       const difference = this.compare(key, keys[middle] as number);
       if (difference === 0) {

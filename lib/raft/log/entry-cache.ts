@@ -65,7 +65,7 @@ export class EntryCache {
   constructor(first: Index, entries: readonly Entry[]) {
     this.first = first;
     this.#next = first;
-    for (let from = 0; from < entries.length; ) {
+    for (let from = 0; from < entries.length;) {
       const to = endOfContiguous(entries, from);
       this.push(entries.slice(from, to));
       from = to;
@@ -122,7 +122,7 @@ export class EntryCache {
   /** Returns the size of the cached records from `from` to `to`, inclusive. */
   bytesBetween(from: Index, to: Index): number {
     let bytes = 0;
-    for (let index = Math.max(from, this.first); index <= to && index < this.#next; ) {
+    for (let index = Math.max(from, this.first); index <= to && index < this.#next;) {
       const chunk = this.#chunks[this.#findChunk(index)] as Chunk;
       bytes += bytesBefore(chunk, to + 1) - bytesBefore(chunk, index);
       index = chunk.first + chunk.count;

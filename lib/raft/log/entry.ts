@@ -232,7 +232,7 @@ export function concatRecords(entries: readonly Entry[]): Buffer {
 
 /** Copies the records of `entries` into `target` at `offset`, and returns the end offset. */
 export function copyRecords(entries: readonly Entry[], target: Uint8Array, offset: number): number {
-  for (let from = 0; from < entries.length; ) {
+  for (let from = 0; from < entries.length;) {
     const { run, start } = entries[from] as Entry;
     const to = endOfContiguous(entries, from);
     const { end } = entries[to - 1] as Entry;

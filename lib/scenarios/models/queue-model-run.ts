@@ -201,7 +201,7 @@ export class QueueModelRun {
 
   #readAllPages(request: object): AnyReply[] {
     const jobs: AnyReply[] = [];
-    for (let after: unknown; after !== null; ) {
+    for (let after: unknown; after !== null;) {
       const page = this.driver.run('jobs', { ...request, after, limit: 2 });
       jobs.push(...page.jobs);
       after = page.next;

@@ -17,7 +17,7 @@ async function runLoad(
   ms: Millis,
   findBusy: () => readonly NodeId[] = () => [],
 ): Promise<void> {
-  for (const end = cluster.now + ms; cluster.now < end; ) {
+  for (const end = cluster.now + ms; cluster.now < end;) {
     for (const id of findLeaders(cluster)) cluster.send(id, cluster.command(), LONG_MS);
     for (const id of findBusy()) cluster.node(id).host.block(ELECTION_MS_MAX);
     await cluster.run(ELECTION_MS_MAX + 2);

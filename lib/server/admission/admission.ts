@@ -154,7 +154,7 @@ export class Admission {
    */
   fromNode({ from: node, items: requests }: Forward): readonly PendingRequest[] {
     const admitted: PendingRequest[] = [];
-    for (let i = 0; i < requests.length; ) {
+    for (let i = 0; i < requests.length;) {
       const { internalId } = requests[i] as ReceivedForwardedItem;
       const frames: Uint8Array[] = [];
       for (; requests[i]?.internalId === internalId + frames.length; i += 1) {

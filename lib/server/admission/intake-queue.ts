@@ -159,7 +159,7 @@ function divideMessage(message: ClientMessage, max: Readonly<PartSize>): Measure
 /** A frame that will be rejected as a whole counts as one request. */
 function findRequestEnds(frame: Buffer): readonly number[] {
   const ends: number[] = [];
-  for (let at = 0; at < frame.length || ends.length === 0; ) {
+  for (let at = 0; at < frame.length || ends.length === 0;) {
     at = isMap(frame[at]) ? valueEnd(frame, at, MESSAGE_DEPTH_MAX) : -1;
     if (at < 0 || ends.push(at) > FRAME_REQUESTS_MAX) return [frame.length];
   }

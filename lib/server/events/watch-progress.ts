@@ -295,7 +295,7 @@ export class WatchProgress<C extends KeyRevision> {
 function diffTopics(previous: readonly string[], next: readonly string[]) {
   const added: string[] = [];
   const removed: string[] = [];
-  for (let i = 0, j = 0; previous !== next && (i < previous.length || j < next.length); ) {
+  for (let i = 0, j = 0; previous !== next && (i < previous.length || j < next.length);) {
     const before = previous[i];
     const after = next[j];
     if (before === after) {

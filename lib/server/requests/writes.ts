@@ -43,7 +43,7 @@ export function assignLogIndexes(
   { pending }: RequestContext,
   { requestIds, first }: AcceptedProposals,
 ): void {
-  for (let i = 0; i < requestIds.length; ) {
+  for (let i = 0; i < requestIds.length;) {
     const write = pending.find(requestIds[i] as number);
     if (write) pending.assignIndex(write, first + i);
     i += write?.count ?? 1;
@@ -61,7 +61,7 @@ export function replyToWrites(
 ): void {
   for (const applied of batch) {
     const end = applied.index + (applied.count ?? 1);
-    for (let index = applied.index; index < end; ) {
+    for (let index = applied.index; index < end;) {
       const pending = context.pending.findFromIndex(index);
       if (pending === null || pending.index >= end) break;
       index = Math.min(end, pending.end);

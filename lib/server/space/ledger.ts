@@ -59,7 +59,7 @@ export class WriteLedger {
 
   /** Records that the core has handled the proposals up to `id`, and that the log ends at `index`. */
   settle(id: number, index: Index): void {
-    for (let charge = this.#charges[this.#appended]; charge && charge.lastId <= id; ) {
+    for (let charge = this.#charges[this.#appended]; charge && charge.lastId <= id;) {
       charge.index = index;
       charge = this.#charges[++this.#appended];
     }

@@ -9,7 +9,7 @@ export type TransferableBytes = Uint8Array<ArrayBuffer>;
 
 /** The part of `MessagePort` and `Worker` that a channel uses. */
 export type ChannelPort = {
-  postMessage(value: unknown, transfer: readonly ArrayBuffer[]): void;
+  postMessage(value: unknown, transfer: ArrayBuffer[]): void;
   on(event: 'message', listener: (value: unknown) => void): unknown;
 };
 

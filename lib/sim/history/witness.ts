@@ -20,14 +20,7 @@ export type WitnessViolation = {
 };
 
 export type WitnessRule =
-  | 'log'
-  | 'once'
-  | 'acknowledged'
-  | 'rejected'
-  | 'reply'
-  | 'real time'
-  | 'fresh'
-  | 'monotone';
+  'log' | 'once' | 'acknowledged' | 'rejected' | 'reply' | 'real time' | 'fresh' | 'monotone';
 
 /**
  * Checks a history against the order that its replies claim. Each write reports its log index and

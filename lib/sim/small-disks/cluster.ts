@@ -141,7 +141,7 @@ export class SmallDiskCluster {
       if (configuration && !isMember(configuration, node.id)) return false;
       return (node.stateMachine?.applied ?? 0) < committed;
     };
-    for (const endMs = eventQueue.now + DEADLINE_MS; eventQueue.now < endMs; ) {
+    for (const endMs = eventQueue.now + DEADLINE_MS; eventQueue.now < endMs;) {
       if (!this.nodes.some(isBehind)) return;
       await this.run(POLL_MS);
     }

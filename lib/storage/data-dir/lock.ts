@@ -25,7 +25,8 @@ function loadAddon(): Addon {
   const host = `${process.platform}-${process.arch}`;
   try {
     const require = createRequire(import.meta.url);
-    return require(`fs-native-extensions/prebuilds/${host}/fs-native-extensions.node`);
+    const root = dirname(require.resolve('fs-native-extensions/package'));
+    return require(join(root, 'prebuilds', host, 'fs-native-extensions.node'));
   } catch (cause) {
     throw new StorageError(
       'IO',

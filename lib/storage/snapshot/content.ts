@@ -28,7 +28,7 @@ class ContentWriter {
 
   async write(bytes: Uint8Array): Promise<void> {
     this.#file.write(this.bytes, [bytes]);
-    for (let offset = 0; offset < bytes.length; ) {
+    for (let offset = 0; offset < bytes.length;) {
       const chunk = Math.floor(this.bytes / CHUNK_BYTES);
       const part = bytes.subarray(offset, offset + (chunk + 1) * CHUNK_BYTES - this.bytes);
       this.chunkChecksums[chunk] = checksum(part, this.chunkChecksums[chunk] ?? 0);

@@ -235,7 +235,7 @@ export async function* readEntries(
   from: Index,
   to: Index,
 ): AsyncGenerator<readonly Entry[]> {
-  for (let next = from; next <= to; ) {
+  for (let next = from; next <= to;) {
     const entries = await files.read(entryIndex, next, READ_BYTES);
     yield entries.slice(0, to + 1 - next);
     next += entries.length;

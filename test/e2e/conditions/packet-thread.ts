@@ -48,9 +48,14 @@ serve({
     handle.open(fd);
     // Each read returns one packet.
     const buffer = Buffer.alloc(FRAME_BYTES_MAX);
-    const callback = (length: number): void =>
+    const callback = (length: number): boolean => {
       carry(host, Buffer.from(buffer.subarray(0, length)), offloads);
-    new Socket({ handle, onread: { buffer, callback } } as SocketConstructorOpts).resume();
+      return true;
+    };
+    new Socket({
+      handle,
+      onread: { buffer, callback },
+    } as unknown as SocketConstructorOpts).resume();
   },
   takeMsSinceDial(host: number): number {
     const ms = performance.now() - (dialedAt.get(host) ?? Number.NaN);

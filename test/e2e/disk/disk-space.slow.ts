@@ -98,7 +98,7 @@ smallDiskTest('writes resume in proportion to scattered deletes, without a defra
   const { client } = await startOnSmallDisk(t, 1, 24);
   const [keys, value] = [[] as string[], randomBytes(300)];
   const fill = async (): Promise<number> => {
-    for (const { length } = keys; ; ) {
+    for (const { length } = keys; ;) {
       // Keys in order cannot use the gaps that the deletes leave.
       const batch = Array.from({ length: 50 }, (_, i) => `keys/${1e6 + keys.length + i}`);
       try {

@@ -1,9 +1,5 @@
 import { readFileSync } from 'node:fs';
-import { createRequire } from 'node:module';
-
-const { safeLoadAll } = createRequire(import.meta.url)('js-yaml') as {
-  safeLoadAll(text: string): unknown[];
-};
+import { loadAll } from 'js-yaml';
 
 type Probe = { readonly httpGet: { readonly path: string; readonly port: string } };
 
@@ -29,7 +25,7 @@ export const NAMESPACE = 'shop';
 function readManifest<Spec>(file: string, kind: string) {
   const url = new URL(`../../../../deploy/kubernetes/${file}`, import.meta.url);
   type Manifest = { kind: string; metadata: { name: string }; spec: Spec };
-  const manifests = safeLoadAll(readFileSync(url, 'utf8')) as Manifest[];
+  const manifests = loadAll(readFileSync(url, 'utf8')) as Manifest[];
   const manifest = manifests.find((candidate) => candidate.kind === kind);
   if (!manifest) throw new Error(`${file} contains no ${kind}`);
   return manifest;

@@ -12,7 +12,7 @@ const [endpoints = '', name = '', rounds, pauseRound] = process.argv.slice(2);
 const client = connect({ endpoints: endpoints.split(','), timeoutMs: 30_000 });
 let shouldPause = pauseRound !== undefined;
 
-for (let round = 1; round <= Number(rounds); ) {
+for (let round = 1; round <= Number(rounds);) {
   const lock = await client.lock('counter', { ttlMs: 1500 });
   try {
     const { value = 0 } = await client.get<number>('counter');

@@ -23,7 +23,7 @@ async function setUp(t: ExecutionContext, options: WorkOptions) {
   /** Restarts the process after each crash until `isDone`, and returns the results of all runs. */
   const supervise = async (isDone: () => Promise<boolean>) => {
     const runs = [];
-    for (let isOver = false; !isOver; ) {
+    for (let isOver = false; !isOver;) {
       const worker = start();
       const check = async (): Promise<boolean> => {
         isOver = await isDone();

@@ -77,7 +77,7 @@ export class Load {
       if (problem) this.#report.fail('starvation', problem);
     };
     const repeat = async (): Promise<never> => {
-      for (let dueAt = performance.now(); ; ) {
+      for (let dueAt = performance.now(); ;) {
         const isHeld = this.#holds > 0;
         if (!isHeld) await runStep();
         const pace = isHeld || isUnpaced ? 1 : this.pace;

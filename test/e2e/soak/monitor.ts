@@ -33,7 +33,7 @@ export class Monitor {
     this.#ticksAtRowStart = readCpuTicks();
     const samples: Sample[] = [];
     const finished = work.then(() => true);
-    for (let isOver = false; !isOver; ) {
+    for (let isOver = false; !isOver;) {
       isOver = await Promise.race([finished, sleep(SAMPLE_MS, false)]);
       const sample = await this.#sampler.sample();
       // A short remainder would distort the rates.

@@ -56,7 +56,7 @@ export class Keys implements Contents {
   }
 
   async overwriteAll(client: Client): Promise<void> {
-    for (const keys = [...this.#values.keys()]; keys.length > 0; ) {
+    for (const keys = [...this.#values.keys()]; keys.length > 0;) {
       await this.#put(client, batchOf(this.#valueBytes, () => keys.pop() ?? []).flat());
     }
   }

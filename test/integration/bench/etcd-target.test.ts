@@ -1,4 +1,4 @@
-import { createServer } from 'node:http2';
+import { createServer, type ServerHttp2Stream } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import test, { type ExecutionContext } from 'ava';
@@ -9,7 +9,7 @@ import { runDriver } from '../../../lib/cli/bench/run-driver.ts';
 async function fakeEtcd(t: ExecutionContext): Promise<string> {
   const server = createServer();
   t.teardown(() => server.close());
-  server.on('stream', async (stream, headers) => {
+  server.on('stream', async (stream: ServerHttp2Stream, headers) => {
     const body = await buffer(stream);
     const key = body.toString('latin1', 7, 7 + (body[6] ?? 0));
     const isValid = headers['te'] === 'trailers' && body.readUInt32BE(1) === body.length - 5;

@@ -53,7 +53,7 @@ async function work(
   isDrained: () => Promise<boolean>,
 ): Promise<string[]> {
   const received: string[] = [];
-  for (let serial = 1; !(await isDrained()); ) {
+  for (let serial = 1; !(await isDrained());) {
     const take = { queue: 'q', lease, serial, wait: 100, limit: random.integer(1, 3) };
     if (random.happens(0.7)) {
       const signal = AbortSignal.timeout(random.integer(1, 15));

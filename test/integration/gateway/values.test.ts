@@ -1,7 +1,7 @@
 // biome-ignore-all lint/suspicious/noThenProperty: `then` is a branch of a transaction.
 import test from 'ava';
-import fc from 'fast-check';
 import { Raw } from '../../../lib/protocol/msgpack/raw.ts';
+import fc from '../../support/fast-check.ts';
 import { anyValue } from '../../unit/protocol/values.ts';
 import { startGateway } from './fixture.ts';
 
@@ -42,7 +42,7 @@ async function start(t: Parameters<typeof startGateway>[0]) {
 
 test('put accepts every value that was read, and cas accepts it or names ?typed', async (t) => {
   const { root, client, read, cas } = await start(t);
-  const values = [...EXACT, ...INEXACT, ...fc.sample(anyValue, { seed: 1, numRuns: 60 })];
+  const values = [...EXACT, ...INEXACT, ...(await fc.sample(anyValue, { seed: 1, numRuns: 60 }))];
   await Promise.all(
     values.map(async (value, i) => {
       const key = `${i}`;

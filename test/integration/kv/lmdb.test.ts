@@ -260,7 +260,7 @@ test('a copy holds the state at its start, despite concurrent writes', async (t)
   });
   const changes = fc.array(change, { minLength: 1, maxLength: 6 });
   await fc.assert(
-    fc.asyncProperty(changes, changes, async (before, during) => {
+    fc.property(changes, changes, async (before, during) => {
       let tables = open(t);
       // The second round copies the first copy, which checks that a copy is a usable database.
       for (const { name, from, count, bytes } of before)

@@ -65,7 +65,7 @@ test('a page has the same bytes wherever its rows are stored', async (t) => {
   const plain = enableVersion4(createMemoryStateMachine());
   const [lease] = [machine, plain].map((each) => grantLease(each));
   const write = fc.tuple(key, fc.constantFrom(null, 0, 1, 40, 40, 4068, 4069, 140_000, 270_000));
-  const rounds = fc.sample(fc.tuple(fc.array(write), range), {
+  const rounds = await fc.sample(fc.tuple(fc.array(write), range), {
     seed: 1,
     numRuns: runLength(80, 1000),
   });
@@ -92,7 +92,7 @@ test('a page can end with a value that is larger than its buffer', (t) => {
   t.true(packPortable(page).equals(packPortable(expectPage(state, step))));
 });
 
-test('the steps of a txn have the same results as one txn for each', (t) => {
+test('the steps of a txn have the same results as one txn for each', async (t) => {
   const deletion = fc.record({ op: fc.constant('delete.range'), from: key, to: key });
   const step = fc.oneof(
     range,
@@ -108,5 +108,5 @@ test('the steps of a txn have the same results as one txn for each', (t) => {
     });
     deepStrictEqual(together, apart);
   });
-  t.notThrows(() => fc.assert(property, { seed: 1, numRuns: runLength(40, 1000) }));
+  await t.notThrowsAsync(fc.assert(property, { seed: 1, numRuns: runLength(40, 1000) }));
 });

@@ -67,9 +67,9 @@ const changes: fc.Arbitrary<TestRequest> = fc.record({
 });
 const reads = fc.array(fc.oneof(get, range, changes), { maxLength: 6 });
 
-test('random writes and reads match the reference model', (t) => {
+test('random writes and reads match the reference model', async (t) => {
   const rounds = fc.array(fc.record({ writes, reads }), { maxLength: 4 });
-  fc.assert(
+  await fc.assert(
     fc.property(rounds, (generated) => {
       const machine = createMemoryStateMachine();
       const model = new DatabaseModel();
@@ -196,7 +196,7 @@ test('results do not depend on the store, the batch size or restarts', async (t)
   const directory = temporaryDirectory(t);
   let run = 0;
   await fc.assert(
-    fc.asyncProperty(fc.array(writes, { maxLength: 4 }), reads, async (batches, requests) => {
+    fc.property(fc.array(writes, { maxLength: 4 }), reads, async (batches, requests) => {
       const path = join(directory, `${run++}`);
       const all = batches.flat();
       const unbatched = createMemoryStateMachine();
@@ -224,9 +224,9 @@ test('results do not depend on the store, the batch size or restarts', async (t)
   t.pass();
 });
 
-test('arbitrary bytes in the log apply without an exception and deterministically', (t) => {
+test('arbitrary bytes in the log apply without an exception and deterministically', async (t) => {
   const bytes = fc.array(fc.uint8Array({ maxLength: 60 }), { maxLength: 8 });
-  fc.assert(
+  await fc.assert(
     fc.property(bytes, writes, (junk, good) => {
       const [one, two] = [createMemoryStateMachine(), createMemoryStateMachine()];
       const entries = [

@@ -30,7 +30,7 @@ test('LMDB and the in-memory store hold the same rows after the same writes', as
   const key = fc.uint8Array({ minLength: 1, maxLength: 3 });
   const write = fc.record({ key, value: fc.option(fc.uint8Array({ maxLength: 9 })) });
   const run = fc.record({ writes: fc.array(write), fails: fc.boolean(), from: key, to: key });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(run, { maxLength: 5 }), (runs) => {
       for (const { writes, fails, from, to } of runs) {
         for (const [i, tables] of [lmdb, memory].entries()) {
@@ -76,7 +76,7 @@ test('the write-back store matches a plain store across checkpoints, restarts an
   const sizes = fc.constantFrom(150, 1500);
   const run = fc.array(step, { maxLength: 12 });
   await fc.assert(
-    fc.asyncProperty(run, fc.boolean(), sizes, async (steps, isJournaled, generationBytes) => {
+    fc.property(run, fc.boolean(), sizes, async (steps, isJournaled, generationBytes) => {
       const limits = { rows: 8, bytes: 1000, generationBytes };
       const [plain, backing] = [new MemoryTables(), new MemoryTables()];
       const expected = plain.open('t');

@@ -38,7 +38,7 @@ test('pack and packPortable write the bytes that nodes of every version write', 
   }
 });
 
-test('packScalars writes the same bytes as pack, and declines other values', (t) => {
+test('packScalars writes the same bytes as pack, and declines other values', async (t) => {
   const limits = [7, 8, 16, 31, 32, 48].flatMap((bits) => [2 ** bits - 1, 2 ** bits]);
   const text = fc.string({ unit: 'grapheme', maxLength: 40 });
   const scalar = fc.oneof(
@@ -48,7 +48,7 @@ test('packScalars writes the same bytes as pack, and declines other values', (t)
     fc.boolean(),
     text,
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(scalar, { maxLength: 15 }), (items) => {
       deepStrictEqual(packScalars(items, 4)?.subarray(0, -4), pack(items));
     }),
@@ -59,12 +59,12 @@ test('packScalars writes the same bytes as pack, and declines other values', (t)
   t.is(packScalars(Array(16).fill(0), 4), null);
 });
 
-test('packAfter writes the same bytes as pack, on the fast path and off it', (t) => {
+test('packAfter writes the same bytes as pack, on the fast path and off it', async (t) => {
   const length = fc.constantFrom(0, 1, 10, 11, 16, 31, 32, 85, 86, 128, 255, 256, 2700, 9000);
   const text = fc.tuple(fc.constantFrom('a', 'é', '€', '😀'), length).map(([c, n]) => c.repeat(n));
   const binary = length.map((n) => Buffer.alloc(n, n));
   const written: (readonly [Buffer, Buffer])[] = [];
-  fc.assert(
+  await fc.assert(
     fc.property(text, fc.oneof(text, binary, anyValue), (key, value) => {
       const expected = Buffer.concat([bytesOf('010203'), pack(key), pack(value)]);
       written.push([packAfter(bytesOf('010203'), [key, value]), expected]);
@@ -108,13 +108,13 @@ test('isDecodableByMsgpackr returns false for every value that msgpackr would al
 /** Makes a value large enough for `unpack` to consider msgpackr. */
 const PADDING = pack(Buffer.alloc(4096));
 
-test('unpack gives the same result with and without msgpackr for valid and damaged values', (t) => {
+test('unpack gives the same result with and without msgpackr for valid and damaged values', async (t) => {
   const known = fc.constantFrom(...DECODABLE, ...DECODABLE, ...NOT_DECODABLE).map(bytesOf);
   const text = fc.string({ unit: 'binary', maxLength: 80 });
   const item = fc.oneof(known, fc.oneof(anyValue, text, fc.dictionary(text, text)).map(pack));
   const damage = fc.array(fc.tuple(fc.nat(), fc.nat(255)), { maxLength: 2 });
   let msgpackrDecodeCount = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(item, item, damage, (first, second, changes) => {
       const items = Buffer.concat([first, second]);
       for (const [at, byte] of changes) items[at % items.length] = byte;

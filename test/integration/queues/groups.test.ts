@@ -110,8 +110,7 @@ test.serial('notices never exceed the quota, and follow when data is deleted', a
   const [queue, dead] = [client.queue('q'), client.queue('dead')];
   await queue.configure({ deadLetterQueue: 'dead' });
   for (const _ of range(10)) await queue.publish('x'.repeat(3000));
-  for (let i = 0; (await outcomeOf(client.put(`ballast/${i}`, 'x'.repeat(2000)))) === 'ok'; )
-    i += 1;
+  for (let i = 0; (await outcomeOf(client.put(`ballast/${i}`, 'x'.repeat(2000)))) === 'ok';) i += 1;
   queue.work((job) => job.fail('no'), QUIET);
   await untilCounts(queue, { dead: 10, unforwarded: 10 });
   await client.deletePrefix('ballast/');

@@ -113,7 +113,7 @@ test.serial('an acknowledgement at the quota keeps no record, also with steps', 
   const queue = client.queue<string>('q');
   await queue.configure({ keepCompleted: {} });
   const jobs = [await queue.publish('plain'), await queue.publish('x'.repeat(500))];
-  for (let i = 0; (await outcomeOf(client.put(`ballast/${i}`, 'x'.repeat(200)))) === 'ok'; ) i += 1;
+  for (let i = 0; (await outcomeOf(client.put(`ballast/${i}`, 'x'.repeat(200)))) === 'ok';) i += 1;
   const waits = jobs.map(({ id }) =>
     t.throwsAsync(queue.result(id), { code: 'NO_RESULT', message: /has completed.*no space/ }),
   );

@@ -87,11 +87,9 @@ test('a node writes no files into a directory that has replaced its own', async 
 test('a starting node waits for the shared lock that an inspection tool holds', async (t) => {
   const root = join(temporaryDirectory(t), '1');
   await (await openDataDirectory(root, NODE)).close();
-  const host = `${process.platform}-${process.arch}`;
-  const require = createRequire(import.meta.url);
-  const addon = require(`fs-native-extensions/prebuilds/${host}/fs-native-extensions.node`);
+  const { tryLock } = createRequire(import.meta.url)('fs-native-extensions');
   const fd = openSync(join(root, 'lock'), 'r');
-  addon.tryLock(fd, 0, 0, false);
+  t.true(tryLock(fd, { shared: true }));
   setTimeout(() => closeSync(fd), 200);
   await t.notThrowsAsync(async () => (await openDataDirectory(root, NODE)).close());
 });

@@ -146,7 +146,7 @@ test('doctor reports a file system as fatal if writes fail although its files lo
     ['EROFS', 'IO'],
     ['EIO', 'IO'],
     ['EDQUOT', 'FULL'],
-  ]) {
+  ] as const) {
     const failWrite = () => Object.assign(new Error(code), { code });
     const [found] = checkPermissions(temporaryDirectory(t), () => {}, failWrite);
     t.like(found, { level: 'refuses', code: expected });

@@ -211,7 +211,7 @@ const ONE_KIB_FRAME = Buffer.alloc(1024);
 /** Sends to `peer` until its link is full, and returns the number of accepted messages. */
 async function fillLink(network: Network, peer: number): Promise<number> {
   let accepted = 0;
-  for (let consecutiveFailures = 0; consecutiveFailures < 20; ) {
+  for (let consecutiveFailures = 0; consecutiveFailures < 20;) {
     if (network.toPeer(peer, [Buffer.from(`${accepted}`), ONE_KIB_FRAME])) {
       accepted++;
       consecutiveFailures = 0;

@@ -1,9 +1,4 @@
-import {
-  constants,
-  type NodeGCPerformanceDetail,
-  type PerformanceEntry,
-  PerformanceObserver,
-} from 'node:perf_hooks';
+import { constants, type PerformanceEntry, PerformanceObserver } from 'node:perf_hooks';
 import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
 import { countReceived, enableMinorCollections } from '../../../lib/transport/minor-collections.ts';
@@ -22,7 +17,7 @@ async function observeCollections(): Promise<readonly number[]> {
   observer.disconnect();
   return entries
     .filter(({ startTime }) => startTime >= start && startTime <= end)
-    .map((entry) => (entry as unknown as { detail: NodeGCPerformanceDetail }).detail.kind);
+    .map((entry) => (entry as unknown as { detail: { kind: number } }).detail.kind);
 }
 
 test('received messages cause minor collections, but only once those are enabled', async (t) => {

@@ -50,7 +50,7 @@ export async function openAll(
 /** Consumes link events until `count` links have come up. */
 export async function waitForLinks(network: Network, count = 1): Promise<void> {
   const links = reader(network.links);
-  for (let up = 0; up < count; ) if ((await links.next()).up) up++;
+  for (let up = 0; up < count;) if ((await links.next()).up) up++;
 }
 
 export type Reader<T> = {

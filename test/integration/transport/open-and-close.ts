@@ -9,7 +9,7 @@ const nodes: readonly NodeEndpoints[] = JSON.parse(process.argv[2] ?? '[]');
 const networks = await Promise.all(
   nodes.map((self) => openNetwork({ self, limits: LIMITS, logger: SILENT })),
 );
-process.disconnect();
+process.disconnect?.();
 for (const [i, { setPeers }] of networks.entries()) setPeers(nodes.filter((_, j) => j !== i));
 const [sender, receiver] = networks;
 if (!sender || !receiver) throw new Error('expected the endpoints of two nodes');

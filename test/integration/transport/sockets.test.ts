@@ -118,10 +118,10 @@ function createSubscriptions(...messages: readonly Buffer[]): SubscriptionTable 
   return subscriptions;
 }
 
-test('SubscriptionTable agrees with a linear scan of all prefixes', (t) => {
+test('SubscriptionTable agrees with a linear scan of all prefixes', async (t) => {
   const letters = fc.string({ unit: fc.constantFrom('a', 'b', 'é'), maxLength: 5 });
   const event = fc.record({ prefix: letters, subscribes: fc.boolean() });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(event, { maxLength: 30 }), fc.array(letters), (events, topics) => {
       const subscriptions = new SubscriptionTable();
       const prefixes = new Set<string>();

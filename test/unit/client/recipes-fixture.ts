@@ -139,7 +139,7 @@ export class MemoryCluster {
   }
 
   async *#watch({ key, prefix = key ?? '', since, signal }: WatchOptions) {
-    for (let known = since; !signal?.aborted; ) {
+    for (let known = since; !signal?.aborted;) {
       const { changes, at } = this.execute('changes', { since: known, prefix });
       known = Number(at);
       const batch = (changes as Change[]).filter((change) => (key ?? change.key) === change.key);

@@ -29,7 +29,7 @@ for (const [kind, keyOf] of Object.entries(KINDS)) {
       const at = (row: number): Buffer => keys[row] as Buffer;
       const present = new Set<number>();
 
-      for (let count = 0; count < COUNT; ) {
+      for (let count = 0; count < COUNT;) {
         const end = Math.min(COUNT, count + 1 + Math.floor(1500 * random() ** 3));
         for (; count < end; count += 1) {
           order.insert(count);

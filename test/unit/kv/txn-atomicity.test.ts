@@ -21,7 +21,7 @@ type Fields = Readonly<Record<string, unknown>>;
 
 const INT64_MAX = 2n ** 63n - 1n;
 /** The number of transactions for each pair of operations. */
-const SAMPLES = runLength(12, 60);
+const SAMPLES = { numRuns: runLength(12, 60) };
 
 const write = (machine: KvStateMachine, fields: TestRequest): Fields =>
   apply(machine, fields)[0] as Fields;
@@ -102,12 +102,12 @@ function runTransaction(steps: readonly TestRequest[]): { ok: unknown; problem: 
 }
 
 for (const [op, first] of STEPS) {
-  test(`a transaction that starts with ${op} is rejected whole exactly if one of its steps fails`, (t) => {
+  test(`a transaction that starts with ${op} is rejected whole exactly if one of its steps fails`, async (t) => {
     const outcomes = new Set<unknown>();
     // Every other kind of step follows directly, and so depends on the prediction of the first.
     for (const second of STEPS.values()) {
       const rest = fc.array(fc.oneof(...STEPS.values()), { maxLength: 2 });
-      for (const [a, b, others] of fc.sample(fc.tuple(first, second, rest), SAMPLES)) {
+      for (const [a, b, others] of await fc.sample(fc.tuple(first, second, rest), SAMPLES)) {
         const steps = [a, b, ...others];
         const { ok, problem } = runTransaction(steps);
         if (problem !== null) return t.fail(`this transaction ${problem}: ${fc.stringify(steps)}`);

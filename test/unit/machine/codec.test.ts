@@ -21,12 +21,12 @@ const anything = fc.anything({
   maxDepth: 3,
 });
 
-test('the exact codec restores any supported value, and msgpack restores plain ones', (t) => {
+test('the exact codec restores any supported value, and msgpack restores plain ones', async (t) => {
   const property = fc.property(anything, (value) => {
     deepStrictEqual(copy(value), value);
     if (isPlain(value)) deepStrictEqual(unpack(pack(value)), { value });
   });
-  t.notThrows(() => fc.assert(property, RUNS));
+  await t.notThrowsAsync(fc.assert(property, RUNS));
 });
 
 test('the exact codec restores the values that other encodings alter', (t) => {
@@ -129,7 +129,7 @@ test('a digest depends on every value, and not on which objects are shared', (t)
   t.is(digestNow(values).sum, 2_359_446_091);
 });
 
-test('damaged chunks give a value or a TypeError', (t) => {
+test('damaged chunks give a value or a TypeError', async (t) => {
   const damage = fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 3 });
   const property = fc.property(anything, damage, (value, changes) => {
     const [chunk] = encodeExact(value, 'input') as [Buffer];
@@ -140,10 +140,10 @@ test('damaged chunks give a value or a TypeError', (t) => {
       deepStrictEqual((error as Error).message, 'the encoded value is malformed');
     }
   });
-  t.notThrows(() => fc.assert(property, RUNS));
+  await t.notThrowsAsync(fc.assert(property, RUNS));
 });
 
-test('the timer queue returns the earliest timer after any changes', (t) => {
+test('the timer queue returns the earliest timer after any changes', async (t) => {
   const change = fc.tuple(fc.constantFrom(...'abcdefgh'), fc.option(fc.nat(20)));
   const property = fc.property(fc.array(change, { size: 'large' }), (changes) => {
     const dueTimes = new Map<string, number>();
@@ -155,5 +155,5 @@ test('the timer queue returns the earliest timer after any changes', (t) => {
       deepStrictEqual(queue.first, first && { key: first[0], at: first[1] });
     }
   });
-  t.notThrows(() => fc.assert(property, { ...RUNS, numRuns: 30 }));
+  await t.notThrowsAsync(fc.assert(property, { ...RUNS, numRuns: 30 }));
 });

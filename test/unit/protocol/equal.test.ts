@@ -119,16 +119,16 @@ function isEqual(a: Tree, b: Tree | undefined): boolean {
   });
 }
 
-test('sameValue agrees with a reference implementation on random nested maps', (t) => {
+test('sameValue agrees with a reference implementation on random nested maps', async (t) => {
   const property = fc.property(tree, tree, (a, other) => {
     return [other, reverseMaps(a)].every((b) => {
       return sameValue(raw(toHex(a)), raw(toHex(b)), 'canonical') === isEqual(a, b);
     });
   });
-  t.notThrows(() => fc.assert(property, { seed: 4, numRuns: 1000 }));
+  await t.notThrowsAsync(fc.assert(property, { seed: 4, numRuns: 1000 }));
 });
 
-test('sameValue agrees with earlier releases on maps with keys of every type and encoding', (t) => {
+test('sameValue agrees with earlier releases on maps with keys of every type and encoding', async (t) => {
   const scalars = [
     ...['00', 'cb8000000000000000', 'ff', 'd0ff', 'ca7fc00000', 'cb7ff8000000000001', 'ca7f800000'],
     ...['cf8000000000000000', 'c0', 'c2', 'c3', 'a0', 'c400', 'a161', 'c40161', 'd4ff00'],
@@ -151,5 +151,5 @@ test('sameValue agrees with earlier releases on maps with keys of every type and
   const property = fc.property(fc.array(entry, { minLength: 4, maxLength: 15 }), (entries) =>
     agrees(toMap(entries), toMap(entries.toSorted())),
   );
-  t.notThrows(() => fc.assert(property, { seed: 4, numRuns: 1000 }));
+  await t.notThrowsAsync(fc.assert(property, { seed: 4, numRuns: 1000 }));
 });

@@ -15,8 +15,8 @@ const unpackOrThrow = (bytes: Uint8Array): unknown => {
 };
 const hex = (value: unknown): string => pack(value).toString('hex');
 
-test('any value survives a round trip through pack and unpack', (t) => {
-  fc.assert(
+test('any value survives a round trip through pack and unpack', async (t) => {
+  await fc.assert(
     fc.property(anyValue, (value) => {
       t.deepEqual(unpackOrThrow(pack(value)), value);
     }),
@@ -24,12 +24,12 @@ test('any value survives a round trip through pack and unpack', (t) => {
   );
 });
 
-test('pack and unpack interoperate with msgpackr', (t) => {
+test('pack and unpack interoperate with msgpackr', async (t) => {
   // The typings of msgpackr lack 'auto', which gives a bigint where a number would be inexact.
   const options: object = { useRecords: false, int64AsType: 'auto' };
   const unpackr = new Unpackr(options);
   const packr = new Packr({ useRecords: false, int64AsType: 'number' });
-  fc.assert(
+  await fc.assert(
     fc.property(anyValue, (value) => {
       // msgpackr renames a field called __proto__.
       fc.pre(!JSON.stringify(value, (_, v) => (typeof v === 'bigint' ? 0 : v)).includes('__proto'));
@@ -331,8 +331,8 @@ test('sameValue ignores the format of a timestamp only under the timestamps rule
   );
 });
 
-test('sameValue treats the encodings of pack and msgpackr as equal', (t) => {
-  fc.assert(
+test('sameValue treats the encodings of pack and msgpackr as equal', async (t) => {
+  await fc.assert(
     fc.property(anyValue, anyValue, (value, other) => {
       const [a, b] = [new Raw(pack(value)), new Raw(packr.pack(value))];
       fc.pre(Math.max(a.bytes.length, b.bytes.length) <= COMPARED_BYTES_MAX);

@@ -181,12 +181,12 @@ test('the same entries are encoded once for several followers', (t) => {
   t.like(decodeAtNode2(other), { message: { entries: { length: 3 } } });
 });
 
-test('forwarded requests and replies survive a round trip with their internal IDs', (t) => {
+test('forwarded requests and replies survive a round trip with their internal IDs', async (t) => {
   const item = fc.record({
     internalId: fc.nat({ max: 2 ** 47 }),
     frame: fc.uint8Array({ maxLength: 50 }).map((bytes) => Buffer.from(bytes)),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(item, { minLength: 1, maxLength: 20 }), (items) => {
       const [forward = []] = encodeForward(items, 2, node1);
       const from = { from: 1, incarnation: node1.incarnation };

@@ -48,12 +48,12 @@ test('a timestamp is written back unchanged when it is alone, nested or a map ke
   }
 });
 
-test('any payload of the timestamp type is written back unchanged, valid or not', (t) => {
+test('any payload of the timestamp type is written back unchanged, valid or not', async (t) => {
   const byte = fc.oneof(fc.constantFrom(0, 0, 0xff), fc.nat(255));
   const shapes = { d4ff: 1, d6ff: 4, d7ff: 8, c70cff: 12, c708ff: 8, c700ff: 0 };
   const shape = fc.constantFrom(...Object.entries(shapes));
   const payload = fc.array(byte, { minLength: 12, maxLength: 12 });
-  fc.assert(
+  await fc.assert(
     fc.property(shape, payload, ([header, length], data) => {
       const bytes = Buffer.concat([bytesOf(header), Buffer.from(data.slice(0, length))]);
       t.is(pack(decode(bytes)).toString('hex'), bytes.toString('hex'));

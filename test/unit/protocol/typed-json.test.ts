@@ -167,7 +167,7 @@ const { value } = fc.letrec<{ value: string }>((tie) => {
   };
 });
 
-test('typed JSON reproduces random msgpack byte for byte, even after JSON.parse and JSON.stringify', (t) => {
+test('typed JSON reproduces random msgpack byte for byte, even after JSON.parse and JSON.stringify', async (t) => {
   const property = fc.property(value, (hex) => {
     const reformatted = JSON.stringify(
       JSON.parse(toJson(new StoredValue(Buffer.from(hex, 'hex')))),
@@ -176,5 +176,5 @@ test('typed JSON reproduces random msgpack byte for byte, even after JSON.parse 
     );
     return parse(print(hex)) === hex && parse(reformatted) === hex;
   });
-  t.notThrows(() => fc.assert(property, { seed: 1, numRuns: 500 }));
+  await t.notThrowsAsync(fc.assert(property, { seed: 1, numRuns: 500 }));
 });

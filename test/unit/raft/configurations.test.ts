@@ -42,8 +42,8 @@ function majority(members: readonly NodeId[], agrees: (id: NodeId) => boolean): 
   return members.length === 0 || agreeing > members.length - agreeing;
 }
 
-test('a quorum is a majority of the voters and, in a joint configuration, of the outgoing voters', (t) => {
-  fc.assert(
+test('a quorum is a majority of the voters and, in a joint configuration, of the outgoing voters', async (t) => {
+  await fc.assert(
     fc.property(configuration, subset, subset, (config, agrees, others) => {
       const { voters, outgoing } = config;
       t.is(isQuorum(config, agrees), majority(voters, agrees) && majority(outgoing, agrees));
@@ -57,9 +57,9 @@ test('a quorum is a majority of the voters and, in a joint configuration, of the
   );
 });
 
-test('quorumValue returns the highest value that a quorum has reached', (t) => {
+test('quorumValue returns the highest value that a quorum has reached', async (t) => {
   const values = fc.array(fc.integer({ min: 0, max: 6 }), { minLength: 10, maxLength: 10 });
-  fc.assert(
+  await fc.assert(
     fc.property(configuration, values, (config, reached) => {
       const valueFor = (id: NodeId): number => reached[id] as number;
       const candidates = [0, 1, 2, 3, 4, 5, 6].filter((n) =>
@@ -71,8 +71,8 @@ test('quorumValue returns the highest value that a quorum has reached', (t) => {
   );
 });
 
-test('an election is decided as soon as the remaining votes cannot change it, ignoring non-voters', (t) => {
-  fc.assert(
+test('an election is decided as soon as the remaining votes cannot change it, ignoring non-voters', async (t) => {
+  await fc.assert(
     fc.property(configuration, subset, subset, (config, voted, granted) => {
       const votes = new Map(
         [1, 2, 3, 4, 5, 6, 7, 8, 9].filter(voted).map((id) => [id, granted(id)]),
@@ -195,8 +195,8 @@ test('a removed voter keeps its addresses until the joint configuration ends', (
   );
 });
 
-test('a joint quorum overlaps every quorum of the old and of the new configuration', (t) => {
-  fc.assert(
+test('a joint quorum overlaps every quorum of the old and of the new configuration', async (t) => {
+  await fc.assert(
     fc.property(ids, ids, subset, (oldVoters, newVoters, agrees) => {
       const all = [...new Set([...oldVoters, ...newVoters])];
       const learners = newVoters.filter((id) => !oldVoters.includes(id));

@@ -31,8 +31,8 @@ const randomAppend = fc.record({
   termIncrements: fc.array(fc.integer({ min: 0, max: 2 }), { maxLength: 5 }),
 });
 
-test('a follower log matches a reference model under random AppendEntries messages', (t) => {
-  fc.assert(
+test('a follower log matches a reference model under random AppendEntries messages', async (t) => {
+  await fc.assert(
     fc.property(fc.array(randomAppend, { maxLength: 30 }), (messages) => {
       const n2 = new TestNode(2, { term: TERM });
       const model: Term[] = [];

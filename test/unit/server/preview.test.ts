@@ -10,9 +10,9 @@ import { toText } from '../../../lib/protocol/msgpack/to-text.ts';
 import { formatPreview } from '../../../lib/server/http/dashboard/preview.ts';
 import fc from '../../support/fast-check.ts';
 
-test('a preview is the start of the whole text, for values of any size', (t) => {
+test('a preview is the start of the whole text, for values of any size', async (t) => {
   const part = fc.oneof(fc.jsonValue({ maxDepth: 2 }), fc.uint8Array(), fc.bigInt());
-  fc.assert(
+  await fc.assert(
     fc.property(part, fc.integer({ min: 1, max: 1500 }), (item, count) => {
       const list = Array(count).fill(item);
       for (const value of [item, list, { list }, new Map([[1, list]]), 'é'.repeat(3 * count)]) {
@@ -38,13 +38,13 @@ test('a preview reads only the start of a large value', (t) => {
   t.is(formatPreview('x'.repeat(300), 3), '"xx… (302 characters)');
 });
 
-test('a stored value has the same preview as the decoded one', (t) => {
+test('a stored value has the same preview as the decoded one', async (t) => {
   const part = fc.oneof(
     fc.jsonValue({ maxDepth: 2 }),
     fc.uint8Array(),
     fc.date({ noInvalidDate: true }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(part, fc.integer({ min: 1, max: 2500 }), (item, count) => {
       const list = Array(count).fill(item);
       const fields = Object.fromEntries(list.map((it, i) => [`f${i}`, it]));

@@ -118,7 +118,7 @@ async function exchange(
 ): Promise<readonly SnapshotEvent[]> {
   const events: SnapshotEvent[] = [];
   let i = 0;
-  for (let idleRounds = 0; idleRounds < 3 && from.sendResults.length === 0 && i < 2000; ) {
+  for (let idleRounds = 0; idleRounds < 3 && from.sendResults.length === 0 && i < 2000;) {
     await nextTick();
     const sent = from.sent();
     idleRounds = sent.length === 0 ? idleRounds + 1 : 0;
@@ -655,7 +655,7 @@ test('a node that catches up from the log abandons an incoming snapshot and take
     status = { ...status, commit };
     output$.next({ ...idleOutput(), status, snapshotActions } as Output);
   };
-  const nextTick = (): Promise<void> => new Promise(setImmediate);
+  const nextTick = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
   const { snapshot, content } = createSnapshotFile(9, 25);
   const chunk = content.subarray(0, 10);

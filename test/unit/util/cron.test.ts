@@ -1,7 +1,7 @@
 import test from 'ava';
 import { Cron } from 'croner';
-import fc from 'fast-check';
 import { findCronProblem, findNextTick } from '../../../lib/util/cron.ts';
+import fc from '../../support/fast-check.ts';
 
 const [STEP_MS, DAY_MS] = [15 * 60_000, 86_400_000];
 const SEED = 20_300_331;
@@ -81,7 +81,7 @@ const minutes = fc.oneof(listOf(0, 15, 30, 45), fc.constantFrom(15, 30).map(toSt
 const weekdays = fc.oneof(fc.constant(EVERY), listOf(0, 1, 4, 5, 6));
 
 for (const [zone, ...days] of CHANGES)
-  test(`ticks in ${zone} are those of a daemon that watches the local clock`, (t) => {
+  test(`ticks in ${zone} are those of a daemon that watches the local clock`, async (t) => {
     for (const day of days) {
       const readings = readClock(zone, day);
       t.is(new Set(readings.map(({ timeMs, localMs }) => localMs - timeMs)).size, 2);
@@ -98,11 +98,11 @@ for (const [zone, ...days] of CHANGES)
           }
         }
       });
-      t.notThrows(() => fc.assert(property, { seed: SEED, numRuns: 12 }));
+      await t.notThrowsAsync(fc.assert(property, { seed: SEED, numRuns: 12 }));
     }
   });
 
-test('ticks in UTC are those that croner finds, for each kind of field', (t) => {
+test('ticks in UTC are those that croner finds, for each kind of field', async (t) => {
   const fields = [
     ['0', '*', '*/20', '7,59'],
     ['0', '*', '5-50/15', '59'],
@@ -117,7 +117,7 @@ test('ticks in UTC are those that croner finds, for each kind of field', (t) => 
     const expected = new Cron(cron, { utcOffset: 0 }).nextRun(new Date(afterMs))?.getTime();
     return findNextTick(cron, 'UTC', afterMs) === (expected ?? Number.POSITIVE_INFINITY);
   });
-  t.notThrows(() => fc.assert(property, { seed: SEED, numRuns: 1000 }));
+  await t.notThrowsAsync(fc.assert(property, { seed: SEED, numRuns: 1000 }));
 });
 
 test('the next tick is found for names, distant dates and the rarest expression', (t) => {

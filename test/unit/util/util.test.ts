@@ -153,9 +153,9 @@ test('printable escapes control characters and leaves ordinary text unchanged', 
     t.is(printable(text), text);
 });
 
-test('printable and unambiguous preserve the value of JSON text', (t) => {
+test('printable and unambiguous preserve the value of JSON text', async (t) => {
   const texts = fc.string({ unit: 'binary' });
-  fc.assert(
+  await fc.assert(
     fc.property(texts, (text) => {
       const json = JSON.stringify(text);
       t.is(JSON.parse(printable(json)), text);
@@ -241,7 +241,7 @@ test('readLines yields the same lines for any chunking of the input', async (t) 
   const bytes = Buffer.from('\ufeffput é 1\r\n\nput b\u2028c 😀\rget a');
   const lines = ['put é 1', '', 'put b\u2028c 😀', 'get a'];
   await fc.assert(
-    fc.asyncProperty(fc.array(fc.integer({ min: 2, max: bytes.length })), async (cuts) => {
+    fc.property(fc.array(fc.integer({ min: 2, max: bytes.length })), async (cuts) => {
       t.deepEqual(await readChunked(bytes, cuts), lines);
     }),
   );
@@ -326,7 +326,7 @@ test('readJson does not let a __proto__ field set the prototype', (t) => {
   t.false('polluted' in result.value);
 });
 
-test('readJson accepts the same texts as JSON.parse and returns the same values', (t) => {
+test('readJson accepts the same texts as JSON.parse and returns the same values', async (t) => {
   const tokens = ['{', '}', '[', ']', ',', ':', '"a"', '"\\u00e9"', '1', '-0.5e+3', '01', 'true'];
   const garbage = ['null', ' ', '\n', '"', "'", '\\', '.', '-', 'nul', '\u0001', '\u0085', 'é'];
   const pieces = fc.array(fc.constantFrom(...tokens, ...garbage), { maxLength: 8 });
@@ -341,7 +341,7 @@ test('readJson accepts the same texts as JSON.parse and returns the same values'
       ),
     fc.json(),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(texts, (text) => {
       const result = readJson(text);
       if ('value' in result)

@@ -73,7 +73,7 @@ class CallGenerator {
   generateCalls(): Omit<Call, 'tick'>[] {
     const { kinds, callCount } = this.#mix;
     const calls: Omit<Call, 'tick'>[] = [];
-    for (let bytes = 0; calls.length < callCount && bytes < TRAFFIC_BYTES_MAX; ) {
+    for (let bytes = 0; calls.length < callCount && bytes < TRAFFIC_BYTES_MAX;) {
       const { method, options } = this.#prng.pick(kinds);
       const operation = this.#operation(method);
       calls.push({ method, operation, options });

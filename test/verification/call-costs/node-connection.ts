@@ -44,7 +44,7 @@ export class NodeConnection {
     for (const request of requests) this.#unanswered.set(request['id'], classify(request));
     for (const frames of messages) await this.#socket.send(frames);
     const replies: Reply[] = [];
-    for (let idleProbes = 0; ; ) {
+    for (let idleProbes = 0; ;) {
       const count = replies.length;
       const { last, applied } = await this.#probe(replies);
       idleProbes = last === applied && replies.length === count ? idleProbes + 1 : 0;

@@ -77,7 +77,7 @@ function checkConverges(cluster: StepCluster): void {
 
 function runUntil(cluster: StepCluster, failure: string, isDone: () => boolean): void {
   const ms = CONVERGED_ELECTION_TIMEOUTS * SETTINGS.electionMsMax;
-  for (const endMs = cluster.now + ms; cluster.now < endMs; ) {
+  for (const endMs = cluster.now + ms; cluster.now < endMs;) {
     cluster.tick();
     if (isDone()) return;
   }

@@ -155,7 +155,7 @@ export class Election<Value = unknown> {
         throw reason;
       });
     try {
-      for (let lastYieldedRev = -1; ; ) {
+      for (let lastYieldedRev = -1; ;) {
         const { done, value: leader } = await retry(clock, { stall, signal }, readNext);
         if (done) return;
         if (lastYieldedRev === (leader?.rev ?? 0)) continue;

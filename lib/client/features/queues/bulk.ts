@@ -63,7 +63,7 @@ export function byIds(op: BulkOperation, ids: readonly number[]): Plan {
 }
 
 const ALL_DEAD_LETTERS: Plan = async (send) => {
-  for (let from: unknown = 0; from !== null; ) from = (await send({ from }))['next'];
+  for (let from: unknown = 0; from !== null;) from = (await send({ from }))['next'];
 };
 
 /** It stops after as many jobs as there were at first, so that fast producers cannot keep it going. */
@@ -76,7 +76,7 @@ export async function purgeJobs(
   let repeating = 0;
   const purged = await runInPages(queues, 'queue.purge', queue, options, async (send) => {
     let after: unknown;
-    for (let left = Number.POSITIVE_INFINITY; left > 0; ) {
+    for (let left = Number.POSITIVE_INFINITY; left > 0;) {
       const page = await send(after ? { ...args, after } : args);
       left = Math.min(left - Number(page['purged']), Number(page['remaining'] ?? 0));
       repeating += Number(page['repeating'] ?? 0);

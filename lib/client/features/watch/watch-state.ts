@@ -45,11 +45,7 @@ export const DEFAULT_FEED: FeedStatus = { everyMs: 0, isUnreachable: false };
 
 /** The result of a query, its error reply, or null if no reply arrived. */
 export type WatchQueryReply =
-  | Pick<ChangesResult, 'at'>
-  | ChangesPage
-  | RangeResult
-  | ClientErrorReply
-  | null;
+  Pick<ChangesResult, 'at'> | ChangesPage | RangeResult | ClientErrorReply | null;
 
 export type WatchStateOptions = Omit<WatchSettings, 'prefix' | 'signal'> & {
   /** For a single key it is the key itself. An older cluster also sends the longer keys. */

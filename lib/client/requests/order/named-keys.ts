@@ -7,8 +7,7 @@ export type Bounds = { readonly from: string; readonly to: string };
 
 /** Most calls name one key, which needs no lists. */
 export type NamedKeys =
-  | string
-  | { readonly keys: readonly string[]; readonly ranges: readonly Bounds[] };
+  string | { readonly keys: readonly string[]; readonly ranges: readonly Bounds[] };
 
 /** UTF-8 never contains the byte 0xff. */
 const ALL_KEYS: Bounds = { from: '', to: '\xff' };

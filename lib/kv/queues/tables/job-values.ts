@@ -49,7 +49,7 @@ export class JobValues {
    */
   add(model: Job, values: readonly Raw[]): readonly Job[] {
     const runs: Job[] = [];
-    for (let first = 0; first < values.length; ) {
+    for (let first = 0; first < values.length;) {
       const [id, count] = [model.id + first, countForRow(values, first)];
       if (count === 1) this.#table.put(valueKey(id, SINGLE), (values[first] as Raw).bytes);
       else this.#table.put(valueKey(id, SHARED), encodeRow(values.slice(first, first + count)));

@@ -159,7 +159,7 @@ export class SummedTable {
 
   /** Yields the rows of a range in pages. The table may be used between them. */
   *pages([from, to]: readonly [Buffer, Buffer]): Iterable<readonly Row[]> {
-    for (let next: Buffer | undefined = from; next !== undefined; ) {
+    for (let next: Buffer | undefined = from; next !== undefined;) {
       const rows = this.firstRows([next, to], PAGE_ROWS + 1);
       next = rows[PAGE_ROWS]?.key;
       yield rows.slice(0, PAGE_ROWS);

@@ -115,7 +115,7 @@ class Churn {
     const { members } = cluster;
     const remove = (): Promise<void> =>
       cluster.remove(members[++this.#removals % members.length] as number);
-    for (const end = performance.now() + ms; performance.now() < end; ) {
+    for (const end = performance.now() + ms; performance.now() < end;) {
       for (const size of SIZES) {
         while (members.length < size) await this.#measure('add', () => cluster.add(cluster.spare));
         while (members.length > size) await this.#measure('remove', remove);

@@ -35,9 +35,9 @@ function assertOrdered(t: ExecutionContext, items: readonly WatchItem[]): void {
   }
 }
 
-test('a watch delivers each change once and in order despite lost, duplicated and reordered events', (t) => {
+test('a watch delivers each change once and in order despite lost, duplicated and reordered events', async (t) => {
   let gaps = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(watchScenario, fc.nat(3), ({ steps, prefix, bufferBytes }, since) => {
       const runner = new ScenarioRunner(prefix, since, bufferBytes, false);
       for (const it of steps) if (it.do !== 'compact') runner.run(it as ScenarioStep);
@@ -50,8 +50,8 @@ test('a watch delivers each change once and in order despite lost, duplicated an
   t.true(gaps > 100);
 });
 
-test('a watch without since starts at the revision of its first reply', (t) => {
-  fc.assert(
+test('a watch without since starts at the revision of its first reply', async (t) => {
+  await fc.assert(
     fc.property(watchScenario, ({ steps, prefix, bufferBytes }) => {
       const runner = new ScenarioRunner(prefix, null, bufferBytes, false);
       runner.cluster.write('a');
@@ -64,9 +64,9 @@ test('a watch without since starts at the revision of its first reply', (t) => {
   );
 });
 
-test('compaction ends a watch after the earlier changes, without skipping any', (t) => {
+test('compaction ends a watch after the earlier changes, without skipping any', async (t) => {
   let lost = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(watchScenario, ({ steps, prefix, bufferBytes }) => {
       const runner = new ScenarioRunner(prefix, 0, bufferBytes, false);
       for (const it of steps) runner.run(it as ScenarioStep);
@@ -84,9 +84,9 @@ test('compaction ends a watch after the earlier changes, without skipping any', 
   t.true(lost > 50);
 });
 
-test('a watch with onCompacted: reread converges to the contents of the cluster', (t) => {
+test('a watch with onCompacted: reread converges to the contents of the cluster', async (t) => {
   let rereads = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(watchScenario, ({ steps, prefix, bufferBytes }) => {
       const runner = new ScenarioRunner(prefix, 0, bufferBytes, true);
       for (const it of steps) runner.run(it as ScenarioStep);
@@ -103,9 +103,9 @@ test('a watch with onCompacted: reread converges to the contents of the cluster'
   t.true(rereads > 50);
 });
 
-test('each batch of a watch ends with the keys as they were between two log entries', (t) => {
+test('each batch of a watch ends with the keys as they were between two log entries', async (t) => {
   let batches = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(watchScenario, ({ steps, prefix, bufferBytes }) => {
       const runner = new ScenarioRunner(prefix, 0, bufferBytes, true);
       for (const it of steps) runner.run(it as ScenarioStep);

@@ -5,7 +5,7 @@ import { LONG_MS, TimedDriver } from './version-7-fixture.ts';
 
 const listValues = (driver: GroupDriver, args: object): string => {
   const values: string[] = [];
-  for (let after: string | null | undefined; after !== null; ) {
+  for (let after: string | null | undefined; after !== null;) {
     const page = driver.run('jobs', { limit: 2, after, ...args });
     values.push(...page.jobs.map(({ value, held }: AnyReply) => `${value}${held ? '*' : ''}`));
     after = page.next;
@@ -226,7 +226,7 @@ test('jobs that name one time keep their order while the offset between the cloc
 test('the listing of a group misses no job while the listed ones are removed', (t) => {
   const driver = new GroupDriver();
   driver.add('a1 a2 a3 a4 a5 a6 a7 b1');
-  for (let after: string | null | undefined; after !== null; ) {
+  for (let after: string | null | undefined; after !== null;) {
     const { jobs, next } = driver.run('jobs', { group: 'a', limit: 2, after });
     for (const { id } of jobs) driver.run('remove', { ids: [id] });
     after = next;

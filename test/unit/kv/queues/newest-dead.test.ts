@@ -8,7 +8,7 @@ const NEWEST = { state: 'dead', newestFirst: true };
 
 function listValues(driver: TimedDriver, limit: number, first: object = {}): unknown[] {
   const values: unknown[] = [];
-  for (let args: object | null = first; args !== null; ) {
+  for (let args: object | null = first; args !== null;) {
     const { jobs, next }: AnyReply = driver.run('jobs', { ...NEWEST, limit, ...args });
     values.push(...jobs.map(({ value }: AnyReply) => value));
     args = next && { after: next };

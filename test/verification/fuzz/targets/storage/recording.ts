@@ -37,7 +37,7 @@ function blocksOf(file: Buffer): readonly RecordingBlock[] {
 /** Changes one msgpack value in a block, or the bytes of a binary field in it. */
 function mutateBody(body: Buffer, random: Prng): Buffer {
   const values: unknown[] = [];
-  for (let at = 0; at < body.length; ) {
+  for (let at = 0; at < body.length;) {
     const unpacked = unpackAt(body, at);
     if (typeof unpacked === 'string') break;
     values.push(unpacked.value);

@@ -83,7 +83,8 @@ export function startProcess(
     signal,
     /** Writes `input`, if given, and waits for the process to exit. */
     async finish(input?: string | Buffer) {
-      if (input !== undefined) child.stdin.end(input);
+      // A command that fails or needs no input may have exited already, and the write gets EPIPE.
+      if (input !== undefined) child.stdin.on('error', () => {}).end(input);
       const [code] = await withTimeout(closed, 'the process did not exit', TIMEOUT_MS);
       return { code, ...printed, lines: printed.stdout.split('\n').slice(0, -1) };
     },

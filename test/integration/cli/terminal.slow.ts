@@ -29,15 +29,21 @@ function openTerminal(t: ExecutionContext, commandLine: string) {
   t.teardown(hangUp);
   let output = '';
   child.stdout.setEncoding('utf8').on('data', (text: string) => (output += text));
+  const type = (keys: string): void => void child.stdin.write(keys);
+  const waitForClose = async (): Promise<string> => {
+    await withTimeout(closed, 'the command did not exit');
+    return output;
+  };
   return {
     hangUp,
-    type: (keys: string): void => void child.stdin.write(keys),
+    type,
+    waitForClose,
     waitFor: (pattern: RegExp) =>
       eventually(() => pattern.test(output), `${pattern} was not printed`),
-    async finish(keys: string): Promise<string> {
-      child.stdin.write(keys);
-      await withTimeout(closed, 'the command did not exit');
-      return output;
+    /** Types the keys that end a running command. Even an empty write fails once it has ended. */
+    finish(keys: string): Promise<string> {
+      type(keys);
+      return waitForClose();
     },
   };
 }
@@ -147,12 +153,16 @@ test('the shell releases its locks when its terminal closes', async (t) => {
 test('Ctrl-C and Ctrl-D end the wait for a lock, and discard the lines behind it', async (t) => {
   const { client, terminal, countContenders } = await openShell(t);
   await client.lock('a');
-  for (const key of [CTRL_C, CTRL_D]) {
+  const interruptLock = async (key: string): Promise<void> => {
     terminal.type('lock a\rput unsafe 1\r');
     await eventually(async () => (await countContenders()) === 2);
     terminal.type(key);
     await eventually(async () => (await countContenders()) === 1);
-  }
-  await terminal.finish('');
+  };
+  await interruptLock(CTRL_C);
+  // The shell discards all lines that it receives before it has given up the lock.
+  await terminal.waitFor(/\^C.*raftmq> /s);
+  await interruptLock(CTRL_D);
+  await terminal.waitForClose();
   t.is((await client.prefix('unsafe')).entries.length, 0);
 });

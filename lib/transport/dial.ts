@@ -10,6 +10,7 @@ import {
 import { retryOnEintr } from '../util/retry-eintr.ts';
 import { acceptsConnections } from './probe.ts';
 import { type MessageSource, receiveMessages } from './receive.ts';
+import { closeBeforeTermination, isThreadTerminating } from './thread-end.ts';
 
 /** The time allowed from the TCP connection to the end of the ZMTP handshake. */
 export const HANDSHAKE_TIMEOUT_MS = 3000;
@@ -82,6 +83,7 @@ export class Dial<S extends Dealer | Request | Subscriber> {
   #isClosed = false;
   readonly #addressTimer: NodeJS.Timeout | undefined;
   #isCheckingAddress = false;
+  readonly #forget = closeBeforeTermination(() => this.close());
 
   constructor(options: DialOptions<S>) {
     this.#options = options;
@@ -139,6 +141,7 @@ export class Dial<S extends Dealer | Request | Subscriber> {
     clearInterval(this.#addressTimer);
     this.#disconnect();
     await this.#released;
+    this.#forget();
   }
 
   #disconnect(): void {
@@ -148,6 +151,7 @@ export class Dial<S extends Dealer | Request | Subscriber> {
   }
 
   #open(): void {
+    if (isThreadTerminating()) return;
     const { endpoint, hosts, createSocket, onMessage, onError } = this.#options;
     let socket: S | null = null;
     try {

@@ -1,4 +1,4 @@
-import { closeAtThreadEnd, forgetSource, isThreadEnding } from './thread-end.ts';
+import { closeAtThreadExit, forgetSource, isThreadExiting, suspend } from './thread-end.ts';
 
 /** A socket that receives messages, or the observer of a socket's events. */
 export type MessageSource<M> = {
@@ -19,10 +19,10 @@ export function receiveMessages<M, T>(
   socket: MessageSource<M>,
   read: (message: M) => T | null,
 ): AsyncIterable<T> {
-  closeAtThreadEnd(socket);
+  closeAtThreadExit(socket);
   // This creates one extra promise per message, where an async function would create three.
   const next = (): Promise<IteratorResult<T>> => {
-    if (isThreadEnding()) return never();
+    if (isThreadExiting()) return suspend();
     try {
       return socket.receive().then(readNext, onError);
     } catch (reason) {
@@ -35,16 +35,11 @@ export function receiveMessages<M, T>(
   };
   const onError = (reason: unknown): IteratorResult<T> | Promise<never> => {
     forgetSource(socket);
-    if (isThreadEnding()) return never();
+    if (isThreadExiting()) return suspend();
     if (socket.closed) return DONE;
     throw reason;
   };
   return { [Symbol.asyncIterator]: () => ({ next }) };
-}
-
-/** Suspends a consumer, which would otherwise report the closed socket or open a new one. */
-function never(): Promise<never> {
-  return new Promise(NOOP);
 }
 
 const DONE: IteratorReturnResult<undefined> = { done: true, value: undefined };

@@ -55,6 +55,11 @@ import { checkVersionSupported, toInitialMembers } from '../../lib/storage/data-
 import { findMisplacedData } from '../../lib/storage/data-dir/misplaced.ts';
 import { Volume } from '../../lib/storage/space/volume.ts';
 import { readFileLimit } from '../../lib/transport/connection-gate.ts';
+import {
+  closeBeforeTermination,
+  isThreadTerminating,
+  suspend,
+} from '../../lib/transport/thread-end.ts';
 import { CleanupStack } from '../../lib/util/cleanup-stack.ts';
 import { ConfigError } from '../../lib/util/errors.ts';
 import type { Logger } from '../../lib/util/logger.ts';
@@ -149,12 +154,11 @@ export async function runNode(
     clock,
     ...internal,
   };
-  try {
-    return await start(options, cleanup);
-  } catch (reason) {
-    // Release everything that was opened, so that a supervisor can try again.
-    return await cleanup.closeAndRethrow(reason);
-  }
+  if (isThreadTerminating()) await suspend();
+  cleanup.add({ close: closeBeforeTermination(async () => (await starting).stop()) });
+  // After a failure, release everything that was opened, so that a supervisor can try again.
+  const starting = start(options, cleanup).catch((reason) => cleanup.closeAndRethrow(reason));
+  return await starting;
 }
 
 type NodeOptions = Pick<NodeSetup, 'config' | 'logger' | 'customStateMachine'> &

@@ -1,6 +1,6 @@
 # Build from the root of a checkout: docker build -f deploy/Dockerfile -t raftmq:0.9.0 .
 
-FROM node:22-slim AS build
+FROM node:26-slim AS build
 WORKDIR /src
 COPY . .
 # The native dependencies ship prebuilt, so they need neither install scripts nor a compiler.
@@ -11,7 +11,7 @@ RUN mkdir -p /opt/raftmq \
  && npm ci --prefix /opt/raftmq --omit=dev --ignore-scripts \
  && chmod 755 /opt/raftmq/dist/lib/cli/main.js
 
-FROM node:22-slim
+FROM node:26-slim
 COPY --from=build /opt/raftmq /opt/raftmq
 RUN ln -s /opt/raftmq/dist/lib/cli/main.js /usr/local/bin/raftmq \
  && install -d -o 1000 -g 1000 -m 700 /var/lib/raftmq

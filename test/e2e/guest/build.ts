@@ -8,12 +8,15 @@ import { extractCommit, RECORDED_RELEASES } from '../../verification/previous-re
 import { ADDRESS, AGENT_FILES, HOST_NAME } from './guest.ts';
 import { listAptSources } from './prerequisites.ts';
 
+/** The libraries that the official build of Node.js links against, besides the C library. */
+const NODE_PACKAGES = ['libatomic1', 'libstdc++6'];
 const GUEST_PACKAGES = [
   ...['linux-image-cloud-amd64', 'systemd', 'systemd-sysv', 'udev', 'dbus'],
   ...['e2fsprogs', 'iproute2', 'rsync', 'docker.io', 'apparmor'],
+  ...NODE_PACKAGES,
 ];
 /** These and Node.js stand in for the Dockerfile's base image. A larger one is slow to import. */
-const BASE_PACKAGES = ['dash', 'coreutils', 'libstdc++6'];
+const BASE_PACKAGES = ['dash', 'coreutils', ...NODE_PACKAGES];
 
 /** Runs a program on the host, and returns its output. A failure includes both of its outputs. */
 async function runProgram(
@@ -125,8 +128,8 @@ export async function buildGuest(
       print('built the package'),
     ),
   ]);
-  await installNode(node, join(guest, 'usr'));
-  await installNode(node, join(base, 'usr/local'));
+  // The guest has raftmq in /usr, so the units must search both prefixes.
+  for (const root of [guest, base]) await installNode(node, join(root, 'usr/local'));
   writeFiles(guest, {
     ...AGENT_FILES,
     'etc/hostname': `${HOST_NAME}\n`,

@@ -1,7 +1,7 @@
 /** Returns the milliseconds by which the clocks of a time zone are ahead of UTC at a time. */
 export type OffsetReader = (timeMs: number) => number;
 
-/** The IANA database has about 600 names. Newer runtimes also accept thousands of fixed offsets. */
+/** The IANA database has about 600 names, and there are thousands of fixed offsets. */
 const CACHED_ZONES_MAX = 1000;
 const OFFSET = /([+\u2212-])(\d+):(\d+)(?::(\d+))?$/;
 
@@ -12,16 +12,35 @@ export function findTimeZone(timeZone: string): OffsetReader | null {
   if (timeZone === 'UTC') return () => 0;
   const cached = readers.get(timeZone);
   if (cached !== undefined) return cached;
-  let format: Intl.DateTimeFormat;
-  try {
-    format = new Intl.DateTimeFormat('en', { timeZone, timeZoneName: 'longOffset' });
-  } catch {
-    return null;
-  }
-  const read = (timeMs: number): number => parseOffset(format.format(timeMs));
+  const read = findIanaZone(timeZone) ?? findIcuZone(timeZone);
+  if (read === null) return null;
   if (readers.size === CACHED_ZONES_MAX) readers.clear();
   readers.set(timeZone, read);
   return read;
+}
+
+function findIanaZone(timeZone: string): OffsetReader | null {
+  const read: OffsetReader = (timeMs) =>
+    new Temporal.ZonedDateTime(BigInt(timeMs) * 1_000_000n, timeZone).offsetNanoseconds / 1e6;
+  try {
+    read(0);
+    return read;
+  } catch {
+    return null;
+  }
+}
+
+/**
+ * Stored jobs can have names that only ICU knows, such as `PST` and `SystemV/EST5`, which `Temporal`
+ * rejects. The first formatter of a process takes several megabytes, so no other zone creates one.
+ */
+function findIcuZone(timeZone: string): OffsetReader | null {
+  try {
+    const format = new Intl.DateTimeFormat('en', { timeZone, timeZoneName: 'longOffset' });
+    return (timeMs) => parseOffset(format.format(timeMs));
+  } catch {
+    return null;
+  }
 }
 
 /** Parses the end of a text such as `GMT+05:45`. A plain `GMT` is an offset of zero. */

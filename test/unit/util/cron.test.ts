@@ -154,3 +154,10 @@ test('a wrong expression or time zone has a problem and no tick', (t) => {
   t.regex(findCronProblem('@daily', 60) ?? '', /IANA time zone/);
   t.is(findNextTick('@daily', 'Europe/Berlin', 8.64e15), Number.POSITIVE_INFINITY);
 });
+
+test('a time zone may be an alias, an offset, or a name that only ICU knows', (t) => {
+  const hours = { 'us/pacific': 8, PST: 8, IST: 18.5, 'SystemV/AST4': 4, '+05:30': 18.5 };
+  for (const [zone, hour] of Object.entries(hours))
+    t.is(findNextTick('@daily', zone, Date.UTC(2023, 0)), Date.UTC(2023, 0, 1, 0, hour * 60), zone);
+  t.regex(findCronProblem('@daily', '2023-01-01[Europe/Berlin]') ?? '', /IANA time zone/);
+});

@@ -38,11 +38,11 @@ export function readJson(
   columnOffset = 0,
   allowsFloatDigits = false,
 ): { readonly value: unknown } | Undecodable {
-  // Fast path: JSON.parse is several times faster, and is exact without long numbers or duplicate
-  // names.
-  if (!LONG_NUMBER.test(text) && !isTooDeep(text)) {
+  // JSON.parse is faster, but it neither locates an error nor notices a duplicate name.
+  if (!isTooDeep(text)) {
     try {
-      const value: unknown = JSON.parse(text);
+      const reviver = LONG_NUMBER.test(text) ? createReviver(allowsFloatDigits) : undefined;
+      const value: unknown = JSON.parse(text, reviver);
       if (countFields(value) === countNameEnds(text)) return { value };
     } catch {
       // Parse it again below to locate the error.
@@ -56,6 +56,16 @@ export function readJson(
     const location = text.includes('\n') ? `line ${line}, column ${column}` : `column ${column}`;
     return { problem: `${location}: ${reason.message}` };
   }
+}
+
+/** Returns a reviver that parses numbers from their source text, and throws if one is too large. */
+function createReviver(allowsFloatDigits: boolean) {
+  return (_: string, value: unknown, context?: { readonly source?: string }): unknown => {
+    if (typeof value !== 'number' || Number.isSafeInteger(value)) return value;
+    const number = parseNumber(context?.source as string, allowsFloatDigits);
+    if (typeof number === 'string') throw new RangeError(number);
+    return number;
+  };
 }
 
 class JsonSyntaxError extends Error {

@@ -18,7 +18,9 @@ export function appendFast(head: Uint8Array, items: readonly unknown[]): Buffer 
   let bytesMax = head.length;
   for (const item of items) {
     if (typeof item === 'string') bytesMax += HEADER_BYTES_MAX + 3 * item.length;
-    else if (item instanceof Uint8Array) bytesMax += HEADER_BYTES_MAX + item.length;
+    // An empty view may have lost its buffer, which the validator reports.
+    else if (item instanceof Uint8Array && item.length > 0)
+      bytesMax += HEADER_BYTES_MAX + item.length;
     else if (typeof item === 'number' && item < 2 ** 32) bytesMax += UINT_BYTES_MAX;
     else return null;
   }

@@ -38,13 +38,9 @@ function jsonReplacer(this: unknown, name: string, value: unknown): unknown {
   const original = (this as Record<string, unknown>)[name];
   if (typeof value === 'bigint' || (typeof value === 'number' && !Number.isFinite(value)))
     return `${value}`;
-  if (original instanceof Uint8Array) return { $bytes: base64(original) };
+  if (original instanceof Uint8Array) return { $bytes: original.toBase64() };
   if (original instanceof Map) return { $map: [...original] };
   if (original instanceof StoredValue) return toTypedJson(original.bytes);
-  if (original instanceof Raw) return { $msgpack: base64(original.bytes) };
+  if (original instanceof Raw) return { $msgpack: original.bytes.toBase64() };
   return value;
-}
-
-function base64(bytes: Uint8Array): string {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('base64');
 }

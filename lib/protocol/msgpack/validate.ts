@@ -1,4 +1,5 @@
 import { types } from 'node:util';
+import { DETACHED, isDetached } from '../../util/detached.ts';
 import { encode, Uint64 } from './packr.ts';
 import { Raw } from './raw.ts';
 import { timestampOverride } from './timestamp.ts';
@@ -85,6 +86,8 @@ export class ValueValidator {
     if (Array.isArray(value)) return this.#array(value, depth);
     const prototype: unknown = Object.getPrototypeOf(value);
     const isPlain = prototype === Object.prototype || prototype === null;
+    if (prototype === null && JSON.isRawJSON(value))
+      return this.#rejectOrNull('a result of JSON.rawJSON');
     const builtIn = isPlain ? undefined : this.#builtIn(value, depth);
     if (builtIn !== undefined) return builtIn;
     const fields = value as Fields;
@@ -96,7 +99,7 @@ export class ValueValidator {
   #builtIn(value: object, depth: number): unknown {
     if (ArrayBuffer.isView(value)) return this.#binary(value);
     if (value instanceof Raw) return this.#raw(value.bytes);
-    if (types.isAnyArrayBuffer(value)) return this.#binary(new Uint8Array(value));
+    if (types.isAnyArrayBuffer(value)) return this.#binary(value);
     if (value instanceof Map || types.isMap(value)) return this.#map(value, depth);
     return types.isDate(value) ? this.#date(value) : undefined;
   }
@@ -112,7 +115,7 @@ export class ValueValidator {
 
   #instance(value: Fields, depth: number): unknown {
     if (value instanceof Set || types.isSet(value)) return this.#array([...value], depth);
-    if (value instanceof Error || types.isNativeError(value)) {
+    if (value instanceof Error || Error.isError(value)) {
       return this.#array([value.name, value.message, value.cause], depth);
     }
     if (types.isRegExp(value)) return this.#array([value.source, value.flags], depth);
@@ -138,10 +141,12 @@ export class ValueValidator {
   }
 
   /** A typed array is stored as its bytes; the element type is not kept. */
-  #binary(view: ArrayBufferView): Uint8Array {
-    this.bytesMax += view.byteLength;
-    if (view instanceof Uint8Array) return view;
-    return new Uint8Array(view.buffer, view.byteOffset, view.byteLength);
+  #binary(value: ArrayBufferView | ArrayBufferLike): Uint8Array | null {
+    if (isDetached(value)) return this.#rejectOrNull(DETACHED);
+    this.bytesMax += value.byteLength;
+    if (value instanceof Uint8Array) return value;
+    if (!ArrayBuffer.isView(value)) return new Uint8Array(value);
+    return new Uint8Array(value.buffer, value.byteOffset, value.byteLength);
   }
 
   #date(date: Date): unknown {

@@ -1,3 +1,4 @@
+import { inspect } from 'node:util';
 import vm from 'node:vm';
 import test from 'ava';
 import { Packr, Unpackr } from 'msgpackr';
@@ -6,7 +7,7 @@ import { pack, packPortable } from '../../../lib/protocol/msgpack/encode.ts';
 import { COMPARED_BYTES_MAX, sameValue } from '../../../lib/protocol/msgpack/equal.ts';
 import { Raw } from '../../../lib/protocol/msgpack/raw.ts';
 import fc from '../../support/fast-check.ts';
-import { anyValue } from './values.ts';
+import { anyValue, createDetached } from './values.ts';
 
 const unpackOrThrow = (bytes: Uint8Array): unknown => {
   const result = unpack(bytes);
@@ -109,6 +110,8 @@ const CONVERSIONS: readonly (readonly [label: string, value: unknown, expected: 
   ['a DataView', new DataView(numbers.buffer, 4, 2), Buffer.from(numbers.buffer, 4, 2)],
   ['an ArrayBuffer', new Uint16Array([1]).buffer, Buffer.from([1, 0])],
   ['a map with keys that are not strings', map, map],
+  ['a Float16Array', Float16Array.of(0.5), Buffer.of(0, 0x38)],
+  ['a Temporal object', new Temporal.Instant(1n), '1970-01-01T00:00:00.000000001Z'],
   ['a set', new Set([1, 'a']), [1, 'a']],
   ['a regular expression', /a+/g, ['a+', 'g']],
   ['an error', new RangeError('far', { cause: 5 }), ['RangeError', 'far', 5]],
@@ -192,7 +195,7 @@ test('pack rejects an unsupported value and reports its path', (t) => {
     t.throws(
       () => pack(value),
       { instanceOf: RangeError, message: new RegExp(`^${path} is `) },
-      String(unsupportedValue),
+      inspect(unsupportedValue?.constructor),
     );
   const unsupported: readonly unknown[] = [
     () => 1,
@@ -207,6 +210,10 @@ test('pack rejects an unsupported value and reports its path', (t) => {
     Object(true),
     vm.runInNewContext('new Number(5)'),
     new WeakMap(),
+    [1].values().map(String),
+    new DisposableStack(),
+    JSON.rawJSON('1'),
+    ...createDetached(),
     new URLSearchParams('a=1'),
     new Date(Number.NaN),
     'half \ud83d',

@@ -58,3 +58,12 @@ export const anyValue: fc.Arbitrary<unknown> = fc.letrec((tie) => ({
     fc.dictionary(fc.oneof(anyText, fc.constant('__proto__')), tie('value'), { maxKeys: 5 }),
   ),
 })).value;
+
+/** Returns buffers and views that have lost their bytes by a transfer, or by shrinking. */
+export function createDetached(): readonly object[] {
+  const [moved, shrunk] = [new ArrayBuffer(4), new ArrayBuffer(4, { maxByteLength: 4 })];
+  const views = [moved, shrunk].flatMap((it) => [new Uint8Array(it, 0, 4), new DataView(it, 0, 4)]);
+  moved.transfer();
+  shrunk.resize(2);
+  return [moved, ...views];
+}

@@ -64,8 +64,11 @@ export class Executor {
   readonly bookkeeping: Bookkeeping;
   readonly deduplication: Deduplication;
   readonly machine: AnyMachine;
-  /** A checksum of the outcomes and new timers of the last entry, or 0 if it ran no handler. */
-  entrySum = 0;
+  /**
+   * A checksum of the outcomes and new timers of the last entry. It is 0 if the entry ran no handler,
+   * and null if an outcome has no checksum.
+   */
+  entrySum: number | null = 0;
   /** The last handler that the last entry ran, if any. */
   lastHandler: string | null = null;
   /** Whether the last entry was a barrier, which a node logs when it starts (start-check.ts). */
@@ -185,15 +188,25 @@ export class Executor {
       for (const [key, at] of context.timerChanges ?? []) {
         if (at === null) this.#timers.cancel(key);
         else this.#timers.set(key, at);
-        sum = hashNumber(sum, at ?? -1);
+        if (sum !== null) sum = hashNumber(sum, at ?? -1);
       }
     }
-    bookkeeping.outcomeSum = combine(bookkeeping.outcomeSum, sum) >>> 0;
-    this.entrySum = combine(this.entrySum, sum) >>> 0;
+    this.#addSum(sum);
     this.lastHandler = handler;
     if (bytes.length >= LARGE_RESULT_BYTES) this.#reportResult(handler, `${bytes.length} bytes`);
     this.#observer.afterHandler?.(handler, index, outcome, failure);
     return { field, bytes, index };
+  }
+
+  /**
+   * Release 0.9.0 adds a checksum for every outcome. After one that has none here, the running checksum
+   * restarts, so such a node sees another `sumStart` and compares only the state (digests.ts).
+   */
+  #addSum(sum: number | null): void {
+    const { bookkeeping, entrySum } = this;
+    if (sum === null) restartSum(bookkeeping);
+    else bookkeeping.outcomeSum = combine(bookkeeping.outcomeSum, sum) >>> 0;
+    this.entrySum = sum === null || entrySum === null ? null : combine(entrySum, sum) >>> 0;
   }
 
   #reportResult(handler: string, result: string): void {

@@ -4,7 +4,7 @@ import { pack } from '../protocol/msgpack/encode.ts';
 import { Raw } from '../protocol/msgpack/raw.ts';
 import { checksum, checksumRange } from '../util/checksum.ts';
 import { ValueDigest } from './codec/digest.ts';
-import { decodeExact, encodeExact, isPlain } from './codec/values.ts';
+import { classify, decodeExact, decodeExactInput, encodeExact, isPlain } from './codec/values.ts';
 import { Rejection } from './rejection.ts';
 
 export type Fields = { readonly [field: string]: unknown };
@@ -12,7 +12,9 @@ export type Fields = { readonly [field: string]: unknown };
 /** @throws {UnsupportedValueError} with the path of a value that cannot be restored. */
 export function encodeInput(input: unknown): Fields {
   if (input === undefined) return {};
-  return isPlain(input) ? { input } : { exactInput: encodeExact(input, 'input') };
+  return isPlain(input)
+    ? { input }
+    : { exactInput: encodeExact(input, 'input', { isInput: true }) };
 }
 
 /** @throws {TypeError} if the input is malformed, or could not be stored in a snapshot. */
@@ -23,7 +25,7 @@ export function decodeInput(args: ReadonlyMap<string, Raw>): unknown {
 
 /** Like `decodeInput`, for a request whose fields are already decoded. */
 export function toInput({ input, exactInput }: Fields): unknown {
-  if (exactInput !== undefined) return decodeExact(exactInput);
+  if (exactInput !== undefined) return decodeExactInput(exactInput);
   if (input === undefined) return undefined;
   // Clients in other languages can send what a snapshot would alter, such as the nanoseconds of a
   // timestamp. A restored node must have the same state as the others.
@@ -45,17 +47,23 @@ export type Outcome = {
   readonly bytes: Uint8Array;
 };
 
-/** An outcome with a checksum that is equal on all nodes, which its bytes need not be. */
-export type SummedOutcome = Outcome & { readonly sum: number };
+/**
+ * An outcome with a checksum that is equal on all nodes, which its bytes need not be. A plain value
+ * with NaN has none: its checksum would cover the bits of the NaN, which depend on the processor, the
+ * release of V8, and how far V8 has optimized the handler.
+ */
+export type SummedOutcome = Outcome & { readonly sum: number | null };
 
 const NO_RESULT: SummedOutcome = { field: null, bytes: Buffer.alloc(0), sum: 1 };
 
 /** @throws {UnsupportedValueError} with the path of a value that cannot be restored. */
 export function encodeResult(result: unknown): SummedOutcome {
   if (result === undefined) return NO_RESULT;
-  if (isPlain(result)) {
+  const kind = classify(result);
+  if (kind !== 'exact') {
     const bytes = pack(result);
-    return { field: 'result', bytes, sum: checksumRange(bytes, 0, bytes.length) };
+    const sum = kind === 'plain' ? checksumRange(bytes, 0, bytes.length) : null;
+    return { field: 'result', bytes, sum };
   }
   const digest = new ValueDigest();
   const bytes = pack(encodeExact(result, 'result', { digest }));
@@ -67,11 +75,13 @@ export function encodeRejection({
   details,
 }: Pick<Rejection, 'code' | 'details'>): SummedOutcome {
   const digest = new ValueDigest();
-  const isInline = details === undefined || isPlain(details);
+  const kind = details === undefined ? 'plain' : classify(details);
+  const isInline = kind !== 'exact';
   const fields = isInline
     ? { details }
     : { exactDetails: encodeExact(details, 'details', { digest }) };
   const bytes = pack({ code: String(code), ...fields });
+  if (kind === 'plainWithNaN') return { field: 'rejected', bytes, sum: null };
   return {
     field: 'rejected',
     bytes,

@@ -7,6 +7,9 @@
  * sequence of chunks of the exact codec. Each chunk follows its u32 length, and a length of 0 ends
  * the section. Integers are big-endian.
  *
+ * Format 2 differs from format 1 only in that the state has a `Float16Array`. Any other state is written
+ * in format 1, which all releases read.
+ *
  * If the state has a layout (codec/layout.ts), the first section holds it as an extra field. An older
  * release copies that field into its later snapshots, so it counts only at the index that it names.
  */
@@ -17,7 +20,7 @@ import { type Layout, LayoutRecorder } from './codec/layout.ts';
 import { type Bookkeeping, discardUnreliableSum } from './replicated.ts';
 
 const MAGIC = 0x524d514d;
-const FORMAT = 1;
+const [FIRST_FORMAT, FLOAT16_FORMAT] = [1, 2];
 
 type Content = { readonly bookkeeping: Bookkeeping; readonly state: unknown };
 
@@ -29,15 +32,15 @@ export function* encodeSnapshot({
   state,
 }: Content): Generator<undefined, readonly Buffer[]> {
   const recorder = new LayoutRecorder();
-  const second = yield* encodeSection(
-    new ExactEncoder(state, 'state', { isState: true, layout: recorder }),
-  );
+  const encoder = new ExactEncoder(state, 'state', { isState: true, layout: recorder });
+  const second = yield* encodeSection(encoder);
   const layout = yield* recorder.finish();
   const fields: FirstSection = layout
     ? { ...bookkeeping, layout: { ...layout, index: bookkeeping.index } }
     : bookkeeping;
   const first = yield* encodeSection(new ExactEncoder(fields, 'bookkeeping'));
-  return [encodeU32(MAGIC), encodeU32(FORMAT), ...first, ...second];
+  const format = encoder.hasFloat16 ? FLOAT16_FORMAT : FIRST_FORMAT;
+  return [encodeU32(MAGIC), encodeU32(format), ...first, ...second];
 }
 
 function* encodeSection(encoder: ExactEncoder): Generator<undefined, readonly Buffer[]> {
@@ -63,10 +66,10 @@ export async function decodeSnapshot(
   if ((await reader.readU32()) !== MAGIC)
     throw foreignSnapshot(name, 'another kind of state machine');
   const format = await reader.readU32();
-  if (format !== FORMAT) {
+  if (format !== FIRST_FORMAT && format !== FLOAT16_FORMAT) {
     throw new StorageError(
       'FOREIGN',
-      `the snapshot has machine format ${format}, but this release reads format ${FORMAT}; upgrade raftmq`,
+      `the snapshot has machine format ${format}, but this release reads formats ${FIRST_FORMAT} and ${FLOAT16_FORMAT}; upgrade raftmq`,
     );
   }
   const { layout, ...bookkeeping } = (await readSection(reader, pause, null)) as FirstSection;

@@ -50,7 +50,8 @@ export class StateChecks {
       !files?.replayCheck.isReplaying(index - 1)
     )
       this.trust = TRUST.recomputed;
-    if (files && !files.replayCheck.checkResults(index, executor.entrySum)) {
+    const { entrySum } = executor;
+    if (files && entrySum !== null && !files.replayCheck.checkResults(index, entrySum)) {
       const difference = `the result of ${executor.lastHandler ?? 'onTimer'} at entry ${index}`;
       throw replayError(files, executor.machine.name, difference);
     }

@@ -10,6 +10,8 @@ type Placement = { readonly buffer: ArrayBuffer; readonly offset: number };
 
 /** Decodes the chunks of an `ExactEncoder`. It validates them, since a client may send them. */
 export class ExactDecoder {
+  /** Whether the chunks so far include a `Float16Array`. */
+  hasFloat16 = false;
   readonly #root: unknown[] = [];
   readonly #stack: Frame[] = [{ tag: TAG.array, target: this.#root, remaining: 1, key: null }];
   readonly #objects: object[] = [];
@@ -91,6 +93,7 @@ export class ExactDecoder {
           tag === TAG.binary
             ? createBinary(content, this.#placements.get(this.#objects.length))
             : createObject(tag, content);
+        if (object instanceof Float16Array) this.hasFloat16 = true;
         this.#objects.push(object);
         return object;
       }

@@ -1,5 +1,6 @@
 import { checksum } from '../../util/checksum.ts';
 import { ExactEncoder, type Tokens } from './encoder.ts';
+import { standardizeNaNs } from './float-bytes.ts';
 import { TAG } from './tags.ts';
 
 /** A longer string is faster to hash as bytes. */
@@ -74,7 +75,8 @@ function hashToken(tag: number, value: unknown): number {
   if (typeof value === 'string') return hashString(tag + 16, value);
   if (typeof value === 'number') return hashNumber(tag + 32, value);
   if (value instanceof Uint8Array) return combine(tag, checksum(value));
-  if (Array.isArray(value)) return combine(hashString(tag, value[0]), checksum(value[1]));
+  if (Array.isArray(value))
+    return combine(hashString(tag, value[0]), checksum(standardizeNaNs(value[0], value[1])));
   return combine(tag, value === null ? 1 : value ? 2 : 3);
 }
 

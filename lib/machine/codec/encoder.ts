@@ -1,5 +1,6 @@
 import { inspect, isDeepStrictEqual, types } from 'node:util';
 import { pack } from '../../protocol/msgpack/encode.ts';
+import { DETACHED, isDetached } from '../../util/detached.ts';
 import { UnsupportedValueError } from '../../util/errors.ts';
 import { findLock, type LayoutRecorder, type Lock } from './layout.ts';
 import { TAG, TYPED_ARRAYS } from './tags.ts';
@@ -11,6 +12,9 @@ const CHUNK_BYTES = 1 << 20;
 const IDS_PER_MAP = 1 << 19;
 const PATH_STEPS_MAX = 12;
 const HOLE = Symbol('hole');
+const FLOAT16_INPUT =
+  'a Float16Array, which only the state and results may contain; pass a Float32Array, and ' +
+  'convert it in the handler';
 
 /** The tags of consecutive tokens, and their values. */
 export type Tokens = readonly [tags: readonly number[], values: readonly unknown[]];
@@ -18,6 +22,8 @@ export type Tokens = readonly [tags: readonly number[], values: readonly unknown
 export type EncoderOptions = {
   /** Rejects whatever decoding would lose even with the layout. Otherwise it is dropped. */
   readonly isState?: boolean;
+  /** Rejects a `Float16Array`, because nodes of release 0.9.0 could not apply the command. */
+  readonly isInput?: boolean;
   /** Receives the shared memory of the value, and the locks if it is the state. */
   readonly layout?: LayoutRecorder;
 };
@@ -43,8 +49,11 @@ type Frame = {
 export class ExactEncoder {
   /** The number of tokens encoded so far. */
   tokens = 0;
+  /** Whether those include a `Float16Array`. */
+  hasFloat16 = false;
   readonly #rootName: string;
   readonly #isState: boolean;
+  readonly #isInput: boolean;
   readonly #layout: LayoutRecorder | undefined;
   readonly #stack: Frame[];
   readonly #ids: Map<object, number>[] = [new Map()];
@@ -54,10 +63,11 @@ export class ExactEncoder {
   #bytes = 0;
 
   /** @param rootName the name of the value in error messages. */
-  constructor(value: unknown, rootName: string, { isState = false, layout }: EncoderOptions = {}) {
+  constructor(value: unknown, rootName: string, options: EncoderOptions = {}) {
     this.#rootName = rootName;
-    this.#isState = isState;
-    this.#layout = layout;
+    this.#isState = options.isState ?? false;
+    this.#isInput = options.isInput ?? false;
+    this.#layout = options.layout;
     this.#stack = [createFrame(TAG.array, [value], 1, null, null)];
   }
 
@@ -140,6 +150,7 @@ export class ExactEncoder {
     const prototype: object | null = Object.getPrototypeOf(value);
     const type = prototype === null ? 'Object' : findBuiltIn(prototype);
     if (type === null) this.#reject(`an instance of ${prototype?.constructor?.name || 'a class'}`);
+    if (prototype === null && JSON.isRawJSON(value)) this.#reject('a result of JSON.rawJSON');
     if (type === 'Object') {
       const keys = Reflect.ownKeys(value);
       const tag = prototype === null ? TAG.objectWithoutPrototype : TAG.object;
@@ -166,6 +177,11 @@ export class ExactEncoder {
   }
 
   #encodeBinary(type: string, value: ArrayBufferView | ArrayBuffer): void {
+    if (isDetached(value)) this.#reject(DETACHED);
+    if (type === 'Float16Array') {
+      if (this.#isInput) this.#fail(FLOAT16_INPUT);
+      this.hasFloat16 = true;
+    }
     const bytes = ArrayBuffer.isView(value)
       ? Buffer.from(value.buffer, value.byteOffset, value.byteLength)
       : Buffer.from(value);
@@ -198,13 +214,17 @@ export class ExactEncoder {
   }
 
   #reject(description: string): never {
+    this.#fail(
+      `${description}, which cannot be restored exactly; use plain objects, arrays, Map, Set, ` +
+        'Date, bigint and binary data',
+    );
+  }
+
+  #fail(problem: string): never {
     const steps = this.#stack.slice(1).map(formatStep);
     if (steps.length > PATH_STEPS_MAX)
       steps.splice(PATH_STEPS_MAX / 2, steps.length - PATH_STEPS_MAX, '…');
-    throw new UnsupportedValueError(
-      `${this.#rootName}${steps.join('')} is ${description}, which cannot be restored exactly; use ` +
-        'plain objects, arrays, Map, Set, Date, bigint and binary data',
-    );
+    throw new UnsupportedValueError(`${this.#rootName}${steps.join('')} is ${problem}`);
   }
 }
 

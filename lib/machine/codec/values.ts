@@ -30,26 +30,48 @@ export function encodeExact(
 
 /** @throws {TypeError} if the chunks are malformed. */
 export function decodeExact(chunks: unknown, memories: Layout['memories'] = []): unknown {
+  return decodeChunks(chunks, memories).finish();
+}
+
+/** Like `decodeExact`, but also rejects what an encoder with `isInput` rejects. */
+export function decodeExactInput(chunks: unknown): unknown {
+  const decoder = decodeChunks(chunks, []);
+  if (decoder.hasFloat16) throw new TypeError('an input cannot contain a Float16Array');
+  return decoder.finish();
+}
+
+function decodeChunks(chunks: unknown, memories: Layout['memories']): ExactDecoder {
   if (!Array.isArray(chunks) || !chunks.every((chunk) => chunk instanceof Uint8Array)) {
     throw new TypeError('an exact value must be an array of binary chunks');
   }
   const decoder = new ExactDecoder();
   decoder.share(memories);
   for (const chunk of chunks) decoder.addChunk(chunk);
-  return decoder.finish();
+  return decoder;
 }
 
 let remainingItems = 0;
+let hasNaN = false;
 
 /** Returns whether msgpack restores the value as it is. */
 export function isPlain(value: unknown): boolean {
+  return classify(value) !== 'exact';
+}
+
+/** Tells the plain values that contain NaN from the others. */
+export function classify(value: unknown): 'plain' | 'plainWithNaN' | 'exact' {
   remainingItems = PLAIN_ITEMS_MAX;
-  return isPlainAt(value, 0);
+  hasNaN = false;
+  if (!isPlainAt(value, 0)) return 'exact';
+  return hasNaN ? 'plainWithNaN' : 'plain';
 }
 
 function isPlainAt(value: unknown, depth: number): boolean {
   if (typeof value === 'string') return value.isWellFormed();
-  if (typeof value === 'number') return !Object.is(value, -0);
+  if (typeof value === 'number') {
+    if (Number.isNaN(value)) hasNaN = true;
+    return !Object.is(value, -0);
+  }
   if (typeof value === 'boolean' || value === null) return true;
   if (typeof value !== 'object' || depth > PLAIN_DEPTH_MAX) return false;
   const prototype: object | null = Object.getPrototypeOf(value);

@@ -3,6 +3,7 @@ import { Readable } from 'node:stream';
 import { setImmediate as pause } from 'node:timers/promises';
 import test from 'ava';
 import { MachineAdapter } from '../../../lib/machine/adapter.ts';
+import { encodeExact } from '../../../lib/machine/codec/values.ts';
 import { checkDefinition, defineMachine } from '../../../lib/machine/definition.ts';
 import { decodeResult, encodeInput } from '../../../lib/machine/messages.ts';
 import { Rejection } from '../../../lib/machine/rejection.ts';
@@ -379,4 +380,52 @@ test('a layout that an older release has carried into a later snapshot is ignore
     t.is(Object.isFrozen(adapter.state), isFrozen as boolean);
     t.false('layout' in adapter.bookkeeping);
   }
+});
+
+/** Returns a NaN that keeps its bits until it is encoded. */
+const nanOf = (bits: string) => Buffer.from(bits, 'hex').readDoubleBE();
+
+test('nodes agree on results and rejections whose NaNs have different bits', (t) => {
+  const averaging = (bits: string, count = 1) => ({
+    name: 'n',
+    initial: () => ({}),
+    commands: {
+      average: () => nanOf(bits),
+      reject: () => {
+        throw new Rejection('EMPTY', nanOf(bits));
+      },
+      count: () => count,
+    },
+  });
+  for (const name of ['average', 'reject']) {
+    const leader = started(averaging('fff8000000000000'));
+    leader.call(name);
+    for (let i = 0; i < 4; i += 1) leader.call('count');
+    const [same, other] = [1, 2].map((count) => {
+      const follower = setUp(averaging('7ff8000000000000', count));
+      follower.adapter.apply(leader.log);
+      return isSameAs(leader, follower);
+    });
+    t.deepEqual({ same, other }, { same: true, other: false }, name);
+  }
+});
+
+test('only a state with a Float16Array needs format 2, and no input may contain one', async (t) => {
+  const embed = (state: Float16Array[], numbers: Float32Array) =>
+    state[state.push(Float16Array.from(numbers)) - 1];
+  const machine = { name: 'n', initial: () => [], commands: { embed } };
+  const [node, restored, halves] = [started(machine), setUp(machine), Float16Array.of(0.5, -3)];
+  t.is((await snapshotOf(node)).readUInt32BE(4), 1);
+  t.deepEqual(decodeResult(node.call('embed', Float32Array.from(halves))), halves);
+  const snapshot = await snapshotOf(node);
+  t.is(snapshot.readUInt32BE(4), 2);
+  await restored.adapter.install(Readable.from([snapshot]));
+  t.deepEqual(restored.adapter.state, [halves]);
+  t.throws(() => node.call('embed', { halves }), {
+    message: /^input.halves is a Float16Array, .* pass a Float32Array/,
+  });
+  t.like(node.send('call', { name: 'embed', exactInput: encodeExact(halves, 'input') }), {
+    code: 'BAD_REQUEST',
+    message: 'invalid input: an input cannot contain a Float16Array',
+  });
 });

@@ -7,6 +7,7 @@ import { TimerQueue } from '../../../lib/machine/timers.ts';
 import { unpack } from '../../../lib/protocol/msgpack/decode.ts';
 import { pack } from '../../../lib/protocol/msgpack/encode.ts';
 import fc from '../../support/fast-check.ts';
+import { createDetached } from '../protocol/values.ts';
 
 const copy = <T>(value: T) => decodeExact(encodeExact(value, 'state')) as T;
 const RUNS = { seed: 1, numRuns: 300 };
@@ -64,6 +65,11 @@ test('a value that cannot be restored is rejected with its path', (t) => {
     [Object.defineProperty({}, 'total', { get: () => 1 }), 'state.total is a getter'],
     [{ match: 'a'.match(/a/) }, 'state.match is an array with the extra property'],
     [Object.assign(new Map(), { x: 1 }), 'state is a built-in object with extra'],
+    [{ at: new Temporal.Instant(0n) }, 'state.at is an instance of Instant'],
+    [[[1].values().map(String)], 'state[0] is an instance of Iterator'],
+    [[new SuppressedError(1, 2)], 'state[0] is an instance of SuppressedError'],
+    [[JSON.rawJSON('1')], 'state[0] is a result of JSON.rawJSON'],
+    ...createDetached().map((value) => [[value], 'state[0] is binary data whose buffer'] as const),
   ] as const;
   for (const [value, start] of cases) {
     t.throws(() => copy(value), { message: (message) => message.startsWith(start) });
@@ -156,4 +162,19 @@ test('the timer queue returns the earliest timer after any changes', async (t) =
     }
   });
   await t.notThrowsAsync(fc.assert(property, { ...RUNS, numRuns: 30 }));
+});
+
+test('a digest does not depend on the bits with which V8 stores undefined in a float array', (t) => {
+  const cases = [
+    [Float64Array, '7ff8000000000000', 'fff6fffffff6ffff', 'fffefffffff6ffff', 'fffffffffff7ffff'],
+    [Float32Array, '7fc00000', 'fff7ffff', 'ffffffff'],
+    [Float16Array, '7e00', 'ffbf', 'fe00'],
+  ] as const;
+  for (const [FloatArray, standard, ...others] of cases) {
+    const fromBits = (bits: string) => new FloatArray(Uint8Array.fromHex(bits).reverse().buffer);
+    const { sum } = digestNow(fromBits(standard));
+    for (const bits of others) t.is(digestNow(fromBits(bits)).sum, sum, bits);
+    t.is(digestNow(FloatArray.of(undefined as never)).sum, sum);
+    t.not(digestNow(fromBits(standard.replace(/^7/, '3'))).sum, sum);
+  }
 });

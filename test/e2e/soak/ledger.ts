@@ -50,6 +50,11 @@ export const createLedger = (version: number) => ({
     },
     /** Its result is empty, which is an edge case for the checksum of results. */
     touch(): void {},
+    /** Returns and stores NaNs, whose bits depend on the release of Node.js. */
+    miscalculate({ revs }: State, missing?: number): number[] {
+      revs[0] = Number(missing);
+      return [Number(missing), Math.log(-1)];
+    },
   },
   queries: {
     totals: ({ rev, entries, counts }: State) => ({

@@ -69,8 +69,8 @@ export class ProcessCluster {
   readonly #running = new Map<ChildProcess, number>();
   readonly #clients: Client[] = [];
   readonly #logs = new Map<number, string[]>();
-  /** Per-node overrides of `#binary`. */
-  readonly #binaries = new Map<number, string>();
+  /** Per-node overrides of `#binary`, and of the Node.js that runs it. */
+  readonly #binaries = new Map<number, readonly [execPath: string, binary: string]>();
   readonly #stopSignals = new WeakMap<ChildProcess, NodeJS.Signals>();
   readonly #observer: NodeObserver | undefined;
   readonly #slowProcesses = new Map<number, SlowProcess>();
@@ -131,9 +131,9 @@ export class ProcessCluster {
     return join(this.directory, 'config.json');
   }
 
-  /** Sets the binary that node `id` runs from its next start. Defaults to this build. */
-  setBinary(id: number, binary = MAIN): void {
-    this.#binaries.set(id, binary);
+  /** Sets the binary that node `id` runs from its next start. Defaults to this build and this Node.js. */
+  setBinary(id: number, binary = MAIN, execPath = process.execPath): void {
+    this.#binaries.set(id, [execPath, binary]);
   }
 
   /** Returns the controls for the syncs and the event loop of node `id`. */
@@ -241,15 +241,13 @@ export class ProcessCluster {
 
   #spawn(id: number, log: string[], options: readonly string[] = []): ChildProcess {
     const config = options.includes('--config') ? [] : ['--config', this.configFile];
-    const binary = this.#binaries.get(id) ?? this.#binary;
+    const [execPath, binary] = this.#binaries.get(id) ?? [process.execPath, this.#binary];
     const runtime = options.includes('--runtime') ? [] : ['--runtime', String(RUNTIMES[id % 2])];
     const args = [binary, 'node', '--id', String(id), ...runtime, ...config, ...options];
     const env = this.#slowProcesses.get(id)?.env;
     // The IPC channel makes the node stop when this process exits for any reason.
     const how: SpawnOptions = { env, stdio: ['ignore', 'pipe', 'pipe', 'ipc'] };
-    const child =
-      this.#network?.spawn(id, [process.execPath, ...args], how) ??
-      spawn(process.execPath, args, how);
+    const child = this.#network?.spawn(id, [execPath, ...args], how) ?? spawn(execPath, args, how);
     this.#running.set(child, id);
     child.once('exit', () => this.#running.delete(child));
     for (const stream of [child.stdout, child.stderr]) {

@@ -17,6 +17,7 @@ export function listSteps(seed: number): readonly Step[] {
     { name: 'long', command: 'npm run -s test:long' },
     { name: 'package', command: 'npm run -s check:package' },
     ...RELEASED_COMMITS.map((commit) => ({ name: `upgrade-${commit}`, command: upgrade, commit })),
+    { name: 'machine', command: `${upgrade} --machine`, commit: RELEASED_COMMITS.at(-1) as string },
     { name: 'logs', command: 'npm run -s check:release' },
     { name: 'calls', command: 'npm run -s check:calls' },
     { name: 'seeds', command: `npm run -s simulate -- --seed ${seed} --seeds 300` },

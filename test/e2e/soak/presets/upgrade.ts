@@ -1,15 +1,22 @@
 import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { NEWEST_VERSION, OLDEST_VERSION } from '../../../../lib/raft/membership/cluster-version.ts';
+import {
+  hasFeature,
+  NEWEST_VERSION,
+  OLDEST_VERSION,
+} from '../../../../lib/raft/membership/cluster-version.ts';
 import { until } from '../../../support/wait.ts';
 import { type ProcessCluster, retryUntilDone } from '../../support/cluster.ts';
 import { RollingUpgrade } from '../../support/rolling.ts';
 import { auditWrites } from '../checks/replicas.ts';
 import { exitWithUsage, findBinary, Harness, parseFlags, parsePositive } from '../harness.ts';
+import { UpgradedCron } from '../queues/upgraded-cron.ts';
 import { UpgradedWorkers } from '../queues/upgraded-workers.ts';
 import type { Report } from '../report.ts';
 import type { SupervisedCluster } from '../supervised-cluster.ts';
+import { type Runtime, upgradeMachine } from './upgrade-machine.ts';
 
 /**
  * Tests a rolling upgrade from another build of raftmq, with real processes under load. Three nodes
@@ -18,31 +25,47 @@ import type { SupervisedCluster } from '../supervised-cluster.ts';
  * afterwards. Workers of both builds' libraries must run jobs after every step. Finally,
  * queues must work, and every acknowledged write must be on every node.
  *
- *     npm run upgrade -- --from PATH [--leader first|last] [--outstanding 16]
+ * `--node` names the Node.js that runs the nodes of the old build. `--machine` upgrades an embedded
+ * machine instead of the database.
+ *
+ *     npm run upgrade -- --from PATH [--node PATH] [--machine] [--leader first|last] [--outstanding 16]
  */
 const flags = parseFlags({
   from: { type: 'string' },
+  node: { type: 'string', default: process.execPath },
+  machine: { type: 'boolean', default: false },
   leader: { type: 'string', default: 'last' },
   outstanding: { type: 'string', default: '16' },
 });
-const older = findBinary('--from', flags.from);
+const older: Runtime = { binary: findBinary('--from', flags.from), execPath: flags.node };
+const olderNode = spawnSync(flags.node, ['--version'], { encoding: 'utf8' });
+if (olderNode.status !== 0)
+  exitWithUsage(`--node must be an executable of Node.js, but it is "${flags.node}"`);
 const outstanding = parsePositive('--outstanding', flags.outstanding);
 if (flags.leader !== 'first' && flags.leader !== 'last')
   exitWithUsage('--leader must be first or last');
 
 await Harness.run(async (harness) => {
   const { report } = harness;
+  report.printFields('Node.js', { old: olderNode.stdout.trim(), new: process.version });
+  if (flags.machine) return await upgradeMachine(harness, older);
   // Frequent snapshots make a restarted node install one that the other build created.
   const settings = { snapshot: { everyEntries: 200, keepEntries: 0 } };
-  const cluster = await harness.createCluster({ name: 'kv', nodes: 3, binary: older, settings });
-  await cluster.startAll();
+  const cluster = await harness.createCluster({ name: 'kv', nodes: 3, settings });
   const { nodes } = cluster;
+  for (const id of cluster.members) nodes.setBinary(id, older.binary, older.execPath);
+  await cluster.startAll();
   const rolling = new RollingUpgrade(nodes, nodes.load(outstanding, nodes.client(), 5));
-  const workers = await UpgradedWorkers.start(report, cluster, older);
+  const workers = await UpgradedWorkers.start(report, cluster, older.binary);
   report.printFields('old cluster', { jobs: await workers.waitForJobs() });
-  const hasSameVersion = (await fetchVersions(cluster)).includes(NEWEST_VERSION);
-  await upgrade(report, cluster, rolling, workers);
-  if (hasSameVersion) await checkLateRollback(report, rolling);
+  const oldVersion = Math.max(...(await fetchVersions(cluster)).map(Number));
+  const hasTicks = hasFeature(oldVersion, 'runTicks');
+  const cron = hasTicks ? await UpgradedCron.start(report, cluster.client) : null;
+  await upgrade(report, cluster, rolling, async () => ({
+    ...(await workers.waitForJobs()),
+    ...(cron && { cron_ticks: await cron.waitForTicks() }),
+  }));
+  if (oldVersion === NEWEST_VERSION) await checkLateRollback(report, rolling);
   else await checkRollbackRejected(report, rolling);
   await report.attempt('workers', () => workers.finish(cluster.client));
   await report.attempt('queues', () => checkQueues(report, cluster));
@@ -54,7 +77,7 @@ async function upgrade(
   report: Report,
   supervised: SupervisedCluster,
   rolling: RollingUpgrade,
-  workers: UpgradedWorkers,
+  waitForJobs: () => Promise<object>,
 ): Promise<void> {
   const { cluster } = rolling;
   const leader = await supervised.leader();
@@ -62,16 +85,16 @@ async function upgrade(
   const order = flags.leader === 'first' ? [leader, ...followers] : [...followers, leader];
   const [first = 1] = order;
   let lastAt = 0;
-  const restart = async (label: string, id: number, program?: string): Promise<void> => {
+  const restart = async (label: string, id: number, runtime?: Runtime): Promise<void> => {
     const gap = await rolling.restart(id, () => {
-      cluster.setBinary(id, program);
+      cluster.setBinary(id, runtime?.binary, runtime?.execPath);
       lastAt = performance.now();
     });
     report.printFields(label, {
       node: id,
       gap_ms: Math.round(gap),
       versions: await fetchVersions(supervised),
-      jobs: await workers.waitForJobs(),
+      jobs: await waitForJobs(),
     });
   };
   for (const id of order) {
@@ -90,14 +113,16 @@ async function upgrade(
   report.printFields('new version enabled', {
     after_start_of_the_last_ms: Math.round(performance.now() - lastAt),
     versions: await fetchVersions(supervised),
-    jobs: await workers.waitForJobs(),
+    jobs: await waitForJobs(),
   });
 }
 
 /** Without a new cluster version, a node can return to the old build even after all were upgraded. */
 async function checkLateRollback(report: Report, rolling: RollingUpgrade): Promise<void> {
   const [id = 1] = rolling.cluster.ids;
-  const gap = await rolling.restart(id, () => rolling.cluster.setBinary(id, older));
+  const gap = await rolling.restart(id, () =>
+    rolling.cluster.setBinary(id, older.binary, older.execPath),
+  );
   report.printFields('rolled back after the upgrade', { node: id, gap_ms: Math.round(gap) });
   await rolling.restart(id, () => rolling.cluster.setBinary(id));
 }
@@ -112,7 +137,7 @@ async function checkRollbackRejected(report: Report, rolling: RollingUpgrade): P
   await cluster.signal(id, 'SIGTERM');
   const identity = (): string => readFileSync(join(cluster.dataOf(id), 'identity.json'), 'utf8');
   const before = identity();
-  cluster.setBinary(id, older);
+  cluster.setBinary(id, older.binary, older.execPath);
   const old = await cluster.runSecondProcess(id);
   report.printFields('old build', { code: old.code, output: lastLine(old.output) });
   cluster.setBinary(id);

@@ -1,6 +1,6 @@
 /**
  * A process that embeds the ledger machine. It accepts the command line that `ProcessCluster` gives to
- * `raftmq node`, and loads raftmq from the build whose command is in SOAK_BINARY.
+ * `raftmq node`, and loads raftmq from the build whose command is in `--binary` or SOAK_BINARY.
  */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
@@ -16,7 +16,7 @@ type ConfigFile = {
   readonly nodes: readonly { readonly id: number; readonly peer: string; readonly http: string }[];
 };
 
-const names = ['id', 'config', 'runtime', 'join', 'peer', 'client', 'events', 'http'];
+const names = ['id', 'config', 'runtime', 'join', 'peer', 'client', 'events', 'http', 'binary'];
 const options = Object.fromEntries(names.map((name) => [name, { type: 'string' } as const]));
 const flags = parseArgs({ options, allowPositionals: true }).values;
 const { data, nodes }: ConfigFile = JSON.parse(readFileSync(String(flags['config']), 'utf8'));
@@ -41,7 +41,8 @@ const membership = flags['join']
   : { members: Object.fromEntries(listed.map(({ id, peer }) => [id, toAddress(peer)])) };
 
 process.once('disconnect', () => process.exit(1));
-const entry = new URL('../../streams/index.js', pathToFileURL(String(process.env['SOAK_BINARY'])));
+const binary = String(flags['binary'] ?? process.env['SOAK_BINARY']);
+const entry = new URL('../../streams/index.js', pathToFileURL(binary));
 const { defineMachine, replicate }: typeof Raftmq = await import(entry.href);
 const versionPath = join(dirname(String(flags['config'])), VERSION_FILE);
 const version = Number(await readFile(versionPath, 'utf8').catch(() => 1));

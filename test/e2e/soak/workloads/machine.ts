@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
+import type { Prng } from '../../../../lib/sim/prng.ts';
 import type { defineMachine } from '../../../../streams/index.ts';
 import { until } from '../../../support/wait.ts';
-import type { Workload } from '../context.ts';
+import type { Audit, Soak } from '../context.ts';
 import { createLedger } from '../ledger.ts';
 import { settleAll } from '../load.ts';
 
@@ -20,7 +21,10 @@ const INTERVAL_MS = 500;
 const BATCH = 225;
 
 /** Calls the commands and queries of the embedded machine, whose timers remove what was appended. */
-export const start: Workload = async ({ machine: { cluster, requests }, load }, random) => {
+export async function start(
+  { machine: { cluster, requests }, load }: Pick<Soak, 'machine' | 'load'>,
+  random: Prng,
+): Promise<Audit> {
   const { commands, queries } = cluster.client.machine<Ledger>(ledger.name);
   const queriesAt = (id: number) => cluster.nodeClient(id).machine<Ledger>(ledger.name).queries;
   let sent = 0;
@@ -70,4 +74,4 @@ export const start: Workload = async ({ machine: { cluster, requests }, load }, 
       );
     }
   };
-};
+}

@@ -82,7 +82,7 @@ export class Load {
         if (!isHeld) await runStep();
         const pace = isHeld || isUnpaced ? 1 : this.pace;
         dueAt = Math.max(dueAt + intervalMs / pace, performance.now());
-        await sleep(dueAt - performance.now());
+        await sleep(Math.max(0, dueAt - performance.now()));
       }
     };
     void repeat();

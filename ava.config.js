@@ -17,7 +17,7 @@ const GROUPED =
   /^(dist\/test\/(?:(?:unit|integration)\/[^/]+|verification\/(?:previous-release|simulation)|e2e\/soak))\/.*\.test\.js$/;
 /** These files need something of which a process has only one: its ZAP handler or its heap. */
 const ALONE =
-  /unit\/server\/heap-growth\.test|integration\/(?:client\/auth|streams\/slow-clients|transport\/(?:authenticator|minor-collections|reply-budget|slow-consumers))\.test/;
+  /unit\/server\/heap-growth\.test|integration\/(?:client\/auth|streams\/slow-clients|transport\/(?:authenticator|minor-collections|reply-budget|retained-bytes|slow-consumers))\.test/;
 
 /** Writes one module per folder that imports its test files, and returns those modules. */
 function groupByFolder(files) {
@@ -69,8 +69,6 @@ export default {
   // Tests with sockets spend half of their time waiting, but a slow file runs several at once.
   concurrency: availableParallelism() + (IS_SLOW ? 2 : 3),
   require: ['./dist/test/support/tune-process.js'],
-  // No test needs these certificates, and Node.js 20 parses them at the start of every process.
-  environmentVariables: { NODE_EXTRA_CA_CERTS: '' },
   // A worker thread that exits with an open ZeroMQ socket aborts the whole process.
   workerThreads: false,
   // This ends a hang. One seed of the simulator can take more than a minute of CPU time.

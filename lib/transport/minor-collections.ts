@@ -8,11 +8,9 @@ import { totalLength } from './retained-bytes.ts';
  */
 const RECEIVED_BYTES_PER_COLLECTION = 4 << 20;
 
-type CollectGarbage = (options: { readonly type: 'minor' }) => void;
-
 let isEnabled = false;
 let receivedBytes = 0;
-let collectGarbage: CollectGarbage | null = null;
+let gc: NodeJS.GCFunction | undefined;
 
 /**
  * Frees received messages with minor garbage collections. Large messages take almost no space on the
@@ -29,12 +27,17 @@ export function countReceived(frames: readonly Uint8Array[]): void {
   receivedBytes += totalLength(frames);
   if (receivedBytes < RECEIVED_BYTES_PER_COLLECTION) return;
   receivedBytes = 0;
-  collectGarbage ??= exposeCollector();
-  collectGarbage({ type: 'minor' });
+  collectGarbage('minor');
+}
+
+/** Runs a collection now. This sets a V8 flag, like `enableMinorCollections`. */
+export function collectGarbage(type: 'minor' | 'major'): void {
+  gc ??= exposeCollector();
+  gc({ type });
 }
 
 /** V8 adds `gc` only to the contexts that are created while the flag is set. */
-function exposeCollector(): CollectGarbage {
+function exposeCollector(): NodeJS.GCFunction {
   setFlagsFromString('--expose-gc');
-  return runInNewContext('gc') as CollectGarbage;
+  return runInNewContext('gc');
 }

@@ -1,3 +1,5 @@
+import { afterFullCollection } from './full-collections.ts';
+
 /** One message is tracked for each this many bytes that are sent, and stands for all of them. */
 const SAMPLE_BYTES = 512 << 10;
 /** A message that is younger than this may simply be in transit, so it does not count. */
@@ -13,19 +15,16 @@ export type Retained<Owner> = Readonly<Sample<Owner>>;
 /**
  * Measures the memory of sent messages that ZeroMQ still holds. ZeroMQ limits its queues in
  * messages and does not report their size, but zeromq.js references a frame until it is written or
- * dropped. A frame that outlives an unreferenced object of the same age is therefore still queued.
+ * dropped. A frame that survives a full garbage collection is therefore still queued.
  *
- * The measurement is updated by each full garbage collection. V8 starts one whenever buffers have
+ * The measurement is updated by each such collection. V8 starts one whenever buffers have
  * grown by some tens of megabytes, so it is current while the queues grow, and may be too high
  * after they have drained.
  */
 export class RetainedBytes<Owner> {
   readonly #onChange: (retained: ReadonlySet<Retained<Owner>>) => void;
   readonly #retained = new Set<Sample<Owner>>();
-  readonly #registry = new FinalizationRegistry<() => void>((onCollected) => {
-    onCollected();
-    this.#reportLater();
-  });
+  readonly #registry = new FinalizationRegistry<() => void>((onCollected) => onCollected());
   #unsampledBytes = 0;
   #isReportScheduled = false;
 
@@ -43,11 +42,9 @@ export class RetainedBytes<Owner> {
     if (index === -1) return frames;
     const sampleBytes = Math.min(this.#unsampledBytes, bytes + SAMPLE_BYTES);
     this.#unsampledBytes = 0;
-    // Only ZeroMQ references this view, whatever else references the frame. The registry gets a token
-    // that lives as long as the view, because its targets survive every minor collection.
-    const token = {};
-    const view = Object.assign((frames[index] as Uint8Array).subarray(), { token });
-    this.#registry.register(token, this.#watch({ owner, bytes: sampleBytes, isReleased: false }));
+    // Only ZeroMQ references this view, whatever else references the frame.
+    const view = (frames[index] as Uint8Array).subarray();
+    this.#registry.register(view, this.#watch({ owner, bytes: sampleBytes, isReleased: false }));
     return frames.map((frame, i) => (i === index ? view : frame));
   }
 
@@ -55,11 +52,12 @@ export class RetainedBytes<Owner> {
   #watch(sample: Sample<Owner>): () => void {
     const onOutlived = (): void => {
       if (!sample.isReleased) this.#retained.add(sample);
+      this.#reportLater();
     };
-    setTimeout(() => this.#registry.register({}, onOutlived), TRANSIT_MS).unref();
+    setTimeout(afterFullCollection, TRANSIT_MS, onOutlived).unref();
     return () => {
       sample.isReleased = true;
-      this.#retained.delete(sample);
+      if (this.#retained.delete(sample)) this.#reportLater();
     };
   }
 

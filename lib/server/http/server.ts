@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { bindWithRetry } from '../../transport/bind-retry.ts';
 import { ListenError } from '../../transport/listen.ts';
@@ -42,6 +42,8 @@ export function openHttp(
 async function listen(address: string, routes: Routes, timeoutMs: number) {
   // Node.js checks request timeouts only periodically, by default every 30 s.
   const timeouts = { requestTimeout: timeoutMs, connectionsCheckingInterval: timeoutMs / 5 };
+  // An `import` would also load the `WebSocket` export, and with it undici: 3 MB and about 100 modules.
+  const { createServer } = process.getBuiltinModule('node:http');
   const server = createServer(timeouts, (request, response) => {
     dispatch(request, response, routes);
   });

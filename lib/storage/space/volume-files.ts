@@ -1,6 +1,5 @@
 import { closeSync, openSync, readdirSync, readSync, statfsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { findBlockBytes } from './block-size.ts';
 
 export type FileSize = { readonly name: string; readonly bytes: number };
 
@@ -21,15 +20,12 @@ export type VolumeFiles = {
 /** @param path the node's data directory. */
 export function realVolumeFiles(path: string): VolumeFiles {
   const walPath = join(path, 'wal');
-  let blockBytes: number | undefined;
   return {
     measure() {
       try {
-        const stats = statfsSync(path);
-        if (stats.blocks > 0) {
-          blockBytes ??= findBlockBytes(path, stats);
-          return { free: stats.bavail * blockBytes, size: stats.blocks * blockBytes };
-        }
+        // Blocks are counted in `frsize`. FUSE and virtiofs report their I/O size as `bsize`.
+        const { bavail, blocks, frsize } = statfsSync(path);
+        if (blocks > 0) return { free: bavail * frsize, size: blocks * frsize };
       } catch {
         // A failing disk or a missing directory is reported by the next write.
       }

@@ -18,7 +18,6 @@ import { acquireLock, LOCK_FILE, lockHolder, releaseLock } from '../../storage/d
 import { realDisk, storageError, syncDirectory } from '../../storage/fs/node-disk.ts';
 import { type SnapshotSource, writeSnapshot } from '../../storage/snapshot/content.ts';
 import type { SnapshotMetadata } from '../../storage/snapshot/format.ts';
-import { findBlockBytes } from '../../storage/space/block-size.ts';
 import { formatBytes } from '../../util/bytes.ts';
 import { StorageError } from '../../util/errors.ts';
 
@@ -76,9 +75,8 @@ export class BackupFile implements Disposable {
 
   /** Fails before anything is written if the disk cannot hold `bytes`. */
   checkSpace(bytes: number): void {
-    const { bavail, bfree, bsize, blocks } = statfsSync(this.workDirectory);
-    const blockBytes = findBlockBytes(this.workDirectory, { bsize, blocks });
-    const free = (process.getuid?.() === 0 ? bfree : bavail) * blockBytes;
+    const { bavail, bfree, frsize, blocks } = statfsSync(this.workDirectory);
+    const free = (process.getuid?.() === 0 ? bfree : bavail) * frsize;
     // Some FUSE file systems report no size at all.
     if (blocks === 0 || free >= bytes) return;
     const alternative = this.#isTemporary ? 'set TMPDIR to a directory' : 'specify a path';

@@ -8,7 +8,6 @@ import { listSpaceWarnings } from '../../server/disk/space-warnings.ts';
 import { nodePaths, readIdentity } from '../../storage/data-dir/data-directory.ts';
 import { lockHolder } from '../../storage/data-dir/lock.ts';
 import { findRunningNodes } from '../../storage/data-dir/nodes.ts';
-import { findBlockBytes } from '../../storage/space/block-size.ts';
 import { formatBytes } from '../../util/bytes.ts';
 import { StorageError } from '../../util/errors.ts';
 import { plural } from '../../util/plural.ts';
@@ -139,10 +138,9 @@ export function* checkSpaceFor(
   neededBytes: number,
   stat: (path: string) => StatsFs = statfsSync,
 ): Generator<CheckResult> {
-  const { bavail, bfree, bsize, blocks } = stat(path);
+  const { bavail, bfree, frsize, blocks } = stat(path);
   // A node that runs as root can also use the reserved blocks.
-  const free =
-    (process.getuid?.() === 0 ? bfree : bavail) * findBlockBytes(path, { bsize, blocks });
+  const free = (process.getuid?.() === 0 ? bfree : bavail) * frsize;
   if (blocks === 0 || free >= neededBytes) return;
   const message = `${formatBytes(free)} free on the disk of ${path}, but the node needs ${formatBytes(neededBytes)} to create ${file}; ${REMEDY}`;
   yield fatal(new StorageError('FULL', message));

@@ -128,7 +128,7 @@ test('doctor reports a disk without free inodes, unless it does not count them',
 
 test('doctor reports a disk as fatal if a file that the node needs to start does not fit', (t) => {
   const root = temporaryDirectory(t);
-  const stat = () => ({ ...statfsSync(root), bsize: 4096, bavail: 2, bfree: 2 });
+  const stat = () => ({ ...statfsSync(root), bsize: 1 << 20, frsize: 4096, bavail: 2, bfree: 2 });
   t.deepEqual([...checkSpaceFor(root, 'its log', 8192, stat)], []);
   t.like([...checkSpaceFor(root, 'its log', 8193, stat)], [{ level: 'refuses', code: 'FULL' }]);
 });

@@ -3,7 +3,6 @@ import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import type { DataDirectory } from '../../../storage/data-dir/data-directory.ts';
 import type { Endpoints } from '../../../storage/data-dir/identity.ts';
-import { findBlockBytes } from '../../../storage/space/block-size.ts';
 import { countConnections } from '../../../transport/bind-retry.ts';
 import { countFiles, readFileLimit } from '../../../transport/connection-gate.ts';
 import { parseEndpoint } from '../../../util/endpoint.ts';
@@ -53,7 +52,6 @@ const DISK_TIMEOUT_MS = 200;
 export function createDiskMetricsReader(directory: DataDirectory): () => Promise<MetricValues> {
   const { path, walPath: log, dbPath: database, snapshotsPath: snapshots } = directory;
   const parts = Object.entries({ log, database, snapshots, recordings: directory.flightPath });
-  let blockBytes: number | undefined;
   let latest: MetricValues = {};
   let pending: Promise<void> | null = null;
   const measure = async (): Promise<void> => {
@@ -61,11 +59,10 @@ export function createDiskMetricsReader(directory: DataDirectory): () => Promise
       async ([part, partPath]) => [part, await directoryBytes(partPath)] as const,
     );
     const stats = await statfs(path);
-    blockBytes ??= findBlockBytes(path, stats);
     latest = {
       raftmq_disk_used_bytes: labelBy('part', await Promise.all(sizes)),
-      raftmq_disk_free_bytes: stats.bavail * blockBytes,
-      raftmq_disk_size_bytes: stats.blocks * blockBytes,
+      raftmq_disk_free_bytes: stats.bavail * stats.frsize,
+      raftmq_disk_size_bytes: stats.blocks * stats.frsize,
     };
   };
   return async () => {

@@ -169,7 +169,7 @@ async function generateFiles({ rolldown }, modules, fixed) {
   );
 }
 
-/** npm omits the bundler's native addon on platforms and versions of Node.js that it does not support. */
+/** npm omits the bundler's native addon on platforms that it does not support. */
 function warnAboutBundler({ message }) {
   console.warn(`cannot load rolldown, so this build is unbundled and starts slower: ${message}`);
   return null;

@@ -10,8 +10,8 @@ import { join, relative, resolve } from 'node:path';
 /** These tests examine the CommonJS copy too, so they need the whole build. */
 const PACKAGE_TESTS = 'test/e2e/package/';
 
-/** tsc spends a quarter of its time on collecting garbage, and Node.js 20 parses the certificates at each start. */
-const ENVIRONMENT = { GOGC: 'off', GOMEMLIMIT: '2GiB', ...process.env, NODE_EXTRA_CA_CERTS: '' };
+/** tsc spends a quarter of its time on collecting garbage. */
+const ENVIRONMENT = { GOGC: 'off', GOMEMLIMIT: '2GiB', ...process.env };
 
 function exitWithUsage(problem) {
   console.error(`${problem}; for example: npm run test:file -- test/unit/raft/election.test.ts`);

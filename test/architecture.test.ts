@@ -206,14 +206,6 @@ test('only one file of the queues knows the cluster versions', (t) => {
   );
 });
 
-test('only checksum.ts uses zlib.crc32, which can lose its seed', (t) => {
-  assertNoViolations(t, ({ path, folder, code }) =>
-    folder !== 'test' && path !== 'lib/util/checksum.ts' && /\bcrc32\(/.test(code)
-      ? ['call checksum() instead of crc32()']
-      : [],
-  );
-});
-
 /** Returns one cycle for each back edge that a depth-first search of the graph finds. */
 function findCycles(graph: ReadonlyMap<string, readonly string[]>): readonly (readonly string[])[] {
   const cycles: string[][] = [];

@@ -20,8 +20,6 @@ const ROWS = 'idle:30,jobs:200,jobs:20,lock:1,lock:16,put:100,backlog:1000000,ke
 const ROUNDS = 3;
 
 if (!hasOwnMounts() && canHaveOwnMounts()) process.exit(rerunWithOwnMounts());
-// Node.js 20 parses these certificates at every start, which would add to each process's figures.
-delete process.env['NODE_EXTRA_CA_CERTS'];
 
 await runStandalone(
   {

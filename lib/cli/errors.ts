@@ -11,15 +11,12 @@ export type ErrorReport = {
   readonly stack?: string;
 };
 
-/**
- * Matches the load errors of lmdb, zeromq, the dynamic linker, and Node.js versions without
- * zlib.crc32.
- */
+/** Matches the load errors of lmdb, zeromq and the dynamic linker. */
 const LOAD_FAILURE =
-  /^No native build was found|zeromq\.js addon|GLIBC\w*_\d|cannot open shared object|invalid ELF header|export named 'crc32'/;
+  /^No native build was found|zeromq\.js addon|GLIBC\w*_\d|cannot open shared object|invalid ELF header/;
 const SYSTEM_REQUIREMENTS =
-  'this system is unsupported, or the installation is broken. raftmq requires Node.js 20.19+ ' +
-  'or 22.2+, on macOS or on Linux with glibc 2.34+ (Debian 12, Ubuntu 22.04, RHEL 9) or musl. ' +
+  'this system is unsupported, or the installation is broken. raftmq requires ' +
+  'macOS, or Linux with glibc 2.34+ (Debian 12, Ubuntu 22.04, RHEL 9) or musl. ' +
   'If this system qualifies, reinstall raftmq with `npm install`: native modules installed on ' +
   'another system or with another Node.js version may not load';
 

@@ -1,10 +1,7 @@
 import { crc32 } from 'node:zlib';
 import { ViewCache } from './view-cache.ts';
 
-/**
- * Returns the CRC-32 of `bytes`, continuing from the checksum `seed`. Only this file may import
- * `zlib.crc32`, which returns 0 instead of the seed for an empty buffer that has no memory behind it.
- */
+/** Returns the CRC-32 of `bytes`, continuing from the checksum `seed`. */
 export function checksum(bytes: Uint8Array, seed = 0): number {
   return bytes.length > LOOP_BYTES_MAX
     ? crc32(bytes, seed)

@@ -82,13 +82,7 @@ function forkNode(
   { config, shared, owner }: EmbeddedOptions,
 ): ChildProcess {
   // With WATCH_REPORT_DEPENDENCIES, which `node --watch` sets, Node.js sends its own IPC messages.
-  // A node uses no TLS, and Node.js 20 parses the extra certificates at every start.
-  const {
-    NODE_OPTIONS,
-    WATCH_REPORT_DEPENDENCIES: _,
-    NODE_EXTRA_CA_CERTS: __,
-    ...env
-  } = process.env;
+  const { NODE_OPTIONS, WATCH_REPORT_DEPENDENCIES: _, ...env } = process.env;
   return fork(fileURLToPath(entryPoint), [], {
     ...owner,
     // By the time of a takeover, a deployment may have deleted the application's working directory.

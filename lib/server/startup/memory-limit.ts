@@ -15,7 +15,7 @@ export type MemoryLimit = {
  * `process.constrainedMemory` alone is not enough. It ignores the ancestors, such as a systemd slice,
  * and on cgroup v1 it mistakes a reservation (`docker run --memory-reservation`) for a limit.
  *
- * @param reported Without a limit, it is 0, undefined or huge, depending on the version of Node.js.
+ * @param reported Without a limit, it is 0 or huge.
  */
 export function readMemoryLimit(
   readFile = (path: string): string => readFileSync(path, 'utf8'),

@@ -148,11 +148,10 @@ test('toErrorReport lists the system requirements if a native addon fails to loa
     'No native build was found for platform=linux arch=x64\nattempted loading from: x',
     "/lib/libc.so.6: version `GLIBC_2.34' not found (required by node.napi.glibc.node)",
     'No compatible zeromq.js addon found',
-    "The requested module 'node:zlib' does not provide an export named 'crc32'",
   ]) {
     const { reason, stack } = toErrorReport(new Error(message));
     t.true(reason.startsWith(`${message.split('\n')[0]}: this system`));
-    t.regex(reason, /requires Node.* glibc 2\.34/);
+    t.regex(reason, /requires macOS, or Linux with glibc 2\.34/);
     t.is(stack, undefined);
   }
 });

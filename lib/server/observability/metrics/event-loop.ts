@@ -57,7 +57,7 @@ export class EventLoopMetrics {
   }
 
   #recordCollection({ detail, duration }: GcEntry): void {
-    // The minor collections of V8's other collectors have no constant in Node.js 20.
+    // The only other kind is the minor collection of `--minor-ms`.
     const kind = GC_KINDS.find((candidate) => GC_TYPES[candidate] === detail.kind);
     this.collections.get(kind ?? 'minor')?.add(duration);
   }

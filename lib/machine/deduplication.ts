@@ -9,6 +9,7 @@ import {
   SESSION_WINDOW,
 } from '../protocol/client/request.ts';
 import { REPLY_EVICTED } from '../protocol/client/sessions.ts';
+import { copyUnpooled } from '../util/unpooled.ts';
 import type { Bookkeeping, MachineSession, StoredOutcome } from './replicated.ts';
 
 /** How long the outcome of a command with an idempotency key is kept. */
@@ -82,7 +83,7 @@ export class Deduplication {
     if (outcome.field === 'rejected') return outcome;
     const expiresAt = expiryTime(now, ONCE_TTL_MS);
     // The encoded bytes share a large buffer with others, which a copy does not retain.
-    once.set(key, { ...outcome, bytes: Buffer.from(outcome.bytes), expiresAt });
+    once.set(key, { ...outcome, bytes: copyUnpooled(outcome.bytes), expiresAt });
     this.#expireBy(expiresAt + ONCE_EXPIRY_SLACK_MS);
     return outcome;
   }

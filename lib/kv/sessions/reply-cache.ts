@@ -29,6 +29,7 @@ const SPARE_BYTES = 1024;
  * Replies are usually added and evicted in that order, so both operations only move an offset.
  */
 export class ReplyCache {
+  /** It lives as long as its session, so it must not retain a block of the buffer pool. */
   #bytes: Buffer;
   #start: number;
   #end: number;
@@ -47,7 +48,7 @@ export class ReplyCache {
     this.#floor = floor;
     this.#newest = newest;
     this.#gaplessFrom = newest + 1;
-    this.#bytes = Buffer.allocUnsafe(items.length + SPARE_BYTES);
+    this.#bytes = Buffer.allocUnsafeSlow(items.length + SPARE_BYTES);
     this.#bytes.set(items, 0);
     this.#start = 0;
     this.#end = items.length;
@@ -196,7 +197,7 @@ export class ReplyCache {
     if (this.#end + bytes <= this.#bytes.length) return;
     const live = this.items;
     const needed = (live.length + bytes) * 2;
-    if (needed > this.#bytes.length) this.#bytes = Buffer.allocUnsafe(needed);
+    if (needed > this.#bytes.length) this.#bytes = Buffer.allocUnsafeSlow(needed);
     this.#bytes.set(live, 0);
     this.#start = 0;
     this.#end = live.length;

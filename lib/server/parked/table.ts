@@ -1,6 +1,7 @@
 import { decodeRequest, type ErrorReply, type Request } from '../../protocol/client/request.ts';
 import type { Millis } from '../../raft/types.ts';
 import type { ClientRoute } from '../../transport/network.ts';
+import { copyUnpooled } from '../../util/unpooled.ts';
 import { INSTALLING } from '../common/install-guard.ts';
 import { notLeader, SHUTTING_DOWN } from '../requests/errors.ts';
 import type { PendingRequest } from '../requests/pending.ts';
@@ -87,7 +88,7 @@ export class ParkedTable {
   park<Parked extends ParkedRequest>(kind: ParkedKind<Parked>, parked: Parked): void {
     const { clock } = this.#context;
     // The copy keeps a parked request from retaining the whole message that it came in.
-    parked.request = decodeRequest(Buffer.from(parked.request.frame), undefined, true) as Request;
+    parked.request = decodeRequest(copyUnpooled(parked.request.frame), undefined, true) as Request;
     kind.usage.count += 1;
     kind.usage.bytes += parked.request.frame.length;
     this.#waitingCount += 1;

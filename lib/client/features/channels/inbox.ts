@@ -1,5 +1,6 @@
 import type { ChannelEvent, NumberedValues } from '../../../protocol/channels.ts';
 import type { Span } from '../../../protocol/msgpack/span.ts';
+import { copyUnpooled } from '../../../util/unpooled.ts';
 import type { ClientClock } from '../../time/clock.ts';
 import type { NodeFeed } from '../feeds/node-feed.ts';
 import { SenderOrder } from './sender-order.ts';
@@ -62,7 +63,7 @@ export class Inbox {
     if (isGap) this.reportGap();
     if (skip === count) return;
     const { bytes } = list.toRaw();
-    const values = bytes.length < SHARED_FRAME_BYTES ? Buffer.from(bytes) : bytes;
+    const values = bytes.length < SHARED_FRAME_BYTES ? copyUnpooled(bytes) : bytes;
     const batch = { values, bytes: bytes.length, skip };
     for (const subscription of this.subscriptions) subscription.push(batch);
   }

@@ -2,13 +2,15 @@
 import { ApplicationLink } from '../../lib/server/embed/application-link.ts';
 import type { ToNode } from '../../lib/server/embed/node-process.ts';
 import { tuneProcess } from '../../lib/server/startup/tune-process.ts';
+import { cacheCompiledCode } from '../../lib/util/compile-cache.ts';
 import type { RunningNode } from '../startup/run-node.ts';
 
 const application = new ApplicationLink();
 
 async function run({ options, lock }: ToNode & { kind: 'start' }): Promise<void> {
+  cacheCompiledCode();
   tuneProcess();
-  // These imports come after `tuneProcess`, and their failures must reach the application.
+  // These imports come after those calls, and their failures must reach the application.
   const { runEmbedded } = await import('./run-embedded.ts');
   const starting = new AbortController();
   const { signal } = starting;

@@ -1,3 +1,4 @@
+import './dist/lib/util/require-node.js';
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { dirname, relative } from 'node:path/posix';

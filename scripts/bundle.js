@@ -28,10 +28,11 @@ const PROGRAMS = {
   sim: ['lib/sim/index.js'],
 };
 
-/** These modules stay as they are, because they detect a user's bundler or guide a file tracer. */
+/** These modules stay as they are, because they must run first, detect a bundler or guide a file tracer. */
 const FIXED = [
   'lib/bull-board/peer.cjs',
   'lib/protocol/msgpack/msgpackr.js',
+  'lib/util/require-node.js',
   'streams/startup/refuse-bundle.js',
   'streams/startup/traced-files.js',
 ];

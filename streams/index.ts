@@ -1,5 +1,6 @@
 /** The entry point `raftmq/node`, for applications that run nodes in their own process. */
 
+import '../lib/util/require-node.ts';
 import './startup/refuse-bundle.ts';
 import './startup/traced-files.ts';
 

@@ -1,4 +1,6 @@
 #!/usr/bin/env node
+import '../util/require-node.ts';
+import { cacheCompiledCode } from '../util/compile-cache.ts';
 import { interceptSignals } from './signals.ts';
 
 /**
@@ -13,7 +15,8 @@ const ENDS_WITH_READER: ReadonlySet<string> = new Set(
 
 const name = process.argv[2] ?? '';
 interceptSignals(name);
-// A static import would be loaded before the call above.
+cacheCompiledCode();
+// A static import would be loaded before the calls above.
 const { runCommand } = await import('./run-command.ts');
 
 let exitCode: number | undefined;

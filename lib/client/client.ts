@@ -1,3 +1,4 @@
+import '../util/require-node.ts';
 import { Rejection } from '../machine/rejection.ts';
 import type { OperationName } from '../protocol/client/operations.ts';
 import { Raw } from '../protocol/msgpack/raw.ts';

@@ -1,4 +1,5 @@
 /** The entry point `raftmq/http`, which runs the HTTP gateway in an application's own server. */
+import '../util/require-node.ts';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { Client } from '../client/client.ts';
 import { adaptLogger, createStderrLogger, LEVELS } from '../util/application-logger.ts';

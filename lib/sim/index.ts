@@ -1,3 +1,4 @@
+import '../util/require-node.ts';
 import { checkDefinition, type Machine } from '../machine/definition.ts';
 import { Campaign, type SimulateOptions, type SimulationResult } from './campaign.ts';
 import { createMachineSystem, type GeneratedCall, type MachineChecks } from './machine-system.ts';

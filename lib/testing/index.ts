@@ -1,4 +1,5 @@
 /** The entry point `raftmq/testing`, which runs a real cluster inside a test process. */
+import '../util/require-node.ts';
 import '../../streams/startup/refuse-bundle.ts';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

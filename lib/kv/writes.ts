@@ -190,8 +190,7 @@ function checkLeases(
     const found = state.leases.find(lease);
     if (found === null) return leaseExpired(lease);
     addedKeys ??= new Map();
-    const added = addedKeys.get(lease) ?? new Set();
-    addedKeys.set(lease, added);
+    const added = addedKeys.getOrInsertComputed(lease, () => new Set());
     if (state.values.lifetimeOf(key.bytes) !== lease) added.add(key.text);
     if (found.keys + added.size > LEASE_KEYS_MAX) return leaseFull(lease, LEASE_KEYS_MAX);
   }

@@ -32,8 +32,7 @@ export class Replicas {
   }
 
   onHeard(uid: string): void {
-    const id = this.#processes.get(uid) ?? parseProcessId(uid);
-    this.#processes.set(uid, id);
+    const id = this.#processes.getOrInsertComputed(uid, () => parseProcessId(uid));
     if (id === null) return this.silence.onHeard(uid);
     this.silence.forget(uid);
     this.#roster.onHeard(id);

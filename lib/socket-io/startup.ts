@@ -12,21 +12,16 @@ const SUBSCRIBE_TICKS = 200;
  * namespace gets its adapter with its first socket, so an early request is an ordinary case.
  */
 export class Startup {
+  readonly #canSend = Promise.withResolvers<void>();
+  readonly #ended = Promise.withResolvers<void>();
   /** Resolves once the response to a request would be received, or the wait has ended. */
-  readonly canSend: Promise<void>;
-  readonly ended: Promise<void>;
+  readonly canSend: Promise<void> = this.#canSend.promise;
+  readonly ended: Promise<void> = this.#ended.promise;
   isSubscribed = false;
-  #allowSending!: () => void;
-  #resolveEnded!: () => void;
   #isAnnounced = false;
   #hasEnded = false;
   #ticksLeft = SUBSCRIBE_TICKS;
   readonly #timer = setInterval(() => --this.#ticksLeft === 0 && this.end(), TICK_MS);
-
-  constructor() {
-    this.canSend = new Promise((resolve) => (this.#allowSending = resolve));
-    this.ended = new Promise((resolve) => (this.#resolveEnded = resolve));
-  }
 
   get isComplete(): boolean {
     return this.#hasEnded && this.isSubscribed;
@@ -34,7 +29,7 @@ export class Startup {
 
   onSubscribed(): void {
     this.isSubscribed = true;
-    this.#allowSending();
+    this.#canSend.resolve();
   }
 
   /** Call it when the replica receives its own message, which the others then have too. */
@@ -46,7 +41,7 @@ export class Startup {
   end(): void {
     clearInterval(this.#timer);
     this.#hasEnded = true;
-    this.#allowSending();
-    this.#resolveEnded();
+    this.#canSend.resolve();
+    this.#ended.resolve();
   }
 }

@@ -96,10 +96,7 @@ async function skip(leader: RunningNode, skipMs: number): Promise<boolean> {
  * would depend on a race between their requests and the clock entries.
  */
 export async function skipWithClients<T>(clock: TestClock, skip: () => Promise<T>): Promise<T> {
-  let onSkipped!: () => void;
-  const skipped = new Promise<void>((resolve) => {
-    onSkipped = resolve;
-  });
+  const { promise: skipped, resolve: onSkipped } = Promise.withResolvers<void>();
   let result: T;
   try {
     await Promise.all([...clock.listeners].map((client) => client.prepareForSkip(skipped)));

@@ -58,8 +58,7 @@ export class HostResolver {
       retryOnEintr(() => socket.connect(endpoint));
       return;
     }
-    const host = this.#hosts.get(name) ?? createHost();
-    this.#hosts.set(name, host);
+    const host = this.#hosts.getOrInsertComputed(name, () => createHost());
     const [address] = host.addresses;
     if (address === undefined) host.waiting.set(socket, endpoint);
     else this.#dial(socket, endpoint, address);

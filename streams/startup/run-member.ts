@@ -1,3 +1,4 @@
+import { addAbortListener } from 'node:events';
 import { concatWith, defer, EMPTY, firstValueFrom, from, switchMap } from 'rxjs';
 import { nodeCredentials } from '../../lib/server/access/node-credentials.ts';
 import { checkNotBesideData } from '../../lib/server/startup/beside-data.ts';
@@ -47,8 +48,7 @@ async function enterCluster(options: Options, mustJoin: boolean): Promise<Runnin
   const onClusterAbsent = options.internal?.onClusterAbsent;
   const context = { ...options, client, endpoints, mustJoin, progress, onClusterAbsent };
   // Closing the client fails its pending request, which ends the search for the cluster.
-  const onAbort = (): void => void client.close();
-  signal?.addEventListener('abort', onAbort);
+  using _listener = signal && addAbortListener(signal, () => void client.close());
   try {
     const joinOptions = await resolveJoinOptions(context);
     if (!joinOptions.isJoining) await client.close();
@@ -60,8 +60,6 @@ async function enterCluster(options: Options, mustJoin: boolean): Promise<Runnin
     await client.close();
     signal?.throwIfAborted();
     throw error;
-  } finally {
-    signal?.removeEventListener('abort', onAbort);
   }
 }
 

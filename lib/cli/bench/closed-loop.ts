@@ -18,8 +18,9 @@ export class ClosedLoop {
   readonly latencies: RecordableHistogram = createHistogram({ highest: MAX_LATENCY_MICROS });
   /** Failure counts by error code for the whole run, including the warm-up. */
   readonly failures = new Map<string, number>();
+  readonly #drained = Promise.withResolvers<void>();
   /** Resolves when the operation source is exhausted and no request is in flight. */
-  readonly drained: Promise<void>;
+  readonly drained: Promise<void> = this.#drained.promise;
   isMeasuring = false;
   readonly #nextOperation: OperationSource;
   #target: Target | null = null;
@@ -30,15 +31,11 @@ export class ClosedLoop {
   #generation = 0;
   readonly #readySlots: number[] = [];
   #inFlight = 0;
-  #resolveDrained: () => void = () => {};
 
   constructor(concurrency: number, nextOperation: OperationSource) {
     this.#nextOperation = nextOperation;
     this.#ids = new Float64Array(concurrency).fill(IDLE);
     this.#sentAt = new Float64Array(concurrency);
-    this.drained = new Promise((resolve) => {
-      this.#resolveDrained = resolve;
-    });
   }
 
   /** Starts sending. The target must have been opened with `onComplete` of this loop. */
@@ -85,7 +82,7 @@ export class ClosedLoop {
     }
     this.#inFlight += requests.length;
     if (requests.length > 0) this.#target?.send(requests);
-    else if (this.#inFlight === 0) this.#resolveDrained();
+    else if (this.#inFlight === 0) this.#drained.resolve();
   }
 
   #countFailure(code: string): void {

@@ -46,8 +46,8 @@ export class RaftmqCluster implements BenchCluster {
   readonly #recentOutput = new Map<number, string[]>();
   readonly #client: Client;
   readonly keyFile: string | undefined;
-  #onCrash: (error: Error) => void = () => {};
-  readonly crashed: Promise<never>;
+  readonly #crashed = Promise.withResolvers<never>();
+  readonly crashed: Promise<never> = this.#crashed.promise;
 
   private constructor(addresses: readonly NodeAddress[], options: RaftmqClusterOptions) {
     this.addresses = addresses;
@@ -57,9 +57,6 @@ export class RaftmqCluster implements BenchCluster {
     this.#client = connect({
       endpoints: addresses.map(({ client }) => client),
       keys: this.keyFile,
-    });
-    this.crashed = new Promise((_, reject) => {
-      this.#onCrash = reject;
     });
     this.crashed.catch(() => {}); // Avoids an unhandled rejection while no load is running.
   }
@@ -95,7 +92,7 @@ export class RaftmqCluster implements BenchCluster {
     void child.exited.then(({ code, signal }) => {
       if (this.#children.get(id) !== child) return;
       const status = signal === null ? `exit code ${code}` : signal;
-      this.#onCrash(
+      this.#crashed.reject(
         new BenchError(
           `node ${id} exited unexpectedly (${status}); last output:\n${lines.join('\n')}`,
         ),

@@ -22,7 +22,7 @@ export async function run(args: ParsedArgs): Promise<number> {
   const target = resolveTarget(args);
   const advise = adviseOnce(target);
   const isTyped = args.options['typed'] !== undefined;
-  const client = connect({
+  await using client = connect({
     ...target.options,
     ...parseTimeout(args),
     rawValues: isTyped,
@@ -39,13 +39,9 @@ export async function run(args: ParsedArgs): Promise<number> {
     advise(reply);
   };
   const input = new ScriptInput();
-  try {
-    const allSucceeded = await runLines(input.read(), client, print, isTyped);
-    // `head` routinely ends a series of reads.
-    return allSucceeded && !(input.isCutShort && hasWritten) ? 0 : 1;
-  } finally {
-    await client.close();
-  }
+  const allSucceeded = await runLines(input.read(), client, print, isTyped);
+  // `head` routinely ends a series of reads.
+  return allSucceeded && !(input.isCutShort && hasWritten) ? 0 : 1;
 }
 
 /** Reads the lines of standard input, until it ends or the reader of the replies has left. */

@@ -35,9 +35,9 @@ export class Surveyor {
 
   /** Returns a client that uses only this endpoint, and that opens no session. */
   client(endpoint: string): Client {
-    const client = this.#clients.get(endpoint) ?? connectToEndpoint(endpoint, this.#options);
-    this.#clients.set(endpoint, client);
-    return client;
+    return this.#clients.getOrInsertComputed(endpoint, () =>
+      connectToEndpoint(endpoint, this.#options),
+    );
   }
 
   /**
@@ -48,11 +48,8 @@ export class Surveyor {
    */
   async survey(endpoints: readonly string[], timeoutMs: number): Promise<Survey> {
     const contacts = new Map<string, Promise<Reached | Unreached>>();
-    const contact = (endpoint: string): Promise<Reached | Unreached> => {
-      const pending = contacts.get(endpoint) ?? this.#contact(endpoint, timeoutMs);
-      contacts.set(endpoint, pending);
-      return pending;
-    };
+    const contact = (endpoint: string): Promise<Reached | Unreached> =>
+      contacts.getOrInsertComputed(endpoint, () => this.#contact(endpoint, timeoutMs));
     const seeds = await Promise.all([...new Set(endpoints)].map(contact));
     const reached = seeds.filter(isReached);
     const [reference] = reached.toSorted(compareKnowledge);

@@ -76,9 +76,7 @@ export function createRemote<Definition>(machine: string, send: Send): RemoteOf<
     const get = (_: object, name: string | symbol): Call | undefined => {
       // `await` and `JSON.stringify` look for these methods on any object.
       if (typeof name === 'symbol' || name === 'then' || name === 'toJSON') return undefined;
-      const call = calls.get(name) ?? createCall(op, machine, name, send);
-      calls.set(name, call);
-      return call;
+      return calls.getOrInsertComputed(name, () => createCall(op, machine, name, send));
     };
     return new Proxy({}, { get });
   });

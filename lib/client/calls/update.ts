@@ -108,10 +108,7 @@ export class Updater {
 
   async #waitForTurn(key: string, deadline: Deadline): Promise<RaftmqError | null> {
     const queue = this.#queues.get(key) as Set<Waiter>;
-    let waiter: Waiter = () => {};
-    const turn = new Promise<RaftmqError | null>((resolve) => {
-      waiter = resolve;
-    });
+    const { promise: turn, resolve: waiter } = Promise.withResolvers<RaftmqError | null>();
     queue.add(waiter);
     try {
       return await deadline.race(turn);

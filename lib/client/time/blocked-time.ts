@@ -19,12 +19,7 @@ export class BlockedTime {
 
   /** Returns the meter of the event loop on which `clock` runs. */
   static of(clock: ClientClock): BlockedTime {
-    let meter = METERS.get(clock);
-    if (meter === undefined) {
-      meter = new BlockedTime(clock);
-      METERS.set(clock, meter);
-    }
-    return meter;
+    return METERS.getOrInsertComputed(clock, () => new BlockedTime(clock));
   }
 
   private constructor(clock: ClientClock) {

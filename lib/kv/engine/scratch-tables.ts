@@ -23,9 +23,7 @@ export class ScratchTables implements Pick<Tables, 'open'> {
   }
 
   open(name: string): ScratchTable {
-    const table = this.#tables.get(name) ?? new ScratchTable(this.#base.open(name));
-    this.#tables.set(name, table);
-    return table;
+    return this.#tables.getOrInsertComputed(name, () => new ScratchTable(this.#base.open(name)));
   }
 
   /** Adds up one counter of all tables. */

@@ -168,8 +168,7 @@ class QueueDryRun {
 
   #acknowledge({ queue: name, claim, ids }: Step<'queue.ack'>): ErrorReply | null {
     const key = `${name}\0${claim}`;
-    const held = this.#held.get(key) ?? this.#readClaim(name, claim);
-    this.#held.set(key, held);
+    const held = this.#held.getOrInsertComputed(key, () => this.#readClaim(name, claim));
     for (const id of new Set(ids)) {
       const bytes = held.get(id);
       if (bytes === undefined) return jobLost(name, id);

@@ -219,8 +219,7 @@ export class QueueStore {
   /** Records that a queue has changed, and that the jobs of `lease` have if one is given. */
   touch(queue: Queue, lease?: number): void {
     this.catalog.touch(queue);
-    const leases = this.activity.get(queue.name) ?? new Set();
-    this.activity.set(queue.name, leases);
+    const leases = this.activity.getOrInsertComputed(queue.name, () => new Set());
     if (lease !== undefined) leases.add(lease);
   }
 

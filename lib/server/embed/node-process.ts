@@ -1,4 +1,5 @@
 import { type ChildProcess, fork } from 'node:child_process';
+import { addAbortListener } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import { leaveLockToChild, releaseLock } from '../../storage/data-dir/lock.ts';
 import type { LogFields, LogLevel } from '../../util/logger.ts';
@@ -53,26 +54,21 @@ export async function startNodeProcess(
 ): Promise<OwnNode> {
   const { signal } = options;
   let node: NodeProcess | undefined;
-  const onAbort = (): void => void node?.stop({ isRemoved: false });
-  signal?.addEventListener('abort', onAbort);
+  using _listener = signal && addAbortListener(signal, () => void node?.stop({ isRemoved: false }));
   try {
-    try {
-      do {
-        signal?.throwIfAborted();
-        node = new NodeProcess(forkNode(entryPoint, lock, options), options);
-      } while (await node.wasSignaledEarly);
-    } catch (error) {
-      releaseLock(lock);
-      throw error;
-    }
-    leaveLockToChild(lock, node.closed);
-    await Promise.race([node.started, node.closed]);
-    if (signal?.aborted) await node.closed;
-    signal?.throwIfAborted();
-    return node;
-  } finally {
-    signal?.removeEventListener('abort', onAbort);
+    do {
+      signal?.throwIfAborted();
+      node = new NodeProcess(forkNode(entryPoint, lock, options), options);
+    } while (await node.wasSignaledEarly);
+  } catch (error) {
+    releaseLock(lock);
+    throw error;
   }
+  leaveLockToChild(lock, node.closed);
+  await Promise.race([node.started, node.closed]);
+  if (signal?.aborted) await node.closed;
+  signal?.throwIfAborted();
+  return node;
 }
 
 /** The process inherits none of the application's flags, such as loaders, agents or a debugger port. */

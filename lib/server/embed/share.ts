@@ -3,6 +3,7 @@
  * the node if it succeeds. Its client finds the node through that directory either way, so a takeover
  * looks like a restart. A caller with new options asks the holder to hand the node over.
  */
+import { addAbortListener } from 'node:events';
 import {
   HANDOVER_FILE,
   KEYS_REQUIRED_FILE,
@@ -39,7 +40,7 @@ export async function shareNode(
   const node = new SharedNode(path, options, run);
   const { connecting } = node;
   const stop = (): Promise<void> => node.stop({ isRemoved: false });
-  signal?.addEventListener('abort', stop);
+  using _listener = signal && addAbortListener(signal, stop);
   try {
     signal?.throwIfAborted();
     const [own] = await Promise.all([connecting, Promise.race([node.available, node.closed])]);
@@ -49,13 +50,12 @@ export async function shareNode(
     await stop();
     await connecting.then(({ client }) => client.close()).catch(() => {}); // `error` is the cause.
     throw error;
-  } finally {
-    signal?.removeEventListener('abort', stop);
   }
 }
 
 class SharedNode implements NodeControl {
-  readonly available: Promise<void>;
+  readonly #available = Promise.withResolvers<void>();
+  readonly available: Promise<void> = this.#available.promise;
   readonly closed: Promise<void>;
   readonly connecting: Promise<OwnClient>;
   readonly #path: string;
@@ -69,7 +69,6 @@ class SharedNode implements NodeControl {
   readonly #offer: FileFlag;
   /** Held by every caller that gave keys. */
   readonly #keysRequired: FileFlag;
-  #onAvailable = (): void => {};
   #hasReachedNode = false;
   #hasSeenHolder = false;
   /** True from a takeover that failed with this caller's options until the next start. */
@@ -90,9 +89,6 @@ class SharedNode implements NodeControl {
     this.#shared = new SharedOptions(path, options, () => this.#keysRequired.isHeldByOther());
     this.#claim = new FileFlag(path, HANDOVER_FILE);
     this.#offer = new FileFlag(path, OPTIONS_FILE);
-    this.available = new Promise((resolve) => {
-      this.#onAvailable = resolve;
-    });
     this.closed = this.#use(run).catch((error: unknown) => {
       if (error !== this.#stopping.signal.reason) throw error;
     });
@@ -198,7 +194,7 @@ class SharedNode implements NodeControl {
     this.#claimedPolls = 0;
     this.#isFallback = false;
     this.#claim.release();
-    this.#onAvailable();
+    this.#available.resolve();
     return { own, options };
   }
 
@@ -256,7 +252,7 @@ class SharedNode implements NodeControl {
         if (isSettled) {
           this.#claim.release();
           this.#warnIfKeysAreOff();
-          this.#onAvailable();
+          this.#available.resolve();
         }
         await this.#poll.wait(isSettled);
       }

@@ -174,8 +174,7 @@ export class HealthMonitor {
   #collectFollowerFacts(state: RaftState, id: NodeId, progress: Progress): MemberFacts {
     const { commit, failover, settings } = state;
     const now = this.#context.clock.now();
-    const log = this.#logs.get(progress) ?? new LagMeter();
-    this.#logs.set(progress, log);
+    const log = this.#logs.getOrInsertComputed(progress, () => new LagMeter());
     const match = trustedMatch(progress);
     const hasReplied = now - progress.lastContactAt < settings.electionMsMax;
     const replication = {

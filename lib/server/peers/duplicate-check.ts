@@ -30,8 +30,10 @@ export class DuplicateCheck {
 
   /** Records the process ID that a version advertisement carries. */
   recordProcessId(advertisement: VersionInfo): void {
-    const detector = this.#detectors.get(advertisement.from) ?? new DuplicateDetector();
-    this.#detectors.set(advertisement.from, detector);
+    const detector = this.#detectors.getOrInsertComputed(
+      advertisement.from,
+      () => new DuplicateDetector(),
+    );
     detector.onVersionInfo(advertisement, this.#clock.now());
   }
 

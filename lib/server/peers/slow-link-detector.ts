@@ -73,8 +73,12 @@ export class SlowLinkDetector {
     const now = this.#context.clock.now();
     if (now > this.#overdueAt) return;
     const ms = now - heartbeat.sentAt;
-    const window = this.#windows.get(from) ?? { startedAt: now, count: 0, queued: 0, minMs: ms };
-    this.#windows.set(from, window);
+    const window = this.#windows.getOrInsertComputed(from, () => ({
+      startedAt: now,
+      count: 0,
+      queued: 0,
+      minMs: ms,
+    }));
     window.minMs = Math.min(window.minMs, ms);
     if (heartbeat.isQueued) window.queued += 1;
     window.count += 1;

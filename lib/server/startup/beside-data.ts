@@ -88,14 +88,17 @@ async function fetchMembers(options: MemberOptions): Promise<readonly Member[] |
   if (endpoints.length === 0) return null;
   const { connect, RaftmqError } = await import('../../client/client.ts');
   const { cluster, access } = config;
-  const client = connect({ endpoints, cluster, timeoutMs: ATTEMPT_MS, ...nodeCredentials(access) });
+  await using client = connect({
+    endpoints,
+    cluster,
+    timeoutMs: ATTEMPT_MS,
+    ...nodeCredentials(access),
+  });
   try {
     return (await client.status()).last > 0 ? (await client.members()).members : null;
   } catch (error) {
     if (error instanceof RaftmqError) return null;
     throw error;
-  } finally {
-    await client.close();
   }
 }
 

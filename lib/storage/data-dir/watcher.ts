@@ -53,13 +53,13 @@ type WatchedPaths = Readonly<Record<'path' | 'walPath' | 'snapshotsPath', string
  * ancestor, a changed symlink and a new mount.
  */
 export class DirectoryWatcher {
+  readonly #lost = Promise.withResolvers<never>();
   /** Rejects with a StorageError once a file is lost. It never resolves. */
-  readonly lost: Promise<never>;
+  readonly lost: Promise<never> = this.#lost.promise;
   readonly #root: string;
   /** Maps paths to their `fingerprint`, or to null if the node itself replaces the file. */
   readonly #fixedPaths: ReadonlyMap<string, string | null>;
   readonly #wal: TrackedWalDisk;
-  #reject: (error: StorageError) => void = () => {};
   #timer: NodeJS.Timeout | null = null;
 
   /** @param lock the file descriptor that holds the directory's lock. */
@@ -71,9 +71,6 @@ export class DirectoryWatcher {
       [join(path, LOCK_FILE), fingerprint(fstatSync(lock, { bigint: true }))],
       [join(path, IDENTITY_FILE), null],
     ]);
-    this.lost = new Promise((_, reject) => {
-      this.#reject = reject;
-    });
     this.#schedule();
   }
 
@@ -106,7 +103,7 @@ export class DirectoryWatcher {
       const error = await this.findLoss();
       if (this.#timer === null) return;
       if (error === null) this.#schedule();
-      else this.#reject(error);
+      else this.#lost.reject(error);
     };
     this.#timer = setTimeout(check, CHECK_INTERVAL_MS).unref();
   }

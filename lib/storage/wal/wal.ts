@@ -62,10 +62,8 @@ export class Wal implements LogStore {
   #commitCount = 0;
   #stopTimer: (() => void) | null = null;
   #averageSyncMs = 0;
-  #reportFailure: (error: unknown) => void = () => {};
-  readonly failed: Promise<never> = new Promise((_, reject) => {
-    this.#reportFailure = reject;
-  });
+  readonly #failed = Promise.withResolvers<never>();
+  readonly failed: Promise<never> = this.#failed.promise;
 
   constructor(writer: SegmentWriter, options: WalOptions) {
     this.#options = {
@@ -298,7 +296,7 @@ export class Wal implements LogStore {
       },
       // No caller awaits a seal, so report the failure. Otherwise the node would keep running with
       // a failed log.
-      (error: unknown) => this.#reportFailure(error),
+      this.#failed.reject,
     );
   }
 

@@ -20,12 +20,12 @@ export class WorkerLease {
   serial = 1;
   /** Whether a take is in flight, whose jobs the lease may hold without knowing them. */
   isTaking = false;
+  readonly #ended = Promise.withResolvers<void>();
   /** Resolves when the lease has been revoked, or left to expire. */
-  readonly ended: Promise<void>;
+  readonly ended: Promise<void> = this.#ended.promise;
   readonly #environment: FeatureEnvironment;
   readonly #lease: KeepAliveLease;
   readonly #jobs = new Set<HeldJob>();
-  #onEnded!: () => void;
   #isRetired = false;
   #isRevoked = false;
   /** Whether a job has started and was not settled, so that it must not return as unused. */
@@ -35,9 +35,6 @@ export class WorkerLease {
   constructor(environment: FeatureEnvironment, lease: KeepAliveLease, ttlMs: number) {
     this.#environment = environment;
     this.#lease = lease;
-    this.ended = new Promise((resolve) => {
-      this.#onEnded = resolve;
-    });
     const { signal } = lease;
     onAbort(signal, () => {
       for (const job of [...this.#jobs]) job.abort('lost', signal.reason);
@@ -118,6 +115,6 @@ export class WorkerLease {
         // The lease expires instead, because it is no longer renewed.
         if (!(reason instanceof RaftmqError)) throw reason;
       })
-      .finally(this.#onEnded);
+      .finally(this.#ended.resolve);
   }
 }

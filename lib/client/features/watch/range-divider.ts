@@ -54,8 +54,7 @@ export class RangeDivider {
       while (Number(ends[endIndex]) < change.rev) endIndex += 1;
       const end = ends[endIndex];
       for (const member of this.#members.match(change.key)) {
-        const part = parts.get(member) ?? { changes: [], ends: [], bytes: 0 };
-        parts.set(member, part);
+        const part = parts.getOrInsertComputed(member, () => ({ changes: [], ends: [], bytes: 0 }));
         part.changes.push(change);
         part.bytes += estimateChangeBytes(change);
         if (end !== undefined && end !== part.ends.at(-1)) part.ends.push(end);

@@ -51,11 +51,10 @@ export class ActiveWatch extends PullStream<AnyItem> implements Watch<AnyItem> {
   readonly prefix: string;
   readonly selector: Selector;
   readonly state: WatchState;
-  readonly ready: Promise<number>;
+  readonly #ready = Promise.withResolvers<number>();
+  readonly ready: Promise<number> = this.#ready.promise;
   readonly #since: number | null;
   readonly #onConsumed: () => void;
-  #resolveReady: (rev: number) => void = () => {};
-  #rejectReady: (reason: RaftmqError) => void = () => {};
   #items: BufferedItem[] = [];
   /** The number of items at the start of `#items` that have been consumed. */
   #consumedCount = 0;
@@ -97,10 +96,6 @@ export class ActiveWatch extends PullStream<AnyItem> implements Watch<AnyItem> {
       onBoundary: () => this.#onBoundary(),
       onFailure: (errorReply) => this.fail(new RaftmqError('watch', errorReply)),
     });
-    this.ready = new Promise((resolve, reject) => {
-      this.#resolveReady = resolve;
-      this.#rejectReady = reject;
-    });
     this.ready.catch(() => {}); // The consumer also receives the error.
   }
 
@@ -122,7 +117,7 @@ export class ActiveWatch extends PullStream<AnyItem> implements Watch<AnyItem> {
     const { deliveredRev } = this.state;
     if (deliveredRev === null) return;
     if (this.isIdle && !this.#isScanning && !this.#isClosed) this.#rev ??= deliveredRev;
-    this.#resolveReady(this.#since ?? deliveredRev);
+    this.#ready.resolve(this.#since ?? deliveredRev);
   }
 
   batches(): ItemStream<AnyItem[]> {
@@ -155,7 +150,7 @@ export class ActiveWatch extends PullStream<AnyItem> implements Watch<AnyItem> {
 
   #finish(end: 'done' | { readonly reason: unknown }, reason: RaftmqError): void {
     this.#end = end;
-    this.#rejectReady(reason);
+    this.#ready.reject(reason);
     this.wake();
     this.onEnded();
   }

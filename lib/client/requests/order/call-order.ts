@@ -111,9 +111,7 @@ export class CallOrder {
   }
 
   #indexOf(caller: string): KeyIndex<CallPosition> {
-    const index = this.#indexByCaller.get(caller) ?? new KeyIndex();
-    this.#indexByCaller.set(caller, index);
-    return index;
+    return this.#indexByCaller.getOrInsertComputed(caller, () => new KeyIndex());
   }
 
   /** Looks at the pending gets again, after `support` has changed. */

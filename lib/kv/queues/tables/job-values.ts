@@ -107,8 +107,7 @@ export class JobValues {
   erase(jobs: readonly Job[]): void {
     const rows = new Map<number, { readonly rowJobs: number; readonly slots: Set<number> }>();
     for (const { id, slot, rowJobs } of jobs.filter((job) => job.rowJobs > 1)) {
-      const row = rows.get(id - slot) ?? { rowJobs, slots: new Set() };
-      rows.set(id - slot, row);
+      const row = rows.getOrInsertComputed(id - slot, () => ({ rowJobs, slots: new Set() }));
       row.slots.add(slot);
     }
     for (const [rowId, { rowJobs, slots }] of rows) this.#eraseSlots(rowId, rowJobs, slots);

@@ -49,4 +49,4 @@ if (tests.some((test) => test.startsWith(PACKAGE_TESTS))) {
   runOrExit('scripts/compile.js');
 }
 const compiled = tests.map((test) => `dist/${test.replace(/\.ts$/, '.js')}`);
-runOrExit('node_modules/ava/entrypoints/cli.mjs', ...compiled, ...args.slice(names.length));
+runOrExit('node_modules/ava/entrypoints/cli.js', ...compiled, ...args.slice(names.length));

@@ -1,15 +1,18 @@
 import { execFileSync } from 'node:child_process';
-import { chownSync, cpSync, existsSync, readdirSync } from 'node:fs';
-import { join } from 'node:path';
+import { chownSync, cpSync, existsSync, readdirSync, symlinkSync } from 'node:fs';
+import { join, resolve } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { testIf } from '../../support/prerequisite.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
+const isCode = (path: string): boolean => !/\.(map|d\.ts)$/.test(path);
+
 /** Copies the part of the package that `raftmq --version` needs. */
 function copyPackage(t: ExecutionContext): string {
   const root = temporaryDirectory(t);
-  for (const path of ['package.json', 'dist/chunks', 'dist/lib/cli/main.js', 'dist/lib/util'])
-    cpSync(path, join(root, path), { recursive: true });
+  for (const path of ['package.json', 'dist/chunks', 'dist/config', 'dist/lib'])
+    cpSync(path, join(root, path), { recursive: true, filter: isCode });
+  symlinkSync(resolve('node_modules'), join(root, 'node_modules'));
   return root;
 }
 

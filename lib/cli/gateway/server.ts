@@ -6,6 +6,7 @@ import { readFileSync } from 'node:fs';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { createServer as createHttpsServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
+import { setDefaultHighWaterMark } from 'node:stream';
 import { createSecureContext } from 'node:tls';
 import type { Gateway } from '../../gateway/gateway.ts';
 import { GATEWAY_CAPACITY, TRANSFER_MS_MAX } from '../../gateway/limits.ts';
@@ -30,12 +31,17 @@ const SERVER_OPTIONS = {
   keepAliveTimeout: 75_000,
 };
 
+/** No limit counts what each connection buffers below this mark. The default is four times as much. */
+const HIGH_WATER_MARK = 16 << 10;
+
 /** @throws {ConfigError} if the address or the certificate is unusable. */
 export async function listen(
   gateway: Gateway,
   { host, port, certificate }: ListenOptions,
   logger: Logger,
 ): Promise<Server> {
+  // The option `highWaterMark` of a server does not reach its TLS sockets.
+  setDefaultHighWaterMark(false, HIGH_WATER_MARK);
   const certificateLog = new ProblemLog(logger, 'certificate');
   const server: Server = certificate
     ? createSecureServer(certificate, logger, certificateLog)
@@ -134,6 +140,7 @@ function readCertificate(files: CertificateFiles): { readonly cert: Buffer; read
   }
   return throwConfigError(
     `cannot use --tls-cert ${files.cert} with --tls-key ${files.key}: ${problem}; ` +
-      'they must be a PEM certificate and its unencrypted private key',
+      'they must be a PEM certificate and its unencrypted private key, ' +
+      'and an RSA key needs at least 2048 bits',
   );
 }

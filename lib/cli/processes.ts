@@ -1,6 +1,5 @@
 import { fork } from 'node:child_process';
 import { EventEmitter, once } from 'node:events';
-import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
 
@@ -122,9 +121,7 @@ export function spawnNode(
   const child = fork(main, ['node', '--id', String(id), ...argv], {
     stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
   });
-  const read = async (output: Readable | null): Promise<void> => {
-    for await (const line of createInterface({ input: output as Readable })) onLine(line);
-  };
+  const read = (output: Readable | null): Promise<void> => forEachLine(output as Readable, onLine);
   const outputs = Promise.all([read(child.stdout), read(child.stderr)]);
   return {
     id,
@@ -142,4 +139,15 @@ export function spawnNode(
       child.kill('SIGKILL');
     },
   };
+}
+
+/** readline would also split at U+2028 and U+2029, which JSON leaves inside a string. */
+async function forEachLine(output: Readable, onLine: (line: string) => void): Promise<void> {
+  let rest = '';
+  for await (const text of output.setEncoding('utf8')) {
+    const lines = `${rest}${text}`.split(/\r?\n/);
+    rest = lines.pop() as string;
+    for (const line of lines) onLine(line);
+  }
+  if (rest !== '') onLine(rest);
 }

@@ -28,9 +28,12 @@ export function terminalLines(
     historySize: HISTORY_MAX,
     removeHistoryDuplicates: true,
     completer: (line: string, done: (error: null, completed: Completion) => void) => {
-      void completeLine(line).then((completed) => done(null, completed));
+      // readline throws if it gets a completion after a signal has closed it.
+      void completeLine(line).then((completed) => isClosed || done(null, completed));
     },
   });
+  let isClosed = false;
+  lines.once('close', () => (isClosed = true));
   // A terminal that has hung up fails with EIO, even to leave raw mode. That ends the input.
   process.stdin.prependListener('error', () => lines.emit('close'));
   return lines.on('error', () => {});

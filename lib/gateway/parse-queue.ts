@@ -27,8 +27,7 @@ export class ParseQueue {
     if (call.isSmall && call.responder.response.socket !== null) return body;
     if (!this.#isScheduled) setImmediate(() => this.#runBatch());
     this.#isScheduled = true;
-    const waiters = this.#waiters.get(call.token) ?? [];
-    this.#waiters.set(call.token, waiters);
+    const waiters = this.#waiters.getOrInsert(call.token, []);
     return new Promise((resolve) => waiters.push({ body, resolve }));
   }
 

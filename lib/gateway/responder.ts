@@ -13,11 +13,8 @@ const RETRY_AFTER_SECONDS = 1;
 /** Node.js does not report a closed connection to the responses of pipelined requests. */
 const closeListeners = new WeakMap<Socket, Set<() => void>>();
 
-function getCloseListeners(socket: Socket): Set<() => void> {
-  const known = closeListeners.get(socket);
-  if (known !== undefined) return known;
+function createCloseListeners(socket: Socket): Set<() => void> {
   const listeners = new Set<() => void>();
-  closeListeners.set(socket, listeners);
   socket.once('close', () => {
     for (const listener of listeners) listener();
   });
@@ -39,7 +36,7 @@ export class Responder {
     this.response = response;
     this.#socket = request.socket;
     this.ended = new Promise((resolve) => {
-      const listeners = getCloseListeners(this.#socket);
+      const listeners = closeListeners.getOrInsertComputed(this.#socket, createCloseListeners);
       const onEnd = (): void => {
         this.#hasEnded = true;
         clearTimeout(this.#deadline);

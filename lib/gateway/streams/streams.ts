@@ -44,8 +44,7 @@ function openFeed<T extends ChannelFeed | WatchFeed>(
   key: string,
   create: () => T,
 ): T {
-  const feed = feeds.get(key) ?? create();
+  const feed = feeds.getOrInsertComputed(key, create);
   feed.onClosed = () => feeds.delete(key);
-  feeds.set(key, feed);
   return feed;
 }

@@ -164,17 +164,19 @@ test('the timer queue returns the earliest timer after any changes', async (t) =
   await t.notThrowsAsync(fc.assert(property, { ...RUNS, numRuns: 30 }));
 });
 
-test('a digest does not depend on the bits with which V8 stores undefined in a float array', (t) => {
+test('a digest does not depend on the bits that each tier of V8 gives a NaN in a float array', (t) => {
   const cases = [
     [Float64Array, '7ff8000000000000', 'fff6fffffff6ffff', 'fffefffffff6ffff', 'fffffffffff7ffff'],
-    [Float32Array, '7fc00000', 'fff7ffff', 'ffffffff'],
-    [Float16Array, '7e00', 'ffbf', 'fe00'],
+    [Float64Array, 'fff8000000000000', 'ffffffffffffffff'],
+    [Float32Array, '7fc00000', 'fff7ffff'],
+    [Float32Array, 'ffc00000', 'ffffffff'],
+    [Float16Array, '7e00', 'ffbf', 'fe00', 'ffff'],
   ] as const;
   for (const [FloatArray, standard, ...others] of cases) {
     const fromBits = (bits: string) => new FloatArray(Uint8Array.fromHex(bits).reverse().buffer);
     const { sum } = digestNow(fromBits(standard));
     for (const bits of others) t.is(digestNow(fromBits(bits)).sum, sum, bits);
-    t.is(digestNow(FloatArray.of(undefined as never)).sum, sum);
-    t.not(digestNow(fromBits(standard.replace(/^7/, '3'))).sum, sum);
+    if (standard[0] === '7') t.is(digestNow(FloatArray.of(undefined as never)).sum, sum);
+    t.not(digestNow(fromBits(standard.replace(/^./, '3'))).sum, sum);
   }
 });

@@ -29,11 +29,24 @@ export async function loadBuild(directory: string): Promise<Build> {
   return Object.assign({ release: version }, ...modules);
 }
 
-/** Compiles a commit with the tools and dependencies of this checkout, and returns its directory. */
+/**
+ * Compiles a commit with the tools of this checkout, and returns its directory. It gets the libraries
+ * that it was released with, because it need not work with newer ones, and they affect its results.
+ */
 export function compileRelease(commit: string): string {
-  const paths = ['config', 'lib', 'streams', 'docs/api', 'package.json', 'tsconfig.json'];
+  const paths = [
+    'config',
+    'lib',
+    'streams',
+    'docs/api',
+    'package.json',
+    'package-lock.json',
+    'tsconfig.json',
+  ];
   const directory = extractCommit(commit, paths);
-  symlinkSync(resolve('node_modules'), join(directory, 'node_modules'));
+  const install = 'ci --omit=dev --omit=peer --ignore-scripts --prefer-offline --no-audit --silent';
+  execFileSync('npm', install.split(' '), { cwd: directory, stdio: 'inherit' });
+  symlinkSync(resolve('node_modules'), join(directory, '../node_modules'));
   const args = ['--project', directory, '--noCheck', '--declaration', 'false'];
   execFileSync(resolve('node_modules/.bin/tsc'), args, { stdio: 'inherit' });
   return directory;

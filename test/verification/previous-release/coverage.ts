@@ -128,6 +128,13 @@ const OUTCOMES: Readonly<Record<string, Outcome>> = {
     'queue.jobs',
     ({ queue }, { jobs }) => queue === 'shutdowns' && jobs[0]?.shutdowns === 2 && jobs.length > 1,
   ],
+  'a write that is applied behind a bitmap': [10, 'put', ({ behind }) => behind?.[1]?.length],
+  'a job with its group': [10, 'queue.jobs', lists('group')],
+  'the notice of a dead letter': [
+    10,
+    'queue.jobs',
+    ({ queue }, { jobs }) => queue === 'notices' && jobs.length > 0,
+  ],
 };
 
 /** The outcomes that take several observations to recognize, with their first versions. */

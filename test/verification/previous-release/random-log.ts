@@ -10,10 +10,11 @@ import {
   NEWER_REQUESTS,
   pickRecent,
 } from './requests.ts';
-import { runScenarios } from './scenarios.ts';
+import { runScenarios, type ScenarioLog } from './scenarios.ts';
 import { extendRequest } from './version-7.ts';
 import { extendSessionWrite, extendToVersion8 } from './version-8.ts';
 import { addBehind, extendToVersion9 } from './version-9.ts';
+import { addBehindBitmap, extendToVersion10, runVersion10Scenarios } from './version-10.ts';
 
 /** The cluster versions of the first and the second half of a log. */
 export type Versions = readonly [first: number, second: number];
@@ -27,6 +28,8 @@ export const LOG_VERSIONS: readonly Versions[] = [
   [8, 8],
   [8, 9],
   [9, 9],
+  [9, 10],
+  [10, 10],
 ];
 
 /** Returns the versions of the logs that a release can apply. */
@@ -163,7 +166,7 @@ class RandomLog {
   }
 
   #runScenarios(): void {
-    runScenarios({
+    const log: ScenarioLog = {
       random: this.#random,
       write: (request) => this.#write(request),
       read: (request) => this.#read(request),
@@ -172,7 +175,9 @@ class RandomLog {
         this.#known.wallMs += ms;
         this.#apply([{ kind: 'clock', ms, wallMs: this.#known.wallMs }]);
       },
-    });
+    };
+    runScenarios(log);
+    if (this.#version >= 10) runVersion10Scenarios(log);
   }
 
   /** Works one short queue, so that the same keys run, fail, repeat and are replaced again and again. */
@@ -206,7 +211,7 @@ class RandomLog {
 
   #extend(request: Fields): Fields {
     const extended = this.#extendTo(8, extendToVersion8, this.#extendTo(7, extendRequest, request));
-    return this.#extendTo(9, extendToVersion9, extended);
+    return this.#extendTo(10, extendToVersion10, this.#extendTo(9, extendToVersion9, extended));
   }
 
   /** Before the switch to `version`, its requests are only offered to the leader. */
@@ -234,7 +239,7 @@ class RandomLog {
     const seq = this.#sessionWrites.length + 1;
     const acked = Math.max(0, seq - random.pick([1, 5, 50]));
     const chained = this.#extendTo(8, extendSessionWrite, { ...request, session, seq, acked });
-    const inSession = this.#extendTo(9, addBehind, chained);
+    const inSession = this.#extendTo(10, addBehindBitmap, this.#extendTo(9, addBehind, chained));
     this.#sessionWrites.push(inSession);
     return { kind: 'command', request: inSession };
   }

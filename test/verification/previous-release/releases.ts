@@ -1,5 +1,5 @@
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync } from 'node:fs';
+import { mkdirSync, mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { removeDirectory } from '../../support/temporary.ts';
@@ -10,6 +10,7 @@ export const RECORDED_RELEASES = {
   '0.6.0': '10cb49af',
   '0.7.0': '939d0b7b',
   '0.8.0': 'a141d72d',
+  '0.9.0': '3ad812dc',
 } as const;
 
 /** Every released commit, oldest first. */
@@ -21,11 +22,12 @@ export const RELEASED_COMMITS: readonly string[] = [
   ...Object.values(RECORDED_RELEASES),
 ];
 
-/** Writes the files of a commit to a directory that is removed when this process exits. */
+/** Writes the files of a commit to a directory, whose own parent is removed when this process exits. */
 export function extractCommit(commit: string, paths: readonly string[] = []): string {
-  const directory = mkdtempSync(join(tmpdir(), 'raftmq-release-'));
-  process.on('exit', () => removeDirectory(directory));
-  const archive = join(directory, 'source.tar');
+  const parent = mkdtempSync(join(tmpdir(), 'raftmq-release-'));
+  process.on('exit', () => removeDirectory(parent));
+  const [archive, directory] = [join(parent, 'source.tar'), join(parent, 'release')];
+  mkdirSync(directory);
   execFileSync('git', ['archive', '--output', archive, commit, ...paths], { stdio: 'pipe' });
   execFileSync('tar', ['-xf', archive, '-C', directory]);
   return directory;

@@ -11,6 +11,9 @@ export function requireFilesForTracers(anyPath: string): void {
     require('../embed/node-main.js');
     require('../worker/service-main.js');
     require('../../lib/dashboard/main.js');
+    // lock.ts finds its addon through this file. Turbopack follows that code, but `@vercel/nft` needs
+    // the paths below, which it accepts although the package does not export them.
+    require('fs-native-extensions/package');
     require('fs-native-extensions/prebuilds/darwin-arm64/fs-native-extensions.node');
     require('fs-native-extensions/prebuilds/darwin-x64/fs-native-extensions.node');
     require('fs-native-extensions/prebuilds/linux-arm64/fs-native-extensions.node');

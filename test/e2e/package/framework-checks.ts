@@ -51,8 +51,8 @@ async function prepareApplication(project: Project): Promise<Application> {
   return { ...service, urls: ROUTES.map((route) => `${service.url}/${route}`) };
 }
 
-function runNext(project: Project, { env }: Service, command: string): Child {
-  const args = command === 'build' ? [command] : [command, '--hostname', '127.0.0.1'];
+function runNext(project: Project, { env }: Service, command: string, ...flags: string[]): Child {
+  const args = [command, ...flags, ...(command === 'build' ? [] : ['--hostname', '127.0.0.1'])];
   const options = { env: { ...env, NEXT_TELEMETRY_DISABLED: '1' }, hasOwnGroup: true };
   return project.spawn(join(project.path, 'node_modules/.bin/next'), args, options);
 }
@@ -85,7 +85,7 @@ export async function checkNextBuild(project: Project): Promise<void> {
   await checkNoNodeIsLeft(project);
 }
 
-/** Runs the standalone output in place, and after a second build from a copy outside the project. */
+/** Runs the standalone output in place, and then that of each bundler from a copy outside the project. */
 export async function checkNextStandalone(project: Project): Promise<void> {
   const application = await prepareApplication(project);
   const url = application.urls[0] as string;
@@ -112,16 +112,18 @@ export async function checkNextStandalone(project: Project): Promise<void> {
   process.kill(nodePid, 'SIGKILL');
   await rejects(first.succeeded(), /exited with 1\n/);
 
-  await project.spawn(project.node, ['seed.mjs', 'waiting']).succeeded();
-  await runNext(project, application, 'build').succeeded();
-  cpSync(output, release, { recursive: true, verbatimSymlinks: true });
-  const second = serve(release);
-  await waitForServer(url);
-  await project.raftmq('get kept --data .raftmq', /yes/);
-  await checkJobsRanOnce(['waiting'], () => findRuns(second.output));
-  await second.stop();
-  await checkNoNodeIsLeft(project);
-  rmSync(release, { recursive: true });
+  for (const bundler of ['webpack', 'turbopack']) {
+    await project.spawn(project.node, ['seed.mjs', bundler]).succeeded();
+    await runNext(project, application, 'build', `--${bundler}`).succeeded();
+    cpSync(output, release, { recursive: true, verbatimSymlinks: true });
+    const next = serve(release);
+    await waitForServer(url);
+    await project.raftmq('get kept --data .raftmq', /yes/);
+    await checkJobsRanOnce([bundler], () => findRuns(next.output));
+    await next.stop();
+    await checkNoNodeIsLeft(project);
+    rmSync(release, { recursive: true });
+  }
 }
 
 /** Edits the handler twice. Once the new one has run a job, no older one may run a later job. */

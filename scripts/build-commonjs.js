@@ -1,15 +1,15 @@
 /**
- * Builds a CommonJS copy of the entry points in dist/commonjs, for loaders such as Jest that cannot
- * `require` an ES module. Node.js itself loads the ES modules through the `module-sync` condition.
+ * Builds a CommonJS copy of the entry points in dist/commonjs for Jest, which can `require` an ES module
+ * only with `--experimental-vm-modules`. Node.js loads the ES modules through the `module-sync` condition.
  */
-import { execSync } from 'node:child_process';
 import { appendFileSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path/posix';
+import { build } from 'rolldown';
 
 const OUTPUT = 'dist/commonjs';
-const ENTRY_POINTS = JSON.parse(readFileSync('tsconfig.commonjs.json', 'utf8')).files.map(
-  (source) => source.replace(/\.ts$/, '.js'),
-);
+const { exports } = JSON.parse(readFileSync('package.json', 'utf8'));
+const COPIES = new Set(Object.values(exports).flatMap((target) => target.require?.default ?? []));
+const ENTRY_POINTS = [...COPIES].map((path) => relative(OUTPUT, path));
 /** The ES module loads a private instance of msgpackr, which needs the module cache of Node.js. */
 const MSGPACKR = 'lib/protocol/msgpack/msgpackr.js';
 const MSGPACKR_COPY = "exports.msgpackr = require('msgpackr/index-no-eval');\n";
@@ -36,7 +36,7 @@ function requireGuard({ fileName }) {
   return isGuarded ? `require('./${relative(dirname(fileName), REFUSE_BUNDLE)}');` : '';
 }
 
-function bundleCopy({ build }) {
+function bundleCopy() {
   const plugin = {
     name: 'compiled-modules',
     resolveId(id, importer) {
@@ -69,22 +69,16 @@ function bundleCopy({ build }) {
   });
 }
 
-/** Writes one file per module, on the platforms that the bundler does not support (see bundle.js). */
-function compileCopy() {
-  execSync('tsc -p tsconfig.commonjs.json', { stdio: 'inherit' });
-  writeFileSync(join(OUTPUT, MSGPACKR), MSGPACKR_COPY);
-}
-
 rmSync(OUTPUT, { recursive: true, force: true });
-await import('rolldown').then(bundleCopy, compileCopy);
+await bundleCopy();
 writeFileSync(`${OUTPUT}/package.json`, '{ "type": "commonjs" }\n');
 
 for (const entry of readdirSync(OUTPUT, { recursive: true, encoding: 'utf8' })) {
   const file = entry.replaceAll('\\', '/');
   if (!file.endsWith('.js')) continue;
-  const code = replaceImportMeta(readFileSync(join(OUTPUT, file), 'utf8'), file);
+  const code = readFileSync(join(OUTPUT, file), 'utf8');
   if (code.includes('importMetaOf'))
-    writeFileSync(join(OUTPUT, file), `${code}\n${declareImportMeta(file)}`);
+    appendFileSync(join(OUTPUT, file), `\n${declareImportMeta(file)}`);
 }
 
 for (const file of ENTRY_POINTS) {

@@ -1,25 +1,17 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { pathToFileURL } from 'node:url';
 import test from 'ava';
+import { ENTRY_POINTS } from './entry-points.ts';
 
 const load = (path: string): Promise<Record<string, unknown>> => import(pathToFileURL(path).href);
 
-const ENTRY_POINTS = [
-  'lib/bull-board/index',
-  'lib/client/client',
-  'lib/gateway/index',
-  'lib/sim/index',
-  'lib/socket-io/index',
-  'lib/testing/index',
-  'streams/index',
-];
 const EXPORTED_NAME =
   /(?<=^export \{[^}]*)\b\w+(?=\s*[,}])|(?<=^export (?:async )?(?:function|class|const) )\w+/gm;
 
 test('each entry point has the exports that tsc gave it, under their own names', async (t) => {
   for (const entryPoint of ENTRY_POINTS) {
-    const exports = await load(`dist/${entryPoint}.js`);
-    const compiled = readFileSync(`dist/unbundled/${entryPoint}.js`, 'utf8');
+    const exports = await load(`dist/${entryPoint}`);
+    const compiled = readFileSync(`dist/unbundled/${entryPoint}`, 'utf8');
     const names = compiled.match(EXPORTED_NAME) ?? [];
     t.true(names.length > 0);
     for (const name of names) t.true(name in exports, `${entryPoint} exports ${name}`);

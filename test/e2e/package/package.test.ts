@@ -2,6 +2,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join, resolve } from 'node:path';
 import test from 'ava';
+import { ENTRY_POINTS } from './entry-points.ts';
 
 type Package = {
   readonly name: string;
@@ -40,8 +41,7 @@ test('package.json pins the exact lmdb version whose page layout is parsed', (t)
 
 test('the CommonJS copy of each entry point has the same exports as the original', async (t) => {
   const require = createRequire(import.meta.url);
-  for (const file of read('tsconfig.commonjs.json').files as string[]) {
-    const path = file.replace(/\.ts$/, '.js');
+  for (const path of ENTRY_POINTS) {
     const names = Object.keys(require(resolve('dist/commonjs', path)));
     t.deepEqual(names.sort(), Object.keys(await import(resolve('dist', path))));
   }

@@ -1,10 +1,10 @@
 /** A program that uses both `import` and `require` may load the ES modules and the CommonJS copy. */
-import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { resolve } from 'node:path';
 import test from 'ava';
 import * as encode from '../../../lib/protocol/msgpack/encode.ts';
 import * as node from '../../../streams/index.ts';
+import { ENTRY_POINTS } from './entry-points.ts';
 
 const require = createRequire(import.meta.url);
 const requireCopy = (path: string) => require(resolve('dist/commonjs', path));
@@ -16,8 +16,7 @@ const isClass = (value: unknown): boolean =>
 
 test('instanceof accepts the other copy of every exported class, and no other class', async (t) => {
   const pairs = [];
-  for (const file of JSON.parse(readFileSync('tsconfig.commonjs.json', 'utf8')).files as string[]) {
-    const path = file.replace(/\.ts$/, '.js');
+  for (const path of ENTRY_POINTS) {
     const [imported, required] = [await import(resolve('dist', path)), requireCopy(path)];
     // Transcript is deprecated, and no function accepts or returns one.
     for (const name of Object.keys(imported).filter((name) => name !== 'Transcript')) {

@@ -1,5 +1,5 @@
 /**
- * A store for Keyv 5, and so for cache-manager and the other libraries that accept one.
+ * A store for Keyv 5 and 6, and so for cache-manager and the other libraries that accept one.
  *
  *     const cache = new Keyv({ store: new RaftmqStore(node.client), namespace: 'pages' });
  *
@@ -29,6 +29,7 @@ export class RaftmqStore {
     // Keyv stores the deadline in the value and checks it. The TTL only frees the space.
     const ttlMs = typeof ttl === 'number' ? Math.max(1, ttl) : undefined;
     await this.#client.put(this.#prefix + key, value, { ttlMs });
+    return true;
   }
 
   async delete(key) {
@@ -37,5 +38,24 @@ export class RaftmqStore {
 
   async clear() {
     await this.#client.deletePrefix(this.#prefix, { atomic: false });
+  }
+
+  // Keyv 6 leaves the namespace to a store only if it has the next four methods. Otherwise `clear` fails.
+
+  async has(key) {
+    return (await this.#client.get(this.#prefix + key)).found;
+  }
+
+  async hasMany(keys) {
+    return await Promise.all(keys.map((key) => this.has(key)));
+  }
+
+  async setMany(entries) {
+    return await Promise.all(entries.map(({ key, value, ttl }) => this.set(key, value, ttl)));
+  }
+
+  /** Returns one result for all keys, as Keyv 5 requires. Keyv 6 reports it for each key. */
+  async deleteMany(keys) {
+    return (await Promise.all(keys.map((key) => this.delete(key)))).every(Boolean);
   }
 }

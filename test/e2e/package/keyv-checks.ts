@@ -5,14 +5,21 @@ import { join } from 'node:path';
 import type { Project } from './project.ts';
 
 /**
- * Keyv 6 drops Node.js 20. The suite brings Vitest, and also sqlite3, which it does not use and whose
- * install script would download a binary.
+ * The suite's peer range requires Keyv 5, which cache-manager uses too, so the latest release has an alias.
+ * The suite also brings sqlite3, which it does not use and whose install script would download a binary.
  */
-export const KEYV = ['--ignore-scripts', 'keyv@5', '@keyv/test-suite@2'];
+export const KEYV = [
+  '--ignore-scripts',
+  'keyv@5',
+  'keyv-latest@npm:keyv@latest',
+  '@keyv/test-suite',
+  'vitest',
+];
 
 const TEST_FILE = `
 import keyvTestSuite from '@keyv/test-suite';
-import Keyv from 'keyv';
+import Keyv5 from 'keyv';
+import LatestKeyv from 'keyv-latest';
 import { startNode } from 'raftmq/node';
 import * as vitest from 'vitest';
 import { RaftmqStore } from './keyv-store.mjs';
@@ -22,12 +29,22 @@ const node = await startNode({ data: 'keyv-data' });
 await node.ready;
 afterAll(() => node.stop());
 const store = () => new RaftmqStore(node.client);
-const open = (options) => new Keyv({ store: store(), throwOnErrors: true, ...options });
+const open = (Keyv, options) => new Keyv({ store: store(), throwOnErrors: true, ...options });
+const testBoth = test.each([['Keyv 5', Keyv5], ['the latest Keyv', LatestKeyv]]);
 
-keyvTestSuite(vitest, Keyv, store);
+keyvTestSuite(vitest, Keyv5, store);
 
-test('clear deletes 50,000 keys, and none of a similar namespace', async () => {
-  const [cache, neighbor] = [open({ namespace: 'a' }), open({ namespace: 'a/b' })];
+testBoth('%s reads, writes and deletes several keys at once', async (_, Keyv) => {
+  const cache = open(Keyv, { namespace: 'many' });
+  expect(await cache.setMany([{ key: 'a', value: 1 }, { key: 'b', value: 2, ttl: 600_000 }])).toEqual([true, true]);
+  expect(await cache.getMany(['a', 'b', 'c'])).toEqual([1, 2, undefined]);
+  expect(await cache.hasMany(['a', 'c'])).toEqual([true, false]);
+  expect(await cache.deleteMany(['a', 'b'])).toEqual(Keyv === Keyv5 ? true : [true, true]);
+  expect(await cache.has('a')).toBe(false);
+});
+
+testBoth('%s clears 50,000 keys, and none of a similar namespace', async (_, Keyv) => {
+  const [cache, neighbor] = [open(Keyv, { namespace: 'a' }), open(Keyv, { namespace: 'a/b' })];
   await neighbor.set('kept', 1);
   for (let first = 0; first < 50_000; first += 1000)
     await Promise.all(Array.from({ length: 1000 }, (_, n) => cache.set(String(first + n), n)));
@@ -37,8 +54,8 @@ test('clear deletes 50,000 keys, and none of a similar namespace', async () => {
   expect(await neighbor.get('kept')).toBe(1);
 });
 
-test('a TTL may have a fraction, last 400 days or lie in the past', async () => {
-  const cache = open({ namespace: 'ttl', useKeyPrefix: false });
+testBoth('%s takes a TTL that has a fraction, lasts 400 days or lies in the past', async (_, Keyv) => {
+  const cache = open(Keyv, { namespace: 'ttl', useKeyPrefix: false });
   for (const ttl of [600_000.5, 400 * 86_400_000]) {
     await cache.set('a', ttl, ttl);
     expect(await cache.get('a')).toBe(ttl);

@@ -47,6 +47,5 @@ export async function checkBullBoard(project: Project): Promise<void> {
   const options = ['--strict', '--skipLibCheck', '--module', 'node16', '--types', 'node'];
   await run('node_modules/typescript/bin/tsc', ...options, ...sources);
   equal(await run('board.mjs'), 'waiting ada 200\n');
-  // The flag makes Node.js load the CommonJS copy.
-  equal(await run('--no-experimental-require-module', 'board.cjs'), 'waiting ada 200\n');
+  equal(await run('board.cjs'), 'waiting ada 200\n');
 }

@@ -49,7 +49,7 @@ export function checkHttpWorker(cluster: Cluster, python: string, file: string):
 }
 
 /** The generator needs the compiler API of TypeScript 5, so it gets a project of its own. */
-const GENERATOR = ['openapi-typescript@7', 'openapi-fetch@0.17', 'typescript@5', '@types/node@20'];
+const GENERATOR = ['openapi-typescript', 'openapi-fetch', 'typescript@5', '@types/node@26'];
 
 /** Compiles the page's worker with types that are generated from the description, and runs it. */
 export function checkGeneratedWorker(cluster: Cluster): Promise<void> {

@@ -1,7 +1,7 @@
 /**
  * Installs the package as users do, into empty projects without a lock file, and uses every feature from
- * there. It covers the tarball and the git URL, hoisted and nested dependencies, and both this Node.js and
- * the latest release. The git URL installs the last commit, not the working tree.
+ * there. It covers the tarball and the git URL, hoisted and nested dependencies, and the latest release of
+ * each tool. The git URL installs the last commit, not the working tree.
  *
  *     npm run check:package -- [--quick]
  *
@@ -36,7 +36,8 @@ import * as tools from './tool-checks.ts';
 import { checkPlugAndPlay, YARN } from './yarn-checks.ts';
 
 const flags = parseFlags({ quick: { type: 'boolean', default: false } });
-const OLDEST_TYPESCRIPT = '5.4';
+/** `@types/node` 26 does not compile with an older one. */
+const OLDEST_TYPESCRIPT = '5.6';
 const CHROMIUM = findBrowser();
 const DASHBOARD = `the dashboard opens ${CHROMIUM ? 'in Chromium' : '(Chromium not found: HTML only)'}`;
 
@@ -88,16 +89,16 @@ async function checkRunningCluster(cluster: Cluster): Promise<void> {
   );
 }
 
-/** Uses every feature from the tarball, with hoisted dependencies and this Node.js. */
+/** Uses every feature from the tarball, with hoisted dependencies. */
 async function checkTarball(project: Project, tarball: string): Promise<void> {
   const install = () =>
-    project.install(tarball, `typescript@${OLDEST_TYPESCRIPT}`, '@types/node@20');
+    project.install(tarball, `typescript@${OLDEST_TYPESCRIPT}`, '@types/node@26');
   if (!(await check('the tarball installs', install))) return;
   await check('publint and attw accept the tarball', () =>
     library.checkEntryPoints(project, tarball),
   );
   const cluster = await Cluster.configure(project, 'main', 3);
-  if (await check(`a cluster starts on Node.js ${process.version}`, () => cluster.start())) {
+  if (await check('a cluster starts', () => cluster.start())) {
     await checkRunningCluster(cluster);
   }
   await cluster.stop();
@@ -127,24 +128,24 @@ async function checkSecureCluster(project: Project): Promise<void> {
   await cluster.stop();
 }
 
-/** Repeats the checks that load native addons or locate files, with nested dependencies and the latest Node.js. */
-async function checkNested(project: Project, nodeProject: Project, tarball: string): Promise<void> {
-  const installNode = () => nodeProject.install('node@latest');
-  if (!(await check('the latest Node.js installs', installNode))) return;
-  project.node = join(nodeProject.path, 'node_modules/node/bin/node');
-  const version = (await project.spawn(project.node, ['--version']).succeeded()).trim();
+/** Repeats the checks that load native addons or locate files, with nested dependencies. */
+async function checkNested(project: Project, tarball: string): Promise<void> {
   const [name, source] = flags.quick
     ? ['the tarball', tarball]
     : ['the git URL', `git+file://${resolve('.')}`];
-  const install = () => project.install('--install-strategy=nested', source);
+  const install = () =>
+    project.install('--install-strategy=nested', source, 'typescript', '@types/node@26');
   if (!(await check(`${name} installs with nested dependencies`, install))) return;
-  await check(`the library and embedded nodes work on Node.js ${version}`, () =>
+  await check('the library and embedded nodes work with nested dependencies', () =>
     library.checkLibrary(project),
   );
-  await check(`a machine is replicated on Node.js ${version}`, () => machine.checkMachine(project));
-  await check(`a cluster with CURVE keys works on Node.js ${version}`, () =>
+  await check('a machine is replicated with nested dependencies', () =>
+    machine.checkMachine(project),
+  );
+  await check('a cluster with CURVE keys works with nested dependencies', () =>
     checkSecureCluster(project),
   );
+  await check('the types compile with the latest TypeScript', () => library.checkTypes(project));
 }
 
 async function checkTools(project: Project, tarball: string): Promise<void> {
@@ -152,7 +153,7 @@ async function checkTools(project: Project, tarball: string): Promise<void> {
   if (!(await check('the development tools install', install))) return;
   await check('nodemon restarts a node only after an edit', () => tools.checkNodemon(project));
   await check('node --watch and tsx watch restart a node', () => tools.checkOtherWatchers(project));
-  await check('Vitest reports a test that leaves a node open', () => tools.checkVitest(project));
+  await check('Vitest runs nodes in each pool', () => tools.checkVitest(project));
   await check('Jest runs nodes from the CommonJS copy', () => tools.checkJest(project));
   await check("Fastify's logger gets the fields of events", () =>
     tools.checkFastifyLogger(project),
@@ -209,7 +210,6 @@ const withTools = new Project(join(root, 'tools'));
 const withProcesses = new Project(join(root, 'processes'));
 const withKeyv = new Project(join(root, 'keyv'));
 const withNest = new Project(join(root, 'nestjs'));
-const latestNode = new Project(join(root, 'node'));
 
 /** These two use the same fixed ports, so they run one after the other. */
 async function checkManual(tarball: string): Promise<void> {
@@ -236,12 +236,12 @@ try {
     const tarball = join(root, name);
     await Promise.all([
       checkTarball(fromTarball, tarball),
-      checkNested(nested, latestNode, tarball).then(() => checkManual(tarball)),
+      checkNested(nested, tarball).then(() => checkManual(tarball)),
     ]);
     if (!flags.quick) await checkThirdParties(tarball);
   }
 } finally {
-  const projects = [fromTarball, nested, withTools, withProcesses, withKeyv, withNest, latestNode];
+  const projects = [fromTarball, nested, withTools, withProcesses, withKeyv, withNest];
   await Promise.all(projects.map((project) => project.stopAll()));
   await rm(root, { recursive: true, force: true, maxRetries: 5 });
 }

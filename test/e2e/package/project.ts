@@ -83,7 +83,7 @@ export class Project {
   /** The installed raftmq package. */
   readonly packagePath: string;
   /** The Node.js binary that runs npm and all programs. */
-  node = process.execPath;
+  readonly node = process.execPath;
   /** The raftmq commands that were run. */
   readonly usedCommands = new Set<string>();
   readonly #children: Child[] = [];

@@ -7,8 +7,7 @@ import { readBlocks, save } from './manual-checks.ts';
 import type { Project } from './project.ts';
 import { post } from './traffic.ts';
 
-/** The major versions are fixed, because later ones may drop Node.js 20. */
-export const PROCESS_TOOLS = ['pm2@7', 'next@16', 'react@19', 'react-dom@19', 'vite@7'];
+export const PROCESS_TOOLS = ['pm2', 'next', 'react', 'react-dom', 'vite'];
 
 export type Service = {
   readonly url: string;

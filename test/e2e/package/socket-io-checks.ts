@@ -29,13 +29,12 @@ void main();
 export async function checkSocketIo(project: Project): Promise<void> {
   const peer = join(project.path, 'node_modules/socket.io-adapter');
   ok(!existsSync(peer), 'raftmq has installed its optional peer dependency');
-  await project.install('socket.io@4');
+  await project.install('socket.io');
   const run = (...args: string[]) => project.spawn(project.node, args).succeeded();
   const sources = ['chat.mts', 'chat.cts'];
   for (const file of sources) writeFileSync(join(project.path, file), PROGRAM);
   const options = ['--strict', '--skipLibCheck', '--module', 'node16', '--types', 'node'];
   await run('node_modules/typescript/bin/tsc', ...options, ...sources);
   match(await run('chat.mjs'), /^hello\n$/);
-  // The flag makes Node.js load the CommonJS copy.
-  match(await run('--no-experimental-require-module', 'chat.cjs'), /^hello\n$/);
+  match(await run('chat.cjs'), /^hello\n$/);
 }

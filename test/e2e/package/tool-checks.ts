@@ -8,16 +8,17 @@ import { eventually } from '../../support/wait.ts';
 import { checkDashboardFiles, checkMetrics } from './http-checks.ts';
 import { type Child, Project } from './project.ts';
 
-/** The major versions are fixed, because later ones may drop Node.js 20. */
 export const TOOLS = [
-  'nodemon@3',
-  'tsx@4',
-  'vitest@3',
-  'jest@29',
-  'express@5',
-  'fastify@5',
+  'nodemon',
+  'tsx',
+  'vitest',
+  'jest',
+  'express',
+  'fastify',
+  'socket.io',
+  '@bull-board/api',
   'esbuild',
-  '@vercel/nft@1',
+  '@vercel/nft',
 ];
 
 function copyProgram(project: Project, name: string): string {
@@ -67,7 +68,17 @@ export async function checkOtherWatchers(project: Project): Promise<void> {
 
 const VITEST_FILE = `
 import { startNode } from 'raftmq/node';
+import { testCluster } from 'raftmq/testing';
 import { expect, test } from 'vitest';
+
+test('stops its nodes', async () => {
+  await using node = await startNode({ data: 'vitest-data' });
+  await using cluster = await testCluster({ size: 1 });
+  for (const { client } of [node, cluster]) {
+    await client.put('key', { at: new Date(0) }, { timeoutMs: 60_000 });
+    expect((await client.get('key')).value).toEqual({ at: new Date(0) });
+  }
+}, 100_000);
 
 test('fails before it stops the node', async () => {
   const node = await startNode({ data: 'vitest-data' });
@@ -79,19 +90,28 @@ test('fails before it stops the node', async () => {
 
 export async function checkVitest(project: Project): Promise<void> {
   writeFileSync(join(project.path, 'node.test.js'), VITEST_FILE);
-  for (const pool of ['forks', 'threads']) {
+  for (const pool of ['forks', 'threads', 'vmForks']) {
     const run = runTool(project, 'vitest', 'run', `--pool=${pool}`);
     await rejects(run.succeeded(), /exited with 1\n/);
     match(run.output, /expected 'published' to be 'stopped'/);
+    match(run.output, /1 failed \| 1 passed/);
     doesNotMatch(run.output, /Unhandled/);
     await checkNoNodeIsLeft(project);
   }
+  // The manual supports this pool only for tests that close their clients.
+  const args = ['run', '--pool=vmThreads', '--testNamePattern=stops its nodes'];
+  match(await runTool(project, 'vitest', ...args).succeeded(), /1 passed \| 1 skipped/);
+  await checkNoNodeIsLeft(project);
 }
 
 const JEST_FILE = `
+const { createServer } = require('node:http');
 const { connect } = require('raftmq');
+const { RaftmqAdapter } = require('raftmq/bull-board');
 const { startNode } = require('raftmq/node');
+const { createAdapter } = require('raftmq/socket.io');
 const { testCluster } = require('raftmq/testing');
+const { Server } = require('socket.io');
 
 test('an embedded node runs a job', async () => {
   expect(require.resolve('raftmq')).toMatch('commonjs');
@@ -109,6 +129,19 @@ test.each(['async', 'threaded'])('a cluster runs on the %s runtime', async (runt
   await client.put('key', 1);
   expect((await client.get('key')).value).toBe(1);
   await client.close();
+  await cluster.close();
+});
+
+test('the adapters for Bull Board and Socket.IO work', async () => {
+  const cluster = await testCluster({ size: 1 });
+  const { client } = cluster;
+  await client.queue('jobs').publish('job');
+  expect((await new RaftmqAdapter(client.queue('jobs')).getJobCounts()).waiting).toBe(1);
+  const [one, two] = [1, 2].map(() => new Server(createServer(), { adapter: createAdapter(client) }));
+  const timer = setInterval(() => one.serverSideEmit('note', 'hello'), 100);
+  expect(await new Promise((resolve) => two.on('note', resolve))).toBe('hello');
+  clearInterval(timer);
+  await Promise.all([one.close(), two.close()]);
   await cluster.close();
 });
 `;

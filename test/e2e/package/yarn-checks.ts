@@ -6,7 +6,7 @@ import { freePorts } from '../../../lib/util/free-ports.ts';
 import { checkDashboardFiles } from './http-checks.ts';
 import { type Child, Project } from './project.ts';
 
-export const YARN = '@yarnpkg/cli-dist@4';
+export const YARN = '@yarnpkg/cli-dist';
 
 const PROGRAM = 'yarn-program.js';
 const INSTALL_TIMEOUT_MS = 900_000;

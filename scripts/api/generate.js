@@ -9,7 +9,7 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { Application, Comment, Converter, ReflectionKind } from 'typedoc';
+import { Application, Comment, Converter, ReflectionKind, TypeDocReader } from 'typedoc';
 import { loadDeclarations } from './declarations.js';
 import { ENTRY_POINTS } from './entry-points.js';
 import { finishPages } from './pages.js';
@@ -37,7 +37,8 @@ function markUnexported(project, program) {
 
 async function renderPages(directory) {
   const options = { options: 'scripts/api/typedoc.json', out: directory };
-  const app = await Application.bootstrapWithPlugins(options);
+  // By default, TypeDoc also reads tsconfig.json, whose target its TypeScript 6 does not know.
+  const app = await Application.bootstrapWithPlugins(options, [new TypeDocReader()]);
   const program = loadDeclarations(ENTRY_POINTS.map(({ path }) => path));
   app.converter.on(Converter.EVENT_RESOLVE_BEGIN, ({ project }) =>
     markUnexported(project, program),

@@ -63,7 +63,8 @@ export class RaftmqAdapter<Value = unknown> extends BaseAdapter {
   }
 
   async getJobs(statuses: Board.JobStatus[], start = 0, end = -1): Promise<Board.QueueJob[]> {
-    if (this.#retryAll.nextPage) return this.#retryAll.nextPage;
+    // If the board has counted more letters than were retried, it reads on until a page is empty.
+    if (this.#retryAll.nextPage) return start === 0 ? this.#retryAll.nextPage : [];
     const records = await listRecords(this.#queue, statuses, start, end);
     return this.#retryAll.createPage(records);
   }
@@ -183,7 +184,8 @@ export class RaftmqAdapter<Value = unknown> extends BaseAdapter {
     data: unknown,
     repeat: Board.JobSchedulerRepeatOptions,
   ): Promise<'created'> {
-    return createScheduler(this.#queue, id, data, repeat);
+    // The board's API lets a caller omit the data, which BullMQ stores as an empty object.
+    return createScheduler(this.#queue, id, data === undefined ? {} : data, repeat);
   }
 
   removeJobScheduler(id: string): Promise<boolean> {

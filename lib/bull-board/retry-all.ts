@@ -1,7 +1,7 @@
 /**
  * Implements "Retry all", for which Bull Board has no method. It instead retries each job of the first
- * page, and reads that page again until it finds no new job there. That would never get past a page of
- * letters that cannot be retried or that fail again, and it would reverse the order of a group.
+ * page, and reads that page again until it finds no new job there. That would reverse the order of a group,
+ * and stop at the first letter that cannot be retried.
  *
  * The board retries a single job through `getJob`, so the jobs of a page can share one `retryDead()`.
  */

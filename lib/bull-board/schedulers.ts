@@ -4,8 +4,16 @@ import type {
   JobSchedulerRepeatOptions,
   JobSchedulerUpdateResult,
 } from '@bull-board/api/typings/app';
-import type { JobRecord, Queue } from '../client/client.ts';
-import { throwUnsupported } from './errors.ts';
+import type {
+  JobRecord,
+  PublishOptions,
+  PublishResult,
+  Queue,
+  RaftmqError,
+  RepeatOptions,
+} from '../client/client.ts';
+import { toJson } from '../protocol/msgpack/to-text.ts';
+import { throwBadRequest, throwConflict, throwUnsupported } from './errors.ts';
 import { addJob, type BoardJob, findReadyTime, toGroupOption, toPlainJson } from './job.ts';
 
 export type Scheduler = Omit<AppJobScheduler, 'queueName'>;
@@ -36,14 +44,22 @@ export async function removeScheduler(queue: Queue, key: string): Promise<boolea
   return job !== null && (await queue.remove({ key })).removed > 0;
 }
 
-/** A job has no name apart from its key, so the scheduler's ID is also its name. */
+/** As in BullMQ, this replaces a scheduler that has the same ID. It never replaces a plain job. */
 export async function createScheduler(
   queue: Queue,
   key: string,
   value: unknown,
   schedule: JobSchedulerRepeatOptions,
 ): Promise<'created'> {
-  await queue.publish(value, { key, repeat: toRepeat(schedule), replace: true });
+  const repeat = toRepeat(schedule);
+  const job = await findRepeating(queue, key);
+  if (job !== null) checkReplaceable(job);
+  const { id, added } = await publish(queue, value, { key, repeat, replace: job !== null });
+  if (job === null && !added) {
+    throwConflict(
+      `no scheduler was created, because job ${id} has the key ${toJson(key)}; wait until it has finished, or use another ID`,
+    );
+  }
   return 'created';
 }
 
@@ -55,15 +71,11 @@ export async function updateScheduler(
   const repeat = toRepeat(schedule);
   const [job, info] = await Promise.all([findRepeating(queue, key), queue.info()]);
   if (job === null) return 'not-found';
-  if (job.group !== undefined)
-    throwUnsupported(
-      'editing the schedule of a job in a group',
-      'remove the job, and publish it again',
-    );
+  checkReplaceable(job);
   // A job that has the limit of its queue must keep following that setting.
   const maxAttempts = job.maxAttempts === info.maxAttempts ? undefined : job.maxAttempts;
   const { value, priority } = job;
-  await queue.publish(value, { key, repeat, replace: true, priority, maxAttempts });
+  await publish(queue, value, { key, repeat, replace: true, priority, maxAttempts });
   return 'updated';
 }
 
@@ -75,7 +87,36 @@ export async function runScheduler(queue: Queue, key: string): Promise<BoardJob 
   return await addJob(queue, value, { key: `${key}/now`, group, priority, maxAttempts });
 }
 
-function toRepeat({ pattern, tz, every, limit, endDate }: JobSchedulerRepeatOptions) {
+/** Bull Board's own result for an invalid schedule would blame the pattern, even for a wrong time zone. */
+async function publish(
+  queue: Queue,
+  value: unknown,
+  options: PublishOptions,
+): Promise<PublishResult> {
+  try {
+    return await queue.publish(value, options);
+  } catch (error) {
+    const { code, message } = error as RaftmqError;
+    if (code === 'BAD_REQUEST') throwBadRequest(message);
+    throw error;
+  }
+}
+
+function checkReplaceable({ group }: JobRecord): void {
+  if (group === undefined) return;
+  throwUnsupported(
+    'editing the schedule of a job in a group',
+    'remove the job, and publish it again',
+  );
+}
+
+function toRepeat({
+  pattern,
+  tz,
+  every,
+  limit,
+  endDate,
+}: JobSchedulerRepeatOptions): RepeatOptions {
   if ((limit ?? endDate) !== undefined)
     throwUnsupported('an end date or a number of runs for a schedule', 'leave both fields empty');
   return pattern ? { cron: pattern, timeZone: tz } : { everyMs: Number(every) };

@@ -12,8 +12,6 @@ import { findBrowser, openBrowser } from '../dashboard/browser.ts';
 
 const HOUR_MS = 3_600_000;
 const MARKUP = '<img id=injected src=x onerror=document.title=1>';
-/** The buttons of a job have only icons, so they are found by their position. */
-const JOB_BUTTONS = { retry: 0, promote: 0, duplicate: -3, edit: -2, clean: -1 };
 const CHROMIUM = findBrowser();
 const browserTest = testIf(CHROMIUM !== null, 'Chromium', { isSerial: true });
 
@@ -24,7 +22,11 @@ async function startBoard(t: ExecutionContext, settings?: Record<string, unknown
   const serverAdapter = new ExpressAdapter();
   const queues = [
     new RaftmqAdapter(queue),
-    new RaftmqAdapter(queue, { prefix: 'view-', readOnlyMode: true }),
+    new RaftmqAdapter(queue, {
+      prefix: 'view-',
+      readOnlyMode: true,
+      search: { fields: async () => ['id'], search: async ({ value }) => ({ jobIds: [value] }) },
+    }),
   ];
   createBullBoard({ queues, serverAdapter, options: { validateResponses: true } });
   const origin = `http://127.0.0.1:${await listen(t, express().use(serverAdapter.getRouter()))}`;
@@ -155,6 +157,73 @@ test.serial('the board edits, runs and removes a schedule, which keeps its value
   t.like(await list('status=delayed'), { jobSchedulerCount: 0, counts: { delayed: 0 } });
 });
 
+test.serial('the board creates a schedule, and replaces one that has the same ID', async (t) => {
+  const { queue, call, change } = await startBoard(t);
+  const key = 'sales/daily';
+  const create = (repeat: object, data?: unknown) =>
+    change('POST', 'job-schedulers', { id: key, name: 'report', data, repeat });
+  const repeat = { cron: '0 0 29 2 *', timeZone: 'Asia/Tokyo' };
+  t.like(await create({ pattern: repeat.cron, tz: repeat.timeZone }, { to: 'ada' }), { http: 204 });
+  const first = await queue.get({ key });
+  t.like(first, { value: { to: 'ada' }, repeat, state: 'delayed' });
+  t.like(await call('GET', 'job-schedulers'), {
+    schedulers: [{ id: key, name: key, pattern: repeat.cron, tz: repeat.timeZone }],
+  });
+  for (const [data, value] of [
+    [null, null],
+    [undefined, {}],
+  ]) {
+    t.like(await create({ every: HOUR_MS, limit: null, endDate: null }, data), { http: 204 });
+    const job = await queue.get({ key });
+    t.deepEqual([job?.id, job?.value, job?.repeat], [first?.id, value, { everyMs: HOUR_MS }]);
+  }
+  t.like(await queue.info(), { repeating: 1, delayed: 1 });
+});
+
+test.serial('a schedule that cannot be created says why, and changes nothing', async (t) => {
+  const { queue, call, change, take } = await startBoard(t);
+  await queue.publish('running', { key: 'running' });
+  await take();
+  await queue.publish('plain', { key: 'plain' });
+  await queue.publish('tick', { key: 'grouped', group: 'g', repeat: { everyMs: HOUR_MS } });
+  const readJobs = () =>
+    Promise.all(['running', 'plain', 'grouped', 'new'].map((key) => queue.get({ key })));
+  const before = await readJobs();
+  const hourly = { every: HOUR_MS };
+  for (const [id, repeat, http, pattern] of [
+    ['plain', hourly, 409, /no scheduler was created, because job \d+ has the key "plain"/],
+    ['running', hourly, 409, /no scheduler was created/],
+    ['grouped', hourly, 400, /does not support editing the schedule of a job in a group/],
+    ['new', { pattern: 'often' }, 400, /cron.*often/],
+    ['new', { pattern: '0 0 30 2 *' }, 400, /cron/],
+    ['new', { pattern: '0 6 * * *', tz: 'Europe/Atlantis' }, 400, /Europe\/Atlantis/],
+    ['new', { ...hourly, limit: 3 }, 400, /does not support an end date or a number of runs/],
+    ['new', { ...hourly, endDate: Date.now() + HOUR_MS }, 400, /does not support an end date/],
+  ] as const) {
+    const reply = await change('POST', 'job-schedulers', { id, name: '', data: 1, repeat });
+    t.is(reply.http, http, JSON.stringify(reply));
+    t.regex(reply.message, pattern);
+  }
+  const body = { id: 'new', name: '', data: 1, repeat: hourly };
+  t.is((await call('POST', 'queues/view-emails/job-schedulers', body)).http, 405);
+  t.deepEqual(await readJobs(), before);
+});
+
+test.serial(
+  "the board reports no workers, and shows the jobs that a user's search finds",
+  async (t) => {
+    const { queue, call, change } = await startBoard(t);
+    t.like(await call('GET', 'queues/has-workers'), { http: 200, hasWorkers: { emails: null } });
+    t.deepEqual(await call('GET', 'queues/job-names'), { http: 200, jobNames: {} });
+    const { id } = await queue.publish('found');
+    const search = `search?field=id&value=${id}`;
+    t.like(await change('GET', search), { http: 404 });
+    t.like(await call('GET', `queues/view-emails/${search}`), {
+      results: [{ job: { data: 'found' }, status: 'waiting' }],
+    });
+  },
+);
+
 test.serial(
   'the board shows a cluster that has not been upgraded, and explains what it lacks',
   async (t) => {
@@ -179,6 +248,22 @@ test.serial('"Retry all" gets past letters that cannot be retried, and counts th
   t.regex(reply.message, /^retried 130 jobs, and left 120 failed/);
   t.like(await queue.info(), { ready: 130, dead: 120 });
 });
+
+test.serial(
+  '"Retry all" ends if a letter is removed after the board has counted them',
+  async (t) => {
+    const { queue, change } = await startBoard(t);
+    const worker = queue.work((job) => job.fail(), { concurrency: 50, onError: () => {} });
+    const { id } = await queue.publish('removed');
+    await Promise.all(range(150).map((n) => queue.publish(n)));
+    await queue.idle();
+    await worker.close();
+    const retryDead = queue.retryDead.bind(queue);
+    queue.retryDead = () => queue.remove([id]).then(() => retryDead());
+    t.like(await change('PUT', 'retry/failed'), { retried: 150, skipped: 1 });
+    t.like(await queue.info(), { ready: 150, dead: 0 });
+  },
+);
 
 test.serial(
   '"Retry all" retries each letter once and in order, even if it fails again',
@@ -301,9 +386,11 @@ async function openBoard(t: ExecutionContext, origin: string) {
   page.on('pageerror', ({ message }) => errors.push(message));
   page.on('response', (reply) => reply.status() >= 500 && errors.push(reply.url()));
   const click = (name: string) => page.getByRole('button', { name, exact: true }).last().click();
-  const act = async (action: keyof typeof JOB_BUTTONS, confirmation = 'Confirm') => {
-    await page.locator('[class^=jobActions] button').nth(JOB_BUTTONS[action]).click();
-    await click(confirmation);
+  const submit = (name: string) =>
+    page.locator('[role$=dialog]').getByRole('button', { name, exact: true }).click();
+  const act = async (name: string, confirmation = 'Confirm') => {
+    await page.locator('[class^=jobActions]').getByRole('button', { name, exact: true }).click();
+    await submit(confirmation);
   };
   const see = async (text: string) => {
     await page.getByText(text).first().waitFor();
@@ -312,10 +399,10 @@ async function openBoard(t: ExecutionContext, origin: string) {
   const openTab = (status: string) => page.goto(`${origin}/queue/emails?status=${status}`);
   const choose = async (name: string) => {
     await page.locator('main [aria-haspopup=menu]').last().click();
-    await page.getByRole('menuitem', { name }).click();
+    await page.getByRole('menuitem', { name, exact: true }).click();
   };
   await page.goto(`${origin}/queue/emails`);
-  return { page, errors, click, act, see, openTab, choose };
+  return { page, errors, click, submit, act, see, openTab, choose };
 }
 
 browserTest(
@@ -329,14 +416,14 @@ browserTest(
     await (await take()).fail(new Error(`bounced ${MARKUP}`));
     await (await take()).progress(42);
     const { id } = await queue.publish({ to: 'barbara' }, { delayMs: HOUR_MS });
-    const { page, errors, click, act, see, openTab, choose } = await openBoard(t, origin);
+    const { page, errors, click, submit, act, see, openTab, choose } = await openBoard(t, origin);
     await see('42%');
     await openTab('completed');
     await see(`sent ${MARKUP}`);
     await openTab('failed');
     await see(`bounced ${MARKUP}`);
     t.notRegex(String(await page.textContent('main')), /days/);
-    await act('retry');
+    await act('Retry');
     await untilCounts(queue, { ready: 1, dead: 0 });
 
     await choose('Set concurrency');
@@ -355,16 +442,16 @@ browserTest(
 
     await page.goto(`${origin}/queue/emails/${id}`);
     await see('Will run at');
-    await act('duplicate', 'Duplicate');
+    await act('Duplicate', 'Duplicate');
     await untilCounts(queue, { delayed: 2 });
     await page.reload();
-    await act('edit', 'Update');
+    await act('Update Data', 'Update');
     await see('raftmq does not support editing the data of a job');
-    await act('promote');
+    await act('Promote');
     await untilCounts(queue, { ready: 1, delayed: 1 });
     await openTab('delayed');
     await see('rate limited');
-    await act('clean');
+    await act('Clean', 'Clean');
     await untilCounts(queue, { delayed: 0 });
     await choose('Pause');
     await click('Confirm');
@@ -379,6 +466,13 @@ browserTest(
     await page.getByRole('button', { name: 'Run now' }).first().click();
     await click('Confirm');
     await untilCounts(queue, { ready: 2 });
+    await page.reload();
+    await click('Create scheduler');
+    await page.getByLabel('Scheduler Id').fill('leap');
+    await page.getByRole('textbox', { name: 'Cron pattern' }).fill('0 0 29 2 *');
+    await submit('Create scheduler');
+    await untilCounts(queue, { repeating: 2 });
+    t.like(await queue.get({ key: 'leap' }), { repeat: { cron: '0 0 29 2 *' } });
     for (const n of range(2)) await queue.publish(n, { group: MARKUP });
     await openTab('waiting');
     await see(`group: ${MARKUP}`);

@@ -16,7 +16,7 @@ const SMALL_MESSAGE_BYTES = 8 << 10;
 /** A message of tiny frames cannot be counted there (see `insertMarker`), so it is kept short. */
 const MESSAGE_FRAMES_MAX = 128;
 /** ZeroMQ does not signal when one client's queue has room, so a full one is polled. */
-const RETRY_MS_MAX = 50;
+export const RETRY_MS_MAX = 50;
 
 type Message = {
   /** The routing ID, the envelope and the replies. */

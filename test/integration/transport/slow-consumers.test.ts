@@ -5,6 +5,7 @@ import test, { type ExecutionContext } from 'ava';
 import { Dealer, Subscriber } from 'zeromq';
 import type { ClientRoute, NodeEndpoints } from '../../../lib/transport/network.ts';
 import { openNetwork } from '../../../lib/transport/open-network.ts';
+import { RETRY_MS_MAX } from '../../../lib/transport/reply-queues.ts';
 import { SlowConsumerMetrics } from '../../../lib/transport/slow-consumers.ts';
 import { eventually, withTimeout } from '../../support/wait.ts';
 import { createRecordingLogger, type LoggedEvents } from './auth-fixture.ts';
@@ -106,7 +107,12 @@ test.serial(
     for (let i = 0; i < 8; i++) await stall();
     t.is(countSlow(), 0);
     // The kernel takes some replies of each client, which stop counting at the next collection.
-    while (countSlow() === 0 && stalled.length < 24) await stall().then(measure);
+    while (countSlow() === 0 && stalled.length < 24) {
+      await stall().then(measure);
+      // The node gives that room to waiting replies at its next retry. If a new client took it first
+      // each time, the waiting replies would add up until the node dropped them.
+      await setTimeout(RETRY_MS_MAX + 1);
+    }
     t.is(countSlow(), stalled.length);
     t.deepEqual(node.counted(), [`reject-requests ${stalled.length}`]);
     t.false(node.isSlow(healthy.route));

@@ -2,6 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import test from 'ava';
 import { collectGarbage } from '../../../lib/transport/minor-collections.ts';
 import { RetainedBytes, sumBytes } from '../../../lib/transport/retained-bytes.ts';
+import { eventually } from '../../support/wait.ts';
 
 const MIB = 1 << 20;
 
@@ -12,29 +13,33 @@ async function trackMessage() {
   const queue = [meter.track([new Uint8Array(MIB)], null)];
   for (let i = 0; i < 3; i += 1) collectGarbage('minor');
   await sleep(60);
-  return { reports, release: () => void queue.pop() };
+  // The caller keeps the meter, because one that is collected reports nothing.
+  return { meter, queue, reports };
 }
 
-async function collect(type: 'minor' | 'major'): Promise<void> {
-  collectGarbage(type);
-  await sleep(20);
+/** Runs a full collection, and waits for the report that follows it. */
+async function measure({ reports }: { readonly reports: readonly number[] }): Promise<void> {
+  const count = reports.length;
+  collectGarbage('major');
+  await eventually(() => reports.length > count);
 }
 
 test.serial(
-  'a released message that is too old for minor collections is never counted',
+  'a released message that is too old for a minor collection is not counted',
   async (t) => {
-    const { reports, release } = await trackMessage();
-    release();
-    await collect('minor');
-    await collect('major');
-    t.deepEqual(reports, [0]);
+    const tracked = await trackMessage();
+    tracked.queue.pop();
+    collectGarbage('minor');
+    await sleep(20);
+    await measure(tracked);
+    t.deepEqual(tracked.reports, [0]);
   },
 );
 
 test.serial('a message counts from the first full collection until its release', async (t) => {
-  const { reports, release } = await trackMessage();
-  await collect('major');
-  release();
-  await collect('major');
-  t.deepEqual(reports, [MIB, 0]);
+  const tracked = await trackMessage();
+  await measure(tracked);
+  tracked.queue.pop();
+  await measure(tracked);
+  t.deepEqual(tracked.reports, [MIB, 0]);
 });

@@ -1,5 +1,3 @@
-import { afterFullCollection } from './full-collections.ts';
-
 /** One message is tracked for each this many bytes that are sent, and stands for all of them. */
 const SAMPLE_BYTES = 512 << 10;
 /** A message that is younger than this may simply be in transit, so it does not count. */
@@ -54,7 +52,9 @@ export class RetainedBytes<Owner> {
       if (!sample.isReleased) this.#retained.add(sample);
       this.#reportLater();
     };
-    setTimeout(afterFullCollection, TRANSIT_MS, onOutlived).unref();
+    // Only a full collection frees a symbol. It shares the frame's registry, because the callbacks of
+    // another one could run in a different iteration of the event loop.
+    setTimeout(() => this.#registry.register(Symbol(), onOutlived), TRANSIT_MS).unref();
     return () => {
       sample.isReleased = true;
       if (this.#retained.delete(sample)) this.#reportLater();

@@ -2,7 +2,6 @@ import { existsSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
-import { afterFullCollection } from '../../transport/full-collections.ts';
 import { collectGarbage, enableMinorCollections } from '../../transport/minor-collections.ts';
 
 const TUNE_AFTER_MS = 2000;
@@ -70,6 +69,9 @@ export class HeapGrowth {
   }
 }
 
+/** Reports full collections. V8 allocates symbols in the old generation, so no minor one frees them. */
+const COLLECTIONS = new FinalizationRegistry<() => void>((onCollected) => onCollected());
+
 /** Keeps V8's flag up to date. It is only for a process that runs nothing but a node. */
 export function adaptHeapGrowth(
   setFlags: (flags: string) => void = setFlagsFromString,
@@ -81,8 +83,8 @@ export function adaptHeapGrowth(
     const { percent } = growth;
     growth.onCollected(now());
     if (growth.percent !== percent) apply();
-    afterFullCollection(onCollected);
+    COLLECTIONS.register(Symbol(), onCollected);
   };
   apply();
-  afterFullCollection(onCollected);
+  COLLECTIONS.register(Symbol(), onCollected);
 }

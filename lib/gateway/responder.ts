@@ -29,6 +29,7 @@ export class Responder {
   readonly ended: Promise<void>;
   readonly #socket: Socket;
   #hasEnded = false;
+  #isAnswered = false;
   #deadline: NodeJS.Timeout | undefined;
 
   constructor(request: IncomingMessage, response: ServerResponse) {
@@ -50,7 +51,7 @@ export class Responder {
   }
 
   get isOpen(): boolean {
-    return !this.#hasEnded && !this.response.writableEnded;
+    return !this.#hasEnded && !this.#isAnswered && !this.response.writableEnded;
   }
 
   /** Returns log fields. Each proxy appends to its header, and the caller can forge what comes before. */
@@ -72,18 +73,22 @@ export class Responder {
 
   send(status: number, json: string, headers?: OutgoingHttpHeaders): void {
     if (!this.isOpen) return;
+    this.#isAnswered = true;
     const { request, response } = this;
     const body = `${json}\n`;
+    const bytes = Buffer.byteLength(body);
     const isEarly = !request.complete && hasBody(request);
     if (isEarly) response.shouldKeepAlive = false;
     response.writeHead(status, {
       'Content-Type': 'application/json',
-      'Content-Length': Buffer.byteLength(body),
+      'Content-Length': bytes,
       'X-Content-Type-Options': 'nosniff',
       ...headers,
     });
     if (!isEarly) {
-      response.end(body);
+      const mayNeedDrain = 2 * bytes > response.writableHighWaterMark;
+      if (mayNeedDrain && 'encrypted' in this.#socket) this.#endAfterDrain(json);
+      else response.end(body);
       // The operating system usually takes a reply at once, and then it needs no timer.
       if (!response.writableFinished) this.setDeadline(TRANSFER_MS_MAX);
       return;
@@ -92,6 +97,16 @@ export class Responder {
     // Closing a socket with unread input resets it, and the caller would not see the refusal.
     response.write(body);
     request.once('end', () => response.end()).resume();
+  }
+
+  /**
+   * Holds back the last byte of a reply until the rest has drained. Over TLS, Node.js resets the
+   * connection if the caller's next large request arrives before it has noticed that.
+   */
+  #endAfterDrain(json: string): void {
+    const { response } = this;
+    if (response.write(json)) response.end('\n');
+    else response.once('drain', () => response.end('\n'));
   }
 
   /**

@@ -113,3 +113,23 @@ for (const [protocol, serve, define] of [
     (t) => checkBodies(t, serve, true),
   );
 }
+
+testIf(HAS_OPENSSL, 'openssl')(
+  'a large reply over TLS ends only once it has drained, so the next request is not reset',
+  async (t) => {
+    const { gateway, client, root } = await startGateway(t);
+    const value = 'x'.repeat(200_000);
+    await client.put('large', value);
+    const neededDrain: boolean[] = [];
+    const begin = await serveTls(t, (request, response) => {
+      request.url = '/v1/get';
+      response.on('prefinish', () => neededDrain.push(request.socket.writableNeedDrain));
+      gateway.handle(request, response);
+    });
+    const { request, response } = begin({ authorization: `Bearer ${root.token}` });
+    request.end(JSON.stringify({ key: 'large' }));
+    const reply = await text(await response);
+    t.true(JSON.parse(reply).value === value && reply.endsWith('}\n'));
+    t.deepEqual(neededDrain, [false]);
+  },
+);

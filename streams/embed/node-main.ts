@@ -1,4 +1,5 @@
 /** The entry point of the child process in which `startNode` runs its node. */
+import '../../lib/util/require-node.ts';
 import { ApplicationLink } from '../../lib/server/embed/application-link.ts';
 import type { ToNode } from '../../lib/server/embed/node-process.ts';
 import { tuneProcess } from '../../lib/server/startup/tune-process.ts';

@@ -35,6 +35,10 @@ test('on an older Node.js, each entry point prints that line', async (t) => {
   await assertRejected(t, '24.12.0', ['-e', "require('raftmq/node')"]);
 });
 
+test('on an older Node.js, the process of an embedded node prints that line too', async (t) => {
+  await assertRejected(t, '20.20.2', ['dist/streams/embed/node-main.js']);
+});
+
 test('an application can handle the error for an older Node.js', async (t) => {
   const program = "import('raftmq').catch(({ message }) => console.log('caught', message))";
   const { code, output } = await runAs('22.2.0', ['-e', program]);

@@ -36,8 +36,12 @@ const STOP_TIMEOUT_MS = 30_000;
 /** The position of the lock in the child's `stdio`. */
 const LOCK_FD = 4;
 
-/** These save about 10 MiB per application, and cannot be set once the process is running. */
-const V8_FLAGS = ['--max-semi-space-size=4', '--v8-pool-size=1'];
+/**
+ * These cannot be set once the process is running. A small young generation frees buffers sooner, and
+ * with one arena of glibc's allocator, the node reuses the memory that V8's compiler has freed.
+ */
+const V8_FLAGS = ['--max-semi-space-size=2'];
+const DEFAULT_ENV = { MALLOC_ARENA_MAX: '1' };
 
 /**
  * Runs a node in a child process, and resolves once it is running. After an error, the process has
@@ -85,7 +89,7 @@ function forkNode(
     ...(shared && { cwd: config.data }),
     execArgv: V8_FLAGS,
     // Yarn's Plug'n'Play resolves modules through a loader in NODE_OPTIONS.
-    env: process.versions['pnp'] ? { ...env, NODE_OPTIONS } : env,
+    env: { ...DEFAULT_ENV, ...env, ...(process.versions['pnp'] && { NODE_OPTIONS }) },
     // Ctrl-C must reach only the application, which may need its node to shut down.
     detached: true,
     serialization: 'advanced',

@@ -22,8 +22,6 @@ export function tuneProcess(): void {
 
 function tuneCollector(): void {
   adaptHeapGrowth();
-  // So little survives a minor collection that waking helper threads costs more than the work.
-  setFlagsFromString('--no-parallel-scavenge');
   enableMinorCollections();
   // The limit that V8 chose during the start lasts until the next full collection, and would let
   // the heap grow fourfold.
@@ -50,8 +48,8 @@ function preloadRxjsBundle(): void {
 const GROWTH = { min: 25, max: 200 } as const;
 /** V8 shrinks an idle heap with up to three collections in a row, which must not count as load. */
 const INTERVALS = 3;
-/** The mean intervals at which the growth doubles or halves. The gap exceeds the effect of that. */
-const INTERVAL_MS = { busyBelow: 1000, quietAbove: 3000 } as const;
+/** The mean intervals at which the growth doubles or halves. A pause between two bursts is not quiet. */
+const INTERVAL_MS = { busyBelow: 750, quietAbove: 20_000 } as const;
 
 /**
  * Chooses the growth of the heap from the frequency of full collections. Each one is a pause of about
@@ -63,7 +61,8 @@ export class HeapGrowth {
 
   onCollected(now: number): void {
     if (this.#collectedAt.push(now) <= INTERVALS) return;
-    const intervalMs = (now - (this.#collectedAt.shift() as number)) / INTERVALS;
+    // Each decision takes new intervals, because the earlier ones had another growth.
+    const intervalMs = (now - (this.#collectedAt.splice(0)[0] as number)) / INTERVALS;
     if (intervalMs < INTERVAL_MS.busyBelow) this.percent = Math.min(2 * this.percent, GROWTH.max);
     if (intervalMs > INTERVAL_MS.quietAbove) this.percent = Math.max(this.percent / 2, GROWTH.min);
   }

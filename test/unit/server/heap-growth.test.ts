@@ -4,7 +4,7 @@ import { runInNewContext } from 'node:vm';
 import test from 'ava';
 import { adaptHeapGrowth, HeapGrowth } from '../../../lib/server/startup/tune-process.ts';
 
-const BUSY = [900, 900, 900, 900, 900];
+const BUSY: readonly number[] = Array(11).fill(700);
 
 /** Returns the growth after collections with these intervals. */
 function growthAfter(...intervals: readonly number[]): number {
@@ -18,9 +18,10 @@ function growthAfter(...intervals: readonly number[]): number {
   return growth.percent;
 }
 
-test('the heap grows more once full collections are less than a second apart', (t) => {
-  t.is(growthAfter(1100, 1100, 1100, 1100), 25);
-  t.is(growthAfter(900, 900, 900), 50);
+test('the growth doubles with every four collections in quick succession, up to 200%', (t) => {
+  t.is(growthAfter(800, 800, 800, 800), 25);
+  t.is(growthAfter(700, 700, 700), 50);
+  t.is(growthAfter(700, 700, 700, 700, 700, 700), 50);
   t.is(growthAfter(...BUSY), 200);
   t.is(growthAfter(...BUSY, ...BUSY), 200);
 });
@@ -29,10 +30,10 @@ test('the three collections that shrink an idle heap do not raise its growth', (
   t.is(growthAfter(8000, 500, 500, 8000), 25);
 });
 
-test('the growth falls only when collections are rarer than the higher growth explains', (t) => {
-  t.is(growthAfter(...BUSY, 2000, 2000, 2000), 200);
-  t.is(growthAfter(...BUSY, 10_000), 100);
-  t.is(growthAfter(...BUSY, 10_000, 10_000, 10_000, 10_000), 25);
+test('the growth falls after a quiet minute, and not in a pause between two bursts', (t) => {
+  t.is(growthAfter(...BUSY, 2000, 10_000, 10_000, 10_000), 200);
+  t.is(growthAfter(...BUSY, 30_000, 30_000, 30_000, 30_000), 100);
+  t.is(growthAfter(...BUSY, ...Array(20).fill(30_000)), 25);
 });
 
 test('only the full collections of the process count, and a change sets the flag once', async (t) => {
@@ -43,7 +44,7 @@ test('only the full collections of the process count, and a change sets the flag
   const now = (): number => 0;
   adaptHeapGrowth((flag) => flags.push(flag), now);
   const runCollections = async (type: 'minor' | 'major') => {
-    for (let i = 0; i < 10; i += 1) {
+    for (let i = 0; i < 16; i += 1) {
       collect({ type });
       await sleep(5);
     }

@@ -24,13 +24,14 @@ export class WaitingCall<Result> {
   readonly callClock: CallClock;
   /** If it is set, the call has a timer of its own. Otherwise its sender enforces the default. */
   readonly timeoutMs: number | undefined;
-  readonly #result = Promise.withResolvers<Result>();
-  readonly result: Promise<Result> = this.#result.promise;
+  readonly result: Promise<Result>;
   /** Whether a node may have published the value. */
   isSent = false;
   isSettled = false;
   readonly #kind: CallKind;
   readonly #limits: PendingLimits;
+  #resolve!: (result: Result) => void;
+  #reject!: (reason: unknown) => void;
   #cancelGrace: (() => void) | undefined;
   #stopWait: (() => void) | undefined;
 
@@ -53,6 +54,10 @@ export class WaitingCall<Result> {
     this.#limits = limits;
     limits.check(kind.op, bytes);
     limits.update(bytes, 1);
+    this.result = new Promise((resolve, reject) => {
+      this.#resolve = resolve;
+      this.#reject = reject;
+    });
     if (!timeoutMs && !signal) return;
     this.#stopWait = startWait(clock, { timeoutMs, signal, isUnsent: () => !this.isSent }, (end) =>
       end === 'TIMEOUT' ? this.#onTimeout(clock) : this.fail(ABORTED),
@@ -60,17 +65,17 @@ export class WaitingCall<Result> {
   }
 
   resolve(result: Result): void {
-    if (this.#settle()) this.#result.resolve(result);
+    if (this.#settle()) this.#resolve(result);
   }
 
   reject(reason: unknown): void {
-    if (this.#settle()) this.#result.reject(reason);
+    if (this.#settle()) this.#reject(reason);
   }
 
   /** Rejects the call, with the outcome of all its attempts instead of that in `reply`. */
   fail(reply: ClientErrorReply): void {
     const outcome = this.isSent ? 'unknown' : 'rejected';
-    if (this.#settle()) this.#result.reject(new RaftmqError(this.#kind.op, { ...reply, outcome }));
+    if (this.#settle()) this.#reject(new RaftmqError(this.#kind.op, { ...reply, outcome }));
   }
 
   #onTimeout(clock: ClientClock): void {

@@ -37,10 +37,11 @@ const STOP_TIMEOUT_MS = 30_000;
 const LOCK_FD = 4;
 
 /**
- * These cannot be set once the process is running. A small young generation frees buffers sooner, and
- * with one arena of glibc's allocator, the node reuses the memory that V8's compiler has freed.
+ * These cannot be set once the process is running. A small young generation frees buffers sooner,
+ * and one helper thread leaves the cores to the application. With one arena of glibc's allocator, the
+ * node reuses the memory that V8's compiler has freed.
  */
-const V8_FLAGS = ['--max-semi-space-size=2'];
+const V8_FLAGS = ['--max-semi-space-size=4', '--v8-pool-size=1'];
 const DEFAULT_ENV = { MALLOC_ARENA_MAX: '1' };
 
 /**

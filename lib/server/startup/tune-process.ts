@@ -45,7 +45,7 @@ function preloadRxjsBundle(): void {
  * How much the heap and its buffers may grow between full collections, in percent. The allocator
  * rarely returns memory, so a process keeps the size that it had just before a collection.
  */
-const GROWTH = { min: 25, max: 200 } as const;
+const GROWTH = { min: 50, max: 200 } as const;
 /** V8 shrinks an idle heap with up to three collections in a row, which must not count as load. */
 const INTERVALS = 3;
 /** The mean intervals at which the growth doubles or halves. A pause between two bursts is not quiet. */

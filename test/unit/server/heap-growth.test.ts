@@ -19,21 +19,21 @@ function growthAfter(...intervals: readonly number[]): number {
 }
 
 test('the growth doubles with every four collections in quick succession, up to 200%', (t) => {
-  t.is(growthAfter(800, 800, 800, 800), 25);
-  t.is(growthAfter(700, 700, 700), 50);
-  t.is(growthAfter(700, 700, 700, 700, 700, 700), 50);
+  t.is(growthAfter(800, 800, 800, 800), 50);
+  t.is(growthAfter(700, 700, 700), 100);
+  t.is(growthAfter(700, 700, 700, 700, 700, 700), 100);
   t.is(growthAfter(...BUSY), 200);
   t.is(growthAfter(...BUSY, ...BUSY), 200);
 });
 
 test('the three collections that shrink an idle heap do not raise its growth', (t) => {
-  t.is(growthAfter(8000, 500, 500, 8000), 25);
+  t.is(growthAfter(8000, 500, 500, 8000), 50);
 });
 
 test('the growth falls after a quiet minute, and not in a pause between two bursts', (t) => {
   t.is(growthAfter(...BUSY, 2000, 10_000, 10_000, 10_000), 200);
   t.is(growthAfter(...BUSY, 30_000, 30_000, 30_000, 30_000), 100);
-  t.is(growthAfter(...BUSY, ...Array(20).fill(30_000)), 25);
+  t.is(growthAfter(...BUSY, ...Array(20).fill(30_000)), 50);
 });
 
 test('only the full collections of the process count, and a change sets the flag once', async (t) => {
@@ -50,6 +50,6 @@ test('only the full collections of the process count, and a change sets the flag
     }
     return flags.map((flag) => flag.replace('--heap-growing-percent=', ''));
   };
-  t.deepEqual(await runCollections('minor'), ['25']);
-  t.deepEqual(await runCollections('major'), ['25', '50', '100', '200']);
+  t.deepEqual(await runCollections('minor'), ['50']);
+  t.deepEqual(await runCollections('major'), ['50', '100', '200']);
 });

@@ -58,7 +58,7 @@ export function isPlain(value: unknown): boolean {
   return classify(value) !== 'exact';
 }
 
-/** Tells the plain values that contain NaN from the others. */
+/** Returns the encoding that a value needs, and whether a plain value contains NaN. */
 export function classify(value: unknown): 'plain' | 'plainWithNaN' | 'exact' {
   remainingItems = PLAIN_ITEMS_MAX;
   hasNaN = false;

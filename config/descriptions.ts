@@ -7,7 +7,7 @@ const DESCRIPTIONS: Readonly<Record<SettingPath, string>> = {
     'The name of the cluster. A node rejects peers and data from a cluster with another name.',
   nodes: 'The nodes and the endpoints they listen on. A list replaces the default list entirely.',
   'listen.host':
-    'The host to bind for the peer, client, events and HTTP ports, if it differs from the advertised one, as behind NAT or in a container. If empty, each port binds the host of its own endpoint.',
+    'The host to bind for the peer, client, events and HTTP ports, if it differs from the advertised one, as behind NAT or in a container. If empty, each port binds the host of its own endpoint. An HTTP address on loopback always stays there.',
   bootstrap:
     'How many of the listed nodes must be running, with empty data directories, to create a new cluster. Use all in production, so that a changed node list cannot create a second cluster. It has no effect once the cluster exists.',
   data: 'The data directory. Node N stores its files in DATA/N.',

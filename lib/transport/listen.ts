@@ -1,5 +1,5 @@
 import type { Context, EventOfType, Observer, Socket } from 'zeromq';
-import { isAddress, replaceHost, validateEndpoint } from '../util/endpoint.ts';
+import { applyListenHost, isAddress, validateEndpoint } from '../util/endpoint.ts';
 import { TransportError } from '../util/errors.ts';
 import { retryOnEintr } from '../util/retry-eintr.ts';
 import type { AuthFailureReason } from './auth-metrics.ts';
@@ -21,11 +21,9 @@ export function namedEndpoint<P extends Port>(
 
 /** Returns the address to bind for an advertised endpoint, given the setting `listen.host`. */
 export function toBindAddress(advertised: NamedEndpoint, listenHost = ''): NamedEndpoint {
-  if (listenHost === '') return advertised;
-  return {
-    endpoint: replaceHost(advertised.endpoint, listenHost),
-    setting: `listen.host and ${advertised.setting}`,
-  };
+  const endpoint = applyListenHost(advertised.endpoint, listenHost);
+  if (endpoint === advertised.endpoint) return advertised;
+  return { endpoint, setting: `listen.host and ${advertised.setting}` };
 }
 
 /** Thrown when the operating system rejects a bind to `address`. */

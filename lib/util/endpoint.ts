@@ -67,11 +67,21 @@ export function replaceHost(endpoint: string, host: string): string {
 }
 
 /**
+ * Returns the endpoint that a node binds, given the setting `listen.host`. An HTTP address on loopback
+ * is kept, because it is chosen to keep the unauthenticated metrics from other hosts.
+ */
+export function applyListenHost(endpoint: string, listenHost: string): string {
+  const url = URL.parse(endpoint);
+  const isLocalHttp = url?.protocol === 'http:' && isLoopback(url.hostname);
+  return isLocalHttp ? endpoint : replaceHost(endpoint, listenHost);
+}
+
+/**
  * Returns the endpoint at which a node reaches its own port. Behind NAT, the advertised endpoint
  * may not be reachable from the inside.
  */
 export function toLocalEndpoint(endpoint: string, listenHost: string): string {
-  return replaceHost(endpoint, isWildcard(listenHost) ? '127.0.0.1' : listenHost);
+  return applyListenHost(endpoint, isWildcard(listenHost) ? '127.0.0.1' : listenHost);
 }
 
 function isHost(host: string): boolean {

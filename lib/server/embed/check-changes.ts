@@ -3,7 +3,7 @@ import { createServer } from 'node:net';
 import { loadKeyring } from '../../auth/keyring.ts';
 import { findRunningNodes } from '../../storage/data-dir/nodes.ts';
 import { ListenError } from '../../transport/listen.ts';
-import { replaceHost, withoutBrackets } from '../../util/endpoint.ts';
+import { applyListenHost, withoutBrackets } from '../../util/endpoint.ts';
 import type { EmbeddedOptions } from './options.ts';
 
 const portOf = (endpoint: string): number => Number(new URL(endpoint).port || 80);
@@ -27,7 +27,7 @@ export async function checkChanges(path: string, options: EmbeddedOptions): Prom
   const ports = addressesFrom === 'data' ? [] : (['peer', 'client', 'events'] as const);
   for (const name of [...ports, 'http'] as const) {
     if (own[name] === undefined) continue;
-    const endpoint = replaceHost(own[name], config.listen.host);
+    const endpoint = applyListenHost(own[name], config.listen.host);
     // The running node will free its own ports, so only their host can be checked.
     const port = used.includes(portOf(endpoint)) ? 0 : portOf(endpoint);
     await bindBriefly(new URL(endpoint).hostname, port).catch((cause: unknown) => {

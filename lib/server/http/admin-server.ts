@@ -4,7 +4,7 @@ import { NEWEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import type { Millis } from '../../raft/types.ts';
 import type { DataDirectory } from '../../storage/data-dir/data-directory.ts';
 import type { CleanupStack } from '../../util/cleanup-stack.ts';
-import { replaceHost } from '../../util/endpoint.ts';
+import { applyListenHost } from '../../util/endpoint.ts';
 import type { Logger } from '../../util/logger.ts';
 import { type LabeledValue, labelBy, type MetricValues } from '../../util/metrics.ts';
 import { type Clock, realClock } from '../common/clock.ts';
@@ -52,10 +52,10 @@ export class AdminServer {
 
   /**
    * @param address `http://HOST:PORT`
-   * @param listenHost the host to bind instead of HOST, unless it is empty.
+   * @param listenHost the setting `listen.host`.
    */
   constructor(address: string, recentEvents: RecentEvents, listenHost = '') {
-    this.#address = replaceHost(address, listenHost);
+    this.#address = applyListenHost(address, listenHost);
     this.#recentEvents = recentEvents;
   }
 

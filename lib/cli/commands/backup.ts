@@ -1,9 +1,11 @@
+import { resolve } from 'node:path';
 import { listOwnOrStoredNodes } from '../../storage/data-dir/nodes.ts';
 import type { SnapshotMetadata } from '../../storage/snapshot/format.ts';
 import { BackupFile } from '../../tools/backup/backup-file.ts';
 import { copyNewestSnapshot } from '../../tools/backup/from-directory.ts';
 import { verifyBackup } from '../../tools/backup/restore.ts';
 import { parseAll, throwConfigError } from '../../util/config-errors.ts';
+import { isInWorkingTree } from '../../util/git-ignore.ts';
 import { isConfigured, type ParsedArgs, resolveConfig } from '../arguments.ts';
 import { DownloadError, downloadBackup } from '../backup/download.ts';
 import { backUpLocalNode } from '../backup/local-node.ts';
@@ -16,6 +18,7 @@ import {
   resolveCredentials,
   resolveTarget,
 } from '../connection-options.ts';
+import { hideFromGit } from '../hide-from-git.ts';
 import { findNodeDirectory } from '../node-paths.ts';
 import { withProgress } from '../progress.ts';
 import { clearStatusLine, printLine, warn } from '../terminal.ts';
@@ -44,6 +47,8 @@ export async function run(args: ParsedArgs): Promise<number> {
     writeBackup(args, root, { file, progress, timeoutMs }),
   );
   await (isPiped ? copyToStdout(file) : file.publish());
+  // Each scheduled backup has a new name, so elsewhere a `.gitignore` would grow for nothing.
+  if (!isPiped && isInWorkingTree(resolve(out))) hideFromGit(out);
   (isPiped ? warn : printLine)(formatResult(args, out, metadata));
   return 0;
 }
@@ -73,9 +78,7 @@ async function copyToStdout(file: BackupFile): Promise<void> {
     process.exit(1);
   });
   for await (const chunk of file.read()) {
-    await new Promise<void>((resolve) =>
-      process.stdout.write(chunk, (error) => error || resolve()),
-    );
+    await new Promise<void>((done) => process.stdout.write(chunk, (error) => error || done()));
   }
 }
 

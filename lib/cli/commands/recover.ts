@@ -1,7 +1,6 @@
 import { join } from 'node:path';
 import { computeDatabaseLimits } from '../../server/startup/limits.ts';
 import { toInitialMembers } from '../../storage/data-dir/identity.ts';
-import { hideFromGit } from '../../storage/data-dir/prepare.ts';
 import {
   checkRecoverable,
   checkTarget,
@@ -66,9 +65,7 @@ export async function run(args: ParsedArgs): Promise<number> {
     ),
   );
   printLine(`Recovered: ${target} starts at entry ${snapshot.index}, rev ${snapshot.rev}.`);
-  if (!plan.isEmbedded) return 0;
-  hideFromGit(config.data);
-  printLine(describeStart(args, config, plan, [source.node]));
+  if (plan.isEmbedded) printLine(describeStart(args, config, plan, [source.node]));
   return 0;
 }
 

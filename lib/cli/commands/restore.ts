@@ -1,5 +1,4 @@
 import { join } from 'node:path';
-import { hideFromGit } from '../../storage/data-dir/prepare.ts';
 import { isOnOneHost, listVoters } from '../../tools/backup/embedded-cluster.ts';
 import { readBackupMetadata, restoreNodes } from '../../tools/backup/restore.ts';
 import { checkNoOtherNodes } from '../../tools/backup/restore-directories.ts';
@@ -35,7 +34,6 @@ export async function run(args: ParsedArgs): Promise<number> {
   await withProgress((progress) =>
     restoreNodes(file, config.data, nodeIds, plan, progress, printWarning),
   );
-  if (plan.isEmbedded) hideFromGit(config.data);
   const { cluster } = plan;
   for (const node of nodeIds) {
     const result = { directory: join(config.data, `${node}`), node, cluster, index, term, rev };

@@ -1,3 +1,4 @@
+import { realpathSync } from 'node:fs';
 import { GRANT_FORMS, parseGrant } from '../../gateway/access/grants.ts';
 import { createToken, readTokenFile, type TokenEntry } from '../../gateway/access/token-file.ts';
 import { toJson } from '../../protocol/msgpack/to-text.ts';
@@ -7,6 +8,7 @@ import { suggestion } from '../../util/suggest.ts';
 import { listOption, type ParsedArgs } from '../arguments.ts';
 import { formatKey } from '../format/reply.ts';
 import { editTokens } from '../gateway/edit-tokens.ts';
+import { hideFromGit } from '../hide-from-git.ts';
 import { rejectExtraArgument } from '../queues/queue-name.ts';
 import { formatTable, printLine, warn } from '../terminal.ts';
 
@@ -56,6 +58,7 @@ async function add(file: string, name: string, grants: readonly string[]): Promi
       `${file} already has a token named ${name}; choose another name, or change its grants with: raftmq tokens update ${name} --tokens FILE --allow GRANT...`,
     );
   });
+  hideFromGit(realpathSync(file));
   printLine(secret);
 }
 

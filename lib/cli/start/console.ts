@@ -1,6 +1,7 @@
 import { appendFileSync, renameSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import type { Config } from '../../../config/schema.ts';
+import { hideFile } from '../../util/git-ignore.ts';
 import { formatLogMessage } from '../../util/log-messages.ts';
 import { type DroppedLines, LineOutput } from '../format/line-output.ts';
 import { formatLogRecord, formatWithDate, type LogRecord, parseLogRecord } from '../format/log.ts';
@@ -45,6 +46,7 @@ export function openConsole(
       if (line !== '') logFile?.write(formatWithDate(`${OWN_PREFIX}  ${line}`));
   };
   if (!isVerbose) {
+    for (const file of [path, `${path}.old`]) hideFile(file);
     logFile = openLogFile(path, (reason) => {
       print(`cannot write node logs to ${path} (${reason}); printing them here instead`);
     });

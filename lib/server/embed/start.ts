@@ -1,5 +1,5 @@
 import { existsSync, realpathSync } from 'node:fs';
-import { dirname, join, resolve, sep } from 'node:path';
+import { join, resolve, sep } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import {
   createLockedError,
@@ -7,8 +7,7 @@ import {
   lockHolder,
   tryAcquireLock,
 } from '../../storage/data-dir/lock.ts';
-import { listChildren } from '../../storage/data-dir/misplaced.ts';
-import { hideFromGit, prepareDirectory } from '../../storage/data-dir/prepare.ts';
+import { prepareDirectory } from '../../storage/data-dir/prepare.ts';
 import { checkNotBesideData } from '../startup/beside-data.ts';
 import { type EmbeddedNode, embedNode, type Hooks } from './embedded-node.ts';
 import type { OwnNode, RunNode } from './node-control.ts';
@@ -41,7 +40,7 @@ export async function startEmbedded(
   options.signal?.throwIfAborted();
   // 1. Create the node's directory, unless that could create a cluster beside existing data.
   await checkNotBesideData(options);
-  if (!existsSync(path)) await createDirectory(path);
+  if (!existsSync(path)) await prepareDirectory(path);
   warnIfTemporary(realpathSync(path), options);
   // 2. Take the lock, which decides who runs the node. 3. Run it. 4. Connect a client to it.
   const connection = options.shared
@@ -69,13 +68,6 @@ async function runAlone(path: string, options: EmbeddedOptions, run: RunNode): P
 function warnIfTemporary(path: string, { logger }: EmbeddedOptions): void {
   const inside = path.split(sep).find((name) => BUILD_DIRECTORIES.includes(name));
   if (inside !== undefined) logger.warn('data.temporary', { path, inside });
-}
-
-async function createDirectory(path: string): Promise<void> {
-  const data = dirname(path);
-  const wasEmpty = listChildren(data).length === 0;
-  await prepareDirectory(path);
-  if (wasEmpty) hideFromGit(data);
 }
 
 /**

@@ -1,6 +1,7 @@
-import { readdirSync, renameSync, writeFileSync } from 'node:fs';
+import { renameSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { StorageError } from '../../util/errors.ts';
+import { hideDirectory } from '../../util/git-ignore.ts';
 import { checkPlatform } from '../../util/platform.ts';
 import { makeDirectory, syncDirectory, withStorageError } from '../fs/node-disk.ts';
 import { RESERVE_FILE } from '../wal/segment.ts';
@@ -13,6 +14,7 @@ export async function prepareDirectory(root: string): Promise<void> {
   checkRestoreFinished(root);
   checkNotMisplaced(root);
   await createDirectories(root, join(root, 'wal'));
+  hideDirectory(root);
 }
 
 /** Releases up to 0.5 keep the reserve in `root`. Moving it keeps its blocks, even on a full disk. */
@@ -24,16 +26,6 @@ export async function adoptOldReserve(root: string, walPath: string): Promise<vo
     return;
   }
   await syncDirectory(root);
-}
-
-/** Keeps a directory that holds only nodes out of version control, since it is often in a project. */
-export function hideFromGit(data: string): void {
-  try {
-    const hasOnlyNodes = readdirSync(data).every((name) => /^\d+$/.test(name));
-    if (hasOnlyNodes) writeFileSync(join(data, '.gitignore'), '*\n');
-  } catch {
-    // The nodes work without it.
-  }
 }
 
 /**

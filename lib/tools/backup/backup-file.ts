@@ -20,6 +20,7 @@ import { type SnapshotSource, writeSnapshot } from '../../storage/snapshot/conte
 import type { SnapshotMetadata } from '../../storage/snapshot/format.ts';
 import { formatBytes } from '../../util/bytes.ts';
 import { StorageError } from '../../util/errors.ts';
+import { hideDirectory } from '../../util/git-ignore.ts';
 
 const WORK_PREFIX = '.raftmq-backup-';
 const WORK_PATTERN = /^\.raftmq-backup-[0-9A-Za-z]{6}$/;
@@ -62,6 +63,7 @@ export class BackupFile implements Disposable {
     checkNotExists(path);
     removeAbandonedWork(dirname(path));
     const file = new BackupFile(path, out === null);
+    hideDirectory(file.workDirectory);
     try {
       file.#lock = await acquireLock(file.workDirectory);
     } catch (error) {

@@ -30,13 +30,14 @@ import {
   withStorageError,
 } from '../../storage/fs/node-disk.ts';
 import { StorageError } from '../../util/errors.ts';
+import { GIT_IGNORE_FILE, hideDirectory } from '../../util/git-ignore.ts';
 
 /** The subdirectory in which `recover` rebuilds the database. */
 export const REBUILD_DIRECTORY = 'rebuild';
 /** The files that a restore creates, apart from the marker and the lock. */
 const CONTENTS = [IDENTITY_FILE, IDENTITY_TEMP_FILE, 'wal', 'snapshots', REBUILD_DIRECTORY];
-/** A new volume has this directory at its root. */
-const LOST_AND_FOUND = 'lost+found';
+/** A directory with only these counts as empty. A new volume has the first, and `rm -r DIR/*` leaves the second. */
+const IGNORED = ['lost+found', GIT_IGNORE_FILE];
 
 /**
  * Runs `fill` to create the contents of new data directories. Each directory holds a marker until
@@ -81,7 +82,7 @@ export async function fillDirectories<T extends { readonly origin: number }>(
 /** @throws {StorageError} unless the directory is missing, empty or an unfinished restore. */
 export function checkRestorable(root: string): void {
   const allowed = hasRestoreMarker(root) ? [RESTORE_MARKER, LOCK_FILE, ...CONTENTS] : [];
-  const other = listExisting(root).find((name) => ![LOST_AND_FOUND, ...allowed].includes(name));
+  const other = listExisting(root).find((name) => ![...IGNORED, ...allowed].includes(name));
   if (other === undefined) return checkNotMisplaced(resolve(root));
   checkNotInUse(root);
   const contents = existsSync(join(root, RESTORE_RECORD)) ? 'a completed restore' : other;
@@ -168,6 +169,9 @@ async function markDirectories(roots: readonly string[]): Promise<() => void> {
       const marker = join(root, RESTORE_MARKER);
       attempt('create', marker, () => closeSync(openSync(marker, 'wx', FILE_MODE)));
       steps.push(() => remove(root, [LOCK_FILE, RESTORE_MARKER]));
+      if (!existsSync(join(root, GIT_IGNORE_FILE)))
+        steps.push(() => remove(root, [GIT_IGNORE_FILE]));
+      hideDirectory(root);
     }
   } catch (error) {
     undo();

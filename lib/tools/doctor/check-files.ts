@@ -19,6 +19,7 @@ import { FILE_MODE, storageError } from '../../storage/fs/node-disk.ts';
 import { classifyFileName } from '../../storage/snapshot/format.ts';
 import { isTemporary, RESERVE_FILE } from '../../storage/wal/segment.ts';
 import { StorageError } from '../../util/errors.ts';
+import { GIT_IGNORE_FILE } from '../../util/git-ignore.ts';
 import { plural } from '../../util/plural.ts';
 import { type CheckResult, fatal, note, ok, warning } from './finding.ts';
 import { isKnownFile, listNames, SUBDIRECTORIES } from './layout.ts';
@@ -85,7 +86,7 @@ function requiredAccess(path: string, stats: Stats | undefined): number {
   const { F_OK, R_OK, W_OK, X_OK } = constants;
   if (stats?.isDirectory()) return R_OK | W_OK | X_OK;
   // A node removes temporary files and LMDB's lock file, and replaces the stamp by renaming.
-  if (/(\.tmp|-lock)$/.test(path) || path === RESTORE_RECORD) return F_OK;
+  if (/(\.tmp|-lock)$/.test(path) || [RESTORE_RECORD, GIT_IGNORE_FILE].includes(path)) return F_OK;
   return path === join('db', STAMP_NAME) ? R_OK : R_OK | W_OK;
 }
 

@@ -33,6 +33,7 @@ import { isDirectory } from '../../storage/fs/files.ts';
 import { classifyFileName } from '../../storage/snapshot/format.ts';
 import { isLogFile, RESERVE_FILE } from '../../storage/wal/segment.ts';
 import { StorageError } from '../../util/errors.ts';
+import { GIT_IGNORE_FILE } from '../../util/git-ignore.ts';
 
 /** The directories of a node, relative to its root. The empty string is the root itself. */
 export const SUBDIRECTORIES = ['', 'wal', 'snapshots', 'db', 'flight'] as const;
@@ -56,6 +57,7 @@ const KNOWN_FILES: Readonly<Record<string, readonly string[]>> = {
     RESTORE_MARKER,
     RESTORE_RECORD,
     RESERVE_FILE,
+    GIT_IGNORE_FILE,
     ...SUBDIRECTORIES,
   ],
   db: [

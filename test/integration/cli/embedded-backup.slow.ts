@@ -1,4 +1,4 @@
-import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { createClusterKeys } from '../../../lib/auth/edit-keys.ts';
@@ -77,10 +77,6 @@ for (const cluster of ['local', 'mailer']) {
       const restored = await start(t, { data, settings });
       t.like(await restored.client.queue('emails').info(), { ready });
       t.not((await restored.client.status()).history, history);
-      t.is(
-        readFileSync(join(data, '.gitignore'), 'utf8'),
-        readFileSync(path('data/.gitignore'), 'utf8'),
-      );
     }
   });
 }

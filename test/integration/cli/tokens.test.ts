@@ -65,8 +65,8 @@ test('a mistake is explained, and changes no file', async (t) => {
     const { code, stdout, stderr } = await run(line, file);
     t.regex(stderr, message);
     t.deepEqual(
-      [code, stdout, readFileSync(file, 'utf8'), readdirSync(dirname(file))],
-      [2, '', content, ['tokens.json']],
+      [code, stdout, readFileSync(file, 'utf8'), readdirSync(dirname(file)).sort()],
+      [2, '', content, ['.gitignore', 'tokens.json']],
     );
   }
 });

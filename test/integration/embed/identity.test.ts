@@ -1,4 +1,4 @@
-import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'ava';
 import { identifyNode } from '../../../lib/server/embed/identify.ts';
@@ -122,7 +122,7 @@ test('no options create a cluster beside the data of another node', async (t) =>
   t.like(await eventually(() => find('start.waiting') ?? false), { why: 'beside' });
   cancel.abort();
   await t.throwsAsync(waiting, { any: true, name: 'AbortError' });
-  t.deepEqual(readdirSync(volumes[1] as string).sort(), ['.gitignore', '2']);
+  t.deepEqual(readdirSync(volumes[1] as string).sort(), ['2']);
 });
 
 test('a log counts as data even without a cluster ID, unless it is empty', async (t) => {
@@ -145,16 +145,6 @@ test('an initial member may start late in a directory that holds the others', as
   await using late = await replicate(bank, options(3));
   await using _ = await replicate(bank, options(1));
   t.is(await late.queries.balance('ada', PATIENT), 1);
-});
-
-test('only a directory that holds nothing else is hidden from version control', async (t) => {
-  const project = temporaryDirectory(t);
-  writeFileSync(join(project, 'index.js'), '');
-  for (const data of [join(project, '.raftmq'), project]) {
-    await (await replicate(bank, { data, logger: SILENT })).stop();
-  }
-  t.is(readFileSync(join(project, '.raftmq/.gitignore'), 'utf8'), '*\n');
-  t.false(existsSync(join(project, '.gitignore')));
 });
 
 test('the remedy of an error names the option of an application', async (t) => {

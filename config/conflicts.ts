@@ -11,19 +11,13 @@ const MIN_RECORDING_BYTES = 1 << 20;
 
 /** Checks the rules that the type of a single setting cannot express. */
 export function* findConflicts(config: Config): Iterable<Conflict> {
-  const { record, access } = config;
+  const { record } = config;
   yield* findTimingConflicts(config.raft);
   yield* findNodeConflicts(config.nodes);
   if (record.bytes > 0 && record.bytes < MIN_RECORDING_BYTES) {
     yield {
       paths: ['record.bytes'],
       message: `record.bytes is ${record.bytes}, which is too small for a useful recording; use at least ${MIN_RECORDING_BYTES}, or 0 to disable recording`,
-    };
-  }
-  if (access.keys === '' && access.plain !== 'never') {
-    yield {
-      paths: ['access.plain', 'access.keys'],
-      message: `access.plain is ${access.plain}, but access.keys is not set; set access.keys to the key directory, or remove access.plain`,
     };
   }
   yield* findSizeConflicts(config);

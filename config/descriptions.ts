@@ -61,9 +61,7 @@ const DESCRIPTIONS: Readonly<Record<SettingPath, string>> = {
     'The maximum number of client sessions. Above it, new sessions are rejected with BUSY.',
   'client.leases': 'The maximum number of leases. Above it, new leases are rejected with BUSY.',
   'access.keys':
-    'The directory of CURVE keys, identical on every node (docs/security.md). If empty, authentication is off and any client that can reach a node has full access.',
-  'access.plain':
-    'Plaintext connections while a running cluster migrates to CURVE. listen accepts them, and opens them to nodes that have no keys yet; dial only opens them; never does neither.',
+    'The directory of named client keys, identical on every node (docs/security.md#named-keys). Without RAFTMQ_SECRET, it also holds the cluster key.',
   'record.bytes':
     'The size of the flight recording in DATA/N/flight, at most a sixteenth of the disk. New turns overwrite the oldest ones. 0 disables recording.',
   'log.level': 'The minimum level of the events to log.',

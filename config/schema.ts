@@ -65,7 +65,7 @@ const SCHEMA = {
     sessions: integer(1, 1_000_000),
     leases: integer(1, 1_000_000),
   },
-  access: { keys: orEmpty(DIRECTORY), plain: choice(['never', 'listen', 'dial']) },
+  access: { keys: orEmpty(DIRECTORY) },
   record: { bytes: integer(0, 1024 * GIB, 'bytes') },
   log: {
     level: choice(['debug', 'info', 'warn', 'error']),

@@ -40,11 +40,12 @@ export function addProgramSettings(
 
 const VARIABLE_PREFIX = 'RAFTMQ_';
 
-/** Variables that configure CLI commands, or that `lock` and `work` set. They are not settings. */
+/** The secret, and the variables that configure commands or that `lock` and `work` set. They are not settings. */
 const CLI_VARIABLES: readonly string[] = [
   'RAFTMQ_CONFIG',
   'RAFTMQ_ENDPOINTS',
   'RAFTMQ_KEYS',
+  'RAFTMQ_SECRET',
   'RAFTMQ_FENCE',
   'RAFTMQ_LOCK_KEY',
   'RAFTMQ_QUEUE',

@@ -13,6 +13,12 @@ export function generateKeyPair(): KeyPair {
   return { publicKey: exportZ85(publicKey, 'x'), secretKey: exportZ85(privateKey, 'd') };
 }
 
+/** Returns the pair whose secret key is these 32 bytes. */
+export function toKeyPair(bytes: Uint8Array): KeyPair {
+  const secretKey = encodeZ85(bytes);
+  return { publicKey: derivePublicKey(secretKey), secretKey };
+}
+
 export function derivePublicKey(secretKey: string): string {
   const der = Buffer.concat([PKCS8_X25519_PREFIX, decodeZ85(secretKey)]);
   return exportZ85(
@@ -54,7 +60,7 @@ export function encodeZ85(bytes: Uint8Array): string {
   return text;
 }
 
-function decodeZ85(key: string): Buffer {
+export function decodeZ85(key: string): Buffer {
   const bytes = Buffer.alloc((key.length / 5) * 4);
   for (const [index, value] of decodeGroups(key).entries()) bytes.writeUInt32BE(value, index * 4);
   return bytes;

@@ -75,9 +75,9 @@ export function isSessionValid(
 
 function isAuthorized(key: string | null, keyring: Keyring | null): boolean {
   if (keyring === null) return true;
-  const { cluster, rotationPairs, clients } = keyring;
+  const { cluster, rotationPairs, clients, implicit } = keyring;
   const isNode = [cluster, ...rotationPairs].some(({ publicKey }) => publicKey === key);
-  return isNode || (key !== null && clients.has(key));
+  return isNode || (key !== null && (clients.has(key) || implicit?.has(key) === true));
 }
 
 function sign(secret: Uint8Array, { kind, client, expiresAt, node, nonce }: Claims): string {

@@ -24,12 +24,15 @@ export type KeyFile = {
   readonly metadata: { readonly [name: string]: string };
 };
 
+/** `isTrusted` skips the check of the file's permissions. */
+type ReadOptions = { readonly isTrusted?: boolean };
+
 /**
  * Reads and validates a key file.
  * @throws {ConfigError} that names the file and the remedy, and never quotes a secret key.
  */
-export function readKeyFile(path: string): KeyFile {
-  const decoded = decodeText(readBoundedFile(path));
+export function readKeyFile(path: string, options: ReadOptions = {}): KeyFile {
+  const decoded = decodeText(readBoundedFile(path, options));
   if ('problem' in decoded) throwConfigError(`${path}: ${decoded.problem}`);
   const {
     'public-key': declaredKey,
@@ -45,8 +48,8 @@ export function readKeyFile(path: string): KeyFile {
   return { publicKey, secretKey: secretKey ?? null, metadata };
 }
 
-export function readSecretFile(path: string): KeyFile & KeyPair {
-  const { secretKey, ...file } = readKeyFile(path);
+export function readSecretFile(path: string, options: ReadOptions = {}): KeyFile & KeyPair {
+  const { secretKey, ...file } = readKeyFile(path, options);
   if (secretKey !== null) return { ...file, secretKey };
   const secretPath = existsSync(`${path}_secret`)
     ? `${path}_secret`
@@ -56,7 +59,7 @@ export function readSecretFile(path: string): KeyFile & KeyPair {
 
 const FILE_BYTES_MAX = 64 * 1024;
 
-function readBoundedFile(path: string): Buffer {
+function readBoundedFile(path: string, { isTrusted }: ReadOptions): Buffer {
   let file: number | null = null;
   try {
     file = openSync(path, 'r');
@@ -69,7 +72,8 @@ function readBoundedFile(path: string): Buffer {
       bytes.length > FILE_BYTES_MAX &&
         `${path} is not a key file: it has more than ${FILE_BYTES_MAX} bytes`,
     );
-    throwConfigErrorIf(stats.isFile() && checkPermissions(path, stats, containsSecretKey(bytes)));
+    if (stats.isFile() && !isTrusted)
+      throwConfigErrorIf(checkPermissions(path, stats, containsSecretKey(bytes)));
     return bytes;
   } catch (error) {
     if (error instanceof ConfigError) throw error;
@@ -180,26 +184,25 @@ function parseEntries(path: string, text: string): { readonly [name: string]: st
   return Object.fromEntries(entries);
 }
 
-/** Writes a key file, with mode 0600 if it contains a secret. It never overwrites a file. */
-export function writeKeyFile(
-  path: string,
-  { publicKey, secretKey, metadata }: KeyFile,
-  comment = '',
-) {
+export function formatKeyFile({ publicKey, secretKey, metadata }: KeyFile, comment = ''): string {
   const kind = secretKey === null ? 'Public' : '**Secret**';
   const created = new Date().toISOString().slice(0, 10);
   const entries = Object.entries({ ...metadata, created });
-  const lines = [
+  return [
     `#   ZeroMQ CURVE ${kind} Certificate`,
     ...(comment === '' ? [] : [`#   ${comment}`]),
     ...['', 'metadata', ...entries.map(([name, value]) => `    ${name} = "${value}"`)],
     ...['curve', `    public-key = "${publicKey}"`],
     ...(secretKey === null ? [] : [`    secret-key = "${secretKey}"`]),
     '',
-  ];
+  ].join('\n');
+}
+
+/** Writes a key file, with mode 0600 if it contains a secret. It never overwrites a file. */
+export function writeKeyFile(path: string, file: KeyFile, comment = ''): void {
   try {
-    const mode = secretKey === null ? 0o644 : 0o600;
-    writeFileSync(path, lines.join('\n'), { flag: 'wx', mode });
+    const mode = file.secretKey === null ? 0o644 : 0o600;
+    writeFileSync(path, formatKeyFile(file, comment), { flag: 'wx', mode });
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
     const detail = code === 'EEXIST' ? 'it already exists and was not overwritten' : message;

@@ -4,17 +4,26 @@ import { basename, dirname, join } from 'node:path';
 import { ROLES, type Role } from '../protocol/client/operations.ts';
 import { throwConfigError, throwConfigErrorIf, tryParse } from '../util/config-errors.ts';
 import type { KeyPair } from './curve.ts';
-import { checkPermissions, readKeyFile, readSecretFile, throwUnreadableKey } from './key-file.ts';
+import {
+  checkPermissions,
+  readKeyFile,
+  readSecretFile,
+  shellQuote,
+  throwUnreadableKey,
+} from './key-file.ts';
 import { isTombstone } from './key-removal.ts';
+import { DERIVED_ROLES, deriveRoleKey, SECRET_VARIABLE, type SecretKey } from './secret.ts';
 
-/** The authorized keys, read from the `access.keys` directory. All nodes need the same keys. */
+/** The authorized keys, from the secret and the `access.keys` directory. All nodes need the same. */
 export type Keyring = {
-  /** The key pair that identifies nodes. A node listens with the pair that it read at startup. */
+  /** The first of the key pairs that identify nodes. They stay the same while a node runs. */
   readonly cluster: KeyPair;
-  /** The next and previous pairs during a key rotation. Nodes accept them and dial with them. */
+  /** The other pairs in the secret's list. Nodes accept them and dial with them. */
   readonly rotationPairs: readonly KeyPair[];
-  /** The authorized clients, by public key. */
+  /** The clients that have a file in `access.keys`, by public key. */
   readonly clients: ReadonlyMap<string, AuthorizedClient>;
+  /** The clients that need no such file, such as the roles of the secret, by public key. */
+  readonly implicit?: ReadonlyMap<string, AuthorizedClient>;
   /**
    * The clients whose files have become unusable while the node runs, by public key. They have no
    * access, but are told to retry, because a client ends its workers and watches after a revocation.
@@ -39,9 +48,20 @@ export function computeKeyringDigest({ cluster, rotationPairs, clients }: Keyrin
 
 export type AuthorizedClient = { readonly name: string; readonly role: Role };
 
+/** Returns the keyring of a node that has these cluster keys, and no named client. */
+export function createKeyring(cluster: KeyPair, ...rotationPairs: readonly KeyPair[]): Keyring {
+  // No key file can have these names, because they contain a colon.
+  const roles = [cluster, ...rotationPairs].flatMap((pair) =>
+    DERIVED_ROLES.map(
+      (role) =>
+        [deriveRoleKey(pair, role).pair.publicKey, { name: `secret:${role}`, role }] as const,
+    ),
+  );
+  return { cluster, rotationPairs, clients: new Map(), implicit: new Map(roles) };
+}
+
 /** The names of the files and the subdirectory in a key directory, without extensions. */
 export const CLUSTER_KEY_NAME = 'cluster';
-export const ROTATION_KEY_NAMES = ['next', 'previous'] as const;
 export const CLIENTS_DIRECTORY = 'clients';
 
 const KEY_NAME_PATTERN = /^[A-Za-z\d][\w.-]{0,63}$/;
@@ -53,11 +73,13 @@ export function validateKeyName(name: string): string | null {
       'starting with a letter or a digit'
     );
   }
-  const isReserved = [CLUSTER_KEY_NAME, ...ROTATION_KEY_NAMES].includes(name);
-  return isReserved
-    ? `the key name ${name} is reserved for a cluster key: choose another name`
+  return name === CLUSTER_KEY_NAME
+    ? `the key name ${name} is reserved for the cluster key: choose another name`
     : null;
 }
+
+/** The entries of a node's secret, with null for `none`, or undefined if it was given no secret. */
+export type ListedKeys = readonly (KeyPair | null)[] | undefined;
 
 /** The usable keys of a directory, and for each of its other files the problem with its remedy. */
 export type LoadedKeyring = { readonly keyring: Keyring; readonly problems: readonly string[] };
@@ -66,39 +88,45 @@ export type LoadedKeyring = { readonly keyring: Keyring; readonly problems: read
  * Reads a key directory. A bad file grants nothing, and does not affect the others.
  * @throws {ConfigError} if the cluster key is unusable, because a node cannot listen without it.
  */
-export function loadKeyring(directory: string): LoadedKeyring {
-  const { cluster, rotationPairs, clients, problems } = scanDirectory(directory);
-  if (cluster === null) throwConfigError(...problems);
-  return { keyring: { cluster, rotationPairs, clients }, problems };
+export function loadKeyring(directory: string, listed?: ListedKeys): LoadedKeyring {
+  const problems: string[] = [];
+  const pairs = tryParse(problems, () => readClusterKeys(directory, listed));
+  checkPublicKey(directory, problems);
+  const clients = readClients(directory, pairs ?? [], problems);
+  if (pairs === null) throwConfigError(...problems);
+  return { keyring: { ...createKeyring(...pairs), clients }, problems };
 }
 
 /** @throws {ConfigError} that lists every problem in the directory with its remedy. */
-export function readKeyring(directory: string): Keyring {
-  const { keyring, problems } = loadKeyring(directory);
+export function readKeyring(directory: string, listed?: ListedKeys): Keyring {
+  const { keyring, problems } = loadKeyring(directory, listed);
   return problems.length === 0 ? keyring : throwConfigError(...problems);
 }
 
-/**
- * Like `loadKeyring`, for a running node. It keeps its cluster keys while one of their files is
- * unusable, because its peers may be connected with that key.
- */
-export function reloadKeyring(directory: string, previous: Keyring): LoadedKeyring {
-  const { cluster, rotationPairs, hasBadRotationKey, clients, problems } = scanDirectory(directory);
-  const withSuspended = ({ suspended: _, ...keyring }: Keyring): Keyring => {
-    const entries = listUnrevoked(previous, directory, clients);
-    const suspended = new Map(entries.filter(([key]) => !keyring.clients.has(key)));
-    return suspended.size > 0 ? { ...keyring, suspended } : keyring;
-  };
-  if (cluster !== null) {
-    const pairs = hasBadRotationKey ? previous : { cluster, rotationPairs };
-    return { keyring: withSuspended({ ...pairs, clients }), problems };
-  }
-  const [cause, ...others] = problems;
-  const keyring = withoutRevoked(previous, directory, clients);
-  return {
-    keyring: keyring === previous ? previous : withSuspended(keyring),
-    problems: [`this node cannot restart: ${cause}`, ...others],
-  };
+/** Like `loadKeyring`, for a running node, which keeps its cluster keys. */
+export function reloadKeyring(
+  directory: string,
+  previous: Keyring,
+  listed?: ListedKeys,
+): LoadedKeyring {
+  const { suspended: _, ...base } = previous;
+  const problems: string[] = [];
+  const pairs = tryParse(problems, () => readClusterKeys(directory, listed));
+  if (pairs === null) problems[0] = `this node cannot restart: ${problems[0]}`;
+  else if (pairs[0].publicKey !== base.cluster.publicKey)
+    problems.push(
+      `${toClusterKeyPath(directory)} has changed, but this node keeps the key with which it started: ` +
+        `restore the file, and rotate the key with ${SECRET_VARIABLE}, or restart all nodes at once`,
+    );
+  checkPublicKey(directory, problems);
+  const found = readClients(directory, [base.cluster, ...base.rotationPairs], problems);
+  // A directory that is missing or unreadable as a whole revokes nothing.
+  const landmark = listed ? join(directory, CLIENTS_DIRECTORY) : toClusterKeyPath(directory);
+  if (pairs === null && !existsSync(landmark)) return { keyring: previous, problems };
+  const clients = pairs === null ? withoutRevoked(previous.clients, found) : found;
+  const entries = listUnrevoked(previous, directory, found);
+  const suspended = new Map(entries.filter(([key]) => !clients.has(key)));
+  return { keyring: { ...base, clients, ...(suspended.size > 0 && { suspended }) }, problems };
 }
 
 /** Returns the clients of `previous` whose files have neither been removed nor hold another key. */
@@ -115,48 +143,21 @@ function listUnrevoked(
 }
 
 /** A directory in which a node could not start may be unsafe, so it can only revoke keys and roles. */
-function withoutRevoked(keyring: Keyring, directory: string, found: Keyring['clients']): Keyring {
-  const secrets = listSecretFiles(directory, [CLUSTER_KEY_NAME, ...ROTATION_KEY_NAMES]);
-  // The whole directory is missing or unreadable.
-  if (secrets.length === 0) return keyring;
-  const clients = [...keyring.clients].flatMap(([key, client]) => {
+function withoutRevoked(
+  clients: Keyring['clients'],
+  found: Keyring['clients'],
+): Keyring['clients'] {
+  const kept = [...clients].flatMap(([key, client]) => {
     const current = found.get(key);
     return current ? [[key, selectLowerRole(client, current)] as const] : [];
   });
-  const stored = tryParse([], () => secrets.map((path) => readKeyPair(path).publicKey));
-  const rotationPairs = keyring.rotationPairs.filter(
-    ({ publicKey }) => stored?.includes(publicKey) ?? true,
-  );
-  return { ...keyring, rotationPairs, clients: new Map(clients) };
-}
-
-type Scan = Omit<Keyring, 'cluster'> & {
-  readonly cluster: KeyPair | null;
-  readonly hasBadRotationKey: boolean;
-  readonly problems: readonly string[];
-};
-
-function scanDirectory(directory: string): Scan {
-  const problems: string[] = [];
-  const cluster = tryParse(problems, () => readClusterKeyPair(directory));
-  const others = listSecretFiles(directory, ROTATION_KEY_NAMES).map((path) =>
-    tryParse(problems, () => readKeyPair(path)),
-  );
-  const rotationPairs = others.flatMap((pair) =>
-    pair && pair.publicKey !== cluster?.publicKey ? pair : [],
-  );
-  // Clients on the node's host read the public halves, as does the client of an embedded node.
-  for (const name of [CLUSTER_KEY_NAME, ...ROTATION_KEY_NAMES])
-    tryParse(problems, () => readPublicKey(directory, name));
-  const clusterKeys = [cluster, ...others].flatMap((pair) => pair?.publicKey ?? []);
-  const clients = readClients(directory, clusterKeys, problems);
-  return { cluster, rotationPairs, hasBadRotationKey: others.includes(null), clients, problems };
+  return new Map(kept);
 }
 
 /** Returns the usable client keys, and adds the problems of the others to `problems`. */
 export function readClients(
   directory: string,
-  clusterKeys: readonly string[] = [],
+  clusterKeys: readonly KeyPair[] = [],
   problems: string[] = [],
 ): Keyring['clients'] {
   const clients = new Map<string, AuthorizedClient>();
@@ -166,7 +167,7 @@ export function readClients(
     throwConfigErrorIf(nameProblem && `${path}: ${nameProblem}`);
     const { publicKey, role } = readClientFile(path);
     throwConfigErrorIf(
-      clusterKeys.includes(publicKey) &&
+      clusterKeys.some((pair) => pair.publicKey === publicKey) &&
         `${path} contains a cluster key: give the client its own key`,
     );
     const [client, duplicate] = [{ name, role }, clients.get(publicKey)];
@@ -184,36 +185,54 @@ function selectLowerRole(a: AuthorizedClient, b: AuthorizedClient): AuthorizedCl
   return ROLES.indexOf(b.role) < ROLES.indexOf(a.role) ? b : a;
 }
 
-function readPublicKey(directory: string, name: string): string | undefined {
-  const path = join(directory, `${name}.key`);
-  return hasKeyFile(path) ? readKeyFile(path).publicKey : undefined;
+/** The commands on a node's host read the public half of the cluster key. */
+function checkPublicKey(directory: string, problems: string[]): void {
+  const path = join(directory, `${CLUSTER_KEY_NAME}.key`);
+  if (existsSync(path)) tryParse(problems, () => readKeyFile(path));
 }
 
 /** Returns the files of the keys that `raftmq keys remove` can revoke. */
 export function listRevocableFiles(directory: string): readonly string[] {
   const names = tryParse([], () => listClientNames(directory)) ?? [];
-  const clients = names.map((name) => join(directory, CLIENTS_DIRECTORY, `${name}.key`));
-  return [...listSecretFiles(directory, ROTATION_KEY_NAMES), ...clients];
+  return names.map((name) => join(directory, CLIENTS_DIRECTORY, `${name}.key`));
 }
 
-function listSecretFiles(directory: string, names: readonly string[]): readonly string[] {
-  return names.map((name) => join(directory, `${name}.key_secret`)).filter(hasKeyFile);
+export function toClusterKeyPath(directory: string): string {
+  return join(directory, `${CLUSTER_KEY_NAME}.key_secret`);
 }
 
-function hasKeyFile(path: string): boolean {
-  return existsSync(path) && !isTombstone(path);
+/** The secret gives the cluster keys if there is one. The file must then not contradict it. */
+function readClusterKeys(directory: string, listed: ListedKeys): readonly [KeyPair, ...KeyPair[]] {
+  if (listed === undefined) return [readClusterKeyPair(directory)];
+  const path = toClusterKeyPath(directory);
+  throwConfigErrorIf(
+    !existsSync(directory) &&
+      `the key directory ${directory} does not exist: create it with raftmq keys add, or correct access.keys`,
+  );
+  checkDirectory(directory);
+  const [first, ...others] = listed.filter((pair) => pair !== null);
+  const stored = existsSync(path) ? readKeyPair(path).publicKey : null;
+  throwConfigErrorIf(
+    stored !== null &&
+      !listed.some((pair) => pair?.publicKey === stored) &&
+      `${SECRET_VARIABLE} does not list the cluster key in ${path}: add what raftmq secret --keys ` +
+        `${shellQuote(path)} prints, or unset the variable. After a rotation, delete the file`,
+  );
+  return first
+    ? [first, ...others]
+    : throwConfigError(`access.keys is set, but ${SECRET_VARIABLE} is none: unset one of them`);
 }
 
 function readClusterKeyPair(directory: string): KeyPair {
-  const path = join(directory, `${CLUSTER_KEY_NAME}.key_secret`);
-  const remedy = 'run raftmq keys new to create it, or copy it from another node';
+  const path = toClusterKeyPath(directory);
+  const remedy = `run raftmq keys new to create it, copy it from another node, or set ${SECRET_VARIABLE}`;
   throwConfigErrorIf(
     !existsSync(directory) && `the key directory ${directory} does not exist: ${remedy}`,
   );
   checkDirectory(directory);
   const hasPublicKeyOnly =
     !existsSync(path) && listDirectory(directory).includes(`${CLUSTER_KEY_NAME}.key`);
-  const hint = 'copy it from the directory where cluster.key was created';
+  const hint = `copy it from the directory where cluster.key was created, or set ${SECRET_VARIABLE}`;
   throwConfigErrorIf(hasPublicKeyOnly && `${path} is missing, and every node needs it: ${hint}`);
   return readKeyPair(path);
 }
@@ -273,35 +292,21 @@ export function readClientFile(path: string): { readonly publicKey: string; read
   );
 }
 
-/** The keys with which a client authenticates itself and verifies the cluster. */
-export type ClientCredentials = {
-  /** The client's name according to its key file. Nodes use the name in their own keyring. */
-  readonly name: string;
-  readonly pair: KeyPair;
-  /** The cluster's public key, and the next or previous one during a rotation. Each is accepted. */
-  readonly serverKeys: readonly string[];
-};
+/** The contents of a client's key file. Nodes use the name in their own keyring instead of `name`. */
+export type ClientCredentials = SecretKey & { readonly name: string };
 
 /**
  * Reads a client's NAME.key_secret file. A `cluster.key` in the same directory overrides the file's
- * `server-key`, and a `next.key` or `previous.key` there is accepted as well.
- *
- * @param problems receives the reasons why either of those two was skipped.
+ * `server-key`.
  */
-export function readClientCredentials(file: string, problems: string[] = []): ClientCredentials {
+export function readClientCredentials(file: string): ClientCredentials {
   const { publicKey, secretKey, metadata } = readSecretFile(file);
-  const directory = dirname(file);
+  const sibling = join(dirname(file), `${CLUSTER_KEY_NAME}.key`);
   const remedy = "copy the cluster's cluster.key to the same directory";
-  const serverKey =
-    readPublicKey(directory, CLUSTER_KEY_NAME) ??
-    metadata['server-key'] ??
-    throwConfigError(`${file} has no server-key to identify the cluster: ${remedy}`);
-  const rotationKeys = ROTATION_KEY_NAMES.flatMap(
-    (name) => tryParse(problems, () => readPublicKey(directory, name)) ?? [],
-  );
-  return {
-    name: metadata['name'] ?? basename(file).replace(/\.key_secret$/, ''),
-    pair: { publicKey, secretKey },
-    serverKeys: [...new Set([serverKey, ...rotationKeys])],
-  };
+  const serverKey = existsSync(sibling)
+    ? readKeyFile(sibling).publicKey
+    : (metadata['server-key'] ??
+      throwConfigError(`${file} has no server-key to identify the cluster: ${remedy}`));
+  const name = metadata['name'] ?? basename(file).replace(/\.key_secret$/, '');
+  return { name, pair: { publicKey, secretKey }, serverKey };
 }

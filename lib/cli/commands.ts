@@ -67,25 +67,35 @@ export type Subcommand = {
   load(): Promise<{ readonly run: (args: ParsedArgs) => Promise<number> }>;
 };
 
-/** The steps to enable authentication, in order. docs/security.md has the details. */
-const KEYS_MANUAL = `
-Without keys, any client that can reach a node has full access. To require authentication:
+/** docs/security.md has the details of this and the next text. */
+const SECRET_MANUAL = `
+One secret authenticates and encrypts every connection. Nodes, clients, commands and the gateway read it from
+the variable RAFTMQ_SECRET. A node that other hosts can reach does not start without it.
 
-  raftmq keys new                            create the cluster key in the directory "keys"
-  raftmq keys add shop --role write          authorize a client and create shop.key_secret for it
+  raftmq secret                  print a new secret, which has the role admin
+  raftmq secret --role write     print a value for a client, derived from RAFTMQ_SECRET
+
+The variable can be a list. A node listens with the first entry, and accepts all of them. Restart the nodes one
+at a time with each of these values, and give the clients both entries before the second round:
+
+  none,NEW   NEW,none   NEW      close an open cluster
+  OLD,NEW    NEW,OLD    NEW      rotate the secret
+`;
+
+const KEYS_MANUAL = `
+Most clusters need only raftmq secret. A named key belongs to one client, and can be revoked by itself:
+
+  raftmq keys add shop --role write          authorize a client in the directory "keys", and create shop.key_secret
   copy the directory "keys" to every node
   raftmq node --id 1 --access.keys keys      start every node with this setting
   raftmq shell --keys shop.key_secret        connect as that client
 
 Actions:
 
-  new            create cluster.key_secret, which authenticates nodes; with --next, create its replacement
   add NAME       authorize a client; nodes reload the directory every 2 s, so no restart is needed
   remove NAME    revoke a key, including on open connections
   list           list the authorized keys; with --endpoints or --data, also check that nodes have them
-  switch         make the next key the cluster key; each node uses it after a restart
-
-To enable keys on a running cluster one node at a time, use --access.plain (see docs/security.md).
+  new            create cluster.key_secret, for nodes without RAFTMQ_SECRET; with it, only the public cluster.key
 `;
 
 const TYPED_MANUAL = `
@@ -256,16 +266,29 @@ const COMMANDS_BY_NAME: Readonly<Record<string, Omit<Subcommand, 'name'>>> = {
     manual: formatLineCommands(SHELL_COMMANDS),
     load: () => import('./shell/shell.ts'),
   },
+  secret: {
+    synopsis: '[--role read|write]',
+    summary: 'print a secret for RAFTMQ_SECRET',
+    options: {
+      role: [
+        'ROLE',
+        'print a value that has only the role read or write, derived from RAFTMQ_SECRET',
+      ],
+      keys: ['FILE', 'print the value that is equivalent to this NAME.key_secret file'],
+    },
+    isStandalone: true,
+    manual: SECRET_MANUAL,
+    load: () => import('./commands/secret.ts'),
+  },
   keys: {
-    synopsis: 'new|add|remove|list|switch',
-    summary: 'create, list, rotate and revoke authentication keys',
+    synopsis: 'add|remove|list|new',
+    summary: 'create, list and revoke the named keys of clients',
     options: {
       role: ['ROLE', 'with add: the role of the client, which is read, write or admin'],
       public: [
         'FILE',
         "with add: use the client's existing public key (default: generate a key pair)",
       ],
-      next: [null, 'with new: create the next cluster key, for key rotation'],
       endpoints: [
         'LIST',
         'with list: check that these nodes have the same keys: tcp://HOST:PORT,…',

@@ -1,11 +1,13 @@
 import { accessSync, constants } from 'node:fs';
-import { join } from 'node:path';
 import type { Config } from '../../config/schema.ts';
 import { hasVariable } from '../../config/sources.ts';
+import { findSecret } from '../auth/secret.ts';
 import { type Client, connect, RaftmqError } from '../client/client.ts';
 import type { Status } from '../client/common/operations.ts';
 import { type ClientOptions, checkEndpoints, type LocalOptions } from '../client/common/options.ts';
 import { isTimeout, TIMEOUT_RANGE, withoutTimeoutAdvice } from '../client/common/request.ts';
+import { nodeCredentials } from '../server/access/node-credentials.ts';
+import { readCredentials } from '../storage/data-dir/credentials.ts';
 import { lockHolder } from '../storage/data-dir/lock.ts';
 import {
   describeNoNode,
@@ -20,7 +22,7 @@ import { isConfigured, type ParsedArgs, resolveConfig } from './arguments.ts';
 import { formatInvocation } from './program.ts';
 import { warn } from './terminal.ts';
 
-type Credentials = { readonly keys?: string; readonly plain?: boolean };
+type Credentials = Pick<ClientOptions, 'keys' | 'secret'>;
 
 /** The nodes that a command talks to. */
 export type Target = {
@@ -71,11 +73,17 @@ function toLocalTarget(
   port: 'client' | 'events',
 ): Target {
   const own = resolveCredentials(args, true);
-  const credentials = own.keys === undefined ? checkReadable(nodes[0]?.credentials ?? {}) : own;
+  const credentials = selectCredentials(own, nodes[0]);
   const history = nodes.find(({ clusterId }) => clusterId !== null)?.clusterId ?? undefined;
   const endpoints = nodes.map((node) => node[port]);
   const connection = { ...credentials, history };
-  return { options: { data, ...own }, data, endpoints, connection, advice: '' };
+  // The client reads the secret itself, and prefers the key that the directory names.
+  return { options: { data, keys: own.keys }, data, endpoints, connection, advice: '' };
+}
+
+/** Returns the user's key file, or else what the node that was found through its directory requires. */
+export function selectCredentials(own: Credentials, node?: RunningNodeInfo): Credentials {
+  return own.keys || !node ? own : checkReadable(readCredentials(node, own.secret));
 }
 
 /** Returns the endpoints that the user has listed, or null if there is no list. */
@@ -134,29 +142,26 @@ export function adviseOnce(target: Target): (reply: { readonly code?: unknown })
 }
 
 /**
- * Returns the credentials to connect with: `--keys`, then `RAFTMQ_KEYS`, then the cluster key if
- * `access.keys` is set.
+ * Returns the credentials to connect with: `--keys`, then `RAFTMQ_KEYS`, then `RAFTMQ_SECRET`, then
+ * the cluster key if `access.keys` is set.
  *
  * @param hasNodes true if the nodes were found without the configuration.
  */
 export function resolveCredentials(args: ParsedArgs, hasNodes = hasEndpoints(args)): Credentials {
-  const { keys = process.env['RAFTMQ_KEYS'], plain } = args.options;
-  if (keys) return { keys, plain: plain !== undefined };
-  if (plain !== undefined) throwConfigError('--plain requires --keys FILE');
-  if (!hasNodes || args.settings['access.keys'] !== undefined) {
-    return nodeCredentials(resolveConfig(args));
-  }
+  const { keys = process.env['RAFTMQ_KEYS'] } = args.options;
+  if (keys) return { keys };
+  const secret = findSecret();
+  if (secret !== undefined) return { secret };
+  if (!hasNodes || args.settings['access.keys'] !== undefined)
+    return findClusterKey(resolveConfig(args));
   // The configuration then provides only keys, so it need not be valid.
   if (args.configFile === null && !hasVariable('access.keys')) return {};
   const config = tryParse([], () => resolveConfig(args));
-  return config ? nodeCredentials(config) : {};
+  return config ? findClusterKey(config) : {};
 }
 
-/** Returns the credentials that a node uses: the cluster key, if `access.keys` is set. */
-export function nodeCredentials({ access }: Pick<Config, 'access'>): Credentials {
-  if (access.keys === '') return {};
-  const keys = join(access.keys, 'cluster.key_secret');
-  return checkReadable({ keys, plain: access.plain !== 'never' });
+function findClusterKey(config: Config): Credentials {
+  return config.access.keys === '' ? {} : checkReadable(nodeCredentials({ config }));
 }
 
 function checkReadable(credentials: Credentials): Credentials {

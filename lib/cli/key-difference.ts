@@ -15,10 +15,7 @@ export function describeKeyDifference(
     computeKeyringDigest({ ...local, ...part }) === digest;
   if (matches({})) return null;
   if (matches({ rotationPairs: [] })) {
-    return (
-      `lacks the previous or next cluster key of ${directory}; after a rotation, run raftmq keys remove previous here. ` +
-      'Before one, copy next.key_secret and next.key to this node'
-    );
+    return 'has only the first entry of RAFTMQ_SECRET; give every node and this command the same list';
   }
   const clients = [...local.clients];
   const [, missing] =
@@ -32,7 +29,7 @@ export function describeKeyDifference(
     );
   }
   return (
-    `has different keys than ${directory}; compare them with raftmq keys list on its host. ` +
+    `has different keys than ${directory}, or another list in RAFTMQ_SECRET; compare them with raftmq keys list on its host. ` +
     'Remove each revoked key on both sides, and only then copy the missing files'
   );
 }

@@ -81,7 +81,7 @@ export const CLIENT_CONFIG_OPTIONS: OptionTable = {
 
 export const KEYS = [
   'FILE',
-  'the key file to authenticate with (default: RAFTMQ_KEYS, or the cluster key in access.keys)',
+  'the key file to authenticate with (default: RAFTMQ_KEYS, the secret in RAFTMQ_SECRET, or the cluster key in access.keys)',
 ] as const;
 export const CONNECTION_OPTIONS = {
   endpoints: [
@@ -89,10 +89,6 @@ export const CONNECTION_OPTIONS = {
     'the nodes to connect to: tcp://HOST:PORT,… (default: RAFTMQ_ENDPOINTS, or the configured nodes)',
   ],
   keys: KEYS,
-  plain: [
-    null,
-    'while a cluster migrates to keys, also allow plaintext connections to nodes without keys',
-  ],
 } as const;
 /** The options of a command that also receives events. */
 export const SUBSCRIBER_OPTIONS = {

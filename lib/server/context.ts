@@ -31,8 +31,11 @@ export type NodeContext = RaftContext & ServiceContext;
 
 /** The dependencies of the Raft pipeline. */
 export type RaftContext = CommonContext & {
-  /** The state of the key directory. Omitted or null if authentication is disabled. */
-  readonly keyringWatcher?: { readonly problems: readonly string[] } | null;
+  /** The node's secret, and the state of its key directory. Omitted or null for an open node. */
+  readonly keyringWatcher?: {
+    readonly secret?: string;
+    readonly problems: readonly string[];
+  } | null;
   readonly network: RaftNetwork;
   readonly log: LogStore;
   /** The state machine's progress, its snapshot methods, and the nodes whose state differs. */

@@ -1,4 +1,5 @@
 /** The entry point `raftmq/testing`, which runs a real cluster inside a test process. */
+import { findSecret } from '../auth/secret.ts';
 import '../util/require-node.ts';
 import '../../streams/startup/refuse-bundle.ts';
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -229,7 +230,14 @@ class TestCluster<Node extends TestNode> {
 
   async #startDatabase(id: number, logger: Logger): Promise<DatabaseNode> {
     const clock = { ...realClock, wall: this.#clock.wall };
-    const node = await runNode(this.#config, id, logger, null, {}, { clock, hasNewAddress: true });
+    const node = await runNode(
+      this.#config,
+      id,
+      logger,
+      null,
+      {},
+      { clock, secret: findSecret(), hasNewAddress: true },
+    );
     this.#processes.set(id, node);
     return { ...node, id };
   }

@@ -30,8 +30,8 @@ export type Credentials = KeyPair | null;
 export type AuthOptions = {
   readonly keyring: Keyring;
   /**
-   * Controls plaintext connections while a cluster migrates to authentication. With `listen`, the
-   * node accepts and dials them; with `dial`, it only dials them; with `never`, it does neither.
+   * Says where the secret lists `none`. If it is first, the node accepts and dials plaintext
+   * connections (`listen`). If it comes later, the node only dials them (`dial`).
    */
   readonly plain: 'listen' | 'dial' | 'never';
   readonly counts: AuthMetrics;
@@ -48,11 +48,6 @@ const ADDRESS_OFFSET = TAG_BYTES + 4;
 const NODE_NAME = 'a node of the cluster';
 const ANONYMOUS: Principal = { name: null, role: null };
 
-/** A revoked cluster key keeps its name, but has no role. */
-function isNode({ name, role }: Principal): boolean {
-  return name === NODE_NAME && role !== null;
-}
-
 /**
  * Authenticates connections and identifies the sender of each message.
  *
@@ -67,7 +62,7 @@ export class Authenticator {
   /** The key pair that this node listens with until it exits, or null if it accepts plaintext. */
   readonly serverKeyPair: KeyPair | null;
   /** The credentials with which to dial other nodes, in order of preference. */
-  dialCredentials: readonly Credentials[] = [];
+  readonly dialCredentials: readonly Credentials[];
   readonly #byKey = new Map<string, KeyEntry>();
   readonly #byTag = new Map<string, KeyEntry>();
   #connectionCounter = 0;
@@ -80,7 +75,7 @@ export class Authenticator {
   ) {
     if (!hasCurve) {
       throw new ConfigError([
-        'access.keys: this build of ZeroMQ does not support CURVE, which authentication requires: ' +
+        'this build of ZeroMQ does not support CURVE, which authentication requires: ' +
           'install the published zeromq package (npm install zeromq), or build libzmq with libsodium',
       ]);
     }
@@ -88,6 +83,8 @@ export class Authenticator {
     this.#metrics = counts;
     this.#logger = rateLimited(logger, { by: ['port', 'address', 'reason', 'endpoint'] });
     this.serverKeyPair = plain === 'listen' ? null : keyring.cluster;
+    const pairs = [keyring.cluster, ...keyring.rotationPairs];
+    this.dialCredentials = plain === 'never' ? pairs : [...pairs, null];
     this.setKeyring(keyring);
   }
 
@@ -95,12 +92,16 @@ export class Authenticator {
    * Replaces the set of authorized keys.
    * @returns true if a key was revoked or suspended. Connections that use it may still be open.
    */
-  setKeyring({ cluster, rotationPairs, clients, suspended }: Keyring): boolean {
-    const pairs = [cluster, ...rotationPairs];
-    this.dialCredentials = this.plain === 'never' ? pairs : [...pairs, null];
+  setKeyring({
+    cluster,
+    rotationPairs,
+    clients,
+    implicit = new Map(),
+    suspended,
+  }: Keyring): boolean {
     const principals = new Map<string, Principal>();
-    for (const [key, client] of clients) principals.set(key, { ...client, key });
-    for (const { publicKey: key } of pairs)
+    for (const [key, client] of [...clients, ...implicit]) principals.set(key, { ...client, key });
+    for (const { publicKey: key } of [cluster, ...rotationPairs])
       principals.set(key, { name: NODE_NAME, role: 'admin', key });
     let hasRevoked = false;
     for (const [key, entry] of this.#byKey) {
@@ -135,7 +136,7 @@ export class Authenticator {
     const entry = this.#byKey.get(key);
     if (!entry) return ANONYMOUS;
     if (entry.principal.role === null) return entry.principal;
-    if (port === 'peer' && !isNode(entry.principal)) return entry.principal;
+    if (port === 'peer' && entry.principal.name !== NODE_NAME) return entry.principal;
     // A socket that listens on both families reports an IPv4 address in its IPv6 form.
     const host = Buffer.from(address.replace(/^::ffff:(?=\d+\.)/, ''), 'latin1');
     const routingId = Buffer.concat([entry.tag, Buffer.alloc(4), host]);
@@ -152,10 +153,6 @@ export class Authenticator {
     return routingId.toString('latin1', ADDRESS_OFFSET);
   }
 
-  isNode(routingId: Buffer): boolean {
-    return isNode(this.findPrincipal(routingId));
-  }
-
   /** Counts and logs a rejected incoming connection. */
   reportRejection(port: Port, reason: AuthFailureReason, fields: LogFields = {}): void {
     this.#metrics.countRejectedHandshake(port, reason);
@@ -164,8 +161,8 @@ export class Authenticator {
   }
 
   /** Logs that another node rejects all of this node's credentials. */
-  reportDialFailure(endpoint: string): void {
-    this.#logger.warn('access.failed', { endpoint });
+  reportDialFailure(endpoint: string, why: 'open' | 'other'): void {
+    this.#logger.warn('access.failed', { endpoint, why });
   }
 }
 
@@ -178,19 +175,20 @@ const BACKOFF_MS = { min: 25, max: 1000 };
 const WARN_AFTER_ROUNDS = 3;
 
 /**
- * Returns whether a handshake failed because the peer rejected the credentials. A peer with another
- * cluster key just closes the connection. So does a proxy whose node is down, but that sends no
- * greeting. The handshake with a frozen peer times out.
+ * Returns why the peer rejected the credentials, or null if the handshake failed for another reason. A
+ * peer with another cluster key just closes the connection. So does a proxy whose node is down, but
+ * that sends no greeting. The handshake with a frozen peer times out.
  */
-async function isRejection(
+async function findRejection(
   endpoint: string,
-  { status, code }: HandshakeError,
+  { status }: HandshakeError,
   elapsedMs: number,
-): Promise<boolean> {
-  if (status !== undefined || code === 'ERR_ZMTP_MECHANISM_MISMATCH') return true;
+): Promise<'open' | 'other' | null> {
+  if (status !== undefined) return 'other';
   // ZeroMQ has no code for a timeout, and a busy event loop shortens the measured time.
-  if (elapsedMs >= HANDSHAKE_TIMEOUT_MS / 2) return false;
-  return (await probeMechanism(endpoint)) !== null;
+  if (elapsedMs >= HANDSHAKE_TIMEOUT_MS / 2) return null;
+  const probe = await probeMechanism(endpoint);
+  return probe && (probe.mechanism === 'NULL' ? 'open' : 'other');
 }
 
 /**
@@ -211,12 +209,6 @@ export class PeerDialStrategy implements DialStrategy {
     this.credentials = authenticator.dialCredentials[0] ?? null;
   }
 
-  refreshCredentials(): boolean {
-    const isRevoked = this.#credentialsIndex < 0;
-    if (isRevoked) this.credentials = this.#authenticator.dialCredentials[0] ?? null;
-    return isRevoked;
-  }
-
   onAccepted(): void {
     this.#failures = 0;
     this.#rejections = 0;
@@ -225,7 +217,8 @@ export class PeerDialStrategy implements DialStrategy {
   onRejected(error: HandshakeError, elapsedMs: number): number {
     const { dialCredentials } = this.#authenticator;
     this.credentials =
-      dialCredentials[(this.#credentialsIndex + 1) % dialCredentials.length] ?? null;
+      dialCredentials[(dialCredentials.indexOf(this.credentials) + 1) % dialCredentials.length] ??
+      null;
     this.#failures += 1;
     // Failures in the first round are normal while keys are rotated.
     if (this.#failures > dialCredentials.length) void this.#diagnose(error, elapsedMs);
@@ -236,16 +229,24 @@ export class PeerDialStrategy implements DialStrategy {
 
   /** Warns once the peer has rejected all credentials repeatedly. It does not delay the next dial. */
   async #diagnose(error: HandshakeError, elapsedMs: number): Promise<void> {
-    const isRejected = await isRejection(this.#endpoint, error, elapsedMs);
+    const why = await findRejection(this.#endpoint, error, elapsedMs);
     // A handshake may have succeeded during the probe.
-    this.#rejections = isRejected && this.#failures > 0 ? this.#rejections + 1 : 0;
-    if (this.#rejections >= WARN_AFTER_ROUNDS * this.#authenticator.dialCredentials.length)
-      this.#authenticator.reportDialFailure(this.#endpoint);
+    this.#rejections = why && this.#failures > 0 ? this.#rejections + 1 : 0;
+    if (why && this.#rejections >= WARN_AFTER_ROUNDS * this.#authenticator.dialCredentials.length)
+      this.#authenticator.reportDialFailure(this.#endpoint, why);
   }
+}
 
-  get #credentialsIndex(): number {
-    return this.#authenticator.dialCredentials.findIndex(
-      (candidate) => candidate?.publicKey === this.credentials?.publicKey,
-    );
-  }
+/** A node without a secret probes a peer at most this often. */
+const PROBE_INTERVAL_MS = 30_000;
+
+/** Returns the handler of failed handshakes for a node without a secret. It warns if the peer has one. */
+export function createClosedPeerCheck(endpoint: string, logger: Logger): () => Promise<void> {
+  let probedAtMs = Number.NEGATIVE_INFINITY;
+  return async () => {
+    if (performance.now() - probedAtMs < PROBE_INTERVAL_MS) return;
+    probedAtMs = performance.now();
+    const probe = await probeMechanism(endpoint);
+    if (probe?.mechanism === 'CURVE') logger.warn('access.failed', { endpoint, why: 'missing' });
+  };
 }

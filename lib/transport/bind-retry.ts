@@ -132,31 +132,20 @@ export async function countConnections(ports: readonly number[]): Promise<readon
  * - A port is in the ephemeral range, so an outgoing connection may take it while the node is down.
  * - A host name resolves to loopback, as Debian's `127.0.1.1` in /etc/hosts does, so other hosts
  *   cannot connect.
- * - Other hosts can connect, and authentication is disabled.
  */
 export async function warnAboutEndpoints(
   endpoints: readonly NamedEndpoint[],
-  isAuthenticated: boolean,
   logger: Logger,
 ): Promise<void> {
   const ports = findEphemeralPorts(endpoints);
   if (ports.length > 0) {
     logger.warn('ports.outgoing', { ports: ports.join(', '), remedy: formatReserveHint(ports) });
   }
-  const checkedHosts = new Set<string>();
-  let skipAuthWarning = isAuthenticated;
-  for (const { endpoint } of endpoints) {
-    const host = new URL(endpoint).hostname;
-    if (checkedHosts.has(host)) continue;
-    checkedHosts.add(host);
-    const isLiteral = isAddress(host) || isWildcard(host);
-    // The name resolved for the bind a moment ago. If it no longer does, skip the checks.
-    const [address] = isLiteral ? [host] : await lookUpAddresses(host).catch(() => []);
-    if (address === undefined) continue;
-    if (isLoopback(address) && !isLoopback(host)) logger.warn('listen.loopback', { host, address });
-    if (skipAuthWarning || isLoopback(address)) continue;
-    logger.warn('access.open', { endpoint });
-    skipAuthWarning = true;
+  for (const host of new Set(endpoints.map(({ endpoint }) => new URL(endpoint).hostname))) {
+    if (isAddress(host) || isWildcard(host) || isLoopback(host)) continue;
+    // The name resolved for the bind a moment ago. If it no longer does, skip the check.
+    const [address] = await lookUpAddresses(host).catch(() => []);
+    if (address && isLoopback(address)) logger.warn('listen.loopback', { host, address });
   }
 }
 

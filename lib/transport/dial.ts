@@ -39,8 +39,6 @@ export type DialStrategy = {
   onAccepted(): void;
   /** Called after a failed handshake. Returns the delay in ms before the next attempt. */
   onRejected(error: HandshakeError, elapsedMs: number): number | Promise<number>;
-  /** Replaces credentials that are no longer valid, and returns whether it did. */
-  refreshCredentials?(): boolean;
 };
 
 export type DialOptions<S> = {
@@ -58,6 +56,8 @@ export type DialOptions<S> = {
   readonly onMessage?: (frames: Buffer[]) => void;
   /** Called when the endpoint is unreachable or rejects the handshake. Dial then retries. */
   readonly onConnectFailure?: () => void;
+  /** Called after a failed handshake if there is no `strategy`. ZeroMQ then reconnects by itself. */
+  readonly onHandshakeFailure?: () => Promise<void>;
   /** Called for an unexpected error, which indicates a bug. */
   readonly onError: (error: unknown) => void;
 };
@@ -125,11 +125,6 @@ export class Dial<S extends Dealer | Request | Subscriber> {
     // DNS caches can return an outdated address, which must not replace a working connection.
     if (this.up && !(await acceptsConnections(address, Number(new URL(endpoint).port)))) return;
     if (socket === this.socket) this.redial();
-  }
-
-  /** Reconnects if the credentials of this connection are no longer valid. */
-  refreshCredentials(): void {
-    if (this.#options.strategy?.refreshCredentials?.()) this.redial();
   }
 
   /**
@@ -248,8 +243,8 @@ export class Dial<S extends Dealer | Request | Subscriber> {
 
   /** Lets the strategy choose other credentials and a delay, and then dials again. */
   async #onHandshakeError(error: HandshakeError): Promise<void> {
-    const { strategy, onConnectFailure } = this.#options;
-    if (strategy === null) return;
+    const { strategy, onConnectFailure, onHandshakeFailure } = this.#options;
+    if (strategy === null) return await onHandshakeFailure?.();
     this.#reportFailedAddress();
     // Close the socket, or ZeroMQ would reconnect with the same credentials.
     this.#disconnect();

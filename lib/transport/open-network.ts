@@ -91,10 +91,7 @@ export function openServiceNetwork(options: NetworkOptions): Promise<ServiceThre
       ...clientPort,
       links: links.links,
       setPeers: (peers) => void links.set(peers),
-      setKeyring: (keyring) => {
-        authenticator?.setKeyring(keyring);
-        links.refreshCredentials();
-      },
+      setKeyring: (keyring) => void authenticator?.setKeyring(keyring),
       toPeer: (peer, frames) => links.send(peer, frames),
       close: resources.close,
     };
@@ -120,7 +117,7 @@ async function openAndWarn<T>(options: NetworkOptions, create: (attempt: OpenAtt
   const network = await open(options, create);
   const { self } = options;
   const endpoints = PORTS.map((port) => toBindAddress(namedEndpoint(self, port), self.listenHost));
-  void warnAboutEndpoints(endpoints, options.access !== undefined, options.logger);
+  void warnAboutEndpoints(endpoints, options.logger);
   return network;
 }
 
@@ -147,13 +144,10 @@ function openRaftSockets(attempt: OpenAttempt, context: Context): RaftNetwork & 
   resources.add({ close });
   const links = resources.add(new PeerLinks(context, attempt));
   const events = resources.add(new EventPort(context, attempt, links.fail));
-  // A cluster key may have been revoked after the peer connected.
-  const isAuthorized = (route: Buffer): boolean =>
-    !authenticator?.serverKeyPair || authenticator.isNode(route);
   return {
-    fromPeers: receiveMessages(peerSocket, ([route, ...frames]) => {
+    fromPeers: receiveMessages(peerSocket, ([, ...frames]) => {
       countReceived(frames);
-      return frames.length > 0 && isAuthorized(route as Buffer) ? frames : null;
+      return frames.length > 0 ? frames : null;
     }),
     heartbeats: links.heartbeats,
     pings: links.pings,
@@ -161,7 +155,6 @@ function openRaftSockets(attempt: OpenAttempt, context: Context): RaftNetwork & 
     setPeers: (peers) => links.set(peers),
     setKeyring: (keyring) => {
       if (authenticator?.setKeyring(keyring)) events.disconnectAll();
-      links.refreshCredentials();
     },
     toPeer: (peer, frames) => links.send(peer, frames),
     // Heartbeats are always published, even if a misbehaving subscriber cancels the subscription.

@@ -1,7 +1,7 @@
 import type { Context, Dealer, Request, Subscriber } from 'zeromq';
 import { HostResolver } from '../util/hosts.ts';
 import type { Logger } from '../util/logger.ts';
-import { type Authenticator, PeerDialStrategy } from './authenticator.ts';
+import { type Authenticator, createClosedPeerCheck, PeerDialStrategy } from './authenticator.ts';
 import { Dial, type DialOptions } from './dial.ts';
 import { isIpv6, namedEndpoint, validateNamedEndpoint } from './listen.ts';
 import type { LinkEvent, PeerEndpoints } from './network.ts';
@@ -113,12 +113,6 @@ export class PeerLinks {
     }
   }
 
-  /** Reconnects every link whose credentials are no longer in the keyring. */
-  refreshCredentials(): void {
-    for (const dial of [...this.#connections.values()].flatMap(listDials))
-      dial.refreshCredentials();
-  }
-
   /** Reports an unexpected socket error to the consumer of `links`. */
   readonly fail = (error: unknown): void => {
     this.links.end(error);
@@ -133,9 +127,10 @@ export class PeerLinks {
   }
 
   #connect(peer: PeerEndpoints): PeerConnections {
-    const { limits } = this.#options;
+    const { limits, logger } = this.#options;
     const messages = this.#dial(peer.peer, (options) => createPeerSocket(options, limits), {
       onStateChange: (up) => this.links.push({ peer: peer.id, up }),
+      onHandshakeFailure: createClosedPeerCheck(peer.peer, logger),
     });
     if (!this.#receivesHeartbeats) return { peer, messages, heartbeats: null, pings: null };
     const heartbeats = this.#dial(peer.events, createHeartbeatSocket, {
@@ -156,7 +151,7 @@ export class PeerLinks {
   #dial<S extends Dealer | Request | Subscriber>(
     endpoint: string,
     createSocket: (options: ConnectOptions) => S,
-    handlers: Pick<DialOptions<S>, 'onStateChange' | 'onMessage'>,
+    handlers: Pick<DialOptions<S>, 'onStateChange' | 'onMessage' | 'onHandshakeFailure'>,
   ): Dial<S> {
     const [context, ipv6] = [this.#context, isIpv6(endpoint)];
     const { authenticator } = this.#options;

@@ -47,7 +47,7 @@ export async function tryReservePorts(
 ): Promise<PortReservation | null> {
   const locks = await Promise.all(ports.map((port) => reserve(port, host)));
   const release = (): void => {
-    for (const lock of locks) lock?.close();
+    for (const lock of locks.splice(0)) lock?.close();
   };
   if (!locks.includes(null)) return { ports, release };
   release();

@@ -248,9 +248,6 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
   'listen.loopback':
     'host name {host} resolves to the loopback address {address}, which other hosts cannot reach; ' +
     "map it to this host's network address in /etc/hosts",
-  'access.open':
-    'authentication is disabled: any client that can reach {endpoint} can read and write all data; ' +
-    'to enable it, see raftmq help keys',
   'ports.outgoing':
     'the operating system may assign port {ports} to an outgoing connection while this node is ' +
     'down, which would prevent a restart; {remedy}',
@@ -272,32 +269,32 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
   'access.moving': {
     by: 'plain',
     listen:
-      'migrating to keys: plaintext connections are still accepted (access.plain = listen); ' +
-      'once every node runs in this mode, set access.plain = dial',
+      'this node is still open to anyone, because its secret lists none first; once every node and ' +
+      'client has the secret, restart the nodes one at a time with RAFTMQ_SECRET=SECRET,none',
+    dial:
+      'this node requires the secret, but still connects to nodes without one; once every node lists ' +
+      'the secret first, restart them one at a time without none in RAFTMQ_SECRET',
     otherwise:
-      'migrating to keys: incoming connections require a key, but outgoing ones may be plaintext ' +
-      '(access.plain = dial); once every node runs in this mode, remove access.plain',
+      'this node accepts several secrets; to finish the rotation, restart the nodes one at a time ' +
+      'with RAFTMQ_SECRET=NEW,OLD, and then with NEW alone',
   },
-  'access.restart':
-    'the cluster key has changed, but this node still listens with the old one; ' +
-    'restart the nodes one at a time, and then remove the old key',
-  'access.outdated':
-    'this node listens with a cluster key that was removed from access.keys, ' +
-    'so other nodes cannot connect to it; restart it now',
   'access.plain':
-    'accepted a plaintext connection from {address} on the {port} port; ' +
-    'check that this client or node has a key before you set access.plain = dial',
+    'accepted a connection without a secret from {address} on the {port} port; ' +
+    'check that this client or node has SECRET,none before you close the nodes',
   'access.refused': {
     by: 'reason',
     'unknown-key':
-      'rejected a connection from {address}: key {key} has no usable file in the clients/ ' +
-      'directory of access.keys; repair its file, or authorize it with raftmq keys add',
+      'rejected a connection from {address}: key {key} belongs to no current secret, and has no ' +
+      'usable file in the clients/ directory of access.keys; give the client a current value from ' +
+      'raftmq secret --role, repair its file, or authorize it with raftmq keys add',
     'no-node':
-      'rejected client {client} at {address}: the {port} port accepts only the cluster key',
-    'no-key': 'rejected a connection to the {port} port: no key was presented',
+      "rejected client {client} at {address}: the {port} port accepts only the cluster's own secret",
+    'no-key':
+      'rejected a connection to the {port} port: the secret is missing; give the other side ' +
+      'RAFTMQ_SECRET or a key file',
     'other-cluster':
-      'rejected a connection to the {port} port: the other side expects a different cluster key; ' +
-      'give it the cluster.key file of this cluster',
+      'rejected a connection to the {port} port: the other side tried a wrong secret, or a key file ' +
+      'of another cluster; give it the secret that this node lists first',
     protocol:
       'rejected a connection to the {port} port: the other side does not use the ZeroMQ protocol',
     'broken-off': 'connection to the {port} port closed during the handshake',
@@ -308,9 +305,18 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
     null: 'denied {op} for client {client}: its key has been revoked, or its file is unusable',
     otherwise: 'denied {op} for client {client}: the role {role} does not allow it',
   },
-  'access.failed':
-    'the node at {endpoint} rejected every key in access.keys; copy the same key files to all ' +
-    'nodes, and restart the nodes that were started before the cluster key changed',
+  'access.failed': {
+    by: 'why',
+    missing:
+      'the node at {endpoint} requires a secret, but this node has none; restart it with the ' +
+      'RAFTMQ_SECRET or access.keys of the other nodes',
+    open:
+      'the node at {endpoint} has no secret, but this node requires one; restart it with ' +
+      "this node's RAFTMQ_SECRET or access.keys, or add none to this node's list during a migration",
+    otherwise:
+      "the node at {endpoint} rejected this node's secret, so one of the two has a wrong one; give " +
+      'all nodes the same RAFTMQ_SECRET, or the same cluster key in access.keys',
+  },
 
   // Audit log. `client` is null in a cluster without keys, where that is no cause for alarm.
   'audit.request': ({ client }) =>

@@ -30,7 +30,8 @@ async function run({ options, lock }: ToNode & { kind: 'start' }): Promise<void>
     (error: unknown) => (error === signal.reason ? null : Promise.reject(error)),
   );
   if (control === null) return;
-  application.send({ kind: 'started', clientEndpoint: control.clientEndpoint });
+  const { clientEndpoint, secret } = control;
+  application.send({ kind: 'started', clientEndpoint, secret });
   void application.stopRequested.then(control.stop);
   await control.closed;
 }

@@ -1,5 +1,6 @@
 import { join } from 'node:path';
 import { firstValueFrom } from 'rxjs';
+import { NO_SECRET } from '../../lib/auth/secret.ts';
 import type { OwnNode } from '../../lib/server/embed/node-control.ts';
 import type { EmbeddedOptions } from '../../lib/server/embed/options.ts';
 import { chooseEndpoints } from '../../lib/server/startup/choose-endpoints.ts';
@@ -58,13 +59,14 @@ async function runInDirectory(options: EmbeddedOptions, lock: number): Promise<R
     ...options,
     config: { ...config, nodes: chosen ? [{ id, ...chosen.endpoints }] : [] },
     http: config.nodes[0]?.http,
-    internal: { lock, mayMove: chosen === null, hasNewAddress: chosen !== null },
+    internal: { lock, mayOwnKey: true, mayMove: chosen === null, hasNewAddress: chosen !== null },
   }).finally(chosen?.release);
 }
 
 function controlNode(id: number, node: RunningNode): Omit<OwnNode, 'closed'> {
   return {
     clientEndpoint: node.endpoints.client,
+    secret: internalsOf(node).context.keyringWatcher?.secret ?? NO_SECRET,
     isMember: () => {
       const status = node.status();
       return status === null || findMember(status.configuration.members, id) !== null;

@@ -1,5 +1,7 @@
 import { addAbortListener } from 'node:events';
 import { concatWith, defer, EMPTY, firstValueFrom, from, switchMap } from 'rxjs';
+import { findSecret } from '../../lib/auth/secret.ts';
+import { checkAccess } from '../../lib/server/access/check-access.ts';
 import { nodeCredentials } from '../../lib/server/access/node-credentials.ts';
 import { checkNotBesideData } from '../../lib/server/startup/beside-data.ts';
 import {
@@ -22,28 +24,30 @@ import {
 } from './run-node.ts';
 
 /** Runs a node that may have to join. start.ts has the contract of this public function. */
-export async function runMember(options: Options): Promise<RunningNode> {
+export async function runMember(given: Options): Promise<RunningNode> {
   checkPlatform();
+  const options = { ...given, secret: findSecret(given.secret) };
+  checkAccess(options);
   await checkNotBesideData(options);
   return await runCheckedMember(options);
 }
 
 type Options = MemberOptions & { readonly internal?: InternalOptions };
 
-/** Runs a node that may have to join, once `checkNotBesideData` has passed. */
+/** Runs a node that may have to join, once `checkAccess` and `checkNotBesideData` have passed. */
 export async function runCheckedMember(options: Options): Promise<RunningNode> {
   const node = await enterCluster(options, false);
   return options.autoJoin ? joinIfRejected(options, node) : node;
 }
 
 async function enterCluster(options: Options, mustJoin: boolean): Promise<RunningNode> {
-  const { config, listens = null, signal } = options;
+  const { listens = null, signal } = options;
   signal?.throwIfAborted();
   const endpoints = options.autoJoin ? await planAutoJoin(options) : options.join;
   if (!endpoints) return await runUnlessAborted(options, { ...INITIAL_MEMBER, listens });
   // Most nodes never join, so they do not pay for loading the client library.
   const { connect } = await import('../../lib/client/client.ts');
-  const client = connect({ endpoints, ...nodeCredentials(config.access) });
+  const client = connect({ endpoints, ...nodeCredentials(options) });
   const progress = { addedAt: Number.POSITIVE_INFINITY };
   const onClusterAbsent = options.internal?.onClusterAbsent;
   const context = { ...options, client, endpoints, mustJoin, progress, onClusterAbsent };
@@ -65,7 +69,7 @@ async function enterCluster(options: Options, mustJoin: boolean): Promise<Runnin
 
 /** Starts the node. Recovery cannot be interrupted, so an aborted node is stopped afterward. */
 async function runUnlessAborted(options: Options, joinOptions: JoinOptions): Promise<RunningNode> {
-  const { config, id, logger, openStateMachine, http, signal } = options;
+  const { config, id, logger, openStateMachine, http, secret, signal } = options;
   signal?.throwIfAborted();
   const node = await runNode(
     config,
@@ -73,7 +77,7 @@ async function runUnlessAborted(options: Options, joinOptions: JoinOptions): Pro
     logger,
     openStateMachine,
     { ...joinOptions, http },
-    options.internal,
+    { ...options.internal, secret },
   );
   if (signal?.aborted) await node.stop();
   signal?.throwIfAborted();

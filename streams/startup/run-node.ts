@@ -11,8 +11,10 @@ import { enabledVersion } from '../../lib/raft/membership/cluster-version.ts';
 import type { Output } from '../../lib/raft/output.ts';
 import type { RaftStatus } from '../../lib/raft/state/status.ts';
 import type { Member, NodeId } from '../../lib/raft/types.ts';
+import { checkNotExposed } from '../../lib/server/access/check-access.ts';
 import { createDashboardAuth } from '../../lib/server/access/dashboard-auth.ts';
 import { KeyringWatcher } from '../../lib/server/access/keyring-watcher.ts';
+import { describeAccess } from '../../lib/server/access/local-access.ts';
 import type { Clock } from '../../lib/server/common/clock.ts';
 import { realClock } from '../../lib/server/common/clock.ts';
 import { ShutdownSignal } from '../../lib/server/common/shutdown-signal.ts';
@@ -53,6 +55,7 @@ import { publishEndpoints } from '../../lib/server/startup/publish-endpoints.ts'
 import { openDataDirectory } from '../../lib/storage/data-dir/data-directory.ts';
 import { checkVersionSupported, toInitialMembers } from '../../lib/storage/data-dir/identity.ts';
 import { findMisplacedData } from '../../lib/storage/data-dir/misplaced.ts';
+import { ensureOwnKey } from '../../lib/storage/data-dir/own-key.ts';
 import { Volume } from '../../lib/storage/space/volume.ts';
 import { readFileLimit } from '../../lib/transport/connection-gate.ts';
 import {
@@ -115,6 +118,10 @@ export function withInternals(node: RunningNode, getInternals: () => NodeInterna
 /** What the embedding API and the test cluster may pass to a node, and applications may not. */
 export type InternalOptions = {
   readonly clock?: Clock;
+  /** What `findSecret` has returned. */
+  readonly secret?: string | undefined;
+  /** Lets the only member of a cluster keep a key in its directory, and so be closed without a secret. */
+  readonly mayOwnKey?: boolean | undefined;
   /** The lock of the data directory, if the caller has acquired it and will release it. */
   readonly lock?: number | undefined;
   /** Lets the only member of a cluster move to free loopback ports if it cannot listen at its own. */
@@ -176,7 +183,7 @@ async function start(options: NodeOptions, cleanup: CleanupStack): Promise<Runni
     http === undefined ? null : new AdminServer(http, recentEvents, config.listen.host);
   const logger = recentEvents.wrapLogger(options.logger);
   const setup = await openSetup({ ...options, logger }, cleanup);
-  const { directory, identity, keyringWatcher } = setup;
+  const { directory, identity } = setup;
   // The admin server opens before recovery, so that health checks get a reply in the meantime.
   await adminServer?.open(directory, logger, cleanup);
 
@@ -184,7 +191,14 @@ async function start(options: NodeOptions, cleanup: CleanupStack): Promise<Runni
   const { recovered, initialState, peerOptions } = await recover(setup, runtime, options, cleanup);
   const { members } = initialState.configuration;
   const { endpoints, release } = await resolveEndpoints(options, members, directory);
-  publishEndpoints(setup, endpoints, http);
+  cleanup.add({ close: release });
+  const { keyringWatcher, record } = openAccess(
+    { ...options, logger },
+    directory,
+    members,
+    endpoints,
+  );
+  publishEndpoints(setup, endpoints, http, record);
   logMemberDifference(config.nodes, members, logger);
 
   const recorder = await startRecorder(setup, cleanup);
@@ -235,11 +249,10 @@ function createInputRelay() {
   return { onLoopStart, submit: (input: Input): void => toLoop?.(input) };
 }
 
-/** Loads the keyring, and opens the data directory, which determines the node's identity. */
+/** Opens the data directory, which determines the node's identity. */
 async function openSetup(options: NodeOptions, cleanup: CleanupStack): Promise<NodeSetup> {
   const { config, id, logger, customStateMachine, joinOptions } = options;
   const { cluster, nodes, clusterVersion: maxVersion } = config;
-  const keyringWatcher = KeyringWatcher.read(config, logger);
   const path = join(config.data, `${id}`);
   const isConfigured = nodes.some((node) => node.id === id);
   if (!isConfigured && !joinOptions.listens && !hasIdentity(path)) {
@@ -257,7 +270,7 @@ async function openSetup(options: NodeOptions, cleanup: CleanupStack): Promise<N
   const self = { cluster, node: id, incarnation, clusterId, origin };
   const identity = { ...self, version: maxVersion, processId: createProcessId() };
   const space = createNodeSpace(directory.path, computeSpaceSettings(config));
-  return { config, identity, logger, directory, space, customStateMachine, keyringWatcher };
+  return { config, identity, logger, directory, space, customStateMachine };
 }
 
 /** Recovers the log, snapshots and state machine, and creates the Raft state from them. */
@@ -306,10 +319,29 @@ async function resolveEndpoints(
   if (!source) throw unknownNodeError(config, id);
   const { peer, client, events } = source;
   const endpoints = { peer, client, events };
-  // Only the log knows whether the cluster has grown, and other members need the address to stay.
-  const isAlone = members.length === 1 && findMember(members, id) !== null;
-  if (mayMove && isAlone) return await keepOrChooseEndpoints(endpoints, config.listen.host);
+  if (mayMove && isAlone(members, id))
+    return await keepOrChooseEndpoints(endpoints, config.listen.host);
   return { endpoints, release: () => {} };
+}
+
+/** Only the log knows whether a cluster has grown. Other members need the address and the key to stay. */
+function isAlone(members: readonly Member[], id: NodeId): boolean {
+  return members.length === 1 && findMember(members, id) !== null;
+}
+
+/** Returns the node's keyring, and what its directory tells clients about that. */
+function openAccess(
+  options: NodeOptions,
+  { path }: NodeSetup['directory'],
+  members: readonly Member[],
+  endpoints: Endpoints,
+) {
+  const { config, id, logger, mayOwnKey } = options;
+  const hasOwnKey = mayOwnKey && !config.access.keys && isAlone(members, id);
+  const ownKey = hasOwnKey ? ensureOwnKey(path) : null;
+  if (ownKey === null) checkNotExposed(options, endpoints);
+  const keyringWatcher = KeyringWatcher.read(options, logger, ownKey);
+  return { keyringWatcher, record: describeAccess(options, path, ownKey) };
 }
 
 /** Logs the start, and warns if a new data directory seems to be the result of a wrong path. */

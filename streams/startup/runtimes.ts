@@ -3,6 +3,7 @@ import type { Observable } from 'rxjs';
 import type { Output } from '../../lib/raft/output.ts';
 import type { RaftState } from '../../lib/raft/state/state.ts';
 import type { Index } from '../../lib/raft/types.ts';
+import type { KeyringWatcher } from '../../lib/server/access/keyring-watcher.ts';
 import { type GuardedStateMachine, guardInstalls } from '../../lib/server/common/install-guard.ts';
 import type { NodeContext, RaftContext } from '../../lib/server/context.ts';
 import { scanQueues, shareScans } from '../../lib/server/observability/queue-scan.ts';
@@ -39,7 +40,9 @@ export type Runtime = {
   readonly open: (context: BaseContext, cleanup: CleanupStack) => Promise<PreparedNode>;
 };
 
-type BaseContext = Omit<RaftContext, 'network' | 'stateMachine'>;
+type BaseContext = Omit<RaftContext, 'network' | 'stateMachine' | 'keyringWatcher'> & {
+  readonly keyringWatcher: KeyringWatcher | null;
+};
 
 /** A complete context, and a function that creates the pipeline for it. */
 type PreparedNode = {
@@ -67,7 +70,7 @@ function createAsyncRuntime(setup: NodeSetup): Runtime {
     },
     open: async (common, cleanup) => {
       const network = cleanup.add(await openNetwork(createNetworkOptions(setup, common)));
-      setup.keyringWatcher?.watch(network);
+      common.keyringWatcher?.watch(network);
       const firstInternalId = randomInt(1, 2 ** 47);
       // The HTTP server stays open after the database has closed.
       let isOpen = true;
@@ -92,7 +95,7 @@ function createAsyncRuntime(setup: NodeSetup): Runtime {
 }
 
 function createThreadedRuntime(setup: NodeSetup): Runtime {
-  const { config, identity, logger, directory, customStateMachine: custom, keyringWatcher } = setup;
+  const { config, identity, logger, directory, customStateMachine: custom } = setup;
   assert(typeof custom !== 'function', 'a function cannot be passed to a worker thread');
   let proxy: ServiceProxy;
   return {
@@ -103,6 +106,7 @@ function createThreadedRuntime(setup: NodeSetup): Runtime {
       return proxy;
     },
     open: async (common, cleanup) => {
+      const { keyringWatcher } = common;
       await proxy.channel.call('serve', {
         startedAt: common.startedAt + performance.timeOrigin,
         endpoints: common.endpoints,
@@ -141,8 +145,8 @@ function createThreadedRuntime(setup: NodeSetup): Runtime {
 }
 
 function createNetworkOptions(
-  { config, identity, logger, keyringWatcher }: NodeSetup,
-  { endpoints, serviceMetrics }: BaseContext,
+  { config, identity, logger }: NodeSetup,
+  { endpoints, serviceMetrics, keyringWatcher }: BaseContext,
 ) {
   const self = { id: identity.node, ...endpoints, listenHost: config.listen.host };
   const slowConsumers = serviceMetrics?.slowConsumers;

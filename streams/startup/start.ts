@@ -3,7 +3,9 @@
  * an application whose node runs in a child process would otherwise load them twice.
  */
 import type { Config } from '../../config/schema.ts';
+import { findSecret } from '../../lib/auth/secret.ts';
 import { checkDefinition, type Machine } from '../../lib/machine/definition.ts';
+import { checkAccess } from '../../lib/server/access/check-access.ts';
 import { warnAboutBlocks } from '../../lib/server/embed/block-detector.ts';
 import { containFailure } from '../../lib/server/embed/contain-failure.ts';
 import type { EmbeddedNode } from '../../lib/server/embed/embedded-node.ts';
@@ -28,7 +30,7 @@ import type { OpenStateMachine, RunningNode } from './run-node.ts';
  * await using node = await startNode({ data: 'data' });
  * await node.ready;
  * await node.client.queue('emails').publish({ to: 'ada@example.com' });
- * @throws {ConfigError} if an option is invalid.
+ * @throws {ConfigError} if an option is invalid, or other hosts can reach the node and it has no secret.
  * @throws {StorageError} if the data directory is in use, belongs to another node or machine, or is
  * damaged.
  * @throws {IdentityError} if the node cannot join, for example because it has lost its data.
@@ -55,7 +57,8 @@ export async function startNode(options: ReplicateOptions): Promise<EmbeddedNode
  * });
  * await using replica = await replicate(counter, { data: 'data' });
  * await replica.commands.add(5);
- * @throws {ConfigError} if the machine or an option is invalid.
+ * @throws {ConfigError} if the machine or an option is invalid, or other hosts can reach the node and
+ * it has no secret.
  * @throws {StorageError} if the data directory is in use, belongs to another node or machine, or is
  * damaged.
  * @throws {IdentityError} if the node cannot join, for example because it has lost its data.
@@ -82,8 +85,8 @@ export async function replicate<State, Commands, Queries>(
  * runs the built-in key-value database.
  * @param joinOptions the node's endpoints, and whether it joins an existing cluster. If omitted,
  * the node is an initial member and takes its endpoints from `config`.
- * @throws {ConfigError} if the node's endpoints are unknown, or the runtime cannot use the state
- * machine.
+ * @throws {ConfigError} if the node's endpoints are unknown, the runtime cannot use the state
+ * machine, or other hosts can reach the node and it has neither `RAFTMQ_SECRET` nor `access.keys`.
  * @throws {StorageError} if the data directory belongs to another node or cannot be recovered
  * safely.
  * @throws {TransportError} if a socket cannot be bound.
@@ -96,9 +99,13 @@ export async function runNode(
   // This is `Partial<JoinOptions>`, written so that a user's declarations need not name that type.
   joinOptions: { [Name in keyof JoinOptions]?: JoinOptions[Name] } = {},
 ): Promise<RunningNode> {
-  if (!joinOptions.isJoining) await checkNotBesideData({ config, id, logger });
+  const secret = findSecret();
+  checkAccess({ config, id, secret, listens: joinOptions.listens });
+  if (!joinOptions.isJoining) await checkNotBesideData({ config, id, logger, secret });
   const implementation = await import('./run-node.ts');
-  return await implementation.runNode(config, id, logger, openStateMachine, joinOptions);
+  return await implementation.runNode(config, id, logger, openStateMachine, joinOptions, {
+    secret,
+  });
 }
 
 /**

@@ -23,8 +23,14 @@ export class InProcessCluster {
   }
 
   /** @param settings overrides for this node only. */
-  async boot(id: number, settings: Partial<Config> = {}, logger = SILENT): Promise<void> {
-    this.#running.set(id, await runNode({ ...this.config, ...settings }, id, logger));
+  async boot(
+    id: number,
+    settings: Partial<Config> = {},
+    logger = SILENT,
+    secret?: string,
+  ): Promise<void> {
+    const config = { ...this.config, ...settings };
+    this.#running.set(id, await runNode(config, id, logger, null, {}, { secret }));
   }
 
   /**

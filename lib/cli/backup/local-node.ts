@@ -19,7 +19,7 @@ import { findLatestConfiguration, inspectStoppedNode } from '../../tools/backup/
 import { readLog } from '../../tools/doctor/read-log.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { StorageError, TransportError } from '../../util/errors.ts';
-import { tryStatus } from '../connection-options.ts';
+import { selectCredentials, tryStatus } from '../connection-options.ts';
 import { warn } from '../terminal.ts';
 import { DownloadError, downloadBackup } from './download.ts';
 import {
@@ -58,7 +58,7 @@ export async function backUpLocalNode(
     );
   }
   const [running] = findRunningNodes(root);
-  const credentials = context.connection.keys ? context.connection : running?.credentials;
+  const credentials = selectCredentials(context.connection, running);
   const connection = { ...credentials, cluster, history: history ?? undefined };
   const inCluster = { ...context, connection };
   if (lockHolder(root) === null) return backUpStopped(local, inCluster);

@@ -10,7 +10,7 @@ export type BackupContext = {
   readonly file: BackupFile;
   readonly progress: Progress;
   /** The credentials, and the cluster that the nodes must belong to. */
-  readonly connection: Pick<ClientOptions, 'keys' | 'plain' | 'cluster' | 'history'>;
+  readonly connection: Pick<ClientOptions, 'keys' | 'secret' | 'cluster' | 'history'>;
   /** How long a node may take to reply, and to prove that it is up to date. */
   readonly timeoutMs: number;
 };

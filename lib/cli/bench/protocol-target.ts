@@ -1,4 +1,5 @@
 import { Dealer } from 'zeromq';
+import { findSecret } from '../../auth/secret.ts';
 import { ClientAuth } from '../../client/platform/auth.ts';
 import { BATCH_MAX } from '../../client/requests/batches.ts';
 import { packFrames } from '../../protocol/client/multi-request.ts';
@@ -39,7 +40,8 @@ export async function openProtocolTarget(
   if (workload.keyFile)
     Object.assign(
       socket,
-      new ClientAuth({ file: workload.keyFile }).strategyFor(endpoint).credentials,
+      new ClientAuth({ keys: workload.keyFile, secret: findSecret() }).strategyFor(endpoint)
+        .credentials,
     );
   await connect(socket, endpoint);
   void receive(socket, onComplete);

@@ -39,7 +39,7 @@ async function startSide(harness: Harness, { name, runtime, keys, curve }: Varia
   if (runtime !== undefined) settings['runtime'] = runtime;
   if (curve) {
     const keyDirectory = join(harness.directory, 'keys');
-    createClusterKeys(keyDirectory, 'cluster');
+    createClusterKeys(keyDirectory);
     settings['access.keys'] = keyDirectory;
   }
   const cluster = await harness.startCluster(name, { settings });

@@ -42,8 +42,7 @@ export async function run(args: ParsedArgs): Promise<number> {
     await using client = connect({ ...target.options, session: false });
     return await followEvents(client, topics, print);
   }
-  const { keys = null, plain = false } = target.connection;
-  return await subscribeToEvents(target, topics, new ClientAuth({ file: keys, plain }), print);
+  return await subscribeToEvents(target, topics, new ClientAuth(target.connection), print);
 }
 
 const HINT =

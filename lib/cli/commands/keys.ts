@@ -1,26 +1,16 @@
-import { existsSync } from 'node:fs';
-import { dirname, join } from 'node:path';
-import type { Config } from '../../../config/schema.ts';
-import {
-  addClient,
-  createClusterKeys,
-  removeKeys,
-  switchClusterKeys,
-} from '../../auth/edit-keys.ts';
-import { readKeyFile, shellQuote } from '../../auth/key-file.ts';
-import { CLUSTER_KEY_NAME, ROTATION_KEY_NAMES, readKeyring } from '../../auth/keyring.ts';
+import { dirname } from 'node:path';
+import type { KeyPair } from '../../auth/curve.ts';
+import { addClient, createClusterKeys, removeKey } from '../../auth/edit-keys.ts';
+import { shellQuote } from '../../auth/key-file.ts';
+import { CLUSTER_KEY_NAME, type ListedKeys, readKeyring } from '../../auth/keyring.ts';
+import { findSecret, formatSecret, parseClusterSecret, toSecretEntry } from '../../auth/secret.ts';
 import { RaftmqError } from '../../client/client.ts';
 import { withoutTimeoutAdvice } from '../../client/common/request.ts';
 import { ROLES, type Role } from '../../protocol/client/operations.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { suggestion } from '../../util/suggest.ts';
 import { type ParsedArgs, resolveConfig } from '../arguments.ts';
-import {
-  connectToEndpoint,
-  findLocalNodes,
-  listEndpoints,
-  nodeCredentials,
-} from '../connection-options.ts';
+import { connectToEndpoint, findLocalNodes, listEndpoints } from '../connection-options.ts';
 import { describeKeyDifference } from '../key-difference.ts';
 import { adaptCommands } from '../program.ts';
 import { formatTable, printLine } from '../terminal.ts';
@@ -54,7 +44,7 @@ export async function run(args: ParsedArgs): Promise<number> {
     throw reason;
   }
   if (nodes === null) return 0;
-  return await compareWithNodes(nodes.endpoints, { ...access, keys: directory });
+  return await compareWithNodes(nodes.endpoints, directory);
 }
 
 /** Returns the nodes that `--endpoints` or `--data` names, and their key directory if it is known. */
@@ -65,27 +55,35 @@ function findNodesToCompare(
   if (endpoints !== null) return { endpoints };
   const nodes = findLocalNodes(args)?.nodes;
   if (nodes === undefined) return null;
-  const keys = nodes[0]?.credentials.keys;
+  const { keys, serverKey } = nodes[0]?.access ?? {};
   return {
     endpoints: nodes.map(({ client }) => client),
-    ...(keys && { directory: dirname(keys) }),
+    ...(keys && !serverKey && { directory: dirname(keys) }),
   };
 }
 
+/** Returns the cluster keys in `RAFTMQ_SECRET`, which replace the one in the directory. */
+function listSecretKeys(): ListedKeys {
+  const secret = findSecret();
+  return secret === undefined ? undefined : parseClusterSecret(secret);
+}
+
+function findSecretKey(): KeyPair | null {
+  return listSecretKeys()?.find(Boolean) ?? null;
+}
+
 /** Prints whether each node has the same keys as the local directory. Returns 1 unless all do. */
-async function compareWithNodes(
-  endpoints: readonly string[],
-  access: Config['access'],
-): Promise<number> {
-  const keyring = readKeyring(access.keys);
+async function compareWithNodes(endpoints: readonly string[], directory: string): Promise<number> {
+  const keyring = readKeyring(directory, listSecretKeys());
+  const secret = findSecret() ?? formatSecret([toSecretEntry(keyring.cluster)]);
   const checkNode = async (endpoint: string): Promise<string | null> => {
-    await using client = connectToEndpoint(endpoint, nodeCredentials({ access }));
+    await using client = connectToEndpoint(endpoint, { secret });
     try {
       const { keys, keyProblems } = await client.status();
       // The node has those files, so the advice to copy them would not help.
       if (keyProblems)
         return `has key files that it cannot use; on its host: ${keyProblems.join('; ')}`;
-      return describeKeyDifference(keyring, access.keys, keys);
+      return describeKeyDifference(keyring, directory, keys);
     } catch (reason) {
       if (reason instanceof RaftmqError) return withoutTimeoutAdvice(reason.message);
       throw reason;
@@ -106,28 +104,23 @@ type ActionContext = {
 };
 
 const ACTIONS: Readonly<Record<string, (context: ActionContext) => readonly string[]>> = {
-  new: ({ directory, isConfigured, names, args }) => {
+  new: ({ directory, isConfigured, names }) => {
     expectNames(names, 0, 'keys new');
-    const isNext = args.options['next'] !== undefined;
-    const files = createClusterKeys(directory, isNext ? 'next' : CLUSTER_KEY_NAME);
-    if (isNext) {
-      return [
-        ...files,
-        'Copy both files to every node, and put next.key next to the key file of every client. ' +
-          'Then run: raftmq keys switch',
-      ];
-    }
+    const given = findSecretKey();
     const setting = isConfigured ? 'access.keys' : `--access.keys ${shellQuote(directory)}`;
     return [
-      ...files,
+      ...createClusterKeys(directory, given),
       `Copy ${directory} to every node, and start each node with ${setting}. ` +
-        'Keep cluster.key_secret private: it grants full access as a node.',
+        (given
+          ? 'The nodes still need RAFTMQ_SECRET, of which cluster.key is the public key.'
+          : 'Keep cluster.key_secret private: it grants full access as a node.'),
     ];
   },
   add: ({ directory, names, args }) => {
     const name = expectNames(names, 1, 'keys add NAME --role ROLE');
     const publicFile = args.options['public'] ?? null;
-    const files = addClient(directory, name, parseRole(args), { publicFile, outputDirectory: '.' });
+    const places = { publicFile, outputDirectory: '.', serverKey: findSecretKey()?.publicKey };
+    const files = addClient(directory, name, parseRole(args), places);
     const secretNote = publicFile === null ? [`Give ${name}.key_secret only to ${name}.`] : [];
     return [
       ...files,
@@ -137,9 +130,8 @@ const ACTIONS: Readonly<Record<string, (context: ActionContext) => readonly stri
   },
   remove: ({ directory, names }) => {
     const name = expectNames(names, 1, 'keys remove NAME');
-    const files = removeKeys(directory, name);
     return [
-      ...files.map((file) => `removed ${file}`),
+      `removed ${removeKey(directory, name)}`,
       'Remove it on every node too. Each node then rejects the key, even on open connections. ' +
         'Also remove it from any other copy of the directory, or a later copy authorizes it again.',
     ];
@@ -150,30 +142,18 @@ const ACTIONS: Readonly<Record<string, (context: ActionContext) => readonly stri
     if (args.options['json'] !== undefined) return keys.map((key) => JSON.stringify(key));
     return formatTable(keys.map(({ name, role, key }) => [name, role.padEnd(5), key]));
   },
-  switch: ({ directory, names }) => {
-    expectNames(names, 0, 'keys switch');
-    switchClusterKeys(directory);
-    return [
-      'Renamed cluster.key_secret to previous.key_secret, and next.key_secret to cluster.key_secret.',
-      `Copy ${directory} to every node, and restart the nodes one at a time. ` +
-        'Then run here and on every node: raftmq keys remove previous',
-    ];
-  },
 };
 
 const COPY_ADVICE = 'Copy the first file to the same path on every node.';
 
 function listKeys(directory: string) {
-  const { cluster, clients } = readKeyring(directory);
-  const rotationKeys = ROTATION_KEY_NAMES.map((name) => ({
-    name,
-    path: join(directory, `${name}.key_secret`),
-  }))
-    .filter(({ path }) => existsSync(path))
-    .map(({ name, path }) => ({ name, role: 'node', key: readKeyFile(path).publicKey }));
+  const { cluster, rotationPairs, clients } = readKeyring(directory, listSecretKeys());
   return [
-    { name: CLUSTER_KEY_NAME, role: 'node', key: cluster.publicKey },
-    ...rotationKeys,
+    ...[cluster, ...rotationPairs].map((it) => ({
+      name: CLUSTER_KEY_NAME,
+      role: 'node',
+      key: it.publicKey,
+    })),
     ...[...clients].map(([key, { name, role }]) => ({ name, role, key })),
   ];
 }

@@ -1,5 +1,7 @@
 import { join, resolve } from 'node:path';
 import type { Config } from '../../../config/schema.ts';
+import { findSecret } from '../../auth/secret.ts';
+import { checkAccess } from '../../server/access/check-access.ts';
 import { lockHolder } from '../../storage/data-dir/lock.ts';
 import { checkNotMisplaced } from '../../storage/data-dir/misplaced.ts';
 import { StorageError } from '../../util/errors.ts';
@@ -33,6 +35,8 @@ export async function run(parsed: ParsedArgs): Promise<number> {
   checkPlatform();
   const config = resolveConfig(parsed);
   const args = inlinePipedConfig(parsed, config);
+  const secret = findSecret();
+  for (const { id } of config.nodes) checkAccess({ config, id, secret });
   for (const { id } of config.nodes) checkNotMisplaced(resolve(config.data, `${id}`));
   await checkPermissions(config);
   const plan = await planStart(config, args.settings['nodes'] === undefined);

@@ -1,6 +1,7 @@
 import { type ChildProcess, type StdioOptions, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
+import { environmentWithoutSecret } from '../../auth/secret.ts';
 import {
   hasVariable,
   includeChild,
@@ -43,7 +44,7 @@ export class LockedCommand {
     argv: readonly string[],
     variables: Readonly<Record<string, string>>,
   ): Promise<LockedCommand> {
-    const env = { ...process.env, ...variables };
+    const env = { ...environmentWithoutSecret(), ...variables };
     const child = spawn(program, argv, { stdio: inheritedDescriptors(argv), env });
     const command = new LockedCommand(child, Object.entries(variables)[0]?.join('=') ?? '');
     await once(child, 'spawn');

@@ -5,6 +5,7 @@ import { type FileHandle, open, unlink, writeFile } from 'node:fs/promises';
 import type { Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { environmentWithoutSecret } from '../../auth/secret.ts';
 import { includeChild, type ProcessTable, signalIfPossible } from '../supervision/process-table.ts';
 import type { Exit, ProcessSet } from '../supervision/stop.ts';
 import { readProgress } from './job-output.ts';
@@ -31,7 +32,7 @@ export class JobProcess implements ProcessSet {
   /** @throws If the program cannot be started. */
   static async start(spec: ProcessSpec): Promise<JobProcess> {
     const { program, argv, variables, input, output, onProgress } = spec;
-    const env = { ...process.env, ...variables };
+    const env = { ...environmentWithoutSecret(), ...variables };
     const file = await openInput(input);
     try {
       const stdio: StdioOptions = [file?.fd ?? 'pipe', output ?? 'inherit', 'inherit'];

@@ -19,3 +19,9 @@ export const QUICK_CLOSE: unique symbol = Symbol('quick close');
  * the application. The symbol is registered because the client may come from another copy of the package.
  */
 export const RELAYED: unique symbol = Symbol.for('raftmq.relayed');
+
+/**
+ * An internal option of `connect`, which replaces `RAFTMQ_SECRET`. Unlike the option `secret`, it yields
+ * to the key that the directory `data` names.
+ */
+export const DEFAULT_SECRET: unique symbol = Symbol('default secret');

@@ -1,3 +1,4 @@
+import { findSecret } from '../../auth/secret.ts';
 import { KEY_BYTES_MAX } from '../../protocol/client/arguments.ts';
 import { isUint } from '../../protocol/codec.ts';
 import { describeValue } from '../../util/describe-value.ts';
@@ -5,7 +6,7 @@ import { validateEndpoint } from '../../util/endpoint.ts';
 import { ConfigError } from '../../util/errors.ts';
 import type { Inlined } from '../../util/inlined.ts';
 import { suggestion } from '../../util/suggest.ts';
-import { BESIDE_NODE, ON_SERVED, QUICK_CLOSE } from './internal-options.ts';
+import { BESIDE_NODE, DEFAULT_SECRET, ON_SERVED, QUICK_CLOSE } from './internal-options.ts';
 import { isTimeout, TIMEOUT_RANGE } from './request.ts';
 
 /** The options of `connect`. */
@@ -27,13 +28,13 @@ export type ClientOptions = {
    * or leases from an earlier run.
    */
   readonly history?: number | undefined;
-  /** The path of the client's NAME.key_secret file, for a cluster that requires authentication. */
-  readonly keys?: string | undefined;
   /**
-   * Also allows plaintext connections to nodes that do not use keys yet. Requires `keys`.
-   * @default false
+   * The cluster's secret, a value from `raftmq secret --role`, `none`, or a list of those with commas.
+   * If neither this nor `keys` is given, the client uses the variable `RAFTMQ_SECRET`.
    */
-  readonly plain?: boolean | undefined;
+  readonly secret?: string | undefined;
+  /** The path of a named key's NAME.key_secret file, to use instead of a secret. */
+  readonly keys?: string | undefined;
   /**
    * The default request timeout in milliseconds. If neither this option nor the request sets a
    * timeout, requests also fail early once it is certain that the cluster has no quorum.
@@ -93,7 +94,7 @@ export type LocalOptions = Inlined<
   Omit<ClientOptions, 'endpoints'> & {
     /**
      * The data directory in which the node runs. The client finds the node again after a restart, and
-     * uses its key unless `keys` is given.
+     * uses the key that the directory names, unless `secret` or `keys` is given.
      */
     readonly data: string;
     readonly endpoints?: undefined;
@@ -201,7 +202,6 @@ const CLIENT_RULES = {
     'be a cluster ID, as in the `history` field of `status`',
   ),
   keys: optional<string>(isNonEmptyString, 'be the path of a NAME.key_secret file'),
-  plain: booleanOption(false),
   timeoutMs: optional<number>(isTimeout, `be ${TIMEOUT_RANGE}`),
   silenceMs: { defaultValue: 1000, isValid: isTimeout, requirement: `be ${TIMEOUT_RANGE}` },
   pendingMax: integerOption(16_384),
@@ -211,7 +211,7 @@ const CLIENT_RULES = {
   follow: booleanOption(true),
   session: booleanOption(true),
   rawValues: booleanOption(false),
-} satisfies Record<Exclude<keyof LocalOptions, 'endpoints'>, OptionRule>;
+} satisfies Record<Exclude<keyof LocalOptions, 'endpoints' | 'secret'>, OptionRule>;
 
 const KEY_REQUIREMENT = `be a string of at most ${KEY_BYTES_MAX} bytes of UTF-8`;
 const WATCH_RULES = {
@@ -229,6 +229,10 @@ const WATCH_RULES = {
 } satisfies Record<keyof WatchOptions, OptionRule>;
 
 export type ClientSettings = ResolvedOptions<typeof CLIENT_RULES> & {
+  /** The option `secret`, or else the variable. */
+  readonly secret: string | undefined;
+  /** True if an option gives the credentials, so that a data directory does not. */
+  readonly hasCredentials: boolean;
   /** Whether the seeds run on this host. */
   readonly isBesideNode: boolean;
   /** See `QUICK_CLOSE`. */
@@ -252,8 +256,8 @@ export function resolveClientOptions(options: ClientOptions | LocalOptions): Cli
   }
   const closesQuickly = QUICK_CLOSE in options;
   const { [ON_SERVED]: onServed } = options as { [ON_SERVED]?: ClientSettings['onServed'] };
-  const resolved = resolveOptions(options, CLIENT_RULES, ['endpoints']);
-  const settings = { ...resolved, closesQuickly, onServed };
+  const resolved = resolveOptions(options, CLIENT_RULES, ['endpoints', 'secret']);
+  const settings = { ...resolved, ...resolveCredentials(options), closesQuickly, onServed };
   const { endpoints } = options;
   if (settings.data === null)
     return {
@@ -263,6 +267,19 @@ export function resolveClientOptions(options: ClientOptions | LocalOptions): Cli
     };
   if (endpoints === undefined) return { ...settings, isBesideNode: true, endpoints: [] };
   throw new ConfigError(['data: cannot be combined with endpoints; give one of the two']);
+}
+
+function resolveCredentials(
+  options: Pick<ClientOptions, 'keys' | 'secret'> & { readonly [DEFAULT_SECRET]?: string },
+): Pick<ClientSettings, 'secret' | 'hasCredentials'> {
+  const { keys, secret } = options;
+  if (keys == null)
+    return {
+      secret: findSecret(secret ?? options[DEFAULT_SECRET]),
+      hasCredentials: secret != null,
+    };
+  if (secret == null) return { secret: undefined, hasCredentials: true };
+  throw new ConfigError(['secret: cannot be combined with keys; give one of the two']);
 }
 
 /**

@@ -1,4 +1,5 @@
 import { resolve } from 'node:path';
+import { readCredentials } from '../../storage/data-dir/credentials.ts';
 import {
   describeNoNode,
   findRunningNodes,
@@ -26,17 +27,14 @@ export class NodeDirectory {
     this.nodes = findRunningNodes(this.#path);
   }
 
-  /** Makes `auth` use a node's own key. Returns whether the key has changed. */
-  adoptCredentials(
-    auth: ClientAuth,
-    { keys, plain = false }: RunningNodeInfo['credentials'],
-  ): boolean {
+  /** Makes `auth` use what a node requires, which may be the client's `secret`. Returns whether that has changed. */
+  adoptCredentials(auth: ClientAuth, node: RunningNodeInfo, secret: string | undefined): boolean {
     try {
       this.keyProblem = null;
-      return auth.replace({ file: keys ?? null, plain });
+      return auth.replace(readCredentials(node, secret));
     } catch (error) {
       if (!(error instanceof ConfigError)) throw error;
-      this.keyProblem = `the cluster requires a key, and that of its node cannot be used (${error.message}); pass your own NAME.key_secret file (--keys FILE, or the keys option of connect)`;
+      this.keyProblem = `the cluster requires a key, and that of its node cannot be used (${error.message}); run as the user of the node, or pass your own credentials (--keys FILE, or the option secret or keys of connect)`;
       return false;
     }
   }

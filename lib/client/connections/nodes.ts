@@ -59,6 +59,8 @@ export class NodePool implements ClusterFacts {
         new Connection(platform, auth.strategyFor(endpoint), isSeed, listener),
       onRemoved: (connection) => this.clearLeader(connection),
     });
+    // The next process to run a node may require other credentials at the same ports.
+    auth.refresh = (): void => this.followDirectory();
   }
 
   /** Returns the best node for the next request, or null if none is available. */
@@ -107,8 +109,8 @@ export class NodePool implements ClusterFacts {
     const [first] = directory?.nodes ?? [];
     // The next process usually has the same ports, so the connections stay while no node runs.
     if (!directory || !first) return;
-    const hasNewKeys =
-      this.#settings.keys === null && directory.adoptCredentials(this.#auth, first.credentials);
+    const { hasCredentials, secret } = this.#settings;
+    const hasNewKeys = !hasCredentials && directory.adoptCredentials(this.#auth, first, secret);
     if (directory.keyProblem !== null) return;
     const endpoints = directory.nodes.map(({ client }) => client);
     this.connections.replaceSeeds(endpoints, hasNewKeys);

@@ -1,31 +1,37 @@
 import { statSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
 import { capability } from 'zeromq';
-import { type ClientCredentials, readClientCredentials } from '../../auth/keyring.ts';
+import { readClientCredentials } from '../../auth/keyring.ts';
+import { NO_SECRET, parseSecret, type SecretEntry, type SecretKey } from '../../auth/secret.ts';
 import type * as Dial from '../../transport/dial.ts';
 import { type MechanismProbe, probeMechanism } from '../../transport/greeting.ts';
 import { unambiguous } from '../../util/characters.ts';
 import { ConfigError } from '../../util/errors.ts';
 import { emitWarning } from '../common/warning.ts';
+import type { DialTarget } from './dial.ts';
 import { type ClientPort, isPort } from './port-probe.ts';
 
+/** The client's key file, or else its secret. With neither, it connects without authentication. */
 export type ClientAuthOptions = {
-  /** The path of the client's NAME.key_secret file, or null to connect without authentication. */
-  readonly file: string | null;
-  /** Whether to fall back to plaintext for nodes that do not use keys yet. */
-  readonly plain?: boolean | undefined;
+  readonly keys?: string | null | undefined;
+  readonly secret?: string | null | undefined;
 };
 
 /** Holds the client's CURVE credentials. */
 export class ClientAuth {
+  /** The entry that each endpoint accepted last, with which a new socket starts. */
+  readonly accepted = new Map<string, SecretEntry>();
+  /** The keys to try, in order. A key file is a list with one entry. */
+  entries: readonly SecretEntry[] = [];
+  /** Looks for other credentials after a failed handshake, and passes them to `replace`. */
+  refresh: () => void = () => {};
   #options: ClientAuthOptions;
-  /** The cluster key that each endpoint accepted last, with which a new socket starts. */
-  readonly acceptedKeys = new Map<string, string | null>();
-  keys: ClientCredentials | null = null;
+  /** The client's name in its key file. */
+  #name = '';
+  #lastWarning: string | null = null;
 
-  /** @throws {ConfigError} If the key file cannot be used. */ #lastWarning: string | null = null;
-
-  constructor(options: ClientAuthOptions = { file: null }) {
+  /** @throws {ConfigError} If the key file cannot be used. */
+  constructor(options: ClientAuthOptions = {}) {
     this.#options = options;
     this.#load(options);
   }
@@ -38,28 +44,15 @@ export class ClientAuth {
     if (isDeepStrictEqual(options, this.#options)) return false;
     this.#load(options);
     this.#options = options;
-    this.acceptedKeys.clear();
     return true;
   }
 
-  #load({ file, plain = false }: ClientAuthOptions): void {
-    const keys = file === null ? null : this.#read(file);
-    if (file === null && plain) {
-      const message = 'plain: requires keys; a client without keys always connects in plaintext';
-      throw new ConfigError([message]);
-    }
-    if (keys !== null && !capability.curve) throw new ConfigError([CURVE_UNAVAILABLE]);
-    this.keys = keys;
-  }
-
-  /** The cluster public keys to try, in order. Null stands for a plaintext connection. */
-  get serverKeys(): readonly (string | null)[] {
-    if (this.keys === null) return [null];
-    return [...this.keys.serverKeys, ...(this.#options.plain === true ? [null] : [])];
-  }
-
-  get file(): string {
-    return this.#options.file ?? '';
+  #load({ keys, secret }: ClientAuthOptions): void {
+    const file = keys ? readClientCredentials(keys) : null;
+    const entries = file ? [file] : parseSecret(secret ?? NO_SECRET);
+    if (entries.some(Boolean) && !capability.curve) throw new ConfigError([CURVE_UNAVAILABLE]);
+    this.#name = file?.name ?? '';
+    if (!isDeepStrictEqual(entries, this.entries)) this.entries = entries;
   }
 
   /** Each socket needs its own strategy, or two would skip the right key by both moving on. */
@@ -67,38 +60,30 @@ export class ClientAuth {
     return new ClientDialStrategy(this, endpoint, port);
   }
 
-  /** Reads the key file again, because the cluster key or the client key may have been rotated. */
+  /** Reads the credentials again, because a key file or a node's directory may have changed. */
   reloadKeys(): void {
-    const { file } = this.#options;
+    this.refresh();
+    const { keys } = this.#options;
     try {
       // A pipe can be read only once, and an application may delete the file after it has connected.
-      if (file !== null && statSync(file, { throwIfNoEntry: false })?.isFile()) {
-        const keys = this.#read(file);
-        if (!isDeepStrictEqual(keys, this.keys)) this.keys = keys;
-      }
+      if (keys && statSync(keys, { throwIfNoEntry: false })?.isFile()) this.#load(this.#options);
+      this.#lastWarning = null;
     } catch (error) {
-      this.#warnOnce(
-        `the client keeps its previous keys, but its next start will fail: ${(error as Error).message}`,
-      );
+      const message = `the client keeps its previous keys, but its next start will fail: ${(error as Error).message}`;
+      if (message !== this.#lastWarning) emitWarning(message);
+      this.#lastWarning = message;
     }
   }
 
-  #read(file: string): ClientCredentials {
-    const problems: string[] = [];
-    const keys = readClientCredentials(file, problems);
-    if (problems.length === 0) this.#lastWarning = null;
-    else this.#warnOnce(`the client ignores a key of a rotation: ${problems.join('; ')}`);
-    return keys;
-  }
-
-  #warnOnce(message: string): void {
-    if (message !== this.#lastWarning) emitWarning(message);
-    this.#lastWarning = message;
+  /** Explains why a node rejects these credentials. */
+  describe(failure: keyof typeof SECRET_FAILURES): string {
+    const { keys } = this.#options;
+    return keys ? KEY_FILE_FAILURES[failure](keys, this.#name) : SECRET_FAILURES[failure];
   }
 }
 
 const CURVE_UNAVAILABLE =
-  'keys: the zeromq package was built without CURVE support; install its prebuilt binary';
+  'the zeromq package was built without CURVE support, which authentication requires; install its prebuilt binary';
 
 /** The number of early closes per cluster key after which a key mismatch is reported. */
 const EARLY_CLOSES_MAX = 3;
@@ -117,10 +102,10 @@ export class ClientDialStrategy implements Dial.DialStrategy {
   readonly endpoint: string;
   readonly #auth: ClientAuth;
   readonly #port: ClientPort;
-  /** The index in `ClientAuth.serverKeys` of the key being tried. */
-  #keyIndex: number;
-  /** The keys with which the current socket was created. */
-  #dialedKeys: ClientCredentials | null;
+  /** The index in `ClientAuth.entries` of the key being tried. */
+  #index: number;
+  /** The list from which the current socket has its key. */
+  #dialedEntries: readonly SecretEntry[];
   /** The number of consecutive handshakes that the node closed early. */
   #earlyCloses = 0;
 
@@ -128,71 +113,63 @@ export class ClientDialStrategy implements Dial.DialStrategy {
     this.#auth = auth;
     this.#port = port;
     this.endpoint = endpoint;
-    this.#dialedKeys = auth.keys;
-    const accepted = auth.acceptedKeys.get(endpoint);
-    this.#keyIndex = accepted === undefined ? 0 : Math.max(0, auth.serverKeys.indexOf(accepted));
+    this.#dialedEntries = auth.entries;
+    const accepted = auth.accepted.get(endpoint);
+    this.#index = accepted === undefined ? 0 : Math.max(0, auth.entries.indexOf(accepted));
   }
 
   /** The CURVE options for a new socket. Empty for a plaintext connection. */
-  get credentials() {
-    const { keys } = this.#auth;
-    this.#dialedKeys = keys;
-    const curveServerKey = this.#serverKey;
-    if (keys === null || curveServerKey === null) return {};
-    const { publicKey: curvePublicKey, secretKey: curveSecretKey } = keys.pair;
-    return { curveServerKey, curvePublicKey, curveSecretKey };
+  get credentials(): DialTarget['credentials'] {
+    this.#dialedEntries = this.#auth.entries;
+    const entry = this.#entry;
+    return entry === null ? {} : toSocketOptions(entry);
   }
 
-  get #serverKey(): string | null {
-    const { serverKeys } = this.#auth;
-    return serverKeys[this.#keyIndex % serverKeys.length] ?? null;
+  get #entry(): SecretEntry {
+    return this.#dialedEntries[this.#index % this.#dialedEntries.length] ?? null;
   }
 
   onAccepted(): void {
-    this.#auth.acceptedKeys.set(this.endpoint, this.#serverKey);
+    this.#auth.accepted.set(this.endpoint, this.#entry);
     this.authError = null;
     this.#earlyCloses = 0;
   }
 
   /** Diagnoses a failed handshake, and returns the redial delay in milliseconds. */
   async onRejected({ status, code }: Dial.HandshakeError, tookMs: number): Promise<number> {
+    const auth = this.#auth;
     // An error ends watches, so it is reported only for the keys that are in the files now.
-    this.#auth.reloadKeys();
-    const { keys, file } = this.#auth;
-    if (keys !== this.#dialedKeys) {
+    auth.reloadKeys();
+    if (auth.entries !== this.#dialedEntries) {
       this.authError = null;
       this.#earlyCloses = 0;
       return REDIAL_MS.nextKey;
     }
-    if (keys === null) {
+    const keys = auth.entries.filter((entry) => entry !== null);
+    if (keys.length === 0) {
       if (!(await this.#requiresKey(code))) return REDIAL_MS.starting;
-      return this.#recordAuthError(KEY_REQUIRED);
+      return this.#recordAuthError(SECRET_REQUIRED);
     }
-    if (status !== undefined) return this.#recordAuthError(formatUnknownKey(keys, file));
+    if (status !== undefined) return this.#recordAuthError(auth.describe('unknown'));
     const probe = await probeMechanism(this.endpoint);
     if (probe === null) return REDIAL_MS.starting;
-    const isPlaintext = this.#serverKey === null;
-    if (isPlaintext !== (probe.mechanism === 'NULL')) return this.#switchMechanism(probe);
-    if (isPlaintext || tookMs > EARLY_CLOSE_MS + 2 * probe.tookMs) return REDIAL_MS.starting;
-    this.#earlyCloses++;
-    this.#keyIndex = (this.#keyIndex + 1) % keys.serverKeys.length;
-    if (this.#earlyCloses < EARLY_CLOSES_MAX * keys.serverKeys.length) return REDIAL_MS.nextKey;
+    const entry = this.#entry;
+    if ((entry === null) !== (probe.mechanism === 'NULL')) return this.#switchMechanism(probe);
+    if (entry === null) return REDIAL_MS.starting;
+    // A busy host closes late for a wrong key too, so the next key is tried either way.
+    this.#index = auth.entries.indexOf(keys[(keys.indexOf(entry) + 1) % keys.length] ?? null);
+    if (tookMs > EARLY_CLOSE_MS + 2 * probe.tookMs) return REDIAL_MS.starting;
+    if (++this.#earlyCloses < EARLY_CLOSES_MAX * keys.length) return REDIAL_MS.nextKey;
     const isOtherPort = await this.#isOtherPort(keys);
-    return this.#recordAuthError(
-      isOtherPort ? WRONG_PORT[this.#port] : formatClusterKeyMismatch(file),
-    );
+    return this.#recordAuthError(isOtherPort ? WRONG_PORT[this.#port] : auth.describe('mismatch'));
   }
 
   /** Returns whether the endpoint accepts these keys as the port that this socket cannot use. */
-  async #isOtherPort({ pair, serverKeys }: ClientCredentials): Promise<boolean> {
+  async #isOtherPort(keys: readonly SecretKey[]): Promise<boolean> {
     const port = this.#port === 'client' ? 'events' : 'client';
-    for (const curveServerKey of serverKeys) {
-      const credentials = {
-        curveServerKey,
-        curvePublicKey: pair.publicKey,
-        curveSecretKey: pair.secretKey,
-      };
-      if (await isPort(port, { endpoint: this.endpoint, credentials })) return true;
+    for (const key of keys) {
+      const target = { endpoint: this.endpoint, credentials: toSocketOptions(key) };
+      if (await isPort(port, target)) return true;
     }
     return false;
   }
@@ -206,11 +183,9 @@ export class ClientDialStrategy implements Dial.DialStrategy {
   /** Switches between CURVE and plaintext to match the node. Returns the redial delay. */
   #switchMechanism({ mechanism }: MechanismProbe): number {
     const isPlaintext = mechanism === 'NULL';
-    const index = this.#auth.serverKeys.findIndex(
-      (serverKey) => (serverKey === null) === isPlaintext,
-    );
-    if (index < 0) return this.#recordAuthError(KEYS_NOT_ENABLED);
-    this.#keyIndex = index;
+    const index = this.#auth.entries.findIndex((entry) => (entry === null) === isPlaintext);
+    if (index < 0) return this.#recordAuthError(this.#auth.describe('open'));
+    this.#index = index;
     return REDIAL_MS.nextKey;
   }
 
@@ -221,29 +196,49 @@ export class ClientDialStrategy implements Dial.DialStrategy {
   }
 }
 
+function toSocketOptions({ pair, serverKey }: SecretKey): DialTarget['credentials'] {
+  return {
+    curveServerKey: serverKey,
+    curvePublicKey: pair.publicKey,
+    curveSecretKey: pair.secretKey,
+  };
+}
+
 /** By the port that the client needs. */
 const WRONG_PORT = {
   client: 'the endpoint is an events port; use the client port instead',
   events: 'the endpoint is a client port; use the events port instead',
 } as const;
-const KEY_REQUIRED =
-  'the cluster requires a key: pass the NAME.key_secret file created for this client ' +
-  '(--keys FILE, or the keys option of connect)';
-const KEYS_NOT_ENABLED =
-  'the cluster does not use keys: omit the key, or add --plain (plain: true in connect, or --access.plain dial with --access.keys) ' +
-  'while the cluster is being migrated to keys';
+const SECRET_REQUIRED =
+  'the secret is missing: the cluster requires one, so set RAFTMQ_SECRET (or the option secret of ' +
+  'connect), or pass a key file (--keys FILE, or the option keys). To reach the node of an ' +
+  'application, pass its data directory (--data DIR, or the option data)';
+const NOT_PEER_PORT = 'check that the endpoint is not a peer port, which accepts no client key';
 
-function formatUnknownKey({ name }: ClientCredentials, file: string): string {
-  return (
-    `the cluster does not recognize the key of ${unambiguous(name)} in ${file}: ` +
-    'add it with raftmq keys add and install it on every node. If it is installed, check that ' +
-    'the endpoint is not a peer port, which accepts no client key'
-  );
-}
+/** By what the node does: it has no authentication, has another cluster key, or lacks the client's key. */
+const SECRET_FAILURES = {
+  open:
+    'the cluster has no secret, but this client has one: unset RAFTMQ_SECRET (or the option secret ' +
+    'of connect), or set it to SECRET,none while the cluster is being closed',
+  mismatch:
+    'the secret is wrong: the cluster has another one. Check RAFTMQ_SECRET (or the option secret of ' +
+    'connect) and the endpoints. During a rotation, set it to NEW,OLD',
+  unknown:
+    'the secret is wrong: the cluster does not recognize its client key, or has revoked it. Get a ' +
+    `current value with raftmq secret --role. If it is current, ${NOT_PEER_PORT}`,
+};
 
-function formatClusterKeyMismatch(file: string): string {
-  return (
+const KEY_FILE_FAILURES: Record<
+  keyof typeof SECRET_FAILURES,
+  (file: string, name: string) => string
+> = {
+  open: (file) =>
+    `the cluster does not use keys: omit ${file}. While the cluster is being closed, set ` +
+    'RAFTMQ_SECRET to VALUE,none instead, where raftmq secret --keys FILE prints VALUE',
+  mismatch: (file) =>
     `cluster key mismatch: ${file} was created for a different cluster. Check the key file and ` +
-    'the endpoints. If the cluster key was rotated, put the new cluster.key next to the key file'
-  );
-}
+    'the endpoints. If the cluster key was rotated, put the new cluster.key next to the key file',
+  unknown: (file, name) =>
+    `the cluster does not recognize the key of ${unambiguous(name)} in ${file}: ` +
+    `add it with raftmq keys add and install it on every node. If it is installed, ${NOT_PEER_PORT}`,
+};

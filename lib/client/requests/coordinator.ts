@@ -27,7 +27,7 @@ export class Coordinator {
   readonly monitor: NodeMonitor;
 
   constructor(platform: Platform, settings: ClientSettings, closure: Closure) {
-    this.auth = new ClientAuth({ file: settings.keys, plain: settings.plain });
+    this.auth = new ClientAuth({ keys: settings.keys, secret: settings.secret });
     this.closure = closure;
     this.clock = platform.clock;
     this.stalls = new StallReporter(platform);

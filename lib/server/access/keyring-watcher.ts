@@ -1,25 +1,36 @@
-import type { Config } from '../../../config/schema.ts';
+import type { KeyPair } from '../../auth/curve.ts';
 import {
   computeKeyringDigest,
+  createKeyring,
   type Keyring,
+  type ListedKeys,
+  type LoadedKeyring,
   listRevocableFiles,
   loadKeyring,
 } from '../../auth/keyring.ts';
 import { createKeyringPoller } from '../../auth/keyring-poller.ts';
+import { formatSecret, parseClusterSecret, toSecretEntry } from '../../auth/secret.ts';
 import { AuthMetrics } from '../../transport/auth-metrics.ts';
 import type { AuthOptions } from '../../transport/authenticator.ts';
 import type { KeyringTarget } from '../../transport/network.ts';
 import type { LogFields, Logger } from '../../util/logger.ts';
 import { findMountedFiles } from '../../util/mounts.ts';
+import type { GivenAccess } from './node-credentials.ts';
 
 const POLL_INTERVAL_MS = 2000;
 /** Every status reply carries the problems, and one wrong copy can cause one for each client. */
 const PROBLEMS_MAX = 5;
 
+/** No key file can have this name, because it contains a colon. */
+const OWNER = { name: 'directory:owner', role: 'admin' } as const;
+
 /** Holds the node's keyring, and reloads it when the key directory changes. */
 export class KeyringWatcher {
   readonly access: AuthOptions;
-  readonly #readIfChanged: ReturnType<typeof createKeyringPoller>;
+  /** The value of the option `secret` with which a client connects as this node. */
+  readonly secret: string;
+  /** Null without a key directory. */
+  readonly #readIfChanged: ReturnType<typeof createKeyringPoller> | null;
   readonly #logger: Logger;
   /** The most recently loaded keyring. */
   keyring: Keyring;
@@ -29,30 +40,55 @@ export class KeyringWatcher {
   #isClosed = false;
 
   /**
-   * Loads the keyring. Returns null if the configuration does not enable authentication.
-   * @throws {ConfigError} if the cluster key is missing or invalid.
+   * Loads the keyring. Returns null if the node has no authentication.
+   *
+   * @param ownKey the key in the node's directory. It is the cluster key unless another was given.
+   * @throws {ConfigError} if the secret or the cluster key is unusable.
    */
-  static read({ access: { keys, plain } }: Config, logger: Logger): KeyringWatcher | null {
-    return keys === '' ? null : new KeyringWatcher(keys, plain, logger);
+  static read(
+    { config: { access }, secret }: GivenAccess,
+    logger: Logger,
+    ownKey: KeyPair | null = null,
+  ): KeyringWatcher | null {
+    const listed = secret === undefined ? undefined : parseClusterSecret(secret);
+    if (access.keys !== '')
+      return new KeyringWatcher(loadKeyring(access.keys, listed), listed, access.keys, logger);
+    const [first, ...others] = (listed ?? [ownKey]).filter((pair) => pair !== null);
+    if (first === undefined) return null;
+    const keyring = createKeyring(first, ...others);
+    const implicit = new Map(keyring.implicit);
+    if (ownKey !== null) implicit.set(ownKey.publicKey, OWNER);
+    const loaded = { keyring: { ...keyring, implicit }, problems: [] };
+    return new KeyringWatcher(loaded, listed, null, logger);
   }
 
-  constructor(directory: string, plain: AuthOptions['plain'], logger: Logger) {
+  private constructor(
+    loaded: LoadedKeyring,
+    listed: ListedKeys,
+    directory: string | null,
+    logger: Logger,
+  ) {
+    const entries = listed ?? [loaded.keyring.cluster];
+    const plain = entries[0] === null ? 'listen' : entries.includes(null) ? 'dial' : 'never';
     this.#logger = logger;
-    const loaded = loadKeyring(directory);
     this.keyring = loaded.keyring;
-    this.#readIfChanged = createKeyringPoller(directory, loaded);
+    this.secret = formatSecret(entries.map(toSecretEntry));
+    this.#readIfChanged =
+      directory === null ? null : createKeyringPoller(directory, loaded, listed);
     this.access = { keyring: this.keyring, plain, counts: new AuthMetrics() };
     this.access.counts.keyringDigest = computeKeyringDigest(this.keyring);
     this.#report(loaded.problems);
-    if (plain !== 'never') logger.warn('access.moving', { plain });
-    for (const path of findMountedFiles(listRevocableFiles(directory)))
+    if (entries.length > 1) logger.warn('access.moving', { plain });
+    for (const path of directory === null ? [] : findMountedFiles(listRevocableFiles(directory)))
       logger.warn('access.mounted', { path, command: 'keys' });
   }
 
   /** Polls the key directory and passes each new keyring to `network`, until `close` is called. */
   watch(network: KeyringTarget): void {
+    const readIfChanged = this.#readIfChanged;
+    if (readIfChanged === null) return;
     const poll = async (): Promise<void> => {
-      const result = await this.#readIfChanged();
+      const result = await readIfChanged();
       if (this.#isClosed) return;
       if (result !== null) {
         const { keyring, problems } = result;
@@ -91,21 +127,9 @@ export class KeyringWatcher {
       ...(removed.length > 0 && { removed }),
     };
     this.#logger.info('access.keys', fields);
-    const { cluster } = this.access.keyring;
-    if (cluster.publicKey === keyring.cluster.publicKey) return;
-    const isOwnKeyRemoved = !keyring.rotationPairs.some(
-      ({ publicKey }) => publicKey === cluster.publicKey,
-    );
-    if (isOwnKeyRemoved) this.#logger.error('access.outdated');
-    else this.#logger.warn('access.restart');
   }
 }
 
-/** Maps each client name and each cluster key to its role. */
-function listRoles({ clients, cluster, rotationPairs }: Keyring): ReadonlyMap<string, string> {
-  const clientRoles = [...clients.values()].map(({ name, role }) => [name, role] as const);
-  const nodeRoles = [cluster, ...rotationPairs].map(
-    ({ publicKey }) => [`node ${publicKey}`, 'node'] as const,
-  );
-  return new Map([...clientRoles, ...nodeRoles]);
+function listRoles({ clients }: Keyring): ReadonlyMap<string, string> {
+  return new Map([...clients.values()].map(({ name, role }) => [name, role]));
 }

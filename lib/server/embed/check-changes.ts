@@ -1,9 +1,9 @@
 import { once } from 'node:events';
 import { createServer } from 'node:net';
-import { loadKeyring } from '../../auth/keyring.ts';
 import { findRunningNodes } from '../../storage/data-dir/nodes.ts';
 import { ListenError } from '../../transport/listen.ts';
 import { applyListenHost, withoutBrackets } from '../../util/endpoint.ts';
+import { checkAccess } from '../access/check-access.ts';
 import type { EmbeddedOptions } from './options.ts';
 
 const portOf = (endpoint: string): number => Number(new URL(endpoint).port || 80);
@@ -17,7 +17,7 @@ const portOf = (endpoint: string): number => Number(new URL(endpoint).port || 80
  */
 export async function checkChanges(path: string, options: EmbeddedOptions): Promise<void> {
   const { config, id, addressesFrom } = options;
-  if (config.access.keys) loadKeyring(config.access.keys);
+  checkAccess(options);
   const [running] = findRunningNodes(path);
   const own = config.nodes.find((node) => node.id === id);
   if (!running || !own) return;

@@ -16,8 +16,13 @@ export type NodeControl = {
   stop(options: { readonly isRemoved: boolean }): Promise<void>;
 };
 
-/** A node that the caller runs itself. `clientEndpoint` is the advertised one. */
-export type OwnNode = NodeControl & { readonly clientEndpoint: string };
+/** A node that the caller runs itself. */
+export type OwnNode = NodeControl & {
+  /** The advertised endpoint. */
+  readonly clientEndpoint: string;
+  /** The value of the option `secret` with which a client connects to the node. */
+  readonly secret: string;
+};
 
 /**
  * Starts the node, and resolves once it is running. It releases `lock`, which holds the node's

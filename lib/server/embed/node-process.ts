@@ -1,6 +1,7 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { addAbortListener } from 'node:events';
 import { fileURLToPath } from 'node:url';
+import { environmentWithoutSecret } from '../../auth/secret.ts';
 import { leaveLockToChild, releaseLock } from '../../storage/data-dir/lock.ts';
 import type { LogFields, LogLevel } from '../../util/logger.ts';
 import { deserializeError, type SerializedError } from '../worker/rpc.ts';
@@ -20,7 +21,7 @@ export type ToNode =
 
 /** A message from the process of a node. `closed` is the last one. */
 export type FromNode =
-  | { readonly kind: 'started'; readonly clientEndpoint: string }
+  | { readonly kind: 'started'; readonly clientEndpoint: string; readonly secret: string }
   | { readonly kind: 'membership'; readonly isMember: boolean }
   | {
       readonly kind: 'log';
@@ -83,7 +84,7 @@ function forkNode(
   { config, shared, owner }: EmbeddedOptions,
 ): ChildProcess {
   // With WATCH_REPORT_DEPENDENCIES, which `node --watch` sets, Node.js sends its own IPC messages.
-  const { NODE_OPTIONS, WATCH_REPORT_DEPENDENCIES: _, ...env } = process.env;
+  const { NODE_OPTIONS, WATCH_REPORT_DEPENDENCIES: _, ...env } = environmentWithoutSecret();
   return fork(fileURLToPath(entryPoint), [], {
     ...owner,
     // By the time of a takeover, a deployment may have deleted the application's working directory.
@@ -100,6 +101,7 @@ function forkNode(
 
 class NodeProcess implements OwnNode {
   clientEndpoint = '';
+  secret = '';
   readonly started: Promise<void>;
   /** Settles once the process has exited and all its messages have arrived. */
   readonly closed: Promise<void>;
@@ -152,6 +154,7 @@ class NodeProcess implements OwnNode {
   #onMessage(message: Exclude<FromNode, { kind: 'log' }>, onStarted: () => void): void {
     if (message.kind === 'started') {
       this.clientEndpoint = message.clientEndpoint;
+      this.secret = message.secret;
       onStarted();
     } else if (message.kind === 'membership') {
       this.#isMember = message.isMember;

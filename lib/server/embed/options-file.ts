@@ -1,14 +1,17 @@
 /** Reads and writes the options with which the node of a directory last started. */
-import { closeSync, existsSync, fsync } from 'node:fs';
+import { closeSync, existsSync, fsync, realpathSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { isDeepStrictEqual, promisify } from 'node:util';
 import { ENDPOINTS_FILE, OPTIONS_FILE } from '../../storage/data-dir/file-names.ts';
 import { type EndpointsRecord, readInode } from '../../storage/data-dir/nodes.ts';
+import { ensureOwnKey } from '../../storage/data-dir/own-key.ts';
 import { readRecord, writeRecord } from '../../storage/data-dir/records.ts';
 import { syncDirectory } from '../../storage/fs/node-disk.ts';
+import { attempt } from '../../util/attempt.ts';
+import { throwConfigErrorIf } from '../../util/config-errors.ts';
 import type { Logger } from '../../util/logger.ts';
-import { nodeCredentials } from '../access/node-credentials.ts';
-import type { EmbeddedOptions, NodeOptions } from './options.ts';
+import { describeAccess } from '../access/local-access.ts';
+import { type EmbeddedOptions, NODE_SETTINGS, type NodeOptions } from './options.ts';
 
 type OptionsRecord = {
   readonly format: 1;
@@ -18,8 +21,20 @@ type OptionsRecord = {
   readonly inherited: readonly string[];
 };
 
+/** Returns the recorded options, without the settings that this release does not have. */
 export function readOptions(path: string): NodeOptions | null {
-  return readRecord<OptionsRecord>(path, OPTIONS_FILE)?.options ?? null;
+  const options = readRecord<OptionsRecord>(path, OPTIONS_FILE)?.options;
+  if (!options) return null;
+  const isKnown = ([name, value]: [string, unknown]): boolean =>
+    name === 'access.keys'
+      ? !isSameDirectory(`${value}`, path)
+      : !name.includes('.') || NODE_SETTINGS.includes(name);
+  return Object.fromEntries(Object.entries(options).filter(isKnown));
+}
+
+/** A holder of the previous release takes the node's own key for an inherited `access.keys`. */
+function isSameDirectory(keys: string, path: string): boolean {
+  return keys !== '' && attempt(() => realpathSync(keys) === realpathSync(path)) === true;
 }
 
 export function readInheritedNames(path: string): readonly string[] {
@@ -35,7 +50,10 @@ export async function recordOptions(
   inherited: readonly string[] = [],
 ): Promise<boolean> {
   try {
-    const recorded = [readOptions(path) ?? {}, readInheritedNames(path)];
+    const recorded = [
+      readRecord<OptionsRecord>(path, OPTIONS_FILE)?.options ?? {},
+      readInheritedNames(path),
+    ];
     if (isDeepStrictEqual(recorded, [options, inherited])) return true;
     const record: OptionsRecord = { format: 1, inode: readInode(path), options, inherited };
     const fd = writeRecord(path, OPTIONS_FILE, record);
@@ -52,12 +70,11 @@ export async function recordOptions(
 export function readPublishedOptions(path: string): NodeOptions | null {
   const record = readRecord<EndpointsRecord>(path, ENDPOINTS_FILE);
   if (record === null) return null;
-  const { http, credentials } = record;
+  const { http, credentials, serverKey } = record;
+  const keys = credentials?.keys && !serverKey ? dirname(credentials.keys) : '';
   return {
     ...(http && { http }),
-    ...(credentials?.keys && { 'access.keys': dirname(credentials.keys) }),
-    // The file does not distinguish `listen` from `dial`. Both reach all peers, and this is stricter.
-    ...(credentials?.plain && { 'access.plain': 'dial' }),
+    ...(keys && !isSameDirectory(keys, path) && { 'access.keys': keys }),
   };
 }
 
@@ -67,10 +84,14 @@ export function readPublishedOptions(path: string): NodeOptions | null {
  *
  * @returns a function that restores the file, so that nothing is inherited from a failed start.
  */
-export function announceCredentials(path: string, { config }: EmbeddedOptions): () => void {
+export function announceCredentials(path: string, options: EmbeddedOptions): () => void {
   const previous = readRecord<EndpointsRecord>(path, ENDPOINTS_FILE);
-  const credentials = nodeCredentials(config.access);
   if (previous === null) return () => {};
+  // Only the log knows whether the node is alone, so the node may have to correct this.
+  const hasOwnKey = options.addressesFrom === 'data' && !options.config.access.keys;
+  const access = describeAccess(options, path, hasOwnKey ? ensureOwnKey(path) : null);
+  const { serverKey: _, needsSecret: __, ...endpoints } = previous;
+  const next = { ...endpoints, ...access };
   const write = (record: object): void => {
     try {
       closeSync(writeRecord(path, ENDPOINTS_FILE, record));
@@ -79,8 +100,20 @@ export function announceCredentials(path: string, { config }: EmbeddedOptions): 
     }
   };
   // The start fails without its key, and the calls of other processes must not fail with it.
-  const isMissing = credentials.keys !== undefined && !existsSync(credentials.keys);
-  if (!isMissing && !isDeepStrictEqual(previous.credentials, credentials))
-    write({ ...previous, credentials });
+  const { keys } = access.credentials;
+  if ((keys === undefined || existsSync(keys)) && !isDeepStrictEqual(previous, next)) write(next);
   return () => write(previous);
+}
+
+/**
+ * A secret is not stored, so a caller cannot inherit it as it does the other options.
+ * @throws {ConfigError} if the node last required a secret, and the caller has none.
+ */
+export function checkHasSecret(path: string, { config, secret }: EmbeddedOptions): void {
+  if (secret !== undefined || config.access.keys) return;
+  throwConfigErrorIf(
+    readRecord<EndpointsRecord>(path, ENDPOINTS_FILE)?.needsSecret === true &&
+      `the secret is missing: the shared node in ${path} requires one; give this process the ` +
+        'RAFTMQ_SECRET (or the option secret) of the others, or none to open the node',
+  );
 }

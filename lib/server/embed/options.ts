@@ -1,5 +1,6 @@
 import { resolve } from 'node:path';
 import { type Config, PATHS, valueAt } from '../../../config/schema.ts';
+import { findSecret } from '../../auth/secret.ts';
 import type { Owner } from '../../storage/data-dir/owner.ts';
 import { adaptLogger, createStderrLogger, LEVELS } from '../../util/application-logger.ts';
 import { describeValue } from '../../util/describe-value.ts';
@@ -27,6 +28,12 @@ export type ReplicateOptions = {
    * @default false
    */
   readonly shared?: boolean | undefined;
+  /**
+   * The cluster's secret from `raftmq secret`, `none`, or a list of those with commas. If omitted, it is
+   * the variable `RAFTMQ_SECRET`. Without either, a node without `members` generates its own in `data`,
+   * and a node that other hosts can reach does not start.
+   */
+  readonly secret?: string | undefined;
   /** `HOST:PORT` for metrics, health checks and the dashboard. If omitted, there are none. */
   readonly http?: string | undefined;
   /** Node settings, by dotted path or as nested sections. */
@@ -80,10 +87,10 @@ export type NodeOptions = {
 };
 
 /** Each caller has its own log, and options determine the other two. */
-const NODE_SETTINGS = PATHS.filter((path) => !/^(log\.|data$|nodes$)/.test(path));
+export const NODE_SETTINGS = PATHS.filter((path) => !/^(log\.|data$|nodes$)/.test(path));
 
 const OPTION_NAMES =
-  'id data shared members autoJoin listen join http settings logger signal'.split(' ');
+  'id data shared members autoJoin listen join secret http settings logger signal'.split(' ');
 const PLACEHOLDER_ADDRESS = '127.0.0.1:1';
 
 /**
@@ -123,10 +130,11 @@ export async function resolveOptions(
   // Paths are resolved before the first wait, because the working directory may change.
   const config = { ...common, data: resolve(common.data) };
   const given = listGiven(options, common);
+  const secret = findSecret(options.secret);
   const found = await identifyNode(options, createLogger(null));
   const id = typeof found === 'number' ? found : fail(found);
   const shared = machineName === null ? rest.shared === true : undefined;
-  return applyNodeOptions({ config, id, shared, signal, logger: createLogger(id) }, given);
+  return applyNodeOptions({ config, id, shared, secret, signal, logger: createLogger(id) }, given);
 }
 
 /** Returns the options that the caller has given, as they read after a round trip through a file. */
@@ -136,8 +144,6 @@ function listGiven(options: AnyOptions, config: Config): NodeOptions {
   const given = {
     ...Object.fromEntries(paths.map((path) => [path, valueAt(config, path)])),
     ...(config.access.keys && { 'access.keys': resolve(config.access.keys) }),
-    // The two settings go together, because an inherited value would admit clients without a key.
-    ...(paths.includes('access.keys') && { 'access.plain': config.access.plain }),
     ...((members || listen) && { members: { members, listen, join }, autoJoin }),
     ...(typeof http === 'string' && {
       http: !http || http.includes('://') ? http : `http://${http}`,
@@ -161,14 +167,14 @@ export function applyNodeOptions(caller: EmbeddedOptions, given: NodeOptions): E
     ...Object.fromEntries(Object.entries(given).filter(([path]) => NODE_SETTINGS.includes(path))),
     ...(autoJoin && { bootstrap: 'all' }),
     // Paths are validated only as they were written, since a working directory may have any name.
-    ...(keys ? { 'access.keys': 'keys' } : { 'access.plain': 'never' }),
+    ...(keys && { 'access.keys': 'keys' }),
     nodes: listNodes(addresses, caller.id).map((node) =>
       http && node.id === caller.id ? { ...node, http } : node,
     ),
   });
   return {
     ...caller,
-    config: { ...config, data, log, access: { ...config.access, keys } },
+    config: { ...config, data, log, access: { keys } },
     join: addresses.join?.map((address) => toEndpoints(address).client) ?? null,
     autoJoin,
     addressesFrom: addresses.members ? 'members' : addresses.listen ? 'listen' : 'data',

@@ -1,12 +1,12 @@
 /** Creates the client of an embedded node. The library is loaded while the node starts. */
 
+import { NO_SECRET } from '../../auth/secret.ts';
 import type { Client } from '../../client/client.ts';
 import { explainClose, trackRevocations } from '../../client/common/closure.ts';
-import { BESIDE_NODE, ON_SERVED } from '../../client/common/internal-options.ts';
+import { BESIDE_NODE, DEFAULT_SECRET, ON_SERVED } from '../../client/common/internal-options.ts';
 import type { ClientOptions, LocalOptions } from '../../client/common/options.ts';
 import type { Revocations } from '../../client/common/revocations.ts';
 import { toLocalEndpoint } from '../../util/endpoint.ts';
-import { nodeCredentials } from '../access/node-credentials.ts';
 import type { NodeControl, OwnNode } from './node-control.ts';
 import type { EmbeddedOptions } from './options.ts';
 
@@ -30,7 +30,7 @@ export async function connectWhenRunning(
   node.closed.catch(() => {}); // The embedded node reports it, once that exists.
   try {
     const endpoints = [toLocalEndpoint(node.clientEndpoint, config.listen.host)];
-    return { node, ...(await loading)({ endpoints, ...nodeCredentials(config.access) }) };
+    return { node, ...(await loading)({ endpoints, secret: node.secret }) };
   } catch (error) {
     await node.stop({ isRemoved: false });
     throw error;
@@ -40,9 +40,10 @@ export async function connectWhenRunning(
 /** Connects to the node in `path`, whichever process runs it now or later. */
 export async function connectToDirectory(
   path: string,
+  { secret = NO_SECRET }: Pick<EmbeddedOptions, 'secret'>,
   onServed: (isServed: boolean) => void,
 ): Promise<OwnClient> {
-  const options = { data: path, [ON_SERVED]: onServed };
+  const options = { data: path, [DEFAULT_SECRET]: secret, [ON_SERVED]: onServed };
   return (await loadLibrary())(options);
 }
 

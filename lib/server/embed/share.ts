@@ -16,7 +16,12 @@ import { clearTimeout, setTimeout } from '../../util/real-timers.ts';
 import { FileFlag } from './file-flag.ts';
 import type { NodeControl, OwnNode, RunNode } from './node-control.ts';
 import type { EmbeddedOptions } from './options.ts';
-import { announceCredentials, readOptions, readPublishedOptions } from './options-file.ts';
+import {
+  announceCredentials,
+  checkHasSecret,
+  readOptions,
+  readPublishedOptions,
+} from './options-file.ts';
 import { connectToDirectory, type NodeConnection, type OwnClient } from './own-client.ts';
 import { type ResolvedOptions, SharedOptions } from './shared-options.ts';
 import { watchHolder } from './watch-holder.ts';
@@ -37,6 +42,7 @@ export async function shareNode(
   run: RunNode,
 ): Promise<NodeConnection> {
   const { signal } = options;
+  checkHasSecret(path, options);
   const node = new SharedNode(path, options, run);
   const { connecting } = node;
   const stop = (): Promise<void> => node.stop({ isRemoved: false });
@@ -82,7 +88,7 @@ class SharedNode implements NodeControl {
   #own: OwnNode | null = null;
 
   constructor(path: string, options: EmbeddedOptions, run: RunNode) {
-    this.connecting = connectToDirectory(path, (isServed) => this.#poll.update(isServed));
+    this.connecting = connectToDirectory(path, options, (isServed) => this.#poll.update(isServed));
     this.#path = path;
     this.#options = options;
     this.#keysRequired = new FileFlag(path, KEYS_REQUIRED_FILE);
@@ -176,6 +182,7 @@ class SharedNode implements NodeControl {
     let restoreEndpoints: () => void;
     try {
       options = { ...this.#resolve(), owner: findOtherOwner(path), signal: this.#stopping.signal };
+      checkHasSecret(path, this.#options);
       restoreEndpoints = announceCredentials(path, options);
     } catch (error) {
       releaseLock(lock);
@@ -288,8 +295,8 @@ class SharedNode implements NodeControl {
 
   /** A holder of an earlier release, or one without `shared`, ignores the keys of other callers. */
   #warnIfKeysAreOff(): void {
-    const { config, logger } = this.#options;
-    if (!config.access.keys) return;
+    const { config, logger, secret } = this.#options;
+    if (!config.access.keys || secret !== undefined) return;
     const published = readPublishedOptions(this.#path);
     if (published === null) return;
     const lacksKeys = !('access.keys' in published);

@@ -77,11 +77,8 @@ export class SharedOptions {
     const isKept = ([name]: [string, unknown]): boolean =>
       !(isFirst && this.#configuresNode) ||
       name === 'cluster' ||
-      (name.startsWith('access.') && !('access.keys' in own));
-    // Only a caller that takes the published keys also takes the `access.plain` that goes with them.
-    const { 'access.plain': plain, ...published } = readPublishedOptions(this.#path) ?? {};
-    const takesPlain = plain !== undefined && !('access.keys' in { ...recorded, ...own });
-    const previous = { ...published, ...(takesPlain && { 'access.plain': plain }), ...recorded };
+      (name === 'access.keys' && !('access.keys' in own));
+    const previous = { ...readPublishedOptions(this.#path), ...recorded };
     const kept = Object.fromEntries(Object.entries(previous).filter(isKept));
     const given = { ...kept, ...own, ...(isFallback && withKeysOn(recorded, own)) };
     const inherited = Object.keys(given).filter((name) => !(name in own));
@@ -121,7 +118,7 @@ export class SharedOptions {
   /** Returns the caller's options, without those that would turn off the keys of a running caller. */
   #selectOwn(): NodeOptions {
     if (!this.#turnsKeysOff || !this.#areKeysRequired()) return this.#given;
-    const { 'access.keys': _, 'access.plain': __, ...others } = this.#given;
+    const { 'access.keys': _, ...others } = this.#given;
     return others;
   }
 
@@ -159,5 +156,5 @@ function listDifferences(own: NodeOptions, recorded: NodeOptions): readonly stri
 function withKeysOn(recorded: NodeOptions, own: NodeOptions): NodeOptions {
   if (!own['access.keys']) return recorded;
   const keys = recorded['access.keys'] || own['access.keys'];
-  return { ...recorded, 'access.keys': keys, 'access.plain': own['access.plain'] };
+  return { ...recorded, 'access.keys': keys };
 }

@@ -8,6 +8,7 @@ import {
   tryAcquireLock,
 } from '../../storage/data-dir/lock.ts';
 import { prepareDirectory } from '../../storage/data-dir/prepare.ts';
+import { checkAccess } from '../access/check-access.ts';
 import { checkNotBesideData } from '../startup/beside-data.ts';
 import { type EmbeddedNode, embedNode, type Hooks } from './embedded-node.ts';
 import type { OwnNode, RunNode } from './node-control.ts';
@@ -38,7 +39,8 @@ export async function startEmbedded(
 ): Promise<EmbeddedNode> {
   const path = resolve(options.config.data, `${options.id}`);
   options.signal?.throwIfAborted();
-  // 1. Create the node's directory, unless that could create a cluster beside existing data.
+  // 1. Create the node's directory, unless the node would be open or create a cluster beside other data.
+  checkAccess(options);
   await checkNotBesideData(options);
   if (!existsSync(path)) await prepareDirectory(path);
   warnIfTemporary(realpathSync(path), options);

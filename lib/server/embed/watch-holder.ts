@@ -55,7 +55,8 @@ export async function watchHolder(
 }
 
 /** Finds a mistake now that would otherwise surface only when this caller takes over. */
-async function checkSameNode(path: string, { config, id }: EmbeddedOptions): Promise<void> {
+async function checkSameNode(path: string, options: EmbeddedOptions): Promise<void> {
+  const { config, id } = options;
   const [{ readClientCredentials }, { readIdentity }, { checkIsDatabase }] = await Promise.all([
     import('../../auth/keyring.ts'),
     import('../../storage/data-dir/data-directory.ts'),
@@ -63,6 +64,6 @@ async function checkSameNode(path: string, { config, id }: EmbeddedOptions): Pro
   ]);
   const identity = await readIdentity(path, { cluster: config.cluster, node: id, members: [] });
   checkIsDatabase(path, identity?.machine);
-  const { keys } = nodeCredentials(config.access);
+  const { keys } = nodeCredentials(options);
   if (keys !== undefined) readClientCredentials(keys);
 }

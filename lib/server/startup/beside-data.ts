@@ -87,12 +87,12 @@ async function fetchMembers(options: MemberOptions): Promise<readonly Member[] |
     options.join ?? config.nodes.filter((it) => it.id !== id).map(({ client }) => client);
   if (endpoints.length === 0) return null;
   const { connect, RaftmqError } = await import('../../client/client.ts');
-  const { cluster, access } = config;
+  const { cluster } = config;
   await using client = connect({
     endpoints,
     cluster,
     timeoutMs: ATTEMPT_MS,
-    ...nodeCredentials(access),
+    ...nodeCredentials(options),
   });
   try {
     return (await client.status()).last > 0 ? (await client.members()).members : null;

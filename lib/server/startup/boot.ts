@@ -19,7 +19,6 @@ import { RESERVE_FILE } from '../../storage/wal/segment.ts';
 import { formatBytes } from '../../util/bytes.ts';
 import { StorageError } from '../../util/errors.ts';
 import type { Logger } from '../../util/logger.ts';
-import type { KeyringWatcher } from '../access/keyring-watcher.ts';
 import { realClock } from '../common/clock.ts';
 import type { RaftContext } from '../context.ts';
 import type { NodeSpace } from '../disk/node-space.ts';
@@ -45,8 +44,6 @@ export type NodeSetup = {
   readonly space: NodeSpace;
   /** A custom state machine, as a function or a module URL, or null for the built-in database. */
   readonly customStateMachine: OpenStateMachine | URL | null;
-  /** Null if authentication is disabled. */
-  readonly keyringWatcher: KeyringWatcher | null;
 };
 
 /** Recovers the log, snapshots and state machine from the data directory, and logs any repairs. */

@@ -29,14 +29,16 @@ const LOG_INTERVAL_MS = 5_000;
 const REQUEST_OPTIONS = { timeoutMs: 3_000 };
 /** An initial member starts anyway if it cannot reach the cluster within this time. */
 const INITIAL_MEMBER_WAIT_MS = 5_000;
-const KEYS_REQUIRED =
-  'the cluster requires a key; give this node the setting access.keys, as on the other nodes';
+const SECRET_REQUIRED =
+  'the secret is missing: the cluster requires one; give this node the RAFTMQ_SECRET or access.keys of the others';
 
 /** The parameters of `runMember`. */
 export type MemberOptions = {
   readonly config: Config;
   readonly id: NodeId;
   readonly logger: Logger;
+  /** The cluster's secret, as for `startNode`. If omitted, it is the variable `RAFTMQ_SECRET`. */
+  readonly secret?: string | undefined;
   /** A custom state machine, as for `runNode`. If omitted, the node runs the database. */
   readonly openStateMachine?: OpenStateMachine | URL | null;
   /** The node's own endpoints. If omitted, they come from the configuration or the cluster. */
@@ -188,9 +190,9 @@ async function queryCluster(context: JoinContext, timeoutMs: number) {
       else if (members.length > 0) return { ...status, members };
     } catch (error) {
       const { code, reply } = expectRequestError(error);
-      // The client's own advice is about client keys, whereas a node needs the cluster key.
-      const lacksKeys = code === 'UNAUTHORIZED' && context.config.access.keys === '';
-      reason = lacksKeys ? KEYS_REQUIRED : reply.message;
+      // The client's own advice includes client keys, which a node cannot use.
+      const hasNone = context.secret === undefined && context.config.access.keys === '';
+      reason = code === 'UNAUTHORIZED' && hasNone ? SECRET_REQUIRED : reply.message;
     }
     if (timeoutMs > 0) retryLogger.warn('join.waiting', { endpoints, reason });
     if (performance.now() >= deadline) return null;

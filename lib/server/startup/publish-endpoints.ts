@@ -1,12 +1,12 @@
 import { closeSync, constants, ftruncateSync, openSync, writeSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import type { Config } from '../../../config/schema.ts';
 import { ENDPOINTS_FILE } from '../../storage/data-dir/file-names.ts';
 import { type EndpointsRecord, readInode } from '../../storage/data-dir/nodes.ts';
 import { FILE_MODE } from '../../storage/fs/node-disk.ts';
 import { toLocalEndpoint } from '../../util/endpoint.ts';
 import type { Logger } from '../../util/logger.ts';
-import { nodeCredentials } from '../access/node-credentials.ts';
+import type { AccessRecord } from '../access/local-access.ts';
 import type { Endpoints } from '../context.ts';
 
 /**
@@ -17,8 +17,9 @@ export function publishEndpoints(
   { config, logger, directory }: { config: Config; logger: Logger; directory: { path: string } },
   { client, events }: Endpoints,
   http: string | undefined,
+  access: AccessRecord,
 ): void {
-  const { access, listen } = config;
+  const { listen } = config;
   const path = join(directory.path, ENDPOINTS_FILE);
   try {
     const record: EndpointsRecord = {
@@ -27,7 +28,7 @@ export function publishEndpoints(
       client: toLocalEndpoint(client, listen.host),
       events: toLocalEndpoint(events, listen.host),
       http: http === undefined ? null : toLocalEndpoint(http, listen.host),
-      credentials: nodeCredentials({ ...access, keys: access.keys && resolve(access.keys) }),
+      ...access,
     };
     const fd = openSync(path, constants.O_WRONLY | constants.O_CREAT, FILE_MODE);
     try {

@@ -9,6 +9,8 @@ export const OPTIONS_FILE = 'options';
 export const HANDOVER_FILE = 'handover';
 /** An empty file, on which every caller that gave keys to a shared node holds a shared lock. */
 export const KEYS_REQUIRED_FILE = 'keys-required';
+/** The key that an embedded node without `members` generates. */
+export const OWN_KEY_FILE = 'cluster.key_secret';
 /** The other members on the node's file system, as JSON. */
 export const NEIGHBORS_FILE = 'neighbors';
 

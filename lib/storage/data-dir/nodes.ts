@@ -17,17 +17,31 @@ export type StoredNode = {
 };
 
 /** How a process on the same host reaches a node. */
-export type LocalEndpoints = Pick<Endpoints, 'client' | 'events'> & {
-  readonly http: string | null;
-  /** The options with which a client authenticates as a node of the cluster. */
-  readonly credentials: { readonly keys?: string; readonly plain?: boolean };
+type LocalEndpoints = Pick<Endpoints, 'client' | 'events'> & { readonly http: string | null };
+
+/** What a node requires of its clients. It is empty for an open node. See credentials.ts. */
+export type LocalAccess = {
+  /** The path of a key file that the node accepts. */
+  readonly keys?: string | undefined;
+  /** The public key with which the node listens, if it accepts the key in its own directory. */
+  readonly serverKey?: string | undefined;
+  /** True if the node requires a secret that it was given, and keeps no key on disk. */
+  readonly needsSecret?: boolean | undefined;
 };
 
-/** The contents of `endpoints`. The directory's `inode` distinguishes it from a copy. */
-export type EndpointsRecord = LocalEndpoints & { readonly format: 1; readonly inode: string };
+/**
+ * The contents of `endpoints`. The directory's `inode` distinguishes it from a copy. The previous
+ * release passes `credentials` to its client, so that field has nothing else.
+ */
+export type EndpointsRecord = LocalEndpoints &
+  Omit<LocalAccess, 'keys'> & {
+    readonly format: 1;
+    readonly inode: string;
+    readonly credentials: Pick<LocalAccess, 'keys'>;
+  };
 
 export type RunningNodeInfo = Pick<StoredNode, 'id' | 'path'> &
-  LocalEndpoints & { readonly clusterId: number | null };
+  LocalEndpoints & { readonly access: LocalAccess; readonly clusterId: number | null };
 
 /**
  * Returns the nodes in the subdirectories of `data`, by ID. It returns none if `data` cannot be
@@ -93,17 +107,22 @@ export function listOwnOrStoredNodes(data: string): readonly StoredNode[] {
     : listStoredNodes(data);
 }
 
-function readEndpoints({ id, path, identity }: StoredNode): LocalEndpoints | null {
+function readEndpoints({
+  id,
+  path,
+  identity,
+}: StoredNode): (LocalEndpoints & { readonly access: LocalAccess }) | null {
   const record = readObject<EndpointsRecord>(join(path, ENDPOINTS_FILE));
   if (record !== null && record.inode !== attempt(() => readInode(path))) return null;
   // Older releases write no such file, and a full disk may have prevented it. A node without a
   // cluster ID is only about to write it.
   const { history, listens, members } = identity;
   const own = Array.isArray(members) ? members.find((member) => member?.id === id) : undefined;
-  const found: Partial<LocalEndpoints> | null | undefined =
+  const found: Partial<EndpointsRecord> | null | undefined =
     record ?? (history ? (listens ?? own) : null);
-  const { client, events, http = null, credentials = {} } = found ?? {};
-  return isEndpoint(client) && isEndpoint(events) ? { client, events, http, credentials } : null;
+  const { client, events, http = null, credentials, serverKey, needsSecret } = found ?? {};
+  const access = { keys: credentials?.keys, serverKey, needsSecret };
+  return isEndpoint(client) && isEndpoint(events) ? { client, events, http, access } : null;
 }
 
 function isEndpoint(value: unknown): value is string {

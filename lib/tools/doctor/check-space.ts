@@ -1,10 +1,12 @@
 import { type StatsFs, statfsSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { findSecret } from '../../auth/secret.ts';
 import { connect } from '../../client/client.ts';
 import { FILE_NAME } from '../../kv/lmdb/database-file.ts';
 import { computeBudget, totalFileBytes } from '../../server/disk/budget.ts';
 import { createNodeSpace, type DiskUsage } from '../../server/disk/node-space.ts';
 import { listSpaceWarnings } from '../../server/disk/space-warnings.ts';
+import { readCredentials } from '../../storage/data-dir/credentials.ts';
 import { nodePaths, readIdentity } from '../../storage/data-dir/data-directory.ts';
 import { lockHolder } from '../../storage/data-dir/lock.ts';
 import { findRunningNodes } from '../../storage/data-dir/nodes.ts';
@@ -85,7 +87,7 @@ async function requestQuotaUse(root: string): Promise<QuotaUse> {
   try {
     const [node] = findRunningNodes(root);
     if (!node) return {};
-    const options = { ...node.credentials, follow: false, session: false };
+    const options = { ...readCredentials(node, findSecret()), follow: false, session: false };
     await using client = connect({ ...options, endpoints: [node.client] });
     return (await client.status({ timeoutMs: STATUS_TIMEOUT_MS })).space ?? {};
   } catch {

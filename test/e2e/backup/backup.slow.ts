@@ -16,7 +16,7 @@ const MACHINE = new URL('./blob-machine.js', import.meta.url);
 async function startNode(t: ExecutionContext, runtime: 'async' | 'threaded') {
   const directory = temporaryDirectory(t);
   const keyDirectory = join(directory, 'keys');
-  createClusterKeys(keyDirectory, 'cluster');
+  createClusterKeys(keyDirectory);
   for (const role of ['write', 'admin'] as const) {
     addClient(keyDirectory, role, role, { publicFile: null, outputDirectory: directory });
   }

@@ -31,7 +31,7 @@ for (const [run, command, script] of [
 
 test('sending needs the role write, and subscribing the role read', async (t) => {
   const keys = join(temporaryDirectory(t), 'keys');
-  createClusterKeys(keys, 'cluster');
+  createClusterKeys(keys);
   for (const role of ['read', 'write'] as const)
     addClient(keys, role, role, { publicFile: null, outputDirectory: keys });
   const cluster = await processCluster(t, { nodes: 1, settings: { access: { keys } } });

@@ -75,7 +75,9 @@ for (const [holder, settings] of [
     await first.stop();
     t.like(await observe(running), { withoutKey: 'UNAUTHORIZED' });
     await last.stop();
-    await eventually(() => findRunningNodes(data).some(({ credentials }) => !credentials.keys));
+    await eventually(() =>
+      findRunningNodes(data).some(({ access }) => access.serverKey !== undefined),
+    );
     t.like(await observe(running), { withoutKey: 'ok' });
   });
 }

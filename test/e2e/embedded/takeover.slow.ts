@@ -126,7 +126,7 @@ test("a restart that turns on keys rejects no connection of the node's own clien
   const { data, start, events } = await planService(t);
   await (await start()).stop();
   const starting = start({ settings: createKeys(t) });
-  t.truthy((await eventually(() => findRunningNodes(data)[0] ?? false)).credentials.keys);
+  t.truthy((await eventually(() => findRunningNodes(data)[0] ?? false)).access.keys);
   await starting;
   t.notRegex(JSON.stringify(events), /no-key/);
 });

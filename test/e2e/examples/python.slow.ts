@@ -1,14 +1,8 @@
 import { execFile, spawnSync } from 'node:child_process';
-import { copyFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { ExecutionContext } from 'ava';
-import {
-  addClient,
-  createClusterKeys,
-  removeKeys,
-  switchClusterKeys,
-} from '../../../lib/auth/edit-keys.ts';
+import { addClient, createClusterKeys } from '../../../lib/auth/edit-keys.ts';
 import { freeAddress } from '../../../lib/util/free-ports.ts';
 import { createConfig } from '../../../streams/index.ts';
 import { startProcess } from '../../integration/cli/process.ts';
@@ -168,11 +162,11 @@ python(
   async (t) => {
     const outputDirectory = temporaryDirectory(t);
     const keys = join(outputDirectory, 'keys');
-    createClusterKeys(keys, 'cluster');
+    createClusterKeys(keys);
     addClient(keys, 'alice', 'write', { publicFile: null, outputDirectory });
     const cluster = await startInProcessCluster(t, 1);
     await cluster.stop(1);
-    await cluster.boot(1, { access: { keys, plain: 'never' } });
+    await cluster.boot(1, { access: { keys } });
     const endpoint = cluster.config.nodes[0]?.client ?? '';
     const own = join(outputDirectory, 'alice.key_secret');
     const run = promisify(execFile);
@@ -188,42 +182,6 @@ python(
     t.is(others.stdout, 'b\nb\n');
   },
 );
-
-python('the Python client follows a rotation of the cluster key without a restart', async (t) => {
-  const outputDirectory = temporaryDirectory(t);
-  const keys = join(outputDirectory, 'keys');
-  createClusterKeys(keys, 'cluster');
-  addClient(keys, 'alice', 'write', { publicFile: null, outputDirectory });
-  const cluster = await startInProcessCluster(t, 1);
-  const restart = async () => {
-    await cluster.stop(1);
-    await cluster.boot(1, { access: { keys, plain: 'never' } });
-  };
-  const handOut = (name: string) => copyFileSync(join(keys, name), join(outputDirectory, name));
-  await restart();
-  const { client: endpoint = '', events = '' } = cluster.config.nodes[0] ?? {};
-  const own = ['--keys', join(outputDirectory, 'alice.key_secret'), '--timeout', '60'];
-  const client = ['examples/python/client.py', '--endpoints', endpoint, '--events', events, ...own];
-  const watch = startProcess(t, PYTHON, [...client, 'watch']);
-  await watch.waitForStdout('watching from rev');
-  const writeAndWatch = async (key: string) => {
-    await promisify(execFile)(PYTHON, [...client, 'put', key, '1']);
-    await watch.waitForStdout(`${key} 1`);
-  };
-
-  createClusterKeys(keys, 'next');
-  handOut('next.key');
-  switchClusterKeys(keys);
-  await restart();
-  await writeAndWatch('switched');
-
-  handOut('cluster.key');
-  rmSync(join(outputDirectory, 'next.key'));
-  removeKeys(keys, 'previous');
-  await restart();
-  await writeAndWatch('finished');
-  t.is(watch.child.exitCode, null);
-});
 
 python(
   'the Python client runs its examples, and its lock interoperates with the TypeScript lock',

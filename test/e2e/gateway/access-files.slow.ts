@@ -4,7 +4,7 @@ import { copyFileSync, cpSync, renameSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { addClient, createClusterKeys, removeKeys } from '../../../lib/auth/edit-keys.ts';
+import { addClient, createClusterKeys, removeKey } from '../../../lib/auth/edit-keys.ts';
 import { editTokens } from '../../../lib/cli/gateway/edit-tokens.ts';
 import { createToken } from '../../../lib/gateway/access/token-file.ts';
 import { freePorts } from '../../../lib/util/free-ports.ts';
@@ -39,7 +39,7 @@ function startWithMount(t: ExecutionContext, source: string, target: string, arg
 async function createFiles(t: ExecutionContext) {
   const directory = temporaryDirectory(t);
   const [keys, file] = [join(directory, 'keys'), join(directory, 'tokens.json')];
-  createClusterKeys(keys, 'cluster');
+  createClusterKeys(keys);
   addClient(keys, 'reader', 'read', { publicFile: null, outputDirectory: directory });
   const [port = 0] = await freePorts(1);
   const addToken = async (name: string, grant: string) => {
@@ -115,7 +115,7 @@ testWithMounts('a node drops a removed key although its file is bind-mounted', a
     `--config=${config}`,
   ]);
   await node.waitForStdout('is bind-mounted');
-  removeKeys(keys, 'reader');
+  removeKey(keys, 'reader');
   await t.notThrowsAsync(node.waitForStdout('removed: reader'));
 });
 

@@ -42,7 +42,7 @@ const root = process.env['PODS_DIRECTORY'];
 assert(root, 'this script cannot run as process 1 of a container; start it from a shell');
 const keys = join(root, 'keys');
 const credentials = flags.curve ? { keys: join(keys, 'cluster.key_secret') } : {};
-if (flags.curve) createClusterKeys(keys, 'cluster');
+if (flags.curve) createClusterKeys(keys);
 const pods = new Pods(root, flags.ipv6, {
   // Long election timeouts keep a busy host from changing leaders.
   RAFTMQ_RAFT__ELECTION: '1000,2000',

@@ -4,7 +4,6 @@ import {
   copyFileSync,
   cpSync,
   mkdirSync,
-  readdirSync,
   readFileSync,
   rmSync,
   statSync,
@@ -15,12 +14,7 @@ import type { ExecutionContext } from 'ava';
 import test from 'ava';
 import { curveKeyPair } from 'zeromq';
 import { derivePublicKey, encodeZ85, generateKeyPair } from '../../../lib/auth/curve.ts';
-import {
-  addClient,
-  createClusterKeys,
-  removeKeys,
-  switchClusterKeys,
-} from '../../../lib/auth/edit-keys.ts';
+import { addClient, createClusterKeys, removeKey } from '../../../lib/auth/edit-keys.ts';
 import { shellQuote } from '../../../lib/auth/key-file.ts';
 import {
   loadKeyring,
@@ -39,7 +33,7 @@ import { command } from '../cli/command.ts';
 function createKeys(t: ExecutionContext) {
   const outputDirectory = temporaryDirectory(t);
   const keys = join(outputDirectory, 'keys');
-  createClusterKeys(keys, 'cluster');
+  createClusterKeys(keys);
   addClient(keys, 'alice', 'write', { publicFile: null, outputDirectory });
   return { outputDirectory, keys, clientFile: join(outputDirectory, 'alice.key_secret') };
 }
@@ -63,9 +57,9 @@ test('secret key files have mode 0600, and a client needs only its own file', (t
   for (const file of [clientFile, join(keys, 'cluster.key_secret')])
     t.is(statSync(file).mode & 0o777, 0o600);
   const { cluster, clients } = readKeyring(keys);
-  const { name, pair, serverKeys } = readClientCredentials(clientFile);
+  const { name, pair, serverKey } = readClientCredentials(clientFile);
   t.is(name, 'alice');
-  t.deepEqual(serverKeys, [cluster.publicKey]);
+  t.is(serverKey, cluster.publicKey);
   t.deepEqual([...clients], [[pair.publicKey, { name: 'alice', role: 'write' }]]);
 });
 
@@ -178,8 +172,8 @@ const MISTAKES: Readonly<Record<string, readonly [(fixture: KeyFixture) => unkno
     /writable by all users: run chmod o-w/,
   ],
   'a second cluster key': [
-    ({ keys }) => createClusterKeys(keys, 'cluster'),
-    /was not overwritten; to rotate the cluster key, run raftmq keys new --next/,
+    ({ keys }) => createClusterKeys(keys),
+    /was not overwritten; to replace the cluster key, see .*#rotate-the-secret/,
   ],
   'a name that is a path': [
     ({ keys, outputDirectory }) =>
@@ -217,7 +211,7 @@ test('the keyring poller reports added and removed keys, and reports an error on
   t.is(await poll(), null);
   addClient(keys, 'bob', 'read', { publicFile: null, outputDirectory });
   t.deepEqual(names(await poll()), ['alice', 'bob']);
-  removeKeys(keys, 'alice');
+  removeKey(keys, 'alice');
   t.deepEqual(names(await poll()), ['bob']);
   const broken = join(keys, 'clients/carol.key');
   writeFileSync(broken, 'half of a file');
@@ -232,17 +226,14 @@ test('a broken key file does not keep a revoked key or role valid', async (t) =>
   const { outputDirectory, keys } = createKeys(t);
   for (const name of ['bob', 'carol'])
     addClient(keys, name, 'admin', { publicFile: null, outputDirectory });
-  createClusterKeys(keys, 'next');
   const poll = createKeyringPoller(keys, loadKeyring(keys));
   writeFileSync(join(keys, 'clients/carol.key'), 'half of a file');
   t.is((await poll())?.problems.length, 1);
-  removeKeys(keys, 'alice');
-  rmSync(join(keys, 'next.key_secret'));
+  removeKey(keys, 'alice');
   const bob = join(keys, 'clients/bob.key');
   writeFileSync(bob, readFileSync(bob, 'utf8').replace('"admin"', '"read"'));
-  const { clients = [], rotationPairs } = (await poll())?.keyring ?? {};
+  const { clients = [] } = (await poll())?.keyring ?? {};
   t.deepEqual([...clients.values()], [{ name: 'bob', role: 'read' }]);
-  t.deepEqual(rotationPairs, []);
   t.is(await poll(), null);
 });
 
@@ -293,28 +284,21 @@ test('a node that runs out of file descriptors keeps its client keys', (t) => {
   t.regex(String(stdout), /^1 .*EMFILE/);
 });
 
-test('the keyring is valid at every step of a cluster key rotation', (t) => {
-  const { keys, clientFile } = createKeys(t);
-  const before = readKeyring(keys).cluster;
-  createClusterKeys(keys, 'next');
-  const [next] = readKeyring(keys).rotationPairs;
-  t.deepEqual(readKeyring(keys).cluster, before);
-  // A client accepts both keys as well.
-  copyFileSync(join(keys, 'next.key'), join(clientFile, '../next.key'));
-  t.deepEqual(readClientCredentials(clientFile).serverKeys, [before.publicKey, next?.publicKey]);
-  switchClusterKeys(keys);
-  t.deepEqual(readKeyring(keys), { ...readKeyring(keys), cluster: next, rotationPairs: [before] });
-  // Until it restarts, a node listens with the previous key, and commands must still reach it.
-  t.deepEqual(readClientCredentials(join(keys, 'cluster.key_secret')).serverKeys, [
-    next?.publicKey,
-    before.publicKey,
-  ]);
-  removeKeys(keys, 'previous');
-  t.deepEqual(readKeyring(keys).rotationPairs, []);
-  t.deepEqual(readdirSync(keys).sort(), ['clients', 'cluster.key', 'cluster.key_secret']);
-  // Finally, a cluster.key next to the client's file overrides its old server-key.
+test("a cluster.key next to a client's file overrides its server-key", (t) => {
+  const [{ clientFile }, { keys }] = [createKeys(t), createKeys(t)];
   copyFileSync(join(keys, 'cluster.key'), join(clientFile, '../cluster.key'));
-  t.deepEqual(readClientCredentials(clientFile).serverKeys, [next?.publicKey]);
+  t.is(readClientCredentials(clientFile).serverKey, readKeyring(keys).cluster.publicKey);
+});
+
+test('a secret gives the cluster keys of a directory, whose own key it must list', (t) => {
+  const { keys } = createKeys(t);
+  const [stored, next] = [readKeyring(keys).cluster, generateKeyPair()];
+  t.like(readKeyring(keys, [next, null, stored]), { cluster: next, rotationPairs: [stored] });
+  for (const listed of [[next], [null]])
+    t.regex(`${captureProblems(t, () => loadKeyring(keys, listed))}`, /does not list the cluster/);
+  rmSync(join(keys, 'cluster.key_secret'));
+  t.like(readKeyring(keys, [next]), { cluster: next, clients: { size: 1 } });
+  t.regex(`${captureProblems(t, () => loadKeyring(keys, [null]))}`, /RAFTMQ_SECRET is none/);
 });
 
 const PYTHON = '/usr/bin/python3';
@@ -356,18 +340,6 @@ zmq.auth.create_certificates(directory + '/py', 'bob')`;
   });
 });
 
-test('a next key that an earlier rotation has left behind is not switched to again', (t) => {
-  const { keys } = createKeys(t);
-  const before = readKeyring(keys).cluster;
-  for (const extension of ['key', 'key_secret'])
-    copyFileSync(join(keys, `cluster.${extension}`), join(keys, `next.${extension}`));
-  t.throws(() => switchClusterKeys(keys), { message: /is already the cluster key/ });
-  createClusterKeys(keys, 'next');
-  t.throws(() => createClusterKeys(keys, 'next'), { message: /continue that rotation/ });
-  switchClusterKeys(keys);
-  t.notDeepEqual(readKeyring(keys).cluster, before);
-});
-
 test('raftmq keys creates keys and lists which nodes use them', async (t) => {
   const { outputDirectory, keys } = createKeys(t);
   const raftmq = async (directory: string, ...argv: readonly string[]): Promise<string> => {
@@ -377,7 +349,7 @@ test('raftmq keys creates keys and lists which nodes use them', async (t) => {
   };
   const cluster = await startInProcessCluster(t, 1);
   await cluster.stop(1);
-  await cluster.boot(1, { access: { keys, plain: 'never' } });
+  await cluster.boot(1, { access: { keys } });
   const nodes = ['--endpoints', cluster.config.nodes[0]?.client ?? ''];
   t.regex(
     await raftmq('keys', 'list', ...nodes),
@@ -389,11 +361,8 @@ test('raftmq keys creates keys and lists which nodes use them', async (t) => {
     await raftmq('others', 'list', ...nodes),
     /^1 .* different keys than .*others; compare .* Remove each revoked key on both sides/s,
   );
-  // These directories still have a key that the node may have revoked, which a copy would restore.
-  for (const name of ['rotated', 'revoked'])
-    cpSync(keys, join(outputDirectory, name), { recursive: true });
-  createClusterKeys(join(outputDirectory, 'rotated'), 'next');
-  t.regex(await raftmq('rotated', 'list', ...nodes), /^1 .* run raftmq keys remove previous here/s);
+  // This directory still has a key that the node may have revoked, which a copy would restore.
+  cpSync(keys, join(outputDirectory, 'revoked'), { recursive: true });
   addClient(join(outputDirectory, 'revoked'), 'bob', 'read', { publicFile: null, outputDirectory });
   t.regex(await raftmq('revoked', 'list', ...nodes), /^1 .* run raftmq keys remove bob here/s);
   t.regex(await raftmq('new', 'new'), /^0 .*cluster\.key_secret\n.*Copy .* to every node/s);
@@ -414,8 +383,6 @@ const BAD_FILES: Record<string, [(alice: string) => string, string, string[]]> =
     'clients/a.key',
     ['write'],
   ],
-  'a damaged next secret': [() => 'half', 'next.key_secret', ['write']],
-  'a damaged next public key': [() => 'half', 'next.key', ['write']],
 };
 for (const [description, [edit, file, roles]] of Object.entries(BAD_FILES)) {
   test(`a start and a reload have the same keys with ${description}`, (t) => {
@@ -436,13 +403,13 @@ for (const [description, [edit, file, roles]] of Object.entries(BAD_FILES)) {
   });
 }
 
-test('a running node keeps the key of its peers if the previous key is unusable after a switch', (t) => {
-  const { keys } = createKeys(t);
-  createClusterKeys(keys, 'next');
+test('a running node keeps its cluster key if the file is replaced, and reports that', (t) => {
+  const [{ keys }, other] = [createKeys(t), createKeys(t)];
   const running = readKeyring(keys);
-  switchClusterKeys(keys);
-  chmodSync(join(keys, 'previous.key_secret'), 0o644);
-  t.deepEqual(reloadKeyring(keys, running).keyring, running);
+  copyFileSync(join(other.keys, 'cluster.key_secret'), join(keys, 'cluster.key_secret'));
+  const { keyring, problems } = reloadKeyring(keys, running);
+  t.deepEqual(keyring, running);
+  t.regex(`${problems}`, /has changed, but this node keeps the key with which it started/);
 });
 
 test('an unsafe or missing key directory is reported, and authorizes no new key', async (t) => {
@@ -453,7 +420,7 @@ test('an unsafe or missing key directory is reported, and authorizes no new key'
   chmodSync(keys, 0o777);
   t.regex(String((await poll())?.problems), /cannot restart: .* writable by all/);
   addClient(keys, 'bob', 'admin', { publicFile: null, outputDirectory });
-  removeKeys(keys, 'alice');
+  removeKey(keys, 'alice');
   t.is((await poll())?.keyring.clients.size, 0);
   rmSync(keys, { recursive: true });
   t.deepEqual(reloadKeyring(keys, loaded.keyring).keyring, loaded.keyring);

@@ -19,7 +19,7 @@ const usages = listUsages(root);
 let node: EmbeddedNode;
 
 test.before(async () => {
-  createClusterKeys(keys, 'cluster');
+  createClusterKeys(keys);
   addClient(keys, 'reader', 'read', { publicFile: null, outputDirectory: root });
   const http = `127.0.0.1:${(await freePorts(1))[0]}`;
   node = await startNode({ data, http, settings: { cluster: 'mailer', 'access.keys': keys } });

@@ -57,7 +57,7 @@ const IDS = [1, 2, 3];
 for (const cluster of ['local', 'mailer']) {
   test.serial(`a single node of the cluster ${cluster} is backed up and restored`, async (t) => {
     const path = createPaths(t);
-    createClusterKeys(path('keys'), 'cluster');
+    createClusterKeys(path('keys'));
     const settings = cluster === 'local' ? {} : { cluster, 'access.keys': path('keys') };
     const node = await start(t, { data: path('data'), settings });
     await node.client.queue('emails').publish('first');

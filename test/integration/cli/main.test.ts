@@ -147,7 +147,6 @@ test(
   'keys add bob --role boss',
   /unknown role "boss"; use --role read .*, write .* or admin/,
 );
-test(rejects, 'client --plain', /--plain requires --keys FILE/);
 
 test.serial('a command that takes no settings ignores RAFTMQ_CONFIG', async (t) => {
   process.env['RAFTMQ_CONFIG'] = 'cluster.json';

@@ -6,13 +6,15 @@ import test, { type ExecutionContext } from 'ava';
 import { Router } from 'zeromq';
 import { encodeZ85 } from '../../../lib/auth/curve.ts';
 import { addClient, createClusterKeys } from '../../../lib/auth/edit-keys.ts';
-import { readKeyring } from '../../../lib/auth/keyring.ts';
+import { readClientCredentials, readKeyring } from '../../../lib/auth/keyring.ts';
+import { formatSecret, generateSecret } from '../../../lib/auth/secret.ts';
 import { Client, type ClientOptions, connect } from '../../../lib/client/client.ts';
 import { ClientAuth } from '../../../lib/client/platform/auth.ts';
 import { SYSTEM_PLATFORM } from '../../../lib/client/platform/system-platform.ts';
 import { receiveMessages } from '../../../lib/transport/receive.ts';
 import { ConfigError } from '../../../lib/util/errors.ts';
 import { shortTimerClock } from '../../support/short-timer-clock.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 import { eventually, withTimeout } from '../../support/wait.ts';
 import { expectError } from './client-fixture.ts';
 import { FakeNode, FakeStore, fakeErrorReply } from './fake-node.ts';
@@ -24,8 +26,9 @@ test.after.always(() => {
   rmSync(root, { recursive: true });
 });
 const file = (name: string): string => join(root, `${name}.key_secret`);
+const secretOf = (name: string): string => formatSecret([readClientCredentials(file(name))]);
 const [ours, theirs] = ['ours', 'theirs'].map((name) => {
-  createClusterKeys(join(root, name), 'cluster');
+  createClusterKeys(join(root, name));
   return join(root, name);
 }) as [string, string];
 addClient(ours, 'alice', 'write', { publicFile: null, outputDirectory: root });
@@ -102,7 +105,13 @@ const failsEarly = test.macro({
   title: (name = '') => `a request fails early with the cause when ${name}`,
 });
 
-test('the client has no key', failsEarly, ['keyed', 'keyed'], {}, /requires a key: .*--keys FILE/);
+test(
+  'the client has no key',
+  failsEarly,
+  ['keyed', 'keyed'],
+  {},
+  /the secret is missing: .*RAFTMQ_SECRET/,
+);
 test(
   'the client key is unknown',
   failsEarly,
@@ -122,7 +131,35 @@ test(
   failsEarly,
   ['plain'],
   { keys: file('alice') },
-  /does not use keys: .*--plain/,
+  /does not use keys: .*VALUE,none/,
+);
+test(
+  'the secret is wrong',
+  failsEarly,
+  ['keyed'],
+  { secret: generateSecret() },
+  /secret is wrong: the cluster has another/,
+);
+test(
+  'every secret of a list is wrong',
+  failsEarly,
+  ['keyed'],
+  { secret: `${generateSecret()},none,${generateSecret()}` },
+  /secret is wrong/,
+);
+test(
+  'the key in a secret is unknown',
+  failsEarly,
+  ['keyed'],
+  { secret: secretOf('eve') },
+  /secret is wrong: .* does not recognize/,
+);
+test(
+  'the cluster has no secret',
+  failsEarly,
+  ['plain'],
+  { secret: secretOf('alice') },
+  /cluster has no secret, but this client has one/,
 );
 test('an authentication error is reported even if another node is down', async (t) => {
   const [node, gone] = (await open(t, ['keyed', 'keyed'])) as [FakeNode, FakeNode];
@@ -140,14 +177,17 @@ test('a client without a key finds out whether a node that closed the handshake 
       return strategy.authError;
     };
     // A probe can time out on a busy host, and the client then tries again.
-    t.regex(await eventually(async () => (await diagnose(keyedNode)) ?? false), /requires a key/);
+    t.regex(
+      await eventually(async () => (await diagnose(keyedNode)) ?? false),
+      /secret is missing/,
+    );
     t.is(await diagnose(plainNode), null);
   }
 });
 
 test('a client with the right key names a wrong port instead of a key mismatch', async (t) => {
   const [node] = (await open(t, ['keyed'])) as [FakeNode];
-  const strategy = new ClientAuth({ file: file('alice') }).strategyFor(node.endpoint, 'events');
+  const strategy = new ClientAuth({ keys: file('alice') }).strategyFor(node.endpoint, 'events');
   const error = await eventually(async () => {
     await strategy.onRejected({ code: 'EPIPE' }, 1);
     return strategy.authError ?? false;
@@ -171,24 +211,31 @@ test(
   ['keyed', 'plain'],
   {},
 );
-const migrating = { keys: file('alice'), plain: true };
-test('to plaintext nodes when plain is set', connects, ['plain'], migrating);
-test('with its key when plain is set', connects, ['keyed'], migrating);
+const migrating = { secret: `${secretOf('alice')},none` };
+test('to plaintext nodes if its secret lists none', connects, ['plain'], migrating);
+test('with its key if its secret lists none', connects, ['keyed'], migrating);
+test('with the last entry of a list', connects, ['keyed'], {
+  secret: `none,${secretOf('bob')},${generateSecret()},${secretOf('alice')}`,
+});
 
-test('a client reconnects after a node enables keys, and after the cluster key is rotated', async (t) => {
+test('a client reconnects after a node is closed', async (t) => {
   const [node] = (await open(t, ['plain'])) as [FakeNode];
   const client = connectTo(t, [node], { ...migrating, timeoutMs: DEADLINE_MS });
   await client.put('a', 1);
   node.close();
   await node.open(keyed(ours));
   t.is((await client.get('a')).value, 1);
-  node.close();
-  await node.open(keyed(theirs));
+});
+
+test('a client reads its key files again after the cluster key has changed', async (t) => {
+  const [node] = (await open(t, ['keyed'], theirs)) as [FakeNode];
+  const keys = join(temporaryDirectory(t), 'alice.key_secret');
+  copyFileSync(file('alice'), keys);
+  const client = connectTo(t, [node], { keys, timeoutMs: DEADLINE_MS });
   t.is((await expectError(t, client.get('a')))?.code, 'UNAUTHORIZED');
-  const next = join(root, 'next.key');
+  const next = join(keys, '../cluster.key');
   copyFileSync(join(theirs, 'cluster.key'), `${next}.new`);
   renameSync(`${next}.new`, next);
-  t.teardown(() => rmSync(next));
   t.like(await eventually(() => client.get('a')), { ok: true });
 });
 
@@ -231,5 +278,5 @@ test('connect rejects an unusable key file', (t) => {
     problem({ keys: join(ours, 'clients/alice.key') }),
     /contains only a public key: .*key_secret/,
   );
-  t.regex(problem({ plain: true }), /plain: requires keys/);
+  t.regex(problem({ keys: file('alice'), secret: 'none' }), /cannot be combined with keys/);
 });

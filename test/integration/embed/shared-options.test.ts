@@ -42,5 +42,5 @@ test('the options of a holder of 0.7.0 are inherited, and its keys stay on until
   );
   const caller = await createCaller(data, { 'access.keys': '' });
   t.deepEqual(caller.listChanges(), []);
-  t.deepEqual(caller.resolve(false, false).given, { ...options, 'access.keys': '' });
+  t.deepEqual(caller.resolve(false, false).given, { 'client.leases': 500, 'access.keys': '' });
 });

@@ -71,7 +71,7 @@ test('a waiting caller learns that the node has ended before its client is unava
   const { common } = await planCluster(t);
   const node = await startNode(common);
   const reports: { isServed: boolean; state: string }[] = [];
-  const own = await connectToDirectory(join(common.data, '1'), (isServed) =>
+  const own = await connectToDirectory(join(common.data, '1'), {}, (isServed) =>
     reports.push({ isServed, state: own.client.state }),
   );
   t.teardown(() => own.client.close());
@@ -86,7 +86,7 @@ test('a waiting caller whose client is closed no longer relies on its connection
   const { common } = await planCluster(t);
   await using _node = await startNode(common);
   const reports: boolean[] = [];
-  const own = await connectToDirectory(join(common.data, '1'), (it) => reports.push(it));
+  const own = await connectToDirectory(join(common.data, '1'), {}, (it) => reports.push(it));
   await eventually(() => reports.at(-1) === true);
   await own.client.close();
   t.false(reports.at(-1));

@@ -12,7 +12,7 @@ export function openSocket(
   endpoint: string,
   keyFile: string | null = null,
 ) {
-  const { credentials } = new ClientAuth({ file: keyFile }).strategyFor(endpoint);
+  const { credentials } = new ClientAuth({ keys: keyFile }).strategyFor(endpoint);
   const socket = new Type({ linger: 0, receiveTimeout: 60_000, ...credentials });
   socket.connect(endpoint);
   t.teardown(() => socket.close());

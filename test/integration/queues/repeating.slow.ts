@@ -85,7 +85,7 @@ for (const runtime of ['async', 'threaded']) {
     async (t) => {
       const root = temporaryDirectory(t);
       const keys = join(root, 'keys');
-      createClusterKeys(keys, 'cluster');
+      createClusterKeys(keys);
       for (const role of ['read', 'write'] as const)
         addClient(keys, role, role, { publicFile: null, outputDirectory: root });
       const cluster = await startWith(t, { runtime, 'access.keys': keys });

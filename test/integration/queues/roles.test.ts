@@ -15,7 +15,7 @@ const DENIED = { code: 'UNAUTHORIZED' };
 async function start(t: ExecutionContext, runtime: string) {
   const root = temporaryDirectory(t);
   const keys = join(root, 'keys');
-  createClusterKeys(keys, 'cluster');
+  createClusterKeys(keys);
   for (const role of ['read', 'write'] as const)
     addClient(keys, role, role, { publicFile: null, outputDirectory: root });
   const node = await freeAddress(1);

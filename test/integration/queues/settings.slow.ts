@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { Dealer } from 'zeromq';
-import { addClient, createClusterKeys, removeKeys } from '../../../lib/auth/edit-keys.ts';
+import { addClient, createClusterKeys, removeKey } from '../../../lib/auth/edit-keys.ts';
 import { freeAddress } from '../../../lib/util/free-ports.ts';
 import { createConfig } from '../../../streams/index.ts';
 import { InProcessCluster } from '../../support/in-process-cluster.ts';
@@ -23,7 +23,7 @@ async function startWith(t: ExecutionContext, settings: object, overrides = {}) 
 test.serial('the role read may inspect a queue, but not change it or take jobs', async (t) => {
   const root = temporaryDirectory(t);
   const keys = join(root, 'keys');
-  createClusterKeys(keys, 'cluster');
+  createClusterKeys(keys);
   for (const role of ['read', 'write'] as const) {
     addClient(keys, role, role, { publicFile: null, outputDirectory: root });
   }
@@ -60,7 +60,7 @@ for (const runtime of ['async', 'threaded']) {
   test.serial(`a take whose key is revoked while it waits gets no job (${runtime})`, async (t) => {
     const root = temporaryDirectory(t);
     const keys = join(root, 'keys');
-    createClusterKeys(keys, 'cluster');
+    createClusterKeys(keys);
     for (const name of ['alice', 'bob']) {
       addClient(keys, name, 'write', { publicFile: null, outputDirectory: root });
     }
@@ -74,7 +74,7 @@ for (const runtime of ['async', 'threaded']) {
       return { client, socket };
     };
     const [bob, alice] = [await parkAs('bob'), await parkAs('alice')];
-    removeKeys(keys, 'bob');
+    removeKey(keys, 'bob');
     await eventually(async () => !(await bob.socket.call({ id: 0, op: 'status' }))['ok']);
 
     // The queue does not change again after the delay, so Bob's rejection must wake Alice's take.

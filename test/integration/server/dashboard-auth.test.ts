@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { get, type IncomingMessage } from 'node:http';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { addClient, createClusterKeys, removeKeys } from '../../../lib/auth/edit-keys.ts';
+import { addClient, createClusterKeys, removeKey } from '../../../lib/auth/edit-keys.ts';
 import { connect } from '../../../lib/client/client.ts';
 import { freePorts } from '../../../lib/util/free-ports.ts';
 import { SILENT } from '../../../lib/util/logger.ts';
@@ -105,7 +105,7 @@ test('a browser without a login receives no name of a key, a queue or a group', 
 test('with authentication, the dashboard needs a single-use link and a valid client key', async (t) => {
   const root = temporaryDirectory(t);
   const keys = join(root, 'keys');
-  createClusterKeys(keys, 'cluster');
+  createClusterKeys(keys);
   addClient(keys, 'alice', 'read', { publicFile: null, outputDirectory: root });
   const { page, endpoint } = await start(t, { access: { keys } });
   t.is(await hello(t, page), 401);
@@ -120,26 +120,9 @@ test('with authentication, the dashboard needs a single-use link and a valid cli
   t.true(seesKeys);
   const proxied = { authorization: 'Bearer of-the-proxy', 'x-raftmq-token': `${session}` };
   t.like(await hello(t, page, proxied), { seesKeys: true });
-  removeKeys(keys, 'alice');
+  removeKey(keys, 'alice');
   await once(response, 'end', { signal: AbortSignal.timeout(30_000) });
   t.is(await hello(t, page, { authorization }), 401);
-});
-
-test('a login or a link ends with its own cluster key, although another one remains', async (t) => {
-  const keys = join(temporaryDirectory(t), 'keys');
-  createClusterKeys(keys, 'cluster');
-  createClusterKeys(keys, 'next');
-  const { page, endpoint } = await start(t, { 'access.keys': keys });
-  const own = join(keys, 'next.key_secret');
-  const client = connect({ endpoints: [endpoint], keys: own, timeoutMs: 30_000 });
-  t.teardown(() => client.close());
-  const requestLink = async () => String((await client.request('page'))['link']);
-  const [used, unused] = [await requestLink(), await requestLink()];
-  const headers = { authorization: `Bearer ${(await logIn(used)).session}` };
-  t.like(await hello(t, page, headers), { seesKeys: true });
-  removeKeys(keys, 'next');
-  await eventually(async () => (await hello(t, page, headers)) === 401);
-  t.is((await logIn(unused)).session, undefined);
 });
 
 async function logIn(

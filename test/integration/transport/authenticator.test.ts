@@ -7,7 +7,6 @@ import { generateKeyPair } from '../../../lib/auth/curve.ts';
 import { diagnoseEndpoint } from '../../../lib/client/platform/probe.ts';
 import { AuthMetrics } from '../../../lib/transport/auth-metrics.ts';
 import { Authenticator } from '../../../lib/transport/authenticator.ts';
-import { warnAboutEndpoints } from '../../../lib/transport/bind-retry.ts';
 import { ConnectionGate } from '../../../lib/transport/connection-gate.ts';
 import { listenAt } from '../../../lib/transport/listen.ts';
 import type { NodeEndpoints } from '../../../lib/transport/network.ts';
@@ -21,7 +20,6 @@ import {
   CLUSTER,
   connect,
   connectAndSend,
-  createRecordingLogger,
   EVE,
   KEYRING,
   type LoggedEvents,
@@ -305,23 +303,11 @@ test('revoking a key also denies its existing connections', async (t) => {
   t.like((await received.next()).client.principal, { name: 'bob', role: 'read' });
 });
 
-test('a node without authentication warns once if other hosts can reach it', async (t) => {
-  const logged: LoggedEvents = [];
-  const warn = (...hosts: readonly string[]) => {
-    const endpoints = hosts.map((host) => ({ endpoint: `tcp://${host}:7201`, setting: 'client' }));
-    return warnAboutEndpoints(endpoints, false, createRecordingLogger(logged));
-  };
-  await warn('127.0.0.1', 'localhost', '[::1]');
-  t.deepEqual(logged, []);
-  await warn('127.0.0.1', '10.0.0.1', '0.0.0.0');
-  t.deepEqual(logged, [['access.open', { endpoint: 'tcp://10.0.0.1:7201' }]]);
-});
-
 test('the Authenticator throws if ZeroMQ was built without CURVE', (t) => {
   const options = { keyring: KEYRING, plain: 'never', counts: new AuthMetrics() } as const;
   t.throws(() => new Authenticator(options, SILENT, false), {
     instanceOf: ConfigError,
-    message: /access\.keys.*does not support CURVE.*install/,
+    message: /does not support CURVE.*install/,
   });
 });
 

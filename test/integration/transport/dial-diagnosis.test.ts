@@ -6,6 +6,8 @@ import { AuthMetrics } from '../../../lib/transport/auth-metrics.ts';
 import { Authenticator, PeerDialStrategy } from '../../../lib/transport/authenticator.ts';
 import { HANDSHAKE_TIMEOUT_MS, type HandshakeError } from '../../../lib/transport/dial.ts';
 import { probeMechanism } from '../../../lib/transport/greeting.ts';
+import type { NodeEndpoints } from '../../../lib/transport/network.ts';
+import { openNetwork } from '../../../lib/transport/open-network.ts';
 import { eventually } from '../../support/wait.ts';
 import {
   createRecordingLogger,
@@ -14,7 +16,7 @@ import {
   type LoggedEvents,
   openWithKeys,
 } from './auth-fixture.ts';
-import { addresses } from './network-fixture.ts';
+import { addresses, LIMITS } from './network-fixture.ts';
 
 const CLOSED = { code: 'EPIPE' };
 
@@ -56,15 +58,36 @@ test('a node reports a peer that denies its key, however long that takes', async
   t.deepEqual(events, ['access.failed']);
 });
 
-for (const [subject, options] of [
-  ['another cluster key', { keyring: { ...KEYRING, cluster: EVE } }],
-  ['a plaintext port', { plain: 'listen' }],
+for (const [subject, options, why] of [
+  ['another cluster key', { keyring: { ...KEYRING, cluster: EVE } }, 'other'],
+  ['a plaintext port', { plain: 'listen' }, 'open'],
 ] as const) {
   test(`a node reports a peer that has ${subject}`, async (t) => {
     const nodes = await addresses(2);
     const logged: LoggedEvents = [];
     await openWithKeys(t, nodes, { id: 2, ...options });
     await openWithKeys(t, nodes, { logged });
-    t.true(await eventually(() => logged.some(([event]) => event === 'access.failed')));
+    t.is(await findReason(logged), why);
   });
+}
+
+test('a node without a secret reports a peer that requires one', async (t) => {
+  const [self, peer] = (await addresses(2)) as [NodeEndpoints, NodeEndpoints];
+  const logged: LoggedEvents = [];
+  await openWithKeys(t, [peer], { id: 2 });
+  const network = await openNetwork({
+    self,
+    limits: LIMITS,
+    logger: createRecordingLogger(logged),
+  });
+  t.teardown(() => network.close());
+  network.setPeers([peer]);
+  t.is(await findReason(logged), 'missing');
+});
+
+async function findReason(logged: LoggedEvents) {
+  const [, fields] = await eventually(
+    () => logged.find(([event]) => event === 'access.failed') ?? false,
+  );
+  return fields['why'];
 }

@@ -6,9 +6,9 @@ import test from 'ava';
 import { Context, Dealer, Router, XPublisher } from 'zeromq';
 import { findConflicts } from '../../../config/conflicts.ts';
 import { loadConfig } from '../../../config/load.ts';
-import { bindWithRetry, warnAboutEndpoints } from '../../../lib/transport/bind-retry.ts';
+import { bindWithRetry } from '../../../lib/transport/bind-retry.ts';
 import { ConnectionGate } from '../../../lib/transport/connection-gate.ts';
-import { ListenError, listenAt, toBindAddress } from '../../../lib/transport/listen.ts';
+import { ListenError, listenAt } from '../../../lib/transport/listen.ts';
 import type { NodeEndpoints } from '../../../lib/transport/network.ts';
 import { openNetwork } from '../../../lib/transport/open-network.ts';
 import { PORTS, type Port } from '../../../lib/transport/ports.ts';
@@ -324,13 +324,6 @@ test('listenHost replaces the host of every port, and a wildcard counts as expos
   t.teardown(() => network.close());
   for (const port of PORTS) {
     t.true(await acceptsConnections('127.0.0.1', Number(new URL(node[port]).port)), port);
-  }
-  for (const host of ['*', '0.0.0.0', '::', '::1']) {
-    const warnings: string[] = [];
-    const logger = { ...SILENT, warn: (event: string) => void warnings.push(event) };
-    const address = toBindAddress({ endpoint: 'tcp://nat.invalid:7201', setting: 'client' }, host);
-    await warnAboutEndpoints([address], false, logger);
-    t.deepEqual(warnings, host === '::1' ? [] : ['access.open'], host);
   }
 });
 

@@ -67,7 +67,7 @@ test('readKeyring throws a ConfigError when a file is in place of a directory', 
   t.throws(() => readKeyring(directory), { instanceOf: ConfigError, message: /keys is not a dir/ });
   rmSync(directory);
   mkdirSync(directory, { mode: 0o700 });
-  createClusterKeys(directory, 'cluster');
+  createClusterKeys(directory);
   writeFileSync(join(directory, 'clients'), '');
   t.throws(() => readKeyring(directory), { instanceOf: ConfigError, message: /clients is not a/ });
 });

@@ -5,7 +5,6 @@ import type { LogEvent, TimelineUpdate } from '../../../protocol/dashboard-event
  * their elections. Any other event may quote an argument, a name or an exception of the application.
  */
 const CLUSTER_EVENTS: readonly string[] = [
-  'access.open',
   'bootstrap',
   'join',
   'leader',

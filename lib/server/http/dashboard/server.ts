@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { join } from 'node:path';
 import type { Config } from '../../../../config/schema.ts';
 import { createTicketRedeemer } from '../../../auth/dashboard-token.ts';
+import { NO_SECRET } from '../../../auth/secret.ts';
 import { type Client, type ClientOptions, connect } from '../../../client/client.ts';
 import { ClientAuth } from '../../../client/platform/auth.ts';
 import type { QueueSummary } from '../../../protocol/client/queue-fields.ts';
@@ -70,7 +70,7 @@ export class DashboardServer {
     readonly timer: NodeJS.Timeout;
   } | null = null;
 
-  constructor(context: RaftContext, { access, listen }: Config, keys: KeyringWatcher | null) {
+  constructor(context: RaftContext, { listen }: Config, keys: KeyringWatcher | null) {
     const { identity, endpoints, dashboardAuth: auth, reporter, readQueues } = context;
     assert(
       auth !== undefined && reporter !== undefined,
@@ -84,11 +84,10 @@ export class DashboardServer {
     const redeem = createTicketRedeemer(auth.secret, identity.node);
     this.#redeemTicket = (ticket) => redeem(ticket, keys?.keyring ?? null);
     this.#accessLevel = (request) => resolveAccessLevel(request, auth, keys?.keyring ?? null);
-    const file = join(access.keys, 'cluster.key_secret');
     this.#clientOptions = {
       endpoints: [toLocalEndpoint(endpoints.client, listen.host)],
       cluster: identity.cluster,
-      ...(keys && { keys: file, plain: access.plain !== 'never' }),
+      secret: keys?.secret ?? NO_SECRET,
     };
   }
 
@@ -151,7 +150,10 @@ export class DashboardServer {
     });
     const { identity, version, endpoints } = this.#context;
     const { node, cluster } = identity;
-    const target = { endpoint: endpoints.client, needsKeys: 'keys' in this.#clientOptions };
+    const target = {
+      endpoint: endpoints.client,
+      needsKeys: this.#clientOptions.secret !== NO_SECRET,
+    };
     const hello = { node, cluster, version, seesKeys: level === 'keys', target };
     response.write(formatEvent({ hello }));
     this.#browsers.set(response, level);
@@ -179,9 +181,9 @@ export class DashboardServer {
 
   #start(): void {
     if (this.#active) return this.#active.collector.requestBacklogs();
-    const { keys = null, plain } = this.#clientOptions;
-    const collector = new ReportCollector(new ClientAuth({ file: keys, plain }), (event) =>
-      this.#broadcast(event),
+    const collector = new ReportCollector(
+      new ClientAuth({ secret: this.#clientOptions.secret }),
+      (event) => this.#broadcast(event),
     );
     const timer = setInterval(() => this.#onTimer(), CHECK_INTERVAL_MS).unref();
     // This may be Raft's thread, so values stay encoded, and only their previews are decoded.

@@ -161,7 +161,7 @@ const keyFiles: FuzzTarget = {
           ok(isValidKey(readKeyring(directory).cluster.publicKey)),
         );
         await allowError(ConfigError, path, () =>
-          ok(readClientCredentials(path).serverKeys.every(isValidKey)),
+          ok(isValidKey(readClientCredentials(path).serverKey)),
         );
       },
       close: () => rmSync(directory, { recursive: true }),

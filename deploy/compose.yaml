@@ -1,4 +1,5 @@
-# Three nodes on one host. Start them from a checkout: docker compose -f deploy/compose.yaml up -d
+# Three nodes on one host. Write their secret to deploy/.env (docs/deployment.md#containers), and
+# start them from a checkout: docker compose -f deploy/compose.yaml up -d
 name: raftmq
 
 x-node: &node
@@ -6,6 +7,7 @@ x-node: &node
     context: ..
     dockerfile: deploy/Dockerfile
   environment:
+    RAFTMQ_SECRET: ${RAFTMQ_SECRET:?create deploy/.env as described in docs/deployment.md#containers}
     RAFTMQ_CLUSTER: raftmq
     RAFTMQ_BOOTSTRAP: all
     RAFTMQ_LISTEN__HOST: "*"
@@ -18,14 +20,16 @@ x-node: &node
   cap_drop: [ALL]
   ulimits:
     nofile: 65536
+    # The host's crash handler would copy the secret to its journal. 1 disables it; 0 does not.
+    core: 1
   healthcheck:
     test: [CMD, node, -e, "fetch('http://127.0.0.1:7401/readyz').then(({ ok }) => process.exit(ok ? 0 : 1))"]
     interval: 10s
     timeout: 5s
     start_period: 30s
 
-# The ports are published on loopback only, because authentication is not enabled. Each node needs its
-# client port (72xx) and its events port (73xx). They are the defaults of the raftmq command on the host.
+# The client ports (72xx) and the events ports (73xx) are the defaults of the raftmq command on the host.
+# Keep the HTTP ports (74xx) on loopback, because they serve the status and the metrics without the secret.
 services:
   node1:
     <<: *node

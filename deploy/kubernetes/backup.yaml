@@ -47,6 +47,8 @@ spec:
                   && raftmq backup --out /var/lib/raftmq-backups/$(date -u +%Y%m%dT%H%M%SZ).backup
                   --endpoints tcp://raftmq-0.$DOMAIN:7201,tcp://raftmq-1.$DOMAIN:7201,tcp://raftmq-2.$DOMAIN:7201
               env:
+                - name: RAFTMQ_SECRET
+                  valueFrom: { secretKeyRef: { name: raftmq, key: secret } }
                 - name: POD_NAMESPACE
                   valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
                 - { name: DOMAIN, value: raftmq.$(POD_NAMESPACE).svc }

@@ -48,6 +48,9 @@ spec:
               --peer tcp://$POD_NAME.$DOMAIN:7101 --client tcp://$POD_NAME.$DOMAIN:7201
               --events tcp://$POD_NAME.$DOMAIN:7301 --http http://$POD_NAME.$DOMAIN:7401
           env:
+            # No pod starts until you have created this Secret (docs/kubernetes.md).
+            - name: RAFTMQ_SECRET
+              valueFrom: { secretKeyRef: { name: raftmq, key: secret } }
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             - name: POD_NAMESPACE

@@ -12,7 +12,7 @@ import { listAptSources } from './prerequisites.ts';
 const NODE_PACKAGES = ['libatomic1', 'libstdc++6'];
 const GUEST_PACKAGES = [
   ...['linux-image-cloud-amd64', 'systemd', 'systemd-sysv', 'udev', 'dbus'],
-  ...['e2fsprogs', 'iproute2', 'rsync', 'docker.io', 'apparmor'],
+  ...['e2fsprogs', 'iproute2', 'rsync', 'docker.io', 'apparmor', 'systemd-coredump'],
   ...NODE_PACKAGES,
 ];
 /** These and Node.js stand in for the Dockerfile's base image. A larger one is slow to import. */
@@ -94,6 +94,7 @@ function writeHome(home: string): void {
   const previous = extractCommit(RECORDED_RELEASES['0.8.0'], ['deploy/systemd']);
   cpSync(join(previous, 'deploy/systemd'), join(home, 'units-0.8.0'), { recursive: true });
   cpSync(new URL('./orders.js', import.meta.url), join(home, 'orders.mjs'));
+  cpSync('.dockerignore', join(home, 'context/.dockerignore'));
   writeFiles(home, { 'final-stage': readStages().final });
 }
 

@@ -1,12 +1,13 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { RECIPE } from '../systemd/recipe.ts';
+import { LOGIN } from '../systemd/recipe.ts';
 import { ADDRESS, type Guest } from './guest.ts';
 import { type Expectation, Journal } from './journal.ts';
 
 const SHIPPED_CONFIG = JSON.parse(readFileSync('deploy/systemd/raftmq.json', 'utf8'));
 /** Node 1 of the shipped configuration, which is the only member. */
 export const NODE: Readonly<Record<string, unknown>> = SHIPPED_CONFIG.nodes[0];
+export const APPLICATION_SECRET_FILE = 'shop.env';
 const ORDERS_PER_CHECK = 200;
 const ORDERS_BEFORE_CUT = 2000;
 
@@ -19,10 +20,12 @@ export class Deployment {
   /** The numbers of the orders that the node must have. It must have no others. */
   orders: ReadonlySet<number> = new Set();
   ordersInBackup: ReadonlySet<number> = new Set();
+  /** The application's key file. Without one, it uses a secret with the write role. */
+  keyFile: string | null = null;
   #nextOrder = 0;
   /** True if a power cut has interrupted writes, which may or may not have taken effect. */
   #hasUnknownOrders = false;
-  #config: object = { ...SHIPPED_CONFIG, ...JSON.parse(RECIPE.settings), nodes: [NODE] };
+  #config: object = { ...SHIPPED_CONFIG, nodes: [NODE] };
 
   constructor(guest: Guest) {
     this.guest = guest;
@@ -31,7 +34,7 @@ export class Deployment {
 
   /** Runs a code block of the manual. A strict umask shows whether it depends on the default one. */
   follow(block: string): Promise<string> {
-    return this.guest.run(`umask 077; ID=1\n${block}`);
+    return this.guest.run(`umask 077; ID=1\n${LOGIN}\n${block}`);
   }
 
   /** Changes settings, and writes the whole configuration to `file`. */
@@ -57,7 +60,9 @@ export class Deployment {
   #formatOrderCommand(count: number): string {
     const first = this.#nextOrder;
     this.#nextOrder += count;
-    return `node orders.mjs tcp://${ADDRESS}:7201 ${first} ${count}`;
+    const command = `node orders.mjs tcp://${ADDRESS}:7201 ${first} ${count}`;
+    if (this.keyFile !== null) return `${command} ${this.keyFile}`;
+    return `set -a; . ./${APPLICATION_SECRET_FILE}; ${command}`;
   }
 
   /** Compares the stored orders with the expected ones, and records those that were placed. */

@@ -2,7 +2,7 @@
  * The application, which runs in the guest with the installed package. It prints the numbers of the
  * stored orders as one line of JSON. It then places orders, and prints each acknowledged number.
  *
- *     node orders.mjs ENDPOINT FIRST COUNT
+ *     node orders.mjs ENDPOINT FIRST COUNT [KEY_FILE]
  */
 import { equal } from 'node:assert/strict';
 import { connect } from 'raftmq';
@@ -13,8 +13,8 @@ function describeOrder(number: number): string {
   return `order ${number} `.repeat(20);
 }
 
-const [endpoint = '', first, count] = process.argv.slice(2);
-const client = connect({ endpoints: [endpoint], keys: 'shop.key_secret', timeoutMs: 300_000 });
+const [endpoint = '', first, count, keys] = process.argv.slice(2);
+const client = connect({ endpoints: [endpoint], timeoutMs: 300_000, ...(keys && { keys }) });
 const { entries } = await client.readAll({ prefix: 'orders/' });
 const stored = entries.map(({ key, value }) => {
   const number = Number(key.slice('orders/'.length));

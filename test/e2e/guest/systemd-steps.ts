@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
 import { eventually } from '../../support/wait.ts';
-import { RECIPE } from '../systemd/recipe.ts';
-import { type Deployment, NODE, type Step } from './deployment.ts';
+import { RECIPE, SECRET_FILE } from '../systemd/recipe.ts';
+import { APPLICATION_SECRET_FILE, type Deployment, NODE, type Step } from './deployment.ts';
 import { ADDRESS, GUEST_TIMEOUT_MS, HOST_NAME } from './guest.ts';
+import { abortNode, checkSecretIsPrivate, rejectBackup, rejectClient } from './secret-steps.ts';
 
 const EXPOSURE_MAX = 2.5;
 const LIST_BACKUPS = 'ls /var/lib/raftmq-backups/*.backup';
@@ -13,9 +14,12 @@ async function install(deployment: Deployment): Promise<void> {
     mkdir /var/lib/raftmq
     systemctl daemon-reload
     mount /var/lib/raftmq`);
-  await deployment.follow(RECIPE.createKeys);
+  await deployment.guest.run(`umask 022\n${RECIPE.createSecret}`);
+  await deployment.follow(
+    `echo "RAFTMQ_SECRET=$(raftmq secret --role write)" > ${APPLICATION_SECRET_FILE}`,
+  );
   await deployment.configure({}, 'deploy/systemd/raftmq.json');
-  for (const block of [RECIPE.prepare, RECIPE.installKeys, RECIPE.start, RECIPE.check]) {
+  for (const block of [RECIPE.prepare, RECIPE.start, RECIPE.check, RECIPE.inspect]) {
     await deployment.follow(block);
   }
   await deployment.check({ starts: 1 });
@@ -101,19 +105,30 @@ function failToStart(cause: string, reason: RegExp, repair: string): Step {
   };
 }
 
-/** These units expect the program in /usr/local/bin. */
-async function usePreviousUnits(deployment: Deployment): Promise<void> {
-  const installUnits = (directory: string): string => `systemctl stop raftmq@1
-    install -m 644 ${directory}/*.service /etc/systemd/system/
-    systemctl daemon-reload`;
-  await deployment.guest.run(`${installUnits('units-0.8.0')}
+/** The units of 0.8.0 expect the program in /usr/local/bin. */
+async function useKeyFiles(deployment: Deployment): Promise<void> {
+  const { guest } = deployment;
+  await guest.run(`mv ${SECRET_FILE} away.env
+    raftmq keys new
+    raftmq keys add shop --role write
+    ${RECIPE.installKeys}
     ln -s /usr/bin/raftmq /usr/local/bin/
-    systemctl start raftmq@1`);
-  await deployment.check({ starts: 1 });
-  await deployment.guest.run(`systemctl start raftmq-backup
-    ${installUnits('deploy/systemd')}
-    rm /usr/local/bin/raftmq`);
+    install -m 644 units-0.8.0/*.service /etc/systemd/system/
+    systemctl daemon-reload`);
+  await deployment.configure(JSON.parse(RECIPE.keySettings));
+  deployment.keyFile = 'shop.key_secret';
+  const runUnits = async (): Promise<void> => {
+    await guest.run('systemctl start raftmq@1');
+    await deployment.check({ starts: 1 });
+    await guest.run('systemctl start raftmq-backup; systemctl stop raftmq@1');
+  };
+  await runUnits();
+  await deployment.follow(`rm /usr/local/bin/raftmq\n${RECIPE.installUnits}`);
+  await runUnits();
   await deployment.journal.check({ starts: 0 });
+  await guest.run(`mv away.env ${SECRET_FILE}`);
+  await deployment.configure({ access: undefined });
+  deployment.keyFile = null;
 }
 
 /** The volume moves to the new path, because the backups must stay on another file system. */
@@ -134,7 +149,10 @@ async function changeDataPath(deployment: Deployment): Promise<void> {
 export const SYSTEMD_STEPS: Readonly<Record<string, Step>> = {
   'the commands of the manual install and start a node': install,
   [`systemd-analyze gives both units an exposure of at most ${EXPOSURE_MAX}`]: checkExposure,
+  'the node rejects a client without the secret': rejectClient,
+  'the backup service fails without the secret': rejectBackup,
   'systemd restarts the node after kill -9, and the node keeps its database': killNode,
+  'an abort of the node does not reach the crash handler': abortNode,
   'a reboot stops the node gracefully, and starts it again': reboot,
   'a power cut during writes loses no acknowledged write': cutPower,
   'the timer takes a backup at night': runTimer,
@@ -143,6 +161,11 @@ export const SYSTEMD_STEPS: Readonly<Record<string, Step>> = {
     'mv /usr/bin/raftmq /usr/bin/raftmq.away',
     /status=203\/EXEC/,
     'mv /usr/bin/raftmq.away /usr/bin/raftmq',
+  ),
+  'systemctl start fails if the secret is missing': failToStart(
+    `mv ${SECRET_FILE} away.env`,
+    /RAFTMQ_SECRET.*status=2/s,
+    `mv away.env ${SECRET_FILE}`,
   ),
   'systemctl start fails if the configuration is invalid': failToStart(
     'sed -i s/threaded/misspelled/ /etc/raftmq.json',
@@ -159,6 +182,8 @@ export const SYSTEMD_STEPS: Readonly<Record<string, Step>> = {
     /7201.*in use|in use.*7201/,
     'systemctl stop other.socket',
   ),
-  'the units of 0.8.0 run this program': usePreviousUnits,
+  'key files need no secret, with the units of 0.8.0 and with the current ones': useKeyFiles,
   'another data path needs the drop-in of the manual, and the error says so': changeDataPath,
+  'the secret is in one private file, and in no log, property or command line':
+    checkSecretIsPrivate,
 };

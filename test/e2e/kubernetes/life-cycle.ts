@@ -2,7 +2,7 @@
  * Takes the pods of deploy/kubernetes through their life cycle, using the commands, variables and
  * probes in the manifests. It needs Linux with user namespaces, util-linux and iproute2.
  *
- *     npm run check:kubernetes -- [--ipv6] [--curve] [--threaded]
+ *     npm run check:kubernetes -- [--ipv6] [--threaded]
  */
 
 import assert from 'node:assert/strict';
@@ -12,11 +12,10 @@ import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { createClusterKeys } from '../../../lib/auth/edit-keys.ts';
 import { type Client, connect } from '../../../lib/client/client.ts';
 import { parseScriptArgs } from '../../support/script-arguments.ts';
 import { eventually } from '../../support/wait.ts';
-import { readBackupContainer, readStatefulSet } from './manifest.ts';
+import { type Container, readBackupContainer, readStatefulSet } from './manifest.ts';
 import { Pods } from './pods.ts';
 
 const TIMEOUT_MS = 90_000;
@@ -24,7 +23,7 @@ const TIMEOUT_MS = 90_000;
 const WRITE_TIMEOUT_MS = 6000;
 const STALE_DNS_MS = 25_000;
 const FLAG = { type: 'boolean', default: false } as const;
-const { values: flags } = parseScriptArgs({ options: { ipv6: FLAG, curve: FLAG, threaded: FLAG } });
+const { values: flags } = parseScriptArgs({ options: { ipv6: FLAG, threaded: FLAG } });
 
 // The script is process 1 of its own PID namespace, so no pod can outlive it.
 if (process.pid !== 1) {
@@ -40,15 +39,11 @@ process.on('SIGINT', () => process.exit(1));
 
 const root = process.env['PODS_DIRECTORY'];
 assert(root, 'this script cannot run as process 1 of a container; start it from a shell');
-const keys = join(root, 'keys');
-const credentials = flags.curve ? { keys: join(keys, 'cluster.key_secret') } : {};
-if (flags.curve) createClusterKeys(keys);
 const pods = new Pods(root, flags.ipv6, {
   // Long election timeouts keep a busy host from changing leaders.
   RAFTMQ_RAFT__ELECTION: '1000,2000',
   RAFTMQ_RAFT__HEARTBEAT: '100',
   RAFTMQ_RUNTIME: flags.threaded ? 'threaded' : 'async',
-  ...(credentials.keys && { RAFTMQ_ACCESS__KEYS: keys, RAFTMQ_KEYS: credentials.keys }),
 });
 let writeCount = 0;
 let backupState = { file: '', writeCount };
@@ -60,7 +55,7 @@ function until(description: string, condition: () => Promise<boolean> | boolean)
 /** Uses a client that talks only to one pod. */
 async function withClient<T>(ordinal: number, use: (client: Client) => Promise<T>): Promise<T> {
   const endpoints = [`tcp://${pods.authority(ordinal, 'client')}`];
-  const client = connect({ endpoints, follow: false, timeoutMs: TIMEOUT_MS, ...credentials });
+  const client = connect({ endpoints, follow: false, timeoutMs: TIMEOUT_MS, secret: pods.secret });
   return await use(client).finally(() => client.close());
 }
 
@@ -97,10 +92,54 @@ async function untilLogged(ordinal: number, pattern: RegExp): Promise<void> {
   await until(`pod ${ordinal} logs ${pattern}`, () => pattern.test(pods.get(ordinal).log));
 }
 
+/** Returns the output of `raftmq secret`, with the line break that the manual's pipe stores too. */
+async function createSecret(): Promise<string> {
+  const container = withoutSecret({ ...readBackupContainer(), command: ['raftmq', 'secret'] });
+  const { code, output } = await pods.runJob(container, 'command');
+  assert.equal(code, 0, output);
+  return output;
+}
+
+function withoutSecret(container: Container): Container {
+  return { ...container, env: container.env.filter(({ name }) => name !== 'RAFTMQ_SECRET') };
+}
+
+/** Does the rounds of "Changing the secret", while a client that has both entries keeps writing. */
+async function rotateSecret(): Promise<void> {
+  const [previous, next] = [pods.secret.trim(), (await createSecret()).trim()];
+  const endpoints = pods.ordinals.map((ordinal) => `tcp://${pods.hostName(ordinal)}:7201`);
+  await using client = connect({ endpoints, timeoutMs: TIMEOUT_MS, secret: `${previous},${next}` });
+  let isDone = false;
+  const write = async (): Promise<void> => {
+    for (let count = 1; !isDone; count += 1) {
+      assert.equal((await client.increment('rotation')).value, count);
+      await sleep(50);
+    }
+  };
+  const roll = async (): Promise<void> => {
+    for (const entries of [[previous, next], [next, previous], [next]]) {
+      pods.secret = `${entries}\n`;
+      await replacePods();
+    }
+    isDone = true;
+  };
+  await Promise.all([write(), roll()]);
+  await using outdated = connect({ endpoints, timeoutMs: TIMEOUT_MS, secret: previous });
+  await assert.rejects(outdated.get('rotation'), { code: 'UNAUTHORIZED' });
+}
+
+async function replacePods(): Promise<void> {
+  for (const ordinal of [2, 1, 0]) {
+    await pods.delete(ordinal);
+    pods.create(ordinal);
+    await checkCluster();
+  }
+}
+
 /** Replaces each pod as soon as the previous one is ready, while a client keeps writing. */
 async function rollOutOverBadNetwork(): Promise<void> {
   const endpoints = pods.ordinals.map((ordinal) => `tcp://${pods.hostName(ordinal)}:7201`);
-  await using client = connect({ endpoints, timeoutMs: WRITE_TIMEOUT_MS, ...credentials });
+  await using client = connect({ endpoints, timeoutMs: WRITE_TIMEOUT_MS, secret: pods.secret });
   let isDone = false;
   const write = async (): Promise<void> => {
     for (; !isDone; await sleep(50)) await client.put('rollout', 1);
@@ -127,7 +166,17 @@ async function rollOutOverBadNetwork(): Promise<void> {
 }
 
 const STEPS: Readonly<Record<string, () => Promise<void>>> = {
+  'a node exits with 2 if the Secret is empty, or the manifest lacks it': async () => {
+    const { name, container } = readStatefulSet();
+    for (const each of [container, withoutSecret(container)]) {
+      const { code, output } = await pods.runJob(each, `${name}-0`);
+      assert.equal(code, 2, output);
+      assert.match(output, /RAFTMQ_SECRET/);
+      assert.deepEqual(readdirSync(pods.volumePath(`${name}-0`)), []);
+    }
+  },
   'two of three pods do not bootstrap a cluster': async () => {
+    pods.secret = await createSecret();
     for (const ordinal of [0, 1]) pods.create(ordinal);
     pods.updateDns();
     for (const ordinal of [0, 1]) {
@@ -142,13 +191,18 @@ const STEPS: Readonly<Record<string, () => Promise<void>>> = {
     await checkCluster();
     for (const ordinal of pods.ordinals) assert.equal(pods.get(ordinal).restarts, 0);
   },
-  'a rolling update gives every pod a new address': async () => {
-    for (const ordinal of [2, 1, 0]) {
-      await pods.delete(ordinal);
-      pods.create(ordinal);
-      await checkCluster();
+  'a pod without the secret cannot read or take a backup': async () => {
+    const backup = readBackupContainer();
+    const command = ['raftmq', 'get', 'write/1', '--endpoints', `tcp://${pods.hostName(0)}:7201`];
+    assert.equal((await pods.runJob({ ...backup, command }, 'command')).code, 0);
+    for (const container of [{ ...backup, command }, backup]) {
+      const { code, output } = await pods.runJob(withoutSecret(container), 'command');
+      assert.notEqual(code, 0, output);
+      assert.match(output, /RAFTMQ_SECRET/);
     }
   },
+  'a rolling update gives every pod a new address': replacePods,
+  'three rolling updates rotate the secret, and no write fails': rotateSecret,
   'writes continue during a rolling update with slow links and stale DNS': rollOutOverBadNetwork,
   'two killed pods swap addresses while DNS lags behind': async () => {
     const [first, second] = [pods.get(1).host, pods.get(2).host];
@@ -200,11 +254,12 @@ const STEPS: Readonly<Record<string, () => Promise<void>>> = {
     pods.create(3);
     await checkCluster();
   },
-  'three pods start from the backup on new volumes': async () => {
+  'three pods start from the backup with new volumes and a new secret': async () => {
     for (const ordinal of pods.ordinals) {
       await pods.delete(ordinal, 'SIGKILL');
       pods.deleteVolume(ordinal);
     }
+    pods.secret = await createSecret();
     pods.setVariable('RAFTMQ_CLUSTER', 'restored');
     const { name, container } = readStatefulSet();
     for (const ordinal of [0, 1, 2]) {

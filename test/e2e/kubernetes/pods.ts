@@ -15,6 +15,8 @@ type Pod = {
   child: ChildProcess | null;
   /** Resolves once the pod was deleted and its process has exited. */
   finished: Promise<void>;
+  /** The content of the Secret at the container's start, which its later commands see too. */
+  secret: string;
   isDeleted: boolean;
   restarts: number;
   log: string;
@@ -30,6 +32,8 @@ function shell(script: string): void {
  * namespaces, because this class changes the network and mounts over /etc/hosts, /run and /var/lib.
  */
 export class Pods {
+  /** The content of the Secret, which a container reads when it starts. */
+  secret = '';
   readonly #statefulSet = readStatefulSet();
   readonly #pods = new Map<number, Pod>();
   readonly #networks = new Set<number>();
@@ -75,7 +79,15 @@ export class Pods {
   /** Creates a pod, by default with a new address. Its name resolves after `updateDns`. */
   create(ordinal: number, host = ++this.#lastHost): void {
     const finished = Promise.resolve();
-    const pod: Pod = { host, child: null, finished, isDeleted: false, restarts: 0, log: '' };
+    const pod: Pod = {
+      host,
+      child: null,
+      finished,
+      secret: '',
+      isDeleted: false,
+      restarts: 0,
+      log: '',
+    };
     this.#pods.set(ordinal, pod);
     pod.finished = this.#supervise(ordinal, pod);
   }
@@ -134,17 +146,20 @@ export class Pods {
   /** Runs a command in a pod, like `kubectl exec`. */
   exec(ordinal: number, command: readonly string[]) {
     const container = { ...this.#statefulSet.container, command };
-    return collect(this.#spawn(container, this.#podName(ordinal), this.get(ordinal).host));
+    return collect(this.#spawn(container, this.#podName(ordinal), this.get(ordinal)));
   }
 
   /** Runs a container once, in a pod of its own. */
   runJob(container: Container, podName: string) {
-    return collect(this.#spawn(container, podName, ++this.#lastHost));
+    return collect(
+      this.#spawn(container, podName, { host: ++this.#lastHost, secret: this.secret }),
+    );
   }
 
   async #supervise(ordinal: number, pod: Pod): Promise<void> {
     while (!pod.isDeleted) {
-      pod.child = this.#spawn(this.#statefulSet.container, this.#podName(ordinal), pod.host);
+      pod.secret = this.secret;
+      pod.child = this.#spawn(this.#statefulSet.container, this.#podName(ordinal), pod);
       await collect(pod.child, (text) => {
         pod.log += text;
       });
@@ -154,9 +169,13 @@ export class Pods {
     }
   }
 
-  #spawn(container: Container, podName: string, host: number): ChildProcess {
+  #spawn(
+    container: Container,
+    podName: string,
+    { host, secret }: Pick<Pod, 'host' | 'secret'>,
+  ): ChildProcess {
     this.#createNetwork(host);
-    const { env, command } = resolveContainer(container, podName);
+    const { env, command } = resolveContainer(container, podName, secret);
     const [volume, { mountPath }] = [this.volumePath(podName), container.volumeMounts[0]];
     for (const path of [volume, mountPath]) mkdirSync(path, { recursive: true });
     const hosts = join(this.#root, podName);

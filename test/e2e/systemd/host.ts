@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { existsSync, mkdtempSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { withTimeout } from '../../support/wait.ts';
-import { readSetting } from './recipe.ts';
+import { LOGIN, readSetting } from './recipe.ts';
 
 const PATH = '/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
 
@@ -67,15 +67,28 @@ export class Host {
     shell(`tc qdisc replace dev ${this.#name} root tbf rate ${rate} burst 64kb latency 5s`);
   }
 
-  /** Runs a code block as root, and returns its output. It rejects if a command fails. */
+  /** Runs a script in one shell, without loading the secret, and returns its output. */
+  runScript(script: string): Promise<string> {
+    return this.#finish(this.#spawn(script), 'a script');
+  }
+
+  /** Runs a code block as root with the secret, and returns its output. It rejects if a command fails. */
   async run(block: string, id = this.id): Promise<string> {
     let output = '';
     for (const command of block.split(/\n| && /)) {
       const [program, ...args] = command.replaceAll('$ID', `${id}`).split(' ');
       if (program === 'systemctl') await this.#systemctl(args);
-      else output += await this.#finish(this.#spawn(`ID=${id}; ${command}`), command);
+      else output += await this.#finish(this.#spawn(`ID=${id}; ${LOGIN}; ${command}`), command);
     }
     return output;
+  }
+
+  /** Waits until a service exits by itself, and returns its exit code and output. */
+  async waitForExit(unit: string): Promise<{ readonly code: unknown; readonly output: string }> {
+    const service = this.#services.get(unit) ?? assert.fail(`${unit} was not started`);
+    const code = await withTimeout(service.exited, `${unit} did not exit`);
+    this.#services.delete(unit);
+    return { code, output: service.output };
   }
 
   async crash(): Promise<void> {
@@ -116,9 +129,13 @@ export class Host {
   async #start(unit: string, file: string): Promise<void> {
     const read = (name: string): readonly string[] =>
       readSetting(file, name, unit.split('@')[1] ?? '');
+    const environment = read('EnvironmentFile').map((value) => {
+      assert(value.startsWith('-'), `this test does not support EnvironmentFile=${value}`);
+      return `if [ -e ${value.slice(1)} ]; then set -a; . ${value.slice(1)}; fi; `;
+    });
     for (const setting of ['ExecStartPre', 'ExecStart', 'ExecStartPost']) {
       for (const command of read(setting)) {
-        const started = this.#spawn(`cd /; exec ${command}`);
+        const started = this.#spawn(`cd /; ${environment.join('')}exec ${command}`);
         const isDaemon = setting === 'ExecStart' && !read('Type').includes('oneshot');
         if (isDaemon) this.#services.set(unit, started);
         else await this.#finish(started, `${setting} of ${unit}`);

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { type Client, connect } from '../../../lib/client/client.ts';
+import { type Client, type ClientOptions, connect } from '../../../lib/client/client.ts';
 import { recommendSpace } from '../../../lib/server/disk/budget.ts';
 import { eventually } from '../../support/wait.ts';
 import { Host } from './host.ts';
 import { Prometheus } from './prometheus.ts';
-import { RECIPE } from './recipe.ts';
+import { RECIPE, SECRET_FILE } from './recipe.ts';
 
 const CONFIG_FILE = 'deploy/systemd/raftmq.json';
 /** The disks follow the sizing rule for this much data, so 14 backups would not fit on them. */
@@ -24,11 +24,13 @@ const TEST_SETTINGS = {
 export class Installation {
   readonly hosts = new Map<number, Host>();
   readonly prometheus: Prometheus;
-  /** The operator's own host, which has the original keys. */
+  /** The operator's own host, which has the original secret. */
   readonly workstation: Host;
   /** The number of orders that the cluster has acknowledged. */
   orders = 0;
   ordersInBackup = 0;
+  /** The application's value of the secret, which has the write role. */
+  applicationSecret = '';
   readonly #root: string;
   #config = '';
 
@@ -52,7 +54,6 @@ export class Installation {
     }));
     this.#config = JSON.stringify({
       ...shipped,
-      ...JSON.parse(RECIPE.settings),
       ...TEST_SETTINGS,
       nodes,
       ...settings,
@@ -69,8 +70,17 @@ export class Installation {
     cpSync('deploy', join(host.path, 'home/deploy'), { recursive: true });
     writeFileSync(join(host.path, 'home', CONFIG_FILE), this.#config);
     await host.run(RECIPE.prepare);
-    await this.copyKeys(host);
+    this.copySecret(host);
     return host;
+  }
+
+  copySecret(host: Host): void {
+    cpSync(join(this.workstation.path, SECRET_FILE), join(host.path, SECRET_FILE));
+  }
+
+  /** Derives the application's value from the current secret. */
+  async updateApplication(): Promise<void> {
+    this.applicationSecret = await this.workstation.run('raftmq secret --role write');
   }
 
   async copyKeys(host: Host): Promise<void> {
@@ -80,14 +90,12 @@ export class Installation {
     await host.run(RECIPE.installKeys);
   }
 
-  /** Connects as the application. */
-  connect(): Client {
+  /** Connects as the application, unless other credentials are given. */
+  connect(
+    credentials: Pick<ClientOptions, 'secret' | 'keys'> = { secret: this.applicationSecret },
+  ): Client {
     const endpoints = [...this.hosts.keys()].map((id) => `tcp://10.0.0.${id}:7201`);
-    return connect({
-      endpoints,
-      keys: join(this.workstation.path, 'home/shop.key_secret'),
-      timeoutMs: 60_000,
-    });
+    return connect({ endpoints, timeoutMs: 60_000, ...credentials });
   }
 
   /** Checks that the cluster accepts a write, and has all earlier ones. */

@@ -2,12 +2,15 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 
+const MANUAL = readFileSync('docs/deployment.md', 'utf8');
+export const SECRET_FILE = '/etc/raftmq.env';
+
 /** Returns the code blocks below a heading of docs/deployment.md. */
 function readBlocks<Name extends string>(
   heading: string,
   names: readonly Name[],
 ): Record<Name, string> {
-  const sections = readFileSync('docs/deployment.md', 'utf8').split(/^##+ /m);
+  const sections = MANUAL.split(/^##+ /m);
   const section = sections.find((text) => text.startsWith(`${heading}\n`)) ?? '';
   const blocks = [...section.matchAll(/^```\w+\n(.*?)\n```/gms)].map(([, code]) => code);
   assert.equal(blocks.length, names.length, `"${heading}" must have the code blocks ${names}`);
@@ -15,21 +18,25 @@ function readBlocks<Name extends string>(
 }
 
 export const RECIPE = {
-  ...readBlocks('Installing', [
-    'createKeys',
-    'settings',
-    'prepare',
-    'installKeys',
-    'start',
-    'check',
-  ]),
+  ...readBlocks('Installing', ['createSecret', 'prepare', 'start', 'check']),
+  ...readBlocks('Running commands', ['loadSecret', 'inspect']),
   ...readBlocks('Volumes that appear late', ['fstab']),
   ...readBlocks('Using another data directory', ['allowDataPath']),
   ...readBlocks('Adding a host', ['members']),
   ...readBlocks('Removing or replacing a host', ['remove', 'retire']),
   ...readBlocks('Restarting a node', ['restart']),
   ...readBlocks('Restoring the cluster', ['moveData', 'restore']),
+  ...readBlocks('Installing named keys', ['keySettings', 'installKeys']),
+  ...readBlocks('Changing the secret', ['chooseSecrets']),
+  ...readBlocks('A round under systemd', ['storeSecret', 'installUnits']),
 };
+
+/** The commands with which the rounds of "Changing the secret" begin. */
+export const ROUNDS: readonly string[] = MANUAL.match(/(?<=^\| \d \| `)export [^`]+/gm) ?? [];
+assert.equal(ROUNDS.length, 3, '"Changing the secret" must have a table of three rounds');
+
+/** The start of an operator's session, on a host that may not have the secret yet. */
+export const LOGIN = `if [ -e ${SECRET_FILE} ]; then ${RECIPE.loadSecret}; fi`;
 
 /**
  * Returns the values of a setting of a unit. A shell splits these command lines as systemd does.

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { eventually } from '../../support/wait.ts';
 import { DOCUMENTS, type Installation } from './installation.ts';
-import { RECIPE } from './recipe.ts';
+import { RECIPE, ROUNDS, SECRET_FILE } from './recipe.ts';
 
 type Step = (cluster: Installation) => Promise<void>;
 
@@ -34,16 +34,36 @@ function withoutAlerts(step: Step): Step {
 }
 
 async function install(cluster: Installation): Promise<void> {
-  await cluster.workstation.run(RECIPE.createKeys);
+  await cluster.workstation.run(RECIPE.createSecret);
+  await cluster.updateApplication();
   cluster.configure([1, 2, 3]);
   for (const id of [1, 2, 3]) {
     const host = await cluster.prepare(id, { hasBackupVolume: id !== BACKUP_HOST });
     await host.run(RECIPE.start);
   }
-  await cluster.host(1).run(RECIPE.check);
+  await cluster.host(1).run(`${RECIPE.check}\n${RECIPE.inspect}`);
   await using client = cluster.connect();
   for (const [i, document] of DOCUMENTS.entries()) await client.put(`documents/${i}`, document);
   cluster.prometheus.start();
+}
+
+/** The new host has everything but the secret. */
+async function rejectStranger(cluster: Installation): Promise<void> {
+  const host = await cluster.prepare(4);
+  cluster.hosts.delete(4);
+  await host.run(`rm ${SECRET_FILE}`);
+  await assert.rejects(
+    host.run('raftmq get documents/0 --config /etc/raftmq.json'),
+    /RAFTMQ_SECRET/,
+  );
+  await assert.rejects(host.run('systemctl start raftmq-backup'), /RAFTMQ_SECRET/);
+  await host.run(`sed -i 's/10.0.0.3/10.0.0.4/g; s/"id":3/"id":4/' /etc/raftmq.json`);
+  await host.run(RECIPE.start);
+  const { code, output } = await host.waitForExit('raftmq@4');
+  assert.equal(code, 2, output);
+  assert.match(output, /RAFTMQ_SECRET/);
+  assert.deepEqual(readdirSync(join(host.path, 'lib/raftmq')), []);
+  await host.destroy();
 }
 
 async function missBackup(cluster: Installation): Promise<void> {
@@ -113,25 +133,38 @@ async function shrink(cluster: Installation): Promise<void> {
   }
 }
 
-/** Follows "Rotate the cluster key" in docs/security.md. */
-async function rotateKey(cluster: Installation): Promise<void> {
+async function rotateSecret(cluster: Installation): Promise<void> {
+  const { workstation, hosts, applicationSecret: previous } = cluster;
+  const variables = await workstation.run(`${RECIPE.chooseSecrets}; echo "OLD=$OLD NEW=$NEW"`);
+  for (const round of ROUNDS) {
+    await workstation.runScript(`${variables}${round}\n${RECIPE.storeSecret}`);
+    for (const host of hosts.values()) cluster.copySecret(host);
+    for (const host of hosts.values()) {
+      await host.run(RECIPE.restart);
+      await cluster.check();
+    }
+    await cluster.updateApplication();
+  }
+  await using client = cluster.connect({ secret: previous });
+  await assert.rejects(client.get('orders'), { code: 'UNAUTHORIZED' });
+}
+
+async function useNamedKey(cluster: Installation): Promise<void> {
   const { workstation, hosts } = cluster;
-  const endpoints = [...hosts.keys()].map((id) => `tcp://10.0.0.${id}:7201`);
-  const changeKeys = async (commands: string): Promise<void> => {
-    await workstation.run(commands);
+  const changeKeys = async (command: string): Promise<void> => {
+    await workstation.run(command);
     for (const host of hosts.values()) await cluster.copyKeys(host);
   };
-  const compareKeys = (): Promise<string> =>
-    workstation.run(`raftmq keys list --endpoints ${endpoints}`);
-  await changeKeys('raftmq keys new --next && cp keys/next.key .');
-  await eventually(compareKeys, 'the nodes did not load the next key');
-  await changeKeys('raftmq keys switch');
-  for (const host of hosts.values()) {
-    await host.run(RECIPE.restart);
-    await cluster.check();
-  }
-  await changeKeys('cp keys/cluster.key . && rm next.key && raftmq keys remove previous');
-  await eventually(compareKeys, 'the nodes did not drop the previous key');
+  await changeKeys('raftmq keys add shop --role write');
+  cluster.configure([...hosts.keys()], JSON.parse(RECIPE.keySettings));
+  for (const host of hosts.values()) await host.run(RECIPE.restart);
+  await using client = cluster.connect({ keys: join(workstation.path, 'home/shop.key_secret') });
+  await cluster.placeOrder(client);
+  await changeKeys('raftmq keys remove shop');
+  await eventually(
+    () => assert.rejects(client.get('orders'), { code: 'UNAUTHORIZED' }),
+    'the nodes did not revoke the key',
+  );
 }
 
 async function crashAll({ hosts, prometheus }: Installation): Promise<void> {
@@ -160,13 +193,15 @@ async function restore(cluster: Installation): Promise<void> {
 }
 
 export const STEPS: Readonly<Record<string, Step>> = {
-  'three hosts form a cluster with keys': withoutAlerts(install),
+  'three hosts form a cluster with a secret': withoutAlerts(install),
+  'a host without the secret cannot read, take a backup or start a node': rejectStranger,
   'the backup service refuses the disk of the data, and an alert reports that': missBackup,
   'twenty nightly backups leave the newest 14, and stop no write': withoutAlerts(takeBackups),
   'a new host replaces a lost one, and the majority is at risk until then': replaceHost,
   'the cluster grows to five voters without an alert': withoutAlerts(grow),
   'the cluster shrinks to three voters without an alert': withoutAlerts(shrink),
-  'the cluster key is rotated without an alert': withoutAlerts(rotateKey),
+  'three rounds rotate the secret without an alert': withoutAlerts(rotateSecret),
+  'a named key works beside the secret until it is removed': withoutAlerts(useNamedKey),
   'an outage of all nodes keeps its alerts after their metrics have expired': crashAll,
   'a restore brings back the data of the last backup, and ends the alerts': restore,
 };

@@ -11,6 +11,7 @@ import { throwConfigError } from '../../util/config-errors.ts';
 import { suggestion } from '../../util/suggest.ts';
 import { type ParsedArgs, resolveConfig } from '../arguments.ts';
 import { connectToEndpoint, findLocalNodes, listEndpoints } from '../connection-options.ts';
+import { hideFromGit } from '../hide-from-git.ts';
 import { describeKeyDifference } from '../key-difference.ts';
 import { adaptCommands } from '../program.ts';
 import { formatTable, printLine } from '../terminal.ts';
@@ -109,7 +110,7 @@ const ACTIONS: Readonly<Record<string, (context: ActionContext) => readonly stri
     const given = findSecretKey();
     const setting = isConfigured ? 'access.keys' : `--access.keys ${shellQuote(directory)}`;
     return [
-      ...createClusterKeys(directory, given),
+      ...hideSecrets(createClusterKeys(directory, given)),
       `Copy ${directory} to every node, and start each node with ${setting}. ` +
         (given
           ? 'The nodes still need RAFTMQ_SECRET, of which cluster.key is the public key.'
@@ -120,7 +121,7 @@ const ACTIONS: Readonly<Record<string, (context: ActionContext) => readonly stri
     const name = expectNames(names, 1, 'keys add NAME --role ROLE');
     const publicFile = args.options['public'] ?? null;
     const places = { publicFile, outputDirectory: '.', serverKey: findSecretKey()?.publicKey };
-    const files = addClient(directory, name, parseRole(args), places);
+    const files = hideSecrets(addClient(directory, name, parseRole(args), places));
     const secretNote = publicFile === null ? [`Give ${name}.key_secret only to ${name}.`] : [];
     return [
       ...files,
@@ -143,6 +144,12 @@ const ACTIONS: Readonly<Record<string, (context: ActionContext) => readonly stri
     return formatTable(keys.map(({ name, role, key }) => [name, role.padEnd(5), key]));
   },
 };
+
+/** Hides the secret keys among `files` from Git, and returns `files`. Public keys may be committed. */
+function hideSecrets(files: readonly string[]): readonly string[] {
+  for (const file of files) if (file.endsWith('.key_secret')) hideFromGit(file);
+  return files;
+}
 
 const COPY_ADVICE = 'Copy the first file to the same path on every node.';
 

@@ -50,6 +50,22 @@ async function runNodeOnce(data: string): Promise<void> {
   await node.client.put('a', 1, { timeoutMs: 60_000 });
 }
 
+withGit('secret keys are hidden, and public keys are not', async (t) => {
+  const { top, staged } = createProject(t, { 'own.key_secret': '' });
+  const cwd = process.cwd();
+  process.chdir(top);
+  t.teardown(() => process.chdir(cwd));
+  await raftmq('keys', 'new');
+  await raftmq('keys', 'add', 'me', '--role', 'admin');
+  t.deepEqual(staged(), [
+    '.gitignore',
+    'keys/.gitignore',
+    'keys/clients/me.key',
+    'keys/cluster.key',
+    'own.key_secret',
+  ]);
+});
+
 withGit("a token file is hidden once, and the user's rules and line endings survive", async (t) => {
   for (const [before, added] of [
     ['', '/tokens.json\n'],

@@ -20,7 +20,7 @@ const STATUSES: Readonly<Partial<Record<Code, number>>> = {
 
 /** The library words these errors for the owner of the client, who is not the caller here. */
 const EXPLANATIONS: Readonly<Partial<Record<Code, string>>> = {
-  UNAUTHORIZED: "the cluster rejects the gateway's own key",
+  UNAUTHORIZED: "the cluster rejects the gateway's own secret or key",
   OTHER_HISTORY: 'the cluster was restored or replaced, so the gateway must be restarted',
 };
 

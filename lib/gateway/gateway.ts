@@ -81,14 +81,14 @@ export class Gateway {
     return this.#tokens.hasInvalidEntries;
   }
 
-  /** Returns why the gateway's key cannot serve the grants of its tokens, or null. */
+  /** Returns why the gateway's role cannot serve the grants of its tokens, or null. */
   async findKeyProblem(): Promise<string | null> {
     if (!this.#tokens.grantsWrites) return null;
     const { limits } = this.#services;
     // `findProblem` reports an outage. After a slow reply, the last known role applies.
     await limits.read(PROBE_TIMEOUT_MS).catch(() => {});
     return limits.keyRole === 'read'
-      ? "the gateway's key has the role read, but its tokens may write; pass --keys with a key of the role write"
+      ? 'the gateway has the role read, but its tokens may write; give it a RAFTMQ_SECRET or --keys of the role write'
       : null;
   }
 

@@ -72,7 +72,7 @@ async function logStates(client: Client, target: Target, logger: Logger): Promis
   }
 }
 
-/** Logs each new cause, because a cluster that was down may return restored or with keys. */
+/** Logs each new cause, because a cluster that was down may return restored or with a secret. */
 async function logOutage(client: Client, target: Target, logger: Logger): Promise<void> {
   const loggedCodes = new Set<string | undefined>();
   while (client.state === 'unavailable') {

@@ -17,15 +17,18 @@ async function main(): Promise<void> {
   const node = await startNode({ data: 'bull-board-data' });
   await node.ready;
   const { client } = node;
+  process.env.BOARD_PASSWORD = 'board';
   const emails = client.queue<{ to: string }>('emails');
   const { id } = await emails.publish({ to: 'ada' }, { delayMs: 3_600_000 });
   ${printed.replace(IMPORTS, '').replace('3000', '0')}
   await once(server, 'listening');
   const { port } = server.address() as AddressInfo;
   const url = \`http://127.0.0.1:\${port}/queues/api/queues/\${new RaftmqAdapter(emails).getName()}/\${id}\`;
-  await fetch(url + '/promote', { method: 'PUT' });
-  const { status, job } = JSON.parse(await (await fetch(url)).text());
-  console.log(status, job.data.to, String((await fetch(url + '/flow')).status));
+  const headers = { authorization: 'Basic ' + btoa('admin:board') };
+  await fetch(url + '/promote', { method: 'PUT', headers });
+  const { status, job } = JSON.parse(await (await fetch(url, { headers })).text());
+  const replies = [await fetch(url + '/flow', { headers }), await fetch(url)];
+  console.log(status, job.data.to, replies.map((reply) => reply.status).join(' '));
   server.close().closeAllConnections();
   await node.stop();
 }
@@ -46,6 +49,6 @@ export async function checkBullBoard(project: Project): Promise<void> {
   for (const file of sources) writeFileSync(join(project.path, file), program);
   const options = ['--strict', '--skipLibCheck', '--module', 'node16', '--types', 'node'];
   await run('node_modules/typescript/bin/tsc', ...options, ...sources);
-  equal(await run('board.mjs'), 'waiting ada 200\n');
-  equal(await run('board.cjs'), 'waiting ada 200\n');
+  equal(await run('board.mjs'), 'waiting ada 200 401\n');
+  equal(await run('board.cjs'), 'waiting ada 200 401\n');
 }

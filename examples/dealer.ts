@@ -3,6 +3,7 @@
 // Each request and each reply is one msgpack map; see docs/protocol.md.
 import { pack, unpack } from 'msgpackr';
 import { Dealer } from 'zeromq';
+import { curveOptions } from './curve.ts';
 
 const endpoint = process.argv[2] ?? 'tcp://127.0.0.1:7201';
 // With `immediate`, a send to a node that is down times out instead of being queued.
@@ -63,6 +64,7 @@ process.stdout.on('error', ({ code, message }: NodeJS.ErrnoException) => {
 try {
   if (process.argv.length > 3 || !endpoint.includes('://'))
     throw new Error('usage: dealer.js [tcp://HOST:PORT], with commands on standard input');
+  Object.assign(socket, curveOptions());
   socket.connect(endpoint);
   let id = 0;
   // One request at a time keeps the commands in order. To pipeline them, match replies by `id`.
@@ -78,7 +80,8 @@ try {
     } catch (error) {
       const { code, message } = error as NodeJS.ErrnoException;
       // After a timeout the outcome is unknown, so later commands must not run.
-      if (code === 'EAGAIN') throw new Error(`no reply to line ${id}; is the node running?`);
+      if (code === 'EAGAIN')
+        throw new Error(`no reply to line ${id}; is the node running, and is RAFTMQ_SECRET right?`);
       fail(`line ${id}: ${message}`);
     }
   }

@@ -5,6 +5,7 @@
 import { randomUUID } from 'node:crypto';
 import { pack, unpack } from 'msgpackr';
 import { Dealer, Subscriber } from 'zeromq';
+import { curveOptions } from './curve.ts';
 
 process.stdout.on('error', () => {}); // A reader such as `head` may close the pipe early.
 
@@ -22,6 +23,7 @@ const subscriber = new Subscriber({ receiveTimeout: 7000, linger: 0, ...keepaliv
 const dealer = new Dealer({ immediate: true, sendTimeout: 2000, receiveTimeout: 7000, linger: 0 });
 
 try {
+  for (const socket of [subscriber, dealer]) Object.assign(socket, curveOptions());
   // The zero byte ends the name. Each node answers the sync topic once it has both subscriptions.
   subscriber.subscribe(`channel.${channel}\0`, `sync.${randomUUID()}.${channel}\0`);
   for (const events of eventEndpoints) subscriber.connect(events);
@@ -42,7 +44,9 @@ try {
   }
 } catch (error) {
   const { code, message } = error as NodeJS.ErrnoException;
-  console.error(code === 'EAGAIN' ? 'no answer; are the nodes running?' : message);
+  console.error(
+    code === 'EAGAIN' ? 'no answer; are the nodes running, and is RAFTMQ_SECRET right?' : message,
+  );
   process.exitCode = 1;
 } finally {
   subscriber.close();

@@ -4,6 +4,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { pack, unpack } from 'msgpackr';
 import { Request } from 'zeromq';
+import { curveOptions } from './curve.ts';
 
 process.stdout.on('error', () => {}); // A reader such as `head` may close the pipe early.
 
@@ -17,7 +18,7 @@ function openSocket() {
   // A node replies within the wait and 5 s more, if only with an error. These options let the socket
   // send again after a missing reply, and discard that reply if it arrives late.
   const options = { receiveTimeout: WAIT_MS + 7000, relaxed: true, correlate: true, linger: 0 };
-  const socket = new Request({ ...options, immediate: true, sendTimeout: 2000 });
+  const socket = new Request({ ...options, immediate: true, sendTimeout: 2000, ...curveOptions() });
   socket.connect(endpoint);
   return async (op: string, args: object) => {
     await socket.send(pack({ id: 1, op, ...args }));
@@ -76,7 +77,8 @@ async function work(): Promise<void> {
 }
 
 function fail({ code, message }: NodeJS.ErrnoException): never {
-  console.error(`${endpoint}: ${code === 'EAGAIN' ? 'no reply; is the node running?' : message}`);
+  const silence = 'no reply; is the node running, and is RAFTMQ_SECRET right?';
+  console.error(`${endpoint}: ${code === 'EAGAIN' ? silence : message}`);
   process.exit(1);
 }
 

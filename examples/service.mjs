@@ -2,21 +2,21 @@ import { createServer } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { startNode } from 'raftmq/node';
 
-const { PORT = '8081', MEMBERS, ID, DASHBOARD, KEYS } = process.env;
+const { PORT = '8081', MEMBERS, ID, DASHBOARD } = process.env;
 
 // Until the service has started, a signal just ends it. The handlers stay installed, because npm and
 // `node --watch` deliver Ctrl-C twice, and because the first process of a container has no default.
 let onSignal = () => process.exit(0);
 for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => onSignal());
 
-// In a new directory and without MEMBERS, the node is a cluster of its own.
+// In a new directory and without MEMBERS, the node is a cluster of its own. Replicas
+// authenticate each other with RAFTMQ_SECRET, which startNode reads.
 const node = await startNode({
   data: '.raftmq',
   shared: true,
   ...(MEMBERS && { members: JSON.parse(MEMBERS), autoJoin: true }),
   id: ID ? Number(ID) : undefined,
   http: DASHBOARD,
-  settings: KEYS ? { 'access.keys': KEYS } : {},
 });
 // If the node fails, it logs why. Exit, so that a supervisor restarts the service.
 node.closed.catch(() => process.exit(1));

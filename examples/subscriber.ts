@@ -5,10 +5,12 @@
 import { unpack } from 'msgpackr';
 import { defer, finalize, fromEvent, map, merge, type Observable, takeUntil } from 'rxjs';
 import { Subscriber } from 'zeromq';
+import { curveOptions } from './curve.ts';
 
 const [endpoint = 'tcp://127.0.0.1:7301', ...prefixes] = process.argv.slice(2);
 // These omit raft.heartbeat and raft.commit, which arrive many times a second.
 const DEFAULT_PREFIXES = ['kv.', 'raft.role', 'raft.leader', 'raft.members', 'peer.', 'node.'];
+const FAILURES = ['connect:retry', 'handshake:error:protocol', 'handshake:error:auth'];
 // A SUB socket never sends, so only keepalive probes reveal a connection that an outage has broken.
 const KEEPALIVE = {
   tcpKeepalive: 1,
@@ -22,13 +24,14 @@ function receive(topics: readonly string[]): Observable<Buffer[]> {
   return defer(() => {
     const socket = new Subscriber({ connectTimeout: 2000, linger: 0, ...KEEPALIVE });
     socket.events.on('handshake', () => console.error(`connected to ${endpoint}`));
-    // ZeroMQ reconnects silently forever. Only its socket events reveal that the node is down.
-    const failure$ = fromEvent(socket.events, 'connect:retry').pipe(
+    // ZeroMQ reconnects silently forever. Only its socket events reveal that the node is down or rejects it.
+    const failure$ = merge(...FAILURES.map((type) => fromEvent(socket.events, type))).pipe(
       map(() => {
-        throw new Error('no connection; is the node running?');
+        throw new Error('no connection; is the node running, and is RAFTMQ_SECRET right?');
       }),
     );
     const message$ = defer(() => {
+      Object.assign(socket, curveOptions());
       socket.subscribe(...topics);
       socket.connect(endpoint);
       return socket; // A socket is an async iterable of messages.

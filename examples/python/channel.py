@@ -14,6 +14,8 @@ import uuid
 import msgpack
 import zmq
 
+from client import keys_in
+
 CHANNEL = "example/news"
 endpoint = sys.argv[1] if len(sys.argv) > 1 else "tcp://127.0.0.1:7201"
 event_endpoints = sys.argv[2:] or ["tcp://127.0.0.1:7301"]
@@ -24,6 +26,9 @@ if hasattr(signal, "SIGPIPE"):  # End quietly if a reader such as `head` closes 
 context = zmq.Context()
 context.setsockopt(zmq.LINGER, 0)
 context.setsockopt(zmq.RCVTIMEO, 7000)
+# These are the three CURVE options for the first entry of RAFTMQ_SECRET, if it is set.
+for option, value in keys_in()[0].items():
+    setattr(context, option, value)
 subscriber = context.socket(zmq.SUB)
 # A SUB socket never sends, so only keepalive probes reveal a connection that an outage has broken.
 subscriber.tcp_keepalive, subscriber.tcp_keepalive_idle = 1, 5
@@ -56,7 +61,7 @@ try:
         for value in values:
             print(f"received {value} through node {event['node']}")
 except zmq.Again:
-    sys.exit("no answer; are the nodes running?")
+    sys.exit("no answer; are the nodes running, and is RAFTMQ_SECRET right?")
 except zmq.ZMQError as error:
     sys.exit(f"{error}; an endpoint has the form tcp://HOST:PORT")
 finally:

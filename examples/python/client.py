@@ -11,24 +11,31 @@
     python3 client.py                                   (runs a short demonstration)
 
 --endpoints and --events select the nodes; the default is the local cluster that `npm start` runs.
---keys is the path of a NAME.key_secret file, for a cluster that requires authentication.
+Set RAFTMQ_SECRET if the cluster has a secret. --keys is the path of a NAME.key_secret file to use instead.
 The exit code is 0 on success, 1 if a request failed, and 2 for a usage error.
 """
 
 import argparse
 import contextlib
+import itertools
 import json
 import math
 import os
 import random
+import re
 import signal
 import sys
 import threading
 import time
+import uuid
+from socket import create_connection
+from urllib.parse import urlsplit
 
 import msgpack
 import zmq
 import zmq.auth
+from zmq.utils import z85
+from zmq.utils.monitor import recv_monitor_message
 
 ENDPOINTS = ",".join(f"tcp://127.0.0.1:{7200 + n}" for n in range(1, 6))
 EVENTS = ",".join(f"tcp://127.0.0.1:{7300 + n}" for n in range(1, 6))
@@ -59,6 +66,14 @@ CLOSE_S = 2.0
 SILENCE_S = 1.0
 # A reply is awaited for this many seconds after the deadline.
 REPLY_GRACE_S = 0.25
+# A connection gets this many seconds to be established.
+CONNECT_S = 5.0
+# With several secrets, the first one gets this many seconds. Later ones get longer, for a slow link.
+FIRST_SECRET_S = 0.1
+# The search for the reason why no node accepts a connection takes at most this many seconds.
+PROBE_S = 3.0
+# That search needs many sockets, so only one thread at a time runs it.
+PROBING = threading.Lock()
 # The timeout of a watch's requests, in seconds. It is short, so that a watch can end during an outage.
 WATCH_REQUEST_S = 1.5
 # A page of changes may need longer on a slow link, so its timeout doubles up to this many seconds.
@@ -69,39 +84,37 @@ STATUS_INTERVAL_S = 10.0
 SESSION_WINDOW = 1024
 
 
-def keys_in(path):
-    """Returns the CURVE socket options from a key file, or no options if there is no path."""
-    return KeyFile(path) if path else {}
+def keys_in(path=None):
+    """Returns the sets of socket options to try: those of a key file, or else of each entry of RAFTMQ_SECRET."""
+    if path:
+        return [read_key_file(path)]
+    return [parse_secret(entry.strip()) for entry in os.environ.get("RAFTMQ_SECRET", "none").split(",")]
 
 
-class KeyFile(dict):
-    """The socket options of a client's key file. The files beside it can name newer keys of the cluster."""
-
-    def __init__(self, path):
-        self.directory = os.path.dirname(os.path.abspath(path))
-        public, secret = zmq.auth.load_certificate(path)
-        if secret is None:
-            sys.exit(f"{path} is not a NAME.key_secret file; create one with `raftmq keys add`")
-        with open(path, encoding="utf-8-sig") as file:
-            own = [line.split("=", 1)[1].strip(" \t\r\n\"'") for line in file if line.strip().startswith("server-key")]
-        server = self.read_sibling("cluster.key") or [key.encode() for key in own]
-        if not server:
-            sys.exit(f"{path} has no server-key; copy the cluster's cluster.key to the same directory")
-        super().__init__(curve_publickey=public, curve_secretkey=secret, curve_serverkey=server[0])
-
-    def read_sibling(self, name):
-        try:
-            return [zmq.auth.load_certificate(os.path.join(self.directory, name))[0]]
-        except (OSError, ValueError):  # It is missing, or is being written.
-            return []
+def parse_secret(entry):
+    """An entry is a secret key. That of a role is followed by the cluster's public key."""
+    if entry == "none":
+        return {}
+    if not re.fullmatch(r"([0-9a-fA-F]{64}){1,2}", entry):
+        sys.exit(f"RAFTMQ_SECRET has a malformed entry of {len(entry)} characters; use the output of `raftmq secret`, or none")
+    keys = bytes.fromhex(entry)
+    secret = z85.encode(keys[:32])
+    public = zmq.curve_public(secret)
+    return {"curve_secretkey": secret, "curve_publickey": public, "curve_serverkey": keys[32:] or public}
 
 
-def list_key_choices(keys):
-    """Returns the socket options for each key that a node may have now. There are two during a rotation."""
-    if not isinstance(keys, KeyFile):
-        return [keys]
-    current = keys.read_sibling("cluster.key") or [keys["curve_serverkey"]]
-    return [{**keys, "curve_serverkey": key} for key in current + keys.read_sibling("next.key")]
+def read_key_file(path):
+    """The cluster's public key is in `cluster.key` beside the file, or else in the file itself."""
+    public, secret = zmq.auth.load_certificate(path)
+    if secret is None:
+        sys.exit(f"{path} is not a NAME.key_secret file; create one with `raftmq keys add`")
+    sibling = os.path.join(os.path.dirname(path), "cluster.key")
+    with open(path, encoding="utf-8-sig") as file:
+        own = [line.split("=", 1)[1].strip(" \t\r\n\"'").encode() for line in file if line.strip().startswith("server-key")]
+    server = zmq.auth.load_certificate(sibling) if os.path.exists(sibling) else own
+    if not server:
+        sys.exit(f"{path} has no server-key; copy the cluster's cluster.key to the same directory")
+    return {"curve_secretkey": secret, "curve_publickey": public, "curve_serverkey": server[0]}
 
 
 def open_socket(kind, keys):
@@ -110,10 +123,55 @@ def open_socket(kind, keys):
     socket.linger = 0
     socket.tcp_keepalive, socket.tcp_keepalive_idle, socket.tcp_keepalive_intvl, socket.tcp_keepalive_cnt = 1, 5, 1, 7
     socket.tcp_maxrt = 12_000  # TCP sends no keepalive probes while data is unacknowledged.
-    socket.connect_timeout = 5_000
+    socket.connect_timeout = int(CONNECT_S * 1000)
     for option, value in keys.items():
         setattr(socket, option, value)
     return socket
+
+
+def find_rejection(endpoints, keys, timeout):
+    """Explains why a node rejects all of `keys`. Returns None if none does, or if any node accepts one."""
+    for endpoint in list_failing(endpoints, keys, time.monotonic() + timeout):
+        mechanism = read_mechanism(endpoint)
+        if mechanism == b"NULL" and all(keys):
+            return f"{endpoint} has no secret; unset RAFTMQ_SECRET and RAFTMQ_KEYS, or add none to the list of secrets"
+        if mechanism == b"CURVE" and not any(keys):
+            return f"{endpoint} requires a secret; set RAFTMQ_SECRET"
+        if mechanism == b"CURVE":
+            return f"{endpoint} rejects this client's secret or key; compare RAFTMQ_SECRET or the key file with that of the node"
+    return None
+
+
+def list_failing(endpoints, keys, deadline):
+    """Waits for endpoints at which a handshake fails with all of `keys`. Returns none once any handshake succeeds."""
+    failures = zmq.EVENT_HANDSHAKE_FAILED_NO_DETAIL | zmq.EVENT_HANDSHAKE_FAILED_PROTOCOL | zmq.EVENT_HANDSHAKE_FAILED_AUTH
+    with contextlib.ExitStack() as stack:
+        monitors = {}
+        for endpoint, options in itertools.product(endpoints, keys):
+            socket = stack.enter_context(open_socket(zmq.DEALER, options))
+            monitor = socket.get_monitor_socket(failures | zmq.EVENT_HANDSHAKE_SUCCEEDED, f"inproc://{uuid.uuid4()}")
+            monitors[stack.enter_context(monitor)] = endpoint
+            stack.callback(socket.disable_monitor)
+            socket.connect(endpoint)
+        undecided, failing = dict(monitors), []
+        while not failing and (left := deadline - time.monotonic()) > 0:
+            time.sleep(min(0.1, left))
+            for monitor in monitors:
+                while monitor.poll(0):
+                    if recv_monitor_message(monitor)["event"] == zmq.EVENT_HANDSHAKE_SUCCEEDED:
+                        return []
+                    undecided.pop(monitor, None)
+            failing = [endpoint for endpoint in endpoints if endpoint not in undecided.values()]
+        return failing
+
+
+def read_mechanism(endpoint):
+    """Returns the mechanism in a node's ZMTP greeting. A proxy whose node is down also ends handshakes, but sends none."""
+    address = urlsplit(endpoint)
+    with contextlib.suppress(OSError), create_connection((address.hostname, address.port), REPLY_GRACE_S) as connection:
+        connection.sendall(b"\xff" + bytes(8) + b"\x7f\x03")
+        return connection.makefile("rb").read(32)[12:].rstrip(b"\0")
+    return None
 
 
 def unpack(frame):
@@ -146,7 +204,7 @@ def restore_integers(reply):
 def connect():
     """Returns a client for RAFTMQ_ENDPOINTS, or for the cluster that `npm start` runs."""
     endpoints = os.environ.get("RAFTMQ_ENDPOINTS") or ENDPOINTS
-    return Client(endpoints.split(","), keys_in(os.environ.get("RAFTMQ_KEYS")))
+    return Client(endpoints.split(","))
 
 
 class Refused(Exception):
@@ -199,7 +257,7 @@ class Client:
     """
 
     def __init__(self, endpoints, keys=None):
-        self.keys = keys or {}
+        self.keys = keys or keys_in(os.environ.get("RAFTMQ_KEYS"))
         self.seeds = list(endpoints)
         self.endpoints = list(endpoints)
         self.members_index = -1
@@ -384,8 +442,8 @@ class Channel:
     def __init__(self, endpoints, keys):
         self.keys = keys
         self.sockets = {}
-        # The keys of each socket, and when they were last checked.
-        self.chosen_keys = {}
+        # For each socket: the index of its keys, when it was opened, and how long it may take to connect.
+        self.dials = {}
         self.current = endpoints[0]
         self.last_id = 0
         self.followed = None
@@ -404,25 +462,25 @@ class Channel:
 
     def connect(self, endpoint):
         if endpoint not in self.sockets:
-            self.open(endpoint, list_key_choices(self.keys)[0])
+            self.open(endpoint, 0, FIRST_SECRET_S)
 
-    def try_other_key(self, endpoint):
-        """A node that does not complete the handshake may have restarted with another cluster key."""
-        keys, since = self.chosen_keys[endpoint]
-        if time.monotonic() - since < SILENCE_S:
-            return
-        self.chosen_keys[endpoint] = keys, time.monotonic()
-        if others := [choice for choice in list_key_choices(self.keys) if choice != keys]:
+    def redial(self, endpoint):
+        """Replaces a socket that does not connect with one that has the next keys.
+
+        A single secret needs this too, because ZeroMQ gives up after some kinds of failed handshake.
+        """
+        index, opened_at, patience = self.dials[endpoint]
+        if time.monotonic() - opened_at >= (patience if len(self.keys) > 1 else CONNECT_S):
             self.sockets[endpoint].close()
-            self.open(endpoint, others[0])
+            self.open(endpoint, (index + 1) % len(self.keys), min(1.5 * patience, 2 * SILENCE_S))
 
-    def open(self, endpoint, keys):
-        socket = open_socket(zmq.DEALER, keys)
+    def open(self, endpoint, index, patience):
+        socket = open_socket(zmq.DEALER, self.keys[index])
         socket.sndtimeo = 0
         socket.immediate = 1  # Sending to a disconnected node fails instead of queueing.
         socket.connect(endpoint)
         self.sockets[endpoint] = socket
-        self.chosen_keys[endpoint] = keys, time.monotonic()
+        self.dials[endpoint] = index, time.monotonic(), patience
 
     def close(self):
         for socket in self.sockets.values():
@@ -435,6 +493,7 @@ class Channel:
         is_in_doubt = False
         last = Refused("UNREACHABLE", "rejected", f"cannot reach any node at {', '.join(self.sockets)}")
         pause, silence = 0.02, SILENCE_S
+        probe_at = time.monotonic() + SILENCE_S
         # The timeout of a take starts after its wait.
         wait_ms = (request.get("wait") or 0) if request["op"] == "queue.take" else 0
         wait_until, deadline = time.monotonic() + wait_ms / 1000, deadline + wait_ms / 1000
@@ -446,10 +505,19 @@ class Channel:
             try:
                 self.sockets[self.current].send(msgpack.packb({"id": self.last_id, "timeout": timeout, **request}))
             except zmq.Again:
-                self.try_other_key(self.current)
+                if time.monotonic() >= probe_at and not PROBING.locked():
+                    with PROBING:
+                        reason = find_rejection(self.sockets, self.keys, min(PROBE_S, left))
+                    if reason:
+                        last = Refused("UNAUTHORIZED", "rejected", reason)
+                        break
+                    probe_at = time.monotonic() + CONNECT_S
+                self.redial(self.current)
                 self.switch_node()
                 time.sleep(0.01)
                 continue
+            probe_at = math.inf  # A node has accepted the keys.
+            self.dials[self.current] = *self.dials[self.current][:2], FIRST_SECRET_S
             # The node's own timeout reply may still show that the request had no effect.
             reply = self.receive(min(deadline + REPLY_GRACE_S, time.monotonic() + (silence if is_repeatable else math.inf)))
             if reply is None:
@@ -520,8 +588,8 @@ class Watch:
             endpoints = [member["events"] for member in self.client.upkeep("members", WATCH_REQUEST_S)["members"]]
         if self.socket is not None:
             self.socket.close()
-        # If the node has another key, no events arrive, and `catch_up` listens again.
-        self.socket = open_socket(zmq.SUB, random.choice(list_key_choices(self.client.keys)))
+        # If the node has another secret, no events arrive, and `catch_up` listens again.
+        self.socket = open_socket(zmq.SUB, random.choice(self.client.keys))
         self.socket.reconnect_ivl = -1  # After a reconnect, another cluster may be at this address.
         self.socket.subscribe(f"kv.{self.prefix}")
         self.socket.subscribe(f"mark.{self.prefix}")  # Enables progress notifications and `after`.

@@ -144,7 +144,7 @@ print(next(c.watch("", 0))["rev"])`;
   t.is(stdout, '1\n');
 });
 
-/** The connection code that docs/security.md describes for third-party clients. */
+/** Key files have the certificate format of pyzmq. */
 const CURVE_CLIENT = `
 import sys, msgpack, zmq, zmq.auth
 endpoint, own, cluster = sys.argv[1:]

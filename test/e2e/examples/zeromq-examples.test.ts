@@ -107,7 +107,10 @@ test('the dealer and subscriber examples work against a node and report when it 
   ]);
   for (const { code, stderr } of ended) {
     t.is(code, 1);
-    t.regex(stderr, /tcp:\/\/127\.0\.0\.1:\d+: no .*; is the node running\?\n$/);
+    t.regex(
+      stderr,
+      /tcp:\/\/127\.0\.0\.1:\d+: no .*; is the node running, and is RAFTMQ_SECRET right\?\n$/,
+    );
   }
 });
 
@@ -119,7 +122,8 @@ for (const [name, field] of [
     const source = readFileSync(`examples/${name}.ts`, 'utf8');
     const { nodes } = JSON.parse(readFileSync('config/default.json', 'utf8'));
     t.true(source.includes(`'${nodes[0][field]}'`));
-    t.notRegex(source, / from '(?!(?:zeromq|msgpackr|rxjs)')/);
+    t.notRegex(source, / from '(?!(?:zeromq|msgpackr|rxjs|\.\/curve\.ts)')/);
+    t.notRegex(readFileSync('examples/curve.ts', 'utf8'), / from '(?!node:)/);
   });
 
   test(`the ${name} example reports a malformed endpoint`, async (t) => {

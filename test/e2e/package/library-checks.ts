@@ -11,8 +11,8 @@ import type { Project } from './project.ts';
 
 const PYTHON = '/usr/bin/python3';
 
-/** Other examples import `counter`, and machine-checks.ts runs `bank`. */
-const SKIPPED_EXAMPLES: readonly string[] = ['counter', 'bank'];
+/** Other examples import `counter` and `curve`, and machine-checks.ts runs `bank`. */
+const SKIPPED_EXAMPLES: readonly string[] = ['counter', 'curve', 'bank'];
 
 export async function checkLibrary(project: Project): Promise<void> {
   copyFileSync(new URL('./user-program.js', import.meta.url), join(project.path, 'program.js'));

@@ -13,8 +13,7 @@ import { formatNodeShare, type Timeline } from './timeline.ts';
 
 /** Summarizes the cluster in one line: the leader and the number of nodes that are up. */
 export function formatHeadline(model: DashboardModel): string {
-  if (model.error !== null)
-    return model.error.needsLogin ? 'Authentication required' : 'Dashboard unavailable';
+  if (model.error !== null) return 'Dashboard unavailable';
   const members = model.memberNodes;
   if (members.length === 0) return 'Connecting to the cluster';
   if (!model.isConnected) return `Lost connection to node ${model.hello?.node}`;
@@ -47,7 +46,7 @@ function formatFaultTolerance(tolerated: number): string {
 /** Renders a warning if the browser cannot reach its node, or that node cannot reach a quorum. */
 export function renderNotice(model: DashboardModel) {
   const { hello, error } = model;
-  if (error !== null) return html`<p>${renderInlineCode(`${capitalize(error.message)}.`)}</p>`;
+  if (error !== null) return html`<p>${renderInlineCode(`${capitalize(error)}.`)}</p>`;
   if (!hello || model.memberNodes.length === 0) return nothing;
   const others = model.memberNodes.filter(({ id }) => id !== hello.node);
   const reachable = others.filter((node) => model.isReachable(node));
@@ -67,6 +66,19 @@ export function renderNotice(model: DashboardModel) {
     .map(({ id, report }) => html`<a href="${report?.http}/">node ${id}</a> `);
   if (links.length === 0) return html`<p>${notice}</p>`;
   return html`<p>${notice}</p><p>Try another node: ${links}</p>`;
+}
+
+/** Tells a browser without a login how to get one, and why its link or its last login does not work. */
+export function renderLogin({ hello, loginProblem }: DashboardModel) {
+  if (hello?.seesKeys) return nothing;
+  const problem =
+    loginProblem && html`<p><b>${renderInlineCode(`${capitalize(loginProblem)}.`)}</b></p>`;
+  if (hello === null) return problem ?? nothing;
+  const advice =
+    'To see keys, queues and jobs, log in: open the link that `raftmq start` printed, or get one ' +
+    `with \`raftmq page --endpoints ${hello.target.endpoint}\`. For the node of an application, ` +
+    'run `raftmq page --data DIR`.';
+  return html`${problem}<p>${renderInlineCode(advice)}</p>`;
 }
 
 /** Renders text between backticks as code. The text must not come from users. */

@@ -51,6 +51,10 @@ export class LiveConnection {
       await this.#redeemTicket();
       this.#connection?.abort();
     });
+    // Another tab has logged in.
+    window.addEventListener('storage', ({ key }) => {
+      if (key === SESSION_STORAGE_KEY) this.#connection?.abort();
+    });
     await this.#redeemTicket();
     await this.#run();
   }
@@ -65,7 +69,7 @@ export class LiveConnection {
       (): Reply => ({ error: 'the login request failed; open the login link again' }),
     );
     if (session) localStorage.setItem(SESSION_STORAGE_KEY, session);
-    else this.#updateModel({ error: { message: error ?? '', needsLogin: true } });
+    else this.#updateModel({ loginProblem: error ?? null });
   }
 
   /** Returns null if the browser may not read keys or the request fails. */
@@ -100,7 +104,7 @@ export class LiveConnection {
     const response = await request('live', { signal });
     if (!response.ok) {
       const { error } = (await response.json()) as { error: string };
-      return this.#updateModel({ error: { message: error, needsLogin: response.status === 401 } });
+      return this.#updateModel({ error });
     }
     this.#updateModel({ isConnected: true });
     let partialLine = '';
@@ -122,7 +126,9 @@ export class LiveConnection {
     }
   }
 
-  #updateModel(state: Partial<Pick<DashboardModel, 'isConnected' | 'error'>>): void {
+  #updateModel(
+    state: Partial<Pick<DashboardModel, 'isConnected' | 'error' | 'loginProblem'>>,
+  ): void {
     Object.assign(this.#model, state);
     this.#onChange(null);
   }

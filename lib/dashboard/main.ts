@@ -1,12 +1,12 @@
 /** The entry point of the dashboard in the browser. It connects the model to the views. */
-import { render } from 'lit-html';
+import { nothing, render } from 'lit-html';
 import type { DashboardHello } from '../protocol/dashboard-events.ts';
 import { buildElectionDiagram } from './election-diagram.ts';
 import { renderElectionDiagram } from './election-diagram-view.ts';
 import { capitalize, formatDuration } from './format.ts';
 import {
   formatHeadline,
-  renderInlineCode,
+  renderLogin,
   renderNotice,
   renderStats,
   renderSummary,
@@ -39,10 +39,6 @@ const selection = {
   term: null as number | null,
   key: null as string | null,
 };
-
-const LOGIN_HINT =
-  "To see keys and queues, open the dashboard on the node's host, or use a login link from " +
-  '`raftmq page`.';
 
 /** Null unless the address selects a queue, whose page then replaces that of the cluster. */
 const queuePage = QueuePage.parse(location.search);
@@ -103,10 +99,7 @@ function renderAll(isUserAction = false): void {
   renderCluster();
   if (queuePage && model.hello) {
     const { seesKeys, target } = model.hello;
-    renderInto(
-      'queue-page',
-      seesKeys ? renderQueuePage(queuePage, target) : renderInlineCode(LOGIN_HINT),
-    );
+    renderInto('queue-page', seesKeys ? renderQueuePage(queuePage, target) : nothing);
   }
   renderQueueSection();
   renderKeyBrowser();
@@ -127,6 +120,7 @@ function renderCluster(): void {
   renderInto('headline', headline);
   renderInto('summary', renderSummary(model, timeline));
   renderInto('notice', renderNotice(model));
+  renderInto('login', renderLogin(model));
   element('cluster').hidden = model.memberNodes.length === 0 || queuePage !== null;
   element('queue-page').hidden = model.hello === null || queuePage === null;
   renderInto('nodes', renderNodes(model));
@@ -190,9 +184,7 @@ function renderQueueSection(): void {
 }
 
 function renderKeyBrowser(): void {
-  element('store').hidden = model.hello === null;
-  element('prefix').hidden = model.hello?.seesKeys === false;
-  if (model.hello?.seesKeys === false) return renderInto('keys', renderInlineCode(LOGIN_HINT));
+  element('store').hidden = !model.hello?.seesKeys;
   renderInto('keys', renderKeys(model));
 }
 
@@ -212,7 +204,7 @@ async function queryKeys(): Promise<void> {
   if (sequence !== keyQuery.sequence) return;
   keyQuery.isPending = false;
   if (result === null || 'problem' in result) keyQuery.applied = -1;
-  if (result !== null) model.updateKeys(result);
+  if (result !== null && model.hello.seesKeys) model.updateKeys(result);
   scheduleRender();
 }
 

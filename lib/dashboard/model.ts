@@ -29,9 +29,6 @@ const NO_QUEUES: QueueListing = { count: 0, rows: [] };
 
 export type DisplayRole = 'leader' | 'follower' | 'learner' | 'precandidate' | 'candidate' | 'down';
 
-/** Why the node rejected the connection. `needsLogin` is true if the user needs a login link. */
-export type ConnectionError = { readonly message: string; readonly needsLogin: boolean };
-
 export type NodeModel = NodeTimeline & {
   readonly id: number;
   report: NodeReport | null;
@@ -46,7 +43,10 @@ export class DashboardModel {
   /** The time being displayed, on the browser's clock. */
   now = 0;
   isConnected = false;
-  error: ConnectionError | null = null;
+  /** Why the node rejected the connection. */
+  error: string | null = null;
+  /** Why a link did not log in, or that a login has ended. It stays until the browser is logged in. */
+  loginProblem: string | null = null;
   readonly nodes = new Map<number, NodeModel>();
   readonly #disconnectedAt = new Map<number, number>();
   readonly rates = new Rates();
@@ -60,6 +60,8 @@ export class DashboardModel {
   handleMessage(message: DashboardMessage, now: number): void {
     this.error = null;
     if ('hello' in message) {
+      if (message.hello.seesKeys) this.loginProblem = null;
+      else if (this.hello?.seesKeys) this.#endLogin();
       this.hello = message.hello;
       // The node sends no listing if the queues are gone, or if this viewer may no longer see them.
       this.queues = NO_QUEUES;
@@ -75,6 +77,14 @@ export class DashboardModel {
       this.eventsVersion += 1;
       addToTimeline(this.#node(message.node), message.news, MAX_RETAINED_EVENTS);
     }
+  }
+
+  /** Forgets what only a login may see. The nodes send their events again, without the data. */
+  #endLogin(): void {
+    this.loginProblem = 'your login has ended';
+    this.keys = null;
+    for (const { events } of this.nodes.values()) events.clear();
+    this.eventsVersion += 1;
   }
 
   #node(id: number): NodeModel {

@@ -211,7 +211,7 @@ async function start(options: NodeOptions, cleanup: CleanupStack): Promise<Runni
     logger,
     recorder,
     reporter: new Reporter(recentEvents),
-    dashboardAuth: createDashboardAuth(http, endpoints, keyringWatcher),
+    dashboardAuth: createDashboardAuth(http, endpoints),
     identity,
     endpoints,
     configuredNodes: config.nodes,

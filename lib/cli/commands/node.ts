@@ -30,7 +30,7 @@ export async function run(args: ParsedArgs): Promise<number> {
   const config = resolveConfig(args);
   const id = parseNodeId(args, config);
   const endpointOptions = parseEndpointOptions(args);
-  const { logger, onStarted } = openNodeConsole(config, id, args);
+  const { logger, onStarted } = openNodeConsole(config, id);
   const onError = (error: unknown): void => {
     const report = toErrorReport(error);
     logger.error('fatal', report);

@@ -19,6 +19,7 @@ import { formatInvocation } from '../program.ts';
 import { handleSignals } from '../signals.ts';
 import { formatBanner, formatUsageHints } from '../start/banner.ts';
 import { openConsole, type StartConsole } from '../start/console.ts';
+import { openLoginLink } from '../start/login.ts';
 import { checkPermissions, checkPorts, planStart, type StartPlan } from '../start/plan.ts';
 import { trackProgress } from '../start/progress.ts';
 
@@ -51,10 +52,12 @@ export async function run(parsed: ParsedArgs): Promise<number> {
   const startedAt = performance.now();
   const present = [...plan.starting, ...plan.running.keys()];
   const isLocked = (id: number): boolean => holdsLock(config.data, id);
+  using cleanup = new DisposableStack();
   const progress = trackProgress(present, isLocked, output.print, (leader) => {
     const seconds = ((performance.now() - startedAt) / 1000).toFixed(1);
     output.print(`node ${leader} leads; the cluster is ready after ${seconds} s`);
-    output.print(formatUsageHints(config, args, output));
+    const link = cleanup.use(openLoginLink(config, plan, progress.started, output.print));
+    output.printUnlogged(formatUsageHints(link?.url ?? null, args, output));
   });
   return await runNodes(config, args, plan, output, progress);
 }

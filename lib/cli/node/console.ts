@@ -1,8 +1,8 @@
+import { resolve } from 'node:path';
 import type { Config } from '../../../config/schema.ts';
 import type { RunningNode } from '../../../streams/startup/run-node.ts';
 import type { RaftContext } from '../../server/context.ts';
 import { createLogger, type Logger } from '../../util/logger.ts';
-import { type ParsedArgs, toClientArgv } from '../arguments.ts';
 import { LineOutput } from '../format/line-output.ts';
 import { isPretty, openLogger } from '../format/log.ts';
 import { formatInvocation } from '../program.ts';
@@ -28,7 +28,7 @@ export type NodeConsole = {
 };
 
 /** Opens the log of a node, and on a terminal also its status line. */
-export function openNodeConsole(config: Config, id: number, args: ParsedArgs): NodeConsole {
+export function openNodeConsole(config: Config, id: number): NodeConsole {
   const output = new LineOutput((dropped) => logger.error('log.lost', dropped));
   const logger = openLogger(config.log, id, output);
   // If writes can block, the first redraw after Ctrl-S would stop the node.
@@ -39,7 +39,7 @@ export function openNodeConsole(config: Config, id: number, args: ParsedArgs): N
   return {
     logger: withoutEndpoints(logger),
     onStarted(node, getContext) {
-      output.write(formatEndpoints(getContext(), config, args));
+      output.write(formatEndpoints(getContext(), config));
       sample = () => takeSample(node, getContext());
     },
   };
@@ -100,17 +100,15 @@ function withoutEndpoints(logger: Logger): Logger {
 }
 
 function formatEndpoints(
-  { endpoints, dashboardAuth }: RaftContext,
-  { access }: Config,
-  args: ParsedArgs,
+  { endpoints, dashboardAuth, identity }: RaftContext,
+  { data }: Config,
 ): string {
-  // With keys, the dashboard requires a sign-in link, which `raftmq page` prints.
-  const signIn =
-    access.keys === '' ? '' : ` (to sign in, run: ${formatInvocation('page', toClientArgv(args))})`;
+  // The node's own directory selects this node, and provides its local address and its keys.
+  const login = formatInvocation('page', ['--data', resolve(data, `${identity.node}`)]);
   return formatListing([
     ['peer', endpoints.peer],
     ['client', endpoints.client],
     ['events', endpoints.events],
-    ...(dashboardAuth ? [['dashboard', dashboardAuth.http + signIn]] : []),
+    ...(dashboardAuth ? [['dashboard', `${dashboardAuth.http} (to log in, run: ${login})`]] : []),
   ]);
 }

@@ -44,19 +44,14 @@ function describeDataDirectory({ data }: Config, ids: readonly number[]): string
   return `data in ${path} (${emptyIds.length === ids.length ? 'all nodes start' : subject} empty)`;
 }
 
+/** @param link the login link of this run, if there is one. */
 export function formatUsageHints(
-  { nodes, access }: Config,
+  link: string | null,
   args: ParsedArgs,
   { paint, logPath }: Pick<StartConsole, 'paint' | 'logPath'>,
 ): string {
   const settings = toClientArgv(args);
-  const http = nodes.find((node) => node.http !== undefined)?.http;
-  // With keys, the dashboard requires a sign-in link, which `raftmq page` prints.
-  const page = access.keys === '' ? http : http && formatInvocation('page', settings);
-  const description =
-    access.keys === '' ? 'open the live dashboard' : 'print a link to the live dashboard';
   const rows = [
-    ...(page === undefined ? [] : [[page, description]]),
     [formatInvocation('put greeting hello', settings), 'write a key'],
     [formatInvocation('get greeting', settings), 'read it back'],
     [formatInvocation('help', []), 'list all commands'],
@@ -65,6 +60,7 @@ export function formatUsageHints(
   const width = Math.max(...rows.map(([invocation = '']) => invocation.length));
   return [
     '',
+    ...(link === null ? [] : [`Open the live dashboard: ${paint('cyan', link)}`, '']),
     ...rows.map(
       ([invocation = '', description]) =>
         `${paint('cyan', invocation.padEnd(width))}  ${description}`,

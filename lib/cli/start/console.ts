@@ -13,6 +13,8 @@ export type StartConsole = {
   /** The file with the full node logs, or null if they are all printed. */
   readonly logPath: string | null;
   print(text: string): void;
+  /** Prints text that has a credential, and therefore keeps it out of the log file. */
+  printUnlogged(text: string): void;
   /** @param isExpected true to hide the line even if it is a warning, as during shutdown. */
   printNodeLine(id: number, line: string, isExpected: boolean): void;
 };
@@ -58,6 +60,7 @@ export function openConsole(
       return logFile?.isWritable ? path : null;
     },
     print,
+    printUnlogged: (text) => write(OWN_PREFIX, 'bold', text),
     printNodeLine: (id, line, isExpected) => {
       const record = parseLogRecord(line);
       logFile?.write(formatWithDate(record ?? `node ${id}  ${line}`));
@@ -108,6 +111,7 @@ function openJsonConsole({ log }: Config): StartConsole {
     paint: paintFor(process.stderr),
     logPath: null,
     print: warn,
+    printUnlogged: warn,
     printNodeLine: (_id, line) => {
       const record = parseLogRecord(line);
       if (record === null || isAtLeast(record, log.level)) output.write(`${line}\n`);

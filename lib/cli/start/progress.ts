@@ -20,9 +20,13 @@ export function trackProgress(
   let voters = present;
   let newestTerm = -1;
   let lastReportedAbsent = '';
+  const started = new Set<number>();
   return {
+    /** The nodes that have recovered and opened their ports. */
+    started: started as ReadonlySet<number>,
     onRecord({ event, fields, node }: LogRecord): void {
       const { role, leader = node, term, members } = fields;
+      if (event === 'node.start') started.add(node);
       if (event === 'members') voters = fields['voters'] as readonly number[];
       if (event === 'join.promoted') print(`node ${node} has joined the cluster as a voter`);
       // The leader may not be a child of this process, so use the reports of followers too.

@@ -524,7 +524,7 @@ export const OPERATIONS = {
   page: {
     ...LOCAL_QUERY,
     since: 3,
-    help: "get a link to a node's dashboard, valid for one minute",
+    help: "get a link that logs in to a node's dashboard, once and within a minute",
   },
   'member.add': {
     ...CHANGE,

@@ -34,7 +34,10 @@ export type ReplicateOptions = {
    * and a node that other hosts can reach does not start.
    */
   readonly secret?: string | undefined;
-  /** `HOST:PORT` for metrics, health checks and the dashboard. If omitted, there are none. */
+  /**
+   * `HOST:PORT` for metrics, health checks and the dashboard. If omitted, there are none.
+   * `raftmq page --data DIR` prints a link that logs in to the dashboard.
+   */
   readonly http?: string | undefined;
   /** Node settings, by dotted path or as nested sections. */
   readonly settings?: Readonly<Record<string, unknown>> | undefined;

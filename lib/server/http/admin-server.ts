@@ -75,7 +75,12 @@ export class AdminServer {
 
   #status(): PartialStatus {
     const { state } = this.metrics.raftMetrics;
-    return this.#context && state ? buildStatusReply(this.#context, state.status) : {};
+    if (!this.#context || !state) return {};
+    const status = buildStatusReply(this.#context, state.status);
+    if (status.machine?.upgradeError === undefined) return status;
+    // The application's exception may quote its data, and HTTP needs no login.
+    const upgradeError = 'the upgrade fails; run `raftmq members` for the reason';
+    return { ...status, machine: { ...status.machine, upgradeError } };
   }
 
   async #collectMetrics(): Promise<MetricValues> {

@@ -89,7 +89,7 @@ const HANDLERS: {
         'BAD_REQUEST',
         `node ${node} has no dashboard; set an "http" address for it in the configuration`,
       );
-    const ticket = createTicket(auth.secret, node, principal?.key ?? null);
+    const ticket = createTicket(auth.secret, principal?.key ?? null);
     return { ok: true, link: `${auth.http}/#${ticket}`, ttl: TICKET_TTL_MS };
   },
 };

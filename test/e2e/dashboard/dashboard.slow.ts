@@ -1,11 +1,16 @@
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
+import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import type { AxeResults } from 'axe-core';
 import type { Browser, Page } from 'playwright-core';
+import { addClient, createClusterKeys, removeKey } from '../../../lib/auth/edit-keys.ts';
+import { connect } from '../../../lib/client/client.ts';
+import { requestLink } from '../../support/dashboard.ts';
 import { testIf } from '../../support/prerequisite.ts';
 import { startSingleNode } from '../../support/single-node.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 import { ProcessCluster } from '../support/cluster.ts';
 import { findBrowser, openBrowser } from './browser.ts';
 import { PROXY_CREDENTIALS, startProxy } from './proxy.ts';
@@ -45,14 +50,14 @@ const browserTest = testIf(path !== null, 'Chromium on the PATH or in RAFTMQ_CHR
 async function open(t: ExecutionContext, scheme: 'light' | 'dark' = 'light') {
   const { leader, term } = await cluster.leader(killedTerm);
   const own = cluster.ids.find((id) => id !== leader && !killed.includes(id)) as number;
-  const { http } = cluster.address(own);
+  const { http, client } = cluster.address(own);
   const page = await browser.newPage({ colorScheme: scheme, reducedMotion: 'reduce' });
   t.teardown(() => page.close());
   const origins: string[] = [];
   const errors: string[] = [];
   page.on('request', (request) => origins.push(new URL(request.url()).origin));
   page.on('pageerror', ({ message }) => errors.push(message));
-  await page.goto(http);
+  await page.goto(await requestLink(client));
   await page.waitForSelector(`[data-node="${leader}"][data-role=leader]`, WAIT);
   const killLeader = async (): Promise<void> => {
     killed.push(leader);
@@ -80,6 +85,49 @@ browserTest('the dashboard renders user data as text and contacts only its own n
   t.is(await page.locator('img').count(), 0);
   t.deepEqual([...new Set(origins)], [http]);
   t.deepEqual(errors, []);
+});
+
+browserTest('the dashboard says how to log in, and why a link or a login has ended', async (t) => {
+  const root = temporaryDirectory(t);
+  const keys = join(root, 'keys');
+  createClusterKeys(keys);
+  addClient(keys, 'alice', 'admin', { publicFile: null, outputDirectory: root });
+  addClient(keys, 'private-reader', 'read', { publicFile: null, outputDirectory: root });
+  const readerKey = join(root, 'private-reader.key_secret');
+  const closed = await ProcessCluster.start({ nodes: 1, settings: { access: { keys } } });
+  t.teardown(() => closed.close());
+  const { http, client: endpoint } = closed.address(1);
+  const options = { keys: join(root, 'alice.key_secret'), timeoutMs: WAIT.timeout };
+  await using client = connect({ endpoints: [endpoint], ...options });
+  await client.put('private-key', 'private-value');
+  await client.queue('private-queue').publish(1);
+  await using reader = connect({ endpoints: [endpoint], ...options, keys: readerKey });
+  await t.throwsAsync(reader.put('key', 1), { code: 'UNAUTHORIZED' });
+  const [page, other] = [await browser.newPage(), await browser.newPage()];
+  t.teardown(() => Promise.all([page.close(), other.close()]));
+  const checkVisitor = async (tab: Page, notice: RegExp): Promise<void> => {
+    await tab.locator('#login', { hasText: notice }).waitFor(WAIT);
+    await tab.getByText('Node 1 is the leader').waitFor(WAIT);
+    await tab.locator('#items', { hasText: 'log in to see this' }).waitFor(WAIT);
+    t.regex(await tab.innerText('#login'), notice);
+    t.true((await tab.innerText('#login')).includes(`raftmq page --endpoints ${endpoint}`));
+    t.notRegex(await tab.content(), /private-/);
+  };
+  await page.goto(http);
+  await checkVisitor(page, /^\s*To see keys/);
+  await page.evaluate(readFileSync(AXE, 'utf8'));
+  t.deepEqual((await page.evaluate<AxeResults>('axe.run()')).violations, []);
+
+  const link = await requestLink(client);
+  await page.goto(link);
+  for (const name of ['value', 'queue', 'reader']) {
+    await page.getByText(`private-${name}`).first().waitFor(WAIT);
+  }
+  t.is(await page.innerText('#login'), '');
+  await other.goto(link);
+  await checkVisitor(other, /This login link was already used/);
+  removeKey(keys, 'alice');
+  await checkVisitor(page, /Your login has ended/);
 });
 
 browserTest('the dashboard shows the data of a node, and warns before its quota', async (t) => {
@@ -294,7 +342,6 @@ browserTest(
     const page = await browser.newPage({ httpCredentials: PROXY_CREDENTIALS });
     t.teardown(() => page.close());
     await page.goto(`${origin}/ops/raftmq${link.hash}`, { waitUntil: 'commit' });
-    // Behind a proxy, keys are visible only after a login.
     await page.waitForSelector('.keys button', WAIT);
     t.is(page.url(), `${origin}/ops/raftmq/`);
   },

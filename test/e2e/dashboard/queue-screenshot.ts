@@ -1,4 +1,5 @@
 import { setTimeout as pause } from 'node:timers/promises';
+import { requestLink } from '../../support/dashboard.ts';
 import { ProcessCluster } from '../support/cluster.ts';
 import { findBrowser, openBrowser } from './browser.ts';
 
@@ -30,7 +31,8 @@ try {
     colorScheme: 'light',
   });
   await queue.configure({ rateLimit: { count: 100, periodMs: 60_000 } });
-  await page.goto(`${cluster.address(leader).http}/?queue=webhooks&state=completed`);
+  const link = await requestLink(cluster.address(leader).client);
+  await page.goto(link.replace('#', '?queue=webhooks&state=completed#'));
   for (
     let order = 7100, endMs = performance.now() + LOAD_MS;
     performance.now() < endMs;

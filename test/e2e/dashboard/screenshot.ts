@@ -1,6 +1,7 @@
 import { writeFile } from 'node:fs/promises';
 import { setTimeout as pause } from 'node:timers/promises';
 import { type Client, RaftmqError } from '../../../lib/client/client.ts';
+import { requestLink } from '../../support/dashboard.ts';
 import { ProcessCluster } from '../support/cluster.ts';
 import { findBrowser, openBrowser } from './browser.ts';
 
@@ -26,7 +27,7 @@ try {
   const { leader } = await cluster.leader();
   const dashboardNode = cluster.ids.find((id) => id !== leader) as number;
   const page = await browser.newPage({ viewport: SIZE, colorScheme: 'light' });
-  await page.goto(cluster.address(dashboardNode).http);
+  await page.goto(await requestLink(cluster.address(dashboardNode).client));
   const load = new AbortController();
   const client = cluster.client();
   const work = generateLoad(client, load.signal);

@@ -3,7 +3,7 @@ import test, { type ExecutionContext } from 'ava';
 import { firstValueFrom } from 'rxjs';
 import { formatMemberTable } from '../../../lib/cli/member-table.ts';
 import { connect } from '../../../lib/client/client.ts';
-import { freeAddress as freeNodeAddress } from '../../../lib/util/free-ports.ts';
+import { freeAddress as freeNodeAddress, freePorts } from '../../../lib/util/free-ports.ts';
 import {
   createConfig,
   defineMachine,
@@ -96,7 +96,8 @@ test.serial('an upgrade that throws is never enabled, so the old code can return
     old.total = -1;
     throw new Error('a bug');
   });
-  const next = await started(t, replicate(broken, options()));
+  const http = `127.0.0.1:${await freePorts(1)}`;
+  const next = await started(t, replicate(broken, { ...options(), http }));
   const { machine } = await until(
     'the trial',
     () => next.client.status(),
@@ -104,6 +105,9 @@ test.serial('an upgrade that throws is never enabled, so the old code can return
   );
   t.like(machine, { version: 2, enabled: 1 });
   t.regex(`${machine?.upgradeError} ${find('upgrade.failed')?.['reason']}`, /a bug .*a bug/);
+  const publicStatus = await (await fetch(`http://${http}/status`)).text();
+  t.regex(publicStatus, /upgradeError/);
+  t.notRegex(publicStatus, /a bug/, 'the exception may quote data');
   t.is(await next.commands.buy(1, PATIENT), 11);
   await next.stop();
   node = await started(t, replicate(v1, options()));

@@ -8,6 +8,7 @@ import { freeAddress } from '../../../lib/util/free-ports.ts';
 import { SILENT } from '../../../lib/util/logger.ts';
 import { createConfig } from '../../../streams/index.ts';
 import { runNode } from '../../../streams/startup/run-node.ts';
+import { logIn, requestLink } from '../../support/dashboard.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { eventually, until } from '../../support/wait.ts';
 
@@ -30,7 +31,7 @@ async function start(t: ExecutionContext, runtime: string) {
       const values = Object.fromEntries(series.map(([, name, value]) => [name, Number(value)]));
       return 'raftmq_queues' in values && values;
     });
-  return { client, scrape, http: node.http };
+  return { client, scrape, http: node.http, login: await logIn(await requestLink(client)) };
 }
 
 /** Opens the dashboard's event stream, and collects the queue listings in it. */
@@ -49,8 +50,8 @@ async function watchListings(t: ExecutionContext, http: string, headers = {}) {
 }
 
 test('held jobs and unforwarded letters count in the metrics that the alerts use', async (t) => {
-  const { client, scrape, http } = await start(t, 'async');
-  const listings = await watchListings(t, http);
+  const { client, scrape, http, login } = await start(t, 'async');
+  const listings = await watchListings(t, http, login);
   const call = (op: string, args = {}) => client.request(`queue.${op}`, { queue: 'q', ...args });
   await client.queue('failed').configure({ maxBytes: 1 });
   await client.queue('q').configure({ deadLetterQueue: 'failed', keepDead: { count: 0 } });
@@ -73,9 +74,9 @@ test('held jobs and unforwarded letters count in the metrics that the alerts use
 
 for (const runtime of ['async', 'threaded']) {
   test(`metrics and the dashboard follow a queue until it is deleted (${runtime})`, async (t) => {
-    const { client, scrape, http } = await start(t, runtime);
-    const local = await watchListings(t, http);
-    const remote = await watchListings(t, http, { 'x-forwarded-for': '192.0.2.7' });
+    const { client, scrape, http, login } = await start(t, runtime);
+    const ofUser = await watchListings(t, http, login);
+    const ofVisitor = await watchListings(t, http);
     const call = (op: string, args = {}) => client.request(`queue.${op}`, { queue: NAME, ...args });
     await call('configure', { maxBytes: 20 });
     const ids = (await call('publish', { values: Array(11).fill(1) }))['ids'] as number[];
@@ -107,17 +108,17 @@ for (const runtime of ['async', 'threaded']) {
     // The age grows although nothing is written.
     const age = `raftmq_queue_oldest_age_seconds{${LABEL}}`;
     await eventually(async () => Number((await scrape())[age]) > Number(values[age]));
-    await eventually(() => local.at(-1)?.rows[0]?.dead === 1);
+    await eventually(() => ofUser.at(-1)?.rows[0]?.dead === 1);
     const row = { queue: NAME, ready: 4, running: 3, delayed: 2, dead: 1, bytes: 10 };
-    t.like(local.at(-1), { count: 1, rows: [row] });
+    t.like(ofUser.at(-1), { count: 1, rows: [row] });
 
     const look = (headers = {}) =>
       fetch(`${http}/look?${new URLSearchParams({ queue: NAME, job: `${ids[3]}` })}`, {
         method: 'POST',
         headers,
       });
-    t.like(await (await look()).json(), { jobs: [{ id: ids[3], state: 'dead', value: '1' }] });
-    t.is((await look({ 'x-forwarded-for': '192.0.2.7' })).status, 403);
+    t.like(await (await look(login)).json(), { jobs: [{ id: ids[3], state: 'dead', value: '1' }] });
+    t.is((await look()).status, 403);
 
     await call('delete');
     // A slow scrape repeats the previous values.
@@ -127,7 +128,7 @@ for (const runtime of ['async', 'threaded']) {
       names.filter((name) => name.startsWith('raftmq_queue_')),
       [],
     );
-    await eventually(() => local.at(-1)?.count === 0);
-    t.deepEqual(remote, [], 'a browser that may not see keys gets no queues');
+    await eventually(() => ofUser.at(-1)?.count === 0);
+    t.deepEqual(ofVisitor, [], 'a browser that may not see keys gets no queues');
   });
 }

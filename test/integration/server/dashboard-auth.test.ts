@@ -1,136 +1,141 @@
 import { once } from 'node:events';
-import { get, type IncomingMessage } from 'node:http';
+import { createConnection } from 'node:net';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { addClient, createClusterKeys, removeKey } from '../../../lib/auth/edit-keys.ts';
 import { connect } from '../../../lib/client/client.ts';
-import { freePorts } from '../../../lib/util/free-ports.ts';
+import { freeAddress } from '../../../lib/util/free-ports.ts';
 import { SILENT } from '../../../lib/util/logger.ts';
 import { createConfig } from '../../../streams/index.ts';
-import { runNode } from '../../../streams/startup/run-node.ts';
+import { type RunningNode, runNode } from '../../../streams/startup/run-node.ts';
+import { logIn, openStream, requestLink, seesData, tryLogIn } from '../../support/dashboard.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { eventually } from '../../support/wait.ts';
 
+type Settings = Record<string, unknown>;
+
+const MAX_BROWSERS = 24;
+
 /** Starts a single node with an HTTP address. */
-async function start(t: ExecutionContext, settings: Record<string, unknown> = {}) {
-  const [peer, client, events, http] = await freePorts(4);
-  const at = (port?: number): string => `tcp://127.0.0.1:${port}`;
-  const page = `http://127.0.0.1:${http}`;
-  const node = { id: 1, peer: at(peer), client: at(client), events: at(events), http: page };
-  const data = temporaryDirectory(t);
-  const running = await runNode(createConfig({ data, nodes: [node], ...settings }), 1, SILENT);
-  t.teardown(() => running.stop());
-  return { page, endpoint: node.client };
-}
-
-/** Opens the event stream and returns its hello message, or the HTTP status if it is rejected. */
-async function hello(t: ExecutionContext, url: string, headers: Record<string, string> = {}) {
-  const request = get(`${url}/live`, { headers, agent: false });
-  const [response] = (await once(request, 'response')) as [IncomingMessage];
-  t.teardown(() => request.destroy());
-  if (response.statusCode !== 200) return response.statusCode;
-  const [data] = await once(response, 'data');
-  // Keep reading, so that the end of the stream is detected.
-  response.resume();
-  return {
-    ...JSON.parse(String(data).slice('data: '.length).split('\n')[0] ?? '').hello,
-    response,
+async function start(t: ExecutionContext, settings: Settings = {}) {
+  const [node, data] = [await freeAddress(1), temporaryDirectory(t)];
+  let running: RunningNode | undefined;
+  const restart = async (changes: Settings = {}): Promise<void> => {
+    await running?.stop();
+    const config = createConfig({ data, nodes: [node], ...settings, ...changes });
+    running = await runNode(config, 1, SILENT);
   };
+  await restart();
+  t.teardown(() => running?.stop());
+  const open = (credentials = {}) => {
+    const client = connect({ endpoints: [node.client], timeoutMs: 60_000, ...credentials });
+    t.teardown(() => client.close());
+    return client;
+  };
+  return { http: `${node.http}`, open, restart };
 }
 
-test('without authentication, only local or logged-in browsers can read keys', async (t) => {
-  const { page, endpoint } = await start(t);
-  const { port } = new URL(page);
-  const cases: readonly (readonly [Record<string, string>, boolean])[] = [
-    [{}, true],
-    [{ host: `localhost:${port}` }, true],
-    [{ host: `[::1]:${port}` }, true],
-    // DNS rebinding: another site's name resolves to this host.
-    [{ host: `elsewhere.example:${port}` }, false],
-    // A client behind a proxy.
-    [{ 'x-forwarded-for': '192.0.2.7' }, false],
-    [{ authorization: 'Bearer e30.made-up' }, true],
-    // A proxy's credentials are not a login.
-    [{ authorization: 'Basic YTpi', host: `elsewhere.example:${port}` }, false],
-  ];
-  for (const [headers, seesKeys] of cases) {
-    t.like(await hello(t, page, headers), { node: 1, seesKeys }, JSON.stringify(headers));
-  }
-  const headers = { 'x-forwarded-for': '192.0.2.7' };
-  const unseen = await fetch(`${page}/look?prefix=`, { method: 'POST', headers });
-  t.is(unseen.status, 403);
-  const client = connect({ endpoints: [endpoint] });
-  t.teardown(() => client.close());
-  const { link } = await client.request('page');
-  const authorization = `Bearer ${(await logIn(String(link))).session}`;
-  t.like(await hello(t, page, { host: 'elsewhere.example', authorization }), { seesKeys: true });
-});
-
-test('a browser without a login receives no name of a key, a queue or a group', async (t) => {
-  const { page, endpoint } = await start(t);
-  const client = connect({ endpoints: [endpoint], timeoutMs: 30_000 });
-  t.teardown(() => client.close());
-  await client.put('private-key/1', 1);
-  await client.queue('private-queue').publish(1, { group: 'private-group' });
-  await client.queue('private-queue').configure({ deadLetterQueue: 'private-target' });
-  await client.deletePrefix('private-key/');
-  const proxied = { via: '1.1 proxy' };
-  const streams = [{}, proxied].map((headers) => {
-    const stream = { text: '' };
-    const request = get(`${page}/live`, { headers, agent: false }, (response) => {
-      response.on('data', (data) => (stream.text += data)).on('error', () => {});
-    });
-    t.teardown(() => request.destroy());
-    return stream;
-  });
-  // The first request is in the backlog, and the second one is sent as it happens.
-  await eventually(() => streams.every(({ text }) => text.includes('delete.range')));
-  await client.queue('private-queue').pause();
-  await eventually(() => streams.every(({ text }) => text.includes('queue.pause')));
-  const [local, remote] = streams.map(({ text }) => text) as [string, string];
-  t.regex(local, /private-key/);
-  t.regex(local, /private-queue/);
-  t.regex(local, /private-target/);
-  t.notRegex(remote, /private-/);
-  const look = (headers = {}) =>
-    fetch(`${page}/look?queue=private-queue&group=private-group`, { method: 'POST', headers });
-  t.like(await (await look()).json(), { jobs: [{ group: 'private-group' }] });
-  t.is((await look(proxied)).status, 403);
-  for (const route of ['status', 'health', 'readyz?verbose', 'livez?verbose']) {
-    const response = await fetch(`${page}/${route}`, { headers: proxied });
-    t.notRegex(await response.text(), /private-/, route);
+test('a local browser sees data only after a login, which other websites cannot use', async (t) => {
+  const { http, open } = await start(t);
+  t.false(await seesData(t, http));
+  t.false(await seesData(t, http, { authorization: 'Bearer e30.made-up' }));
+  t.false(await seesData(t, http, { authorization: 'Bearer run.made-up' }));
+  const link = await requestLink(open());
+  t.true(link.startsWith(`${http}/#`), 'the ticket is in the URL fragment');
+  t.false(await seesData(t, http, { 'x-raftmq-token': new URL(link).hash.slice(1) }));
+  const login = await logIn(link);
+  t.true(await seesData(t, http, { ...login, authorization: 'Bearer of-the-proxy' }));
+  t.true(await seesData(t, http, { authorization: `Bearer ${login['x-raftmq-token']}` }));
+  await openStream(t, http, login);
+  for (const site of ['cross-site', 'same-site']) {
+    const headers = { ...login, 'sec-fetch-site': site };
+    t.is((await openStream(t, http, headers)).status, 401);
+    t.is((await fetch(`${http}/look?prefix=`, { method: 'POST', headers })).status, 401);
   }
 });
 
-test('with authentication, the dashboard needs a single-use link and a valid client key', async (t) => {
+test('a browser without a login receives nothing that a user named or wrote', async (t) => {
   const root = temporaryDirectory(t);
-  const keys = join(root, 'keys');
+  const keys = join(root, 'private-directory');
   createClusterKeys(keys);
-  addClient(keys, 'alice', 'read', { publicFile: null, outputDirectory: root });
-  const { page, endpoint } = await start(t, { access: { keys } });
-  t.is(await hello(t, page), 401);
-  const client = connect({ endpoints: [endpoint], keys: join(root, 'alice.key_secret') });
-  t.teardown(() => client.close());
-  const { link } = await client.request('page');
-  t.true(String(link).startsWith(`${page}/#`), 'the ticket is in the URL fragment');
-  const { session } = await logIn(String(link));
-  t.regex((await logIn(String(link))).error ?? '', /was already used/);
-  const authorization = `Bearer ${session}`;
-  const { response, seesKeys } = await hello(t, page, { authorization });
-  t.true(seesKeys);
-  const proxied = { authorization: 'Bearer of-the-proxy', 'x-raftmq-token': `${session}` };
-  t.like(await hello(t, page, proxied), { seesKeys: true });
-  removeKey(keys, 'alice');
-  await once(response, 'end', { signal: AbortSignal.timeout(30_000) });
-  t.is(await hello(t, page, { authorization }), 401);
+  addClient(keys, 'private-admin', 'admin', { publicFile: null, outputDirectory: root });
+  addClient(keys, 'private-reader', 'read', { publicFile: null, outputDirectory: root });
+  const { http, open } = await start(t, { access: { keys } });
+  const client = open({ keys: join(root, 'private-admin.key_secret') });
+  await client.put('private-key/1', 'private-value');
+  await client.lock('private-lock');
+  const queue = client.queue('private-queue');
+  await queue.publish('private-job', { group: 'private-group' });
+  await queue.publish('private-job', { key: 'private-job-key' });
+  await queue.configure({ deadLetterQueue: 'private-target' });
+  await client.deletePrefix('private-key/');
+  removeKey(keys, 'private-reader');
+  const login = await logIn(await requestLink(client));
+  const [user, visitor] = [await openStream(t, http, login), await openStream(t, http)];
+  const receive = (part: string) =>
+    eventually(() => [user, visitor].every(({ text }) => text.includes(part)));
+  // The first request is in the backlog, and the second one is sent as it happens.
+  await receive('delete.range');
+  await queue.pause();
+  await Promise.all(['queue.pause', 'access.keys', '"role":"leader"'].map(receive));
+  for (const name of ['key', 'queue', 'target', 'admin', 'reader']) {
+    t.true(user.text.includes(`private-${name}`), name);
+  }
+  t.notRegex(visitor.text, /private-/);
+  const look = (headers = {}) =>
+    fetch(`${http}/look?queue=private-queue&group=private-group`, { method: 'POST', headers });
+  t.like(await (await look(login)).json(), { jobs: [{ group: 'private-group' }] });
+  t.is((await look()).status, 403);
+  for (const route of ['status', 'health', 'readyz?verbose', 'livez?verbose']) {
+    t.notRegex(await (await fetch(`${http}/${route}`)).text(), /private-/, route);
+  }
 });
 
-async function logIn(
-  link: string,
-): Promise<{ readonly session?: string; readonly error?: string }> {
-  const { origin, hash } = new URL(link);
-  const headers = { authorization: `Bearer ${hash.slice(1)}` };
-  return (await (await fetch(`${origin}/session`, { method: 'POST', headers })).json()) as {
-    session?: string;
-  };
+test('a browser with a login takes the slot of one without, and never the reverse', async (t) => {
+  const { http, open } = await start(t);
+  const login = await logIn(await requestLink(open()));
+  const fill = (headers = {}) =>
+    Promise.all(Array.from({ length: MAX_BROWSERS }, () => openStream(t, http, headers)));
+  const visitors = await fill();
+  t.is((await openStream(t, http)).status, 503);
+  const users = await fill(login);
+  await eventually(() => visitors.every(({ isOpen }) => !isOpen));
+  t.is((await openStream(t, http)).status, 503);
+  t.is((await openStream(t, http, login)).status, 503);
+  t.true(users.every(({ status, isOpen }) => status === 200 && isOpen));
+});
+
+test('pipelined requests keep no slot after their connection has closed', async (t) => {
+  const { http } = await start(t);
+  const socket = createConnection(Number(new URL(http).port), '127.0.0.1').on('error', () => {});
+  socket.write('GET /live HTTP/1.1\r\nHost: localhost\r\n\r\n'.repeat(MAX_BROWSERS));
+  socket.once('data', () => socket.destroy());
+  await once(socket, 'close');
+  for (let i = 0; i < MAX_BROWSERS; i += 1) {
+    await eventually(async () => (await openStream(t, http)).status === 200);
+  }
+  t.pass();
+});
+
+for (const runtime of ['async', 'threaded']) {
+  test(`a link works once, also across a restart, and its login ends with its named key (${runtime})`, async (t) => {
+    const root = temporaryDirectory(t);
+    const keys = join(root, 'keys');
+    createClusterKeys(keys);
+    addClient(keys, 'alice', 'read', { publicFile: null, outputDirectory: root });
+    const { http, open, restart } = await start(t, { runtime, access: { keys } });
+    t.false(await seesData(t, http));
+    const client = open({ keys: join(root, 'alice.key_secret') });
+    const link = await requestLink(client);
+    const login = await logIn(link);
+    t.is(await tryLogIn(link), null);
+    await restart();
+    t.is(await tryLogIn(link), null);
+    t.true(await seesData(t, http, login));
+    const [stream, unused] = [await openStream(t, http, login), await requestLink(client)];
+    removeKey(keys, 'alice');
+    await eventually(() => !stream.isOpen);
+    t.false(await seesData(t, http, login));
+    t.is(await tryLogIn(unused), null);
+  });
 }

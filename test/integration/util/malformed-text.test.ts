@@ -2,9 +2,10 @@ import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'ava';
 import {
+  createSession,
   createTicket,
   createTicketRedeemer,
-  isSessionValid,
+  readSession,
 } from '../../../lib/auth/dashboard-token.ts';
 import { createClusterKeys } from '../../../lib/auth/edit-keys.ts';
 import { readKeyFile } from '../../../lib/auth/key-file.ts';
@@ -74,10 +75,11 @@ test('readKeyring throws a ConfigError when a file is in place of a directory', 
 
 test('a dashboard token is rejected when text follows its signature', (t) => {
   const secret = Buffer.alloc(32);
-  const redeem = createTicketRedeemer(secret, 1);
-  const ticket = createTicket(secret, 1, null);
-  t.is(redeem(`${ticket}.x`, null), null);
-  const session = redeem(ticket, null) ?? '';
-  t.true(isSessionValid(secret, session, null));
-  t.false(isSessionValid(secret, `${session}.x`, null));
+  const redeem = createTicketRedeemer(secret);
+  const ticket = createTicket(secret, null);
+  t.is(redeem(`${ticket}.x`), null);
+  t.like(redeem(ticket), { client: null });
+  const session = createSession(secret, { client: null });
+  t.like(readSession(secret, session), { client: null });
+  t.is(readSession(secret, `${session}.x`), null);
 });

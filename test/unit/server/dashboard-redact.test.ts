@@ -16,6 +16,9 @@ test('a redacted timeline has no name, argument or exception of the application'
     'handler.failed': { handler: 'secret', index: 7, reason: 'secret' },
     'database.note': { note: 'secret', isDamaged: true },
     'access.denied': { client: 'secret', op: 'put' },
+    'reply.invalid': { op: 'secret', reason: 'secret' },
+    'join.refused': { reason: 'the key of secret is revoked' },
+    'node.refused': { id: 2, reason: 'machine', problem: 'it runs secret' },
     'consumer.slow': { action: 'reject-requests', client: 'secret' },
     'nodes.of-a-later-release': { lock: 'secret', holders: [{ name: 'secret' }] },
   };

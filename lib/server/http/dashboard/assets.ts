@@ -82,6 +82,8 @@ export const DASHBOARD_ROUTES: Routes = {
   '/': serveAsset,
   '/lib/': serveAsset,
   '/live': (_, response) => sendJson(response, 503, { error: 'this node is starting' }),
+  'POST /session': (_, response) =>
+    sendJson(response, 503, { error: 'this node is starting; open the link again in a moment' }),
 };
 
 /**
@@ -95,8 +97,9 @@ export function createLazyDashboard(...args: ConstructorParameters<typeof Dashbo
     server
       .then((loaded) => loaded.handle(request, response))
       // The import can fail if, for example, the package was replaced while the node is running.
-      .catch((reason: unknown) =>
-        sendJson(response, 503, { error: `cannot load the dashboard: ${reason}` }),
+      // The reply is public, so it omits the message, which may have paths or data.
+      .catch(({ code = 'unknown error' }: NodeJS.ErrnoException) =>
+        sendJson(response, 503, { error: `cannot load the dashboard (${code}); restart the node` }),
       );
   };
   return {

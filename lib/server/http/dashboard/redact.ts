@@ -1,3 +1,4 @@
+import { findOperation } from '../../../protocol/client/operations.ts';
 import type { LogEvent, TimelineUpdate } from '../../../protocol/dashboard-events.ts';
 
 /**
@@ -6,7 +7,7 @@ import type { LogEvent, TimelineUpdate } from '../../../protocol/dashboard-event
  */
 const CLUSTER_EVENTS: readonly string[] = [
   'bootstrap',
-  'join',
+  'join.moved',
   'leader',
   'link',
   'listen',
@@ -19,14 +20,9 @@ const CLUSTER_EVENTS: readonly string[] = [
   'stopping',
 ];
 /** Fields whose text comes from a fixed set, in any event. */
-const FIXED_FIELDS: ReadonlySet<string> = new Set([
-  'action',
-  'op',
-  'outcome',
-  'plain',
-  'silence',
-  'why',
-]);
+const FIXED_FIELDS: ReadonlySet<string> = new Set(['action', 'outcome', 'plain', 'silence', 'why']);
+/** A field that is hidden in those events too, because it may name the application's state machine. */
+const PROBLEM_FIELD = 'problem';
 const HIDDEN = '(log in to see this)';
 
 /**
@@ -45,13 +41,18 @@ function isLogEvent(item: unknown): item is LogEvent {
 
 function redactLogEvent(logEvent: LogEvent): LogEvent {
   const [number, at, level, event, fields] = logEvent;
-  if (CLUSTER_EVENTS.some((name) => event === name || event.startsWith(`${name}.`)))
-    return logEvent;
-  const entries = Object.entries(fields).map(([name, value]) => [
-    name,
-    FIXED_FIELDS.has(name) || !mayContainText(value) ? value : HIDDEN,
-  ]);
+  const isOfCluster = CLUSTER_EVENTS.some((name) => event === name || event.startsWith(`${name}.`));
+  const entries = Object.entries(fields).map(([name, value]) => {
+    const isPublic = (isOfCluster && name !== PROBLEM_FIELD) || isHarmless(name, value);
+    return [name, isPublic ? value : HIDDEN];
+  });
   return [number, at, level, event, Object.fromEntries(entries)];
+}
+
+function isHarmless(name: string, value: unknown): boolean {
+  // A client or a custom state machine may give an operation any name.
+  if (name === 'op') return typeof value === 'string' && findOperation(value, true) !== undefined;
+  return FIXED_FIELDS.has(name) || !mayContainText(value);
 }
 
 function mayContainText(value: unknown): boolean {

@@ -1,6 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Config } from '../../../../config/schema.ts';
-import { createTicketRedeemer } from '../../../auth/dashboard-token.ts';
 import { NO_SECRET } from '../../../auth/secret.ts';
 import { type Client, type ClientOptions, connect } from '../../../client/client.ts';
 import { ClientAuth } from '../../../client/platform/auth.ts';
@@ -12,11 +11,12 @@ import type {
   QueueRow,
   TimelineUpdate,
 } from '../../../protocol/dashboard-events.ts';
+import { TOKEN_HEADER } from '../../../protocol/dashboard-token-header.ts';
 import type { DecodedEvent } from '../../../protocol/events.ts';
 import { toJson } from '../../../protocol/msgpack/to-text.ts';
 import { assert } from '../../../util/assert.ts';
 import { toLocalEndpoint } from '../../../util/endpoint.ts';
-import { type AccessLevel, readToken, resolveAccessLevel } from '../../access/dashboard-auth.ts';
+import { DashboardLogins } from '../../access/dashboard-auth.ts';
 import type { KeyringWatcher } from '../../access/keyring-watcher.ts';
 import type { RaftContext } from '../../context.ts';
 import type { QueueReader } from '../../observability/queue-scan.ts';
@@ -29,9 +29,11 @@ import { redactTimeline } from './redact.ts';
 
 const QUEUES_INTERVAL_MS = 1000;
 
-const LOGIN_REQUIRED =
-  'open the dashboard with a login link: run `raftmq page` on the host of a node, or ' +
-  'elsewhere with --keys FILE';
+/** What a browser may see: the state of the cluster, or after a login also the data. */
+type AccessLevel = 'cluster' | 'keys';
+
+const INVALID_LINK =
+  'this login link was already used or has expired, or its node or its `raftmq start` has restarted';
 /** The interval at which the member list and the browsers' permissions are rechecked. */
 const CHECK_INTERVAL_MS = 400;
 /** Limits open dashboards, so that HTTP connections remain for metrics and health checks. */
@@ -51,9 +53,7 @@ const MAX_BUFFERED_BYTES = 8 << 20;
 export class DashboardServer {
   readonly #context: RaftContext;
   readonly #reporter: Reporter;
-  readonly #accessLevel: (request: IncomingMessage) => AccessLevel;
-  /** Exchanges a login ticket for a session token. Returns null if the ticket is invalid. */
-  readonly #redeemTicket: (ticket: string) => string | null;
+  readonly #logins: DashboardLogins;
   /** The endpoint and credentials for reading keys and subscribing to other nodes. */
   readonly #clientOptions: ClientOptions;
   readonly #ownEventsEndpoint: string;
@@ -70,7 +70,7 @@ export class DashboardServer {
     readonly timer: NodeJS.Timeout;
   } | null = null;
 
-  constructor(context: RaftContext, { listen }: Config, keys: KeyringWatcher | null) {
+  constructor(context: RaftContext, { data, listen }: Config, keys: KeyringWatcher | null) {
     const { identity, endpoints, dashboardAuth: auth, reporter, readQueues } = context;
     assert(
       auth !== undefined && reporter !== undefined,
@@ -81,9 +81,7 @@ export class DashboardServer {
     this.#queueFeed =
       readQueues && new QueueFeed(readQueues, (listing) => this.#sendQueues(listing));
     this.#ownEventsEndpoint = toLocalEndpoint(endpoints.events, listen.host);
-    const redeem = createTicketRedeemer(auth.secret, identity.node);
-    this.#redeemTicket = (ticket) => redeem(ticket, keys?.keyring ?? null);
-    this.#accessLevel = (request) => resolveAccessLevel(request, auth, keys?.keyring ?? null);
+    this.#logins = new DashboardLogins(auth, data, keys);
     this.#clientOptions = {
       endpoints: [toLocalEndpoint(endpoints.client, listen.host)],
       cluster: identity.cluster,
@@ -95,12 +93,14 @@ export class DashboardServer {
    * Handles `GET /live` (the event stream), `POST /look` (keys or jobs) and `POST /session` (login).
    */
   handle(request: IncomingMessage, response: ServerResponse): void | Promise<void> {
+    if (/^(?:cross|same)-site$/.test(`${request.headers['sec-fetch-site']}`)) {
+      return sendJson(response, 401, { error: 'other websites may not use the dashboard' });
+    }
     if (request.url?.startsWith('/live')) return this.#openStream(request, response);
     if (request.url?.startsWith('/look')) return this.#query(request, response);
-    const session = this.#redeemTicket(readToken(request.headers));
-    if (session !== null) return sendJson(response, 200, { session });
-    const error = `this login link was already used or has expired; create a new one with \`raftmq page\``;
-    sendJson(response, 401, { error });
+    const session = this.#logins.logIn(readToken(request));
+    if (session === null) return sendJson(response, 401, { error: INVALID_LINK });
+    sendJson(response, 200, { session });
   }
 
   async close(): Promise<void> {
@@ -117,17 +117,33 @@ export class DashboardServer {
     response.end();
   }
 
+  #accessLevel(request: IncomingMessage): AccessLevel {
+    return this.#logins.isLoggedIn(readToken(request)) ? 'keys' : 'cluster';
+  }
+
+  /** Returns whether a slot is free. A browser with a login takes the slot of one that has none. */
+  #makeRoom(level: AccessLevel): boolean {
+    if (this.#browsers.size < MAX_BROWSERS) return true;
+    const [visitor] = [...this.#browsers].findLast(([, other]) => other === 'cluster') ?? [];
+    if (level !== 'keys' || visitor === undefined) return false;
+    this.#browsers.delete(visitor);
+    // An orderly end would leave the connection open for as long as the visitor does not read.
+    visitor.destroy();
+    return true;
+  }
+
   #openStream(request: IncomingMessage, response: ServerResponse): void {
     // If the browser disconnected while this module was loading, no `close` event frees its slot.
     if (request.socket.destroyed) return;
     const level = this.#accessLevel(request);
-    if (level === 'none') return sendJson(response, 401, { error: LOGIN_REQUIRED });
     if (request.method === 'HEAD') return void response.end();
-    if (this.#browsers.size >= MAX_BROWSERS) {
+    // A response that waits behind another one gets no `close` event either.
+    if (response.socket === null) return void request.socket.destroy();
+    if (!this.#makeRoom(level)) {
       return sendJson(response, 503, {
         error:
-          `too many open dashboards on this node (limit ${MAX_BROWSERS}); close one or use ` +
-          'another node',
+          `too many open dashboards on this node (limit ${MAX_BROWSERS}); close one, use ` +
+          `another node${level === 'keys' ? '' : ', or log in with a link from `raftmq page`'}`,
       });
     }
     try {
@@ -135,15 +151,18 @@ export class DashboardServer {
     } catch (error) {
       // The credentials may be in the middle of a rotation, or no socket may be available. The node
       // keeps running, and the browser retries.
-      return sendJson(response, 503, { error: (error as Error).message });
+      const reason = level === 'keys' ? (error as Error).message : 'log in to see the reason';
+      return sendJson(response, 503, {
+        error: `the dashboard cannot connect to its node: ${reason}`,
+      });
     }
     response.writeHead(200, {
       'content-type': 'text/event-stream; charset=utf-8',
       'cache-control': 'no-store',
       'x-accel-buffering': 'no',
     });
-    response.socket?.setTimeout(0);
-    response.socket?.setNoDelay(true);
+    response.socket.setTimeout(0);
+    response.socket.setNoDelay(true);
     response.on('close', () => {
       this.#browsers.delete(response);
       if (this.#browsers.size === 0) void this.#stop();
@@ -160,9 +179,12 @@ export class DashboardServer {
   }
 
   async #query(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    if (!this.#active || this.#accessLevel(request) !== 'keys') {
-      return sendJson(response, 403, { error: 'not authorized to read keys' });
+    if (this.#accessLevel(request) !== 'keys') {
+      return sendJson(response, 403, {
+        error: 'log in with a link from `raftmq page` to read data',
+      });
     }
+    if (!this.#active) return sendJson(response, 403, { error: 'open /live before reading data' });
     const params = new URL(request.url ?? '', 'http://node').searchParams;
     const queue = params.get('queue');
     if (queue !== null) {
@@ -241,6 +263,12 @@ export class DashboardServer {
     if ([...this.#browsers.values()].includes('keys'))
       void this.#queueFeed?.poll(this.#context.clock.now());
   }
+}
+
+/** Returns the token of a link or a session. Scripts may send it as a bearer token. */
+function readToken({ headers }: IncomingMessage): string {
+  const token = headers[TOKEN_HEADER] ?? headers.authorization?.split(' ')[1];
+  return typeof token === 'string' ? token : '';
 }
 
 /** The serving node redacts the events, because only it knows what each browser may see. */

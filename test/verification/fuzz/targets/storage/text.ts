@@ -4,9 +4,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { derivePublicKey, encodeZ85, isValidKey } from '../../../../../lib/auth/curve.ts';
 import {
+  createSession,
   createTicket,
   createTicketRedeemer,
-  isSessionValid,
+  readSession,
 } from '../../../../../lib/auth/dashboard-token.ts';
 import { readClientCredentials, readKeyring } from '../../../../../lib/auth/keyring.ts';
 import { parseLine } from '../../../../../lib/cli/request-parser.ts';
@@ -177,17 +178,17 @@ const tokens: FuzzTarget = {
     samples: [Buffer.from('body.signature')],
     check(input, random) {
       const secret = Buffer.alloc(32, 1);
-      const ticket = createTicket(secret, 1, null);
-      const session = createTicketRedeemer(secret, 1)(ticket, null) ?? '';
-      ok(isSessionValid(secret, session, null));
+      const ticket = createTicket(secret, null);
+      const session = createSession(secret, { client: null });
+      ok(readSession(secret, session));
       for (const token of [
         input,
         mutate(Buffer.from(ticket), random),
         mutate(Buffer.from(session), random),
       ]) {
         const text = token.toString('latin1');
-        equal(createTicketRedeemer(secret, 1)(text, null) !== null, text === ticket);
-        equal(isSessionValid(secret, text, null), text === session);
+        equal(createTicketRedeemer(secret)(text) !== null, text === ticket);
+        equal(readSession(secret, text) !== null, text === session);
       }
     },
   }),

@@ -8,6 +8,7 @@ import {
   formatTime,
 } from './format.ts';
 import type { DashboardModel } from './model.ts';
+import { formatTarget } from './queue-commands.ts';
 import type { RateKind } from './rates.ts';
 import { formatNodeShare, type Timeline } from './timeline.ts';
 
@@ -74,10 +75,11 @@ export function renderLogin({ hello, loginProblem }: DashboardModel) {
   const problem =
     loginProblem && html`<p><b>${renderInlineCode(`${capitalize(loginProblem)}.`)}</b></p>`;
   if (hello === null) return problem ?? nothing;
-  const advice =
-    'To see keys, queues and jobs, log in: open the link that `raftmq start` printed, or get one ' +
-    `with \`raftmq page --endpoints ${hello.target.endpoint}\`. For the node of an application, ` +
-    'run `raftmq page --data DIR`.';
+  const command = `\`raftmq page ${formatTarget(hello.target)}\``;
+  const source = hello.target.needsData
+    ? `${command} prints for the application's data directory`
+    : `${command} prints, or with the one from \`raftmq start\``;
+  const advice = `To see keys, queues and jobs, log in with the link that ${source}.`;
   return html`${problem}<p>${renderInlineCode(advice)}</p>`;
 }
 

@@ -7,11 +7,16 @@ import { printable } from '../util/characters.ts';
  */
 export function formatQueueCommand(queue: string, options: string, target: CommandTarget): string {
   const word = quoteForShell(queue);
-  const keys = target.needsKeys ? ' --keys FILE' : '';
-  const flags = `--endpoints ${quoteForShell(target.endpoint)}${keys} ${options}`;
+  const flags = `${formatTarget(target)} ${options}`;
   return queue.startsWith('-')
     ? `raftmq queues ${flags} -- ${word}`
     : `raftmq queues ${word} ${flags}`;
+}
+
+/** Returns the options with which a command reaches the node. */
+export function formatTarget({ endpoint, needsKeys, needsData }: CommandTarget): string {
+  if (needsData) return '--data DIR';
+  return `--endpoints ${quoteForShell(endpoint)}${needsKeys ? ' --keys FILE' : ''}`;
 }
 
 function quoteForShell(text: string): string {

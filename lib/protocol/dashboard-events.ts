@@ -204,4 +204,9 @@ export type DashboardHello = {
 };
 
 /** Describes how the `raftmq` command reaches the node that serves the dashboard. */
-export type CommandTarget = { readonly endpoint: string; readonly needsKeys: boolean };
+export type CommandTarget = {
+  readonly endpoint: string;
+  readonly needsKeys: boolean;
+  /** True if only the node's data directory has its secret, so that the endpoint is not enough. */
+  readonly needsData?: boolean;
+};

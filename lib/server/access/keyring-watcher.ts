@@ -83,6 +83,11 @@ export class KeyringWatcher {
       logger.warn('access.mounted', { path, command: 'keys' });
   }
 
+  /** True if the cluster key is the one that the node has generated in its directory. */
+  get hasOnlyOwnKey(): boolean {
+    return this.keyring.implicit?.get(this.keyring.cluster.publicKey) === OWNER;
+  }
+
   /** Polls the key directory and passes each new keyring to `network`, until `close` is called. */
   watch(network: KeyringTarget): void {
     const readIfChanged = this.#readIfChanged;

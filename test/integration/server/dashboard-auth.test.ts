@@ -2,11 +2,18 @@ import { once } from 'node:events';
 import { createConnection } from 'node:net';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
+import type { KeyPair } from '../../../lib/auth/curve.ts';
 import { addClient, createClusterKeys, removeKey } from '../../../lib/auth/edit-keys.ts';
+import {
+  deriveRoleKey,
+  formatSecret,
+  generateSecret,
+  parseClusterSecret,
+} from '../../../lib/auth/secret.ts';
 import { connect } from '../../../lib/client/client.ts';
 import { freeAddress } from '../../../lib/util/free-ports.ts';
 import { SILENT } from '../../../lib/util/logger.ts';
-import { createConfig } from '../../../streams/index.ts';
+import { createConfig, startNode } from '../../../streams/index.ts';
 import { type RunningNode, runNode } from '../../../streams/startup/run-node.ts';
 import { logIn, openStream, requestLink, seesData, tryLogIn } from '../../support/dashboard.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
@@ -17,15 +24,15 @@ type Settings = Record<string, unknown>;
 const MAX_BROWSERS = 24;
 
 /** Starts a single node with an HTTP address. */
-async function start(t: ExecutionContext, settings: Settings = {}) {
+async function start(t: ExecutionContext, settings: Settings = {}, firstSecret?: string) {
   const [node, data] = [await freeAddress(1), temporaryDirectory(t)];
   let running: RunningNode | undefined;
-  const restart = async (changes: Settings = {}): Promise<void> => {
+  const restart = async (secret?: string): Promise<void> => {
     await running?.stop();
-    const config = createConfig({ data, nodes: [node], ...settings, ...changes });
-    running = await runNode(config, 1, SILENT);
+    const config = createConfig({ data, nodes: [node], ...settings });
+    running = await runNode(config, 1, SILENT, null, {}, { secret });
   };
-  await restart();
+  await restart(firstSecret);
   t.teardown(() => running?.stop());
   const open = (credentials = {}) => {
     const client = connect({ endpoints: [node.client], timeoutMs: 60_000, ...credentials });
@@ -138,4 +145,41 @@ for (const runtime of ['async', 'threaded']) {
     t.false(await seesData(t, http, login));
     t.is(await tryLogIn(unused), null);
   });
+
+  test(`a login ends when its secret leaves the list (${runtime})`, async (t) => {
+    const [old, next] = [generateSecret(), generateSecret()];
+    const { http, open, restart } = await start(t, { runtime }, old);
+    const logInWith = async (secret: string) => await logIn(await requestLink(open({ secret })));
+    const logins = [await logInWith(old), await logInWith(toReadSecret(old))];
+    await restart(`${next},${old}`);
+    logins.push(await logInWith(`${next},${old}`), await logInWith(toReadSecret(next)));
+    const check = () => Promise.all([...logins, {}].map((login) => seesData(t, http, login)));
+    t.deepEqual(await check(), [true, true, true, true, false]);
+    await restart(next);
+    t.deepEqual(await check(), [false, false, true, true, false]);
+  });
+
+  test(`a login without a key ends when the node requires one (${runtime})`, async (t) => {
+    const secret = generateSecret();
+    const { http, open, restart } = await start(t, { runtime });
+    const ofOpenNode = await logIn(await requestLink(open()));
+    await restart(`none,${secret}`);
+    const ofMigration = await logIn(await requestLink(open()));
+    t.true(await seesData(t, http, ofMigration));
+    await restart(`${secret},none`);
+    t.false(await seesData(t, http, ofOpenNode));
+    t.false(await seesData(t, http, ofMigration));
+  });
+
+  test(`the owner of an embedded node's directory can log in (${runtime})`, async (t) => {
+    const [http, data] = [`${(await freeAddress(1)).http}`, temporaryDirectory(t)];
+    await using _ = await startNode({ data, http: new URL(http).host, settings: { runtime } });
+    t.regex((await openStream(t, http)).text, /"seesKeys":false.*"needsData":true/);
+    await using client = connect({ data, timeoutMs: 60_000 });
+    t.true(await seesData(t, http, await logIn(await requestLink(client))));
+  });
+}
+
+function toReadSecret(secret: string): string {
+  return formatSecret([deriveRoleKey(parseClusterSecret(secret)[0] as KeyPair, 'read')]);
 }

@@ -5,6 +5,7 @@ import { type Client, type ClientOptions, connect } from '../../../client/client
 import { ClientAuth } from '../../../client/platform/auth.ts';
 import type { QueueSummary } from '../../../protocol/client/queue-fields.ts';
 import type {
+  CommandTarget,
   DashboardMessage,
   NodeReport,
   QueueListing,
@@ -56,6 +57,7 @@ export class DashboardServer {
   readonly #logins: DashboardLogins;
   /** The endpoint and credentials for reading keys and subscribing to other nodes. */
   readonly #clientOptions: ClientOptions;
+  readonly #target: CommandTarget;
   readonly #ownEventsEndpoint: string;
   readonly #queueFeed: QueueFeed | undefined;
   /** The open event streams and their access levels. */
@@ -70,7 +72,7 @@ export class DashboardServer {
     readonly timer: NodeJS.Timeout;
   } | null = null;
 
-  constructor(context: RaftContext, { data, listen }: Config, keys: KeyringWatcher | null) {
+  constructor(context: RaftContext, { access, data, listen }: Config, keys: KeyringWatcher | null) {
     const { identity, endpoints, dashboardAuth: auth, reporter, readQueues } = context;
     assert(
       auth !== undefined && reporter !== undefined,
@@ -82,6 +84,8 @@ export class DashboardServer {
       readQueues && new QueueFeed(readQueues, (listing) => this.#sendQueues(listing));
     this.#ownEventsEndpoint = toLocalEndpoint(endpoints.events, listen.host);
     this.#logins = new DashboardLogins(auth, data, keys);
+    const needsData = keys?.hasOnlyOwnKey ?? false;
+    this.#target = { endpoint: endpoints.client, needsKeys: access.keys !== '', needsData };
     this.#clientOptions = {
       endpoints: [toLocalEndpoint(endpoints.client, listen.host)],
       cluster: identity.cluster,
@@ -167,13 +171,9 @@ export class DashboardServer {
       this.#browsers.delete(response);
       if (this.#browsers.size === 0) void this.#stop();
     });
-    const { identity, version, endpoints } = this.#context;
+    const { identity, version } = this.#context;
     const { node, cluster } = identity;
-    const target = {
-      endpoint: endpoints.client,
-      needsKeys: this.#clientOptions.secret !== NO_SECRET,
-    };
-    const hello = { node, cluster, version, seesKeys: level === 'keys', target };
+    const hello = { node, cluster, version, seesKeys: level === 'keys', target: this.#target };
     response.write(formatEvent({ hello }));
     this.#browsers.set(response, level);
   }

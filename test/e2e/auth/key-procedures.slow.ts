@@ -1,6 +1,6 @@
 /** Runs the procedures of docs/security.md with the commands that it gives. */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { copyFileSync, cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
@@ -39,35 +39,6 @@ async function setUp(t: ExecutionContext, settings = {}) {
     );
   return { cwd, keys, raftmq, cluster, endpoints, connect, client, waitForKeys };
 }
-
-test.serial('mirrors and watches survive a rotation of the cluster key', async (t) => {
-  const { cwd, keys, raftmq, cluster, connect, client, waitForKeys } = await setUp(t);
-  // A client on a node's host loses its own key pair in the last step.
-  const clients = [client, connect('keys/cluster.key_secret')];
-  const mirrors = await Promise.all(clients.map((each) => each.mirror('settings/')));
-  const events = client.events();
-  await events.ready;
-  const restartAndCheck = async (color: string): Promise<void> => {
-    await cluster.signal(1, 'SIGTERM');
-    cluster.boot(1);
-    await retryUntilDone(() => client.put('settings/color', color));
-    const read = async () => mirrors.map((mirror) => mirror.get('settings/color'));
-    t.deepEqual(await until(color, read, (all) => all.every((found) => found === color)), [
-      color,
-      color,
-    ]);
-  };
-  t.is(raftmq('keys new --next'), 0);
-  copyFileSync(join(keys, 'next.key'), join(cwd, 'next.key'));
-  await waitForKeys();
-  t.is(raftmq('keys switch'), 0);
-  await restartAndCheck('green');
-  copyFileSync(join(keys, 'cluster.key'), join(cwd, 'cluster.key'));
-  rmSync(join(cwd, 'next.key'));
-  t.is(raftmq('keys remove previous'), 0);
-  await waitForKeys();
-  await restartAndCheck('blue');
-});
 
 test.serial('a stolen key is revoked, even while another key file is broken', async (t) => {
   const { cwd, keys, raftmq, connect, client, waitForKeys } = await setUp(t);

@@ -71,6 +71,8 @@ export class ProcessCluster {
   readonly #logs = new Map<number, string[]>();
   /** Per-node overrides of `#binary`, and of the Node.js that runs it. */
   readonly #binaries = new Map<number, readonly [execPath: string, binary: string]>();
+  /** Per-node overrides of this process's environment. */
+  readonly #environments = new Map<number, NodeJS.ProcessEnv>();
   readonly #stopSignals = new WeakMap<ChildProcess, NodeJS.Signals>();
   readonly #observer: NodeObserver | undefined;
   readonly #slowProcesses = new Map<number, SlowProcess>();
@@ -134,6 +136,11 @@ export class ProcessCluster {
   /** Sets the binary that node `id` runs from its next start. Defaults to this build and this Node.js. */
   setBinary(id: number, binary = MAIN, execPath = process.execPath): void {
     this.#binaries.set(id, [execPath, binary]);
+  }
+
+  /** Sets `RAFTMQ_SECRET` for node `id` from its next start. Undefined removes the variable. */
+  setSecret(id: number, secret: string | undefined): void {
+    this.#environments.set(id, { RAFTMQ_SECRET: secret });
   }
 
   /** Returns the controls for the syncs and the event loop of node `id`. */
@@ -244,7 +251,10 @@ export class ProcessCluster {
     const [execPath, binary] = this.#binaries.get(id) ?? [process.execPath, this.#binary];
     const runtime = options.includes('--runtime') ? [] : ['--runtime', String(RUNTIMES[id % 2])];
     const args = [binary, 'node', '--id', String(id), ...runtime, ...config, ...options];
-    const env = this.#slowProcesses.get(id)?.env;
+    const env = {
+      ...(this.#slowProcesses.get(id)?.env ?? process.env),
+      ...this.#environments.get(id),
+    };
     // The IPC channel makes the node stop when this process exits for any reason.
     const how: SpawnOptions = { env, stdio: ['ignore', 'pipe', 'pipe', 'ipc'] };
     const child = this.#network?.spawn(id, [execPath, ...args], how) ?? spawn(execPath, args, how);

@@ -60,11 +60,11 @@ export async function openConnection(
 }
 
 /** Opens connections one at a time, because servers queue only a few unaccepted ones. */
-export async function openInSequence(
+export async function openInSequence<Connection>(
   count: number,
-  open: () => Promise<Socket>,
-): Promise<Socket[]> {
-  const sockets: Socket[] = [];
+  open: () => Promise<Connection>,
+): Promise<Connection[]> {
+  const sockets: Connection[] = [];
   while (sockets.length < count) sockets.push(await open());
   return sockets;
 }

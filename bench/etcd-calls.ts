@@ -5,9 +5,8 @@ export type EtcdCalls = { call(path: string, message: Buffer): Promise<void>; cl
 
 /** Opens a connection for gRPC calls whose responses matter only as a sign of success. */
 export async function connectEtcdCalls(endpoint: string): Promise<EtcdCalls> {
-  const { hostname, port } = new URL(endpoint);
   const waiting = new Map<number, (response: Buffer | null) => void>();
-  const connection = await Http2Connection.open(hostname, Number(port), ({ id }, response) =>
+  const connection = await Http2Connection.open(endpoint, ({ id }, response) =>
     waiting.get(id)?.(response),
   );
   let nextId = 0;

@@ -1,6 +1,10 @@
 import { execFileSync } from 'node:child_process';
+import { once } from 'node:events';
 import { mkdirSync } from 'node:fs';
+import http from 'node:http';
+import https from 'node:https';
 import { join } from 'node:path';
+import { json } from 'node:stream/consumers';
 import { freePorts } from '../lib/util/free-ports.ts';
 import { ExternalCluster } from './external-cluster.ts';
 
@@ -18,6 +22,9 @@ export function detectEtcdVersion(): string | null {
   }
 }
 
+/** The flags with which members encrypt the traffic of clients and peers, and sign their own certificates. */
+export const ETCD_TLS = { 'auto-tls': 'true', 'peer-auto-tls': 'true' } as const;
+
 /** Starts an etcd cluster on free loopback ports. Its default settings sync every write. */
 export async function startEtcd(
   count: number,
@@ -25,7 +32,8 @@ export async function startEtcd(
   overrides: Readonly<Record<string, string | number>> = {},
 ): Promise<ExternalCluster> {
   mkdirSync(directory);
-  const urls = (await freePorts(count * 2)).map((port) => `http://127.0.0.1:${port}`);
+  const scheme = 'auto-tls' in overrides ? 'https' : 'http';
+  const urls = (await freePorts(count * 2)).map((port) => `${scheme}://127.0.0.1:${port}`);
   const names = Array.from({ length: count }, (_, i) => `m${i + 1}`);
   const members = names.map((name, i) => {
     const [client = '', peer = ''] = [urls[i], urls[count + i]];
@@ -50,18 +58,15 @@ export async function startEtcd(
   return new ExternalCluster({ name: 'etcd', targetModule, isLeader }, members);
 }
 
-/** Queries the member's status through etcd's JSON gateway. */
+/** Queries the member's status through etcd's JSON gateway. `fetch` would reject its certificate. */
 async function isLeader(url: string): Promise<boolean> {
   try {
-    const response = await fetch(`${url}/v3/maintenance/status`, {
-      method: 'POST',
-      body: '{}',
-      signal: AbortSignal.timeout(STATUS_TIMEOUT_MS),
-    });
-    const status = (await response.json()) as {
-      leader?: string;
-      header?: { member_id?: string };
-    };
+    const { request } = url.startsWith('https:') ? https : http;
+    const signal = AbortSignal.timeout(STATUS_TIMEOUT_MS);
+    const options = { method: 'POST', rejectUnauthorized: false, signal };
+    const sent = request(`${url}/v3/maintenance/status`, options).end('{}');
+    const [response] = await once(sent, 'response');
+    const status = (await json(response)) as { leader?: string; header?: { member_id?: string } };
     return status.leader !== undefined && status.leader === status.header?.member_id;
   } catch {
     return false; // The member is not listening yet.

@@ -16,7 +16,7 @@ const CONNECTIONS = 4;
 /**
  * Opens a target that sends gRPC calls to etcd, with one write per connection for each batch.
  *
- * @param endpoint the leader's URL, `http://HOST:PORT`. Using the leader saves etcd a hop.
+ * @param endpoint the leader's URL, with `http` or `https`. Using the leader saves etcd a hop.
  * @throws {Error} if the connection fails.
  */
 export async function openTarget(
@@ -24,13 +24,12 @@ export async function openTarget(
   workload: BenchWorkload,
   onComplete: OnComplete,
 ): Promise<Target> {
-  const { hostname, port } = new URL(endpoint);
   const onReply = ({ id, path }: Call, response: Buffer | null): void => {
     onComplete(id, errorCode(path, response));
   };
   const connections = await Promise.all(
     Array.from({ length: workload.connections ?? CONNECTIONS }, () =>
-      Http2Connection.open(hostname, Number(port), onReply),
+      Http2Connection.open(endpoint, onReply),
     ),
   );
   const value = encodeBytesField(2, createValue(workload));

@@ -8,6 +8,7 @@ import { formatFailures } from '../lib/cli/bench/table.ts';
 import type { OpenTarget } from '../lib/cli/bench/target.ts';
 import {
   type BenchOperation,
+  type BenchWorkload,
   type OperationSource,
   randomOperations,
 } from '../lib/cli/bench/workload.ts';
@@ -27,15 +28,24 @@ export type LoadedSystem = Pick<
 /** The puts of the load `large`. They have their own keys, so that other loads read small values. */
 const LARGE_PUTS = { op: 'put', keys: 1000, size: 100_000 } as const;
 
-/**
- * Connects to the leader for a load such as `put:16`. The load runs in this process and keeps its
- * connections, so a slice measures neither a cold load generator nor new sessions.
- */
+export type OpenLoad = Contender & { close(): void };
+
+export type LoadPlan = {
+  readonly name: string;
+  readonly openTarget: OpenTarget;
+  readonly workload: BenchWorkload;
+  readonly nextOperation: OperationSource;
+  readonly outstanding: number;
+  /** The processes whose CPU time counts. */
+  readonly pids: readonly (number | undefined)[];
+};
+
+/** Connects to the leader for a load such as `put:16`. */
 export async function openFleetLoad(
   { options }: Harness,
   cluster: LoadedSystem,
   load: string,
-): Promise<Contender & { close(): void }> {
+): Promise<OpenLoad> {
   const [kind, shape = ''] = load.split(':') as [BenchOperation['op'] | 'large', string];
   const [connections = 1, outstanding = 1] = shape.split('x').map(Number);
   const workload =
@@ -45,17 +55,29 @@ export async function openFleetLoad(
   const operations = randomOperations(workload);
   const nextOperation = kind === 'large' ? withKeyPrefix('large-', operations) : operations;
   const { openTarget } = (await import(cluster.targetModule)) as { openTarget: OpenTarget };
+  const pids = cluster.addresses.map(({ id }) => cluster.pid(id));
+  const plan = { name: load, openTarget, workload, nextOperation, pids };
+  return await openLoad(cluster, { ...plan, outstanding: connections * outstanding });
+}
+
+/**
+ * Connects to the leader. The load runs in this process and keeps its connections, so a slice
+ * measures neither a cold load generator nor new sessions.
+ */
+export async function openLoad(
+  cluster: Pick<LoadedSystem, 'system' | 'crashed' | 'leaderEndpoint'>,
+  { name, openTarget, workload, nextOperation, outstanding, pids }: LoadPlan,
+): Promise<OpenLoad> {
   let loop: ClosedLoop;
   const target = await openTarget(await cluster.leaderEndpoint(), workload, (id, failure) =>
     loop.onComplete(id, failure),
   );
-  const pids = cluster.addresses.map(({ id }) => cluster.pid(id));
   return {
     system: cluster.system,
     close: () => target.close(),
     async runSlice(seconds) {
       let isStopped = false;
-      loop = new ClosedLoop(connections * outstanding, () => (isStopped ? null : nextOperation()));
+      loop = new ClosedLoop(outstanding, () => (isStopped ? null : nextOperation()));
       loop.isMeasuring = true;
       loop.start(target);
       const slice = await measureSlice(loop.latencies, pids, seconds);
@@ -65,7 +87,7 @@ export async function openFleetLoad(
       loop.failInFlight();
       const failed = formatFailures(Object.fromEntries(loop.failures));
       if (failed === '') return slice;
-      throw new BenchError(`${cluster.system}, ${load}: requests failed: ${failed}`);
+      throw new BenchError(`${cluster.system}, ${name}: requests failed: ${failed}`);
     },
   };
 }

@@ -3,6 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Dealer, Subscriber } from 'zeromq';
 import type { NodeAddress } from '../config/values.ts';
 import type { RaftmqCluster } from '../lib/cli/bench/cluster.ts';
+import { findSocketCredentials } from '../lib/cli/bench/credentials.ts';
 import { type Client, connect } from '../lib/client/client.ts';
 import { encodeRequest } from '../lib/protocol/client/request.ts';
 
@@ -46,7 +47,8 @@ export async function measureRollingRestart(cluster: RaftmqCluster): Promise<num
 type StalledSockets = readonly [Dealer, Subscriber];
 
 async function openStalledSockets(node: NodeAddress, writer: Client): Promise<StalledSockets> {
-  const [client, subscriber] = [new Dealer(STALLED_SOCKET), new Subscriber(STALLED_SOCKET)];
+  const options = { ...STALLED_SOCKET, ...findSocketCredentials() };
+  const [client, subscriber] = [new Dealer(options), new Subscriber(options)];
   client.connect(node.client);
   subscriber.connect(node.events);
   subscriber.subscribe();

@@ -26,7 +26,8 @@ const SYSTEMS = 'raftmq,etcd,zookeeper';
 const LOAD_PATTERN =
   '(?:(?:put|get|txn|large|lock|contend):[1-9]\\d{0,3}(?:x[1-9]\\d{0,3})?|failover|freeze|restart)';
 const SYSTEM_PATTERN = '(?:raftmq|etcd|zookeeper)';
-const RAFTMQ_TARGET = { targetModule: new URL('./zmtp-target.js', import.meta.url).href };
+const OPEN_TARGET = new URL('./zmtp-target.js', import.meta.url).href;
+const CURVE_TARGET = new URL('./dealer-target.js', import.meta.url).href;
 /** ZooKeeper reaches its full speed only after about twenty seconds of load. */
 const WARM_UP_SLICES = 15;
 /** Measuring a gap in writes takes several seconds, because the stopped member has to return. */
@@ -57,7 +58,7 @@ await runStandalone(
     const clusters: FleetCluster[] = [];
     for (const system of new Set(systems.split(','))) clusters.push(await start(harness, system));
     for (const cluster of await startOtherBuilds(harness, other)) {
-      clusters.push(Object.assign(cluster, RAFTMQ_TARGET));
+      clusters.push(addTarget(harness, cluster));
     }
     for (const cluster of clusters) {
       await harness.preload(cluster, {});
@@ -74,10 +75,15 @@ await runStandalone(
   },
 );
 
+function addTarget({ options }: Harness, cluster: RaftmqCluster): FleetCluster {
+  const isOpen = (options.secret ?? 'none') === 'none';
+  return Object.assign(cluster, { targetModule: isOpen ? OPEN_TARGET : CURVE_TARGET });
+}
+
 async function start(harness: Harness, system: string): Promise<FleetCluster> {
   const { nodes } = harness.options;
   const directory = join(harness.directory, system);
-  if (system === 'raftmq') return Object.assign(await harness.startCluster(system), RAFTMQ_TARGET);
+  if (system === 'raftmq') return addTarget(harness, await harness.startCluster(system));
   if (system === 'etcd' && detectEtcdVersion() !== null) {
     return harness.use(await startEtcd(nodes, directory));
   }

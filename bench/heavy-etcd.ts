@@ -12,9 +12,8 @@ const PRELOAD_CONCURRENCY = 500;
 export async function openEtcdContender(cluster: ExternalCluster): Promise<HeavyContender> {
   const endpoint = await cluster.leaderEndpoint();
   const pid = cluster.pid(cluster.addresses.find(({ client }) => client === endpoint)?.id ?? 0);
-  const { hostname, port } = new URL(endpoint);
   const waiting: ((response: Buffer | null) => void)[] = [];
-  const connection = await Http2Connection.open(hostname, Number(port), ({ id }, response) =>
+  const connection = await Http2Connection.open(endpoint, ({ id }, response) =>
     waiting[id]?.(response),
   );
   /** The second field is the value of a put, or the end of a range. */

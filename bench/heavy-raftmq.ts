@@ -3,6 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Dealer, Subscriber } from 'zeromq';
 import type { NodeAddress } from '../config/values.ts';
 import type { RaftmqCluster } from '../lib/cli/bench/cluster.ts';
+import { findSocketCredentials } from '../lib/cli/bench/credentials.ts';
 import { BenchError } from '../lib/cli/bench/errors.ts';
 import { readCpuMicros } from '../lib/cli/bench/host-info.ts';
 import { splitMaps } from '../lib/protocol/client/multi-request.ts';
@@ -112,14 +113,14 @@ export class RaftmqContender implements HeavyContender {
 }
 
 function dial(endpoint: string): Dealer {
-  const socket = new Dealer({ linger: 0, receiveTimeout: TIMEOUT_MS });
+  const socket = new Dealer({ linger: 0, receiveTimeout: TIMEOUT_MS, ...findSocketCredentials() });
   socket.connect(endpoint);
   return socket;
 }
 
 /** The events stay in the queue of the socket, because reading them would delay the probes. */
 function subscribe(endpoint: string, topic: string): Subscriber {
-  const socket = new Subscriber({ linger: 0, receiveHighWaterMark: 0 });
+  const socket = new Subscriber({ linger: 0, receiveHighWaterMark: 0, ...findSocketCredentials() });
   socket.connect(endpoint);
   socket.subscribe(topic);
   return socket;

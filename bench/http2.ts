@@ -1,5 +1,6 @@
 import { once } from 'node:events';
 import { connect as connectSocket, type Socket } from 'node:net';
+import { connect as connectTls } from 'node:tls';
 
 const DATA = 0;
 const HEADERS = 1;
@@ -40,7 +41,7 @@ type Stream = {
 type OnResponse = (call: Call, response: Buffer | null) => void;
 
 /**
- * A minimal client for unary gRPC calls over one cleartext HTTP/2 connection. The driver shares the
+ * A minimal client for unary gRPC calls over one HTTP/2 connection. The driver shares the
  * CPU with the servers, and node:http2 uses enough of it to distort the comparison.
  *
  * Response headers are not decoded. A call succeeded if it returned a message, because gRPC replies
@@ -58,11 +59,20 @@ export class Http2Connection {
   #receivedBytes = 0;
   #partialFrame: Buffer = Buffer.alloc(0);
 
-  /** @throws {Error} if the connection fails or times out. */
-  static async open(host: string, port: number, onResponse: OnResponse): Promise<Http2Connection> {
-    const socket = connectSocket({ host, port, noDelay: true });
-    await once(socket, 'connect', { signal: AbortSignal.timeout(CONNECT_TIMEOUT_MS) });
-    return new Http2Connection(socket, onResponse);
+  /**
+   * @param url With `https`, any certificate is accepted, because a benchmark's members sign their own.
+   * @throws {Error} if the connection fails or times out.
+   */
+  static async open(url: string, onResponse: OnResponse): Promise<Http2Connection> {
+    const { protocol, hostname, port } = new URL(url);
+    const address = { host: hostname, port: Number(port) };
+    const hasTls = protocol === 'https:';
+    const socket = hasTls
+      ? connectTls({ ...address, ALPNProtocols: ['h2'], rejectUnauthorized: false })
+      : connectSocket(address);
+    const signal = AbortSignal.timeout(CONNECT_TIMEOUT_MS);
+    await once(socket, hasTls ? 'secureConnect' : 'connect', { signal });
+    return new Http2Connection(socket.setNoDelay(), onResponse);
   }
 
   private constructor(socket: Socket, onResponse: OnResponse) {

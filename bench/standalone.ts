@@ -4,7 +4,7 @@ import { parseBenchOptions } from '../lib/cli/bench/options.ts';
 import { toErrorReport } from '../lib/cli/errors.ts';
 import { refuseKeptOptions } from '../lib/cli/npm/kept-options.ts';
 import {
-  type BENCH,
+  BENCH,
   formatOptions,
   type OptionTable,
   type OptionValues,
@@ -12,6 +12,7 @@ import {
 } from '../lib/cli/options.ts';
 import { throwConfigError } from '../lib/util/config-errors.ts';
 import { ConfigError } from '../lib/util/errors.ts';
+import { supportsSecret } from '../test/support/builds.ts';
 
 export type StandaloneSpec<Options extends OptionTable> = {
   /** What the benchmark measures. It completes the sentence "Measures …". */
@@ -23,13 +24,16 @@ export type StandaloneSpec<Options extends OptionTable> = {
   readonly defaults?: OptionValues<typeof BENCH>;
 };
 
-/** Runs a benchmark that has its clusters on loopback, and exits the process. */
+/**
+ * Runs a benchmark that has its clusters on loopback, and exits the process. The nodes get a secret,
+ * unless `--open` is given or one of the builds in `--other` or `--build` has no support for it.
+ */
 export function runStandalone<Options extends OptionTable>(
   spec: StandaloneSpec<Options>,
   benchmark: (harness: Harness, values: OptionValues<Options>) => Promise<boolean>,
 ): Promise<never> {
   const title = `Measures ${spec.measures}`;
-  return runScript(title, spec.options, async (args) => {
+  return runScript(title, { ...spec.options, open: BENCH.open }, async (args) => {
     const options = parseBenchOptions(args, spec.defaults);
     const values = parseOptionValues(args.options, spec.options);
     if (options.comparison !== null) {
@@ -37,7 +41,10 @@ export function runStandalone<Options extends OptionTable>(
         `${options.comparison.option}: this comparison is only available in npm run bench`,
       );
     }
-    return await withHarness(options, (harness) => {
+    const { other, build } = values as { readonly other?: string; readonly build?: string };
+    const builds = (other ?? build)?.split(',') ?? [];
+    const secret = builds.every(supportsSecret) ? options.secret : undefined;
+    return await withHarness({ ...options, secret }, (harness) => {
       harness.printHeader(title, spec.clientMode?.(values));
       return benchmark(harness, values);
     });

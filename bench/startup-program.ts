@@ -7,6 +7,8 @@ import type * as Library from '../streams/index.ts';
 const [library = '', data = '', mode] = process.argv.slice(2);
 const { startNode }: typeof Library = await import(library);
 
+// Like the program of the README, this one lets the node generate its secret, except with `--open`.
+if (process.env['RAFTMQ_SECRET'] !== 'none') delete process.env['RAFTMQ_SECRET'];
 const node = await startNode({ data });
 await node.ready;
 const emails = node.client.queue('emails');

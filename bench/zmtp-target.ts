@@ -1,14 +1,12 @@
 /**
- * Sends load to raftmq over plain TCP, in ZeroMQ's wire protocol (ZMTP 3.0). The other systems are
+ * Sends load to an open raftmq cluster over plain TCP, in ZeroMQ's wire protocol (ZMTP 3.0). The other systems are
  * driven in the same way, and hundreds of ZeroMQ sockets would take CPU time from the nodes.
  */
 import type { Socket } from 'node:net';
-import type { BenchRequest, OnComplete, Target } from '../lib/cli/bench/target.ts';
-import { type BenchWorkload, createValue, keyName } from '../lib/cli/bench/workload.ts';
-import { decodeReplies, encodeRequest } from '../lib/protocol/client/request.ts';
-import { pack } from '../lib/protocol/msgpack/encode.ts';
-import { Raw } from '../lib/protocol/msgpack/raw.ts';
+import type { OnComplete, Target } from '../lib/cli/bench/target.ts';
+import type { BenchWorkload } from '../lib/cli/bench/workload.ts';
 import { groupByConnection, openConnection, openInSequence } from './connections.ts';
+import { createEncoder, reportReplies } from './raftmq-frames.ts';
 
 const FLAG_MORE = 1;
 const FLAG_LONG = 2;
@@ -26,13 +24,7 @@ export async function openTarget(
       parseFrame(bytes, offset, socket, onComplete),
     ),
   );
-  const value = new Raw(pack(createValue(workload)));
-  const conditions = new Raw(pack([{ key: keyName(0), expect: { value } }]));
-  const encode = ({ id, op, key }: BenchRequest): Buffer => {
-    if (op !== 'txn') return encodeRequest(id, op, op === 'put' ? { key, value } : { key });
-    // biome-ignore lint/suspicious/noThenProperty: `then` is a field of the protocol
-    return encodeRequest(id, op, { if: conditions, then: [{ op: 'put', key, value }] });
-  };
+  const encode = createEncoder(workload);
   return {
     send: (requests) => {
       for (const [socket, batch] of groupByConnection(requests, sockets)) {
@@ -83,13 +75,4 @@ function parseFrame(
   if (flags & FLAG_COMMAND) socket.emit('greeted');
   else reportReplies(bytes.subarray(start, end), onComplete);
   return end;
-}
-
-function reportReplies(frame: Buffer, onComplete: OnComplete): void {
-  for (const decoded of decodeReplies(frame)) {
-    if (typeof decoded === 'string' || decoded.id === null) onComplete(-1, 'UNREADABLE');
-    else if (!decoded.reply.ok) onComplete(decoded.id, decoded.reply.code);
-    else if (decoded.reply['found'] === false) onComplete(decoded.id, 'NOT_FOUND');
-    else onComplete(decoded.id, decoded.reply['succeeded'] === false ? 'CONDITION_FAILED' : null);
-  }
 }

@@ -1,4 +1,3 @@
-import { execFileSync } from 'node:child_process';
 import { resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { BenchError } from '../../lib/cli/bench/errors.ts';
@@ -22,19 +21,13 @@ export type Cluster = {
 
 const LEADER_POLL = { intervalMs: 200, attempts: 300 };
 
-export async function startRaftmq(
-  hosts: Hosts,
-  { rttMs, isEncrypted }: ClusterOptions,
-): Promise<Cluster> {
+/** The nodes, their clients and the commands inherit `RAFTMQ_SECRET`. */
+export async function startRaftmq(hosts: Hosts, { rttMs }: ClusterOptions): Promise<Cluster> {
   const main = findCommand(hosts.checkout);
-  const keys = isEncrypted ? resolve('app.key_secret') : undefined;
-  for (const line of isEncrypted ? ['keys new', 'keys add app --role admin'] : [])
-    execFileSync(process.execPath, [main, ...line.split(' ')]);
   const electionMs = 10 * Math.max(30, rttMs);
   const settings = {
     'raft.heartbeat': Math.max(50, rttMs),
     'raft.election': [electionMs, 2 * electionMs],
-    'access.keys': isEncrypted ? resolve('keys') : '',
     // A node that joins must need the snapshot.
     'snapshot.keepEntries': 0,
     'db.historyRevs': 1000,
@@ -55,12 +48,12 @@ export async function startRaftmq(
   const [leader, follower] = await Promise.all([embed(1), embed(2), embed(3)]);
   await leader('lead', 1);
   const endpoints = NODES.map((host) => `tcp://${hosts.addresses[host]}:24001`);
-  const flags = ['--endpoints', endpoints.join(), ...(keys ? ['--keys', keys] : [])];
+  const flags = ['--endpoints', endpoints.join()];
   const command: Cluster['command'] = (...words) => [process.execPath, main, ...words, ...flags];
   return {
     leader,
     follower,
-    target: { endpoints, keys },
+    target: { endpoints },
     command,
     backup: (file) => command('backup', '--out', file),
     addNode: () => embed(SPARE, [...NODES, SPARE]),

@@ -6,6 +6,7 @@
 import { spawnSync } from 'node:child_process';
 import { resolve } from 'node:path';
 import { integer, matching } from '../../config/values.ts';
+import { exportSecret } from '../../lib/cli/bench/harness.ts';
 import { BENCH, parseOptionValues } from '../../lib/cli/options.ts';
 import { throwConfigError } from '../../lib/util/config-errors.ts';
 import {
@@ -14,6 +15,7 @@ import {
   isIsolated,
   isolate,
 } from '../../test/e2e/conditions/packet-network.ts';
+import { chooseSecret } from '../../test/support/builds.ts';
 import { detectEtcdVersion } from '../etcd-cluster.ts';
 import { runScript } from '../standalone.ts';
 import { THIS_BUILD } from '../this-build.ts';
@@ -32,7 +34,7 @@ const OPTIONS = {
   systems: defineList('the systems to measure', SYSTEMS),
   rtt: ['MS', 'the round-trip time between any two hosts (default: 100)', integer(1, 1000)],
   samples: ['N', 'samples per figure, of which the best counts (default: 3)', integer(1, 20)],
-  encrypted: [null, 'use CURVE for raftmq, and TLS for the clients of etcd'],
+  open: [null, 'run raftmq without a secret, and etcd without TLS for its clients'],
   build: ['DIR', 'measure the built raftmq checkout in DIR instead of this one'],
   json: BENCH.json,
 } as const;
@@ -59,7 +61,10 @@ await runScript('Measures round trips over delayed links, beside etcd', OPTIONS,
   if (systems.includes('etcd') && detectEtcdVersion() === null)
     throwConfigError('etcd is not installed; install etcd and etcdctl, or pass --systems raftmq');
   if (!isIsolated()) return runIsolated();
-  const hosts = await Hosts.open(resolve(values.build ?? THIS_BUILD));
+  const build = resolve(values.build ?? THIS_BUILD);
+  const secret = chooseSecret(build, Boolean(values.open));
+  exportSecret(secret);
+  const hosts = await Hosts.open(build);
   // This file system is in memory, so syncs take no time, and it ends with the namespace.
   process.chdir('/dev/shm');
   const plan = {
@@ -67,7 +72,7 @@ await runScript('Measures round trips over delayed links, beside etcd', OPTIONS,
     callers: select(CALLERS, values.from),
     rttMs: values.rtt ?? 100,
     samples: values.samples ?? 3,
-    isEncrypted: Boolean(values.encrypted),
+    isEncrypted: secret !== undefined && secret !== 'none',
   };
   const figures: Figure[] = [];
   try {

@@ -117,8 +117,10 @@ export function spawnNode(
   argv: readonly string[],
   onLine: (line: string) => void,
   main: string = MAIN,
+  env: NodeJS.ProcessEnv = process.env,
 ): NodeProcess {
   const child = fork(main, ['node', '--id', String(id), ...argv], {
+    env,
     stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
   });
   const read = (output: Readable | null): Promise<void> => forEachLine(output as Readable, onLine);

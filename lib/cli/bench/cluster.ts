@@ -1,6 +1,7 @@
 import { join } from 'node:path';
 import type { NodeAddress } from '../../../config/values.ts';
-import { type Client, connect } from '../../client/client.ts';
+import { NO_SECRET, SECRET_VARIABLE } from '../../auth/secret.ts';
+import { type Client, type ClientOptions, connect } from '../../client/client.ts';
 import { freeAddress } from '../../util/free-ports.ts';
 import { toArgv } from '../arguments.ts';
 import { type NodeProcess, spawnNode } from '../processes.ts';
@@ -22,6 +23,8 @@ export interface BenchCluster {
   leaderEndpoint(): Promise<string>;
   /** The CURVE key file, if the cluster requires authentication. */
   readonly keyFile?: string | undefined;
+  /** Overrides `RAFTMQ_SECRET` for the clients of this cluster. */
+  readonly secret?: string | undefined;
   close(): Promise<void>;
 }
 
@@ -33,6 +36,8 @@ export type RaftmqClusterOptions = {
   readonly configFile: string | null;
   /** Whether the nodes serve HTTP, for their metrics. */
   readonly hasHttp?: boolean;
+  /** Runs the nodes without authentication. Otherwise, they inherit `RAFTMQ_SECRET`. */
+  readonly isOpen?: boolean;
   /** Overrides how a node is started, for example to run another build. */
   readonly spawn?: typeof spawnNode;
 };
@@ -46,6 +51,7 @@ export class RaftmqCluster implements BenchCluster {
   readonly #recentOutput = new Map<number, string[]>();
   readonly #client: Client;
   readonly keyFile: string | undefined;
+  readonly secret: string | undefined;
   readonly #crashed = Promise.withResolvers<never>();
   readonly crashed: Promise<never> = this.#crashed.promise;
 
@@ -54,10 +60,8 @@ export class RaftmqCluster implements BenchCluster {
     this.#options = options;
     const keyDirectory = options.settings['access.keys'];
     this.keyFile = keyDirectory && join(keyDirectory, 'cluster.key_secret');
-    this.#client = connect({
-      endpoints: addresses.map(({ client }) => client),
-      keys: this.keyFile,
-    });
+    this.secret = options.isOpen ? NO_SECRET : undefined;
+    this.#client = this.connect();
     this.crashed.catch(() => {}); // Avoids an unhandled rejection while no load is running.
   }
 
@@ -73,6 +77,12 @@ export class RaftmqCluster implements BenchCluster {
     return cluster;
   }
 
+  /** Returns a new client with the credentials of this cluster. The caller must close it. */
+  connect(options: Partial<ClientOptions> = {}): Client {
+    const endpoints = this.addresses.map(({ client }) => client);
+    return connect({ endpoints, keys: this.keyFile, secret: this.secret, ...options });
+  }
+
   pid(id: number): number | undefined {
     return this.#children.get(id)?.pid;
   }
@@ -84,10 +94,12 @@ export class RaftmqCluster implements BenchCluster {
     const argv = toArgv({ configFile, settings: { cluster: 'bench', ...settings } }, overrides);
     const lines: string[] = [];
     this.#recentOutput.set(id, lines);
-    const child = spawn(id, argv, (line) => {
+    const onLine = (line: string): void => {
       lines.push(line);
       if (lines.length > MAX_OUTPUT_LINES) lines.shift();
-    });
+    };
+    const env = { ...process.env, ...(this.secret && { [SECRET_VARIABLE]: this.secret }) };
+    const child = spawn(id, argv, onLine, undefined, env);
     this.#children.set(id, child);
     void child.exited.then(({ code, signal }) => {
       if (this.#children.get(id) !== child) return;
@@ -144,7 +156,7 @@ export class RaftmqCluster implements BenchCluster {
   /** Waits until the given node replies to requests, for example after a restart. */
   async waitForNode(id: number): Promise<void> {
     const endpoints = this.addresses.flatMap((node) => (node.id === id ? node.client : []));
-    await using client = connect({ endpoints, follow: false, keys: this.keyFile });
+    await using client = this.connect({ endpoints, follow: false });
     await Promise.race([client.status({ timeoutMs: READY_TIMEOUT_MS }), this.crashed]);
   }
 

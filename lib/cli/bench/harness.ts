@@ -1,5 +1,6 @@
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
+import { NO_SECRET, SECRET_VARIABLE } from '../../auth/secret.ts';
 import { CleanupStack } from '../../util/cleanup-stack.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { plural } from '../../util/plural.ts';
@@ -78,7 +79,9 @@ export class Harness {
   /** Prints the first lines of a benchmark: the host, what is measured, and the client mode. */
   printHeader(title: string, mode: ClientMode = this.options.library ? 'library' : 'raw'): void {
     this.printInfo(describeHost(this.directory));
-    this.printInfo(`${title}; raftmq load: ${CLIENT_MODES[mode]}`);
+    this.printInfo(
+      `${title}; raftmq access: ${describeAccess(this.options)}; raftmq load: ${CLIENT_MODES[mode]}`,
+    );
   }
 
   /** Prints `record` with `--json`, and `text` otherwise. */
@@ -106,10 +109,10 @@ export class Harness {
    */
   async runLoad(cluster: ClusterUnderLoad, spec: LoadSpec): Promise<LoadResult> {
     const { op, keys, size, library } = this.options;
-    const { keyFile, targetModule } = cluster;
+    const { keyFile, secret, targetModule } = cluster;
     // Leadership may have changed since the previous load.
     const endpoint = await cluster.leaderEndpoint();
-    const workload = { op, keys, size, ...spec.workload, keyFile };
+    const workload = { op, keys, size, ...spec.workload, keyFile, secret };
     const job = { library, ...spec, endpoint, workload, targetModule };
     // A cluster that has lost a node replicates less and looks faster, so a crash voids the result.
     const report = await Promise.race([runDriver(job, this.#abort.signal), cluster.crashed]);
@@ -131,13 +134,25 @@ export class Harness {
   }
 }
 
+function describeAccess({ secret = NO_SECRET, settings }: BenchOptions): string {
+  if (settings['access.keys'] !== undefined) return 'key files';
+  return secret === NO_SECRET ? 'open' : 'a secret';
+}
+
+/** Sets the variable from which this process and its children take their secret. */
+export function exportSecret(secret: string | undefined): void {
+  if (secret === undefined) delete process.env[SECRET_VARIABLE];
+  else process.env[SECRET_VARIABLE] = secret;
+}
+
 const SHUTDOWN_TIMEOUT_MS = 10_000;
 /** The exit code that shells report for a process terminated by SIGINT. */
 const EXIT_INTERRUPTED = 130;
 
 /**
  * Runs a benchmark in a new harness. It stops the clusters and removes the work directory when the
- * benchmark finishes, fails, or is interrupted by SIGINT or SIGTERM.
+ * benchmark finishes, fails, or is interrupted by SIGINT or SIGTERM. Meanwhile, `RAFTMQ_SECRET` has
+ * the secret of the benchmark, so every node, client and command finds it as in production.
  *
  * @param benchmark returns false if a failure makes its results invalid.
  * @returns the exit code: 0 on success, 1 on failure, or 130 if interrupted.
@@ -148,6 +163,8 @@ export async function withHarness(
   benchmark: (harness: Harness) => Promise<boolean>,
 ): Promise<number> {
   const directory = createWorkDirectory(options.data);
+  const previousSecret = process.env[SECRET_VARIABLE];
+  exportSecret(options.secret);
   const harness = new Harness(directory, options);
   const signals = listenForStop(process, SHUTDOWN_TIMEOUT_MS);
   const interrupted = signals.stopRequested.then((reason) => {
@@ -169,6 +186,7 @@ export async function withHarness(
     const closed = harness.close().finally(() => removeWorkDirectory(directory));
     await Promise.race([closed, signals.exitForced]);
     signals.close();
+    exportSecret(previousSecret);
   }
 }
 

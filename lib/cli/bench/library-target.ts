@@ -10,7 +10,8 @@ import { type BenchOperation, createValue } from './workload.ts';
 export async function loadLibraryTarget(libraryUrl: string): Promise<OpenTarget> {
   const library = (await import(libraryUrl)) as { readonly connect: typeof connect };
   return async (endpoint, workload, onComplete) => {
-    const client = library.connect({ endpoints: [endpoint], keys: workload.keyFile });
+    const { keyFile: keys, secret } = workload;
+    const client = library.connect({ endpoints: [endpoint], keys, ...(secret && { secret }) });
     const value = createValue(workload);
     await client.status();
     const execute = async (op: BenchOperation['op'], key: string): Promise<string | null> => {

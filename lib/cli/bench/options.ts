@@ -1,3 +1,4 @@
+import { generateSecret, NO_SECRET } from '../../auth/secret.ts';
 import { parseAll, throwConfigError } from '../../util/config-errors.ts';
 import { type ParsedArgs, resolveConfig } from '../arguments.ts';
 import { BENCH, type OptionValues, parseOptionValues } from '../options.ts';
@@ -12,6 +13,7 @@ const DEFAULTS = {
   rounds: 5,
   data: '.',
   json: false,
+  open: false,
   curve: false,
 } as const;
 
@@ -24,8 +26,8 @@ export type Variant = {
   readonly name: string;
   readonly runtime?: string;
   readonly keys?: number;
-  /** Generates CURVE keys for the cluster and requires authentication. */
-  readonly curve?: boolean;
+  /** Runs the cluster without the secret of the benchmark. */
+  readonly isOpen?: boolean;
 };
 
 /**
@@ -40,7 +42,14 @@ export function parseBenchOptions(args: ParsedArgs, defaults: OptionValues<typeo
     // Validating the settings here gives one clear error instead of one from each node.
     config: () => resolveConfig(args),
   });
-  const { runtime = '', library, curve, keys, ...rest } = { ...DEFAULTS, ...defaults, ...values };
+  const {
+    runtime = '',
+    library,
+    open,
+    curve,
+    keys,
+    ...rest
+  } = { ...DEFAULTS, ...defaults, ...values };
   const { access, client } = config;
   const maxSize = client.valueBytes - 5; // A msgpack string has a header of up to 5 bytes.
   const comparisons = findComparisons(runtime, keys, curve);
@@ -50,9 +59,10 @@ export function parseBenchOptions(args: ParsedArgs, defaults: OptionValues<typeo
     rest.size > maxSize &&
       `--size ${rest.size}: the maximum is ${maxSize} bytes; raise client.valueBytes for larger values`,
     comparisons.length > 1 && `${comparisonOptions}: only one comparison can run at a time`,
-    curve &&
+    open && curve && '--open cannot be combined with --curve, which needs a cluster with a secret',
+    (open || curve) &&
       access.keys !== '' &&
-      '--curve cannot be combined with access.keys, because it generates its own keys',
+      `${open ? '--open' : '--curve'} cannot be combined with access.keys, because it runs an open cluster`,
     keys.length > 1 && keys[0] === keys[1] && `--keys ${keys}: the two key counts must differ`,
   ].filter((problem) => problem !== false);
   if (problems.length > 0) throwConfigError(...problems);
@@ -61,6 +71,8 @@ export function parseBenchOptions(args: ParsedArgs, defaults: OptionValues<typeo
     keys: keys[0] as number,
     /** The two variants to compare and the option that requested them, or null for a single cluster. */
     comparison,
+    /** The value of `RAFTMQ_SECRET` during the benchmark. Key files need none. */
+    secret: open ? NO_SECRET : access.keys === '' ? generateSecret() : undefined,
     /** With `--library`, the module URL of the client library. */
     library: library && LIBRARY_URL,
     settings: {
@@ -78,7 +90,7 @@ function findComparisons(runtime: string, keys: readonly number[], curve: boolea
   const variantsByOption: Readonly<Record<string, readonly Variant[]>> = {
     '--runtime': runtime.split(',').map((name) => ({ name, runtime: name })),
     '--keys': keys.map((count) => ({ name: `${count} keys`, keys: count })),
-    '--curve': curve ? [{ name: 'plain' }, { name: 'curve', curve }] : [],
+    '--curve': curve ? [{ name: 'plain', isOpen: true }, { name: 'curve' }] : [],
   };
   return Object.entries(variantsByOption).flatMap(([option, [first, second]]) => {
     return first && second ? [{ option, variants: [first, second] as const }] : [];

@@ -1,6 +1,4 @@
 import { Dealer } from 'zeromq';
-import { findSecret } from '../../auth/secret.ts';
-import { ClientAuth } from '../../client/platform/auth.ts';
 import { BATCH_MAX } from '../../client/requests/batches.ts';
 import { packFrames } from '../../protocol/client/multi-request.ts';
 import {
@@ -12,6 +10,7 @@ import {
 import { pack } from '../../protocol/msgpack/encode.ts';
 import { Raw } from '../../protocol/msgpack/raw.ts';
 import { receiveMessages } from '../../transport/receive.ts';
+import { findSocketCredentials } from './credentials.ts';
 import { BenchError } from './errors.ts';
 import type { BenchRequest, OnComplete, Target } from './target.ts';
 import { type BenchWorkload, createValue } from './workload.ts';
@@ -31,19 +30,7 @@ export async function openProtocolTarget(
   workload: BenchWorkload,
   onComplete: OnComplete,
 ): Promise<Target> {
-  const socket = new Dealer();
-  socket.linger = 0;
-  socket.sendTimeout = 0;
-  socket.immediate = true;
-  socket.sendHighWaterMark = 0; // The closed loop already limits the requests in flight.
-  socket.receiveHighWaterMark = 0;
-  if (workload.keyFile)
-    Object.assign(
-      socket,
-      new ClientAuth({ keys: workload.keyFile, secret: findSecret() }).strategyFor(endpoint)
-        .credentials,
-    );
-  await connect(socket, endpoint);
+  const socket = await openDealer(endpoint, workload);
   void receive(socket, onComplete);
   const value = new Raw(pack(createValue(workload)));
   return {
@@ -57,7 +44,19 @@ export async function openProtocolTarget(
   };
 }
 
-function connect(socket: Dealer, endpoint: string): Promise<void> {
+/**
+ * Opens a socket for a closed loop, and waits for its handshake.
+ *
+ * @throws {BenchError} if the connection times out.
+ */
+export function openDealer(endpoint: string, workload: BenchWorkload): Promise<Dealer> {
+  const socket = new Dealer();
+  socket.linger = 0;
+  socket.sendTimeout = 0;
+  socket.immediate = true;
+  socket.sendHighWaterMark = 0; // The closed loop already limits the requests in flight.
+  socket.receiveHighWaterMark = 0;
+  Object.assign(socket, findSocketCredentials(workload));
   return new Promise((resolve, reject) => {
     const timer = setTimeout(() => {
       socket.close();
@@ -65,7 +64,7 @@ function connect(socket: Dealer, endpoint: string): Promise<void> {
     }, CONNECT_TIMEOUT_MS);
     socket.events.on('handshake', () => {
       clearTimeout(timer);
-      resolve();
+      resolve(socket);
     });
     socket.connect(endpoint); // Connect last, because earlier events would be missed.
   });

@@ -11,6 +11,8 @@ export type BenchWorkload = {
   readonly connections?: number;
   /** The CURVE key file, if the cluster requires authentication. */
   readonly keyFile?: string | undefined;
+  /** Overrides `RAFTMQ_SECRET`. */
+  readonly secret?: string | undefined;
 };
 
 /**

@@ -1,5 +1,3 @@
-import { join } from 'node:path';
-import { createClusterKeys } from '../../auth/edit-keys.ts';
 import { checkPlatform } from '../../util/platform.ts';
 import { plural } from '../../util/plural.ts';
 import type { ParsedArgs } from '../arguments.ts';
@@ -34,15 +32,10 @@ export async function runBenchmark(harness: Harness): Promise<boolean> {
   return !results.some(hasFailed);
 }
 
-async function startSide(harness: Harness, { name, runtime, keys, curve }: Variant): Promise<Side> {
-  const settings: Record<string, string> = {};
-  if (runtime !== undefined) settings['runtime'] = runtime;
-  if (curve) {
-    const keyDirectory = join(harness.directory, 'keys');
-    createClusterKeys(keyDirectory);
-    settings['access.keys'] = keyDirectory;
-  }
-  const cluster = await harness.startCluster(name, { settings });
+async function startSide(harness: Harness, variant: Variant): Promise<Side> {
+  const { name, runtime, keys, isOpen = false } = variant;
+  const settings = runtime === undefined ? {} : { runtime };
+  const cluster = await harness.startCluster(name, { settings, isOpen });
   return { name, cluster, library: harness.options.library, keys };
 }
 

@@ -233,6 +233,16 @@ for (const load of ['freeze', 'restart']) {
   });
 }
 
+test('bench:secret compares a cluster that has a secret with an open one', (t) => {
+  const argv = '--loads get:4,jobs:4,large-put:1 --rounds 1 --seconds 0.5 --no-peers --json';
+  const flags = [...argv.split(' '), '--data', temporaryDirectory(t)];
+  const { status, stdout, stderr } = runBenchScript('secret', ...flags);
+  t.is(status, 0, stderr);
+  const rows = stdout.split('\n', 3).map((line) => JSON.parse(line));
+  t.like(rows, [{ load: 'get:4' }, { load: 'jobs:4' }, { load: 'large-put:1' }]);
+  for (const row of rows) t.like(row, { ratios: [{ of: ['secret', 'open'] }] });
+});
+
 test('bench:fleet measures a contended lock', (t) => {
   const argv = '--systems raftmq --loads contend:2 --rounds 1 --seconds 0.1 --json'.split(' ');
   const { status, stdout, stderr } = runBenchScript(

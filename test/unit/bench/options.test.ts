@@ -53,6 +53,13 @@ test('--runtime sets a node setting with one value and requests a comparison wit
   t.like(compared, { settings: {}, comparison: { option: '--runtime', variants }, rounds: 3 });
 });
 
+test('each run gets a new secret, unless it is open or has key files', (t) => {
+  t.regex(parse([]).secret ?? '', /^[\da-f]{64}$/);
+  t.not(parse([]).secret, parse([]).secret);
+  t.is(parse(['--open']).secret, 'none');
+  t.is(parse(['--access.keys', 'keys']).secret, undefined);
+});
+
 const rejects = test.macro({
   exec(t, line: string, problem: RegExp) {
     const error = t.throws(() => parse(line.split(' ')), { instanceOf: ConfigError });
@@ -76,6 +83,8 @@ test(rejects, '--keys 10,10', /--keys 10,10: the two key counts must differ/);
 test(rejects, '--keys 10,20 --curve', /--keys and --curve: only one comparison can run at a time/);
 test(rejects, '--keys 10,20 --runtime async,threaded', /--runtime and --keys: only one comparison/);
 test(rejects, '--curve --runtime async,threaded', /--runtime and --curve: only one comparison/);
+test(rejects, '--curve --open', /--open cannot be combined with --curve/);
+test(rejects, '--open --access.keys keys', /--open cannot be combined with access\.keys/);
 test(rejects, '--runtime green', /--runtime green: expected async, threaded, or both/);
 test(rejects, '--runtime async,async', /--runtime async,async: expected/);
 test(rejects, '--rounds 0', /--rounds 0: /);

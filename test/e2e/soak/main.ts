@@ -2,11 +2,13 @@
  * The soak test: three clusters of real processes under a steady load, through calm phases and phases
  * of overlapping faults. docs/internals/testing.md describes its checks.
  *
- *     npm run soak -- --minutes N [--seed S] [--build DIR] [--ignore-timing] [--quick]
+ *     npm run soak -- --minutes N [--seed S] [--build DIR] [--open] [--ignore-timing] [--quick]
  */
 import { randomInt } from 'node:crypto';
 import { fileURLToPath } from 'node:url';
+import { exportSecret } from '../../../lib/cli/bench/harness.ts';
 import { derivePrng } from '../../../lib/sim/prng.ts';
+import { chooseSecret } from '../../support/builds.ts';
 import { until } from '../../support/wait.ts';
 import { ProxyNetwork } from '../conditions/proxy-network.ts';
 import { retryUntilDone } from '../support/cluster.ts';
@@ -31,6 +33,7 @@ const flags = parseFlags({
   minutes: { type: 'string', default: '10' },
   seed: { type: 'string', default: `${randomInt(1_000_000)}` },
   build: { type: 'string', default: THIS_BUILD },
+  open: { type: 'boolean', default: false },
   'ignore-timing': { type: 'boolean', default: false },
   quick: { type: 'boolean', default: false },
 });
@@ -46,6 +49,9 @@ if (!/^\d{1,9}$/.test(flags.seed)) {
 }
 if (process.platform !== 'linux')
   exitWithUsage('the soak test needs Linux, because it reads /proc');
+// Every node, client, command and preset of the run inherits the variable.
+const secret = chooseSecret(flags.build, flags.open);
+exportSecret(secret);
 
 async function startTarget(cluster: SupervisedCluster): Promise<Target> {
   await cluster.startAll();
@@ -101,6 +107,7 @@ async function startWorkloads(soak: Soak): Promise<ReadonlyMap<string, Audit>> {
 await Harness.run(async (harness) => {
   const { report } = harness;
   report.print(`soak test of ${binary}: --minutes ${minutes} --seed ${seed}`);
+  report.print((secret ?? 'none') === 'none' ? 'the nodes are open' : 'the nodes have a secret');
   report.print(`logs: ${report.directory}`);
   const soak = await startClusters(harness);
   const modules = await importAll<{ faults: readonly Fault[] }>('faults');

@@ -149,7 +149,7 @@ export function openLogFile(
           renameSync(path, `${path}.old`);
           bytes = 0;
         }
-        appendFileSync(path, `${line}\n`);
+        appendFileSync(path, `${line}\n`, { mode: 0o600 });
         bytes += Buffer.byteLength(line) + 1;
       } catch (reason) {
         bytes = null;

@@ -8,6 +8,7 @@ import {
   readdirSync,
   readFileSync,
   readSync,
+  statSync,
   writeFileSync,
 } from 'node:fs';
 import { join, relative } from 'node:path';
@@ -496,6 +497,7 @@ test('openLogFile keeps the newest lines and rotates the file at its size limit'
     readFileSync(file, 'utf8').trim().split('\n'),
   );
   t.is(lines.at(-1), 'line 99');
+  t.is(statSync(path).mode & 0o077, 0, 'other users cannot read it');
   t.deepEqual(
     lines,
     Array.from(lines, (_, i) => `line ${100 - lines.length + i}`),

@@ -1,5 +1,4 @@
 /** The entry point `raftmq/testing`, which runs a real cluster inside a test process. */
-import { findSecret } from '../auth/secret.ts';
 import '../util/require-node.ts';
 import '../../streams/startup/refuse-bundle.ts';
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -11,6 +10,7 @@ import { startReplica } from '../../streams/embed/replica.ts';
 // This import loads the declarations of `raftmq/node`, so that a user's compiler can name its types.
 import type { Replica } from '../../streams/index.ts';
 import { type RunningNode, runNode } from '../../streams/startup/run-node.ts';
+import { findSecret } from '../auth/secret.ts';
 import { type Client, connect } from '../client/client.ts';
 import { TestClock } from '../client/platform/test-clock.ts';
 import type { AdapterOptions, MachineAdapter } from '../machine/adapter.ts';
@@ -107,6 +107,8 @@ class TestCluster<Node extends TestNode> {
   readonly nodes: Node[] = [];
   readonly #config: Config;
   readonly #machine: AnyMachine | null;
+  /** The nodes read `RAFTMQ_SECRET`, because so does every client of the code under test. */
+  readonly #secret = findSecret();
   readonly #running = new Map<number, Promise<TestNode>>();
   /** The latest process of each node, and its adapter if it runs a machine. */
   readonly #processes = new Map<number, RunningNode>();
@@ -236,7 +238,7 @@ class TestCluster<Node extends TestNode> {
       logger,
       null,
       {},
-      { clock, secret: findSecret(), hasNewAddress: true },
+      { clock, secret: this.#secret, hasNewAddress: true },
     );
     this.#processes.set(id, node);
     return { ...node, id };
@@ -251,7 +253,7 @@ class TestCluster<Node extends TestNode> {
     };
     const { replica, node } = await startReplica(
       machine,
-      { config: this.#config, id, logger },
+      { config: this.#config, id, logger, secret: this.#secret },
       createAdapter,
     );
     this.#processes.set(id, node);

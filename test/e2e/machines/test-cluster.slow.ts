@@ -1,4 +1,6 @@
 import test from 'ava';
+import { generateSecret } from '../../../lib/auth/secret.ts';
+import { connect } from '../../../lib/client/client.ts';
 import { testCluster } from '../../../lib/testing/index.ts';
 import { defineMachine, Rejection } from '../../../streams/index.ts';
 import { PATIENT } from '../../integration/machine/embedding.ts';
@@ -100,4 +102,18 @@ test.serial('advance expires the TTLs of the database', async (t) => {
   await cluster.advance(HOUR / 2);
   t.false((await cluster.client.get('a', PATIENT)).found);
   await cluster.client.put('b', 1, PATIENT);
+});
+
+test.serial('the nodes of a database and of a machine use RAFTMQ_SECRET', async (t) => {
+  process.env['RAFTMQ_SECRET'] = generateSecret();
+  t.teardown(() => void delete process.env['RAFTMQ_SECRET']);
+  for (const start of [
+    () => testCluster({ size: 1 }),
+    () => testCluster({ size: 1, machine: seats }),
+  ]) {
+    await using cluster = await start();
+    await t.notThrowsAsync(cluster.client.status(PATIENT));
+    await using stranger = connect({ endpoints: cluster.endpoints, secret: 'none' });
+    await t.throwsAsync(stranger.status(PATIENT), { code: 'UNAUTHORIZED' });
+  }
 });

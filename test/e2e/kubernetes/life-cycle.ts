@@ -108,7 +108,7 @@ function withoutSecret(container: Container): Container {
 async function rotateSecret(): Promise<void> {
   const [previous, next] = [pods.secret.trim(), (await createSecret()).trim()];
   const endpoints = pods.ordinals.map((ordinal) => `tcp://${pods.hostName(ordinal)}:7201`);
-  await using client = connect({ endpoints, timeoutMs: TIMEOUT_MS, secret: `${previous},${next}` });
+  await using client = connect({ endpoints, timeoutMs: TIMEOUT_MS, secret: `${next},${previous}` });
   let isDone = false;
   const write = async (): Promise<void> => {
     for (let count = 1; !isDone; count += 1) {

@@ -151,6 +151,8 @@ export class Pods {
 
   /** Runs a container once, in a pod of its own. */
   runJob(container: Container, podName: string) {
+    // An earlier job with this name has left the addresses of its time.
+    rmSync(join(this.#root, podName), { force: true });
     return collect(
       this.#spawn(container, podName, { host: ++this.#lastHost, secret: this.secret }),
     );

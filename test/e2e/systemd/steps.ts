@@ -136,14 +136,14 @@ async function shrink(cluster: Installation): Promise<void> {
 async function rotateSecret(cluster: Installation): Promise<void> {
   const { workstation, hosts, applicationSecret: previous } = cluster;
   const variables = await workstation.run(`${RECIPE.chooseSecrets}; echo "OLD=$OLD NEW=$NEW"`);
-  for (const round of ROUNDS) {
+  for (const [index, round] of ROUNDS.entries()) {
     await workstation.runScript(`${variables}${round}\n${RECIPE.storeSecret}`);
     for (const host of hosts.values()) cluster.copySecret(host);
+    if (index > 0) await cluster.updateApplication();
     for (const host of hosts.values()) {
       await host.run(RECIPE.restart);
       await cluster.check();
     }
-    await cluster.updateApplication();
   }
   await using client = cluster.connect({ secret: previous });
   await assert.rejects(client.get('orders'), { code: 'UNAUTHORIZED' });

@@ -441,7 +441,7 @@ groups:
           summary: '{{ $labels.instance }} is rejecting connections to its peer port ({{ $labels.reason }})'
           runbook: >-
             The event access.refused in the log has the source address, if a key was presented. If that is one of your
-            nodes, it has different keys, so copy the access.keys directory to it. Otherwise an unknown host can reach
+            nodes, it has another RAFTMQ_SECRET or cluster key, so correct that. Otherwise an unknown host can reach
             the peer port, and you should restrict access to it.
 
       - alert: RaftmqKeysUnusable

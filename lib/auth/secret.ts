@@ -94,7 +94,7 @@ export function toSecretEntry(cluster: KeyPair | null): SecretEntry {
   return cluster && { pair: cluster, serverKey: cluster.publicKey };
 }
 
-function isClusterKey({ pair, serverKey }: SecretKey): boolean {
+export function isClusterKey({ pair, serverKey }: SecretKey): boolean {
   return pair.publicKey === serverKey;
 }
 

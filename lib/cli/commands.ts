@@ -274,7 +274,10 @@ const COMMANDS_BY_NAME: Readonly<Record<string, Omit<Subcommand, 'name'>>> = {
         'ROLE',
         'print a value that has only the role read or write, derived from RAFTMQ_SECRET',
       ],
-      keys: ['FILE', 'print the value that is equivalent to this NAME.key_secret file'],
+      keys: [
+        'FILE',
+        "print the value of this NAME.key_secret file; a client's gets an entry for each one in RAFTMQ_SECRET",
+      ],
     },
     isStandalone: true,
     manual: SECRET_MANUAL,

@@ -87,8 +87,8 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
       "access.keys or sets it to ''; pass the same access.keys to keep them. A value of '' turns them " +
       'off only once every process that gave them has ended',
     otherwise:
-      'this process has access.keys, but the shared node in {path} accepts connections without a ' +
-      'key; give every process the same settings',
+      'this process has a secret or access.keys, but the process that runs the shared node in {path} ' +
+      'keeps it open; restart that process with the same secret and settings',
   },
   'shared.options': {
     by: 'why',

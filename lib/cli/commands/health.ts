@@ -63,7 +63,8 @@ export async function run(args: ParsedArgs): Promise<number> {
     await sleep(RETRY_DELAY_MS);
     health = await checkHealth(surveyor, check);
   }
-  if (args.options['json'] === undefined) printHealth(health, check, advice);
+  if (args.options['json'] === undefined)
+    printHealth(health, check, surveyor.wasRejected ? '' : advice);
   else printLine(JSON.stringify(health));
   return health.healthy ? 0 : 1;
 }

@@ -11,6 +11,7 @@ import type { MemberOptions } from '../../server/startup/join.ts';
 import { tuneProcess } from '../../server/startup/tune-process.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { validateEndpoint } from '../../util/endpoint.ts';
+import { ConfigError } from '../../util/errors.ts';
 import type { Logger } from '../../util/logger.ts';
 import { checkPlatform } from '../../util/platform.ts';
 import { type ParsedArgs, resolveConfig } from '../arguments.ts';
@@ -125,7 +126,8 @@ type ServedNode = Pick<RunningNode, 'closed' | 'stop'>;
  * Starts a node and runs it until it stops, fails or is forced to exit.
  *
  * @param start resolves to null if a stop was requested before the node was created.
- * @returns 1 after an error or a forced exit. The caller must then exit the process, because work
+ * @returns 2 if a restart with the same settings cannot help, and 1 after another error or a forced
+ * exit. The caller must then exit the process, because work
  * may still be running.
  */
 export async function serve(
@@ -140,7 +142,7 @@ export async function serve(
   });
   const normalExit = runUntilStopped(start, logger, signals).catch((error: unknown) => {
     onError(error);
-    return 1;
+    return error instanceof ConfigError ? 2 : 1;
   });
   return await Promise.race([normalExit, forcedExit]);
 }

@@ -1,3 +1,4 @@
+import type { KeyPair } from '../../auth/curve.ts';
 import { readClientCredentials } from '../../auth/keyring.ts';
 import {
   DERIVED_ROLES,
@@ -5,6 +6,7 @@ import {
   findSecret,
   formatSecret,
   generateSecret,
+  isClusterKey,
   parseClusterSecret,
   SECRET_VARIABLE,
 } from '../../auth/secret.ts';
@@ -18,18 +20,31 @@ export async function run({ options: { role, keys }, positionals }: ParsedArgs):
   throwConfigErrorIf(
     positionals.length > 0 && `secret takes no argument; with --role, it reads ${SECRET_VARIABLE}`,
   );
-  const fromFile = keys === undefined ? undefined : formatSecret([readClientCredentials(keys)]);
-  printLine(
-    role === undefined ? (fromFile ?? generateSecret()) : limit(findSecret(fromFile), role),
-  );
+  throwConfigErrorIf(role !== undefined && keys !== undefined && 'give either --role or --keys');
+  if (role !== undefined) printLine(formatRole(role));
+  else printLine(keys === undefined ? generateSecret() : formatKeyFile(keys));
   return 0;
 }
 
-function limit(secret: string | undefined, name: string): string {
+/** Returns the cluster keys in the variable, with null for `none`. */
+function listClusterKeys(): readonly (KeyPair | null)[] {
+  const secret = findSecret();
+  return secret === undefined ? [] : parseClusterSecret(secret);
+}
+
+/** A client's key gets one entry for each of the cluster's, so that it lasts through a rotation. */
+function formatKeyFile(path: string): string {
+  const key = readClientCredentials(path);
+  const pairs = isClusterKey(key) ? [] : listClusterKeys();
+  if (!pairs.some(Boolean)) return formatSecret([key]);
+  return formatSecret(pairs.map((it) => it && { pair: key.pair, serverKey: it.publicKey }));
+}
+
+function formatRole(name: string): string {
   const role =
     DERIVED_ROLES.find((known) => known === name) ??
     throwConfigError('--role must be read or write; the secret itself has the role admin');
-  const pairs = secret === undefined ? [] : parseClusterSecret(secret);
+  const pairs = listClusterKeys();
   throwConfigErrorIf(
     !pairs.some(Boolean) && `--role needs the cluster's secret: set ${SECRET_VARIABLE} to it`,
   );

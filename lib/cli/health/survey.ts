@@ -26,6 +26,8 @@ export function isReached(contact: Reached | Unreached): contact is Reached {
 
 /** Asks nodes for their status, over one connection per endpoint that it keeps until disposed. */
 export class Surveyor {
+  /** True once a node has rejected the credentials, which shows that it is running. */
+  wasRejected = false;
   readonly #options: Target['connection'];
   readonly #clients = new Map<string, Client>();
 
@@ -77,6 +79,7 @@ export class Surveyor {
       return { endpoint, status, members, isChanging: joint || !committed };
     } catch (reason) {
       if (!(reason instanceof RaftmqError)) throw reason;
+      this.wasRejected ||= reason.code === 'UNAUTHORIZED';
       return { endpoint, error: reason.reply.message };
     }
   }

@@ -31,7 +31,9 @@ export class NodeDirectory {
   adoptCredentials(auth: ClientAuth, node: RunningNodeInfo, secret: string | undefined): boolean {
     try {
       this.keyProblem = null;
-      return auth.replace(readCredentials(node, secret));
+      const { serverKey, isOpen } = node.access;
+      const areAccepted = serverKey !== undefined || isOpen;
+      return auth.replace({ ...readCredentials(node, secret), areAccepted });
     } catch (error) {
       if (!(error instanceof ConfigError)) throw error;
       this.keyProblem = `the cluster requires a key, and that of its node cannot be used (${error.message}); run as the user of the node, or pass your own credentials (--keys FILE, or the option secret or keys of connect)`;

@@ -15,6 +15,8 @@ import { type ClientPort, isPort } from './port-probe.ts';
 export type ClientAuthOptions = {
   readonly keys?: string | null | undefined;
   readonly secret?: string | null | undefined;
+  /** True if the node is known to accept these, so that a rejection comes from another one at its ports. */
+  readonly areAccepted?: boolean;
 };
 
 /** Holds the client's CURVE credentials. */
@@ -75,9 +77,11 @@ export class ClientAuth {
     }
   }
 
-  /** Explains why a node rejects these credentials. */
-  describe(failure: keyof typeof SECRET_FAILURES): string {
-    const { keys } = this.#options;
+  /** Explains why a node rejects these credentials, or returns null if they are not at fault. */
+  describe(failure: keyof typeof SECRET_FAILURES | 'missing'): string | null {
+    const { keys, areAccepted } = this.#options;
+    if (areAccepted) return null;
+    if (failure === 'missing') return SECRET_REQUIRED;
     return keys ? KEY_FILE_FAILURES[failure](keys, this.#name) : SECRET_FAILURES[failure];
   }
 }
@@ -148,7 +152,7 @@ export class ClientDialStrategy implements Dial.DialStrategy {
     const keys = auth.entries.filter((entry) => entry !== null);
     if (keys.length === 0) {
       if (!(await this.#requiresKey(code))) return REDIAL_MS.starting;
-      return this.#recordAuthError(SECRET_REQUIRED);
+      return this.#recordAuthError(auth.describe('missing'));
     }
     if (status !== undefined) return this.#recordAuthError(auth.describe('unknown'));
     const probe = await probeMechanism(this.endpoint);
@@ -189,10 +193,10 @@ export class ClientDialStrategy implements Dial.DialStrategy {
     return REDIAL_MS.nextKey;
   }
 
-  #recordAuthError(message: string): number {
+  #recordAuthError(message: string | null): number {
     this.authError = message;
     this.#earlyCloses = 0;
-    return REDIAL_MS.rejected;
+    return message === null ? REDIAL_MS.starting : REDIAL_MS.rejected;
   }
 }
 

@@ -10,7 +10,7 @@ import { syncDirectory } from '../../storage/fs/node-disk.ts';
 import { attempt } from '../../util/attempt.ts';
 import { throwConfigErrorIf } from '../../util/config-errors.ts';
 import type { Logger } from '../../util/logger.ts';
-import { describeAccess } from '../access/local-access.ts';
+import { type AccessRecord, describeAccess } from '../access/local-access.ts';
 import { type EmbeddedOptions, NODE_SETTINGS, type NodeOptions } from './options.ts';
 
 type OptionsRecord = {
@@ -116,4 +116,12 @@ export function checkHasSecret(path: string, { config, secret }: EmbeddedOptions
       `the secret is missing: the shared node in ${path} requires one; give this process the ` +
         'RAFTMQ_SECRET (or the option secret) of the others, or none to open the node',
   );
+}
+
+/** Returns whether the node is open, although the caller's secret or keys would close it. */
+export function isOpenDespite(path: string, caller: EmbeddedOptions): boolean {
+  const record = readRecord<EndpointsRecord>(path, ENDPOINTS_FILE);
+  const isClosed = (it: Partial<AccessRecord>): boolean =>
+    !!(it.credentials?.keys || it.needsSecret);
+  return record !== null && !isClosed(record) && isClosed(describeAccess(caller, path, null));
 }

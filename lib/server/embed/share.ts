@@ -16,12 +16,7 @@ import { clearTimeout, setTimeout } from '../../util/real-timers.ts';
 import { FileFlag } from './file-flag.ts';
 import type { NodeControl, OwnNode, RunNode } from './node-control.ts';
 import type { EmbeddedOptions } from './options.ts';
-import {
-  announceCredentials,
-  checkHasSecret,
-  readOptions,
-  readPublishedOptions,
-} from './options-file.ts';
+import { announceCredentials, checkHasSecret, isOpenDespite, readOptions } from './options-file.ts';
 import { connectToDirectory, type NodeConnection, type OwnClient } from './own-client.ts';
 import { type ResolvedOptions, SharedOptions } from './shared-options.ts';
 import { watchHolder } from './watch-holder.ts';
@@ -258,7 +253,7 @@ class SharedNode implements NodeControl {
         const isSettled = this.#hasReachedNode && (await this.#requestChanges());
         if (isSettled) {
           this.#claim.release();
-          this.#warnIfKeysAreOff();
+          this.#warnIfOpen();
           this.#available.resolve();
         }
         await this.#poll.wait(isSettled);
@@ -293,13 +288,10 @@ class SharedNode implements NodeControl {
     return !isOffered && holder !== null;
   }
 
-  /** A holder of an earlier release, or one without `shared`, ignores the keys of other callers. */
-  #warnIfKeysAreOff(): void {
-    const { config, logger, secret } = this.#options;
-    if (!config.access.keys || secret !== undefined) return;
-    const published = readPublishedOptions(this.#path);
-    if (published === null) return;
-    const lacksKeys = !('access.keys' in published);
+  /** A secret does not cause a handover, and a holder without `shared` also ignores keys. */
+  #warnIfOpen(): void {
+    const { logger } = this.#options;
+    const lacksKeys = isOpenDespite(this.#path, this.#options);
     if (lacksKeys && !this.#lacksKeys)
       logger.warn('shared.keys', { path: this.#path, hasKeys: false });
     this.#lacksKeys = lacksKeys;

@@ -2,11 +2,11 @@
  * Lists the nodes in a data directory, and the endpoints at which they listen. Clients use this
  * file too, so it loads no addon and takes no lock.
  */
-import { readdirSync, readFileSync, statSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { attempt } from '../../util/attempt.ts';
 import { validateEndpoint } from '../../util/endpoint.ts';
-import { ENDPOINTS_FILE, IDENTITY_FILE, isNodeId, LOCK_FILE } from './file-names.ts';
+import { ENDPOINTS_FILE, IDENTITY_FILE, isNodeId, LOCK_FILE, OWN_KEY_FILE } from './file-names.ts';
 import type { Endpoints, Identity } from './identity.ts';
 
 /** A node that has a directory. Its start validates the identity, so any field may be missing here. */
@@ -19,8 +19,10 @@ export type StoredNode = {
 /** How a process on the same host reaches a node. */
 type LocalEndpoints = Pick<Endpoints, 'client' | 'events'> & { readonly http: string | null };
 
-/** What a node requires of its clients. It is empty for an open node. See credentials.ts. */
+/** What a node requires of its clients. See credentials.ts. */
 export type LocalAccess = {
+  /** True if the node has recorded that it requires nothing. */
+  readonly isOpen: boolean;
   /** The path of a key file that the node accepts. */
   readonly keys?: string | undefined;
   /** The public key with which the node listens, if it accepts the key in its own directory. */
@@ -34,7 +36,7 @@ export type LocalAccess = {
  * release passes `credentials` to its client, so that field has nothing else.
  */
 export type EndpointsRecord = LocalEndpoints &
-  Omit<LocalAccess, 'keys'> & {
+  Omit<LocalAccess, 'keys' | 'isOpen'> & {
     readonly format: 1;
     readonly inode: string;
     readonly credentials: Pick<LocalAccess, 'keys'>;
@@ -121,7 +123,9 @@ function readEndpoints({
   const found: Partial<EndpointsRecord> | null | undefined =
     record ?? (history ? (listens ?? own) : null);
   const { client, events, http = null, credentials, serverKey, needsSecret } = found ?? {};
-  const access = { keys: credentials?.keys, serverKey, needsSecret };
+  const ownKey = join(path, OWN_KEY_FILE);
+  const keys = record === null && existsSync(ownKey) ? ownKey : credentials?.keys;
+  const access = { isOpen: record !== null && !keys && !needsSecret, keys, serverKey, needsSecret };
   return isEndpoint(client) && isEndpoint(events) ? { client, events, http, access } : null;
 }
 

@@ -44,11 +44,11 @@ test('an old process whose release was deleted takes over with the last keys, an
   const [keys, link] = [createKeys(t), join(temporaryDirectory(t), 'keys')];
   fs.symlinkSync(keys['access.keys'], link);
   const old = await start({ settings: { 'access.keys': link } });
-  const deployed = await start({ settings: { ...keys, 'access.plain': 'listen' } });
+  const deployed = await start({ settings: keys });
   await old.client.put('a', 1, PATIENT);
   fs.unlinkSync(link);
   await deployed.stop();
-  t.like(await observe(old), { withoutKey: 'UNAUTHORIZED' });
+  t.like(await observe(old), { access: 'given' });
   t.like(find('shared.options'), { why: 'failed', names: ['access.keys'] });
 });
 
@@ -56,10 +56,10 @@ test("a script cannot turn off the keys, and the service's values return when it
   const { start, observe, find } = await planService(t);
   const service = await start({ settings: { ...LARGE_VALUES, ...createKeys(t) } });
   const script = await start({ settings: { ...SMALL_VALUES, ...NO_KEYS } });
-  t.like(await observe(script), { large: 'TOO_LARGE', withoutKey: 'UNAUTHORIZED' });
+  t.like(await observe(script), { large: 'TOO_LARGE', access: 'given' });
   t.like(find('shared.keys'), { hasKeys: true });
   await script.stop();
-  t.like(await observe(service), { large: 'ok', withoutKey: 'UNAUTHORIZED' });
+  t.like(await observe(service), { large: 'ok', access: 'given' });
 });
 
 for (const [holder, settings] of [
@@ -73,12 +73,12 @@ for (const [holder, settings] of [
     const running = await start({ settings: { ...settings, ...SMALL_VALUES } });
     if (holder === 'a script') await start({ settings: NO_KEYS });
     await first.stop();
-    t.like(await observe(running), { withoutKey: 'UNAUTHORIZED' });
+    t.like(await observe(running), { access: 'given' });
     await last.stop();
     await eventually(() =>
       findRunningNodes(data).some(({ access }) => access.serverKey !== undefined),
     );
-    t.like(await observe(running), { withoutKey: 'ok' });
+    t.like(await observe(running), { access: 'own key' });
   });
 }
 

@@ -28,7 +28,12 @@ export async function planService(t: ExecutionContext) {
     const [running] = findRunningNodes(data);
     await using keyless = connect({ endpoints: [String(running?.client)], ...PATIENT });
     const withoutKey = await keyless.get('small').then(() => 'ok', toCode);
-    return { large, withoutKey, http: running?.http };
+    const closedBy = running?.access.serverKey ? 'own key' : 'given';
+    return {
+      large,
+      access: withoutKey === 'UNAUTHORIZED' ? closedBy : withoutKey,
+      http: running?.http,
+    };
   };
   const countStarts = (): number =>
     plan.events.filter(({ event }) => event === 'node.start').length;

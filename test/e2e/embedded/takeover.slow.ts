@@ -29,7 +29,7 @@ test('a script inherits keys, ports and limits, at a takeover and while the serv
   const { start, observe, members, countStarts } = await planService(t);
   const http = `http://${await freeAddress()}`;
   const settings = { cluster: 'mailer', client: { valueBytes: 2048 }, ...createKeys(t) };
-  const expected = { large: 'TOO_LARGE', withoutKey: 'UNAUTHORIZED', http };
+  const expected = { large: 'TOO_LARGE', access: 'given', http };
   const service = await start({ members, http, settings });
   const script = await start();
   await service.stop();
@@ -51,7 +51,7 @@ test('new options apply before the start resolves, and an older caller inherits 
   const http = `http://${await freeAddress()}`;
   const options = { http, settings: { ...SMALL_VALUES, ...createKeys(t) } };
   const deployed = await Promise.all([start(options), start(options)]);
-  const expected = { large: 'TOO_LARGE', withoutKey: 'UNAUTHORIZED', http };
+  const expected = { large: 'TOO_LARGE', access: 'given', http };
   t.deepEqual(await observe(old), expected);
   t.is(countStarts(), 2);
   await Promise.all(deployed.map((node) => node.stop()));
@@ -59,16 +59,8 @@ test('new options apply before the start resolves, and an older caller inherits 
   t.false(lock.signal.aborted, String(lock.signal.reason));
   events.length = 0;
   const open = await start({ http: '', settings: { 'access.keys': '' } });
-  t.deepEqual(await observe(open), { large: 'ok', withoutKey: 'ok', http: null });
+  t.deepEqual(await observe(open), { large: 'ok', access: 'own key', http: null });
   t.like(find('shared.options'), { why: 'inherited', names: ['client.valueBytes'] });
-});
-
-test('a deployment that gives the keys without access.plain ends plaintext access', async (t) => {
-  const { start, observe } = await planService(t);
-  const keys = createKeys(t);
-  const old = await start({ settings: { ...keys, 'access.plain': 'listen' } });
-  t.like(await observe(old), { withoutKey: 'ok' });
-  t.like(await observe(await start({ settings: keys })), { withoutKey: 'UNAUTHORIZED' });
 });
 
 test('a start that fails on an inherited option names it, and can override it', async (t) => {
@@ -108,7 +100,7 @@ test('options that do not work fail only the start that gave them', async (t) =>
   // Only the node itself can find this mistake.
   const settings = { clusterVersion: 1, ...createKeys(t) };
   await t.throwsAsync(start({ settings }), { message: /version/ });
-  t.deepEqual(await observe(script), { large: 'TOO_LARGE', withoutKey: 'ok', http: null });
+  t.deepEqual(await observe(script), { large: 'TOO_LARGE', access: 'own key', http: null });
 });
 
 test('a holder that records no options passes on its keys and port, and delays a change', async (t) => {
@@ -119,14 +111,14 @@ test('a holder that records no options passes on its keys and port, and delays a
   const deployed = await start({ settings: SMALL_VALUES });
   t.like(await observe(deployed), { large: 'ok' });
   await old.stop();
-  t.deepEqual(await observe(deployed), { large: 'TOO_LARGE', withoutKey: 'UNAUTHORIZED', http });
+  t.deepEqual(await observe(deployed), { large: 'TOO_LARGE', access: 'given', http });
 });
 
 test("a restart that turns on keys rejects no connection of the node's own client", async (t) => {
   const { data, start, events } = await planService(t);
   await (await start()).stop();
   const starting = start({ settings: createKeys(t) });
-  t.truthy((await eventually(() => findRunningNodes(data)[0] ?? false)).access.keys);
+  t.is((await eventually(() => findRunningNodes(data)[0] ?? false)).access.serverKey, undefined);
   await starting;
   t.notRegex(JSON.stringify(events), /no-key/);
 });

@@ -114,7 +114,11 @@ test.serial(
 );
 
 test.serial('an idle single node resumes its heartbeats for a new subscriber', async (t) => {
-  await using node = await replicate(bank, { data: temporaryDirectory(t), logger: SILENT });
+  await using node = await replicate(bank, {
+    data: temporaryDirectory(t),
+    logger: SILENT,
+    secret: 'none',
+  });
   await node.ready;
   const { members } = await node.client.members(PATIENT);
   await sleep(500);

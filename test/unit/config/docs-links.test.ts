@@ -12,7 +12,7 @@ const RELEASED_LINKS: Readonly<Record<string, string>> = {
   'docs/disk-space.md': 'NO_SPACE',
   'docs/embedding-operations.md#states-that-differ': '.md#states-that-differ)',
   'docs/http-gateway.md': '/readyz',
-  'docs/keys.md': 'security.md#enable-authentication-on-a-running-cluster',
+  'docs/keys.md': 'security.md#close-an-open-cluster',
   'docs/kubernetes.md': 'raftmq remove',
   'docs/locks.md': '| Exit code |',
   'docs/membership.md#two-clusters-with-one-name': 'peer.former',
@@ -20,7 +20,7 @@ const RELEASED_LINKS: Readonly<Record<string, string>> = {
   'docs/queue-recipes.md#progress': 'job.progress',
   'docs/queue-recipes.md#rate-limit': 'rateLimit',
   'docs/queue-recipes.md#waiting-for-the-result-of-a-job': 'queue.result',
-  'docs/security.md': '--access.plain',
+  'docs/security.md': '## Close an open cluster',
 };
 
 /** The sections of releases 0.7.0 and 0.8.0. A moved section leaves its heading or an anchor behind, with a link. */

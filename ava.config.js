@@ -3,6 +3,9 @@ import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { dirname, relative } from 'node:path/posix';
 
+// The tests choose their own secrets, and must not use that of a real cluster.
+delete process.env.RAFTMQ_SECRET;
+
 /** Test files are listed from their sources, so that stale output of a deleted test does not run. */
 function listFiles() {
   return readdirSync('test', { recursive: true, encoding: 'utf8' })

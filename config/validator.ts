@@ -7,6 +7,9 @@ import { formatValue, isPlainObject } from './values.ts';
 /** An error in one source. `path` is the setting that it concerns, if that is known. */
 export type SettingError = { readonly path: string | null; readonly message: string };
 
+/** Other users can read command lines, and files end up in version control. */
+export const SECRET_HINT = 'to give the secret, set the variable RAFTMQ_SECRET';
+
 /** A valid setting in the form that nconf stores: `{ key: 'raft:heartbeat', value: 40 }`. */
 export type StoreEntry = { readonly key: string; readonly value: unknown };
 
@@ -57,6 +60,8 @@ export class Validator {
   }
 
   #rejectUnknown(path: string, prefix: string, origin: string): null {
+    if (path === 'secret' || path === 'access.secret')
+      return this.reject(null, `unknown setting ${path} ${origin}; ${SECRET_HINT}`);
     const intended = nearest(path, [...PATHS, ...SECTIONS]);
     const hint =
       intended === null ? `valid names are ${listNames(prefix)}` : `did you mean ${intended}?`;

@@ -3,6 +3,7 @@ import { isPipe, readConfigFile } from '../../config/file.ts';
 import { loadConfig } from '../../config/load.ts';
 import { type Config, PATHS, valueAt } from '../../config/schema.ts';
 import { hasVariable } from '../../config/sources.ts';
+import { SECRET_HINT } from '../../config/validator.ts';
 import { describeCharacter, findStrayCharacter, REPLACEMENT } from '../util/characters.ts';
 import { throwConfigError } from '../util/config-errors.ts';
 import { plural } from '../util/plural.ts';
@@ -159,6 +160,7 @@ function validateOption(
 }
 
 function formatUnknownOption(rawName: string, names: readonly string[]): string {
+  if (rawName === '--secret') return `unknown option --secret; ${SECRET_HINT}`;
   const closest = nearest(rawName.replace(/^-+/, ''), names);
   return `unknown option ${rawName}; ${closest === null ? 'use --help to list the options' : `did you mean --${closest}?`}`;
 }

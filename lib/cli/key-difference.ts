@@ -29,7 +29,7 @@ export function describeKeyDifference(
     );
   }
   return (
-    `has different keys than ${directory}, or another list in RAFTMQ_SECRET; compare them with raftmq keys list on its host. ` +
-    'Remove each revoked key on both sides, and only then copy the missing files'
+    `has different keys than ${directory}; compare them with raftmq keys list on its host. ` +
+    'Remove each revoked key on both sides, and only then copy the missing files. The list in RAFTMQ_SECRET must also be the same'
   );
 }

@@ -44,8 +44,8 @@ type KeyEntry = { principal: Principal; readonly tag: Buffer };
 
 const TAG_BYTES = 16;
 const ADDRESS_OFFSET = TAG_BYTES + 4;
-/** No client can have this name, because it contains spaces. */
-const NODE_NAME = 'a node of the cluster';
+/** The name of every node and client that has the cluster's secret. No key file can have a colon in its name. */
+const NODE_NAME = 'secret:admin';
 const ANONYMOUS: Principal = { name: null, role: null };
 
 /**
@@ -156,7 +156,9 @@ export class Authenticator {
   /** Counts and logs a rejected incoming connection. */
   reportRejection(port: Port, reason: AuthFailureReason, fields: LogFields = {}): void {
     this.#metrics.countRejectedHandshake(port, reason);
-    const level = reason === 'broken-off' ? 'debug' : 'warn';
+    // During a rotation, peers and clients try the entries of their lists in turn.
+    const isTrial = reason === 'other-cluster' && this.dialCredentials.filter(Boolean).length > 1;
+    const level = reason === 'broken-off' || isTrial ? 'debug' : 'warn';
     this.#logger[level]('access.refused', { port, reason, ...fields });
   }
 

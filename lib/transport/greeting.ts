@@ -26,6 +26,16 @@ export async function probeMechanism(endpoint: string): Promise<MechanismProbe |
   return mechanism === null ? null : { mechanism, tookMs: monotonicNow() - startMs };
 }
 
+/**
+ * Returns whether the node at an endpoint requires a key, and lets it log that this client has none.
+ * ZeroMQ often closes such a connection before the node has learned that.
+ */
+export async function requiresKey(endpoint: string): Promise<boolean> {
+  const isOpen = (bytes: string): boolean => readMechanism(bytes) === 'NULL';
+  const { received } = await exchangeGreetings(endpoint, isOpen, 'CURVE');
+  return readMechanism(received) === 'CURVE';
+}
+
 /** Returns null if the greeting has not arrived that far. */
 export function readMechanism(received: string): string | null {
   const { from, to } = MECHANISM_FIELD;
@@ -34,13 +44,14 @@ export function readMechanism(received: string): string | null {
 
 /**
  * Greets the peer and reads until `isComplete` returns true, the peer disconnects or the probe times
- * out. The greeting names its mechanism only after the peer has named the same one, because a node
+ * out. The greeting names its mechanism only after the peer has named `answered`, because a node
  * with keys would otherwise log the probe as a client without a key.
  * @returns The received bytes as a Latin-1 string, and the error code if the connection failed.
  */
 export async function exchangeGreetings(
   endpoint: string,
   isComplete: (received: string) => boolean,
+  answered = 'NULL',
 ) {
   const parsed = parseEndpoint(endpoint);
   if (typeof parsed === 'string') return { received: '', errorCode: '' };
@@ -58,7 +69,7 @@ export async function exchangeGreetings(
       const hadMechanism = readMechanism(received) !== null;
       received += chunk;
       if (isComplete(received)) break;
-      if (!hadMechanism && readMechanism(received) === 'NULL') {
+      if (!hadMechanism && readMechanism(received) === answered) {
         socket.write(ZMTP_GREETING.subarray(MECHANISM_FIELD.from));
       }
     }

@@ -267,11 +267,11 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
     '{path} is bind-mounted by itself, so this process keeps the old file if the host replaces or ' +
     'deletes it; mount its directory instead, or revoke access only with raftmq {command} remove',
   'access.moving': {
-    by: 'plain',
-    listen:
+    by: 'stage',
+    open:
       'this node is still open to anyone, because its secret lists none first; once every node and ' +
       'client has the secret, restart the nodes one at a time with RAFTMQ_SECRET=SECRET,none',
-    dial:
+    closing:
       'this node requires the secret, but still connects to nodes without one; once every node lists ' +
       'the secret first, restart them one at a time without none in RAFTMQ_SECRET',
     otherwise:

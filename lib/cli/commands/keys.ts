@@ -3,10 +3,11 @@ import type { KeyPair } from '../../auth/curve.ts';
 import { addClient, createClusterKeys, removeKey } from '../../auth/edit-keys.ts';
 import { shellQuote } from '../../auth/key-file.ts';
 import { CLUSTER_KEY_NAME, type ListedKeys, readKeyring } from '../../auth/keyring.ts';
-import { findSecret, formatSecret, parseClusterSecret, toSecretEntry } from '../../auth/secret.ts';
+import { findSecret, parseClusterSecret } from '../../auth/secret.ts';
 import { RaftmqError } from '../../client/client.ts';
 import { withoutTimeoutAdvice } from '../../client/common/request.ts';
 import { ROLES, type Role } from '../../protocol/client/operations.ts';
+import { nodeCredentials } from '../../server/access/node-credentials.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { suggestion } from '../../util/suggest.ts';
 import { type ParsedArgs, resolveConfig } from '../arguments.ts';
@@ -76,9 +77,9 @@ function findSecretKey(): KeyPair | null {
 /** Prints whether each node has the same keys as the local directory. Returns 1 unless all do. */
 async function compareWithNodes(endpoints: readonly string[], directory: string): Promise<number> {
   const keyring = readKeyring(directory, listSecretKeys());
-  const secret = findSecret() ?? formatSecret([toSecretEntry(keyring.cluster)]);
+  const given = { config: { access: { keys: directory } }, secret: findSecret() };
   const checkNode = async (endpoint: string): Promise<string | null> => {
-    await using client = connectToEndpoint(endpoint, { secret });
+    await using client = connectToEndpoint(endpoint, nodeCredentials(given));
     try {
       const { keys, keyProblems } = await client.status();
       // The node has those files, so the advice to copy them would not help.

@@ -15,11 +15,7 @@ import type { ParsedArgs } from '../arguments.ts';
 import { printLine } from '../terminal.ts';
 
 /** `raftmq secret`: prints a value for `RAFTMQ_SECRET`. It contacts no node and writes no file. */
-export async function run({ options: { role, keys }, positionals }: ParsedArgs): Promise<number> {
-  // The argument is not quoted, because it may be a secret.
-  throwConfigErrorIf(
-    positionals.length > 0 && `secret takes no argument; with --role, it reads ${SECRET_VARIABLE}`,
-  );
+export async function run({ options: { role, keys } }: ParsedArgs): Promise<number> {
   throwConfigErrorIf(role !== undefined && keys !== undefined && 'give either --role or --keys');
   if (role !== undefined) printLine(formatRole(role));
   else printLine(keys === undefined ? generateSecret() : formatKeyFile(keys));

@@ -4,7 +4,7 @@ import { capability } from 'zeromq';
 import { readClientCredentials } from '../../auth/keyring.ts';
 import { NO_SECRET, parseSecret, type SecretEntry, type SecretKey } from '../../auth/secret.ts';
 import type * as Dial from '../../transport/dial.ts';
-import { type MechanismProbe, probeMechanism } from '../../transport/greeting.ts';
+import { type MechanismProbe, probeMechanism, requiresKey } from '../../transport/greeting.ts';
 import { unambiguous } from '../../util/characters.ts';
 import { ConfigError } from '../../util/errors.ts';
 import { emitWarning } from '../common/warning.ts';
@@ -97,6 +97,9 @@ const EARLY_CLOSES_MAX = 3;
  */
 const EARLY_CLOSE_MS = 20;
 
+/** The errors of a plaintext handshake with a node that requires a key. */
+const REJECTION_CODES: readonly unknown[] = ['EPIPE', 'ECONNRESET', 'ERR_ZMTP_MECHANISM_MISMATCH'];
+
 /** Redial delays: to try the next key, for a node that may be starting, and after a rejection. */
 const REDIAL_MS = { nextKey: 10, starting: 100, rejected: 1000 } as const;
 
@@ -151,7 +154,8 @@ export class ClientDialStrategy implements Dial.DialStrategy {
     }
     const keys = auth.entries.filter((entry) => entry !== null);
     if (keys.length === 0) {
-      if (!(await this.#requiresKey(code))) return REDIAL_MS.starting;
+      const isRejected = REJECTION_CODES.includes(code) && (await requiresKey(this.endpoint));
+      if (!isRejected) return REDIAL_MS.starting;
       return this.#recordAuthError(auth.describe('missing'));
     }
     if (status !== undefined) return this.#recordAuthError(auth.describe('unknown'));
@@ -176,12 +180,6 @@ export class ClientDialStrategy implements Dial.DialStrategy {
       if (await isPort(port, target)) return true;
     }
     return false;
-  }
-
-  /** A node with keys often closes a plaintext connection before it has named its own mechanism. */
-  async #requiresKey(code: string | undefined): Promise<boolean> {
-    if (code !== 'EPIPE' && code !== 'ECONNRESET') return code === 'ERR_ZMTP_MECHANISM_MISMATCH';
-    return (await probeMechanism(this.endpoint))?.mechanism === 'CURVE';
   }
 
   /** Switches between CURVE and plaintext to match the node. Returns the redial delay. */

@@ -3,11 +3,11 @@ import { join } from 'node:path';
 import type { Config } from '../../../config/schema.ts';
 import { loadKeyring } from '../../auth/keyring.ts';
 import { parseClusterSecret, SECRET_VARIABLE } from '../../auth/secret.ts';
+import type { Endpoints } from '../../storage/data-dir/identity.ts';
 import { readStoredNode } from '../../storage/data-dir/nodes.ts';
 import { PORTS } from '../../transport/ports.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { isLoopback, replaceHost } from '../../util/endpoint.ts';
-import type { Endpoints } from '../context.ts';
 import type { GivenAccess } from './node-credentials.ts';
 
 type CheckedNode = GivenAccess & {

@@ -21,6 +21,7 @@ const POLL_INTERVAL_MS = 2000;
 /** Every status reply carries the problems, and one wrong copy can cause one for each client. */
 const PROBLEMS_MAX = 5;
 
+const STAGES = { listen: 'open', dial: 'closing', never: 'rotating' } as const;
 /** No key file can have this name, because it contains a colon. */
 const OWNER = { name: 'directory:owner', role: 'admin' } as const;
 
@@ -78,7 +79,7 @@ export class KeyringWatcher {
     this.access = { keyring: this.keyring, plain, counts: new AuthMetrics() };
     this.access.counts.keyringDigest = computeKeyringDigest(this.keyring);
     this.#report(loaded.problems);
-    if (entries.length > 1) logger.warn('access.moving', { plain });
+    if (entries.length > 1) logger.warn('access.moving', { stage: STAGES[plain] });
     for (const path of directory === null ? [] : findMountedFiles(listRevocableFiles(directory)))
       logger.warn('access.mounted', { path, command: 'keys' });
   }

@@ -6,22 +6,12 @@
 import { closeSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { generateKeyPair, type KeyPair } from '../../auth/curve.ts';
-import { formatKeyFile, readSecretFile } from '../../auth/key-file.ts';
+import { formatKeyFile } from '../../auth/key-file.ts';
 import { attempt } from '../../util/attempt.ts';
 import { storageError } from '../fs/node-disk.ts';
+import { readOwnKey } from './credentials.ts';
 import { OWN_KEY_FILE } from './file-names.ts';
 import { openForOwner } from './owner.ts';
-
-/**
- * Permissions are not checked, because the data next to the file has the same ones, and some volumes
- * give every file the same mode.
- *
- * @throws {ConfigError} if the file cannot be read.
- */
-export function readOwnKey(root: string): KeyPair {
-  const { publicKey, secretKey } = readSecretFile(join(root, OWN_KEY_FILE), { isTrusted: true });
-  return { publicKey, secretKey };
-}
 
 /**
  * Returns the key of the locked directory `root`. It is replaced if it is damaged, or if other users

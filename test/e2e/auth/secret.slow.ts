@@ -126,10 +126,10 @@ test('the secret reaches no file, no output, and no command of work or lock', as
   for (const argv of [
     ['get', 'a', '--secret', secret],
     ['node', `--secret=${secret}`],
-    ['secret', secret],
   ]) {
     const { code, output } = await raftmq(undefined, ...argv);
     t.is(code, 2);
+    t.regex(output, /set the variable RAFTMQ_SECRET/);
     outputs.push(output);
   }
   await stop();

@@ -30,7 +30,7 @@ export function formatInvocation(name: string, argv: readonly string[] = []): st
 /** The commands that messages and help texts mention. */
 const MENTIONED =
   'backup|bench|client|delete-prefix|delete-range|doctor|events|gateway|get|health|help|keys|lock|log|' +
-  'members|node|page|publish|put|queues|recover|remove|replay|restore|send|shell|simulate|snapshot|' +
+  'members|node|page|publish|put|queues|recover|remove|replay|restore|secret|send|shell|simulate|snapshot|' +
   'start|status|subscribe|tokens|watch|work';
 
 /** Matches `raftmq` before a command, but not in "a raftmq node", a path or a quoted key. */

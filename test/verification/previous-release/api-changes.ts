@@ -65,7 +65,7 @@ export function judge(
   for (const change of changes) {
     const judgement = judgements.find((it) => it.reason?.trim() && matches(it, change));
     const event = `${change.names[0]} ${change.new === null ? 'was removed' : 'has changed'}`;
-    const advice = `undo that, or add this to ${JUDGEMENTS} with the reason why it breaks no program`;
+    const advice = `undo that, or add this to ${JUDGEMENTS} with the reason why it breaks no program, or its upgrade step`;
     if (judgement) accepted.push(`${event}, which is accepted:\n${format(judgement)}`);
     else problems.push(`${event}; ${advice}:\n${format({ ...change, reason: '' })}`);
   }

@@ -3,6 +3,7 @@
 import { createRequire } from 'node:module';
 import type * as Raftmq from '../streams/index.ts';
 import { listProcesses } from './applications.ts';
+import { useGeneratedSecret } from './generated-secret.ts';
 import type { HostSlice } from './host-process.ts';
 import { listRejectedLoads } from './queue-loads.ts';
 import type { RedisServer } from './redis-server.ts';
@@ -70,6 +71,7 @@ function run(handler: () => void): unknown {
 
 async function useRaftmq(library: string, data: string): Promise<WorkerSystem & HostFeatures> {
   const { startNode }: typeof Raftmq = await import(library);
+  useGeneratedSecret();
   const node = await startNode({ data });
   await node.ready;
   const queue = node.client.queue('jobs');

@@ -16,6 +16,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { readCpuMicros } from '../lib/cli/bench/host-info.ts';
 import type { Client } from '../lib/client/client.ts';
 import { listProcesses } from './applications.ts';
+import { useGeneratedSecret } from './generated-secret.ts';
 import type { HostSlice } from './host-process.ts';
 import type { RedisServer } from './redis-server.ts';
 import { measureSlice, type Slice } from './slices.ts';
@@ -77,6 +78,7 @@ async function useRaftmq(backend: Exclude<ChannelBackend, RedisServer>): Promise
   const { startNode }: typeof import('../streams/index.ts') = await import(
     `${dist}streams/index.js`
   );
+  if ('data' in backend) useGeneratedSecret();
   const target = 'data' in backend ? { data: backend.data } : { endpoints: backend.endpoints };
   const clients: readonly Client[] =
     'data' in backend

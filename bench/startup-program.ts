@@ -3,12 +3,12 @@
  * a data directory, and what to do: run one job, or idle with or without a worker.
  */
 import type * as Library from '../streams/index.ts';
+import { useGeneratedSecret } from './generated-secret.ts';
 
 const [library = '', data = '', mode] = process.argv.slice(2);
 const { startNode }: typeof Library = await import(library);
 
-// Like the program of the README, this one lets the node generate its secret, except with `--open`.
-if (process.env['RAFTMQ_SECRET'] !== 'none') delete process.env['RAFTMQ_SECRET'];
+useGeneratedSecret();
 const node = await startNode({ data });
 await node.ready;
 const emails = node.client.queue('emails');

@@ -1,5 +1,6 @@
 import type * as Library from '../../lib/client/client.ts';
 import type * as NodeLibrary from '../../streams/index.ts';
+import { useGeneratedSecret } from '../generated-secret.ts';
 import type { BackendOf, Driver, JobQueue, JobValue } from './driver.ts';
 
 /** The rows measure costs and not latency, so a slow reply on a busy host is no failure. */
@@ -11,6 +12,7 @@ export async function embedNode({
   settings,
 }: BackendOf<'embedded'>): Promise<Driver> {
   const { startNode }: typeof NodeLibrary = await import(library);
+  useGeneratedSecret();
   let node = await startNode({ data, settings });
   await node.ready;
   return {

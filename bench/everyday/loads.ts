@@ -63,7 +63,8 @@ export class Loads {
       // A generator that has fallen behind does not catch up, since a burst is cheaper than the load.
       dueAt =
         Math.max(dueAt, performance.now() - 10) - (Math.log(1 - this.#random()) * 1000) / rate;
-      if (dueAt > performance.now()) await sleep(dueAt - performance.now());
+      const waitMs = dueAt - performance.now();
+      if (waitMs > 0) await sleep(waitMs);
       if (pending.length >= PENDING_PUBLISHES_MAX) await pending.shift();
       pending.push(this.#publishOrder(this.#orders));
     }

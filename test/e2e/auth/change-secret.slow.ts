@@ -87,18 +87,18 @@ test.serial('a cluster with key files and a named client rotates by the same lis
   const old = await raftmq('secret --keys keys/cluster.key_secret', { cwd });
   const next = await raftmq('secret');
   await cluster.restartAll(`${old},${next}`);
-  const oldShop = await raftmq('secret --keys shop.key_secret', { cwd });
-  const nextShop = withClusterKeyOf(await raftmq('secret --role read', { secret: next }), oldShop);
-  await cluster.startApplication('list', { secret: `${nextShop},${oldShop}` });
+  const shop = (secret: string) => raftmq('secret --keys shop.key_secret', { cwd, secret });
+  await cluster.startApplication('list', { secret: await shop(`${next},${old}`) });
   await cluster.stopApplication('file');
   await cluster.restartAll(`${next},${old}`);
   rmSync(join(keys, 'cluster.key_secret'));
   await cluster.restartAll(next);
   await cluster.finish();
 
+  const nextShop = await shop(next);
   t.deepEqual(await cluster.tryEachNode({ secret: nextShop }), ['accepted']);
   for (const secret of [old, withClusterKeyOf(nextShop, old)]) {
     t.deepEqual(await cluster.tryEachNode({ secret }), ['UNAUTHORIZED']);
   }
-  t.deepEqual(await findLeaks(cluster.nodes, [old, next, oldShop]), []);
+  t.deepEqual(await findLeaks(cluster.nodes, [old, next, nextShop]), []);
 });

@@ -68,12 +68,12 @@ export function replaceHost(endpoint: string, host: string): string {
 
 /**
  * Returns the endpoint that a node binds, given the setting `listen.host`. An HTTP address on loopback
- * is kept, because it is chosen to keep the unauthenticated metrics from other hosts.
+ * stays there, because it is chosen to keep the unauthenticated metrics from other hosts.
  */
 export function applyListenHost(endpoint: string, listenHost: string): string {
   const url = URL.parse(endpoint);
   const isLocalHttp = url?.protocol === 'http:' && isLoopback(url.hostname);
-  return isLocalHttp ? endpoint : replaceHost(endpoint, listenHost);
+  return isLocalHttp && !isLoopback(listenHost) ? endpoint : replaceHost(endpoint, listenHost);
 }
 
 /**

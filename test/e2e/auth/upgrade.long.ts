@@ -50,7 +50,8 @@ async function upgradeOpenCluster(t: ExecutionContext, network?: Network): Promi
 }
 
 const OPEN_CLUSTER = 'an open cluster of 0.9.0 is upgraded and closed without a failed call';
-if (hasRelease && (isIsolated() || canIsolate())) packetTest(OPEN_CLUSTER, upgradeOpenCluster);
+if (hasRelease && (isIsolated() || canIsolate()))
+  packetTest(OPEN_CLUSTER, upgradeOpenCluster, { hasSecret: false });
 else test(`${OPEN_CLUSTER}, on loopback`, (t) => upgradeOpenCluster(t));
 
 test('a cluster of 0.9.0 with key files is upgraded and rolled back with no change', async (t) => {

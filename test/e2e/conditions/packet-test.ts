@@ -1,6 +1,7 @@
 import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
+import { generateSecret } from '../../../lib/auth/secret.ts';
 import { testIf } from '../../support/prerequisite.ts';
 import {
   canIsolate,
@@ -19,13 +20,17 @@ export const testWithNamespaces = testIf(isIsolated() || canIsolate(), ISOLATION
 /**
  * Declares a test that gets a `PacketNetwork`. A running process cannot enter a namespace, so the test
  * runs in a second ava process. Its temporary files are in memory, and end with the namespace.
+ *
+ * @param options `hasSecret` sets `RAFTMQ_SECRET` for the test, because its nodes are on other hosts.
  */
 export function packetTest(
   title: string,
   run: (t: ExecutionContext, network: PacketNetwork) => Promise<void>,
+  { hasSecret = true } = {},
 ): void {
   testWithNamespaces(title, async (t) => {
     if (isIsolated()) {
+      if (hasSecret) process.env['RAFTMQ_SECRET'] = generateSecret();
       const network = await PacketNetwork.open();
       t.teardown(() => network.close());
       return await run(t, network);

@@ -21,10 +21,11 @@ async function createNode() {
   return { id: 1, peer: at(peer), client: at(client), events: at(events), http };
 }
 
-test('listen.host replaces every host except that of an HTTP address on loopback', (t) => {
+test('listen.host replaces every host, but keeps an HTTP address on loopback', (t) => {
   for (const host of ['127.0.0.1', '127.1', '[::1]', 'localhost', 'LOCALHOST']) {
     t.is(applyListenHost(`http://${host}:7401`, '0.0.0.0'), `http://${host}:7401`);
   }
+  t.is(applyListenHost('http://127.0.0.1:7401', '127.0.0.2'), 'http://127.0.0.2:7401');
   t.is(applyListenHost('http://node1:7401', '::'), 'http://[::]:7401');
   t.is(applyListenHost('tcp://127.0.0.1:7201', '0.0.0.0'), 'tcp://0.0.0.0:7201');
 });

@@ -8,6 +8,8 @@ import { type ClusterOptions, type ProcessCluster, processCluster } from '../sup
 import { PATIENT_MS, SteadyLoad } from './steady-load.ts';
 
 const PROBE_MS = 100;
+/** Without them, each restart replays a longer log, and the slower the computer, the longer. */
+const FREQUENT_SNAPSHOTS = { snapshot: { everyEntries: 300 } };
 
 type Credentials = Pick<ClientOptions, 'secret' | 'keys'>;
 
@@ -36,7 +38,9 @@ export class LoadedCluster {
       if (problem !== null) problems.push(`node ${id} ${problem}`);
     };
     const observer = { onLine, onExit() {} };
-    const nodes = await processCluster(t, { nodes: 3, ...options, deferStart: true, observer });
+    const settings = { ...FREQUENT_SNAPSHOTS, ...options.settings };
+    const shape = { nodes: 3, ...options, settings };
+    const nodes = await processCluster(t, { ...shape, deferStart: true, observer });
     const cluster = new LoadedCluster(t, nodes, problems);
     await Promise.all(nodes.ids.map((id) => cluster.#boot(id, secret)));
     return cluster;

@@ -1,5 +1,6 @@
 /** One node of `npm run bench:machine`. It answers each IPC message with its longest pause in ms. */
 import { monitorEventLoopDelay } from 'node:perf_hooks';
+import { findSecret } from '../lib/auth/secret.ts';
 import { checkDefinition } from '../lib/machine/definition.ts';
 import { createConfig } from '../lib/server/startup/create-config.ts';
 import { createStderrLogger } from '../lib/util/application-logger.ts';
@@ -19,5 +20,6 @@ const { replica } = await startReplica(checkDefinition(table), {
   config,
   id,
   logger: createStderrLogger(config, id),
+  secret: findSecret(),
 });
 await replica.closed;

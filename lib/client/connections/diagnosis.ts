@@ -37,7 +37,7 @@ export class Diagnosis {
    * cluster or none accepts the client's credentials. Otherwise null.
    */
   get fatalError(): ClientErrorReply | null {
-    const keyProblem = this.#directory?.keyProblem;
+    const keyProblem = !this.#directory?.isKeyPending && this.#directory?.keyProblem;
     if (keyProblem) return clientErrorReply('UNAUTHORIZED', keyProblem);
     const members = [...this.#pool.connections.all].filter((it) => !it.isRemoved && isTrusted(it));
     const authFailure = this.#authFailure(members);

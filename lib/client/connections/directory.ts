@@ -16,6 +16,8 @@ export class NodeDirectory {
   nodes: readonly RunningNodeInfo[] = [];
   /** The reason why the key that the directory names cannot be used, or null. */
   keyProblem: string | null = null;
+  /** True if that is the node's own key, which a node that is starting is about to replace. */
+  isKeyPending = false;
   readonly #path: string;
 
   constructor(data: string) {
@@ -36,6 +38,7 @@ export class NodeDirectory {
       return auth.replace({ ...readCredentials(node, secret), areAccepted });
     } catch (error) {
       if (!(error instanceof ConfigError)) throw error;
+      this.isKeyPending = node.access.serverKey !== undefined;
       this.keyProblem = `the cluster requires a key, and that of its node cannot be used (${error.message}); run as the user of the node, or pass your own credentials (--keys FILE, or the option secret or keys of connect)`;
       return false;
     }
@@ -49,6 +52,7 @@ export class NodeDirectory {
   describeUnreachable(): string {
     const [node] = this.nodes;
     if (node === undefined) return describeNoNode(this.#path);
+    if (this.keyProblem !== null) return this.keyProblem;
     return (
       `the node in ${node.path} does not answer at ${node.client}. It is starting or has crashed, ` +
       'or it runs in another container or on another host; check the process that runs it'

@@ -29,6 +29,8 @@ export async function detectOutage(
   const unavailable = voters.filter((node) => !isAvailable(node));
   if (voters.length - unavailable.length >= quorumSize) return null;
   const available = voters.filter(isAvailable);
+  // A node that rejects the credentials is running, and `Diagnosis` is about to report that.
+  if (nodes.connected().length === 0 && voters.some(({ authError }) => authError)) return null;
   // This client may be able to reach only some nodes, as it is through a forwarded port.
   if (nodes.connected().some((node) => hasLeader(node, clock.now()))) return null;
   const forwarded = await Promise.all(available.map((node) => isForwarded(node, probeMechanism)));

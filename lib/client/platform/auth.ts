@@ -213,8 +213,8 @@ const WRONG_PORT = {
 } as const;
 const SECRET_REQUIRED =
   'the secret is missing: the cluster requires one, so set RAFTMQ_SECRET (or the option secret of ' +
-  'connect), or pass a key file (--keys FILE, or the option keys). To reach the node of an ' +
-  'application, pass its data directory (--data DIR, or the option data)';
+  'connect), or pass a key file (--keys FILE, or the option keys). raftmq work and raftmq lock do not ' +
+  'pass the variable on. An embedded node without members needs only --data DIR, or the option data';
 const NOT_PEER_PORT = 'check that the endpoint is not a peer port, which accepts no client key';
 
 /** By what the node does: it has no authentication, has another cluster key, or lacks the client's key. */

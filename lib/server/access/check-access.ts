@@ -1,5 +1,5 @@
-/** Keeps a node from starting if other hosts could use it without authentication. */
-import { join } from 'node:path';
+/** Keeps a node from starting without authentication if other hosts can reach it, or if it had a secret. */
+import { resolve } from 'node:path';
 import type { Config } from '../../../config/schema.ts';
 import { loadKeyring } from '../../auth/keyring.ts';
 import { parseClusterSecret, SECRET_VARIABLE } from '../../auth/secret.ts';
@@ -8,6 +8,7 @@ import { readStoredNode } from '../../storage/data-dir/nodes.ts';
 import { PORTS } from '../../transport/ports.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { isLoopback, replaceHost } from '../../util/endpoint.ts';
+import { readRequiredSecret } from './local-access.ts';
 import type { GivenAccess } from './node-credentials.ts';
 
 type CheckedNode = GivenAccess & {
@@ -28,12 +29,23 @@ export function checkAccess(node: CheckedNode): void {
   const { config, id, listens, secret, addressesFrom } = node;
   const listed = secret === undefined ? undefined : parseClusterSecret(secret);
   if (config.access.keys) loadKeyring(config.access.keys, listed);
-  const identity = readStoredNode(join(config.data, `${id}`), id)?.identity;
+  const path = resolve(config.data, `${id}`);
+  const identity = readStoredNode(path, id)?.identity;
   const members = Array.isArray(identity?.members) ? identity.members : [];
   const stored = identity?.listens ?? members.find((it) => it?.id === id);
   if (addressesFrom !== 'data')
     checkNotExposed(node, listens ?? config.nodes.find((it) => it.id === id) ?? stored);
   else if (members.length > 1) checkNotExposed(node, stored);
+  checkStaysClosed(node, path);
+}
+
+/** A forgotten variable must not open a node to the other users of its host. */
+export function checkStaysClosed({ config, secret }: GivenAccess, path: string): void {
+  if (secret !== undefined || config.access.keys || readRequiredSecret(path) === undefined) return;
+  throwConfigError(
+    `the secret is missing: the node in ${path} required one when it last ran; set ${SECRET_VARIABLE} ` +
+      '(or the option secret) to it, or to none to open the node',
+  );
 }
 
 /**

@@ -1,11 +1,11 @@
 import { join, resolve } from 'node:path';
 import type { KeyPair } from '../../auth/curve.ts';
 import { parseClusterSecret } from '../../auth/secret.ts';
-import { OWN_KEY_FILE } from '../../storage/data-dir/file-names.ts';
-import type { EndpointsRecord } from '../../storage/data-dir/nodes.ts';
+import { ENDPOINTS_FILE, OWN_KEY_FILE } from '../../storage/data-dir/file-names.ts';
+import { type EndpointsRecord, readObject } from '../../storage/data-dir/nodes.ts';
 import { type GivenAccess, nodeCredentials } from './node-credentials.ts';
 
-export type AccessRecord = Pick<EndpointsRecord, 'credentials' | 'serverKey' | 'needsSecret'>;
+export type AccessRecord = Pick<EndpointsRecord, 'credentials' | 'serverKey' | 'secretId'>;
 
 /**
  * Returns what the directory `root` tells clients about its node's authentication. A secret that the
@@ -22,6 +22,17 @@ export function describeAccess(
   if (keys !== undefined) return { credentials: { keys: resolve(keys) } };
   const [listening] = given.secret === undefined ? [ownKey] : parseClusterSecret(given.secret);
   if (!listening) return { credentials: {} };
-  if (ownKey === null) return { credentials: {}, needsSecret: true };
-  return { credentials: { keys: join(root, OWN_KEY_FILE) }, serverKey: listening.publicKey };
+  const required = given.secret === undefined ? {} : { secretId: listening.publicKey };
+  if (ownKey === null) return { credentials: {}, ...required };
+  const credentials = { keys: join(root, OWN_KEY_FILE) };
+  return { credentials, serverKey: listening.publicKey, ...required };
+}
+
+/**
+ * Returns the public key of the secret that alone closed the node in `root` when it last ran, if any.
+ * A copy of the directory counts too, because it has the same data.
+ */
+export function readRequiredSecret(root: string): string | undefined {
+  const record = readObject<EndpointsRecord>(join(root, ENDPOINTS_FILE));
+  return record?.serverKey ? undefined : record?.secretId;
 }

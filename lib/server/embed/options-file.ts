@@ -8,9 +8,8 @@ import { ensureOwnKey } from '../../storage/data-dir/own-key.ts';
 import { readRecord, writeRecord } from '../../storage/data-dir/records.ts';
 import { syncDirectory } from '../../storage/fs/node-disk.ts';
 import { attempt } from '../../util/attempt.ts';
-import { throwConfigErrorIf } from '../../util/config-errors.ts';
 import type { Logger } from '../../util/logger.ts';
-import { type AccessRecord, describeAccess } from '../access/local-access.ts';
+import { describeAccess } from '../access/local-access.ts';
 import { type EmbeddedOptions, NODE_SETTINGS, type NodeOptions } from './options.ts';
 
 type OptionsRecord = {
@@ -90,7 +89,7 @@ export function announceCredentials(path: string, options: EmbeddedOptions): () 
   // Only the log knows whether the node is alone, so the node may have to correct this.
   const hasOwnKey = options.addressesFrom === 'data' && !options.config.access.keys;
   const access = describeAccess(options, path, hasOwnKey ? ensureOwnKey(path) : null);
-  const { serverKey: _, needsSecret: __, ...endpoints } = previous;
+  const { serverKey: _, secretId: __, ...endpoints } = previous;
   const next = { ...endpoints, ...access };
   const write = (record: object): void => {
     try {
@@ -103,25 +102,4 @@ export function announceCredentials(path: string, options: EmbeddedOptions): () 
   const { keys } = access.credentials;
   if ((keys === undefined || existsSync(keys)) && !isDeepStrictEqual(previous, next)) write(next);
   return () => write(previous);
-}
-
-/**
- * A secret is not stored, so a caller cannot inherit it as it does the other options.
- * @throws {ConfigError} if the node last required a secret, and the caller has none.
- */
-export function checkHasSecret(path: string, { config, secret }: EmbeddedOptions): void {
-  if (secret !== undefined || config.access.keys) return;
-  throwConfigErrorIf(
-    readRecord<EndpointsRecord>(path, ENDPOINTS_FILE)?.needsSecret === true &&
-      `the secret is missing: the shared node in ${path} requires one; give this process the ` +
-        'RAFTMQ_SECRET (or the option secret) of the others, or none to open the node',
-  );
-}
-
-/** Returns whether the node is open, although the caller's secret or keys would close it. */
-export function isOpenDespite(path: string, caller: EmbeddedOptions): boolean {
-  const record = readRecord<EndpointsRecord>(path, ENDPOINTS_FILE);
-  const isClosed = (it: Partial<AccessRecord>): boolean =>
-    !!(it.credentials?.keys || it.needsSecret);
-  return record !== null && !isClosed(record) && isClosed(describeAccess(caller, path, null));
 }

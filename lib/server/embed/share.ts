@@ -16,9 +16,10 @@ import { clearTimeout, setTimeout } from '../../util/real-timers.ts';
 import { FileFlag } from './file-flag.ts';
 import type { NodeControl, OwnNode, RunNode } from './node-control.ts';
 import type { EmbeddedOptions } from './options.ts';
-import { announceCredentials, checkHasSecret, isOpenDespite, readOptions } from './options-file.ts';
+import { announceCredentials, readOptions } from './options-file.ts';
 import { connectToDirectory, type NodeConnection, type OwnClient } from './own-client.ts';
 import { type ResolvedOptions, SharedOptions } from './shared-options.ts';
+import { checkSharedSecret, isOpenDespite, lacksCallersSecret } from './shared-secret.ts';
 import { watchHolder } from './watch-holder.ts';
 
 const HANDOVER_POLL_MS = 250;
@@ -37,7 +38,7 @@ export async function shareNode(
   run: RunNode,
 ): Promise<NodeConnection> {
   const { signal } = options;
-  checkHasSecret(path, options);
+  checkSharedSecret(path, options);
   const node = new SharedNode(path, options, run);
   const { connecting } = node;
   const stop = (): Promise<void> => node.stop({ isRemoved: false });
@@ -177,7 +178,7 @@ class SharedNode implements NodeControl {
     let restoreEndpoints: () => void;
     try {
       options = { ...this.#resolve(), owner: findOtherOwner(path), signal: this.#stopping.signal };
-      checkHasSecret(path, this.#options);
+      checkSharedSecret(path, this.#options);
       restoreEndpoints = announceCredentials(path, options);
     } catch (error) {
       releaseLock(lock);
@@ -266,7 +267,8 @@ class SharedNode implements NodeControl {
   /** Asks for a handover if the node lacks options of this caller. Returns true if none will come. */
   async #requestChanges(): Promise<boolean> {
     const path = this.#path;
-    const names = this.#shared.listChanges();
+    const secret = lacksCallersSecret(path, this.#options) ? ['secret'] : [];
+    const names = [...this.#shared.listChanges(), ...secret];
     if (names.length === 0) {
       this.#shared.wereApplied = true;
       this.#claimedPolls = 0;
@@ -288,7 +290,7 @@ class SharedNode implements NodeControl {
     return !isOffered && holder !== null;
   }
 
-  /** A secret does not cause a handover, and a holder without `shared` also ignores keys. */
+  /** An open node is not handed over for a secret, which would lock out its other callers. */
   #warnIfOpen(): void {
     const { logger } = this.#options;
     const lacksKeys = isOpenDespite(this.#path, this.#options);

@@ -13,14 +13,14 @@ import type { RunningNodeInfo } from './nodes.ts';
  * @throws {ConfigError} if the node's own key cannot be read.
  */
 export function readCredentials(
-  { path, access: { keys, serverKey, needsSecret } }: RunningNodeInfo,
+  { path, access: { keys, serverKey, secretId } }: RunningNodeInfo,
   secret: string | undefined,
 ): { readonly keys?: string; readonly secret?: string } {
   if (serverKey) return { secret: formatSecret([{ pair: readOwnKey(path), serverKey }]) };
   if (keys) return { keys };
   if (secret === undefined) return { secret: NO_SECRET };
   // The other members of an open node may be closed already.
-  return { secret: needsSecret ? secret : `${NO_SECRET},${secret}` };
+  return { secret: secretId ? secret : `${NO_SECRET},${secret}` };
 }
 
 /**

@@ -27,8 +27,8 @@ export type LocalAccess = {
   readonly keys?: string | undefined;
   /** The public key with which the node listens, if it accepts the key in its own directory. */
   readonly serverKey?: string | undefined;
-  /** True if the node requires a secret that it was given, and keeps no key on disk. */
-  readonly needsSecret?: boolean | undefined;
+  /** The public key of the secret that the node was given and requires. */
+  readonly secretId?: string | undefined;
 };
 
 /**
@@ -122,10 +122,10 @@ function readEndpoints({
   const own = Array.isArray(members) ? members.find((member) => member?.id === id) : undefined;
   const found: Partial<EndpointsRecord> | null | undefined =
     record ?? (history ? (listens ?? own) : null);
-  const { client, events, http = null, credentials, serverKey, needsSecret } = found ?? {};
+  const { client, events, http = null, credentials, serverKey, secretId } = found ?? {};
   const ownKey = join(path, OWN_KEY_FILE);
   const keys = record === null && existsSync(ownKey) ? ownKey : credentials?.keys;
-  const access = { isOpen: record !== null && !keys && !needsSecret, keys, serverKey, needsSecret };
+  const access = { isOpen: record !== null && !keys && !secretId, keys, serverKey, secretId };
   return isEndpoint(client) && isEndpoint(events) ? { client, events, http, access } : null;
 }
 

@@ -88,3 +88,13 @@ test('a node whose cluster has grown is checked once its log is read', async (t)
   await t.throwsAsync(startNode({ ...common, settings: { 'listen.host': '0.0.0.0' } }), REFUSAL);
   t.false(existsSync(join(common.data, '1/cluster.key_secret')));
 });
+
+test('a node on loopback that has required a secret is opened only by none', async (t) => {
+  const { options } = await planCluster(t);
+  const restart = async (secret?: string) => (await startNode({ ...options(), secret })).stop();
+  await restart(generateSecret());
+  await t.throwsAsync(restart(), { instanceOf: ConfigError, message: /the secret is missing/ });
+  await restart(generateSecret());
+  await restart('none');
+  await t.notThrowsAsync(restart());
+});

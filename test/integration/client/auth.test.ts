@@ -164,8 +164,10 @@ test(
 test('an authentication error is reported even if another node is down', async (t) => {
   const [node, gone] = (await open(t, ['keyed', 'keyed'])) as [FakeNode, FakeNode];
   gone.close();
-  const client = connectTo(t, [node, gone], { timeoutMs: DEADLINE_MS });
-  t.is((await expectError(t, client.get('a')))?.code, 'UNAUTHORIZED');
+  for (const options of [{ timeoutMs: DEADLINE_MS }, { awaitStart: false }]) {
+    const client = connectTo(t, [node, gone], options);
+    t.is((await expectError(t, client.get('a')))?.code, 'UNAUTHORIZED');
+  }
 });
 
 test('a client without a key finds out whether a node that closed the handshake needs one', async (t) => {

@@ -152,13 +152,43 @@ test('a process without the secret cannot share a node with members, and so open
   const service = await startNode({ ...options(), shared: true, secret });
   t.is(await probe({ data: common.data }), 'the secret is missing');
   t.is(await probe({ data: common.data, secret }), 'ok');
-  const message = /the secret is missing: the shared node/;
+  const message = /the secret is missing: the node in/;
+  const outdated = { ...common, shared: true, secret: generateSecret() };
+  await t.throwsAsync(startNode(outdated), { message: /the secret is wrong: the shared node/ });
   await t.throwsAsync(startNode({ ...common, shared: true }), { message });
   await service.stop();
   await t.throwsAsync(startNode({ ...common, shared: true }), { message });
-  await using script = await startNode({ ...common, shared: true, secret });
+  await using script = await startNode({
+    ...common,
+    shared: true,
+    secret: `${generateSecret()},${secret}`,
+  });
   t.like(await script.client.put('a', 1, PATIENT), { rev: 1 });
   t.is(await probePort(common.data), 'the secret is missing');
+});
+
+test('a process with a secret takes a node over that has only its own key', async (t) => {
+  const { common, events } = await planCluster(t);
+  const secret = generateSecret();
+  await using script = await startNode({ ...common, shared: true });
+  await using _service = await startNode({ ...common, shared: true, secret });
+  t.is(await probePort(common.data, secret), 'ok');
+  await using _other = await startNode({ ...common, shared: true, secret: generateSecret() });
+  await script.client.put('a', 1, PATIENT);
+  t.is(events.filter(({ event }) => event === 'node.start').length, 2);
+});
+
+test('a client of the directory waits while a starting node has yet to replace its key', async (t) => {
+  const { common } = await planCluster(t);
+  await (await startNode(common)).stop();
+  fs.rmSync(join(common.data, '1/cluster.key_secret'));
+  fs.writeFileSync(join(common.data, '1/lock'), '1\n');
+  await using client = connect({ data: common.data, ...PATIENT });
+  const written = client.put('a', 1);
+  const message = /cluster\.key_secret: no such file/;
+  await t.throwsAsync(client.get('b', { timeoutMs: 500 }), { code: 'UNREACHABLE', message });
+  await using _ = await startNode(common);
+  t.like(await written, { rev: 1 });
 });
 
 test('a process with a secret warns if the holder keeps the shared node open', async (t) => {

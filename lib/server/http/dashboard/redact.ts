@@ -20,7 +20,14 @@ const CLUSTER_EVENTS: readonly string[] = [
   'stopping',
 ];
 /** Fields whose text comes from a fixed set, in any event. */
-const FIXED_FIELDS: ReadonlySet<string> = new Set(['action', 'outcome', 'silence', 'stage', 'why']);
+const FIXED_FIELDS: ReadonlySet<string> = new Set([
+  'action',
+  'outcome',
+  'port',
+  'silence',
+  'stage',
+  'why',
+]);
 /** A field that is hidden in those events too, because it may name the application's state machine. */
 const PROBLEM_FIELD = 'problem';
 const HIDDEN = '(log in to see this)';

@@ -12,7 +12,7 @@ import {
 } from '../lib/cli/options.ts';
 import { throwConfigError } from '../lib/util/config-errors.ts';
 import { ConfigError } from '../lib/util/errors.ts';
-import { supportsSecret } from '../test/support/builds.ts';
+import { supportsSecret } from './secret-support.ts';
 
 export type StandaloneSpec<Options extends OptionTable> = {
   /** What the benchmark measures. It completes the sentence "Measures …". */

@@ -15,8 +15,8 @@ import {
   isIsolated,
   isolate,
 } from '../../test/e2e/conditions/packet-network.ts';
-import { chooseSecret } from '../../test/support/builds.ts';
 import { detectEtcdVersion } from '../etcd-cluster.ts';
+import { chooseSecret } from '../secret-support.ts';
 import { runScript } from '../standalone.ts';
 import { THIS_BUILD } from '../this-build.ts';
 import { Hosts } from './hosts.ts';

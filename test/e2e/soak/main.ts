@@ -6,9 +6,9 @@
  */
 import { randomInt } from 'node:crypto';
 import { fileURLToPath } from 'node:url';
+import { chooseSecret } from '../../../bench/secret-support.ts';
 import { exportSecret } from '../../../lib/cli/bench/harness.ts';
 import { derivePrng } from '../../../lib/sim/prng.ts';
-import { chooseSecret } from '../../support/builds.ts';
 import { until } from '../../support/wait.ts';
 import { ProxyNetwork } from '../conditions/proxy-network.ts';
 import { retryUntilDone } from '../support/cluster.ts';

@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { generateSecret } from '../../lib/auth/secret.ts';
+import { generateSecret } from '../lib/auth/secret.ts';
 
 /** Whether a built checkout knows `RAFTMQ_SECRET`. Up to 0.9.0, the commands reject the variable. */
 export function supportsSecret(checkout: string): boolean {

@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import test from 'ava';
+import { generateSecret } from '../../../lib/auth/secret.ts';
 import { checkPorts } from '../../../lib/cli/start/plan.ts';
 import { connect } from '../../../lib/client/client.ts';
 import { findRunningNodes } from '../../../lib/storage/data-dir/nodes.ts';
@@ -34,13 +35,14 @@ linuxTest(
   'a node with listen.host binds, records and links its loopback HTTP address',
   async (t) => {
     const [node, data] = [await createNode(), temporaryDirectory(t)];
-    const config = createConfig({ data, nodes: [node], 'listen.host': '127.0.0.2' });
-    const running = await runNode(config, 1, SILENT);
+    const config = createConfig({ data, nodes: [node], 'listen.host': '0.0.0.0' });
+    const secret = generateSecret();
+    const running = await runNode(config, 1, SILENT, null, {}, { secret });
     t.teardown(() => running.stop());
     t.is((await fetch(`${node.http}/livez`)).status, 200);
     await t.throwsAsync(fetch(`${node.http.replace('127.0.0.1', '127.0.0.2')}/livez`));
     t.like(findRunningNodes(data), [{ http: node.http }]);
-    await using client = connect({ data, timeoutMs: 30_000 });
+    await using client = connect({ data, secret, timeoutMs: 30_000 });
     t.true(`${(await client.request('page'))['link']}`.startsWith(`${node.http}/#`));
   },
 );
@@ -52,7 +54,7 @@ linuxTest(
     const occupant = createServer().listen(Number(new URL(node.http).port), '127.0.0.1');
     t.teardown(() => occupant.close());
     await once(occupant, 'listening');
-    await t.throwsAsync(checkPorts([node], '127.0.0.2'), {
+    await t.throwsAsync(checkPorts([node], '0.0.0.0'), {
       message: /127.0.0.1.*\(http of node 1\)/,
     });
   },

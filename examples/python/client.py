@@ -469,18 +469,18 @@ class Channel:
 
         A single secret needs this too, because ZeroMQ gives up after some kinds of failed handshake.
         """
-        index, opened_at, patience = self.dials[endpoint]
-        if time.monotonic() - opened_at >= (patience if len(self.keys) > 1 else CONNECT_S):
+        index, opened_at, timeout_s = self.dials[endpoint]
+        if time.monotonic() - opened_at >= (timeout_s if len(self.keys) > 1 else CONNECT_S):
             self.sockets[endpoint].close()
-            self.open(endpoint, (index + 1) % len(self.keys), min(1.5 * patience, 2 * SILENCE_S))
+            self.open(endpoint, (index + 1) % len(self.keys), min(1.5 * timeout_s, 2 * SILENCE_S))
 
-    def open(self, endpoint, index, patience):
+    def open(self, endpoint, index, timeout_s):
         socket = open_socket(zmq.DEALER, self.keys[index])
         socket.sndtimeo = 0
         socket.immediate = 1  # Sending to a disconnected node fails instead of queueing.
         socket.connect(endpoint)
         self.sockets[endpoint] = socket
-        self.dials[endpoint] = index, time.monotonic(), patience
+        self.dials[endpoint] = index, time.monotonic(), timeout_s
 
     def close(self):
         for socket in self.sockets.values():

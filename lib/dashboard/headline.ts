@@ -69,7 +69,7 @@ export function renderNotice(model: DashboardModel) {
   return html`<p>${notice}</p><p>Try another node: ${links}</p>`;
 }
 
-/** Tells a browser without a login how to get one, and why its link or its last login does not work. */
+/** Explains to a browser without a login how to get one, and why its link or its last login does not work. */
 export function renderLogin({ hello, loginProblem }: DashboardModel) {
   if (hello?.seesKeys) return nothing;
   const problem =

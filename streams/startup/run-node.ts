@@ -329,7 +329,7 @@ function isAlone(members: readonly Member[], id: NodeId): boolean {
   return members.length === 1 && findMember(members, id) !== null;
 }
 
-/** Returns the node's keyring, and what its directory tells clients about that. */
+/** Returns the node's keyring, and what its directory records about that. */
 function openAccess(
   options: NodeOptions,
   { path }: NodeSetup['directory'],

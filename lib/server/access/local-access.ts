@@ -8,7 +8,7 @@ import { type GivenAccess, nodeCredentials } from './node-credentials.ts';
 export type AccessRecord = Pick<EndpointsRecord, 'credentials' | 'serverKey' | 'secretId'>;
 
 /**
- * Returns what the directory `root` tells clients about its node's authentication. A secret that the
+ * Returns what the directory `root` records about its node's authentication. A secret that the
  * node was given is never part of it, because copies of a directory outlive their purpose.
  *
  * @param ownKey the key in that directory, if the node accepts it.

@@ -53,8 +53,8 @@ export class SharedDirectory {
   async tryWithoutSecret(): Promise<string> {
     await using owner = connect({ data: this.#data, timeoutMs: PATIENT_MS });
     const endpoints = (await owner.members()).members.map(({ client }) => client);
-    await using stranger = connect({ endpoints, timeoutMs: PATIENT_MS });
-    return await stranger.get('any').then(
+    await using outsider = connect({ endpoints, timeoutMs: PATIENT_MS });
+    return await outsider.get('any').then(
       () => 'accepted',
       ({ code }) => String(code),
     );

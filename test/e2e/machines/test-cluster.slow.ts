@@ -113,7 +113,7 @@ test.serial('the nodes of a database and of a machine use RAFTMQ_SECRET', async 
   ]) {
     await using cluster = await start();
     await t.notThrowsAsync(cluster.client.status(PATIENT));
-    await using stranger = connect({ endpoints: cluster.endpoints, secret: 'none' });
-    await t.throwsAsync(stranger.status(PATIENT), { code: 'UNAUTHORIZED' });
+    await using outsider = connect({ endpoints: cluster.endpoints, secret: 'none' });
+    await t.throwsAsync(outsider.status(PATIENT), { code: 'UNAUTHORIZED' });
   }
 });

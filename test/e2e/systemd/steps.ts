@@ -48,7 +48,7 @@ async function install(cluster: Installation): Promise<void> {
 }
 
 /** The new host has everything but the secret. */
-async function rejectStranger(cluster: Installation): Promise<void> {
+async function rejectOutsider(cluster: Installation): Promise<void> {
   const host = await cluster.prepare(4);
   cluster.hosts.delete(4);
   await host.run(`rm ${SECRET_FILE}`);
@@ -194,7 +194,7 @@ async function restore(cluster: Installation): Promise<void> {
 
 export const STEPS: Readonly<Record<string, Step>> = {
   'three hosts form a cluster with a secret': withoutAlerts(install),
-  'a host without the secret cannot read, take a backup or start a node': rejectStranger,
+  'a host without the secret cannot read, take a backup or start a node': rejectOutsider,
   'the backup service refuses the disk of the data, and an alert reports that': missBackup,
   'twenty nightly backups leave the newest 14, and stop no write': withoutAlerts(takeBackups),
   'a new host replaces a lost one, and the majority is at risk until then': replaceHost,

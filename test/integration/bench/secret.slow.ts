@@ -6,14 +6,14 @@ import { BENCH } from '../../../lib/cli/options.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 const CASES = [
-  { flags: [], isOpen: false, stranger: 'UNAUTHORIZED' },
-  { flags: ['--open'], isOpen: false, stranger: 'accepted' },
-  { flags: ['--curve', '--library'], isOpen: true, stranger: 'accepted' },
+  { flags: [], isOpen: false, outsider: 'UNAUTHORIZED' },
+  { flags: ['--open'], isOpen: false, outsider: 'accepted' },
+  { flags: ['--curve', '--library'], isOpen: true, outsider: 'accepted' },
 ];
 
-for (const { flags, isOpen, stranger } of CASES) {
+for (const { flags, isOpen, outsider } of CASES) {
   const subject = `${isOpen ? 'the open' : 'a'} cluster of bench ${flags.join(' ')}`.trim();
-  test.serial(`${subject} serves its driver, and a stranger is ${stranger}`, async (t) => {
+  test.serial(`${subject} serves its driver, and an outsider is ${outsider}`, async (t) => {
     const argv = [...flags, '--nodes', '1', '--keys', '5', '--data', temporaryDirectory(t)];
     const options = parseBenchOptions(parseCommandLine(argv, BENCH));
     const code = await withHarness(options, async (harness) => {
@@ -24,7 +24,7 @@ for (const { flags, isOpen, stranger } of CASES) {
         () => 'accepted',
         (error) => error.code,
       );
-      return t.is(outcome, stranger);
+      return t.is(outcome, outsider);
     });
     t.is(code, 0);
     t.is(process.env['RAFTMQ_SECRET'], undefined);

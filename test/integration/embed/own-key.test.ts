@@ -77,7 +77,7 @@ test('a client of the directory follows restarts that open, close and rekey the 
 
 test('a client of the directory keeps waiting while another node has its ports', async (t) => {
   const [{ common }, other] = [await planCluster(t), await planCluster(t)];
-  await using _stranger = await startNode(other.common);
+  await using _other = await startNode(other.common);
   await using client = connect({ data: common.data, ...PATIENT });
   for (const secret of [undefined, 'none']) {
     await (await startNode({ ...common, secret })).stop();

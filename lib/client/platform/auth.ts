@@ -165,7 +165,8 @@ export class ClientDialStrategy implements Dial.DialStrategy {
     if ((entry === null) !== (probe.mechanism === 'NULL')) return this.#switchMechanism(probe);
     if (entry === null) return REDIAL_MS.starting;
     // A busy host closes late for a wrong key too, so the next key is tried either way.
-    this.#index = auth.entries.indexOf(keys[(keys.indexOf(entry) + 1) % keys.length] ?? null);
+    const next = keys[(keys.indexOf(entry) + 1) % keys.length] ?? entry;
+    this.#index = this.#dialedEntries.indexOf(next);
     if (tookMs > EARLY_CLOSE_MS + 2 * probe.tookMs) return REDIAL_MS.starting;
     if (++this.#earlyCloses < EARLY_CLOSES_MAX * keys.length) return REDIAL_MS.nextKey;
     const isOtherPort = await this.#isOtherPort(keys);

@@ -126,7 +126,7 @@ test('help and messages print commands that a checkout can run', async (t) => {
   const run = await createProject(t);
   t.regex(
     run('npm run -s raftmq -- help keys').stdout,
-    /^raftmq keys: .*\n {2}npm run -s raftmq -- keys new /s,
+    /^raftmq keys: .*\n {2}npm run -s raftmq -- keys add /s,
   );
   t.regex(run('npm run -s raftmq tokens add').stderr, /usage: npm run -s raftmq -- tokens /);
 });

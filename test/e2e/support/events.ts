@@ -1,4 +1,5 @@
 import { Subscriber } from 'zeromq';
+import { findSocketCredentials } from '../../../lib/cli/bench/credentials.ts';
 import { decodeEvent } from '../../../lib/protocol/events.ts';
 import { receiveMessages } from '../../../lib/transport/receive.ts';
 
@@ -14,6 +15,7 @@ export class EventWaiter {
   readonly #waiters = new Set<Waiter>();
 
   constructor(endpoints: readonly string[]) {
+    Object.assign(this.#socket, findSocketCredentials());
     this.#socket.subscribe('');
     for (const endpoint of endpoints) this.#socket.connect(endpoint);
     this.#loop().catch((reason: unknown) => {

@@ -105,7 +105,7 @@ test.serial('bench preloads both clusters before it compares two key counts', as
   const cluster = await fakeCluster();
   const harness = new TestHarness(t, parse(argv.split(' ')), cluster);
   t.true(await runBenchmark(harness), harness.warned.join('\n'));
-  t.deepEqual(harness.started, [{ settings: {} }, { settings: {} }]);
+  t.deepEqual(harness.started, Array(2).fill({ settings: {}, isOpen: false }));
   const requests = cluster.requests.flatMap(({ key }) => (key === 'ready' ? [] : String(key)));
   const [firstPreload, secondPreload, measured] = [
     requests.slice(0, 20),

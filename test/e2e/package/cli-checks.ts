@@ -145,6 +145,7 @@ export async function startSecureCluster(project: Project): Promise<Cluster> {
   await project.raftmq(`keys new ${cluster.configFlag}`, /keys/);
   await project.raftmq(`keys add reader --role read ${cluster.configFlag}`, /reader/);
   await project.raftmq(`keys list ${cluster.configFlag}`, /reader/);
+  await project.raftmq('secret --keys reader.key_secret', /^[\da-f]{128}$/m);
   await cluster.start();
   return cluster;
 }

@@ -121,7 +121,7 @@ test('pipelined requests keep no slot after their connection has closed', async 
   for (let i = 0; i < MAX_BROWSERS; i += 1) {
     await eventually(async () => (await openStream(t, http)).status === 200);
   }
-  t.pass();
+  t.is((await openStream(t, http)).status, 503);
 });
 
 for (const runtime of ['async', 'threaded']) {

@@ -12,7 +12,13 @@ import {
   throwUnreadableKey,
 } from './key-file.ts';
 import { isTombstone } from './key-removal.ts';
-import { DERIVED_ROLES, deriveRoleKey, SECRET_VARIABLE, type SecretKey } from './secret.ts';
+import {
+  DERIVED_ROLES,
+  deriveRoleKey,
+  parseClusterSecret,
+  SECRET_VARIABLE,
+  type SecretKey,
+} from './secret.ts';
 
 /** The authorized keys, from the secret and the `access.keys` directory. All nodes need the same. */
 export type Keyring = {
@@ -80,6 +86,11 @@ export function validateKeyName(name: string): string | null {
 
 /** The entries of a node's secret, with null for `none`, or undefined if it was given no secret. */
 export type ListedKeys = readonly (KeyPair | null)[] | undefined;
+
+/** @param secret what `findSecret` has returned. */
+export function listClusterKeys(secret: string | undefined): ListedKeys {
+  return secret === undefined ? undefined : parseClusterSecret(secret);
+}
 
 /** The usable keys of a directory, and for each of its other files the problem with its remedy. */
 export type LoadedKeyring = { readonly keyring: Keyring; readonly problems: readonly string[] };

@@ -2,8 +2,8 @@ import { dirname } from 'node:path';
 import type { KeyPair } from '../../auth/curve.ts';
 import { addClient, createClusterKeys, removeKey } from '../../auth/edit-keys.ts';
 import { shellQuote } from '../../auth/key-file.ts';
-import { CLUSTER_KEY_NAME, type ListedKeys, readKeyring } from '../../auth/keyring.ts';
-import { findSecret, parseClusterSecret } from '../../auth/secret.ts';
+import { CLUSTER_KEY_NAME, listClusterKeys, readKeyring } from '../../auth/keyring.ts';
+import { findSecret } from '../../auth/secret.ts';
 import { RaftmqError } from '../../client/client.ts';
 import { withoutTimeoutAdvice } from '../../client/common/request.ts';
 import { ROLES, type Role } from '../../protocol/client/operations.ts';
@@ -64,19 +64,13 @@ function findNodesToCompare(
   };
 }
 
-/** Returns the cluster keys in `RAFTMQ_SECRET`, which replace the one in the directory. */
-function listSecretKeys(): ListedKeys {
-  const secret = findSecret();
-  return secret === undefined ? undefined : parseClusterSecret(secret);
-}
-
 function findSecretKey(): KeyPair | null {
-  return listSecretKeys()?.find(Boolean) ?? null;
+  return listClusterKeys(findSecret())?.find(Boolean) ?? null;
 }
 
 /** Prints whether each node has the same keys as the local directory. Returns 1 unless all do. */
 async function compareWithNodes(endpoints: readonly string[], directory: string): Promise<number> {
-  const keyring = readKeyring(directory, listSecretKeys());
+  const keyring = readKeyring(directory, listClusterKeys(findSecret()));
   const given = { config: { access: { keys: directory } }, secret: findSecret() };
   const checkNode = async (endpoint: string): Promise<string | null> => {
     await using client = connectToEndpoint(endpoint, nodeCredentials(given));
@@ -155,7 +149,7 @@ function hideSecrets(files: readonly string[]): readonly string[] {
 const COPY_ADVICE = 'Copy the first file to the same path on every node.';
 
 function listKeys(directory: string) {
-  const { cluster, rotationPairs, clients } = readKeyring(directory, listSecretKeys());
+  const { cluster, rotationPairs, clients } = readKeyring(directory, listClusterKeys(findSecret()));
   return [
     ...[cluster, ...rotationPairs].map((it) => ({
       name: CLUSTER_KEY_NAME,

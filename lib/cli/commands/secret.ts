@@ -1,5 +1,4 @@
-import type { KeyPair } from '../../auth/curve.ts';
-import { readClientCredentials } from '../../auth/keyring.ts';
+import { listClusterKeys, readClientCredentials } from '../../auth/keyring.ts';
 import {
   DERIVED_ROLES,
   deriveRoleKey,
@@ -7,7 +6,6 @@ import {
   formatSecret,
   generateSecret,
   isClusterKey,
-  parseClusterSecret,
   SECRET_VARIABLE,
 } from '../../auth/secret.ts';
 import { throwConfigError, throwConfigErrorIf } from '../../util/config-errors.ts';
@@ -22,16 +20,10 @@ export async function run({ options: { role, keys } }: ParsedArgs): Promise<numb
   return 0;
 }
 
-/** Returns the cluster keys in the variable, with null for `none`. */
-function listClusterKeys(): readonly (KeyPair | null)[] {
-  const secret = findSecret();
-  return secret === undefined ? [] : parseClusterSecret(secret);
-}
-
 /** A client's key gets one entry for each of the cluster's, so that it lasts through a rotation. */
 function formatKeyFile(path: string): string {
   const key = readClientCredentials(path);
-  const pairs = isClusterKey(key) ? [] : listClusterKeys();
+  const pairs = isClusterKey(key) ? [] : (listClusterKeys(findSecret()) ?? []);
   if (!pairs.some(Boolean)) return formatSecret([key]);
   return formatSecret(pairs.map((it) => it && { pair: key.pair, serverKey: it.publicKey }));
 }
@@ -40,7 +32,7 @@ function formatRole(name: string): string {
   const role =
     DERIVED_ROLES.find((known) => known === name) ??
     throwConfigError('--role must be read or write; the secret itself has the role admin');
-  const pairs = listClusterKeys();
+  const pairs = listClusterKeys(findSecret()) ?? [];
   throwConfigErrorIf(
     !pairs.some(Boolean) && `--role needs the cluster's secret: set ${SECRET_VARIABLE} to it`,
   );

@@ -1,8 +1,8 @@
 /** Keeps a node from starting without authentication if other hosts can reach it, or if it had a secret. */
 import { resolve } from 'node:path';
 import type { Config } from '../../../config/schema.ts';
-import { loadKeyring } from '../../auth/keyring.ts';
-import { parseClusterSecret, SECRET_VARIABLE } from '../../auth/secret.ts';
+import { listClusterKeys, loadKeyring } from '../../auth/keyring.ts';
+import { SECRET_VARIABLE } from '../../auth/secret.ts';
 import type { Endpoints } from '../../storage/data-dir/identity.ts';
 import { readStoredNode } from '../../storage/data-dir/nodes.ts';
 import { PORTS } from '../../transport/ports.ts';
@@ -27,7 +27,7 @@ type CheckedNode = GivenAccess & {
  */
 export function checkAccess(node: CheckedNode): void {
   const { config, id, listens, secret, addressesFrom } = node;
-  const listed = secret === undefined ? undefined : parseClusterSecret(secret);
+  const listed = listClusterKeys(secret);
   if (config.access.keys) loadKeyring(config.access.keys, listed);
   const path = resolve(config.data, `${id}`);
   const identity = readStoredNode(path, id)?.identity;

@@ -5,11 +5,12 @@ import {
   type Keyring,
   type ListedKeys,
   type LoadedKeyring,
+  listClusterKeys,
   listRevocableFiles,
   loadKeyring,
 } from '../../auth/keyring.ts';
 import { createKeyringPoller } from '../../auth/keyring-poller.ts';
-import { formatSecret, parseClusterSecret, toSecretEntry } from '../../auth/secret.ts';
+import { formatSecret, toSecretEntry } from '../../auth/secret.ts';
 import { AuthMetrics } from '../../transport/auth-metrics.ts';
 import type { AuthOptions } from '../../transport/authenticator.ts';
 import type { KeyringTarget } from '../../transport/network.ts';
@@ -51,7 +52,7 @@ export class KeyringWatcher {
     logger: Logger,
     ownKey: KeyPair | null = null,
   ): KeyringWatcher | null {
-    const listed = secret === undefined ? undefined : parseClusterSecret(secret);
+    const listed = listClusterKeys(secret);
     if (access.keys !== '')
       return new KeyringWatcher(loadKeyring(access.keys, listed), listed, access.keys, logger);
     const [first, ...others] = (listed ?? [ownKey]).filter((pair) => pair !== null);

@@ -1,4 +1,4 @@
-/** An application with an embedded node, BullMQ or GroupMQ, which runs the loads of `bench:bullmq`. */
+/** An application with an embedded node, BullMQ or GroupMQ, which runs the loads of `npm run benchmark -- bullmq`. */
 
 import { createRequire } from 'node:module';
 import type * as Raftmq from '../streams/index.ts';

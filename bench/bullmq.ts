@@ -1,5 +1,5 @@
 /**
- * `npm run bench:bullmq`: compares an application that embeds one node with one that uses BullMQ or GroupMQ on
+ * `npm run benchmark -- bullmq`: compares an application that embeds one node with one that uses BullMQ or GroupMQ on
  * a Redis that syncs every write. Each runs in its own process, and its CPU time includes that of
  * its server. See slices.ts for the method, and worker-loads.ts for the loads.
  */

@@ -1,5 +1,5 @@
 /**
- * An application that runs the loads of `bench:channels`, with 100-byte values:
+ * An application that runs the loads of `npm run benchmark -- channels`, with 100-byte values:
  *
  * - `send:N`: N messages are on their way to one subscriber. raftmq is one embedded node.
  * - `spread:N`: the same, but each message has a channel of its own.

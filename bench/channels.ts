@@ -1,5 +1,5 @@
 /**
- * `npm run bench:channels`: compares channels with publish and subscribe in one Redis, which does not
+ * `npm run benchmark -- channels`: compares channels with publish and subscribe in one Redis, which does not
  * sync. Each application runs in its own process, and its CPU time includes that of its servers. See
  * slices.ts for the method, and channels-host.ts for the loads.
  */

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:cost`: compares the raw protocol with the client library or, with `--other DIR`,
+ * `npm run benchmark -- cost`: compares the raw protocol with the client library or, with `--other DIR`,
  * this build with the one in DIR. On a busy host, CPU time per operation is more stable than
  * throughput.
  */

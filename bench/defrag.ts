@@ -1,5 +1,5 @@
 /**
- * `npm run bench:defrag`: defragments the leader after scattered deletes, while writes continue. It
+ * `npm run benchmark -- defrag`: defragments the leader after scattered deletes, while writes continue. It
  * fails if that causes an election. Compare two values of `--keys` to see that the memory does not grow
  * with the data. It needs Linux.
  */

@@ -1,4 +1,4 @@
-/** An application with an embedded node, which runs the loads that `bench:embedded` sends it. */
+/** An application with an embedded node, which runs the loads that `npm run benchmark -- embedded` sends it. */
 import type * as Raftmq from '../streams/index.ts';
 import { openQueueLoad, openRaftmqQueue } from './queue-loads.ts';
 

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:embedded`: measures the start time, queue throughput and memory of applications
+ * `npm run benchmark -- embedded`: measures the start time, queue throughput and memory of applications
  * that call `startNode`. With `--other DIR`, two builds take turns, so that background load affects
  * them equally. Memory needs Linux.
  */

@@ -1,4 +1,4 @@
-/** The load `restart` of `npm run bench:fleet`, which measures the write pause of a rolling restart. */
+/** The load `restart` of `npm run benchmark -- fleet`, which measures the write pause of a rolling restart. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Dealer, Subscriber } from 'zeromq';
 import type { NodeAddress } from '../config/values.ts';

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:fleet`: compares raftmq, etcd and ZooKeeper under the loads of a fleet of clients,
+ * `npm run benchmark -- fleet`: compares raftmq, etcd and ZooKeeper under the loads of a fleet of clients,
  * which has many connections with one request each. See slices.ts for the method.
  */
 import { join } from 'node:path';

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:gateway`: puts and linearizable gets through `raftmq gateway`, beside etcd's HTTP
+ * `npm run benchmark -- gateway`: puts and linearizable gets through `raftmq gateway`, beside etcd's HTTP
  * gateway, and the CPU time of a large change for many watchers.
  */
 import { spawn } from 'node:child_process';

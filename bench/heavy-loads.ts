@@ -1,4 +1,4 @@
-/** The requests of `npm run bench:heavy`, and the keys that they need. */
+/** The requests of `npm run benchmark -- heavy`, and the keys that they need. */
 import { Raw } from '../lib/protocol/msgpack/raw.ts';
 
 export type HeavyRequest = { readonly op: string; readonly [argument: string]: unknown };

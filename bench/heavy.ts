@@ -1,5 +1,5 @@
 /**
- * `npm run bench:heavy`: measures what the largest legal requests cost the leader, and how long they
+ * `npm run benchmark -- heavy`: measures what the largest legal requests cost the leader, and how long they
  * make another client wait. If etcd is installed, it also runs the load `ranges`.
  */
 import { join } from 'node:path';

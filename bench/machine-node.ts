@@ -1,4 +1,4 @@
-/** One node of `npm run bench:machine`. It answers each IPC message with its longest pause in ms. */
+/** One node of `npm run benchmark -- machine`. It answers each IPC message with its longest pause in ms. */
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { findSecret } from '../lib/auth/secret.ts';
 import { checkDefinition } from '../lib/machine/definition.ts';

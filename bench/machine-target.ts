@@ -1,4 +1,4 @@
-/** The machine of `npm run bench:machine`, and the target that sends load to it. */
+/** The machine of `npm run benchmark -- machine`, and the target that sends load to it. */
 import type { OpenTarget } from '../lib/cli/bench/target.ts';
 import { createValue, keyName } from '../lib/cli/bench/workload.ts';
 import { connect } from '../lib/client/client.ts';

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:machine`: compares the commands of an embedded machine with the puts of the
+ * `npm run benchmark -- machine`: compares the commands of an embedded machine with the puts of the
  * database, and measures timers and the snapshots of large states. All three nodes run in their own processes.
  */
 import { fork } from 'node:child_process';

@@ -1,5 +1,5 @@
 /**
- * Runs a node for `npm run bench:pauses`, and prints a line for each long iteration of its event
+ * Runs a node for `npm run benchmark -- pauses`, and prints a line for each long iteration of its event
  * loop. The last argument is the command-line program to run.
  */
 import { existsSync, readFileSync } from 'node:fs';

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:pauses`: measures the longest pause of a node's event loop in the situations in
+ * `npm run benchmark -- pauses`: measures the longest pause of a node's event loop in the situations in
  * which the database has the most to do at once.
  */
 import { join, resolve } from 'node:path';

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:queues`: compares the work queues of raftmq and RabbitMQ, each through its Node.js
+ * `npm run benchmark -- queues`: compares the work queues of raftmq and RabbitMQ, each through its Node.js
  * client. See slices.ts for the method.
  */
 

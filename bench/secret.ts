@@ -1,5 +1,5 @@
 /**
- * `npm run bench:secret`: measures what a secret costs raftmq, beside what TLS costs etcd. See
+ * `npm run benchmark -- secret`: measures what a secret costs raftmq, beside what TLS costs etcd. See
  * slices.ts for the method.
  */
 import { join } from 'node:path';

@@ -38,7 +38,7 @@ export function runStandalone<Options extends OptionTable>(
     const values = parseOptionValues(args.options, spec.options);
     if (options.comparison !== null) {
       throwConfigError(
-        `${options.comparison.option}: this comparison is only available in npm run bench`,
+        `${options.comparison.option}: this comparison is only available in raftmq bench`,
       );
     }
     const { other, build } = values as { readonly other?: string; readonly build?: string };
@@ -51,7 +51,7 @@ export function runStandalone<Options extends OptionTable>(
   });
 }
 
-/** Runs an `npm run bench:*` script and exits the process. Invalid options give exit code 2. */
+/** Runs a program of `npm run benchmark` and exits the process. Invalid options give exit code 2. */
 export async function runScript(
   title: string,
   options: OptionTable,

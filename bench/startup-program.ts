@@ -1,5 +1,5 @@
 /**
- * The application of `npm run bench:startup`. Its arguments are the URL of a build's `raftmq/node`,
+ * The application of `npm run benchmark -- startup`. Its arguments are the URL of a build's `raftmq/node`,
  * a data directory, and what to do: run one job, or idle with or without a worker.
  */
 import type * as Library from '../streams/index.ts';

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:startup`: measures the CPU time of a program that runs one job, of `raftmq put`, and of an
+ * `npm run benchmark -- startup`: measures the CPU time of a program that runs one job, of `raftmq put`, and of an
  * idle embedded node. With `--other DIR`, two builds take turns, so that background load affects
  * them equally. It needs bash, and the idle figures need Linux.
  */

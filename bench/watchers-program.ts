@@ -1,5 +1,5 @@
 /**
- * The application of `npm run bench:watchers`. Its arguments are the URL of a build's client
+ * The application of `npm run benchmark -- watchers`. Its arguments are the URL of a build's client
  * library, the client endpoints, and the number of clients, each of which watches its own prefix.
  */
 import type * as Library from '../lib/client/client.ts';

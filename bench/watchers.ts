@@ -1,5 +1,5 @@
 /**
- * `npm run bench:watchers`: measures the CPU time that idle watching clients cost, and how long a
+ * `npm run benchmark -- watchers`: measures the CPU time that idle watching clients cost, and how long a
  * watch takes to leave a node that was killed or frozen. With `--other DIR`, each build uses its own
  * client library. It needs Linux.
  */

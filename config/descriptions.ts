@@ -1,7 +1,7 @@
 import { loadConfig } from './load.ts';
 import { SETTING_TYPES, type SettingPath, valueAt } from './schema.ts';
 
-/** The description of every setting. `raftmq help settings` prints them, and `npm run docs:api` lists them. */
+/** The description of every setting. `raftmq help settings` prints them, and `npm run docs -- api` lists them. */
 const DESCRIPTIONS: Readonly<Record<SettingPath, string>> = {
   cluster:
     'The name of the cluster. A node rejects peers and data from a cluster with another name.',

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:capacity`: measures the operations of a cluster whose cost depends on the size of its
+ * `npm run benchmark -- capacity`: measures the operations of a cluster whose cost depends on the size of its
  * data, beside etcd. It fails if raftmq holds an election. It needs Linux.
  */
 import { statfsSync } from 'node:fs';

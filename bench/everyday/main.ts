@@ -1,5 +1,5 @@
 /**
- * `npm run bench:everyday`: measures what light loads and growing data cost in CPU time, memory and
+ * `npm run benchmark -- everyday`: measures what light loads and growing data cost in CPU time, memory and
  * disk writes, beside BullMQ and etcd. docs/internals/benchmarks.md describes the rows. It needs Linux.
  */
 import { matching } from '../../config/values.ts';
@@ -49,7 +49,7 @@ await runStandalone(
   },
   async (harness, { rows, other, 'no-peers': noPeers, together }) => {
     if (process.platform !== 'linux')
-      throwConfigError('bench:everyday reads /proc; run it on Linux');
+      throwConfigError('the everyday benchmark reads /proc; run it on Linux');
     if (!hasOwnMounts())
       harness.warn('disk writes are not counted; that needs root and loop devices');
     const builds = listBuilds(harness, other);

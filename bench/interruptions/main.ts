@@ -1,5 +1,5 @@
 /**
- * `npm run bench:interruptions`: compares rules for interrupted jobs in a model. Each cell has three means:
+ * `npm run benchmark -- interruptions`: compares rules for interrupted jobs in a model. Each cell has three means:
  * the restarts, the sound jobs that became dead letters, and the minutes until every sound job had ended.
  */
 import { printLine } from '../../lib/cli/terminal.ts';

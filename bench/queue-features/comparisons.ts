@@ -1,4 +1,4 @@
-/** Compares applications that each embed one node or use BullMQ, as `bench:bullmq` does. */
+/** Compares applications that each embed one node or use BullMQ, as `npm run benchmark -- bullmq` does. */
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { Harness } from '../../lib/cli/bench/harness.ts';

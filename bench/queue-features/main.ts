@@ -1,4 +1,4 @@
-/** `npm run bench:queue-features`: measures limits, groups, results and job history (docs/performance.md). */
+/** `npm run benchmark -- queue-features`: measures limits, groups, results and job history (docs/performance.md). */
 
 import { integer, matching } from '../../config/values.ts';
 import { SLICE_DEFAULTS, SLICE_OPTIONS } from '../slices.ts';

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:round-trips`: counts the network round trips of operations beside etcd. Each host is
+ * `npm run benchmark -- round-trips`: counts the network round trips of operations beside etcd. Each host is
  * a network namespace, and every packet is delayed, so TCP's handshakes and windows are real. The
  * script runs itself again in namespaces of its own, and so leaves the computer's network alone.
  */

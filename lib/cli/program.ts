@@ -2,10 +2,7 @@
 import { shellQuote } from '../auth/key-file.ts';
 
 /** The commands that have a script of the same name in package.json. */
-export const COMMAND_SCRIPTS: readonly string[] =
-  'start node client events watch shell replay doctor log backup restore recover bench simulate'.split(
-    ' ',
-  );
+export const COMMAND_SCRIPTS: readonly string[] = 'start node client events simulate'.split(' ');
 
 /** Returns how the user invokes raftmq: through npm in a checkout, through npx, or directly. */
 export function programName(): string {

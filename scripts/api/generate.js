@@ -2,8 +2,8 @@
  * Generates the API reference in docs/api from the doc comments, with one page per entry point, and
  * the lists of settings and metrics. It reads dist, so the build must be current.
  *
- *     npm run docs:api              # rewrites the pages
- *     npm run docs:api -- --check   # fails if they are out of date
+ *     npm run docs -- api              # rewrites the pages
+ *     npm run docs -- api --check   # fails if they are out of date
  */
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -71,7 +71,7 @@ for (const [file, text] of [...finishPages(rendered), ...renderTables()]) {
   const path = join(OUTPUT, file);
   if (existsSync(path) && readFileSync(path, 'utf8') === text) continue;
   if (values.check) {
-    console.error(`${path} does not match the source; run "npm run docs:api" and commit it`);
+    console.error(`${path} does not match the source; run "npm run docs -- api" and commit it`);
     process.exitCode = 1;
   } else {
     mkdirSync(OUTPUT, { recursive: true });

@@ -66,7 +66,7 @@ export function finishPages(pages) {
     const others = pages.filter((page) => page.file !== file);
     const links = others.map((page) => `[\`${page.name}\`](${page.file})`).join(', ');
     return [
-      '<!-- Generated from the doc comments by `npm run docs:api`. Do not edit. -->',
+      '<!-- Generated from the doc comments by `npm run docs -- api`. Do not edit. -->',
       `# API reference: \`${name}\``,
       `${summary} The other entry points are ${links}. Deprecated exports are not listed.`,
       formatContents(bodies.get(file)),

@@ -5,7 +5,7 @@ import { METRICS } from '../../dist/lib/util/metrics.js';
 function formatPage(title, summary, columns, rows) {
   const formatRow = (cells) => `| ${cells.join(' | ')} |`;
   const table = [columns, columns.map(() => '---'), ...rows].map(formatRow).join('\n');
-  const notice = '<!-- Generated from the source by `npm run docs:api`. Do not edit. -->';
+  const notice = '<!-- Generated from the source by `npm run docs -- api`. Do not edit. -->';
   return `${notice}\n\n# ${title}\n\n${summary}\n\n${table}\n`;
 }
 

@@ -8,7 +8,7 @@ export function useLongRuns(): void {
   isLong = true;
 }
 
-/** Returns `long` in `npm run test:long`, and otherwise `short`. */
+/** Returns `long` in `npm run check -- long`, and otherwise `short`. */
 export function runLength<T>(short: T, long: T): T {
   return isLong ? long : short;
 }

@@ -11,8 +11,8 @@ import { BufferedOutput, paintFor, warn } from '../terminal.ts';
  * `raftmq watch`: prints every change to the keys with a prefix, exactly once and in order, until
  * Ctrl-C.
  *
- *     npm run -s watch --                            all changes from now on
- *     npm run -s watch -- orders/ --since 0 --json   changes under orders/, from the first revision
+ *     raftmq watch                            all changes from now on
+ *     raftmq watch orders/ --since 0 --json   changes under orders/, from the first revision
  *
  * A slow reader causes backpressure, so no change is lost. On exit the command prints the revision
  * to resume from on standard error.

@@ -21,6 +21,7 @@ async function createProject(
   writeFileSync(join(cwd, 'package.json'), JSON.stringify({ name, scripts: MANIFEST.scripts }));
   writeFileSync(join(cwd, '.npmrc'), `update-notifier=false\nlogs-dir=${cwd}/logs\n${npmrc}`);
   symlinkSync(resolve('dist'), join(cwd, 'dist'));
+  symlinkSync(resolve('scripts'), join(cwd, 'scripts'));
   mkdirSync(join(cwd, 'node_modules/.bin'), { recursive: true });
   const bin = `#!/bin/sh\nexec node dist/lib/cli/main.js "$@"`;
   writeFileSync(join(cwd, 'node_modules/.bin/raftmq'), bin, { mode: 0o755 });
@@ -44,8 +45,6 @@ const REFUSED: Readonly<Record<string, string>> = {
   'run -s raftmq delete-prefix a --no-atomic': 'run -s raftmq -- delete-prefix a --no-atomic',
   'run -s raftmq publish q v --key k --replace': 'run -s raftmq -- publish q v --key=k --replace',
   'run -s raftmq lock a --try -- ls -l': 'run -s raftmq -- lock a --try ls -l',
-  'run -s check:steps --seeds=1': 'run -s check:steps -- --seeds=1',
-  'run -s bench:cost --seconds 1': 'run -s bench:cost -- --seconds 1',
 };
 
 for (const [typed, right] of Object.entries(REFUSED)) {
@@ -72,8 +71,8 @@ onLinux('every option of every command is refused if npm keeps it', async (t) =>
 
 onLinux('a check lists its options when it is given an unknown one', async (t) => {
   const run = await createProject(t);
-  for (const script of ['check:mutants', 'check:model', 'check:fuzz', 'soak']) {
-    const { status, stderr } = run(`npm run -s ${script} -- --unknown`);
+  for (const script of ['check -- mutants', 'check -- model', 'check -- fuzz', 'soak --']) {
+    const { status, stderr } = run(`npm run -s ${script} --unknown`);
     t.regex(stderr, /^Unknown option '--unknown'.*\nThe options are --.*\n$/, script);
     t.is(status, 2);
   }
@@ -97,7 +96,7 @@ onLinux("npm's own settings are not refused", async (t) => {
     'run -s raftmq put a b',
     'run -s raftmq put a b --prefix . --force --no-audit --ignore-scr',
     'run -s raftmq --json -- put a b --ttl 5',
-    '--yes run -s recover x',
+    '--yes run -s raftmq recover x',
   ]) {
     t.regex(run(`npm ${line}`).stderr, /^raftmq: .*missing\.json/, line);
   }

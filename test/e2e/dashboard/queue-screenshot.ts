@@ -6,7 +6,7 @@ import { findBrowser, openBrowser } from './browser.ts';
 /**
  * Takes the screenshot of the page of a queue for the docs.
  *
- *     npm run docs:queue-screenshot [FILE]        FILE defaults to docs/queue-page.png
+ *     npm run docs -- queue-screenshot [FILE]        FILE defaults to docs/queue-page.png
  */
 const FILE = process.argv[2] ?? 'docs/queue-page.png';
 const LOAD_MS = 6000;

@@ -8,7 +8,7 @@ import { findBrowser, openBrowser } from './browser.ts';
 /**
  * Takes the dashboard screenshot for the docs. It runs a cluster under load and kills the leader.
  *
- *     npm run docs:screenshot [FILE]        FILE defaults to docs/dashboard.png
+ *     npm run docs -- screenshot [FILE]        FILE defaults to docs/dashboard.png
  */
 const FILE = process.argv[2] ?? 'docs/dashboard.png';
 const SIZE = { width: 1280, height: 1400 };

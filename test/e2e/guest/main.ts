@@ -1,7 +1,7 @@
 /**
  * Runs the files in `deploy` under real systemd and Docker, in a virtual machine.
  *
- *     npm run check:guest -- [--node PATH]
+ *     npm run check -- guest [--node PATH]
  *
  * The work is done by run.ts, in PID and mount namespaces of its own. However it ends, the kernel
  * then removes its processes and mounts, and only a directory is left to delete.
@@ -20,7 +20,7 @@ const RUN = fileURLToPath(new URL('./run.js', import.meta.url));
 
 const flags = parseFlags({ node: { type: 'string', default: process.execPath } });
 const missing = findMissingPrerequisites(flags.node);
-if (missing.length > 0) exitWithUsage(['check:guest cannot run:', ...missing].join('\n- '));
+if (missing.length > 0) exitWithUsage(['the guest check cannot run:', ...missing].join('\n- '));
 
 const directory = mkdtempSync(join(tmpdir(), 'raftmq-guest-'));
 const args = [...NAMESPACES, process.execPath, RUN, directory, realpathSync(flags.node)];

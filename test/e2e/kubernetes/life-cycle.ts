@@ -2,7 +2,7 @@
  * Takes the pods of deploy/kubernetes through their life cycle, using the commands, variables and
  * probes in the manifests. It needs Linux with user namespaces, util-linux and iproute2.
  *
- *     npm run check:kubernetes -- [--ipv6] [--threaded]
+ *     npm run check -- kubernetes [--ipv6] [--threaded]
  */
 
 import assert from 'node:assert/strict';

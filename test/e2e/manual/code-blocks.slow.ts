@@ -21,7 +21,7 @@ const EXECUTED_PAGES = [
 
 function isChecked({ page, language, code }: CodeBlock): boolean {
   if (language === 'js' && EXECUTED_PAGES.includes(page)) return false;
-  // check:package compiles this worker, after it has generated the types.
+  // The package check compiles this worker, after it has generated the types.
   if (code.includes("from 'openapi-fetch'")) return false;
   // The example of a mutant imports the source code, not the package.
   return !(page === 'docs/internals/testing.md' && code.includes('replace(() => import('));

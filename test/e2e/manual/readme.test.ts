@@ -40,7 +40,7 @@ async function writeUntil(printed: Promise<void>, endpoint: string): Promise<voi
   while (!(await Promise.race([isPrinted, sleep(100, false)]))) await client.put('probe', 1);
 }
 
-// `npm run check:package` runs the programs of the README, from the installed package.
+// `npm run check -- package` runs the programs of the README, from the installed package.
 test("the README's commands for a checkout work as printed", async (t) => {
   const lines = readLines();
   t.is(lines.length, STEPS.length, lines.join('\n'));

@@ -1,5 +1,5 @@
 /**
- * A user's program, which `npm run check:package` bundles and traces. It uses each feature that loads a file
+ * A user's program, which `npm run check -- package` bundles and traces. It uses each feature that loads a file
  * at run time, and keeps running. The argument is the HTTP address. A CommonJS bundle cannot have a
  * top-level `await`.
  */

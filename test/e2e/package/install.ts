@@ -3,7 +3,7 @@
  * there. It covers the tarball and the git URL, hoisted and nested dependencies, and the latest release of
  * each tool. The git URL installs the last commit, not the working tree.
  *
- *     npm run check:package -- [--quick]
+ *     npm run check -- package [--quick]
  *
  * `--quick` leaves out the git URL, which builds the project again, and the tools and frameworks of others.
  */

@@ -1,5 +1,5 @@
 /**
- * A user's program, which `npm run check:package` copies into a project. It replicates, tests and simulates a
+ * A user's program, which `npm run check -- package` copies into a project. It replicates, tests and simulates a
  * machine, and must then exit by itself. The argument is the node's address.
  */
 import { equal, rejects } from 'node:assert/strict';

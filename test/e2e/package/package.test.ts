@@ -56,7 +56,7 @@ test('every npm script that runs the binary uses an existing command', async (t)
   const names = Object.values(manifest.scripts).flatMap((script) =>
     [...script.matchAll(/main\.js (\S+)/g)].map(([, name]) => name),
   );
-  t.true(names.length > 4);
+  t.true(names.length > 3);
   for (const name of names)
     t.true(
       COMMANDS.some((command) => command.name === name),

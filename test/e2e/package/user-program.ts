@@ -1,5 +1,5 @@
 /**
- * A user's program, which `npm run check:package` copies into a project. It embeds a node with each runtime and
+ * A user's program, which `npm run check -- package` copies into a project. It embeds a node with each runtime and
  * uses the client library against it. The arguments are the node's endpoints as JSON, and an address for `startNode`.
  */
 import { deepEqual, equal, rejects } from 'node:assert/strict';

@@ -1,4 +1,4 @@
-/** A user's service, which `npm run check:package` runs under file watchers. It handles one job and keeps running. */
+/** A user's service, which `npm run check -- package` runs under file watchers. It handles one job and keeps running. */
 import { startNode } from 'raftmq/node';
 
 const node = await startNode({ data: 'data' });

@@ -1,4 +1,4 @@
-/** A user's service, which `npm run check:package` runs under Yarn until the key `stop` is written. */
+/** A user's service, which `npm run check -- package` runs under Yarn until the key `stop` is written. */
 import { connect } from 'raftmq';
 import { startNode } from 'raftmq/node';
 

@@ -1,4 +1,4 @@
-/** `npm run check:space` fills real disks and follows the advice of the errors. It exits with 1 on a failure. */
+/** `npm run check -- space` fills real disks and follows the advice of the errors. It exits with 1 on a failure. */
 import { parseScriptArgs } from '../../support/script-arguments.ts';
 import { createPlan } from './plan.ts';
 import { compileOlder, mainOf, runTrial } from './run.ts';
@@ -30,7 +30,7 @@ for (let seed = firstSeed; seed < firstSeed + seeds; seed += 1) {
 }
 console.log(`${seeds - failed.length} of ${seeds} seeds passed`);
 for (const seed of failed)
-  console.log(`to repeat: npm run check:space -- --seed ${seed} --seeds 1`);
+  console.log(`to repeat: npm run check -- space --seed ${seed} --seeds 1`);
 if (failed.length > 0) process.exitCode = 1;
 
 function parseCount(name: 'seed' | 'seeds'): number {

@@ -9,7 +9,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 
-/** Every user is root here. `npm run check:guest` checks the owners and modes of the files. */
+/** Every user is root here. `npm run check -- guest` checks the owners and modes of the files. */
 const STAND_INS = {
   useradd: `for user; do :; done
     echo "$user:x:0:0::/nonexistent:/bin/sh" >> /etc/passwd

@@ -6,17 +6,17 @@ import { testWithNamespaces } from '../../e2e/conditions/packet-test.ts';
 import { testOnLinux } from '../../support/prerequisite.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
-/** Runs the script behind `npm run bench:NAME`. */
+/** Runs the script behind `npm run benchmark -- NAME`. */
 function runBenchScript(name: string, ...argv: readonly string[]) {
   const script = join(import.meta.dirname, `../../../bench/${name}.js`);
   return spawnSync(process.execPath, [script, ...argv], { encoding: 'utf8' });
 }
 
 for (const comparison of ['--keys=10,20', '--curve', '--runtime=async,threaded']) {
-  test(`bench:cost rejects ${comparison} and points to npm run bench`, (t) => {
+  test(`the cost benchmark rejects ${comparison} and points to raftmq bench`, (t) => {
     const { status, stderr } = runBenchScript('cost', comparison);
     const [option] = comparison.split('=');
-    t.is(stderr, `${option}: this comparison is only available in npm run bench\n`);
+    t.is(stderr, `${option}: this comparison is only available in raftmq bench\n`);
     t.is(status, 2);
   });
 }
@@ -28,7 +28,7 @@ const CLIENT_MODES: readonly (readonly [string, string])[] = [
 ];
 
 for (const [line, mode] of CLIENT_MODES) {
-  test(`bench:${line} reports the client mode "${mode}"`, (t) => {
+  test(`the ${line} benchmark reports the client mode "${mode}"`, (t) => {
     const [name = '', ...argv] = line.split(' ');
     const { status, stdout } = runBenchScript(name, '--data', temporaryDirectory(t), ...argv);
     t.regex(stdout, new RegExp(`^Measures .*; raftmq load: ${mode}$`, 'm'));
@@ -36,7 +36,7 @@ for (const [line, mode] of CLIENT_MODES) {
   });
 }
 
-test('bench:queues measures a load of jobs', (t) => {
+test('the queues benchmark measures a load of jobs', (t) => {
   const argv = ['--loads', 'jobs:4', '--rounds', '1', '--seconds', '1', '--json'];
   const { status, stdout, stderr } = runBenchScript(
     'queues',
@@ -48,7 +48,7 @@ test('bench:queues measures a load of jobs', (t) => {
   t.like(JSON.parse(stdout.split('\n')[0] ?? ''), { load: 'jobs:4', system: 'raftmq' });
 });
 
-test('bench:bullmq measures single jobs and a backlog on an embedded node', (t) => {
+test('the bullmq benchmark measures single jobs and a backlog on an embedded node', (t) => {
   const argv = [
     '--loads',
     'jobs:1,prefetch:100,keyed:4,groups:4',
@@ -72,7 +72,7 @@ test('bench:bullmq measures single jobs and a backlog on an embedded node', (t) 
   );
 });
 
-test('bench:queue-features reports a figure for each of its loads', (t) => {
+test('the queue-features benchmark reports a figure for each of its loads', (t) => {
   const argv = ['--jobs', '1000', '--rounds', '1', '--seconds', '0.2', '--json'];
   const { status, stdout, stderr } = runBenchScript(
     'queue-features/main',
@@ -92,7 +92,7 @@ test('bench:queue-features reports a figure for each of its loads', (t) => {
   );
 });
 
-test('bench:channels measures an embedded node and the subscribers of three nodes', (t) => {
+test('the channels benchmark measures an embedded node and the subscribers of three nodes', (t) => {
   const argv = [
     '--loads',
     'send:2,spread:20,leave:9,fanout:3',
@@ -115,19 +115,19 @@ test('bench:channels measures an embedded node and the subscribers of three node
   );
 });
 
-test('bench:cost lists its options with --help', (t) => {
+test('the cost benchmark lists its options with --help', (t) => {
   const { status, stdout } = runBenchScript('cost', '--help');
   t.regex(stdout, /--other DIR/);
   t.is(status, 0);
 });
 
-test('bench:cost rejects an unknown operation in --ops', (t) => {
+test('the cost benchmark rejects an unknown operation in --ops', (t) => {
   const { status, stderr } = runBenchScript('cost', '--ops', 'put,scan');
   t.regex(stderr, /^--ops put,scan: /);
   t.is(status, 2);
 });
 
-test('bench:startup measures the starts and the idle processes of two builds and a control', (t) => {
+test('the startup benchmark measures the starts and the idle processes of two builds and a control', (t) => {
   const argv = ['--other', '.', '--rounds', '1', '--seconds', '0.5', '--json'];
   const data = temporaryDirectory(t);
   const { status, stdout, stderr } = runBenchScript('startup', ...argv, '--data', data);
@@ -143,7 +143,7 @@ test('bench:startup measures the starts and the idle processes of two builds and
   t.is(compared.includes('idle_node_us_per_s'), process.platform === 'linux');
 });
 
-test('bench:bullmq adds a control to another build, and leaves Redis out with --no-peers', (t) => {
+test('the bullmq benchmark adds a control to another build, and leaves Redis out with --no-peers', (t) => {
   const argv = '--other . --no-peers --loads jobs:1 --rounds 1 --seconds 0.1 --json'.split(' ');
   const { status, stdout, stderr } = runBenchScript(
     'bullmq',
@@ -164,7 +164,7 @@ test('bench:bullmq adds a control to another build, and leaves Redis out with --
 });
 
 testOnLinux(
-  'bench:everyday measures puts, growth and a steady load, and prints their tables',
+  'the everyday benchmark measures puts, growth and a steady load, and prints their tables',
   (t) => {
     const argv =
       '--rows put:1,backlog:500:4,keys:1:1,steady:0.1 --rounds 1 --no-peers --json'.split(' ');
@@ -190,7 +190,7 @@ testOnLinux(
   },
 );
 
-testOnLinux('bench:capacity measures every operation of a small cluster', (t) => {
+testOnLinux('the capacity benchmark measures every operation of a small cluster', (t) => {
   const argv = '--gb 0.002 --systems raftmq --seconds 0.2 --json'.split(' ');
   const data = temporaryDirectory(t);
   const { status, stdout, stderr } = runBenchScript('capacity/main', ...argv, '--data', data);
@@ -203,20 +203,20 @@ testOnLinux('bench:capacity measures every operation of a small cluster', (t) =>
   );
 });
 
-testOnLinux('bench:capacity rejects a size that the disk cannot hold', (t) => {
+testOnLinux('the capacity benchmark rejects a size that the disk cannot hold', (t) => {
   const argv = ['--gb', '0.002,1000000000', '--systems', 'raftmq', '--data', temporaryDirectory(t)];
   const { status, stderr } = runBenchScript('capacity/main', ...argv);
   t.regex(stderr, /^--gb 1000000000 needs 24000000000 GB of free space, but the disk has /);
   t.is(status, 2);
 });
 
-test('bench:everyday rejects a row without its size', (t) => {
+test('the everyday benchmark rejects a row without its size', (t) => {
   const { status, stderr } = runBenchScript('everyday/main', '--rows', 'jobs');
   t.regex(stderr, /^--rows jobs: /);
   t.is(status, 2);
 });
 
-test('bench:heavy measures the wait during a txn', (t) => {
+test('the heavy benchmark measures the wait during a txn', (t) => {
   const argv = ['--loads', 'txn-cas', '--rounds', '1', '--json', '--data', temporaryDirectory(t)];
   const { status, stdout, stderr } = runBenchScript('heavy', ...argv);
   t.is(status, 0, stderr);
@@ -224,7 +224,7 @@ test('bench:heavy measures the wait during a txn', (t) => {
 });
 
 for (const load of ['freeze', 'restart']) {
-  test(`bench:fleet measures the gap in writes during a ${load}`, (t) => {
+  test(`the fleet benchmark measures the gap in writes during a ${load}`, (t) => {
     const argv = ['--systems', 'raftmq', '--loads', load, '--rounds', '1', '--seconds', '0.1'];
     const data = temporaryDirectory(t);
     const { status, stdout, stderr } = runBenchScript('fleet', ...argv, '--json', '--data', data);
@@ -233,7 +233,7 @@ for (const load of ['freeze', 'restart']) {
   });
 }
 
-test('bench:secret compares a cluster that has a secret with an open one', (t) => {
+test('the secret benchmark compares a cluster that has a secret with an open one', (t) => {
   const argv = '--loads get:4,jobs:4,large-put:1 --rounds 1 --seconds 0.5 --no-peers --json';
   const flags = [...argv.split(' '), '--data', temporaryDirectory(t)];
   const { status, stdout, stderr } = runBenchScript('secret', ...flags);
@@ -243,7 +243,7 @@ test('bench:secret compares a cluster that has a secret with an open one', (t) =
   for (const row of rows) t.like(row, { ratios: [{ of: ['secret', 'open'] }] });
 });
 
-test('bench:fleet measures a contended lock', (t) => {
+test('the fleet benchmark measures a contended lock', (t) => {
   const argv = '--systems raftmq --loads contend:2 --rounds 1 --seconds 0.1 --json'.split(' ');
   const { status, stdout, stderr } = runBenchScript(
     'fleet',
@@ -255,7 +255,7 @@ test('bench:fleet measures a contended lock', (t) => {
   t.like(JSON.parse(stdout), { load: 'contend:2', system: 'raftmq' });
 });
 
-testWithNamespaces('bench:round-trips prints a table of the selected rows', (t) => {
+testWithNamespaces('the round-trips benchmark prints a table of the selected rows', (t) => {
   const argv = '--systems raftmq --rows keys --from remote --samples 1'.split(' ');
   const { status, stdout, stderr } = runBenchScript('round-trips/main', ...argv);
   t.is(status, 0, stderr);

@@ -8,7 +8,7 @@ import { extractCoverage, STAGES, type Stage, type StageReport } from './parts.t
 /**
  * Runs all verification stages for about the given number of minutes, and writes a report:
  *
- *     npm run check:safety -- --minutes 60 --out safety-report.md
+ *     npm run check -- safety --minutes 60 --out safety-report.md
  *
  * Exits with 1 if any stage finds a violation or a mutant survives.
  */

@@ -1,4 +1,4 @@
-/** A short run of `npm run check:calls`. It has no reference build, so it needs no git history. */
+/** A short run of `npm run check -- calls`. It has no reference build, so it needs no git history. */
 import test from 'ava';
 import { type Build, startBuild } from './build.ts';
 import { checkProgram } from './check.ts';
@@ -24,7 +24,7 @@ for (const { seed, hasLoss, mix } of CASES) {
   test.serial(`calls keep their order and their cost in a program of ${mix}`, async (t) => {
     const program = generatePrograms(seed)[hasLoss ? 1 : 0];
     const { violations } = await checkProgram(program, build, null);
-    const command = `npm run check:calls -- --seed ${seed} --seeds 1 --shrink --reference none`;
+    const command = `npm run check -- calls --seed ${seed} --seeds 1 --shrink --reference none`;
     t.deepEqual(violations, [], `${describeProgram(program)}\nrepeat with: ${command}`);
   });
 }

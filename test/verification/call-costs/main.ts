@@ -2,7 +2,7 @@
  * Runs random programs of calls that are not awaited on a build and on a reference build, and compares
  * their round trips, log entries and failed calls (docs/internals/testing.md).
  *
- *     npm run check:calls -- [--seed 1] [--seeds 150] [--build PATH|COMMIT]
+ *     npm run check -- calls [--seed 1] [--seeds 150] [--build PATH|COMMIT]
  *       [--reference PATH|COMMIT|none] [--cluster-version N] [--shrink] [--verbose]
  */
 import { existsSync } from 'node:fs';
@@ -50,7 +50,7 @@ function formatCommand(seed: number): string {
   const kept = (['build', 'reference', 'cluster-version'] as const).flatMap((name) =>
     flags[name] === undefined ? [] : ` --${name} ${flags[name]}`,
   );
-  return `npm run check:calls -- --seed ${seed} --seeds 1 --shrink${kept.join('')}`;
+  return `npm run check -- calls --seed ${seed} --seeds 1 --shrink${kept.join('')}`;
 }
 
 /** Returns whether a program stays within the limits. */

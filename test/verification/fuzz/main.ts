@@ -5,7 +5,7 @@ import type { FuzzTarget } from './target.ts';
 import { TARGETS } from './targets/all.ts';
 
 const INPUT_TIMEOUT_MS = 30_000;
-const USAGE = `Usage: npm run check:fuzz -- [options]
+const USAGE = `Usage: npm run check -- fuzz [options]
   --seconds N   time to share between the selected targets (default 120)
   --seed N      seed of the inputs (default: random)
   --only A,B    run only the targets whose names contain A or B

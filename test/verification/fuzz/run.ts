@@ -65,5 +65,5 @@ function describe(error: unknown): string {
 export function reproduceCommand(target: FuzzTarget, seed: number, fault: Fault): string {
   const from = target.stateful ? 0 : fault.inputNumber;
   const range = `--from ${from} --inputs ${fault.inputNumber - from + 1}`;
-  return `npm run check:fuzz -- --only ${target.name} --seed ${seed} ${range}`;
+  return `npm run check -- fuzz --only ${target.name} --seed ${seed} ${range}`;
 }

@@ -2,11 +2,11 @@ import type { Prng } from '../../../lib/sim/prng.ts';
 
 /** A parser, or a group of parsers, that the fuzzer feeds with damaged input. */
 export type FuzzTarget = {
-  /** A unique kebab-case name. `npm run check:fuzz -- --only` selects targets by it. */
+  /** A unique kebab-case name. `npm run check -- fuzz --only` selects targets by it. */
   readonly name: string;
   /** How many inputs the tests try. Defaults to 2,000; lower it if an input is expensive. */
   readonly quickInputs?: number;
-  /** If set, `npm run check:fuzz` tries exactly this many inputs, however long that takes. */
+  /** If set, `npm run check -- fuzz` tries exactly this many inputs, however long that takes. */
   readonly fullInputs?: number;
   /** True if a result depends on earlier inputs, so that reproducing a fault must replay them. */
   readonly stateful?: boolean;

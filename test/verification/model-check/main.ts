@@ -6,7 +6,7 @@ import { explore, type SearchResult } from './explore.ts';
 import { StateSpace } from './global-state.ts';
 
 /**
- * `npm run check:model` model-checks the Raft core by visiting every state within the given bounds. If
+ * `npm run check -- model` model-checks the Raft core by visiting every state within the given bounds. If
  * a safety property is violated, it prints a shortest counterexample and exits with code 1.
  * `--disks '1 1,2,'` sets the initial logs, as the terms of their entries.
  */

@@ -11,7 +11,7 @@ import { computeScore, formatResult, formatScore } from './report.ts';
 /**
  * Evaluates each mutant in its own process, and prints the mutation score:
  *
- *     npm run check:mutants -- --only reads,half-of-the-votes-wins --detectors sim --seconds 60 --jobs 2
+ *     npm run check -- mutants --only reads,half-of-the-votes-wins --detectors sim --seconds 60 --jobs 2
  *
  * `--only` takes mutant and group names. `--seconds` is the budget for each detector of each
  * mutant. With `--minutes`, the groups are interleaved and no mutant starts after that time. Exits

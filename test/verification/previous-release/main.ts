@@ -3,7 +3,7 @@
  * random logs with each recorded release, and the API reference and ordinary programs with the newest
  * one. `--from` names a single build or commit instead.
  *
- *     npm run check:release -- [--from PATH|COMMIT] [--seeds 20] [--record]
+ *     npm run check -- release [--from PATH|COMMIT] [--seeds 20] [--record]
  */
 import { existsSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';

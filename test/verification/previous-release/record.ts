@@ -72,5 +72,5 @@ export function compareWithRecord(
     ({ clusterVersion, logs }) => clusterVersion >= versions[1] && logs[name] !== hash,
   );
   if (other === undefined) return null;
-  return `the log "${name}" has other results than in release ${other.release}; run "npm run check:release" to see the first difference`;
+  return `the log "${name}" has other results than in release ${other.release}; run "npm run check -- release" to see the first difference`;
 }

@@ -1,4 +1,4 @@
-/** `npm run check:steps` runs the bare Raft core with random inputs, and exits with 1 on a violation. */
+/** `npm run check -- steps` runs the bare Raft core with random inputs, and exits with 1 on a violation. */
 
 import type { Input } from '../../../lib/raft/input.ts';
 import { formatEnvelope } from '../../scenarios/format.ts';
@@ -20,7 +20,7 @@ for (let seed = firstSeed; seed < firstSeed + seeds; seed += 1) {
   const violation = runRandomSteps(seed, onTurn);
   if (!violation) continue;
   console.log(`seed ${seed} failed: ${violation.message}`);
-  console.log(`to see every turn: npm run check:steps -- --seed ${seed} --seeds 1 --trace`);
+  console.log(`to see every turn: npm run check -- steps --seed ${seed} --seeds 1 --trace`);
   process.exitCode = 1;
   break;
 }

@@ -1,7 +1,7 @@
 /**
  * Runs every check that a release must pass, one at a time, because the soak test checks timing.
  *
- *     npm run check:all -- [--only upgrade,soak] [--seed S] [--list]
+ *     npm run check -- all [--only upgrade,soak] [--seed S] [--list]
  */
 import { randomInt } from 'node:crypto';
 import { exitWithUsage, parseFlags, parsePositive } from '../../e2e/soak/harness.ts';

@@ -14,16 +14,16 @@ export function listSteps(seed: number): readonly Step[] {
   const upgrade = 'npm ci --prefix "$RELEASE" && npm run -s upgrade -- --from "$RELEASE"';
   return [
     { name: 'ci', command: 'bash .ci/run' },
-    { name: 'long', command: 'npm run -s test:long' },
-    { name: 'package', command: 'npm run -s check:package' },
+    { name: 'long', command: 'npm run -s check -- long' },
+    { name: 'package', command: 'npm run -s check -- package' },
     ...RELEASED_COMMITS.map((commit) => ({ name: `upgrade-${commit}`, command: upgrade, commit })),
     { name: 'machine', command: `${upgrade} --machine`, commit: RELEASED_COMMITS.at(-1) as string },
-    { name: 'logs', command: 'npm run -s check:release' },
-    { name: 'calls', command: 'npm run -s check:calls' },
+    { name: 'logs', command: 'npm run -s check -- release' },
+    { name: 'calls', command: 'npm run -s check -- calls' },
     { name: 'seeds', command: `npm run -s simulate -- --seed ${seed} --seeds 300` },
-    { name: 'space', command: `npm run -s check:space -- --seed ${seed} --seeds 100` },
-    { name: 'guest', command: 'npm run -s check:guest' },
-    { name: 'mutants', command: 'npm run -s check:mutants' },
+    { name: 'space', command: `npm run -s check -- space --seed ${seed} --seeds 100` },
+    { name: 'guest', command: 'npm run -s check -- guest' },
+    { name: 'mutants', command: 'npm run -s check -- mutants' },
     { name: 'soak', command: `npm run -s soak -- --minutes 30 --seed ${seed}` },
   ];
 }

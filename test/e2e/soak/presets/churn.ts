@@ -10,7 +10,7 @@ import type { SupervisedCluster } from '../supervised-cluster.ts';
  * writes, separately for membership changes with and without a kill. It fails if an acknowledged
  * write is lost, or if a change without a kill stalls writes for too long.
  *
- *     npm run check:membership -- [--seconds 60] [--outstanding 16]
+ *     npm run check -- membership [--seconds 60] [--outstanding 16]
  */
 const KILL_EVERY_MS = 2000;
 /** The longest that a planned membership change may stall writes. */

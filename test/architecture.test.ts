@@ -19,7 +19,6 @@ const LAYERS = [
   'lib/tools',
   'streams',
   'lib/sim',
-  'lib/scenarios',
   'lib/gateway',
   'lib/cli',
   'lib/testing',
@@ -158,8 +157,8 @@ test('each folder imports only from lower layers', (t) => {
     imports
       .filter((target) => target.startsWith('.'))
       .map((target) => normalize(join(dirname(path), target)))
-      // Benchmarks share the networks of the tests.
-      .filter((target) => folder !== 'bench' || dirname(target) !== 'test/e2e/conditions')
+      // Benchmarks share the networks and the models of the tests.
+      .filter((target) => folder !== 'bench' || !/^test\/(e2e\/conditions|sim)\//.test(target))
       .map(folderOf)
       .filter((to) => to !== folder && !ALLOWED_IMPORTS[folder]?.includes(to))
       .map((to) => `${folder} may not import ${to}`),

@@ -1,6 +1,9 @@
 import { decodeJob, JOB_BYTES, restorePlace } from '../../lib/kv/queues/job.ts';
 import { NEW_QUEUE, UNSTORED_FIELDS } from '../../lib/kv/queues/queue.ts';
-import { createMemoryStateMachine, enableVersion } from '../../lib/scenarios/models/kv-driver.ts';
+import {
+  createMemoryStateMachine,
+  enableVersion,
+} from '../../test/sim/scenarios/models/kv-driver.ts';
 import type { Rule } from './model.ts';
 
 /** Runs the code with which the database decides at a cluster version. */

@@ -27,7 +27,6 @@ import {
   REPLAY,
   REQUEST_OPTIONS,
   requestOptionsFor,
-  SIMULATE,
   SUBSCRIBER_OPTIONS,
   TIMEOUT,
   TYPED,
@@ -375,13 +374,6 @@ const COMMANDS_BY_NAME: Readonly<Record<string, Omit<Subcommand, 'name'>>> = {
     summary: 'benchmark a temporary cluster on this host',
     options: BENCH,
     load: () => import('./commands/bench.ts'),
-  },
-  simulate: {
-    synopsis: '[--seed N]',
-    summary: 'run deterministic cluster simulations with fault injection',
-    options: SIMULATE,
-    isStandalone: true,
-    load: () => import('./commands/simulate.ts'),
   },
 };
 

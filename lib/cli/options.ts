@@ -190,54 +190,6 @@ export const BENCH = {
   json: jsonOption('each result'),
 } as const satisfies OptionTable;
 
-export const SEED_MAX = 2 ** 32 - 1;
-
-export const SIMULATE = {
-  seed: [
-    'N',
-    'the first seed (default: 1); without --seeds or --seconds, run only this seed',
-    integer(0, SEED_MAX),
-  ],
-  seeds: ['N', 'the number of seeds to run', integer(1, SEED_MAX)],
-  seconds: ['S', 'how long to run (default: 20, or unlimited with --seeds)', integer(1, 86_400)],
-  nodes: ['K', 'the number of nodes per cluster (default: chosen by the seed)', integer(1, 9)],
-  faults: ['LIST', 'inject only these faults, or none (default: chosen by the seed)'],
-  keep: [
-    'LIST',
-    'run only the fault script actions with these indexes, or none',
-    matching('none, or indexes such as 0,3,4', /^(?:none|\d+(?:,\d+)*)$/),
-  ],
-  trouble: [
-    'MS',
-    'the length of the fault phase in simulated time (default: chosen by the seed)',
-    integer(1, 3_600_000),
-  ],
-  connections: [
-    'N',
-    'the number of client connections (default: chosen by the seed)',
-    integer(1, 9),
-  ],
-  calm: ['X', 'multiply the pauses between client requests by X (default: 1)', integer(1, 10_000)],
-  scenario: ['NAME', 'run only this scenario or suite, or all of them, without the random runs'],
-  twice: [null, 'run every seed twice and check that both runs are identical'],
-  watch: [
-    'HOW',
-    'show one run as a transcript, story, diagram or svg',
-    choice(['diagram', 'svg', 'transcript', 'story']),
-  ],
-  from: [
-    'MS',
-    'the start of the diagram in simulated time (default: shortly before the end)',
-    integer(0, 1e9),
-  ],
-  to: [
-    'MS',
-    'the end of the diagram in simulated time (default: the end of the run)',
-    integer(0, 1e9),
-  ],
-  json: jsonOption('the result'),
-} as const satisfies OptionTable;
-
 export function formatOptions(commandOptions: OptionTable, common: OptionTable): string {
   const entries = Object.entries({ ...commandOptions, ...common, ...commandOptions });
   const rows = entries.map(([name, [value, description, extra]]) => {

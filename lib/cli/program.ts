@@ -2,7 +2,7 @@
 import { shellQuote } from '../auth/key-file.ts';
 
 /** The commands that have a script of the same name in package.json. */
-export const COMMAND_SCRIPTS: readonly string[] = 'start node client events simulate'.split(' ');
+export const COMMAND_SCRIPTS: readonly string[] = 'start node client events'.split(' ');
 
 /** Returns how the user invokes raftmq: through npm in a checkout, through npx, or directly. */
 export function programName(): string {
@@ -27,7 +27,7 @@ export function formatInvocation(name: string, argv: readonly string[] = []): st
 /** The commands that messages and help texts mention. */
 const MENTIONED =
   'backup|bench|client|delete-prefix|delete-range|doctor|events|gateway|get|health|help|keys|lock|log|' +
-  'members|node|page|publish|put|queues|recover|remove|replay|restore|secret|send|shell|simulate|snapshot|' +
+  'members|node|page|publish|put|queues|recover|remove|replay|restore|secret|send|shell|snapshot|' +
   'start|status|subscribe|tokens|watch|work';
 
 /** Matches `raftmq` before a command, but not in "a raftmq node", a path or a quoted key. */

@@ -156,8 +156,7 @@ export async function checkRoles(cluster: Cluster): Promise<void> {
   await rejects(cluster.request('put secret 2 --keys reader.key_secret', /^/), /exited with 1/);
 }
 
-export async function checkBenchAndSimulate(project: Project): Promise<void> {
-  await project.raftmq('simulate --seed 1', /seed/);
+export async function checkBench(project: Project): Promise<void> {
   await project.raftmq('bench --outstanding 8 --seconds 0.2 --nodes 1 --json', /"ops_per_s"/);
 }
 

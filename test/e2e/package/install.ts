@@ -109,7 +109,7 @@ async function checkTarball(project: Project, tarball: string): Promise<void> {
   );
   await check('the bank example runs', () => machine.checkBank(project));
   await check('CURVE keys and the threaded runtime work', () => checkSecureCluster(project));
-  await check('bench and simulate run', () => cli.checkBenchAndSimulate(project));
+  await check('bench runs', () => cli.checkBench(project));
   await check('every command was run', () => cli.checkAllCommandsRan(project));
   await check(`the types compile with TypeScript ${OLDEST_TYPESCRIPT}`, () =>
     library.checkTypes(project),

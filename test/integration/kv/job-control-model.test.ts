@@ -1,7 +1,7 @@
 import test from 'ava';
 import { openDatabase } from '../../../lib/kv/open.ts';
 import { FEATURES } from '../../../lib/raft/membership/cluster-version.ts';
-import { QueueModelRun } from '../../../lib/scenarios/models/queue-model-run.ts';
+import { QueueModelRun } from '../../sim/scenarios/models/queue-model-run.ts';
 import { runLength } from '../../support/run-length.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { LIMITS } from '../../unit/kv/state-machine-fixture.ts';

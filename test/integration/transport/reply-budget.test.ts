@@ -2,7 +2,7 @@ import test from 'ava';
 import {
   checkStalledClients,
   STALL_SCENARIOS,
-} from '../../../lib/scenarios/models/stalled-clients.ts';
+} from '../../sim/scenarios/models/stalled-clients.ts';
 
 for (const scenario of STALL_SCENARIOS) {
   const { clients, bytes, count } = scenario;

@@ -3,7 +3,7 @@ import { ONCE_WINDOW_MS } from '../../../lib/kv/queues/tables/once-keys.ts';
 import { parseCommand } from '../../../lib/protocol/client/command.ts';
 import { makeEntry } from '../../../lib/raft/log/entry.ts';
 import { encodeClock } from '../../../lib/raft/log-clock.ts';
-import { Leader } from '../../../lib/scenarios/models/quota/leader.ts';
+import { Leader } from '../../sim/scenarios/models/quota/leader.ts';
 import { createDiskSource } from '../../verification/quota-model/disk-source.ts';
 import { QueueDriver } from '../kv/queues/queues-fixture.ts';
 import {

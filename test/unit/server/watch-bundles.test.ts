@@ -2,6 +2,8 @@ import test from 'ava';
 import { batchTopic, parseBatchTopic } from '../../../lib/protocol/events.ts';
 import { bundleSelector, keySelector } from '../../../lib/protocol/selectors.ts';
 import { parseWatchBundleRequest } from '../../../lib/protocol/watch-bundles.ts';
+import { limitCopies } from '../../../lib/server/events/publisher.ts';
+import { WatchIndex, WatchProgress } from '../../../lib/server/events/watch-progress.ts';
 import {
   apply,
   createMemoryStateMachine,
@@ -9,9 +11,7 @@ import {
   put,
   read,
   txn,
-} from '../../../lib/scenarios/models/kv-driver.ts';
-import { limitCopies } from '../../../lib/server/events/publisher.ts';
-import { WatchIndex, WatchProgress } from '../../../lib/server/events/watch-progress.ts';
+} from '../../sim/scenarios/models/kv-driver.ts';
 
 const BUNDLE = bundleSelector('b');
 const add = (selector: string) => [{ selector, isAdded: true }];

@@ -18,7 +18,7 @@ const MODEL_CHECK = [
   '--states',
   '16000000',
 ];
-const SIMULATE = ['dist/lib/cli/main.js', 'simulate', '--json'];
+const SIMULATE = ['dist/test/sim/command/main.js', '--json'];
 const SIMULATION_FIELDS = [
   'seeds',
   'small_disk_runs',

@@ -1,4 +1,4 @@
-import { CATALOG } from '../../../lib/scenarios/catalog.ts';
+import { CATALOG } from '../../sim/scenarios/catalog.ts';
 import {
   createSuiteDetector,
   detectWithSimulation,

@@ -1,9 +1,9 @@
-import { findScenarios, SCRIPTED_SUITES } from '../../../lib/scenarios/catalog.ts';
 import { runScenario } from '../../../lib/sim/run-scenario.ts';
 import { type RunResult, runSeed } from '../../../lib/sim/run-seed.ts';
 import { cpuUsedMs } from '../../../lib/sim/shrink.ts';
 import { runOnSmallDisks } from '../../../lib/sim/small-disks/run.ts';
 import { Violation } from '../../../lib/sim/violation.ts';
+import { findScenarios, SCRIPTED_SUITES } from '../../sim/scenarios/catalog.ts';
 import { runRandomSteps } from '../random-steps/run.ts';
 import type { Detector } from './finding.ts';
 

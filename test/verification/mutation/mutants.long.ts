@@ -2,8 +2,8 @@ import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import test from 'ava';
-import { CATALOG } from '../../../lib/scenarios/catalog.ts';
 import { SCENARIO_CYCLE } from '../../../lib/sim/run-scenario.ts';
+import { CATALOG } from '../../sim/scenarios/catalog.ts';
 import { evaluateMutant, type MutantResult } from './evaluate.ts';
 import { createInjectionFlags } from './inject.ts';
 import { MUTANTS, type Mutant, selectMutants } from './registry.ts';
@@ -59,8 +59,8 @@ test.serial(
   'simulate finds a quorum read that one follower confirms, and replays it',
   async (t) => {
     const name = 'one-follower-confirms-a-quorum-read';
-    const program = fileURLToPath(new URL('../../../lib/cli/main.js', import.meta.url));
-    const command = [...(await createInjectionFlags(name, findMutant(name))), program, 'simulate'];
+    const program = fileURLToPath(new URL('../../sim/command/main.js', import.meta.url));
+    const command = [...(await createInjectionFlags(name, findMutant(name))), program];
     const findFailure = async (flags: readonly string[]) => {
       const run = promisify(execFile)(process.execPath, [...command, ...flags, '--json']);
       return JSON.parse((await t.throwsAsync<Error & { stdout: string }>(run)).stdout).failed;

@@ -2,8 +2,8 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { openDatabase } from '../../../lib/kv/open.ts';
-import { LIMITS } from '../../../lib/scenarios/models/kv-driver.ts';
-import type { DatabaseSource } from '../../../lib/scenarios/models/quota/source.ts';
+import { LIMITS } from '../../sim/scenarios/models/kv-driver.ts';
+import type { DatabaseSource } from '../../sim/scenarios/models/quota/source.ts';
 
 /** Keeps the database of the quota model in LMDB, in a temporary directory. */
 export function createDiskSource(): DatabaseSource {

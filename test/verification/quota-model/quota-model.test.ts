@@ -1,5 +1,5 @@
 import test from 'ava';
-import { checkAdmission, checkStoredBytes } from '../../../lib/scenarios/models/quota/checks.ts';
+import { checkAdmission, checkStoredBytes } from '../../sim/scenarios/models/quota/checks.ts';
 import { captureOutput } from '../../support/capture-output.ts';
 import { runLength } from '../../support/run-length.ts';
 import { createDiskSource } from './disk-source.ts';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import type { Client } from '../../../lib/client/client.ts';
-import { HANDLERS, LARGE, QUOTA_BYTES } from '../../../lib/scenarios/scripted/full-workers.ts';
 import { testCluster } from '../../../lib/testing/index.ts';
 import { outcomeOf, untilCounts } from '../../integration/queues/queue-fixture.ts';
+import { HANDLERS, LARGE, QUOTA_BYTES } from '../../sim/scenarios/scripted/full-workers.ts';
 import { until } from '../../support/wait.ts';
 
 /**

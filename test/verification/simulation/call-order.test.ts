@@ -1,8 +1,8 @@
 import test from 'ava';
-import { BLOCKED_CALL_SCENARIOS } from '../../../lib/scenarios/scripted/blocked-calls.ts';
-import { CALL_ORDER_SCENARIOS } from '../../../lib/scenarios/scripted/call-order.ts';
 import { type EndedCall, findOrderViolation } from '../../../lib/sim/checkers/call-order.ts';
 import type { KvRequest, ReplyFields } from '../../../lib/sim/history/operation.ts';
+import { BLOCKED_CALL_SCENARIOS } from '../../sim/scenarios/scripted/blocked-calls.ts';
+import { CALL_ORDER_SCENARIOS } from '../../sim/scenarios/scripted/call-order.ts';
 
 const PUT = { op: 'put', key: 'a', value: 1 };
 const GET = { op: 'get', key: 'a' };

@@ -1,9 +1,9 @@
 import test from 'ava';
-import { CATALOG, getScenariosOfSeed } from '../../../lib/scenarios/catalog.ts';
-import { ScriptedCluster } from '../../../lib/scenarios/cluster.ts';
 import { Campaign } from '../../../lib/sim/campaign.ts';
 import { COVERAGE_POINT_NAMES } from '../../../lib/sim/coverage.ts';
 import { type CatalogEntry, runScenario } from '../../../lib/sim/run-scenario.ts';
+import { CATALOG, getScenariosOfSeed } from '../../sim/scenarios/catalog.ts';
+import { ScriptedCluster } from '../../sim/scenarios/cluster.ts';
 import { MUTANTS } from '../mutation/registry.ts';
 
 function define(run: CatalogEntry['run']): CatalogEntry {

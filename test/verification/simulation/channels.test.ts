@@ -1,6 +1,6 @@
 import test from 'ava';
-import { findScenarios } from '../../../lib/scenarios/catalog.ts';
 import { type CatalogEntry, runScenario } from '../../../lib/sim/run-scenario.ts';
+import { findScenarios } from '../../sim/scenarios/catalog.ts';
 
 test('channels keep their order and report every loss, although nodes and subscribers fail', async (t) => {
   const scenario = findScenarios('channels')[0] as CatalogEntry;

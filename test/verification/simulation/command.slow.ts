@@ -4,6 +4,7 @@ import test from 'ava';
 import { createCounterSystem } from '../../../examples/simulate.ts';
 import { simulate } from '../../../lib/sim/index.ts';
 
+const SIM = new URL('../../sim/', import.meta.url);
 const LIB = new URL('../../../lib/', import.meta.url);
 /** Seed 8 has a run on small disks. The other flags only shorten its main run. */
 const FLAGS = ['--seed', '8', '--nodes', '1', '--faults', 'none', '--trouble', '100'];
@@ -16,14 +17,14 @@ const DRIFTING = `function (...args) {
   return send.apply(this, args);
 }`;
 
-/** Runs `raftmq simulate`, optionally with a replacement for the requests on small disks. */
+/** Runs `npm run simulate`, optionally with a replacement for the requests on small disks. */
 function runCommand(flags: readonly string[], send?: string): { code: number | null; out: string } {
   const patch = `import { SmallDiskCluster } from '${new URL('sim/small-disks/cluster.js', LIB)}';
     const { send } = SmallDiskCluster.prototype;
     let calls = 0;
     SmallDiskCluster.prototype.send = ${send};`;
   const preload = send ? ['--import', `data:text/javascript,${encodeURIComponent(patch)}`] : [];
-  const argv = [...preload, fileURLToPath(new URL('cli/main.js', LIB)), 'simulate', ...FLAGS];
+  const argv = [...preload, fileURLToPath(new URL('command/main.js', SIM)), ...FLAGS];
   const { status, stdout } = spawnSync(process.execPath, [...argv, ...flags], {
     encoding: 'utf8',
     maxBuffer: 1 << 28,
@@ -44,7 +45,7 @@ test.serial(
     t.is(code, 1);
     t.regex(out, /^seed 8 violates an invariant: .*planted fault\nseed 8 on small disks: /m);
     t.regex(out, /is leader of term 1/);
-    t.regex(out, /To reproduce the run:\n {2}(?:npm run simulate --|raftmq simulate) --seed 8 /);
+    t.regex(out, /To reproduce the run:\n {2}npm run simulate -- --seed 8 /);
     t.notRegex(out, /shrinking|shrunk/);
   },
 );

@@ -1,9 +1,9 @@
 /** Each commit costs a round trip and a sync on every node, so no operation may gain one unnoticed. */
 import test from 'ava';
 import type { Client } from '../../../lib/client/client.ts';
-import { startApplication } from '../../../lib/scenarios/library.ts';
-import { startCluster } from '../../../lib/scenarios/scenario.ts';
 import type { KvRequest } from '../../../lib/sim/history/operation.ts';
+import { startApplication } from '../../sim/scenarios/library.ts';
+import { startCluster } from '../../sim/scenarios/scenario.ts';
 
 type Action = () => Promise<unknown>;
 /** Prepares an operation with a client that has written before, and returns the part to count. */

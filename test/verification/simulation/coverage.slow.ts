@@ -1,6 +1,5 @@
-/** A short form of `raftmq simulate --seeds 20`: a random run of each role, and the scenarios. */
+/** A short form of `npm run simulate -- --seeds 20`: a random run of each role, and the scenarios. */
 import test from 'ava';
-import { getScenariosOfSeed } from '../../../lib/scenarios/catalog.ts';
 import { selectSystem } from '../../../lib/sim/built-in-systems.ts';
 import { COVERAGE_POINT_NAMES, type CoveragePoint } from '../../../lib/sim/coverage.ts';
 import { FAULT_NAMES } from '../../../lib/sim/faults/kinds.ts';
@@ -8,6 +7,7 @@ import { generatePlan } from '../../../lib/sim/plan.ts';
 import { runScenario, SCENARIO_CYCLE } from '../../../lib/sim/run-scenario.ts';
 import { type RunResult, runPlan } from '../../../lib/sim/run-seed.ts';
 import { getSeedRole } from '../../../lib/sim/seed-cycle.ts';
+import { getScenariosOfSeed } from '../../sim/scenarios/catalog.ts';
 
 /** Any eight consecutive seeds have every role of seed-cycle.ts. These were chosen only for their speed. */
 const FIRST_SEED = 5;

@@ -1,6 +1,6 @@
 import test from 'ava';
 import type { NodeId } from '../../../lib/raft/types.ts';
-import { startCluster } from '../../../lib/scenarios/scenario.ts';
+import { startCluster } from '../../sim/scenarios/scenario.ts';
 
 const PUT = { op: 'put', key: 'large', value: 'x'.repeat(3000) };
 const settings = { messageBytesMax: 4000, windowBytesMax: 1 << 20 };

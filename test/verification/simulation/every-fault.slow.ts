@@ -4,7 +4,6 @@
  */
 import test from 'ava';
 import { NEWEST_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
-import { ELECTION_MS_MAX, quietPlan } from '../../../lib/scenarios/cluster.ts';
 import { machineSystem } from '../../../lib/sim/built-in-systems.ts';
 import { type CoveragePoint, countLogCoverage } from '../../../lib/sim/coverage.ts';
 import { FAULT_NAMES, type Fault } from '../../../lib/sim/faults/kinds.ts';
@@ -16,6 +15,7 @@ import { derivePrng } from '../../../lib/sim/prng.ts';
 import { runPlan } from '../../../lib/sim/run-seed.ts';
 import { NEW_SIMULATIONS, type Simulation } from '../../../lib/sim/simulation.ts';
 import type { SystemUnderTest } from '../../../lib/sim/system-under-test.ts';
+import { ELECTION_MS_MAX, quietPlan } from '../../sim/scenarios/cluster.ts';
 
 const SIZE = 3;
 const GAP_MS = 1.25 * ELECTION_MS_MAX;

@@ -1,10 +1,10 @@
 /** The checks at the end of a run must accept what a correct cluster does. */
 import test from 'ava';
-import { quietPlan } from '../../../lib/scenarios/cluster.ts';
-import { startCluster } from '../../../lib/scenarios/scenario.ts';
 import { selectSystem } from '../../../lib/sim/built-in-systems.ts';
 import { findMissedQueuePoints } from '../../../lib/sim/queue-coverage.ts';
 import { runPlan } from '../../../lib/sim/run-seed.ts';
+import { quietPlan } from '../../sim/scenarios/cluster.ts';
+import { startCluster } from '../../sim/scenarios/scenario.ts';
 
 test('a node gets the time to replay many small segments, but not to stall', async (t) => {
   const { cluster, healed } = await startCluster(1, 1, {

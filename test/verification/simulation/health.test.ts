@@ -1,5 +1,5 @@
 import test from 'ava';
-import { ScriptedCluster } from '../../../lib/scenarios/cluster.ts';
+import { ScriptedCluster } from '../../sim/scenarios/cluster.ts';
 
 /** Starts a cluster with one write, and waits until its leader counts every voter. */
 async function start(size: number) {

@@ -1,6 +1,6 @@
 import test from 'ava';
-import { startApplication } from '../../../lib/scenarios/library.ts';
-import { startCluster } from '../../../lib/scenarios/scenario.ts';
+import { startApplication } from '../../sim/scenarios/library.ts';
+import { startCluster } from '../../sim/scenarios/scenario.ts';
 
 const WORKERS = 30;
 const TTL_MS = 30_000;

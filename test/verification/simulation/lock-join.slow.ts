@@ -1,8 +1,8 @@
 import test from 'ava';
 import type { Client } from '../../../lib/client/client.ts';
-import { startApplication } from '../../../lib/scenarios/library.ts';
-import { startCluster } from '../../../lib/scenarios/scenario.ts';
 import type { KvRequest } from '../../../lib/sim/history/operation.ts';
+import { startApplication } from '../../sim/scenarios/library.ts';
+import { startCluster } from '../../sim/scenarios/scenario.ts';
 import { track } from '../../unit/client/recipes-fixture.ts';
 
 const TIMEOUT_MS = 500;

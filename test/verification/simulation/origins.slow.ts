@@ -1,7 +1,7 @@
 import test from 'ava';
-import { quietPlan } from '../../../lib/scenarios/cluster.ts';
 import { ORIGIN_SCENARIO_NAMES, runOriginScenario } from '../../../lib/sim/faults/origins.ts';
 import { kvSystem } from '../../../lib/sim/kv-system.ts';
+import { quietPlan } from '../../sim/scenarios/cluster.ts';
 
 for (const name of ORIGIN_SCENARIO_NAMES) {
   test.serial(`no node mixes the logs of two clusters when ${name}`, async (t) => {

@@ -1,10 +1,10 @@
 import test from 'ava';
-import { quietPlan } from '../../../lib/scenarios/cluster.ts';
 import type { CoveragePoint } from '../../../lib/sim/coverage.ts';
 import { EXPIRY_COVERAGE_POINTS } from '../../../lib/sim/expiry-coverage.ts';
 import { queueSystem } from '../../../lib/sim/kv-system.ts';
 import { QUEUE_COVERAGE_POINTS } from '../../../lib/sim/queue-coverage.ts';
 import { runPlan, runSeed } from '../../../lib/sim/run-seed.ts';
+import { quietPlan } from '../../sim/scenarios/cluster.ts';
 
 const QUEUE_SEED = 3;
 

@@ -1,7 +1,7 @@
 import test from 'ava';
-import { quietPlan } from '../../../lib/scenarios/cluster.ts';
 import { queueSystem } from '../../../lib/sim/kv-system.ts';
 import { runPlan } from '../../../lib/sim/run-seed.ts';
+import { quietPlan } from '../../sim/scenarios/cluster.ts';
 
 test('workers finish every job of a queue, although they pause, close and crash', async (t) => {
   const clients = { perConnection: 0, hasLeaseReads: true };

@@ -1,8 +1,8 @@
 import test from 'ava';
-import { findScenarios } from '../../../lib/scenarios/catalog.ts';
-import { checkReloads } from '../../../lib/scenarios/reload/check.ts';
-import { OperationCoverage } from '../../../lib/scenarios/reload/coverage.ts';
 import { runScenario } from '../../../lib/sim/run-scenario.ts';
+import { findScenarios } from '../../sim/scenarios/catalog.ts';
+import { checkReloads } from '../../sim/scenarios/reload/check.ts';
+import { OperationCoverage } from '../../sim/scenarios/reload/coverage.ts';
 
 for (const scenario of findScenarios('reload')) {
   test.serial('a reload changes no reply or state, with any operation and argument', async (t) => {
@@ -12,7 +12,7 @@ for (const scenario of findScenarios('reload')) {
     t.deepEqual(
       coverage.missing,
       [],
-      'add values with an effect to lib/scenarios/reload/requests.ts',
+      'add values with an effect to test/sim/scenarios/reload/requests.ts',
     );
   });
 }

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { NEWEST_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
-import { ScriptedCluster } from '../../../lib/scenarios/cluster.ts';
+import { ScriptedCluster } from '../../sim/scenarios/cluster.ts';
 
 /** Starts a cluster as if from the backup of an empty database at version 3, and waits for a leader. */
 async function startRestored() {

@@ -1,7 +1,7 @@
 import test from 'ava';
-import { ScriptedCluster } from '../../../lib/scenarios/cluster.ts';
 import { createMember } from '../../../lib/sim/identity.ts';
 import { LibraryProcess } from '../../../lib/sim/library/process.ts';
+import { ScriptedCluster } from '../../sim/scenarios/cluster.ts';
 
 /** All times are simulated. A step that waited for an election timeout would exceed the limit. */
 const PAUSE_MS_MAX = 300;

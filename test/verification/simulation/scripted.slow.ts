@@ -7,7 +7,7 @@ import {
   HEARTBEAT_MS,
   type PlanOverrides,
   ScriptedCluster,
-} from '../../../lib/scenarios/cluster.ts';
+} from '../../sim/scenarios/cluster.ts';
 
 /**
  * Defines a scripted test on a started cluster, for cases that random seeds do not reach or that no

@@ -1,6 +1,6 @@
 import test from 'ava';
-import { findScenarios } from '../../../lib/scenarios/catalog.ts';
 import { runScenario } from '../../../lib/sim/run-scenario.ts';
+import { findScenarios } from '../../sim/scenarios/catalog.ts';
 
 for (const scenario of [
   'watches',

@@ -4,14 +4,12 @@ import { promisify } from 'node:util';
 import test from 'ava';
 import { Counter } from '../../../examples/counter.ts';
 import { createCounterSystem } from '../../../examples/simulate.ts';
-import { parseCommandLine } from '../../../lib/cli/arguments.ts';
-import { readSimulateOptions } from '../../../lib/cli/commands/simulate.ts';
-import { SIMULATE } from '../../../lib/cli/options.ts';
 import { type Applied, type Entry, type Subject, simulate } from '../../../lib/sim/index.ts';
 import { generatePlan, type PlanChanges } from '../../../lib/sim/plan.ts';
 import { type RunResult, runPlan, runSeed } from '../../../lib/sim/run-seed.ts';
 import { formatReplayFlags } from '../../../lib/sim/shrink.ts';
 import { ConfigError, StorageError } from '../../../lib/util/errors.ts';
+import { readSimulateOptions } from '../../sim/command/options.ts';
 
 /** A shortened fault phase, because this file runs many seeds. */
 const SHORT: PlanChanges = { troubleMs: 700 };
@@ -97,7 +95,7 @@ test.serial(
     }
     const options = formatReplayFlags(seed, shrunk.changes).split(' ');
     const again: RunResult = await runPlan(
-      generatePlan(seed, readSimulateOptions(parseCommandLine(options, SIMULATE)).changes),
+      generatePlan(seed, readSimulateOptions(options).changes),
       system,
     );
     t.is(again.hash, shrunk.played.hash);
@@ -122,15 +120,8 @@ test.serial('a storage error without an injected disk fault is a violation', asy
   );
 });
 
-test('--faults accepts the fault names of earlier versions', (t) => {
-  const disabledBy = (names: string) =>
-    readSimulateOptions(parseCommandLine(['--faults', names], SIMULATE)).changes.without;
-  t.deepEqual(disabledBy('stale,replay,kill'), disabledBy('late,kill'));
-  t.false(disabledBy('stale')?.includes('late'));
-});
-
 const INVALID_OPTIONS: readonly (readonly [line: string, problem: RegExp])[] = [
-  ['--bogus', /^unknown option --bogus/],
+  ['--bogus', /^unknown option '--bogus'/],
   ['--seed x', /^--seed x: expected an integer from 0/],
   ['--seed -1', /--seed/],
   ['--seeds 0', /^--seeds 0: expected an integer from 1/],
@@ -157,7 +148,7 @@ const INVALID_OPTIONS: readonly (readonly [line: string, problem: RegExp])[] = [
 
 for (const [line, problem] of INVALID_OPTIONS) {
   test(`simulate rejects ${line}`, (t) => {
-    const read = (): unknown => readSimulateOptions(parseCommandLine(line.split(' '), SIMULATE));
+    const read = (): unknown => readSimulateOptions(line.split(' '));
     const error = t.throws(read, { instanceOf: ConfigError });
     const [first = '', ...others] = error?.problems ?? [];
     t.regex(first, problem);

@@ -1,10 +1,10 @@
 import ava from 'ava';
 import type { Client, ClientOptions } from '../../../lib/client/client.ts';
 import { asUpkeep } from '../../../lib/gateway/operation.ts';
-import { ScriptedCluster } from '../../../lib/scenarios/cluster.ts';
-import { getOutcome } from '../../../lib/scenarios/library.ts';
 import { createMember } from '../../../lib/sim/identity.ts';
 import { LibraryProcess } from '../../../lib/sim/library/process.ts';
+import { ScriptedCluster } from '../../sim/scenarios/cluster.ts';
+import { getOutcome } from '../../sim/scenarios/library.ts';
 
 /** The simulations share one thread, so concurrent tests would each report the time of all. */
 const test = ava.serial;

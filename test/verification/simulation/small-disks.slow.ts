@@ -1,7 +1,7 @@
 import test from 'ava';
-import { SPACE_SCENARIOS } from '../../../lib/scenarios/scripted/space.ts';
 import { getResult } from '../../../lib/sim/run-seed.ts';
 import { runOnSmallDisks } from '../../../lib/sim/small-disks/run.ts';
+import { SPACE_SCENARIOS } from '../../sim/scenarios/scripted/space.ts';
 
 for (const [title, run] of Object.entries(SPACE_SCENARIOS)) {
   test.serial(title, (t) => t.notThrowsAsync(run(1)));

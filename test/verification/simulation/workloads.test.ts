@@ -1,11 +1,11 @@
 import test from 'ava';
-import { quietPlan } from '../../../lib/scenarios/cluster.ts';
 import { machineSystem, selectSystem } from '../../../lib/sim/built-in-systems.ts';
 import { FAULT_NAMES } from '../../../lib/sim/faults/kinds.ts';
 import { kvSystem, queueSystem } from '../../../lib/sim/kv-system.ts';
 import { generatePlan, type Plan } from '../../../lib/sim/plan.ts';
 import { runPlan } from '../../../lib/sim/run-seed.ts';
 import type { SystemUnderTest } from '../../../lib/sim/system-under-test.ts';
+import { quietPlan } from '../../sim/scenarios/cluster.ts';
 
 const WINDOW_SEEDS = 10;
 

@@ -3,7 +3,7 @@ import type { Change, WatchItem } from '../../../../lib/client/client.ts';
 import {
   ScenarioRunner,
   type ScenarioStep,
-} from '../../../../lib/scenarios/models/watch/scenario-runner.ts';
+} from '../../../sim/scenarios/models/watch/scenario-runner.ts';
 import fc from '../../../support/fast-check.ts';
 import { watchScenario } from './scenario.ts';
 

@@ -2,7 +2,7 @@ import { unpack } from '../../../../lib/protocol/msgpack/decode.ts';
 import {
   type AnyReply,
   QueueDriver as BaseDriver,
-} from '../../../../lib/scenarios/models/queue-driver.ts';
+} from '../../../sim/scenarios/models/queue-driver.ts';
 
 export type { AnyReply };
 

@@ -3,7 +3,7 @@ import { LEASE_KEYS_MAX } from '../../../../lib/kv/locks/leases.ts';
 import { REPLIES_BYTES_MAX } from '../../../../lib/kv/sessions/reply-cache.ts';
 import type { KvStateMachine } from '../../../../lib/kv/state-machine.ts';
 import { SESSION_WINDOW } from '../../../../lib/protocol/client/request.ts';
-import { enableVersion } from '../../../../lib/scenarios/models/kv-driver.ts';
+import { enableVersion } from '../../../sim/scenarios/models/kv-driver.ts';
 import {
   advanceTime,
   apply,

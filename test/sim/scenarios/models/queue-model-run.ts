@@ -1,0 +1,221 @@
+import assert from 'node:assert/strict';
+import type { KvStateMachine } from '../../../../lib/kv/state-machine.ts';
+import { unpack } from '../../../../lib/protocol/msgpack/decode.ts';
+import { makeEntry } from '../../../../lib/raft/log/entry.ts';
+import { encodeClock } from '../../../../lib/raft/log-clock.ts';
+import { FEATURES, NEWEST_VERSION } from '../../../../lib/raft/membership/cluster-version.ts';
+import { EPOCH_MS } from '../../../../lib/sim/env/epoch.ts';
+import { DatabaseModel } from '../../../../lib/sim/history/database-model.ts';
+import { QUEUE_READS, readQueues } from '../../../../lib/sim/history/queue-reads.ts';
+import { asTaken, isTooNewFor } from '../../../../lib/sim/history/queue-request.ts';
+import { listJobs } from '../../../../lib/sim/history/queue-state.ts';
+import { listUnplannedTicks } from '../../../../lib/sim/history/queue-times.ts';
+import { Prng } from '../../../../lib/sim/prng.ts';
+import { GROUPS, GroupRequests } from '../../../../lib/sim/workloads/group-requests.ts';
+import { LISTINGS, QueueRequests } from '../../../../lib/sim/workloads/queue-requests.ts';
+import { advanceTime, createMemoryStateMachine, enableVersion } from './kv-driver.ts';
+import { type AnyReply, QueueDriver } from './queue-driver.ts';
+import { checkNoJobRows, checkStoredTotal } from './queue-rows.ts';
+
+const TTL_MS = 600;
+const MEMORY_STEPS = 1080;
+const WALL_ERRORS_MS = [...Array<number>(12).fill(0), 1500, 1500, -5000, 86_400_000];
+const REQUEST_PLAN = { clients: { ttlMs: TTL_MS }, troubleMs: 10_000 };
+/** The room that a leader logs for notices. One without a large value takes about 100 bytes. */
+const NOTICE_ROOMS = [0, 150, 400, 1 << 20, 1 << 20, 1 << 20];
+const GROUP_LISTINGS = [...new Set(GROUPS)].map((group) => ({ group }));
+
+/** Runs a seed in memory. It starts with the queues of an earlier cluster version. */
+export function checkQueueModel(
+  seed: number,
+  machine: KvStateMachine = createMemoryStateMachine(),
+): void {
+  const run = new QueueModelRun(machine, FEATURES.deliveries - (seed % 3), seed);
+  for (let step = 1; step <= MEMORY_STEPS; step += 1) {
+    if (step === MEMORY_STEPS / 3) run.enable(NEWEST_VERSION);
+    run.step();
+    if (step % 10 === 0) run.compareQueues();
+  }
+  run.checkCleanup();
+}
+
+/** Runs a seed with groups and dead letter queues, on top of the jobs of an earlier cluster version. */
+export function checkGroupModel(
+  seed: number,
+  machine: KvStateMachine = createMemoryStateMachine(),
+): void {
+  const run = new QueueModelRun(machine, FEATURES.jobGroups - 1 - (seed % 4), seed, true);
+  for (let step = 1; step <= MEMORY_STEPS; step += 1) {
+    if (step === MEMORY_STEPS / 12) run.enable(NEWEST_VERSION);
+    run.step();
+    if (step % 20 === 0) run.compareQueues();
+    if (step % 60 === 0) checkStoredTotal(machine);
+    if (step % (MEMORY_STEPS / 2) === 0) run.checkRemovals();
+  }
+  run.checkCleanup();
+}
+
+/**
+ * Applies random queue operations to a state machine and to the model of the simulator. Its methods
+ * throw an `AssertionError` if the two differ.
+ */
+export class QueueModelRun {
+  readonly driver: QueueDriver;
+  readonly model = new DatabaseModel();
+  readonly #random: Prng;
+  readonly #requests: QueueRequests;
+  readonly #hasGroups: boolean;
+  #steps = 0;
+  #label = '';
+
+  constructor(machine: KvStateMachine, version: number, seed: number, hasGroups: boolean = false) {
+    this.#hasGroups = hasGroups;
+    this.#requests = hasGroups
+      ? new GroupRequests(REQUEST_PLAN, 0.7)
+      : new QueueRequests(REQUEST_PLAN);
+    this.driver = new QueueDriver(machine);
+    this.#random = new Prng(seed);
+    this.enable(version);
+    this.#passTime(true);
+  }
+
+  enable(version: number): void {
+    enableVersion(this.driver.machine, version);
+    this.model.enable(version);
+  }
+
+  step(): void {
+    this.#steps += 1;
+    if (this.#random.happens(0.15)) this.#passTime(this.#random.happens(0.7));
+    if (this.#random.happens(0.2)) this.#planTicks();
+    if (this.#hasGroups && this.#random.happens(0.06)) this.#forwardNotices();
+    const request = this.#draw();
+    const reply = this.#send(request);
+    const jobs = reply.claim ? this.#readClaim(request.queue, reply.claim) : [];
+    this.#requests.learn(
+      request,
+      reply.ok ? { kind: 'ok', reply: { jobs, ...reply } } : { kind: 'rejected', code: reply.code },
+    );
+  }
+
+  /** Compares the counts and all jobs of every queue. */
+  compareQueues(): void {
+    const { state } = this.model.queues;
+    for (const queue of state.queues.keys()) {
+      for (const listing of this.#hasGroups ? [...LISTINGS, ...GROUP_LISTINGS] : LISTINGS) {
+        const request = { op: 'queue.jobs', queue, ...listing, limit: Infinity };
+        if (isTooNewFor(request, state.version)) continue;
+        this.#compare(this.#readAllPages(request), readQueues(state, request)['jobs']);
+      }
+    }
+    this.#send({ op: 'queue.list' });
+  }
+
+  /** Removes the jobs one by one, and checks that no row of a job, a key or a group remains. */
+  checkRemovals(): void {
+    for (const [queue, it] of this.model.queues.state.queues) {
+      for (const { id } of listJobs(it)) this.#send({ op: 'queue.remove', queue, ids: [id] });
+      this.#send({ op: 'queue.purge', queue });
+    }
+    // A clock entry removes the rows of completed jobs.
+    this.#passTime(false);
+    checkNoJobRows(this.driver.machine);
+  }
+
+  /** Deletes every queue, and checks that only the row of the counters remains. */
+  checkCleanup(): void {
+    const { driver } = this;
+    for (const queue of this.model.queues.state.queues.keys()) driver.run('delete', { queue });
+    for (let i = 0; i < 3; i += 1) advanceTime(driver.machine, 2 * TTL_MS);
+    const rows = { jobs: driver.countRows('jobs'), queues: driver.countRows('queues') };
+    assert.deepEqual(rows, { jobs: 0, queues: 1 }, `rows remain: ${JSON.stringify(rows)}`);
+  }
+
+  /** A node rejects the requests of a later version before they reach the log. */
+  #draw(): AnyReply {
+    const { version } = this.model.queues.state;
+    for (;;) {
+      const request = this.#requests.draw(this.#random, this.#steps);
+      if (!isTooNewFor(request, version)) return request;
+    }
+  }
+
+  #passTime(hasWallClock: boolean): void {
+    const { machine } = this.driver;
+    const ms = this.#random.integer(0, 150);
+    const errorMs = this.#random.pick(WALL_ERRORS_MS);
+    const wallMs = hasWallClock ? EPOCH_MS + this.model.now + ms + errorMs : undefined;
+    machine.apply([makeEntry(machine.applied + 1, 1, 'clock', encodeClock(ms, wallMs))]);
+    this.model.pass(ms, wallMs);
+  }
+
+  /** Acts as the leader, whose plan may also name a job that has changed since. */
+  #planTicks(): void {
+    const ticks = listUnplannedTicks(this.model.queues.state);
+    if (ticks.length === 0) return;
+    const stale = { serial: this.#random.integer(1, Number(ticks[0]?.serial)), tick: EPOCH_MS };
+    const plan = [...ticks, stale];
+    const [serials, times] = [plan.map(({ serial }) => serial), plan.map(({ tick }) => tick)];
+    this.#send({ op: 'queue.plan', serials, times });
+  }
+
+  /** Acts as the leader of a cluster whose space comes and goes. */
+  #forwardNotices(): void {
+    const bytesMax = this.#random.happens(0.3) && { bytesMax: this.#random.pick([60, 1000]) };
+    const request = { op: 'queue.forward', room: this.#random.pick(NOTICE_ROOMS), ...bytesMax };
+    if (!isTooNewFor(request, this.model.queues.state.version)) this.#send(request);
+  }
+
+  #send(request: AnyReply): AnyReply {
+    const { model, driver } = this;
+    const reply = driver.send(request);
+    if (!QUEUE_READS.includes(request.op)) this.#label = JSON.stringify(request);
+    const { ok: _, next, ...fields } = reply;
+    if (request.op === 'queue.jobs') fields.more = next !== null;
+    if (QUEUE_READS.includes(request.op)) {
+      this.#compare(
+        reply.ok ? fields : { code: reply.code },
+        readQueues(model.queues.state, request),
+      );
+      return reply;
+    }
+    const expected = model.apply(request, driver.machine.applied);
+    if (reply.ok) this.#compare(reply, { ok: true, ...expected });
+    else this.#compare({ ok: false, code: reply.code }, expected);
+    return reply;
+  }
+
+  /** A repeated take may find that its claim has lost some jobs. */
+  #readClaim(queue: string, claim: number): readonly AnyReply[] {
+    const jobs = this.driver.machine.queues.readClaim(queue, claim).map((job) => ({
+      ...job,
+      value: (unpack(job.value.bytes) as AnyReply).value,
+    }));
+    const taken = this.model.queues.claims.get(claim) ?? [];
+    this.#compare(
+      jobs.map((job) => asTaken(job, taken)),
+      taken.filter(({ id }) => jobs.some((job) => job.id === id)),
+    );
+    return jobs;
+  }
+
+  #readAllPages(request: object): AnyReply[] {
+    const jobs: AnyReply[] = [];
+    for (let after: unknown; after !== null;) {
+      const page = this.driver.run('jobs', { ...request, after, limit: 2 });
+      jobs.push(...page.jobs);
+      after = page.next;
+    }
+    return jobs;
+  }
+
+  #compare(actual: unknown, expected: unknown): void {
+    try {
+      assert.deepEqual(actual, expected);
+    } catch (error) {
+      (error as Error).message =
+        `step ${this.#steps}, after ${this.#label}: ${(error as Error).message}`;
+      throw error;
+    }
+  }
+}

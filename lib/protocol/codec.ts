@@ -27,8 +27,6 @@ export type ValueOf<S> = S extends Codec<infer T> ? T : never;
 export class FieldError extends TypeError {}
 
 export class FieldReader {
-  /** The format version of the recording that the fields come from. Infinity for peer messages. */
-  readonly format: number;
   /** The body frame that accompanies the fields, until a codec consumes it. */
   body: Buffer | undefined;
   /** The size of the largest log record to accept in the body. */
@@ -38,16 +36,10 @@ export class FieldReader {
   readonly #items: readonly unknown[];
   #next: number;
 
-  constructor(
-    items: readonly unknown[],
-    format = Number.POSITIVE_INFINITY,
-    startIndex = 0,
-    body?: Buffer,
-  ) {
+  constructor(items: readonly unknown[], startIndex = 0, body?: Buffer) {
     this.#items = items;
     this.#next = startIndex;
     this.body = body;
-    this.format = format;
   }
 
   get remaining(): number {
@@ -275,29 +267,6 @@ export function variant<T extends Record<Key, string>, Key extends string>(
       if (name === undefined) throw new FieldError(`unknown ${key} ${quote(code)}`);
       (into as Record<string, unknown>)[key] = name;
       return variants[name].decode(fields, into) as unknown as T;
-    },
-  };
-}
-
-/** A field that was added in recording format `format`. Older recordings yield `defaultValue`. */
-export function since<T>(format: number, codec: Codec<T>, defaultValue: T): Codec<T> {
-  return {
-    ...codec,
-    decode: (fields) => (fields.format < format ? defaultValue : codec.decode(fields)),
-  };
-}
-
-/** Decodes with `codec`. In recordings older than `format`, it first skips the field `removed`. */
-export function afterRemovedField<T>(
-  format: number,
-  removed: Codec<unknown>,
-  codec: Codec<T>,
-): Codec<T> {
-  return {
-    ...codec,
-    decode(fields) {
-      if (fields.format < format) removed.decode(fields);
-      return codec.decode(fields);
     },
   };
 }

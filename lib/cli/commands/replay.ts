@@ -57,11 +57,11 @@ async function printSummary({ path, json, out, progress }: QueryContext): Promis
   const paint = paintFor(process.stdout);
   const summary = new RecordingSummary();
   progress.start('replaying', 0, 'turns');
-  for (const replayed of replay(addSegmentsTo(summary, readRecording(path)))) {
+  for (const replayed of replay(addSegmentsTo(summary, readRecording(path, report)))) {
     summary.addTurn(replayed);
     progress.advance(1);
   }
-  if (summary.runs.length === 0) return fail(`${path} is empty`);
+  if (summary.runs.length === 0) return fail(`${path} has nothing that this release can replay`);
   for (const run of summary.runs)
     await out.line(json ? JSON.stringify(run) : formatRun(run, paint));
   return 0;
@@ -131,15 +131,19 @@ function* replayWithStartTime({
 }: QueryContext): Generator<{ replayed: ReplayedTurn; startTime: number }> {
   let startTime: number | null = null;
   progress.start('replaying', 0, 'turns');
-  for (const replayed of replay(readRecording(path))) {
+  for (const replayed of replay(readRecording(path, report))) {
     progress.advance(1);
     startTime ??= toWallTime(replayed.segment, replayed.turn.now);
     yield { replayed, startTime };
   }
 }
 
-function fail(problem: string): number {
+function report(problem: string): void {
   warn(`raftmq: ${problem}`);
+}
+
+function fail(problem: string): number {
+  report(problem);
   return 1;
 }
 

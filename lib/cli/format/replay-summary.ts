@@ -36,15 +36,13 @@ type TurnEvent = { readonly turn: number; readonly ms: number; readonly what: st
 type RunSummary = ReturnType<typeof createRunSummary>;
 
 /** Creates the summary of one process lifetime, beginning with its oldest retained segment. */
-function createRunSummary({ start, turns, isOlder }: RecordingSegment, firstTurn: number) {
+function createRunSummary({ start, turns }: RecordingSegment, firstTurn: number) {
   const { node, cluster, version, now } = start;
   const from = formatTime(toWallTime({ start }, turns[0]?.turn.now ?? now));
   return {
     node,
     cluster,
     version,
-    /** True if an older raftmq version made the recording, and not all turns can be verified. */
-    older: isOlder,
     from,
     to: from,
     segments: 0,
@@ -94,13 +92,12 @@ export class RecordingSummary {
     return this.runs.at(-1) as RunSummary;
   }
 
-  addTurn({ segment, turn, number, state, result, hasDigest, isOlder }: ReplayedTurn): void {
+  addTurn({ segment, turn, number, state, result, isVerified }: ReplayedTurn): void {
     const at = toWallTime(segment, turn.now);
     this.#startTime ??= at;
     const ms = Math.round(at - this.#startTime);
     const run = this.#currentRun;
     run.turns += 1;
-    run.older ||= isOlder;
     this.#lastTurnNumber = number;
     for (const input of turn.inputs) {
       const kind = input.kind === 'Received' ? input.message.kind : INPUT_LABELS[input.kind];
@@ -112,9 +109,8 @@ export class RecordingSummary {
     const alarms = 'outcome' in result ? result.outcome.protocolErrors : [String(result.thrown)];
     for (const what of alarms) run.alarms.push({ turn: number, ms, what });
     if ('thrown' in result) {
-      const subject = isOlder ? 'the replay failed' : 'the node crashed';
-      run.end = `${subject} in turn ${number}: ${result.thrown.name}`;
-    } else if (!hasDigest && !isOlder)
+      run.end = `the node crashed in turn ${number}: ${result.thrown.name}`;
+    } else if (!isVerified)
       run.end = `the node exited in turn ${number}, but the replay of that turn succeeds`;
   }
 }
@@ -145,7 +141,7 @@ export function formatRun(run: RunSummary, paint: Paint): string {
       `node ${run.node} of cluster ${JSON.stringify(run.cluster)}, raftmq ${run.version}`,
     ),
     `  ${run.from} to ${run.to} (${seconds} s), ${plural(run.segments, 'file')}, ${plural(run.bytes, 'byte')}`,
-    `  turns ${run.first_turn} to ${last}, ${run.older ? OLDER_VERSION_NOTE : 'all match the recording'}${run.missing > 0 ? `; ${plural(run.missing, 'turn')} in between ${run.missing === 1 ? 'was' : 'were'} not recorded` : ''}`,
+    `  turns ${run.first_turn} to ${last}, all match the recording${run.missing > 0 ? `; ${plural(run.missing, 'turn')} in between ${run.missing === 1 ? 'was' : 'were'} not recorded` : ''}`,
     `  end: ${run.end}`,
     paint('bold', 'inputs'),
     ...inputs,
@@ -170,9 +166,8 @@ function formatEvents(events: readonly TurnEvent[]): readonly string[] {
  * @param startTime the wall-clock time at which the recording started.
  */
 export function summarizeTurn(replayed: ReplayedTurn, startTime: number) {
-  const { number, segment, turn, before, state, result, isVerified, isOlder } = replayed;
+  const { number, segment, turn, before, state, result, isVerified } = replayed;
   const at = toWallTime(segment, turn.now);
-  const subject = isOlder ? 'the replay failed' : 'the node crashed';
   return {
     turn: number,
     ms: elapsed(at, startTime),
@@ -183,10 +178,9 @@ export function summarizeTurn(replayed: ReplayedTurn, startTime: number) {
     why:
       'outcome' in result
         ? explainTurn(before, turn, result.outcome)
-        : [`${subject} in this turn: ${result.thrown}`],
-    /** False if the node exited before it recorded the turn's digest, or ran an older version. */
+        : [`the node crashed in this turn: ${result.thrown}`],
+    /** False if the node exited before it recorded the turn's digest. */
     proven: isVerified,
-    older: isOlder,
   };
 }
 
@@ -217,7 +211,7 @@ export function formatTurn(summary: TurnSummary, paint: Paint): string {
     ['out', summary.out.length === 0 ? ['nothing'] : summary.out],
     ['state', [summary.state]],
     ['why', summary.why.length === 0 ? ['nothing changed'] : summary.why],
-    ['check', [describeVerification(summary)]],
+    ['check', [summary.proven ? 'matches the recording' : 'not verified: the turn has no digest']],
   ];
   const head = paint('bold', `turn ${summary.turn}`);
   const lines = rows.flatMap(([name, sentences]) =>
@@ -227,13 +221,6 @@ export function formatTurn(summary: TurnSummary, paint: Paint): string {
   );
   return [`${head}  ${summary.time}  +${summary.ms} ms`, ...lines].join('\n');
 }
-
-function describeVerification({ proven, older }: TurnSummary): string {
-  if (older) return OLDER_VERSION_NOTE;
-  return proven ? 'matches the recording' : 'not verified: the turn has no digest';
-}
-
-const OLDER_VERSION_NOTE = 'recorded by an older version, so turns are shown but not verified';
 
 export function formatTurnLines(summary: TurnSummary): readonly string[] {
   const head = `${summary.turn} +${summary.ms} ms`;

@@ -10,22 +10,16 @@ import type { Input, Proposal, Turn } from '../../raft/input.ts';
 import type { Snapshot } from '../../raft/log/snapshot.ts';
 import type { Message } from '../../raft/message.ts';
 import { proposedRequestIds } from '../../raft/proposals.ts';
-import {
-  type Capacity,
-  createCapacity,
-  type EntryCost,
-  type LogRoom,
-} from '../../raft/state/capacity.ts';
-import { createFailoverState, type SavedState } from '../../raft/state/init.ts';
-import { createPace, NO_HAND_OVERS, type Pace } from '../../raft/state/pace.ts';
+import type { Capacity, EntryCost, LogRoom } from '../../raft/state/capacity.ts';
+import type { SavedState } from '../../raft/state/init.ts';
+import type { Pace } from '../../raft/state/pace.ts';
 import type { FailoverState, Leader, RaftRole } from '../../raft/state/state.ts';
-import { type NodeId, ORIGIN } from '../../raft/types.ts';
 import { ENTRIES, ENTRIES_MAX, zeroFilled } from './entry-runs.ts';
 import { CHANGES } from './membership-changes.ts';
 
 /*
- * Codecs for the states and turns in a flight recording. They store fields and tags by position,
- * not by name. Renaming a field or a tag is safe; reordering or removing one changes the format.
+ * Codecs for the states and turns in a flight recording. They store fields and tags by position.
+ * Only the release that wrote a recording reads it, so the next release may change any of them.
  */
 
 /**
@@ -45,27 +39,6 @@ const SNAPSHOT: is.Codec<Snapshot> = {
   },
 };
 
-/** The format of each output array of `encodeState`, in which `sinceFormat` omits later fields. */
-const FORMAT_OF_FIELDS = new WeakMap<unknown[], number>();
-
-/** A field that was added in `format`. Older recordings yield `defaultValue`. */
-function sinceFormat<T>(format: number, codec: is.Codec<T>, defaultValue: T): is.Codec<T> {
-  return {
-    ...is.since(format, codec, defaultValue),
-    encode(fields, value) {
-      if ((FORMAT_OF_FIELDS.get(fields) ?? format) >= format) codec.encode(fields, value);
-    },
-  };
-}
-
-/** Encodes a state in recording format 7 or later. */
-export function encodeState(state: SavedState, format: number): readonly unknown[] {
-  const fields: unknown[] = [];
-  FORMAT_OF_FIELDS.set(fields, format);
-  STATE.encode(fields, state);
-  return fields;
-}
-
 const TIMED_WRITE = is.orNull(is.struct({ index: is.number, startedAt: is.number }));
 
 const PACE = is.struct<Pace>({
@@ -81,26 +54,25 @@ const PACE = is.struct<Pace>({
 const LEADER = is.struct<Omit<Leader, 'name'>>({
   round: is.number,
   nextHeartbeatAt: is.number,
-  lastHeartbeatAt: is.since(6, is.number, Number.NEGATIVE_INFINITY),
+  lastHeartbeatAt: is.number,
   announcedCommit: is.number,
   uncommittedBytes: is.number,
   reads: is.struct({
-    // Before format 4, the leader's own clock was stored here.
-    waiting: is.afterRemovedField(4, is.number, is.list(is.number)),
+    waiting: is.list(is.number),
     inflight: is.orNull(
       is.struct({ round: is.number, index: is.number, requestIds: is.list(is.number) }),
     ),
-    broadcastAt: is.since(6, is.number, Number.POSITIVE_INFINITY),
-    fastQuorum: is.since<readonly NodeId[]>(6, is.list(is.number), []),
+    broadcastAt: is.number,
+    fastQuorum: is.list(is.number),
   }),
   sentTimeoutNow: is.boolean,
   lease: is.struct({
     electedAt: is.number,
     confirmedAt: is.number,
     unconfirmed: is.list(is.struct({ round: is.number, sentAt: is.number })),
-    confirmedRound: sinceFormat(8, is.number, 0),
-    firstRound: sinceFormat(8, is.number, 0),
-    lastReadAt: sinceFormat(8, is.number, Number.NEGATIVE_INFINITY),
+    confirmedRound: is.number,
+    firstRound: is.number,
+    lastReadAt: is.number,
   }),
   progress: is.map(
     is.number,
@@ -117,16 +89,16 @@ const LEADER = is.struct<Omit<Leader, 'name'>>({
       sentAtRound: is.number,
       lastContactAt: is.number,
       round: is.number,
-      missedHeartbeats: is.since(6, is.number, 0),
-      ackedIndex: is.since(4, is.number, 0),
-      ackedAtRound: is.since(4, is.number, 0),
-      regressedSince: is.since(4, is.number, Number.POSITIVE_INFINITY),
+      missedHeartbeats: is.number,
+      ackedIndex: is.number,
+      ackedAtRound: is.number,
+      regressedSince: is.number,
       inflight: is.list(is.struct({ last: is.number, bytes: is.number })),
-      deliveredAt: sinceFormat(8, is.number, 0),
-      bytesInTransit: sinceFormat(8, is.number, 0),
-      hasSendFailed: sinceFormat(8, is.boolean, false),
-      readyIndex: sinceFormat(10, is.number, 0),
-      readyAt: sinceFormat(10, is.number, 0),
+      deliveredAt: is.number,
+      bytesInTransit: is.number,
+      hasSendFailed: is.boolean,
+      readyIndex: is.number,
+      readyAt: is.number,
     }),
   ),
   change: is.orNull(is.struct({ requestId: is.number, index: is.number })),
@@ -140,11 +112,8 @@ const LEADER = is.struct<Omit<Leader, 'name'>>({
     }),
   ),
   departing: is.map(is.number, is.millisOrNull),
-  linkCheck: sinceFormat(8, is.struct({ round: is.number, sentAt: is.number }), {
-    round: 0,
-    sentAt: 0,
-  }),
-  pace: sinceFormat(12, PACE, createPace(0, 0)),
+  linkCheck: is.struct({ round: is.number, sentAt: is.number }),
+  pace: PACE,
 });
 
 const FAILOVER = is.struct<FailoverState>({
@@ -191,22 +160,9 @@ const CAPACITY = is.struct<Capacity>({
   ),
 });
 
-/** In format 8, an unused flag follows this setting. */
-const KEEP_ENTRIES: is.Codec<number> = {
-  ...is.number,
-  decode(fields) {
-    const value = is.number.decode(fields);
-    if (fields.format === 8) is.ifTrue.decode(fields);
-    return value;
-  },
-};
-
 const CANDIDATE = is.struct({ votes: is.map(is.number, is.boolean) });
 
-/**
- * Codec for the Raft state. Add a new field at the end of its record, but before any `is.trailing`
- * field. A new field needs a new recording format (segment.ts) and a wrapper like `sinceFormat`.
- */
+/** Codec for the Raft state. */
 export const STATE = is.struct<SavedState>({
   id: is.number,
   settings: is.struct({
@@ -220,8 +176,8 @@ export const STATE = is.struct<SavedState>({
     messageBytesMax: is.number,
     windowBytesMax: is.number,
     uncommittedBytesMax: is.number,
-    keepEntries: KEEP_ENTRIES,
-    releasesEntries: sinceFormat(13, is.boolean, false),
+    keepEntries: is.number,
+    releasesEntries: is.boolean,
   }),
   configurations: is.list(is.struct({ index: is.number, configuration: CONFIGURATION })),
   wasMember: is.boolean,
@@ -232,8 +188,8 @@ export const STATE = is.struct<SavedState>({
   applyingIndex: is.number,
   electionDeadline: is.number,
   unpersistedSince: is.millisOrNull,
-  clockAt: is.since(4, is.number, 0),
-  leaderCommit: is.since(4, is.entryId, ORIGIN),
+  clockAt: is.number,
+  leaderCommit: is.entryId,
   snapshot: is.orNull(SNAPSHOT),
   transfer: is.orNull(
     is.struct({
@@ -243,7 +199,7 @@ export const STATE = is.struct<SavedState>({
       round: is.number,
       sentTimeoutNow: is.boolean,
       requestIds: is.list(is.number),
-      handOvers: sinceFormat(12, is.number, 0),
+      handOvers: is.number,
     }),
   ),
   log: is.struct({
@@ -260,18 +216,18 @@ export const STATE = is.struct<SavedState>({
     candidate: CANDIDATE,
     leader: LEADER,
   }),
-  failover: sinceFormat(8, FAILOVER, createFailoverState(Number.NEGATIVE_INFINITY)),
-  limitIndex: sinceFormat(10, is.number, 0),
-  runningPeers: sinceFormat(11, is.list(is.number), []),
-  mayLeaderBeBusy: sinceFormat(11, is.boolean, false),
-  emptyPeers: sinceFormat(11, is.orNull(is.list(is.number)), null),
-  capacity: sinceFormat(11, CAPACITY, createCapacity()),
-  hardStateSince: sinceFormat(12, is.millisOrNull, null),
-  handOvers: sinceFormat(12, is.struct({ count: is.number, forgetAt: is.number }), NO_HAND_OVERS),
-  missedPing: sinceFormat(12, is.orNull(MISSED_PING), null),
-  congestedUntil: sinceFormat(12, is.number, Number.NEGATIVE_INFINITY),
-  restoredAt: sinceFormat(12, is.orNull(is.number), null),
-  retentionIndex: is.trailing(is.number, 0),
+  failover: FAILOVER,
+  limitIndex: is.number,
+  runningPeers: is.list(is.number),
+  mayLeaderBeBusy: is.boolean,
+  emptyPeers: is.orNull(is.list(is.number)),
+  capacity: CAPACITY,
+  hardStateSince: is.millisOrNull,
+  handOvers: is.struct({ count: is.number, forgetAt: is.number }),
+  missedPing: is.orNull(MISSED_PING),
+  congestedUntil: is.number,
+  restoredAt: is.orNull(is.number),
+  retentionIndex: is.number,
 });
 
 /**
@@ -285,13 +241,13 @@ export function encodeTurn({ now, inputs }: Turn): readonly unknown[] {
 }
 
 /** @throws {TypeError} if `value` is not a valid turn. */
-export function decodeTurn(value: unknown, format: number): Turn {
+export function decodeTurn(value: unknown): Turn {
   const [now, ...items] = Array.isArray(value) ? value : [];
   if (!Number.isFinite(now)) throw new TypeError('a turn does not begin with its time');
   let entryCount = 0;
   const inputs = items.map((item) => {
     if (!Array.isArray(item)) throw new TypeError('an input of a turn is not a list');
-    const input = is.decodeFields(INPUT, new is.FieldReader(item, format));
+    const input = is.decodeFields(INPUT, new is.FieldReader(item));
     entryCount += countEntries(input);
     if (entryCount > ENTRIES_MAX)
       throw new TypeError(`a turn has more than ${ENTRIES_MAX} entries`);
@@ -360,14 +316,10 @@ const PROPOSALS: is.Codec<Proposal[]> = {
  */
 const MESSAGE = is.variant<Message, 'kind'>(
   'kind',
-  createRaftMessageCodecs(
-    // Before format 5, the number of entries came first.
-    is.afterRemovedField(5, is.number, ENTRIES),
-    {
-      encode: (fields, chunk) => void fields.push(chunk.length),
-      decode: (fields) => zeroFilled(PAYLOAD_BYTES.decode(fields)),
-    },
-  ),
+  createRaftMessageCodecs(ENTRIES, {
+    encode: (fields, chunk) => void fields.push(chunk.length),
+    decode: (fields) => zeroFilled(PAYLOAD_BYTES.decode(fields)),
+  }),
   OPCODES,
 );
 
@@ -383,7 +335,7 @@ const RECEIVED: is.Codec<Omit<Input<'Received'>, 'kind'>> = {
   },
 };
 
-/** The position of each kind is its stored tag. Add new kinds at the end. */
+/** The position of each kind is its stored tag. */
 const INPUT = is.variant<Input, 'kind'>('kind', {
   Tick: is.struct({}),
   Received: RECEIVED,

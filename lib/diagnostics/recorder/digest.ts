@@ -8,8 +8,7 @@ import type { EntryId } from '../../raft/types.ts';
 
 /**
  * Returns a 32-bit hash of a turn's output and of the state after the turn. The recorder stores it
- * with each turn, and a replay compares it to detect the first turn that differs. A release that
- * changes this hash needs a new format, which becomes `VERIFIED_FORMAT_MIN`.
+ * with each turn, and a replay compares it to detect the first turn that differs.
  *
  * It omits the wording of messages, and what never changes or is derived from the rest: the settings,
  * the members and the status.

@@ -7,10 +7,7 @@ import {
   toStoredMember,
 } from '../../raft/membership/codec.ts';
 
-/**
- * A membership change as JSON. Recordings store these field names, so keep them even if those of
- * `MembershipChange` are renamed.
- */
+/** A membership change as JSON. */
 type StoredChange =
   | { readonly kind: 'add'; readonly member: StoredMember; readonly as: 'voter' | 'learner' }
   | { readonly kind: 'update'; readonly member: StoredMember }

@@ -6,12 +6,12 @@ import { isDirectory } from '../../storage/fs/files.ts';
 import { countEntries, decodeTurn } from './codecs.ts';
 import {
   decodeStart,
+  hasMagic,
   MAGIC_BYTES,
+  OtherReleaseError,
   type RecordingBlock,
   readBlock,
-  readFormat,
   segmentId,
-  VERIFIED_FORMAT_MIN,
 } from './segment.ts';
 
 export class RecordingError extends Error {
@@ -34,15 +34,27 @@ export type SegmentEnd =
   { readonly kind: 'full' | 'closed' | 'open' } | { readonly kind: 'torn'; readonly bytes: number };
 
 /**
- * Reads the segments of a recording, oldest first.
+ * Reads the segments of a recording, oldest first. It skips those of other releases, which a
+ * directory still has after an upgrade.
  *
  * @param path a segment file, a directory of segment files, or a node's data directory.
+ * @param onSkipped receives the reason for each skipped segment.
  */
-export function* readRecording(path: string): Generator<RecordingSegment> {
+export function* readRecording(
+  path: string,
+  onSkipped?: (reason: string) => void,
+): Generator<RecordingSegment> {
   for (const file of listSegmentFiles(path)) {
     const bytes = readIfExists(file);
     // An empty file was created in advance and has not been used yet.
-    if (bytes.length > 0) yield readSegment(bytes, file);
+    if (bytes.length === 0) continue;
+    try {
+      yield readSegment(bytes, file);
+    } catch (error) {
+      const { cause, message } = error as Error;
+      if (!(cause instanceof OtherReleaseError)) throw error;
+      onSkipped?.(message);
+    }
   }
 }
 
@@ -74,27 +86,23 @@ function listSegmentFiles(path: string): readonly string[] {
  */
 export function readSegment(bytes: Buffer, name: string) {
   try {
-    const format = readFormat(bytes);
+    if (!hasMagic(bytes)) throw new TypeError('it is not a flight recording');
     const first = readBlock(bytes, MAGIC_BYTES);
     if (first?.kind !== 'S') throw new TypeError('its start block is incomplete or corrupt');
-    const decoded = decodeStart(first.body, format);
-    const { turns, end } = readTurns(bytes, first, format);
-    // An older version may have made different decisions than this one.
-    const isOlder = format < VERIFIED_FORMAT_MIN;
-    return { name, bytes: bytes.length, format, isOlder, ...decoded, turns, end };
+    return { name, bytes: bytes.length, ...decodeStart(first.body), ...readTurns(bytes, first) };
   } catch (error) {
     const { message } = error as Error;
     throw new RecordingError(`cannot replay ${name}: ${message}`, { cause: error });
   }
 }
 
-function readTurns(bytes: Buffer, start: RecordingBlock, format: number) {
+function readTurns(bytes: Buffer, start: RecordingBlock) {
   const turns: RecordedTurn[] = [];
   let end: SegmentEnd = { kind: 'open' };
   let offset = start.end;
   for (let block = readBlock(bytes, offset); block; block = readBlock(bytes, offset)) {
     if (block.kind === 'E') end = { kind: block.body[0] === END_REASON_FULL ? 'full' : 'closed' };
-    else if (block.kind === 'T') decodeTurns(block.body, format, turns);
+    else if (block.kind === 'T') decodeTurns(block.body, turns);
     else throw new TypeError(`the block at offset ${offset} has an unexpected kind`);
     offset = block.end;
   }
@@ -108,14 +116,14 @@ const END_REASON_FULL = 'f'.charCodeAt(0);
  * Appends the turns of a block to `turns`. A number in the block is the digest of the preceding
  * turn.
  */
-function decodeTurns(body: Buffer, format: number, turns: RecordedTurn[]): void {
+function decodeTurns(body: Buffer, turns: RecordedTurn[]): void {
   for (let offset = 0; offset < body.length;) {
     const unpacked = unpackAt(body, offset);
     if (typeof unpacked === 'string')
       throw new TypeError(`turn ${turns.length + 1} is malformed: ${unpacked}`);
     const { value, end } = unpacked;
     const last = turns.at(-1);
-    if (typeof value !== 'number') turns.push(toRecordedTurn(value, format, end - offset));
+    if (typeof value !== 'number') turns.push(toRecordedTurn(value, end - offset));
     else if (last?.digest === null) last.digest = value;
     else throw new TypeError(`the digest after turn ${turns.length} belongs to no turn`);
     offset = end;
@@ -127,13 +135,13 @@ function decodeTurns(body: Buffer, format: number, turns: RecordedTurn[]): void 
  * millions of entries, so a turn with more entries than bytes is not cached, but decoded again on
  * each use. That keeps a segment's memory use proportional to its file size.
  */
-function toRecordedTurn(value: unknown, format: number, bytes: number): RecordedTurn {
-  const turn = decodeTurn(value, format);
+function toRecordedTurn(value: unknown, bytes: number): RecordedTurn {
+  const turn = decodeTurn(value);
   const entryCount = turn.inputs.reduce((sum, input) => sum + countEntries(input), 0);
   if (entryCount <= bytes) return { turn, digest: null };
   return {
     get turn(): Turn {
-      return decodeTurn(value, format);
+      return decodeTurn(value);
     },
     digest: null,
   };

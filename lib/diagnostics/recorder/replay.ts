@@ -1,3 +1,4 @@
+import { encodeFields } from '../../protocol/codec.ts';
 import { pack } from '../../protocol/msgpack/encode.ts';
 import type { Output } from '../../raft/output.ts';
 import { restoreState } from '../../raft/state/init.ts';
@@ -5,9 +6,8 @@ import type { RaftState } from '../../raft/state/state.ts';
 import { step } from '../../raft/step.ts';
 import { formatState } from '../format.ts';
 import { checkState, summarizeState } from '../invariants.ts';
-import { encodeState } from './codecs.ts';
+import { STATE } from './codecs.ts';
 import { computeDigest } from './digest.ts';
-import { stepOlder } from './older-releases.ts';
 import { type RecordedTurn, RecordingError, type RecordingSegment } from './read-recording.ts';
 
 /**
@@ -20,19 +20,14 @@ export type ReplayedTurn = ReturnType<typeof replayTurn>;
  * Replays every turn of a recording. Each output is compared with the recorded digest, and the
  * state at the end of a segment is compared byte for byte with the start of the next.
  *
- * An earlier release may have made different decisions, so a segment before
- * `VERIFIED_FORMAT_MIN` is shown but not verified. Its outputs are those of this release, given the
- * recorded inputs.
- *
- * @throws {RecordingError} naming the first turn that differs in a verified segment.
+ * @throws {RecordingError} naming the first turn that differs.
  */
 export function* replay(segments: Iterable<RecordingSegment>): Generator<ReplayedTurn> {
   let last: { segment: RecordingSegment; state: RaftState; isVerified: boolean } | null = null;
   let number = 0;
   for (const segment of segments) {
-    const shouldCompareState =
-      last?.isVerified && isContinuation(last.segment, segment) && !segment.isOlder;
-    if (last && shouldCompareState) assertSameState(last.state, segment, number);
+    if (last?.isVerified && isContinuation(last.segment, segment))
+      assertSameState(last.state, segment, number);
     const state = restoreSegmentState(segment);
     let isVerified = true;
     for (const recorded of segment.turns) {
@@ -40,8 +35,8 @@ export function* replay(segments: Iterable<RecordingSegment>): Generator<Replaye
       const replayed = replayTurn(segment, state, recorded, number);
       ({ isVerified } = replayed);
       yield replayed;
-      // The node ended at a turn that threw, unless only this release throws there.
-      if ('thrown' in replayed.result && !segment.isOlder) break;
+      // The node ended at a turn that threw.
+      if ('thrown' in replayed.result) break;
     }
     last = { segment, state, isVerified };
   }
@@ -53,10 +48,9 @@ export function isContinuation(last: RecordingSegment, next: RecordingSegment): 
   return isSameProcess && last.start.turnsBefore + last.turns.length === next.start.turnsBefore;
 }
 
-function restoreSegmentState({ startState, name, format }: RecordingSegment): RaftState {
+function restoreSegmentState({ startState, name }: RecordingSegment): RaftState {
   try {
     const state = restoreState(startState);
-    if (format < 4) state.clockAt = state.now;
     checkState(state);
     return state;
   } catch (error) {
@@ -71,35 +65,24 @@ function replayTurn(
   { turn, digest }: RecordedTurn,
   number: number,
 ) {
-  const { isOlder, format } = segment;
-  const hasDigest = digest !== null;
-  const replayed = {
-    number,
-    segment,
-    turn,
-    before: summarizeState(state),
-    state,
-    hasDigest,
-    isOlder,
-  };
-  const isVerified = hasDigest && !isOlder;
+  const isVerified = digest !== null;
+  const replayed = { number, segment, turn, before: summarizeState(state), state, isVerified };
   let output: Output;
   try {
-    output = isOlder ? stepOlder(state, turn, format) : step(state, turn);
+    output = step(state, turn);
   } catch (error) {
     if (isVerified) throw mismatchError(segment, number, `the replay throws ${error}`);
     const thrown = error instanceof Error ? error : new Error(String(error));
-    return { ...replayed, result: { thrown }, isVerified };
+    return { ...replayed, result: { thrown } };
   }
   if (isVerified && computeDigest(output) !== digest) {
     throw mismatchError(segment, number, `the replay results in ${formatState(state)}`);
   }
-  return { ...replayed, result: { outcome: output }, isVerified };
+  return { ...replayed, result: { outcome: output } };
 }
 
 function assertSameState(state: RaftState, next: RecordingSegment, number: number): void {
-  const { format, startState } = next;
-  if (pack(encodeState(state, format)).equals(pack(encodeState(startState, format)))) return;
+  if (pack(encodeFields(STATE, state)).equals(pack(encodeFields(STATE, next.startState)))) return;
   throw mismatchError(next, number, `the state after it is ${formatState(state)}`);
 }
 

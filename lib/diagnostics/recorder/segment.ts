@@ -2,43 +2,31 @@ import * as is from '../../protocol/codec.ts';
 import { unpackMap } from '../../protocol/msgpack/decode.ts';
 import { pack } from '../../protocol/msgpack/encode.ts';
 import type { NodeIdentity } from '../../protocol/peer/envelope.ts';
+import { quote } from '../../protocol/quote.ts';
 import type { SavedState } from '../../raft/state/init.ts';
 import type { Millis } from '../../raft/types.ts';
 import { checksum } from '../../util/checksum.ts';
-import { encodeState, STATE } from './codecs.ts';
+import { version } from '../../util/version.ts';
+import { STATE } from './codecs.ts';
 
 /**
  * The file format of a flight recording. Each segment is one file and can be replayed on its own.
  *
- *     16 bytes     "raftmq flight 10", where the number is the format; a newline pads one digit
+ *     16 bytes     "raftmq flight 14"
  *     blocks       each: u32 body length, u32 CRC-32 of kind and body, u8 kind, body
  *
- *     'S'  start   one msgpack map: the node's identity, and the state before the first turn
+ *     'S'  start   one msgpack map: the node's release and identity, and the state before the first turn
  *     'T'  turns   per turn, a msgpack list (codecs.ts) and the digest of its output; a last
  *                  turn without a digest did not finish
  *     'E'  end     one byte: 'f' if the segment is full, 'c' if the node closed the recording
  *
  * Numbers outside msgpack are little-endian. Blocks are appended and never synced. A killed process
  * leaves complete blocks and no end block. A power failure may leave a partial block.
+ *
+ * Only the release that wrote a recording replays it, because another may decide differently. Every
+ * release keeps the prefix, the blocks and the key `version`, so that it can name the one to use.
  */
-export const FORMAT = 13;
-/** The oldest format whose turns this release repeats exactly, so that their digests match. */
-export const VERIFIED_FORMAT_MIN = 12;
-/**
- * The oldest readable format. The later formats differ as follows:
- * - Format 4 added fields to the state.
- * - Format 5 changed the fields that a digest covers.
- * - In format 7, a leader waits longer before it sends the heartbeat of a read round to all nodes.
- * - Format 8 added link checks and fast failover.
- * - In format 9, a leader lease needs a quorum of the current configuration, and the digest is new.
- * - Format 10 added the readiness of learners, and a limit on the log that is kept for a follower.
- * - Format 11 added pings, the room for the log, delayed acknowledgements and `bootstrap: all`.
- * - Format 12 added the hand-over by a slow leader, congested links, the wait for a durable vote and
- *   the time of a restore.
- * - Format 13 added the setting `releasesEntries`.
- */
-const FORMAT_MIN = 3;
-const MAGIC = 'raftmq flight ';
+const MAGIC_PREFIX = 'raftmq flight ';
 export const MAGIC_BYTES = 16;
 const BLOCK_HEADER_BYTES = 9;
 
@@ -47,7 +35,7 @@ export type BlockKind = 'S' | 'T' | 'E';
 export type EndReason = 'f' | 'c';
 
 export type SegmentStart = Pick<NodeIdentity, 'cluster' | 'node' | 'incarnation'> & {
-  /** The raftmq version. Only the same version is certain to make the same decisions. */
+  /** The release of raftmq that wrote the segment. */
   readonly version: string;
   /** When the node started, in milliseconds since the epoch. It identifies the process. */
   readonly startedAt: number;
@@ -77,17 +65,11 @@ export function segmentId(name: string): number | null {
 }
 
 export function encodeMagic(): Buffer {
-  return Buffer.from(`${MAGIC}${FORMAT}`, 'latin1');
+  return Buffer.from(`${MAGIC_PREFIX}14`, 'latin1');
 }
 
-/** @throws {TypeError} if `bytes` is not a recording, or its format is not supported. */
-export function readFormat(bytes: Buffer): number {
-  const head = bytes.toString('latin1', 0, MAGIC_BYTES);
-  const format = Number(new RegExp(`^${MAGIC}(\\d+)\\s*\n?$`).exec(head)?.[1]);
-  if (Number.isNaN(format)) throw new TypeError('it is not a flight recording');
-  if (format >= FORMAT_MIN && format <= FORMAT) return format;
-  const supported = `this version supports formats ${FORMAT_MIN} to ${FORMAT}`;
-  throw new TypeError(`it has recording format ${format}, but ${supported}`);
+export function hasMagic(bytes: Buffer): boolean {
+  return bytes.toString('latin1', 0, MAGIC_PREFIX.length) === MAGIC_PREFIX;
 }
 
 export function encodeBlock(kind: BlockKind, body: Uint8Array): Buffer {
@@ -117,30 +99,39 @@ export function readBlock(bytes: Buffer, offset: number): RecordingBlock | null 
   return { kind, body: bytes.subarray(offset + BLOCK_HEADER_BYTES, end), end };
 }
 
-export function encodeStart(start: SegmentStart, startState: SavedState, format = FORMAT): Buffer {
-  const values = is.encodeFields(START, start);
-  const stored = Object.fromEntries(START_KEYS.map((key, i) => [key, values[i]]));
-  return pack({ ...stored, state: encodeState(startState, format) });
+export function encodeStart(start: SegmentStart, startState: SavedState): Buffer {
+  return pack({ ...start, state: is.encodeFields(STATE, startState) });
 }
 
-/** @throws {TypeError} if `body` is not a valid start block. */
-export function decodeStart(
-  body: Buffer,
-  format: number,
-): { readonly start: SegmentStart; readonly startState: SavedState } {
+/** The cause of a failure to read a segment that is intact, but belongs to another release. */
+export class OtherReleaseError extends Error {}
+
+/**
+ * @throws {OtherReleaseError} if another release wrote `body`.
+ * @throws {TypeError} if `body` is not a valid start block.
+ */
+export function decodeStart(body: Buffer): {
+  readonly start: SegmentStart;
+  readonly startState: SavedState;
+} {
   const map = unpackMap(body);
   if (typeof map === 'string') throw new TypeError(map);
-  const { state } = map;
+  const { state, version: writer } = map;
+  if (typeof writer === 'string' && writer !== version()) {
+    throw new OtherReleaseError(
+      `it was recorded by release ${quote(writer)}, and this is ${quote(version())}; replay it with that release`,
+    );
+  }
   if (!Array.isArray(state)) throw new TypeError('its start block has no state');
-  const fields = START_KEYS.map((key) => map[key]);
+  const fields = Object.keys(START_FIELDS).map((key) => map[key]);
   return {
-    start: is.decodeFields(START, new is.FieldReader(fields)),
-    startState: is.decodeFields(STATE, new is.FieldReader(state, format)),
+    start: is.decodeFields(is.struct<SegmentStart>(START_FIELDS), new is.FieldReader(fields)),
+    startState: is.decodeFields(STATE, new is.FieldReader(state)),
   };
 }
 
 const TEXT = is.string(1 << 16);
-const START = is.struct<SegmentStart>({
+const START_FIELDS = {
   cluster: TEXT,
   node: is.number,
   incarnation: is.number,
@@ -150,22 +141,7 @@ const START = is.struct<SegmentStart>({
   now: is.number,
   turnsBefore: is.number,
   skippedTurns: is.number,
-});
-/**
- * The keys under which the start block stores the fields of `START`, in the same order. They are
- * part of the file format, so do not rename them.
- */
-const START_KEYS = [
-  'cluster',
-  'node',
-  'incarnation',
-  'version',
-  'began',
-  'wall',
-  'now',
-  'turnsBefore',
-  'lost',
-];
+};
 
 /**
  * Buffered turns are written once they reach this size, although the flush timer usually fires

@@ -277,12 +277,7 @@ export function decodePeerMessage(
   const cluster = items[1] as string;
   const from = items[2] as NodeId;
   const incarnation = items[4] as number;
-  const fields = new is.FieldReader(
-    items,
-    undefined,
-    OPCODE_INDEX,
-    bodyFrame && asBuffer(bodyFrame),
-  );
+  const fields = new is.FieldReader(items, OPCODE_INDEX, bodyFrame && asBuffer(bodyFrame));
   fields.recordBytesMax = limits.recordBytes;
   const payload = is.tryDecodeFields(PAYLOAD, fields);
   if (typeof payload === 'string')

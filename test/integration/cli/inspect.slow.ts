@@ -396,5 +396,8 @@ test('replay reports a diverging turn and the version that recorded it', async (
   writeFileSync(file, Buffer.concat([bytes.subarray(0, MAGIC_BYTES), ...blocks]));
   const { code, stdout, stderr } = await replay(file);
   t.deepEqual([code, stdout], [1, '']);
-  t.regex(stderr, /: turn 7 differs from what was recorded by raftmq 0: the replay results in n/);
+  t.regex(
+    stderr,
+    /: turn 7 differs from what was recorded by raftmq [\d.]+: the replay results in n/,
+  );
 });

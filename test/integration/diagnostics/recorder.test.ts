@@ -11,6 +11,7 @@ import { step } from '../../../lib/raft/step.ts';
 import { MemoryDisk, type MemoryDiskOptions } from '../../../lib/sim/env/disk-memory.ts';
 import type { DiskFile } from '../../../lib/storage/fs/disk.ts';
 import { type LogFields, type Logger, SILENT } from '../../../lib/util/logger.ts';
+import { version } from '../../../lib/util/version.ts';
 import { manualClock } from '../../support/manual-clock.ts';
 import { append, createNode, from } from '../../unit/raft/builders.ts';
 
@@ -37,7 +38,7 @@ async function setUp(
   const logger: Logger = { ...SILENT, warn };
   const owner = { cluster: 'test', node: NODE_ID, incarnation: 1 };
   const ring = await SegmentRing.open(disk, ringBytes);
-  const recorder = new FlightRecorder(ring, { owner, version: '0', clock, logger });
+  const recorder = new FlightRecorder(ring, { owner, version: version(), clock, logger });
   const state = createNode(NODE_ID);
   let next = 0;
   const runTurns = (count = 1): void => {

@@ -1,21 +1,14 @@
-import { execFileSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { spawnSync } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { gunzipSync } from 'node:zlib';
-import type { ExecutionContext } from 'ava';
 import test from 'ava';
 import { RecordingSummary } from '../../../lib/cli/format/replay-summary.ts';
 import { formatOutput, formatState } from '../../../lib/diagnostics/format.ts';
 import { decodeTurn, encodeTurn, STATE } from '../../../lib/diagnostics/recorder/codecs.ts';
 import { computeDigest } from '../../../lib/diagnostics/recorder/digest.ts';
-import {
-  RecordingError,
-  type RecordingSegment,
-  readRecording,
-  readSegment,
-} from '../../../lib/diagnostics/recorder/read-recording.ts';
+import { RecordingError, readSegment } from '../../../lib/diagnostics/recorder/read-recording.ts';
 import { replay } from '../../../lib/diagnostics/recorder/replay.ts';
-import { encodeBlock, FORMAT } from '../../../lib/diagnostics/recorder/segment.ts';
+import { encodeBlock, segmentName } from '../../../lib/diagnostics/recorder/segment.ts';
 import { decodeFields, encodeFields, FieldReader } from '../../../lib/protocol/codec.ts';
 import { unpack } from '../../../lib/protocol/msgpack/decode.ts';
 import { pack } from '../../../lib/protocol/msgpack/encode.ts';
@@ -35,7 +28,7 @@ import {
   receivedWithConfigurationIndex,
   snapshotReceived,
 } from '../../unit/raft/snapshot-fixture.ts';
-import { findLongest, type MemoryRecording, recordSeed, SMALL } from './tape.ts';
+import { findLongest, MemoryRecording, recordSeed, SMALL } from './tape.ts';
 
 /** This seed has many kinds of fault. One with queues would add minutes of steady replication. */
 const SEED = 2;
@@ -67,10 +60,8 @@ test('a decoded state and turn produce the same output and next state as the ori
     void packedStates.set(id, packState(state));
   const onTurn = (_: Millis, id: NodeId, original: Turn, output: Output): void => {
     const before = unpack(packedStates.get(id) as Buffer) as { value: unknown[] };
-    const state = restoreState(
-      decodeFields(STATE, new FieldReader(before.value as unknown[], FORMAT)),
-    );
-    const decodedTurn = decodeTurn(roundTrip(encodeTurn(original)), FORMAT);
+    const state = restoreState(decodeFields(STATE, new FieldReader(before.value as unknown[])));
+    const decodedTurn = decodeTurn(roundTrip(encodeTurn(original)));
     const replayed = step(state, decodedTurn);
     packedStates.set(id, packState(output.state));
     turns += 1;
@@ -218,7 +209,7 @@ for (const [preposition, received] of [
     step(n2, turn(received));
     const decodedState = decodeFields(
       STATE,
-      new FieldReader(roundTrip(encodeFields(STATE, n2)) as unknown[], FORMAT),
+      new FieldReader(roundTrip(encodeFields(STATE, n2)) as unknown[]),
     );
     t.deepEqual(decodedState.snapshot, snapshot);
     t.is(decodedState.wasMember, true);
@@ -231,7 +222,7 @@ for (const [preposition, received] of [
       { kind: 'SnapshotCreated', snapshot },
       { kind: 'Received', from: 1, message },
     ];
-    const decoded = decodeTurn(roundTrip(encodeTurn({ now: 5, inputs })), FORMAT);
+    const decoded = decodeTurn(roundTrip(encodeTurn({ now: 5, inputs })));
     t.deepEqual(decoded, { now: 5, inputs: [...inputs] });
   });
 }
@@ -248,7 +239,7 @@ test('a recording preserves the supported version of a member in a membership ch
     now: 1,
     inputs: [{ kind: 'ReconfigureRequested', requestId: 7, changes }],
   } as const;
-  t.deepEqual(decodeTurn(roundTrip(encodeTurn(turn)), FORMAT), turn);
+  t.deepEqual(decodeTurn(roundTrip(encodeTurn(turn))), turn);
 });
 
 test('a recording preserves the enabled cluster version and the index of each configuration', (t) => {
@@ -263,106 +254,46 @@ test('a recording preserves the enabled cluster version and the index of each co
     },
   ];
   const fields = encodeFields(STATE, { ...RECORDING.segment.startState, configurations });
-  const decodedState = decodeFields(STATE, new FieldReader(fields, FORMAT));
+  const decodedState = decodeFields(STATE, new FieldReader(fields));
   t.deepEqual(decodedState.configurations, configurations);
 });
 
-/** Returns the last segment of a recording that an older version wrote. */
-function olderSegment(t: ExecutionContext, name: string): RecordingSegment | undefined {
-  const file = `test/fixtures/${name}`;
-  if (name.endsWith('.flight.gz')) return readSegment(gunzipSync(readFileSync(file)), name);
-  const directory = temporaryDirectory(t);
-  execFileSync('tar', ['-xzf', file, '-C', directory]);
-  return [...readRecording(join(directory, 'flight'))].at(-1);
-}
-
-for (const [name, format, committed] of [
-  ['version-1.tar.gz', 3, 29],
-  ['version-2.tar.gz', 3, 33],
-  ['recording-4.flight.gz', 4, 6757],
-] as const) {
-  test(`a format ${format} recording replays to its end without being verified: ${name}`, (t) => {
-    const segment = olderSegment(t, name);
-    if (!segment) return t.fail('it is empty');
-    t.deepEqual([segment.format, segment.isOlder, segment.end.kind], [format, true, 'closed']);
-    let [turns, commit] = [0, 0];
-    const roles = new Set<string>();
-    for (const { isVerified, result, state } of replay([segment])) {
-      turns += 1;
-      commit = state.commit;
-      roles.add(state.role.name);
-      t.false(isVerified);
-      t.true('outcome' in result);
-    }
-    t.is(turns, segment.turns.length);
-    t.is([...roles].at(-1), 'leader');
-    t.is(commit, committed, 'the commit index matches the original run');
-  });
-}
-
-test('a format 8 recording is shown to its end, although this release refuses its lease read', (t) => {
-  const segment = olderSegment(t, 'recording-8.flight.gz') as RecordingSegment;
+test('the JSON summary of a replay keeps its released names for inputs', (t) => {
   const summary = new RecordingSummary();
-  summary.addSegment(segment);
-  for (const replayed of replay([segment])) {
-    summary.addTurn(replayed);
-    t.true('outcome' in replayed.result && replayed.isOlder && !replayed.isVerified);
+  for (const { segment } of RECORDINGS) {
+    summary.addSegment(segment);
+    for (const replayed of replay([segment])) summary.addTurn(replayed);
   }
-  t.is(segment.format, 8);
-  t.like(summary.runs, [{ older: true, turns: segment.turns.length, alarms: [] }]);
+  const names = new Set(summary.runs.flatMap(({ inputs }) => Object.keys(inputs)));
+  t.log([...names].sort().join(' '));
+  for (const name of ['AppendEntries', 'Asked', 'Proposed', 'Stored', 'Tick'])
+    t.true(names.has(name), name);
 });
 
-test('a format 9 recording is shown to its end, with the promotion of a learner', (t) => {
-  const segment = olderSegment(t, 'recording-9.flight.gz') as RecordingSegment;
-  const replayed = [...replay([segment])];
-  t.deepEqual([segment.format, replayed.length], [9, segment.turns.length]);
-  t.true(replayed.every(({ result, isOlder }) => 'outcome' in result && isOlder));
-  t.deepEqual(replayed.at(-1)?.state.configuration.voters, [1, 2]);
+test('a digest counts the errors of a turn, but ignores their wording', (t) => {
+  const output = step(createNode(1), turn({ kind: 'Tick' }));
+  const digestOf = (...protocolErrors: string[]) => computeDigest({ ...output, protocolErrors });
+  t.is(digestOf('old'), digestOf('the new text'));
+  t.not(digestOf('old'), digestOf());
+  t.not(computeDigest({ ...output, wakeAt: output.wakeAt + 1 }), digestOf());
 });
 
-for (const [format, commit] of [
-  [10, 25],
-  [11, 51],
-]) {
-  test(`a format ${format} recording is shown to its end, with a leadership transfer`, (t) => {
-    const segment = olderSegment(t, `recording-${format}.flight.gz`) as RecordingSegment;
-    const replayed = [...replay([segment])];
-    t.deepEqual([segment.format, replayed.length], [format, segment.turns.length]);
-    t.true(replayed.every(({ result, isOlder }) => 'outcome' in result && isOlder));
-    t.like(replayed.at(-1)?.state.status, { role: 'follower', term: 2, commit });
-  });
-}
+test('raftmq replay names the release of a segment that it skips, and replays the others', (t) => {
+  const directory = temporaryDirectory(t);
+  const run = () =>
+    spawnSync(process.execPath, ['dist/lib/cli/main.js', 'replay', directory], {
+      encoding: 'utf8',
+    });
+  const skipped =
+    /0001\.flight: it was recorded by release "0\.1\.0", .*; replay it with that release/;
+  writeFileSync(join(directory, segmentName(1)), new MemoryRecording(createNode(1), '0.1.0').bytes);
+  const alone = run();
+  t.regex(alone.stderr, skipped);
+  t.is(alone.status, 1);
 
-for (const [release, format, commit] of [
-  ['0.7.0', 12, 32],
-  ['0.8.0', 13, 33],
-]) {
-  test(`every turn of a recording by release ${release} has the same digest in this release`, (t) => {
-    const segment = olderSegment(t, `recording-${format}.flight.gz`) as RecordingSegment;
-    const replayed = [...replay([segment])];
-    t.deepEqual([segment.format, replayed.length], [format, segment.turns.length]);
-    t.true(replayed.every(({ isVerified }) => isVerified));
-    t.like(replayed.at(-1)?.state.status, { role: 'follower', term: 2, commit });
-  });
-}
-
-test('the state of a leader in format 5 is decoded although fields were added later', (t) => {
-  const segment = olderSegment(t, 'recording-5.flight.gz');
-  const { format, startState, turns } = segment ?? {};
-  t.deepEqual(
-    [format, startState?.commit, startState?.log.last, turns?.length],
-    [5, 31, FORMAT_5_LAST_ENTRY, 60],
-  );
-  t.is(startState?.role.name === 'leader' && startState.role.progress.get(2)?.inflightBytes, 370);
-});
-
-const FORMAT_5_LAST_ENTRY = { index: 34, term: 2 };
-
-test('a format 6 recording replays to its end', (t) => {
-  const segment = olderSegment(t, 'recording-6.flight.gz');
-  if (!segment) return t.fail('it is empty');
-  t.deepEqual([segment.format, segment.end.kind, segment.turns.length], [6, 'closed', 104]);
-  const states = Array.from(replay([segment]), ({ state }) => `${state.role.name} ${state.commit}`);
-  t.true(states.some((item) => item.startsWith('leader')));
-  t.is(states.at(-1), 'follower 70');
+  writeFileSync(join(directory, segmentName(2)), RECORDING.bytes);
+  const mixed = run();
+  t.regex(mixed.stderr, skipped);
+  t.regex(mixed.stdout, new RegExp(`turns 1 to ${RECORDING.turnCount}, all match`));
+  t.is(mixed.status, 0);
 });

@@ -15,6 +15,7 @@ import type { Output } from '../../../lib/raft/output.ts';
 import type { RaftState } from '../../../lib/raft/state/state.ts';
 import type { NodeId } from '../../../lib/raft/types.ts';
 import { runSeed } from '../../../lib/sim/run-seed.ts';
+import { version } from '../../../lib/util/version.ts';
 
 /** Options for a short simulation of a three-node cluster. */
 export const SMALL = { size: 3, troubleMs: 600, connections: 1 };
@@ -23,10 +24,10 @@ export const SMALL = { size: 3, troubleMs: 600, connections: 1 };
 export class MemoryRecording {
   readonly #blocks: Buffer[];
 
-  constructor(state: RaftState) {
+  constructor(state: RaftState, release = version()) {
     const owner = { cluster: 'tape', node: state.id, incarnation: 1 };
     const times = { startedAt: 0, wall: 0, now: 0, turnsBefore: 0, skippedTurns: 0 };
-    const start = { ...owner, version: '0', ...times };
+    const start = { ...owner, version: release, ...times };
     this.#blocks = [encodeMagic(), encodeBlock('S', encodeStart(start, state))];
   }
 

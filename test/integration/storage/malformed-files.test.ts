@@ -1,6 +1,5 @@
-import { readFileSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { gunzipSync } from 'node:zlib';
 import test from 'ava';
 import { RecordingError, readSegment } from '../../../lib/diagnostics/recorder/read-recording.ts';
 import { encodeBlock, MAGIC_BYTES, readBlock } from '../../../lib/diagnostics/recorder/segment.ts';
@@ -19,6 +18,7 @@ import { ownerChecksum } from '../../../lib/storage/wal/segment.ts';
 import { countLiveEntries, readLog } from '../../../lib/tools/doctor/read-log.ts';
 import { StorageError } from '../../../lib/util/errors.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
+import { createNode } from '../../unit/raft/builders.ts';
 import {
   editFile,
   expectRecoveryError,
@@ -32,6 +32,7 @@ import { diskWith, hard, OWNER } from '../../unit/storage/wal-fixture.ts';
 import { createLmdbFile, readJournal } from '../../verification/fuzz/targets/storage/database.ts';
 import { DESCRIPTION, snapshotWith } from '../../verification/fuzz/targets/storage/snapshot.ts';
 import { jsonBytes } from '../../verification/fuzz/targets/storage/support.ts';
+import { MemoryRecording } from '../diagnostics/tape.ts';
 
 // These tests use files that are malformed in ways that no checksum detects.
 
@@ -103,7 +104,7 @@ test('parseIdentity rejects a format that is an object', (t) => {
   t.throws(() => parseIdentity(jsonBytes({ format: { toString: 1 } }), 'data/1'), CORRUPT);
 });
 
-const RECORDING = gunzipSync(readFileSync('test/fixtures/recording-6.flight.gz'));
+const RECORDING = new MemoryRecording(createNode(1)).bytes;
 const START = readBlock(RECORDING, MAGIC_BYTES)?.body as Buffer;
 const [ENTRIES_LOADED_TAG, RECONFIGURE_REQUESTED_TAG] = [5, 8];
 

@@ -1,14 +1,8 @@
 import test from 'ava';
 import { NEVER, Subject } from 'rxjs';
-import {
-  decodeTurn,
-  encodeState,
-  encodeTurn,
-  STATE,
-} from '../../../lib/diagnostics/recorder/codecs.ts';
+import { decodeTurn, encodeTurn, STATE } from '../../../lib/diagnostics/recorder/codecs.ts';
 import { computeDigest } from '../../../lib/diagnostics/recorder/digest.ts';
-import { FORMAT } from '../../../lib/diagnostics/recorder/segment.ts';
-import { decodeFields, FieldReader } from '../../../lib/protocol/codec.ts';
+import { decodeFields, encodeFields, FieldReader } from '../../../lib/protocol/codec.ts';
 import { pack } from '../../../lib/protocol/msgpack/encode.ts';
 import type { Input } from '../../../lib/raft/input.ts';
 import { makeEntry } from '../../../lib/raft/log/entry.ts';
@@ -107,9 +101,7 @@ test('the ready index is the applied index, as far as the disk is known to have 
 test('a recording replays held entries alike, although it has no commands', (t) => {
   const { state, gauges, sampler, append } = setUpFollower({ writable: ENTRY_BYTES });
   append(1, 2);
-  const copy = restoreState(
-    decodeFields(STATE, new FieldReader([...encodeState(state, FORMAT)], FORMAT)),
-  );
+  const copy = restoreState(decodeFields(STATE, new FieldReader(encodeFields(STATE, state))));
   gauges.room.set({ writable: 0.6 * ENTRY_BYTES, measuredIndex: 1 });
   const entries = [DELETE, PUT].map((payload, i) => makeEntry(3 + i, 1, 'command', payload));
   const input = from(1, {
@@ -120,9 +112,6 @@ test('a recording replays held entries alike, although it has no commands', (t) 
     commit: 4,
   });
   const turn = sampler.sample({ now: 0, inputs: [input] });
-  t.is(
-    computeDigest(step(copy, decodeTurn(encodeTurn(turn), FORMAT))),
-    computeDigest(step(state, turn)),
-  );
+  t.is(computeDigest(step(copy, decodeTurn(encodeTurn(turn)))), computeDigest(step(state, turn)));
   t.is(copy.log.last.index, 3);
 });

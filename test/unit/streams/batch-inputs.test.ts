@@ -25,6 +25,7 @@ import { withRecorder } from '../../../lib/server/turns/turn-recorder.ts';
 import { MemoryDisk } from '../../../lib/sim/env/disk-memory.ts';
 import { InvariantViolation } from '../../../lib/util/errors.ts';
 import { SILENT } from '../../../lib/util/logger.ts';
+import { version } from '../../../lib/util/version.ts';
 import { batchInputs } from '../../../streams/operators/batch-inputs.ts';
 import { batchMap } from '../../../streams/operators/batch-map.ts';
 import { bufferBurst } from '../../../streams/operators/buffer-burst.ts';
@@ -199,7 +200,7 @@ test('batchMap fails with an InvariantViolation when too many values are waiting
 test('withRecorder returns the output of step, and records a turn that throws', async (t) => {
   const disk = new MemoryDisk();
   const owner = { cluster: 'test', node: 1, incarnation: 1 };
-  const options = { owner, version: '0', clock: manualClock(), logger: SILENT };
+  const options = { owner, version: version(), clock: manualClock(), logger: SILENT };
   const recorder = new FlightRecorder(await SegmentRing.open(disk, 1 << 20), options);
   const configurations = [{ index: 0, configuration: votersOnly([1, 2, 3]) }];
   const state = createState({ id: 1, configurations, settings: SETTINGS, seed: 1 });

@@ -1,5 +1,3 @@
-import { readFileSync } from 'node:fs';
-import { gunzipSync } from 'node:zlib';
 import {
   formatRun,
   RecordingSummary,
@@ -20,11 +18,14 @@ import {
 import { unpackAt } from '../../../../../lib/protocol/msgpack/decode.ts';
 import { pack } from '../../../../../lib/protocol/msgpack/encode.ts';
 import type { Prng } from '../../../../../lib/sim/prng.ts';
+import { recordSeed } from '../../../../integration/diagnostics/tape.ts';
 import { mutate } from '../../mutate.ts';
 import type { FuzzTarget } from '../../target.ts';
 import { allowError, mutateValue } from './support.ts';
 
-const BLOCKS_MAX = 60;
+const SEED = 2;
+/** Each block of the samples has one turn. */
+const BLOCKS_MAX = 200;
 
 function blocksOf(file: Buffer): readonly RecordingBlock[] {
   const blocks: RecordingBlock[] = [];
@@ -69,6 +70,8 @@ function withDamagedBlock(file: Buffer, random: Prng): Buffer {
 /** Replays and formats a recording as `raftmq replay` does. */
 function showRecording(file: Buffer): void {
   const segment = readSegment(file, 'fuzzed.flight');
+  // Without the digests, the replay continues past a damaged turn.
+  for (const recorded of segment.turns) recorded.digest = null;
   const summary = new RecordingSummary();
   summary.addSegment(segment);
   for (const moment of replay([segment])) {
@@ -81,10 +84,8 @@ function showRecording(file: Buffer): void {
 export const RECORDING_TARGET: FuzzTarget = {
   name: 'flight-recordings',
   quickInputs: 60,
-  start() {
-    // Replay does not compare the digests of older formats, so it continues past the damaged turn.
-    const samples = [5, 6].map((format) => {
-      const file = gunzipSync(readFileSync(`test/fixtures/recording-${format}.flight.gz`));
+  async start() {
+    const samples = (await recordSeed(SEED)).map(({ bytes: file }) => {
       return file.subarray(0, blocksOf(file).at(-1)?.end);
     });
     return {

@@ -14,7 +14,7 @@ const DESCRIPTIONS: Readonly<Record<SettingPath, string>> = {
   runtime:
     'The threading model. async runs a node on one thread; threaded moves client requests and the database to a second thread.',
   clusterVersion:
-    'The highest cluster version to enable. Set it below the default during an upgrade to keep a rollback to the older release possible.',
+    'The highest cluster version to enable. Set it to 10 during an upgrade to keep a rollback to the previous release possible. Lower values count as 10.',
   'raft.heartbeat': "The interval between the leader's heartbeats.",
   'raft.election':
     'The election timeout. A follower starts an election when it has not heard from a leader for a random time in this range. It waits twice the maximum longer for a leader that is only busy.',

@@ -51,7 +51,6 @@ const SERVER_LAYERS = [
   'access/',
   'observability/',
   'context.ts',
-  'compat/',
   'peers/',
   'snapshots/',
   'health/',

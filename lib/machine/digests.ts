@@ -74,12 +74,8 @@ export class MachineDigests extends DigestComparer {
     return digest;
   }
 
-  /** Ignores the digests of older releases, which have no `sumStart` and are not reliable. */
   override compare(node: NodeId, theirs: readonly StateDigest[]): DigestComparison | null {
-    const comparison = super.compare(
-      node,
-      theirs.filter((digest) => 'sumStart' in digest),
-    );
+    const comparison = super.compare(node, theirs);
     if (comparison) this.onCompared?.(node, comparison.isSame);
     return comparison;
   }

@@ -37,9 +37,7 @@ export type NodeReport = {
   readonly logBytes: number;
   /** The node's latency histograms since startup, or null if metrics are not collected. */
   readonly work: LatencyHistograms | null;
-  /** Releases up to 0.4.0 omit it. */
   readonly health?: HealthReport;
-  /** Releases up to 0.5.0 omit it. */
   readonly space?: DataReport;
 };
 

@@ -84,7 +84,7 @@ export type BatchFields = {
   readonly after: number;
   readonly rev: number;
   readonly changes: readonly KeyChange[];
-  /** Indicates that a change without `continues` ends its log entry. Older nodes omit it. */
+  /** Indicates that a change without `continues` ends its log entry. */
   readonly boundaries: true;
   readonly confirms?: BundleConfirmation;
 };
@@ -95,7 +95,7 @@ export type ProgressFields = {
   readonly last: number;
   /** The time until the next notification for this prefix, in ms. A busy node may be late. */
   readonly every: number;
-  /** Indicates that the node supports batch topics. Older nodes omit it. */
+  /** Indicates that the node supports batch topics. */
   readonly batches: true;
   /** The cluster ID, once there is one. Revisions are only comparable within one cluster ID. */
   readonly history?: number;
@@ -106,7 +106,7 @@ export type ProgressFields = {
 export type NodeProgressFields = Omit<ProgressFields, 'last' | 'confirms'> & {
   /** Counts these events. A gap shows that the node has dropped events for this subscriber. */
   readonly round: number;
-  /** Indicates that the node supports exact progress topics and its status. Older nodes omit it. */
+  /** Indicates that the node supports exact progress topics and its status. */
   readonly exact: true;
 };
 
@@ -120,7 +120,7 @@ export type WatchStatusFields = Omit<NodeProgressFields, 'batches' | 'exact'> & 
   readonly membersIndex: Index;
 };
 
-/** Published at a fixed interval, however many prefixes are watched. Older nodes lack it. */
+/** Published at a fixed interval, however many prefixes are watched. */
 export const NODE_PROGRESS_TOPIC = 'watch.progress';
 /** Published when the status changes, and otherwise at `WATCH_STATUS_INTERVAL_MS`. */
 export const WATCH_STATUS_TOPIC = 'watch.status';

@@ -1,8 +1,6 @@
 import type { Input } from './input.ts';
-import { isFeatureEnabled } from './membership/cluster-version.ts';
 import { isQuorum, votersOf } from './membership/quorum.ts';
 import type { Message } from './message.ts';
-import { committedConfiguration } from './state/configurations.ts';
 import { isElectable, type RaftState } from './state/state.ts';
 import { isUpToDate, type Millis, type NodeId } from './types.ts';
 
@@ -37,11 +35,6 @@ const RESET_FRACTION = 2 / 3;
  */
 const SUSPENSION_TIMEOUTS = 10;
 
-/** Returns true if the committed cluster version allows fast failover and explicit leases. */
-export function isFastFailoverEnabled(state: RaftState): boolean {
-  return isFeatureEnabled(committedConfiguration(state).configuration, 'fastFailover');
-}
-
 /** Starts to suspect the leader when the link to it closes, and stops when the link returns. */
 export function onLinkChanged(state: RaftState, { peer, up }: Input<'LinkChanged'>): void {
   const { failover, role, hard, now, settings } = state;
@@ -53,7 +46,7 @@ export function onLinkChanged(state: RaftState, { peer, up }: Input<'LinkChanged
       failover.suspendedUntil = now + SUSPENSION_TIMEOUTS * settings.electionMsMax;
     failover.lostLink = null;
     endFailover(state);
-  } else if (role.name === 'follower' && role.leader === peer && isFastFailoverEnabled(state)) {
+  } else if (role.name === 'follower' && role.leader === peer) {
     failover.lostLink = { leader: peer, term: hard.term, at: now };
     failover.isLeaderSuspected = true;
     failover.campaignAt = now + campaignDelayMs(state);

@@ -3,11 +3,7 @@ import { recordLeaderMessage, recordLeaseGrant } from './failover.ts';
 import { trackLeaderClock } from './log-clock.ts';
 import type { Message } from './message.ts';
 import type { MessageHandler, OutputBuilder } from './output.ts';
-import {
-  checkVersionDowngrade,
-  extractConfigurations,
-  spliceConfigurations,
-} from './state/configurations.ts';
+import { extractConfigurations, spliceConfigurations } from './state/configurations.ts';
 import { leaderOf, type RaftState, restartElectionTimer } from './state/state.ts';
 import type { NodeId } from './types.ts';
 
@@ -53,9 +49,6 @@ export function appendEntries(
   const configurations = extractConfigurations(m.entries);
   if (typeof configurations === 'string')
     return out.reportProtocolError(`node ${from} sent an invalid entry: ${configurations}`);
-  const downgradeError = checkVersionDowngrade(state, prevIndex, configurations);
-  if (downgradeError !== null)
-    return out.reportProtocolError(`rejected entries from node ${from}: ${downgradeError}`);
   const { epoch: previousEpoch, last: previousLast } = state.log;
   if (!state.log.splice(m.entries, state.commit)) {
     out.reportProtocolError(

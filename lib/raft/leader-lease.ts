@@ -1,5 +1,4 @@
 import { isCongested, quorumGraceMs } from './busy-peers.ts';
-import { isFastFailoverEnabled } from './failover.ts';
 import { isVoter, quorumValue } from './membership/quorum.ts';
 import type { Leader, LeaderLease, RaftState } from './state/state.ts';
 import type { Millis, NodeId } from './types.ts';
@@ -22,8 +21,7 @@ const LEASE_IDLE_TIMEOUTS = 5;
  */
 export function updateLeaseRequest(state: RaftState, { lease, round }: Leader): void {
   const isInUse = state.now - lease.lastReadAt < LEASE_IDLE_TIMEOUTS * state.settings.electionMsMax;
-  const isWanted = isInUse || !isFastFailoverEnabled(state);
-  lease.firstRound = isWanted ? Math.min(lease.firstRound, round + 1) : Number.POSITIVE_INFINITY;
+  lease.firstRound = isInUse ? Math.min(lease.firstRound, round + 1) : Number.POSITIVE_INFINITY;
 }
 
 /**

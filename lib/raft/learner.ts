@@ -1,8 +1,6 @@
-import { hasFeature } from './membership/cluster-version.ts';
 import { isVoter } from './membership/quorum.ts';
 import type { Envelope } from './message.ts';
 import type { InputHandler, OutputBuilder } from './output.ts';
-import { committedVersion } from './state/configurations.ts';
 import type { RaftState } from './state/state.ts';
 
 /**
@@ -11,8 +9,7 @@ import type { RaftState } from './state/state.ts';
  *
  * A leader promotes a learner by its acknowledgements (thesis §4.2.1), so a learner delays each until
  * it has applied the committed entries that it covers, and still has disk space. Flow control and log
- * compaction must not wait for that, so a copy that has the flag `notReady` leaves at once. A cluster of
- * an older version does not understand the flag, and gets no copy.
+ * compaction must not wait for that, so a copy that has the flag `notReady` leaves at once.
  */
 export function paceLearnerAcks(state: RaftState, out: OutputBuilder): void {
   if (!isVoter(state.configuration, state.id)) {
@@ -28,14 +25,13 @@ function sendOrDelay(state: RaftState, { to, message: reply }: Envelope, out: Ou
   const { term, index } = reply;
   const dueIndex = Math.min(index, commit);
   if (dueIndex <= readyIndex) return out.send(to, reply);
-  const hasFlag = hasFeature(committedVersion(state), 'learnerReadiness');
-  // The leader repeats its probe for as long as it gets no reply. With the flag, flow control does
+  // The leader repeats its probe for as long as it gets no reply. Flow control does
   // not limit the delayed messages, and the oldest and the newest are enough.
   const isRepeated = delayedAcks.at(-1)?.dueIndex === dueIndex;
-  const replacesLast = isRepeated || (hasFlag && delayedAcks.length > 1);
+  const replacesLast = isRepeated || delayedAcks.length > 1;
   const kept = replacesLast ? delayedAcks.slice(0, -1) : delayedAcks;
   capacity.delayedAcks = [...kept, { to, term, index, dueIndex }];
-  if (hasFlag) out.send(to, { ...reply, notReady: true });
+  out.send(to, { ...reply, notReady: true });
 }
 
 export const onReadyIndexChanged: InputHandler<'ReadyIndexChanged'> = (state, { index }) => {

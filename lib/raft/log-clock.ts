@@ -18,7 +18,7 @@ import type { Millis } from './types.ts';
  *
  * No interval is counted twice, so log time never runs faster than the nodes' clocks. It loses only
  * the time that such an entry spent in transit, and the time between the last entry and the start
- * of the next leader's process. Leaders that run older releases count from their election.
+ * of the next leader's process.
  *
  * When a proposal starts or renews a TTL, log time lags real time by less than `CLOCK_STEP_MS`.
  *

@@ -1,10 +1,9 @@
 import { becomeFollower } from './election.ts';
 import { sendHeartbeatIfDue } from './heartbeat.ts';
 import { appendClockBeforeTransfer, onExpiryDue } from './log-clock.ts';
-import { isFeatureEnabled } from './membership/cluster-version.ts';
 import type { InputHandler, OutputBuilder, RaftRejectionReason } from './output.ts';
 import { replicate } from './replication.ts';
-import { committedConfiguration, hasLostVote } from './state/configurations.ts';
+import { hasLostVote } from './state/configurations.ts';
 import { trustedMatch } from './state/progress.ts';
 import { type Leader, type LeadershipTransfer, leaderOf, type RaftState } from './state/state.ts';
 import type { NodeId } from './types.ts';
@@ -92,9 +91,7 @@ export function advanceTransfer(state: RaftState, out: OutputBuilder): void {
   transfer.sentTimeoutNow = true;
   role.sentTimeoutNow = true;
   const { handOvers } = transfer;
-  const hasCount =
-    handOvers > 0 && isFeatureEnabled(committedConfiguration(state).configuration, 'handOverCount');
-  out.send(to, { kind: 'TimeoutNow', term: hard.term, ...(hasCount && { handOvers }) });
+  out.send(to, { kind: 'TimeoutNow', term: hard.term, ...(handOvers > 0 && { handOvers }) });
 }
 
 /**

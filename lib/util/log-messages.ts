@@ -336,6 +336,9 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
   'record.stopped': 'flight recorder stopped: {reason}',
 
   // Membership
+  'cluster.version-setting':
+    'clusterVersion is {setting}, but this release needs at least {version} and uses that; ' +
+    'set it to {version}, or remove the setting',
   'node.refused': {
     by: 'reason',
     wiped:
@@ -345,6 +348,10 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
     outdated:
       'rejected node {id} at {peer}: it supports cluster version {version}, but the cluster ' +
       'requires version {switched}. Upgrade raftmq on that node, and remove its clusterVersion setting',
+    unsupported:
+      'rejected node {id} at {peer}: it supports cluster version {version}, but a rolling upgrade ' +
+      'starts at version {required}. First run raftmq 0.9.0 without a clusterVersion setting on every ' +
+      'node, or stop all nodes and start them with this release',
     twin:
       'rejected node {id} at {peer}: duplicate process. Two processes are running with the same ' +
       'data, and the rejected one started later. Stop one of them permanently',

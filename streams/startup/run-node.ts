@@ -7,7 +7,7 @@ import {
   type FlightRecorder,
 } from '../../lib/diagnostics/recorder/recorder.ts';
 import type { Input } from '../../lib/raft/input.ts';
-import { enabledVersion } from '../../lib/raft/membership/cluster-version.ts';
+import { enabledVersion, supportedVersion } from '../../lib/raft/membership/cluster-version.ts';
 import type { Output } from '../../lib/raft/output.ts';
 import type { RaftStatus } from '../../lib/raft/state/status.ts';
 import type { Member, NodeId } from '../../lib/raft/types.ts';
@@ -252,7 +252,10 @@ function createInputRelay() {
 /** Opens the data directory, which determines the node's identity. */
 async function openSetup(options: NodeOptions, cleanup: CleanupStack): Promise<NodeSetup> {
   const { config, id, logger, customStateMachine, joinOptions } = options;
-  const { cluster, nodes, clusterVersion: maxVersion } = config;
+  const { cluster, nodes, clusterVersion } = config;
+  const maxVersion = supportedVersion(config);
+  if (clusterVersion < maxVersion)
+    logger.warn('cluster.version-setting', { setting: clusterVersion, version: maxVersion });
   const path = join(config.data, `${id}`);
   const isConfigured = nodes.some((node) => node.id === id);
   if (!isConfigured && !joinOptions.listens && !hasIdentity(path)) {
@@ -298,7 +301,7 @@ async function recover(
     recovered,
   );
   const clusterVersion = enabledVersion(initialState.configuration);
-  checkVersionSupported(directory.path, clusterVersion, config.clusterVersion);
+  checkVersionSupported(directory.path, clusterVersion, identity.version);
   const peerOptions = {
     initialMembers,
     joinProgress,

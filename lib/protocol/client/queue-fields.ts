@@ -238,18 +238,16 @@ export const QUEUE_SUMMARY = {
   /** The totals since the queue was created. */
   published: INTEGER,
   acknowledged: INTEGER,
-  /** These two exist from cluster version 7, and `repeating` from version 8. */
   suspects: { ...UINT, defaultValue: 0 },
   crashed: { ...UINT, defaultValue: 0 },
   repeating: UINT,
   /** It exists only while the queue keeps completed jobs. */
   completed: { ...UINT, defaultValue: 0 },
-  /** The part of `ready` that waits for a turn in its group. It exists from cluster version 10. */
+  /** The part of `ready` that waits for a turn in its group. */
   held: { ...UINT, defaultValue: 0 },
   /** The dead letters whose notices wait for room. It exists only while there are any. */
   unforwarded: UINT,
   ...QUEUE_SETTINGS,
-  /** Nodes that support only cluster version 5 omit it. */
   paused: { ...BOOLEAN, isAlwaysSet: true, defaultValue: false },
   /** The limit that is holding ready jobs back, if any. */
   limitedBy: { type: 'limit' },

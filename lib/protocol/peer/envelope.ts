@@ -1,6 +1,6 @@
 import type { Input } from '../../raft/input.ts';
 import { readRecords } from '../../raft/log/entry.ts';
-import { FEATURES, NEWEST_VERSION, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
+import { NEWEST_VERSION, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import type { Envelope, Message } from '../../raft/message.ts';
 import type { Index, NodeId } from '../../raft/types.ts';
 import { checksum, checksumRange } from '../../util/checksum.ts';
@@ -179,9 +179,8 @@ const CHECKSUM_COVERS_BODY: ReadonlySet<unknown> = new Set([
  *
  * A Raft message has the cluster version that its sender knows to be enabled
  * (lib/raft/membership/cluster-version.ts). A node that does not support that version discards the
- * message, so it cannot follow, acknowledge or be elected. A `NodeReport` has the version that
- * introduced it. All other messages have version 1, so that nodes of any version can exchange
- * handshakes and rejections.
+ * message, so it cannot follow, acknowledge or be elected. All other messages have version 1,
+ * so that nodes of any version can exchange handshakes and rejections.
  */
 export function encodePeerMessage<Name extends Kind>(
   kind: Name,
@@ -222,7 +221,7 @@ export function encodeRaftMessage(
 }
 
 export function encodeNodeReport(report: Report, to: NodeId, identity: NodeIdentity): Uint8Array[] {
-  return encodePeerMessage('NodeReport', { report }, to, identity, null, FEATURES.nodeReports);
+  return encodePeerMessage('NodeReport', { report }, to, identity);
 }
 
 /**

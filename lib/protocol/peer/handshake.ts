@@ -12,7 +12,7 @@ const VERSION = is.integer(OLDEST_VERSION, VERSION_MAX);
 const OPTIONAL_NUMBER = is.nullAs(is.safeUint, 0);
 export const MACHINE_NAME_LENGTH_MAX = 256;
 
-/** The part of `ClusterInfo` that is sent only to peers that support cluster version 4. */
+/** What `ClusterInfo` says about the sender's log and state machine. */
 const NODE_DETAILS = is.struct({
   isLogEmpty: is.boolean,
   /** The machine ID (see lib/server/peers/machine-identity.ts): a name and a short prefix. */
@@ -33,8 +33,8 @@ type ClusterInfoFields = {
   receiverIncarnation: number | null;
   /** Whether the sender is the leader or knows one. */
   hasLeader: boolean;
-  details?: NodeDetails;
-  /** The hashes of an embedded machine's commands, for peers that support cluster version 5. */
+  details: NodeDetails;
+  /** The hashes of an embedded machine's commands. */
   commands?: Uint8Array;
 };
 
@@ -64,9 +64,9 @@ const REJECTION = is.struct({
   /** The cluster name of the node that sends the rejection. */
   cluster: CLUSTER_NAME,
 });
-/** The enabled cluster version if the reason is `outdated`, and otherwise 1. */
+/** The enabled cluster version if the reason is `VersionUnsupported`, and otherwise 1. */
 type RequiredVersion = { readonly version: number };
-/** The rejected process if the reason is `twin`, and otherwise 0. */
+/** The rejected process if the reason is `DuplicateProcess`, and otherwise 0. */
 type DuplicateProcess = { readonly processId: number };
 
 /** The codecs of the handshake messages, by message kind. */
@@ -77,9 +77,8 @@ export const HANDSHAKE_CODECS = {
    */
   Hello: is.struct({ peer: ENDPOINT, client: ENDPOINT, events: ENDPOINT }),
   /**
-   * The highest cluster version that the sender supports, and its process ID (0 if
-   * unknown). It is a separate message, sent before Hello, because version 1 nodes reject a Hello
-   * with extra fields.
+   * The highest cluster version that the sender supports, and its process ID (0 if unknown). All
+   * releases send it in this form, so that any of them can be rejected with the reason.
    */
   VersionInfo: is.struct({ version: VERSION, processId: is.safeUint }),
   /** Identifies the sender's cluster, because names and addresses can be reused. */
@@ -88,13 +87,10 @@ export const HANDSHAKE_CODECS = {
     origin: OPTIONAL_NUMBER,
     receiverIncarnation: OPTIONAL_NUMBER,
     hasLeader: is.boolean,
-    details: is.trailing(NODE_DETAILS),
+    details: NODE_DETAILS,
     commands: is.trailing(is.bytes),
   }),
-  /**
-   * Only `twin` and `outdated` have an extra field, because version 1 nodes decode
-   * the older reasons and reject extra fields.
-   */
+  /** Only `DuplicateProcess` and `VersionUnsupported` have an extra field. */
   PeerRejection: {
     encode(fields, rejection) {
       REJECTION.encode(fields, rejection);

@@ -12,7 +12,7 @@ export type SpaceReport = {
   readonly writable: number;
   readonly largestWrite: number;
   readonly dataLimit: number;
-  /** The size of the node's files, or null if its release does not report that. */
+  /** The size of the node's files, or null if it is not known. */
   readonly files: number | null;
   readonly isFull: boolean;
   readonly canCopy: boolean;

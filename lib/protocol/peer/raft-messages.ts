@@ -14,7 +14,7 @@ export const CONFIGURATION: is.Codec<Configuration> = {
   },
 };
 
-/** Snapshot metadata without the configuration index, which version 1 nodes do not support. */
+/** Snapshot metadata without the configuration index, which snapshot format 1 lacks. */
 export const SNAPSHOT = is.checked(
   is.struct<Omit<Snapshot, 'configurationIndex'>>({
     index: is.index,
@@ -40,7 +40,6 @@ const APPEND_RESULT = is.variant<
 >(
   'result',
   {
-    // `notReady` is sent only when it is set, which requires cluster version 6.
     matched: is.struct({ index: is.index, notReady: is.trailing(is.ifTrue) }),
     conflict: is.struct({ rejected: is.index, hint: is.entryId }),
   },
@@ -56,7 +55,6 @@ function checkEntryTerm(term: Term, entry: EntryId): string | null {
     : `entry ${entry.index} has term ${entry.term}, which is later than term ${term}`;
 }
 
-/** `withoutLease` is sent only when it is set, which requires cluster version 4. */
 export const HEARTBEAT_CODEC = is.checked(
   is.struct({
     term: is.term,
@@ -135,10 +133,8 @@ export function createRaftMessageCodecs(
       /** The offset up to which the leader may send. */
       granted: is.index,
       result: is.oneOf('continue', 'resume', 'complete'),
-      /** It is sent only when it is set, which requires cluster version 9. */
       repliedAt: is.trailing(is.safeUint),
     }),
-    // `handOvers` is sent only when it is set, which requires cluster version 8.
     TimeoutNow: is.struct({ term: is.term, handOvers: is.trailing(is.index) }),
   };
 }

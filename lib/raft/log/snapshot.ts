@@ -1,4 +1,3 @@
-import { forSnapshot, isFeatureEnabled } from '../membership/cluster-version.ts';
 import type { Configuration, ConfigurationAt, Index, Term } from '../types.ts';
 
 /**
@@ -22,17 +21,12 @@ export type Snapshot = {
 
 type SnapshotMembership = Pick<Snapshot, 'configuration' | 'configurationIndex'>;
 
-/**
- * Returns the membership fields for a new snapshot, in a form that every member can read (see
- * membership/cluster-version.ts).
- */
+/** Returns the membership fields for a new snapshot. */
 export function toSnapshotMembership({
   index,
   configuration,
 }: ConfigurationAt): SnapshotMembership {
-  return isFeatureEnabled(configuration, 'configurationIndex')
-    ? { configuration, configurationIndex: index }
-    : { configuration: forSnapshot(configuration) };
+  return { configuration, configurationIndex: index };
 }
 
 /**

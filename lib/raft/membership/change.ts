@@ -1,5 +1,5 @@
 import type { Configuration, Member, NodeId } from '../types.ts';
-import { enabledVersion, maxCommonVersion, NEWEST_VERSION } from './cluster-version.ts';
+import { enabledVersion } from './cluster-version.ts';
 import { isMember } from './quorum.ts';
 
 /**
@@ -184,19 +184,6 @@ function applyChange(
 
 function without(ids: readonly NodeId[], id: NodeId): readonly NodeId[] {
   return ids.filter((other) => other !== id);
-}
-
-/**
- * Returns the configuration with its cluster version raised to the highest one that all members
- * support. The version is never lowered, because its features may already have been used.
- *
- * @returns null if the version cannot be raised.
- */
-export function raiseClusterVersion(current: Configuration): Configuration | null {
-  // This runs on every turn, so return early in the common case that the newest version is enabled.
-  if (current.outgoing.length > 0 || enabledVersion(current) >= NEWEST_VERSION) return null;
-  const version = maxCommonVersion(current);
-  return version > enabledVersion(current) ? { ...current, version } : null;
 }
 
 function invalidChange(detail: string): ChangeError {

@@ -3,37 +3,29 @@ import type { Configuration, Member, NodeId } from '../types.ts';
 /**
  * Cluster versions and the features that they enable.
  *
- * During a rolling upgrade, different releases run side by side. A node therefore does not send or
- * store anything that an older release cannot read until the cluster has enabled the corresponding
- * version. The version is part of the configuration, and the leader raises it once every member
- * supports it (see reconfigure.ts).
+ * During a rolling upgrade, the previous release and this one run side by side. A node therefore does
+ * not send or store anything that the previous release cannot read until the cluster has enabled the
+ * newest version. The version is part of the configuration, and the leader raises it once every member
+ * supports it (see `raiseClusterVersion`).
  *
- * Reading is not gated: a node reads every format that it knows, regardless of the enabled version.
+ * Lower versions occur only in stored data and in the first entries of every log. The state machine
+ * applies each entry by the rules of the version at its position.
  */
 
-/** The version assumed for a member or configuration that does not specify one. */
+/** The version at which every log starts. A configuration that names none has it. */
 export const OLDEST_VERSION = 1;
+/** The version of the previous release. Every peer must support it. */
+export const PREVIOUS_VERSION = 10;
 /** The highest cluster version that this release supports. */
-export const NEWEST_VERSION = 10;
+export const NEWEST_VERSION = 11;
 
 /**
- * The cluster version that introduced each feature. Entries are never removed. Code asks for a
+ * The cluster version that introduced each feature that stored data depends on. Code asks for a
  * feature by name, or reads the `since` column of the table of operations, and never has a number.
  */
 export const FEATURES = {
-  /** `member.add` accepts the highest version that the new member supports. */
-  joinVersion: 2,
-  /** Snapshots record the highest version that each member supports. */
-  memberVersions: 2,
-  /** Snapshots record the log index of their configuration. */
-  configurationIndex: 2,
   /** The configuration carries a cluster ID (see cluster-id.ts). */
   clusterId: 3,
-  /**
-   * The leader notifies a member that has lost acknowledged entries. This feature depends on the
-   * version that the member supports, not on the enabled version.
-   */
-  logRegression: 3,
   /** `cas` accepts a lease, and a write accepts `lease: "keep"`. */
   keepLease: 3,
   /** The database records the cluster version (see lib/kv/apply/applied-version.ts). */
@@ -44,29 +36,21 @@ export const FEATURES = {
   keyTtl: 4,
   /** `range` and `changes` can report the lease of each key. */
   leasesInReads: 4,
-  /** A node understands the `details` of a cluster ID report. */
-  reportDetails: 4,
   /**
    * When `cas` and `txn` compare values, they ignore the order of map entries, whatever the type of
    * the map's keys (see lib/kv/apply/applied-version.ts).
    */
   canonicalEquality: 4,
-  /** Heartbeats can waive the lease, and followers act on closed connections (see failover.ts). */
-  fastFailover: 4,
   /** A snapshot of the database may have rows in its journal (see lib/kv/engine/journal.ts). */
   snapshotJournal: 4,
   /** A snapshot of the database keeps the checksums of its rows (see lib/kv/lmdb/row-checksum.ts). */
   snapshotChecksums: 5,
-  /** A node understands the `commands` of a cluster ID report. */
-  reportCommands: 5,
   /** A leader accepts writes while a quorum has space. An older one rejects them if any disk is full. */
   quorumSpace: 5,
   /** `cas` and `txn` accept the condition `{created: n}`. */
   createdCondition: 5,
   /** The database has work queues. */
   queues: 5,
-  /** A learner can acknowledge entries without asking to be promoted (see learner-acks.ts). */
-  learnerReadiness: 6,
   /** Deleting a queue removes the rows of its deduplication keys (see lib/kv/queues/tables/once-keys.ts). */
   onceKeyRemoval: 6,
   /** `queue.release` accepts a `delay` for jobs that are `unused`. */
@@ -86,10 +70,6 @@ export const FEATURES = {
   counterRemaining: 7,
   /** The TTL of a key or a lease can be longer than a year. */
   longTtl: 7,
-  /** Nodes report on their disks, their health and their machines with `NodeReport`. */
-  nodeReports: 7,
-  /** `TimeoutNow` carries the number of hand-overs by slow leaders (see slow-leader.ts). */
-  handOverCount: 8,
   /** Jobs count their deliveries and shutdowns, and queues have `redeliver` (see lib/kv/queues/settle/interruptions.ts). */
   deliveries: 8,
   /** The leader offers session IDs, so that a write can share a commit with `session.open`. */
@@ -114,8 +94,6 @@ export const FEATURES = {
   queueLimits: 9,
   /** Queues keep completed jobs with their results, and jobs report progress (see lib/kv/queues/completed/completion.ts). */
   jobHistory: 9,
-  /** The reply to a snapshot chunk has the follower's time (see lib/server/snapshots/sender.ts). */
-  snapshotReplyTime: 9,
   /** Nodes publish single keys and bundles of watches, and `changes` accepts `keys` and `prefixes`. */
   watchSelectors: 9,
   /** A job that shutdowns have delayed keeps its place in the queue. */
@@ -169,25 +147,39 @@ export function maxSupportedVersion({ version }: Pick<Member, 'version'>): numbe
   return version ?? OLDEST_VERSION;
 }
 
-/** Returns the highest version that all voters and learners support. */
-export function maxCommonVersion(configuration: Configuration): number {
-  const { members, voters, learners } = configuration;
-  const hasMemberRecord = (id: NodeId): boolean => members.some((member) => member.id === id);
-  const allHaveRecords = voters.every(hasMemberRecord) && learners.every(hasMemberRecord);
-  if (members.length === 0 || !allHaveRecords) return OLDEST_VERSION;
-  return Math.min(...members.map(maxSupportedVersion));
+/** Returns the highest version that a node supports with the setting `clusterVersion`. */
+export function supportedVersion({ clusterVersion }: { readonly clusterVersion: number }): number {
+  return Math.max(clusterVersion, PREVIOUS_VERSION);
 }
 
 /**
- * Returns the configuration as it is stored in a snapshot. Member versions are omitted until
- * cluster version 2 is enabled. The receiver of a snapshot re-encodes its metadata, and a version 1
- * release would drop these unknown fields and compute a different checksum.
+ * Returns the highest version that a member allows the cluster to enable. One that supports less than
+ * the previous version is rejected anyway. One that has never started must not delay a new cluster.
+ *
+ * @param hasReplied whether the member is known to be running, although it may have no record yet.
  */
-export function forSnapshot(configuration: Configuration): Configuration {
-  if (isFeatureEnabled(configuration, 'memberVersions')) return configuration;
-  if (configuration.members.every(({ version }) => version === undefined)) return configuration;
-  const members = configuration.members.map(({ version: _, ...member }) => member);
-  return { ...configuration, members };
+export function allowedVersion({ version, incarnation }: Member, hasReplied = false): number {
+  const isUnseen = version === undefined && incarnation === null && !hasReplied;
+  return isUnseen ? NEWEST_VERSION : Math.max(version ?? OLDEST_VERSION, PREVIOUS_VERSION);
+}
+
+/**
+ * Returns the configuration with the highest version that all members allow, or null if that is enabled
+ * already. The version is never lowered, because its features may have been used.
+ */
+export function raiseClusterVersion(
+  current: Configuration,
+  leader: NodeId,
+  hasReplied: (id: NodeId) => boolean,
+): Configuration | null {
+  const enabled = enabledVersion(current);
+  // This runs on every turn, so return early in the common case.
+  if (enabled >= NEWEST_VERSION) return null;
+  // The entry that records the leader's own version also records those of the nodes that it has met.
+  const own = current.members.find(({ id }) => id === leader)?.version ?? OLDEST_VERSION;
+  if (own < PREVIOUS_VERSION) return null;
+  const version = Math.min(...current.members.map((it) => allowedVersion(it, hasReplied(it.id))));
+  return version > enabled ? { ...current, version } : null;
 }
 
 /** Returns advice for the operator of a node that does not support `version`. */

@@ -6,7 +6,7 @@ import {
   committedConfiguration,
   latestConfiguration,
 } from '../state/configurations.ts';
-import { createProgress } from '../state/progress.ts';
+import { createProgress, type Progress } from '../state/progress.ts';
 import { hasCommitted, type Leader, type RaftState } from '../state/state.ts';
 import type { Configuration, Index, NodeId } from '../types.ts';
 import {
@@ -16,8 +16,9 @@ import {
   isCaughtUp,
   startCatchUp,
 } from './catch-up.ts';
-import { applyChanges, leaveJoint, type MembershipChange, raiseClusterVersion } from './change.ts';
+import { applyChanges, leaveJoint, type MembershipChange } from './change.ts';
 import { generateClusterId, needsClusterId } from './cluster-id.ts';
+import { raiseClusterVersion } from './cluster-version.ts';
 import { encodeConfiguration } from './codec.ts';
 import { isQuorum, isVoter, peersOf, votersOf } from './quorum.ts';
 
@@ -120,8 +121,11 @@ function isResponsive(state: RaftState, leader: Leader, id: NodeId): boolean {
   const progress = leader.progress.get(id);
   if (!progress) return id === state.id;
   // `lastContactAt` is initialized when replication starts, so it alone does not prove a reply.
-  const hasReplied = progress.match > 0 || progress.round > 0;
-  return hasReplied && progress.lastContactAt > state.now - state.settings.electionMsMax;
+  return hasReplied(progress) && progress.lastContactAt > state.now - state.settings.electionMsMax;
+}
+
+function hasReplied(progress: Progress | undefined): boolean {
+  return progress !== undefined && (progress.match > 0 || progress.round > 0);
 }
 
 function appendConfiguration(state: RaftState, leader: Leader, configuration: Configuration): void {
@@ -161,7 +165,9 @@ function nextAutomaticChange(
 ): Configuration | null {
   const { configuration: current, id, transfer } = state;
   if (current.outgoing.length > 0) return leaveJoint(current);
-  const upgraded = raiseClusterVersion(current);
+  const upgraded = raiseClusterVersion(current, id, (peer) =>
+    hasReplied(leader.progress.get(peer)),
+  );
   if (upgraded !== null) return upgraded;
   if (needsClusterId(current)) return { ...current, history: generateClusterId(state) };
   // A leader that is about to step down leaves promotions to its successor.

@@ -1,5 +1,5 @@
 import { type Entry, payloadOf } from '../log/entry.ts';
-import { enabledVersion } from '../membership/cluster-version.ts';
+import { enabledVersion, PREVIOUS_VERSION } from '../membership/cluster-version.ts';
 import { decodeConfiguration } from '../membership/codec.ts';
 import { isMember, isVoter } from '../membership/quorum.ts';
 import type { Configuration, ConfigurationAt, Index } from '../types.ts';
@@ -44,6 +44,14 @@ export function hasSameCommittedConfiguration(a: WithCommit | null, b: WithCommi
 /** Returns the cluster version of the committed configuration. It never decreases. */
 export function committedVersion(state: WithCommit): number {
   return enabledVersion(committedConfiguration(state).configuration);
+}
+
+/**
+ * Returns false until the version of a new log, or of an old release's, has been raised. That takes
+ * a few commits, and until then the state machine does not understand all that a node may propose.
+ */
+export function isVersionRaised(state: WithCommit | null): boolean {
+  return state !== null && committedVersion(state) >= PREVIOUS_VERSION;
 }
 
 /**
@@ -108,38 +116,6 @@ export function extractConfigurations(
     configurations.push({ index: entry.index, configuration });
   }
   return configurations;
-}
-
-/**
- * Checks that a leader's configurations do not lower the cluster version. Only a leader that runs a
- * version 1 release, which drops the version field, would do that.
- *
- * @param prevIndex The index of the entry that precedes the leader's entries.
- * @returns An error message, or null if the version does not decrease.
- */
-export function checkVersionDowngrade(
-  state: WithCommit,
-  prevIndex: Index,
-  received: readonly ConfigurationAt[],
-): string | null {
-  if (received.length === 0) return null;
-  // Skip committed entries: this node already has them, and the configuration at the base of the
-  // log may have superseded them.
-  let previousVersion = enabledVersion(
-    configurationAt(state, Math.max(prevIndex, state.commit)).configuration,
-  );
-  for (const { index, configuration } of received) {
-    if (index <= state.commit) continue;
-    const version = enabledVersion(configuration);
-    if (version < previousVersion) {
-      return (
-        `entry ${index} lowers the cluster version from ${previousVersion} to ${version}; ` +
-        'the leader is running an older release of raftmq'
-      );
-    }
-    previousVersion = version;
-  }
-  return null;
 }
 
 /**

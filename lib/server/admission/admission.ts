@@ -13,10 +13,9 @@ import type { Forward } from '../../protocol/peer/envelope.ts';
 import type { ReceivedForwardedItem } from '../../protocol/peer/forwarded-batch.ts';
 import type { Principal } from '../../transport/authenticator.ts';
 import type { ClientMessage, ClientRoute } from '../../transport/network.ts';
-import { replyToCheck } from '../compat/digests.ts';
-import { replyWithReport } from '../compat/reports.ts';
 import type { AdminRequests } from '../requests/admin.ts';
 import { isBuiltIn, keepsKeyOrder, metricName } from '../requests/built-in.ts';
+import { replyToCheck } from '../requests/consistency-check.ts';
 import { SHUTTING_DOWN, UNREAD_REPLIES } from '../requests/errors.ts';
 import { handleLocalQuery } from '../requests/local-queries.ts';
 import type { PendingRequest, RequestKind } from '../requests/pending.ts';
@@ -266,11 +265,8 @@ export class Admission {
       (status && checkClusterId(request, status)) ??
       checkReservedName(request, stateMachine) ??
       handleLocalQuery(request.op, this.#context, status, principal);
-    if (reply?.ok && request.op === 'digest' && requester.kind === 'node' && stateMachine.digests) {
-      return (
-        replyWithReport(request, stateMachine.deployment) ?? replyToCheck(stateMachine.digests)
-      );
-    }
+    if (reply?.ok && request.op === 'digest' && requester.kind === 'node' && stateMachine.digests)
+      return replyToCheck(stateMachine.digests);
     if (reply?.ok && request.op === 'status' && requester.kind === 'client') {
       if (hasFlag(request, 'withLimits'))
         return { ...reply, leasesMax: this.#context.limits.leases, keyRole: principal?.role };

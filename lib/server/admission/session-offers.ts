@@ -1,7 +1,6 @@
 import { OFFERED_ID_COUNT, type SessionOffer } from '../../protocol/client/sessions.ts';
-import { hasFeature } from '../../raft/membership/cluster-version.ts';
 import { isQuorum } from '../../raft/membership/quorum.ts';
-import { committedClusterId, committedVersion } from '../../raft/state/configurations.ts';
+import { committedClusterId, isVersionRaised } from '../../raft/state/configurations.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { NodeId, Term } from '../../raft/types.ts';
 import { isBuiltIn } from '../requests/built-in.ts';
@@ -16,7 +15,7 @@ const LAP_OFFSET = 2 ** 20;
  * because a restore jumps to a far higher term. Each lap starts further into the block, so even a
  * session that outlives a million elections keeps its ID to itself, unless a term makes a million offers.
  *
- * The first lap must stay as it is, because leaders of release 0.7.0 use it. A restore closes all
+ * The first lap must stay as it is, because stored sessions have its IDs. A restore closes all
  * sessions, and its new cluster ID moves the blocks away from the IDs that clients still hold.
  */
 export function computeOfferedId(clusterId: number, term: Term, count: number): number {
@@ -43,8 +42,7 @@ export class SessionOffers {
     const { stateMachine } = this.#context;
     const [{ logTime }, clusterId] = [stateMachine, committedClusterId(status)];
     if (!isBuiltIn(stateMachine) || !logTime?.lagMs || clusterId === null) return null;
-    if (!hasFeature(committedVersion(status), 'sessionOffers')) return null;
-    if (!this.#expectsToCommit(status)) return null;
+    if (!isVersionRaised(status) || !this.#expectsToCommit(status)) return null;
     this.#count = status.term === this.#term ? this.#count + 1 : 0;
     this.#term = status.term;
     if (this.#count >= OFFERS_PER_TERM) return null;

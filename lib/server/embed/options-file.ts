@@ -16,7 +16,7 @@ type OptionsRecord = {
   readonly format: 1;
   readonly inode: string;
   readonly options: NodeOptions;
-  /** The options that the holder did not give. Release 0.7 neither reads nor writes this list. */
+  /** The options that the holder did not give. A stored record may lack the list. */
   readonly inherited: readonly string[];
 };
 
@@ -65,7 +65,7 @@ export async function recordOptions(
   }
 }
 
-/** Returns the options that `endpoints` reveals. Release 0.6 and `raftmq node` record no others. */
+/** Returns the options that `endpoints` reveals. `raftmq node` records no others. */
 export function readPublishedOptions(path: string): NodeOptions | null {
   const record = readRecord<EndpointsRecord>(path, ENDPOINTS_FILE);
   if (record === null) return null;

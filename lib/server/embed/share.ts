@@ -4,6 +4,8 @@
  * looks like a restart. A caller with new options asks the holder to hand the node over.
  */
 import { addAbortListener } from 'node:events';
+import { PREVIOUS_VERSION } from '../../raft/membership/cluster-version.ts';
+import { readIdentity } from '../../storage/data-dir/data-directory.ts';
 import {
   HANDOVER_FILE,
   KEYS_REQUIRED_FILE,
@@ -67,7 +69,7 @@ class SharedNode implements NodeControl {
   readonly #shared: SharedOptions;
   /** Held by the caller that is starting the node, or wants to. */
   readonly #claim: FileFlag;
-  /** Held by a holder that answers a claim. One of release 0.6 or without `shared` does not. */
+  /** Held by a holder that answers a claim. One without `shared` does not. */
   readonly #offer: FileFlag;
   /** Held by every caller that gave keys. */
   readonly #keysRequired: FileFlag;
@@ -177,7 +179,10 @@ class SharedNode implements NodeControl {
     let options: ResolvedOptions;
     let restoreEndpoints: () => void;
     try {
-      options = { ...this.#resolve(), owner: findOtherOwner(path), signal: this.#stopping.signal };
+      const resolved = this.#hasSeenHolder
+        ? await keepVersion(path, this.#resolve())
+        : this.#resolve();
+      options = { ...resolved, owner: findOtherOwner(path), signal: this.#stopping.signal };
       checkSharedSecret(path, this.#options);
       restoreEndpoints = announceCredentials(path, options);
     } catch (error) {
@@ -337,4 +342,14 @@ export class LockPoll {
     this.#isDue = false;
     this.#endWait = null;
   }
+}
+
+/**
+ * A takeover does not raise the cluster version, unless the setting is given. Processes of the previous
+ * release may still be waiting for their turn, and could not open the directory afterwards.
+ */
+async function keepVersion(path: string, options: ResolvedOptions): Promise<ResolvedOptions> {
+  const version = (await readIdentity(path))?.version;
+  if (version !== PREVIOUS_VERSION || 'clusterVersion' in options.given) return options;
+  return { ...options, config: { ...options.config, clusterVersion: version } };
 }

@@ -50,11 +50,6 @@ export class SharedOptions {
     if (names.length === 0) return [];
     const inherited = readInheritedNames(this.#path);
     const isHolders = (name: string): boolean => name in recorded && !inherited.includes(name);
-    // A holder of release 0.7 does not announce that it requires its keys.
-    if (own['access.keys'] === '' && recorded['access.keys'] && isHolders('access.keys')) {
-      this.#warnOfNew([...this.#loggedNames, 'access.keys']);
-      return [];
-    }
     return this.wereApplied ? names.filter((name) => !isHolders(name)) : names;
   }
 

@@ -1,5 +1,5 @@
-import type { Hello, PeerRejectionReason } from '../../protocol/peer/handshake.ts';
-import { isFeatureEnabled } from '../../raft/membership/cluster-version.ts';
+import type { Hello, PeerRejectionReason, VersionInfo } from '../../protocol/peer/handshake.ts';
+import { isFeatureEnabled, PREVIOUS_VERSION } from '../../raft/membership/cluster-version.ts';
 import type { Message } from '../../raft/message.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { ConfigurationAt, Member, Millis, NodeId } from '../../raft/types.ts';
@@ -75,6 +75,8 @@ export class AddressBook {
   #sameBackupNodes: Map<NodeId, number> | null;
   /** The nodes whose state machine does not match this node's, by node ID. */
   readonly #otherMachineNodes = new Map<NodeId, { incarnation: number; problem: string }>();
+  /** The latest advertisements of the nodes that do not support the previous version, by node ID. */
+  readonly #outdatedNodes = new Map<NodeId, VersionInfo>();
   /** The hellos that are waiting for their sender's cluster ID report, by node ID. */
   readonly #deferredHellos = new Map<NodeId, Hello>();
   /** The members whose hello was accepted since their link last went down. */
@@ -231,6 +233,13 @@ export class AddressBook {
     }
   }
 
+  /** Records the version that a node supports. Below the previous one, its messages are dropped. */
+  recordVersion(advertisement: VersionInfo): void {
+    const { from, version } = advertisement;
+    if (version < PREVIOUS_VERSION) this.#outdatedNodes.set(from, advertisement);
+    else this.#outdatedNodes.delete(from);
+  }
+
   /** Keeps a hello until `takeDeferredHello` is called for its sender. */
   deferHello(hello: Hello): void {
     this.#deferredHellos.set(hello.from, hello);
@@ -278,6 +287,9 @@ export class AddressBook {
         'recovered separately from this one'
       );
     }
+    const outdated = this.#outdatedNodes.get(from);
+    if (outdated?.incarnation === incarnation)
+      return `node ${from} supports only cluster version ${outdated.version}`;
     const otherMachine = this.#otherMachineNodes.get(from);
     if (otherMachine?.incarnation === incarnation) return otherMachine.problem;
     if (this.#sameBackupNodes !== null && this.#sameBackupNodes.get(from) !== incarnation) {

@@ -54,7 +54,7 @@ export class ClusterIdCheck {
   }
 
   /** Creates this node's report for a peer. */
-  createReport(to: NodeId): Omit<ClusterInfo, 'kind' | keyof Sender> {
+  createReport(to: NodeId): Omit<ClusterInfo, 'kind' | 'details' | keyof Sender> {
     return {
       clusterId: this.#clusterId,
       origin: this.origin,

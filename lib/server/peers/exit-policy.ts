@@ -11,7 +11,6 @@ import {
   NotMemberError,
   UnsupportedVersionError,
 } from '../../util/errors.ts';
-import type { VersionNegotiation } from '../compat/version-negotiation.ts';
 import type { RaftContext } from '../context.ts';
 import { type AddressBook, isAdditionCommitted, matchesIncarnation } from './address-book.ts';
 import type { ClusterIdCheck } from './cluster-id-check.ts';
@@ -27,6 +26,7 @@ import {
 } from './exit-messages.ts';
 import type { MachineMismatch } from './machine-check.ts';
 import { isBackup, isSameSource } from './origin-check.ts';
+import type { VersionNegotiation } from './version-negotiation.ts';
 
 /** After this long without a leader, a node accepts evidence that its own data is stale. */
 const LEADERLESS_TIMEOUT_MS = 5000;
@@ -140,7 +140,7 @@ export class ExitPolicy {
     const isTrusted = addressBook.hasNoMembers || addressBook.member(report.from) !== null;
     const isNewcomer = addressBook.status.last === 0 && report.hasLeader;
     const agrees = (other: ClusterInfo): boolean =>
-      other.details?.machine === report.details?.machine;
+      other.details.machine === report.details.machine;
     const isWrong =
       mismatch.kind === 'selfOutdated'
         ? this.#speaksForCluster(report, isTrusted)
@@ -235,13 +235,8 @@ export class ExitPolicy {
   #handleClusterIdMismatch(rejection: PeerRejection): boolean {
     const { clusterIds, logger } = this.#context;
     clusterIds.onRejectedBy(rejection);
-    // An older release also rejects while it has neither a cluster ID nor a leader. Such a sender
-    // is just as likely to be the wrong one.
-    const report = clusterIds.findReport(rejection);
-    if (report === null || report.hasLeader || report.clusterId !== null) {
-      this.#rejectingNodes.add(rejection.from);
-      if (this.#isQuorumUnreachable(rejection.from)) return true;
-    }
+    this.#rejectingNodes.add(rejection.from);
+    if (this.#isQuorumUnreachable(rejection.from)) return true;
     logger.error('peer.history', { id: rejection.from });
     return false;
   }

@@ -36,7 +36,7 @@ export class FindingsTracker {
     this.publish();
   }
 
-  /** @param version null if it is not known, because the peer is gone or does not report it. */
+  /** @param version null if it is not known, because the peer is gone or runs another machine. */
   recordMachineVersion(node: NodeId, version: number | null): void {
     if (version === null) this.#machineVersions.delete(node);
     else this.#machineVersions.set(node, version);

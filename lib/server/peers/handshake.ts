@@ -11,14 +11,12 @@ import type {
   VersionInfo,
 } from '../../protocol/peer/handshake.ts';
 import type { Input } from '../../raft/input.ts';
-import { isFeatureEnabled, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
-import { isQuorum, votersOf } from '../../raft/membership/quorum.ts';
+import { OLDEST_VERSION, PREVIOUS_VERSION } from '../../raft/membership/cluster-version.ts';
 import type { LogRegression, Output } from '../../raft/output.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Member, NodeId } from '../../raft/types.ts';
 import type { LinkEvent } from '../../transport/network.ts';
 import { type LogFields, type Logger, rateLimited } from '../../util/logger.ts';
-import { VersionNegotiation } from '../compat/version-negotiation.ts';
 import type { RaftContext } from '../context.ts';
 import { type AddressBook, matchesIncarnation, type NonMemberPeer } from './address-book.ts';
 import { ClusterIdCheck } from './cluster-id-check.ts';
@@ -27,12 +25,15 @@ import { ExitPolicy } from './exit-policy.ts';
 import { FindingsTracker } from './findings-tracker.ts';
 import { MachineCheck } from './machine-check.ts';
 import { MemberInfoUpdater } from './member-info-updater.ts';
+import { VersionNegotiation } from './version-negotiation.ts';
+import { WaitReporter } from './wait-reporter.ts';
 
 /** The values of `reason` in the log event `node.refused`, which are public. */
 const LOGGED_REASONS = {
   IncarnationMismatch: 'wiped',
   ClusterNameMismatch: 'foreign',
   VersionUnsupported: 'outdated',
+  ReleaseSkipped: 'unsupported',
   DuplicateProcess: 'twin',
   ClusterIdMismatch: 'history',
   SameNodeId: 'namesake',
@@ -43,8 +44,7 @@ const LOGGED_REASONS = {
  * The peer handshake. A node sends three messages over each link, in this order:
  *
  * 1. a version advertisement (`VersionInfo`), for `VersionNegotiation` and `DuplicateCheck`;
- * 2. a cluster ID report (`ClusterInfo`), for `ClusterIdCheck` and `MachineCheck`, if the peer
- *    understands it;
+ * 2. a cluster ID report (`ClusterInfo`), for `ClusterIdCheck` and `MachineCheck`;
  * 3. a `Hello` with its addresses.
  *
  * The receiver accepts or rejects the sender when the hello arrives. It replies only to reject
@@ -160,13 +160,10 @@ export class Handshake {
 
   #onAdvertisement(advertisement: VersionInfo): void {
     const { from, incarnation } = advertisement;
-    const wasSupported = this.#versions.peerSupports(from, 'clusterId');
-    this.#versions.recordCapabilities(advertisement);
-    // Report immediately, so that the peer has the cluster ID before an election starts.
-    if (!wasSupported && this.#openLinks.has(from)) this.#sendClusterIdIfSupported(from, from);
     const member = this.#addressBook.member(from);
     if (member && !matchesIncarnation(member, incarnation)) return;
     this.#versions.recordAdvertisement(advertisement);
+    this.#addressBook.recordVersion(advertisement);
     this.#duplicates.recordProcessId(advertisement);
   }
 
@@ -185,7 +182,7 @@ export class Handshake {
     const member = this.#addressBook.member(from);
     // A process that merely has a member's ID speaks neither for that member nor for the cluster.
     if (member && !matchesIncarnation(member, incarnation)) return;
-    const version = mismatch ? null : (details?.machineVersion ?? null);
+    const version = mismatch ? null : details.machineVersion;
     this.#findings.recordMachineVersion(from, version);
     if (version !== null)
       this.#context.stateMachine.deployment?.onPeerCommands(from, version, report.commands);
@@ -195,9 +192,12 @@ export class Handshake {
   #onHello(hello: Hello): void {
     if (!this.#checkClusterAndNodeId(hello)) return;
     const member = this.#addressBook.member(hello.from);
+    const version = this.#versions.findVersion(hello);
+    if (version !== null && version < Math.max(PREVIOUS_VERSION, this.#versions.clusterVersion))
+      return this.#rejectOutdated(hello, version, member !== null);
     // Accepting a member for the first time records (pins) its incarnation in the configuration, and
     // accepting a non-member lets it act as a leader, so the sender's report must be checked first.
-    if ((member?.incarnation ?? null) === null && this.#expectsClusterIdReport(hello)) {
+    if ((member?.incarnation ?? null) === null && !this.#clusterIds.hasReported(hello)) {
       this.#addressBook.deferHello(hello);
       // A non-member sends its report only after this node has dialed it.
       if (!member) this.#trackNonMember(hello, null);
@@ -208,16 +208,24 @@ export class Handshake {
     if (member && !matchesIncarnation(member, hello.incarnation)) {
       return this.#onIncarnationMismatch(hello);
     }
-    const version = this.#versions.consumeAdvertisement(hello);
     if (version === null) return;
-    if (this.#isTooOld(version)) {
-      this.#logRejection(hello, 'VersionUnsupported', {
-        version,
-        switched: this.#versions.clusterVersion,
-      });
-    }
-    if (!member) this.#onNonMemberHello(hello, version);
+    if (!member) this.#onNonMemberHello(hello);
     else this.#onMemberHello(hello, member, version);
+  }
+
+  /**
+   * A rejection makes its receiver exit, so it is sent only if the cluster has moved on. Otherwise one
+   * node that has skipped a release would stop all those that still run the cluster.
+   */
+  #rejectOutdated(hello: Hello, version: number, isMember: boolean): void {
+    const switched = this.#versions.clusterVersion;
+    if (switched >= PREVIOUS_VERSION)
+      this.#logRejection(hello, 'VersionUnsupported', { version, switched });
+    else this.#logRejection(hello, 'ReleaseSkipped', { version, required: PREVIOUS_VERSION });
+    const rejection = version < switched ? 'VersionUnsupported' : null;
+    if (!isMember) return this.#trackNonMember(hello, rejection);
+    this.#addressBook.recordMemberHello(hello);
+    this.#sendRejection({ link: hello.from, hello, rejection });
   }
 
   /**
@@ -259,8 +267,7 @@ export class Handshake {
     return true;
   }
 
-  #onNonMemberHello(hello: Hello, version: number): void {
-    if (this.#isTooOld(version)) return this.#trackNonMember(hello, 'VersionUnsupported');
+  #onNonMemberHello(hello: Hello): void {
     // Only a leader whose latest configuration is committed can be sure who is not a member.
     const { role, commit, configurationIndex } = this.#addressBook.status;
     const isCertain = role === 'leader' && commit >= configurationIndex;
@@ -283,25 +290,10 @@ export class Handshake {
     }
     if (!this.#duplicates.checkAddress(hello, this.#openLinks.has(hello.from))) return;
     this.#addressBook.recordMemberHello(hello);
-    if (this.#isTooOld(version)) {
-      return this.#sendRejection({ link: hello.from, hello, rejection: 'VersionUnsupported' });
-    }
     // A sender that remembers another incarnation of this node has stale data, possibly from an
     // earlier cluster. Do not pin it as the member.
     if (member.incarnation === null && this.#clusterIds.expectsOtherIncarnation(hello)) return;
     this.#memberUpdater.onHello(hello, version);
-  }
-
-  #expectsClusterIdReport(hello: Hello): boolean {
-    return (
-      this.#versions.supportsClusterId &&
-      this.#versions.peerSupports(hello.from, 'clusterId') &&
-      !this.#clusterIds.hasReported(hello)
-    );
-  }
-
-  #isTooOld(version: number): boolean {
-    return version < this.#versions.clusterVersion;
   }
 
   #logRejection(hello: Hello, cause: keyof typeof LOGGED_REASONS, details?: LogFields): void {
@@ -319,25 +311,20 @@ export class Handshake {
   #sendHandshake(link: number): void {
     const to = this.#addressBook.findRecipient(link);
     if (to === null) return;
-    const { network, identity, endpoints } = this.#context;
+    const { network, identity, endpoints, stateMachine } = this.#context;
     const advertisement = {
       version: this.#versions.maxSupported,
       processId: identity.processId ?? 0,
     };
-    network.toPeer(link, encodePeerMessage('VersionInfo', advertisement, to, identity));
-    this.#sendClusterIdIfSupported(link, to);
-    network.toPeer(link, encodePeerMessage('Hello', endpoints, to, identity));
-  }
-
-  #sendClusterIdIfSupported(link: number, to: NodeId): void {
-    if (!this.#versions.peerSupports(to, 'clusterId')) return;
-    const { network, identity, stateMachine } = this.#context;
     const commands = stateMachine.deployment?.commands;
     const report = {
       ...this.#clusterIds.createReport(to),
-      ...this.#versions.selectInfoFields(to, this.#machines.details, commands),
+      details: this.#machines.details,
+      ...(commands && { commands }),
     };
+    network.toPeer(link, encodePeerMessage('VersionInfo', advertisement, to, identity));
     network.toPeer(link, encodePeerMessage('ClusterInfo', report, to, identity));
+    network.toPeer(link, encodePeerMessage('Hello', endpoints, to, identity));
   }
 
   /** Does nothing while the link is down; `onLink` retries for non-members when it comes up. */
@@ -355,72 +342,10 @@ export class Handshake {
   /** Notifies a follower that has lost acknowledged entries, which only its leader can detect. */
   #sendLogRegression({ id, ackedIndex }: LogRegression): void {
     const member = this.#addressBook.member(id);
-    // An older binary cannot decode this rejection reason.
-    if (
-      !member?.incarnation ||
-      !isFeatureEnabled(member, 'logRegression') ||
-      !this.#openLinks.has(id)
-    )
-      return;
+    if (!member?.incarnation || !this.#openLinks.has(id)) return;
     const { network, identity } = this.#context;
     const to = { from: id, cluster: identity.cluster, incarnation: member.incarnation };
     const details = { index: ackedIndex, version: OLDEST_VERSION, processId: 0 };
     network.toPeer(id, encodeRejection(to, 'LogRegression', details, identity));
-  }
-}
-
-/** A wait that does not change is reported again after this many handshake intervals. */
-const REPEAT_INTERVALS = 15;
-/** Connected nodes get this many handshake intervals for an election, which may take several rounds. */
-const ELECTION_INTERVALS = 5;
-
-type Wait = readonly [event: string, fields: LogFields];
-type Peers = Pick<AddressBook, 'status' | 'awaitedNodes' | 'hasNoMembers' | 'member'>;
-
-/** Logs what a node without a leader is waiting for, once it has waited for a whole interval. */
-export class WaitReporter {
-  readonly #context: Pick<RaftContext, 'logger'>;
-  readonly #peers: Peers;
-  /** The number of interval ends since the node last had a leader. */
-  #intervals = 0;
-  #lastReport: { readonly key: string; readonly interval: number } | null = null;
-
-  constructor(context: Pick<RaftContext, 'logger'>, peers: Peers) {
-    this.#context = context;
-    this.#peers = peers;
-  }
-
-  onStatus({ leader }: Pick<RaftStatus, 'leader'>): void {
-    if (leader === null) return;
-    this.#intervals = 0;
-    this.#lastReport = null;
-  }
-
-  /** @param connected the IDs of the nodes to which a link is up. */
-  onInterval(connected: ReadonlySet<NodeId>): void {
-    // A node that has not been added yet reports the progress of its join instead.
-    if (this.#peers.status.leader !== null || this.#peers.hasNoMembers) return;
-    this.#intervals += 1;
-    const wait = this.#intervals > 1 ? this.#findWait(connected) : null;
-    if (wait === null) return;
-    const key = JSON.stringify(wait);
-    const last = this.#lastReport;
-    if (last?.key === key && this.#intervals < last.interval + REPEAT_INTERVALS) return;
-    this.#lastReport = { key, interval: this.#intervals };
-    this.#context.logger.warn(...wait);
-  }
-
-  #findWait(connected: ReadonlySet<NodeId>): Wait | null {
-    const { awaitedNodes, status } = this.#peers;
-    if (awaitedNodes.length > 0) return ['bootstrap.waiting', { nodes: awaitedNodes }];
-    const voters = votersOf(status.configuration).toSorted((a, b) => a - b);
-    const isReachable = (id: NodeId): boolean => id === status.id || connected.has(id);
-    if (isQuorum(status.configuration, isReachable)) {
-      const isOverdue = this.#intervals > ELECTION_INTERVALS;
-      return isOverdue ? ['leader.waiting', { why: 'silent', voters }] : null;
-    }
-    const nodes = voters.filter((id) => !isReachable(id));
-    const addresses = nodes.map((id) => this.#peers.member(id)?.peer);
-    return ['leader.waiting', { why: 'gone', voters, nodes, addresses }];
   }
 }

@@ -36,9 +36,8 @@ export class MachineCheck {
     };
   }
 
-  /** Returns null if the machines match, or if the peer is too old to report its machine. */
+  /** Returns null if the machines match. */
   findMismatch({ from, details: peer }: ClusterInfo): MachineMismatch | null {
-    if (peer === undefined) return null;
     const own = this.details;
     const self = this.#context.identity.node;
     if (!isSameMachine(own, peer)) {

@@ -12,8 +12,6 @@ import type { AddressBook } from './address-book.ts';
  * - `STARTED_EMPTY` means that the log began at entry 1.
  * - Above that, it also holds a checksum of the initial members' IDs. A node reports this form once
  *   its cluster has recorded it, because until then it may still be added to another cluster.
- *
- * An older node treats every origin as a backup, so a restored one rejects the last two as well.
  */
 export const STARTED_EMPTY = 2 ** 32;
 
@@ -102,8 +100,8 @@ export class OriginCheck {
     if (clusterId !== null && clusterId === this.#clusterIdOfBackup) return true;
     // A node that started empty belongs only if an operator has added it, which makes it a learner.
     if (origin !== null) return this.#addressBook.status.configuration.learners.includes(from);
-    // The peer is joining, or runs an older release that does not report an empty origin.
-    return !this.#addressBook.isCheckingOrigins || details?.isLogEmpty === true;
+    // The peer is joining.
+    return !this.#addressBook.isCheckingOrigins || details.isLogEmpty;
   }
 
   /** True if the log is empty, or holds only the first snapshot of a restored cluster. */

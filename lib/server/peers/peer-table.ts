@@ -1,13 +1,10 @@
 import { encodeNodeReport, type PeerMessage } from '../../protocol/peer/envelope.ts';
 import type { Report, ReportField, ReportValues } from '../../protocol/peer/node-report.ts';
-import { hasFeature } from '../../raft/membership/cluster-version.ts';
-import { committedClusterId, committedVersion } from '../../raft/state/configurations.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Millis, NodeId } from '../../raft/types.ts';
 import type { Deployment, MachinePeers } from '../../storage/state-machine-hooks.ts';
 import type { LinkEvent } from '../../transport/network.ts';
 import type { Clock } from '../common/clock.ts';
-import { decodeOldReport, encodeOldReport, type ReportUpdate } from '../compat/reports.ts';
 import type { ServiceContext } from '../context.ts';
 
 /** A field expires after this long, so that a node that has fallen silent blocks nothing. */
@@ -18,7 +15,7 @@ type Context = Pick<ServiceContext, 'clock' | 'identity'> & {
 };
 type Row = Map<string, { readonly value: unknown; readonly receivedAt: Millis }>;
 
-export type ReceivedReport = ReportUpdate & { readonly from: NodeId };
+export type ReceivedReport = Report & { readonly from: NodeId };
 
 /**
  * Holds the latest reports of the other members and the state of the links, and sends this node's
@@ -28,7 +25,6 @@ export class PeerTable {
   readonly #context: Context;
   readonly #connected = new Set<NodeId>();
   #rows = new Map<NodeId, Row>();
-  #status: RaftStatus | null = null;
 
   constructor(context: Context) {
     this.#context = context;
@@ -44,12 +40,11 @@ export class PeerTable {
     return [...this.#rows.keys()];
   }
 
-  /** Call this whenever the latest or the committed configuration changes. */
+  /** Call this whenever the latest configuration changes. */
   onStatus(status: RaftStatus): void {
     const peers = status.configuration.members.filter(
       ({ id }) => id !== this.#context.identity.node,
     );
-    this.#status = status;
     this.#rows = new Map(peers.map(({ id }) => [id, this.#rows.get(id) ?? new Map()]));
   }
 
@@ -64,8 +59,8 @@ export class PeerTable {
 
   /** Returns the report in a message, or null if it has none. Only a member's report is kept. */
   receive(message: PeerMessage): ReceivedReport | null {
-    const report = message.kind === 'NodeReport' ? message.report : decodeOldReport(message);
-    if (report === null) return null;
+    if (message.kind !== 'NodeReport') return null;
+    const { report } = message;
     const [row, receivedAt] = [this.#rows.get(message.from), this.#context.clock.now()];
     for (const [name, value] of Object.entries(report)) row?.set(name, { value, receivedAt });
     return { ...report, from: message.from };
@@ -75,7 +70,7 @@ export class PeerTable {
   get<Name extends ReportField>(peer: NodeId, name: Name): ReportValues[Name] | null {
     const field = this.#rows.get(peer)?.get(name);
     const isValid = field && this.#context.clock.now() - field.receivedAt < REPORT_TTL_MS;
-    return isValid ? (field.value as ReportValues[Name] | null) : null;
+    return isValid ? (field.value as ReportValues[Name]) : null;
   }
 
   /** Returns a field of each member that has a valid one. */
@@ -95,20 +90,7 @@ export class PeerTable {
   /** A report can be lost, so the caller must repeat it for as long as it holds. */
   send(peers: Iterable<NodeId>, report: Report): void {
     const { identity, network } = this.#context;
-    const status = this.#status;
-    const isEnabled = status !== null && hasFeature(committedVersion(status), 'nodeReports');
-    for (const peer of peers) {
-      const messages = isEnabled
-        ? [encodeNodeReport(report, peer, identity)]
-        : encodeOldReport(report, peer, identity, status && committedClusterId(status));
-      for (const frames of messages) network.toPeer(peer, frames);
-    }
-  }
-
-  /** Answers a `NodeReport`. Its sender knows that they are enabled, even if this node does not yet. */
-  reply(peer: NodeId, report: Report): void {
-    const { identity, network } = this.#context;
-    network.toPeer(peer, encodeNodeReport(report, peer, identity));
+    for (const peer of peers) network.toPeer(peer, encodeNodeReport(report, peer, identity));
   }
 }
 
@@ -130,5 +112,5 @@ export function answerMachineRequest(
   { from, machineRequest }: ReceivedReport,
 ): void {
   if (deployment && machineRequest)
-    peers.reply(from, { machine: deployment.report(machineRequest === 'trial') });
+    peers.send([from], { machine: deployment.report(machineRequest === 'trial') });
 }

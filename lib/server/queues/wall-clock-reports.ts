@@ -8,8 +8,7 @@ import { EPOCH_MS_MAX } from '../../protocol/client/queue-fields.ts';
 import type { Request } from '../../protocol/client/request.ts';
 import type { Input } from '../../raft/input.ts';
 import { CLOCK_STEP_MS } from '../../raft/log-clock.ts';
-import { hasFeature } from '../../raft/membership/cluster-version.ts';
-import { committedVersion } from '../../raft/state/configurations.ts';
+import { isVersionRaised } from '../../raft/state/configurations.ts';
 import type { Millis } from '../../raft/types.ts';
 import type { HistoryHooks, QueueHooks } from '../../storage/queue-hooks.ts';
 import { type Logger, rateLimited } from '../../util/logger.ts';
@@ -71,10 +70,8 @@ export class WallClockReports {
 
   beforeJobsChange(stepMs: Millis = CLOCK_STEP_MS): void {
     const context = this.#context;
-    const [now, status] = [context.clock.now(), context.getStatus()];
-    if (now - this.#reportedAt < stepMs) return;
-    if (!status || !hasFeature(committedVersion(status), 'jobControl')) return;
-    this.#report();
+    if (context.clock.now() - this.#reportedAt < stepMs) return;
+    if (isVersionRaised(context.getStatus())) this.#report();
   }
 
   #report(): void {

@@ -1,8 +1,7 @@
 import { CHANNEL_SEND } from '../../protocol/channels.ts';
 import { FastPathBatch } from '../../protocol/client/fast-batch.ts';
 import { findOperation } from '../../protocol/client/operations.ts';
-import { hasFeature } from '../../raft/membership/cluster-version.ts';
-import { committedVersion } from '../../raft/state/configurations.ts';
+import { isVersionRaised } from '../../raft/state/configurations.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { StateMachine } from '../../storage/state-machine.ts';
 import type { BuiltInHooks } from '../../storage/state-machine-hooks.ts';
@@ -14,9 +13,7 @@ export function isBuiltIn({ isKeyValueDatabase }: BuiltInHooks): boolean {
 
 /** Returns whether writes may have the field `behind`, which a custom state machine would not expect. */
 export function keepsKeyOrder(stateMachine: BuiltInHooks, status: RaftStatus | null): boolean {
-  return (
-    isBuiltIn(stateMachine) && status !== null && hasFeature(committedVersion(status), 'keyOrder')
-  );
+  return isBuiltIn(stateMachine) && isVersionRaised(status);
 }
 
 /** Returns the name under which the metrics count a request. Custom operations are `other`. */

@@ -1,12 +1,13 @@
-import { decodeReply, encodeRequest } from '../../protocol/client/request.ts';
+import { MachineDigests } from '../../machine/digests.ts';
+import { isDigest } from '../../machine/reports.ts';
+import { decodeReply, encodeRequest, type Reply } from '../../protocol/client/request.ts';
 import { encodeForward, type ForwardReply } from '../../protocol/peer/envelope.ts';
 import { committedClusterId } from '../../raft/state/configurations.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Index, Millis, NodeId } from '../../raft/types.ts';
 import { DigestComparer } from '../../storage/digest-comparer.ts';
-import type { StateDigest } from '../../storage/state-machine-hooks.ts';
+import type { DigestTracker, StateDigest } from '../../storage/state-machine-hooks.ts';
 import { Timer } from '../common/timer.ts';
-import { readDigests } from '../compat/digests.ts';
 import type { RequestContext } from './responder.ts';
 
 /** The minimum interval between two checks starts short, to report mistakes in new code early. */
@@ -102,6 +103,18 @@ export class ConsistencyCheck {
       else logger.error('machine.nondeterministic', { peer: node, index });
     }
   }
+}
+
+/** Returns the reply to another node's check. An embedded machine's digests have a field of their own. */
+export function replyToCheck(digests: DigestTracker): Reply {
+  const field = digests instanceof MachineDigests ? 'machineDigests' : 'digests';
+  return { ok: true, [field]: digests.recent };
+}
+
+/** Returns the digests in such a reply, or null if it is malformed. */
+function readDigests(reply: Reply): readonly StateDigest[] | null {
+  const digests = reply['machineDigests'] ?? reply['digests'];
+  return Array.isArray(digests) ? digests.filter(isDigest) : null;
 }
 
 function selectPeers({ leader, configuration }: RaftStatus, self: NodeId): readonly NodeId[] {

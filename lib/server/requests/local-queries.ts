@@ -2,7 +2,6 @@ import { createTicket, TICKET_TTL_MS } from '../../auth/dashboard-token.ts';
 import { CHANNEL_SEND } from '../../protocol/channels.ts';
 import {
   findOperation,
-  formatVersionError,
   OPERATIONS,
   type OperationSpec,
   type OperationsWith,
@@ -14,7 +13,6 @@ import { committedClusterId, committedVersion } from '../../raft/state/configura
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { NodeId } from '../../raft/types.ts';
 import type { Principal } from '../../transport/authenticator.ts';
-import { checkVersion } from '../compat/check-version.ts';
 import type { RaftContext, ServiceContext } from '../context.ts';
 import { addRaftThreadCheck } from '../health/condition.ts';
 import { SnapshotTransfers } from '../observability/snapshot-transfers.ts';
@@ -36,13 +34,7 @@ export function handleLocalQuery(
     op === 'digest' ? !stateMachine.digests : op === 'page' && stateMachine.route(op) !== null;
   if (!isLocalQuery(op) || isCustomOperation) return null;
   if (!status) return errorReply('NOT_READY', 'this node is still starting; retry shortly');
-  const { since } = OPERATIONS[op];
-  const error = checkVersion(status, (version) => {
-    if (since <= version) return null;
-    const message = formatVersionError(`the operation ${op}`, since, version);
-    return { ...errorReply('UNKNOWN_OP', message), requiresVersion: since };
-  });
-  return error ?? HANDLERS[op](context, status, principal);
+  return HANDLERS[op](context, status, principal);
 }
 
 type LocalQuery = OperationsWith<{ kind: 'local' }>;

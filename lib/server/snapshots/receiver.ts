@@ -1,5 +1,4 @@
 import { isSameSnapshot, type Snapshot } from '../../raft/log/snapshot.ts';
-import { isFeatureEnabled } from '../../raft/membership/cluster-version.ts';
 import type { Message } from '../../raft/message.ts';
 import type { Millis, NodeId, Term } from '../../raft/types.ts';
 import type { SnapshotDownload } from '../../storage/snapshot/content.ts';
@@ -157,7 +156,7 @@ export class SnapshotReceiver {
 
   #reply(
     to: NodeId,
-    { index, checksum, configuration }: Snapshot,
+    { index, checksum }: Snapshot,
     offset: number,
     result: Message<'InstallSnapshotReply'>['result'],
     hasRoom = true,
@@ -166,9 +165,6 @@ export class SnapshotReceiver {
     const granted = offset + (hasRoom ? CREDIT_CHUNKS * chunkBytes : 0);
     const { term } = getStatus();
     const kind = 'InstallSnapshotReply';
-    // A new node knows the cluster version only from the snapshot.
-    const hasTime = isFeatureEnabled(configuration, 'snapshotReplyTime');
-    const time = hasTime && { repliedAt: Math.round(clock.now()) };
     // If this reply is lost, the leader probes again.
     sendToPeer(this.#context, to, {
       kind,
@@ -178,7 +174,7 @@ export class SnapshotReceiver {
       offset,
       granted,
       result,
-      ...time,
+      repliedAt: Math.round(clock.now()),
     });
   }
 }

@@ -75,7 +75,7 @@ function isGrowingHere({ bootstrap, nodes }: Config, id: number, neighbor: Store
 async function hasData({ path, identity }: StoredNode): Promise<boolean> {
   if (identity.history || identity.origin || identity.hasLog === undefined) return true;
   if (!identity.hasLog) return false;
-  // A cluster gets its ID only after its first entries, and never at cluster version 1.
+  // A cluster gets its ID only after its first entries.
   const { hasEntries } = await import('../../storage/wal/recover.ts');
   return await hasEntries(readOnlyDisk(join(path, 'wal')), identity as LogOwner);
 }

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Config } from '../../../config/schema.ts';
 import type { Client } from '../../client/client.ts';
 import { clientErrorReply, RaftmqError } from '../../client/common/error.ts';
-import { hasFeature, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
+import { OLDEST_VERSION, supportedVersion } from '../../raft/membership/cluster-version.ts';
 import { isVoter } from '../../raft/membership/quorum.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { NodeId } from '../../raft/types.ts';
@@ -138,9 +138,9 @@ export async function resolveJoinOptions(context: JoinContext): Promise<JoinOpti
       advice`${optionName('join')}: the cluster at ${endpoints.join(', ')} is named ${JSON.stringify(cluster)}, but this node is configured for ${JSON.stringify(config.cluster)}; ${setCluster(cluster)}, or join a different cluster`,
     );
   }
-  if (clusterVersion > config.clusterVersion) {
+  if (clusterVersion > supportedVersion(config)) {
     throw new UnsupportedVersionError(
-      describeUnsupportedVersion(clusterVersion, config.clusterVersion),
+      describeUnsupportedVersion(clusterVersion, supportedVersion(config)),
     );
   }
   if (stored && stored.history !== null && clusterId !== null && stored.history !== clusterId) {
@@ -285,13 +285,8 @@ async function addToCluster(
   // A lagging member may still list a previous node with this ID, so the leader must decide.
   const member = members.find((node) => node.id === id && matchesIncarnation(node, incarnation));
   const self = { id, ...endpoints, incarnation };
-  if (member === undefined) {
-    const { clusterVersion = OLDEST_VERSION } = await client.status(REQUEST_OPTIONS);
-    // Nodes of cluster version 1 reject unknown fields.
-    const acceptsVersion = hasFeature(clusterVersion, 'joinVersion');
-    const node = acceptsVersion ? { ...self, version: config.clusterVersion } : self;
-    return (await client.addMember(node)).index;
-  }
+  if (member === undefined)
+    return (await client.addMember({ ...self, version: supportedVersion(config) })).index;
   // The next leader may discard an uncommitted entry, and an old one may predate a removal.
   if (!committed || index < ownIndex) {
     const state = committed ? `older than this node's at entry ${ownIndex}` : 'not committed';

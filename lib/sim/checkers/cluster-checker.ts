@@ -266,7 +266,6 @@ class NodeChecker implements ObservedNode {
     this.#previousState = summarizeState(state);
     const version = committedVersion(state);
     oracle.versions.checkUse(id, version);
-    if (state.snapshot) oracle.versions.checkSnapshot(id, state.snapshot);
     for (const envelope of messages) oracle.checkSend(this, { envelope, ackedHash: null });
     this.#latest = { version, isVoter: isVoter(state.configuration, id) };
     for (const envelope of messagesAfterSync) this.#expectSend(envelope, state);

@@ -1,9 +1,7 @@
 import type { StateSummary } from '../../diagnostics/invariants.ts';
-import type { Snapshot } from '../../raft/log/snapshot.ts';
 import {
+  allowedVersion,
   enabledVersion,
-  forSnapshot,
-  isFeatureEnabled,
   maxSupportedVersion,
   OLDEST_VERSION,
 } from '../../raft/membership/cluster-version.ts';
@@ -39,11 +37,8 @@ export function checkMembership(
 ): void {
   const { index, configuration } = state.configurations.at(-1) as ConfigurationAt;
   const known = log.latestConfiguration;
-  const isIndexUnknown =
-    isInSnapshot(index, state.log) && !isFeatureEnabled(configuration, 'configurationIndex');
-  const isIndexCorrect = isIndexUnknown ? index >= known.index : index === known.index;
   invariant(
-    isIndexCorrect,
+    index === known.index,
     `n${id} uses the configuration at index ${index}, which is not the latest in its log`,
   );
   const isSameContent = known.index === 0 || isEquivalent(configuration, known.configuration);
@@ -77,12 +72,7 @@ function checkTransition(
   previous: Configuration,
   { index, configuration: current }: ConfigurationAt,
 ): void {
-  // A node that restored its configuration from a snapshot must record the member versions again.
-  const recordsVersions = !isSame(current, forSnapshot(current));
-  invariant(
-    recordsVersions || !isSame(previous, current),
-    `the configuration at index ${index} changes nothing`,
-  );
+  invariant(!isSame(previous, current), `the configuration at index ${index} changes nothing`);
   if (previous.outgoing.length > 0) {
     const hasLeftJoint =
       current.outgoing.length === 0 && isSameSet(previous.voters, current.voters);
@@ -111,10 +101,9 @@ function isSame(a: Configuration, b: Configuration): boolean {
  */
 const KNOWN_EQUIVALENT = new WeakMap<Configuration, Configuration>();
 
-/** Compares two configurations as a snapshot stores them, because either may come from one. */
 function isEquivalent(a: Configuration, b: Configuration): boolean {
   if (KNOWN_EQUIVALENT.get(a) === b) return true;
-  if (!isSame(forSnapshot(a), forSnapshot(b))) return false;
+  if (!isSame(a, b)) return false;
   freeze(a);
   KNOWN_EQUIVALENT.set(a, b);
   return true;
@@ -171,8 +160,8 @@ export class VersionChecker {
       const supported = maxSupportedVersion(member);
       const isReported = member.version !== undefined;
       invariant(
-        version === before || isReported,
-        `${prefix}, but n${id} has not reported its version`,
+        version === before || version <= allowedVersion(member),
+        `${prefix}, but n${id} allows only version ${allowedVersion(member)}`,
       );
       // A member that has not reported a version is assumed to support the oldest.
       const didSupport =
@@ -196,19 +185,6 @@ export class VersionChecker {
     invariant(
       version <= supported,
       `n${id} uses version ${version}, but supports only version ${supported}`,
-    );
-  }
-
-  /**
-   * Checks that a snapshot has no member versions before version 2, because older binaries rebuild
-   * the snapshot metadata without them.
-   */
-  checkSnapshot(id: NodeId, { configuration, index }: Snapshot): void {
-    const hasNoVersions = configuration.members.every(({ version }) => version === undefined);
-    const isReadable = enabledVersion(configuration) > OLDEST_VERSION || hasNoVersions;
-    invariant(
-      isReadable,
-      `the snapshot of n${id} at index ${index} records member versions before version 2 is enabled`,
     );
   }
 

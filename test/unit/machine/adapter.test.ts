@@ -16,7 +16,7 @@ import {
 } from '../../../lib/protocol/client/request.ts';
 import { type Entry, makeEntry } from '../../../lib/raft/log/entry.ts';
 import { encodeClock } from '../../../lib/raft/log-clock.ts';
-import { replyToCheck } from '../../../lib/server/compat/digests.ts';
+import { replyToCheck } from '../../../lib/server/requests/consistency-check.ts';
 import { createLogger } from '../../../lib/util/logger.ts';
 import { eventually } from '../../support/wait.ts';
 import { bank } from './bank.ts';

@@ -343,9 +343,21 @@ test('VersionInfo and ClusterInfo survive a round trip', (t) => {
       processId: 0,
     },
   );
+  const details = {
+    isLogEmpty: false,
+    machine: 'custom',
+    machineVersion: 1,
+    enabledMachineVersion: 0,
+  };
   for (const info of [
-    { clusterId: 2 ** 48 - 1, origin: 0xffff_ffff, receiverIncarnation: 7, hasLeader: true },
-    { clusterId: null, origin: null, receiverIncarnation: null, hasLeader: false },
+    {
+      details,
+      clusterId: 2 ** 48 - 1,
+      origin: 0xffff_ffff,
+      receiverIncarnation: 7,
+      hasLeader: true,
+    },
+    { details, clusterId: null, origin: null, receiverIncarnation: null, hasLeader: false },
   ]) {
     t.deepEqual(decodeAtNode2(encodePeerMessage('ClusterInfo', info, 2, node1)), {
       kind: 'ClusterInfo',

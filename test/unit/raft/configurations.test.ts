@@ -4,13 +4,13 @@ import {
   applyChanges,
   leaveJoint,
   type MembershipChange,
-  raiseClusterVersion,
 } from '../../../lib/raft/membership/change.ts';
 import { generateClusterId, isClusterId } from '../../../lib/raft/membership/cluster-id.ts';
 import {
   enabledVersion,
-  forSnapshot,
-  isFeatureEnabled,
+  NEWEST_VERSION as NEW,
+  PREVIOUS_VERSION as OLD,
+  raiseClusterVersion,
 } from '../../../lib/raft/membership/cluster-version.ts';
 import { decodeConfiguration, encodeConfiguration } from '../../../lib/raft/membership/codec.ts';
 import {
@@ -227,24 +227,41 @@ function withVersions(version: number, ...supported: readonly number[]): Configu
   return { ...bootstrapConfiguration(members), ...(version > 1 && { version }) };
 }
 
-const UPGRADES: readonly [description: string, current: Configuration, raisedTo: number | null][] =
+/** Like `withVersions`, but no process has been recorded for the last voter. */
+function withUnseen(version: number, ...supported: readonly number[]): Configuration {
+  const { members, ...rest } = withVersions(version, ...supported, 0);
+  return { ...rest, members: members.map((it) => ({ ...it, incarnation: it.version ? 7 : null })) };
+}
+
+const pinned = (it: Member) => ({ ...it, incarnation: 7 });
+const UPGRADES: readonly [
+  description: string,
+  current: Configuration,
+  raisedTo: number | null,
+  replied?: number[],
+][] = [
+  ['all members support it', withVersions(1, NEW, NEW, NEW), NEW],
+  ['one member runs the previous release', withVersions(1, NEW, NEW, OLD), OLD],
+  ['the highest common version is already enabled', withVersions(OLD, NEW, OLD, NEW), null],
+  ['a member has never started', withUnseen(1, NEW, NEW), NEW, [2]],
+  ['a member has replied, but has no record yet', withUnseen(1, NEW, NEW), OLD, [2, 3]],
+  ['the leader has not recorded its own version', withVersions(1, 0, NEW, NEW), null],
+  ["the leader's record is that of an old release", withVersions(5, 5, 5, 5), null],
+  ['a member last ran an old release', withVersions(5, NEW, NEW, 5), OLD],
   [
-    ['all members support it', withVersions(1, 2, 2, 2), 2],
-    ['one member supports only an older version', withVersions(1, 2, 2, 1), null],
-    ['one member has not reported its version', withVersions(1, 2, 2, 0), null],
-    ['the highest common version is already enabled', withVersions(2, 2, 3, 3), null],
-    ['all members support at least that version', withVersions(2, 3, 3, 4), 3],
-    [
-      'a learner supports only an older version',
-      { ...withVersions(1, 2, 2, 1), voters: [1, 2], learners: [3] },
-      null,
-    ],
-    ['the configuration is joint', { ...withVersions(1, 2, 2, 2), outgoing: [1] }, null],
-    ['a voter has no member record', { ...withVersions(1, 2, 2), voters: [1, 2, 3] }, null],
-  ];
-for (const [description, current, raisedTo] of UPGRADES) {
+    'a member last ran a release that reported no version',
+    { ...withVersions(1, NEW, NEW, 0), members: withVersions(1, NEW, NEW, 0).members.map(pinned) },
+    OLD,
+  ],
+  [
+    'a learner runs the previous release',
+    { ...withVersions(OLD, NEW, NEW, OLD), voters: [1, 2], learners: [3] },
+    null,
+  ],
+];
+for (const [description, current, raisedTo, replied = []] of UPGRADES) {
   test(`the cluster version ${raisedTo === null ? 'is not raised' : `is raised to ${raisedTo}`} if ${description}`, (t) => {
-    t.is(raiseClusterVersion(current)?.version ?? null, raisedTo);
+    t.is(raiseClusterVersion(current, 1, (id) => replied.includes(id))?.version ?? null, raisedTo);
   });
 }
 
@@ -289,17 +306,6 @@ for (const [description, current, change, isAccepted] of VERSION_CHECKS) {
     );
   });
 }
-
-test('features are enabled by version, and snapshots omit member versions before version 2', (t) => {
-  t.deepEqual(
-    [{}, { version: 1 }, { version: 2 }, { version: 3 }].map((config) =>
-      isFeatureEnabled(config, 'configurationIndex'),
-    ),
-    [false, false, true, true],
-  );
-  t.deepEqual(forSnapshot(withVersions(1, 2, 1, 2)), withVersions(1, 0, 0, 0));
-  t.is(forSnapshot(VERSION_2), VERSION_2);
-});
 
 test('generated cluster IDs differ between states and are the same for the same state', (t) => {
   const seeds = [

@@ -2,25 +2,35 @@ import test from 'ava';
 import { formatVersionError } from '../../../lib/protocol/client/operations.ts';
 import { errorReply } from '../../../lib/protocol/client/request.ts';
 import type { Member } from '../../../lib/raft/types.ts';
-import { checkVersion } from '../../../lib/server/compat/check-version.ts';
+import { checkVersion } from '../../../lib/server/common/check-version.ts';
 import { idleOutput } from '../../support/idle-output.ts';
 
-/** Returns the reply to a request for version 4, if only these of nodes 1 to 3 have reported it. */
-function replyWith(reported: readonly number[]) {
+/** Returns the reply to a request that needs `since`, if the members last reported these versions. */
+function replyWith(since: number, reported: readonly (number | undefined)[]) {
   const { status } = idleOutput();
-  const members = [1, 2, 3].map(
-    (id) => ({ id, ...(reported.includes(id) && { version: 4 }) }) as Member,
+  const members = reported.map(
+    (version, i) => ({ id: i + 1, incarnation: version ? 7 : null, version }) as Member,
   );
   return checkVersion({ ...status, configuration: { ...status.configuration, members } }, (it) =>
-    it < 4 ? errorReply('BAD_REQUEST', formatVersionError('a queue', 4, it)) : null,
+    it < since ? errorReply('BAD_REQUEST', formatVersionError('a queue', since, it)) : null,
   );
 }
 
-test('a version error says to start the members that have not reported their version', (t) => {
-  t.like(replyWith([1]), { code: 'NOT_READY', requiresVersion: 4 });
-  const { message = '' } = replyWith([1]) ?? {};
-  t.regex(message, /^a queue requires cluster version 4, .* nodes 2, 3 have not done; start them/);
-  t.notRegex(message, /retry|release/);
-  t.regex(replyWith([1, 2])?.message ?? '', /node 3 has not done; start it/);
-  t.regex(replyWith([1, 2, 3])?.message ?? '', /version 1\. All nodes support it; retry shortly$/);
+test('a request is retried while the leader is about to enable its version', (t) => {
+  for (const reported of [
+    [11, 11, undefined],
+    [11, 11, 11],
+    [3, 3, 3],
+  ]) {
+    const reply = replyWith(5, reported);
+    t.like(reply, { code: 'NOT_READY', requiresVersion: 5 });
+    t.regex(reply?.message ?? '', /^a queue requires cluster version 5, .* retry shortly$/);
+  }
+  t.like(replyWith(11, [11, 11, undefined]), { code: 'NOT_READY', requiresVersion: 11 });
+});
+
+test('a request is rejected with the name of the member that holds its version back', (t) => {
+  const reply = replyWith(11, [11, 10, undefined]);
+  t.is(reply?.code, 'BAD_REQUEST');
+  t.regex(reply?.message ?? '', /Node 2 supports at most version 10; upgrade it/);
 });

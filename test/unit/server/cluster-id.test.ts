@@ -110,7 +110,7 @@ test('a cluster ID report is received even from a peer marked as belonging to an
   const { context, addressBook, network } = setUp({ identity: { origin: 7 }, enabledVersion: 3 });
   addressBook.recordClusterCheck(2, 22, true);
   const received = firstValueFrom(receivePeerMessages(context, addressBook));
-  const report = { clusterId: null, origin: 7, receiverIncarnation: null, hasLeader: false };
+  const report = clusterInfo(2, { origin: 7, hasLeader: false });
   const frames = encodePeerMessage('ClusterInfo', report, 1, {
     cluster: 'test',
     node: 2,

@@ -6,6 +6,7 @@ import {
 } from '../../../lib/protocol/peer/envelope.ts';
 import type { ClusterInfo, Hello, PeerRejection } from '../../../lib/protocol/peer/handshake.ts';
 import type { Input } from '../../../lib/raft/input.ts';
+import { NEWEST_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
 import { bootstrapConfiguration } from '../../../lib/raft/membership/quorum.ts';
 import type { LogRegression, Output, RejectedRequests } from '../../../lib/raft/output.ts';
 import type { RaftStatus } from '../../../lib/raft/state/status.ts';
@@ -13,6 +14,7 @@ import type { Member } from '../../../lib/raft/types.ts';
 import type { NodeContext } from '../../../lib/server/context.ts';
 import { PeerStatus } from '../../../lib/server/observability/peer-status.ts';
 import { AddressBook } from '../../../lib/server/peers/address-book.ts';
+import { toMachineId } from '../../../lib/server/peers/machine-identity.ts';
 import { MEMBER_UPDATE_ID } from '../../../lib/server/peers/member-info-updater.ts';
 import type { LinkEvent } from '../../../lib/transport/network.ts';
 import { SILENT } from '../../../lib/util/logger.ts';
@@ -42,6 +44,12 @@ export const clusterInfo = (from: number, overrides: Partial<ClusterInfo> = {}):
   origin: null,
   receiverIncarnation: null,
   hasLeader: true,
+  details: {
+    isLogEmpty: false,
+    machine: toMachineId(false, undefined),
+    machineVersion: 1,
+    enabledMachineVersion: 0,
+  },
   ...overrides,
 });
 export const hello = (from: number, overrides: Partial<Hello> = {}): Hello => ({
@@ -72,7 +80,7 @@ export const rejection = (
 export function setUp({
   members = [member(1), member(2), member(3)],
   isJoining = false,
-  version = 2,
+  version = NEWEST_VERSION,
   enabledVersion = 1,
   identity = {} as Pick<NodeIdentity, 'clusterId' | 'origin'>,
   logger = SILENT,
@@ -164,8 +172,15 @@ export function setUp({
       }
       return 'unreadable';
     });
+  /** Receives a peer's whole handshake. */
+  const greet = (message: Hello, supported = NEWEST_VERSION): void => {
+    const { from } = message;
+    for (const it of [versionInfo(from, supported), clusterInfo(from), message])
+      peerMessage$.next(it);
+  };
   return {
     context,
+    greet,
     network,
     clock,
     addressBook,

@@ -1,9 +1,14 @@
 import test from 'ava';
+import {
+  NEWEST_VERSION as NEW,
+  PREVIOUS_VERSION as OLD,
+} from '../../../lib/raft/membership/cluster-version.ts';
 import { bootstrapConfiguration } from '../../../lib/raft/membership/quorum.ts';
 import type { RaftStatus } from '../../../lib/raft/state/status.ts';
 import type { Member } from '../../../lib/raft/types.ts';
 import { MEMBER_UPDATE_ID } from '../../../lib/server/peers/member-info-updater.ts';
 import { IdentityError } from '../../../lib/util/errors.ts';
+import { formatLogMessage } from '../../../lib/util/log-messages.ts';
 import { SILENT } from '../../../lib/util/logger.ts';
 import { createNode, step, turn } from '../raft/builders.ts';
 import { receivedWithConfigurationIndex, snapshotReceived } from '../raft/snapshot-fixture.ts';
@@ -19,6 +24,7 @@ import {
 
 const HANDSHAKE = [
   [2, 'VersionInfo'],
+  [2, 'ClusterInfo'],
   [2, 'Hello'],
 ];
 
@@ -34,20 +40,20 @@ test('a node sends its handshake when a link comes up, and every two seconds aft
 });
 
 test('a leader records the incarnation of each member once, including its own', (t) => {
-  const { peerMessage$, emitOutput, inputs } = setUp();
-  peerMessage$.next(hello(2));
+  const { greet, emitOutput, inputs } = setUp();
+  greet(hello(2));
   t.deepEqual(inputs, [], 'a follower proposes no updates');
   emitOutput({ role: 'leader', leader: 1 });
-  t.deepEqual(inputs.splice(0), [update(member(1, 11, 2), member(2, 22, 1))]);
-  peerMessage$.next(hello(2));
+  t.deepEqual(inputs.splice(0), [update(member(1, 11, NEW), member(2, 22, NEW))]);
+  greet(hello(2));
   emitOutput({ commit: 6 });
-  const configuration = bootstrapConfiguration([member(1, 11, 2), member(2, 22), member(3)]);
+  const configuration = bootstrapConfiguration([member(1, 11, NEW), member(2, 22, NEW), member(3)]);
   emitOutput({ configuration, configurationIndex: 7, commit: 7 });
   inputs.splice(0);
-  peerMessage$.next(hello(2));
+  greet(hello(2));
   t.deepEqual(inputs, [], 'the records are up to date');
-  peerMessage$.next(hello(3));
-  t.deepEqual(inputs, [update(member(3, 33, 1))]);
+  greet(hello(3));
+  t.deepEqual(inputs, [update(member(3, 33, NEW))]);
 });
 
 test('a member update that was blocked is retried after the first commit of the term', (t) => {
@@ -57,15 +63,15 @@ test('a member update that was blocked is retried after the first commit of the 
   emitOutput({}, [{ requestIds: [MEMBER_UPDATE_ID], reason: 'ConfigInProgress', leader: 1 }]);
   t.deepEqual(inputs, []);
   emitOutput({ commit: 6, hasCommitted: true });
-  t.deepEqual(inputs, [update(member(1, 11, 2))]);
+  t.deepEqual(inputs, [update(member(1, 11, NEW))]);
 });
 
 test('a leader records the new address of a member that has moved', (t) => {
-  const members = [member(1, 11, 2), member(2, 22), member(3, 33)];
-  const { peerMessage$, emitOutput, inputs } = setUp({ members });
+  const members = [member(1, 11, NEW), member(2, 22, NEW), member(3, 33, NEW)];
+  const { greet, emitOutput, inputs } = setUp({ members });
   emitOutput({ role: 'leader', leader: 1 });
-  peerMessage$.next(hello(2, endpointsOf(8)));
-  t.deepEqual(inputs, [update({ id: 2, ...endpointsOf(8), incarnation: 22, version: 1 })]);
+  greet(hello(2, endpointsOf(8)));
+  t.deepEqual(inputs, [update({ id: 2, ...endpointsOf(8), incarnation: 22, version: NEW })]);
 });
 
 test('a leader logs a warning when the core rejects an address update', (t) => {
@@ -80,36 +86,37 @@ test('a leader logs a warning when the core rejects an address update', (t) => {
 });
 
 test('a leader rejects a member with the wrong incarnation over an auxiliary link', (t) => {
-  const { peerMessage$, link$, emitOutput, addressBook, sent } = setUp({
+  const { greet, link$, emitOutput, addressBook, sent } = setUp({
     members: [member(1), member(2, 5)],
   });
-  peerMessage$.next(hello(2));
+  greet(hello(2));
   t.is(addressBook.nonMembers[0]?.rejection, null, 'a follower may have an outdated member list');
   emitOutput({ role: 'leader', leader: 1 });
-  peerMessage$.next(hello(2));
+  greet(hello(2));
   link$.next({ peer: addressBook.nonMembers[0]?.link ?? 0, up: true });
   t.deepEqual(sent(), [[2, 'IncarnationMismatch']]);
-  peerMessage$.next(hello(2));
+  greet(hello(2));
   t.deepEqual(sent(), [[2, 'IncarnationMismatch']]);
 });
 
 test('a node from another cluster gets a rejection that carries its own cluster name', (t) => {
-  const { peerMessage$, link$, addressBook, sent } = setUp();
-  peerMessage$.next(hello(9, { cluster: 'other' }));
+  const { greet, link$, addressBook, sent } = setUp();
+  greet(hello(9, { cluster: 'other' }));
   link$.next({ peer: addressBook.nonMembers[0]?.link ?? 0, up: true });
   t.deepEqual(sent(), [[9, 'ClusterNameMismatch']]);
 });
 
 test('only a leader rejects a node for not being a member', (t) => {
-  const { peerMessage$, link$, emitOutput, sent } = setUp({ members: [member(1), member(2)] });
-  peerMessage$.next(hello(3));
+  const { greet, link$, emitOutput, sent } = setUp({ members: [member(1), member(2)] });
+  greet(hello(3));
   link$.next({ peer: 3, up: true });
   t.deepEqual(sent(), [
     [3, 'VersionInfo'],
+    [3, 'ClusterInfo'],
     [3, 'Hello'],
   ]);
   emitOutput({ role: 'leader', leader: 1 });
-  peerMessage$.next(hello(3));
+  greet(hello(3));
   t.deepEqual(sent(), [[3, 'NotMember']]);
 });
 
@@ -188,10 +195,10 @@ test('a node exits on a cluster name mismatch only if its log is empty', (t) => 
   t.regex(String(errors[0]), /cluster name mismatch: .* belongs to the cluster "other"/);
 });
 
-test('a leader reports lost entries only to followers that can decode the rejection', (t) => {
-  const members = [member(1), member(2, 22, 3), member(3, 33, 2)];
+test('a leader reports lost entries to the followers that it is connected to', (t) => {
+  const members = [member(1), member(2, 22, NEW), member(3, 33, NEW)];
   const { link$, emitOutput, sent } = setUp({ members });
-  for (const peer of [2, 3]) link$.next({ peer, up: true });
+  link$.next({ peer: 2, up: true });
   sent();
   const regressions = [2, 3].map((id) => ({ id, ackedIndex: 7 }));
   emitOutput({ role: 'leader', leader: 1 }, [], regressions);
@@ -218,88 +225,78 @@ const statusWithVersion = (
   commit: 5,
 });
 
-test('a leader records the version that a member advertises', (t) => {
-  const members = [member(1, 11, 2), member(2, 22), member(3, 33)];
-  const { peerMessage$, emitOutput, inputs } = setUp({ members });
+test('a leader records the version that a member advertises, also if it is lower than before', (t) => {
+  const members = [member(1, 11, NEW), member(2, 22, NEW), member(3, 33, NEW)];
+  const { greet, emitOutput, inputs } = setUp({ members });
   emitOutput({ role: 'leader', leader: 1 });
-  peerMessage$.next(hello(3));
-  peerMessage$.next(versionInfo(2, 2));
-  peerMessage$.next(hello(2));
-  t.deepEqual(inputs, [update(member(2, 22, 2))]);
-});
-
-test('a leader immediately records the lower version of a member that returns downgraded', (t) => {
-  const members = [member(1, 11, 2), member(2, 22, 2)];
-  const { peerMessage$, link$, emitOutput, inputs } = setUp({ members });
-  emitOutput({ role: 'leader', leader: 1 });
-  peerMessage$.next(versionInfo(2, 2));
-  link$.next({ peer: 2, up: false });
-  link$.next({ peer: 2, up: true });
-  peerMessage$.next(hello(2));
-  t.deepEqual(inputs, [update(member(2, 22, 1))]);
-});
-
-test('a version advertisement covers three hellos, after which version 1 is assumed', (t) => {
-  const { peerMessage$, emitOutput, inputs } = setUp({
-    members: [member(1, 11, 2), member(2, 22, 2)],
-  });
-  emitOutput({ role: 'leader', leader: 1 });
-  peerMessage$.next(versionInfo(2, 2));
-  for (let i = 0; i < 3; i += 1) peerMessage$.next(hello(2));
-  t.deepEqual(inputs, []);
-  peerMessage$.next(hello(2));
-  t.deepEqual(inputs, [update(member(2, 22, 1))]);
+  greet(hello(3));
+  greet(hello(2), OLD);
+  t.deepEqual(inputs, [update(member(2, 22, OLD))]);
 });
 
 test('a member that does not support the cluster version is rejected and not recorded', (t) => {
-  const { peerMessage$, link$, emitOutput, inputs, sent } = setUp();
-  emitOutput({
-    role: 'leader',
-    leader: 1,
-    ...statusWithVersion(2, member(1, 11, 2), member(2, 22, 2)),
-  });
+  const { greet, link$, emitOutput, inputs, sent } = setUp();
+  const members = [member(1, 11, NEW), member(2, 22, NEW)];
+  emitOutput({ role: 'leader', leader: 1, ...statusWithVersion(NEW, ...members) });
   link$.next({ peer: 2, up: true });
   sent();
-  peerMessage$.next(versionInfo(2, 1));
-  peerMessage$.next(hello(2));
+  greet(hello(2), OLD);
   t.deepEqual([sent(), inputs], [[[2, 'VersionUnsupported']], []]);
 });
 
-test('a member is not rejected as outdated because a link broke before its hello', (t) => {
-  const { peerMessage$, link$, emitOutput, sent } = setUp();
-  emitOutput(statusWithVersion(2, member(1, 11, 2), member(2, 22, 2)));
-  for (let i = 0; i < 3; i += 1) {
-    peerMessage$.next(versionInfo(2, 2));
-    for (const up of [false, true]) link$.next({ peer: 2, up });
-    sent();
-    peerMessage$.next(hello(2));
-    t.deepEqual(sent(), []);
-  }
-  // Version 1 never sends its version.
+test('a node that has skipped a release ignores its old peers, and does not make them exit', (t) => {
+  const warnings: string[] = [];
+  const warn = (event: string, fields = {}) => warnings.push(formatLogMessage(event, fields).text);
+  const members = [member(1, 11, 8), member(2, 22, 8)];
+  const { greet, link$, addressBook, sent, errors } = setUp({
+    members,
+    enabledVersion: 8,
+    logger: { ...SILENT, warn },
+  });
+  link$.next({ peer: 2, up: true });
+  sent();
+  greet(hello(2), 8);
+  t.deepEqual([sent(), errors], [[], []]);
+  t.is(addressBook.checkSender(2, 22), 'node 2 supports only cluster version 8');
+  t.regex(
+    warnings.join(),
+    /supports cluster version 8, .* at version 10\. First run raftmq 0\.9\.0/,
+  );
+  greet(hello(2), OLD);
+  t.is(addressBook.checkSender(2, 22), null);
+});
+
+test('a hello is neither recorded nor rejected if a link broke after the version was sent', (t) => {
+  const { peerMessage$, link$, emitOutput, inputs, sent } = setUp();
+  const members = [member(1, 11, NEW), member(2, 22, OLD)];
+  emitOutput({ role: 'leader', leader: 1, ...statusWithVersion(OLD, ...members) });
+  peerMessage$.next(versionInfo(2, NEW));
+  for (const up of [false, true]) link$.next({ peer: 2, up });
+  sent();
   peerMessage$.next(hello(2));
-  t.deepEqual(sent(), [[2, 'VersionUnsupported']]);
+  t.deepEqual([sent(), inputs], [[], []]);
 });
 
 test('a node rejected for its version exits only if it really lacks that version', (t) => {
-  const { peerMessage$, errors } = setUp();
-  peerMessage$.next(rejection('VersionUnsupported', { version: 2 }));
-  t.deepEqual(errors, [], 'the node supports version 2, so its advertisement must have been lost');
+  const { peerMessage$, errors } = setUp({ version: OLD });
+  peerMessage$.next(rejection('VersionUnsupported', { version: OLD }));
+  t.deepEqual(errors, [], 'the rejection was meant for an earlier process');
   peerMessage$.next(rejection('VersionUnsupported', { version: 99 }));
   t.regex(
     String(errors[0]),
-    /switched to version 99, but this node supports at most version 2; upgrade raftmq .* version 99/,
+    /switched to version 99, but this node supports at most version 10; upgrade raftmq .* version 99/,
   );
 });
 
 test('a node persists the cluster version once committed, and exits on an unsupported one', (t) => {
-  const { emitOutput, persistedVersions, errors } = setUp();
-  emitOutput({ ...statusWithVersion(2, member(1, 11, 2)), configurationIndex: 6 });
+  const { emitOutput, persistedVersions, errors } = setUp({ version: OLD });
+  emitOutput({ ...statusWithVersion(OLD, member(1, 11, OLD)), configurationIndex: 6 });
   t.deepEqual(persistedVersions, []);
   emitOutput({ commit: 6 });
   emitOutput({ commit: 7 });
-  t.deepEqual([persistedVersions, errors], [[2], []]);
-  emitOutput({ ...statusWithVersion(3, member(1, 11, 3)), configurationIndex: 9 });
-  t.regex(String(errors[0]), /switched to version 3/);
+  t.deepEqual([persistedVersions, errors], [[OLD], []]);
+  emitOutput({ ...statusWithVersion(NEW, member(1, 11, NEW)), configurationIndex: 9 });
+  t.regex(String(errors[0]), /switched to version 11/);
 });
 
 test('a joiner takes a rejection for its removal only if its addition was committed before', (t) => {
@@ -321,13 +318,13 @@ test('a joiner takes a rejection for its removal only if its addition was commit
 });
 
 test('a leader does not revert the new address of a member that has stopped', (t) => {
-  const members = [member(1, 11, 2), member(2, 22), member(3, 33)];
-  const { peerMessage$, emitOutput, inputs } = setUp({ members });
+  const members = [member(1, 11, NEW), member(2, 22, NEW), member(3, 33, NEW)];
+  const { greet, emitOutput, inputs } = setUp({ members });
   emitOutput({ role: 'leader', leader: 1 });
-  peerMessage$.next(hello(2));
-  const moved = members.with(1, { ...member(2, 22), ...endpointsOf(8) });
+  greet(hello(2));
+  const moved = members.with(1, { ...member(2, 22, NEW), ...endpointsOf(8) });
   emitOutput({ configuration: bootstrapConfiguration(moved), configurationIndex: 7, commit: 7 });
   t.deepEqual(inputs, []);
-  peerMessage$.next(hello(2));
-  t.deepEqual(inputs, [update(member(2, 22, 1))], 'it has restarted at its old address');
+  greet(hello(2));
+  t.deepEqual(inputs, [update(member(2, 22, NEW))], 'it has restarted at its old address');
 });

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { WaitReporter } from '../../../lib/server/peers/handshake.ts';
+import { WaitReporter } from '../../../lib/server/peers/wait-reporter.ts';
 import { createMember } from '../../../lib/sim/identity.ts';
 import { formatLogMessage } from '../../../lib/util/log-messages.ts';
 import { createLogger } from '../../../lib/util/logger.ts';

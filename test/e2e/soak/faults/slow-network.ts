@@ -1,7 +1,6 @@
 import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { hasFeature } from '../../../../lib/raft/membership/cluster-version.ts';
 import type { Prng } from '../../../../lib/sim/prng.ts';
 import { canIsolate, isolate } from '../../conditions/packet-network.ts';
 import type { Fault, Soak } from '../context.ts';
@@ -9,8 +8,7 @@ import type { Fault, Soak } from '../context.ts';
 const PRESET = fileURLToPath(new URL('../presets/slow-network.js', import.meta.url));
 
 /** The proxy between the other nodes cannot lose packets, so this fault has a cluster of its own. */
-async function runPreset({ binary, clusterVersion }: Soak, random: Prng): Promise<string> {
-  if (!hasFeature(clusterVersion, 'handOverCount')) return 'skipped, because the build is too old';
+async function runPreset({ binary }: Soak, random: Prng): Promise<string> {
   if (!canIsolate()) return 'skipped, because network namespaces or /dev/net/tun are not available';
   const seed = random.integer(1, 1_000_000);
   const [program, ...args] = isolate([process.execPath, PRESET, binary]);

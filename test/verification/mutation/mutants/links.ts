@@ -86,9 +86,6 @@ export const FAST_FAILOVER = {
   'closed-link-ignored': replace(() => import('../../../../lib/raft/failover.ts'), {
     onLinkChanged: () => {},
   }),
-  'fast-failover-before-version-4': replace(() => import('../../../../lib/raft/failover.ts'), {
-    isFastFailoverEnabled: () => true,
-  }),
   'early-vote-without-a-closed-link': replace(() => import('../../../../lib/raft/failover.ts'), {
     canFailOver: (real, state) =>
       real(patch(state, { failover: patch(state.failover, { isLeaderSuspected: true }) })),

@@ -69,7 +69,18 @@ function sampleMessages(): readonly (readonly Uint8Array[])[] {
     encodePeerMessage('VersionInfo', { version: 3, processId: 9 }, 2, SENDER),
     encodePeerMessage(
       'ClusterInfo',
-      { clusterId: 7, origin: null, receiverIncarnation: 5, hasLeader: true },
+      {
+        clusterId: 7,
+        origin: null,
+        receiverIncarnation: 5,
+        hasLeader: true,
+        details: {
+          isLogEmpty: false,
+          machine: 'custom',
+          machineVersion: 1,
+          enabledMachineVersion: 0,
+        },
+      },
       2,
       SENDER,
     ),

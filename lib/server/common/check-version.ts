@@ -1,5 +1,9 @@
 import { type ErrorReply, errorReply } from '../../protocol/client/request.ts';
-import { NEWEST_VERSION, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
+import {
+  allowedVersion,
+  NEWEST_VERSION,
+  OLDEST_VERSION,
+} from '../../raft/membership/cluster-version.ts';
 import { committedVersion } from '../../raft/state/configurations.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 
@@ -26,32 +30,16 @@ export function checkVersion(
   while (requiredVersion <= NEWEST_VERSION && check(requiredVersion) !== null) requiredVersion += 1;
   if (requiredVersion > NEWEST_VERSION) return error;
   const { members } = status.configuration;
-  const olderMember = members.find(
-    (member) => (member.version ?? requiredVersion) < requiredVersion,
-  );
+  const olderMember = members.find((member) => allowedVersion(member) < requiredVersion);
   if (olderMember) {
     const hint =
-      `Node ${olderMember.id} supports at most version ${olderMember.version}; ` +
+      `Node ${olderMember.id} supports at most version ${allowedVersion(olderMember)}; ` +
       'upgrade it, or restart it with a higher clusterVersion setting';
     return { ...error, message: `${error.message}. ${hint}` };
   }
-  const unreported = members.filter((member) => member.version === undefined).map(({ id }) => id);
   // No member is known to be old, so the words about releases would mislead.
   const problem = error.message.replace(/; it is enabled once .*/, '');
-  const message = `${problem}. ${explainWait(unreported)}`;
+  const message = `${problem}. The leader is about to raise the version; retry shortly`;
   const { requiresVersion = requiredVersion } = error;
   return { ...errorReply('NOT_READY', message), requiresVersion };
-}
-
-/** A member reports its version when it connects, so waiting does not help while it is down. */
-function explainWait(unreported: readonly number[]): string {
-  if (unreported.length === 0) return 'All nodes support it; retry shortly';
-  const [subject, them] =
-    unreported.length === 1
-      ? [`node ${unreported[0]} has`, 'it']
-      : [`nodes ${unreported.join(', ')} have`, 'them'];
-  return (
-    `It is enabled once every member has reported its version, which ${subject} not done; ` +
-    `start ${them}, or remove a permanently lost member with raftmq remove ID`
-  );
 }

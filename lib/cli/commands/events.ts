@@ -1,7 +1,6 @@
 import { type Client, connect } from '../../client/client.ts';
 import { ClientAuth } from '../../client/platform/auth.ts';
 import { EventSource } from '../../client/platform/event-source.ts';
-import { isPort } from '../../client/platform/port-probe.ts';
 import { type DecodedEvent, decodeEvent } from '../../protocol/events.ts';
 import { toJson, toText } from '../../protocol/msgpack/to-text.ts';
 import { printable, unambiguous } from '../../util/characters.ts';
@@ -100,7 +99,6 @@ function subscribeToEvents(
       if (!rejection || hasConnected) {
         const cause = rejection ? ` (${rejection})` : '';
         const problem = `cannot reach any node at ${endpoints.join(', ')}${cause}`;
-        if (!hasConnected) void warnAboutClientPorts(endpoints, auth);
         return warn(`${problem}; still trying${hasConnected ? '' : advice}`);
       }
       warn(`${rejection} (${[...rejections.keys()].join(', ')})`);
@@ -109,13 +107,6 @@ function subscribeToEvents(
     const timer = setTimeout(checkConnected, CONNECT_WARNING_MS);
     onStopSignal(() => stop(0));
   });
-}
-
-/** Every other command takes client ports in `--endpoints`, so users often pass those here too. */
-async function warnAboutClientPorts(endpoints: readonly string[], auth: ClientAuth): Promise<void> {
-  const results = await Promise.all(endpoints.map((it) => isPort('client', auth.strategyFor(it))));
-  for (const endpoint of endpoints.filter((_, i) => results[i]))
-    warn(`${endpoint} is a client port; pass the events ports with --event-endpoints LIST`);
 }
 
 /**

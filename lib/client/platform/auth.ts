@@ -9,7 +9,6 @@ import { unambiguous } from '../../util/characters.ts';
 import { ConfigError } from '../../util/errors.ts';
 import { emitWarning } from '../common/warning.ts';
 import type { DialTarget } from './dial.ts';
-import { type ClientPort, isPort } from './port-probe.ts';
 
 /** The client's key file, or else its secret. With neither, it connects without authentication. */
 export type ClientAuthOptions = {
@@ -58,8 +57,8 @@ export class ClientAuth {
   }
 
   /** Each socket needs its own strategy, or two would skip the right key by both moving on. */
-  strategyFor(endpoint: string, port: ClientPort = 'client'): ClientDialStrategy {
-    return new ClientDialStrategy(this, endpoint, port);
+  strategyFor(endpoint: string): ClientDialStrategy {
+    return new ClientDialStrategy(this, endpoint);
   }
 
   /** Reads the credentials again, because a key file or a node's directory may have changed. */
@@ -108,7 +107,6 @@ export class ClientDialStrategy implements Dial.DialStrategy {
   authError: string | null = null;
   readonly endpoint: string;
   readonly #auth: ClientAuth;
-  readonly #port: ClientPort;
   /** The index in `ClientAuth.entries` of the key being tried. */
   #index: number;
   /** The list from which the current socket has its key. */
@@ -116,9 +114,8 @@ export class ClientDialStrategy implements Dial.DialStrategy {
   /** The number of consecutive handshakes that the node closed early. */
   #earlyCloses = 0;
 
-  constructor(auth: ClientAuth, endpoint: string, port: ClientPort) {
+  constructor(auth: ClientAuth, endpoint: string) {
     this.#auth = auth;
-    this.#port = port;
     this.endpoint = endpoint;
     this.#dialedEntries = auth.entries;
     const accepted = auth.accepted.get(endpoint);
@@ -169,18 +166,7 @@ export class ClientDialStrategy implements Dial.DialStrategy {
     this.#index = this.#dialedEntries.indexOf(next);
     if (tookMs > EARLY_CLOSE_MS + 2 * probe.tookMs) return REDIAL_MS.starting;
     if (++this.#earlyCloses < EARLY_CLOSES_MAX * keys.length) return REDIAL_MS.nextKey;
-    const isOtherPort = await this.#isOtherPort(keys);
-    return this.#recordAuthError(isOtherPort ? WRONG_PORT[this.#port] : auth.describe('mismatch'));
-  }
-
-  /** Returns whether the endpoint accepts these keys as the port that this socket cannot use. */
-  async #isOtherPort(keys: readonly SecretKey[]): Promise<boolean> {
-    const port = this.#port === 'client' ? 'events' : 'client';
-    for (const key of keys) {
-      const target = { endpoint: this.endpoint, credentials: toSocketOptions(key) };
-      if (await isPort(port, target)) return true;
-    }
-    return false;
+    return this.#recordAuthError(auth.describe('mismatch'));
   }
 
   /** Switches between CURVE and plaintext to match the node. Returns the redial delay. */
@@ -207,15 +193,12 @@ function toSocketOptions({ pair, serverKey }: SecretKey): DialTarget['credential
   };
 }
 
-/** By the port that the client needs. */
-const WRONG_PORT = {
-  client: 'the endpoint is an events port; use the client port instead',
-  events: 'the endpoint is a client port; use the events port instead',
-} as const;
 const SECRET_REQUIRED =
   'the secret is missing: the cluster requires one, so set RAFTMQ_SECRET (or the option secret of ' +
   'connect), or pass a key file (--keys FILE, or the option keys). raftmq work and raftmq lock do not ' +
   'pass the variable on. An embedded node without members needs only --data DIR, or the option data';
+/** With CURVE, a node closes the connection in the same way for a wrong socket type and for a wrong cluster key. */
+const RIGHT_PORT = 'check that no client port is given as an events port, or the reverse';
 const NOT_PEER_PORT = 'check that the endpoint is not a peer port, which accepts no client key';
 
 /** By what the node does: it has no authentication, has another cluster key, or lacks the client's key. */
@@ -225,7 +208,7 @@ const SECRET_FAILURES = {
     'of connect), or set it to SECRET,none while the cluster is being closed',
   mismatch:
     'the secret is wrong: the cluster has another one. Check RAFTMQ_SECRET (or the option secret of ' +
-    'connect) and the endpoints. During a rotation, set it to NEW,OLD',
+    `connect), which is NEW,OLD during a rotation. If it is right, ${RIGHT_PORT}`,
   unknown:
     'the secret is wrong: the cluster does not recognize its client key, or has revoked it. Get a ' +
     `current value with raftmq secret --role. If it is current, ${NOT_PEER_PORT}`,
@@ -240,7 +223,7 @@ const KEY_FILE_FAILURES: Record<
     'RAFTMQ_SECRET to VALUE,none instead, where raftmq secret --keys FILE prints VALUE',
   mismatch: (file) =>
     `cluster key mismatch: ${file} was created for a different cluster. Check the key file and ` +
-    'the endpoints. If the cluster key was rotated, put the new cluster.key next to the key file',
+    `its cluster.key, which a rotation replaces. If both are right, ${RIGHT_PORT}`,
   unknown: (file, name) =>
     `the cluster does not recognize the key of ${unambiguous(name)} in ${file}: ` +
     `add it with raftmq keys add and install it on every node. If it is installed, ${NOT_PEER_PORT}`,

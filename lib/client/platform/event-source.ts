@@ -24,7 +24,7 @@ export class EventSource implements Subscription {
     ...callbacks
   }: SubscriptionOptions) {
     const { onMessage, onUp, onDisconnected, onAuthRejected } = callbacks;
-    const strategy = auth.strategyFor(endpoint, 'events');
+    const strategy = auth.strategyFor(endpoint);
     this.#topics = new Set(topics);
     this.#dial = dial(
       strategy,

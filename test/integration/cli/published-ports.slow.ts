@@ -63,13 +63,10 @@ test.serial('the gateway streams a channel through published ports', async (t) =
   }
 });
 
-test.serial(
-  'subscribe and events name their own option if they reach no events port',
-  async (t) => {
-    const { endpoint } = await startPublishedNode(t);
-    const subscribe = raftmq(t, 'subscribe', 'news', '--endpoints', endpoint);
-    t.regex(await subscribe.waitForStderr('127.0.0.2'), /raftmq health .*--event-endpoints LIST/);
-    const events = raftmq(t, 'events', '--endpoints', endpoint);
-    t.regex(await events.waitForStderr('is a client port'), /--event-endpoints LIST/);
-  },
-);
+test.serial('subscribe and events warn if they reach no events port', async (t) => {
+  const { endpoint } = await startPublishedNode(t);
+  const subscribe = raftmq(t, 'subscribe', 'news', '--endpoints', endpoint);
+  t.regex(await subscribe.waitForStderr('127.0.0.2'), /raftmq health .*--event-endpoints LIST/);
+  const events = raftmq(t, 'events', '--endpoints', endpoint);
+  t.regex(await events.waitForStderr(endpoint), /cannot reach any node|as an events port/);
+});

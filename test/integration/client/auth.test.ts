@@ -187,14 +187,14 @@ test('a client without a key finds out whether a node that closed the handshake 
   }
 });
 
-test('a client with the right key names a wrong port instead of a key mismatch', async (t) => {
+test('a client with the right key is told to check the port, if a node keeps closing the handshake', async (t) => {
   const [node] = (await open(t, ['keyed'])) as [FakeNode];
-  const strategy = new ClientAuth({ keys: file('alice') }).strategyFor(node.endpoint, 'events');
+  const strategy = new ClientAuth({ keys: file('alice') }).strategyFor(node.endpoint);
   const error = await eventually(async () => {
     await strategy.onRejected({ code: 'EPIPE' }, 1);
     return strategy.authError ?? false;
   });
-  t.is(error, 'the endpoint is a client port; use the events port instead');
+  t.regex(error, /check that no client port is given as an events port/);
 });
 
 const connects = test.macro({

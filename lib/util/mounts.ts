@@ -1,4 +1,4 @@
-import { closeSync, openSync, readFileSync, realpathSync } from 'node:fs';
+import { readFileSync, realpathSync } from 'node:fs';
 
 /**
  * Returns the files that are bind-mounted by themselves, as with `docker run -v FILE:FILE`. Such a mount
@@ -21,41 +21,6 @@ export function readMountedName(path: string): string | null {
     return source?.match(/[^/]*(?:\/\/deleted)?$/)?.[0] ?? null;
   } catch {
     return null;
-  }
-}
-
-export type MountOptions = {
-  /** Whether this mount is read-only. Other mounts of its file system may be writable. */
-  readonly isReadOnly: boolean;
-  readonly isFileSystemReadOnly: boolean;
-};
-
-/** Describes the mount that holds an existing path. Returns null if the system does not report it. */
-export function readMountOptions(path: string): MountOptions | null {
-  try {
-    const id = readMountId(realpathSync(path));
-    const fields = readMountTable().find(([candidate]) => candidate === id);
-    if (fields === undefined) return null;
-    const isReadOnly = (options = ''): boolean => /(?:^|,)(?:emergency_)?ro(?:,|$)/.test(options);
-    return {
-      isReadOnly: isReadOnly(fields[5]),
-      isFileSystemReadOnly: isReadOnly(fields.at(-1)),
-    };
-  } catch {
-    return null;
-  }
-}
-
-/** Linux's O_PATH, which opens a file without permission to read it. */
-const O_PATH = 0o10000000;
-
-/** The table also lists mounts that later ones hide, so a path alone does not identify its mount. */
-function readMountId(path: string): string | undefined {
-  const fd = openSync(path, O_PATH);
-  try {
-    return /^mnt_id:\s*(\d+)$/m.exec(readFileSync(`/proc/self/fdinfo/${fd}`, 'utf8'))?.[1];
-  } finally {
-    closeSync(fd);
   }
 }
 

@@ -109,7 +109,7 @@ export async function checkPermissions({ data, nodes }: Config): Promise<void> {
       accessSync(path, constants.R_OK | constants.W_OK | constants.X_OK);
     }
   } catch (reason) {
-    const { code, message } = storageError('write to', path, reason, root);
+    const { code, message } = storageError('write to', path, reason);
     throw new StorageError(code, `${message}; or choose another directory with --data DIR`);
   }
 }

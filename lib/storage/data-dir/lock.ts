@@ -119,7 +119,7 @@ export function tryAcquireLock(root: string): number | null {
       if (!isAcquired) closeSync(fd);
     }
   } catch (error) {
-    throw storageError('lock', path, error, dirname(root));
+    throw storageError('lock', path, error);
   }
 }
 

@@ -33,7 +33,7 @@ export async function adoptOldReserve(root: string, walPath: string): Promise<vo
  * two levels above `root` are always synced, because an interrupted start may have created them.
  */
 export async function createDirectories(root: string, walPath: string): Promise<void> {
-  const created = await withStorageError('create', walPath, makeDirectory(walPath), dirname(root));
+  const created = await withStorageError('create', walPath, makeDirectory(walPath));
   const grandparent = dirname(dirname(root));
   const parentOfCreated = created === undefined ? grandparent : dirname(created);
   const highest = parentOfCreated.length < grandparent.length ? parentOfCreated : grandparent;

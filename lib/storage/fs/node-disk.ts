@@ -5,7 +5,6 @@ import { dirname, join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { StorageError } from '../../util/errors.ts';
-import { explainDenied, explainReadOnly } from './access-remedy.ts';
 import type { Disk, DiskFile } from './disk.ts';
 import { isDirectory } from './files.ts';
 
@@ -220,36 +219,24 @@ export async function withStorageError<T>(
   action: string,
   path: string,
   work: Promise<T>,
-  directory?: string,
 ): Promise<T> {
   try {
     return await work;
   } catch (error) {
-    throw storageError(action, path, error, directory);
+    throw storageError(action, path, error);
   }
 }
 
-/**
- * Converts a system error into a StorageError that names the action, the path and a remedy.
- *
- * @param directory The directory that the user must make writable.
- */
-export function storageError(
-  action: string,
-  path: string,
-  error: unknown,
-  directory = dirname(path),
-): StorageError {
+/** Converts a system error into a StorageError that names the action, the path and a remedy. */
+export function storageError(action: string, path: string, error: unknown): StorageError {
   if (error instanceof StorageError) return error;
   const { code = '', message } = error as NodeJS.ErrnoException;
   const isFull = code === 'ENOSPC' || code === 'EDQUOT';
-  const text = `cannot ${action} ${path}: ${message}; ${findRemedy(code, path, directory)}`;
+  const text = `cannot ${action} ${path}: ${message}; ${findRemedy(code, path)}`;
   return new StorageError(isFull ? 'FULL' : 'IO', text, { cause: error });
 }
 
-function findRemedy(code: string, path: string, directory: string): string {
-  if (code === 'EROFS') return explainReadOnly(path, directory);
-  if (code === 'EACCES' || code === 'EPERM') return explainDenied(path, directory);
+function findRemedy(code: string, path: string): string {
   if (code === 'ENOSPC' && hasNoInodes(path))
     return 'the file system has no free inodes (df -i), so delete files that are not needed, then try again';
   return REMEDIES[code] ?? 'check the disk and the kernel log, then try again';
@@ -265,7 +252,14 @@ export function hasNoInodes(path: string): boolean {
   }
 }
 
+const DENIED = 'give this user read and write permission, or run as the owner';
+
 const REMEDIES: Record<string, string> = {
+  EROFS:
+    'the file system is mounted read-only, so use a directory on a writable volume. If it was writable before, ' +
+    'check the kernel log for disk errors. Under systemd, list the directory in ReadWritePaths',
+  EACCES: DENIED,
+  EPERM: DENIED,
   ENOENT: 'correct the path, or create the missing file or directory',
   ENOTDIR: 'a component of the path is a file, so specify a directory instead',
   EISDIR: 'the path is a directory, so specify a file instead',

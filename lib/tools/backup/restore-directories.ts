@@ -157,7 +157,7 @@ async function markDirectories(roots: readonly string[]): Promise<() => void> {
   };
   try {
     for (const parent of new Set(roots.map(dirname))) {
-      const topmost = await withStorageError('create', parent, makeDirectory(parent), parent);
+      const topmost = await withStorageError('create', parent, makeDirectory(parent));
       if (topmost !== undefined) steps.push(() => removeEmptyDirectories(parent, topmost));
     }
     // These calls are synchronous, so that no directory stays unmarked for more than an instant.

@@ -8,17 +8,15 @@ import {
   statSync,
   writeSync,
 } from 'node:fs';
-import { dirname, join, relative, sep } from 'node:path';
+import { join, relative, sep } from 'node:path';
 import { RecordingError, readRecording } from '../../diagnostics/recorder/read-recording.ts';
 import { STAMP_NAME } from '../../kv/lmdb/shutdown-marker.ts';
 import { IDENTITY_FILE } from '../../storage/data-dir/identity.ts';
 import { LOCK_FILE } from '../../storage/data-dir/lock.ts';
 import { RESTORE_RECORD } from '../../storage/data-dir/restore-marker.ts';
-import { explainReadOnly, isReadOnlyView } from '../../storage/fs/access-remedy.ts';
 import { FILE_MODE, storageError } from '../../storage/fs/node-disk.ts';
 import { classifyFileName } from '../../storage/snapshot/format.ts';
 import { isTemporary, RESERVE_FILE } from '../../storage/wal/segment.ts';
-import { StorageError } from '../../util/errors.ts';
 import { GIT_IGNORE_FILE } from '../../util/git-ignore.ts';
 import { plural } from '../../util/plural.ts';
 import { type CheckResult, fatal, note, ok, warning } from './finding.ts';
@@ -36,12 +34,7 @@ export function* checkPermissions(
   const writeError = rootError ?? tryWriting(root);
   if (writeError?.code === 'EROFS') {
     // Report this once instead of for every file.
-    const message = isReadOnlyView(root)
-      ? `${root}: the node cannot start: ${explainReadOnly(root, dirname(root))}`
-      : `${root}: the file system is mounted read-only, so the node cannot start. Mount it for ` +
-        'writing (mount -o remount,rw). If it was writable before, first check the kernel log for ' +
-        'disk errors, and run fsck';
-    yield fatal(new StorageError('IO', message));
+    yield fatal(storageError('write to', root, writeError));
     return;
   }
   // `checkBudget` explains a full disk better, but it cannot see the quota of a user.

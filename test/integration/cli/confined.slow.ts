@@ -1,11 +1,9 @@
-import { chmodSync, chownSync, mkdirSync } from 'node:fs';
+import { chmodSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { ExecutionContext } from 'ava';
-import { storageError } from '../../../lib/storage/fs/node-disk.ts';
 import { runConfined, testConfined } from '../../support/confined.ts';
 import { startInProcessCluster } from '../../support/in-process-cluster.ts';
-import { testIf } from '../../support/prerequisite.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { raftmq } from './process.ts';
 
@@ -45,9 +43,8 @@ testConfined('an error on a protected directory names ReadWritePaths and the pat
   ];
   for (const [directory, ...argv] of cases) {
     const output = expectFailure(t, protect(top), argv);
-    t.true(output.includes(`add ReadWritePaths=${directory} to`), output);
-    t.regex(output, /In a container, mount a writable volume/);
-    t.notRegex(output, /disk errors/);
+    t.true(output.includes(`${directory}`), output);
+    t.regex(output, /EROFS.*list the directory in ReadWritePaths/);
   }
 });
 
@@ -63,24 +60,12 @@ testConfined('an error on a read-only file system mentions disk errors', (t) => 
   t.regex(output, /check the kernel log for disk errors/);
 });
 
-testConfined('an error about permissions gives the user, the owner and the mode', (t) => {
+testConfined('an error about permissions gives the path and the remedy', (t) => {
   const top = temporaryDirectory(t);
   chmodSync(top, 0o500);
   const output = expectFailure(t, '', ['node', '--id', '1', '--data', join(top, 'data')]);
-  t.true(output.includes(`runs as root, and ${top} belongs to this user and has mode 500`), output);
+  t.regex(output, new RegExp(`${top}/data.*EACCES.*give this user read and write permission`));
 });
-
-testIf(process.getuid?.() === 0, 'root')(
-  'an error about another owner says how to create the directory',
-  (t) => {
-    const top = temporaryDirectory(t);
-    chownSync(top, 65_534, 65_534);
-    const data = join(top, 'data');
-    const { message } = storageError('create', join(data, '1', 'wal'), { code: 'EACCES' }, data);
-    t.true(message.includes(`${top} belongs to uid 65534`), message);
-    t.true(message.endsWith(`install -d -o root ${data}`), message);
-  },
-);
 
 testConfined('backup --out - names TMPDIR if it cannot create its temporary file', (t) => {
   const top = temporaryDirectory(t);

@@ -138,7 +138,7 @@ test('doctor reports a read-only file system as fatal', (t) => {
     throw Object.assign(new Error('read-only'), { code: 'EROFS' });
   });
   t.deepEqual([found?.level, others], ['refuses', []]);
-  t.regex(found?.says ?? '', /mounted read-only.*remount,rw/);
+  t.regex(found?.says ?? '', /mounted read-only.*writable volume/);
 });
 
 test('doctor reports a file system as fatal if writes fail although its files look writable', (t) => {

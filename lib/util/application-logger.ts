@@ -22,7 +22,7 @@ export function adaptLogger(logger: Logger, config: Config, node: number | null)
   return createLogger((level, event, fields) => {
     try {
       if (!(PINO_SYMBOL in logger)) return logger[level](event, fields);
-      const message = formatLogMessage(event, fields, 'application').text;
+      const message = formatLogMessage(event, fields).text;
       (logger as unknown as PinoLogger)[level]({ node, event, ...fields }, message);
     } catch (error) {
       const reason = `the logger threw: ${describeException(error).reason}`;
@@ -36,7 +36,7 @@ export function createStderrLogger({ log }: Config, node: number | null): Logger
   const prefix = node === null ? 'raftmq' : `raftmq node ${node}`;
   return createLogger((level, event, { stack, ...fields }) => {
     if (LEVELS.indexOf(level) < LEVELS.indexOf(log.level)) return;
-    const { text, rest } = formatLogMessage(event, fields, 'application');
+    const { text, rest } = formatLogMessage(event, fields);
     if (log.format === 'json') {
       const line = { level, time: new Date(), node, event, msg: text, ...fields, stack };
       return console.error(JSON.stringify(line));

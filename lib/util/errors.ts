@@ -3,7 +3,6 @@ import type { Inlined } from './inlined.ts';
 // The errors in this file end a stream or the process. A rejected request is not one of them: it
 // is returned as a value.
 
-import { type Advice, createAdvisedError } from './advice.ts';
 import { brand } from './brand.ts';
 
 /** A bug in raftmq. */
@@ -65,18 +64,6 @@ export class IdentityError extends Error {
   }
 
   override readonly name = 'IdentityError';
-}
-
-export function createIdentityError(advice: Advice): IdentityError {
-  return createAdvisedError((message) => new IdentityError(message), advice);
-}
-
-export function createConfigError(advice: Advice): ConfigError {
-  return createAdvisedError((message) => new ConfigError([message]), advice);
-}
-
-export function createStorageError(code: StorageCode, advice: Advice): StorageError {
-  return createAdvisedError((message) => new StorageError(code, message), advice);
 }
 
 /** A node with an empty log started as an initial member, but its cluster exists without it. */

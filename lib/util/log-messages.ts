@@ -1,13 +1,3 @@
-import {
-  type Advice,
-  advice,
-  formatAdvice,
-  JOIN,
-  REJOIN,
-  type Reader,
-  removeMember,
-  SET_DATA,
-} from './advice.ts';
 import { formatBytes } from './bytes.ts';
 import { printable } from './characters.ts';
 import type { LogFields } from './logger.ts';
@@ -19,7 +9,7 @@ type Variants = {
   readonly [value: string]: string;
 };
 
-type Template = string | Advice | Variants;
+type Template = string | Variants;
 
 /**
  * The message template of each log event. `{name}` is replaced by the value of that field. Fields
@@ -53,7 +43,7 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
     true: 'starting raftmq {version} as a new node: no data found in {data}',
     otherwise: 'starting raftmq {version} from {data}: term {term}, last log entry {last}',
   },
-  'data.beside': advice`starting with an empty data directory, but found other data for this node in {path}; to use that data, stop all nodes and ${SET_DATA} to its parent directory`,
+  'data.beside': `starting with an empty data directory, but found other data for this node in {path}; to use that data, stop all nodes and change the "data" setting to its parent directory`,
   'endpoints.unwritten':
     'cannot write {path}, so programs that connect through the data directory may not find this ' +
     'node until it is restarted: {reason}',
@@ -375,7 +365,7 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
     'this node runs as a cluster of its own, but node {id} is in another cluster that knows ' +
     'member {self} with a different data directory. If this node has lost its data, stop it, keep ' +
     'the directories of all nodes, and see "Two clusters with one name" in docs/membership.md',
-  'bootstrap.waiting': advice`waiting for node {nodes} before creating the cluster: with bootstrap = all, every listed node must be running with an empty data directory. If the cluster already exists, start its nodes, and add this one with ${JOIN}`,
+  'bootstrap.waiting': `waiting for node {nodes} before creating the cluster: with bootstrap = all, every listed node must be running with an empty data directory. If the cluster already exists, start its nodes, and add this one with --join (or autoJoin)`,
   'peer.unusable': 'cannot connect to a member: {problem}',
   'members.differ':
     'the configuration lists nodes {configured}, but the cluster members are {members}; ' +
@@ -388,10 +378,10 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
   'members.absent':
     'members lists node {nodes}, but the cluster has only the nodes {members} and tolerates fewer ' +
     'failures than the list suggests; start the missing nodes with autoJoin, or delete them from members',
-  removed: advice`this node was removed from the cluster (entry {index}) and is stopping; to add it again, start it with ${REJOIN}`,
+  removed: `this node was removed from the cluster (entry {index}) and is stopping; to add it again, start it with --join (or with autoJoin and an empty data directory)`,
   'join.waiting': 'cannot reach the cluster at {endpoints} yet, retrying: {reason}',
   'join.asking': 'requesting to join the cluster as node {id}',
-  'members.wrong': advice`cannot update a member's address, which differs from the recorded one: {reason}. If the other member no longer exists, remove it (${removeMember('ID')}); otherwise give each member its own address`,
+  'members.wrong': `cannot update a member's address, which differs from the recorded one: {reason}. If the other member no longer exists, remove it (raftmq remove ID); otherwise give each member its own address`,
   'join.moved': "updated this node's address in the cluster membership from {was} to {is}",
   'join.refused': 'the cluster has not accepted the join request yet: {reason}',
   'join.added': {
@@ -511,16 +501,9 @@ export type LogMessage = {
   readonly rest: readonly (readonly [name: string, value: unknown])[];
 };
 
-export function formatLogMessage(
-  event: string,
-  fields: LogFields,
-  reader: Reader = 'operator',
-): LogMessage {
+export function formatLogMessage(event: string, fields: LogFields): LogMessage {
   const definition = TEMPLATES[event] ?? event;
-  const selected = typeof definition === 'function' ? definition(fields) : definition;
-  const entry = Array.isArray(selected)
-    ? formatAdvice(selected, reader)
-    : (selected as string | Variants);
+  const entry = typeof definition === 'function' ? definition(fields) : definition;
   const isPlain = typeof entry === 'string';
   const template = isPlain ? entry : (entry[String(fields[entry.by])] ?? entry.otherwise);
   const usedFields = new Set(isPlain ? [] : [entry.by]);

@@ -7,7 +7,6 @@ import { chooseEndpoints } from '../../lib/server/startup/choose-endpoints.ts';
 import { findMember } from '../../lib/server/startup/join-options.ts';
 import { readIdentity } from '../../lib/storage/data-dir/data-directory.ts';
 import { releaseLock } from '../../lib/storage/data-dir/lock.ts';
-import { throwToApplication } from '../../lib/util/advice.ts';
 import { StorageError } from '../../lib/util/errors.ts';
 import { runCheckedMember } from '../startup/run-member.ts';
 import { internalsOf, type RunningNode } from '../startup/run-node.ts';
@@ -27,9 +26,9 @@ export async function runEmbedded(
   const { config, id, logger, addressesFrom } = options;
   const node = await runInDirectory(options, lock).catch((error: unknown) => {
     releaseLock(lock);
-    return throwToApplication(error);
+    throw error;
   });
-  const closed = node.closed.finally(() => releaseLock(lock)).catch(throwToApplication);
+  const closed = node.closed.finally(() => releaseLock(lock));
   closed.catch(() => {}); // The embedded node reports it, once that exists.
   onCreated(node);
   if (addressesFrom === 'members') {

@@ -2,7 +2,6 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client } from '../../client/client.ts';
 import { RaftmqError } from '../../client/common/error.ts';
 import { lockHolder } from '../../storage/data-dir/lock.ts';
-import { throwToApplication } from '../../util/advice.ts';
 import { rateLimited } from '../../util/logger.ts';
 import { nodeCredentials } from '../access/node-credentials.ts';
 import type { EmbeddedOptions } from './options.ts';
@@ -46,7 +45,7 @@ export async function watchHolder(
   };
   while (!(await isAnswering())) await sleep(RETRY_MS, undefined, { signal });
   const unchecked = resolve();
-  if (unchecked !== null) await checkSameNode(path, unchecked).catch(throwToApplication);
+  if (unchecked !== null) await checkSameNode(path, unchecked);
   onReached();
   for (;;) {
     await sleep(CHECK_EVERY_MS, undefined, { signal });

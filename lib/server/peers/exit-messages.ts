@@ -1,32 +1,34 @@
 import type { PeerRejection } from '../../protocol/peer/handshake.ts';
 import { upgradeAdvice } from '../../raft/membership/cluster-version.ts';
 import type { NodeId } from '../../raft/types.ts';
-import { type Advice, advice, JOIN, JOIN_THROUGH_MEMBER, removeMember } from '../../util/advice.ts';
 import type { MachineMismatch } from './machine-check.ts';
 import { isBackup } from './origin-check.ts';
+
+/** Names the flag of `raftmq node`, and the option of an embedded node. */
+const JOIN = '--join (or autoJoin)';
 
 /** Explains to the operator why a peer rejected node `self`, and what to do about it. */
 export function describeRejection(
   rejection: PeerRejection,
   self: NodeId,
   maxSupported: number,
-): Advice {
+): string {
   const { from, cluster, index } = rejection;
   switch (rejection.reason) {
     case 'VersionUnsupported':
-      return [describeUnsupportedVersion(rejection.version, maxSupported)];
+      return describeUnsupportedVersion(rejection.version, maxSupported);
     case 'IncarnationMismatch':
-      return advice`incarnation mismatch: node ${from} knows member ${self} with a different data directory. Either the directory was lost, along with the votes and entries it had acknowledged, or another process is using ID ${self}. Restart this node with its original directory. If that is lost, remove the member (${removeMember(self)}) and start this node with ${JOIN}, or give it a new ID and other addresses.`;
+      return `incarnation mismatch: node ${from} knows member ${self} with a different data directory. Either the directory was lost, along with the votes and entries it had acknowledged, or another process is using ID ${self}. Restart this node with its original directory. If that is lost, remove the member (raftmq remove ${self}) and start this node with ${JOIN}, or give it a new ID and other addresses.`;
     case 'LogRegression':
-      return advice`acknowledged entries are missing: this node acknowledged entry ${index} to the leader (node ${from}), but its log does not contain that entry. Either the data directory was replaced with an older copy, or the disk lost writes in a power failure (check that it honors fsync). Put the current directory back. If that is lost, remove the member (${removeMember(self)}) and start this node with ${JOIN} and an empty data directory.`;
+      return `acknowledged entries are missing: this node acknowledged entry ${index} to the leader (node ${from}), but its log does not contain that entry. Either the data directory was replaced with an older copy, or the disk lost writes in a power failure (check that it honors fsync). Put the current directory back. If that is lost, remove the member (raftmq remove ${self}) and start this node with ${JOIN} and an empty data directory.`;
     case 'NotMember':
-      return advice`not a cluster member: node ${from} reports that node ${self} is not an initial member and has not been added. Start this node with an empty data directory and ${JOIN_THROUGH_MEMBER}.`;
+      return `not a cluster member: node ${from} reports that node ${self} is not an initial member and has not been added. Start this node with an empty data directory and ${JOIN}.`;
     case 'DuplicateProcess':
-      return advice`duplicate process: node ${from} reports that an older process is running as node ${self} with the same data. A data directory and its copy must never run at the same time: both vote and acknowledge entries as one node, so writes acknowledged in the meantime may be lost. Stop one of the two permanently.`;
+      return `duplicate process: node ${from} reports that an older process is running as node ${self} with the same data. A data directory and its copy must never run at the same time: both vote and acknowledge entries as one node, so writes acknowledged in the meantime may be lost. Stop one of the two permanently.`;
     case 'ClusterIdMismatch':
       return describeClusterIdMismatch(self, from);
     case 'ClusterNameMismatch':
-      return advice`cluster name mismatch: node ${from} belongs to the cluster ${JSON.stringify(cluster)}. Correct the "cluster" setting or the node addresses.`;
+      return `cluster name mismatch: node ${from} belongs to the cluster ${JSON.stringify(cluster)}. Correct the "cluster" setting or the node addresses.`;
   }
 }
 
@@ -38,9 +40,9 @@ export function describeRejection(
 export function describeOriginMismatch(
   self: { readonly id: NodeId; readonly origin: number | null },
   peer: { readonly id: NodeId; readonly origin: number | null },
-): Advice | null {
+): string | null {
   if (self.origin === peer.origin) return null;
-  const join = advice`move the data directory of node ${self.id} aside and start it with ${JOIN}`;
+  const join = `move the data directory of node ${self.id} aside and start it with ${JOIN}`;
   if (isBackup(self.origin)) {
     const other = isBackup(peer.origin)
       ? 'a different one, or at another cluster version'
@@ -48,27 +50,27 @@ export function describeOriginMismatch(
     const remedy = isBackup(peer.origin)
       ? `, or restore their backup on node ${self.id} with the release and the clusterVersion that restored them`
       : '';
-    return advice`origin mismatch: node ${self.id} was restored from a backup, but the cluster of node ${peer.id} started from ${other}. The data of node ${self.id} is unchanged. To join the other nodes, ${join}${remedy}. To use this node's backup instead, restore it on every node into new data directories, and keep the current ones: they may hold acknowledged writes.`;
+    return `origin mismatch: node ${self.id} was restored from a backup, but the cluster of node ${peer.id} started from ${other}. The data of node ${self.id} is unchanged. To join the other nodes, ${join}${remedy}. To use this node's backup instead, restore it on every node into new data directories, and keep the current ones: they may hold acknowledged writes.`;
   }
   if (!isBackup(peer.origin)) return null;
-  return advice`origin mismatch: the cluster of node ${peer.id} was restored or recovered, but node ${self.id} started with an empty data directory. To add it to that cluster, ${join}, or restore the same backup on it.`;
+  return `origin mismatch: the cluster of node ${peer.id} was restored or recovered, but node ${self.id} started with an empty data directory. To add it to that cluster, ${join}, or restore the same backup on it.`;
 }
 
-export function describeClusterIdMismatch(self: NodeId, peer: NodeId): Advice {
-  return advice`cluster ID mismatch: node ${peer} belongs to a different cluster with the same name. Either this node's data predates a re-creation, restore or recovery, or the two clusters were created separately. If node ${peer} is in the correct cluster, move the data directory of node ${self} aside and start it with ${JOIN}.`;
+export function describeClusterIdMismatch(self: NodeId, peer: NodeId): string {
+  return `cluster ID mismatch: node ${peer} belongs to a different cluster with the same name. Either this node's data predates a re-creation, restore or recovery, or the two clusters were created separately. If node ${peer} is in the correct cluster, move the data directory of node ${self} aside and start it with ${JOIN}.`;
 }
 
-export function describeLostData(self: NodeId, peer: NodeId): Advice {
-  return advice`lost data directory: node ${self} started empty and created a cluster of its own, but node ${peer} is in a running cluster that knows member ${self} with a different data directory. Restart this node with its original directory. If that is lost, remove the member in the running cluster (${removeMember(self)}), move the new directory aside, and start this node with ${JOIN}.`;
+export function describeLostData(self: NodeId, peer: NodeId): string {
+  return `lost data directory: node ${self} started empty and created a cluster of its own, but node ${peer} is in a running cluster that knows member ${self} with a different data directory. Restart this node with its original directory. If that is lost, remove the member in the running cluster (raftmq remove ${self}), move the new directory aside, and start this node with ${JOIN}.`;
 }
 
-export function describeMachineMismatch(self: NodeId, { kind, problem }: MachineMismatch): Advice {
-  if (kind === 'selfOutdated') return advice`${problem}. Upgrade the application on node ${self}.`;
-  return advice`${problem}. Start node ${self} with the same program as the other nodes. If it was added by mistake, remove it (${removeMember(self)}).`;
+export function describeMachineMismatch(self: NodeId, { kind, problem }: MachineMismatch): string {
+  if (kind === 'selfOutdated') return `${problem}. Upgrade the application on node ${self}.`;
+  return `${problem}. Start node ${self} with the same program as the other nodes. If it was added by mistake, remove it (raftmq remove ${self}).`;
 }
 
-export function describeReplacedQuorum(self: NodeId): Advice {
-  return advice`stale data directory: a majority of the members are running with different data than node ${self} has on record, so this node's data predates a re-creation, restore or recovery of the cluster. If the running cluster is the correct one, move the data directory of node ${self} aside and start it with ${JOIN}. If the running cluster lacks data that this node has, recover it first (raftmq recover).`;
+export function describeReplacedQuorum(self: NodeId): string {
+  return `stale data directory: a majority of the members are running with different data than node ${self} has on record, so this node's data predates a re-creation, restore or recovery of the cluster. If the running cluster is the correct one, move the data directory of node ${self} aside and start it with ${JOIN}. If the running cluster lacks data that this node has, recover it first (raftmq recover).`;
 }
 
 export function describeUnsupportedVersion(version: number, maxSupported: number): string {

@@ -4,13 +4,7 @@ import { isQuorum } from '../../raft/membership/quorum.ts';
 import { committedConfiguration } from '../../raft/state/configurations.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Index, Millis, NodeId } from '../../raft/types.ts';
-import { createAdvisedError } from '../../util/advice.ts';
-import {
-  createIdentityError,
-  IdentityError,
-  NotMemberError,
-  UnsupportedVersionError,
-} from '../../util/errors.ts';
+import { IdentityError, NotMemberError, UnsupportedVersionError } from '../../util/errors.ts';
 import type { RaftContext } from '../context.ts';
 import { type AddressBook, isAdditionCommitted, matchesIncarnation } from './address-book.ts';
 import type { ClusterIdCheck } from './cluster-id-check.ts';
@@ -95,7 +89,7 @@ export class ExitPolicy {
     const { clusterIds, identity, addressBook } = this.#context;
     if (!this.#isLeaderlessFor(LEADERLESS_TIMEOUT_MS)) return;
     if (!isQuorum(addressBook.status.configuration, (id) => clusterIds.isReplaced(id))) return;
-    throw createIdentityError(describeReplacedQuorum(identity.node));
+    throw new IdentityError(describeReplacedQuorum(identity.node));
   }
 
   /**
@@ -127,7 +121,7 @@ export class ExitPolicy {
     if (!isAlone || !clusterIds.expectsOtherIncarnation(report) || isBackup(clusterIds.origin))
       return;
     if (report.hasLeader && stateMachine.rev === 0) {
-      throw createIdentityError(describeLostData(identity.node, report.from));
+      throw new IdentityError(describeLostData(identity.node, report.from));
     }
     logger.error('peer.former', { id: report.from, self: identity.node });
   }
@@ -145,7 +139,7 @@ export class ExitPolicy {
       mismatch.kind === 'selfOutdated'
         ? this.#speaksForCluster(report, isTrusted)
         : (isTrusted && isNewcomer) || this.#isOutnumbered(report, agrees);
-    if (isWrong) throw createIdentityError(describeMachineMismatch(identity.node, mismatch));
+    if (isWrong) throw new IdentityError(describeMachineMismatch(identity.node, mismatch));
   }
 
   /**
@@ -180,8 +174,8 @@ export class ExitPolicy {
         : null;
     // An empty node has nothing to lose, so `autoJoin` may start it again to join the restored cluster.
     if (message && !isBackup(self.origin) && addressBook.status.last === 0)
-      return createAdvisedError((text) => new NotMemberError(text), message);
-    return createIdentityError(message ?? describeClusterIdMismatch(self.id, sender.from));
+      return new NotMemberError(message);
+    return new IdentityError(message ?? describeClusterIdMismatch(self.id, sender.from));
   }
 
   /** @throws {IdentityError} if the rejection shows that this node cannot continue. */
@@ -198,8 +192,7 @@ export class ExitPolicy {
         : reason === 'VersionUnsupported'
           ? UnsupportedVersionError
           : IdentityError;
-    const advice = describeRejection(rejection, identity.node, versions.maxSupported);
-    throw createAdvisedError((message) => new ErrorClass(message), advice);
+    throw new ErrorClass(describeRejection(rejection, identity.node, versions.maxSupported));
   }
 
   /** This method and the four `#handle…` methods below return true if the rejection is fatal. */

@@ -8,13 +8,8 @@ import { isVoter } from '../../raft/membership/quorum.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { NodeId } from '../../raft/types.ts';
 import { readIdentity } from '../../storage/data-dir/data-directory.ts';
-import { advice, optionName, removeMember, setCluster } from '../../util/advice.ts';
-import {
-  createConfigError,
-  createIdentityError,
-  IdentityError,
-  UnsupportedVersionError,
-} from '../../util/errors.ts';
+import { throwConfigError } from '../../util/config-errors.ts';
+import { IdentityError, UnsupportedVersionError } from '../../util/errors.ts';
 import { type Logger, rateLimited } from '../../util/logger.ts';
 import type { Endpoints, JoinProgress } from '../context.ts';
 import { isAdditionCommitted, isSameEndpoints, matchesIncarnation } from '../peers/address-book.ts';
@@ -88,15 +83,15 @@ export type JoinContext = MemberOptions & {
 export async function planAutoJoin(options: MemberOptions): Promise<readonly string[] | null> {
   const { config, id } = options;
   if (config.bootstrap !== 'all') {
-    throw createConfigError(
-      advice`${optionName('autoJoin')}: bootstrap is ${config.bootstrap}, so nodes that lose their data could create a second cluster; set bootstrap to all`,
+    throwConfigError(
+      `cannot join automatically: bootstrap is ${config.bootstrap}, so nodes that lose their data could create a second cluster; set bootstrap to all`,
     );
   }
   const path = join(config.data, `${id}`);
   const stored = await readIdentity(path);
   if (stored !== null && stored.removed !== null) {
-    throw createIdentityError(
-      advice`node ${id} was removed from the cluster, and ${optionName('autoJoin')} does not add it again; to add it as a new member, delete ${path} and restart the node`,
+    throw new IdentityError(
+      `node ${id} was removed from the cluster, and an automatic join does not add it again; to add it as a new member, delete ${path} and restart the node`,
     );
   }
   // A cluster ID proves that this initial member has been part of a running cluster. A restored
@@ -134,8 +129,8 @@ export async function resolveJoinOptions(context: JoinContext): Promise<JoinOpti
     members,
   } = clusterStatus;
   if (cluster !== config.cluster) {
-    throw createConfigError(
-      advice`${optionName('join')}: the cluster at ${endpoints.join(', ')} is named ${JSON.stringify(cluster)}, but this node is configured for ${JSON.stringify(config.cluster)}; ${setCluster(cluster)}, or join a different cluster`,
+    throwConfigError(
+      `cannot join: the cluster at ${endpoints.join(', ')} is named ${JSON.stringify(cluster)}, but this node is configured for ${JSON.stringify(config.cluster)}; change the "cluster" setting, or join a different cluster`,
     );
   }
   if (clusterVersion > supportedVersion(config)) {
@@ -152,8 +147,8 @@ export async function resolveJoinOptions(context: JoinContext): Promise<JoinOpti
   const member = members.find((node) => node.id === id);
   const memberIncarnation = member?.incarnation ?? null;
   if (memberIncarnation !== null && memberIncarnation !== stored?.incarnation) {
-    throw createIdentityError(
-      advice`node ${id} is already a member of the cluster, but its data is not in ${path}. If it runs elsewhere, stop it there or give this node a different ID. If its data is lost, remove the member (${removeMember(id)}) and restart this node`,
+    throw new IdentityError(
+      `node ${id} is already a member of the cluster, but its data is not in ${path}. If it runs elsewhere, stop it there or give this node a different ID. If its data is lost, remove the member (raftmq remove ${id}) and restart this node`,
     );
   }
   const ownEndpoints = listens ?? member ?? stored?.listens;

@@ -5,9 +5,8 @@ import {
 } from '../../raft/membership/cluster-version.ts';
 import { isStoredMember } from '../../raft/membership/codec.ts';
 import type { Index, Member, NodeId } from '../../raft/types.ts';
-import { advice, REJOIN, setCluster } from '../../util/advice.ts';
 import { decodeText } from '../../util/decode.ts';
-import { createStorageError, StorageError } from '../../util/errors.ts';
+import { StorageError } from '../../util/errors.ts';
 import type { Inlined } from '../../util/inlined.ts';
 import { readJson } from '../../util/json.ts';
 import type { Disk } from '../fs/disk.ts';
@@ -229,17 +228,15 @@ function checkOwnerAndUpgrade(
   path: string,
 ): Identity {
   if (stored.cluster !== expected.cluster || stored.node !== expected.node) {
-    const remedy =
-      stored.node === expected.node ? setCluster(stored.cluster) : 'correct the configuration';
-    throw createStorageError(
+    throw new StorageError(
       'FOREIGN',
-      advice`${path} belongs to node ${stored.node} of cluster "${stored.cluster}", not to node ${expected.node} of "${expected.cluster}": give this node its own directory, or ${remedy}`,
+      `${path} belongs to node ${stored.node} of cluster "${stored.cluster}", not to node ${expected.node} of "${expected.cluster}": give this node its own directory, or correct its ID or its "cluster" setting`,
     );
   }
   if (stored.removed !== null && !expected.joinEndpoints) {
-    throw createStorageError(
+    throw new StorageError(
       'REMOVED',
-      advice`${path} belongs to node ${stored.node}, which was removed from its cluster (entry ${stored.removed}): start it with ${REJOIN} to add it again, or add a new node with a new ID or an empty directory`,
+      `${path} belongs to node ${stored.node}, which was removed from its cluster (entry ${stored.removed}): start it with --join and the client endpoint of a member to add it again, or add a new node with a new ID or an empty directory`,
     );
   }
   if (stored.format > 1) return stored;

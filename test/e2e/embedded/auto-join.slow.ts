@@ -92,7 +92,7 @@ for (const [name, { start, add }] of Object.entries(KINDS)) {
       run(3).then(({ closed }) => closed),
       {
         instanceOf: IdentityError,
-        message: /client\.removeMember\(3\) on another node, or raftmq remove 3/,
+        message: /remove the member \(raftmq remove 3\)/,
       },
     );
     await second.client.removeMember(3, PATIENT);

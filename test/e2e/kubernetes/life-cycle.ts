@@ -244,7 +244,7 @@ const STEPS: Readonly<Record<string, () => Promise<void>>> = {
   'the cluster scales down, and a restart does not undo a removal': async () => {
     for (const ordinal of [4, 3]) {
       await removeMember(ordinal + 1);
-      await untilLogged(ordinal, /--auto-join does not add it again/);
+      await untilLogged(ordinal, /an automatic join does not add it again/);
       await pods.delete(ordinal);
       pods.deleteVolume(ordinal);
       await checkCluster();

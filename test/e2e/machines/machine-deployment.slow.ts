@@ -297,7 +297,7 @@ test.serial('startNode gives keys and locks, and a node that has left stays out'
   const first = await started(t, startNode(options()));
   const joining = { ...common, id: 2, listen: await freeAddress(), join: [String(members[1])] };
   const misnamed = startNode({ ...joining, settings: { cluster: 'other' } });
-  await t.throwsAsync(misnamed, { message: /^join: .* pass settings: \{ cluster: '\w+' \}/ });
+  await t.throwsAsync(misnamed, { message: /^cannot join: .* change the "cluster" setting/ });
   await first.client.put('a', 1, PATIENT);
   const second = await started(t, startNode({ ...joining, settings: { runtime: 'threaded' } }));
   await second.ready;

@@ -151,7 +151,7 @@ test('the remedy of an error names the option of an application', async (t) => {
   const { common } = await planCluster(t);
   await (await replicate(bank, { ...common, settings: { cluster: 'mine' } })).stop();
   const error = await t.throwsAsync(replicate(bank, common), { code: 'FOREIGN' });
-  t.regex(error.message, /or pass settings: \{ cluster: 'mine' \}$/);
+  t.regex(error.message, /of cluster "mine".*its "cluster" setting$/);
   t.true(error.stack?.includes(error.message));
   const sharing = replicate(bank, { ...common, shared: true });
   await t.throwsAsync(sharing, { instanceOf: ConfigError, message: /connect\(\{ data \}\)/ });

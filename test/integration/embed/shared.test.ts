@@ -44,7 +44,7 @@ test('a caller that could never run the node is refused at once', async (t) => {
     startNode({ ...common, shared: true, settings: { ...settings } });
   await t.throwsAsync(start({}), {
     code: 'FOREIGN',
-    message: /pass settings: \{ cluster: 'bank' \}/,
+    message: /cluster "bank".*its "cluster" setting/,
   });
   await t.throwsAsync(start({ cluster: 'bank' }), { code: 'FOREIGN', message: /machine mismatch/ });
 });

@@ -19,6 +19,7 @@ import {
 } from '../../../lib/protocol/client/request.ts';
 import { pack } from '../../../lib/protocol/msgpack/encode.ts';
 import { Raw } from '../../../lib/protocol/msgpack/raw.ts';
+import { PREVIOUS_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
 
 const limits = { valueBytes: 1000 };
 
@@ -419,6 +420,8 @@ test('member.remove requires node if the request ID is not a valid member ID', (
   ]);
 });
 
+/** The manual names only the cluster versions that are newer than that of the previous release. */
+const isNew = (since = 1): boolean => since > PREVIOUS_VERSION;
 const protocolDoc = readFileSync('docs/protocol.md', 'utf8');
 
 /** Maps each operation in the table of docs/protocol.md to its arguments cell. */
@@ -457,15 +460,15 @@ test('the table of operations in docs/protocol.md matches OPERATIONS', (t) => {
     const written = ownArguments.map(
       ([argument, { optional }]) => `${argument}${optional ? '?' : ''}`,
     );
-    const later = since > 1 ? ` (since version ${since})` : '';
+    const later = isNew(since) ? ` (since version ${since})` : '';
     const line = `| \`${name}\`${later} | \`${written.join(', ')}\` | (its result) |`;
     const cell = rows.get(name);
     if (cell === undefined) return t.fail(`docs/protocol.md lacks under Operations: ${line}`);
     const expected = ownArguments.map(
-      ([, spec], i) => written[i] + (spec.since ? ` since ${spec.since}` : ''),
+      ([, spec], i) => written[i] + (isNew(spec.since) ? ` since ${spec.since}` : ''),
     );
     t.deepEqual(parseArgumentsCell(cell), expected, name);
-    t.is(protocolDoc.includes(`\`${name}\` (since version ${since})`), since > 1, name);
+    t.is(protocolDoc.includes(`\`${name}\` (since version ${since})`), isNew(since), name);
     t.is(cell.includes('read options'), kind === 'read', name);
   }
   t.deepEqual(

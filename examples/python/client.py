@@ -263,8 +263,6 @@ class Client:
         self.members_index = -1
         # The ID of the first cluster that replies. It guards against another cluster reusing an address.
         self.history = None
-        # The highest cluster version that a node has reported. Newer arguments must wait for it.
-        self.cluster_version = 0
         self.next_status_at = 0.0
         self.is_closed = False
         # The locks that `close` releases.
@@ -342,7 +340,6 @@ class Client:
             self.next_status_at = time.monotonic() + STATUS_INTERVAL_S
         status = self.send({"op": "status"}, deadline)
         self.history = self.history or status.get("history")
-        self.cluster_version = max(self.cluster_version, status.get("clusterVersion") or 0)
         self.idempotent = IDEMPOTENT - set(status.get("customWrites", ()))  # A state machine may have a write named get.
         # A new cluster has no ID yet.
         self.next_status_at = time.monotonic() + (STATUS_INTERVAL_S if self.history else SILENCE_S)

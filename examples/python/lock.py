@@ -164,8 +164,6 @@ class Entry:
         self.fence = None
         # All older keys, and this one, sort before this bound.
         self.bound = None
-        # Older nodes do not report the lease of a key.
-        self.is_lease_reported = False
         self.ended = threading.Event()
         self.removed = threading.Event()
         self.renewed_at = read_clocks()
@@ -224,13 +222,9 @@ class Entry:
     def read_preceding_keys(self):
         """Reads backward from this key, and returns the first page that has an older key."""
         arguments = {"to": self.key, "limit": SAMPLE_SIZE, "reverse": True, "keysOnly": True}
-        try:
-            for page in self.client.pages(self.timeout(), self.client.upkeep, prefix=self.prefix, **arguments):
-                if self.find_predecessor(page["entries"]):
-                    return page["entries"]
-        except Refused as error:
-            if error.code != "BAD_REQUEST":  # Reverse ranges require cluster version 4.
-                raise
+        for page in self.client.pages(self.timeout(), self.client.upkeep, prefix=self.prefix, **arguments):
+            if self.find_predecessor(page["entries"]):
+                return page["entries"]
         return []
 
     def scan(self, **bounds):
@@ -244,8 +238,7 @@ class Entry:
         return reply["at"]
 
     def check_own_key(self, stored):
-        self.is_lease_reported |= "lease" in stored
-        if stored.get("created") != self.fence or (self.is_lease_reported and stored.get("lease") != self.lease):
+        if stored.get("created") != self.fence or stored.get("lease") != self.lease:
             raise self.loss_error()
 
     def loss_error(self):

@@ -23,8 +23,6 @@ WAIT_MS = 500
 REASON_BYTES_MAX = 1024
 # A reason of this size needs no space.
 SHORT_REASON_BYTES = 64
-# Clusters below this version reject the name of a worker.
-WORKER_NAME_VERSION = 7
 
 
 def work(client, queue, handler, stop, ttl=30.0):
@@ -45,9 +43,8 @@ def run_jobs(client, queue, handler, stop, lease):
     while not stop.is_set():
         # A repeated take has the same serial, so it returns the same claim instead of a second one.
         take = {"queue": queue, "lease": lease, "serial": serial, "wait": WAIT_MS}
-        if client.cluster_version >= WORKER_NAME_VERSION:
-            # The cluster shows this name with the running job, and gives each name one isolated job at a time.
-            take["worker"] = f"{socket.gethostname()}:{os.getpid()}"
+        # The cluster shows this name with the running job, and gives each name one isolated job at a time.
+        take["worker"] = f"{socket.gethostname()}:{os.getpid()}"
         reply = insist(client, stop, "queue.take", **take)
         if reply["claim"] is None:
             continue

@@ -4,10 +4,9 @@ import { promisify } from 'node:util';
 import type { ExecutionContext } from 'ava';
 import { addClient, createClusterKeys } from '../../../lib/auth/edit-keys.ts';
 import { freeAddress } from '../../../lib/util/free-ports.ts';
-import { createConfig } from '../../../streams/index.ts';
 import { startProcess } from '../../integration/cli/process.ts';
 import { type FakeNode, fakeCluster, fakeErrorReply } from '../../integration/client/fake-node.ts';
-import { InProcessCluster, startInProcessCluster } from '../../support/in-process-cluster.ts';
+import { startInProcessCluster } from '../../support/in-process-cluster.ts';
 import { testIf } from '../../support/prerequisite.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { eventually } from '../../support/wait.ts';
@@ -235,18 +234,4 @@ python('a plain socket runs a repeating job, and the Python worker sends its nam
   const { stdout } = await promisify(execFile)(PYTHON, argv, { env, timeout: 90_000 });
   t.is(stdout, 'ok\n');
   t.like(await client.queue('reports').info(), { acknowledged: 5, bytes: 0 });
-});
-
-python('the Python worker runs on a cluster that does not accept its name', async (t) => {
-  const { http: _, ...node } = await freeAddress(1);
-  const cluster = new InProcessCluster(
-    createConfig({ data: temporaryDirectory(t), nodes: [node] }),
-  );
-  t.teardown(() => cluster.close());
-  await cluster.boot(1, { clusterVersion: 6 });
-  const client = cluster.client();
-  await eventually(async () => (await client.status()).clusterVersion === 6);
-  const env = { ...process.env, RAFTMQ_ENDPOINTS: cluster.config.nodes[0]?.client };
-  await promisify(execFile)(PYTHON, ['-B', 'examples/python/worker.py'], { env, timeout: 90_000 });
-  t.like(await client.queue('greetings').info(), { acknowledged: 3 });
 });

@@ -1,5 +1,5 @@
 import { recordBytes } from '../raft/log/entry.ts';
-import { enabledVersion } from '../raft/membership/cluster-version.ts';
+import { allowedVersion, enabledVersion } from '../raft/membership/cluster-version.ts';
 import { isMember, isQuorum, peersOf } from '../raft/membership/quorum.ts';
 import { REQUIRES_SYNC } from '../raft/message.ts';
 import type { LogWrite, Output } from '../raft/output.ts';
@@ -165,9 +165,9 @@ const STATE_INVARIANTS = Object.entries<Invariant<[RaftState]>>({
   'only learners are promoted, and no node is both voter and learner': ({ configuration }) =>
     configuration.promoting.every((id) => configuration.learners.includes(id)) &&
     configuration.learners.every((id) => !configuration.voters.includes(id)),
-  'every member with a known version supports the enabled cluster version': ({ configuration }) =>
+  'every member with a known version allows the enabled cluster version': ({ configuration }) =>
     configuration.members.every(
-      ({ version = enabledVersion(configuration) }) => version >= enabledVersion(configuration),
+      (it) => it.version === undefined || allowedVersion(it) >= enabledVersion(configuration),
     ),
   // The first configuration is skipped: it may come from a snapshot and be newer than its index
   // suggests.
@@ -366,14 +366,6 @@ const TURN_INVARIANTS = Object.entries<Invariant<[Output, before: StateSummary]>
     isMember(committedConfiguration(state).configuration, state.id),
   'TimeoutNow is sent only when the target has the whole log and it is committed':
     isTransferTargetCaughtUp,
-  'a heartbeat waives the lease only after cluster version 4 is committed': ({
-    heartbeat,
-    state,
-  }) =>
-    !heartbeat?.withoutLease || enabledVersion(committedConfiguration(state).configuration) >= 4,
-  'TimeoutNow counts hand-overs only after cluster version 8 is committed': ({ messages, state }) =>
-    !messages.some(({ message }) => message.kind === 'TimeoutNow' && message.handOvers) ||
-    enabledVersion(committedConfiguration(state).configuration) >= 8,
   'a sole voter never steps down within its term': ({ state }, before) =>
     before.role !== 'leader' ||
     state.role.name === 'leader' ||

@@ -1,7 +1,7 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
-import { findStrayCharacter, unambiguous } from '../lib/util/characters.ts';
+import { printable, unambiguous } from '../lib/util/characters.ts';
 import { isListenHost, validateEndpoint } from '../lib/util/endpoint.ts';
 import { readJson } from '../lib/util/json.ts';
 import { suggestion } from '../lib/util/suggest.ts';
@@ -108,11 +108,12 @@ export function orZero(type: ValueType<number>): ValueType<number> {
   return defineType(`${type.expected}, or 0`, isValid, type.parse);
 }
 
+/** Matches whitespace or a quote at either end, and the replacement of undecodable bytes. */
+const STRAY_CHARACTER = /^[\s"'\p{Pi}\p{Pf}„‚]|[\s"']$|\ufffd/u;
+
 function findPathError(path: string): string | null {
-  const stray = findStrayCharacter(path);
-  // JSON reads the \n of "C:\new" as a newline.
-  const remedy = /[\b\f\n\r\t]./.test(path) ? ': write a backslash as \\\\, or use / instead' : '';
-  if (stray !== null) return `it ${stray}${remedy}`;
+  if (STRAY_CHARACTER.test(path) || printable(path) !== path)
+    return 'it has a surrounding space or quote, or an invisible or undecodable character: remove that';
   if (/^~(?=\/|$)/.test(path)) return `~ is not expanded: use ${join(homedir(), path.slice(1))}`;
   const variable = /^~[^/]*(?=\/)|\$\w+|\$\{\w+\}|%\w+%/.exec(path)?.[0];
   if (variable !== undefined) return `${variable} is not expanded: replace it with its value`;
@@ -210,9 +211,7 @@ export function formatValue(value: unknown): string {
 }
 
 function mismatch(value: unknown, expected: string): ValueError {
-  const stray = typeof value === 'string' ? findStrayCharacter(value) : null;
-  const hint = stray === null ? '' : `; the value ${stray}`;
-  return { location: '', message: `found ${formatValue(value)}, expected ${expected}${hint}` };
+  return { location: '', message: `found ${formatValue(value)}, expected ${expected}` };
 }
 
 function isIntegerBetween(value: unknown, min: number, max: number): boolean {

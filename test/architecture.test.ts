@@ -96,6 +96,7 @@ const PACKAGE_FOLDERS: Readonly<Record<string, readonly string[]>> = {
   'fs-native-extensions': ['lib/storage'],
   msgpackr: ['lib/protocol/msgpack'],
   nconf: ['config'],
+  '@exodus/bytes': ['lib/util'],
   pino: ['lib/cli'],
   'prom-client': ['lib/server/http'],
   'socket.io-adapter': ['lib/socket-io'],

@@ -101,7 +101,8 @@ const READERS = {
   member: integer,
   expect: (words, _, isTyped) =>
     withWord(words.next(), isTyped ? parseTypedExpectation : parseExpectation),
-  value: (words, _, isTyped) => withWord(words.rest(), isTyped ? parseTypedValue : parseJsonOrText),
+  value: (words, _, isTyped) =>
+    withWord(words.rest(), isTyped ? parseTypedValue : ({ text }) => parseJsonOrText(text)),
 } as const satisfies Readonly<Partial<Record<keyof ArgumentValues | 'ttl', Reader>>>;
 
 /**
@@ -304,7 +305,7 @@ export function parseWords(
   values: readonly string[],
   isTyped = false,
 ): Request {
-  const remaining = values.map((text): Word => ({ text, quote: '', column: 1 }));
+  const remaining = values.map((text): Word => ({ text, quote: '' }));
   const next = (): Word | null => remaining.shift() ?? null;
   return readArguments(
     command,

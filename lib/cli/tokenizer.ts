@@ -1,13 +1,11 @@
-import { describeCharacter, TYPOGRAPHIC_QUOTE } from '../util/characters.ts';
+import { TYPOGRAPHIC_QUOTE } from '../util/characters.ts';
 import { throwConfigError } from '../util/config-errors.ts';
-import { readJson } from '../util/json.ts';
+import { findStringEnd, readJson } from '../util/json.ts';
 
 export type Word = {
   readonly text: string;
   /** The quote character around the word, or ''. A quoted word is never a keyword. */
   readonly quote: '"' | "'" | '';
-  /** The 1-based column at which the text starts. */
-  readonly column: number;
 };
 
 /**
@@ -46,12 +44,9 @@ export class Tokenizer {
   rest(): Word | null {
     if (this.isAtEnd()) return null;
     const text = this.#line.slice(this.#offset);
-    const column = this.#offset + 1;
     this.#offset = this.#line.length;
     const unquoted = /^'([^']*)'$/.exec(text)?.[1];
-    return unquoted === undefined
-      ? { text, quote: '', column }
-      : { text: unquoted, quote: "'", column: column + 1 };
+    return unquoted === undefined ? { text, quote: '' } : { text: unquoted, quote: "'" };
   }
 }
 
@@ -60,23 +55,21 @@ function scanWord(line: string, start: number): readonly [word: Word, end: numbe
   if (first === "'") {
     const close = line.indexOf("'", start + 1);
     if (close < 0) throwConfigError('unterminated single quote');
-    return [{ text: line.slice(start + 1, close), quote: "'", column: start + 2 }, close + 1];
+    return [{ text: line.slice(start + 1, close), quote: "'" }, close + 1];
   }
   if (first === '"') {
-    const end = stringEnd(line, start) ?? throwConfigError('unterminated double quote');
+    const end = findStringEnd(line, start) ?? throwConfigError('unterminated double quote');
     // A double-quoted word follows the JSON rules for escapes.
-    const json = readJson(line.slice(start, end), start);
-    if ('problem' in json) throwConfigError(json.problem);
-    return [{ text: json.value as string, quote: '"', column: start + 1 }, end];
+    const json = readJson(line.slice(start, end));
+    if ('problem' in json) throwConfigError(`column ${start + 1}: ${json.problem}`);
+    return [{ text: json.value as string, quote: '"' }, end];
   }
   // U+2019 is allowed, because it is also the apostrophe and can start a word.
   if (TYPOGRAPHIC_QUOTE.test(first) && first !== '\u2019') {
-    throwConfigError(
-      `column ${start + 1}: ${describeCharacter(first)} is not a valid quote; use "`,
-    );
+    throwConfigError(`column ${start + 1}: ${first} is not a valid quote; use "`);
   }
   const end = '{['.includes(first) ? bracketsEnd(line, start) : searchFrom(/\s|$/, line, start);
-  return [{ text: line.slice(start, end), quote: '', column: start + 1 }, end];
+  return [{ text: line.slice(start, end), quote: '' }, end];
 }
 
 function searchFrom(pattern: RegExp, line: string, from: number): number {
@@ -92,7 +85,7 @@ function bracketsEnd(line: string, start: number): number {
   for (let offset = start; offset < line.length; offset++) {
     const char = line[offset];
     if (char === '"')
-      offset = (stringEnd(line, offset) ?? throwConfigError('unterminated double quote')) - 1;
+      offset = (findStringEnd(line, offset) ?? throwConfigError('unterminated double quote')) - 1;
     else if (char === '{' || char === '[') depth++;
     else if ((char === '}' || char === ']') && --depth === 0) return offset + 1;
   }
@@ -100,23 +93,11 @@ function bracketsEnd(line: string, start: number): number {
 }
 
 /**
- * Returns the offset after the closing quote, or null if there is none. A regular expression would
- * overflow its backtracking stack on a string of several megabytes.
- */
-function stringEnd(line: string, start: number): number | null {
-  for (let offset = start + 1; offset < line.length; offset++) {
-    if (line[offset] === '"') return offset + 1;
-    if (line[offset] === '\\') offset++;
-  }
-  return null;
-}
-
-/**
  * Parses a word as JSON, and falls back to plain text. A word that looks like JSON but is invalid
  * is an error, so that a typo is not silently stored as a string.
  */
-export function parseJsonOrText({ text: source, column }: Word): unknown {
-  const json = readJson(source, column - 1);
+export function parseJsonOrText(source: string): unknown {
+  const json = readJson(source);
   if ('value' in json) return json.value;
   if (!looksLikeJson(source)) return source;
   const { problem } = json;
@@ -130,10 +111,9 @@ export function parseJsonOrText({ text: source, column }: Word): unknown {
  * Parses the value of a job. A scalar that would reach a worker's command as other text, such as the
  * version `1.10` or the hash `4521e12`, is a string.
  */
-export function parseJobValue(word: Word): unknown {
-  const { text } = word;
+export function parseJobValue(text: string): unknown {
   if (!NUMBER.test(text.trim()) && !/^(?:true|false|null)$/.test(text.trim()))
-    return parseJsonOrText(word);
+    return parseJsonOrText(text);
   const json = readJson(text);
   return 'value' in json && `${json.value}` === text ? json.value : text;
 }
@@ -146,7 +126,7 @@ const IN_TYPOGRAPHIC_QUOTES =
 function looksLikeJson(source: string): boolean {
   if (/^[{[]/.test(source) || NUMBER.test(source)) return true;
   if (!source.startsWith('"')) return IN_TYPOGRAPHIC_QUOTES.test(source);
-  const end = stringEnd(source, 0);
+  const end = findStringEnd(source, 0);
   return end === null || end === source.length;
 }
 
@@ -154,12 +134,11 @@ function looksLikeJson(source: string): boolean {
  * Parses the EXPECT of `cas`: `absent`, `rev:N`, an object such as `{"value": …}`, or the expected
  * value itself.
  */
-export function parseExpectation(word: Word): object {
-  const { text: source, quote } = word;
+export function parseExpectation({ text: source, quote }: Word): object {
   if (quote === '"') return { value: source };
   if (quote === '' && source === 'absent') return { absent: true };
   const rev = quote === '' ? /^rev:(\d+)$/.exec(source)?.[1] : undefined;
-  const expected = rev === undefined ? parseJsonOrText(word) : { rev: Number(rev) };
+  const expected = rev === undefined ? parseJsonOrText(source) : { rev: Number(rev) };
   if (quote !== '' || !isExpectation(expected)) return { value: expected };
   if ('rev' in expected && !Number.isSafeInteger(expected.rev)) {
     throwConfigError(`revision ${rev ?? source} is out of range`);

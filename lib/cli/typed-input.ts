@@ -9,9 +9,9 @@ import { readJson } from '../util/json.ts';
 import { parseExpectation, type Word } from './tokenizer.ts';
 
 /** Parses a VALUE under `--typed`. Unlike a plain value, it never falls back to text. */
-export function parseTypedValue({ text, quote, column }: Word, name = 'VALUE'): Raw {
+export function parseTypedValue({ text, quote }: Word, name = 'VALUE'): Raw {
   if (quote === '"') return new Raw(fromTypedJson(text, name));
-  const json = readJson(text, column - 1);
+  const json = readJson(text);
   if ('value' in json) return new Raw(fromTypedJson(json.value, name));
   return throwConfigError(
     `with --typed, ${name} must be JSON (a string needs double quotes): ${json.problem}`,

@@ -11,7 +11,7 @@ import { throwBadRequest } from './errors.ts';
 /** The content type is ignored, because `curl -d` declares every body to be a form. */
 export function parseBody(body: Uint8Array): unknown {
   const decoded = decodeText(body);
-  const json = 'problem' in decoded ? decoded : readJson(decoded.text, 0, true);
+  const json = 'problem' in decoded ? decoded : readJson(decoded.text, true);
   return 'problem' in json
     ? throwBadRequest(`the body is not valid JSON: ${json.problem}`)
     : json.value;

@@ -1,124 +1,67 @@
-import { isUtf8 } from 'node:buffer';
+import { getBOMEncoding } from '@exodus/bytes/encoding-lite.js';
 
-/** Decoded text, or a message that explains why decoding failed. */
-export type DecodedText = { readonly text: string } | Undecodable;
+/** A message that explains why an input cannot be read. */
 export type Undecodable = { readonly problem: string };
 
-const UTF8_ADVICE = 'save it as UTF-8';
-
-/**
- * Decodes a user's file as UTF-8, or as UTF-16 if its first bytes indicate that. Invalid bytes are
- * an error and are never replaced.
- */
-export function decodeText(bytes: Uint8Array): DecodedText {
-  const encoding = sniffEncoding(bytes);
-  if (encoding === 'UTF-8') {
-    const text = decodeUtf8(bytes);
-    // Each invalid sequence has become U+FFFD, which is rare in valid text.
-    if (text.includes('\ufffd') && !isUtf8(bytes)) return findInvalidLine(bytes);
-    return { text: text.startsWith('\ufeff') ? text.slice(1) : text };
-  }
-  try {
-    return { text: new TextDecoder(encoding, { fatal: true }).decode(bytes) };
-  } catch {
-    return {
-      problem: `the text looks like ${encoding.slice(0, 6)} but cannot be decoded; ${UTF8_ADVICE}`,
-    };
-  }
-}
-
-/** Decoding the lines one by one would take seconds if there are a million of them. */
-function findInvalidLine(bytes: Uint8Array): Undecodable {
-  const replaced = Buffer.from(decodeUtf8(bytes));
-  let at = 0;
-  while (at < bytes.length && bytes[at] === replaced[at]) at++;
-  const start = bytes.subarray(0, at).lastIndexOf(NEWLINE) + 1;
-  const number = splitLines(decodeUtf8(bytes.subarray(0, start))).length + 1;
-  return { problem: describeInvalidLine(bytes.subarray(start, at + 1), number) };
-}
-
-/**
- * Guesses the encoding from the first four bytes. Notepad's "Unicode" and PowerShell's `>` write
- * UTF-16.
- */
-function sniffEncoding({ 0: a, 1: b, 2: c, 3: d }: Uint8Array): string {
-  const hasLittleEndianMark = a === 0xff && b === 0xfe;
-  if (hasLittleEndianMark && c === 0 && d === 0) return 'UTF-32';
-  if (a === 0 && b === 0) return c === 0xfe && d === 0xff ? 'UTF-32' : 'UTF-8';
-  if (hasLittleEndianMark || b === 0) return 'UTF-16LE';
-  return (a === 0xfe && b === 0xff) || a === 0 ? 'UTF-16BE' : 'UTF-8';
-}
-
-function decodeUtf8(bytes: Uint8Array): string {
-  if (Buffer.isBuffer(bytes)) return bytes.toString();
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString();
-}
-
 const NEWLINE = 10;
+const LINE_END = /\r?\n|\r/;
 
 /**
- * Yields the lines of a stream. A line with invalid UTF-8 yields an error, and reading continues.
+ * Decodes a user's text in the encoding of its byte order mark, or else as UTF-8. Invalid bytes are an
+ * error. So is NUL, because UTF-16 without a mark would otherwise pass as UTF-8.
+ *
+ * @param linesBefore the number of lines that precede `bytes`, for the error message.
  */
+export function decodeText(
+  bytes: Uint8Array,
+  linesBefore = 0,
+): { readonly text: string } | Undecodable {
+  const encoding = getBOMEncoding(bytes) ?? 'utf-8';
+  let cause = { character: '\0', name: 'contains a NUL character' };
+  try {
+    const text = new TextDecoder(encoding, { fatal: true }).decode(bytes);
+    if (!text.includes('\0')) return { text };
+  } catch {
+    cause = { character: '\ufffd', name: `is not valid ${encoding.toUpperCase()}` };
+  }
+  // The decoder's error has no position, but a lenient decoder marks it.
+  const [start = ''] = new TextDecoder(encoding).decode(bytes).split(cause.character, 1);
+  const line = linesBefore + start.split(LINE_END).length;
+  return { problem: `line ${line} ${cause.name}; save it as UTF-8` };
+}
+
+/** Yields the lines of a stream. A line that cannot be decoded yields an error, and reading continues. */
 export async function* readLines(
   input: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<string | Undecodable> {
-  let encoding: string | null = null;
-  let pending: Uint8Array[] = [];
   let lineCount = 0;
-  for await (const chunk of input) {
-    pending.push(chunk);
-    const wasKnown = encoding !== null;
-    encoding ??= detectEncoding(Buffer.concat(pending));
-    if (encoding !== 'UTF-8' || (wasKnown && !chunk.includes(NEWLINE))) continue;
-    const bytes = Buffer.concat(pending);
-    const end = bytes.lastIndexOf(NEWLINE) + 1;
-    pending = [bytes.subarray(end)];
-    const lines = decodeLines(bytes.subarray(0, end), lineCount);
+  for await (const bytes of splitAfterNewlines(input)) {
+    const decoded = decodeText(bytes, lineCount);
+    // Concatenated files have a byte order mark each.
+    const lines =
+      'text' in decoded ? decoded.text.replace(/^\ufeff/gm, '').split(LINE_END) : [decoded];
+    if (lines.at(-1) === '') lines.pop();
     lineCount += lines.length;
     yield* lines;
   }
-  const rest = Buffer.concat(pending);
-  if ((encoding ?? sniffEncoding(rest)) === 'UTF-8') return yield* decodeLines(rest, lineCount);
-  const decoded = decodeText(rest);
-  if ('problem' in decoded) yield decoded;
-  else yield* splitLines(decoded.text);
 }
 
 /**
- * Returns the encoding, or null until enough bytes have arrived. A short but complete line is
- * enough.
+ * Yields the bytes of each line, so that an error affects only its own. UTF-16 stays in one piece,
+ * because the byte of a newline also occurs within its characters.
  */
-function detectEncoding(start: Buffer): string | null {
-  const isEnough = start.length >= 4 || (start.length >= 2 && start.includes(NEWLINE));
-  return isEnough ? sniffEncoding(start) : null;
-}
-
-/** @param linesBefore the number of lines that precede `bytes`, for error messages. */
-function decodeLines(bytes: Uint8Array, linesBefore: number): (string | Undecodable)[] {
-  if (isUtf8(bytes)) return splitLines(decodeUtf8(bytes));
-  const lines: (string | Undecodable)[] = [];
-  for (let start = 0, end = 0; start < bytes.length; start = end) {
-    end = bytes.indexOf(NEWLINE, start) + 1 || bytes.length;
-    const line = bytes.subarray(start, end);
-    if (isUtf8(line)) for (const part of splitLines(decodeUtf8(line))) lines.push(part);
-    else lines.push({ problem: describeInvalidLine(line, linesBefore + lines.length + 1) });
+async function* splitAfterNewlines(input: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  let pending: Uint8Array[] = [];
+  let isUtf16 = false;
+  for await (let chunk of input) {
+    for (let at = chunk.indexOf(NEWLINE); at >= 0 && !isUtf16; at = chunk.indexOf(NEWLINE)) {
+      const line: Uint8Array = Buffer.concat([...pending, chunk.subarray(0, at + 1)]);
+      chunk = chunk.subarray(at + 1);
+      isUtf16 = (getBOMEncoding(line) ?? 'utf-8') !== 'utf-8';
+      pending = isUtf16 ? [line] : [];
+      if (!isUtf16) yield line;
+    }
+    pending.push(chunk);
   }
-  return lines;
-}
-
-function describeInvalidLine(line: Uint8Array, number: number): string {
-  const [validPrefix = ''] = Buffer.from(line).toString().split('\ufffd');
-  const hex = line[Buffer.byteLength(validPrefix)]?.toString(16).toUpperCase();
-  const column = [...validPrefix].length + 1;
-  return `line ${number} is not valid UTF-8 (byte ${hex}, column ${column}); ${UTF8_ADVICE}`;
-}
-
-/**
- * Splits at \n, \r\n and \r. It strips byte-order marks from every line, because files may have
- * been concatenated.
- */
-function splitLines(text: string): string[] {
-  const lines = text.replace(/^\ufeff/gm, '').split(/\r?\n|\r/);
-  if (lines.at(-1) === '') lines.pop();
-  return lines;
+  yield Buffer.concat(pending);
 }

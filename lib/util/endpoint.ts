@@ -1,5 +1,5 @@
 import { isIP, isIPv4, isIPv6 } from 'node:net';
-import { findStrayCharacter, unambiguous } from './characters.ts';
+import { unambiguous } from './characters.ts';
 
 export type Endpoint = { readonly host: string; readonly port: number };
 
@@ -16,13 +16,9 @@ const WILDCARD_HOSTS: readonly string[] = ['*', '0.0.0.0', '::'];
  * ports such as 99999.
  */
 export function parseEndpoint(endpoint: string): Endpoint | string {
-  const stray = findStrayCharacter(endpoint);
   const found = `found ${unambiguous(JSON.stringify(endpoint))}`;
   const groups = ENDPOINT_PATTERN.exec(endpoint)?.groups;
-  if (!groups || stray !== null) {
-    const hint = stray === null ? '' : `; it ${stray}`;
-    return `${found}, expected tcp://HOST:PORT, such as tcp://10.0.0.1:7201${hint}`;
-  }
+  if (!groups) return `${found}, expected tcp://HOST:PORT, such as tcp://10.0.0.1:7201`;
   const { v6, name } = groups;
   const host = v6 ?? name ?? '';
   const port = Number(groups['port']);
@@ -31,7 +27,7 @@ export function parseEndpoint(endpoint: string): Endpoint | string {
     return `${found}, but ${host} is a wildcard address; use an address or host name that other hosts can connect to`;
   }
   if (v6 === undefined ? !isHost(host) : !isIPv6(v6)) {
-    return `${found}, but ${JSON.stringify(host)} is not a valid IP address or host name`;
+    return `${found}, but its host is not a valid IP address or host name`;
   }
   return { host, port };
 }

@@ -61,5 +61,5 @@ function formatMessage(value: unknown): string {
 
 function isPlainText(text: string): boolean {
   if (text.trim() === '' || printable(text) !== text) return false;
-  return tryParse([], () => parseJobValue({ text, quote: '', column: 1 })) === text;
+  return tryParse([], () => parseJobValue(text)) === text;
 }

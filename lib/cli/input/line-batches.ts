@@ -65,7 +65,7 @@ export class LineBatches {
       if (typeof text !== 'string') return text.problem;
       if (text.trim() === '') continue;
       try {
-        const value = parseJobValue({ text, quote: '', column: 1 });
+        const value = parseJobValue(text);
         mixed.check(number, text, value);
         this.#batch.push({ number, value });
       } catch (reason) {

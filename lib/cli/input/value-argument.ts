@@ -14,7 +14,7 @@ export function checkBytesOption(isBytes: boolean, text: string | undefined): vo
 /** Returns the VALUE of `publish` or `send`. For `-`, it reads all of standard input. */
 export async function readValueArgument(text: string, isBytes: boolean): Promise<unknown> {
   if (text === '-') return await readValue(isBytes, parseJobValue);
-  return parseJobValue({ text, quote: '', column: 1 });
+  return parseJobValue(text);
 }
 
 /**
@@ -32,7 +32,7 @@ export async function readValue(isBytes: boolean, parse = parseJsonOrText): Prom
     );
   }
   try {
-    return parse({ text: decoded.text.replace(/\r?\n$/, ''), quote: '', column: 1 });
+    return parse(decoded.text.replace(/\r?\n$/, ''));
   } catch (reason) {
     return throwConfigError(`standard input: ${(reason as ConfigError).message}`);
   }

@@ -69,7 +69,7 @@ export function readProgress(pipe: Socket, report: (value: unknown) => unknown):
 
 function parseOutput(text: string): unknown {
   try {
-    return parseJobValue({ text, quote: '', column: 1 });
+    return parseJobValue(text);
   } catch {
     // The text only starts like JSON, as `[info] done` does.
     return text;

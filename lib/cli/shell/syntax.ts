@@ -33,7 +33,8 @@ type LibraryCommand = Omit<CommandSyntax, 'parameters'> & {
 /** The parser of each parameter. The library validates the names of queues and locks. */
 const PARSERS = {
   QUEUE: ({ text }: Word) => text,
-  VALUE: (word: Word, isTyped: boolean) => (isTyped ? parseTypedValue(word) : parseJobValue(word)),
+  VALUE: (word: Word, isTyped: boolean) =>
+    isTyped ? parseTypedValue(word) : parseJobValue(word.text),
   STATE: ({ text }: Word) =>
     JOB_STATES.find((state) => state === text) ??
     throwConfigError(

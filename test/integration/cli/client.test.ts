@@ -180,11 +180,7 @@ test('shell replies to each line in order, continues after errors and exits with
 test('shell reports a line with invalid UTF-8 and runs the remaining lines', async (t) => {
   const { node, shell } = await startFakeNode(t);
   const { code, lines } = await shell(Buffer.from('get a\nput Müller 1\nget a', 'latin1'));
-  t.deepEqual(lines, [
-    'absent',
-    'line 2 is not valid UTF-8 (byte FC, column 6); save it as UTF-8',
-    'absent',
-  ]);
+  t.deepEqual(lines, ['absent', 'line 2 is not valid UTF-8; save it as UTF-8', 'absent']);
   t.is(code, 0);
   t.deepEqual(
     node.requests.map(({ op }) => op),

@@ -47,7 +47,7 @@ const CASES: readonly CommandCase[] = [
     /unexpected argument "c" \(quote arguments that contain whitespace\); usage: put KEY VALUE/,
   ],
   ['put a', '', 2, '', /VALUE is missing/],
-  ['put a -', '{"a":', 2, '', /standard input: column 6/],
+  ['put a -', '{"a":', 2, '', /standard input: Unexpected end of JSON/],
   ['put a 1 --ttl soon', '', 2, '', /--ttl soon/],
   ['get a --ttl 5', '', 2, '', /unknown option --ttl/],
   ['grant 100', '', 1, '', /UNKNOWN_OP \(rejected\) no operation is called lease.grant/],

@@ -253,7 +253,7 @@ export const CORRUPTION_CASES: Readonly<Record<string, CorruptionCase>> = {
     findings: [],
   },
   'an empty identity': corruptIdentityCase(
-    'cannot be read: it is not valid JSON: column 1',
+    'cannot be read: it is not valid JSON',
     writeText('identity.json', ''),
   ),
   'an identity that is a JSON array': corruptIdentityCase(

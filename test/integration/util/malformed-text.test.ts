@@ -20,8 +20,8 @@ function nested(depth: number, inner: string): string {
   return `${'['.repeat(depth)}${inner}${']'.repeat(depth)}`;
 }
 
-test('readJson accepts 1,000 levels of nesting and rejects more, on the fast and the slow path', (t) => {
-  const problem = 'column 1001: arrays and objects are nested more than 1000 levels deep';
+test('readJson accepts 1,000 levels of nesting and rejects more, with and without a long number', (t) => {
+  const problem = 'arrays and objects are nested more than 1000 levels deep';
   for (const inner of ['1', '1e3']) {
     t.true('value' in readJson(nested(1000, inner)));
     for (const depth of [1001, 50_000]) t.deepEqual(readJson(nested(depth, inner)), { problem });
@@ -36,9 +36,6 @@ test('parseLine reads a 12 MB string, alone or inside JSON', (t) => {
 });
 
 test('suggestions do not treat the properties of Object as known words', (t) => {
-  t.deepEqual(readJson('constructor'), {
-    problem: 'column 1: found constructor where a value is expected',
-  });
   t.is(suggestCommand('constructor', ['get']), null);
 });
 

@@ -191,7 +191,7 @@ testRejections([
   [nodes({ events: undefined }), 'nodes[0].events (in FILE): found nothing', 'an endpoint such as'],
   [nodes({ http: 'http://h:1/x' }), 'found "http://h:1/x"', 'such as http://127.0.0.1:7401'],
   [nodes({ clients: 1 }), 'unknown field "clients"; did you mean client?'],
-  [nodes({ client: 'tcp://h:2\u200b' }), 'it ends with a zero-width space (U+200B)'],
+  [nodes({ client: 'tcp://h:2\u200b' }), 'found "tcp://h:2\\u200b"'],
   [nodes({}, otherPorts), 'nodes: duplicate ID 7; give each node a unique ID'],
   [
     nodes({}, { ...otherPorts, id: 8, peer: 'tcp://H:2' }),
@@ -243,29 +243,25 @@ test('a conflict is not reported if one of its settings is invalid or misspelled
 
 // Invalid JSON.
 testRejections([
-  [
-    file('{\n "data": \'b\'\n}'),
-    "FILE is not valid JSON: line 2, column 10: found '",
-    'double quotes',
-  ],
-  [file('{"data": "a", "data": "b"}'), 'FILE is not valid JSON', '"data"'],
-  [file('// comment\n{}'), 'FILE is not valid JSON: line 1, column 1'],
-  [file('{"data": "a",}'), 'FILE is not valid JSON: column 1'],
-  [file(''), 'FILE is not valid JSON: column 1: found the end of the text'],
-  [
-    variable('RAFTMQ_nodes', "[{'id': 1}]"),
-    "invalid JSON: column 3: found ' where a double-quoted name",
-  ],
+  [file('{\n "data": \'b\'\n}'), 'cannot parse config file FILE', `"data": 'b'`],
+  [file('{"data": "a", "data": "b"}'), 'cannot parse config file FILE: duplicate field "data"'],
+  [file('// comment\n{}'), 'cannot parse config file FILE', '// comment'],
+  [file('{"data": "a",\n}'), 'cannot parse config file FILE', 'line 2 column 1'],
+  [file(''), 'cannot parse config file FILE: Unexpected end of JSON input'],
+  [variable('RAFTMQ_nodes', "[{'id': 1}]"), 'invalid JSON: Expected property name', 'column 3'],
 ]);
 
 // Unexpanded or badly quoted paths.
 testRejections([
-  [file({ data: 'kept ' }), 'data (in FILE): found "kept ", but it ends with a space'],
-  [variable('RAFTMQ_DATA', 'kept\r'), 'ends with a carriage return', 'Windows line endings'],
-  [variable('RAFTMQ_DATA', '"kept"'), 'it includes its surrounding quotes'],
+  [file({ data: 'kept ' }), 'data (in FILE): found "kept ", but it has a surrounding space'],
+  [variable('RAFTMQ_DATA', 'kept\r'), 'found "kept\\r", but it has'],
+  [variable('RAFTMQ_DATA', '"kept"'), 'space or quote'],
+  [flag('data', '“kept”'), 'space or quote'],
+  [flag('data', 'a\u202eb'), 'found "a\\u202eb"', 'invisible'],
+  [variable('RAFTMQ_DATA', 'donn\ufffdes'), 'undecodable'],
   [file({ data: '~/raftmq' }), '~ is not expanded: use /'],
   [flag('data', '$HOME/x'), '$HOME is not expanded: replace it with its value'],
-  [file('{"data": "C:\\new"}'), 'it contains a newline (U+000A): write a backslash as \\\\'],
+  [file('{"data": "C:\\new"}'), 'invisible'],
   [flag('data', 'file:///x'), 'it is a URL or a Windows path'],
 ]);
 

@@ -1,10 +1,5 @@
 import test from 'ava';
-import {
-  describeCharacter,
-  findStrayCharacter,
-  printable,
-  unambiguous,
-} from '../../../lib/util/characters.ts';
+import { printable, unambiguous } from '../../../lib/util/characters.ts';
 import { checksum, checksumRange } from '../../../lib/util/checksum.ts';
 import { decodeText, readLines } from '../../../lib/util/decode.ts';
 import { parseEndpoint, validateEndpoint } from '../../../lib/util/endpoint.ts';
@@ -172,54 +167,27 @@ test('unambiguous prints different names differently', (t) => {
   t.is(unambiguous('café'), 'café');
 });
 
-test('describeCharacter gives the name and code point of a character', (t) => {
-  t.is(describeCharacter('\u00a0'), 'a no-break space (U+00A0)');
-  t.is(describeCharacter('“'), '“ (U+201C)');
-  t.is(describeCharacter('\u202e'), 'U+202E');
-});
-
-test('findStrayCharacter describes accidental whitespace, quotes and invisible characters', (t) => {
-  for (const [value, stray] of [
-    ['data/kept', null],
-    ["it's data", null],
-    ['', null],
-    ['a ', 'ends with a space'],
-    ['\u00a0a', 'starts with a no-break space (U+00A0)'],
-    ['a\u202eb', 'contains U+202E'],
-    ['donn\ufffdes', 'contains invalid UTF-8 (shown as \ufffd)'],
-    ['“a”', 'starts with “ (U+201C)'],
-    ['"a"', 'includes its surrounding quotes; remove them'],
-  ] as const) {
-    t.is(findStrayCharacter(value), stray);
-  }
-});
-
 const bigEndian = (text: string): Buffer => Buffer.from(text, 'utf16le').swap16();
 
-test('decodeText reads UTF-8 and UTF-16 with and without a byte-order mark', (t) => {
-  const text = '{ "a": "é€😀" }\r\n';
-  for (const byteOrderMark of ['', '\ufeff']) {
-    t.deepEqual(decodeText(Buffer.from(byteOrderMark + text)), { text });
-    t.deepEqual(decodeText(Buffer.from(byteOrderMark + text, 'utf16le')), { text });
-    t.deepEqual(decodeText(bigEndian(byteOrderMark + text)), { text });
-  }
+test('decodeText reads UTF-8, and UTF-16 with a byte order mark', (t) => {
+  const text = '{ "a": "é€😀\ufffd" }\r\n';
+  const marked = `\ufeff${text}`;
+  const inputs = [Buffer.from(text), Buffer.from(marked), Buffer.from(marked, 'utf16le')];
+  for (const bytes of [...inputs, bigEndian(marked)]) t.deepEqual(decodeText(bytes), { text });
 });
 
 const SAVE_HINT = 'save it as UTF-8';
 
-test('decodeText reports the position or encoding of undecodable input', (t) => {
+test('decodeText names the line and the cause of undecodable input', (t) => {
   const cut = Buffer.concat([Buffer.from('é\n😀é'), Buffer.from([0xe2, 0x82])]);
   for (const [bytes, problem] of [
-    [Buffer.from('put Müller 1', 'latin1'), 'line 1 is not valid UTF-8 (byte FC, column 6)'],
-    [cut, 'line 2 is not valid UTF-8 (byte E2, column 3)'],
-    [
-      Buffer.from([0xff, 0xfe, 0, 0, 0x61, 0, 0, 0]),
-      'the text looks like UTF-32 but cannot be decoded',
-    ],
-    [
-      Buffer.from([0xff, 0xfe, 0, 0xd8, 0x61, 0]),
-      'the text looks like UTF-16 but cannot be decoded',
-    ],
+    [Buffer.from('put Müller 1', 'latin1'), 'line 1 is not valid UTF-8'],
+    [cut, 'line 2 is not valid UTF-8'],
+    [Buffer.from('\ufeffa\r\nb\rc\ud800d', 'utf16le'), 'line 3 is not valid UTF-16LE'],
+    // These are UTF-32, and UTF-16 without a byte order mark.
+    [Buffer.from([0xff, 0xfe, 0, 0, 0x61, 0, 0, 0]), 'line 1 contains a NUL character'],
+    [Buffer.from('put a 1', 'utf16le'), 'line 1 contains a NUL character'],
+    [bigEndian('put a 1'), 'line 1 contains a NUL character'],
   ] as const) {
     t.deepEqual(decodeText(bytes), { problem: `${problem}; ${SAVE_HINT}` });
   }
@@ -245,8 +213,8 @@ test('readLines yields the same lines for any chunking of the input', async (t) 
       t.deepEqual(await readChunked(bytes, cuts), lines);
     }),
   );
-  t.deepEqual(await readChunked(Buffer.from('\ufeffput é 1\r\nget a\r\n', 'utf16le'), [2, 5]), [
-    'put é 1',
+  t.deepEqual(await readChunked(Buffer.from('\ufeffput 上 1\r\nget a\r\n', 'utf16le'), [2, 5]), [
+    'put 上 1',
     'get a',
   ]);
   t.deepEqual(await readChunked(Buffer.alloc(0)), []);
@@ -254,57 +222,34 @@ test('readLines yields the same lines for any chunking of the input', async (t) 
 
 test('readLines continues after a line with invalid UTF-8', async (t) => {
   const bytes = Buffer.from('get a\nget ü\nget b', 'latin1');
-  const problem = `line 2 is not valid UTF-8 (byte FC, column 5); ${SAVE_HINT}`;
+  const problem = `line 2 is not valid UTF-8; ${SAVE_HINT}`;
   t.deepEqual(await readChunked(bytes), ['get a', { problem }, 'get b']);
   t.deepEqual(await readChunked(bytes, [6]), ['get a', { problem }, 'get b']);
 });
 
-const EXPECTED_NAME = 'where a double-quoted name or "}" is expected';
-const EXPECTED_VALUE = 'where a value is expected';
-
-/** Invalid JSON texts, with the position and the message of the expected error. */
-const SYNTAX_ERRORS: readonly (readonly [text: string, position: string, message: string])[] = [
-  ['', '1:1', `found the end of the text ${EXPECTED_VALUE}`],
-  ['{', '1:2', `found the end of the text ${EXPECTED_NAME}`],
-  ['{"a" 1}', '1:6', 'found 1 where ":" is expected'],
-  ['{"a": 01}', '1:7', `found 01 ${EXPECTED_VALUE}`],
-  ['[1, 2', '1:6', 'found the end of the text where "," or "]" is expected'],
-  ['[1]]', '1:4', 'found ] where the end of the text is expected'],
-  ['{\n  "a": 1\n  "b": 2\n}', '3:3', 'found "b" where "," or "}" is expected'],
-  // Syntax from other languages
-  ['{"a":1,}', '1:8', 'remove the trailing comma'],
-  ['[1, ]', '1:5', `found ] ${EXPECTED_VALUE}; remove the trailing comma`],
-  ['{"a":1},', '1:8', 'found , where the end of the text is expected; remove it'],
-  ["{'a': 1}", '1:2', `found ' ${EXPECTED_NAME}; JSON requires double quotes`],
-  ['{a: 1}', '1:2', `found a ${EXPECTED_NAME}; use "a"`],
-  ['{"a": True}', '1:7', `found True ${EXPECTED_VALUE}; use true`],
-  [
-    '{\r\n\t"a": // why\r\n1}',
-    '2:7',
-    `found a comment ${EXPECTED_VALUE}; JSON does not allow comments`,
-  ],
-  ['{\u201ca\u201d: 1}', '1:2', `found \u201c (U+201C) ${EXPECTED_NAME}; use "`],
-  ['[\u00a01]', '1:2', 'found a no-break space (U+00A0)'],
-  // Strings
-  ['["a\tb"]', '1:4', 'found a tab (U+0009) inside a string; use \\t'],
-  ['{"a": "C:\\x"}', '1:10', 'invalid escape: backslash before x; use \\\\, or / in a path'],
-  ['["a\nb"]', '1:2', 'unterminated string: the closing double quote is missing on this line'],
-  // Input that JSON.parse accepts but changes
-  ['{"a": {"b": 1},\n "c": 2, "a": 3}', '2:10', 'duplicate field "a" (lines 1 and 2)'],
-  ['[{"a": 1, "\\u0061": 1}]', '1:11', 'duplicate field "a" (columns 3 and 11)'],
-  ['123456789012345678901', '1:1', 'does not fit in 64 bits; quote it to use it as a string'],
-  ['[1e999]', '1:2', '1e999 is too large for a number; quote it to use it as a string'],
+/** Invalid JSON texts, and what their errors must name. */
+const JSON_ERRORS: readonly (readonly [text: string, problem: RegExp])[] = [
+  ['', /end of JSON input/],
+  ['{\n  "a": 1\n  "b": 2\n}', /line 3 column 3/],
+  ['{"a": True}', /"a": True/],
+  ['[\u00a01]', /token '\\u00a0'/],
+  ['{"a": 1, "b" : : 2}', /token ':'/],
+  // `JSON.parse` would change these.
+  ['{"a": {"b": 1},\n "c": 2, "a": 3}', /^duplicate field "a" \(line 2\)/],
+  ['[{"a": 1, "\\u0061" : 1}]', /^duplicate field "a"/],
+  ['{"\\\\": [], "\\\\": {}}', /^duplicate field "\\\\"/],
+  ['123456789012345678901', /^123456789012345678901 does not fit in 64 bits; quote it/],
+  ['[1e999]', /^1e999 is too large for a number; quote it/],
 ];
 
-test('readJson reports the position of a syntax error and suggests a fix', (t) => {
-  for (const [text, position, message] of SYNTAX_ERRORS) {
-    const result = readJson(text);
-    if (!('problem' in result)) return t.fail(text);
-    const [line, column] = position.split(':');
-    const location = `${text.includes('\n') ? `line ${line}, ` : ''}column ${column}: `;
-    t.is(result.problem.slice(0, location.length), location, text);
-    t.true(result.problem.includes(message), result.problem);
-  }
+test('readJson names the position or the value of an error', (t) => {
+  for (const [text, problem] of JSON_ERRORS)
+    t.regex((readJson(text) as { readonly problem: string }).problem, problem);
+});
+
+test('readJson accepts a name that recurs in another object or inside a string', (t) => {
+  const value = { a: { a: 1, b: [{ a: 2 }, { a: 3 }] }, b: 'a', c: '", "a": {[', 'a\\': 1 };
+  t.deepEqual(readJson(JSON.stringify(value)), { value });
 });
 
 test('readJson parses large integers exactly', (t) => {
@@ -317,6 +262,8 @@ test('readJson parses large integers exactly', (t) => {
   ];
   t.deepEqual(readJson(`[${value.join()}]`), { value });
   t.deepEqual(readJson('9007199254740993'), { value: 9007199254740993n });
+  t.deepEqual(readJson('9007199254740993.0'), { value: 9007199254740993n });
+  t.deepEqual(readJson('9007199254740994.0'), { value: 9007199254740994 });
   t.deepEqual(readJson('100000000000000000000'), { value: 1e20 });
 });
 

@@ -44,7 +44,6 @@ function checkJson(text: string): void {
   const native = parseNatively(text);
   const read = readJson(text);
   if ('problem' in read) {
-    ok(/^(line \d+, )?column \d+: /.test(read.problem), read.problem);
     ok(
       native === null || /duplicate field|nested|too large|64 bits/.test(read.problem),
       read.problem,

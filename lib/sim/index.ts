@@ -2,7 +2,9 @@ import '../util/require-node.ts';
 import { checkDefinition, type Machine } from '../machine/definition.ts';
 import { Campaign, type SimulateOptions, type SimulationResult } from './campaign.ts';
 import { createMachineSystem, type GeneratedCall, type MachineChecks } from './machine-system.ts';
+import { generatePlan } from './plan.ts';
 import type { Prng } from './prng.ts';
+import { runWorkload } from './run.ts';
 import type { SystemUnderTest } from './system-under-test.ts';
 
 export type { Row, Table, Tables } from '../kv/engine/store.ts';
@@ -17,7 +19,6 @@ export { unpack } from '../protocol/msgpack/decode.ts';
 export { type Entry, payloadOf } from '../raft/log/entry.ts';
 export type { Applied, Change, StateMachine } from '../storage/state-machine.ts';
 export type { SimulateOptions, SimulationFailure, SimulationResult } from './campaign.ts';
-export * from './deprecated.ts';
 export { FAULTS, type Fault } from './faults/kinds.ts';
 export type { Model } from './history/linearizable.ts';
 export { checkLinearizable } from './history/linearizable.ts';
@@ -29,10 +30,9 @@ export type {
   ReplayModel,
 } from './history/operation.ts';
 export { checkWitness } from './history/witness.ts';
-export { kvSystem } from './kv-system.ts';
 export type { Plan, PlanChanges } from './plan.ts';
 export { Prng } from './prng.ts';
-export type { RunResult } from './run-seed.ts';
+export type { RunResult } from './run.ts';
 export type { ShrinkResult } from './shrink.ts';
 export type { SystemUnderTest, Workload } from './system-under-test.ts';
 export type { Violation } from './violation.ts';
@@ -49,7 +49,9 @@ export async function simulate<A>(
   system: SystemUnderTest<A>,
   options: SimulateOptions,
 ): Promise<SimulationResult> {
-  const campaign = new Campaign(system);
+  const campaign = new Campaign((seed, changes) =>
+    runWorkload(generatePlan(seed, changes), system),
+  );
   const failed = await campaign.run(options);
   return { failed, summary: campaign.summary() };
 }

@@ -1,11 +1,10 @@
-import { NEWEST_VERSION } from '../raft/membership/cluster-version.ts';
+import { NEWEST_VERSION, OLDEST_VERSION } from '../raft/membership/cluster-version.ts';
 import type { NodeId } from '../raft/types.ts';
 import { createRaftSettings, type RaftConfig } from '../server/startup/boot.ts';
 import { FAULT_NAMES, type Fault } from './faults/kinds.ts';
 import { generateSchedule } from './faults/schedule.ts';
 import { isSpare, SPARES } from './identity.ts';
 import { derivePrng, type Prng } from './prng.ts';
-import { getOldVersion, getSeedRole } from './seed-cycle.ts';
 
 /**
  * The parameters of one run. Each seed generates its own cluster size, timings and faults, and
@@ -47,10 +46,9 @@ const SLOW_FAULTS: readonly Fault[] = ['slowLink', 'slowNode', 'slowDisk'];
 export function generatePlan(seed: number, changes: PlanChanges = {}): Plan {
   const prng = derivePrng(seed, 'plan');
   // Swarm testing: each fault is disabled in about a third of the runs, so that none masks another.
-  const { without: obstacles = [] } = getSeedRole(seed);
   const disabled = FAULT_NAMES.filter((fault) => {
     const source = SLOW_FAULTS.includes(fault) ? derivePrng(seed, fault) : prng;
-    return source.happens(0.35) || obstacles.includes(fault);
+    return source.happens(0.35);
   });
   const without = [...disabled, ...(changes.without ?? [])];
   return applyPlanChanges(generateBasePlan(seed, prng, disabled, changes), { ...changes, without });
@@ -94,9 +92,9 @@ function generateBasePlan(
     database: generateDatabase(derivePrng(seed, 'database')),
     /** The maximum relative clock drift, in either direction. */
     drift: prng.pick([0.001, 0.02, 0.1]),
-    clients: enableWorkloads(generateClients(prng, electionMsMax), seed),
+    clients: generateClients(prng, electionMsMax),
     /** The highest cluster version that a node supports before an upgrade, or after a downgrade. */
-    oldVersion: getOldVersion(seed),
+    oldVersion: OLDEST_VERSION,
     /** The nodes that support only `oldVersion` until they are upgraded. */
     old: actions.flatMap((action): readonly NodeId[] => {
       const isNewer = action.fault === 'upgrade' && action.version === NEWEST_VERSION;
@@ -205,12 +203,6 @@ function generateClients(prng: Prng, electionMsMax: number) {
     /** Whether clients make calls without awaiting them, and check their order. */
     hasOrderedCalls: false,
   };
-}
-
-function enableWorkloads(clients: ClientsPlan, seed: number): ClientsPlan {
-  const { workloads = [] } = getSeedRole(seed);
-  const hasChannels = derivePrng(seed, 'has channels').happens(0.15);
-  return { ...clients, hasChannels, ...Object.fromEntries(workloads.map((name) => [name, true])) };
 }
 
 function generateNetwork(prng: Prng, electionMsMax: number) {

@@ -25,11 +25,6 @@ export class Prng {
     return Math.floor(this.between(low, high + 1));
   }
 
-  /** @deprecated Use `integer`. */
-  whole(low: number, high: number): number {
-    return this.integer(low, high);
-  }
-
   /** Returns true with the given probability. */
   happens(probability: number): boolean {
     return this.between(0, 1) < probability;

@@ -1,7 +1,7 @@
 import { FAULT_NAMES } from './faults/kinds.ts';
 import type { FaultAction } from './faults/schedule.ts';
 import { generatePlan, type Plan, type PlanChanges } from './plan.ts';
-import type { RunResult } from './run-seed.ts';
+import type { RunResult } from './run.ts';
 import type { Violation } from './violation.ts';
 
 /** The smallest failing run that shrinking found. */
@@ -89,24 +89,6 @@ function isSameViolation(a: Violation, b: Violation): boolean {
     message.replace(/[^a-z ]/gi, '').slice(0, 30),
   );
   return a.kind === b.kind && first === second;
-}
-
-/** Returns the `raftmq simulate` flags that reproduce a run. */
-export function formatReplayFlags(seed: number, changes: PlanChanges): string {
-  const { size, without = [], keep, troubleMs, connections, calm } = changes;
-  const enabled = FAULT_NAMES.filter((fault) => !without.includes(fault));
-  const options = [
-    ['seed', seed],
-    ['nodes', size],
-    ['faults', without.length > 0 ? enabled.join() || 'none' : undefined],
-    ['keep', keep && (keep.join() || 'none')],
-    ['trouble', troubleMs],
-    ['connections', connections],
-    ['calm', calm],
-  ] as const;
-  return options
-    .flatMap(([name, value]) => (value === undefined ? [] : [`--${name} ${value}`]))
-    .join(' ');
 }
 
 /** Returns the CPU time that this process has used so far. */

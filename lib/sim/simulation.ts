@@ -1,4 +1,3 @@
-import { channel } from 'node:diagnostics_channel';
 import { unpackMap } from '../protocol/msgpack/decode.ts';
 import { type Entry, payloadOf } from '../raft/log/entry.ts';
 import { decodeClock, decodeWallClock } from '../raft/log-clock.ts';
@@ -6,41 +5,27 @@ import { NEWEST_VERSION } from '../raft/membership/cluster-version.ts';
 import { decodeConfiguration } from '../raft/membership/codec.ts';
 import { decodeNoop } from '../raft/restore.ts';
 import type { Millis, NodeId } from '../raft/types.ts';
-import { IdentityError } from '../util/errors.ts';
-import { BeliefChecker } from './checkers/beliefs.ts';
-import { ClusterChecker } from './checkers/cluster-checker.ts';
-import { LATENCY_BOUNDS } from './checkers/latency-bounds.ts';
-import { isVersionError } from './checkers/members.ts';
+import { IdentityError, UnsupportedVersionError } from '../util/errors.ts';
+import { ReplicaChecker } from './checkers/replicas.ts';
 import type { RunCounters, SimContext, TraceArgs } from './context.ts';
 import { SimHost } from './env/host.ts';
 import { SimNetwork } from './env/network.ts';
 import { SimNode } from './env/node.ts';
 import { isStorageError } from './env/storage.ts';
 import { EventQueue } from './event-queue.ts';
+import type { Extension } from './extension.ts';
 import { createCounters, FAULTS } from './faults/kinds.ts';
 import type { DecodedEntry } from './history/operation.ts';
 import { DUPLICATE_ID } from './identity.ts';
-import { Subscriptions } from './library/subscriptions.ts';
 import type { Plan } from './plan.ts';
 import { derivePrng } from './prng.ts';
 import type { LifetimeChecker, SystemUnderTest } from './system-under-test.ts';
 import { Fingerprint, type Tracer } from './tracer.ts';
 import { invariant, toViolation, Violation } from './violation.ts';
-import { CallWorkload } from './workloads/calls.ts';
-import { ChannelWorkload } from './workloads/channels.ts';
 import { SimClients } from './workloads/clients.ts';
-import { LeaderReads } from './workloads/leader-reads.ts';
-import { OrderWorkload } from './workloads/order/workload.ts';
-import { QueueWorkload } from './workloads/queues/workload.ts';
-import { RECIPE_KINDS, RecipeWorkload } from './workloads/recipes.ts';
-import { ViewWorkload } from './workloads/views.ts';
-import { WatchWorkload } from './workloads/watches.ts';
 
 /** The delay before the simulated supervisor restarts a process that exited by itself. */
 const RESTART_MS = 50;
-
-/** Publishes each new simulation, so that a runner can observe those that a scenario creates. */
-export const NEW_SIMULATIONS = channel('raftmq:simulation');
 
 /** A simulated cluster with its clients and checkers. `FaultInjector` adds the scheduled faults. */
 export class Simulation implements SimContext {
@@ -49,26 +34,15 @@ export class Simulation implements SimContext {
   readonly eventQueue = new EventQueue();
   readonly faults = createCounters(FAULTS);
   readonly counters: RunCounters = { turns: 0, inputs: 0, elections: 0, applied: 0 };
-  /**
-   * For each latency bound, the highest ratio of measured time to limit. Above 1, the run fails.
-   */
-  readonly latencyRatios = createCounters(LATENCY_BOUNDS);
   readonly fingerprint = new Fingerprint();
-  readonly #tracers: Tracer[];
-  readonly checker: ClusterChecker;
+  readonly #tracers: Tracer[] = [this.fingerprint];
+  readonly replicas = new ReplicaChecker();
+  /** A subclass sets it before any node starts. */
+  extension: Extension | null = null;
   readonly network: SimNetwork;
   /** The initial members, followed by the spare nodes. */
   readonly nodes: readonly SimNode[];
   readonly clients: SimClients;
-  readonly watches: WatchWorkload;
-  readonly subscriptions = new Subscriptions();
-  readonly beliefs = new BeliefChecker(this);
-  readonly calls: CallWorkload | null;
-  readonly order: OrderWorkload | null;
-  readonly views: ViewWorkload | null;
-  readonly recipes: readonly RecipeWorkload[];
-  readonly channels: ChannelWorkload | null;
-  readonly queues: QueueWorkload | null;
   /** The nodes whose data is damaged or that stay down permanently, each with the reason. */
   readonly unrecoverable = new Map<NodeId, string>();
   /** The nodes that must not be restarted: they are damaged, removed, or have not joined yet. */
@@ -80,28 +54,17 @@ export class Simulation implements SimContext {
   /** The index of the last entry that was passed to the lifetime checker. */
   #checkedIndex = 0;
 
-  constructor(plan: Plan, system: SystemUnderTest<unknown>, tracers: readonly Tracer[] = []) {
+  constructor(plan: Plan, system: SystemUnderTest<unknown>) {
     this.plan = plan;
     this.system = system;
     this.#checkLifetimes = system.watchLives?.(plan);
-    this.#tracers = [this.fingerprint, new LeaderReads(this), this.beliefs, ...tracers];
     const spares = [...plan.spares, ...(plan.endings.includes('twin') ? [DUPLICATE_ID] : [])];
     this.offline = new Set(spares);
     const ids = [...Array.from({ length: plan.size }, (_, i) => i + 1), ...spares];
-    this.checker = new ClusterChecker(ids, plan);
     const hosts = ids.map((id) => new SimHost(this, id));
     this.network = new SimNetwork(this, hosts);
-    this.watches = new WatchWorkload(this, system.watched?.(plan) ?? []);
     this.nodes = hosts.map((host) => new SimNode(this, host));
     this.clients = new SimClients(this, system.asking(plan));
-    const hasRecipes = system.hasTurns && plan.clients.hasPrograms;
-    this.recipes = hasRecipes ? RECIPE_KINDS.map((kind) => new RecipeWorkload(this, kind)) : [];
-    this.calls = hasRecipes ? new CallWorkload(this) : null;
-    this.order = system.hasTurns && plan.clients.hasOrderedCalls ? new OrderWorkload(this) : null;
-    this.views = hasRecipes ? new ViewWorkload(this) : null;
-    this.channels = system.hasTurns && plan.clients.hasChannels ? new ChannelWorkload(this) : null;
-    this.queues = system.hasQueues ? new QueueWorkload(this) : null;
-    NEW_SIMULATIONS.publish(this);
   }
 
   node(id: NodeId): SimNode {
@@ -113,7 +76,11 @@ export class Simulation implements SimContext {
   }
 
   committedAfter(index: number): readonly DecodedEntry<unknown>[] {
-    return this.checker.oracle.log.entries.slice(index).map(decodeCommitted);
+    return this.committedEntries.slice(index).map(decodeCommitted);
+  }
+
+  protected get committedEntries(): readonly Entry[] {
+    return this.replicas.entries;
   }
 
   /**
@@ -123,11 +90,11 @@ export class Simulation implements SimContext {
    */
   checkLifetimes(): void {
     if (!this.#checkLifetimes) return;
-    const { eventQueue, clients, checker, nodes } = this;
+    const { eventQueue, clients, nodes } = this;
     const { now } = eventQueue;
     const jumpedSince = (time: Millis): Millis =>
       nodes.reduce((sum, { host }) => sum + host.jumpedSince(time), 0);
-    for (const entry of checker.oracle.log.entries.slice(this.#checkedIndex).map(decodeCommitted)) {
+    for (const entry of this.committedAfter(this.#checkedIndex)) {
       this.#checkedIndex = entry.index;
       const askedMs = clients.firstSentMs.get(entry.id) ?? now;
       const problem = this.#checkLifetimes(entry, { now, askedMs, jumpedSince });
@@ -179,6 +146,13 @@ export class Simulation implements SimContext {
     }
   }
 
+  /** Excludes a node from the safety checks from now on, because its data was lost. */
+  distrust({ id }: SimNode, reason: string): void {
+    this.replicas.untrusted.add(id);
+    this.unrecoverable.set(id, reason);
+    this.trace('onNote', id, reason);
+  }
+
   /** Records the first violation of the run. */
   fail(reason: unknown): void {
     this.violation ??= toViolation(reason);
@@ -203,8 +177,7 @@ export class Simulation implements SimContext {
     const { id } = node;
     this.trace('onNote', id, reason === null ? 'has shut down' : `exits: ${String(reason)}`);
     if (isVersionError(reason)) {
-      this.checker.oracle.versions.checkRejection(id);
-      this.checker.coverage.refusedOld += 1;
+      this.extension?.onRejected(id, 'version');
       node.version = NEWEST_VERSION;
     } else if (reason !== null && !this.#canRestart(node, reason)) {
       this.offline.add(id);
@@ -221,14 +194,13 @@ export class Simulation implements SimContext {
    * @throws {Error} if no injected fault explains the exit.
    */
   #canRestart({ id, storage }: SimNode, reason: unknown): boolean {
-    const { checker, unrecoverable } = this;
+    const { replicas, unrecoverable } = this;
     if (reason instanceof IdentityError) {
       invariant(
-        checker.untrusted.has(id),
+        replicas.untrusted.has(id),
         `n${id} failed an identity check without an identity fault: ${reason.message}`,
       );
-      const point = checker.rolledBack.has(id) ? 'refusedOlder' : 'refusedWiped';
-      checker.coverage[id === DUPLICATE_ID ? 'refusedTwin' : point] += 1;
+      this.extension?.onRejected(id, 'identity');
       return false;
     }
     if (!isStorageError(reason)) throw reason;
@@ -238,10 +210,16 @@ export class Simulation implements SimContext {
     );
     if (reason.code === 'IO' || reason.code === 'FULL') return true;
     invariant(unrecoverable.has(id), `n${id} rejected its own undamaged data: ${reason.message}`);
-    checker.coverage.refusedDisk += 1;
+    this.extension?.onRejected(id, 'data');
     unrecoverable.set(id, reason.message);
     return false;
   }
+}
+
+/** Returns true if a process exited because it does not support the cluster version. */
+function isVersionError(reason: unknown): boolean {
+  if (isStorageError(reason)) return reason.code === 'TOO_NEW';
+  return reason instanceof UnsupportedVersionError;
 }
 
 /**

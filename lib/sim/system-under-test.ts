@@ -19,12 +19,6 @@ export type SystemUnderTest<A> = {
   digest(stateMachine: StateMachine): string;
   /** Creates a checker for TTLs that are driven by log time. Omit it if nothing expires. */
   watchLives?(plan: Plan): LifetimeChecker<A>;
-  /** Enables the lock and election workload, which needs the key-value operations. */
-  readonly hasTurns?: true;
-  /** Enables the work queue workload, which needs the key-value operations. */
-  readonly hasQueues?: true;
-  /** Returns the key prefixes to watch, which needs the key-value operations. */
-  watched?(plan: Plan): readonly string[];
 };
 
 /**

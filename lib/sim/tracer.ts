@@ -1,10 +1,8 @@
-import { formatInput, formatOutput, formatState } from '../diagnostics/format.ts';
 import type { Turn } from '../raft/input.ts';
 import type { Output } from '../raft/output.ts';
 import type { RaftState } from '../raft/state/state.ts';
 import type { Millis, NodeId } from '../raft/types.ts';
 import type { SimAddress } from './identity.ts';
-import type { Plan } from './plan.ts';
 
 /**
  * Observes a run. Later turns mutate the Raft state in place, so a tracer must copy what it keeps.
@@ -28,9 +26,6 @@ export type Tracer = {
   /** Called when a client sends a request or receives its result. `text` formats it lazily. */
   readonly onClient?: (at: Millis, client: number, node: NodeId, text: () => string) => void;
 };
-
-/** Creates the tracers of one run, once its plan is known. */
-export type TracerFactory = (plan: Plan) => readonly Tracer[];
 
 /** Hashes the events of a run, so that two runs can be compared for determinism. */
 export class Fingerprint implements Tracer {
@@ -65,35 +60,5 @@ export class Fingerprint implements Tracer {
     this.#mix(at * 1000, from, to);
     // The last four bytes of a header are its checksum.
     for (const frame of frames) this.#mix(...frame.subarray(-4));
-  }
-}
-
-/**
- * Writes every event as a line. For each turn it writes the inputs (`<`), the output, and the
- * resulting state (`=`).
- */
-export class TranscriptTracer implements Tracer {
-  readonly #write: (line: string) => void;
-
-  constructor(write: (line: string) => void) {
-    this.#write = write;
-  }
-
-  onStart(at: Millis, id: NodeId, state: RaftState): void {
-    this.onNote(at, id, `starts: ${formatState(state)}`);
-  }
-
-  onTurn(at: Millis, id: NodeId, { inputs }: Turn, output: Output): void {
-    for (const input of inputs) this.onNote(at, id, `< ${formatInput(input)}`);
-    for (const line of formatOutput(output)) this.onNote(at, id, `  ${line}`);
-    this.onNote(at, id, `= ${formatState(output.state)}`);
-  }
-
-  onClient(at: Millis, client: number, node: NodeId, text: () => string): void {
-    this.#write(`${at.toFixed(2)} client ${client} at n${node}: ${text()}`);
-  }
-
-  onNote(at: Millis, id: NodeId, line: string): void {
-    this.#write(`${at.toFixed(2)} n${id} ${line}`);
   }
 }

@@ -1,4 +1,4 @@
-import { checkStep, summarizeState } from '../../lib/diagnostics/invariants.ts';
+import { summarizeState } from '../../lib/diagnostics/invariants.ts';
 import type { Input, Turn } from '../../lib/raft/input.ts';
 import { type Snapshot, toSnapshotMembership } from '../../lib/raft/log/snapshot.ts';
 import { isMember } from '../../lib/raft/membership/quorum.ts';
@@ -18,14 +18,15 @@ import type {
   Term,
 } from '../../lib/raft/types.ts';
 import { restoreConfigurations } from '../../lib/server/startup/boot.ts';
-import type { HashedLog } from '../../lib/sim/checkers/hashed-log.ts';
+import { assert } from '../../lib/util/assert.ts';
+import type { HashedLog } from '../sim/checkers/hashed-log.ts';
 import type {
   DurableState,
   ObservedNode,
   Oracle,
   OutgoingMessage,
-} from '../../lib/sim/checkers/safety.ts';
-import { assert } from '../../lib/util/assert.ts';
+} from '../sim/checkers/safety.ts';
+import { checkStep } from '../sim/checkers/turn-invariants.ts';
 import { createLogState, findConfigurations } from '../unit/raft/builders.ts';
 
 export type ModelNodeSetup = {

@@ -1,11 +1,11 @@
 import { isMember } from '../../raft/membership/quorum.ts';
 import { hasLostVote } from '../../raft/state/configurations.ts';
-import type { Configuration, Millis } from '../../raft/types.ts';
+import type { Millis } from '../../raft/types.ts';
 import type { SimNode } from '../env/node.ts';
 import { isSpare } from '../identity.ts';
+import { derivePrng } from '../prng.ts';
 import type { Simulation } from '../simulation.ts';
 import { Violation } from '../violation.ts';
-import { isQuorum } from './members.ts';
 
 /**
  * Deadlines after the faults end, in maximum election timeouts: to elect a leader, and to converge.
@@ -14,13 +14,16 @@ const LEADER_ELECTION_TIMEOUTS = 20;
 export const CONVERGED_ELECTION_TIMEOUTS = 60;
 /** Besides the read, a segment takes one event loop iteration to apply, and two for a flush. */
 const LOOPS_PER_SEGMENT = 3;
+/** The number of requests that are sent at once, and the pause in which something can expire. */
+const BURST = { requests: 3, pauseMs: 3 };
+const BURSTS_PER_ROUND = 100;
 
 /** The nodes that were healed after the fault phase, with helpers for checking their liveness. */
-export class HealedCluster {
-  readonly sim: Simulation;
+export class HealedCluster<Sim extends Simulation = Simulation> {
+  readonly sim: Sim;
   readonly healthy: readonly SimNode[];
 
-  constructor(sim: Simulation, healthy: readonly SimNode[]) {
+  constructor(sim: Sim, healthy: readonly SimNode[]) {
     this.sim = sim;
     this.healthy = healthy;
   }
@@ -29,16 +32,6 @@ export class HealedCluster {
     const leader = this.healthy.find(({ isLeader }) => isLeader);
     if (leader) return leader;
     throw new Violation('service', 'a healthy cluster has no leader');
-  }
-
-  without(node: SimNode): readonly SimNode[] {
-    return this.healthy.filter((other) => other !== node);
-  }
-
-  /** Returns true if `nodes` form a quorum in the leader's configuration. */
-  isQuorum(nodes: readonly SimNode[]): boolean {
-    const configuration = this.leader.state?.configuration as Configuration;
-    return isQuorum(configuration, (id) => nodes.some((node) => node.id === id));
   }
 
   electionTimeouts(count: number): Millis {
@@ -65,12 +58,6 @@ export class HealedCluster {
   /** Runs the simulation for `ms`, or until `isDone` returns true. */
   run(ms: Millis, isDone?: () => boolean): Promise<void> {
     return this.sim.run(this.sim.eventQueue.now + ms, isDone);
-  }
-
-  /** Sends `count` random requests to a node at once. Returns the ID of the first. */
-  sendRequests({ id }: SimNode, count: number, timeoutMs: Millis): number {
-    const ids = Array.from({ length: count }, () => this.sim.clients.sendOnce(id, null, timeoutMs));
-    return ids[0] ?? 0;
   }
 
   /** Runs until `findProblem` returns null, and fails if that takes longer than `ms`. */
@@ -106,22 +93,25 @@ export class HealedCluster {
     await this.run(2 * this.sim.plan.network.reconnectMs);
   }
 
-  /** Checks that the term of `nodes` does not change for `ms`, so there is no needless election. */
-  async checkTermsStable(nodes: readonly SimNode[], ms: Millis, when: string): Promise<void> {
-    const terms = nodes.map(({ state }) => state?.hard.term);
-    await this.run(ms);
-    nodes.forEach(({ id, state }, i) => {
-      if (state?.hard.term === terms[i]) return;
-      const change = `from term ${terms[i]} to ${state?.hard.term}`;
-      throw new Violation('service', `n${id} moved ${change} ${when}`);
-    });
+  /** Sends one round of the workload's requests. */
+  async sendRandomRequests(): Promise<void> {
+    const { sim, healthy, leaderDeadlineMs } = this;
+    const { clients } = sim;
+    const prng = derivePrng(sim.plan.seed, 'queue requests', clients.operations.length);
+    for (let i = 0; i < BURSTS_PER_ROUND; i += 1) {
+      const { id } = prng.pick(healthy);
+      const send = (): number => clients.sendOnce(id, null, leaderDeadlineMs);
+      const ids = Array.from({ length: BURST.requests }, send);
+      await this.run(2 * leaderDeadlineMs, () => !ids.some((it) => clients.isPending(it)));
+      await this.run(BURST.pauseMs);
+    }
+    await this.waitUntilReady();
   }
 
   /** Waits for convergence, and then checks that all databases are equal. */
   async checkDatabasesEqual(replayMs: Millis = 0): Promise<void> {
-    const { checker, system } = this.sim;
+    const { system } = this.sim;
     await this.waitForConvergence(replayMs);
-    for (const { id } of this.healthy) checker.checkHasCommitted(id);
     const digests = this.healthy.map(
       ({ stateMachine }) => stateMachine && system.digest(stateMachine),
     );

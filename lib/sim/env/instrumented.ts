@@ -1,6 +1,6 @@
 import type { LogStore } from '../../storage/log-store.ts';
 import type { StateMachine } from '../../storage/state-machine.ts';
-import type { CommittedChanges } from '../checkers/changes.ts';
+import type { ReplicaChecker } from '../checkers/replicas.ts';
 import type { SimContext } from '../context.ts';
 import type { SystemUnderTest } from '../system-under-test.ts';
 import type { SimHost } from './host.ts';
@@ -8,7 +8,7 @@ import type { SimStorage } from './storage.ts';
 
 export type InstrumentationContext = SimContext & {
   readonly system: SystemUnderTest<unknown>;
-  readonly watches: { readonly changes: CommittedChanges };
+  readonly replicas: ReplicaChecker;
 };
 
 /** Returns a proxy of `real` in which the properties of `overrides` take precedence. */
@@ -30,10 +30,10 @@ export function instrumentLog(
   { id, host, storage }: { id: number; host: SimHost; storage: SimStorage },
   log: LogStore,
 ): LogStore {
-  const onDurable = (): void => sim.observe(() => sim.checker.forNode(id)?.onWriteDurable());
+  const onDurable = (): void => sim.observe(() => sim.extension?.forNode(id)?.onWriteDurable());
   return withOverrides(log, {
     commit: (writes) => {
-      sim.observe(() => sim.checker.forNode(id)?.onWriteStart(writes));
+      sim.observe(() => sim.extension?.forNode(id)?.onWriteStart(writes));
       const pending = log.commit(writes);
       return pending ? pending.then(onDurable) : onDurable();
     },
@@ -53,19 +53,19 @@ export function instrumentStateMachine(
   { id, host, storage }: { id: number; host: SimHost; storage: SimStorage },
   stateMachine: StateMachine,
 ): StateMachine {
-  const { checker, system } = sim;
+  const { replicas, system } = sim;
   const { copy, install } = stateMachine;
   /** True while a copy has written nothing, so that it may still capture a later state. */
   let isCopyPending = false;
   const recordState = (): void =>
-    checker.recordSnapshot(stateMachine.applied, system.digest(stateMachine));
+    replicas.recordSnapshot(stateMachine.applied, system.digest(stateMachine));
   return withOverrides(stateMachine, {
     apply: (entries) => {
       const results = stateMachine.apply(entries);
       sim.observe(() => {
         sim.counters.applied += entries.length;
-        checker.forNode(id)?.checkApply(entries, results);
-        sim.watches.changes.addApplied(results, entries);
+        sim.extension?.forNode(id)?.checkApply(entries);
+        replicas.checkApply(id, entries, results);
         if (isCopyPending) recordState();
       });
       return results;
@@ -84,9 +84,10 @@ export function instrumentStateMachine(
       install: async (content) => {
         const wait = () => new Promise<void>((resolve) => host.after(storage.installMs(), resolve));
         await install.call(stateMachine, delayed(content, wait));
-        sim.observe(() =>
-          checker.checkRestore(id, stateMachine.applied, system.digest(stateMachine)),
-        );
+        sim.observe(() => {
+          replicas.checkRestore(id, stateMachine.applied, system.digest(stateMachine));
+          sim.extension?.forNode(id)?.onRestore(stateMachine.applied);
+        });
       },
     }),
   });

@@ -163,7 +163,7 @@ export class SimNetwork {
   sendPeerMessage(from: NodeId, to: NodeId, sent: readonly Uint8Array[]): boolean {
     this.#sim.observe(() => {
       this.#sim.trace('onSend', from, to, sent);
-      this.#sim.checker.forNode(from)?.checkSend(to, sent);
+      this.#sim.extension?.forNode(from)?.checkSend(to, sent);
     });
     const link = this.connections.find(PEER_LINK, from, to);
     if (!link?.isUp || link.unread >= this.#plan.messagesMax) return false;

@@ -22,7 +22,6 @@ import { leavingSpace } from '../../storage/space/volume.ts';
 import type { StateMachine } from '../../storage/state-machine.ts';
 import { createLog } from '../../storage/wal/segment-writer.ts';
 import { SILENT } from '../../util/logger.ts';
-import { checkLeaderLease } from '../checkers/clocks.ts';
 import {
   CLUSTER,
   createMember,
@@ -44,7 +43,6 @@ import { startThreadedNode } from './worker.ts';
 
 type SimNodeContext = InstrumentationContext & {
   readonly network: SimNetwork;
-  readonly nodes: readonly SimNode[];
   readonly unrecoverable: ReadonlyMap<NodeId, string>;
   readonly offline: Set<NodeId>;
   readonly isPendingLimitLifted: boolean;
@@ -178,10 +176,10 @@ export class SimNode {
   }
 
   async #boot(generation: number, version: number): Promise<void> {
-    const { plan, checker } = this.#sim;
+    const { plan, extension } = this.#sim;
     const identity = this.#createIdentity(version);
     this.#runningVersion = version;
-    this.#sim.observe(() => checker.oracle.versions.recordSupport(this.id, version));
+    this.#sim.observe(() => extension?.onBoot(this.id, version));
     checkVersionSupported('the data directory', this.#directory.switchedTo, version);
     // As in a real data directory, log files are discarded unless the identity records that the log
     // was created.
@@ -219,7 +217,7 @@ export class SimNode {
     checkVersionSupported('the log', enabledVersion(boot.configuration), version);
     this.state = boot;
     this.#sim.observe(() => {
-      checker.forNode(this.id)?.onStart(boot);
+      extension?.forNode(this.id)?.onStart(boot);
       this.#sim.trace('onStart', this.id, boot);
     });
     this.host.markReachable();
@@ -234,7 +232,7 @@ export class SimNode {
 
   async #checkRecovery({ log }: RecoveredNode): Promise<void> {
     try {
-      await this.#sim.checker.forNode(this.id)?.checkRecovery(log);
+      await this.#sim.extension?.forNode(this.id)?.checkRecovery(log);
     } catch (reason) {
       // A bit can flip, or a write of the log can fail, between recovery and this check. The process
       // would hit that error later.
@@ -329,7 +327,7 @@ export class SimNode {
 
   #onRemoved(index: Index): void {
     this.#sim.observe(() => {
-      this.#sim.checker.checkRemoval(this.id, index);
+      this.#sim.extension?.onRemoved(this.id, index);
       this.#sim.trace('onNote', this.id, 'learns that it was removed');
       this.#sim.offline.add(this.id);
     });
@@ -351,18 +349,15 @@ export class SimNode {
   }
 
   #observeTurn(turn: Turn, output: Output): void {
-    const { counters, checker, plan, nodes } = this.#sim;
+    const { counters, extension, replicas } = this.#sim;
     counters.turns += 1;
     counters.inputs += turn.inputs.length;
     if (this.isLeader && !this.#wasLeader) counters.elections += 1;
     this.#wasLeader = this.isLeader;
     this.#sim.trace('onTurn', this.id, turn, output);
-    checker.forNode(this.id)?.checkTurn(turn, output);
+    extension?.forNode(this.id)?.checkTurn(turn, output);
+    if (output.applyBatch) replicas.onCommitted(this.id, output.applyBatch.entries);
     this.#sim.checkLifetimes();
-    // A clock jump can end a lease before its leader knows.
-    if (!plan.clients.hasLeaseReads || checker.untrusted.has(this.id)) return;
-    const trusted = nodes.filter((item) => !checker.untrusted.has(item.id));
-    checkLeaderLease(this, trusted, checker.duplicates);
   }
 
   #run(

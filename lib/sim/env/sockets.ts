@@ -11,6 +11,7 @@ import type {
 } from '../../transport/network.ts';
 import { AsyncQueue, HEARTBEAT_QUEUE_MAX } from '../../transport/receive.ts';
 import type { SimContext } from '../context.ts';
+import type { EventSubscribers } from '../extension.ts';
 import { parseAddress } from '../identity.ts';
 
 export type SocketsContext = SimContext & {
@@ -19,17 +20,6 @@ export type SocketsContext = SimContext & {
     sendReply(from: NodeId, route: Buffer, frames: readonly Uint8Array[]): void;
     publishRole(from: NodeId, topic: string, body: Uint8Array): void;
     publishHeartbeat(from: NodeId, topic: string, body: Uint8Array): void;
-  };
-  readonly subscriptions: {
-    topicsAt(id: NodeId): readonly string[];
-    onChangeAt(id: NodeId, listener: () => void): void;
-    onSyncAt(id: NodeId, listener: (topic: string) => void): void;
-    isFull(id: NodeId, topic: string): boolean;
-    onPublish(id: NodeId, topic: string, body: Uint8Array): void;
-  };
-  readonly watches: {
-    subscribed(id: NodeId): readonly string[];
-    onPublish(id: NodeId, topic: string, body: Uint8Array): void;
   };
 };
 
@@ -42,17 +32,17 @@ export class SimSockets implements Network {
   readonly pings = new AsyncQueue<LinkEvent>();
   readonly syncRequests = new AsyncQueue<string>();
   readonly subscribers: Subscribers = {
-    hasAnyUnder: (prefix) =>
-      this.#sim.subscriptions.topicsAt(this.#id).some((start) => prefix.startsWith(start)),
+    hasAnyUnder: (prefix) => this.#topics.some((start) => prefix.startsWith(start)),
     onChange: (listener) => {
       this.#listeners.push(listener);
-      this.#sim.subscriptions.onChangeAt(this.#id, () => {
+      this.#clients?.onChangeAt(this.#id, () => {
         for (const each of this.#listeners) each();
       });
     },
   };
   readonly #id: NodeId;
   readonly #sim: SocketsContext;
+  readonly #clients: EventSubscribers | undefined;
   readonly #listeners: (() => void)[] = [];
 
   /** The address of each dialed peer, by link ID. */
@@ -63,7 +53,12 @@ export class SimSockets implements Network {
   constructor(id: NodeId, sim: SocketsContext) {
     this.#id = id;
     this.#sim = sim;
-    sim.subscriptions.onSyncAt(id, (topic) => this.syncRequests.push(topic));
+    this.#clients = sim.extension?.subscribers;
+    this.#clients?.onSyncAt(id, (topic) => this.syncRequests.push(topic));
+  }
+
+  get #topics(): readonly string[] {
+    return this.#clients?.topicsAt(this.#id) ?? [];
   }
 
   setPeers(peers: readonly PeerEndpoints[]): readonly string[] {
@@ -105,7 +100,7 @@ export class SimSockets implements Network {
   hasSubscriber(topic: string): boolean {
     if (topic === ROLE_TOPIC && this.#dialled.size > 0) return true;
     if (topic === HEARTBEAT_TOPIC || this.#sim.plan.clients.isWatched) return true;
-    return this.#sim.subscriptions.topicsAt(this.#id).some((start) => topic.startsWith(start));
+    return this.#topics.some((start) => topic.startsWith(start));
   }
 
   hasSubscriberUnder(prefix: string): boolean {
@@ -113,28 +108,26 @@ export class SimSockets implements Network {
   }
 
   listSubscriptions(start: string): readonly string[] {
-    const { watches, subscriptions } = this.#sim;
-    const topics = [...watches.subscribed(this.#id), ...subscriptions.topicsAt(this.#id)];
+    const topics = [...(this.#clients?.watchedAt(this.#id) ?? []), ...this.#topics];
     return [...new Set(topics.filter((topic) => topic.startsWith(start)))];
   }
 
   publish(topic: string, body: Uint8Array): void {
-    const { network, checker, watches, subscriptions } = this.#sim;
+    const { network, extension } = this.#sim;
     if (topic === HEARTBEAT_TOPIC) network.publishHeartbeat(this.#id, topic, body);
     if (topic === ROLE_TOPIC) network.publishRole(this.#id, topic, body);
-    if (subscriptions.isFull(this.#id, topic)) {
+    if (this.#clients?.isFull(this.#id, topic)) {
       this.#dropCount += 1;
-      if (topic.startsWith(CHANNEL_TOPIC_PREFIX)) checker.coverage.channelQueueFull += 1;
+      if (topic.startsWith(CHANNEL_TOPIC_PREFIX)) extension?.count('channelQueueFull');
     }
     this.#sim.observe(() => {
-      checker.forNode(this.#id)?.checkPublish(topic, body);
-      watches.onPublish(this.#id, topic, body);
-      subscriptions.onPublish(this.#id, topic, body);
+      extension?.forNode(this.#id)?.checkPublish(topic, body);
+      this.#clients?.onPublish(this.#id, topic, body);
     });
   }
 
   async offer(topic: string, body: Uint8Array): Promise<boolean> {
-    if (this.#sim.subscriptions.isFull(this.#id, topic)) return false;
+    if (this.#clients?.isFull(this.#id, topic)) return false;
     this.publish(topic, body);
     return true;
   }

@@ -90,9 +90,7 @@ export class SimStorage {
       pause: () => new Promise((resolve) => this.#host.clock.defer(resolve)),
       sleep: (ms) => new Promise((resolve) => this.#host.after(ms, resolve)),
       getDisk: () => this.sized,
-      count: (point) => {
-        this.#sim.checker.coverage[point] += 1;
-      },
+      count: (point) => this.#sim.extension?.count(point),
     });
   }
 

@@ -9,7 +9,6 @@ import { isSpare, type SimAddress } from '../identity.ts';
 import { derivePrng } from '../prng.ts';
 import type { Simulation } from '../simulation.ts';
 import { applyFirewallRule } from './firewall.ts';
-import { wipeDisk } from './identity-faults.ts';
 import type { Fault } from './kinds.ts';
 import { generateInvalidHeartbeat, generateInvalidMessage } from './malformed-messages.ts';
 import { MembershipOperator } from './membership-changes.ts';
@@ -342,7 +341,9 @@ export class FaultInjector {
       eventQueue.after(plan.settings.electionMsMin / 2, () => this.#wipe(position, downMs));
       return;
     }
-    wipeDisk(this.#sim, node);
+    node.wipe();
+    this.#sim.faults.wipe += 1;
+    this.#sim.distrust(node, 'loses its disk');
     this.#restart(node, downMs);
   }
 }

@@ -1,4 +1,7 @@
-/** The faults that the simulator can inject, each with its description. */
+/**
+ * The faults that the simulator can inject, each with its description. `twin`, `older` and `relic`
+ * concern only the identity of nodes, so they do not occur in the test of a state machine.
+ */
 export const FAULTS = {
   drop: 'a peer message is lost',
   duplicate: 'a Raft message is delivered twice',

@@ -67,7 +67,7 @@ export class MembershipOperator {
    * and the node connects only to the peers in its own configuration.
    */
   #awaitsRemovalNotice(node: SimNode): boolean {
-    if (!node.isServing || !this.#sim.checker.hasJoined(node.id)) return false;
+    if (!node.isServing || !this.#sim.extension?.forNode(node.id)?.hasJoined()) return false;
     return this.#sim.leaders.some(({ id }) => hasMember(node, id));
   }
 

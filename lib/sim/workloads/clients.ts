@@ -8,7 +8,6 @@ import {
 } from '../../protocol/client/request.ts';
 import type { Index, Millis, NodeId } from '../../raft/types.ts';
 import type { Principal } from '../../transport/authenticator.ts';
-import { COVERAGE_POINT_BY_ERROR } from '../coverage.ts';
 import type { SimNetwork } from '../env/network.ts';
 import { formatRequest, type Operation, type OperationResult } from '../history/operation.ts';
 import type { SimAddress } from '../identity.ts';
@@ -346,8 +345,7 @@ export class SimClients {
   #onReply(pending: PendingRequest, reply: ReceivedReply): void {
     if (reply === null) return this.#retry(pending);
     if (reply.ok) return this.#complete(pending, { kind: 'ok', reply }, reply);
-    const point = COVERAGE_POINT_BY_ERROR[reply.code];
-    if (point) this.#sim.checker.coverage[point] += 1;
+    this.#sim.extension?.onErrorReply(reply.code);
     if (reply.code === 'UNAUTHORIZED')
       this.#reportViolation(
         `request ${pending.id} was rejected as unauthorized, but its client has permission`,

@@ -105,7 +105,7 @@ export class QuorumReads {
     const { term, ...rest } = read.reply;
     this.#reads.delete(read.id);
     const isConfirmed = [...read.terms].every((other) => other === term);
-    this.#sim.checker.coverage[isConfirmed ? 'quorumRead' : 'quorumRefuted'] += 1;
+    this.#sim.extension?.count(isConfirmed ? 'quorumRead' : 'quorumRefuted');
     return [read.id, isConfirmed ? { ...rest, ok: true } : null];
   }
 

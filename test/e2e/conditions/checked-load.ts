@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client, QueueInfo } from '../../../lib/client/client.ts';
-import { ChannelChecker, type ChannelValue } from '../../../lib/sim/checkers/channels.ts';
+import { ChannelChecker, type ChannelValue } from '../../sim/checkers/channels.ts';
 import { eventually, until } from '../../support/wait.ts';
 import { createValue, JobTracker, type JobValue } from '../soak/checks/jobs.ts';
 import { LockHolders } from '../soak/checks/lock-holders.ts';

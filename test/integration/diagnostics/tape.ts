@@ -14,8 +14,8 @@ import type { Turn } from '../../../lib/raft/input.ts';
 import type { Output } from '../../../lib/raft/output.ts';
 import type { RaftState } from '../../../lib/raft/state/state.ts';
 import type { NodeId } from '../../../lib/raft/types.ts';
-import { runSeed } from '../../../lib/sim/run-seed.ts';
 import { version } from '../../../lib/util/version.ts';
+import { runSeed } from '../../sim/run-seed.ts';
 
 /** Options for a short simulation of a three-node cluster. */
 export const SMALL = { size: 3, troubleMs: 600, connections: 1 };

@@ -10,11 +10,11 @@ import { decodeRepliesWithRawValues } from '../../../lib/protocol/client/stored-
 import { Raw } from '../../../lib/protocol/msgpack/raw.ts';
 import { makeEntry } from '../../../lib/raft/log/entry.ts';
 import { MemoryTables } from '../../../lib/sim/env/tables-memory.ts';
-import { DatabaseModel } from '../../../lib/sim/history/database-model.ts';
 import type { KvRequest } from '../../../lib/sim/history/operation.ts';
 import { Prng } from '../../../lib/sim/prng.ts';
-import { generateVersionedRequest } from '../../../lib/sim/workloads/versioned-requests.ts';
 import { type Applied, expandApplied } from '../../../lib/storage/state-machine.ts';
+import { DatabaseModel } from '../../sim/history/database-model.ts';
+import { generateVersionedRequest } from '../../sim/workloads/versioned-requests.ts';
 import fc from '../../support/fast-check.ts';
 import { generatedEntries } from '../../support/generated-log.ts';
 import { runLength } from '../../support/run-length.ts';
@@ -100,17 +100,17 @@ function generateRequest(
 ): KvRequest {
   const session = chance.pick([...sessions, 99]);
   const lease = chance.pick([...leases, 99]);
-  const ttl = chance.whole(1, 900);
-  const kind = chance.whole(0, 19);
+  const ttl = chance.integer(1, 900);
+  const kind = chance.integer(0, 19);
   if (kind === 0) return { op: 'session.open', ttl };
   if (kind === 1) return { op: 'session.close', session };
   if (kind < 4) return { op: 'lease.grant', ttl };
   if (kind < 6) return { op: 'lease.keep', lease };
   if (kind === 6) return { op: 'lease.revoke', lease };
-  const seq = chance.whole(1, 9);
+  const seq = chance.integer(1, 9);
   const sessionFields = chance.happens(0.3)
     ? {}
-    : { session, seq, acked: chance.whole(0, seq - 1) };
+    : { session, seq, acked: chance.integer(0, seq - 1) };
   const key = chance.pick(['a', 'b', 'c', 'd']);
   if (kind === 7) return { op: 'delete', key, ...sessionFields };
   if (kind < 10) return { op: 'cas', key, expect: { absent: true }, value: seq, ...sessionFields };
@@ -126,7 +126,7 @@ test('sessions, leases and expiry match the reference model across restarts', (t
     const [sessions, leases]: [number[], number[]] = [[], []];
     for (let round = 0; round < 25; round += 1) {
       const machine = openKvStateMachine(tables, LIMITS);
-      const requests = Array.from({ length: chance.whole(1, 5) }, () =>
+      const requests = Array.from({ length: chance.integer(1, 5) }, () =>
         generateRequest(chance, sessions, leases),
       );
       const index = machine.applied + 1;
@@ -139,7 +139,7 @@ test('sessions, leases and expiry match the reference model across restarts', (t
         if (requests[i]?.op === 'session.open') sessions.push(index + i);
         if (requests[i]?.op === 'lease.grant') leases.push(index + i);
       }
-      const ms = chance.whole(0, 300);
+      const ms = chance.integer(0, 300);
       advanceTime(machine, ms);
       model.pass(ms);
       for (const query of [{ op: 'range' }, { op: 'changes', since: 0 }] as const)
@@ -153,8 +153,8 @@ test('sessions, leases and expiry match the reference model across restarts', (t
 function generateAnyRequest(chance: Prng, leases: readonly number[], rev: number): KvRequest {
   const key = chance.pick(['k1', 'k2', 'k3']);
   const [lease] = leases;
-  const roll = chance.whole(0, 19);
-  if (roll === 0) return { op: 'lease.grant', ttl: chance.whole(1, 900) };
+  const roll = chance.integer(0, 19);
+  if (roll === 0) return { op: 'lease.grant', ttl: chance.integer(1, 900) };
   if (roll === 1) return { op: 'delete', key };
   if (roll < 5) return { op: 'put', key, value: chance.pick([rev, 'text']) };
   if (roll < 7 && lease) return { op: 'put', key, value: rev, lease };
@@ -182,7 +182,7 @@ test('the operations of versions 4 and 5 match the reference model across restar
         codes.add(code);
         if (fields.op === 'lease.grant') leases.unshift(machine.applied);
       }
-      const ms = chance.whole(0, 300);
+      const ms = chance.integer(0, 300);
       advanceTime(machine, ms);
       model.pass(ms);
       const withTtl = [...model.keys.values()].filter(({ expiresAt }) => expiresAt !== undefined);

@@ -152,7 +152,7 @@ test.serial('decoding the malformed corpus uses bounded resources and corrupts n
 
 test.serial('no decoder throws on random or mutated input', (t) => {
   const prng = new Prng(15);
-  const randomBelow = (limit: number): number => prng.whole(0, limit - 1);
+  const randomBelow = (limit: number): number => prng.integer(0, limit - 1);
   const wellFormed = [
     encodeRequest(7, 'put', { key: 'a/b', value: 'x', session: 9, seq: 4, acked: 2 }, 900),
     encodeRequest(1, 'put', { key: 'orders/1', value: { a: [1, 'x', null], b: Buffer.alloc(9) } }),
@@ -250,18 +250,18 @@ const FIELD_VALUES: readonly unknown[] = [
 
 /** Generates a peer message with random fields and a valid checksum. */
 function generateMessage(prng: Prng): readonly Uint8Array[] {
-  const opcode = prng.whole(1, OPCODE_COUNT);
-  const fields = Array.from({ length: prng.whole(1, 5) }, () => prng.pick(FIELD_VALUES));
-  const head = [1, 'local', prng.whole(2, 4), 1, 7, opcode, ...fields];
+  const opcode = prng.integer(1, OPCODE_COUNT);
+  const fields = Array.from({ length: prng.integer(1, 5) }, () => prng.pick(FIELD_VALUES));
+  const head = [1, 'local', prng.integer(2, 4), 1, 7, opcode, ...fields];
   if (opcode !== 5 || prng.happens(0.3)) return framesWithChecksum(head);
-  const { index, term } = { index: prng.whole(0, 4), term: prng.whole(0, 3) };
-  const entries = Array.from({ length: prng.whole(1, 3) }, (_, i) =>
-    makeEntry(index + 1 + i, prng.whole(Math.max(1, term), 4), 'command'),
+  const { index, term } = { index: prng.integer(0, 4), term: prng.integer(0, 3) };
+  const entries = Array.from({ length: prng.integer(1, 3) }, (_, i) =>
+    makeEntry(index + 1 + i, prng.integer(Math.max(1, term), 4), 'command'),
   );
-  const append = [prng.whole(1, 5), index, index === 0 ? 0 : term, prng.whole(0, 9)];
+  const append = [prng.integer(1, 5), index, index === 0 ? 0 : term, prng.integer(0, 9)];
   const batch = Buffer.concat(entries.map(({ record }) => record));
   return framesWithChecksum(
-    [1, 'local', prng.whole(2, 4), 1, 7, 5, ...append, entries.length],
+    [1, 'local', prng.integer(2, 4), 1, 7, 5, ...append, entries.length],
     batch,
   );
 }

@@ -1,11 +1,11 @@
 import type { SnapshottableKvStateMachine } from '../../../lib/kv/snapshot-support.ts';
-import { openInMemory } from '../../../lib/sim/env/database-memory.ts';
 import { MemoryDisk } from '../../../lib/sim/env/disk-memory.ts';
 import { MemoryTables } from '../../../lib/sim/env/tables-memory.ts';
 import type { RecoveredLog } from '../../../lib/storage/log-store.ts';
 import { type RecoveredNode, recoverNode } from '../../../lib/storage/recover-node.ts';
 import type { SnapshotDownload } from '../../../lib/storage/snapshot/content.ts';
 import { createLog } from '../../../lib/storage/wal/segment-writer.ts';
+import { openInMemory } from '../../sim/env/database-memory.ts';
 import { generatedEntries, generatedEntry } from '../../support/generated-log.ts';
 import { createMemoryStateMachine, LIMITS } from '../../unit/kv/state-machine-fixture.ts';
 import {

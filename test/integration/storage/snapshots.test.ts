@@ -1,12 +1,12 @@
 import test from 'ava';
 
 import type { Snapshot } from '../../../lib/raft/log/snapshot.ts';
-import { openInMemory } from '../../../lib/sim/env/database-memory.ts';
 import { MemoryDisk } from '../../../lib/sim/env/disk-memory.ts';
 import { MemoryTables } from '../../../lib/sim/env/tables-memory.ts';
 import { encodeTrailer, FOOTER_BYTES, snapshotName } from '../../../lib/storage/snapshot/format.ts';
 import { openSnapshots } from '../../../lib/storage/snapshot/store.ts';
 import { StorageError } from '../../../lib/util/errors.ts';
+import { openInMemory } from '../../sim/env/database-memory.ts';
 import { generatedEntries } from '../../support/generated-log.ts';
 import { LIMITS } from '../../unit/kv/state-machine-fixture.ts';
 import {

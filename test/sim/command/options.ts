@@ -1,11 +1,12 @@
 import { Command } from 'commander';
 import { choice, integer, matching, type ValueType } from '../../../config/values.ts';
 import { FAULT_NAMES, type Fault } from '../../../lib/sim/faults/kinds.ts';
-import { generatePlan, type PlanChanges } from '../../../lib/sim/plan.ts';
-import type { CatalogEntry } from '../../../lib/sim/run-scenario.ts';
+import type { PlanChanges } from '../../../lib/sim/plan.ts';
 import { throwConfigError } from '../../../lib/util/config-errors.ts';
 import { suggestion } from '../../../lib/util/suggest.ts';
+import type { CatalogEntry } from '../run-scenario.ts';
 import { CATALOG, findScenarios } from '../scenarios/catalog.ts';
+import { generateSeedPlan } from '../seed-cycle.ts';
 
 const SEED_MAX = 2 ** 32 - 1;
 /** How long to simulate if no seeds or duration are specified. */
@@ -167,7 +168,7 @@ function findConflicts(options: Options, watchMode: string | null, isSingleRun: 
 
 /** Returns an error for each `--keep` index that is not in the seed's fault script. */
 function findUnknownActions(seed: number, { size, keep = [] }: PlanChanges): readonly string[] {
-  const { length } = generatePlan(seed, size === undefined ? {} : { size }).actions;
+  const { length } = generateSeedPlan(seed, size === undefined ? {} : { size }).actions;
   return keep
     .filter((index) => index >= length)
     .map((index) => `--keep ${index}: the script of seed ${seed} has actions 0 to ${length - 1}`);
@@ -195,4 +196,22 @@ function parseDisabledFaults({ faults }: Options): readonly Fault[] | undefined 
   return throwConfigError(
     ...unknown.map((name) => `--faults ${name}: ${suggestion(name, FAULT_NAMES)}`),
   );
+}
+
+/** Returns the flags that reproduce a run. */
+export function formatReplayFlags(seed: number, changes: PlanChanges): string {
+  const { size, without = [], keep, troubleMs, connections, calm } = changes;
+  const enabled = FAULT_NAMES.filter((fault) => !without.includes(fault));
+  const options = [
+    ['seed', seed],
+    ['nodes', size],
+    ['faults', without.length > 0 ? enabled.join() || 'none' : undefined],
+    ['keep', keep && (keep.join() || 'none')],
+    ['trouble', troubleMs],
+    ['connections', connections],
+    ['calm', calm],
+  ] as const;
+  return options
+    .flatMap(([name, value]) => (value === undefined ? [] : [`--${name} ${value}`]))
+    .join(' ');
 }

@@ -1,13 +1,14 @@
-import { Campaign, type SimulationFailure } from '../../../lib/sim/campaign.ts';
-import { COVERAGE_POINT_NAMES, COVERAGE_POINTS } from '../../../lib/sim/coverage.ts';
+import type { SimulationFailure } from '../../../lib/sim/campaign.ts';
 import { FAULT_NAMES } from '../../../lib/sim/faults/kinds.ts';
 import type { PlanChanges } from '../../../lib/sim/plan.ts';
-import type { ScenarioResult } from '../../../lib/sim/run-scenario.ts';
-import { formatReplayFlags } from '../../../lib/sim/shrink.ts';
 import { plural } from '../../../lib/util/plural.ts';
+import { FullCampaign } from '../campaign.ts';
+import { COVERAGE_POINT_NAMES, COVERAGE_POINTS } from '../coverage.ts';
+import type { ScenarioResult } from '../run-scenario.ts';
 import { getScenariosOfSeed } from '../scenarios/catalog.ts';
 import { renderRun, summarizeRun, transcribeRun } from '../scenarios/trace/trace-run.ts';
 import type { SimulateOptions } from './options.ts';
+import { formatReplayFlags } from './options.ts';
 
 const PROGRESS_INTERVAL_MS = 2000;
 /** The number of trace lines to print from the end of a run. */
@@ -35,7 +36,7 @@ function printLine(text: string): void {
 
 async function simulate(options: SimulateOptions): Promise<number> {
   const { json } = options;
-  const campaign = new Campaign();
+  const campaign = new FullCampaign();
   const failed = await runSeeds(campaign, options);
   if (failed) {
     const { text, ...details } = failed;
@@ -54,7 +55,7 @@ type FailureReport = { readonly text: string; readonly [field: string]: unknown 
 
 /** Runs the random run and the scenarios of each seed, until one fails or a limit is reached. */
 async function runSeeds(
-  campaign: Campaign,
+  campaign: FullCampaign,
   options: SimulateOptions,
 ): Promise<FailureReport | null> {
   const { firstSeed, seeds, seconds, changes, twice, scenarios } = options;
@@ -143,7 +144,7 @@ Use --watch transcript, story, diagram or svg to inspect it.${isShrunk ? ` To re
   };
 }
 
-function formatTotals({ total, seconds, scenarioRuns }: Campaign): string {
+function formatTotals({ total, seconds, scenarioRuns }: FullCampaign): string {
   if (total.seeds === 0) return `${plural(scenarioRuns, 'scenario')} in ${seconds.toFixed(1)} s`;
   const { seeds, events, operations, elections, simulatedMs } = total;
   const hours = (simulatedMs / 3_600_000).toFixed(2);
@@ -152,7 +153,7 @@ function formatTotals({ total, seconds, scenarioRuns }: Campaign): string {
   return `${plural(seeds, 'run')}, ${formatWithNoun(events, 'event')}, ${formatWithNoun(operations, 'request')}, ${formatWithNoun(elections, 'leader')}, ${hours} simulated hours in ${seconds.toFixed(1)} s`;
 }
 
-function formatSummary(campaign: Campaign): string {
+function formatSummary(campaign: FullCampaign): string {
   const { seeds, events, elections } = campaign.total;
   if (seeds === 0) return `no invariant was violated: ${formatTotals(campaign)}`;
   const perMinute = (count: number): string => formatCount((count / campaign.cpuSeconds) * 60);

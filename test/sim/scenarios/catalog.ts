@@ -1,10 +1,10 @@
-import type { CoveragePoint } from '../../../lib/sim/coverage.ts';
-import { EXPIRY_COVERAGE_POINTS } from '../../../lib/sim/expiry-coverage.ts';
-import { ORIGIN_SCENARIO_NAMES, runOriginScenario } from '../../../lib/sim/faults/origins.ts';
-import { kvSystem } from '../../../lib/sim/kv-system.ts';
-import { generatePlan } from '../../../lib/sim/plan.ts';
-import { QUEUE_COVERAGE_POINTS } from '../../../lib/sim/queue-coverage.ts';
-import { type CatalogEntry, SCENARIO_CYCLE } from '../../../lib/sim/run-scenario.ts';
+import type { CoveragePoint } from '../coverage.ts';
+import { EXPIRY_COVERAGE_POINTS } from '../expiry-coverage.ts';
+import { ORIGIN_SCENARIO_NAMES, runOriginScenario } from '../faults/origins.ts';
+import { kvSystem } from '../kv-system.ts';
+import { QUEUE_COVERAGE_POINTS } from '../queue-coverage.ts';
+import { type CatalogEntry, SCENARIO_CYCLE } from '../run-scenario.ts';
+import { generateSeedPlan } from '../seed-cycle.ts';
 import * as focused from './focused.ts';
 import { CheckedKvStateMachine } from './models/checked-state-machine.ts';
 import { checkLargePurge } from './models/large-purges.ts';
@@ -95,7 +95,7 @@ const RANDOM_SUITES: Readonly<Record<string, Entry | readonly Entry[]>> = {
     define(it.title, (seed) => runSituation(it, seed), it.rounds, it.reaches),
   ),
   origins: ORIGIN_SCENARIO_NAMES.map((name) =>
-    define(name, (seed) => runOriginScenario(name, generatePlan(seed), kvSystem)),
+    define(name, (seed) => runOriginScenario(name, generateSeedPlan(seed), kvSystem)),
   ),
   calls: define('calls with slow and lost replies', focused.runCalls, 1, [
     'slowReply',

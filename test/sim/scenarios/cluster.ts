@@ -4,11 +4,12 @@ import { HEARTBEAT_LINK, PEER_LINK } from '../../../lib/sim/env/connections.ts';
 import type { SimNode } from '../../../lib/sim/env/node.ts';
 import { FAULT_NAMES } from '../../../lib/sim/faults/kinds.ts';
 import type { KvRequest, Operation } from '../../../lib/sim/history/operation.ts';
-import { kvSystem } from '../../../lib/sim/kv-system.ts';
-import { finishWithin } from '../../../lib/sim/library/finish.ts';
-import { generatePlan, type Plan } from '../../../lib/sim/plan.ts';
-import { Simulation } from '../../../lib/sim/simulation.ts';
+import type { Plan } from '../../../lib/sim/plan.ts';
 import { Violation } from '../../../lib/sim/violation.ts';
+import { kvSystem } from '../kv-system.ts';
+import { finishWithin } from '../library/finish.ts';
+import { generateSeedPlan } from '../seed-cycle.ts';
+import { FullSimulation } from '../simulation.ts';
 
 /** The heartbeat interval, in simulated milliseconds. */
 export const HEARTBEAT_MS = 20;
@@ -16,7 +17,7 @@ export const HEARTBEAT_MS = 20;
 export const ELECTION_MS = 200;
 export const ELECTION_MS_MAX = 2 * ELECTION_MS;
 
-const BASE_PLAN = generatePlan(1, { keep: [], without: FAULT_NAMES });
+const BASE_PLAN = generateSeedPlan(1, { keep: [], without: FAULT_NAMES });
 
 const CONFIG: RaftConfig = {
   raft: {
@@ -118,12 +119,12 @@ const KEYS = 3;
  * lib/sim/checkers verify the invariants throughout.
  */
 export class ScriptedCluster {
-  readonly sim: Simulation;
+  readonly sim: FullSimulation;
   readonly ids: readonly NodeId[];
   #writeCount = 0;
 
   constructor(size: number, changes: PlanOverrides = {}) {
-    this.sim = new Simulation(quietPlan(size, changes), kvSystem);
+    this.sim = new FullSimulation(quietPlan(size, changes), kvSystem);
     this.ids = this.sim.nodes.map(({ id }) => id);
   }
 

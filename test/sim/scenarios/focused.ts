@@ -1,24 +1,25 @@
-import { machineSystem } from '../../../lib/sim/built-in-systems.ts';
-import { HealedCluster } from '../../../lib/sim/checkers/healed-cluster.ts';
-import { checkSafeToStop } from '../../../lib/sim/checkers/health.ts';
-import { checkAvailability } from '../../../lib/sim/checkers/latency.ts';
 import { FaultInjector } from '../../../lib/sim/faults/injector.ts';
 import { FAULT_NAMES } from '../../../lib/sim/faults/kinds.ts';
 import { generateSchedule } from '../../../lib/sim/faults/schedule.ts';
 import { SPARES } from '../../../lib/sim/identity.ts';
-import { kvSystem, queueSystem } from '../../../lib/sim/kv-system.ts';
-import { generatePlan, type Plan } from '../../../lib/sim/plan.ts';
+import type { Plan } from '../../../lib/sim/plan.ts';
 import { derivePrng } from '../../../lib/sim/prng.ts';
-import { runSimulation } from '../../../lib/sim/run-seed.ts';
-import { Simulation } from '../../../lib/sim/simulation.ts';
-import { CallWorkload } from '../../../lib/sim/workloads/calls.ts';
+import { machineSystem } from '../built-in-systems.ts';
+import { FullCluster } from '../checkers/full-cluster.ts';
+import { checkSafeToStop } from '../checkers/health.ts';
+import { checkAvailability } from '../checkers/latency.ts';
+import { kvSystem, queueSystem } from '../kv-system.ts';
+import { runSimulation } from '../run-seed.ts';
+import { generateSeedPlan } from '../seed-cycle.ts';
+import { FullSimulation } from '../simulation.ts';
+import { CallWorkload } from '../workloads/calls.ts';
 import { ELECTION_MS_MAX, quietPlan } from './cluster.ts';
 import { CheckedKvStateMachine } from './models/checked-state-machine.ts';
 import { checkPlan } from './scenario.ts';
 
 /** Runs the lock and election workload with accurate clocks and little other traffic. */
 export async function runRecipes(seed: number): Promise<void> {
-  const plan = generatePlan(seed, {
+  const plan = generateSeedPlan(seed, {
     size: 3,
     connections: 1,
     calm: 20,
@@ -40,8 +41,8 @@ const CALL_CLIENTS = 12;
 /** Runs only the calls of many short-lived clients on one healthy node, and loses some replies. */
 export async function runCalls(seed: number): Promise<void> {
   const plan = quietPlan(1, { seed, troubleMs: 15_000, clients: { perConnection: 0 } });
-  const sim = new Simulation(plan, kvSystem);
-  const cluster = new HealedCluster(sim, sim.nodes);
+  const sim = new FullSimulation(plan, kvSystem);
+  const cluster = new FullCluster(sim, sim.nodes);
   const workloads = Array.from({ length: CALL_CLIENTS }, (_, i) => new CallWorkload(sim, i + 1));
   sim.start();
   await cluster.waitUntilReady();
@@ -52,7 +53,7 @@ export async function runCalls(seed: number): Promise<void> {
 
 /** Runs calls that are not awaited on three nodes of the newest version, with little other traffic. */
 export async function runOrderedCalls(seed: number): Promise<void> {
-  const plan = generatePlan(seed, { size: 3, connections: 1, calm: 20, without: ['upgrade'] });
+  const plan = generateSeedPlan(seed, { size: 3, connections: 1, calm: 20, without: ['upgrade'] });
   const clients = {
     ...plan.clients,
     hasOrderedCalls: true,
@@ -67,7 +68,7 @@ export async function runOrderedCalls(seed: number): Promise<void> {
 /** Runs the queue workload on three nodes with accurate clocks and little other traffic. */
 export async function runQueues(seed: number): Promise<void> {
   const changes = { size: 3, connections: 1, calm: 20, without: ['jump', 'drift'] } as const;
-  const plan = { ...generatePlan(seed, changes), hasQueueDrills: false };
+  const plan = { ...generateSeedPlan(seed, changes), hasQueueDrills: false };
   await checkPlan(plan, queueSystem);
 }
 
@@ -104,7 +105,7 @@ export async function runDeployments(seed: number): Promise<void> {
 
 /** Runs three nodes whose only fault is a partition at commit, which makes many leader changes cheap to simulate. */
 export async function runFailover(seed: number): Promise<void> {
-  const plan = generatePlan(seed, { size: 3, connections: 2, without: FAULT_NAMES });
+  const plan = generateSeedPlan(seed, { size: 3, connections: 2, without: FAULT_NAMES });
   const ms = 2 * plan.settings.electionMsMax;
   const whom = { id: 1, leader: true };
   const actions = [1, 2, 3, 4].map((n) => ({ at: n * ms, whom, fault: 'commitCut', ms }) as const);
@@ -117,7 +118,7 @@ export async function runFailover(seed: number): Promise<void> {
 /** Runs a cluster without scheduled faults through the latency and availability checks. */
 export async function runLatencyBounds(seed: number): Promise<void> {
   const size = derivePrng(seed, 'size').pick([3, 5]);
-  const plan = generatePlan(seed, { size, keep: [], connections: 1, without: FAULT_NAMES });
+  const plan = generateSeedPlan(seed, { size, keep: [], connections: 1, without: FAULT_NAMES });
   await checkAvailability(await startMembers(plan));
 }
 
@@ -127,9 +128,9 @@ export async function runHealthSignals(seed: number): Promise<void> {
 }
 
 /** Starts the initial members without any workload, and waits until they are ready. */
-async function startMembers(plan: Plan): Promise<HealedCluster> {
-  const sim = new Simulation(plan, kvSystem);
-  const cluster = new HealedCluster(sim, sim.nodes.slice(0, plan.size));
+async function startMembers(plan: Plan): Promise<FullCluster> {
+  const sim = new FullSimulation(plan, kvSystem);
+  const cluster = new FullCluster(sim, sim.nodes.slice(0, plan.size));
   sim.start();
   await cluster.waitUntilReady();
   return cluster;
@@ -178,7 +179,7 @@ export async function runQueueCoverage(seed: number): Promise<void> {
 const KILL_INTERVAL_MS = 1000;
 
 /** Runs only the channel workload, on three nodes that are killed in turn. */
-export async function runChannels(seed: number): Promise<Simulation> {
+export async function runChannels(seed: number): Promise<FullSimulation> {
   const actions = [1, 2, 3].map((id) => ({
     at: id * KILL_INTERVAL_MS,
     fault: 'kill' as const,
@@ -187,13 +188,13 @@ export async function runChannels(seed: number): Promise<Simulation> {
   }));
   const clients = { perConnection: 0, hasChannels: true };
   const plan = quietPlan(3, { seed, troubleMs: 6 * KILL_INTERVAL_MS, actions, clients });
-  const sim = new Simulation(plan, kvSystem);
+  const sim = new FullSimulation(plan, kvSystem);
   try {
     sim.start();
     sim.channels?.start();
     new FaultInjector(sim).start();
     await sim.run(plan.troubleMs);
-    await new HealedCluster(sim, sim.nodes).waitUntilReady();
+    await new FullCluster(sim, sim.nodes).waitUntilReady();
     await sim.channels?.checkLiveness(true);
   } catch (reason) {
     sim.fail(reason);
@@ -205,7 +206,7 @@ export async function runChannels(seed: number): Promise<Simulation> {
 export async function checkStoredLog(seed: number): Promise<void> {
   const features = { hasSessions: true, hasLeases: true, hasTransactions: true };
   const clients = { ...features, perConnection: 3, ttlMs: 300 };
-  const sim = new Simulation(quietPlan(1, { seed, troubleMs: 1000, clients }), queueSystem);
+  const sim = new FullSimulation(quietPlan(1, { seed, troubleMs: 1000, clients }), queueSystem);
   const { violation } = await runSimulation(sim);
   if (violation) throw violation;
   new CheckedKvStateMachine().apply(sim.checker.oracle.log.entries);

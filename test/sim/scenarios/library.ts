@@ -1,5 +1,5 @@
 import { type Client, type ClientOptions, RaftmqError } from '../../../lib/client/client.ts';
-import { LibraryProcess } from '../../../lib/sim/library/process.ts';
+import { LibraryProcess } from '../library/process.ts';
 import { CALL_DEADLINE_MS, type ScriptedCluster } from './cluster.ts';
 
 const FIRST_HOST_ID = 9000;

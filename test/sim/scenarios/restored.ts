@@ -5,12 +5,12 @@
 import { isOfferedId } from '../../../lib/protocol/client/sessions.ts';
 import { NEWEST_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
 import { revisionAfterRestore } from '../../../lib/raft/restore.ts';
-import { HealedCluster } from '../../../lib/sim/checkers/healed-cluster.ts';
-import { kvSystem, queueSystem } from '../../../lib/sim/kv-system.ts';
-import { generatePlan } from '../../../lib/sim/plan.ts';
 import { derivePrng } from '../../../lib/sim/prng.ts';
-import { runSimulation } from '../../../lib/sim/run-seed.ts';
-import { Simulation } from '../../../lib/sim/simulation.ts';
+import { FullCluster } from '../checkers/full-cluster.ts';
+import { kvSystem, queueSystem } from '../kv-system.ts';
+import { runSimulation } from '../run-seed.ts';
+import { generateSeedPlan } from '../seed-cycle.ts';
+import { FullSimulation } from '../simulation.ts';
 import { ScriptedCluster } from './cluster.ts';
 import { startApplication } from './library.ts';
 import { expect } from './scenario.ts';
@@ -19,7 +19,7 @@ import { expect } from './scenario.ts';
 const RESTORE_YEARS = [2027, 2033, 2050];
 
 /** Returns the lowest revision from which the cluster can continue. */
-function markRestored({ plan, nodes, checker }: Simulation): number {
+function markRestored({ plan, nodes, checker }: FullSimulation): number {
   const prng = derivePrng(plan.seed, 'restore');
   const wallMs = Date.UTC(prng.pick(RESTORE_YEARS));
   for (const node of nodes.slice(0, plan.size))
@@ -30,10 +30,10 @@ function markRestored({ plan, nodes, checker }: Simulation): number {
 
 /** Runs the workloads under random faults. A restore has already enabled the newest version. */
 export async function runRestored(seed: number): Promise<void> {
-  const plan = generatePlan(seed, { size: 3, connections: 2, without: ['upgrade', 'relic'] });
+  const plan = generateSeedPlan(seed, { size: 3, connections: 2, without: ['upgrade', 'relic'] });
   const clients = { ...plan.clients, isWatched: true };
   const system = derivePrng(seed, 'system').pick([kvSystem, kvSystem, queueSystem]);
-  const sim = new Simulation({ ...plan, clients, hasQueueDrills: false }, system);
+  const sim = new FullSimulation({ ...plan, clients, hasQueueDrills: false }, system);
   const firstRev = markRestored(sim);
   const { violation } = await runSimulation(sim);
   if (violation) throw violation;
@@ -43,7 +43,7 @@ export async function runRestored(seed: number): Promise<void> {
 
 export async function checkRestoredOffers(seed: number): Promise<void> {
   const cluster = new ScriptedCluster(3, { seed });
-  const healed = new HealedCluster(cluster.sim, cluster.sim.nodes);
+  const healed = new FullCluster(cluster.sim, cluster.sim.nodes);
   const offers = new Set<number>();
   markRestored(cluster.sim);
   cluster.start(...cluster.ids);

@@ -1,10 +1,10 @@
 import { inspect, isDeepStrictEqual } from 'node:util';
 import type { NodeId } from '../../../lib/raft/types.ts';
-import { HealedCluster } from '../../../lib/sim/checkers/healed-cluster.ts';
 import type { Plan } from '../../../lib/sim/plan.ts';
-import { runPlan } from '../../../lib/sim/run-seed.ts';
-import type { SystemUnderTest } from '../../../lib/sim/system-under-test.ts';
 import { Violation } from '../../../lib/sim/violation.ts';
+import { FullCluster } from '../checkers/full-cluster.ts';
+import { runPlan } from '../run-seed.ts';
+import type { BuiltInSystem } from '../simulation.ts';
 import { type PlanOverrides, ScriptedCluster } from './cluster.ts';
 
 /** A scripted run that throws a `Violation` if the cluster does not behave as its title says. */
@@ -18,7 +18,7 @@ export async function startCluster(size: number, seed: number, changes: PlanOver
   // A long heartbeat interval makes simulated time cheap.
   const settings = { heartbeatMs: 40, ...changes.settings };
   const cluster = new ScriptedCluster(size, { ...changes, seed, settings });
-  const healed = new HealedCluster(cluster.sim, cluster.sim.nodes);
+  const healed = new FullCluster(cluster.sim, cluster.sim.nodes);
   cluster.start(...cluster.ids);
   await healed.waitUntilReady();
   await cluster.replicate(size);
@@ -29,7 +29,7 @@ export async function startCluster(size: number, seed: number, changes: PlanOver
 }
 
 /** Runs both phases of a plan, and throws its violation. */
-export async function checkPlan(plan: Plan, system: SystemUnderTest<unknown>): Promise<void> {
+export async function checkPlan(plan: Plan, system: BuiltInSystem): Promise<void> {
   const { violation } = await runPlan(plan, system);
   if (violation) throw violation;
 }

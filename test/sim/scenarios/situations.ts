@@ -1,8 +1,8 @@
 import type { NodeId } from '../../../lib/raft/types.ts';
-import type { CoveragePoint } from '../../../lib/sim/coverage.ts';
 import type { FaultAction } from '../../../lib/sim/faults/schedule.ts';
-import { kvSystem } from '../../../lib/sim/kv-system.ts';
-import { runPlan } from '../../../lib/sim/run-seed.ts';
+import type { CoveragePoint } from '../coverage.ts';
+import { kvSystem } from '../kv-system.ts';
+import { runPlan } from '../run-seed.ts';
 import { ELECTION_MS, ELECTION_MS_MAX, type PlanOverrides, quietPlan } from './cluster.ts';
 import { expect } from './scenario.ts';
 

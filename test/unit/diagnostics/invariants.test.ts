@@ -1,11 +1,12 @@
 import test from 'ava';
 import { explainTurn } from '../../../lib/diagnostics/explain.ts';
 import { formatInput, formatOutput, formatState } from '../../../lib/diagnostics/format.ts';
-import { checkStep, summarizeState } from '../../../lib/diagnostics/invariants.ts';
+import { summarizeState } from '../../../lib/diagnostics/invariants.ts';
 import type { Input } from '../../../lib/raft/input.ts';
 import type { Message } from '../../../lib/raft/message.ts';
 import type { Output } from '../../../lib/raft/output.ts';
 import { InvariantViolation } from '../../../lib/util/errors.ts';
+import { checkStep } from '../../sim/checkers/turn-invariants.ts';
 import { append, entries, entryId, from, heartbeat, type Recovered } from '../raft/builders.ts';
 import { leader, proposed, stableLeader, TestNode } from '../raft/test-node.ts';
 

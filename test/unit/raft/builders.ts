@@ -1,4 +1,4 @@
-import { checkStep, summarizeState } from '../../../lib/diagnostics/invariants.ts';
+import { summarizeState } from '../../../lib/diagnostics/invariants.ts';
 import type { Input, Turn } from '../../../lib/raft/input.ts';
 import { isUrgent } from '../../../lib/raft/input-priority.ts';
 import { type Entry, makeEntry } from '../../../lib/raft/log/entry.ts';
@@ -20,6 +20,7 @@ import {
   ORIGIN,
   type Term,
 } from '../../../lib/raft/types.ts';
+import { checkStep } from '../../sim/checkers/turn-invariants.ts';
 
 /**
  * Builders for tests of the Raft core. A log is written as the terms of its entries, as in figure

@@ -1,5 +1,5 @@
 import { formatFields } from '../../../lib/diagnostics/format.ts';
-import { checkStep, summarizeState } from '../../../lib/diagnostics/invariants.ts';
+import { summarizeState } from '../../../lib/diagnostics/invariants.ts';
 import type { Input, Turn } from '../../../lib/raft/input.ts';
 import type { Envelope, Message } from '../../../lib/raft/message.ts';
 import type { Output } from '../../../lib/raft/output.ts';
@@ -7,6 +7,7 @@ import type { RaftState } from '../../../lib/raft/state/state.ts';
 import { step } from '../../../lib/raft/step.ts';
 import type { Configuration, NodeId } from '../../../lib/raft/types.ts';
 import { invariant } from '../../../lib/sim/violation.ts';
+import { checkStep } from '../../sim/checkers/turn-invariants.ts';
 import { SETTINGS } from './bounds.ts';
 import {
   applyWrite,

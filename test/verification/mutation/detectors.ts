@@ -1,9 +1,9 @@
-import { runScenario } from '../../../lib/sim/run-scenario.ts';
-import { type RunResult, runSeed } from '../../../lib/sim/run-seed.ts';
 import { cpuUsedMs } from '../../../lib/sim/shrink.ts';
-import { runOnSmallDisks } from '../../../lib/sim/small-disks/run.ts';
 import { Violation } from '../../../lib/sim/violation.ts';
+import { runScenario } from '../../sim/run-scenario.ts';
+import { type FullResult, runSeed } from '../../sim/run-seed.ts';
 import { findScenarios, SCRIPTED_SUITES } from '../../sim/scenarios/catalog.ts';
+import { runOnSmallDisks } from '../../sim/small-disks/run.ts';
 import { runRandomSteps } from '../random-steps/run.ts';
 import type { Detector } from './finding.ts';
 
@@ -46,7 +46,7 @@ export function createSuiteDetector(suite: string): Detector {
 }
 
 /** Creates a detector that runs consecutive seeds until one fails or the CPU time is used up. */
-function createSeedDetector(run: (seed: number) => Promise<RunResult['violation']>): Detector {
+function createSeedDetector(run: (seed: number) => Promise<FullResult['violation']>): Detector {
   return async ({ firstSeed, seconds }) => {
     const endMs = cpuUsedMs() + seconds * 1000;
     for (let seed = firstSeed; cpuUsedMs() < endMs; seed += 1) {

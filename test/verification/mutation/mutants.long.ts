@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import test from 'ava';
-import { SCENARIO_CYCLE } from '../../../lib/sim/run-scenario.ts';
+import { SCENARIO_CYCLE } from '../../sim/run-scenario.ts';
 import { CATALOG } from '../../sim/scenarios/catalog.ts';
 import { evaluateMutant, type MutantResult } from './evaluate.ts';
 import { createInjectionFlags } from './inject.ts';

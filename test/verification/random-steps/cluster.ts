@@ -5,13 +5,13 @@ import type { Envelope } from '../../../lib/raft/message.ts';
 import type { Output, SnapshotAction } from '../../../lib/raft/output.ts';
 import type { RaftSettings } from '../../../lib/raft/settings.ts';
 import type { Index, Member, Millis, NodeId } from '../../../lib/raft/types.ts';
-import { HashedLog } from '../../../lib/sim/checkers/hashed-log.ts';
-import { Oracle } from '../../../lib/sim/checkers/safety.ts';
 import { createMember } from '../../../lib/sim/identity.ts';
 import type { Prng } from '../../../lib/sim/prng.ts';
 import { invariant } from '../../../lib/sim/violation.ts';
 import { formatNode } from '../../scenarios/format.ts';
 import { ModelNode } from '../../scenarios/model-node.ts';
+import { HashedLog } from '../../sim/checkers/hashed-log.ts';
+import { Oracle } from '../../sim/checkers/safety.ts';
 import { SETTINGS } from '../../unit/raft/builders.ts';
 
 export const TICK_MS = SETTINGS.heartbeatMs / 2;

@@ -1,6 +1,6 @@
 import test from 'ava';
-import { type EndedCall, findOrderViolation } from '../../../lib/sim/checkers/call-order.ts';
 import type { KvRequest, ReplyFields } from '../../../lib/sim/history/operation.ts';
+import { type EndedCall, findOrderViolation } from '../../sim/checkers/call-order.ts';
 import { BLOCKED_CALL_SCENARIOS } from '../../sim/scenarios/scripted/blocked-calls.ts';
 import { CALL_ORDER_SCENARIOS } from '../../sim/scenarios/scripted/call-order.ts';
 

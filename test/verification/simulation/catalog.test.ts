@@ -1,7 +1,7 @@
 import test from 'ava';
-import { Campaign } from '../../../lib/sim/campaign.ts';
-import { COVERAGE_POINT_NAMES } from '../../../lib/sim/coverage.ts';
-import { type CatalogEntry, runScenario } from '../../../lib/sim/run-scenario.ts';
+import { FullCampaign } from '../../sim/campaign.ts';
+import { COVERAGE_POINT_NAMES } from '../../sim/coverage.ts';
+import { type CatalogEntry, runScenario } from '../../sim/run-scenario.ts';
 import { CATALOG, getScenariosOfSeed } from '../../sim/scenarios/catalog.ts';
 import { ScriptedCluster } from '../../sim/scenarios/cluster.ts';
 import { MUTANTS } from '../mutation/registry.ts';
@@ -52,7 +52,7 @@ test.serial(
 );
 
 test.serial('a campaign with scenarios reports a missed point from twenty seeds on', async (t) => {
-  const campaign = new Campaign();
+  const campaign = new FullCampaign();
   await campaign.runScenarios([define(() => {})], 1, false);
   campaign.total.seeds = 19;
   t.deepEqual(campaign.missedCoverage, []);

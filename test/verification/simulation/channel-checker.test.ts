@@ -1,7 +1,7 @@
 import test from 'ava';
 import { RaftmqError } from '../../../lib/client/client.ts';
 import { clientErrorReply } from '../../../lib/client/common/error.ts';
-import { ChannelChecker } from '../../../lib/sim/checkers/channels.ts';
+import { ChannelChecker } from '../../sim/checkers/channels.ts';
 
 /**
  * Plays a history of one sender and one subscriber, and returns the first violation. `send` calls the

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { type CatalogEntry, runScenario } from '../../../lib/sim/run-scenario.ts';
+import { type CatalogEntry, runScenario } from '../../sim/run-scenario.ts';
 import { findScenarios } from '../../sim/scenarios/catalog.ts';
 
 test('channels keep their order and report every loss, although nodes and subscribers fail', async (t) => {

@@ -5,9 +5,10 @@ import { type EntryKind, makeEntry } from '../../../lib/raft/log/entry.ts';
 import { encodeConfiguration } from '../../../lib/raft/membership/codec.ts';
 import { votersOnly } from '../../../lib/raft/membership/quorum.ts';
 import type { Configuration, Index } from '../../../lib/raft/types.ts';
-import { CommittedChanges, WatchChecker } from '../../../lib/sim/checkers/changes.ts';
-import { HashedLog, type ObservedNode } from '../../../lib/sim/checkers/hashed-log.ts';
-import { checkChangeComplete } from '../../../lib/sim/checkers/members.ts';
+import { CommittedChanges } from '../../../lib/sim/checkers/changes.ts';
+import { HashedLog, type ObservedNode } from '../../sim/checkers/hashed-log.ts';
+import { checkChangeComplete } from '../../sim/checkers/members.ts';
+import { WatchChecker } from '../../sim/checkers/watches.ts';
 import { createNode } from '../../unit/raft/builders.ts';
 
 const INITIAL = votersOnly([1, 2, 3]);

@@ -1,11 +1,8 @@
 import { spawnSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
-import { createCounterSystem } from '../../../examples/simulate.ts';
-import { simulate } from '../../../lib/sim/index.ts';
 
 const SIM = new URL('../../sim/', import.meta.url);
-const LIB = new URL('../../../lib/', import.meta.url);
 /** Seed 8 has a run on small disks. The other flags only shorten its main run. */
 const FLAGS = ['--seed', '8', '--nodes', '1', '--faults', 'none', '--trouble', '100'];
 
@@ -19,7 +16,7 @@ const DRIFTING = `function (...args) {
 
 /** Runs `npm run simulate`, optionally with a replacement for the requests on small disks. */
 function runCommand(flags: readonly string[], send?: string): { code: number | null; out: string } {
-  const patch = `import { SmallDiskCluster } from '${new URL('sim/small-disks/cluster.js', LIB)}';
+  const patch = `import { SmallDiskCluster } from '${new URL('small-disks/cluster.js', SIM)}';
     const { send } = SmallDiskCluster.prototype;
     let calls = 0;
     SmallDiskCluster.prototype.send = ${send};`;
@@ -72,11 +69,4 @@ test.serial('--twice fails if two runs on small disks differ', (t) => {
   });
   t.regex(failed.replay, / --twice$/);
   t.is(code, 1);
-});
-
-test.serial('the simulation of a custom state machine has no runs on small disks', async (t) => {
-  const options = { firstSeed: 8, seeds: 1, changes: { size: 1, troubleMs: 100 } };
-  const { failed, summary } = await simulate(createCounterSystem(), options);
-  t.is(failed, null);
-  t.like(summary, { seeds: 1, small_disk_runs: 0 });
 });

@@ -1,13 +1,12 @@
 /** A short form of `npm run simulate -- --seeds 20`: a random run of each role, and the scenarios. */
 import test from 'ava';
-import { selectSystem } from '../../../lib/sim/built-in-systems.ts';
-import { COVERAGE_POINT_NAMES, type CoveragePoint } from '../../../lib/sim/coverage.ts';
 import { FAULT_NAMES } from '../../../lib/sim/faults/kinds.ts';
-import { generatePlan } from '../../../lib/sim/plan.ts';
-import { runScenario, SCENARIO_CYCLE } from '../../../lib/sim/run-scenario.ts';
-import { type RunResult, runPlan } from '../../../lib/sim/run-seed.ts';
-import { getSeedRole } from '../../../lib/sim/seed-cycle.ts';
+import { selectSystem } from '../../sim/built-in-systems.ts';
+import { COVERAGE_POINT_NAMES, type CoveragePoint } from '../../sim/coverage.ts';
+import { runScenario, SCENARIO_CYCLE } from '../../sim/run-scenario.ts';
+import { type FullResult, runPlan } from '../../sim/run-seed.ts';
 import { getScenariosOfSeed } from '../../sim/scenarios/catalog.ts';
+import { generateSeedPlan, getSeedRole } from '../../sim/seed-cycle.ts';
 
 /** Any eight consecutive seeds have every role of seed-cycle.ts. These were chosen only for their speed. */
 const FIRST_SEED = 5;
@@ -38,12 +37,12 @@ const OMITTED_SUITES = [
 /** The suites in which a job fails with an error that has a stack. */
 const SUITES_WITH_FAILING_JOBS = ['workers', 'full-workers'];
 
-const runs: RunResult[] = [];
+const runs: FullResult[] = [];
 const reached = new Set<CoveragePoint>();
 
 /** Runs the random plan of a seed. small-disks.slow.ts has the runs on small disks. */
-async function runAtRandom(seed: number): Promise<RunResult> {
-  const result = await runPlan(generatePlan(seed), selectSystem(seed));
+async function runAtRandom(seed: number): Promise<FullResult> {
+  const result = await runPlan(generateSeedPlan(seed), selectSystem(seed));
   runs.push(result);
   return result;
 }

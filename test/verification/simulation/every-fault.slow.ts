@@ -4,18 +4,18 @@
  */
 import test from 'ava';
 import { NEWEST_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
-import { machineSystem } from '../../../lib/sim/built-in-systems.ts';
-import { type CoveragePoint, countLogCoverage } from '../../../lib/sim/coverage.ts';
 import { FAULT_NAMES, type Fault } from '../../../lib/sim/faults/kinds.ts';
 import { type FaultAction, generateSchedule } from '../../../lib/sim/faults/schedule.ts';
 import { isSpare, SPARES } from '../../../lib/sim/identity.ts';
-import { queueSystem } from '../../../lib/sim/kv-system.ts';
 import { applyPlanChanges, FINAL_FAULTS, type Plan } from '../../../lib/sim/plan.ts';
 import { derivePrng } from '../../../lib/sim/prng.ts';
-import { runPlan } from '../../../lib/sim/run-seed.ts';
-import { NEW_SIMULATIONS, type Simulation } from '../../../lib/sim/simulation.ts';
-import type { SystemUnderTest } from '../../../lib/sim/system-under-test.ts';
+import { machineSystem } from '../../sim/built-in-systems.ts';
+import { type CoveragePoint, countLogCoverage } from '../../sim/coverage.ts';
+import { queueSystem } from '../../sim/kv-system.ts';
+import { runPlan } from '../../sim/run-seed.ts';
 import { ELECTION_MS_MAX, quietPlan } from '../../sim/scenarios/cluster.ts';
+import type { BuiltInSystem } from '../../sim/simulation.ts';
+import { type FullSimulation, NEW_SIMULATIONS } from '../../sim/simulation.ts';
 
 const SIZE = 3;
 const GAP_MS = 1.25 * ELECTION_MS_MAX;
@@ -85,9 +85,9 @@ function createPlan(seed: number, faults: readonly Fault[]): Plan {
 }
 
 /** Adds the faults and coverage points of the fault phase to `seen`, and returns the run's violation. */
-async function runAndRecord(plan: Plan, system: SystemUnderTest<unknown>, seen: Set<string>) {
+async function runAndRecord(plan: Plan, system: BuiltInSystem, seen: Set<string>) {
   const record = (message: unknown): void => {
-    const sim = message as Simulation;
+    const sim = message as FullSimulation;
     NEW_SIMULATIONS.unsubscribe(record);
     sim.eventQueue.after(plan.troubleMs, () => {
       const coverage = { ...sim.checker.coverage };
@@ -103,22 +103,21 @@ async function runAndRecord(plan: Plan, system: SystemUnderTest<unknown>, seen: 
 }
 
 /** The coverage points show that the workloads made progress between the faults. */
-const SYSTEMS: readonly (readonly [string, SystemUnderTest<unknown>, readonly CoveragePoint[]])[] =
+const SYSTEMS: readonly (readonly [string, BuiltInSystem, readonly CoveragePoint[]])[] = [
   [
+    'the database',
+    queueSystem,
     [
-      'the database',
-      queueSystem,
-      [
-        'jobRedelivered',
-        'singleAttemptLackedSpace',
-        'poisonJobRan',
-        'mirrorUpdated',
-        'holdEnded',
-        'channelMoved',
-      ],
+      'jobRedelivered',
+      'singleAttemptLackedSpace',
+      'poisonJobRan',
+      'mirrorUpdated',
+      'holdEnded',
+      'channelMoved',
     ],
-    ['a machine', machineSystem, ['machineCalled']],
-  ];
+  ],
+  ['a machine', machineSystem, ['machineCalled']],
+];
 
 for (const [name, system, points] of SYSTEMS) {
   test.serial(

@@ -1,8 +1,8 @@
 /** The checks at the end of a run must accept what a correct cluster does. */
 import test from 'ava';
-import { selectSystem } from '../../../lib/sim/built-in-systems.ts';
-import { findMissedQueuePoints } from '../../../lib/sim/queue-coverage.ts';
-import { runPlan } from '../../../lib/sim/run-seed.ts';
+import { selectSystem } from '../../sim/built-in-systems.ts';
+import { findMissedQueuePoints } from '../../sim/queue-coverage.ts';
+import { runPlan } from '../../sim/run-seed.ts';
 import { quietPlan } from '../../sim/scenarios/cluster.ts';
 import { startCluster } from '../../sim/scenarios/scenario.ts';
 

@@ -1,9 +1,9 @@
 /** Seeds of long campaigns that reach a situation for which no script exists. */
 import test from 'ava';
-import { runScenario } from '../../../lib/sim/run-scenario.ts';
-import { runSeed } from '../../../lib/sim/run-seed.ts';
-import { runOnSmallDisks } from '../../../lib/sim/small-disks/run.ts';
+import { runScenario } from '../../sim/run-scenario.ts';
+import { runSeed } from '../../sim/run-seed.ts';
 import { findScenarios } from '../../sim/scenarios/catalog.ts';
+import { runOnSmallDisks } from '../../sim/small-disks/run.ts';
 
 test.serial('a node starts if its disk has filled up since a power failure', async (t) => {
   t.is((await runOnSmallDisks(792_176)).violation, null);

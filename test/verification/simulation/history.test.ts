@@ -1,5 +1,4 @@
 import test from 'ava';
-import { DatabaseModel } from '../../../lib/sim/history/database-model.ts';
 import { checkLinearizable, type Model } from '../../../lib/sim/history/linearizable.ts';
 import type {
   CommittedEntry,
@@ -9,6 +8,7 @@ import type {
 } from '../../../lib/sim/history/operation.ts';
 import { checkWitness } from '../../../lib/sim/history/witness.ts';
 import { Prng } from '../../../lib/sim/prng.ts';
+import { DatabaseModel } from '../../sim/history/database-model.ts';
 
 type MutableOperation = { -readonly [Field in keyof Operation]: Operation[Field] };
 

@@ -1,6 +1,6 @@
 import test from 'ava';
-import { ORIGIN_SCENARIO_NAMES, runOriginScenario } from '../../../lib/sim/faults/origins.ts';
-import { kvSystem } from '../../../lib/sim/kv-system.ts';
+import { ORIGIN_SCENARIO_NAMES, runOriginScenario } from '../../sim/faults/origins.ts';
+import { kvSystem } from '../../sim/kv-system.ts';
 import { quietPlan } from '../../sim/scenarios/cluster.ts';
 
 for (const name of ORIGIN_SCENARIO_NAMES) {

@@ -1,9 +1,9 @@
 import test from 'ava';
-import type { CoveragePoint } from '../../../lib/sim/coverage.ts';
-import { EXPIRY_COVERAGE_POINTS } from '../../../lib/sim/expiry-coverage.ts';
-import { queueSystem } from '../../../lib/sim/kv-system.ts';
-import { QUEUE_COVERAGE_POINTS } from '../../../lib/sim/queue-coverage.ts';
-import { runPlan, runSeed } from '../../../lib/sim/run-seed.ts';
+import type { CoveragePoint } from '../../sim/coverage.ts';
+import { EXPIRY_COVERAGE_POINTS } from '../../sim/expiry-coverage.ts';
+import { queueSystem } from '../../sim/kv-system.ts';
+import { QUEUE_COVERAGE_POINTS } from '../../sim/queue-coverage.ts';
+import { runPlan, runSeed } from '../../sim/run-seed.ts';
 import { quietPlan } from '../../sim/scenarios/cluster.ts';
 
 const QUEUE_SEED = 3;

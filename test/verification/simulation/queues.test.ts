@@ -1,6 +1,6 @@
 import test from 'ava';
-import { queueSystem } from '../../../lib/sim/kv-system.ts';
-import { runPlan } from '../../../lib/sim/run-seed.ts';
+import { queueSystem } from '../../sim/kv-system.ts';
+import { runPlan } from '../../sim/run-seed.ts';
 import { quietPlan } from '../../sim/scenarios/cluster.ts';
 
 test('workers finish every job of a queue, although they pause, close and crash', async (t) => {

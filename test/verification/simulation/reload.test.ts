@@ -1,5 +1,5 @@
 import test from 'ava';
-import { runScenario } from '../../../lib/sim/run-scenario.ts';
+import { runScenario } from '../../sim/run-scenario.ts';
 import { findScenarios } from '../../sim/scenarios/catalog.ts';
 import { checkReloads } from '../../sim/scenarios/reload/check.ts';
 import { OperationCoverage } from '../../sim/scenarios/reload/coverage.ts';

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { createMember } from '../../../lib/sim/identity.ts';
-import { LibraryProcess } from '../../../lib/sim/library/process.ts';
+import { LibraryProcess } from '../../sim/library/process.ts';
 import { ScriptedCluster } from '../../sim/scenarios/cluster.ts';
 
 /** All times are simulated. A step that waited for an election timeout would exceed the limit. */

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { runSeed } from '../../../lib/sim/run-seed.ts';
+import { runSeed } from '../../sim/run-seed.ts';
 
 /** A sample of cheap seeds. coverage.slow.ts runs enough of them to cover most kinds of fault. */
 const SEEDS = [5033, 5034];

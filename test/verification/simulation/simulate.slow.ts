@@ -4,16 +4,21 @@ import { promisify } from 'node:util';
 import test from 'ava';
 import { Counter } from '../../../examples/counter.ts';
 import { createCounterSystem } from '../../../examples/simulate.ts';
-import { type Applied, type Entry, type Subject, simulate } from '../../../lib/sim/index.ts';
+import {
+  type Applied,
+  type Entry,
+  type SystemUnderTest,
+  simulate,
+} from '../../../lib/sim/index.ts';
 import { generatePlan, type PlanChanges } from '../../../lib/sim/plan.ts';
-import { type RunResult, runPlan, runSeed } from '../../../lib/sim/run-seed.ts';
-import { formatReplayFlags } from '../../../lib/sim/shrink.ts';
+import { runWorkload } from '../../../lib/sim/run.ts';
 import { ConfigError, StorageError } from '../../../lib/util/errors.ts';
-import { readSimulateOptions } from '../../sim/command/options.ts';
+import { formatReplayFlags, readSimulateOptions } from '../../sim/command/options.ts';
+import { runSeed } from '../../sim/run-seed.ts';
 
 /** A shortened fault phase, because this file runs many seeds. */
 const SHORT: PlanChanges = { troubleMs: 700 };
-const RUN_SEED = join(import.meta.dirname, '../../../lib/sim/run-seed.js');
+const RUN_SEED = join(import.meta.dirname, '../../sim/run-seed.js');
 
 /** Runs a seed in a child process and returns its fingerprint. */
 async function runInChildProcess(seed: number): Promise<string> {
@@ -44,13 +49,13 @@ test.serial(
   'the lifetime checker receives each entry once, with the time of its request',
   async (t) => {
     const indexes: number[] = [];
-    const watchLives: Subject<unknown>['watchLives'] = () => (entry, time) => {
+    const watchLives: SystemUnderTest<unknown>['watchLives'] = () => (entry, time) => {
       indexes.push(entry.index);
       t.true(time.askedMs < time.now === (entry.id !== null), `entry ${entry.index}`);
       t.true(time.jumpedSince(0) >= time.jumpedSince(time.now));
       return entry.index === 20 ? 'expired too early' : null;
     };
-    const { violation } = await runPlan(generatePlan(1, { size: 3, keep: [] }), {
+    const { violation } = await runWorkload(generatePlan(1, { size: 3, keep: [] }), {
       ...createCounterSystem(),
       watchLives,
     });
@@ -83,8 +88,6 @@ test.serial(
     const { failed } = await simulate(system, { firstSeed: seed, seeds: 1, changes });
     if (!failed) return t.fail();
     const { original, shrunk } = failed;
-    t.true(failed.whole === original && failed.small === shrunk, 'the deprecated names still work');
-    t.is(original.places, original.coverage);
     t.regex(original.violation?.message ?? '', /the counter history is not linearizable/);
     const { turns } = shrunk.played.tally;
     t.true(turns < original.tally.turns / 4, `${turns} of ${original.tally.turns} turns`);
@@ -94,7 +97,7 @@ test.serial(
       t.true(shrunk.changes.without?.includes(fault), `${fault} stays disabled`);
     }
     const options = formatReplayFlags(seed, shrunk.changes).split(' ');
-    const again: RunResult = await runPlan(
+    const again = await runWorkload(
       generatePlan(seed, readSimulateOptions(options).changes),
       system,
     );
@@ -105,7 +108,7 @@ test.serial(
 
 test.serial('a storage error without an injected disk fault is a violation', async (t) => {
   const system = createCounterSystem();
-  const { violation } = await runPlan(generatePlan(1, { size: 3, keep: [] }), {
+  const { violation } = await runWorkload(generatePlan(1, { size: 3, keep: [] }), {
     ...system,
     openMachine: (tables, plan) =>
       Object.assign(system.openMachine(tables, plan), {

@@ -2,7 +2,7 @@ import ava from 'ava';
 import type { Client, ClientOptions } from '../../../lib/client/client.ts';
 import { asUpkeep } from '../../../lib/gateway/operation.ts';
 import { createMember } from '../../../lib/sim/identity.ts';
-import { LibraryProcess } from '../../../lib/sim/library/process.ts';
+import { LibraryProcess } from '../../sim/library/process.ts';
 import { ScriptedCluster } from '../../sim/scenarios/cluster.ts';
 import { getOutcome } from '../../sim/scenarios/library.ts';
 

@@ -1,7 +1,7 @@
 import test from 'ava';
-import { getResult } from '../../../lib/sim/run-seed.ts';
-import { runOnSmallDisks } from '../../../lib/sim/small-disks/run.ts';
+import { getFullResult } from '../../sim/run-seed.ts';
 import { SPACE_SCENARIOS } from '../../sim/scenarios/scripted/space.ts';
+import { runOnSmallDisks } from '../../sim/small-disks/run.ts';
 
 for (const [title, run] of Object.entries(SPACE_SCENARIOS)) {
   test.serial(title, (t) => t.notThrowsAsync(run(1)));
@@ -14,10 +14,10 @@ for (const seed of [3, 4, 7]) {
 }
 
 test.serial('a run does not depend on the paths in stack traces', async (t) => {
-  const { hash, violation } = getResult(await runOnSmallDisks(8));
+  const { hash, violation } = getFullResult(await runOnSmallDisks(8));
   t.is(violation, null);
   const { stackTraceLimit } = Error;
   t.teardown(() => void Object.assign(Error, { stackTraceLimit }));
   Error.stackTraceLimit = 0;
-  t.is(getResult(await runOnSmallDisks(8)).hash, hash);
+  t.is(getFullResult(await runOnSmallDisks(8)).hash, hash);
 });

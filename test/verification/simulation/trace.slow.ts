@@ -6,21 +6,22 @@ import type { Envelope } from '../../../lib/raft/message.ts';
 import type { Output } from '../../../lib/raft/output.ts';
 import type { Millis, NodeId } from '../../../lib/raft/types.ts';
 import { CLUSTER } from '../../../lib/sim/identity.ts';
-import { kvSystem } from '../../../lib/sim/kv-system.ts';
-import { generatePlan, type PlanChanges } from '../../../lib/sim/plan.ts';
-import { runPlan } from '../../../lib/sim/run-seed.ts';
+import type { PlanChanges } from '../../../lib/sim/plan.ts';
 import type { Tracer } from '../../../lib/sim/tracer.ts';
 import { Violation, type ViolationKind } from '../../../lib/sim/violation.ts';
+import { kvSystem } from '../../sim/kv-system.ts';
+import { runPlan } from '../../sim/run-seed.ts';
 import { renderDiagram } from '../../sim/scenarios/trace/diagram.ts';
 import { renderSvg } from '../../sim/scenarios/trace/diagram-svg.ts';
 import { type TimeRange, TraceRecorder } from '../../sim/scenarios/trace/recording.ts';
 import { RunSummary } from '../../sim/scenarios/trace/summary.ts';
 import { renderRun, summarizeRun } from '../../sim/scenarios/trace/trace-run.ts';
+import { generateSeedPlan } from '../../sim/seed-cycle.ts';
 
 /** A short run of three nodes with crashes, a clock jump and lost messages. */
 const SEED = 128;
 const CHANGES: PlanChanges = { size: 3, troubleMs: 600, connections: 1 };
-const PLAN = generatePlan(SEED, CHANGES);
+const PLAN = generateSeedPlan(SEED, CHANGES);
 
 const APPEND: Envelope = {
   from: 1,

@@ -1,16 +1,17 @@
 import test from 'ava';
-import { machineSystem, selectSystem } from '../../../lib/sim/built-in-systems.ts';
 import { FAULT_NAMES } from '../../../lib/sim/faults/kinds.ts';
-import { kvSystem, queueSystem } from '../../../lib/sim/kv-system.ts';
-import { generatePlan, type Plan } from '../../../lib/sim/plan.ts';
-import { runPlan } from '../../../lib/sim/run-seed.ts';
-import type { SystemUnderTest } from '../../../lib/sim/system-under-test.ts';
+import type { Plan } from '../../../lib/sim/plan.ts';
+import { machineSystem, selectSystem } from '../../sim/built-in-systems.ts';
+import { kvSystem, queueSystem } from '../../sim/kv-system.ts';
+import { runPlan } from '../../sim/run-seed.ts';
 import { quietPlan } from '../../sim/scenarios/cluster.ts';
+import { generateSeedPlan } from '../../sim/seed-cycle.ts';
+import type { BuiltInSystem } from '../../sim/simulation.ts';
 
 const WINDOW_SEEDS = 10;
 
 /** For each workload, whether a run has it. */
-const WORKLOADS: Record<string, (plan: Plan, system: SystemUnderTest<unknown>) => boolean> = {
+const WORKLOADS: Record<string, (plan: Plan, system: BuiltInSystem) => boolean> = {
   'keys and values': (_, system) => system === kvSystem,
   machine: (_, system) => system === machineSystem,
   'queues, without old nodes': ({ actions }, system) =>
@@ -24,7 +25,7 @@ const WORKLOADS: Record<string, (plan: Plan, system: SystemUnderTest<unknown>) =
 };
 
 function createRuns() {
-  return Array.from({ length: 300 }, (_, i) => [generatePlan(i), selectSystem(i)] as const);
+  return Array.from({ length: 300 }, (_, i) => [generateSeedPlan(i), selectSystem(i)] as const);
 }
 
 test('any ten consecutive seeds run every workload', (t) => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client, RaftmqError } from '../../../../lib/client/client.ts';
-import { ChannelChecker, type ChannelValue } from '../../../../lib/sim/checkers/channels.ts';
+import { ChannelChecker, type ChannelValue } from '../../../sim/checkers/channels.ts';
 import { until } from '../../../support/wait.ts';
 import { settleAll } from '../load.ts';
 import type { Report } from '../report.ts';

@@ -4,7 +4,7 @@ import { REPLIES_BYTES_MAX } from '../../../../lib/kv/sessions/reply-cache.ts';
 import { SESSION_WINDOW } from '../../../../lib/protocol/client/request.ts';
 import { FEATURES } from '../../../../lib/raft/membership/cluster-version.ts';
 import type { KvRequest } from '../../../../lib/sim/history/operation.ts';
-import { ignoreRequestError } from '../../../../lib/sim/library/process.ts';
+import { ignoreRequestError } from '../../library/process.ts';
 import type { ScriptedCluster } from '../cluster.ts';
 import { type Application, getOutcome, resetLinks, startApplication } from '../library.ts';
 import { expect, expectEqual, type Scenario, startCluster } from '../scenario.ts';

@@ -6,7 +6,7 @@ import { LOGGED_GET } from '../../../../lib/protocol/client/sessions.ts';
 import { FEATURES, NEWEST_VERSION } from '../../../../lib/raft/membership/cluster-version.ts';
 import type { NodeId } from '../../../../lib/raft/types.ts';
 import type { KvRequest } from '../../../../lib/sim/history/operation.ts';
-import { Burst } from '../../../../lib/sim/workloads/order/burst.ts';
+import { Burst } from '../../workloads/order/burst.ts';
 import { ELECTION_MS_MAX, type ScriptedCluster } from '../cluster.ts';
 import { type Application, resetLinks, startApplication } from '../library.ts';
 import { expect, expectEqual, type Scenario, startCluster } from '../scenario.ts';

@@ -1,6 +1,6 @@
 import type { Client, TxnOp } from '../../../../lib/client/client.ts';
 import { LEASE_KEYS_MAX } from '../../../../lib/kv/locks/leases.ts';
-import type { HealedCluster } from '../../../../lib/sim/checkers/healed-cluster.ts';
+import type { FullCluster } from '../../checkers/full-cluster.ts';
 import { ELECTION_MS, type ScriptedCluster } from '../cluster.ts';
 import { type Application, getOutcome, startApplication } from '../library.ts';
 import { expect, expectEqual, type Scenario, startCluster } from '../scenario.ts';
@@ -21,7 +21,7 @@ function disconnect({ sim, ids }: ScriptedCluster, { process }: Application): ()
 /** Restarts the leader as it commits the next entry, so that the library must resend the write. */
 async function completeAcrossCrash<T>(
   cluster: ScriptedCluster,
-  healed: HealedCluster,
+  healed: FullCluster,
   call: () => Promise<T>,
 ): Promise<T> {
   await healed.waitUntilReady();

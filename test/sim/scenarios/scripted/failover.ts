@@ -1,7 +1,7 @@
 import type { Millis, NodeId } from '../../../../lib/raft/types.ts';
-import { sendUnansweredPreVotes } from '../../../../lib/sim/checkers/link-failures.ts';
 import { HEARTBEAT_LINK, PEER_LINK } from '../../../../lib/sim/env/connections.ts';
 import { derivePrng } from '../../../../lib/sim/prng.ts';
+import { sendUnansweredPreVotes } from '../../checkers/link-failures.ts';
 import type { ScriptedCluster } from '../cluster.ts';
 import { checkLeaderStays, expect, type Scenario, startCluster } from '../scenario.ts';
 

@@ -1,9 +1,9 @@
 import type { NodeId } from '../../../../lib/raft/types.ts';
-import { blockLeaderConnections } from '../../../../lib/sim/checkers/link-failures.ts';
 import { PEER_LINK, type SimConnection } from '../../../../lib/sim/env/connections.ts';
 import { applyFirewallRule } from '../../../../lib/sim/faults/firewall.ts';
 import { FIREWALL_RULES } from '../../../../lib/sim/faults/firewall-rules.ts';
 import { derivePrng } from '../../../../lib/sim/prng.ts';
+import { blockLeaderConnections } from '../../checkers/link-failures.ts';
 import { ELECTION_MS_MAX, type ScriptedCluster } from '../cluster.ts';
 import { checkLeaderStays, expect, type Scenario, startCluster } from '../scenario.ts';
 

@@ -1,6 +1,6 @@
 import { OLDEST_VERSION } from '../../../../lib/raft/membership/cluster-version.ts';
 import { MembershipOperator } from '../../../../lib/sim/faults/membership-changes.ts';
-import { checkRebootstrap } from '../../../../lib/sim/faults/rebootstrap.ts';
+import { checkRebootstrap } from '../../faults/rebootstrap.ts';
 import { ELECTION_MS, ScriptedCluster } from '../cluster.ts';
 import { expect, type Scenario, startCluster } from '../scenario.ts';
 

@@ -1,4 +1,4 @@
-import type { CoveragePoint } from '../../../../lib/sim/coverage.ts';
+import type { CoveragePoint } from '../../coverage.ts';
 
 /** The coverage points that scripted scenarios are responsible for. */
 export const POINTS_BY_TITLE: Readonly<Record<string, readonly CoveragePoint[]>> = {

@@ -1,5 +1,5 @@
 import type { KvRequest, ReplyFields } from '../../../../lib/sim/history/operation.ts';
-import type { QueueRequest } from '../../../../lib/sim/history/queue-request.ts';
+import type { QueueRequest } from '../../history/queue-request.ts';
 import { advanceTime, enableVersion, grantLease } from '../models/kv-driver.ts';
 import { QueueDriver } from '../models/queue-driver.ts';
 import { expect, expectEqual, type Scenario, startCluster } from '../scenario.ts';

@@ -1,6 +1,6 @@
 import type { NodeId } from '../../../../lib/raft/types.ts';
 import type { KvRequest } from '../../../../lib/sim/history/operation.ts';
-import type { ClientLink } from '../../../../lib/sim/library/link.ts';
+import type { ClientLink } from '../../library/link.ts';
 import { ELECTION_MS, type ScriptedCluster } from '../cluster.ts';
 import { type Application, startApplication } from '../library.ts';
 import { expect, expectEqual, type Scenario, startCluster } from '../scenario.ts';

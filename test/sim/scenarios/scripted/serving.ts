@@ -3,8 +3,8 @@
 import type { Client, ClientOptions } from '../../../../lib/client/client.ts';
 import type { NodeId } from '../../../../lib/raft/types.ts';
 import { createMember } from '../../../../lib/sim/identity.ts';
-import { BALANCER } from '../../../../lib/sim/library/balancer.ts';
-import { LibraryProcess } from '../../../../lib/sim/library/process.ts';
+import { BALANCER } from '../../library/balancer.ts';
+import { LibraryProcess } from '../../library/process.ts';
 import type { ScriptedCluster } from '../cluster.ts';
 import { type Application, getOutcome, startApplication } from '../library.ts';
 import { expect, expectEqual, type Scenario, startCluster } from '../scenario.ts';

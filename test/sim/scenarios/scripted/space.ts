@@ -4,10 +4,10 @@ import type { SizedDisk } from '../../../../lib/sim/env/sized-disk.ts';
 import { createMember, SPARES } from '../../../../lib/sim/identity.ts';
 import type { Plan } from '../../../../lib/sim/plan.ts';
 import { derivePrng } from '../../../../lib/sim/prng.ts';
-import { SmallDiskCluster } from '../../../../lib/sim/small-disks/cluster.ts';
-import * as episodes from '../../../../lib/sim/small-disks/episodes.ts';
-import { createSimulation, MIB } from '../../../../lib/sim/small-disks/setup.ts';
 import { RESERVE_FILE } from '../../../../lib/storage/wal/segment.ts';
+import { SmallDiskCluster } from '../../small-disks/cluster.ts';
+import * as episodes from '../../small-disks/episodes.ts';
+import { createSimulation, MIB } from '../../small-disks/setup.ts';
 import { expect, expectEqual, type Scenario } from '../scenario.ts';
 
 /** A node with these settings takes no snapshot before its log is long, and keeps no log before one. */

@@ -4,10 +4,10 @@ import type { KvStateMachine } from '../../../../lib/kv/state-machine.ts';
 import type { Millis } from '../../../../lib/raft/types.ts';
 import { EPOCH_MS } from '../../../../lib/sim/env/epoch.ts';
 import { createMember } from '../../../../lib/sim/identity.ts';
-import { finishWithin } from '../../../../lib/sim/library/finish.ts';
-import { LibraryProcess, SESSION_TTLS } from '../../../../lib/sim/library/process.ts';
 import { derivePrng, type Prng } from '../../../../lib/sim/prng.ts';
 import { Violation } from '../../../../lib/sim/violation.ts';
+import { finishWithin } from '../../library/finish.ts';
+import { LibraryProcess, SESSION_TTLS } from '../../library/process.ts';
 import type { ScriptedCluster } from '../cluster.ts';
 import { type Scenario, startCluster } from '../scenario.ts';
 

@@ -5,9 +5,10 @@ import type { Turn } from '../../../../lib/raft/input.ts';
 import type { Output } from '../../../../lib/raft/output.ts';
 import type { RaftState } from '../../../../lib/raft/state/state.ts';
 import type { Index, Millis, NodeId } from '../../../../lib/raft/types.ts';
-import { type Tracer, TranscriptTracer } from '../../../../lib/sim/tracer.ts';
+import type { Tracer } from '../../../../lib/sim/tracer.ts';
 import type { Violation } from '../../../../lib/sim/violation.ts';
 import { formatRoleChange } from './recording.ts';
+import { TranscriptTracer } from './transcript.ts';
 
 /** The number of recent lines to keep, separately for details and for other lines. */
 const KEPT_LINES_MAX = 4000;

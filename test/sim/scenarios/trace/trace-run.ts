@@ -1,15 +1,16 @@
-import { selectSystem } from '../../../../lib/sim/built-in-systems.ts';
-import { generatePlan, type Plan, type PlanChanges } from '../../../../lib/sim/plan.ts';
-import { type CatalogEntry, runScenario } from '../../../../lib/sim/run-scenario.ts';
-import { getResult, type RunResult, runPlan } from '../../../../lib/sim/run-seed.ts';
-import { getSeedRole } from '../../../../lib/sim/seed-cycle.ts';
-import { runOnSmallDisks } from '../../../../lib/sim/small-disks/run.ts';
-import { type Tracer, TranscriptTracer } from '../../../../lib/sim/tracer.ts';
+import type { Plan, PlanChanges } from '../../../../lib/sim/plan.ts';
+import type { Tracer } from '../../../../lib/sim/tracer.ts';
+import { selectSystem } from '../../built-in-systems.ts';
+import { type CatalogEntry, runScenario } from '../../run-scenario.ts';
+import { type FullResult, getFullResult, runPlan } from '../../run-seed.ts';
+import { generateSeedPlan, getSeedRole } from '../../seed-cycle.ts';
+import { runOnSmallDisks } from '../../small-disks/run.ts';
 import { quietPlan } from '../cluster.ts';
 import { renderDiagram } from './diagram.ts';
 import { renderSvg } from './diagram-svg.ts';
 import { type TimeRange, TraceRecorder } from './recording.ts';
 import { RunSummary } from './summary.ts';
+import { TranscriptTracer } from './transcript.ts';
 
 type Seed = {
   readonly seed: number;
@@ -18,7 +19,7 @@ type Seed = {
   readonly scenario?: CatalogEntry | undefined;
 };
 
-type TracedRun<Tracers> = Pick<RunResult, 'plan' | 'violation' | 'simulatedMs'> & {
+type TracedRun<Tracers> = Pick<FullResult, 'plan' | 'violation' | 'simulatedMs'> & {
   readonly tracers: Tracers;
   /** Names any run but the main one of a seed. */
   readonly label: string | null;
@@ -53,7 +54,7 @@ async function traceSeed<const Tracers extends readonly Tracer[]>(
   createTracers: CreateTracers<Tracers>,
 ): Promise<TracedRun<Tracers>> {
   if (scenario) return traceScenario(scenario, seed, createTracers);
-  const plan = generatePlan(seed, changes);
+  const plan = generateSeedPlan(seed, changes);
   let tracers = createTracers(plan, null);
   const result = await runPlan(plan, selectSystem(seed), tracers);
   const main = { ...result, tracers, label: null };
@@ -63,7 +64,7 @@ async function traceSeed<const Tracers extends readonly Tracer[]>(
     tracers = createTracers(smallPlan, label);
     return tracers;
   });
-  return sim.violation ? { ...getResult(sim), tracers, label } : main;
+  return sim.violation ? { ...getFullResult(sim), tracers, label } : main;
 }
 
 /** Runs one seed and writes every event as a line, followed by the violation if there is one. */

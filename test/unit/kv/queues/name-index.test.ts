@@ -56,8 +56,8 @@ test('the index matches a map while queues enter and leave its cache, and after 
     tables.transaction(() => {
       for (let i = 0; i < 3000; i += 1) {
         const [queueId, name] = [
-          random.whole(1, round % 4 === 0 ? 1 : 3),
-          `${random.whole(1, 600)}${padding}`,
+          random.integer(1, round % 4 === 0 ? 1 : 3),
+          `${random.integer(1, 600)}${padding}`,
         ];
         if (index.get(queueId, name) !== (model.get(`${queueId} ${name}`) ?? null)) mismatches += 1;
         const value = random.happens(round % 6 < 3 ? 0.9 : 0.1) ? i + 1 : null;

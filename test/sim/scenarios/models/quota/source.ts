@@ -1,8 +1,8 @@
 import type { SnapshottableKvStateMachine } from '../../../../../lib/kv/snapshot-support.ts';
-import { openInMemory } from '../../../../../lib/sim/env/database-memory.ts';
 import { MemoryDisk } from '../../../../../lib/sim/env/disk-memory.ts';
 import { SizedDisk } from '../../../../../lib/sim/env/sized-disk.ts';
 import { MemoryTables, NO_HOST } from '../../../../../lib/sim/env/tables-memory.ts';
+import { openInMemory } from '../../../env/database-memory.ts';
 import { LIMITS } from '../kv-driver.ts';
 
 /** A database that counts its stored bytes, and that can be opened again after it was closed. */

@@ -3,9 +3,10 @@ import {
   keySelector,
   type Selector,
 } from '../../../../../lib/protocol/selectors.ts';
-import { CommittedChanges, WatchChecker } from '../../../../../lib/sim/checkers/changes.ts';
+import { CommittedChanges } from '../../../../../lib/sim/checkers/changes.ts';
 import { derivePrng, type Prng } from '../../../../../lib/sim/prng.ts';
 import { Violation } from '../../../../../lib/sim/violation.ts';
+import { WatchChecker } from '../../../checkers/watches.ts';
 import { ScenarioRunner, type ScenarioStep } from './scenario-runner.ts';
 
 const WATCHES = 300;

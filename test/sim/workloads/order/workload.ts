@@ -1,0 +1,86 @@
+import { hasFeature } from '../../../../lib/raft/membership/cluster-version.ts';
+import type { Millis } from '../../../../lib/raft/types.ts';
+import { LIBRARY_TIMEOUTS_MS, type LibraryContext } from '../../library/context.ts';
+import { finishWithin } from '../../library/finish.ts';
+import { ignoreRequestError, LibraryProcess } from '../../library/process.ts';
+import type { Caller } from '../counter-calls.ts';
+import { Burst } from './burst.ts';
+
+const FIRST_HOST_ID = 6000;
+const PROCESSES = 2;
+/** The length of a process's faults, in maximum election timeouts. */
+const TTL_ELECTION_TIMEOUTS = 2;
+const DEADLINE_ELECTION_TIMEOUTS = 60;
+
+/**
+ * A workload of calls that are not awaited. They must take effect in order, each of them must end, and
+ * their client must be able to write again after the faults.
+ */
+export class OrderWorkload {
+  readonly #sim: LibraryContext;
+  readonly #ttlMs: Millis;
+  readonly #tasks: Promise<void>[] = [];
+  #burstCount = 0;
+  #isStopping = false;
+
+  constructor(sim: LibraryContext) {
+    this.#sim = sim;
+    this.#ttlMs = TTL_ELECTION_TIMEOUTS * sim.plan.settings.electionMsMax;
+  }
+
+  start(): void {
+    for (let i = 0; i < PROCESSES; i += 1) {
+      const process = new LibraryProcess(this.#sim, FIRST_HOST_ID + i, this.#ttlMs);
+      this.#tasks.push(this.#run(process).catch((reason: unknown) => this.#sim.fail(reason)));
+    }
+  }
+
+  async checkLiveness(): Promise<void> {
+    const { electionMsMax } = this.#sim.plan.settings;
+    const ms = 2 * LIBRARY_TIMEOUTS_MS + DEADLINE_ELECTION_TIMEOUTS * electionMsMax;
+    this.#isStopping = true;
+    const failure = `calls that were not awaited still block their client after ${ms} ms`;
+    for (const task of this.#tasks) await finishWithin(this.#sim, ms, task, failure);
+  }
+
+  async #run(process: LibraryProcess): Promise<void> {
+    const { prng, host, sessionTtlMs } = process;
+    let client = process.connect();
+    await this.#waitForVersion({ process, client });
+    while (!this.#isStopping) {
+      if (prng.happens(0.2)) {
+        void client.close();
+        client = process.connect();
+      }
+      await this.#runBurst({ process, client });
+      if (prng.happens(0.05)) host.pause(prng.between(0.5, 1.5) * sessionTtlMs);
+      await process.sleep(1 / 4);
+    }
+    await process.insist(() => client.put(`order/${host.id}`, 'done'));
+    process.kill();
+  }
+
+  /** An older cluster promises no order. */
+  async #waitForVersion({ process, client }: Caller): Promise<void> {
+    while (!this.#isStopping) {
+      const status = await client.status().catch(ignoreRequestError);
+      if (hasFeature(status?.clusterVersion ?? 0, 'keyOrder')) return;
+      await process.sleep(1 / 4);
+    }
+  }
+
+  async #runBurst(caller: Caller): Promise<void> {
+    const { process } = caller;
+    const { prng } = process;
+    this.#burstCount += 1;
+    const burst = new Burst(caller, `${this.#burstCount}`, prng.integer(1, 3));
+    const cancelMs = prng.pick([undefined, undefined, this.#ttlMs / 50, this.#ttlMs]);
+    for (let turns = prng.integer(1, 6); turns > 0; turns -= 1) {
+      burst.callAtRandom(prng.integer(1, 5), cancelMs);
+      const hasFaults = this.#sim.eventQueue.now < this.#sim.plan.troubleMs;
+      if (hasFaults && prng.happens(0.03)) process.loseReplies();
+      await process.sleep(prng.pick([0.005, 0.05, 0.3]));
+    }
+    await burst.check();
+  }
+}

@@ -7,7 +7,7 @@ import { matching } from '../config/values.ts';
 import type { Harness } from '../lib/cli/bench/harness.ts';
 import { compareInterleaved, type Side } from '../lib/cli/bench/interleaved.ts';
 import type { BenchWorkload } from '../lib/cli/bench/workload.ts';
-import { BENCH } from '../lib/cli/options.ts';
+import { BENCH } from '../lib/cli/syntax/bench.ts';
 import { findLibrary, spawnFrom } from './other-build.ts';
 import { runStandalone } from './standalone.ts';
 import { CONTROL, createControl, THIS_BUILD } from './this-build.ts';

@@ -5,8 +5,8 @@
  */
 import { readFileSync } from 'node:fs';
 import { setTimeout } from 'node:timers/promises';
-import { BENCH } from '../lib/cli/options.ts';
 import { spawnNode } from '../lib/cli/processes.ts';
+import { BENCH } from '../lib/cli/syntax/bench.ts';
 import { type Client, connect } from '../lib/client/client.ts';
 import { formatBytes } from '../lib/util/bytes.ts';
 import { keyOf, repeat } from './pauses-phases.ts';

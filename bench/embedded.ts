@@ -9,7 +9,7 @@ import { fileURLToPath, pathToFileURL } from 'node:url';
 import type { Harness } from '../lib/cli/bench/harness.ts';
 import { readMemoryUsage } from '../lib/cli/bench/host-info.ts';
 import { median } from '../lib/cli/bench/stats.ts';
-import { BENCH } from '../lib/cli/options.ts';
+import { BENCH } from '../lib/cli/syntax/bench.ts';
 import { freePorts } from '../lib/util/free-ports.ts';
 import { compare, listProcesses, receive, stopHost } from './applications.ts';
 import type { HostLoad } from './embedded-host.ts';

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { matching } from '../config/values.ts';
 import type { Harness } from '../lib/cli/bench/harness.ts';
 import { median, round3 } from '../lib/cli/bench/stats.ts';
-import { BENCH } from '../lib/cli/options.ts';
+import { BENCH } from '../lib/cli/syntax/bench.ts';
 import { detectEtcdVersion, startEtcd } from './etcd-cluster.ts';
 import { openEtcdContender } from './heavy-etcd.ts';
 import { defineLoads } from './heavy-loads.ts';

@@ -11,7 +11,7 @@ import type { Harness } from '../lib/cli/bench/harness.ts';
 import { median, operationsPerSecond, round3 } from '../lib/cli/bench/stats.ts';
 import { createTable, formatFailures } from '../lib/cli/bench/table.ts';
 import { keyName } from '../lib/cli/bench/workload.ts';
-import { BENCH } from '../lib/cli/options.ts';
+import { BENCH } from '../lib/cli/syntax/bench.ts';
 import { type Client, connect } from '../lib/client/client.ts';
 import { freePorts } from '../lib/util/free-ports.ts';
 import { TIMER_DELAY_MS, type table } from './machine-target.ts';

@@ -3,8 +3,8 @@
  * which the database has the most to do at once.
  */
 import { join, resolve } from 'node:path';
-import { BENCH } from '../lib/cli/options.ts';
 import { spawnNode } from '../lib/cli/processes.ts';
+import { BENCH } from '../lib/cli/syntax/bench.ts';
 import { connect } from '../lib/client/client.ts';
 import { PHASES } from './pauses-phases.ts';
 import { runStandalone } from './standalone.ts';

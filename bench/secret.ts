@@ -8,7 +8,7 @@ import { RaftmqCluster } from '../lib/cli/bench/cluster.ts';
 import type { Harness } from '../lib/cli/bench/harness.ts';
 import { openProtocolTarget } from '../lib/cli/bench/protocol-target.ts';
 import { randomOperations } from '../lib/cli/bench/workload.ts';
-import { BENCH } from '../lib/cli/options.ts';
+import { BENCH } from '../lib/cli/syntax/bench.ts';
 import { throwConfigError } from '../lib/util/config-errors.ts';
 import { detectEtcdVersion, ETCD_TLS, startEtcd } from './etcd-cluster.ts';
 import { openTarget as openEtcdTarget } from './etcd-target.ts';

@@ -8,7 +8,7 @@ import type { Harness } from '../lib/cli/bench/harness.ts';
 import { readCpuMicros } from '../lib/cli/bench/host-info.ts';
 import { median, quartiles, round3 } from '../lib/cli/bench/stats.ts';
 import { createTable } from '../lib/cli/bench/table.ts';
-import { BENCH } from '../lib/cli/options.ts';
+import { BENCH } from '../lib/cli/syntax/bench.ts';
 import { Prng } from '../lib/sim/prng.ts';
 
 /** `server_us` is the CPU time of all servers per operation. */

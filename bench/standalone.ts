@@ -1,15 +1,10 @@
-import { listOptionNames, parseCommandLine } from '../lib/cli/arguments.ts';
+import { CommanderError } from 'commander';
 import { type ClientMode, type Harness, withHarness } from '../lib/cli/bench/harness.ts';
 import { parseBenchOptions } from '../lib/cli/bench/options.ts';
 import { toErrorReport } from '../lib/cli/errors.ts';
-import { refuseKeptOptions } from '../lib/cli/npm/kept-options.ts';
-import {
-  BENCH,
-  formatOptions,
-  type OptionTable,
-  type OptionValues,
-  parseOptionValues,
-} from '../lib/cli/options.ts';
+import { parseCommandLine } from '../lib/cli/parser.ts';
+import { BENCH, type BENCH_COMMAND } from '../lib/cli/syntax/bench.ts';
+import type { OptionTable, OptionValues, ParsedArgs } from '../lib/cli/syntax/types.ts';
 import { throwConfigError } from '../lib/util/config-errors.ts';
 import { ConfigError } from '../lib/util/errors.ts';
 import { supportsSecret } from './secret-support.ts';
@@ -34,8 +29,8 @@ export function runStandalone<Options extends OptionTable>(
 ): Promise<never> {
   const title = `Measures ${spec.measures}`;
   return runScript(title, { ...spec.options, open: BENCH.open }, async (args) => {
-    const options = parseBenchOptions(args, spec.defaults);
-    const values = parseOptionValues(args.options, spec.options);
+    const options = parseBenchOptions(args as ParsedArgs<typeof BENCH_COMMAND>, spec.defaults);
+    const values = args.options as OptionValues<Options>;
     if (options.comparison !== null) {
       throwConfigError(
         `${options.comparison.option}: this comparison is only available in raftmq bench`,
@@ -52,19 +47,17 @@ export function runStandalone<Options extends OptionTable>(
 }
 
 /** Runs a program of `npm run benchmark` and exits the process. Invalid options give exit code 2. */
-export async function runScript(
+export async function runScript<Options extends OptionTable>(
   title: string,
-  options: OptionTable,
-  main: (args: ReturnType<typeof parseCommandLine>) => Promise<number>,
+  options: Options,
+  main: (args: ParsedArgs<{ readonly options: Options }>) => Promise<number>,
 ): Promise<never> {
-  const run = async (argv: readonly string[]): Promise<number> => {
-    refuseKeptOptions(listOptionNames(options));
-    if (!argv.includes('--help') && !argv.includes('-h'))
-      return await main(parseCommandLine(argv, options));
-    process.stdout.write(`${title}.\n\n${formatOptions(options, {})}`);
-    return 0;
-  };
-  const exitCode = await run(process.argv.slice(2)).catch((error: unknown) => {
+  const syntax = { summary: `${title}.`, options };
+  const run = () =>
+    main(parseCommandLine(process.argv.slice(2), syntax, 'npm run benchmark -- NAME'));
+  const exitCode = await Promise.try(run).catch((error: unknown) => {
+    // The help has been printed.
+    if (error instanceof CommanderError) return error.exitCode;
     const problems = error instanceof ConfigError ? error.problems : [toErrorReport(error).reason];
     for (const problem of problems) process.stderr.write(`${problem}\n`);
     return error instanceof ConfigError ? 2 : 1;

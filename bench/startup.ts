@@ -11,7 +11,7 @@ import { promisify } from 'node:util';
 import { BenchError } from '../lib/cli/bench/errors.ts';
 import type { Harness } from '../lib/cli/bench/harness.ts';
 import { readCpuMicros } from '../lib/cli/bench/host-info.ts';
-import { BENCH } from '../lib/cli/options.ts';
+import { BENCH } from '../lib/cli/syntax/bench.ts';
 import { compare, listProcesses, receive, stopHost } from './applications.ts';
 import { findCommand, findNodeLibrary, listCheckouts } from './other-build.ts';
 import { runInRotation } from './slices.ts';

@@ -10,7 +10,7 @@ import { integer } from '../config/values.ts';
 import type { RaftmqCluster } from '../lib/cli/bench/cluster.ts';
 import type { Harness } from '../lib/cli/bench/harness.ts';
 import { readCpuMicros } from '../lib/cli/bench/host-info.ts';
-import { BENCH } from '../lib/cli/options.ts';
+import { BENCH } from '../lib/cli/syntax/bench.ts';
 import type * as Library from '../lib/client/client.ts';
 import { compare, receive, stopHost } from './applications.ts';
 import { findLibrary, listCheckouts, spawnFrom } from './other-build.ts';

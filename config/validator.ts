@@ -8,7 +8,7 @@ import { formatValue, isPlainObject } from './values.ts';
 export type SettingError = { readonly path: string | null; readonly message: string };
 
 /** Other users can read command lines, and files end up in version control. */
-export const SECRET_HINT = 'to give the secret, set the variable RAFTMQ_SECRET';
+const SECRET_HINT = 'to give the secret, set the variable RAFTMQ_SECRET';
 
 /** A valid setting in the form that nconf stores: `{ key: 'raft:heartbeat', value: 40 }`. */
 export type StoreEntry = { readonly key: string; readonly value: unknown };

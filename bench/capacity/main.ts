@@ -4,7 +4,7 @@
  */
 import { statfsSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
-import { BENCH } from '../../lib/cli/options.ts';
+import { BENCH } from '../../lib/cli/syntax/bench.ts';
 import { throwConfigError } from '../../lib/util/config-errors.ts';
 import { detectEtcdVersion } from '../etcd-cluster.ts';
 import { formatMarkdownTable } from '../markdown.ts';

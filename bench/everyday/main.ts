@@ -5,7 +5,7 @@
 import { matching } from '../../config/values.ts';
 import { BenchError } from '../../lib/cli/bench/errors.ts';
 import type { Harness } from '../../lib/cli/bench/harness.ts';
-import { BENCH } from '../../lib/cli/options.ts';
+import { BENCH } from '../../lib/cli/syntax/bench.ts';
 import { throwConfigError } from '../../lib/util/config-errors.ts';
 import { listBuilds } from '../other-build.ts';
 import { PEER_OPTIONS, SLICE_OPTIONS } from '../slices.ts';

@@ -1,6 +1,6 @@
 /** Starts the servers of a system. Each process has a session of its own, so the scheduler treats all alike. */
 import { join } from 'node:path';
-import { toArgv } from '../../lib/cli/arguments.ts';
+import { toArgv } from '../../lib/cli/settings.ts';
 import { freeAddress } from '../../lib/util/free-ports.ts';
 import { startEtcd } from '../etcd-cluster.ts';
 import { ExternalCluster } from '../external-cluster.ts';

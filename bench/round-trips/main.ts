@@ -7,7 +7,7 @@ import { spawnSync } from 'node:child_process';
 import { resolve } from 'node:path';
 import { integer, matching } from '../../config/values.ts';
 import { exportSecret } from '../../lib/cli/bench/harness.ts';
-import { BENCH, parseOptionValues } from '../../lib/cli/options.ts';
+import { BENCH } from '../../lib/cli/syntax/bench.ts';
 import { throwConfigError } from '../../lib/util/config-errors.ts';
 import {
   canIsolate,
@@ -56,7 +56,7 @@ function runIsolated(): number {
 }
 
 await runScript('Measures round trips over delayed links, beside etcd', OPTIONS, async (args) => {
-  const values = parseOptionValues(args.options, OPTIONS);
+  const values = args.options;
   const systems = select(SYSTEMS, values.systems);
   if (systems.includes('etcd') && detectEtcdVersion() === null)
     throwConfigError('etcd is not installed; install etcd and etcdctl, or pass --systems raftmq');

@@ -5,7 +5,7 @@ import { findSecret } from '../auth/secret.ts';
 import { type Client, connect, RaftmqError } from '../client/client.ts';
 import type { Status } from '../client/common/operations.ts';
 import { type ClientOptions, checkEndpoints, type LocalOptions } from '../client/common/options.ts';
-import { isTimeout, TIMEOUT_RANGE, withoutTimeoutAdvice } from '../client/common/request.ts';
+import { withoutTimeoutAdvice } from '../client/common/request.ts';
 import { nodeCredentials } from '../server/access/node-credentials.ts';
 import { readCredentials } from '../storage/data-dir/credentials.ts';
 import { lockHolder } from '../storage/data-dir/lock.ts';
@@ -18,10 +18,12 @@ import { printable } from '../util/characters.ts';
 import { throwConfigError, tryParse } from '../util/config-errors.ts';
 import { validateEndpoint } from '../util/endpoint.ts';
 import { StorageError, TransportError } from '../util/errors.ts';
-import { isConfigured, type ParsedArgs, resolveConfig } from './arguments.ts';
-import { formatInvocation } from './program.ts';
+import { formatInvocation, isConfigured, resolveConfig } from './settings.ts';
+import type { SUBSCRIBER_OPTIONS } from './syntax/common.ts';
+import type { ParsedArgs } from './syntax/types.ts';
 import { warn } from './terminal.ts';
 
+type ConnectionArgs = ParsedArgs<{ readonly options: typeof SUBSCRIBER_OPTIONS }>;
 type Credentials = Pick<ClientOptions, 'keys' | 'secret'>;
 
 /** The nodes that a command talks to. */
@@ -43,7 +45,7 @@ export type Target = {
  * nodes that run in the directory of `--data`, then the configured nodes. `--event-endpoints` replaces
  * their events ports.
  */
-export function resolveTarget(args: ParsedArgs, port: 'client' | 'events' = 'client'): Target {
+export function resolveTarget(args: ConnectionArgs, port: 'client' | 'events' = 'client'): Target {
   const eventEndpoints = listEventEndpoints(args);
   const target = findTarget(args, port);
   if (eventEndpoints === undefined) return target;
@@ -53,7 +55,7 @@ export function resolveTarget(args: ParsedArgs, port: 'client' | 'events' = 'cli
     : { ...target, options };
 }
 
-function findTarget(args: ParsedArgs, port: 'client' | 'events'): Target {
+function findTarget(args: ConnectionArgs, port: 'client' | 'events'): Target {
   const listed = listEndpoints(args, port);
   const local = listed === null ? findLocalNodes(args) : null;
   if (local !== null) return toLocalTarget(args, local, port);
@@ -68,7 +70,7 @@ function findTarget(args: ParsedArgs, port: 'client' | 'events'): Target {
 }
 
 function toLocalTarget(
-  args: ParsedArgs,
+  args: ConnectionArgs,
   { data, nodes }: LocalNodes,
   port: 'client' | 'events',
 ): Target {
@@ -88,19 +90,19 @@ export function selectCredentials(own: Credentials, node?: RunningNodeInfo): Cre
 
 /** Returns the endpoints that the user has listed, or null if there is no list. */
 export function listEndpoints(
-  { options, settings }: ParsedArgs,
+  { options, settings }: ConnectionArgs,
   port: 'client' | 'events' = 'client',
 ): readonly string[] | null {
-  const list = options['endpoints'] ?? (port === 'client' ? endpointsFromEnvironment() : undefined);
+  const list = options.endpoints ?? (port === 'client' ? endpointsFromEnvironment() : undefined);
   if (list === undefined) return null;
   // A script that has both must keep its cluster, but a user who forgot the variable must notice.
-  if (options['endpoints'] === undefined && settings['data'] !== undefined) {
+  if (options.endpoints === undefined && settings['data'] !== undefined) {
     warn(`raftmq: using RAFTMQ_ENDPOINTS (${list}); to connect through --data, unset it`);
   }
   return checkEndpoints(list.split(',').map((endpoint) => endpoint.trim()));
 }
 
-function listEventEndpoints({ options }: ParsedArgs): readonly string[] | undefined {
+function listEventEndpoints({ options }: ConnectionArgs): readonly string[] | undefined {
   const endpoints = options['event-endpoints']?.split(',').map((endpoint) => endpoint.trim());
   for (const endpoint of endpoints ?? []) {
     const problem = validateEndpoint(endpoint);
@@ -110,8 +112,8 @@ function listEventEndpoints({ options }: ParsedArgs): readonly string[] | undefi
 }
 
 /** Returns true if `--endpoints` or `RAFTMQ_ENDPOINTS` names the nodes. */
-export function hasEndpoints({ options }: ParsedArgs): boolean {
-  return (options['endpoints'] ?? endpointsFromEnvironment()) !== undefined;
+export function hasEndpoints({ options }: ConnectionArgs): boolean {
+  return (options.endpoints ?? endpointsFromEnvironment()) !== undefined;
 }
 
 function endpointsFromEnvironment(): string | undefined {
@@ -147,7 +149,10 @@ export function adviseOnce(target: Target): (reply: { readonly code?: unknown })
  *
  * @param hasNodes true if the nodes were found without the configuration.
  */
-export function resolveCredentials(args: ParsedArgs, hasNodes = hasEndpoints(args)): Credentials {
+export function resolveCredentials(
+  args: ConnectionArgs,
+  hasNodes = hasEndpoints(args),
+): Credentials {
   const { keys = process.env['RAFTMQ_KEYS'] } = args.options;
   if (keys) return { keys };
   const secret = findSecret();
@@ -176,13 +181,6 @@ function checkReadable(credentials: Credentials): Credentials {
     }
   }
   return credentials;
-}
-
-export function parseTimeout({ options }: ParsedArgs): { readonly timeoutMs?: number } {
-  const { timeout } = options;
-  if (timeout === undefined) return {};
-  if (isTimeout(Number(timeout))) return { timeoutMs: Number(timeout) };
-  throwConfigError(`--timeout ${timeout}: expected ${TIMEOUT_RANGE}`);
 }
 
 /** Connects to one node only. The client opens no session, and never turns to another member. */
@@ -224,7 +222,7 @@ type LocalNodes = { readonly data: string; readonly nodes: readonly RunningNodeI
  *
  * @throws {TransportError} if there is no other way to find a node.
  */
-export function findLocalNodes(args: ParsedArgs): LocalNodes | null {
+export function findLocalNodes(args: ConnectionArgs): LocalNodes | null {
   const { data } = args.settings;
   if (data === undefined) return null;
   const nodes = findLiveNodes(data);

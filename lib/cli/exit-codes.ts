@@ -1,6 +1,5 @@
 /** The exit codes that shells use for a command that did not run, or did not exit by itself. */
 import { constants } from 'node:os';
-import { findProgramProblem } from './find-program.ts';
 import { warn } from './terminal.ts';
 
 const EXIT_CANNOT_EXECUTE = 126;
@@ -14,10 +13,8 @@ export function exitCodeOf(signal: NodeJS.Signals): number {
 /** Prints why a program could not be started, and returns the exit code for that. */
 export function reportStartFailure(program: string, reason: unknown): number {
   const { code, message } = reason as NodeJS.ErrnoException;
-  const notFound = findProgramProblem(program)
-    ? 'command not found'
-    : 'its interpreter was not found; check its #! line, which must not end in a carriage return';
-  const cause = code === 'ENOENT' ? notFound : message;
+  const cause =
+    code === 'ENOENT' ? 'command not found, or the interpreter in its #! line' : message;
   warn(`raftmq: cannot run ${JSON.stringify(program)}: ${cause}`);
   return code === 'ENOENT' ? EXIT_NOT_FOUND : EXIT_CANNOT_EXECUTE;
 }

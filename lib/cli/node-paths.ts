@@ -16,31 +16,13 @@ export function resolveNodeDirectories(path: string): readonly string[] {
 }
 
 /**
- * Returns the single node data directory that the arguments specify.
+ * Returns the only node data directory at or directly under `path`.
  *
- * @param missingMessage the error to report if no directory is given.
  * @param advice explains which node to choose if the directory contains several.
  */
-export function findNodeDirectory(
-  positionals: readonly string[],
-  missingMessage: string,
-  advice: string,
-): string {
-  const path = singlePositional(positionals, missingMessage);
+export function findNodeDirectory(path: string, advice: string): string {
   const [root = '', ...others] = resolveNodeDirectories(path);
   return others.length > 0 ? throwConfigError(`${path} contains several nodes; ${advice}`) : root;
-}
-
-export function singlePositional(
-  positionals: readonly string[],
-  missingMessage: string,
-  noun = 'directory',
-): string {
-  const [first = '', ...extra] = positionals;
-  if (first === '') throwConfigError(missingMessage);
-  return extra.length === 0
-    ? first
-    : throwConfigError(`unexpected argument ${JSON.stringify(extra[0])}; specify only one ${noun}`);
 }
 
 export function listDirectory(path: string): readonly string[] {
@@ -48,6 +30,7 @@ export function listDirectory(path: string): readonly string[] {
 }
 
 function readListing(path: string, read: (path: string) => readonly string[]): readonly string[] {
+  if (path === '') throwConfigError('the path is empty; specify a directory such as data/1');
   try {
     return read(path);
   } catch (reason) {

@@ -374,35 +374,11 @@ export function parseRaw(line: string, isTyped = false): Request {
   return throwConfigError('the "id" of a request must be a non-negative integer');
 }
 
-/** Command names from other databases, mapped to their raftmq equivalents. */
-const SYNONYMS: Readonly<Record<string, string>> = {
-  set: 'put',
-  write: 'put',
-  read: 'get',
-  del: 'delete',
-  rm: 'delete',
-  incr: 'increment',
-  incrby: 'increment',
-  keys: 'prefix',
-  ls: 'prefix',
-  list: 'prefix',
-  scan: 'prefix',
-  subscribe: 'watch',
-};
-
-/** Returns the command that `word` is a synonym or a misspelling of, or null. */
-export function suggestCommand(word: string, names: readonly string[]): string | null {
-  const name = word.toLowerCase();
-  return Object.hasOwn(SYNONYMS, name) ? (SYNONYMS[name] as string) : nearest(word, names);
-}
-
 function throwUnknownCommand(word: string, commands: readonly CommandSyntax[]): never {
   const names = commands.map(({ name }) => name);
-  const suggested = commands[names.indexOf(suggestCommand(word, names) ?? '')];
-  const isExit = /^(?:exit|quit|bye)$/i.test(word);
-  const exitHint = isExit ? 'press Ctrl-D to end the input; ' : '';
+  const suggested = commands[names.indexOf(nearest(word, names) ?? '')];
   const hint = suggested
     ? `did you mean ${usage(suggested)}?`
-    : `${exitHint}the commands are ${names.join(', ')}`;
+    : `the commands are ${names.join(', ')}`;
   return throwConfigError(`unknown command ${JSON.stringify(word)}; ${hint}`);
 }

@@ -4,7 +4,6 @@ import type { ClientErrorReply } from '../client/common/error.ts';
 import { clientError } from '../client/common/request.ts';
 import { findOperation, isReadOnly } from '../protocol/client/operations.ts';
 import { toText } from '../protocol/msgpack/to-text.ts';
-import { unicodeEscape } from '../util/characters.ts';
 import type { Undecodable } from '../util/decode.ts';
 import { type FormattedReply, formatFailure, formatReply } from './format/reply.ts';
 import { type ParsedLine, parseLine, type Request, WATCH } from './request-parser.ts';
@@ -76,22 +75,12 @@ export function formatResult(result: CliResult, paint: Paint): FormattedReply {
   const { op, args, reply } = result;
   if (reply['ok'] === false) return formatFailure(reply as ClientErrorReply, paint);
   const { head, items } = formatReply(op, reply, paint, result);
-  const { key, value } = args;
+  const { value } = args;
   const isStored = op === 'put' || ('swapped' in reply && reply['swapped'] === true);
   if (isStored && typeof value === 'string' && TRAILING_OPTION_OR_COMMENT.test(value)) {
     return { head: `${head}; all of this is the value: ${toText(value)}`, items };
   }
-  return { head: head === 'absent' ? `${head}${formatKeyEscapes(key)}` : head, items };
-}
-
-/**
- * Returns a suffix that shows the code points of a non-ASCII key, or ''. Keys are compared as
- * bytes, and é can be one code point or two, so a key that looks right may not be found.
- */
-export function formatKeyEscapes(key: unknown): string {
-  const quoted = JSON.stringify(key);
-  if (/^[ -~]*$/.test(quoted)) return '';
-  return ` under ${quoted.replace(/[^ -~]+/g, unicodeEscape)}`;
+  return { head, items };
 }
 
 /** A result with the number of its command, or with the `id` that a raw request specified. */

@@ -1,20 +1,10 @@
+import { type Command, CommanderError } from 'commander';
 import { printable } from '../util/characters.ts';
-import { throwConfigError } from '../util/config-errors.ts';
 import { ConfigError } from '../util/errors.ts';
 import { version } from '../util/version.ts';
-import { listOptionNames, parseCommandLine, separateProgram } from './arguments.ts';
-import {
-  COMMANDS,
-  formatHelp,
-  formatSettingsHelp,
-  REQUEST_COMMANDS,
-  rawCommand,
-  type Subcommand,
-} from './commands.ts';
+import { COMMANDS, REQUEST_COMMANDS, rawCommand, type Subcommand } from './commands.ts';
 import { printError, toErrorReport } from './errors.ts';
-import { refuseKeptOptions } from './npm/kept-options.ts';
-import { formatInvocation } from './program.ts';
-import { suggestCommand } from './request-parser.ts';
+import { addOptions, CommandLine, createCommand, readArgs } from './parser.ts';
 import { warn } from './terminal.ts';
 
 /**
@@ -27,6 +17,8 @@ export async function runCommand(argv: readonly string[]): Promise<number> {
   try {
     return await dispatch(argv);
   } catch (error) {
+    // commander has printed the version or the help, which is an error if no command was given.
+    if (error instanceof CommanderError) return error.exitCode === 0 ? 0 : 2;
     if (error instanceof ConfigError) {
       for (const problem of error.problems) warn(`raftmq: ${printable(problem)}`);
       return 2;
@@ -36,60 +28,49 @@ export async function runCommand(argv: readonly string[]): Promise<number> {
   }
 }
 
+const MANUAL = `
+DIR is a data directory, and DIR/N is the directory of node N, such as data/1. To reach the node of an
+application, give any command that connects to a cluster the option --data DIR.`;
+const REQUESTS =
+  'Requests to a running cluster (VALUE is JSON or plain text; use - to read it from standard input):';
+
 async function dispatch(argv: readonly string[]): Promise<number> {
-  const [name = '', ...words] = argv;
-  checkNpmOptions(argv);
-  if (name === '') {
-    process.stderr.write(formatHelp(null));
-    return 2;
-  }
-  if (name === '--version' || name === '-v') return print(`${version()}\n`);
-  if (name === 'help' || name === '--help' || name === '-h') return printHelp(words[0]);
-  const command = lookUpCommand(name);
-  const rest = command.wrapsProgram ? separateProgram(words, command.options) : words;
-  // Arguments after -- are data, or belong to another program.
-  const flags = rest.includes('--') ? rest.slice(0, rest.indexOf('--')) : rest;
-  if (flags.includes('--help') || flags.includes('-h')) return print(formatHelp(command));
-  const { run } = await command.load();
-  // A command whose synopsis is empty or starts with an option takes no positional arguments.
-  const allowPositionals = /^\[?\w/.test(command.synopsis);
-  return await run(
-    parseCommandLine(rest, command.options, allowPositionals, !command.isStandalone),
-  );
+  const [first = ''] = argv;
+  const raw = rawCommand(first);
+  const program = new CommandLine('raftmq')
+    .description('Replicated keys, locks and work queues (Raft over ZeroMQ)')
+    .version(version(), '-v, --version', 'print the version')
+    .enablePositionalOptions()
+    .addHelpText('after', MANUAL);
+  let exitCode = 0;
+  const add = (subcommand: Subcommand): void => {
+    const command = createCommand(subcommand.name, subcommand).action(async () => {
+      const args = readArgs(command, subcommand);
+      exitCode = await (await subcommand.load()).run(args);
+    });
+    // Creating the options of all commands would slow down the start of each.
+    program.addCommand(command).hook('preSubcommand', (_, chosen) => {
+      if (chosen === command) addOptions(command, subcommand, argv);
+    });
+  };
+  COMMANDS.forEach(add);
+  addHelpCommand(program);
+  program.commandsGroup(REQUESTS);
+  [...REQUEST_COMMANDS, raw].forEach(add);
+  const isRaw = first.trimStart().startsWith('{');
+  await program.parseAsync(isRaw ? argv.with(0, raw.name) : argv, { from: 'user' });
+  return exitCode;
 }
 
-/** The command need not be the first argument, because npm passes on the FILE of `--config FILE`. */
-function checkNpmOptions(argv: readonly string[]): void {
-  const name = argv.find((word) => findCommand(word) !== undefined);
-  const { options = {}, isStandalone } = findCommand(name ?? '') ?? {};
-  refuseKeptOptions(listOptionNames(options, !isStandalone), name);
-}
-
-function printHelp(topic: string | undefined): number {
-  if (topic === undefined) return print(formatHelp(null));
-  return print(topic === 'settings' ? formatSettingsHelp() : formatHelp(lookUpCommand(topic)));
-}
-
-function print(text: string): number {
-  process.stdout.write(text);
-  return 0;
-}
-
-const ALL_COMMANDS: readonly Subcommand[] = [...COMMANDS, ...REQUEST_COMMANDS];
-
-function findCommand(name: string): Subcommand | undefined {
-  if (name.trimStart().startsWith('{')) return rawCommand(name);
-  return ALL_COMMANDS.find((known) => known.name === name);
-}
-
-function lookUpCommand(name: string): Subcommand {
-  const command = findCommand(name);
-  if (command !== undefined) return command;
-  const names = ALL_COMMANDS.map((known) => known.name);
-  const suggested = suggestCommand(name, names);
-  const hint =
-    suggested === null
-      ? `to list the commands, run: ${formatInvocation('help')}`
-      : `did you mean ${suggested}?`;
-  return throwConfigError(`unknown command ${JSON.stringify(name)}; ${hint}`);
+function addHelpCommand(program: Command): void {
+  program
+    .command('help [COMMAND]')
+    .description('show the options of a command; help settings lists all settings')
+    .action(async (topic: string | undefined) => {
+      if (topic === undefined) program.help();
+      else if (topic === 'settings') (await import('./commands/help-settings.ts')).run();
+      else if (program.commands.some((it) => it.name() === topic))
+        await dispatch([topic, '--help']);
+      else program.error(`error: unknown command '${topic}'`);
+    });
 }

@@ -1,7 +1,6 @@
 import { once } from 'node:events';
 import { styleText } from 'node:util';
 import { printable } from '../util/characters.ts';
-import { adaptCommands } from './program.ts';
 
 /**
  * Escapes all control characters except newlines and color codes, so that untrusted text cannot
@@ -44,7 +43,7 @@ export function printLine(text: string): void {
 /** Prints a message to standard error, so that it does not mix with output that scripts parse. */
 export function warn(text: string): void {
   clearStatusLine();
-  process.stderr.write(`${sanitize(adaptCommands(text))}\n`);
+  process.stderr.write(`${sanitize(text)}\n`);
 }
 
 /** Output is written in blocks of this size, to avoid one system call per line. */

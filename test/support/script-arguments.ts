@@ -1,5 +1,5 @@
 import { type ParseArgsConfig, parseArgs } from 'node:util';
-import { refuseKeptOptions } from '../../lib/cli/npm/kept-options.ts';
+import { refuseKeptOptions } from '../../lib/cli/kept-options.ts';
 
 /**
  * Works like `parseArgs` of Node.js, but exits with a message instead of throwing. It also exits if

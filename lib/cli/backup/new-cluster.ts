@@ -6,8 +6,8 @@ import { toInitialMembers } from '../../storage/data-dir/identity.ts';
 import type { NewCluster } from '../../tools/backup/backup.ts';
 import { isEmbedded, isOnOneHost } from '../../tools/backup/embedded-cluster.ts';
 import { isLoopback } from '../../util/endpoint.ts';
-import { isConfigured, type ParsedArgs, toArgv } from '../arguments.ts';
-import { formatInvocation } from '../program.ts';
+import { formatInvocation, isConfigured, toArgv } from '../settings.ts';
+import type { ConfigArgs } from '../syntax/types.ts';
 import { warn } from '../terminal.ts';
 
 /** The cluster that a backup or a surviving node belonged to. */
@@ -27,7 +27,7 @@ export type ClusterPlan = NewCluster & {
  * An embedded cluster keeps its addresses and its name, so that the application starts unchanged. A
  * configuration that gives either takes precedence.
  */
-export function planCluster(args: ParsedArgs, config: Config, old: OldCluster): ClusterPlan {
+export function planCluster(args: ConfigArgs, config: Config, old: OldCluster): ClusterPlan {
   const keepsMembers = isEmbedded(old.configuration) && !isConfigured(args, 'nodes');
   return {
     cluster: keepsMembers && !isConfigured(args, 'cluster') ? old.cluster : config.cluster,
@@ -43,7 +43,7 @@ export function printWarning(message: string): void {
 
 /** @param ids the nodes whose directories were created. */
 export function describeStart(
-  args: ParsedArgs,
+  args: ConfigArgs,
   { data }: Config,
   plan: ClusterPlan,
   ids: readonly number[],

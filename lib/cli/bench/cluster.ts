@@ -3,8 +3,8 @@ import type { NodeAddress } from '../../../config/values.ts';
 import { NO_SECRET, SECRET_VARIABLE } from '../../auth/secret.ts';
 import { type Client, type ClientOptions, connect } from '../../client/client.ts';
 import { freeAddress } from '../../util/free-ports.ts';
-import { toArgv } from '../arguments.ts';
 import { type NodeProcess, spawnNode } from '../processes.ts';
+import { toArgv } from '../settings.ts';
 import { BenchError } from './errors.ts';
 
 /** The timeout is generous, so that only a hung cluster exceeds it, even on a busy host. */

@@ -1,7 +1,8 @@
 import { generateSecret, NO_SECRET } from '../../auth/secret.ts';
-import { parseAll, throwConfigError } from '../../util/config-errors.ts';
-import { type ParsedArgs, resolveConfig } from '../arguments.ts';
-import { BENCH, type OptionValues, parseOptionValues } from '../options.ts';
+import { throwConfigError } from '../../util/config-errors.ts';
+import { resolveConfig } from '../settings.ts';
+import { BENCH, type BENCH_COMMAND } from '../syntax/bench.ts';
+import type { OptionValues, ParsedArgs } from '../syntax/types.ts';
 
 const DEFAULTS = {
   op: 'put',
@@ -36,12 +37,13 @@ export type Variant = {
  * @param defaults option defaults that differ from those of `raftmq bench`.
  * @throws {ConfigError} listing every invalid option and node setting.
  */
-export function parseBenchOptions(args: ParsedArgs, defaults: OptionValues<typeof BENCH> = {}) {
-  const { values, config } = parseAll({
-    values: () => parseOptionValues(args.options, BENCH),
-    // Validating the settings here gives one clear error instead of one from each node.
-    config: () => resolveConfig(args),
-  });
+export function parseBenchOptions(
+  args: ParsedArgs<typeof BENCH_COMMAND>,
+  defaults: OptionValues<typeof BENCH> = {},
+) {
+  // A benchmark script has further options of its own.
+  const given = Object.entries(args.options).filter(([name]) => name in BENCH);
+  const values: typeof defaults = Object.fromEntries(given);
   const {
     runtime = '',
     library,
@@ -50,7 +52,8 @@ export function parseBenchOptions(args: ParsedArgs, defaults: OptionValues<typeo
     keys,
     ...rest
   } = { ...DEFAULTS, ...defaults, ...values };
-  const { access, client } = config;
+  // Validating the settings here gives one clear error instead of one from each node.
+  const { access, client } = resolveConfig(args);
   const maxSize = client.valueBytes - 5; // A msgpack string has a header of up to 5 bytes.
   const comparisons = findComparisons(runtime, keys, curve);
   const [comparison = null] = comparisons;
@@ -59,7 +62,6 @@ export function parseBenchOptions(args: ParsedArgs, defaults: OptionValues<typeo
     rest.size > maxSize &&
       `--size ${rest.size}: the maximum is ${maxSize} bytes; raise client.valueBytes for larger values`,
     comparisons.length > 1 && `${comparisonOptions}: only one comparison can run at a time`,
-    open && curve && '--open cannot be combined with --curve, which needs a cluster with a secret',
     (open || curve) &&
       access.keys !== '' &&
       `${open ? '--open' : '--curve'} cannot be combined with access.keys, because it runs an open cluster`,

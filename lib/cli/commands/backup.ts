@@ -4,9 +4,8 @@ import type { SnapshotMetadata } from '../../storage/snapshot/format.ts';
 import { BackupFile } from '../../tools/backup/backup-file.ts';
 import { copyNewestSnapshot } from '../../tools/backup/from-directory.ts';
 import { verifyBackup } from '../../tools/backup/restore.ts';
-import { parseAll, throwConfigError } from '../../util/config-errors.ts';
+import { throwConfigError } from '../../util/config-errors.ts';
 import { isInWorkingTree } from '../../util/git-ignore.ts';
-import { isConfigured, type ParsedArgs, resolveConfig } from '../arguments.ts';
 import { DownloadError, downloadBackup } from '../backup/download.ts';
 import { backUpLocalNode } from '../backup/local-node.ts';
 import type { BackupContext } from '../backup/node-client.ts';
@@ -14,14 +13,18 @@ import {
   findLiveNodes,
   hasEndpoints,
   listEndpoints,
-  parseTimeout,
   resolveCredentials,
   resolveTarget,
 } from '../connection-options.ts';
 import { hideFromGit } from '../hide-from-git.ts';
 import { findNodeDirectory } from '../node-paths.ts';
 import { withProgress } from '../progress.ts';
+import { isConfigured, resolveConfig } from '../settings.ts';
+import type { BACKUP } from '../syntax/files.ts';
+import type { ParsedArgs } from '../syntax/types.ts';
 import { clearStatusLine, printLine, warn } from '../terminal.ts';
+
+type Args = ParsedArgs<typeof BACKUP>;
 
 const TIMEOUT_MS_DEFAULT = 10_000;
 const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
@@ -30,14 +33,11 @@ const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
  * `raftmq backup`: writes a file with every write that was acknowledged before the command started,
  * or fails. The data comes from a running cluster, or from the node in a data directory.
  */
-export async function run(args: ParsedArgs): Promise<number> {
-  const { verify } = args.options;
+export async function run(args: Args): Promise<number> {
+  const { verify, timeout: timeoutMs = TIMEOUT_MS_DEFAULT } = args.options;
   if (verify !== undefined) return await runVerify(args, verify);
-  const { out, root, timeoutMs } = parseAll({
-    out: () => parseOut(args),
-    root: () => parseDirectory(args),
-    timeoutMs: () => parseTimeout(args).timeoutMs ?? TIMEOUT_MS_DEFAULT,
-  });
+  const out = parseOut(args);
+  const root = parseDirectory(args);
   // The listeners come first, so that no signal can end the process once the files exist.
   using _signals = onStopSignal(() => file[Symbol.dispose]());
   // A download may start again on another node, so only a complete backup enters a pipe.
@@ -53,17 +53,14 @@ export async function run(args: ParsedArgs): Promise<number> {
   return 0;
 }
 
-async function runVerify(args: ParsedArgs, file: string): Promise<number> {
-  const { options, positionals } = args;
-  if (options['out'] !== undefined || options['as-is'] !== undefined || positionals.length > 0) {
-    throwConfigError('--verify checks one existing file; omit --out, --as-is and other arguments');
-  }
+async function runVerify(args: Args, file: string): Promise<number> {
+  if (args.positionals.length > 0) throwConfigError('--verify checks one file; omit DIR/N');
   const metadata = await withProgress((progress) => verifyBackup(file, progress));
   printLine(formatResult(args, file, metadata));
   return 0;
 }
 
-function parseOut({ options: { out } }: ParsedArgs): string {
+function parseOut({ options: { out } }: Args): string {
   if (out === '-' && process.stdout.isTTY) {
     throwConfigError('--out -: standard output is a terminal; redirect it, or specify a file');
   }
@@ -82,14 +79,9 @@ async function copyToStdout(file: BackupFile): Promise<void> {
   }
 }
 
-function formatResult(
-  args: ParsedArgs,
-  file: string,
-  { cluster, snapshot }: SnapshotMetadata,
-): string {
+function formatResult(args: Args, file: string, { cluster, snapshot }: SnapshotMetadata): string {
   const { index, term, rev, bytes } = snapshot;
-  if (args.options['json'] !== undefined)
-    return JSON.stringify({ file, cluster, index, term, rev, bytes });
+  if (args.options.json === true) return JSON.stringify({ file, cluster, index, term, rev, bytes });
   return (
     `${file}: cluster ${JSON.stringify(cluster)} as of entry ${index} of term ${term}, ` +
     `rev ${rev}, ${bytes} bytes, checksums verified`
@@ -97,33 +89,33 @@ function formatResult(
 }
 
 /** Returns the node's data directory, or null for a backup over the network. */
-function parseDirectory(args: ParsedArgs): string | null {
+function parseDirectory(args: Args): string | null {
   const { data } = args.settings;
-  const isAsIs = args.options['as-is'] !== undefined;
+  const isAsIs = args.options['as-is'] === true;
   const usesData = data !== undefined && (isAsIs || isDirectoryTheSource(args, data));
-  const positionals = args.positionals.length === 0 && usesData ? [data] : args.positionals;
-  if (positionals.length === 0 && !isAsIs) return null;
-  const missingMessage =
-    'no node specified; pass the data directory of the node to back up, such as data/1';
-  return findNodeDirectory(positionals, missingMessage, 'specify a single node, such as data/1');
+  const path = args.positionals[0] ?? (usesData ? data : undefined);
+  if (path !== undefined) return findNodeDirectory(path, 'specify a single node, such as data/1');
+  return isAsIs
+    ? throwConfigError('--as-is requires the directory of a node, such as data/1')
+    : null;
 }
 
 /**
  * Returns true if the backup of `--data` must be that of a single node's directory, which also works
  * for a stopped node and for one of an older release. Otherwise it is a download from any node.
  */
-function isDirectoryTheSource(args: ParsedArgs, data: string): boolean {
+function isDirectoryTheSource(args: Args, data: string): boolean {
   if (hasEndpoints(args) || isConfigured(args, 'nodes')) return false;
   const count = listOwnOrStoredNodes(data).length;
   return count === 1 || (count > 1 && findLiveNodes(data).length === 0);
 }
 
 async function writeBackup(
-  args: ParsedArgs,
+  args: Args,
   root: string | null,
   base: Omit<BackupContext, 'connection'>,
 ): Promise<SnapshotMetadata> {
-  if (root !== null && args.options['as-is'] !== undefined) {
+  if (root !== null && args.options['as-is'] === true) {
     return await copyNewestSnapshot(root, 0, base.file, base.progress);
   }
   if (root === null) {
@@ -133,7 +125,7 @@ async function writeBackup(
       throw error;
     });
   }
-  const endpoints = args.options['endpoints'] === undefined ? null : listEndpoints(args);
+  const endpoints = args.options.endpoints === undefined ? null : listEndpoints(args);
   const config = resolveConfig(args);
   const local = { root, config, listsNodes: isConfigured(args, 'nodes'), endpoints };
   return await backUpLocalNode(local, { ...base, connection: resolveCredentials(args) });

@@ -1,10 +1,11 @@
 import { checkPlatform } from '../../util/platform.ts';
 import { plural } from '../../util/plural.ts';
-import type { ParsedArgs } from '../arguments.ts';
 import { type Harness, withHarness } from '../bench/harness.ts';
 import { compareInterleaved, type Side } from '../bench/interleaved.ts';
 import { hasFailed, measureLevels } from '../bench/measure.ts';
 import { type BenchOptions, parseBenchOptions, type Variant } from '../bench/options.ts';
+import type { BENCH_COMMAND } from '../syntax/bench.ts';
+import type { ParsedArgs } from '../syntax/types.ts';
 
 /**
  * `raftmq bench`: starts a temporary cluster on loopback with fsync enabled, sends load to it from
@@ -13,7 +14,7 @@ import { type BenchOptions, parseBenchOptions, type Variant } from '../bench/opt
  * @returns the exit code, which is 1 if even one request failed.
  * @throws {ConfigError} if an option is invalid, or the data directory is not on a disk.
  */
-export function run(args: ParsedArgs): Promise<number> {
+export function run(args: ParsedArgs<typeof BENCH_COMMAND>): Promise<number> {
   checkPlatform();
   return withHarness(parseBenchOptions(args), runBenchmark);
 }

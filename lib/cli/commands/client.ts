@@ -2,11 +2,12 @@ import { connect } from '../../client/client.ts';
 import { isReadOnly } from '../../protocol/client/operations.ts';
 import { toJson } from '../../protocol/msgpack/to-text.ts';
 import { readLines, type Undecodable } from '../../util/decode.ts';
-import type { ParsedArgs } from '../arguments.ts';
-import { adviseOnce, parseTimeout, resolveTarget } from '../connection-options.ts';
+import { adviseOnce, resolveTarget } from '../connection-options.ts';
 import { toSingleLine } from '../format/reply.ts';
 import { parseLine } from '../request-parser.ts';
 import { formatResult, type LineResult, runLines } from '../request-runner.ts';
+import type { CLIENT } from '../syntax/requests.ts';
+import type { ParsedArgs } from '../syntax/types.ts';
 import { paintFor, warn } from '../terminal.ts';
 
 /**
@@ -18,16 +19,16 @@ import { paintFor, warn } from '../terminal.ts';
  * @returns 0 if every command succeeded, or 1 if any failed or a closed output cut a series of writes short.
  * @throws {ConfigError} if an option is invalid.
  */
-export async function run(args: ParsedArgs): Promise<number> {
+export async function run(args: ParsedArgs<typeof CLIENT>): Promise<number> {
   const target = resolveTarget(args);
   const advise = adviseOnce(target);
-  const isTyped = args.options['typed'] !== undefined;
+  const isTyped = args.options.typed === true;
   await using client = connect({
     ...target.options,
-    ...parseTimeout(args),
+    timeoutMs: args.options.timeout,
     rawValues: isTyped,
   });
-  const isJson = args.options['json'] !== undefined;
+  const isJson = args.options.json === true;
   const paint = paintFor(process.stdout);
   if (process.stdin.isTTY) warn(HINT);
   let hasWritten = false;

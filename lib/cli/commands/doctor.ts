@@ -3,22 +3,26 @@ import { toInitialMembers } from '../../storage/data-dir/identity.ts';
 import { checkDirectory } from '../../tools/doctor/check-directory.ts';
 import type { Finding, FindingLevel } from '../../tools/doctor/finding.ts';
 import type { Progress } from '../../tools/progress.ts';
-import { type ParsedArgs, resolveConfig } from '../arguments.ts';
-import { resolveNodeDirectories, singlePositional } from '../node-paths.ts';
-import { adaptCommands } from '../program.ts';
+import { throwConfigError } from '../../util/config-errors.ts';
+import { resolveNodeDirectories } from '../node-paths.ts';
 import { withProgress } from '../progress.ts';
+import { resolveConfig } from '../settings.ts';
+import type { DOCTOR } from '../syntax/files.ts';
+import type { ParsedArgs } from '../syntax/types.ts';
 import { BufferedOutput, type Paint, paintFor, type Style } from '../terminal.ts';
+
+type Args = ParsedArgs<typeof DOCTOR>;
 
 /**
  * `raftmq doctor`: checks data directories without modifying them.
  *
  * @returns 1 if any finding needs the operator's attention.
  */
-export function run(args: ParsedArgs): Promise<number> {
+export function run(args: Args): Promise<number> {
   return withProgress((progress) => checkAll(args, progress));
 }
 
-async function checkAll(args: ParsedArgs, progress: Progress): Promise<number> {
+async function checkAll(args: Args, progress: Progress): Promise<number> {
   const { paths, expected, json } = parseOptions(args);
   const out = new BufferedOutput();
   const paint = paintFor(process.stdout);
@@ -57,30 +61,28 @@ const STYLES: Readonly<Record<FindingLevel, Style>> = {
 };
 
 function formatFinding({ level, part, says }: Finding, paint: Paint): string {
-  return `  ${paint(STYLES[level], level.padEnd(7))}  ${part.padEnd(10)}  ${adaptCommands(says)}`;
+  return `  ${paint(STYLES[level], level.padEnd(7))}  ${part.padEnd(10)}  ${says}`;
 }
 
-function parseOptions(args: ParsedArgs) {
+function parseOptions(args: Args) {
   const { data, ...others } = args.settings;
   // With `--data` alone, the default name and nodes say nothing about the cluster of an application.
   const describesCluster = args.configFile !== null || Object.keys(others).length > 0;
   const hasConfig = describesCluster || data !== undefined;
   const config = hasConfig ? resolveConfig(args) : loadConfig({});
-  const directories = args.positionals.length === 0 && hasConfig ? [config.data] : args.positionals;
-  const paths = resolveNodeDirectories(
-    singlePositional(
-      directories,
-      'no directory specified; pass a data directory, such as data or data/1',
-    ),
-  );
+  const directory =
+    args.positionals[0] ??
+    (hasConfig
+      ? config.data
+      : throwConfigError('no directory specified; pass a data directory, such as data or data/1'));
   const cluster = { name: config.cluster, nodes: toInitialMembers(config.nodes) };
   return {
-    paths,
+    paths: resolveNodeDirectories(directory),
     expected: {
       cluster: describesCluster ? cluster : null,
       maxSupportedVersion: config.clusterVersion,
       quotaBytes: config.db.quotaBytes,
     },
-    json: args.options['json'] !== undefined,
+    json: args.options.json === true,
   };
 }

@@ -5,9 +5,10 @@ import { type DecodedEvent, decodeEvent } from '../../protocol/events.ts';
 import { toJson, toText } from '../../protocol/msgpack/to-text.ts';
 import { printable, unambiguous } from '../../util/characters.ts';
 import { plural } from '../../util/plural.ts';
-import type { ParsedArgs } from '../arguments.ts';
 import { CONNECT_WARNING_MS, resolveTarget, type Target } from '../connection-options.ts';
 import { onStopSignal } from '../processes.ts';
+import type { EVENTS } from '../syntax/requests.ts';
+import type { ParsedArgs } from '../syntax/types.ts';
 import { type Paint, paintFor, type Style, timeOfDay, warn } from '../terminal.ts';
 
 /**
@@ -20,10 +21,10 @@ import { type Paint, paintFor, type Style, timeOfDay, warn } from '../terminal.t
  *
  * Topics are prefixes. Errors and warnings about missed events go to standard error.
  */
-export async function run(args: ParsedArgs): Promise<number> {
+export async function run(args: ParsedArgs<typeof EVENTS>): Promise<number> {
   const { positionals: topics, options } = args;
   const target = resolveTarget(args, 'events');
-  const isJson = options['json'] !== undefined;
+  const isJson = options.json === true;
   const paint = paintFor(process.stdout);
   const deduplicator = topics.length === 0 && !isJson ? new EventDeduplicator() : null;
   if (deduplicator !== null && process.stderr.isTTY) warn(HINT);

@@ -6,21 +6,24 @@ import { Gateway } from '../../gateway/gateway.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { isListenHost, isLoopback } from '../../util/endpoint.ts';
 import type { Logger } from '../../util/logger.ts';
-import { type ParsedArgs, resolveConfig } from '../arguments.ts';
 import { adviceFor, resolveTarget, type Target } from '../connection-options.ts';
 import { openLogger } from '../format/log.ts';
-import { DEFAULT_LISTEN } from '../gateway/options.ts';
 import { type ListenOptions, listen } from '../gateway/server.ts';
 import { listenForStop } from '../processes.ts';
+import { resolveConfig } from '../settings.ts';
 import { handleSignals } from '../signals.ts';
+import { DEFAULT_LISTEN, type GATEWAY } from '../syntax/gateway.ts';
+import type { ParsedArgs } from '../syntax/types.ts';
+
+type Args = ParsedArgs<typeof GATEWAY>;
 
 const STATUS_TIMEOUT_MS = 1000;
 
 /** `raftmq gateway`: serves HTTP until a stop signal, and then finishes the requests in flight. */
-export async function run(args: ParsedArgs): Promise<number> {
+export async function run(args: Args): Promise<number> {
   const options = parseListenOptions(args);
   const tokens =
-    args.options['tokens'] ??
+    args.options.tokens ??
     throwConfigError(
       '--tokens FILE is missing; create the file with: raftmq tokens add NAME --tokens FILE --allow GRANT',
     );
@@ -47,16 +50,14 @@ export async function run(args: ParsedArgs): Promise<number> {
   }
 }
 
-function parseListenOptions({ options }: ParsedArgs): ListenOptions {
+function parseListenOptions({ options }: Args): ListenOptions {
   const { listen: address = DEFAULT_LISTEN, 'tls-cert': cert, 'tls-key': key } = options;
   const [, host = '', port] = /^(\[.+\]|[^:]+):(\d{1,5})$/.exec(address) ?? [];
   if (!isListenHost(host) || Number(port) > 65_535) {
     throwConfigError(`--listen ${address}: expected HOST:PORT, such as ${DEFAULT_LISTEN}`);
   }
   const certificate = cert !== undefined && key !== undefined ? { cert, key } : null;
-  if (certificate === null && (cert ?? key) !== undefined)
-    throwConfigError('HTTPS requires both --tls-cert and --tls-key');
-  if (certificate === null && !isLoopback(host) && options['behind-proxy'] === undefined) {
+  if (certificate === null && !isLoopback(host) && !options['behind-proxy']) {
     throwConfigError(
       `--listen ${address} would let tokens cross the network unencrypted; add --tls-cert FILE ` +
         '--tls-key FILE, or --behind-proxy if a proxy terminates TLS',

@@ -3,9 +3,7 @@ import { TIMEOUT_MS_DEFAULT } from '../../protocol/client/request.ts';
 import { MAX_STALENESS_MS } from '../../server/health/condition.ts';
 import { formatBytes } from '../../util/bytes.ts';
 import { printable } from '../../util/characters.ts';
-import { throwConfigError } from '../../util/config-errors.ts';
-import type { ParsedArgs } from '../arguments.ts';
-import { parseTimeout, resolveTarget } from '../connection-options.ts';
+import { resolveTarget } from '../connection-options.ts';
 import { waitForCatchUp } from '../health/catch-up.ts';
 import { type ProbeMethod, probeCommit } from '../health/probe.ts';
 import {
@@ -17,8 +15,11 @@ import {
   type MemberHealth,
 } from '../health/report.ts';
 import { compareKnowledge, isReached, Surveyor } from '../health/survey.ts';
-import { adaptCommands } from '../program.ts';
+import type { HEALTH } from '../syntax/nodes.ts';
+import type { ParsedArgs } from '../syntax/types.ts';
 import { formatTable, printLine, warn } from '../terminal.ts';
+
+type Args = ParsedArgs<typeof HEALTH>;
 
 /** A node gets this share of the time limit to report its status, up to `NODE_TIMEOUT_MS_MAX`. */
 const NODE_TIMEOUT_SHARE = 0.25;
@@ -50,12 +51,12 @@ type Check = {
  * @returns 0 if the cluster can commit a write, also without the node that `--without` names, and
  * otherwise 1.
  */
-export async function run(args: ParsedArgs): Promise<number> {
+export async function run(args: Args): Promise<number> {
   const { endpoints, connection, advice } = resolveTarget(args);
-  const { timeoutMs = TIMEOUT_MS_DEFAULT } = parseTimeout(args);
+  const { timeout: timeoutMs = TIMEOUT_MS_DEFAULT, without = null, json } = args.options;
   const deadline = performance.now() + timeoutMs;
   const nodeTimeoutMs = Math.ceil(Math.min(timeoutMs * NODE_TIMEOUT_SHARE, NODE_TIMEOUT_MS_MAX));
-  const check = { endpoints, nodeTimeoutMs, deadline, without: parseWithout(args) };
+  const check = { endpoints, nodeTimeoutMs, deadline, without };
   await using surveyor = new Surveyor(connection);
   let health = await checkHealth(surveyor, check);
   // A survey can take two node timeouts.
@@ -63,16 +64,9 @@ export async function run(args: ParsedArgs): Promise<number> {
     await sleep(RETRY_DELAY_MS);
     health = await checkHealth(surveyor, check);
   }
-  if (args.options['json'] === undefined)
-    printHealth(health, check, surveyor.wasRejected ? '' : advice);
-  else printLine(JSON.stringify(health));
+  if (json) printLine(JSON.stringify(health));
+  else printHealth(health, check, surveyor.wasRejected ? '' : advice);
   return health.healthy ? 0 : 1;
-}
-
-function parseWithout({ options: { without } }: ParsedArgs): number | null {
-  if (without === undefined) return null;
-  if (/^[1-9]\d{0,9}$/.test(without)) return Number(without);
-  throwConfigError(`--without ${printable(without)}: expected a node ID, such as 3`);
 }
 
 async function checkHealth(surveyor: Surveyor, check: Check): Promise<ClusterHealth> {
@@ -108,7 +102,7 @@ function printHealth(
     const { id, role, state, endpoint } = member;
     return [`node ${id}`, state, role, printable(endpoint), printable(describeDetails(member))];
   });
-  for (const line of formatTable(rows)) printLine(adaptCommands(line));
+  for (const line of formatTable(rows)) printLine(line);
   const condition = without === null ? '' : ` without node ${without}`;
   const failure = without === null ? 'the cluster is unhealthy' : `do not stop node ${without}`;
   if (healthy) warn(`the cluster can commit writes${condition}`);

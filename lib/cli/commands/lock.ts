@@ -1,18 +1,19 @@
 import { type Client, connect, type Lock, RaftmqError } from '../../client/client.ts';
 import { abortable } from '../../client/common/abort.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
-import type { ParsedArgs } from '../arguments.ts';
 import { resolveTarget, throwWithAdvice } from '../connection-options.ts';
 import { exitCodeOf, reportStartFailure } from '../exit-codes.ts';
 import { LockedCommand } from '../lock/locked-command.ts';
-import { LOCK_OPTIONS } from '../lock/options.ts';
 import { SignalRelay } from '../lock/signal-relay.ts';
-import { type OptionValues, parseOptionValues } from '../options.ts';
 import { describeProcesses, listProcesses } from '../supervision/process-table.ts';
 import { type StopOptions, stopRemaining, terminate, waitForExit } from '../supervision/stop.ts';
+import type { LOCK } from '../syntax/lock.ts';
+import type { ParsedArgs } from '../syntax/types.ts';
 import { warn } from '../terminal.ts';
 
-type LockOptions = OptionValues<typeof LOCK_OPTIONS>;
+type Args = ParsedArgs<typeof LOCK>;
+
+type LockOptions = Args['options'];
 type CommandSpec = {
   readonly name: string;
   readonly program: string;
@@ -36,8 +37,8 @@ const FLUSH_MS = 250;
  *
  * @returns The exit code of the command, or one of those listed in docs/locks.md.
  */
-export async function run(args: ParsedArgs): Promise<number> {
-  const options = parseOptionValues(args.options, LOCK_OPTIONS);
+export async function run(args: Args): Promise<number> {
+  const { options } = args;
   const spec = parseCommand(args);
   const target = resolveTarget(args);
   const client = connect(target.options);
@@ -59,12 +60,12 @@ export async function run(args: ParsedArgs): Promise<number> {
   return exitCode;
 }
 
-/** @throws {ConfigError} if the name or the command is missing. */
-function parseCommand({ positionals }: ParsedArgs): CommandSpec {
+/** @throws {ConfigError} if the name or the command is empty, as after an unset shell variable. */
+function parseCommand({ positionals }: Args): CommandSpec {
   const [name = '', program = '', ...argv] = positionals;
   if (name !== '' && program !== '') return { name, program, argv };
   const missing = name === '' ? 'lock name' : 'command';
-  return throwConfigError(`the ${missing} is missing; use: raftmq lock NAME -- COMMAND [ARG...]`);
+  return throwConfigError(`the ${missing} is empty; usage: raftmq lock NAME -- COMMAND [ARG...]`);
 }
 
 /** Returns the lock, or null after reporting why it was not acquired. */

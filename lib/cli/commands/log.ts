@@ -12,15 +12,16 @@ import { describeMembership } from '../../tools/doctor/check-snapshots.ts';
 import { countLiveEntries, type ReadableLog, readLog } from '../../tools/doctor/read-log.ts';
 import { countReads } from '../../tools/progress.ts';
 import { printable } from '../../util/characters.ts';
-import { parseAll, throwConfigError } from '../../util/config-errors.ts';
 import { StorageError } from '../../util/errors.ts';
 import { plural } from '../../util/plural.ts';
-import type { ParsedArgs } from '../arguments.ts';
 import { formatKey } from '../format/reply.ts';
-import { listDirectory, resolveNodeDirectories, singlePositional } from '../node-paths.ts';
-import { LOG, parseOptionValues } from '../options.ts';
+import { listDirectory, resolveNodeDirectories } from '../node-paths.ts';
 import { withProgress } from '../progress.ts';
+import type { LOG } from '../syntax/files.ts';
+import type { ParsedArgs } from '../syntax/types.ts';
 import { BufferedOutput, type Paint, paintFor, warn } from '../terminal.ts';
+
+type Args = ParsedArgs<typeof LOG>;
 
 type LogOptions = ReturnType<typeof parseOptions>;
 
@@ -29,7 +30,7 @@ type LogOptions = ReturnType<typeof parseOptions>;
  *
  * @returns 1 if a log is missing or damaged. Everything before the damage is still printed.
  */
-export async function run(args: ParsedArgs): Promise<number> {
+export async function run(args: Args): Promise<number> {
   const options = parseOptions(args);
   let exitCode = 0;
   for (const path of options.paths) {
@@ -97,33 +98,19 @@ function selectRange({ entryIndex }: LogScan, { from, to, term, limit }: LogOpti
   ] as const;
 }
 
-function parseOptions(args: ParsedArgs) {
-  const missingMessage = "no log specified; pass a node's data directory, such as data/1";
-  const { values, ...parsed } = parseAll({
-    values: () => parseOptionValues(args.options, LOG),
-    paths: () => findLogs(singlePositional(args.positionals, missingMessage)),
-    listing: () => parseListingMode(args),
-  });
+function parseOptions({ options, positionals: [path = ''] }: Args) {
+  const wantsEntries =
+    (options.entries ?? options.from ?? options.to ?? options.term) !== undefined;
+  const listing = wantsEntries ? 'entries' : options.batches ? 'batches' : 'none';
   // Term 0 selects all terms.
-  const { from = 1, to = Infinity, term = 0, limit = Infinity, json = false } = values;
-  return { ...parsed, from, to, term, limit, json };
+  const { from = 1, to = Infinity, term = 0, limit = Infinity, json = false } = options;
+  return { paths: findLogs(path), listing, from, to, term, limit, json };
 }
 
 /** Returns `path` if it is a log directory, or else the log directories of the nodes under it. */
 function findLogs(path: string): readonly string[] {
   const isLog = listDirectory(path).some((name) => segmentId(name) !== null);
   return isLog ? [path] : resolveNodeDirectories(path).map((root) => nodePaths(root).walPath);
-}
-
-function parseListingMode({ options }: ParsedArgs) {
-  const { batches, entries, from, to, term, limit } = options;
-  const wantsEntries = [entries, from, to, term].some((option) => option !== undefined);
-  if (batches !== undefined && wantsEntries) {
-    throwConfigError('--batches cannot be combined with --entries, --from, --to or --term');
-  }
-  if (wantsEntries) return 'entries';
-  if (batches !== undefined) return 'batches';
-  return limit === undefined ? 'none' : throwConfigError('--limit requires --entries or --batches');
 }
 
 function summarizeLog(path: string, log: ReadableLog) {

@@ -14,19 +14,23 @@ import { validateEndpoint } from '../../util/endpoint.ts';
 import { ConfigError } from '../../util/errors.ts';
 import type { Logger } from '../../util/logger.ts';
 import { checkPlatform } from '../../util/platform.ts';
-import { type ParsedArgs, resolveConfig } from '../arguments.ts';
 import { printError, toErrorReport } from '../errors.ts';
 import { isPretty } from '../format/log.ts';
 import { openNodeConsole } from '../node/console.ts';
 import { listenForStop, type StopSignals } from '../processes.ts';
+import { resolveConfig } from '../settings.ts';
 import { handleSignals } from '../signals.ts';
+import type { NODE } from '../syntax/nodes.ts';
+import type { ParsedArgs } from '../syntax/types.ts';
 import { notifySystemd, reportStarted } from '../systemd.ts';
+
+type Args = ParsedArgs<typeof NODE>;
 
 /** A graceful shutdown normally takes far less time, so a node that exceeds this is stuck. */
 const SHUTDOWN_TIMEOUT_MS = 10_000;
 
 /** `raftmq node`: runs one node in this process until it is stopped or fails. */
-export async function run(args: ParsedArgs): Promise<number> {
+export async function run(args: Args): Promise<number> {
   checkPlatform();
   const config = resolveConfig(args);
   const id = parseNodeId(args, config);
@@ -68,7 +72,7 @@ export async function run(args: ParsedArgs): Promise<number> {
   return await serve(start, logger, signals, onError);
 }
 
-function parseNodeId({ options }: ParsedArgs, config: Config): number {
+function parseNodeId({ options }: Args, config: Config): number {
   const { id, join: joinOption, 'auto-join': autoJoin } = options;
   const nodeId = Number(id);
   const ids = config.nodes.map((node) => node.id);
@@ -88,18 +92,13 @@ function parseNodeId({ options }: ParsedArgs, config: Config): number {
 
 type EndpointOptions = Pick<MemberOptions, 'join' | 'autoJoin' | 'listens' | 'http'>;
 
-function parseEndpointOptions({ options }: ParsedArgs): EndpointOptions {
+function parseEndpointOptions({ options }: Args): EndpointOptions {
   const { join: joinOption, peer, client, events, http } = options;
   const ports = { peer, client, events };
   const problems: string[] = [];
   for (const [name, endpoint] of Object.entries(ports)) {
     const problem = endpoint === undefined ? null : validateEndpoint(endpoint);
     if (problem !== null) problems.push(`--${name}: ${problem}`);
-  }
-  const missing = Object.entries(ports).filter(([, endpoint]) => endpoint === undefined);
-  if (missing.length === 1 || missing.length === 2) {
-    const names = missing.map(([name]) => `--${name}`).join(' and ');
-    problems.push(`missing ${names}; --peer, --client and --events must be specified together`);
   }
   if (http !== undefined && !isHttpAddress(http)) {
     problems.push(`--http ${http}: expected an address such as http://127.0.0.1:7401`);
@@ -108,9 +107,9 @@ function parseEndpointOptions({ options }: ParsedArgs): EndpointOptions {
   const join = joinOption?.split(',').map((endpoint) => endpoint.trim());
   return {
     join: join ? checkEndpoints(join) : null,
-    autoJoin: options['auto-join'] !== undefined,
+    autoJoin: options['auto-join'] === true,
     http,
-    listens: missing.length === 0 ? (ports as Endpoints) : null,
+    listens: peer === undefined ? null : (ports as Endpoints),
   };
 }
 

@@ -1,35 +1,31 @@
 import { type Client, connect } from '../../client/client.ts';
 import { QUICK_CLOSE } from '../../client/common/internal-options.ts';
-import type { ParsedArgs } from '../arguments.ts';
-import { parseTimeout, resolveTarget, type Target } from '../connection-options.ts';
+import { resolveTarget, type Target } from '../connection-options.ts';
 import { forwardLines } from '../input/forward-lines.ts';
 import { checkBytesOption, readValueArgument } from '../input/value-argument.ts';
-import { parseOptionValues } from '../options.ts';
 import { reportRequestFailure } from '../queues/failure.ts';
 import { parseJobOptions } from '../queues/job-options.ts';
 import { LinePublisher, type PublishSpec } from '../queues/line-publisher.ts';
-import { PUBLISH_OPTIONS } from '../queues/options.ts';
-import { parseQueueName, rejectExtraArgument } from '../queues/queue-name.ts';
+import { parseName } from '../queues/queue-name.ts';
 import { checkKeepsResults, printResult } from '../queues/result.ts';
+import type { PUBLISH } from '../syntax/queues.ts';
+import type { ParsedArgs } from '../syntax/types.ts';
 import { BufferedOutput, printLine, warn } from '../terminal.ts';
-
-const USAGE = 'publish QUEUE [VALUE]';
 
 /**
  * `raftmq publish`: adds one job to a queue, or one for each line of standard input.
  *
  * @returns 0 if every job was published, and with `--result`, if the job has completed.
  */
-export async function run(args: ParsedArgs): Promise<number> {
-  const values = parseOptionValues(args.options, PUBLISH_OPTIONS);
+export async function run(args: ParsedArgs<typeof PUBLISH>): Promise<number> {
+  const values = args.options;
   const { bytes = false, json = false } = values;
-  const [name, text, extra] = args.positionals;
-  const queue = parseQueueName(name, USAGE);
-  rejectExtraArgument(extra, USAGE);
+  const [name, text] = args.positionals;
+  const queue = parseName('queue', name);
   checkBytesOption(bytes, text);
   const jobOptions = parseJobOptions(values, text !== undefined);
   const target = resolveTarget(args);
-  const options = { ...target.options, [QUICK_CLOSE]: true, ...parseTimeout(args) };
+  const options = { ...target.options, [QUICK_CLOSE]: true, timeoutMs: args.options.timeout };
   if (text === undefined) {
     await using client = connect(options);
     const { delayMs: delay, at, priority, ...others } = jobOptions;

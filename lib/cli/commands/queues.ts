@@ -2,10 +2,7 @@ import { type Client, connect, type Queue } from '../../client/client.ts';
 import { toJson } from '../../protocol/msgpack/to-text.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { plural } from '../../util/plural.ts';
-import type { ParsedArgs } from '../arguments.ts';
-import { parseTimeout, resolveTarget } from '../connection-options.ts';
-import { type OptionValues, parseOptionValues } from '../options.ts';
-import { formatInvocation } from '../program.ts';
+import { resolveTarget } from '../connection-options.ts';
 import { reportRequestFailure } from '../queues/failure.ts';
 import {
   formatCounts,
@@ -15,58 +12,39 @@ import {
   formatSettings,
   formatSummary,
 } from '../queues/format.ts';
-import { QUEUES_OPTIONS } from '../queues/options.ts';
-import { parseQueueName, queueExists, rejectExtraArgument } from '../queues/queue-name.ts';
+import { parseName, queueExists } from '../queues/queue-name.ts';
 import { printResult } from '../queues/result.ts';
-import { parseSettings, SETTING_FLAGS, type SettingChanges } from '../queues/settings.ts';
+import { parseSettings, type SettingChanges } from '../queues/settings.ts';
+import { formatInvocation } from '../settings.ts';
+import { QUEUE_ACTIONS, type QUEUES, SETTING_FLAGS } from '../syntax/queues.ts';
+import type { ParsedArgs } from '../syntax/types.ts';
 import { BufferedOutput, printLine, warn } from '../terminal.ts';
 
-type Options = OptionValues<typeof QUEUES_OPTIONS>;
+type Args = ParsedArgs<typeof QUEUES>;
 
-const USAGE = 'queues [QUEUE]';
-const ACTIONS = [
-  'repeating',
-  'group',
-  'get',
-  'get-key',
-  'result',
-  'promote',
-  'remove',
-  'remove-key',
-  'pause',
-  'resume',
-  'retry',
-  'retry-dead',
-  'purge',
-  'delete',
-] as const;
-/** The flags that only qualify an action, with the actions that accept them. */
-const QUALIFIERS = {
-  'keep-repeating': ['purge'],
-  wait: ['result'],
-  reverse: ['state'],
-  offset: ['state'],
-  limit: ['state', 'repeating', 'group'],
-} as const;
+type Options = Args['options'];
 
 /**
  * `raftmq queues`: lists the queues, or shows or changes one of them.
  *
  * @returns 1 if the queue or a named job does not exist, or a request failed.
  */
-export async function run(args: ParsedArgs): Promise<number> {
-  const options = parseOptionValues(args.options, QUEUES_OPTIONS);
+export async function run(args: Args): Promise<number> {
+  const { options } = args;
   const isJson = options.json === true;
-  const action = chooseAction(options);
+  const action = QUEUE_ACTIONS.flat().find((flag) => flag in options);
   const isSetting = SETTING_FLAGS.some((flag) => flag === action);
-  const [word, extra] = args.positionals;
+  const [word] = args.positionals;
   const settings = parseSettings(options, word);
-  rejectExtraArgument(extra, USAGE);
-  const usage = action ? `queues QUEUE --${action}` : USAGE;
-  const name = word === undefined && !action ? null : parseQueueName(word, usage);
+  if (action && word === undefined) throwConfigError(`--${action} requires QUEUE`);
+  const name = word === undefined ? null : parseName('queue', word);
   const [shown, removedKey] = [options.get ?? options['get-key'], options['remove-key']];
   const target = resolveTarget(args);
-  await using client = connect({ ...target.options, ...parseTimeout(args), awaitStart: false });
+  await using client = connect({
+    ...target.options,
+    timeoutMs: args.options.timeout,
+    awaitStart: false,
+  });
   try {
     if (name === null) await listQueues(client, isJson);
     else if (!isSetting && !(await queueExists(client, name))) {
@@ -90,24 +68,6 @@ export async function run(args: ParsedArgs): Promise<number> {
   } catch (reason) {
     return reportRequestFailure(reason, isJson, target);
   }
-}
-
-/** Returns the flag that selects what the command does. All settings together are one action. */
-function chooseAction(options: Options): string | undefined {
-  const isGiven = (flag: string): boolean => options[flag as keyof Options] !== undefined;
-  const listing = options.state && !options.purge ? ['state'] : [];
-  const setting = SETTING_FLAGS.filter(isGiven).slice(0, 1);
-  const [action, other] = [...ACTIONS.filter(isGiven), ...listing, ...setting];
-  if (other) throwConfigError(`--${action} and --${other} cannot be combined; choose one`);
-  for (const [flag, actions] of Object.entries(QUALIFIERS)) {
-    if (!isGiven(flag) || actions.some((it) => it === action)) continue;
-    if (action === 'purge')
-      throwConfigError(`--purge and --${flag} cannot be combined; choose one`);
-    throwConfigError(
-      `--${flag} applies only to --${actions.join(' or --')}; add --${actions[0]}, or omit it`,
-    );
-  }
-  return action;
 }
 
 async function listQueues(client: Client, isJson: boolean): Promise<void> {

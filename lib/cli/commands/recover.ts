@@ -10,7 +10,6 @@ import { checkNoOtherNodes } from '../../tools/backup/restore-directories.ts';
 import { inspectStoppedNode, type StoppedNode } from '../../tools/backup/stopped-node.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { checkPlatform } from '../../util/platform.ts';
-import { type ParsedArgs, resolveConfig } from '../arguments.ts';
 import {
   type ClusterPlan,
   describeStart,
@@ -18,21 +17,21 @@ import {
   printWarning,
 } from '../backup/new-cluster.ts';
 import { findNodeDirectory } from '../node-paths.ts';
-import { adaptCommands } from '../program.ts';
 import { withProgress } from '../progress.ts';
+import { resolveConfig } from '../settings.ts';
+import type { RECOVER } from '../syntax/files.ts';
+import type { ParsedArgs } from '../syntax/types.ts';
 import { printLine } from '../terminal.ts';
 
 /**
  * `raftmq recover`: creates a new single-node cluster from the data of a surviving node. Without
  * `--yes` it only prints the plan.
  */
-export async function run(args: ParsedArgs): Promise<number> {
+export async function run(args: ParsedArgs<typeof RECOVER>): Promise<number> {
   checkPlatform();
   const config = resolveConfig(args);
-  const missingMessage =
-    'no node specified; pass the data directory of a surviving node, such as data/1';
   const advice = 'specify the node with the most up-to-date log (compare them with raftmq log)';
-  const root = findNodeDirectory(args.positionals, missingMessage, advice);
+  const root = findNodeDirectory(args.positionals[0] ?? '', advice);
 
   const source = await withProgress((progress) => inspectStoppedNode(root, progress));
   const { configuration } = source.membership;
@@ -48,8 +47,8 @@ export async function run(args: ParsedArgs): Promise<number> {
   checkRecoverable(source, target, plan);
   if (plan.isEmbedded) checkNoOtherNodes(config.data, [source.node], null);
   const hasWarned = await checkTarget(source, target, plan, printWarning);
-  printLine(adaptCommands(formatPlan(source, plan, target)));
-  if (args.options['yes'] === undefined) {
+  printLine(formatPlan(source, plan, target));
+  if (!args.options.yes) {
     printLine('Nothing was changed. Run the command again with --yes to recover.');
     return 0;
   }

@@ -6,9 +6,8 @@ import {
 } from '../../diagnostics/recorder/read-recording.ts';
 import { type ReplayedTurn, replay } from '../../diagnostics/recorder/replay.ts';
 import type { Progress } from '../../tools/progress.ts';
-import { parseAll, throwConfigError } from '../../util/config-errors.ts';
+import { throwConfigError } from '../../util/config-errors.ts';
 import { plural } from '../../util/plural.ts';
-import type { ParsedArgs } from '../arguments.ts';
 import {
   elapsed,
   formatRun,
@@ -18,10 +17,12 @@ import {
   summarizeTurn,
   toWallTime,
 } from '../format/replay-summary.ts';
-import { singlePositional } from '../node-paths.ts';
-import { type OptionValues, parseOptionValues, REPLAY } from '../options.ts';
 import { withProgress } from '../progress.ts';
+import type { REPLAY } from '../syntax/files.ts';
+import type { ParsedArgs } from '../syntax/types.ts';
 import { BufferedOutput, paintFor, warn } from '../terminal.ts';
+
+type Args = ParsedArgs<typeof REPLAY>;
 
 /** Prints the requested part of a recording and returns the exit code. */
 type Query = (context: QueryContext) => Promise<number>;
@@ -40,7 +41,7 @@ type QueryContext = {
  *
  * @returns 1 if the recording cannot be read, the replay diverges, or no turn matches.
  */
-export async function run(args: ParsedArgs): Promise<number> {
+export async function run(args: Args): Promise<number> {
   const { path, query, json } = parseOptions(args);
   const out = new BufferedOutput();
   try {
@@ -147,23 +148,13 @@ function fail(problem: string): number {
   return 1;
 }
 
-function parseOptions({ positionals, options }: ParsedArgs) {
-  const missingMessage =
-    'no recording specified; pass a recording file, or a directory such as data/1';
-  const parsed = parseAll({
-    path: () => {
-      const path = singlePositional(positionals, missingMessage, 'recording');
-      return existsSync(path) ? path : throwConfigError(`${path}: no such file or directory`);
-    },
-    query: () => parseQuery(parseOptionValues(options, REPLAY)),
-  });
-  return { ...parsed, json: options['json'] !== undefined };
+function parseOptions({ positionals: [path = ''], options }: Args) {
+  const query = parseQuery(options);
+  if (!existsSync(path)) throwConfigError(`${path}: no such file or directory`);
+  return { path, query, json: options.json === true };
 }
 
-function parseQuery({ at, turn, from, to, find }: OptionValues<typeof REPLAY>): Query {
-  const selectors = [at, turn, from ?? to, find].filter((option) => option !== undefined);
-  if (selectors.length > 1)
-    throwConfigError('only one of --at, --turn, --from/--to and --find can be used at a time');
+function parseQuery({ at, turn, from, to, find }: Args['options']): Query {
   if (turn !== undefined) return (context) => printTurn(context, turn);
   if ((from ?? to ?? find) !== undefined) {
     return (context) => printTurns(context, from ?? 1, to ?? Infinity, find ?? '');

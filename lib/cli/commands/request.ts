@@ -6,17 +6,18 @@ import { TIMEOUT_MS_MAX } from '../../protocol/client/request.ts';
 import { StoredValue } from '../../protocol/client/stored-value.ts';
 import { toJson, toText } from '../../protocol/msgpack/to-text.ts';
 import { printable, REPLACEMENT, unicodeEscape } from '../../util/characters.ts';
-import { throwConfigError } from '../../util/config-errors.ts';
-import type { ParsedArgs } from '../arguments.ts';
-import { adviceFor, parseTimeout, resolveTarget, type Target } from '../connection-options.ts';
+import { adviceFor, resolveTarget, type Target } from '../connection-options.ts';
 import { formatFailure, formatReply } from '../format/reply.ts';
 import { checkBytesOption, readValue } from '../input/value-argument.ts';
 import { formatMemberTable } from '../member-table.ts';
-import { flagArguments, parseOptionValues, TTL } from '../options.ts';
 import { type LineCommand, parseRaw, parseWords, takesValue } from '../request-parser.ts';
-import { type CliRequest, formatKeyEscapes, submitRequest } from '../request-runner.ts';
+import { type CliRequest, submitRequest } from '../request-runner.ts';
+import { flagArguments, type RequestOptions } from '../syntax/requests.ts';
+import type { ParsedArgs } from '../syntax/types.ts';
 import { paintFor, warn } from '../terminal.ts';
 import { loadTypedArguments } from '../typed-input.ts';
+
+type Args = ParsedArgs<{ readonly options: RequestOptions }>;
 
 /**
  * Runs a one-line command such as `raftmq put a 1`, and prints the result.
@@ -24,11 +25,8 @@ import { loadTypedArguments } from '../typed-input.ts';
  * @param command a command, or a raw request as JSON.
  * @returns 1 if the key is missing, a `cas` did not match, or the request failed.
  */
-export async function runRequest(
-  command: LineCommand | string,
-  cliArgs: ParsedArgs,
-): Promise<number> {
-  const { ttl } = parseOptionValues(cliArgs.options, { ttl: TTL });
+export async function runRequest(command: LineCommand | string, cliArgs: Args): Promise<number> {
+  const { ttl, timeout: timeoutMs, typed: rawValues, json: isJson, bytes } = cliArgs.options;
   const parsed = await readRequest(command, cliArgs);
   const flags = typeof command === 'string' ? {} : flagArguments(command, cliArgs.options);
   const request: CliRequest = {
@@ -36,16 +34,13 @@ export async function runRequest(
     args: { ...parsed.args, ...flags, ...(ttl && { ttl }) },
   };
   const { op, args } = request;
-  const timeout = parseTimeout(cliArgs);
   const target = resolveTarget(cliArgs);
-  const rawValues = cliArgs.options['typed'] !== undefined;
   // These operations act on one node, so they must not fail over to a discovered member.
   const kind = findOperation(op, request.isBuiltIn)?.kind;
   const follow = kind !== 'snapshot' && kind !== 'local';
-  const isLong = kind === 'snapshot' && timeout.timeoutMs === undefined;
-  const options = { ...target.options, ...timeout, [QUICK_CLOSE]: true };
+  const isLong = kind === 'snapshot' && timeoutMs === undefined;
+  const options = { ...target.options, timeoutMs, [QUICK_CLOSE]: true };
   await using client = connect({ ...options, awaitStart: false, rawValues, follow });
-  const isJson = cliArgs.options['json'] !== undefined;
   try {
     if (op === 'members' && !isJson) {
       print(await formatMemberTable(client, target));
@@ -59,7 +54,7 @@ export async function runRequest(
     const pages = typeof command === 'string' ? [reply] : fetchPages(client, request, reply);
     if (isJson) print(toJson({ id: 1, ...(await mergePages(op, pages)) }));
     else if (typeof command !== 'string' && 'more' in reply) await printItems(request, pages);
-    else printReply(request, reply, cliArgs.options['bytes'] !== undefined);
+    else printReply(request, reply, bytes === true);
     return isSuccess(reply) ? 0 : 1;
   } catch (reason) {
     if (!(reason instanceof RaftmqError)) throw reason;
@@ -94,17 +89,14 @@ function printFailure(
 
 async function readRequest(
   command: LineCommand | string,
-  { positionals, options }: ParsedArgs,
+  { positionals, options }: Args,
 ): Promise<CliRequest> {
   const isRaw = typeof command === 'string';
-  const isTyped = options['typed'] !== undefined;
-  const isBytes = options['bytes'] !== undefined;
-  if (isTyped && isBytes) throwConfigError('--typed and --bytes cannot be combined; choose one');
+  const { typed: isTyped = false, bytes: isBytes = false } = options;
   const request = isRaw
     ? parseRaw(command, isTyped)
     : await parseArguments(command, positionals, isTyped);
-  if (options['stale'] !== undefined)
-    return { ...request, args: { ...request.args, read: 'stale' } };
+  if (options.stale) return { ...request, args: { ...request.args, read: 'stale' } };
   if (isRaw || isTyped || !takesValue(command)) return request;
   checkBytesOption(isBytes, positionals.at(-1));
   if (positionals.at(-1) !== '-') return request;
@@ -137,10 +129,9 @@ function printReply(request: CliRequest, reply: Result, isBytes: boolean): void 
     else print(formatValue(value));
     return;
   }
+  if (isGet) return;
   const { head, items } = formatReply(op, reply, paintFor(process.stdout), request);
-  const keyHint = head === 'absent' ? formatKeyEscapes(args['key']) : '';
-  if (!isGet) print([`${head}${keyHint}`, ...items].join('\n'));
-  else if (keyHint !== '') warn(`${head}${keyHint}`);
+  print([head, ...items].join('\n'));
 }
 
 /**

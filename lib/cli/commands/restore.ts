@@ -4,27 +4,25 @@ import { readBackupMetadata, restoreNodes } from '../../tools/backup/restore.ts'
 import { checkNoOtherNodes } from '../../tools/backup/restore-directories.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { checkPlatform } from '../../util/platform.ts';
-import { type ParsedArgs, resolveConfig } from '../arguments.ts';
 import {
   type ClusterPlan,
   describeStart,
   planCluster,
   printWarning,
 } from '../backup/new-cluster.ts';
-import { singlePositional } from '../node-paths.ts';
 import { withProgress } from '../progress.ts';
+import { resolveConfig } from '../settings.ts';
+import type { RESTORE } from '../syntax/files.ts';
+import type { ParsedArgs } from '../syntax/types.ts';
 import { printLine } from '../terminal.ts';
 
 /** `raftmq restore`: creates the data directories of a new cluster from a backup file. */
-export async function run(args: ParsedArgs): Promise<number> {
+export async function run(args: ParsedArgs<typeof RESTORE>): Promise<number> {
   checkPlatform();
   const config = resolveConfig(args);
   const { in: option, id, json } = args.options;
-  const file = singlePositional(
-    [...(option === undefined ? [] : [option]), ...args.positionals],
-    'no backup specified; usage: raftmq restore FILE',
-    'backup file',
-  );
+  const [file, other] = [option ?? [], args.positionals].flat();
+  if (!file || other) throwConfigError('specify one backup file; usage: raftmq restore FILE');
   const { cluster: oldName, snapshot } = await readBackupMetadata(file);
   const { configuration, checksum, index, term, rev } = snapshot;
   const old = { cluster: oldName, configuration, members: listVoters(configuration) };
@@ -40,9 +38,9 @@ export async function run(args: ParsedArgs): Promise<number> {
     const text =
       `${result.directory}: restored node ${node} of cluster ${JSON.stringify(cluster)} ` +
       `at entry ${index} of term ${term}, rev ${rev}`;
-    printLine(json === undefined ? text : JSON.stringify(result));
+    printLine(json ? JSON.stringify(result) : text);
   }
-  if (json === undefined) printLine(describeStart(args, config, plan, nodeIds));
+  if (!json) printLine(describeStart(args, config, plan, nodeIds));
   return 0;
 }
 

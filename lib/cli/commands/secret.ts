@@ -1,6 +1,6 @@
 import { listClusterKeys, readClientCredentials } from '../../auth/keyring.ts';
 import {
-  DERIVED_ROLES,
+  type DERIVED_ROLES,
   deriveRoleKey,
   findSecret,
   formatSecret,
@@ -8,13 +8,13 @@ import {
   isClusterKey,
   SECRET_VARIABLE,
 } from '../../auth/secret.ts';
-import { throwConfigError, throwConfigErrorIf } from '../../util/config-errors.ts';
-import type { ParsedArgs } from '../arguments.ts';
+import { throwConfigErrorIf } from '../../util/config-errors.ts';
+import type { SECRET } from '../syntax/access.ts';
+import type { ParsedArgs } from '../syntax/types.ts';
 import { printLine } from '../terminal.ts';
 
 /** `raftmq secret`: prints a value for `RAFTMQ_SECRET`. It contacts no node and writes no file. */
-export async function run({ options: { role, keys } }: ParsedArgs): Promise<number> {
-  throwConfigErrorIf(role !== undefined && keys !== undefined && 'give either --role or --keys');
+export async function run({ options: { role, keys } }: ParsedArgs<typeof SECRET>): Promise<number> {
   if (role !== undefined) printLine(formatRole(role));
   else printLine(keys === undefined ? generateSecret() : formatKeyFile(keys));
   return 0;
@@ -28,10 +28,7 @@ function formatKeyFile(path: string): string {
   return formatSecret(pairs.map((it) => it && { pair: key.pair, serverKey: it.publicKey }));
 }
 
-function formatRole(name: string): string {
-  const role =
-    DERIVED_ROLES.find((known) => known === name) ??
-    throwConfigError('--role must be read or write; the secret itself has the role admin');
+function formatRole(role: (typeof DERIVED_ROLES)[number]): string {
   const pairs = listClusterKeys(findSecret()) ?? [];
   throwConfigErrorIf(
     !pairs.some(Boolean) && `--role needs the cluster's secret: set ${SECRET_VARIABLE} to it`,

@@ -1,29 +1,25 @@
 import { type Channel, connect, RaftmqError } from '../../client/client.ts';
-import type { ParsedArgs } from '../arguments.ts';
-import { SEND_OPTIONS } from '../channels/options.ts';
-import { parseTimeout, resolveTarget } from '../connection-options.ts';
+import { resolveTarget } from '../connection-options.ts';
 import { describeProgress, forwardLines, type LineSink } from '../input/forward-lines.ts';
 import type { Line } from '../input/line-batches.ts';
 import { checkBytesOption, readValueArgument } from '../input/value-argument.ts';
-import { parseOptionValues } from '../options.ts';
 import { reportRequestFailure } from '../queues/failure.ts';
-import { parseChannelName, rejectExtraArgument } from '../queues/queue-name.ts';
-
-const USAGE = 'send NAME [VALUE]';
+import { parseName } from '../queues/queue-name.ts';
+import type { SEND } from '../syntax/channels.ts';
+import type { ParsedArgs } from '../syntax/types.ts';
 
 /**
  * `raftmq send`: sends one message on a channel, or one for each line of standard input.
  *
  * @returns 0 if every message was sent.
  */
-export async function run(args: ParsedArgs): Promise<number> {
-  const { bytes = false } = parseOptionValues(args.options, SEND_OPTIONS);
-  const [word, text, extra] = args.positionals;
-  const name = parseChannelName(word, USAGE);
-  rejectExtraArgument(extra, USAGE);
+export async function run(args: ParsedArgs<typeof SEND>): Promise<number> {
+  const { bytes = false } = args.options;
+  const [word, text] = args.positionals;
+  const name = parseName('channel', word);
   checkBytesOption(bytes, text);
   const target = resolveTarget(args);
-  const options = { ...target.options, ...parseTimeout(args) };
+  const options = { ...target.options, timeoutMs: args.options.timeout };
   if (text === undefined) {
     await using client = connect(options);
     return await forwardLines(new LineSender(client.channel(name)), target, false);

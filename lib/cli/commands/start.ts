@@ -6,22 +6,23 @@ import { lockHolder } from '../../storage/data-dir/lock.ts';
 import { checkNotMisplaced } from '../../storage/data-dir/misplaced.ts';
 import { StorageError } from '../../util/errors.ts';
 import { checkPlatform } from '../../util/platform.ts';
+import { parseLogRecord } from '../format/log.ts';
+import { type ExitStatus, listenForStop, spawnNode } from '../processes.ts';
 import {
+  formatInvocation,
   inlinePipedConfig,
-  type ParsedArgs,
   resolveConfig,
   toArgv,
   toClientArgv,
-} from '../arguments.ts';
-import { parseLogRecord } from '../format/log.ts';
-import { type ExitStatus, listenForStop, spawnNode } from '../processes.ts';
-import { formatInvocation } from '../program.ts';
+} from '../settings.ts';
 import { handleSignals } from '../signals.ts';
 import { formatBanner, formatUsageHints } from '../start/banner.ts';
 import { openConsole, type StartConsole } from '../start/console.ts';
 import { openLoginLink } from '../start/login.ts';
 import { checkPermissions, checkPorts, planStart, type StartPlan } from '../start/plan.ts';
 import { trackProgress } from '../start/progress.ts';
+import type { START } from '../syntax/nodes.ts';
+import type { ConfigArgs, ParsedArgs } from '../syntax/types.ts';
 
 /** Longer than a node's own shutdown timeout, so that a stuck node can still log the reason. */
 const SHUTDOWN_TIMEOUT_MS = 12_000;
@@ -32,7 +33,7 @@ const SHUTDOWN_TIMEOUT_MS = 12_000;
  *
  * @returns 1 if a node failed or had to be killed during shutdown.
  */
-export async function run(parsed: ParsedArgs): Promise<number> {
+export async function run(parsed: ParsedArgs<typeof START>): Promise<number> {
   checkPlatform();
   const config = resolveConfig(parsed);
   const args = inlinePipedConfig(parsed, config);
@@ -45,8 +46,7 @@ export async function run(parsed: ParsedArgs): Promise<number> {
   const startingNodes = config.nodes.filter(({ id }) => plan.starting.includes(id));
   await checkPorts(startingNodes, config.listen.host);
 
-  const isVerbose =
-    args.options['verbose'] !== undefined || args.settings['log.level'] !== undefined;
+  const isVerbose = parsed.options.verbose === true || args.settings['log.level'] !== undefined;
   const output = openConsole(config, plan.starting, isVerbose || config.log.level === 'debug');
   output.print(formatBanner(config, plan, output.paint));
   const startedAt = performance.now();
@@ -62,7 +62,7 @@ export async function run(parsed: ParsedArgs): Promise<number> {
   return await runNodes(config, args, plan, output, progress);
 }
 
-function nothingToStartError({ data }: Config, args: ParsedArgs, plan: StartPlan): StorageError {
+function nothingToStartError({ data }: Config, args: ConfigArgs, plan: StartPlan): StorageError {
   const { running, removed } = plan;
   const dataPath = resolve(data);
   if (running.size === 0) {
@@ -82,7 +82,7 @@ function nothingToStartError({ data }: Config, args: ParsedArgs, plan: StartPlan
 }
 
 /** Returns a function that gives the arguments of each node, apart from `--id`. */
-function createNodeArgv(config: Config, args: ParsedArgs, { joining }: StartPlan) {
+function createNodeArgv(config: Config, args: ConfigArgs, { joining }: StartPlan) {
   const members = config.nodes.filter(({ id }) => !joining.includes(id));
   const joinFlag = `--join=${members.map(({ client }) => client).join(',')}`;
   const level = config.log.level === 'debug' ? 'debug' : 'info';
@@ -93,7 +93,7 @@ function createNodeArgv(config: Config, args: ParsedArgs, { joining }: StartPlan
 /** Runs the nodes until all have exited, and stops them on a signal. */
 async function runNodes(
   config: Config,
-  args: ParsedArgs,
+  args: ConfigArgs,
   plan: StartPlan,
   output: StartConsole,
   progress: ReturnType<typeof trackProgress>,

@@ -2,14 +2,13 @@ import { connect, RaftmqError } from '../../client/client.ts';
 import { toJson, toText } from '../../protocol/msgpack/to-text.ts';
 import { printable } from '../../util/characters.ts';
 import { tryParse } from '../../util/config-errors.ts';
-import type { ParsedArgs } from '../arguments.ts';
 import { resolveTarget, warnIfUnreachable } from '../connection-options.ts';
 import { onStopSignal } from '../processes.ts';
-import { parseChannelName, rejectExtraArgument } from '../queues/queue-name.ts';
+import { parseName } from '../queues/queue-name.ts';
+import type { SUBSCRIBE } from '../syntax/channels.ts';
+import type { ParsedArgs } from '../syntax/types.ts';
 import { BufferedOutput, warn } from '../terminal.ts';
 import { parseJobValue } from '../tokenizer.ts';
-
-const USAGE = 'subscribe NAME';
 
 /**
  * `raftmq subscribe`: prints one line for each message of a channel, until Ctrl-C. A slow reader
@@ -17,11 +16,9 @@ const USAGE = 'subscribe NAME';
  *
  * @returns 0 after a stop signal, or 1 if the subscription failed.
  */
-export async function run(args: ParsedArgs): Promise<number> {
-  const [word, extra] = args.positionals;
-  const name = parseChannelName(word, USAGE);
-  rejectExtraArgument(extra, USAGE);
-  const format = args.options['json'] === undefined ? formatMessage : toJson;
+export async function run(args: ParsedArgs<typeof SUBSCRIBE>): Promise<number> {
+  const name = parseName('channel', args.positionals[0]);
+  const format = args.options.json ? toJson : formatMessage;
   const target = resolveTarget(args);
   await using client = connect(target.options);
   const output = new BufferedOutput();

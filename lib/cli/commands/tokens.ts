@@ -5,46 +5,31 @@ import { toJson } from '../../protocol/msgpack/to-text.ts';
 import { quote } from '../../protocol/quote.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { suggestion } from '../../util/suggest.ts';
-import { listOption, type ParsedArgs } from '../arguments.ts';
 import { formatKey } from '../format/reply.ts';
 import { editTokens } from '../gateway/edit-tokens.ts';
 import { hideFromGit } from '../hide-from-git.ts';
-import { rejectExtraArgument } from '../queues/queue-name.ts';
+import type { TOKENS } from '../syntax/gateway.ts';
+import type { ParsedArgs } from '../syntax/types.ts';
 import { formatTable, printLine, warn } from '../terminal.ts';
 
-const USAGES: ReadonlyMap<string, string> = new Map([
-  ['add', 'tokens add NAME --tokens FILE --allow GRANT...'],
-  ['update', 'tokens update NAME --tokens FILE --allow GRANT...'],
-  ['list', 'tokens list --tokens FILE [--json]'],
-  ['remove', 'tokens remove NAME --tokens FILE'],
-]);
-
 /** `raftmq tokens`: edits the token file of the HTTP gateway, which reloads it by itself. */
-export async function run(args: ParsedArgs): Promise<number> {
-  const [action = '', name, ...others] = args.positionals;
-  const usage = USAGES.get(action);
-  if (usage === undefined) {
-    const problem = action === '' ? 'no action specified' : `unknown action ${quote(action)}`;
-    throwConfigError(`tokens: ${problem}; ${suggestion(action, [...USAGES.keys()])}`);
-  }
-  const fail = (problem: string): never => throwConfigError(`${problem}; usage: raftmq ${usage}`);
-  const unused = Object.keys(args.options).find((option) => !usage.includes(`--${option}`));
-  if (unused !== undefined) fail(`--${unused} does not apply to ${action}`);
-  const file = args.options['tokens'] ?? fail('--tokens is missing');
-  if (action === 'list') {
-    rejectExtraArgument(name, usage);
-    list(file, args.options['json'] !== undefined);
-  } else if (name === undefined) fail('NAME is missing');
-  else if (action === 'remove') {
-    rejectExtraArgument(others[0], usage);
-    await remove(file, name);
-  } else {
-    const grants = listOption(args, 'allow');
-    if (grants.length === 0) fail(`--allow is missing; a grant is ${GRANT_FORMS}`);
-    const allow = [...new Set([...grants, ...others])];
-    await (action === 'add' ? add : update)(file, name, allow);
-    warnOfCaveats(allow);
-  }
+export async function run({
+  options,
+  positionals: [action, name],
+}: ParsedArgs<typeof TOKENS>): Promise<number> {
+  const { tokens: file = throwConfigError('--tokens FILE is missing'), json = false } = options;
+  const allow = [...new Set(options.allow)];
+  const setsGrants = action === 'add' || action === 'update';
+  if (setsGrants && allow.length === 0)
+    throwConfigError(`--allow is missing; a grant is ${GRANT_FORMS}`);
+  if (!setsGrants && allow.length > 0) throwConfigError(`--allow does not apply to ${action}`);
+  if (json && action !== 'list') throwConfigError(`--json does not apply to ${action}`);
+  if ((action === 'list') !== (name === undefined))
+    throwConfigError(`tokens ${action} ${name === undefined ? 'requires a' : 'takes no'} NAME`);
+  if (name === undefined) list(file, json);
+  else if (action === 'remove') await remove(file, name);
+  else await (action === 'add' ? add : update)(file, name, allow);
+  warnOfCaveats(allow);
   return 0;
 }
 

@@ -1,23 +1,20 @@
 import { once } from 'node:events';
+import { existsSync } from 'node:fs';
+import which from 'which';
 import { connect } from '../../client/client.ts';
 import { abortable } from '../../client/common/abort.ts';
 import { hasCode } from '../../client/common/error-policy.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { plural } from '../../util/plural.ts';
-import type { ParsedArgs } from '../arguments.ts';
 import { resolveTarget, throwWithAdvice } from '../connection-options.ts';
 import { exitCodeOf, reportStartFailure } from '../exit-codes.ts';
-import { findProgramProblem } from '../find-program.ts';
-import { parseOptionValues } from '../options.ts';
 import { DUPLICATE_SIGNAL_MS } from '../processes.ts';
 import { CommandWorker, STOP_SIGNALS } from '../queues/command-worker.ts';
-import { WORK_OPTIONS } from '../queues/options.ts';
-import { parseQueueName } from '../queues/queue-name.ts';
+import { parseName } from '../queues/queue-name.ts';
 import { checkKeepsResults } from '../queues/result.ts';
-import { SpaceCheck } from '../queues/space-check.ts';
+import type { WORK } from '../syntax/queues.ts';
+import type { ParsedArgs } from '../syntax/types.ts';
 import { warn } from '../terminal.ts';
-
-const USAGE = 'work QUEUE -- COMMAND [ARG...]';
 
 /**
  * `raftmq work`: runs a command for each job of a queue, until a signal stops it.
@@ -26,22 +23,26 @@ const USAGE = 'work QUEUE -- COMMAND [ARG...]';
  *
  * @returns 0 after a graceful stop, or one of the other codes in docs/commands.md.
  */
-export async function run(args: ParsedArgs): Promise<number> {
-  const options = parseOptionValues(args.options, WORK_OPTIONS);
+export async function run(args: ParsedArgs<typeof WORK>): Promise<number> {
+  const { options } = args;
   const [name, program, ...argv] = args.positionals;
-  const queue = parseQueueName(name, USAGE);
-  if (!program) throwConfigError(`the command is missing; usage: raftmq ${USAGE}`);
+  const queue = parseName('queue', name);
+  if (!program) throwConfigError('the command is empty');
   const target = resolveTarget(args);
-  const problem = findProgramProblem(program);
-  if (problem !== null) return reportStartFailure(program, problem);
+  // A wrong command must fail before the first job arrives.
+  if (
+    which.sync(program, { path: process.env['PATH'] ?? '/usr/bin:/bin', nothrow: true }) === null
+  ) {
+    const code = program.includes('/') && existsSync(program) ? 'EACCES' : 'ENOENT';
+    return reportStartFailure(program, { code, message: 'it is not an executable file' });
+  }
 
   await using client = connect(target.options);
   // A worker sits through any outage, but a wrong endpoint should fail the command at once.
   await client.status().catch((reason: unknown) => throwWithAdvice(target, reason));
   // This is only a warning, because the application may configure the queue after the worker has started.
   if (options.result) void checkKeepsResults(client.queue(queue)).catch(() => {});
-  const spaceCheck = new SpaceCheck(client, target);
-  const commands = new CommandWorker(client, queue, { ...options, program, argv }, spaceCheck);
+  const commands = new CommandWorker(client, queue, { ...options, program, argv });
   const { worker } = commands;
   // The library would repeat a fatal error as a warning, and advise its own options for a slow stop.
   worker.signal.addEventListener('abort', () => process.removeAllListeners('warning'));

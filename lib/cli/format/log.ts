@@ -3,7 +3,6 @@ import type { Config } from '../../../config/schema.ts';
 import { attempt } from '../../util/attempt.ts';
 import { formatLogMessage, formatLogValue } from '../../util/log-messages.ts';
 import { createLogger, type LogFields, type Logger, RESERVED_FIELDS } from '../../util/logger.ts';
-import { adaptCommands } from '../program.ts';
 import { type Paint, paintFor, plain, type Style, timeOfDay } from '../terminal.ts';
 import { LineOutput } from './line-output.ts';
 
@@ -84,7 +83,7 @@ export function formatLogRecord(record: LogRecord, paint: Paint, withNode: boole
   const { level, event, node } = record;
   const { stack, ...fields } = record.fields;
   const { text: message, rest } = formatLogMessage(event, fields);
-  const text = adaptCommands(message);
+  const text = message;
   const style = LEVEL_STYLES[level] ?? 'dim';
   const parts = [
     paint('dim', timeOfDay(record.time)),

@@ -6,9 +6,7 @@ import { toText } from '../../protocol/msgpack/to-text.ts';
 import { OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import { printable, TYPOGRAPHIC_QUOTE, unambiguous } from '../../util/characters.ts';
 import { plural } from '../../util/plural.ts';
-import { adaptCommands } from '../program.ts';
 import type { Paint } from '../terminal.ts';
-import { toCommandTerms } from './command-terms.ts';
 
 /**
  * A reply as text: a headline, and the items if the reply is a list. Scripts parse these lines, so
@@ -61,7 +59,7 @@ export function formatFailure(
 ): FormattedReply {
   const label = `error ${code} (${outcome})`;
   return {
-    head: `${paint(outcome === 'unknown' ? 'yellow' : 'red', label)} ${printable(adaptCommands(toCommandTerms(message)))}`,
+    head: `${paint(outcome === 'unknown' ? 'yellow' : 'red', label)} ${printable(message)}`,
     items: [],
   };
 }

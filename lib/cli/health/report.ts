@@ -120,7 +120,7 @@ export function findSpaceProblem(survey: Survey): string | null {
  * Returns the space of a node whose limit makes the cluster reject writes. Neither a minority of full
  * disks nor the quota of a follower does that.
  */
-export function findReachedLimit(survey: Survey): Status['space'] {
+function findReachedLimit(survey: Survey): Status['space'] {
   const statuses = listReached(survey).map(({ status }) => status);
   const leader = findLeader(survey);
   const overQuota = (leader ? [leader] : statuses).find(({ space }) => space?.limit === 'quota');

@@ -1,6 +1,5 @@
 import type { Undecodable } from '../../util/decode.ts';
 import { ConfigError } from '../../util/errors.ts';
-import { toCommandTerms } from '../format/command-terms.ts';
 import { warn } from '../terminal.ts';
 import { parseJobValue } from '../tokenizer.ts';
 
@@ -70,7 +69,7 @@ export class LineBatches {
         this.#batch.push({ number, value });
       } catch (reason) {
         if (!(reason instanceof ConfigError)) throw reason;
-        return `line ${number}: ${toCommandTerms(reason.message)}`;
+        return `line ${number}: ${reason.message}`;
       }
       this.#characters += text.length;
       if (this.#batch.length === 1) this.#wakeTaker?.();

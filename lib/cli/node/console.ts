@@ -5,7 +5,7 @@ import type { RaftContext } from '../../server/context.ts';
 import { createLogger, type Logger } from '../../util/logger.ts';
 import { LineOutput } from '../format/line-output.ts';
 import { isPretty, openLogger } from '../format/log.ts';
-import { formatInvocation } from '../program.ts';
+import { formatInvocation } from '../settings.ts';
 import { formatListing, paintFor } from '../terminal.ts';
 import { watchForeground } from './foreground.ts';
 import { formatStarting, formatStatus, type NodeSample } from './format-status.ts';

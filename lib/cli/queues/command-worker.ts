@@ -12,16 +12,15 @@ import { describeReason, withoutStack } from '../../client/features/queues/reaso
 import { toText } from '../../protocol/msgpack/to-text.ts';
 import { printable } from '../../util/characters.ts';
 import { exitCodeOf } from '../exit-codes.ts';
-import type { OptionValues } from '../options.ts';
 import { listProcesses } from '../supervision/process-table.ts';
 import { type Exit, KILL_AFTER_MS_DEFAULT, stopRemaining, terminate } from '../supervision/stop.ts';
+import type { WORK } from '../syntax/queues.ts';
+import type { OptionValues } from '../syntax/types.ts';
 import { warn } from '../terminal.ts';
 import { ResultFile } from './job-output.ts';
 import { JobProcess } from './job-process.ts';
-import type { WORK_OPTIONS } from './options.ts';
-import type { SpaceCheck } from './space-check.ts';
 
-export type CommandSpec = OptionValues<typeof WORK_OPTIONS> & {
+export type CommandSpec = OptionValues<typeof WORK.options> & {
   readonly program: string;
   readonly argv: readonly string[];
 };
@@ -48,11 +47,9 @@ export class CommandWorker {
   readonly #queue: string;
   readonly #spec: CommandSpec;
   readonly #processes = new Set<JobProcess>();
-  readonly #spaceCheck: SpaceCheck;
 
-  constructor(client: Client, queue: string, spec: CommandSpec, spaceCheck: SpaceCheck) {
+  constructor(client: Client, queue: string, spec: CommandSpec) {
     this.#queue = queue;
-    this.#spaceCheck = spaceCheck;
     this.#spec = spec;
     const options = { concurrency: spec.concurrency, prefetch: spec.prefetch, ttlMs: spec.ttl };
     this.worker = client.queue(queue).work((job) => this.#handle(job), options);
@@ -84,7 +81,6 @@ export class CommandWorker {
   }
 
   async #handle(job: Job): Promise<unknown> {
-    const startMs = performance.now();
     let running: JobProcess;
     let output: ResultFile | undefined;
     try {
@@ -109,10 +105,6 @@ export class CommandWorker {
       const reason = `${failure}, because the output of the worker was closed`;
       return await conclude(job, { kind: 'interrupted', reason });
     }
-    // A command that was stopped did not fail for lack of space.
-    const limit = failure.startsWith(EXITED) ? await this.#spaceCheck.findLimit(startMs) : null;
-    // The library reports this, and refunds the attempt if the job may run again.
-    if (limit) throw clientError('work', 'NO_SPACE', `job ${job.id} ${failure} while ${limit}`);
     warn(`raftmq: job ${job.id} failed on attempt ${job.attempt}: ${printable(failure)}`);
     // A job whose lease has ended is no longer this worker's to retry.
     return await conclude(job, { kind: 'retried', reason: describeReason(failure) }).catch(

@@ -1,8 +1,9 @@
 /** Derives the flags of the commands from the tables of settings and job options in queue-fields.ts. */
+
 import { integer, type ValueType } from '../../../config/values.ts';
 import { excludeRemoval } from '../../protocol/client/field-spec.ts';
 import type { Argument, ArgumentTable } from '../../protocol/client/operations.ts';
-import type { OptionSpec, OptionTable } from '../options.ts';
+import type { OptionSpec, OptionTable } from '../syntax/types.ts';
 
 /** Parsed flags by their names, or options by their names in the library. */
 export type Values = Readonly<Record<string, unknown>>;

@@ -3,7 +3,7 @@ import { type Queue, RaftmqError } from '../../client/client.ts';
 import { toJson, toText } from '../../protocol/msgpack/to-text.ts';
 import { printable } from '../../util/characters.ts';
 import type { Target } from '../connection-options.ts';
-import { formatInvocation } from '../program.ts';
+import { formatInvocation } from '../settings.ts';
 import { printLine, warn } from '../terminal.ts';
 import { reportRequestFailure } from './failure.ts';
 

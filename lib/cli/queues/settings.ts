@@ -2,21 +2,17 @@
 import type { Queue } from '../../client/client.ts';
 import { QUEUE_SETTINGS } from '../../protocol/client/queue-fields.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
-import { describeFlags, readFlags, type Values } from './field-flags.ts';
-import { parseQueueName } from './queue-name.ts';
+import { readFlags, type Values } from './field-flags.ts';
+import { parseName } from './queue-name.ts';
 
 export type SettingChanges = Parameters<Queue['configure']>[0];
 
 /** The settings other than `redeliver`, which a second flag turns off. */
 const { redeliver: _, ...SETTINGS } = QUEUE_SETTINGS;
 
-export const SETTING_FLAGS = [...Object.keys(describeFlags(SETTINGS)), 'redeliver', 'no-redeliver'];
-
 /** @throws {ConfigError} if the flags do not fit together, or do not fit the queue. */
 export function parseSettings(flags: Values, queue: string | undefined): SettingChanges {
   const { redeliver, 'no-redeliver': isOff, 'rate-limit': count, 'rate-period': period } = flags;
-  if (redeliver && isOff)
-    throwConfigError('--redeliver and --no-redeliver cannot be combined; choose one');
   // The period has no default, because changing only the count of an hourly limit would then multiply it.
   if (typeof count === 'number' && period === undefined)
     throwConfigError(
@@ -25,11 +21,7 @@ export function parseSettings(flags: Values, queue: string | undefined): Setting
   if (typeof count !== 'number' && period !== undefined)
     throwConfigError('--rate-period requires --rate-limit N');
   const target = flags['dead-letter-queue'];
-  if (typeof target === 'string' && target !== 'none') checkDeadLetterQueue(target, queue);
-  return { ...readFlags(SETTINGS, flags), redeliver: isOff ? false : redeliver } as SettingChanges;
-}
-
-function checkDeadLetterQueue(target: string, queue: string | undefined): void {
-  if (parseQueueName(target, 'queues QUEUE --dead-letter-queue NAME') === queue)
+  if (typeof target === 'string' && target !== 'none' && parseName('queue', target) === queue)
     throwConfigError('--dead-letter-queue names the queue itself; name another queue');
+  return { ...readFlags(SETTINGS, flags), redeliver: isOff ? false : redeliver } as SettingChanges;
 }

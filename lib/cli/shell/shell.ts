@@ -1,10 +1,11 @@
 import { on } from 'node:events';
 import { connect } from '../../client/client.ts';
 import type { Undecodable } from '../../util/decode.ts';
-import type { ParsedArgs } from '../arguments.ts';
-import { adviseOnce, parseTimeout, resolveTarget } from '../connection-options.ts';
+import { adviseOnce, resolveTarget } from '../connection-options.ts';
 import { exitCodeOf } from '../exit-codes.ts';
 import { WATCH } from '../request-parser.ts';
+import type { SHELL } from '../syntax/requests.ts';
+import type { ParsedArgs } from '../syntax/types.ts';
 import { paintFor, printLine, warn } from '../terminal.ts';
 import { formatShellHelp, runShellCommand, type ShellContext } from './commands.ts';
 import {
@@ -19,20 +20,20 @@ import { ShellLocks } from './locks.ts';
 import { findLibraryCommand, parseShellLine } from './syntax.ts';
 
 /** `raftmq shell`: an interactive prompt for requests, with completion and history. */
-export async function run(args: ParsedArgs): Promise<number> {
+export async function run(args: ParsedArgs<typeof SHELL>): Promise<number> {
   const target = resolveTarget(args);
   const isTerminal = process.stdin.isTTY === true;
-  const hasTypedValues = args.options['typed'] !== undefined;
+  const hasTypedValues = args.options.typed === true;
   // A script may run before the cluster that it started is ready, so wait unless a user is typing.
   const client = connect({
     ...target.options,
-    ...parseTimeout(args),
+    timeoutMs: args.options.timeout,
     awaitStart: !isTerminal,
     rawValues: hasTypedValues,
   });
-  const history = openHistory(isTerminal ? args.options['history'] : 'none');
+  const history = openHistory(isTerminal ? args.options.history : 'none');
   let historyLines: readonly string[] = history.lines;
-  const locks = new ShellLocks(client, parseTimeout(args).timeoutMs);
+  const locks = new ShellLocks(client, args.options.timeout);
   if (isTerminal)
     printLine(
       `${target.endpoints.join(', ')}\nType help to list the commands. Press Ctrl-D to exit.`,

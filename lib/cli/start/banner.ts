@@ -2,8 +2,8 @@ import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import type { Config } from '../../../config/schema.ts';
 import { plural } from '../../util/plural.ts';
-import { type ParsedArgs, toClientArgv } from '../arguments.ts';
-import { formatInvocation } from '../program.ts';
+import { formatInvocation, toClientArgv } from '../settings.ts';
+import type { ConfigArgs } from '../syntax/types.ts';
 import { formatTable, type Paint } from '../terminal.ts';
 import type { StartConsole } from './console.ts';
 import type { StartPlan } from './plan.ts';
@@ -47,7 +47,7 @@ function describeDataDirectory({ data }: Config, ids: readonly number[]): string
 /** @param link the login link of this run, if there is one. */
 export function formatUsageHints(
   link: string | null,
-  args: ParsedArgs,
+  args: ConfigArgs,
   { paint, logPath }: Pick<StartConsole, 'paint' | 'logPath'>,
 ): string {
   const settings = toClientArgv(args);

@@ -4,7 +4,7 @@ import { loadKeyring } from '../../auth/keyring.ts';
 import { findSecret, parseClusterSecret } from '../../auth/secret.ts';
 import { toDashboardUrl } from '../../server/access/dashboard-auth.ts';
 import { openRunLogin } from '../../storage/data-dir/run-login.ts';
-import { formatInvocation } from '../program.ts';
+import { formatInvocation } from '../settings.ts';
 import type { StartPlan } from './plan.ts';
 
 export type LoginLink = Disposable & { readonly url: string };

@@ -101,7 +101,7 @@ test.serial('--typed rejects malformed input with exit code 2 and writes nothing
     [['put', 'bad', 'hello'], /VALUE must be JSON/],
     [['put', 'bad', '-'], /standard input is empty/],
     [['put', 'bad', `@${join(cluster.directory, 'missing')}`], /cannot read @.*ENOENT/],
-    [['put', 'bad', '-', '--bytes'], /cannot be combined/],
+    [['put', 'bad', '-', '--bytes'], /cannot be used with/],
     [['cas', 'bad', '-', '-'], /only one argument can be -/],
     [
       ['{"op":"txn","then":[{"op":"put","key":"bad","value":{"$x":1}}]}'],

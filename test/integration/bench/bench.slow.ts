@@ -1,5 +1,4 @@
 import test, { type ExecutionContext } from 'ava';
-import { parseCommandLine } from '../../../lib/cli/arguments.ts';
 import { ClosedLoop } from '../../../lib/cli/bench/closed-loop.ts';
 import type {
   BenchCluster,
@@ -14,12 +13,13 @@ import { type BenchOptions, parseBenchOptions } from '../../../lib/cli/bench/opt
 import { openProtocolTarget } from '../../../lib/cli/bench/protocol-target.ts';
 import { preloadOperations } from '../../../lib/cli/bench/workload.ts';
 import { runBenchmark } from '../../../lib/cli/commands/bench.ts';
-import { BENCH } from '../../../lib/cli/options.ts';
+import { parseCommandLine } from '../../../lib/cli/parser.ts';
+import { BENCH_COMMAND } from '../../../lib/cli/syntax/bench.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { FakeNode, FakeStore, fakeErrorReply } from '../client/fake-node.ts';
 
 const parse = (argv: readonly string[]): BenchOptions =>
-  parseBenchOptions(parseCommandLine(argv, BENCH));
+  parseBenchOptions(parseCommandLine(argv, BENCH_COMMAND));
 
 /** A single in-process node that replies immediately. */
 async function fakeCluster(): Promise<RaftmqCluster & FakeNode> {

@@ -5,20 +5,20 @@ import { existsSync, mkdirSync, readdirSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { basename, join } from 'node:path';
 import test from 'ava';
-import { parseCommandLine } from '../../../lib/cli/arguments.ts';
 import { type BenchCluster, RaftmqCluster } from '../../../lib/cli/bench/cluster.ts';
 import { withHarness } from '../../../lib/cli/bench/harness.ts';
 import { describeHost, readCpuMicros, readMemoryUsage } from '../../../lib/cli/bench/host-info.ts';
 import { parseBenchOptions } from '../../../lib/cli/bench/options.ts';
-import { BENCH } from '../../../lib/cli/options.ts';
+import { parseCommandLine } from '../../../lib/cli/parser.ts';
 import type { ExitStatus, NodeProcess } from '../../../lib/cli/processes.ts';
+import { BENCH_COMMAND } from '../../../lib/cli/syntax/bench.ts';
 import { ConfigError } from '../../../lib/util/errors.ts';
 import { freePorts } from '../../../lib/util/free-ports.ts';
 import { testIf } from '../../support/prerequisite.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 const optionsWithDataDirectory = (parent: string) =>
-  parseBenchOptions(parseCommandLine(['--data', parent], BENCH));
+  parseBenchOptions(parseCommandLine(['--data', parent], BENCH_COMMAND));
 
 test('describeHost reports cores, Node.js version, OS, file system and fsync latency', (t) => {
   const line = describeHost(temporaryDirectory(t));

@@ -1,8 +1,8 @@
 import test from 'ava';
-import { parseCommandLine } from '../../../lib/cli/arguments.ts';
 import { withHarness } from '../../../lib/cli/bench/harness.ts';
 import { parseBenchOptions } from '../../../lib/cli/bench/options.ts';
-import { BENCH } from '../../../lib/cli/options.ts';
+import { parseCommandLine } from '../../../lib/cli/parser.ts';
+import { BENCH_COMMAND } from '../../../lib/cli/syntax/bench.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 const CASES = [
@@ -15,7 +15,7 @@ for (const { flags, isOpen, outsider } of CASES) {
   const subject = `${isOpen ? 'the open' : 'a'} cluster of bench ${flags.join(' ')}`.trim();
   test.serial(`${subject} serves its driver, and an outsider is ${outsider}`, async (t) => {
     const argv = [...flags, '--nodes', '1', '--keys', '5', '--data', temporaryDirectory(t)];
-    const options = parseBenchOptions(parseCommandLine(argv, BENCH));
+    const options = parseBenchOptions(parseCommandLine(argv, BENCH_COMMAND));
     const code = await withHarness(options, async (harness) => {
       const cluster = await harness.startCluster('data', { isOpen });
       await harness.preload(cluster, {});

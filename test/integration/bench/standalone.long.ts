@@ -123,7 +123,7 @@ test('the cost benchmark lists its options with --help', (t) => {
 
 test('the cost benchmark rejects an unknown operation in --ops', (t) => {
   const { status, stderr } = runBenchScript('cost', '--ops', 'put,scan');
-  t.regex(stderr, /^--ops put,scan: /);
+  t.regex(stderr, /'--ops <LIST>' argument 'put,scan' is invalid/);
   t.is(status, 2);
 });
 
@@ -212,7 +212,7 @@ testOnLinux('the capacity benchmark rejects a size that the disk cannot hold', (
 
 test('the everyday benchmark rejects a row without its size', (t) => {
   const { status, stderr } = runBenchScript('everyday/main', '--rows', 'jobs');
-  t.regex(stderr, /^--rows jobs: /);
+  t.regex(stderr, /'--rows <LIST>' argument 'jobs' is invalid/);
   t.is(status, 2);
 });
 

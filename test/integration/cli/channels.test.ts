@@ -166,12 +166,12 @@ test.serial('subscribe reports a gap on standard error when its node stops', asy
 
 test.serial('the channel commands reject invalid usage', async (t) => {
   for (const [commandLine, problem] of [
-    ['send', /the channel name is missing/],
+    ['send', /missing required argument 'NAME'/],
     ['send a\u001b 1', /invalid channel name "a\\u001b"/],
-    ['send a b c', /unexpected argument "c"/],
+    ['send a b c', /too many arguments .*, c\./],
     ['send a --bytes', /--bytes requires -/],
-    ['subscribe', /the channel name is missing/],
-    ['subscribe a b', /unexpected argument "b"/],
+    ['subscribe', /missing required argument 'NAME'/],
+    ['subscribe a b', /too many arguments .*, b\./],
   ] as const) {
     const { code, stderr } = await start(commandLine).finish();
     t.is(code, 2, commandLine);

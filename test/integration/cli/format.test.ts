@@ -14,7 +14,6 @@ import {
 import { join, relative } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
 import test from 'ava';
-import { parseCommandLine, resolveConfig } from '../../../lib/cli/arguments.ts';
 import { EventDeduplicator, formatEvent } from '../../../lib/cli/commands/events.ts';
 import { formatCommand } from '../../../lib/cli/commands/log.ts';
 import { type DroppedLines, LineOutput } from '../../../lib/cli/format/line-output.ts';
@@ -25,6 +24,7 @@ import {
   formatReply,
   toSingleLine,
 } from '../../../lib/cli/format/reply.ts';
+import { resolveConfig } from '../../../lib/cli/settings.ts';
 import { formatBanner } from '../../../lib/cli/start/banner.ts';
 import { openLogFile } from '../../../lib/cli/start/console.ts';
 import { colored, plain, sanitize } from '../../../lib/cli/terminal.ts';
@@ -184,7 +184,7 @@ test('formatted output contains no control characters, and JSON output keeps its
 
 test('the start banner names the data directory and the nodes that start empty', (t) => {
   const data = temporaryDirectory(t);
-  const args = parseCommandLine(['--nodes', '3', '--data', relative('', data)], {});
+  const args = { settings: { nodes: '3', data: relative('', data) }, configFile: null };
   const plan = { starting: [1, 2, 3], joining: [], running: new Map(), removed: [] };
   const firstLine = () => formatBanner(resolveConfig(args), plan, plain).split('\n')[0];
   const createNodeData = (id: number): void => {

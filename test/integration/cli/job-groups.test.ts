@@ -87,14 +87,26 @@ test.serial('queues sets and removes the limit of groups and the dead letter que
 
 test.serial('wrong flags for groups and dead letter queues change nothing', async (t) => {
   for (const [problem, commandLine] of [
-    [/--replace cannot be combined with --group/, 'publish wrong 1 --key a --replace --group g'],
+    [
+      /(?=.*'--replace\b)(?=.*'--group\b).* cannot be used with/,
+      'publish wrong 1 --key a --replace --group g',
+    ],
     [/--group/, 'publish wrong 1 --group='],
     [/--group/, 'queues wrong --group='],
-    [/--group and --purge cannot be combined/, 'queues wrong --group g --purge'],
-    [/--group and --retry-dead cannot be combined/, 'queues wrong --group g --retry-dead'],
-    [/--group and --state cannot be combined/, 'queues wrong --group g --state ready'],
-    [/--reverse applies only to --state/, 'queues wrong --group g --reverse'],
-    [/--max-running-per-group 0: expected .*, or none/, 'queues wrong --max-running-per-group 0'],
+    [/(?=.*'--group\b)(?=.*'--purge\b).* cannot be used with/, 'queues wrong --group g --purge'],
+    [
+      /(?=.*'--group\b)(?=.*'--retry-dead\b).* cannot be used with/,
+      'queues wrong --group g --retry-dead',
+    ],
+    [
+      /(?=.*'--group\b)(?=.*'--state\b).* cannot be used with/,
+      'queues wrong --group g --state ready',
+    ],
+    [/--reverse requires --state/, 'queues wrong --group g --reverse'],
+    [
+      /'--max-running-per-group <\w+>' argument '0' is invalid. Expected .*, or none/,
+      'queues wrong --max-running-per-group 0',
+    ],
     [/--dead-letter-queue names the queue itself/, 'queues wrong --dead-letter-queue wrong'],
     [/--dead-letter-queue/, 'queues wrong --dead-letter-queue='],
     [/invalid queue name "a\\tb"/, 'queues wrong --backoff 1 --dead-letter-queue a\tb'],

@@ -133,21 +133,36 @@ test('keys, groups, names of workers and reasons cannot control the terminal', (
 
 test.serial('the flags of keys, repetition and retention reject wrong combinations', async (t) => {
   for (const [problem, commandLine, ...words] of [
-    [/--key and --unique cannot be combined/, 'publish wrong 1 --key a --unique a'],
+    [/(?=.*'--key\b)(?=.*'--unique\b).* cannot be used with/, 'publish wrong 1 --key a --unique a'],
     [/--key requires VALUE/, 'publish wrong --key a'],
-    [/--replace requires --key KEY or --unique KEY/, 'publish wrong 1 --replace'],
+    [/--replace requires --key or --unique/, 'publish wrong 1 --replace'],
     [/--every requires --key/, 'publish wrong 1 --every 1000'],
     [/--cron requires --key/, 'publish wrong 1 --unique a --cron @daily'],
-    [/--cron and --every cannot be/, 'publish wrong 1 --key a --cron @daily --every 1000'],
-    [/--delay and --every cannot be/, 'publish wrong 1 --key a --delay 0 --every 1000'],
+    [
+      /(?=.*'--cron\b)(?=.*'--every\b).* cannot be used with/,
+      'publish wrong 1 --key a --cron @daily --every 1000',
+    ],
+    [
+      /(?=.*'--delay\b)(?=.*'--every\b).* cannot be used with/,
+      'publish wrong 1 --key a --delay 0 --every 1000',
+    ],
     [/--time-zone requires --cron/, 'publish wrong 1 --key a --every 1000 --time-zone UTC'],
-    [/--time-zone must be .*Mars/, 'publish wrong 1 --key a --cron @daily --time-zone Mars'],
-    [/--cron .*61/, 'publish wrong 1 --key a --cron', '61 * * * *'],
-    [/--every 0: expected/, 'publish wrong 1 --key a --every 0'],
-    [/--max-attempts 0: expected/, 'publish wrong 1 --max-attempts 0'],
-    [/--get and --get-key cannot be/, 'queues wrong --get 1 --get-key a'],
-    [/--remove-key and --keep-dead cannot be/, 'queues wrong --remove-key a --keep-dead 0'],
-    [/--keep-dead none: expected an integer .*, or all/, 'queues wrong --keep-dead none'],
+    [/timeZone must be .*Mars/, 'publish wrong 1 --key a --cron @daily --time-zone Mars'],
+    [/cron .*61/, 'publish wrong 1 --key a --cron', '61 * * * *'],
+    [/'--every <\w+>' argument '0' is invalid. Expected/, 'publish wrong 1 --key a --every 0'],
+    [
+      /'--max-attempts <\w+>' argument '0' is invalid. Expected/,
+      'publish wrong 1 --max-attempts 0',
+    ],
+    [/(?=.*'--get\b)(?=.*'--get-key\b).* cannot be used with/, 'queues wrong --get 1 --get-key a'],
+    [
+      /(?=.*'--remove-key\b)(?=.*'--keep-dead\b).* cannot be used with/,
+      'queues wrong --remove-key a --keep-dead 0',
+    ],
+    [
+      /'--keep-dead <\w+>' argument 'none' is invalid. Expected an integer .*, or all/,
+      'queues wrong --keep-dead none',
+    ],
   ] as const) {
     const { code, stderr } = await run(commandLine, ...words);
     t.is(code, 2, commandLine);
@@ -165,7 +180,7 @@ test.serial(
     await (await take('mixed'))();
     t.is(await output(`queues mixed --retry ${id}`), 'retried 1 dead letter');
     t.regex(await output('queues mixed --repeating'), /^job \d+, delayed.*key s, repeats.*"s"$/);
-    t.regex((await run('queues mixed --keep-repeating')).stderr, /applies only to --purge/);
+    t.regex((await run('queues mixed --keep-repeating')).stderr, /requires --purge/);
     t.is(await output('queues mixed --purge --keep-repeating'), 'purged 1 job');
     t.regex(await output('queues mixed --purge'), /^purged 1 job, including 1 repeating job/);
     t.regex(await output('queues mixed --redeliver'), /, redeliver$/);

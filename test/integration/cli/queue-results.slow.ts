@@ -54,11 +54,11 @@ test.serial('flags that cannot work are rejected before anything changes', async
     ['queues q --rate-limit 5', 2, /requires --rate-period/],
     ['queues q --rate-period 5', 2, /requires --rate-limit/],
     ['queues q --max-running 0', 2, /or none/],
-    ['queues q --purge --state delayed --limit 1', 2, /cannot be combined/],
-    ['queues q --reverse', 2, /add --state/],
+    ['queues q --purge --state delayed --limit 1', 2, /cannot be used with/],
+    ['queues q --reverse', 2, /requires --state/],
     ['publish q --result', 2, /requires VALUE/],
     ['publish q 1 --wait 5', 2, /requires --result/],
-    ['publish q 1 --result --key k --every 5', 2, /repeating job/],
+    ['publish q 1 --result --key k --every 5', 2, /cannot be used with option .--result/],
     ['publish q 1 --result', 1, /--keep-completed/],
   ] as const) {
     const { code, stderr } = await run(line);

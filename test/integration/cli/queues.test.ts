@@ -232,16 +232,16 @@ test.serial('JSON requests and transactions accept queue operations', async (t) 
 
 test.serial('the queue commands reject invalid usage', async (t) => {
   for (const [commandLine, problem] of [
-    ['publish', /the queue name is missing/],
+    ['publish', /missing required argument 'QUEUE'/],
     ['publish a\u001b 1', /invalid queue name "a\\u001b"/],
-    ['publish q a b', /unexpected argument "b"/],
+    ['publish q a b', /too many arguments .*, b\./],
     ['publish q --bytes', /--bytes requires -/],
-    ['publish q 1 --delay soon', /--delay soon: expected/],
-    ['work -- env true', /the queue name is missing/],
-    ['work q', /the command is missing/],
-    ['work q --concurrency 0', /--concurrency 0: expected/],
-    ['queues --purge', /the queue name is missing/],
-    ['queues q --purge --retry-dead', /cannot be combined/],
+    ['publish q 1 --delay soon', /'--delay <\w+>' argument 'soon' is invalid. Expected/],
+    ['work -- env true', /missing required argument 'QUEUE'/],
+    ['work q', /missing required argument 'COMMAND'/],
+    ['work q --concurrency 0', /'--concurrency <\w+>' argument '0' is invalid. Expected/],
+    ['queues --purge', /--purge requires QUEUE/],
+    ['queues q --purge --retry-dead', /cannot be used with/],
   ] as const) {
     const { code, stderr } = await run(commandLine);
     t.is(code, 2, commandLine);

@@ -31,7 +31,7 @@ const CASES: readonly CommandCase[] = [
   ['put photo 1 --bytes', '', 2, '', /--bytes requires -/],
   ['get nothing', '', 1, ''],
   ['get number --stale', '', 0, '-5\n'],
-  ['put number 6 --stale', '', 2, '', /unknown option --stale/],
+  ['put number 6 --stale', '', 2, '', /unknown option '--stale'/],
   ['get nothing --json', '', 1, /^\{"id":1,"ok":true,"found":false/],
   ['cas number rev:99 6', '', 1, 'not swapped, it is -5\n'],
   ['cas number -5 6', '', 0, /^swapped/],
@@ -39,19 +39,13 @@ const CASES: readonly CommandCase[] = [
   ['{"op":"get","key":"number"}', '', 0, '6\n'],
   ['{"op":"get"', '', 2, '', /must be a JSON request/],
   ['delete map', '', 0, /^deleted/],
-  [
-    'put a b c',
-    '',
-    2,
-    '',
-    /unexpected argument "c" \(quote arguments that contain whitespace\); usage: put KEY VALUE/,
-  ],
-  ['put a', '', 2, '', /VALUE is missing/],
+  ['put a b c', '', 2, '', /too many arguments .*, c\./],
+  ['put a', '', 2, '', /missing required argument 'VALUE'/],
   ['put a -', '{"a":', 2, '', /standard input: Unexpected end of JSON/],
-  ['put a 1 --ttl soon', '', 2, '', /--ttl soon/],
-  ['get a --ttl 5', '', 2, '', /unknown option --ttl/],
+  ['put a 1 --ttl soon', '', 2, '', /'--ttl <MS>' argument 'soon'/],
+  ['get a --ttl 5', '', 2, '', /unknown option '--ttl'/],
   ['grant 100', '', 1, '', /UNKNOWN_OP \(rejected\) no operation is called lease.grant/],
-  ['set a 1', '', 2, '', /did you mean put\?/],
+  ['ptu a 1', '', 2, '', /Did you mean put\?/],
 ];
 
 const startFakeNode = async (t: ExecutionContext) => {

@@ -58,7 +58,7 @@ test('a mistake is explained, and changes no file', async (t) => {
     [add, /is damaged/, valid.replace(/"leaseKey": "\w+"/, '"leaseKey": ""')],
     ['gateway --listen 0.0.0.0:1', /--behind-proxy/],
     ['gateway --listen 8080', /expected HOST:PORT/],
-    ['gateway --tls-cert a.pem', /both --tls-cert and --tls-key/],
+    ['gateway --tls-cert a.pem', /--tls-cert requires --tls-key/],
   ];
   for (const [line, message, content = valid] of mistakes) {
     writeFileSync(file, content);

@@ -5,7 +5,6 @@ import type { Job } from '../../../lib/client/client.ts';
 import { smallDiskTest } from '../../e2e/support/small-disk.ts';
 import { fillDisk, startSingleNode } from '../../support/single-node.ts';
 import { eventually } from '../../support/wait.ts';
-import { command } from '../cli/command.ts';
 import { createGate, outcomeOf, untilCounts } from './queue-fixture.ts';
 import { checkBacklogDrains } from './space-drain.ts';
 
@@ -79,19 +78,6 @@ smallDiskTest(
     await eventually(async () => (await countRejections()) > 2);
     await worker.close({ waitMs: 100 });
     t.like(await untilCounts(queue, { running: 0 }), { dead: 0, acknowledged: 0 });
-  },
-);
-
-smallDiskTest(
-  'raftmq work uses no attempt for a command that fails while the disk is full',
-  async (t) => {
-    const { queue, address, firstId } = await startOnFullDisk(t, ['job']);
-    const worker = command('work', 'q', '--endpoints', address.client, '--', 'false');
-    await worker.waitForStderr('exited with code 1 while too many disks of the cluster are full');
-    worker.signal('SIGTERM');
-    t.like(await worker.finish(), { code: 0 });
-    t.like(await untilCounts(queue, { running: 0 }), { dead: 0 });
-    t.like(await queue.get(firstId), { attempts: 0 });
   },
 );
 

@@ -5,7 +5,6 @@ import { testCluster } from '../../../lib/testing/index.ts';
 import { captureOutput } from '../../support/capture-output.ts';
 import { shortTimerClock } from '../../support/short-timer-clock.ts';
 import { eventually } from '../../support/wait.ts';
-import { command } from '../cli/command.ts';
 import { collect, outcomeOf, untilCounts } from './queue-fixture.ts';
 import { checkBacklogDrains } from './space-drain.ts';
 
@@ -90,16 +89,6 @@ test.serial('closing a client returns a job that lacks space with its attempt', 
   await t.throwsAsync(consume(), { code: 'NO_SPACE' });
   await other.close();
   t.like(await untilCounts(queue, { running: 0 }), { ready: 1, dead: 0 });
-  t.like(await queue.get(firstId), { attempts: 0 });
-});
-
-test.serial('raftmq work uses no attempt for a command that fails at the quota', async (t) => {
-  const { queue, endpoint, firstId } = await startFull(t, [1]);
-  const worker = command('work', 'q', '--endpoints', endpoint, '--', 'false');
-  await untilCounts(queue, { delayed: 1 });
-  await worker.waitForStderr('exited with code 1 while the data has reached db.quotaBytes');
-  worker.signal('SIGTERM');
-  t.like(await worker.finish(), { code: 0 });
   t.like(await queue.get(firstId), { attempts: 0 });
 });
 

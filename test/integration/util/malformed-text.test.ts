@@ -10,7 +10,7 @@ import {
 import { createClusterKeys } from '../../../lib/auth/edit-keys.ts';
 import { readKeyFile } from '../../../lib/auth/key-file.ts';
 import { readKeyring } from '../../../lib/auth/keyring.ts';
-import { parseLine, suggestCommand } from '../../../lib/cli/request-parser.ts';
+import { parseLine } from '../../../lib/cli/request-parser.ts';
 import { ConfigError } from '../../../lib/util/errors.ts';
 import { readJson } from '../../../lib/util/json.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
@@ -33,10 +33,6 @@ test('parseLine reads a 12 MB string, alone or inside JSON', (t) => {
   t.is(parseLine(`put "${long}" 1`).kind, 'Request');
   t.is(parseLine(`cas k ["${long}", 1e3] 1`).kind, 'Request');
   t.is(parseLine(`put k ["${long}`).kind, 'Invalid');
-});
-
-test('suggestions do not treat the properties of Object as known words', (t) => {
-  t.is(suggestCommand('constructor', ['get']), null);
 });
 
 test('readLines detects UTF-16 when the first chunk has only one byte', async (t) => {

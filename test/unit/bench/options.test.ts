@@ -1,11 +1,11 @@
 import test from 'ava';
-import { parseCommandLine } from '../../../lib/cli/arguments.ts';
 import { type BenchOptions, parseBenchOptions } from '../../../lib/cli/bench/options.ts';
-import { BENCH } from '../../../lib/cli/options.ts';
+import { parseCommandLine } from '../../../lib/cli/parser.ts';
+import { BENCH_COMMAND } from '../../../lib/cli/syntax/bench.ts';
 import { ConfigError } from '../../../lib/util/errors.ts';
 
 const parse = (argv: readonly string[]): BenchOptions =>
-  parseBenchOptions(parseCommandLine(argv, BENCH));
+  parseBenchOptions(parseCommandLine(argv, BENCH_COMMAND));
 
 test('the defaults measure puts at four concurrency levels on three nodes', (t) => {
   t.like(parse([]), {
@@ -68,33 +68,50 @@ const rejects = test.macro({
   title: (_, line) => `option parsing rejects ${line}`,
 });
 
-test(rejects, '--op write', /--op write: expected one of put, get, mixed/);
+test(
+  rejects,
+  '--op write',
+  /'--op <\w+>' argument 'write' is invalid. Expected one of put, get, mixed/,
+);
 test(
   rejects,
   '--outstanding 64,none',
-  /--outstanding 64,none: expected up to 20 integers from 1 to 10000/,
+  /'--outstanding <\w+>' argument '64,none' is invalid. Expected up to 20 integers from 1 to 10000/,
 );
-test(rejects, '--seconds 0', /--seconds 0: expected a number from 0.1/);
-test(rejects, '--seconds soon', /--seconds soon: expected a number/);
-test(rejects, '--size 100000000', /--size 100000000: .* integer from 1 to/);
-test(rejects, '--keys 0', /--keys 0: /);
-test(rejects, '--keys 10,20,30', /--keys 10,20,30: expected .*, or two to compare/);
+test(
+  rejects,
+  '--seconds 0',
+  /'--seconds <\w+>' argument '0' is invalid. Expected a number from 0.1/,
+);
+test(rejects, '--seconds soon', /'--seconds <\w+>' argument 'soon' is invalid. Expected a number/);
+test(
+  rejects,
+  '--size 100000000',
+  /'--size <\w+>' argument '100000000' is invalid.* integer from 1 to/,
+);
+test(rejects, '--keys 0', /'--keys <\w+>' argument '0' is invalid/);
+test(
+  rejects,
+  '--keys 10,20,30',
+  /'--keys <\w+>' argument '10,20,30' is invalid. Expected .*, or two to compare/,
+);
 test(rejects, '--keys 10,10', /--keys 10,10: the two key counts must differ/);
 test(rejects, '--keys 10,20 --curve', /--keys and --curve: only one comparison can run at a time/);
 test(rejects, '--keys 10,20 --runtime async,threaded', /--runtime and --keys: only one comparison/);
 test(rejects, '--curve --runtime async,threaded', /--runtime and --curve: only one comparison/);
-test(rejects, '--curve --open', /--open cannot be combined with --curve/);
+test(rejects, '--curve --open', /(?=.*'--open\b)(?=.*'--curve\b).* cannot be used with/);
 test(rejects, '--open --access.keys keys', /--open cannot be combined with access\.keys/);
-test(rejects, '--runtime green', /--runtime green: expected async, threaded, or both/);
-test(rejects, '--runtime async,async', /--runtime async,async: expected/);
-test(rejects, '--rounds 0', /--rounds 0: /);
-test(rejects, '--nodes 99', /--nodes 99: .* from 1 to 15/);
-test(rejects, '--second 5', /unknown option --second; did you mean --seconds\?/);
+test(
+  rejects,
+  '--runtime green',
+  /'--runtime <\w+>' argument 'green' is invalid. Expected async, threaded, or both/,
+);
+test(
+  rejects,
+  '--runtime async,async',
+  /'--runtime <\w+>' argument 'async,async' is invalid. Expected/,
+);
+test(rejects, '--rounds 0', /'--rounds <\w+>' argument '0' is invalid/);
+test(rejects, '--nodes 99', /'--nodes <\w+>' argument '99' is invalid.* from 1 to 15/);
+test(rejects, '--second 5', /unknown option '--second' \(Did you mean --seconds\?/);
 test(rejects, '--raft.heartbeat 400', /raft\.election starts at 300 ms/);
-
-test('all invalid options and settings are reported in one error', (t) => {
-  const error = t.throws(() => parse(['--op', 'write', '--keys', '0', '--raft.heartbeat', '400']), {
-    instanceOf: ConfigError,
-  });
-  t.is(error.problems.length, 3);
-});

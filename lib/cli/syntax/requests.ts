@@ -1,0 +1,202 @@
+import { integer } from '../../../config/values.ts';
+import { findOperation } from '../../protocol/client/operations.ts';
+import {
+  type CommandSyntax,
+  LINE_COMMANDS,
+  type LineCommand,
+  takesValue,
+  usage,
+} from '../request-parser.ts';
+import { SHELL_COMMANDS } from '../shell/syntax.ts';
+import {
+  CONNECTION_OPTIONS,
+  jsonOption,
+  POSITIVE_INTEGER,
+  SUBSCRIBER_OPTIONS,
+  TIMEOUT,
+} from './common.ts';
+import type { OptionTable, Syntax } from './types.ts';
+
+const TYPED = [
+  null,
+  'read and print values as typed JSON, which represents any value exactly',
+] as const;
+
+const REQUEST_OPTIONS = {
+  ...CONNECTION_OPTIONS,
+  json: jsonOption('the reply'),
+  timeout: TIMEOUT,
+};
+
+const COUNTER_TTL = [
+  'MS',
+  'if this creates the key, expire it after this many milliseconds (default: never)',
+  POSITIVE_INTEGER,
+] as const;
+const TTL = [
+  'MS',
+  'expire the key after this many milliseconds (default: never)',
+  POSITIVE_INTEGER,
+] as const;
+
+const STALE = [
+  null,
+  "read the node's local state, even without a quorum; the result may be out of date",
+] as const;
+
+const TYPED_MANUAL = `
+With --typed, a value is JSON with tags for the types that JSON lacks, so it can be copied exactly:
+
+  raftmq get a --typed | raftmq put b - --typed
+
+  {"$bytes": "AQI="}    {"$timestamp": "2030-01-31T12:00:00.123456789Z"}    {"$map": [[1, "one"]]}
+  {"$float64": "NaN"}   {"$uint64": "18446744073709551615"}                 {"$ext": [5, "AQI="]}
+
+VALUE and EXPECT can then be - (standard input) or @FILE. docs/commands.md lists all tags.
+`;
+
+function formatLineCommands(commands: readonly CommandSyntax[]): string {
+  return `\nInput lines:\n${commands.map((command) => `  ${usage(command).padEnd(26)}  ${command.help}`).join('\n')}`;
+}
+
+export const CLIENT = {
+  summary: 'run commands from standard input, one per line',
+  options: { ...REQUEST_OPTIONS, json: jsonOption('each reply'), typed: TYPED },
+  manual: formatLineCommands(LINE_COMMANDS),
+} as const satisfies Syntax;
+
+export const SHELL = {
+  summary: 'open an interactive shell with completion and history',
+  options: {
+    ...SUBSCRIBER_OPTIONS,
+    timeout: TIMEOUT,
+    typed: TYPED,
+    history: ['FILE', 'the history file, or none to disable history (default: ~/.raftmq_history)'],
+  },
+  manual: formatLineCommands(SHELL_COMMANDS),
+} as const satisfies Syntax;
+
+export const EVENTS = {
+  arguments: '[TOPIC...]',
+  summary: 'stream leader, membership and key events, or only the topics that start with TOPIC',
+  options: {
+    ...SUBSCRIBER_OPTIONS,
+    endpoints: [
+      'LIST',
+      'the events ports to connect to: tcp://HOST:PORT,… (default: those of the configured nodes)',
+    ],
+    'event-endpoints': ['LIST', 'the same as --endpoints, which it overrides'],
+    json: jsonOption('each event'),
+  },
+} as const satisfies Syntax;
+
+export const WATCH = {
+  arguments: '[PREFIX]',
+  summary: 'stream every change to the keys with this prefix, exactly once and in order',
+  options: {
+    ...SUBSCRIBER_OPTIONS,
+    since: [
+      'REV',
+      'start after this revision; 0 starts with the first change (default: now)',
+      integer(0, Number.MAX_SAFE_INTEGER),
+    ],
+    reread: [
+      null,
+      'if the next revision has been compacted, print all keys and resume (default: exit with an error)',
+    ],
+    json: jsonOption('each change'),
+    typed: TYPED,
+  },
+} as const satisfies Syntax;
+
+export const RAW_REQUEST = {
+  summary: 'send any protocol request as JSON',
+  options: { ...REQUEST_OPTIONS, typed: TYPED },
+} as const satisfies Syntax;
+
+/** The options that a one-line command may have, apart from those of `flagArguments`. */
+export type RequestOptions = typeof RAW_REQUEST.options & {
+  readonly stale: typeof STALE;
+  readonly bytes: readonly [null, string];
+  readonly ttl: typeof TTL;
+};
+
+/** Returns whether a command reads or prints the values of keys. */
+function hasValues(command: LineCommand): boolean {
+  if (command.name === 'count' || command.name === 'ttl') return false;
+  return takesValue(command) || ['get', 'range', 'changes'].includes(command.op);
+}
+
+/** Returns the syntax of a one-line command such as `get` or `put`. */
+export function describeRequest(command: LineCommand): Syntax {
+  const words = command.parameters.map(({ name, optional }) =>
+    optional ? `[${name}]` : `<${name}>`,
+  );
+  return {
+    summary: command.help,
+    arguments: words.join(' '),
+    options: listRequestOptions(command),
+    exclusive: [['typed', 'bytes']],
+    ...(hasValues(command) && { manual: TYPED_MANUAL }),
+  };
+}
+
+/** Returns the options of a one-line command. */
+function listRequestOptions(command: LineCommand): OptionTable {
+  const { name, op } = command;
+  return {
+    ...REQUEST_OPTIONS,
+    ...(findOperation(op, true)?.kind === 'read' && { stale: STALE }),
+    ...(name === 'get' && {
+      bytes: [null, 'print a string or binary value verbatim, without a trailing newline'],
+    }),
+    ...(takesValue(command) && {
+      bytes: [null, 'with - as VALUE, store standard input as raw bytes'],
+    }),
+    ...(hasValues(command) && { typed: TYPED }),
+    ...((name === 'put' || name === 'cas') && { ttl: TTL }),
+    ...(name === 'increment' && { ttl: COUNTER_TTL }),
+    ...flagOptions(command),
+  };
+}
+
+/** A command-line switch that sets a boolean argument of the request. */
+type Flag = readonly [argument: string, help: string];
+type Flags = Readonly<Record<string, Flag>>;
+
+const LISTING_FLAGS: Flags = {
+  reverse: ['reverse', 'list the keys in descending order'],
+  'keys-only': ['keysOnly', 'list the keys without their values'],
+};
+const DELETE_FLAGS: Flags = {
+  all: ['all', 'allow an empty P or TO, which deletes every key, or every key from FROM on'],
+  'no-atomic': ['inParts', 'delete any number of keys, in parts'],
+};
+
+const FLAGS_BY_COMMAND: Readonly<Record<string, Flags>> = {
+  range: { ...LISTING_FLAGS, count: ['countOnly', 'print only the number of keys'] },
+  prefix: LISTING_FLAGS,
+  'delete-prefix': DELETE_FLAGS,
+  'delete-range': DELETE_FLAGS,
+  changes: {
+    'with-leases': ['withLeases', 'show the lease of each key that was written with one'],
+  },
+};
+
+function flagsOf({ name }: LineCommand): readonly (readonly [name: string, flag: Flag])[] {
+  return Object.entries(FLAGS_BY_COMMAND[name] ?? {});
+}
+
+/** Returns a command's flags as rows of an option table. */
+function flagOptions(command: LineCommand): Record<string, readonly [null, string]> {
+  return Object.fromEntries(flagsOf(command).map(([name, [, help]]) => [name, [null, help]]));
+}
+
+/** Returns the arguments for the given flags. The others are omitted, since old nodes reject them. */
+export function flagArguments(
+  command: LineCommand,
+  options: Readonly<Record<string, unknown>>,
+): Record<string, true> {
+  const given = flagsOf(command).filter(([name]) => options[name] !== undefined);
+  return Object.fromEntries(given.map(([, [argument]]) => [argument, true]));
+}

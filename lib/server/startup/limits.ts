@@ -1,10 +1,10 @@
+import { totalmem } from 'node:os';
 import { type Config, MESSAGE_BYTES_MAX, VALUE_BYTES_MAX } from '../../../config/schema.ts';
 import type { KvLimits } from '../../kv/state-machine.ts';
 import { REQUEST_OVERHEAD_BYTES } from '../../protocol/client/request.ts';
 import type { NetworkLimits } from '../../transport/sockets.ts';
 import type { NodeLimits, SnapshotOptions } from '../context.ts';
 import type { NodeSpace } from '../disk/node-space.ts';
-import { readMemoryLimit } from './memory-limit.ts';
 
 /** The send queue limit per peer, in messages. It exceeds the leader's in-flight limit. */
 const PEER_QUEUE_MESSAGES_MAX = 1024;
@@ -73,11 +73,16 @@ export function computeSpaceSettings({ db }: Config): Pick<NodeSpace, 'quotaByte
   return { quotaBytes, historyFor };
 }
 
+/** Returns the memory that this process may use. Without a limit, Node.js reports 0 or a huge number. */
+function readMemoryLimit(): number {
+  return Math.min(totalmem(), process.constrainedMemory() || Infinity);
+}
+
 /**
  * Returns the sizes that 0 stands for in the settings that depend on the memory of the process. A
  * node holds two memtables while it flushes one, and their indexes add a third to their size.
  */
-export function memorySettings(memoryBytes = readMemoryLimit().bytes) {
+export function memorySettings(memoryBytes = readMemoryLimit()) {
   const share = (part: number, max: number): number =>
     Math.min(max, Math.floor(memoryBytes * part));
   return {
@@ -99,7 +104,7 @@ export function computeWindowBytes({ raft }: Config): number {
 export function computeLogMax(
   segmentBytes: number,
   filesMax: number | null,
-  memoryBytes = readMemoryLimit().bytes,
+  memoryBytes = readMemoryLimit(),
 ): NonNullable<SnapshotOptions['logMax']> {
   const bytes = Math.max(LOG_BYTES_MIN, ((filesMax ?? ASSUMED_FILES_MAX) / 16) * segmentBytes);
   return { entries: Math.floor(memoryBytes / 128), bytes };

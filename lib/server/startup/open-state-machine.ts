@@ -3,11 +3,9 @@ import type { Config } from '../../../config/schema.ts';
 import { openDatabase } from '../../kv/open.ts';
 import { Volume } from '../../storage/space/volume.ts';
 import type { StateMachine } from '../../storage/state-machine.ts';
-import { formatBytes } from '../../util/bytes.ts';
 import { ConfigError } from '../../util/errors.ts';
 import type { Logger } from '../../util/logger.ts';
 import { computeDatabaseLimits, memorySettings } from './limits.ts';
-import { readMemoryLimit } from './memory-limit.ts';
 
 /**
  * Opens an application's custom state machine.
@@ -27,18 +25,10 @@ export type OpenStateMachine = (
 export function createDatabaseOpener(config: Config): OpenStateMachine {
   const limits = computeDatabaseLimits(config);
   return async (directory, lastLogIndex, logger) => {
-    const { bytes, problem } = readMemoryLimit();
-    const memtableBytes = config.db.memtableBytes || memorySettings(bytes)['db.memtableBytes'];
-    if (problem !== null && config.db.memtableBytes === 0) {
-      const note =
-        `cannot read the memory limit of the process (${problem}), so the caches are sized for ` +
-        `${formatBytes(bytes)}; make that file readable, or set db.memtableBytes and raft.windowBytes`;
-      logger.warn('database.note', { note, isDamaged: false });
-    }
     const space = {
       volume: new Volume(dirname(directory)),
       countsStoredBytes: config.db.quotaBytes > 0,
-      memtableBytes,
+      memtableBytes: config.db.memtableBytes || memorySettings()['db.memtableBytes'],
     };
     const { machine, notes, isDamaged } = await openDatabase({
       directory,

@@ -76,13 +76,3 @@ testConfined('backup --out - names TMPDIR if it cannot create its temporary file
   ]);
   t.regex(output, /EROFS.*; set TMPDIR to a writable directory/);
 });
-
-testConfined('a node warns if it cannot read its memory limit', (t) => {
-  const code = `import { createDatabaseOpener } from '${new URL('../../../lib/server/startup/open-state-machine.js', import.meta.url)}';
-    import { loadConfig } from '${new URL('../../../config/load.js', import.meta.url)}';
-    const logger = { warn: (_, { note }) => console.log(note) };
-    await (await createDatabaseOpener(loadConfig({}))(process.argv[1], 0, logger)).close();`;
-  const argv = ['--input-type=module', '-e', code, join(temporaryDirectory(t), 'db')];
-  const { stdout, stderr } = runConfined('mount -t tmpfs -o mode=0 none /sys/fs/cgroup', argv);
-  t.regex(stdout + stderr, /^cannot read the memory limit .*EACCES.*set db\.memtableBytes/);
-});

@@ -141,7 +141,7 @@ function describeBindError(
     case 'EADDRINUSE':
       return (
         'the port is in use; stop the process that listens on it (possibly another node; find it ' +
-        `with lsof -i ${/:\d+/.exec(endpoint)}), or give this node another port`
+        `with lsof -i ${/:\d+/.exec(endpoint)}), or give this node another port below 32768`
       );
     case 'EADDRNOTAVAIL':
     case 'ENODEV': // libzmq reports this for an unresolvable name, and for unavailable IPv6.

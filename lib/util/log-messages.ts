@@ -238,9 +238,6 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
   'listen.loopback':
     'host name {host} resolves to the loopback address {address}, which other hosts cannot reach; ' +
     "map it to this host's network address in /etc/hosts",
-  'ports.outgoing':
-    'the operating system may assign port {ports} to an outgoing connection while this node is ' +
-    'down, which would prevent a restart; {remedy}',
   'files.used-up':
     'reached the limit of {max} open files, so new clients and watchers are rejected; raise the ' +
     'limit with `ulimit -n`, LimitNOFILE (systemd) or --ulimit nofile (Docker)',

@@ -9,7 +9,6 @@ import type { Identity } from '../../storage/data-dir/identity.ts';
 import { lockHolder } from '../../storage/data-dir/lock.ts';
 import { makeDirectory, storageError } from '../../storage/fs/node-disk.ts';
 import { listNames, tryReadIdentity } from '../../tools/doctor/layout.ts';
-import { findPortUser } from '../../transport/bind-retry.ts';
 import { ListenError, toBindAddress } from '../../transport/listen.ts';
 import { withoutBrackets } from '../../util/endpoint.ts';
 import { StorageError } from '../../util/errors.ts';
@@ -136,8 +135,7 @@ export async function checkPorts(nodes: readonly NodeAddress[], listenHost: stri
       await once(server.close(), 'close');
     } catch (reason) {
       const { code } = reason as NodeJS.ErrnoException;
-      const isInUse = code === 'EADDRINUSE' && (await findPortUser(port)) === 'listener';
-      if (isInUse || code === 'EACCES') throw new ListenError(listener, reason);
+      if (code === 'EADDRINUSE' || code === 'EACCES') throw new ListenError(listener, reason);
     }
   }
 }

@@ -1,6 +1,5 @@
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
-import { type AddressInfo, connect, createServer } from 'node:net';
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
 import { Context, Dealer, Router, XPublisher } from 'zeromq';
@@ -229,50 +228,17 @@ test('bindWithRetry explains a host name that does not resolve or is not local',
 test(failsToListen, 'tcp://127.0.0.1:99999', /from 1 to 65535/);
 test(failsToListen, 'udp://127.0.0.1:7101', /tcp:\/\/HOST:PORT/);
 
-(process.platform === 'linux' ? test : test.skip)(
-  'openNetwork retries while an outgoing connection occupies its port, and then fails',
-  async (t) => {
-    const server = createServer((socket) => socket.on('error', () => {})).listen(0, '127.0.0.1');
-    await once(server, 'listening');
-    const connection = connect((server.address() as AddressInfo).port, '127.0.0.1');
-    await once(connection, 'connect');
-    t.teardown(() => server.close());
-    const [node] = (await addresses(1)) as [NodeEndpoints];
-    const self = { ...node, events: `tcp://127.0.0.1:${connection.localPort}` };
-    const error = await t.throwsAsync(openWithoutRetry(self), { instanceOf: TransportError });
-    t.regex(
-      error.message,
-      /events of node 1.*has no listener, but an outgoing connection.*ports below/,
-    );
-
-    const reported = new Promise<LogFields>((resolve) => {
-      const warn = (event: string, fields: LogFields = {}): void => {
-        if (event === 'listen.waiting') resolve(fields);
-      };
-      const opening = openNetwork({ self, limits: LIMITS, logger: { ...SILENT, warn } });
-      t.teardown(async () => (await opening).close());
-    });
-    t.is((await reported)['endpoint'], self.events);
-    connection.resetAndDestroy(); // A reset avoids TIME_WAIT.
-  },
-);
-
-(process.platform === 'linux' ? test : test.skip)(
-  'bindWithRetry tries once more if the port was freed right after the bind failed',
-  async (t) => {
-    const [{ events: endpoint }] = (await addresses(1)) as [NodeEndpoints];
-    const error = new ListenError(
-      { endpoint, setting: 'events of node 1' },
-      { code: 'EADDRINUSE' },
-    );
-    const failTimes = (count: number) => {
-      let attempts = 0;
-      return async () => (++attempts > count ? attempts : Promise.reject(error));
-    };
-    t.is(await bindWithRetry(failTimes(1), SILENT), 2);
-    await t.throwsAsync(bindWithRetry(failTimes(2), SILENT), { is: error });
-  },
-);
+test('bindWithRetry tries again while a host name does not resolve, but not for a port in use', async (t) => {
+  const address = { endpoint: 'tcp://db.invalid:7101', setting: 'peer of node 1' };
+  const bindAfter = (code: string): Promise<number> => {
+    let attempts = 0;
+    const bind = async () =>
+      ++attempts > 1 ? attempts : Promise.reject(new ListenError(address, { code }));
+    return bindWithRetry(bind, SILENT, 60_000, () => Promise.reject({ code: 'ENOTFOUND' }));
+  };
+  t.is(await bindAfter('ENODEV'), 2);
+  await t.throwsAsync(bindAfter('EADDRINUSE'), { message: /the port is in use/ });
+});
 
 test('a node can listen on and dial a host name', async (t) => {
   const nodesWithHostNames = (await addresses(2)).map((node) => ({

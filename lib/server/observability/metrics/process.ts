@@ -1,11 +1,9 @@
-import { readdir, stat, statfs } from 'node:fs/promises';
+import { readdir, readFile, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import type { DataDirectory } from '../../../storage/data-dir/data-directory.ts';
 import type { Endpoints } from '../../../storage/data-dir/identity.ts';
-import { countConnections } from '../../../transport/bind-retry.ts';
 import { countFiles, readFileLimit } from '../../../transport/connection-gate.ts';
-import { parseEndpoint } from '../../../util/endpoint.ts';
 import { labelBy, type MetricValues } from '../../../util/metrics.ts';
 
 /**
@@ -30,16 +28,24 @@ export function collectProcessMetrics(): MetricValues {
   };
 }
 
+/**
+ * Matches an established connection in /proc/self/net/tcp, such as `0: 0100007F:9FC7 0100007F:1C21 01`,
+ * and captures its local port. The columns are the slot, the two addresses and the state.
+ */
+const ESTABLISHED_ROW = /^ *\d+: [\dA-F]+:([\dA-F]{4}) \S+ 01/gm;
+
+/** Counts the connections of each port, which ZeroMQ does not report. It needs /proc. */
 export async function collectConnectionMetrics(endpoints: Endpoints): Promise<MetricValues> {
-  const names = ['client', 'events', 'peer'] as const;
-  const ports = names.map((name) => {
-    const parsed = parseEndpoint(endpoints[name]);
-    return typeof parsed === 'string' ? 0 : parsed.port;
+  const tables = ['/proc/self/net/tcp', '/proc/self/net/tcp6'];
+  const texts = await Promise.all(tables.map((path) => readFile(path, 'latin1').catch(() => '')));
+  if (texts.every((text) => text === '')) return {};
+  const rows = texts.join('\n').matchAll(ESTABLISHED_ROW);
+  const ports = Array.from(rows, ([, port = '']) => Number.parseInt(port, 16));
+  const counts = (['client', 'events', 'peer'] as const).map((name) => {
+    const own = Number(endpoints[name].split(':').at(-1));
+    return [name, ports.filter((port) => port === own).length] as const;
   });
-  const counts = await countConnections(ports);
-  if (counts.length === 0) return {};
-  const byPort = names.map((name, i) => [name, counts[i] ?? 0] as const);
-  return { raftmq_connections: labelBy('port', byPort) };
+  return { raftmq_connections: labelBy('port', counts) };
 }
 
 /**

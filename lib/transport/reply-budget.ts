@@ -1,3 +1,5 @@
+import { LRUCache } from 'lru-cache';
+
 /** The limits on unread replies, in bytes (docs/protocol.md#unread-replies). */
 const LIMITS = {
   /** The requests of a client with this much unread are rejected. */
@@ -35,7 +37,7 @@ export class ReplyBudget {
   /** The unread bytes that were within the shares of their clients, or are inside ZeroMQ. */
   #keptBytes = 0;
   #overflowBytes = 0;
-  readonly #rejected = new Map<string, RejectedClient>();
+  readonly #rejected = new LRUCache<string, RejectedClient>({ max: REJECTED_MAX });
 
   /** The overflow does not count, so that one client cannot make memory scarce. */
   get isScarce(): boolean {
@@ -80,8 +82,6 @@ export class ReplyBudget {
   /** Records that a client was denied memory, so that its reaction can be recognized. */
   onRejected(key: string): void {
     if (!this.isScarce || this.#rejected.has(key)) return;
-    const [oldest] = this.#rejected.keys();
-    if (this.#rejected.size === REJECTED_MAX) this.#rejected.delete(oldest as string);
     this.#rejected.set(key, { at: performance.now(), isRunning: false, readBytes: 0 });
   }
 

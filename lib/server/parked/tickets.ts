@@ -1,3 +1,4 @@
+import { LRUCache } from 'lru-cache';
 import type { ParsedOperation } from '../../protocol/client/operations.ts';
 
 type Take = Pick<ParsedOperation<'queue.take'>, 'queue' | 'lease'>;
@@ -10,18 +11,14 @@ const TICKETS_MAX = 10_000;
  * keeps its ticket until it gets a job.
  */
 export class Tickets {
-  /** In the order of their last use. */
-  readonly #tickets = new Map<string, number>();
+  readonly #tickets = new LRUCache<string, number>({ max: TICKETS_MAX });
   #last = 0;
 
   /** Returns the ticket of a take's lease. Lower tickets are served first. */
   acquire(take: Take): number {
     const key = toKey(take);
     const ticket = this.#tickets.get(key) ?? ++this.#last;
-    this.#tickets.delete(key);
     this.#tickets.set(key, ticket);
-    if (this.#tickets.size > TICKETS_MAX)
-      this.#tickets.delete(this.#tickets.keys().next().value as string);
     return ticket;
   }
 

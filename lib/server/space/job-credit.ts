@@ -1,3 +1,4 @@
+import { LRUCache } from 'lru-cache';
 import { parseCommand } from '../../protocol/client/command.ts';
 import type { Request } from '../../protocol/client/request.ts';
 import { readFromJob } from '../../protocol/client/sessions.ts';
@@ -42,12 +43,12 @@ export type Loan = {
 export class JobCredit {
   /** One for each rank. Each includes the loans of the ranks before it. */
   readonly #debts = [new Debt(), new Debt(), new Debt()] as const;
-  readonly #workerSessions = new Map<number | null, true>();
-  readonly #writers = new Map<string, Writer>();
+  readonly #workerSessions = new LRUCache<number, true>({ max: TRACKED_MAX });
+  readonly #writers = new LRUCache<string, Writer>({ max: TRACKED_MAX });
 
   /** Records a write that settles jobs, and whose other steps use `reusedBytes` of their space. */
   onSettlement({ session }: Request, reusedBytes: number, jobs: JobSizes): void {
-    if (session !== null) setMostRecent(this.#workerSessions, session, true);
+    if (session !== null) this.#workerSessions.set(session, true);
     this.#charge(session === null ? RANKS.other : RANKS.handler, reusedBytes, jobs);
   }
 
@@ -58,11 +59,12 @@ export class JobCredit {
     const isFromJob = readFromJob(request) === true;
     const name = `${isFromJob} ${identifyWriter(request)}`;
     const writer = this.#writers.get(name) ?? { askedUntil: 0, excludedUntil: now };
-    setMostRecent(this.#writers, name, writer);
+    this.#writers.set(name, writer);
     const askedUntil = Math.max(writer.askedUntil, jobs.ended) + bytes;
     if (jobs.running === 0 || askedUntil > jobs.ended + jobs.running)
       writer.excludedUntil = now + EXCLUSION_MS;
-    const sessionRank = this.#workerSessions.has(request.session) ? RANKS.worker : RANKS.other;
+    const isWorker = request.session !== null && this.#workerSessions.has(request.session);
+    const sessionRank = isWorker ? RANKS.worker : RANKS.other;
     const rank = isFromJob ? RANKS.handler : sessionRank;
     const isGranted = now >= writer.excludedUntil && this.#debts[rank].makeRoom(bytes, jobs, now);
     if (isGranted || isFinal) writer.askedUntil = Math.min(askedUntil, jobs.ended + jobs.running);
@@ -125,10 +127,4 @@ function identifyWriter(request: Request): string {
   const step = ('ok' in command || command.op !== 'txn' ? command : command.then?.[0]) ?? command;
   const { queue, key } = step as { readonly queue?: string; readonly key?: { text: string } };
   return `${request.session} ${request.op} ${queue ?? key?.text.match(KEY_PREFIX)?.[0] ?? ''}`;
-}
-
-function setMostRecent<Key, Value>(map: Map<Key, Value>, key: Key, value: Value): void {
-  map.delete(key);
-  map.set(key, value);
-  if (map.size > TRACKED_MAX) map.delete(map.keys().next().value as Key);
 }

@@ -1,3 +1,4 @@
+import { LRUCache } from 'lru-cache';
 import type { Client } from '../../../client/client.ts';
 import { RaftmqError } from '../../../client/common/error.ts';
 import type {
@@ -29,10 +30,10 @@ const LOCAL_READ = { read: 'stale', timeoutMs: 2000 } as const;
 export class KeyReader {
   readonly #client: Client;
   /** The versions of recently selected keys, each complete up to the revision `upTo`. */
-  readonly #versionCache = new Map<
+  readonly #versionCache = new LRUCache<
     string,
     { readonly versions: readonly KeyVersion[]; readonly upTo: number }
-  >();
+  >({ max: MAX_CACHED_KEYS });
 
   constructor(client: Client) {
     this.#client = client;
@@ -88,7 +89,6 @@ export class KeyReader {
       more = next.more;
       upTo = more ? (next.changes.at(-1)?.rev ?? upTo) : next.at;
     }
-    if (this.#versionCache.size >= MAX_CACHED_KEYS) this.#versionCache.clear();
     this.#versionCache.set(key, { versions, upTo });
     return versions;
   }

@@ -12,7 +12,7 @@ const [SUNDAY, SATURDAY] = [0, 6];
 
 /**
  * The local times that a cron expression matches, on a calendar without time zones. It replaces the
- * search of croner, which takes 400 years into account if an expression never matches.
+ * search of croner, which would block Raft's thread a hundred times as long if an expression never matches.
  */
 export class CronCalendar {
   readonly #seconds: readonly number[];

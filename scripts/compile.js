@@ -9,6 +9,7 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync, renameSync } from 'node:fs';
 import { bundle, unbundle } from './bundle.js';
+import { bundleDashboard } from './bundle-dashboard.js';
 import { clearSelection, selectPackedFiles } from './select-packed-files.js';
 
 const PLAIN_RECORD = 'dist/.tsbuildinfo';
@@ -20,6 +21,7 @@ const tsc = (args) => spawnSync(`tsc ${args}`, { shell: true, stdio: 'inherit' }
 if (existsSync(PLAIN_RECORD)) renameSync(PLAIN_RECORD, OWN_RECORD);
 const statuses = [tsc(`-p . --tsBuildInfoFile ${OWN_RECORD}`), tsc('-b lib/dashboard')];
 process.exitCode = Math.max(...statuses);
+await bundleDashboard();
 // tsc writes its output despite type errors, so the bundle must follow it in that case too.
 if (process.argv.includes('--unbundled')) {
   unbundle();

@@ -10,7 +10,6 @@ export function requireFilesForTracers(anyPath: string): void {
   try {
     require('../embed/node-main.js');
     require('../worker/service-main.js');
-    require('../../lib/dashboard/main.js');
     // lock.ts finds its addon through this file. Turbopack follows that code, but `@vercel/nft` needs
     // the paths below, which it accepts although the package does not export them.
     require('fs-native-extensions/package');

@@ -9,11 +9,7 @@ import type { Logger } from '../../util/logger.ts';
 /** Handles one request. It may respond asynchronously. */
 export type RouteHandler = (request: IncomingMessage, response: ServerResponse) => void;
 
-/**
- * Handlers by route. A route is a path for `GET` and `HEAD`, or a method and a path for other
- * methods (`POST /session`). A path that ends in `/` matches everything below it, except that `/`
- * matches only itself.
- */
+/** Handlers by route: a path for `GET` and `HEAD`, or a method and a path, such as `POST /session`. */
 export type Routes = Readonly<Record<string, RouteHandler>>;
 
 /** Scrapers and load balancers need only a few connections. Those beyond this limit are closed. */
@@ -69,10 +65,8 @@ function dispatch(request: IncomingMessage, response: ServerResponse, routes: Ro
   const path = url.split('?')[0] as string;
   const isGet = method === 'GET' || method === 'HEAD';
   const routeKey = isGet ? path : `${method} ${path}`;
+  if (Object.hasOwn(routes, routeKey)) return routes[routeKey]?.(request, response);
   const paths = Object.keys(routes).filter((route) => route.startsWith('/'));
-  const prefixRoute = paths.find((route) => /^.+\/$/.test(route) && routeKey.startsWith(route));
-  const route = Object.hasOwn(routes, routeKey) ? routeKey : prefixRoute;
-  if (route !== undefined) return routes[route]?.(request, response);
   if (isGet || !paths.includes(path)) {
     return sendJson(response, 404, { error: `not found; available paths: ${paths.join(', ')}` });
   }

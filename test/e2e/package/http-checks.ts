@@ -35,7 +35,7 @@ export async function checkDashboardFiles(http: string): Promise<void> {
       urls.add(new URL(path, url).href);
     }
   }
-  for (const path of ['page/main.js', 'page/page.css', 'page/icon.svg', 'lit-html/lit-html.js']) {
+  for (const path of ['page/main.js', 'page/page.css', 'page/icon.svg']) {
     ok(urls.has(`${http}/lib/${path}`), `the page does not load /lib/${path}`);
   }
 }

@@ -1,0 +1,10 @@
+/** Bundles the dashboard and lit-html into one module, because browsers cannot resolve package names. */
+import { build } from 'rolldown';
+
+export async function bundleDashboard() {
+  await build({
+    input: 'lib/dashboard/main.ts',
+    platform: 'browser',
+    output: { file: 'dist/dashboard/main.js', comments: { legal: true, jsdoc: false } },
+  });
+}

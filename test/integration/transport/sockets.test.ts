@@ -182,7 +182,7 @@ for (const port of PORTS) {
     const { port: usedPort } = new URL(holder[port]);
     t.is(
       error.message,
-      `cannot listen on ${holder[port]} (${port} of node 2): the port is in use; stop the process that listens on it (possibly another node; find it with lsof -i :${usedPort}), or give this node another port`,
+      `cannot listen on ${holder[port]} (${port} of node 2): the port is in use; stop the process that listens on it (possibly another node; find it with lsof -i :${usedPort}), or give this node another port below 32768`,
     );
     await (await openWithoutRetry(self)).close();
     t.pass('the other ports are free again');

@@ -2,10 +2,10 @@ import { spawnSync } from 'node:child_process';
 import { pathToFileURL } from 'node:url';
 import type * as Library from '../../../lib/client/client.ts';
 import { bundleRelease, compileRelease } from '../../verification/previous-release/build.ts';
-import { RECORDED_RELEASES } from '../../verification/previous-release/releases.ts';
+import { RELEASES } from '../../verification/previous-release/releases.ts';
 
 /** The last release that has no secret, and lets any host use a node without keys. */
-const COMMIT = RECORDED_RELEASES['0.9.0'];
+const COMMIT = RELEASES['0.9.0'];
 
 export const hasRelease = spawnSync('git', ['cat-file', '-e', COMMIT]).status === 0;
 

@@ -4,7 +4,7 @@ import { execFile } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { promisify } from 'node:util';
-import { extractCommit, RECORDED_RELEASES } from '../../verification/previous-release/releases.ts';
+import { extractCommit, RELEASES } from '../../verification/previous-release/releases.ts';
 import { ADDRESS, AGENT_FILES, HOST_NAME } from './guest.ts';
 import { listAptSources } from './prerequisites.ts';
 
@@ -91,7 +91,7 @@ function writeFiles(root: string, files: Readonly<Record<string, string>>): void
 
 /** Adds the files that the steps expect in the working directory of the guest's root user. */
 function writeHome(home: string): void {
-  const previous = extractCommit(RECORDED_RELEASES['0.8.0'], ['deploy/systemd']);
+  const previous = extractCommit(RELEASES['0.8.0'], ['deploy/systemd']);
   cpSync(join(previous, 'deploy/systemd'), join(home, 'units-0.8.0'), { recursive: true });
   cpSync(new URL('./orders.js', import.meta.url), join(home, 'orders.mjs'));
   cpSync('.dockerignore', join(home, 'context/.dockerignore'));

@@ -8,7 +8,7 @@ import { testIf } from '../../support/prerequisite.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { eventually, withTimeout } from '../../support/wait.ts';
 import { compileRelease } from '../../verification/previous-release/build.ts';
-import { RECORDED_RELEASES } from '../../verification/previous-release/releases.ts';
+import { RELEASES } from '../../verification/previous-release/releases.ts';
 import type { Command, ServerSpec } from './server-process.ts';
 
 type Server = Awaited<ReturnType<typeof startServer>>;
@@ -90,7 +90,7 @@ test.serial('fetchSockets completes in a new namespace under fake timers', async
   t.deepEqual(await server.call('fetchUnderFakeTimers'), []);
 });
 
-const COMMIT = RECORDED_RELEASES['0.7.0'];
+const COMMIT = RELEASES['0.7.0'];
 const hasHistory = spawnSync('git', ['cat-file', '-e', COMMIT]).status === 0;
 
 testIf(hasHistory, 'the git history', { isSerial: true })(

@@ -2,14 +2,14 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { eventually } from '../../support/wait.ts';
 import { compileRelease } from '../../verification/previous-release/build.ts';
-import { RECORDED_RELEASES } from '../../verification/previous-release/releases.ts';
+import { RELEASES } from '../../verification/previous-release/releases.ts';
 import { ProcessCluster } from '../support/cluster.ts';
 import { PREPARE } from './causes.ts';
 import type { Plan } from './plan.ts';
 import { type Builds, Trial } from './trial.ts';
 
 /** The last release without a fixed share for the data. */
-export const OLDER_COMMIT = RECORDED_RELEASES['0.5.0'];
+export const OLDER_COMMIT = RELEASES['0.5.0'];
 /** The operator keeps this share of the records that fit, and the application adds the next one. */
 const KEPT_SHARE = 0.6;
 const ADDED_SHARE = 0.1;

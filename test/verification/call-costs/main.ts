@@ -8,7 +8,7 @@
 import { existsSync } from 'node:fs';
 import { parseFlags, parsePositive } from '../../e2e/soak/harness.ts';
 import { compileRelease } from '../previous-release/build.ts';
-import { RECORDED_RELEASES } from '../previous-release/releases.ts';
+import { RELEASES } from '../previous-release/releases.ts';
 import { type Build, startBuild } from './build.ts';
 import { checkProgram, type Verdict } from './check.ts';
 import { describeProgram } from './describe.ts';
@@ -82,7 +82,7 @@ const build = await start(flags.build ?? '.');
 let reference: Build | null = null;
 try {
   if (flags.reference !== 'none')
-    reference = await start(flags.reference ?? RECORDED_RELEASES['0.7.0']);
+    reference = await start(flags.reference ?? RELEASES['0.7.0']);
   const failed = new Set<number>();
   for (let seed = firstSeed; seed < firstSeed + seeds; seed += 1)
     for (const program of generatePrograms(seed))

@@ -38,7 +38,7 @@ export function compileRelease(commit: string): string {
     'config',
     'lib',
     'streams',
-    'docs/api',
+    'docs',
     'package.json',
     'package-lock.json',
     'tsconfig.json',

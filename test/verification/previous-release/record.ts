@@ -54,7 +54,7 @@ export function readRecord(release: string): ReleaseRecord {
 }
 
 export function readRecords(): readonly ReleaseRecord[] {
-  return Object.keys(RECORDED_RELEASES).map(readRecord);
+  return RECORDED_RELEASES.map(readRecord);
 }
 
 export function writeRecord(record: ReleaseRecord): void {

@@ -1,6 +1,7 @@
 import test from 'ava';
 import { findChanges, judge } from './api-changes.ts';
 import { parsePage, readReference } from './api-reference.ts';
+import { findUnannounced } from './removed-names.ts';
 
 const PAGE = `### Job
 
@@ -31,12 +32,11 @@ const LIMITS: {
 const edit = (from: string | RegExp, to: string) =>
   findChanges(parsePage('p', PAGE), parsePage('p', PAGE.replace(from, to)));
 
-test('a changed type or description and a removal are changes of the name that has them', (t) => {
+test('a changed type or description is a change of the name that has them', (t) => {
   for (const [from, to, name] of [
     ['this delivery.', '$& A crash does not count.', 'Job.attempt'],
     ['`null`', '`undefined`', 'Job.key'],
     ['key?', 'key', 'Job.key'],
-    [/.*key.*\n/, '', 'Job.key'],
     ['number; ', '$&force: boolean; ', 'Job.retry'],
     ['id: number', '$&, force?: boolean', 'Job.retry'],
     ['jobs: 5', 'jobs: 6', 'LIMITS.jobs'],
@@ -74,6 +74,33 @@ test('a judgement needs a reason, and covers only the change that it quotes', (t
   t.deepEqual(judge(changes, withReason('It is clearer.')).problems, []);
   const { problems } = judge(edit('this delivery', 'this run'), withReason('It is clearer.'));
   t.regex(problems.join(), /this run.*matches no change/s);
+});
+
+function remove(text: RegExp, unreleased: string, released = '', page = PAGE): readonly string[] {
+  const changelog = `# Changelog\n\n## Unreleased\n\n### Gone\n\n${unreleased}\n\n## 0.9.0\n\n${released}\n`;
+  return findUnannounced(parsePage('p', page), parsePage('p', page.replace(text, '')), changelog);
+}
+
+test('a removed name must be in a code span of the unreleased entry, and needs no judgement', (t) => {
+  const row = /.*key.*\n/;
+  t.deepEqual(edit(row, ''), []);
+  for (const entry of ['`job.key` is gone.', 'Use `id` for `key`.'])
+    t.deepEqual(remove(row, entry), [], entry);
+  for (const entry of ['', '`Job` has no key, but an `id`.', '`keys` is gone.'])
+    t.deepEqual(remove(row, entry, '`key` is new.'), ['p: Job.key'], entry);
+});
+
+test('a removed type stands for its members, and needs no mention if it was not exported', (t) => {
+  const type = /### Job.*(?=### LIMITS)/s;
+  t.deepEqual(remove(type, ''), ['p: Job']);
+  t.deepEqual(remove(type, '`Job` is gone.'), []);
+  t.deepEqual(remove(type, '', '', PAGE.replace('(#job).', '$& *This name is not exported.*')), []);
+});
+
+test('a removed setting must be named with its section', (t) => {
+  const released = new Map([['settings: raft.heartbeat', 'A setting.']]);
+  const check = (entry: string) => findUnannounced(released, new Map(), `## Unreleased\n${entry}`);
+  t.deepEqual([check('`heartbeat`').length, check('`raft.heartbeat`').length], [1, 0]);
 });
 
 test('the reference has exports, members, parameters, settings and metrics', (t) => {

@@ -1,17 +1,15 @@
 /** Finds the released names whose meaning may have changed, and matches them with judgements. */
 import { readFileSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
-import type { Reference } from './api-reference.ts';
+import { NOT_EXPORTED, type Reference } from './api-reference.ts';
 
 const JUDGEMENTS = 'test/fixtures/api-judgements.json';
-const NOT_EXPORTED = /\s?\*This name is not exported\.\*/;
 
 export type Change = {
   /** An inherited member changes under several names at once. */
   readonly names: readonly string[];
   readonly old: string;
-  /** Null if the names were removed. */
-  readonly new: string | null;
+  readonly new: string;
 };
 
 export type Judgement = Change & { readonly reason: string };
@@ -38,11 +36,12 @@ function onlyAdds(old: string, text: string): boolean {
   return rest === old || rest === old.replace(NOT_EXPORTED, '').trim();
 }
 
+/** Returns the changes of the names that remain. removed-names.ts checks the others. */
 export function findChanges(released: Reference, current: Reference): readonly Change[] {
   const changes = new Map<string, Change>();
   for (const [name, old] of released) {
-    const text = current.get(name) ?? null;
-    if (text !== null && onlyAdds(old, text)) continue;
+    const text = current.get(name);
+    if (text === undefined || onlyAdds(old, text)) continue;
     const key = JSON.stringify([old, text]);
     changes.set(key, { names: [...(changes.get(key)?.names ?? []), name], old, new: text });
   }
@@ -64,7 +63,7 @@ export function judge(
   const [accepted, problems]: [string[], string[]] = [[], []];
   for (const change of changes) {
     const judgement = judgements.find((it) => it.reason?.trim() && matches(it, change));
-    const event = `${change.names[0]} ${change.new === null ? 'was removed' : 'has changed'}`;
+    const event = `${change.names[0]} has changed`;
     const advice = `undo that, or add this to ${JUDGEMENTS} with the reason why it breaks no program, or its upgrade step`;
     if (judgement) accepted.push(`${event}, which is accepted:\n${format(judgement)}`);
     else problems.push(`${event}; ${advice}:\n${format({ ...change, reason: '' })}`);

@@ -5,6 +5,8 @@ import { basename, join } from 'node:path';
 /** The text of each name, such as `raftmq: Job.attempt`. */
 export type Reference = ReadonlyMap<string, string>;
 
+export const NOT_EXPORTED = /\s?\*This name is not exported\.\*/;
+
 const EXAMPLE = /^\*\*Examples?\*\*\n\n```.*?^```$/gms;
 /** The signature already has the type of the result. */
 const RESULT_TYPE = /^\*\*Returns\*\*\n\n(?:.+\n)+/gm;

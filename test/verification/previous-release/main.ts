@@ -1,11 +1,15 @@
 /**
- * Compares this build with earlier releases, which it compiles from the git history: the results of
- * random logs with each recorded release, and the API reference and ordinary programs with the newest
- * one. `--from` names a single build or commit instead.
+ * Checks what this build promises to the users of earlier releases, which it compiles from the git history:
+ *
+ * - The data of every release opens whole, and random logs have the same results as in each recorded release.
+ * - The programs of the last release keep working, and the changelog has each of its names that is gone.
+ *
+ * `--from` names a single build or commit to compare with.
  *
  *     npm run check -- release [--from PATH|COMMIT] [--seeds 20] [--record]
  */
-import { existsSync } from 'node:fs';
+import { spawnSync } from 'node:child_process';
+import { existsSync, globSync, readFileSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
 import { parseFlags, parsePositive } from '../../e2e/soak/harness.ts';
 import { findChanges, judge, readJudgements } from './api-changes.ts';
@@ -13,7 +17,8 @@ import { readReference } from './api-reference.ts';
 import { type Build, bundleRelease, compileRelease, loadBuild } from './build.ts';
 import { listLogVersions, nameLog, runLog } from './random-log.ts';
 import { createRecord, formatObservation, hashResults, readRecord, writeRecord } from './record.ts';
-import { RECORDED_RELEASES, RELEASED_COMMITS } from './releases.ts';
+import { LAST_RELEASE, RECORDED_RELEASES, RELEASES } from './releases.ts';
+import { findUnannounced } from './removed-names.ts';
 import { runPrograms } from './run-programs.ts';
 
 const flags = parseFlags({
@@ -44,8 +49,7 @@ function checkRecord(previous: Build): string | null {
   return `the record does not have the results of release ${previous.release}; if the logs have changed, run this command with --record`;
 }
 
-async function compareLogs(directory: string): Promise<void> {
-  const previous = await loadBuild(directory);
+function compareLogs(previous: Build): void {
   if (flags.record) writeRecord(createRecord(previous));
   const problem = findDifference(previous) ?? checkRecord(previous);
   const logs = seeds * listLogVersions(previous.NEWEST_VERSION).length;
@@ -54,23 +58,35 @@ async function compareLogs(directory: string): Promise<void> {
 }
 
 function compareReferences(directory: string): void {
-  const released = readReference(directory);
-  const changes = findChanges(released, readReference('.'));
+  const [released, current] = [readReference(directory), readReference('.')];
+  const changes = findChanges(released, current);
   const { accepted, problems } = judge(changes, readJudgements());
   for (const text of [...accepted, ...problems]) console.log(`${text}\n`);
+  const unannounced = findUnannounced(released, current, readFileSync('CHANGELOG.md', 'utf8'));
+  for (const name of unannounced)
+    console.log(`${name} is gone; restore it, or name it in the unreleased entry of CHANGELOG.md`);
   console.log(
-    `${released.size} released names have ${changes.length} changes, of which ${accepted.length} are accepted`,
+    `${released.size} released names have ${changes.length} changes, of which ${accepted.length} are accepted, and ${unannounced.length} unannounced removals`,
   );
-  if (problems.length > 0) process.exitCode = 1;
+  if (problems.length + unannounced.length > 0) process.exitCode = 1;
 }
 
-const sources = flags.from === undefined ? Object.values(RECORDED_RELEASES) : [flags.from];
-for (const source of sources) {
+function openStoredData(): void {
+  const files = globSync('test/integration/releases/*.test.ts');
+  const args = files.map((file) => `dist/${file.replace(/\.ts$/, '.js')}`);
+  if (spawnSync('node_modules/.bin/ava', args, { stdio: 'inherit' }).status !== 0)
+    process.exitCode = 1;
+}
+
+openStoredData();
+const commits = RECORDED_RELEASES.map((release) => RELEASES[release]);
+for (const source of flags.from === undefined ? commits : [flags.from]) {
   console.log(`comparing this build with ${source}, which takes a few minutes`);
   const directory = existsSync(source) ? source : compileRelease(source);
-  await compareLogs(directory);
-  if (source !== sources.at(-1)) continue;
+  const previous = await loadBuild(directory);
+  compareLogs(previous);
+  if (previous.release !== LAST_RELEASE) continue;
   compareReferences(directory);
-  if (source === RELEASED_COMMITS.at(-1)) bundleRelease(source, directory);
+  if (source === RELEASES[LAST_RELEASE]) bundleRelease(source, directory);
   for (const build of [directory, '.']) if (!runPrograms(build)) process.exitCode = 1;
 }

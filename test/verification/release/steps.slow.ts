@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import test from 'ava';
-import { RELEASED_COMMITS } from '../previous-release/releases.ts';
+import { LAST_RELEASE, RELEASES } from '../previous-release/releases.ts';
 import { listSteps, runSteps, selectSteps } from './steps.ts';
 
 test('the steps of a release use existing scripts, and can be selected by name', (t) => {
@@ -11,7 +11,7 @@ test('the steps of a release use existing scripts, and can be selected by name',
   t.deepEqual(selectSteps(steps, ['']), steps);
   t.deepEqual(
     selectSteps(steps, ['upgrade'])?.map(({ commit }) => commit),
-    RELEASED_COMMITS,
+    [RELEASES[LAST_RELEASE]],
   );
   t.is(selectSteps(steps, ['soak', 'typo']), null);
 });

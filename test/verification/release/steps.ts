@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { extractCommit, RELEASED_COMMITS } from '../previous-release/releases.ts';
+import { extractCommit, LAST_RELEASE, RELEASES } from '../previous-release/releases.ts';
 
 export type Step = {
   readonly name: string;
@@ -10,15 +10,16 @@ export type Step = {
 };
 
 export function listSteps(seed: number): readonly Step[] {
-  // Each release is built with its own tools, and runs with its own dependencies.
+  const commit = RELEASES[LAST_RELEASE];
+  // The release is built with its own tools, and runs with its own dependencies.
   const upgrade = 'npm ci --prefix "$RELEASE" && npm run -s upgrade -- --from "$RELEASE"';
   return [
     { name: 'ci', command: 'bash .ci/run' },
     { name: 'long', command: 'npm run -s check -- long' },
     { name: 'package', command: 'npm run -s check -- package' },
-    ...RELEASED_COMMITS.map((commit) => ({ name: `upgrade-${commit}`, command: upgrade, commit })),
-    { name: 'machine', command: `${upgrade} --machine`, commit: RELEASED_COMMITS.at(-1) as string },
-    { name: 'logs', command: 'npm run -s check -- release' },
+    { name: 'upgrade', command: upgrade, commit },
+    { name: 'machine', command: `${upgrade} --machine`, commit },
+    { name: 'release', command: 'npm run -s check -- release' },
     { name: 'calls', command: 'npm run -s check -- calls' },
     { name: 'seeds', command: `npm run -s simulate -- --seed ${seed} --seeds 300` },
     { name: 'space', command: `npm run -s check -- space --seed ${seed} --seeds 100` },

@@ -1,6 +1,7 @@
 /** Decides which cluster `raftmq restore` and `raftmq recover` create, and says how to start it. */
 
 import type { Config } from '../../../config/schema.ts';
+import { supportedVersion } from '../../raft/membership/cluster-version.ts';
 import type { Configuration, Member } from '../../raft/types.ts';
 import { toInitialMembers } from '../../storage/data-dir/identity.ts';
 import type { NewCluster } from '../../tools/backup/backup.ts';
@@ -32,7 +33,7 @@ export function planCluster(args: ConfigArgs, config: Config, old: OldCluster): 
   return {
     cluster: keepsMembers && !isConfigured(args, 'cluster') ? old.cluster : config.cluster,
     members: keepsMembers ? old.members : toInitialMembers(config.nodes),
-    maxSupportedVersion: config.clusterVersion,
+    maxSupportedVersion: supportedVersion(config),
     isEmbedded: keepsMembers,
   };
 }

@@ -1,3 +1,4 @@
+import { supportedVersion } from '../../raft/membership/cluster-version.ts';
 import { loadConfig } from '../../../config/load.ts';
 import { toInitialMembers } from '../../storage/data-dir/identity.ts';
 import { checkDirectory } from '../../tools/doctor/check-directory.ts';
@@ -80,7 +81,7 @@ function parseOptions(args: Args) {
     paths: resolveNodeDirectories(directory),
     expected: {
       cluster: describesCluster ? cluster : null,
-      maxSupportedVersion: config.clusterVersion,
+      maxSupportedVersion: supportedVersion(config),
       quotaBytes: config.db.quotaBytes,
     },
     json: args.options.json === true,

@@ -46,7 +46,7 @@ export async function run(args: ParsedArgs<typeof RECOVER>): Promise<number> {
   const target = join(config.data, `${source.node}`);
   checkRecoverable(source, target, plan);
   if (plan.isEmbedded) checkNoOtherNodes(config.data, [source.node], null);
-  const hasWarned = await checkTarget(source, target, plan, printWarning);
+  const hasWarned = await checkTarget(source, target, printWarning);
   printLine(formatPlan(source, plan, target));
   if (!args.options.yes) {
     printLine('Nothing was changed. Run the command again with --yes to recover.');

@@ -216,26 +216,15 @@ export class WriteBackStore implements Tables {
   }
 
   /**
-   * Flushes, and calls `onReady` when the backing store holds exactly the current state.
+   * Flushes, and calls `onReady` when the backing store holds exactly the current state. The writes that
+   * arrive during the flush remain in the journal.
    *
-   * @param allowsJournal Whether the writes that arrive during the flush may remain in the journal.
-   * If not, they are flushed too, while backpressure holds up further ones.
    * @throws {StorageError} FULL, like `flush`.
    */
-  async checkpoint<T>(onReady: () => T, pause: Pause, allowsJournal = false): Promise<T> {
+  async checkpoint<T>(onReady: () => T, pause: Pause): Promise<T> {
     await this.flush(pause);
-    const finish = async (): Promise<T> => {
-      const table = allowsJournal ? null : this.#journaled;
-      this.#writeBackOrThrow();
-      while (table && table.journalStart < table.journalEnd) {
-        await this.flush(pause);
-        this.#writeBackOrThrow();
-      }
-      return onReady();
-    };
-    const result = finish();
-    this.#applyBackpressure(result);
-    return result;
+    this.#writeBackOrThrow();
+    return onReady();
   }
 
   /** Stops using the backing store without writing anything back. The caller closes that store. */

@@ -1,11 +1,9 @@
-import { assert } from '../../util/assert.ts';
 import {
   buildMetaPages,
   clearTree,
   FIRST_DATA_PAGE,
   kindOf,
   LEAF,
-  LeafWriter,
   mainTree,
   NodeReader,
   PageError,
@@ -14,16 +12,10 @@ import {
   TREE_VALUE,
 } from './page-format.ts';
 import { type PageReader, type PageSource, readPages } from './page-reader.ts';
-import { CHECKSUM_BYTES, parseTableName } from './row-checksum.ts';
-import { listTables, type StoredTable, TreeWalker, verifyTable } from './verify-file.ts';
+import { parseTableName } from './row-checksum.ts';
+import { listTables, TreeWalker, verifyTable } from './verify-file.ts';
 
 type WriteChunk = (bytes: Uint8Array) => Promise<void>;
-
-/** The format that older releases read. It omits everything that row-checksum.ts describes. */
-export type OlderFormat = {
-  /** The tables that those releases do not have. They are omitted if they are empty. */
-  readonly laterTables: readonly string[];
-};
 
 /**
  * Streams a copy of an LMDB file without its free pages, which can be most of the file after many
@@ -38,43 +30,30 @@ export type OlderFormat = {
 export function copyFile(
   source: PageSource,
   write: WriteChunk,
-  olderFormat: OlderFormat | null = null,
   emptied: readonly string[] = [],
 ): Promise<void> {
   return readPages(source, async (reader) => {
     const walker = new TreeWalker(reader);
-    const stored = await listTables(reader, walker);
-    const tables = stored.filter((table) => olderFormat === null || isKept(table, olderFormat));
+    const tables = await listTables(reader, walker);
     for (const table of tables) if (!emptied.includes(table.name)) await verifyTable(walker, table);
-    const plainTables = olderFormat && new Set(tables.map(({ name }) => name));
-    await new LmdbCopy(reader, walker.usedPages, plainTables, emptied).write(tables.length, write);
+    await new LmdbCopy(reader, walker.usedPages, emptied).write(tables.length, write);
   });
-}
-
-function isKept({ name, isHeads, tree }: StoredTable, { laterTables }: OlderFormat): boolean {
-  return !isHeads && !(tree.root === null && laterTables.includes(name));
 }
 
 class LmdbCopy {
   readonly #reader: PageReader;
-  /** The tables of a copy without checksums, or null if the copy keeps the checksums. */
-  readonly #plainTables: ReadonlySet<string> | null;
   /** The new number of each page, or 0 if the page is not copied. */
   readonly #newNumbers: Uint32Array;
   readonly #pageCount: number;
-  readonly #original: Buffer;
   readonly #emptied: readonly string[];
 
   constructor(
     reader: PageReader,
     usedPages: Uint8Array,
-    plainTables: ReadonlySet<string> | null,
     emptied: readonly string[],
   ) {
     this.#reader = reader;
     this.#emptied = emptied;
-    this.#plainTables = plainTables;
-    this.#original = Buffer.alloc(reader.pageBytes);
     this.#newNumbers = new Uint32Array(usedPages.length);
     let count = FIRST_DATA_PAGE;
     for (let page = 0; page < usedPages.length; page += 1) {
@@ -85,8 +64,7 @@ class LmdbCopy {
 
   async write(tables: number, write: WriteChunk): Promise<void> {
     const { meta, pageBytes, pageCount, chunkPages } = this.#reader;
-    const { root, depth } = mainTree(meta);
-    assert(!this.#plainTables || depth <= 1, 'the list of tables must fit in one page');
+    const { root } = mainTree(meta);
     const newRoot = root && this.#newNumber(root);
     await write(buildMetaPages(meta, { root: newRoot, tables, pages: this.#pageCount }));
     /** The remaining pages of an overflow value. They have no header. */
@@ -101,7 +79,6 @@ class LmdbCopy {
         if (overflowPagesLeft === 0) {
           const page = bytes.subarray(at, at + pageBytes);
           overflowPagesLeft = pageSpan(page);
-          if (this.#plainTables) this.#removeChecksums(page, number === root);
           if (this.#emptied.length > 0) this.#clearTables(page);
           renumber(page, this.#newNumber(number), this.#newNumber);
         }
@@ -120,26 +97,6 @@ class LmdbCopy {
     for (let i = 0; i < node.count && node.moveTo(i).valueKind === TREE_VALUE; i += 1) {
       if (this.#emptied.includes(parseTableName(node.key)?.name ?? ''))
         clearTree(page, node.keyEnd);
-    }
-  }
-
-  /** An overflow value keeps its pages, and only gets a shorter length. LMDB allows that. */
-  #removeChecksums(page: Buffer, isListOfTables: boolean): void {
-    if (kindOf(page) !== LEAF) return;
-    page.copy(this.#original);
-    const node = new NodeReader(this.#original);
-    const leaf = new LeafWriter(page);
-    if (!isListOfTables) {
-      for (let i = 0; i < node.count; i += 1) leaf.add(node.moveTo(i), CHECKSUM_BYTES);
-      return;
-    }
-    const tables = Array.from({ length: node.count }, (_, index) => {
-      const table = parseTableName(node.moveTo(index).key);
-      const isListed = table?.isHeads === false && this.#plainTables?.has(table.name);
-      return isListed ? [{ index, key: Buffer.from(`${table.name}\0`) }] : [];
-    });
-    for (const { index, key } of tables.flat().sort((a, b) => a.key.compare(b.key))) {
-      leaf.add(node.moveTo(index), 0, key);
     }
   }
 

@@ -7,10 +7,8 @@ import { realDisk, removeFile } from '../../storage/fs/node-disk.ts';
 import { type FreeSpace, isFull } from '../../storage/space/volume.ts';
 import type { SnapshotPoint } from '../../storage/state-machine.ts';
 import { assert } from '../../util/assert.ts';
-import { hasApplied } from '../apply/applied-version.ts';
 import { DEFAULT_LIMITS, WriteBackStore } from '../engine/write-back-store.ts';
 import { KEY_DRAFT_MERGER } from '../keys/key-table.ts';
-import { QUEUE_TABLES } from '../queues/store.ts';
 import type { DatabaseFile, WriteBytes } from '../snapshot-support.ts';
 import type { KvLimits, KvStateMachine } from '../state-machine.ts';
 import { CrashDetectingStore } from './crash-detecting-store.ts';
@@ -23,8 +21,6 @@ import { discardMarker, FORMAT, type ShutdownMarker, writeMarker } from './shutd
 import { verifyAndMeasure } from './verify-file.ts';
 
 export const FILE_NAME = 'data.mdb';
-
-const OLDER_FORMAT = { laterTables: Object.values(QUEUE_TABLES) };
 
 export type SpaceOptions = {
   /** The disk of the directory. If omitted, the database writes without checking for space. */
@@ -125,15 +121,11 @@ export class LmdbDatabaseFile implements DatabaseFile {
 
   async #copy(write: WriteBytes): Promise<SnapshotPoint> {
     const { file, tables, stateMachine } = this.#requireOpenFile();
-    const { database } = stateMachine.context;
     const start = (): { readonly done: Promise<SnapshotPoint> } => {
       const { applied: index, appliedTerm: term, rev } = stateMachine;
-      const olderFormat = hasApplied(database, 'snapshotChecksums') ? null : OLDER_FORMAT;
-      const copying = file.copy(write, { olderFormat });
-      return { done: copying.then(() => ({ applied: { index, term }, rev })) };
+      return { done: file.copy(write).then(() => ({ applied: { index, term }, rev })) };
     };
-    const allowsJournal = hasApplied(database, 'snapshotJournal');
-    const { done } = await tables.checkpoint(start, () => file.pause(), allowsJournal);
+    const { done } = await tables.checkpoint(start, () => file.pause());
     return done;
   }
 

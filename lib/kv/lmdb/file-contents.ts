@@ -54,5 +54,5 @@ export function copyWithoutHistory(
   write: (bytes: Uint8Array) => Promise<void>,
 ): Promise<void> {
   const damaged = (reason: string): Error => corruptionError(path, reason);
-  return copyFile({ path, damaged }, write, null, HISTORY_TABLES);
+  return copyFile({ path, damaged }, write, HISTORY_TABLES);
 }

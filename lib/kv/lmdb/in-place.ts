@@ -139,7 +139,6 @@ async function overwrite(path: string, emptied: readonly string[]): Promise<void
     return copyFile(
       { path, damaged: (reason) => corruptionError(path, reason) },
       write,
-      null,
       emptied,
     );
   });

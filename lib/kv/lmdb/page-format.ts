@@ -313,19 +313,6 @@ export class LeafWriter {
   copy(node: NodeReader): void {
     node.page.copy(this.#page, allocateNode(this.#page, node.bytes), node.at, node.end);
   }
-
-  /** Copies a node, optionally with another key, and without the last `trimmed` value bytes. */
-  add(node: NodeReader, trimmed: number, key: Buffer = node.key): void {
-    const page = this.#page;
-    const valueEnd = node.valueKind === OVERFLOW_VALUE ? node.end : node.end - trimmed;
-    const bytes = NODE_HEADER_BYTES + key.length + valueEnd - node.keyEnd;
-    const at = allocateNode(page, bytes);
-    page.writeUInt32LE(node.valueBytes - trimmed, at);
-    page.writeUInt16LE(node.valueKind, at + 4);
-    page.writeUInt16LE(key.length, at + 6);
-    page.set(key, at + NODE_HEADER_BYTES);
-    node.page.copy(page, at + NODE_HEADER_BYTES + key.length, node.keyEnd, valueEnd);
-  }
 }
 
 /** Replaces the nodes of a branch page. The key of the first child is implicit. */

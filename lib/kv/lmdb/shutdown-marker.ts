@@ -37,9 +37,9 @@ export const TEMPORARY_NAME = `${STAMP_NAME}.new`;
 /**
  * The constant content of `stamp.json`. The file `MARKER_NAME` is valid only while it is in place.
  *
- * It makes a rollback safe. An older release finds its own format in the state `opening`, so it
- * rebuilds the database from the log. It also replaces or removes `stamp.json`, which invalidates the
- * marker that it does not know about.
+ * Releases since 0.5 compare the whole text, so it must not change. An earlier one finds its own format in
+ * the state `opening`, so it rebuilds the database from the log. It also replaces or removes
+ * `stamp.json`, which invalidates the marker that it does not know about.
  */
 const REDIRECT = JSON.stringify({
   see: MARKER_NAME,

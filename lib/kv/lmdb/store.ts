@@ -5,7 +5,7 @@ import { assert } from '../../util/assert.ts';
 import { InvariantViolation, type StorageError } from '../../util/errors.ts';
 import type { Row, Table, Tables } from '../engine/store.ts';
 import { CommitCheck } from './commit-check.ts';
-import { copyFile, type OlderFormat } from './compacting-copy.ts';
+import { copyFile } from './compacting-copy.ts';
 import { CopyRoom } from './copy-room.ts';
 import { corruptionError, isSpuriousBadTxn, translateLmdbError } from './errors.ts';
 import { extendFile, findHeaderError } from './file-checks.ts';
@@ -58,13 +58,6 @@ export type StoreOptions = {
    * null if its fill factor need not be tracked. Tracking costs a lookup for each write.
    */
   readonly rowBytesOf?: (table: string) => number | null;
-};
-
-export type CopyOptions = {
-  /** If set, the copy has the format that older releases read. */
-  readonly olderFormat?: OlderFormat | null;
-  /** Called between steps. It throws in order to abort the copy. */
-  readonly throwIfAborted?: () => void;
 };
 
 /**
@@ -289,13 +282,12 @@ export class LmdbStore implements Tables {
    */
   copy(
     write: (bytes: Uint8Array) => Promise<void>,
-    { olderFormat, throwIfAborted }: CopyOptions = {},
   ): Promise<void> {
     const counted: typeof write = (bytes) => {
       this.#copyRoom.onCopied(bytes.length);
       return write(bytes);
     };
-    return this.#readFile((source) => copyFile(source, counted, olderFormat), throwIfAborted);
+    return this.#readFile((source) => copyFile(source, counted));
   }
 
   /** Like `copy`, but also merges the pages that deletes have left sparse (see `repackFile`). */

@@ -30,7 +30,7 @@ import { JobProgress } from './tables/progress.ts';
 import { fieldOffset, ROW_KINDS, rowRange, SummedTable } from './tables/rows.ts';
 import { WallClock } from './tables/wall-clock.ts';
 
-export const QUEUE_TABLES = { index: 'queues', values: 'jobs' } as const;
+const QUEUE_TABLES = { index: 'queues', values: 'jobs' } as const;
 
 /**
  * The deadline that the store reports while jobs are ready, in ms from now. The leader then advances

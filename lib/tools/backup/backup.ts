@@ -1,7 +1,5 @@
 import { type Snapshot, toSnapshotMembership } from '../../raft/log/snapshot.ts';
 import {
-  FEATURES,
-  hasFeature,
   isFeatureEnabled,
   NEWEST_VERSION,
 } from '../../raft/membership/cluster-version.ts';
@@ -49,20 +47,13 @@ export function initialSnapshotInfo(
 export type Warn = (message: string) => void;
 
 /** Warns if a new cluster whose data has the revision `rev` will not skip to a higher one. */
-export function checkFences(
-  { maxSupportedVersion = NEWEST_VERSION }: NewCluster,
-  rev: number,
-  warn: Warn,
-): void {
-  const problem = 'fencing tokens may go back, because';
-  const remedy = 'or reset the largest token that each protected resource has stored';
-  if (!hasFeature(maxSupportedVersion, 'revisionGaps')) {
-    const cause = `clusterVersion is ${maxSupportedVersion}`;
-    warn(`${problem} ${cause}; use version ${FEATURES.revisionGaps} or later, ${remedy}`);
-  } else if (revisionAfterRestore(Date.now()) <= rev) {
-    const cause = `the clock (${new Date().toISOString()}) is too early for rev ${rev}`;
-    warn(`${problem} ${cause}; correct it before you start the nodes, ${remedy}`);
-  }
+export function checkFences(rev: number, warn: Warn): void {
+  if (revisionAfterRestore(Date.now()) > rev) return;
+  warn(
+    `fencing tokens may go back, because the clock (${new Date().toISOString()}) is too early for ` +
+      `rev ${rev}; correct it before you start the nodes, or reset the largest token that each ` +
+      'protected resource has stored',
+  );
 }
 
 /**

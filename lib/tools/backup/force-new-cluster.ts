@@ -64,7 +64,6 @@ export function checkRecoverable(
 export async function checkTarget(
   source: StoppedNode,
   target: string,
-  newCluster: NewCluster,
   warn: Warn,
 ): Promise<boolean> {
   const disk = findSmallestDisk([target]);
@@ -75,7 +74,7 @@ export async function checkTarget(
     throw createRebuildError(disk);
   if (shortage !== null) warn(shortage);
   if (contents && !fitsHistory(contents, disk.free)) warn(describeOmittedHistory(contents, rev));
-  checkFences(newCluster, rev, warn);
+  checkFences(rev, warn);
   return shortage !== null;
 }
 

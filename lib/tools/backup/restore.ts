@@ -3,7 +3,6 @@ import { copyWithoutHistory, measureContents } from '../../kv/lmdb/file-contents
 import type { Snapshot } from '../../raft/log/snapshot.ts';
 import {
   enabledVersion,
-  hasFeature,
   NEWEST_VERSION,
 } from '../../raft/membership/cluster-version.ts';
 import type { NodeId } from '../../raft/types.ts';
@@ -81,7 +80,7 @@ export async function restoreNodes(
   for (const root of roots) checkRestorable(resolve(root));
   const disk = findSmallestDisk(roots, await findRestored(data, newCluster));
   const { source, bytes } = await fitToDisk(backup, newCluster, disk, warn);
-  checkFences(newCluster, snapshot.rev, warn);
+  checkFences(snapshot.rev, warn);
   await fillDirectories(roots, async () => {
     for (const { node, root } of remaining) {
       progress.start(`restoring node ${node}`, bytes);
@@ -94,15 +93,13 @@ export async function restoreNodes(
 
 /**
  * A restore enables a cluster version without asking any member, so nodes that were restored at
- * different versions begin with different states. Releases before version 8 use the checksum alone.
+ * different versions begin with different states.
  */
 function computeOrigin(
   checksum: number,
   { maxSupportedVersion = NEWEST_VERSION }: NewCluster,
 ): number {
-  return hasFeature(maxSupportedVersion, 'revisionGaps')
-    ? (checksum ^ maxSupportedVersion) >>> 0
-    : checksum;
+  return (checksum ^ maxSupportedVersion) >>> 0;
 }
 
 /** Returns the directories in `data` of the members that earlier runs have completed. */

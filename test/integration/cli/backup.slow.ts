@@ -11,6 +11,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { NEWEST_VERSION, PREVIOUS_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
 import test from 'ava';
 import { formatProgress } from '../../../lib/cli/progress.ts';
 import { makeEntry } from '../../../lib/raft/log/entry.ts';
@@ -45,14 +46,6 @@ test('restoring a backup gives every node of the new cluster the same state', as
 
   const { file, data } = newCluster(t, [1, 2]);
   const restore = ['restore', '--in', out, '--config', file];
-  const withOlderVersion = await command(...restore, '--clusterVersion', '1').finish();
-  t.is(withOlderVersion.code, 1);
-  t.regex(
-    withOlderVersion.stderr,
-    /requires cluster version 2, but this node supports at most version 1/,
-  );
-  t.false(existsSync(data));
-
   const { code, stderr, lines } = await command(...restore).finish();
   t.deepEqual([code, stderr, lines.length], [0, '', 3]);
   t.regex(`${lines[2]}`, /^To start the cluster, run: .*start .*--config=/);
@@ -82,12 +75,12 @@ test('recover creates a single-node cluster with --yes, and only prints the plan
   t.deepEqual(readdirSync(data), ['1']);
 
   const doctor = await command('doctor', join(data, '1')).finish();
-  t.regex(doctor.stdout, /identity +node 1 of cluster "new", .*, cluster version 10/);
-  const pinned = await command('doctor', join(data, '1'), '--clusterVersion', '1').finish();
+  t.regex(doctor.stdout, /identity +node 1 of cluster "new", .*, cluster version 11/);
+  const pinned = await command('doctor', join(data, '1'), '--clusterVersion', '10').finish();
   t.is(pinned.code, 1);
   t.regex(
     pinned.stdout,
-    /refuses +identity .*version 10, but this node supports at most version 1/,
+    /refuses +identity .*version 11, but this node supports at most version 10/,
   );
   t.deepEqual(await recoverNode(data, 1, [1]), expectedState(LAST_INDEX, [1]));
 });
@@ -101,12 +94,6 @@ for (const [condition, damage] of [
     damage?.(root);
     const { file, data } = newCluster(t, [1]);
     const recover = ['recover', root, '--yes', '--config', file];
-    const withOlderVersion = await command(...recover, '--clusterVersion', '1').finish();
-    t.is(withOlderVersion.code, 1);
-    t.regex(
-      withOlderVersion.stderr,
-      /requires cluster version 2, but this node supports at most version 1/,
-    );
     const recovery = await command(...recover).finish();
     t.deepEqual([recovery.code, recovery.stderr], [0, '']);
     t.regex(recovery.stdout, /the complete log, up to entry 100/);
@@ -359,10 +346,23 @@ test('nodes that are restored at different cluster versions get different origin
     await command('restore', backup, '--config', file, '--clusterVersion', `${version}`).finish();
     return JSON.parse(readFileSync(join(data, '1', 'identity.json'), 'utf8')).origin;
   };
-  const [six, seven, eight] = [await restore(6), await restore(7), await restore(8)];
-  t.is(seven, six, 'released commands use the checksum of the backup');
-  t.not(eight, seven);
-  t.is(await restore(8), eight);
+  const previous = await restore(PREVIOUS_VERSION);
+  t.not(await restore(NEWEST_VERSION), previous);
+  t.is(await restore(6), previous, 'a lower setting counts as the previous version');
+});
+
+test('restore and recover reject data of a later cluster version than their setting', async (t) => {
+  const newest = newCluster(t, [1]);
+  await command('restore', await backUp(t, await createOldNode(t)), '--config', newest.file).finish();
+  const root = join(newest.data, '1');
+  const { file, data } = newCluster(t, [1]);
+  for (const argv of [['restore', await backUp(t, root)], ['recover', root, '--yes']]) {
+    const flags = ['--config', file, '--cluster', 'third', '--clusterVersion', '10'];
+    const { code, stderr } = await command(...argv, ...flags).finish();
+    t.is(code, 1);
+    t.regex(stderr, /requires cluster version 11, but this node supports at most version 10/);
+    t.false(existsSync(data));
+  }
 });
 
 test('the identity that doctor suggests for a restored node includes its origin', async (t) => {

@@ -184,9 +184,7 @@ test('large rows cannot outrun the flush of a memtable full of small ones', asyn
   t.true(mostBytes < 2.5 * limits.generationBytes, `${mostBytes} bytes`);
 });
 
-for (const allowsJournal of [true, false]) {
-  const kind = allowsJournal ? 'that allows a journal' : 'with an empty journal';
-  test(`writes do not pile up during a checkpoint ${kind}`, async (t) => {
+  test('writes do not pile up during a checkpoint, which leaves them in the journal', async (t) => {
     const backing = new CountingTables();
     const { store, write } = openKeys(backing);
     await write(0, 4000, 10);
@@ -201,13 +199,12 @@ for (const allowsJournal of [true, false]) {
       }
     })();
     const countBatches = () => [...backing.tables.open('keys journal').keys(null, null)].length;
-    const batches = await store.checkpoint(countBatches, setImmediate, allowsJournal);
+    const batches = await store.checkpoint(countBatches, setImmediate);
     isDone = true;
     await writing;
-    t.is(batches > 0, allowsJournal);
+    t.true(batches > 0);
     t.true(mostBytes <= ROWS * 50, `${mostBytes} bytes`);
   });
-}
 
 test('listing, counting and deleting keys does not read their values', (t) => {
   const backing = new CountingTables();

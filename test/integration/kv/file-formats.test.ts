@@ -20,7 +20,7 @@ import {
   put,
 } from '../../unit/kv/state-machine-fixture.ts';
 
-/** Tests of the copies of the database file: snapshots in each format, and defragmentation. */
+/** Tests of the copies of the database file: snapshots, and defragmentation. */
 
 const BINARY = { encoding: 'binary', keyEncoding: 'binary' } as const;
 const ROUNDS = runLength(2, 6);
@@ -65,32 +65,6 @@ for (const version of [3, 4, 5]) {
     await source.install(Readable.from([await snapshotOf(restored)]));
     t.is(restored.digest(), source.digest());
     await Promise.all([source.close(), restored.close()]);
-  });
-
-  const isPlain = version < 5;
-  test(`a snapshot at cluster version ${version} has ${isPlain ? 'no ' : ''}checksums`, async (t) => {
-    const machine = await open(t);
-    enable(machine, version);
-    for (let round = 0; round < ROUNDS; round += 1) write(machine, round);
-    const path = join(temporaryDirectory(t), 'data.mdb');
-    writeFileSync(path, await snapshotOf(machine));
-    const expected = [...machine.context.database.state.values.rows()];
-    await machine.close();
-
-    // This is how releases without checksums read and write the file.
-    const env = openLmdb<Buffer, Buffer>({ path, noSubdir: true, noSync: true, ...BINARY });
-    const names = [...env.getKeys()].map((name) => `${name}`.replace('\0', ''));
-    t.is(names.includes('keys') && names.includes('meta') && names.length === 8, isPlain);
-    const keys = env.openDB<Buffer, Buffer>({ name: 'keys', ...BINARY });
-    t.is(JSON.stringify([...keys.getRange({})]) === JSON.stringify(expected), isPlain);
-    env.transactionSync(() => {
-      for (const [i, { key }] of expected.entries()) {
-        if (i % 3 === 0) keys.removeSync(key);
-        else keys.putSync(key, Buffer.alloc(LENGTHS[i % LENGTHS.length] as number));
-      }
-    });
-    await env.close();
-    await t.notThrowsAsync(verifyFile({ path, damaged: (reason) => new Error(reason) }));
   });
 }
 

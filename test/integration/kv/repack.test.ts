@@ -103,18 +103,6 @@ function generateWrites(random: () => number, table: CheckedTable, count: number
   return random() < 0.5 ? writes : writes.sort(([a], [b]) => (a < b ? -1 : 1));
 }
 
-/** Checks the snapshot that a node of a release without checksums would get. */
-async function checkOlderFormat(table: CheckedTable): Promise<void> {
-  const [path, chunks] = [`${table.path}-older`, [] as Buffer[]];
-  const write = async (bytes: Uint8Array): Promise<void> => void chunks.push(Buffer.from(bytes));
-  await table.store.copy(write, { olderFormat: { laterTables: [] } });
-  writeFileSync(path, Buffer.concat(chunks));
-  const store = new LmdbStore(path, assert.fail);
-  for (const _ of store.addChecksums());
-  table.checkRows(store);
-  await store.close();
-}
-
 for (let seed = 1; seed <= Number(process.env['REPACK_SEEDS'] ?? runLength(1, 8)); seed += 1) {
   test.serial(
     `a repacked file keeps its rows and takes further writes, seed ${seed}`,
@@ -138,7 +126,6 @@ for (let seed = 1; seed <= Number(process.env['REPACK_SEEDS'] ?? runLength(1, 8)
         await table.reopen();
       }
       await table.defragment();
-      await checkOlderFormat(table);
       // LMDB now merges every page that the copy has built.
       table.remove(() => true);
       t.is(table.store.measure().usedBytes, 0);

@@ -123,8 +123,8 @@ test('the write-back store matches a plain store across checkpoints, restarts an
             () => copied.restore(backing.image()) && [...expected.rows(null, null)],
             async () => write(concurrentWrites.splice(0, 3)),
           );
-          assertEqual([...copied.open('t').rows(null, null)], atCheckpoint);
-          assertEqual([...copied.open('t journal').rows(null, null)], []);
+          const reader = new WriteBackStore(copied, limits);
+          assertEqual([...reader.open('t', drafts).rows(null, null)], atCheckpoint);
           assertEqual([...table.rows(null, null)], [...expected.rows(null, null)]);
         }
         if (next === 'open' || next === 'die') {

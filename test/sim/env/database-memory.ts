@@ -1,4 +1,3 @@
-import { hasApplied } from '../../../lib/kv/apply/applied-version.ts';
 import { type WriteBackLimits, WriteBackStore } from '../../../lib/kv/engine/write-back-store.ts';
 import { KEY_DRAFT_MERGER } from '../../../lib/kv/keys/key-table.ts';
 import { type FileCopy, LmdbMaintenance, type OpenFile } from '../../../lib/kv/lmdb/maintenance.ts';
@@ -96,8 +95,7 @@ class MemoryDatabaseFile implements DatabaseFile {
       const { applied: index, appliedTerm: term, rev } = stateMachine;
       return [this.#tables.image(), { applied: { index, term }, rev }];
     };
-    const allowsJournal = hasApplied(stateMachine.context.database, 'snapshotJournal');
-    const [content, point] = await store.checkpoint(capture, host.pause, allowsJournal);
+    const [content, point] = await store.checkpoint(capture, host.pause);
     if (point.rev > startRev) host.count('snapshotOverlapped');
     await write(content);
     return point;

@@ -69,6 +69,31 @@ const SERVER_LAYERS = [
   'embed/',
 ];
 
+/** The layers of lib/kv, lowest first. Every file belongs to one of them. */
+const KV_LAYERS = [
+  'engine/',
+  'stored-errors.ts',
+  'owners.ts',
+  'time/',
+  'keys/',
+  'sessions/',
+  ...[
+    ...['labels.ts', 'job.ts', 'queue.ts', 'tables/', 'result-replies.ts', 'rule-types.ts'],
+    ...['store.ts', 'groups/', 'retention/', 'runs/', 'repeat/', 'publish/', 'dead-letters/'],
+    ...['settle/', 'take/', 'listing/', 'cleanup/', 'settings.ts', 'rules.ts', 'dry-run.ts'],
+    ...['reads.ts', 'writes.ts', 'hooks.ts'],
+  ].map((layer) => `queues/${layer}`),
+  'database/',
+  'stored-entries/',
+  'operations/',
+  'apply/',
+  'space/',
+  'state-machine.ts',
+  'snapshot-support.ts',
+  'lmdb/',
+  'open.ts',
+];
+
 /** The folders that each folder may import from, besides itself. */
 const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   ...Object.fromEntries(LAYERS.map((folder, index) => [folder, LAYERS.slice(0, index)])),
@@ -168,6 +193,7 @@ test('each folder imports only from lower layers', (t) => {
 for (const [part, layers] of [
   ['client', CLIENT_LAYERS],
   ['server', SERVER_LAYERS],
+  ['kv', KV_LAYERS],
 ] as const) {
   const findLayer = (path: string): number =>
     layers.findIndex((layer) => path.startsWith(`lib/${part}/${layer}`));
@@ -195,12 +221,12 @@ test('only the compat folders of the client know the cluster versions', (t) => {
   );
 });
 
-test('only one file of the queues knows the cluster versions', (t) => {
-  assertNoViolations(t, ({ path, imports }) =>
-    path.startsWith('lib/kv/queues/') &&
-    !path.endsWith('/compat/versions.ts') &&
-    imports.some((target) => /(cluster|applied)-version\.ts$/.test(target))
-      ? ['add a rule to rule-types.ts, and its older form to the folder compat']
+test('in lib/kv, only the rules for stored entries know the cluster versions', (t) => {
+  assertNoViolations(t, ({ path, folder, imports }) =>
+    folder === 'lib/kv' &&
+    !path.startsWith('lib/kv/stored-entries/') &&
+    imports.some((target) => target.endsWith('/cluster-version.ts'))
+      ? ['add a rule to lib/kv/stored-entries']
       : [],
   );
 });

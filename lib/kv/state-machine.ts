@@ -28,30 +28,31 @@ import type {
   StateMachineSizes,
 } from '../storage/state-machine-hooks.ts';
 import { assert } from '../util/assert.ts';
-import { parsingVersion } from './apply/applied-version.ts';
 import { applyEntries } from './apply/apply.ts';
-import { Digests } from './apply/digests.ts';
-import { isTimed, type KvDatabase, nextExpiry, readsClock, skipRenewed } from './apply/expiry.ts';
-import { ExpiryIndex, KeyDeadlines } from './apply/expiry-index.ts';
-import { readMeta, writeMeta } from './apply/meta.ts';
-import { checkCommand } from './check-command.ts';
+import { isTimed, nextExpiry, readsClock, skipRenewed } from './apply/expiry.ts';
+import { completeReply } from './apply/session-replies.ts';
+import type { KvDatabase } from './database/database.ts';
+import { Digests } from './database/digests.ts';
+import { readMeta, writeMeta } from './database/meta.ts';
 import type { Table, Tables } from './engine/store.ts';
 import { u48 } from './engine/u48.ts';
 import { ChangeLog, type ChangeLogLimits } from './keys/change-log.ts';
 import { readChanges } from './keys/changes-read.ts';
 import { KEY_DRAFT_MERGER, KeyTable } from './keys/key-table.ts';
+import { LeaseTable } from './keys/leases.ts';
 import { countInSteps } from './keys/range-page.ts';
 import { KvState } from './keys/state.ts';
-import { LeaseTable } from './locks/leases.ts';
-import { chooseRules } from './queues/compat/versions.ts';
+import { checkCommand } from './operations/check-command.ts';
+import { executeRead } from './operations/reads.ts';
 import { createQueueHooks } from './queues/hooks.ts';
 import { listJobsInSteps } from './queues/listing/job-records.ts';
 import { QueueStore } from './queues/store.ts';
-import { executeRead } from './reads.ts';
-import { completeReply } from './sessions/session-replies.ts';
 import { SessionTable } from './sessions/sessions.ts';
 import { KvAccounting } from './space/accounting.ts';
 import { measureExpires } from './space/growth.ts';
+import { parsingVersion } from './stored-entries/applied-version.ts';
+import { chooseRules } from './stored-entries/queue-rules.ts';
+import { ExpiryIndex, KeyDeadlines } from './time/expiry-index.ts';
 
 export type KvLimits = {
   /** The maximum size of a value. See `RequestLimits`. */

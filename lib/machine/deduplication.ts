@@ -1,5 +1,5 @@
-import { expiryTime } from '../kv/apply/expiry.ts';
 import { idForEntry } from '../kv/sessions/sessions.ts';
+import { expiryTime } from '../kv/time/ttl.ts';
 import { parseCommand } from '../protocol/client/command.ts';
 import {
   type ErrorReply,

@@ -1,5 +1,5 @@
-import { supportedVersion } from '../../raft/membership/cluster-version.ts';
 import { loadConfig } from '../../../config/load.ts';
+import { supportedVersion } from '../../raft/membership/cluster-version.ts';
 import { toInitialMembers } from '../../storage/data-dir/identity.ts';
 import { checkDirectory } from '../../tools/doctor/check-directory.ts';
 import type { Finding, FindingLevel } from '../../tools/doctor/finding.ts';

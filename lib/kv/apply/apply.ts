@@ -1,4 +1,4 @@
-/** Applies log entries. This folder also has what they advance: log time, the cluster version and the digests. */
+/** Applies log entries. This folder also has what each of them does besides its operation: expiry and deduplication. */
 
 import { readBehind } from '../../protocol/client/behind.ts';
 import { isWrite, parseCommand } from '../../protocol/client/command.ts';
@@ -19,16 +19,22 @@ import { decodeConfiguration } from '../../raft/membership/codec.ts';
 import { decodeNoop } from '../../raft/restore.ts';
 import type { Configuration, Index } from '../../raft/types.ts';
 import type { Applied, ApplyBudget, Change } from '../../storage/state-machine.ts';
+import type { KvDatabase } from '../database/database.ts';
 import { ByteSlice, hashKey } from '../engine/byte-slice.ts';
+import { isErrorReply } from '../operations/reads.ts';
+import { executeWrite } from '../operations/writes.ts';
 import { advanceWallClock } from '../queues/cleanup/cleanup.ts';
-import { onConfiguration } from '../queues/compat/versions.ts';
-import { isErrorReply } from '../reads.ts';
-import { cacheReply, evictOldest, findCachedReply } from '../sessions/session-replies.ts';
-import { hasSucceeded, idForEntry } from '../sessions/sessions.ts';
+import { hasSucceeded, idForEntry, renewSession } from '../sessions/sessions.ts';
+import {
+  applyClusterVersion,
+  checksKeyOrder,
+  parsingVersion,
+  recordsWallClockFirst,
+} from '../stored-entries/applied-version.ts';
+import { onConfiguration } from '../stored-entries/queue-rules.ts';
 import { notAWrite, rewordForClient, sessionExpired } from '../stored-errors.ts';
-import { executeWrite } from '../writes.ts';
-import { applyClusterVersion, hasApplied, parsingVersion } from './applied-version.ts';
-import { advanceLogTime, type KvDatabase, renewSession } from './expiry.ts';
+import { advanceLogTime } from './expiry.ts';
+import { cacheReply, evictOldest, findCachedReply } from './session-replies.ts';
 
 /**
  * Applies consecutive log entries. An invalid command has no effect and produces the same error
@@ -100,7 +106,7 @@ function applyNoop({ state, queues }: KvDatabase, entry: Entry): void {
 function applyClock(database: KvDatabase, payload: Uint8Array): void {
   const [ms, wallMs] = [decodeClock(payload), decodeWallClock(payload)];
   // The jobs of the leases that this entry expires must not be dated by the clock before a downtime.
-  if (wallMs !== null && hasApplied(database, 'jobTimes'))
+  if (wallMs !== null && recordsWallClockFirst(database))
     database.queues.wallClock.record(database.now + ms, wallMs);
   advanceLogTime(database, ms);
   if (wallMs !== null) advanceWallClock(database, wallMs);
@@ -140,7 +146,7 @@ export function applyDecoded(
   database: KvDatabase,
   request: Request,
   index: Index,
-  checksOrder = hasApplied(database, 'keyOrder'),
+  checksOrder = checksKeyOrder(database),
 ): Reply | ErrorReply {
   const { session, seq } = request;
   if (session === null || seq === null) return applyRequest(database, request, index);
@@ -247,7 +253,7 @@ function applyFastPut(database: KvDatabase, { run, index }: Entry, slot: number)
   if (put.session !== 0 && (session === null || put.seq <= session.replies.newest)) return false;
   if (put.behind !== 0) {
     const isInOrder = put.behind > put.acked && session?.replies.has(put.behind);
-    if (!isInOrder || !hasApplied(database, 'keyOrder')) return false;
+    if (!isInOrder || !checksKeyOrder(database)) return false;
   }
   SCRATCH_KEY.set(run, put.keyStart, put.keyEnd);
   SCRATCH_VALUE.set(run, put.valueStart, put.valueEnd);

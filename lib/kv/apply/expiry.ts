@@ -2,57 +2,10 @@ import { outlineSteps } from '../../protocol/client/command.ts';
 import { findOperation } from '../../protocol/client/operations.ts';
 import type { Request } from '../../protocol/client/request.ts';
 import { readString } from '../../protocol/msgpack/scan.ts';
-import { CLOCK_STEP_MS } from '../../raft/log-clock.ts';
-import type { LogTime } from '../../storage/state-machine.ts';
-import type { KvState } from '../keys/state.ts';
-import { LEASE_KEYS_MAX } from '../locks/leases.ts';
+import type { KvDatabase } from '../database/database.ts';
+import { LEASE_KEYS_MAX } from '../keys/leases.ts';
 import { advanceQueues, onLeaseEnded } from '../queues/cleanup/cleanup.ts';
-import type { QueueStore } from '../queues/store.ts';
-import type { KvSession, SessionTable } from '../sessions/sessions.ts';
-import type { Digests } from './digests.ts';
-import type { ExpiryIndex } from './expiry-index.ts';
-
-/** The replicated state that log entries are applied to: keys, sessions, leases, queues and log time. */
-export type KvDatabase = LogTime & {
-  readonly deadlines: ExpiryIndex;
-  readonly sessions: SessionTable;
-  readonly state: KvState;
-  readonly queues: QueueStore;
-  /** Log time in ms. */
-  now: number;
-  /** The number of clock entries applied since the database was opened. */
-  entries: number;
-  /** Returns the real time in ms since log time last advanced. Only reads may use it. */
-  lagMs: () => number;
-  /** The cluster ID, or 0 before one is assigned. */
-  clusterId: number;
-  /**
-   * The cluster version at the last applied entry, or null below version 4 (applied-version.ts).
-   */
-  appliedVersion: number | null;
-  readonly digests: Digests;
-};
-
-/**
- * Returns the expiry time for a TTL that starts now. Log time can lag by almost CLOCK_STEP_MS, so
- * that is added to ensure that nothing expires early.
- */
-export function expiryTime(now: number, ttlMs: number): number {
-  return now + ttlMs + CLOCK_STEP_MS;
-}
-
-/**
- * Returns how much of a TTL is left. An idle cluster advances log time as rarely as once a minute,
- * so the time since then counts too. The margin of `expiryTime` does not.
- */
-export function remainingMs({ now, lagMs }: KvDatabase, expiresAt: number): number {
-  return remainingAt(now + lagMs(), expiresAt);
-}
-
-/** Returns how much of a TTL is left at the log time `now`. Unlike `remainingMs`, a write may use it. */
-export function remainingAt(now: number, expiresAt: number): number {
-  return Math.max(0, Math.floor(expiresAt - CLOCK_STEP_MS - now));
-}
+import type { SessionTable } from '../sessions/sessions.ts';
 
 /** Returns whether a write starts or renews a TTL, so that log time must be current before it. */
 export function isTimed(request: Request): boolean {
@@ -85,11 +38,6 @@ export function skipRenewed({ deadlines, sessions, state }: KvDatabase): void {
 
 function earlier(first: number | null, second: number | null): number | null {
   return first === null || second === null ? (first ?? second) : Math.min(first, second);
-}
-
-/** Restarts the TTL of a session. */
-export function renewSession(session: KvSession, now: number): void {
-  session.expiresAt = expiryTime(now, session.ttlMs);
 }
 
 /**

@@ -5,9 +5,8 @@ import type { Key } from '../../protocol/client/operations.ts';
 import type { Raw } from '../../protocol/msgpack/raw.ts';
 import type { Change } from '../../storage/state-machine.ts';
 import type { FastPath } from '../../storage/state-machine-hooks.ts';
-import type { KeyDeadlines } from '../apply/expiry-index.ts';
 import { ByteSlice } from '../engine/byte-slice.ts';
-import type { Lease, LeaseTable } from '../locks/leases.ts';
+import type { KeyDeadlines } from '../time/expiry-index.ts';
 import type { ChangeLog } from './change-log.ts';
 import {
   expiryOf,
@@ -16,6 +15,7 @@ import {
   PERMANENT,
   type StoredKeyValue,
 } from './key-table.ts';
+import type { Lease, LeaseTable } from './leases.ts';
 
 /** A key that exists, and its lifetime. */
 export type LiveKey = { readonly key: Buffer; readonly lifetime: Lifetime };

@@ -47,11 +47,7 @@ class LmdbCopy {
   readonly #pageCount: number;
   readonly #emptied: readonly string[];
 
-  constructor(
-    reader: PageReader,
-    usedPages: Uint8Array,
-    emptied: readonly string[],
-  ) {
+  constructor(reader: PageReader, usedPages: Uint8Array, emptied: readonly string[]) {
     this.#reader = reader;
     this.#emptied = emptied;
     this.#newNumbers = new Uint32Array(usedPages.length);

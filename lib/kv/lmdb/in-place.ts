@@ -136,11 +136,7 @@ async function overwrite(path: string, emptied: readonly string[]): Promise<void
       file.write(at, [bytes]);
       at += bytes.length;
     };
-    return copyFile(
-      { path, damaged: (reason) => corruptionError(path, reason) },
-      write,
-      emptied,
-    );
+    return copyFile({ path, damaged: (reason) => corruptionError(path, reason) }, write, emptied);
   });
   await withStorageError('truncate', path, truncate(path, at));
 }

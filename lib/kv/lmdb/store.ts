@@ -280,9 +280,7 @@ export class LmdbStore implements Tables {
    *
    * @throws {StorageError} IO, or CORRUPT if the file is damaged. Errors from `write` are passed on.
    */
-  copy(
-    write: (bytes: Uint8Array) => Promise<void>,
-  ): Promise<void> {
+  copy(write: (bytes: Uint8Array) => Promise<void>): Promise<void> {
     const counted: typeof write = (bytes) => {
       this.#copyRoom.onCopied(bytes.length);
       return write(bytes);

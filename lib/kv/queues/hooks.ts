@@ -8,12 +8,12 @@ import type {
   TakePreview,
   UnplannedTick,
 } from '../../storage/queue-hooks.ts';
-import { measureRecords } from './completed/completion.ts';
 import { listUnforwarded, readNoticeRoom } from './dead-letters/notices.ts';
 import { groupOf, JOB_BYTES, type Job, NO_EXTRAS } from './job.ts';
 import { summarizeQueue } from './reads.ts';
 import { findTickQuery } from './repeat/schedule-change.ts';
-import { countDeliveries, findRunTick } from './settle/current-run.ts';
+import { countDeliveries, findRunTick } from './runs/current-run.ts';
+import { measureRecords } from './settle/completion.ts';
 import type { QueueDatabase, QueueStore } from './store.ts';
 import { WALL_TOLERANCE_MS } from './tables/wall-clock.ts';
 import { estimateAllowance, hasLimits } from './take/limits.ts';

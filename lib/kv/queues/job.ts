@@ -1,3 +1,4 @@
+import { SUSPECT_CRASHES } from '../../protocol/suspects.ts';
 import { readU48BE, U48_BYTES, writeU48BE } from '../engine/u48.ts';
 import type { Label } from './labels.ts';
 import { decodeLabels, encodeLabels, measureLabels, readLabelBytes } from './labels.ts';
@@ -282,4 +283,9 @@ export function restorePlace(job: Job): boolean {
   job.readyAt = job.extras.keptPlace - 1;
   setExtras(job, { keptPlace: 0 });
   return true;
+}
+
+/** Returns whether a job is suspected of crashes. One that was isolated below cluster version 7 has no count. */
+export function isSuspect({ isIsolated, extras }: Job): boolean {
+  return isIsolated || extras.crashes >= SUSPECT_CRASHES;
 }

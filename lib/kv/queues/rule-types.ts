@@ -1,10 +1,11 @@
 import type { ParsedOperation } from '../../protocol/client/operations.ts';
+import type { ErrorReply } from '../../protocol/client/request.ts';
 import type { Raw } from '../../protocol/msgpack/raw.ts';
 import type { TakePreview } from '../../storage/queue-hooks.ts';
-import type { LeaseEnd } from './cleanup/cleanup-tasks.ts';
 import type { Extras, Job } from './job.ts';
 import type { Queue } from './queue.ts';
 import type { Worker } from './tables/claims.ts';
+import type { LeaseEnd } from './tables/cleanup-tasks.ts';
 import type { JobOptions, KeyEntry } from './tables/job-keys.ts';
 import type { Details, ListRow } from './tables/job-lists.ts';
 
@@ -16,11 +17,11 @@ export type Outcome =
 
 /**
  * The behavior of queues that has changed between cluster versions. Every node must apply an entry by the
- * rules of its version. rules.ts has the current ones, and the folder `compat` has the older ones.
+ * rules of its version. rules.ts has the current ones, and ../stored-entries has the older ones.
  *
  * A new argument or setting needs no rule, because the parser rejects it at an older version.
  */
-export type Rules<Database> = {
+export type Rules<Database extends { readonly queues: unknown }> = {
   // Replies
   /** Removes the fields that the replies of this version lack. Sessions store some replies. */
   omitNewerFields<Reply extends object>(reply: Reply): Reply;
@@ -38,6 +39,14 @@ export type Rules<Database> = {
   updateRun(job: Job, changes: Partial<Extras>): void;
   storeRetryReason(database: Database, queue: Queue, job: Job, reason: string | null): void;
   eraseValues(database: Database, jobs: readonly Job[]): void;
+
+  /** Builds the next page of each index that the rows of an earlier version lack. */
+  continueUpgrades(queues: Database['queues']): void;
+  /** Returns the error for a command that needs such an index before it is complete, or null. */
+  findUpgradeError(
+    queues: Database['queues'],
+    command: { readonly op: string; readonly repeating?: boolean | null },
+  ): ErrorReply | null;
 
   // The wall clock
   readonly followsWallClock: boolean;

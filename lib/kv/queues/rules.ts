@@ -9,7 +9,7 @@ import type { QueueRules } from './store.ts';
 import { findEligibleJobs } from './take/take.ts';
 
 /** The rules of the newest cluster version. Callers reach them through `QueueStore.rules`. */
-export const CURRENT_RULES: QueueRules = {
+export const CURRENT_RULES: Omit<QueueRules, 'continueUpgrades' | 'findUpgradeError'> = {
   omitNewerFields: (reply) => reply,
   omitNewerDetails: (details) => details,
   indexesLocations: true,

@@ -3,10 +3,10 @@
 import type { Argument, ParsedOperation } from '../../protocol/client/operations.ts';
 import { QUEUE_SETTINGS, type WireSettings } from '../../protocol/client/queue-fields.ts';
 import { JOBS_PER_OPERATION_MAX } from '../../protocol/client/queue-operations.ts';
-import { setKeepCompleted } from './completed/completed-retention.ts';
 import { setDeadLetterQueue } from './dead-letters/notices.ts';
-import { setKeepDead, trimDeadLetters } from './dead-letters/retention.ts';
 import type { NEW_QUEUE, Queue } from './queue.ts';
+import { setKeepCompleted } from './retention/completed-retention.ts';
+import { setKeepDead, trimDeadLetters } from './retention/dead-retention.ts';
 import type { QueueDatabase } from './store.ts';
 import { setRateLimit } from './take/limits.ts';
 

@@ -1,22 +1,21 @@
 /**
  * The state of the work queues. writes.ts and reads.ts list their operations. A job passes through the
- * folders `publish`, `take` and `settle`, and ends in `completed` or `dead-letters`.
+ * folders `publish`, `take` and `settle`, and `retention` removes it after it has ended.
  */
 
 import type { InterruptionReport } from '../../storage/queue-hooks.ts';
 import { ScratchTables } from '../engine/scratch-tables.ts';
 import type { Row, Tables } from '../engine/store.ts';
 import { readU48BE } from '../engine/u48.ts';
-import { CleanupTasks } from './cleanup/cleanup-tasks.ts';
-import { CompletedJobs } from './completed/completed-jobs.ts';
-import { AwaitedJobs } from './completed/result-replies.ts';
-import { type Job, sliceRun } from './job.ts';
+import { isSuspect, type Job, sliceRun } from './job.ts';
 import { countLabelBytes } from './labels.ts';
 import { countRunningBytes, type Queue } from './queue.ts';
+import { AwaitedJobs } from './result-replies.ts';
 import type { Rules } from './rule-types.ts';
-import { isSuspect } from './settle/crashes.ts';
 import { CatalogFork, QueueCatalog } from './tables/catalog.ts';
 import { type Claim, Claims } from './tables/claims.ts';
+import { CleanupTasks } from './tables/cleanup-tasks.ts';
+import { CompletedJobs } from './tables/completed-jobs.ts';
 import { FailureReasons } from './tables/failure-reasons.ts';
 import type { GroupIndex } from './tables/job-groups.ts';
 import { GROUP_ROWS, JobGroups } from './tables/job-groups.ts';
@@ -75,7 +74,7 @@ export function readWallTime(database: QueueDatabase): number {
  * Jobs are not keys: they have no revision, and do not enter the change history.
  */
 export class QueueStore {
-  /** The rules for the next entry. Only compat/versions.ts chooses them. */
+  /** The rules for the next entry. Only stored-entries/queue-rules.ts chooses them. */
   rules: QueueRules;
   readonly catalog: QueueCatalog;
   readonly values: JobValues;

@@ -3,13 +3,13 @@ import { JOBS_PER_OPERATION_MAX } from '../../protocol/client/queue-operations.t
 import type { ErrorReply } from '../../protocol/client/request.ts';
 import { startTask } from './cleanup/cleanup.ts';
 import { purge, purgeAll, removeJobs } from './cleanup/removal.ts';
-import { retrimCompleted, trimToCount } from './completed/completed-retention.ts';
 import { forwardNotices, setDeadLetterQueue } from './dead-letters/notices.ts';
 import { retryDead } from './dead-letters/retry-dead.ts';
 import { promoteJobs } from './publish/promotion.ts';
 import { publish } from './publish/publish.ts';
 import type { Queue } from './queue.ts';
 import { planTicks } from './repeat/repetition.ts';
+import { retrimCompleted, trimToCount } from './retention/completed-retention.ts';
 import { changeSettings, describeSettings } from './settings.ts';
 import { acknowledge, release } from './settle/settle.ts';
 import type { QueueDatabase, QueueStore } from './store.ts';

@@ -6,9 +6,10 @@ import { unpackMap } from '../../protocol/msgpack/decode.ts';
 import { scanMap } from '../../protocol/msgpack/scan.ts';
 import { MESSAGE_DEPTH_MAX } from '../../protocol/msgpack/walk.ts';
 import type { Index } from '../../raft/types.ts';
-import type { ExpiryIndex } from '../apply/expiry-index.ts';
 import type { Row, Table } from '../engine/store.ts';
 import { readU48BE, U48_BYTES, u48, u48s } from '../engine/u48.ts';
+import type { ExpiryIndex } from '../time/expiry-index.ts';
+import { expiryTime } from '../time/ttl.ts';
 import { DroppedReplies, type LargeReplies, ReplyCache, subtractLarge } from './reply-cache.ts';
 
 /**
@@ -230,4 +231,9 @@ function encodeRow({ ttlMs, expiresAt, checkAt, replies }: KvSession): Buffer {
   const row = u48s([ttlMs, expiresAt, checkAt, replies.floor, replies.newest], items.length);
   row.set(items, ITEMS_AT);
   return row;
+}
+
+/** Restarts the TTL of a session. */
+export function renewSession(session: KvSession, now: number): void {
+  session.expiresAt = expiryTime(now, session.ttlMs);
 }

@@ -8,17 +8,17 @@ import type {
   WriteCost,
 } from '../../storage/space/managed-storage.ts';
 import { applyAhead, applyDecoded } from '../apply/apply.ts';
-import type { KvDatabase } from '../apply/expiry.ts';
-import { ExpiryIndex, KeyDeadlines } from '../apply/expiry-index.ts';
+import type { KvDatabase } from '../database/database.ts';
 import { ScratchTable, ScratchTables } from '../engine/scratch-tables.ts';
 import type { Tables } from '../engine/store.ts';
 import { ChangeLog } from '../keys/change-log.ts';
 import { KEY_METADATA_BYTES, KeyTable } from '../keys/key-table.ts';
+import { LeaseTable } from '../keys/leases.ts';
 import { KvState } from '../keys/state.ts';
-import { LeaseTable } from '../locks/leases.ts';
 import { QueueStore } from '../queues/store.ts';
 import { CatalogFork } from '../queues/tables/catalog.ts';
 import { SessionTable } from '../sessions/sessions.ts';
+import { ExpiryIndex, KeyDeadlines } from '../time/expiry-index.ts';
 
 /** The part of `KvContext` that accounting uses. */
 type Context = {

@@ -1,8 +1,8 @@
 import { outlineSteps, parseCommand } from '../../protocol/client/command.ts';
 import { findOperation, type Key } from '../../protocol/client/operations.ts';
 import type { Request } from '../../protocol/client/request.ts';
-import { listSteps } from '../check-command.ts';
 import type { KvState } from '../keys/state.ts';
+import { listSteps } from '../operations/check-command.ts';
 import type { QueueStore } from '../queues/store.ts';
 
 /** The number of running jobs at which workers get no further ones while the disk is nearly full. */

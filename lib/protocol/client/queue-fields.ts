@@ -254,7 +254,7 @@ export const QUEUE_SUMMARY = {
 } as const;
 
 /**
- * The fields that every reply about a job can have. The rules in lib/kv/queues/compat omit the
+ * The fields that every reply about a job can have. The rules in lib/kv/stored-entries omit the
  * optional fields of these tables below the cluster version that introduced them.
  */
 const JOB = {

@@ -28,7 +28,7 @@ export const FEATURES = {
   clusterId: 3,
   /** `cas` accepts a lease, and a write accepts `lease: "keep"`. */
   keepLease: 3,
-  /** The database records the cluster version (see lib/kv/apply/applied-version.ts). */
+  /** The database records the cluster version (see lib/kv/stored-entries/applied-version.ts). */
   appliedVersion: 4,
   /** A custom state machine may use the name of an operation of this or a later version. */
   sharedNames: 4,
@@ -38,7 +38,7 @@ export const FEATURES = {
   leasesInReads: 4,
   /**
    * When `cas` and `txn` compare values, they ignore the order of map entries, whatever the type of
-   * the map's keys (see lib/kv/apply/applied-version.ts).
+   * the map's keys (see lib/kv/stored-entries/applied-version.ts).
    */
   canonicalEquality: 4,
   /** A snapshot of the database may have rows in its journal (see lib/kv/engine/journal.ts). */
@@ -78,7 +78,7 @@ export const FEATURES = {
   orderedWrites: 8,
   /** The run of a repeating job is independent of its schedule (see lib/kv/queues/repeat/repetition.ts). */
   runTicks: 8,
-  /** One write grants a lease and queues for a lock (see lib/kv/locks/locks.ts). */
+  /** One write grants a lease and queues for a lock (see lib/kv/operations/locks.ts). */
   lockJoin: 8,
   /** A restored cluster skips the terms and revisions that the original may have used (see restore.ts). */
   revisionGaps: 8,
@@ -92,7 +92,7 @@ export const FEATURES = {
   keyOrder: 9,
   /** Queues have `rateLimit` and `maxRunning`, and delayed jobs can be promoted. */
   queueLimits: 9,
-  /** Queues keep completed jobs with their results, and jobs report progress (see lib/kv/queues/completed/completion.ts). */
+  /** Queues keep completed jobs with their results, and jobs report progress (see lib/kv/queues/settle/completion.ts). */
   jobHistory: 9,
   /** Nodes publish single keys and bundles of watches, and `changes` accepts `keys` and `prefixes`. */
   watchSelectors: 9,
@@ -102,7 +102,7 @@ export const FEATURES = {
   lockWait: 9,
   /** `get.logged` reads a key through the log, so that a later write can name it in `behind`. */
   loggedGets: 10,
-  /** A full session drops only its large replies (see lib/kv/sessions/session-replies.ts). */
+  /** A full session drops only its large replies (see lib/kv/apply/session-replies.ts). */
   largeReplies: 10,
   /** `behind` can be a bitmap, which names any number of a session's writes. */
   behindBitmap: 10,

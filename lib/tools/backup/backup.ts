@@ -1,8 +1,5 @@
 import { type Snapshot, toSnapshotMembership } from '../../raft/log/snapshot.ts';
-import {
-  isFeatureEnabled,
-  NEWEST_VERSION,
-} from '../../raft/membership/cluster-version.ts';
+import { isFeatureEnabled, NEWEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import { bootstrapConfiguration } from '../../raft/membership/quorum.ts';
 import { revisionAfterRestore } from '../../raft/restore.ts';
 import type { Configuration, Member } from '../../raft/types.ts';

@@ -1,10 +1,7 @@
 import { basename, dirname, join, resolve } from 'node:path';
 import { copyWithoutHistory, measureContents } from '../../kv/lmdb/file-contents.ts';
 import type { Snapshot } from '../../raft/log/snapshot.ts';
-import {
-  enabledVersion,
-  NEWEST_VERSION,
-} from '../../raft/membership/cluster-version.ts';
+import { enabledVersion, NEWEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import type { NodeId } from '../../raft/types.ts';
 import {
   createIncarnation,

@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { readStateRow } from '../../kv/apply/meta.ts';
+import { readStateRow } from '../../kv/database/meta.ts';
 import { FILE_NAME } from '../../kv/lmdb/database-file.ts';
 import { corruptionError } from '../../kv/lmdb/errors.ts';
 import { readPageCacheId } from '../../kv/lmdb/page-cache.ts';

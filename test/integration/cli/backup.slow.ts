@@ -11,10 +11,10 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { NEWEST_VERSION, PREVIOUS_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
 import test from 'ava';
 import { formatProgress } from '../../../lib/cli/progress.ts';
 import { makeEntry } from '../../../lib/raft/log/entry.ts';
+import { NEWEST_VERSION, PREVIOUS_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
 import { encodeConfiguration } from '../../../lib/raft/membership/codec.ts';
 import { openDataDirectory } from '../../../lib/storage/data-dir/data-directory.ts';
 import { BackupFile } from '../../../lib/tools/backup/backup-file.ts';
@@ -353,10 +353,18 @@ test('nodes that are restored at different cluster versions get different origin
 
 test('restore and recover reject data of a later cluster version than their setting', async (t) => {
   const newest = newCluster(t, [1]);
-  await command('restore', await backUp(t, await createOldNode(t)), '--config', newest.file).finish();
+  await command(
+    'restore',
+    await backUp(t, await createOldNode(t)),
+    '--config',
+    newest.file,
+  ).finish();
   const root = join(newest.data, '1');
   const { file, data } = newCluster(t, [1]);
-  for (const argv of [['restore', await backUp(t, root)], ['recover', root, '--yes']]) {
+  for (const argv of [
+    ['restore', await backUp(t, root)],
+    ['recover', root, '--yes'],
+  ]) {
     const flags = ['--config', file, '--cluster', 'third', '--clusterVersion', '10'];
     const { code, stderr } = await command(...argv, ...flags).finish();
     t.is(code, 1);

@@ -184,27 +184,27 @@ test('large rows cannot outrun the flush of a memtable full of small ones', asyn
   t.true(mostBytes < 2.5 * limits.generationBytes, `${mostBytes} bytes`);
 });
 
-  test('writes do not pile up during a checkpoint, which leaves them in the journal', async (t) => {
-    const backing = new CountingTables();
-    const { store, write } = openKeys(backing);
-    await write(0, 4000, 10);
-    let isDone = false;
-    let mostBytes = 0;
-    const writing = (async () => {
-      for (let first = 0; !isDone && first < 100_000; first += ROWS) {
-        await write(first, first + ROWS, 10);
-        mostBytes = Math.max(mostBytes, store.bufferedBytes);
-        await setImmediate();
-        await store.busyUntil;
-      }
-    })();
-    const countBatches = () => [...backing.tables.open('keys journal').keys(null, null)].length;
-    const batches = await store.checkpoint(countBatches, setImmediate);
-    isDone = true;
-    await writing;
-    t.true(batches > 0);
-    t.true(mostBytes <= ROWS * 50, `${mostBytes} bytes`);
-  });
+test('writes do not pile up during a checkpoint, which leaves them in the journal', async (t) => {
+  const backing = new CountingTables();
+  const { store, write } = openKeys(backing);
+  await write(0, 4000, 10);
+  let isDone = false;
+  let mostBytes = 0;
+  const writing = (async () => {
+    for (let first = 0; !isDone && first < 100_000; first += ROWS) {
+      await write(first, first + ROWS, 10);
+      mostBytes = Math.max(mostBytes, store.bufferedBytes);
+      await setImmediate();
+      await store.busyUntil;
+    }
+  })();
+  const countBatches = () => [...backing.tables.open('keys journal').keys(null, null)].length;
+  const batches = await store.checkpoint(countBatches, setImmediate);
+  isDone = true;
+  await writing;
+  t.true(batches > 0);
+  t.true(mostBytes <= ROWS * 50, `${mostBytes} bytes`);
+});
 
 test('listing, counting and deleting keys does not read their values', (t) => {
   const backing = new CountingTables();

@@ -1,10 +1,6 @@
-import { writeFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
-import { open as openLmdb } from 'lmdb';
-import { verifyFile } from '../../../lib/kv/lmdb/verify-file.ts';
 import { openDatabase } from '../../../lib/kv/open.ts';
 import type { SnapshottableKvStateMachine as Database } from '../../../lib/kv/snapshot-support.ts';
 import { makeEntry } from '../../../lib/raft/log/entry.ts';
@@ -22,7 +18,6 @@ import {
 
 /** Tests of the copies of the database file: snapshots, and defragmentation. */
 
-const BINARY = { encoding: 'binary', keyEncoding: 'binary' } as const;
 const ROUNDS = runLength(2, 6);
 /** These lengths cover inline values, and values that end around the last byte of a page. */
 const LENGTHS = [0, 7, 900, 1990, 4040, 4044, 4048, 8140, 30_000];

@@ -3,7 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import test from 'ava';
 import type { Table, Tables } from '../../../lib/kv/engine/store.ts';
 import { LmdbStore } from '../../../lib/kv/lmdb/store.ts';
-import type { ResultFields } from '../../../lib/kv/reads.ts';
+import type { ResultFields } from '../../../lib/kv/operations/reads.ts';
 import { type KvStateMachine, openKvStateMachine } from '../../../lib/kv/state-machine.ts';
 import { type DecodedReply, encodeReply } from '../../../lib/protocol/client/request.ts';
 import { decodeRepliesWithRawValues } from '../../../lib/protocol/client/stored-value.ts';

@@ -4,7 +4,7 @@ import { Readable } from 'node:stream';
 import test, { type ExecutionContext } from 'ava';
 import { COUNT_STEP_KEYS, RANGE_KEYS_MAX } from '../../../lib/kv/keys/range-page.ts';
 import { openDatabase } from '../../../lib/kv/open.ts';
-import type { ResultFields } from '../../../lib/kv/reads.ts';
+import type { ResultFields } from '../../../lib/kv/operations/reads.ts';
 import type { KvStateMachine } from '../../../lib/kv/state-machine.ts';
 import { FastGetResult, FastReplyWriter } from '../../../lib/protocol/client/fast-reply.ts';
 import { findOperation, takesSessionSeq } from '../../../lib/protocol/client/operations.ts';

@@ -17,22 +17,13 @@ export function extractFixture(t: ExecutionContext, version: number): string {
   return data;
 }
 
-/** Starts a node from a fixture, runs `before` at the fixture's cluster version, and upgrades it. */
-export async function upgrade(
-  t: ExecutionContext,
-  version: number,
-  before?: (client: Client) => Promise<unknown>,
-): Promise<Client> {
+/** Starts a node from a fixture, and waits until it has enabled the newest cluster version. */
+export async function upgrade(t: ExecutionContext, version: number): Promise<Client> {
   const data = extractFixture(t, version);
   const { http: _, ...address } = await freeAddress(1);
   const cluster = new InProcessCluster(createConfig({ cluster: 'kept', data, nodes: [address] }));
   t.teardown(() => cluster.close());
   const client = cluster.client({ follow: false });
-  if (before) {
-    await cluster.boot(1, { clusterVersion: version });
-    await before(client);
-    await cluster.stop(1);
-  }
   await cluster.boot(1);
   await eventually(async () => (await client.status()).clusterVersion === NEWEST_VERSION);
   return client;

@@ -3,9 +3,9 @@ import { join } from 'node:path';
 import test from 'ava';
 import type { Client, Queue } from '../../../lib/client/client.ts';
 import { readOptions } from '../../../lib/server/embed/options-file.ts';
-import { NeighborsFile } from '../../../lib/storage/data-dir/neighbors-file.ts';
 import { readInode } from '../../../lib/storage/data-dir/nodes.ts';
 import { eventually, until } from '../../support/wait.ts';
+import { createCluster, extract, untilNewestVersion } from '../releases/stored-data.ts';
 import { collect, range, recordMessages, untilCounts } from './queue-fixture.ts';
 import { extractFixture, upgrade } from './upgrade-fixture.ts';
 
@@ -47,11 +47,7 @@ async function crashFirstJob(client: Client, queue: Queue) {
 }
 
 test('jobs that release 0.4.0 stored in every state survive the upgrade', async (t) => {
-  const client = await upgrade(t, 5, async (client) => {
-    const kept = client.queue('kept');
-    await t.throwsAsync(kept.publish('new', { priority: 1 }), { message: /cluster version 6/ });
-    await t.throwsAsync(kept.get(1), { message: /cluster version 6/ });
-  });
+  const client = await upgrade(t, 5);
   const [kept, later] = [client.queue('kept'), client.queue('later')];
   t.deepEqual(await getAll(kept, [1, 2, 3, 4, 5, 6, 7, 8]), [
     record(1, 'running', 1),
@@ -76,9 +72,7 @@ test('jobs that release 0.4.0 stored in every state survive the upgrade', async 
 });
 
 test('jobs that release 0.5.0 stored in every state survive the upgrade', async (t) => {
-  const client = await upgrade(t, 6, (client) =>
-    t.throwsAsync(client.queue('kept').publish('new', { key: 'k' }), { message: /version 7/ }),
-  );
+  const client = await upgrade(t, 6);
   const kept = client.queue('kept');
   const [crashed, paused] = [client.queue('crashed'), client.queue('paused')];
   t.deepEqual(await getAll(kept, [1, 2, 3, 4, 5, 6, 7, 8, 9]), [
@@ -121,9 +115,7 @@ test('jobs that release 0.5.0 stored in every state survive the upgrade', async 
 });
 
 test('the schedules, runs and suspects of release 0.6.0 survive the upgrade', async (t) => {
-  const client = await upgrade(t, 7, (client) =>
-    t.throwsAsync(client.queue('kept').configure({ redeliver: true }), { message: /version 8/ }),
-  );
+  const client = await upgrade(t, 7);
   const [kept, many] = [client.queue('kept'), client.queue('many')];
   const [running, ...others] = await collect(kept.list({ repeating: true }));
   const replacement = { value: 'A', repeat: { everyMs: 31_536_000_000 } };
@@ -185,22 +177,17 @@ test('the results, progress and limits of release 0.8.0 survive the upgrade', as
 });
 
 test('the keys of older jobs are taken for a publish of several, and older queues accept groups', async (t) => {
-  const client = await upgrade(t, 9, async (client) => {
-    const queue = client.queue('old');
-    await Promise.all(['a', 'b'].map((key) => queue.publish(key, { key })));
-    const message = /requires cluster version 10/;
-    await t.throwsAsync(queue.publish('c', { group: 'g' }), { message });
-    await t.throwsAsync(queue.configure({ maxAttempts: 1, maxRunningPerGroup: 2 }), { message });
-    await t.throwsAsync(queue.configure({ maxAttempts: 1, deadLetterQueue: 'dead' }), { message });
-    await t.throwsAsync(collect(queue.list({ group: 'g' })), { message });
-    t.like(await queue.info(), { ready: 2, held: 0, maxAttempts: 5 });
-  });
-  const [queue, keys] = [client.queue('old'), ['a', 'c', 'b', 'd']];
-  const args = { queue: 'old', values: keys, keys, group: 'g' };
-  t.like(await client.request('queue.publish', args), { existing: [0, 2] });
+  const [client] = await (await createCluster(t, join(extract(t, '0.8.0').root, 'one'), 1)).start();
+  await untilNewestVersion(client);
+  const [queue, keys] = [client.queue('jobs'), ['c', 'keyed', 'd']];
+  const args = { queue: 'jobs', values: keys, keys, group: 'g' };
+  t.like(await client.request('queue.publish', args), { existing: [1] });
   t.like(await queue.info(), { ready: 4, held: 1 });
-  t.deepEqual(await drain(queue, 4), ['a', 'b', 'c', 'd']);
-  t.true((await queue.publish('again', { key: 'a' })).added);
+  const values: unknown[] = [];
+  await using _ = queue.work(({ value }) => void values.push(value));
+  await untilCounts(queue, { acknowledged: 5 });
+  t.deepEqual(values, ['ready', 'keyed', 'c', 'd']);
+  t.true((await queue.publish('again', { key: 'keyed' })).added);
 });
 
 test('the locks and ordered writes of release 0.8.0 survive the upgrade', async (t) => {
@@ -218,13 +205,12 @@ test('the locks and ordered writes of release 0.8.0 survive the upgrade', async 
   t.like(await client.get('ordered'), { value: 3, version: 3 });
 });
 
-test('the options and neighbors that release 0.7.0 recorded are readable', (t) => {
+test('the members that a shared node of release 0.7.0 recorded are readable', (t) => {
   const path = join(extractFixture(t, 8), '1');
-  // These files count only in the directory in which they were written.
-  for (const file of [join(path, 'options'), join(path, 'neighbors')])
-    writeFileSync(file, readFileSync(file, 'utf8').replace(/(?<="inode":")\d+/, readInode(path)));
+  // The file counts only in the directory in which it was written.
+  const file = join(path, 'options');
+  writeFileSync(file, readFileSync(file, 'utf8').replace(/(?<="inode":")\d+/, readInode(path)));
   t.like(readOptions(path), { cluster: 'kept', members: { members: { 1: '127.0.0.1:27101' } } });
-  t.deepEqual([...new NeighborsFile(path).read()], [[2, 65_536]]);
 });
 
 for (const [version, release, deadIds, isolatedQueue, isolatedId] of [

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { SKIPPED_ROWS_MAX } from '../../../lib/kv/apply/expiry-index.ts';
+import { SKIPPED_ROWS_MAX } from '../../../lib/kv/time/expiry-index.ts';
 import { CLOCK_STEP_MS } from '../../../lib/raft/log-clock.ts';
 import {
   advanceTime,

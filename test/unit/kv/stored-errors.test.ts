@@ -1,5 +1,5 @@
 import test from 'ava';
-import { LEASE_KEYS_MAX } from '../../../lib/kv/locks/leases.ts';
+import { LEASE_KEYS_MAX } from '../../../lib/kv/keys/leases.ts';
 import {
   apply,
   createMemoryStateMachine,

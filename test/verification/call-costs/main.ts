@@ -81,8 +81,7 @@ async function check(
 const build = await start(flags.build ?? '.');
 let reference: Build | null = null;
 try {
-  if (flags.reference !== 'none')
-    reference = await start(flags.reference ?? RELEASES['0.7.0']);
+  if (flags.reference !== 'none') reference = await start(flags.reference ?? RELEASES['0.7.0']);
   const failed = new Set<number>();
   for (let seed = firstSeed; seed < firstSeed + seeds; seed += 1)
     for (const program of generatePrograms(seed))

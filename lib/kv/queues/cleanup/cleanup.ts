@@ -1,17 +1,15 @@
 /** The background work of queues, which clock entries do in pages. removal.ts removes and purges jobs. */
 
-import { indexOlderJobs } from '../compat/location-upgrade.ts';
-import { listOlderRepeatingJobs } from '../compat/repeating-upgrade.ts';
-import { estimateWork } from '../completed/completed-jobs.ts';
-import { trimCompleted } from '../completed/completed-retention.ts';
-import { trimDeadLetters } from '../dead-letters/retention.ts';
 import { holdBack } from '../groups/turns.ts';
+import { trimCompleted } from '../retention/completed-retention.ts';
+import { trimDeadLetters } from '../retention/dead-retention.ts';
+import { discard } from '../retention/discard.ts';
 import { returnClaim } from '../settle/settle.ts';
 import type { QueueDatabase, QueueStore } from '../store.ts';
+import type { CleanupTask, LeaseEnd } from '../tables/cleanup-tasks.ts';
+import { estimateWork } from '../tables/completed-jobs.ts';
 import { weighRun } from '../tables/job-lists.ts';
 import { COMPLETED_DEADLINE_ID } from '../tables/wall-clock.ts';
-import type { CleanupTask, LeaseEnd } from './cleanup-tasks.ts';
-import { discard } from './discard.ts';
 
 /**
  * The approximate number of jobs or runs that one entry handles for each kind of background work.
@@ -30,8 +28,7 @@ export function advanceQueues(database: QueueDatabase): void {
     budget -= runTask(database, task, budget);
     if (budget <= 0) break;
   }
-  if (queues.catalog.counters.isUpgrading === 1) indexOlderJobs(queues, ROWS_PER_ENTRY);
-  if (queues.catalog.counters.unlistedFrom > 0) listOlderRepeatingJobs(queues, DEADLINES_PER_ENTRY);
+  queues.rules.continueUpgrades(queues);
   promoteDueJobs(queues, now);
   queues.onceKeys.expire(now, ROWS_PER_ENTRY);
 }

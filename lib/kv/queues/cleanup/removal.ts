@@ -2,17 +2,16 @@ import type { ParsedOperation } from '../../../protocol/client/operations.ts';
 import type { JobState } from '../../../protocol/client/queue-fields.ts';
 import { JOBS_PER_OPERATION_MAX } from '../../../protocol/client/queue-operations.ts';
 import type { ErrorReply } from '../../../protocol/client/request.ts';
-import { findUpgradeError } from '../compat/location-upgrade.ts';
-import { purgeCompleted, retrimCompleted } from '../completed/completed-retention.ts';
-import { setDeadline } from '../dead-letters/retention.ts';
 import type { Job } from '../job.ts';
 import { findRunning, findWaiting, parseCursor } from '../listing/listing.ts';
 import { countJobs, countState, PRIORITY_FIELDS, type Queue } from '../queue.ts';
+import { purgeCompleted, retrimCompleted } from '../retention/completed-retention.ts';
+import { setDeadline } from '../retention/dead-retention.ts';
+import { discard } from '../retention/discard.ts';
 import type { QueueDatabase, QueueStore } from '../store.ts';
 import type { Claim } from '../tables/claims.ts';
 import { DELIVERY_LANES, HELD_LANE, LANES } from '../tables/job-lists.ts';
 import { startTask } from './cleanup.ts';
-import { discard } from './discard.ts';
 
 /** Removes jobs in any state. An ID or a key that the queue does not have is skipped. */
 export function removeJobs(
@@ -20,7 +19,7 @@ export function removeJobs(
   { op, queue: name, ids, key }: ParsedOperation<'queue.remove'>,
 ): { readonly removed: number } | ErrorReply {
   const { queues } = database;
-  const error = findUpgradeError(queues, op);
+  const error = queues.rules.findUpgradeError(queues, { op });
   if (error) return error;
   const queue = queues.catalog.find(name);
   if (queue === null) return { removed: 0 };

@@ -12,21 +12,21 @@ import { removeFrames } from '../../../protocol/client/queue-operations.ts';
 import { packPortable } from '../../../protocol/msgpack/encode.ts';
 import { Raw } from '../../../protocol/msgpack/raw.ts';
 import type { NoticeLimits, NoticeObstacle, Unforwarded } from '../../../storage/queue-hooks.ts';
-import { discard } from '../cleanup/discard.ts';
-import { estimateWork } from '../completed/completed-jobs.ts';
-import { trimCompleted } from '../completed/completed-retention.ts';
 import type { Job } from '../job.ts';
 import { groupOf, JOB_BYTES, setExtras } from '../job.ts';
 import { createJob, storeJobs } from '../publish/new-jobs.ts';
-import { dueAfter } from '../publish/scheduling.ts';
 import type { Queue } from '../queue.ts';
 import { countStoredBytes, NEW_QUEUE, UNSTORED_FIELDS } from '../queue.ts';
+import { trimCompleted } from '../retention/completed-retention.ts';
+import { isBeyondKeepDead, TRIM_SLACK, trimDeadLetters } from '../retention/dead-retention.ts';
+import { discard } from '../retention/discard.ts';
+import { dueAfter } from '../runs/scheduling.ts';
 import type { QueueDatabase, QueueStore } from '../store.ts';
 import { allocateJobIds, readWallTime } from '../store.ts';
 import { findCreationError } from '../tables/catalog.ts';
+import { estimateWork } from '../tables/completed-jobs.ts';
 import { countReasonBytes, type ListRow } from '../tables/job-lists.ts';
 import { rowKey } from '../tables/rows.ts';
-import { isBeyondKeepDead, TRIM_SLACK, trimDeadLetters } from './retention.ts';
 
 /** The work of one `queue.forward`, in the units of `estimateWork`. */
 const FORWARDS_PER_ENTRY = 256;

@@ -1,13 +1,12 @@
 import type { ParsedOperation } from '../../../protocol/client/operations.ts';
 import { JOBS_PER_OPERATION_MAX } from '../../../protocol/client/queue-operations.ts';
-import { discard } from '../cleanup/discard.ts';
 import { type Job, setExtras } from '../job.ts';
-import { dueAfter, schedule } from '../publish/scheduling.ts';
 import type { Queue } from '../queue.ts';
 import { OWED_RUNS_MAX, runEarly } from '../repeat/repetition.ts';
 import { hasRunDue } from '../repeat/schedule-change.ts';
-import { countDeliveries, refundAttempts } from '../settle/current-run.ts';
-import { clearInterruptions } from '../settle/interruptions.ts';
+import { discard } from '../retention/discard.ts';
+import { clearInterruptions, countDeliveries, refundAttempts } from '../runs/current-run.ts';
+import { dueAfter, schedule } from '../runs/scheduling.ts';
 import { type FoundJob, type QueueDatabase, readWallTime } from '../store.ts';
 import type { KeyEntry } from '../tables/job-keys.ts';
 import type { ListRow } from '../tables/job-lists.ts';

@@ -7,26 +7,18 @@ import { Raw } from '../../../protocol/msgpack/raw.ts';
 import type { ResultReply } from '../../../storage/queue-hooks.ts';
 import { findNextTick } from '../../../util/cron.ts';
 import { finishSteps } from '../../engine/store.ts';
-import { findUpgradeError } from '../compat/location-upgrade.ts';
-import { findUnlistedError } from '../compat/repeating-upgrade.ts';
-import type { FoundCompleted } from '../completed/completed-jobs.ts';
-import {
-  jobCompleted,
-  jobFailed,
-  jobGone,
-  jobRepeats,
-  keepsNoResults,
-} from '../completed/result-replies.ts';
-import { findMembers } from '../groups/members.ts';
 import { groupOf, type Job, lastIdOf } from '../job.ts';
 import { countState, findMaxAttempts, NEW_QUEUE, type Queue } from '../queue.ts';
 import { isUnplanned } from '../repeat/repetition.ts';
-import { countDeliveries, findRunTick } from '../settle/current-run.ts';
+import { jobCompleted, jobFailed, jobGone, jobRepeats, keepsNoResults } from '../result-replies.ts';
+import { countDeliveries, findRunTick } from '../runs/current-run.ts';
 import { findContinuation } from '../settle/run-end.ts';
 import type { FoundJob, QueueDatabase, QueueStore } from '../store.ts';
+import type { FoundCompleted } from '../tables/completed-jobs.ts';
 import type { KeyEntry } from '../tables/job-keys.ts';
 import { WALL_MARGIN_MS } from '../tables/wall-clock.ts';
 import { CLAIM_BYTES_MAX } from '../take/take.ts';
+import { findMembers } from './group-members.ts';
 import { findRepeating, type ListedJob, parseCursor, readJobs, skipJobs } from './listing.ts';
 import { findNewestDead, skipNewestDead } from './newest-dead.ts';
 
@@ -39,7 +31,7 @@ export function getJob(
   { op, queue: name, job: id, key }: ParsedOperation<'queue.get'>,
 ): { readonly job: JobRecord | null } | ErrorReply {
   const { queues } = database;
-  const error = findUpgradeError(queues, op);
+  const error = queues.rules.findUpgradeError(queues, { op });
   if (error) return error;
   const queue = queues.catalog.find(name);
   if (queue === null) return { job: null };
@@ -116,7 +108,7 @@ function readPage(
   cursor: Buffer | null,
 ): JobPage | ErrorReply {
   const { queues } = database;
-  const error = findUnlistedError(queues, command);
+  const error = queues.rules.findUpgradeError(queues, command);
   if (error) return error;
   const queue = queues.catalog.find(command.queue);
   if (queue === null) return EMPTY_PAGE;

@@ -3,17 +3,17 @@
 import type { JobState } from '../../../protocol/client/queue-fields.ts';
 import type { Row } from '../../engine/store.ts';
 import { readU48BE, u48 } from '../../engine/u48.ts';
+import { readRunCount, sliceRun } from '../job.ts';
+import type { Queue } from '../queue.ts';
+import type { FoundJob, QueueStore } from '../store.ts';
+import { countClaimJobs, decodeClaim } from '../tables/claims.ts';
 import {
   completedRange,
   countCompleted,
   decodeCompletedRow,
   estimateWork,
   type FoundCompleted,
-} from '../completed/completed-jobs.ts';
-import { readRunCount, sliceRun } from '../job.ts';
-import type { Queue } from '../queue.ts';
-import type { FoundJob, QueueStore } from '../store.ts';
-import { countClaimJobs, decodeClaim } from '../tables/claims.ts';
+} from '../tables/completed-jobs.ts';
 import {
   countLane,
   decodeListRow,

@@ -9,11 +9,11 @@ import type { Label } from '../labels.ts';
 import { countLabelBytes, LABEL_HEADER_BYTES } from '../labels.ts';
 import type { Queue } from '../queue.ts';
 import { scheduleTick } from '../repeat/repetition.ts';
+import type { Due } from '../runs/scheduling.ts';
+import { hasPassed, schedule } from '../runs/scheduling.ts';
 import type { QueueDatabase } from '../store.ts';
 import type { JobOptions } from '../tables/job-keys.ts';
 import { NO_DETAILS } from '../tables/job-lists.ts';
-import type { Due } from './scheduling.ts';
-import { hasPassed, schedule } from './scheduling.ts';
 
 type Publish = ParsedOperation<'queue.publish'>;
 

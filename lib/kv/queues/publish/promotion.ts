@@ -1,13 +1,12 @@
 import type { ParsedOperation } from '../../../protocol/client/operations.ts';
 import type { ErrorReply } from '../../../protocol/client/request.ts';
-import { findUpgradeError } from '../compat/location-upgrade.ts';
 import { type Job, setExtras } from '../job.ts';
 import type { Queue } from '../queue.ts';
 import { isUnplanned, runEarly } from '../repeat/repetition.ts';
 import { hasRunDue } from '../repeat/schedule-change.ts';
+import { dueAfter, schedule } from '../runs/scheduling.ts';
 import { type QueueDatabase, readWallTime } from '../store.ts';
 import type { ListRow } from '../tables/job-lists.ts';
-import { dueAfter, schedule } from './scheduling.ts';
 
 /** Makes delayed jobs ready, behind the other jobs of their priority. It skips all other IDs. */
 export function promoteJobs(
@@ -15,7 +14,7 @@ export function promoteJobs(
   { op, queue: name, ids }: ParsedOperation<'queue.promote'>,
 ): { readonly promoted: number } | ErrorReply {
   const { queues } = database;
-  const error = findUpgradeError(queues, op);
+  const error = queues.rules.findUpgradeError(queues, { op });
   if (error) return error;
   const queue = queues.catalog.find(name);
   if (queue === null) return { promoted: 0 };

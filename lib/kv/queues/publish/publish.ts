@@ -4,12 +4,13 @@ import type { Key, ParsedOperation } from '../../../protocol/client/operations.t
 import type { ErrorReply } from '../../../protocol/client/request.ts';
 import type { Raw } from '../../../protocol/msgpack/raw.ts';
 import { groupedJobReplaced, queueFull, wallClockUnknown } from '../../stored-errors.ts';
-import { trimCompleted } from '../completed/completed-retention.ts';
-import { jobRepeats } from '../completed/result-replies.ts';
-import { TRIM_SLACK } from '../dead-letters/retention.ts';
 import { groupOf } from '../job.ts';
 import type { Label } from '../labels.ts';
 import { NEW_QUEUE, type Queue } from '../queue.ts';
+import { jobRepeats } from '../result-replies.ts';
+import { trimCompleted } from '../retention/completed-retention.ts';
+import { TRIM_SLACK } from '../retention/dead-retention.ts';
+import { alignWithFirstJob, dueAfter, timeAfter } from '../runs/scheduling.ts';
 import {
   allocateJobIds,
   type FoundJob,
@@ -22,7 +23,6 @@ import type { JobOptions } from '../tables/job-keys.ts';
 import { type IdRange, ONCE_WINDOW_MS } from '../tables/once-keys.ts';
 import { addJobs, createJob, createLabel, findGroup, storeJobs } from './new-jobs.ts';
 import { moveKeyToEntry, replaceWaiting, setSuccessor } from './replacement.ts';
-import { alignWithFirstJob, dueAfter, timeAfter } from './scheduling.ts';
 
 type Publish = ParsedOperation<'queue.publish'>;
 type Published = {

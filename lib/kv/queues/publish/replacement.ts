@@ -7,11 +7,11 @@ import type { Label } from '../labels.ts';
 import type { Queue } from '../queue.ts';
 import { scheduleTick } from '../repeat/repetition.ts';
 import { changeSchedule } from '../repeat/schedule-change.ts';
-import { resetRun } from '../settle/current-run.ts';
+import { resetRun } from '../runs/current-run.ts';
+import { hasPassed, schedule } from '../runs/scheduling.ts';
 import type { FoundJob, QueueDatabase, QueueStore } from '../store.ts';
 import { type JobOptions, measureEntry } from '../tables/job-keys.ts';
 import type { ListRow } from '../tables/job-lists.ts';
-import { hasPassed, schedule } from './scheduling.ts';
 
 /**
  * Prepares a job that has a label, but no group, for its replacement: the job gets a row of its own, and

@@ -9,8 +9,8 @@
 
 import type { ParsedOperation } from '../../../protocol/client/operations.ts';
 import { type Job, setExtras } from '../job.ts';
-import { type Due, dueAfter, schedule } from '../publish/scheduling.ts';
 import type { Queue } from '../queue.ts';
+import { type Due, dueAfter, schedule } from '../runs/scheduling.ts';
 import { type FoundJob, type QueueDatabase, readWallTime } from '../store.ts';
 import type { KeyEntry } from '../tables/job-keys.ts';
 import type { ListRow } from '../tables/job-lists.ts';

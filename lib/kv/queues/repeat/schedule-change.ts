@@ -1,9 +1,9 @@
 /** Gives a repeating job another schedule, which affects only the later ticks. */
 
 import { type Job, setExtras } from '../job.ts';
-import { schedule } from '../publish/scheduling.ts';
 import type { Queue } from '../queue.ts';
-import { countDeliveries, findRunTick } from '../settle/current-run.ts';
+import { countDeliveries, findRunTick } from '../runs/current-run.ts';
+import { schedule } from '../runs/scheduling.ts';
 import { type QueueDatabase, readWallTime } from '../store.ts';
 import type { JobOptions, KeyEntry, OwedRun, TickQuery } from '../tables/job-keys.ts';
 import type { ListRow } from '../tables/job-lists.ts';

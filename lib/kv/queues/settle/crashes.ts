@@ -16,11 +16,6 @@ export const ISOLATION_CRASHES = SUSPECT_CRASHES + STRIKES_MAX - 1;
 /** Ends a suspect even in a cluster that keeps finding new ones. */
 const CRASHES_MAX = 20;
 
-/** Returns whether a job is suspected of crashes. One that was isolated below cluster version 7 has no count. */
-export function isSuspect({ isIsolated, extras }: Job): boolean {
-  return isIsolated || extras.crashes >= SUSPECT_CRASHES;
-}
-
 /** Counts a crash, and returns whether it ends the job. */
 export function countCrash(counters: Counters, job: Job, isolationCrashes: number): boolean {
   const { extras, isIsolated } = job;

@@ -2,14 +2,14 @@
 
 import { mayRunAgain } from '../../../protocol/client/queue-operations.ts';
 import { SUSPECT_CRASHES } from '../../../protocol/suspects.ts';
-import type { LeaseEnd } from '../cleanup/cleanup-tasks.ts';
-import { type Job, keepPlace, setExtras } from '../job.ts';
-import { BACKOFF_MS_MAX, backoffMs } from '../publish/scheduling.ts';
+import { isSuspect, type Job, keepPlace, setExtras } from '../job.ts';
 import { findMaxAttempts, type Queue } from '../queue.ts';
 import type { Outcome } from '../rule-types.ts';
+import { refundAttempts } from '../runs/current-run.ts';
+import { BACKOFF_MS_MAX, backoffMs } from '../runs/scheduling.ts';
 import type { QueueDatabase } from '../store.ts';
-import { countCrash, ISOLATION_CRASHES, isSuspect } from './crashes.ts';
-import { refundAttempts } from './current-run.ts';
+import type { LeaseEnd } from '../tables/cleanup-tasks.ts';
+import { countCrash, ISOLATION_CRASHES } from './crashes.ts';
 
 export const RETURN: Outcome = { kind: 'return' };
 
@@ -63,13 +63,6 @@ function countShutdown({ queues }: QueueDatabase, job: Job): Outcome {
   // One rolling deployment can interrupt a long job on every replica.
   if (queues.rules.keepsPlaceAfterShutdowns) keepPlace(job);
   return { kind: 'delay', delayMs: findShutdownDelay(job.id, shutdowns) };
-}
-
-/** Forgets the crashes and shutdowns of a job, because a worker has survived it or it starts afresh. */
-export function clearInterruptions(job: Job): void {
-  job.isIsolated = false;
-  if (job.extras.crashes > 0) setExtras(job, { crashes: 0, strikes: 0, suspectsSeen: 0 });
-  if (job.extras.shutdowns > 0) setExtras(job, { shutdowns: 0 });
 }
 
 export function lastAttemptEnded(end: LeaseEnd): Outcome {

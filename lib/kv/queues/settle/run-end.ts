@@ -1,19 +1,18 @@
 /** Ends the run of a job that has left its claim. A job that repeats or has a successor continues. */
 
-import { discard } from '../cleanup/discard.ts';
-import { jobFailed } from '../completed/result-replies.ts';
 import { publishNotice } from '../dead-letters/notices.ts';
 import { leaveGroups } from '../groups/turns.ts';
 import { JOB_BYTES, type Job, setExtras, sliceRun } from '../job.ts';
 import { countLabelBytes } from '../labels.ts';
 import { applySuccessor } from '../publish/replacement.ts';
-import { dueAfter, schedule } from '../publish/scheduling.ts';
 import { countStoredBytes, type Queue } from '../queue.ts';
 import { startNextRun } from '../repeat/repetition.ts';
+import { jobFailed } from '../result-replies.ts';
+import { discard } from '../retention/discard.ts';
+import { clearInterruptions, findRunTick, resetRun } from '../runs/current-run.ts';
+import { dueAfter, schedule } from '../runs/scheduling.ts';
 import { allocateJobIds, type QueueDatabase, type QueueStore, readWallTime } from '../store.ts';
 import type { KeyEntry } from '../tables/job-keys.ts';
-import { findRunTick, resetRun } from './current-run.ts';
-import { clearInterruptions } from './interruptions.ts';
 
 /** Jobs that have stopped running together. */
 export type Run = {

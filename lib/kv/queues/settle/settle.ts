@@ -1,21 +1,21 @@
 /** Ends a delivery. The worker acknowledges or releases the job, or its lease ends (interruptions.ts). */
 
 import type { ParsedOperation } from '../../../protocol/client/operations.ts';
-import type { LeaseEnd } from '../cleanup/cleanup-tasks.ts';
-import { discard } from '../cleanup/discard.ts';
-import { trimCompleted } from '../completed/completed-retention.ts';
-import { complete } from '../completed/completion.ts';
-import { TRIM_SLACK, trimDeadLetters } from '../dead-letters/retention.ts';
 import { leaveForDelay } from '../groups/turns.ts';
 import type { Job } from '../job.ts';
 import { applySuccessor } from '../publish/replacement.ts';
-import { backoffMs, dueAfter, schedule } from '../publish/scheduling.ts';
 import { findMaxAttempts, type Queue } from '../queue.ts';
+import { trimCompleted } from '../retention/completed-retention.ts';
+import { TRIM_SLACK, trimDeadLetters } from '../retention/dead-retention.ts';
+import { discard } from '../retention/discard.ts';
+import { clearInterruptions, refundAttempts, rememberStart } from '../runs/current-run.ts';
+import { backoffMs, dueAfter, schedule } from '../runs/scheduling.ts';
 import type { QueueDatabase, QueueStore } from '../store.ts';
 import type { Claim } from '../tables/claims.ts';
+import type { LeaseEnd } from '../tables/cleanup-tasks.ts';
 import { findReadyList } from '../tables/job-lists.ts';
-import { refundAttempts, rememberStart } from './current-run.ts';
-import { clearInterruptions, survivesInterruption } from './interruptions.ts';
+import { complete } from './completion.ts';
+import { survivesInterruption } from './interruptions.ts';
 import { failPermanently, type Run, succeed } from './run-end.ts';
 
 type Release = ParsedOperation<'queue.release'>;

@@ -21,6 +21,7 @@ import { readU48BE, U48_BYTES, u48 } from '../../engine/u48.ts';
 import {
   decodeJob,
   encodeJobs,
+  isSuspect,
   type Job,
   lastIdOf,
   readRecordBytes,
@@ -29,7 +30,6 @@ import {
   sliceRun,
 } from '../job.ts';
 import { countState, PRIORITY_FIELDS, type Queue } from '../queue.ts';
-import { isSuspect } from '../settle/crashes.ts';
 import type { Counters } from './catalog.ts';
 import { type Locations, readOwner } from './locations.ts';
 import {

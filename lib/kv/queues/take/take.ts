@@ -7,7 +7,7 @@ import type { TakePreview } from '../../../storage/queue-hooks.ts';
 import { leaseExpired, outdatedSerial } from '../../stored-errors.ts';
 import { type Job, sliceRun } from '../job.ts';
 import type { Queue } from '../queue.ts';
-import { countOlderCrashes } from '../settle/current-run.ts';
+import { countOlderCrashes } from '../runs/current-run.ts';
 import { survivesInterruption } from '../settle/interruptions.ts';
 import { type QueueDatabase, type QueueStore, readWallTime } from '../store.ts';
 import { NEW_WORKER, type Worker } from '../tables/claims.ts';

@@ -3,9 +3,8 @@ import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import {
-  hasFeature,
   NEWEST_VERSION,
-  OLDEST_VERSION,
+  PREVIOUS_VERSION,
 } from '../../../../lib/raft/membership/cluster-version.ts';
 import { until } from '../../../support/wait.ts';
 import { type ProcessCluster, retryUntilDone } from '../../support/cluster.ts';
@@ -19,7 +18,7 @@ import type { SupervisedCluster } from '../supervised-cluster.ts';
 import { type Runtime, upgradeMachine } from './upgrade-machine.ts';
 
 /**
- * Tests a rolling upgrade from another build of raftmq, with real processes under load. Three nodes
+ * Tests a rolling upgrade from the last release of raftmq, with real processes under load. Three nodes
  * start with the build at PATH and are restarted one at a time with this build. One node is rolled
  * back along the way, which must work until the cluster enables a new version and must fail
  * afterwards. Workers of both builds' libraries must run jobs after every step. Finally,
@@ -59,11 +58,10 @@ await Harness.run(async (harness) => {
   const workers = await UpgradedWorkers.start(report, cluster, older.binary);
   report.printFields('old cluster', { jobs: await workers.waitForJobs() });
   const oldVersion = Math.max(...(await fetchVersions(cluster)).map(Number));
-  const hasTicks = hasFeature(oldVersion, 'runTicks');
-  const cron = hasTicks ? await UpgradedCron.start(report, cluster.client) : null;
+  const cron = await UpgradedCron.start(report, cluster.client);
   await upgrade(report, cluster, rolling, async () => ({
     ...(await workers.waitForJobs()),
-    ...(cron && { cron_ticks: await cron.waitForTicks() }),
+    cron_ticks: await cron.waitForTicks(),
   }));
   if (oldVersion === NEWEST_VERSION) await checkLateRollback(report, rolling);
   else await checkRollbackRejected(report, rolling);
@@ -141,7 +139,7 @@ async function checkRollbackRejected(report: Report, rolling: RollingUpgrade): P
   const old = await cluster.runSecondProcess(id);
   report.printFields('old build', { code: old.code, output: lastLine(old.output) });
   cluster.setBinary(id);
-  const pinned = await cluster.runSecondProcess(id, '--clusterVersion', `${OLDEST_VERSION}`);
+  const pinned = await cluster.runSecondProcess(id, '--clusterVersion', `${PREVIOUS_VERSION}`);
   report.printFields('new build with a pinned version', {
     code: pinned.code,
     output: lastLine(pinned.output),
@@ -181,5 +179,5 @@ function lastLine(output: string): string {
 
 async function fetchVersions(cluster: SupervisedCluster): Promise<readonly (number | null)[]> {
   const all = await Promise.all(cluster.members.map((id) => cluster.status(id)));
-  return all.map((status) => (status ? (status.clusterVersion ?? OLDEST_VERSION) : null));
+  return all.map((status) => status?.clusterVersion ?? null);
 }

@@ -77,11 +77,7 @@ export class UpgradedWorkers {
     this.#pipelines = pipelines;
   }
 
-  /**
-   * Starts no workers if the older build has no queues.
-   *
-   * @param binary The `raftmq` command of the older build.
-   */
+  /** @param binary The `raftmq` command of the older build. */
   static async start(
     report: Report,
     cluster: SupervisedCluster,
@@ -90,10 +86,6 @@ export class UpgradedWorkers {
     const library = await import(new URL('../client/client.js', pathToFileURL(binary)).href);
     const options = { endpoints: cluster.nodes.addresses.map(({ client }) => client) };
     const [older, newer]: [Client, Client] = [library.connect(options), connect(options)];
-    if (older.queue === undefined) {
-      report.print('skipping the workers, because the older build has no queues');
-      return new UpgradedWorkers([]);
-    }
     await until('a cluster version with queues', () => newer.queues(), Boolean);
     return new UpgradedWorkers([
       new Pipeline(report, 'old_worker', newer, older),

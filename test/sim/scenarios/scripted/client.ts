@@ -1,5 +1,5 @@
 import type { Client, TxnOp } from '../../../../lib/client/client.ts';
-import { LEASE_KEYS_MAX } from '../../../../lib/kv/locks/leases.ts';
+import { LEASE_KEYS_MAX } from '../../../../lib/kv/keys/leases.ts';
 import type { FullCluster } from '../../checkers/full-cluster.ts';
 import { ELECTION_MS, type ScriptedCluster } from '../cluster.ts';
 import { type Application, getOutcome, startApplication } from '../library.ts';

@@ -1,5 +1,5 @@
 import test from 'ava';
-import type { ResultFields } from '../../../../lib/kv/reads.ts';
+import type { ResultFields } from '../../../../lib/kv/operations/reads.ts';
 import type { KvStateMachine } from '../../../../lib/kv/state-machine.ts';
 import {
   advanceTime,

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { LEASE_KEYS_MAX } from '../../../../lib/kv/locks/leases.ts';
+import { LEASE_KEYS_MAX } from '../../../../lib/kv/keys/leases.ts';
 import { REPLIES_BYTES_MAX } from '../../../../lib/kv/sessions/reply-cache.ts';
 import type { KvStateMachine } from '../../../../lib/kv/state-machine.ts';
 import { SESSION_WINDOW } from '../../../../lib/protocol/client/request.ts';

@@ -8,7 +8,7 @@ import { patch, replace } from '../inject.ts';
 
 const loadOrder = () => import('../../../../lib/client/requests/order/call-order.ts');
 const loadNamedKeys = () => import('../../../../lib/client/requests/order/named-keys.ts');
-const loadReplies = () => import('../../../../lib/kv/sessions/session-replies.ts');
+const loadReplies = () => import('../../../../lib/kv/apply/session-replies.ts');
 const loadSession = () => import('../../../../lib/client/requests/session.ts');
 const loadProtocol = () => import('../../../../lib/protocol/client/sessions.ts');
 

@@ -59,10 +59,17 @@ export const CLIENT_CALLS = {
         real(Object.assign(pending, { mayHaveExecuted: false }), ...rest),
     },
   ),
-  'offer-of-a-session-never-expires': replace(() => import('../../../../lib/kv/writes.ts'), {
-    executeWrite: (real, database, command, id) =>
-      real(database, command.op === 'session.open' ? { ...command, offeredAt: null } : command, id),
-  }),
+  'offer-of-a-session-never-expires': replace(
+    () => import('../../../../lib/kv/operations/writes.ts'),
+    {
+      executeWrite: (real, database, command, id) =>
+        real(
+          database,
+          command.op === 'session.open' ? { ...command, offeredAt: null } : command,
+          id,
+        ),
+    },
+  ),
   'expired-session-repeats-an-applied-write': replace(
     () => import('../../../../lib/client/requests/session.ts'),
     {

@@ -23,7 +23,7 @@ export const JOB_CONTROL = {
     publish: (publish, database, command) => publish(database, patch(command, { window: null })),
   }),
   'retried-job-keeps-its-place': replace(
-    () => import('../../../../lib/kv/queues/publish/scheduling.ts'),
+    () => import('../../../../lib/kv/queues/runs/scheduling.ts'),
     {
       schedule: (schedule, database, queue, run, delayMs, _, unique) =>
         schedule(database, queue, run, delayMs, true, unique),

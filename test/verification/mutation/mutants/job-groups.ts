@@ -1,7 +1,7 @@
 import { patch, replace } from '../inject.ts';
 
 const turnsModule = () => import('../../../../lib/kv/queues/groups/turns.ts');
-const discardModule = () => import('../../../../lib/kv/queues/cleanup/discard.ts');
+const discardModule = () => import('../../../../lib/kv/queues/retention/discard.ts');
 const noticesModule = () => import('../../../../lib/kv/queues/dead-letters/notices.ts');
 const listsModule = () => import('../../../../lib/kv/queues/tables/job-lists.ts');
 const keysModule = () => import('../../../../lib/kv/queues/tables/job-keys.ts');

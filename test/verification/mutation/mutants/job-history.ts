@@ -1,7 +1,7 @@
 import { patch, replace } from '../inject.ts';
 
-const completionModule = () => import('../../../../lib/kv/queues/completed/completion.ts');
-const retentionModule = () => import('../../../../lib/kv/queues/completed/completed-retention.ts');
+const completionModule = () => import('../../../../lib/kv/queues/settle/completion.ts');
+const retentionModule = () => import('../../../../lib/kv/queues/retention/completed-retention.ts');
 const listingModule = () => import('../../../../lib/kv/queues/listing/listing.ts');
 const runEndModule = () => import('../../../../lib/kv/queues/settle/run-end.ts');
 

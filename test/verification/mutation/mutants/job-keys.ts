@@ -5,7 +5,7 @@ const replacementModule = () => import('../../../../lib/kv/queues/publish/replac
 const repetitionModule = () => import('../../../../lib/kv/queues/repeat/repetition.ts');
 const interruptionsModule = () => import('../../../../lib/kv/queues/settle/interruptions.ts');
 const takeModule = () => import('../../../../lib/kv/queues/take/take.ts');
-const retentionModule = () => import('../../../../lib/kv/queues/dead-letters/retention.ts');
+const retentionModule = () => import('../../../../lib/kv/queues/retention/dead-retention.ts');
 
 /** Bugs in keys, repetition, retention and the rule for crashes, which the model of queues finds. */
 export const JOB_KEYS = {
@@ -102,7 +102,7 @@ export const JOB_KEYS = {
     keepPlace: () => {},
   }),
   'interruption-counts-no-delivery': replace(
-    () => import('../../../../lib/kv/queues/settle/current-run.ts'),
+    () => import('../../../../lib/kv/queues/runs/current-run.ts'),
     {
       refundAttempts: (_refund, _database, job, count) => {
         job.attempts -= count;
@@ -118,7 +118,10 @@ export const JOB_KEYS = {
       queues.rules = rules;
     },
   }),
-  'survived-run-keeps-its-crashes': replace(interruptionsModule, { clearInterruptions: () => {} }),
+  'survived-run-keeps-its-crashes': replace(
+    () => import('../../../../lib/kv/queues/runs/current-run.ts'),
+    { clearInterruptions: () => {} },
+  ),
   'take-ignores-its-worker': replace(takeModule, {
     take: (take, database, command, id) => take(database, patch(command, { worker: null }), id),
   }),

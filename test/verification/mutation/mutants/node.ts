@@ -248,7 +248,7 @@ export const DATABASE = {
       guardInstalls: (_, stateMachine) => stateMachine,
     },
   ),
-  'applied-index-one-entry-behind': replace(() => import('../../../../lib/kv/apply/meta.ts'), {
+  'applied-index-one-entry-behind': replace(() => import('../../../../lib/kv/database/meta.ts'), {
     writeMeta: (real, table, meta) => {
       const { index, term } = meta.applied;
       real(table, { ...meta, applied: { index: index - 1, term } });
@@ -257,7 +257,7 @@ export const DATABASE = {
   'wall-clock-in-the-database': replace(() => import('../../../../lib/kv/apply/expiry.ts'), {
     advanceLogTime: (real, expiring, ms) => real(expiring, ms + (Date.now() % 7)),
   }),
-  'writes-do-not-renew-session': replace(() => import('../../../../lib/kv/apply/expiry.ts'), {
+  'writes-do-not-renew-session': replace(() => import('../../../../lib/kv/sessions/sessions.ts'), {
     renewSession: () => {},
   }),
   'log-time-counted-twice': replace(() => import('../../../../lib/raft/log-clock.ts'), {
@@ -286,7 +286,7 @@ export const DATABASE = {
     },
   ),
   'key-deleted-with-its-previous-lease': replace(
-    () => import('../../../../lib/kv/locks/leases.ts'),
+    () => import('../../../../lib/kv/keys/leases.ts'),
     {
       LeaseTable: (LeaseTable) =>
         class extends LeaseTable {

@@ -25,7 +25,7 @@ export const KV_OPERATIONS = {
         }
       },
   }),
-  'increment-restarts-ttl': replace(() => import('../../../../lib/kv/writes.ts'), {
+  'increment-restarts-ttl': replace(() => import('../../../../lib/kv/operations/writes.ts'), {
     executeWrite(real, database, command, id) {
       const result = real(database, command, id);
       if (command.op !== 'increment' || command.ttl === null || !('value' in result)) return result;
@@ -34,10 +34,13 @@ export const KV_OPERATIONS = {
       return result;
     },
   }),
-  'failed-txn-is-partly-applied': replace(() => import('../../../../lib/kv/keys/key-steps.ts'), {
-    findStepError: () => null,
-  }),
-  'dry-run-ignores-a-step': replace(() => import('../../../../lib/kv/keys/key-steps.ts'), {
+  'failed-txn-is-partly-applied': replace(
+    () => import('../../../../lib/kv/operations/key-steps.ts'),
+    {
+      findStepError: () => null,
+    },
+  ),
+  'dry-run-ignores-a-step': replace(() => import('../../../../lib/kv/operations/key-steps.ts'), {
     findStepError: (real, database, steps) =>
       real(
         database,

@@ -233,7 +233,7 @@ export const EXPIRY = {
       return release(database, isLimited ? patch(command, { delay }) : command);
     },
   }),
-  'ttl-wraps-at-32-bits': replace(() => import('../../../../lib/kv/apply/expiry.ts'), {
+  'ttl-wraps-at-32-bits': replace(() => import('../../../../lib/kv/time/ttl.ts'), {
     expiryTime: (expiryTime, now, ttlMs) => expiryTime(now, ttlMs >>> 0),
   }),
   'clock-entry-counts-at-most-an-hour': replace(

@@ -32,7 +32,7 @@ export const LOCK_LIFE_CYCLE = {
         override onApplied(): void {}
       },
   }),
-  'node-overlooks-older-keys': replace(() => import('../../../../lib/kv/locks/locks.ts'), {
+  'node-overlooks-older-keys': replace(() => import('../../../../lib/kv/operations/locks.ts'), {
     readLockTurn: (real, database, command) => real(database, { ...command, prefix: command.key }),
   }),
   'waiting-candidate-cannot-resign': replace(

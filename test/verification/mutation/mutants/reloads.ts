@@ -2,8 +2,8 @@ import type { QueueCatalog } from '../../../../lib/kv/queues/tables/catalog.ts';
 import { replace } from '../inject.ts';
 
 const catalogModule = () => import('../../../../lib/kv/queues/tables/catalog.ts');
-const leasesModule = () => import('../../../../lib/kv/locks/leases.ts');
-const retentionModule = () => import('../../../../lib/kv/queues/completed/completed-retention.ts');
+const leasesModule = () => import('../../../../lib/kv/keys/leases.ts');
+const retentionModule = () => import('../../../../lib/kv/queues/retention/completed-retention.ts');
 
 /** Runs `change` so that it updates queues and their totals only in memory. */
 function withoutStoring<T>(catalog: QueueCatalog, change: () => T): T {
@@ -38,14 +38,14 @@ export const RELOADS = {
     trimToCount: (trim, database, command) =>
       withoutStoring(database.queues.catalog, () => trim(database, command)),
   }),
-  'promotion-is-not-stored': replace(() => import('../../../../lib/kv/writes.ts'), {
+  'promotion-is-not-stored': replace(() => import('../../../../lib/kv/operations/writes.ts'), {
     executeWrite: (execute, database, command, id) =>
       command.op === 'queue.promote'
         ? withoutStoring(database.queues.catalog, () => execute(database, command, id))
         : execute(database, command, id),
   }),
   'repeated-write-does-not-store-its-session': replace(
-    () => import('../../../../lib/kv/sessions/session-replies.ts'),
+    () => import('../../../../lib/kv/apply/session-replies.ts'),
     {
       findCachedReply: (find, session, seq) => {
         const reply = find(session, seq);
@@ -109,7 +109,7 @@ export const RELOADS = {
         }
       },
   }),
-  'removal-keeps-the-cached-age': replace(() => import('../../../../lib/kv/writes.ts'), {
+  'removal-keeps-the-cached-age': replace(() => import('../../../../lib/kv/operations/writes.ts'), {
     executeWrite: (execute, database, command, id) => {
       const queue =
         command.op === 'queue.remove' ? database.queues.catalog.find(command.queue) : null;

@@ -44,12 +44,15 @@ export const UNSTORED_CHANGES = {
         },
     },
   ),
-  'renewal-of-a-session-is-not-stored': replace(() => import('../../../../lib/kv/writes.ts'), {
-    executeWrite: (real, database, command, id) => {
-      const result = real(database, command, id);
-      const session = command.op === 'session.keep' && database.sessions.find(command.session);
-      if (session) session.isDirty = false;
-      return result;
+  'renewal-of-a-session-is-not-stored': replace(
+    () => import('../../../../lib/kv/operations/writes.ts'),
+    {
+      executeWrite: (real, database, command, id) => {
+        const result = real(database, command, id);
+        const session = command.op === 'session.keep' && database.sessions.find(command.session);
+        if (session) session.isDirty = false;
+        return result;
+      },
     },
-  }),
+  ),
 };

@@ -6,7 +6,7 @@ const LATE_MS = 500;
 
 /** Returns a mutation with which an operation does not report to its node that it has changed a queue. */
 function wakeNoTake(op: string) {
-  return replace(() => import('../../../../lib/kv/writes.ts'), {
+  return replace(() => import('../../../../lib/kv/operations/writes.ts'), {
     executeWrite: (execute, database, command, id) => {
       const result = execute(database, command, id);
       if (command.op === op) database.queues.activity.clear();
@@ -38,7 +38,7 @@ const scheduledExpiry = new WeakMap<object, number>();
 /** Bugs that only delay an event, because a timeout or a later request still causes it. */
 export const LATE_EVENTS = {
   'parked-lock-wait-keeps-its-first-predecessor': replace(
-    () => import('../../../../lib/kv/locks/locks.ts'),
+    () => import('../../../../lib/kv/operations/locks.ts'),
     {
       readLockTurn: (read, database, command) => {
         const [turn, found] = [read(database, command), firstAhead.get(database) ?? new Map()];
@@ -49,7 +49,7 @@ export const LATE_EVENTS = {
       },
     },
   ),
-  'lease-expires-late': replace(() => import('../../../../lib/kv/locks/leases.ts'), {
+  'lease-expires-late': replace(() => import('../../../../lib/kv/keys/leases.ts'), {
     LeaseTable: (LeaseTable) =>
       class extends LeaseTable {
         override grant(id: number, ttlMs: number, expiresAt: number, owner?: number): void {
@@ -97,7 +97,7 @@ export const LATE_EVENTS = {
     },
   ),
   'discarded-job-wakes-no-caller': replace(
-    () => import('../../../../lib/kv/queues/completed/result-replies.ts'),
+    () => import('../../../../lib/kv/queues/result-replies.ts'),
     {
       AwaitedJobs: (AwaitedJobs) =>
         class extends AwaitedJobs {

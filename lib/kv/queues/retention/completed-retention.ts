@@ -5,11 +5,11 @@ import {
   type KeepDead,
 } from '../../../protocol/client/queue-operations.ts';
 import { CLOCK_STEP_MS } from '../../../raft/log-clock.ts';
-import { AT_ONCE, TRIM_SLACK } from '../dead-letters/retention.ts';
 import type { Queue } from '../queue.ts';
 import type { QueueDatabase, QueueStore } from '../store.ts';
+import { type CompletedRow, estimateWork, measureCompleted } from '../tables/completed-jobs.ts';
 import { COMPLETED_DEADLINE_ID } from '../tables/wall-clock.ts';
-import { type CompletedRow, estimateWork, measureCompleted } from './completed-jobs.ts';
+import { AT_ONCE, TRIM_SLACK } from './dead-retention.ts';
 
 /** Sets the limits of `keepCompleted`. A count of 0 removes the setting and the completed jobs. */
 export function setKeepCompleted(queues: QueueStore, queue: Queue, { count, age }: KeepDead): void {

@@ -1,8 +1,8 @@
-import { lastAttemptEnded, RETURN } from '../settle/interruptions.ts';
-import type { QueueRules } from '../store.ts';
+import { lastAttemptEnded, RETURN } from '../queues/settle/interruptions.ts';
+import type { QueueRules } from '../queues/store.ts';
 import { omitFields } from './omit-fields.ts';
-import { VERSION_6 } from './version-6.ts';
-import { VERSION_7 } from './version-7.ts';
+import { VERSION_6 } from './queues-version-6.ts';
+import { VERSION_7 } from './queues-version-7.ts';
 
 /** Cluster version 5 has the first queues. They cannot look up a job, and follow only log time. */
 export const VERSION_5: QueueRules = {

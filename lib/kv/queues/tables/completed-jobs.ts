@@ -3,9 +3,9 @@ import { readU48BE, U48_BYTES, writeU48BE } from '../../engine/u48.ts';
 import { decodeJob, encodeJobs, type Job, measureRecord, readRecordBytes } from '../job.ts';
 import { countLabelBytes } from '../labels.ts';
 import type { Queue } from '../queue.ts';
-import type { JobValues } from '../tables/job-values.ts';
-import { type Locations, readOwner } from '../tables/locations.ts';
-import { fieldOffset, ROW_KINDS, rowKey, rowRange, type SummedTable } from '../tables/rows.ts';
+import type { JobValues } from './job-values.ts';
+import { type Locations, readOwner } from './locations.ts';
+import { fieldOffset, ROW_KINDS, rowKey, rowRange, type SummedTable } from './rows.ts';
 
 /** The size limit of a shared row, four of which fill a page of LMDB. A larger job has a row of its own. */
 const SHARED_ROW_BYTES_MAX = 960;

@@ -1,16 +1,14 @@
-import { type Command, isWrite } from '../protocol/client/command.ts';
-import type { TxnStep } from '../protocol/client/operations.ts';
+import { type Command, isWrite } from '../../protocol/client/command.ts';
+import type { TxnStep } from '../../protocol/client/operations.ts';
 import {
   type ErrorReply,
   errorReply,
   type Request,
   STORED_NUMBER_MAX,
-} from '../protocol/client/request.ts';
-import { findCronProblem } from '../util/cron.ts';
-import type { KvDatabase } from './apply/expiry.ts';
-import { findUpgradeError } from './queues/compat/location-upgrade.ts';
-import { findUnlistedError } from './queues/compat/repeating-upgrade.ts';
-import { leaseExpired, rewordForClient, sessionExpired } from './stored-errors.ts';
+} from '../../protocol/client/request.ts';
+import { findCronProblem } from '../../util/cron.ts';
+import type { KvDatabase } from '../database/database.ts';
+import { leaseExpired, rewordForClient, sessionExpired } from '../stored-errors.ts';
 
 /** The most sessions and leases that may exist. */
 type Capacity = { readonly sessions: number; readonly leases: number };
@@ -29,8 +27,7 @@ export function checkCommand(
   return (
     checkStoredNumbers(request, command) ??
     checkCapacity(database, capacity, command) ??
-    findUpgradeError(database.queues, command.op) ??
-    findUnlistedError(database.queues, command) ??
+    database.queues.rules.findUpgradeError(database.queues, command) ??
     checkCron(command)
   );
 }

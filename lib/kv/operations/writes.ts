@@ -1,31 +1,33 @@
-import type { WriteCommand } from '../protocol/client/command.ts';
-import { type KeyRange, toBounds } from '../protocol/client/key-bounds.ts';
-import type { Key, ParsedOperation, Step, TxnStep } from '../protocol/client/operations.ts';
-import type { ErrorReply } from '../protocol/client/request.ts';
-import { expiryTime, type KvDatabase, renewSession } from './apply/expiry.ts';
-import {
-  findKeyStep,
-  findStepError,
-  KEY_STEPS,
-  type KeyStepName,
-  storedConditionHolds,
-} from './keys/key-steps.ts';
-import { isInBounds, type RangePage } from './keys/range-page.ts';
-import type { KvState } from './keys/state.ts';
-import { LEASE_KEYS_MAX, type Lease } from './locks/leases.ts';
-import { joinLock } from './locks/locks.ts';
-import { onLeaseEnded } from './queues/cleanup/cleanup.ts';
-import { findQueueStepError } from './queues/dry-run.ts';
-import { QUEUE_WRITE_HANDLERS } from './queues/writes.ts';
-import { executeLoggedGet, type ResultFields, readStepPage } from './reads.ts';
-import type { KvSession } from './sessions/sessions.ts';
+import type { WriteCommand } from '../../protocol/client/command.ts';
+import { type KeyRange, toBounds } from '../../protocol/client/key-bounds.ts';
+import type { Key, ParsedOperation, Step, TxnStep } from '../../protocol/client/operations.ts';
+import type { ErrorReply } from '../../protocol/client/request.ts';
+import type { KvDatabase } from '../database/database.ts';
+import { LEASE_KEYS_MAX, type Lease } from '../keys/leases.ts';
+import { isInBounds, type RangePage } from '../keys/range-page.ts';
+import type { KvState } from '../keys/state.ts';
+import { onLeaseEnded } from '../queues/cleanup/cleanup.ts';
+import { findQueueStepError } from '../queues/dry-run.ts';
+import { QUEUE_WRITE_HANDLERS } from '../queues/writes.ts';
+import type { KvSession } from '../sessions/sessions.ts';
+import { renewSession } from '../sessions/sessions.ts';
 import {
   leaseExpired,
   leaseFull,
   leaseShareUsed,
   sessionExpired,
   txnReplyTooLarge,
-} from './stored-errors.ts';
+} from '../stored-errors.ts';
+import { expiryTime } from '../time/ttl.ts';
+import {
+  findKeyStep,
+  findStepError,
+  KEY_STEPS,
+  type KeyStepName,
+  storedConditionHolds,
+} from './key-steps.ts';
+import { joinLock } from './locks.ts';
+import { executeLoggedGet, type ResultFields, readStepPage } from './reads.ts';
 
 /**
  * The implementation of each write that is not in `KEY_STEPS`. A handler depends only on the command

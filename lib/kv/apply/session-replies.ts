@@ -21,11 +21,11 @@ import { isReplyEvicted, LOGGED_GET, REPLY_EVICTED } from '../../protocol/client
 import { packPortable } from '../../protocol/msgpack/encode.ts';
 import { Raw } from '../../protocol/msgpack/raw.ts';
 import { readUint } from '../../protocol/msgpack/scan.ts';
-import { hasApplied } from '../apply/applied-version.ts';
-import type { KvDatabase } from '../apply/expiry.ts';
+import type { KvDatabase } from '../database/database.ts';
 import type { KvState } from '../keys/state.ts';
-import { LARGE_REPLY_BYTES } from './reply-cache.ts';
-import { decodeCachedReply, type KvSession } from './sessions.ts';
+import { LARGE_REPLY_BYTES } from '../sessions/reply-cache.ts';
+import { decodeCachedReply, type KvSession } from '../sessions/sessions.ts';
+import { keepsSmallReplies } from '../stored-entries/applied-version.ts';
 
 type AnyReply = Reply | ErrorReply;
 
@@ -38,7 +38,7 @@ export function cacheReply(
 ): void {
   const { replies } = session;
   const encoded = packPortable(reply);
-  if (encoded.length <= LARGE_REPLY_BYTES || !hasApplied(database, 'largeReplies')) {
+  if (encoded.length <= LARGE_REPLY_BYTES || !keepsSmallReplies(database)) {
     replies.add(seq, encoded);
     evictOldest(database, session);
   } else if (op === LOGGED_GET && reply.ok) {
@@ -52,7 +52,7 @@ export function cacheReply(
 
 /** Evicts the oldest replies of a full session, whatever their size. It does nothing from cluster version 10. */
 export function evictOldest(database: KvDatabase, { replies }: KvSession): void {
-  if (replies.isOverLimit && !hasApplied(database, 'largeReplies')) replies.evictOldest();
+  if (replies.isOverLimit && !keepsSmallReplies(database)) replies.evictOldest();
 }
 
 /** Returns the reply that the session stores for a repeated write, or null if the write is new. */

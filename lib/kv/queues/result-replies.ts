@@ -1,10 +1,10 @@
 /** The replies to `queue.result`, and the jobs that await one. No session stores them, so their text may change. */
-import { type ErrorReply, errorReply } from '../../../protocol/client/request.ts';
-import { Raw } from '../../../protocol/msgpack/raw.ts';
-import type { JobObserver, ResultReply } from '../../../storage/queue-hooks.ts';
-import type { Job } from '../job.ts';
-import type { Queue } from '../queue.ts';
-import type { CompletedJob } from './completed-jobs.ts';
+import { type ErrorReply, errorReply } from '../../protocol/client/request.ts';
+import { Raw } from '../../protocol/msgpack/raw.ts';
+import type { JobObserver, ResultReply } from '../../storage/queue-hooks.ts';
+import type { Job } from './job.ts';
+import type { Queue } from './queue.ts';
+import type { CompletedJob } from './tables/completed-jobs.ts';
 
 export function jobCompleted(
   queue: string,

@@ -14,13 +14,14 @@ import { sameValue } from '../../protocol/msgpack/equal.ts';
 import { Raw } from '../../protocol/msgpack/raw.ts';
 import { Span } from '../../protocol/msgpack/span.ts';
 import { writeInteger } from '../../protocol/typed-json/formats.ts';
-import { equalityRules, hasApplied } from '../apply/applied-version.ts';
-import { expiryTime, type KvDatabase, remainingAt } from '../apply/expiry.ts';
+import type { KvDatabase } from '../database/database.ts';
+import { expiringAt, type Lifetime, PERMANENT, type StoredKeyValue } from '../keys/key-table.ts';
+import { isInBounds, listKeys, RANGE_KEYS_MAX } from '../keys/range-page.ts';
 import type { QueueStepName } from '../queues/dry-run.ts';
-import { executeCount, executeGet, type ResultFields, readStepPage } from '../reads.ts';
+import { equalityRules, reportsCounterTtl } from '../stored-entries/applied-version.ts';
 import { counterOverflow, expireTooLarge, notAnInteger, rangeTooLarge } from '../stored-errors.ts';
-import { expiringAt, type Lifetime, PERMANENT, type StoredKeyValue } from './key-table.ts';
-import { isInBounds, listKeys, RANGE_KEYS_MAX } from './range-page.ts';
+import { expiryTime, remainingAt } from '../time/ttl.ts';
+import { executeCount, executeGet, type ResultFields, readStepPage } from './reads.ts';
 
 export type KeyStepName = Exclude<TxnStep['op'], QueueStepName>;
 
@@ -86,7 +87,7 @@ export const KEY_STEPS: { readonly [Name in KeyStepName]: KeyStep<Step<Name>> } 
       const value = incremented(found?.value, step);
       if (!(value instanceof Raw)) return value;
       state.put(key, value, found === null && ttl !== null ? lifetimeOfTtl(ttl, now) : 'keep');
-      const reportsTtl = ttl !== null && hasApplied(database, 'counterRemaining');
+      const reportsTtl = ttl !== null && reportsCounterTtl(database);
       const expiresAt = reportsTtl ? state.findExpiry(key) : null;
       if (expiresAt === null) return { value, rev: state.rev };
       // The leader makes log time current before it proposes a write with a TTL.

@@ -2,20 +2,14 @@
  * Adds the jobs from before cluster version 6 to the index of locations. Clock entries do that in
  * pages while the queues are in use. A job that moves meanwhile gets its entry from that move.
  */
-import { type ErrorReply, errorReply } from '../../../protocol/client/request.ts';
-import { decodeJob, lastIdOf } from '../job.ts';
-import type { QueueStore } from '../store.ts';
-import { decodeClaimJobs } from '../tables/claims.ts';
-import { ROW_KINDS, rowKey, rowRange } from '../tables/rows.ts';
+import { decodeJob, lastIdOf } from '../queues/job.ts';
+import type { QueueStore } from '../queues/store.ts';
+import { decodeClaimJobs } from '../queues/tables/claims.ts';
+import { ROW_KINDS, rowKey, rowRange } from '../queues/tables/rows.ts';
 
 /** This row holds the key at which the next page starts. */
 const CURSOR_KEY = rowKey('upgradeCursor', []);
 const END_KEY = rowRange('claim')[1];
-
-export const UPGRADING = errorReply(
-  'NOT_READY',
-  'the cluster is still indexing the jobs from before its upgrade; retry shortly',
-);
 
 /** Indexes the next rows, up to a weight of `budget`, and returns the part of it that was used. */
 export function indexOlderJobs({ index, locations, catalog }: QueueStore, budget: number): number {
@@ -34,11 +28,4 @@ export function indexOlderJobs({ index, locations, catalog }: QueueStore, budget
   if (used < budget) index.remove(CURSOR_KEY);
   else index.put(CURSOR_KEY, Buffer.concat([lastKey, Buffer.from([0])]));
   return used;
-}
-
-/** Returns the error for an operation that needs the whole index before it is complete, or null. */
-export function findUpgradeError({ catalog }: QueueStore, op: string): ErrorReply | null {
-  const needsIndex =
-    op === 'queue.get' || op === 'queue.remove' || op === 'queue.promote' || op === 'queue.result';
-  return needsIndex && catalog.counters.isUpgrading === 1 ? UPGRADING : null;
 }

@@ -1,8 +1,8 @@
-import { ROWS_PER_ENTRY } from '../cleanup/cleanup.ts';
-import { lastAttemptEnded, RETURN } from '../settle/interruptions.ts';
-import type { QueueRules } from '../store.ts';
+import { ROWS_PER_ENTRY } from '../queues/cleanup/cleanup.ts';
+import { lastAttemptEnded, RETURN } from '../queues/settle/interruptions.ts';
+import type { QueueRules } from '../queues/store.ts';
 import { omitFields } from './omit-fields.ts';
-import { VERSION_7 } from './version-7.ts';
+import { VERSION_7 } from './queues-version-7.ts';
 
 /** At cluster version 6, jobs have no times, and the end of a lease uses an attempt. */
 export const VERSION_6: QueueRules = {

@@ -39,3 +39,10 @@ export function resetRun(job: Job): void {
   job.attempts = 0;
   setExtras(job, { refunds: 0, tickAt: 0, startedAt: 0 });
 }
+
+/** Forgets the crashes and shutdowns of a job, because a worker has survived it or it starts afresh. */
+export function clearInterruptions(job: Job): void {
+  job.isIsolated = false;
+  if (job.extras.crashes > 0) setExtras(job, { crashes: 0, strikes: 0, suspectsSeen: 0 });
+  if (job.extras.shutdowns > 0) setExtras(job, { shutdowns: 0 });
+}

@@ -2,13 +2,13 @@
 
 import type { Key } from '../../../protocol/client/operations.ts';
 import { readU48BE } from '../../engine/u48.ts';
-import type { Listed, Page } from '../listing/listing.ts';
 import type { Queue } from '../queue.ts';
 import type { QueueStore } from '../store.ts';
 import type { Group } from '../tables/job-groups.ts';
 import { readHeldPlace } from '../tables/job-lists.ts';
 import { readOwner } from '../tables/locations.ts';
 import { fieldOffset, ROW_KINDS, rowKey } from '../tables/rows.ts';
+import type { Listed, Page } from './listing.ts';
 
 /** The most jobs with a turn in one page. Finding one can mean decoding a whole claim. */
 const TURNS_PER_PAGE = 100;

@@ -1,27 +1,30 @@
-/** Chooses the rules for an entry. No other file of the queues knows the cluster version. */
+/**
+ * Chooses the rules by which the queues apply an entry. Each file `queues-version-N.ts` lists the
+ * differences of one cluster version from the next.
+ */
 
-import { type Feature, hasFeature } from '../../../raft/membership/cluster-version.ts';
-import { DEADLINES_PER_ENTRY, ROWS_PER_ENTRY } from '../cleanup/cleanup.ts';
-import { CURRENT_RULES } from '../rules.ts';
-import type { QueueRules, QueueStore } from '../store.ts';
+import { type Feature, hasFeature } from '../../raft/membership/cluster-version.ts';
+import { DEADLINES_PER_ENTRY, ROWS_PER_ENTRY } from '../queues/cleanup/cleanup.ts';
+import type { QueueRules, QueueStore } from '../queues/store.ts';
 import { indexOlderJobs } from './location-upgrade.ts';
+import { VERSION_5 } from './queues-version-5.ts';
+import { VERSION_6 } from './queues-version-6.ts';
+import { VERSION_7 } from './queues-version-7.ts';
+import { VERSION_8 } from './queues-version-8.ts';
+import { VERSION_9 } from './queues-version-9.ts';
+import { VERSION_10 } from './queues-version-10.ts';
 import { listOlderRepeatingJobs } from './repeating-upgrade.ts';
-import { VERSION_5 } from './version-5.ts';
-import { VERSION_6 } from './version-6.ts';
-import { VERSION_7 } from './version-7.ts';
-import { VERSION_8 } from './version-8.ts';
-import { VERSION_9 } from './version-9.ts';
 
 /** Each set of rules with a feature of its version, the newest first. */
 const RULES_BY_FEATURE: readonly (readonly [Feature, QueueRules])[] = [
-  ['jobLabels', CURRENT_RULES],
+  ['jobLabels', VERSION_10],
   ['queueLimits', VERSION_9],
   ['deliveries', VERSION_8],
   ['crashCount', VERSION_7],
   ['jobControl', VERSION_6],
 ];
 
-/** @param version The version that the applied entries have enabled (../../apply/applied-version.ts). */
+/** @param version The version that the applied entries have enabled (applied-version.ts). */
 export function chooseRules(version: number | null): QueueRules {
   return RULES_BY_FEATURE.find(([feature]) => hasFeature(version ?? 0, feature))?.[1] ?? VERSION_5;
 }

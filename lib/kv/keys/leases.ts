@@ -1,8 +1,8 @@
 import { STORED_NUMBER_MAX } from '../../protocol/client/request.ts';
-import type { ExpiryIndex } from '../apply/expiry-index.ts';
 import { PRESENT, type Row, type Table } from '../engine/store.ts';
 import { readU48BE, U48_BYTES, u48, u48s } from '../engine/u48.ts';
 import { OwnerCounts } from '../owners.ts';
+import type { ExpiryIndex } from '../time/expiry-index.ts';
 
 /** The maximum number of keys per lease. It is limited because one log entry deletes them all. */
 export const LEASE_KEYS_MAX = 1024;

@@ -2,12 +2,9 @@
  * Adds the repeating jobs from before cluster version 8 to their index (job-keys.ts). Clock entries do
  * that in pages while the queues are in use.
  */
-import type { Command } from '../../../protocol/client/command.ts';
-import type { ErrorReply } from '../../../protocol/client/request.ts';
-import { readU48BE } from '../../engine/u48.ts';
-import type { QueueStore } from '../store.ts';
-import { fieldOffset, rowKey, rowRange } from '../tables/rows.ts';
-import { UPGRADING } from './location-upgrade.ts';
+import { readU48BE } from '../engine/u48.ts';
+import type { QueueStore } from '../queues/store.ts';
+import { fieldOffset, rowKey, rowRange } from '../queues/tables/rows.ts';
 
 /** Examines up to `limit` jobs that have keys. */
 export function listOlderRepeatingJobs(queues: QueueStore, limit: number): void {
@@ -25,11 +22,4 @@ export function listOlderRepeatingJobs(queues: QueueStore, limit: number): void 
     if (found.claim) queue.runningRepeating += 1;
     catalog.touch(queue);
   }
-}
-
-/** Returns the error for a command that lists or counts repeating jobs before the index is complete. */
-export function findUnlistedError({ catalog }: QueueStore, command: Command): ErrorReply | null {
-  if (catalog.counters.unlistedFrom === 0) return null;
-  const needsIndex = command.op === 'queue.jobs' ? command.repeating : command.op === 'queue.purge';
-  return needsIndex ? UPGRADING : null;
 }

@@ -1,10 +1,10 @@
 /** Dead letters. This file removes those that exceed `keepDead`, the oldest first, except for the unforwarded ones (notices.ts). */
 
 import type { KeepDead } from '../../../protocol/client/queue-operations.ts';
-import { discard } from '../cleanup/discard.ts';
 import type { Queue } from '../queue.ts';
 import { type QueueDatabase, type QueueStore, readWallTime } from '../store.ts';
 import type { ListRow } from '../tables/job-lists.ts';
+import { discard } from './discard.ts';
 
 /** A deadline that has always passed, so that the next clock entry continues the work. */
 export const AT_ONCE = 1;

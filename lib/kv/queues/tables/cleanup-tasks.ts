@@ -1,6 +1,6 @@
 import { PRESENT } from '../../engine/store.ts';
 import { readU48BE } from '../../engine/u48.ts';
-import { fieldOffset, rowKey, rowRange, type SummedTable } from '../tables/rows.ts';
+import { fieldOffset, rowKey, rowRange, type SummedTable } from './rows.ts';
 
 /** How a lease ended. `unused` means that it was revoked, and that its jobs had not started. */
 export type LeaseEnd = 'expired' | 'revoked' | 'unused';

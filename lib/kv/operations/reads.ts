@@ -1,17 +1,18 @@
-import type { ReadCommand } from '../protocol/client/command.ts';
-import { type KeyRange, toBounds } from '../protocol/client/key-bounds.ts';
-import type { Key, ParsedOperation, Step } from '../protocol/client/operations.ts';
-import { type ErrorReply, type Reply, STORED_NUMBER_MAX } from '../protocol/client/request.ts';
-import { type KvDatabase, remainingAt, remainingMs } from './apply/expiry.ts';
-import { finishSteps } from './engine/store.ts';
-import { readChanges } from './keys/changes-read.ts';
-import { leaseOf, type StoredMetadata } from './keys/key-table.ts';
-import { MAX_REPLY_BYTES, type RangePage, readRangePage } from './keys/range-page.ts';
-import type { KvState } from './keys/state.ts';
-import type { Lease } from './locks/leases.ts';
-import { readLockTurn } from './locks/locks.ts';
-import { QUEUE_READ_HANDLERS } from './queues/reads.ts';
-import { leaseExpired, rewordForClient } from './stored-errors.ts';
+import type { ReadCommand } from '../../protocol/client/command.ts';
+import { type KeyRange, toBounds } from '../../protocol/client/key-bounds.ts';
+import type { Key, ParsedOperation, Step } from '../../protocol/client/operations.ts';
+import { type ErrorReply, type Reply, STORED_NUMBER_MAX } from '../../protocol/client/request.ts';
+import type { KvDatabase } from '../database/database.ts';
+import { finishSteps } from '../engine/store.ts';
+import { readChanges } from '../keys/changes-read.ts';
+import { leaseOf, type StoredMetadata } from '../keys/key-table.ts';
+import type { Lease } from '../keys/leases.ts';
+import { MAX_REPLY_BYTES, type RangePage, readRangePage } from '../keys/range-page.ts';
+import type { KvState } from '../keys/state.ts';
+import { QUEUE_READ_HANDLERS } from '../queues/reads.ts';
+import { leaseExpired, rewordForClient } from '../stored-errors.ts';
+import { remainingAt, remainingMs } from '../time/ttl.ts';
+import { readLockTurn } from './locks.ts';
 
 /** The operation-specific fields of a reply. */
 export type ResultFields = { readonly [field: string]: unknown };

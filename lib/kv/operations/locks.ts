@@ -2,8 +2,9 @@
 
 import { toBounds } from '../../protocol/client/key-bounds.ts';
 import type { ParsedOperation } from '../../protocol/client/operations.ts';
-import { expiryTime, type KvDatabase } from '../apply/expiry.ts';
+import type { KvDatabase } from '../database/database.ts';
 import { readMetadata } from '../keys/key-table.ts';
+import { expiryTime } from '../time/ttl.ts';
 
 /** The most keys in a reply. Sessions store replies, so changing it requires a new cluster version. */
 const AHEAD_KEYS_MAX = 8;

@@ -1,21 +1,21 @@
-import { SUSPECT_CRASHES } from '../../../protocol/suspects.ts';
-import { discard } from '../cleanup/discard.ts';
+import { SUSPECT_CRASHES } from '../../protocol/suspects.ts';
 import {
   EARLY_MS_MAX,
   findIntervalTick,
   isFromWrongClock,
   runEarly,
   scheduleTick,
-} from '../repeat/repetition.ts';
+} from '../queues/repeat/repetition.ts';
+import { discard } from '../queues/retention/discard.ts';
 import {
   endOnlyAttempt,
   handleCrash,
   RETURN,
   survivesInterruption,
-} from '../settle/interruptions.ts';
-import { type QueueRules, readWallTime } from '../store.ts';
+} from '../queues/settle/interruptions.ts';
+import { type QueueRules, readWallTime } from '../queues/store.ts';
 import { omitFields } from './omit-fields.ts';
-import { VERSION_8 } from './version-8.ts';
+import { VERSION_8 } from './queues-version-8.ts';
 
 /** Cluster version 7 counts no deliveries or shutdowns, and does not separate a run from its schedule. */
 export const VERSION_7: QueueRules = {

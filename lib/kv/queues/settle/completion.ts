@@ -7,17 +7,17 @@
 import type { Step } from '../../../protocol/client/operations.ts';
 import type { JobResult } from '../../../protocol/client/queue-operations.ts';
 import { RESULT_NOT_REQUESTED, resultExceedsQueue } from '../../stored-errors.ts';
-import { discardDetails } from '../cleanup/discard.ts';
-import { TRIM_SLACK } from '../dead-letters/retention.ts';
 import { JOB_BYTES, type Job, NO_EXTRAS, setExtras, sliceRun } from '../job.ts';
 import { countLabelBytes } from '../labels.ts';
 import { countStoredBytes, type Queue } from '../queue.ts';
-import { findRunTick } from '../settle/current-run.ts';
-import { continueAfterSuccess, findContinuation, type Run, succeed } from '../settle/run-end.ts';
+import { jobCompleted, resultNotStored } from '../result-replies.ts';
+import { trimCompleted } from '../retention/completed-retention.ts';
+import { TRIM_SLACK } from '../retention/dead-retention.ts';
+import { discardDetails } from '../retention/discard.ts';
+import { findRunTick } from '../runs/current-run.ts';
 import { allocateJobIds, type QueueStore, readWallTime } from '../store.ts';
-import { type CompletedJob, measureCompleted } from './completed-jobs.ts';
-import { trimCompleted } from './completed-retention.ts';
-import { jobCompleted, resultNotStored } from './result-replies.ts';
+import { type CompletedJob, measureCompleted } from '../tables/completed-jobs.ts';
+import { continueAfterSuccess, findContinuation, type Run, succeed } from './run-end.ts';
 
 type Ack = Step<'queue.ack'>;
 

@@ -29,7 +29,6 @@ const CLIENT_LAYERS = [
   'common/',
   'time/',
   'platform/',
-  'compat/',
   'connections/',
   'requests/',
   'calls/',
@@ -211,12 +210,12 @@ for (const [part, layers] of [
   });
 }
 
-test('only the compat folders of the client know the cluster versions', (t) => {
+test('only one file of the client knows the cluster versions', (t) => {
   assertNoViolations(t, ({ path, folder, imports }) =>
     folder === 'lib/client' &&
-    !path.includes('/compat/') &&
+    !path.endsWith('/version-check.ts') &&
     imports.some((target) => target.endsWith('/cluster-version.ts'))
-      ? ['move the fallback for older clusters to a compat folder']
+      ? ['rely on the check in requests/version-check.ts, instead of adding a fallback']
       : [],
   );
 });

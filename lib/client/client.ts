@@ -203,8 +203,7 @@ export class Client {
     value: unknown,
     options: Op.PutOptions & Op.TtlOptions & RequestOptions = NO_OPTIONS,
   ): Promise<Op.PutResult> {
-    if (options?.ttlMs === undefined) return this.#call('put', { key, value }, options);
-    return this.#calls.putWithTtl(key, value, options);
+    return this.#call('put', { key, value }, options);
   }
 
   /**

@@ -1,5 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client, RaftmqError } from '../../client/client.ts';
+import { ANY_VERSION } from '../../client/common/internal-options.ts';
+import type { Arguments, SubmitOptions } from '../../client/common/request.ts';
 
 /**
  * The strongest test that the client's role and the state machine allow:
@@ -29,10 +31,14 @@ export async function probeCommit(
 ): Promise<ProbeResult> {
   const deadline = performance.now() + timeoutMs;
   const remaining = () => ({ timeoutMs: Math.max(1, Math.ceil(deadline - performance.now())) });
+  const send = (op: string, args: Arguments) => {
+    const options: SubmitOptions = { ...remaining(), [ANY_VERSION]: true };
+    return client.request(op, args, options);
+  };
   let method: ProbeMethod = 'read';
   try {
     // The read comes first, so that no write is sent to a machine that gives it another meaning.
-    const read = await unless(UNSUPPORTED, client.request('get', { key: PROBE_KEY }, remaining()));
+    const read = await unless(UNSUPPORTED, send('get', { key: PROBE_KEY }));
     if (typeof read?.['found'] === 'boolean') {
       method = 'write';
       const skipped = new Set([
@@ -40,8 +46,7 @@ export async function probeCommit(
         'UNAUTHORIZED',
         ...(needsSpace ? [] : ['NO_SPACE']),
       ]);
-      if (await unless(skipped, client.request('txn', {}, remaining())))
-        return { method, error: null };
+      if (await unless(skipped, send('txn', {}))) return { method, error: null };
     }
     method = read === null ? 'status' : 'read';
     const notBefore = performance.now() + (read === null ? LEADER_LASTS_MS : 0);

@@ -11,11 +11,8 @@ import {
   type Result,
   type SubmitOptions,
 } from '../common/request.ts';
-import { isUnsetFlag } from '../compat/requests.ts';
-import { isEnabled, type VersionContext } from '../compat/versions.ts';
 import type { Coordinator } from '../requests/coordinator.ts';
 import { type CasRequests, casByValue, expectsContainer } from './cas-by-value.ts';
-import { TtlWriter } from './compat/ttl-writer.ts';
 import { Deadline } from './deadline.ts';
 import { deleteInParts, rethrowWithRemedy } from './delete-range.ts';
 import { collect, readPages } from './pages.ts';
@@ -42,8 +39,6 @@ export class Calls {
   readonly queueTxns = new QueueTxns();
   readonly #coordinator: Coordinator;
   readonly #updater: Updater;
-  readonly #cluster: VersionContext;
-  readonly #ttlWriter: TtlWriter;
   /** Sends a request of the key-value database whose arguments are already valid. */
   readonly send = (op: string, args: Arguments, options: RequestOptions): Promise<Result> =>
     this.#coordinator.submit(op, args, {
@@ -59,11 +54,6 @@ export class Calls {
   constructor(coordinator: Coordinator) {
     this.#updater = new Updater(coordinator.platform.random);
     this.#coordinator = coordinator;
-    this.#cluster = { request: this.send, clusterVersion: () => coordinator.nodes.clusterVersion };
-    this.#ttlWriter = new TtlWriter({
-      ...this.#cluster,
-      request: this.#sendAs({ position: null }),
-    });
   }
 
   /** Returns a `send` for the requests of a call that keeps its order as a whole. */
@@ -95,14 +85,6 @@ export class Calls {
     } catch (reason) {
       return Promise.reject(reason);
     }
-  }
-
-  async putWithTtl(key: string, value: unknown, options: RequestOptions): Promise<Op.PutResult> {
-    const args = prepareCall('put', { key, value }, options);
-    const deadline = this.deadline('put', options);
-    return await this.#coordinator.dispatcher.lifecycle.order.during('put', args, (position) =>
-      this.#ttlWriter.put(args, deadline, this.#sendAs({ position, isLast: true })),
-    );
   }
 
   cas<Value>(
@@ -147,7 +129,7 @@ export class Calls {
       throw clientError('update', 'BAD_REQUEST', message);
     }
     const deadline = this.deadline('update', options);
-    const requests = createUpdateRequests<Value>(this.#cluster, key, fields, deadline);
+    const requests = createUpdateRequests<Value>(this.send, key, fields, deadline);
     return await this.#updater.update(key, change, requests, deadline);
   }
 
@@ -157,10 +139,8 @@ export class Calls {
     checkArgument('readAll', 'prefix', prefix, OPERATIONS.range.args.prefix);
     const query = prepareCall('range', { prefix }, readOptions);
     const deadline = this.deadline('readAll', options);
-    const reportsLeases = () =>
-      isEnabled(this.#cluster, 'leasesInReads', () => deadline.requestOptions());
     const request = (op: string, args: Arguments) => this.send(op, args, deadline.requestOptions());
-    return await readAll({ request, reportsLeases }, query);
+    return await readAll(request, query);
   }
 
   async deleteRange(
@@ -218,10 +198,9 @@ function prepareCall(op: OperationName, args: Arguments, options: object): Argum
   if (options === NO_OPTIONS && !('ttlMs' in own)) return own;
   const merged: Record<string, unknown> = { ...own };
   for (const [name, value] of Object.entries(options)) {
-    const isUnset = value === undefined || isUnsetFlag(name, value);
     // An option that is null must not cancel a positional argument, such as a bound.
-    if (isUnset || REQUEST_OPTIONS.includes(name) || (value === null && name in own)) continue;
-    merged[name] = value;
+    const isUnset = value === undefined || (value === null && name in own);
+    if (!isUnset && !REQUEST_OPTIONS.includes(name)) merged[name] = value;
   }
   return renameTimes(op, merged);
 }

@@ -3,12 +3,7 @@ import type * as Op from '../common/operations.ts';
 import type { Arguments, Result } from '../common/request.ts';
 import { PAGE_ITEMS, readPages } from './pages.ts';
 
-export type ReadAllContext = {
-  readonly request: (op: string, args: Arguments) => Promise<Result>;
-  /** Whether `changes` can report leases, which takes cluster version 4. */
-  readonly reportsLeases: () => Promise<boolean>;
-};
-
+type SendRequest = (op: string, args: Arguments) => Promise<Result>;
 type LeasedChange = Op.Change & { readonly lease?: number };
 type Entries = Map<string, Op.KeyValue>;
 
@@ -21,13 +16,13 @@ const PAGE_SIZES = [PAGE_ITEMS, 1000, 500, 100, 100];
  * therefore need to cover only the time of one page.
  */
 export async function readAll(
-  context: ReadAllContext,
+  request: SendRequest,
   { prefix = '', ...readOptions }: Op.ReadAllOptions,
 ): Promise<Op.ReadAllResult> {
   for (let attempt = 1; ; attempt += 1) {
     const firstPage = { ...readOptions, prefix, limit: PAGE_SIZES[attempt - 1] };
     try {
-      return await readAtOneRev(context, firstPage);
+      return await readAtOneRev(request, firstPage);
     } catch (reason) {
       if (!(reason instanceof RaftmqError) || reason.code !== 'COMPACTED') throw reason;
       if (attempt < PAGE_SIZES.length) continue;
@@ -40,11 +35,11 @@ export async function readAll(
 }
 
 async function readAtOneRev(
-  context: ReadAllContext,
+  request: SendRequest,
   args: Arguments & { readonly prefix: string },
 ): Promise<Op.ReadAllResult> {
   const readPage = (extra: Arguments) =>
-    context.request('range', { ...args, ...extra }) as Promise<Op.RangeResult>;
+    request('range', { ...args, ...extra }) as Promise<Op.RangeResult>;
   let page = await readPage({});
   if (!page.more) return { entries: page.entries, at: page.at };
   const entries: Entries = new Map(page.entries.map((entry) => [entry.key, entry]));
@@ -53,7 +48,7 @@ async function readAtOneRev(
     const { key: lastKey } = page.entries.at(-1) as Op.KeyValue;
     const since = page.at;
     page = await readPage({ from: `${lastKey}\0`, read: 'stale', atLeast: since });
-    for await (const change of readChanges(context, args.prefix, since, page.at)) {
+    for await (const change of readChanges(request, args.prefix, since, page.at)) {
       // The new page already reflects the changes to later keys.
       if (compareKeys(change.key, lastKey) > 0) continue;
       if (!change.deleted && !entries.has(change.key)) isSorted = false;
@@ -67,16 +62,15 @@ async function readAtOneRev(
 
 /** Yields the changes with revisions in (`after`, `upTo`]. */
 async function* readChanges(
-  { request, reportsLeases }: ReadAllContext,
+  request: SendRequest,
   prefix: string,
   after: number,
   upTo: number,
 ): AsyncGenerator<LeasedChange> {
-  const withLeases = (await reportsLeases()) || undefined;
   if (after >= upTo) return;
   const read = async (since: number): Promise<Op.ChangesResult> => {
     const limit = Math.min(PAGE_ITEMS, upTo - since);
-    const args = { since, prefix, limit, withLeases, read: 'stale', atLeast: upTo };
+    const args = { since, prefix, limit, withLeases: true, read: 'stale', atLeast: upTo };
     return (await request('changes', args)) as Op.ChangesResult;
   };
   const next = ({ changes, more }: Op.ChangesResult): number | null => {

@@ -2,9 +2,7 @@ import { TIMEOUT_MS_DEFAULT } from '../../protocol/client/request.ts';
 import { RaftmqError } from '../common/error.ts';
 import { policyOf } from '../common/error-policy.ts';
 import type * as Op from '../common/operations.ts';
-import type { Arguments, RequestOptions } from '../common/request.ts';
-import { swapWithLease } from '../compat/requests.ts';
-import { isEnabled, type VersionContext } from '../compat/versions.ts';
+import type { Arguments, RequestOptions, Result } from '../common/request.ts';
 import { tryPack } from './cas-by-value.ts';
 import type { Deadline } from './deadline.ts';
 
@@ -132,25 +130,21 @@ export class Updater {
 
 /** @param fields The arguments for each write. Without a lease or a TTL, the key keeps its own. */
 export function createUpdateRequests<Value>(
-  context: VersionContext,
+  request: (op: string, args: Arguments, options: RequestOptions) => Promise<Result>,
   key: string,
   fields: Arguments,
   deadline: Deadline,
 ): UpdateRequests<Value> {
   const { lease, ttl, ...wireFields } = fields;
-  const options = (): RequestOptions => deadline.requestOptions();
   const send = (op: string, args: Arguments) =>
-    context.request(op, { ...args, ...wireFields }, options());
-  const cas = async (args: Arguments) => (await send('cas', { key, ...args }))['swapped'] === true;
+    request(op, { key, ...args, ...wireFields }, deadline.requestOptions());
   return {
-    get: () => send('get', { key }) as Promise<Op.GetResult<Value> | Op.MissingKeyResult>,
+    get: () => send('get', {}) as Promise<Op.GetResult<Value> | Op.MissingKeyResult>,
     async swap(current, value) {
       const expect = current.found ? { rev: current.rev } : { absent: true };
       const keepsLifetime = current.found && lease === undefined && ttl === undefined;
-      if (!keepsLifetime) return await cas({ expect, value, lease, ttl });
-      if (await isEnabled(context, 'keepLease', options))
-        return await cas({ expect, value, lease: 'keep' });
-      return await swapWithLease(send, { key, expect, value, lease: current.lease });
+      const lifetime = keepsLifetime ? { lease: 'keep' } : { lease, ttl };
+      return (await send('cas', { expect, value, ...lifetime }))['swapped'] === true;
     },
   };
 }

@@ -40,10 +40,6 @@ export type ErrorPolicy = {
   readonly endsLease?: true;
   /** Another member that leaves at the same time causes it, so a node that leaves tries again. */
   readonly delaysLeave?: true;
-  /** An older cluster rejects an operation with it, either as unknown or as not yet enabled. */
-  readonly mayNeedUpgrade?: true;
-  /** A node rejects an argument with it that it does not know, or may not use yet. */
-  readonly rejectsNewArgument?: true;
 };
 
 type Flag = Exclude<keyof ErrorPolicy, 'recovery' | 'polls'>;
@@ -56,7 +52,7 @@ const ERROR_POLICIES: Readonly<Record<Code, ErrorPolicy>> = {
   NOT_LEADER: { ...UNAVAILABLE, expectsElection: true },
   NO_LEADER: { ...UNAVAILABLE, expectsElection: true, isOutage: true },
   SHUTTING_DOWN: { ...UNAVAILABLE, expectsElection: true },
-  NOT_READY: { ...UNAVAILABLE, endsTransfer: true, rejectsNewArgument: true },
+  NOT_READY: { ...UNAVAILABLE, endsTransfer: true },
   LEADERSHIP_LOST: { ...RESENT, expectsElection: true, polls: 'all', delaysLeave: true },
   TRANSFERRING: { ...RESENT, expectsElection: true, endsTransfer: true },
   TIMEOUT: { ...RESENT, polls: 'all', isOutage: true },
@@ -83,14 +79,9 @@ const ERROR_POLICIES: Readonly<Record<Code, ErrorPolicy>> = {
   OTHER_HISTORY: { recovery: 'fatal', isResent: true, avoidsNode: true, polls: 'node' },
   // The status shows whether the node rejects the whole connection.
   UNAUTHORIZED: { recovery: 'fatal', polls: 'node' },
-  BAD_REQUEST: {
-    recovery: 'fatal',
-    splitsBatch: true,
-    mayNeedUpgrade: true,
-    rejectsNewArgument: true,
-  },
+  BAD_REQUEST: { recovery: 'fatal', splitsBatch: true },
   TOO_LARGE: { recovery: 'fatal', splitsBatch: true },
-  UNKNOWN_OP: { recovery: 'fatal', mayNeedUpgrade: true },
+  UNKNOWN_OP: { recovery: 'fatal' },
   CLOSED: { recovery: 'fatal', endsLease: true },
 };
 

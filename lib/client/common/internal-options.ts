@@ -20,6 +20,9 @@ export const QUICK_CLOSE: unique symbol = Symbol('quick close');
  */
 export const RELAYED: unique symbol = Symbol.for('raftmq.relayed');
 
+/** An internal option of `request`, with which `raftmq health` tests a cluster of any version. */
+export const ANY_VERSION: unique symbol = Symbol('any version');
+
 /**
  * An internal option of `connect`, which replaces `RAFTMQ_SECRET`. Unlike the option `secret`, it yields
  * to the key that the directory `data` names.

@@ -114,7 +114,7 @@ export type IncrementResult<Value = number> = PutResult & {
   readonly value: Value;
   /**
    * With `ttlMs`: the time in milliseconds until the key expires. It is absent if the key existed
-   * without a TTL or a lease, and below cluster version 7.
+   * without a TTL or a lease.
    */
   readonly remaining?: number;
 };
@@ -149,7 +149,7 @@ export type DeleteResult = PutResult & { readonly deleted: boolean };
 
 /**
  * A condition on a key: it has this value, was last written at this revision, was created at this
- * revision (since cluster version 5), or is absent.
+ * revision, or is absent.
  */
 export type Expect =
   | { readonly value: unknown }
@@ -354,7 +354,7 @@ export type Status = {
   /** The IDs of the cluster's members. `membersIndex` is the log index of that membership. */
   readonly members: readonly number[];
   readonly membersIndex?: number;
-  /** The enabled cluster version, as far as the node knows. Version 1 nodes omit it. */
+  /** The enabled cluster version, as far as the node knows. A node that omits it has version 1. */
   readonly clusterVersion?: number;
   /** The versions of a custom state machine. Absent if it has none. */
   readonly machine?: {
@@ -382,7 +382,7 @@ export type Status = {
   readonly awaited?: readonly number[];
   /** The members from which no direct message has arrived lately. Absent if there are none. */
   readonly silent?: readonly number[];
-  /** The results of the health checks (docs/monitoring.md). Releases up to 0.4.0 omit it. */
+  /** The results of the health checks (docs/monitoring.md). */
   readonly health?: {
     /** The node's failed checks. A leader adds those that it observes in the other members. */
     readonly problems: readonly {
@@ -397,7 +397,7 @@ export type Status = {
   readonly space?: {
     readonly free?: number;
     readonly required: number;
-    /** The live data, and the most that this node's disk can hold. Releases up to 0.5.0 omit both. */
+    /** The live data, and the most that this node's disk can hold. */
     readonly data?: number;
     readonly dataLimit?: number;
     readonly stored?: number;
@@ -407,7 +407,7 @@ export type Status = {
   };
   /** Whether the node can serve a backup over the network. */
   readonly backups?: boolean;
-  /** Whether the node supports channels. */
+  /** Whether the node serves channels. */
   readonly channels?: boolean;
   /** Whether the node accepts the messages of several channels in one request. */
   readonly bundles?: boolean;
@@ -442,7 +442,7 @@ export type NodeToAdd = {
   readonly version?: number;
 };
 
-/** A cluster member. Version 1 nodes do not report `version`. */
+/** A cluster member. */
 export type Member = Required<Omit<NodeToAdd, 'version'>> & {
   readonly role: 'voter' | 'learner';
   readonly version?: number;

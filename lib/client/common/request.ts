@@ -1,6 +1,6 @@
 import { TIMEOUT_MS_MAX } from '../../protocol/client/request.ts';
 import { type ClientErrorReply, clientErrorReply, RaftmqError } from './error.ts';
-import type { RELAYED } from './internal-options.ts';
+import type { ANY_VERSION, RELAYED } from './internal-options.ts';
 
 /** The named arguments of an operation, as listed in docs/protocol.md. */
 export type Arguments = { readonly [name: string]: unknown };
@@ -20,9 +20,9 @@ export type RequestOptions = {
 /** The options of `request`. */
 export type RawRequestOptions = RequestOptions & {
   /**
-   * Declares that an operation added in cluster version 4 or later, such as `increment`, is the one of the
-   * key-value database, so that the client can retry it safely. Otherwise it is treated like an
-   * operation of a custom state machine, which may have the same name.
+   * Declares that an operation such as `increment` is the one of the key-value database, so that the client
+   * can retry it safely. Otherwise, if its name is not reserved (docs/protocol.md), it is treated like an
+   * operation of a custom state machine.
    * @default false
    */
   readonly builtIn?: boolean | undefined;
@@ -44,6 +44,7 @@ export type SubmitOptions = RawRequestOptions & {
   /** Set for the requests that keep locks, leases and watches alive (upkeep.ts). */
   readonly isUpkeep?: boolean;
   readonly [RELAYED]?: 'application' | 'upkeep';
+  readonly [ANY_VERSION]?: true;
   /** Whether the request outlasts its timeout on a slow link, because its caller would only repeat it. */
   readonly isPatient?: boolean;
   /** The name of the gateway's token. A call keeps its order only among those of the same caller. */

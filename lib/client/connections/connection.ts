@@ -86,12 +86,8 @@ export class Connection {
   isRemoved = false;
   /** Increases each time the connection is established. */
   epoch = 0;
-  /** Whether the node has reported, in this epoch, that it accepts multi-request frames. */
-  supportsMultiRequest = false;
-  /** Whether the node supported channels at the time of its last status. */
-  supportsChannels = false;
-  /** Whether it also accepted several channels in one request. */
-  supportsBundles = false;
+  /** Whether the node serves channels. A custom state machine may define that operation itself. */
+  hasChannels = false;
   /**
    * The node's incarnation, which identifies it in the `quorum` argument of a read, or null if it
    * cannot be part of a quorum.
@@ -103,8 +99,6 @@ export class Connection {
   inflightBytes = 0;
   /** The places in the send window of those that the application made. */
   inflightPlaces = 0;
-  /** An older node does so if its custom state machine accepts every operation. */
-  rejectsPollArguments = false;
   /** Opens another socket to the node. */
   readonly dial: (listener: NodeSocketListener) => NodeSocket;
   #detector: FailureDetector | null = null;
@@ -176,7 +170,7 @@ export class Connection {
   /** Sends the frames as one atomic message. Returns false if ZeroMQ did not accept it. */
   async send(frames: Uint8Array[]): Promise<boolean> {
     try {
-      await this.#socket.send(this.supportsMultiRequest ? packFrames(frames) : frames);
+      await this.#socket.send(packFrames(frames));
       return true;
     } catch {
       // EAGAIN: the send queue is full or the connection has just closed.
@@ -222,7 +216,6 @@ export class Connection {
 
   #onUp(): void {
     this.epoch += 1;
-    this.supportsMultiRequest = false;
     this.quorumId = null;
     this.inflightBytes = 0;
     this.inflightPlaces = 0;
@@ -237,7 +230,6 @@ export class Connection {
   #onDown(): void {
     const { epoch } = this;
     this.isRestarting = true;
-    this.rejectsPollArguments = false;
     void this.#detector?.reset();
     this.#listener.onDown(this);
     this.#clock.after(DRAIN_MS, () => this.#listener.onLost(this, epoch));

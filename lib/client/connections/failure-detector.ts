@@ -29,7 +29,6 @@ type MainConnection = {
   readonly up: boolean;
   readonly clusterMatch: string | null;
   readonly isUnresponsive: boolean;
-  readonly rejectsPollArguments: boolean;
   readonly lastContactAtMs: number;
   readonly inflightBytes: number;
   readonly dial: (listener: NodeSocketListener) => NodeSocket;
@@ -234,8 +233,7 @@ export class FailureDetector {
     const sent = this.#context.listSent();
     // Idle clients leave a broken connection to TCP, so that they do not all dial a busy node.
     if (this.#context.isBusy() || sent.length > 0) this.#keepSideOpen();
-    const mark = this.#connection.rejectsPollArguments ? undefined : this.#wait?.sought.mark;
-    if (this.#side?.up && this.#wait) this.#side.findMark(mark);
+    if (this.#side?.up && this.#wait) this.#side.findMark(this.#wait.sought.mark);
     this.#sendCopies(sent);
   }
 
@@ -299,8 +297,7 @@ export class FailureDetector {
       wait.explainedAtMs = this.#clock.now();
       return this.#context.onAlive();
     }
-    // An older node does not report marks.
-    if (markFound !== undefined) wait.denials += 1;
+    wait.denials += 1;
     // A request that is still in flight cannot be resent, and would fail with the connection.
     const isUnused = connection.isUnresponsive && sent.every(({ sentOn }) => sentOn === null);
     if (isUnused && wait.denials >= DENIALS_MIN) connection.reconnect();

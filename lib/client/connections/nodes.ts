@@ -34,7 +34,7 @@ export class NodePool implements ClusterFacts {
   term = 0;
   /** The highest term in which a leader is known to have been elected. */
   leaderTerm = 0;
-  /** The highest cluster version that a node has reported, or 0. */
+  /** The highest cluster version that a node has reported, or 0 before the first status. */
   clusterVersion = 0;
   readonly #platform: Platform;
   readonly #settings: ClientSettings;
@@ -147,10 +147,10 @@ export class NodePool implements ClusterFacts {
     return isSameLeader && isSameMembership && this.unverified().length === 0;
   }
 
-  /** Whether nodes are available, but none that has ever replied supports channels. */
+  /** Whether nodes are available, but none that has ever replied serves channels. */
   get lacksChannels(): boolean {
     const nodes = [...this.connections.all];
-    return nodes.some(isAvailable) && !nodes.some(({ supportsChannels }) => supportsChannels);
+    return nodes.some(isAvailable) && !nodes.some(({ hasChannels }) => hasChannels);
   }
 
   /** Whether some available node had a leader at the time of its last status. */
@@ -197,7 +197,7 @@ export class NodePool implements ClusterFacts {
     connection.cluster = { name: status.cluster, clusterId: status.history ?? null };
     connection.clusterMatch = this.#matchCluster(connection.cluster, connection.isSeed);
     if (connection.clusterMatch !== 'same') return;
-    const { node: id, term, leader, uptime, clusterVersion = 0 } = status;
+    const { node: id, term, leader, uptime, clusterVersion = 1 } = status;
     connection.id = id;
     connection.hasMatched = true;
     connection.term = term;

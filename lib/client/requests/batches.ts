@@ -4,7 +4,7 @@ import type { Attempt, ClientRequest } from './pending-request.ts';
 import { countPlaces } from './send-window.ts';
 
 /**
- * The maximum number of requests in one message. Writes in multi-request frames are exempt, because
+ * The maximum number of requests in one message. Writes are exempt, because
  * a batch of writes stays together through replication and fsync. Reads are always limited, so that
  * the node can answer the first ones while others are in transit.
  */
@@ -31,7 +31,7 @@ const INFLIGHT_BYTES_MAX = 4 * 1024 * 1024;
  */
 export function dequeueBatch(
   queue: ClientRequest[],
-  { inflightBytes, supportsMultiRequest }: Connection,
+  { inflightBytes }: Connection,
   capacity: number,
 ): ClientRequest[] {
   const batch: ClientRequest[] = [];
@@ -47,8 +47,7 @@ export function dequeueBatch(
       if (inflight > 0 && inflight + length > INFLIGHT_BYTES_MAX) break;
       if (countedRequests === BATCH_MAX || (bytes > 0 && bytes + length > BATCH_BYTES_MAX)) break;
       if (bytes > CHAINED_BYTES_MAX && request.sessionFields?.follows) break;
-      // Writes in multi-request frames do not count toward `BATCH_MAX`.
-      if (!supportsMultiRequest || isReadOnly(request.spec.op)) countedRequests += 1;
+      if (isReadOnly(request.spec.op)) countedRequests += 1;
       batch.push(request);
       bytes += length;
       places += countPlaces(request.spec.op, length);

@@ -2,7 +2,6 @@ import { findOperation } from '../../protocol/client/operations.ts';
 import type { Closure } from '../common/closure.ts';
 import type { ClientSettings } from '../common/options.ts';
 import type { Arguments, Result, SubmitOptions } from '../common/request.ts';
-import { mayBeUpgraded } from '../compat/versions.ts';
 import type { Connection, ConnectionListener } from '../connections/connection.ts';
 import { NodePool } from '../connections/nodes.ts';
 import { ClientAuth } from '../platform/auth.ts';
@@ -39,7 +38,6 @@ export class Coordinator {
       onErrorReply: (connection, reply) => this.monitor.onErrorReply(connection, reply),
       wake: () => this.monitor.onRequest(),
       onServed: (connection) => this.monitor.onServed(connection),
-      refreshVersion: () => this.refreshVersion(),
       outage: () => this.monitor.outage.errorReply,
     });
     this.monitor = new NodeMonitor(this);
@@ -68,12 +66,6 @@ export class Coordinator {
   /** Keeps the backlog of requests short enough for the renewals of a lease with this TTL. */
   onLeaseRenewed(ttlMs: number): void {
     this.dispatcher.lifecycle.queue.window.onLeaseRenewed(ttlMs, this.clock.now());
-  }
-
-  /** Polls a node in the background, unless the newest cluster version is known to be enabled. */
-  refreshVersion(): void {
-    const node = mayBeUpgraded(this.nodes.clusterVersion) ? this.nodes.choose() : null;
-    if (node !== null) this.monitor.poller.requestStatus(node);
   }
 
   submit(

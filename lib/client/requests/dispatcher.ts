@@ -17,8 +17,6 @@ import {
   type Result,
   type SubmitOptions,
 } from '../common/request.ts';
-import { excuseLaggingNode } from '../compat/newer-arguments.ts';
-import { findOrderSupport } from '../compat/versions.ts';
 import type { Connection } from '../connections/connection.ts';
 import type { NodePool } from '../connections/nodes.ts';
 import type { Platform } from '../platform/platform.ts';
@@ -37,6 +35,7 @@ import {
 import type { PendingRequests } from './pending-table.ts';
 import { createDeadlineError, createNoReplyError, explainUnsent } from './request-errors.ts';
 import { type ClientDefaults, createSpec } from './request-spec.ts';
+import { excuseLaggingNode, explainVersionWait, isVersionSupported } from './version-check.ts';
 
 export type DispatcherContext = {
   readonly closure: Closure;
@@ -45,7 +44,6 @@ export type DispatcherContext = {
   readonly wake: () => void;
   /** Called when a request succeeds that only a node with a leader could have served. */
   readonly onServed: (connection: Connection) => void;
-  readonly refreshVersion: () => void;
   /** Returns the error that describes a detected outage, or null if there is none. */
   readonly outage: () => ClientErrorReply | null;
 };
@@ -174,7 +172,7 @@ export class Dispatcher {
         this.lifecycle.succeed(pending, reply);
       }
     } else if (pending.sentOn === connection) {
-      const error = excuseLaggingNode(reply, pending, this.#nodes.clusterVersion);
+      const error = excuseLaggingNode(reply, this.#nodes);
       this.#context.onErrorReply(connection, error);
       this.lifecycle.onErrorReply(pending, connection, error);
     }
@@ -213,8 +211,9 @@ export class Dispatcher {
   }
 
   /** Call it for each status of a node of the client's cluster. */
-  onStatus(status: Status): void {
-    this.lifecycle.setOrderSupport(findOrderSupport(this.lifecycle.order.support, status));
+  onStatus({ keyOrder }: Status): void {
+    if (this.lifecycle.order.support === 'unknown' && isVersionSupported(this.#nodes))
+      this.lifecycle.setOrderSupport(keyOrder ? 'full' : 'none');
   }
 
   /** Resends the requests that `connection` may be holding for a former leader, where it is safe. */
@@ -266,9 +265,6 @@ export class Dispatcher {
   #onSettled(pending: ClientRequest, succeeded: boolean): void {
     const { origin, target } = pending.spec;
     this.#intake.onSettled(pending);
-    // The writes of a key take turns until the version is known, so the next regular poll would be too late.
-    if (succeeded && pending.position?.hasLater && this.lifecycle.order.support === 'unknown')
-      this.#context.refreshVersion();
     // A request for a specific node needs no leader, so its success says nothing about one.
     if (succeeded && origin !== 'internal' && target === null) this.successCount += 1;
   }
@@ -276,6 +272,8 @@ export class Dispatcher {
   #explainTimeout(pending: ClientRequest): ClientErrorReply {
     const hint = this.#decodeErrorHint;
     if (pending.sentOn !== null) return createNoReplyError(pending, pending.sentOn, hint);
+    const versionError = explainVersionWait(pending, this.#nodes);
+    if (versionError !== null) return this.#context.outage() ?? versionError;
     const explain = (): ClientErrorReply =>
       explainUnsent(pending, this.#nodes, this.lifecycle.session.isOpening);
     return createDeadlineError(pending, explain, this.#context.outage(), hint);

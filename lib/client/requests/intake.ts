@@ -9,7 +9,6 @@ import {
 import { RaftmqError } from '../common/error.ts';
 import type { ClientSettings } from '../common/options.ts';
 import { type Arguments, clientError, describeEncodingError } from '../common/request.ts';
-import { supportsChains, supportsJobWrites } from '../compat/versions.ts';
 import type { NodePool } from '../connections/nodes.ts';
 import { BlockedTime, CallClock } from '../time/blocked-time.ts';
 import type { ClientClock } from '../time/clock.ts';
@@ -142,16 +141,13 @@ export class RequestIntake {
   }
 
   #flagJobWrite(args: Arguments): Arguments {
-    const isFromJob = this.jobContext.isInHandler && supportsJobWrites(this.#nodes.clusterVersion);
-    return isFromJob ? { ...args, fromJob: true } : args;
+    return this.jobContext.isInHandler ? { ...args, fromJob: true } : args;
   }
 
   #findSeqToFollow(pending: ClientRequest): number | null {
     // A delayed write gets its number later, when it may be too late to follow this one.
     if (!this.#lifecycle.order.delayed.isEmpty) return null;
-    const canFollow =
-      supportsChains(this.#nodes.clusterVersion) && this.#lifecycle.session.canFollow(pending);
-    return canFollow ? Number(pending.sessionFields?.seq) : null;
+    return this.#lifecycle.session.canFollow(pending) ? Number(pending.sessionFields?.seq) : null;
   }
 
   #count({ spec, bytes }: ClientRequest, delta: 1 | -1): void {

@@ -11,8 +11,6 @@ import {
   type Result,
   type SubmitOptions,
 } from '../common/request.ts';
-import { explainNewerArgument } from '../compat/newer-arguments.ts';
-import type { OrderSupport } from '../compat/versions.ts';
 import type { Connection } from '../connections/connection.ts';
 import type { NodePool } from '../connections/nodes.ts';
 import type { Platform } from '../platform/platform.ts';
@@ -20,7 +18,7 @@ import { backoffMs } from '../time/retry.ts';
 import { countInflight } from './batches.ts';
 import { findExtension } from './deadlines.ts';
 import { setBehind } from './frames.ts';
-import { CallOrder } from './order/call-order.ts';
+import { CallOrder, type OrderSupport } from './order/call-order.ts';
 import {
   type Attempt,
   type CallPosition,
@@ -163,7 +161,6 @@ export class RequestLifecycle {
   }
 
   setOrderSupport(support: OrderSupport): void {
-    if (support === this.order.support) return;
     this.order.support = support;
     for (const pending of this.table.all) {
       if (pending.position) this.order.onSupportChanged(pending.position);
@@ -299,7 +296,7 @@ export class RequestLifecycle {
   fail(pending: ClientRequest, errorReply: ClientErrorReply): void {
     if (pending.isSettled) return;
     const { op, resolve } = pending.spec;
-    const error = withFinalOutcome(pending, explainNewerArgument(op, errorReply));
+    const error = withFinalOutcome(pending, errorReply);
     this.#settle(pending, { error });
     resolve(rejectWithAsyncStack(new RaftmqError(op, error)));
   }

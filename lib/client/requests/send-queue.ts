@@ -9,6 +9,7 @@ import { dequeueBatch } from './batches.ts';
 import type { Attempt, ClientRequest } from './pending-request.ts';
 import { type QuorumCheck, QuorumReadPlanner } from './quorum-read.ts';
 import { SendWindow } from './send-window.ts';
+import { isForOperators, isVersionSupported } from './version-check.ts';
 
 /** The error of a request for a specific node after a disconnect. Another process may listen there next. */
 const NODE_DISCONNECTED = clientErrorReply('UNREACHABLE', 'the connection to the node was lost');
@@ -152,7 +153,9 @@ export class SendQueue {
     }
     if (this.firstContact.isPending) return false;
     const capacity = this.window.capacity(connection.inflightPlaces, this.#clock.now());
-    const batch = dequeueBatch(this.#queue, connection, capacity);
+    const batch = isVersionSupported(this.#nodes)
+      ? dequeueBatch(this.#queue, connection, capacity)
+      : this.#dequeueForOperator();
     if (batch.length === 0) return false;
     this.#isSending = true;
     const quorum = isQuorumReadBatch(batch) ? this.#quorumReads.selectQuorum(connection) : null;
@@ -166,6 +169,13 @@ export class SendQueue {
     this.#queue.unshift(...unsent);
     this.#clock.after(SEND_RETRY_MS, () => this.scheduleFlush());
     return false;
+  }
+
+  /** Removes one request that needs no cluster version. Every release accepts it in a message of its own. */
+  #dequeueForOperator(): ClientRequest[] {
+    this.#queue = this.#queue.filter(({ state }) => state.name === 'queued');
+    const index = this.#queue.findIndex(isForOperators);
+    return index === -1 ? [] : this.#queue.splice(index, 1);
   }
 
   /** Sends one message. Resolves to null, or to the requests to send again if ZeroMQ refuses it. */

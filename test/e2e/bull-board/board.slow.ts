@@ -224,16 +224,6 @@ test.serial(
   },
 );
 
-test.serial(
-  'the board shows a cluster that has not been upgraded, and explains what it lacks',
-  async (t) => {
-    const { queue, change, listData } = await startBoard(t, { clusterVersion: 8 });
-    const { id } = await queue.publish('later', { delayMs: HOUR_MS });
-    t.deepEqual(await listData('status=latest'), ['later']);
-    t.regex((await change('PUT', `${id}/promote`)).message, /cluster version 9/);
-  },
-);
-
 test.serial('"Retry all" gets past letters that cannot be retried, and counts them', async (t) => {
   const { queue, change } = await startBoard(t);
   const worker = queue.work((job) => job.fail(), { concurrency: 50, onError: () => {} });
@@ -333,19 +323,14 @@ test.serial(
   },
 );
 
-for (const [clusterVersion, order, expected] of [
-  [10, 'the newest failure', ['first', 'third', 'second']],
-  [9, 'the highest ID', ['third', 'second', 'first']],
-] as const) {
-  test.serial(`failed jobs start with ${order} at cluster version ${clusterVersion}`, async (t) => {
-    const { queue, listData, take } = await startBoard(t, { clusterVersion });
-    for (const value of ['first', 'second', 'third']) await queue.publish(value);
-    const first = await take();
-    for (const job of [await take(), await take(), first]) await job.fail();
-    t.deepEqual(await listData('status=failed'), [...expected]);
-    t.deepEqual(await listData('status=failed&page=2&jobsPerPage=2'), [expected[2]]);
-  });
-}
+test.serial('failed jobs start with the newest failure', async (t) => {
+  const { queue, listData, take } = await startBoard(t);
+  for (const value of ['first', 'second', 'third']) await queue.publish(value);
+  const first = await take();
+  for (const job of [await take(), await take(), first]) await job.fail();
+  t.deepEqual(await listData('status=failed'), ['first', 'third', 'second']);
+  t.deepEqual(await listData('status=failed&page=2&jobsPerPage=2'), ['second']);
+});
 
 test.serial('the board shows a group and a held job, and a copy stays in the group', async (t) => {
   const { queue, change, list } = await startBoard(t);

@@ -54,21 +54,6 @@ test('a guard holds across proclaim, and ends with the leadership', async (t) =>
   t.false(await holds());
 });
 
-test('below cluster version 5, a guard follows the revision of its key', async (t) => {
-  const cluster = await startInProcessCluster(t, 3);
-  await cluster.close();
-  const older = { clusterVersion: 4, data: `${cluster.config.data}/older` };
-  await Promise.all([1, 2, 3].map((id) => cluster.boot(id, older)));
-  const client = cluster.client();
-  const election = client.election('a');
-  const { guard } = await election.campaign(0, { ttlMs: 60_000 });
-  await election.proclaim(1);
-  t.true((await client.txn({ if: [guard] })).succeeded);
-  await election.resign();
-  t.false((await client.txn({ if: [guard] })).succeeded);
-  await t.throwsAsync(client.expire('a', 5), { message: /requires cluster version 5/ });
-});
-
 test('return ends observe and updates while a next is waiting', async (t) => {
   const client = (await startInProcessCluster(t, 1)).client();
   for (const stream of [client.election('a').observe(), (await client.mirror('a')).updates()]) {

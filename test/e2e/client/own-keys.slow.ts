@@ -36,13 +36,13 @@ function createTap() {
   return { tap, platform };
 }
 
-async function start(t: ExecutionContext, clusterVersion = NEWEST_VERSION) {
+async function start(t: ExecutionContext) {
   t.timeout(120_000);
-  const cluster = await processCluster(t, { nodes: 1, settings: { clusterVersion } });
+  const cluster = await processCluster(t, { nodes: 1 });
   const options = { endpoints: [cluster.address(1).client], timeoutMs: 60_000 };
   const writer = new Client(options);
   await retryUntilDone(() => writer.put('user/1x', FOREIGN));
-  await eventually(async () => (await writer.status()).clusterVersion === clusterVersion);
+  await eventually(async () => (await writer.status()).clusterVersion === NEWEST_VERSION);
   const { tap, platform } = createTap();
   const client = new Client(options, platform);
   t.teardown(() => Promise.all([client.close(), writer.close()]).then(() => {}));
@@ -129,13 +129,4 @@ test.serial('many mirrors and lock waiters receive only their keys', async (t) =
   await Promise.all(users.map((user) => writer.put(`user/${user}/cart`, user)));
   await eventually(() => mirrors.every((mirror, user) => mirror.get(`user/${user}/cart`) === user));
   t.is(tap.foreignFrames, 0);
-});
-
-test.serial('watches share their common prefix on cluster version 8', async (t) => {
-  const { writer, client, tap } = await start(t, 8);
-  const watches = new Map(sequence(200).map((user) => [user, watchUser(client, user, 0)]));
-  await eventually(async () => {
-    await checkRound(t, writer, watches);
-    return tap.batchTopics.has('batch.5.user/');
-  });
 });

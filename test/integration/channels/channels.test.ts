@@ -236,10 +236,10 @@ test('channels work without a quorum, and report the nodes that they lose', asyn
   t.like(await failing.next(), { done: true });
 });
 
-test('nodes of an older release are reported by send and by subscribe', async (t) => {
+test('nodes without channels are reported by send and by subscribe', async (t) => {
   const { client, nodes } = await startFakes(t, 1, { timeoutMs: 60_000 });
   const channel = client.channel('a');
-  const expected = { code: 'UNKNOWN_OP', message: /no reachable node supports channels; upgrade/ };
+  const expected = { code: 'UNKNOWN_OP', message: /no reachable node serves channels; a custom/ };
   await Promise.all([
     t.throwsAsync(channel.send(1), expected),
     t.throwsAsync(channel.subscribe().ready, expected),

@@ -5,10 +5,8 @@ import { RELAYED } from '../../../lib/client/common/internal-options.ts';
 import type { SubmitOptions } from '../../../lib/client/common/request.ts';
 import { errorReply, SESSION_WINDOW } from '../../../lib/protocol/client/request.ts';
 import { Prng } from '../../../lib/sim/prng.ts';
-import { startInProcessCluster } from '../../support/in-process-cluster.ts';
-import { eventually } from '../../support/wait.ts';
 import { expectError } from './client-fixture.ts';
-import { connectThroughLink, startBehindLink } from './faulty-link.ts';
+import { startBehindLink } from './faulty-link.ts';
 
 const times = <T>(length: number, create: (i: number) => T): T[] =>
   Array.from({ length }, (_, i) => create(i));
@@ -70,14 +68,13 @@ function createCalls(
   ];
 }
 
-for (const [seed, session, version] of [
-  [1, true, 10],
-  [2, true, 10],
-  [3, false, 10],
-  [4, true, 9],
+for (const [seed, session] of [
+  [1, true],
+  [2, true],
+  [3, false],
 ] as const) {
-  test(`calls for a key keep their order on a link that reorders and rejects them (seed ${seed}, session: ${session}, version ${version})`, async (t) => {
-    const { client, link } = await startBehindLink(t, { session }, version);
+  test(`calls for a key keep their order on a link that reorders and rejects them (seed ${seed}, session: ${session})`, async (t) => {
+    const { client, link } = await startBehindLink(t, { session });
     const random = new Prng(seed);
     link.forward = (requests, reply) => {
       if (random.happens(0.1))
@@ -103,20 +100,19 @@ test('the writes of one key share a message, also the first ones of a client', a
   t.is(link.messages.filter((requests) => requests.some(({ key }) => key === 'n')).length, 1);
 });
 
-for (const version of [9, 10])
-  test(`a range delete follows hundreds of writes in flight (version ${version})`, async (t) => {
-    const { client, link } = await startBehindLink(t, {}, version);
-    const clear = () => {
-      const puts = times(200, (i) => client.put(`${i % 2 ? 'a' : 'b'}/${i}`, i));
-      return Promise.all([client.deletePrefix('a/'), ...puts]);
-    };
-    await client.put('started', true);
-    link.messages.length = 0;
-    t.like(await Promise.all(times(2, clear)), [[{ deleted: 100 }], [{ deleted: 100 }]]);
-    t.is(link.messages.length === 1, version === 10);
-    link.forward = (requests) => requests.reverse();
-    t.like(await clear(), [{ deleted: 100 }]);
-  });
+test('a range delete follows hundreds of writes in flight', async (t) => {
+  const { client, link } = await startBehindLink(t);
+  const clear = () => {
+    const puts = times(200, (i) => client.put(`${i % 2 ? 'a' : 'b'}/${i}`, i));
+    return Promise.all([client.deletePrefix('a/'), ...puts]);
+  };
+  await client.put('started', true);
+  link.messages.length = 0;
+  t.like(await Promise.all(times(2, clear)), [[{ deleted: 100 }], [{ deleted: 100 }]]);
+  t.is(link.messages.length, 1);
+  link.forward = (requests) => requests.reverse();
+  t.like(await clear(), [{ deleted: 100 }]);
+});
 
 test('a node that accepts few writes at a time does not get the whole backlog again and again', async (t) => {
   const { client, link } = await startBehindLink(t);
@@ -178,21 +174,6 @@ test('a write is resent if a node has yet to learn that the cluster keeps the or
   t.is(errors.length, 0);
 });
 
-test('at cluster version 8, writes do not wait for each other, and nodes reject behind', async (t) => {
-  const cluster = await startInProcessCluster(t, 1, undefined, { clusterVersion: 8 });
-  const other = cluster.client();
-  await eventually(async () => (await other.status()).clusterVersion === 8);
-  const { client, link } = connectThroughLink(t, {
-    endpoints: cluster.config.nodes.map((it) => it.client),
-  });
-  await Promise.all(times(100, (i) => (i % 2 ? client.get('n') : client.put('n', i))));
-  t.is(link.messages.filter((requests) => requests.some(({ op }) => op === 'put')).length, 1);
-  t.true(link.messages.length < 10, `${link.messages.length} messages`);
-  const { session } = await other.request('session.open');
-  const put = other.request('put', { key: 'n', value: 0, session, seq: 2, behind: 1 });
-  t.like(await expectError(t, put), { code: 'BAD_REQUEST', reply: { requiresVersion: 9 } });
-});
-
 test('a node skips a write until its session has a reply for each seq in behind', async (t) => {
   const { other } = await startBehindLink(t);
   const { session } = await other.request('session.open');
@@ -218,19 +199,6 @@ test('a node skips a write until its session has a reply for each seq in behind'
   ];
   for (const behind of [0, 5, -1, 'x', [], [1, 'x'], times(65, () => 1), ...bitmaps])
     t.like(await expectError(t, put(5, { behind })), { code: 'BAD_REQUEST' });
-});
-
-test('calls keep their order in a new cluster that has not enabled its version yet', async (t) => {
-  // A new cluster stays at this version until all of its nodes have met.
-  const client = (await startInProcessCluster(t, 1, undefined, { clusterVersion: 1 })).client();
-  for (const value of [1, 2, 3]) {
-    const [, read] = await Promise.all([
-      client.put('k', value),
-      client.get('k'),
-      client.delete('k'),
-    ]);
-    t.is(read.value, value);
-  }
 });
 
 test('a write does not take the number for which an earlier write of its key is waiting', async (t) => {

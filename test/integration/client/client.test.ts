@@ -60,14 +60,14 @@ test('operation options are sent as arguments, and omitted ones are not sent', a
   t.deepEqual(Object.keys(range ?? {}).sort(), ['from', 'id', 'limit', 'op']);
 });
 
-test('a message holds at most 256 requests', async (t) => {
+test('a message holds at most 256 reads', async (t) => {
   const { nodes, client } = await start(t, 1, { silenceMs: 60_000 });
   await client.get('first');
-  nodes[0]?.messages.splice(0);
+  nodes[0]?.batchSizes.splice(0);
 
-  await Promise.all(Array.from({ length: 600 }, (_, i) => client.put(`k${i}`, i)));
+  await Promise.all(Array.from({ length: 600 }, (_, i) => client.get(`k${i}`)));
 
-  t.deepEqual(nodes[0]?.messages, [256, 256, 88]);
+  t.deepEqual(nodes[0]?.batchSizes, [256, 256, 88]);
 });
 
 test('a message holds at most 1 MiB unless a single request is larger', async (t) => {
@@ -205,16 +205,11 @@ test('a method rejects an unknown option and suggests the closest one', async (t
   t.like(await client.get('a', { read: 'stale', timeoutMs: 30_000 }), { found: false });
 });
 
-test('put with ttlMs attaches the key to a new lease', async (t) => {
+test('put with ttlMs sends one request with the wire name ttl', async (t) => {
   const { nodes, client } = await start(t, 1);
   const [node] = nodes as [FakeNode];
-  node.behaviour = ({ op }) => (op === 'lease.grant' ? { ok: true, lease: 7 } : undefined);
   await client.put('a', 1, { ttlMs: 500 });
-  t.like(node.requests, [
-    { op: 'lease.grant', ttl: 500 },
-    { op: 'put', key: 'a', value: 1, lease: 7 },
-  ]);
-  t.false('ttlMs' in (node.requests[1] ?? {}));
+  t.like(node.requests, [{ op: 'put', key: 'a', value: 1, ttl: 500, ttlMs: undefined }]);
   await t.throwsAsync(client.put('a', 1, { ttlMs: 500, lease: 7 }), { message: /not both/ });
 });
 
@@ -244,16 +239,11 @@ test('an aborted request fails with an outcome that reflects whether it was sent
   t.like(await client.get('a'), { found: false });
 });
 
-test('concurrent requests share a frame if the node supports multi-request frames', async (t) => {
-  const messages = [false, true].map(async (packs) => {
-    const { nodes, client } = await start(t, 1);
-    const [node] = nodes as [FakeNode];
-    node.store.supportsMultiRequest = packs;
-    const written = [1, 2, 3].map((value) => client.put('a', value));
-    t.deepEqual((await Promise.all(written)).map(({ rev }) => rev).sort(), [1, 2, 3]);
-    return node.messages;
-  });
-  t.deepEqual(await Promise.all(messages), [[3], [1]]);
+test('concurrent requests share a frame', async (t) => {
+  const { nodes, client } = await start(t, 1);
+  const written = [1, 2, 3].map((value) => client.put('a', value));
+  t.deepEqual((await Promise.all(written)).map(({ rev }) => rev).sort(), [1, 2, 3]);
+  t.deepEqual(nodes[0]?.messages, [1]);
 });
 
 test('requests are sent in submission order across several batches', async (t) => {

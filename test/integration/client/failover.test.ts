@@ -4,7 +4,13 @@ import { connect } from '../../../lib/client/client.ts';
 import { sleep } from '../../../lib/client/time/clock.ts';
 import { eventually } from '../../support/wait.ts';
 import { CLOCK, expectError, start, waitForLeaderDiscovery } from './client-fixture.ts';
-import { FakeNode, FakeStore, fakeErrorReply, unusedEndpoint } from './fake-node.ts';
+import {
+  FakeNode,
+  type FakeRequest,
+  FakeStore,
+  fakeErrorReply,
+  unusedEndpoint,
+} from './fake-node.ts';
 
 test('requests go to the leader once its status is known', async (t) => {
   const cluster = await start(t, 3);
@@ -23,8 +29,10 @@ test('requests go to the leader once its status is known', async (t) => {
 test('the client trusts the later term when nodes disagree about the leader', async (t) => {
   const cluster = await start(t, 2);
   const [one, two] = cluster.nodes as [FakeNode, FakeNode];
-  const status = (term: number, leader: number) => (request: { op: string }) =>
-    request.op === 'status' ? { ok: true, cluster: 'fake', node: leader, term, leader } : undefined;
+  const status = (term: number, leader: number) => (request: FakeRequest) =>
+    request.op === 'status'
+      ? { ...new FakeStore().execute(request, leader), term, leader }
+      : undefined;
   one.behaviour = status(4, 1);
   two.behaviour = status(5, 2);
   await waitForLeaderDiscovery(cluster, two);
@@ -301,15 +309,4 @@ test('a node that is connected but does not answer is reported as slow', async (
   one.behaviour = () => 'silent';
   await one.nextRequest('status');
   await t.throwsAsync(client.status({ timeoutMs: 20 }), { message: /slow, frozen or cut off/ });
-});
-
-test('a client works with an older node that rejects the arguments of status', async (t) => {
-  const { nodes, client } = await start(t, 1, { session: true });
-  for (const node of nodes) {
-    node.behaviour = ({ id: _, op, timeout: __, ...args }) =>
-      op === 'status' && Object.keys(args).length > 0
-        ? fakeErrorReply('BAD_REQUEST', 'cannot pass arguments to status')
-        : undefined;
-  }
-  t.like(await client.put('a', 1), { rev: 1 });
 });

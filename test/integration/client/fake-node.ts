@@ -2,6 +2,7 @@ import { EventEmitter, once } from 'node:events';
 import { setTimeout } from 'node:timers/promises';
 import { Packr } from 'msgpackr';
 import { Router } from 'zeromq';
+import { NEWEST_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
 import { receiveMessages } from '../../../lib/transport/receive.ts';
 import { freePorts } from '../../../lib/util/free-ports.ts';
 
@@ -31,8 +32,7 @@ export class FakeStore {
   leader: number | null = 1;
   term = 1;
   rev = 0;
-  /** Whether the nodes advertise multi-request frames. */
-  supportsMultiRequest = false;
+  clusterVersion = NEWEST_VERSION;
   /** The session TTL in milliseconds. */
   ttl = 60_000;
 
@@ -132,11 +132,10 @@ export class FakeStore {
   }
 
   #status(node: number): FakeReply {
-    const { cluster, history, term, leader } = this;
+    const { cluster, history, term, leader, clusterVersion } = this;
     const role = leader === node ? 'leader' : 'follower';
     const clusterIdField = history === undefined ? {} : { history };
-    const packed = this.supportsMultiRequest ? { packed: true } : {};
-    return { node, cluster, ...clusterIdField, role, term, leader, version: '0', ...packed };
+    return { node, cluster, ...clusterIdField, role, term, leader, version: '0', clusterVersion };
   }
 }
 
@@ -148,6 +147,8 @@ export class FakeNode {
   readonly requests: FakeRequest[] = [];
   /** The number of frames in each message that contained no internal request. */
   readonly messages: number[] = [];
+  /** The number of requests in each of those messages. */
+  readonly batchSizes: number[] = [];
   behaviour: Behaviour = () => undefined;
   endpoint = '';
   readonly #events = new EventEmitter();
@@ -207,7 +208,10 @@ export class FakeNode {
       // A node from another test may dial a peer that once used this port.
       if (requests === null) continue;
       if (!requests.some((request) => 'findMark' in request)) this.#route = route;
-      if (!requests.some(isInternal)) this.messages.push(frames.length);
+      if (!requests.some(isInternal)) {
+        this.messages.push(frames.length);
+        this.batchSizes.push(requests.length);
+      }
       const replies: Buffer[] = [];
       for (const request of requests) {
         if (!isInternal(request)) this.requests.push(request);
@@ -215,8 +219,7 @@ export class FakeNode {
         if (action === 'die') this.close();
         else if (action !== 'silent') replies.push(packr.pack({ id: request.id, ...action }));
       }
-      const replyFrames = this.store.supportsMultiRequest ? [Buffer.concat(replies)] : replies;
-      if (replies.length > 0 && !socket.closed) await socket.send([route, ...replyFrames]);
+      if (replies.length > 0 && !socket.closed) await socket.send([route, Buffer.concat(replies)]);
       for (const request of requests) this.#events.emit(request.op, request);
     }
   }

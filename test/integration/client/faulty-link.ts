@@ -75,15 +75,11 @@ function decodeAll(frame: Uint8Array): Fields[] {
   return requests;
 }
 
-/** Starts one node, and waits until it has enabled the cluster version. */
-export async function startBehindLink(
-  t: ExecutionContext,
-  options: Partial<ClientOptions> = {},
-  clusterVersion: number = NEWEST_VERSION,
-) {
-  const cluster = await startInProcessCluster(t, 1, undefined, { clusterVersion });
+/** Starts one node, and waits until it has enabled the newest cluster version. */
+export async function startBehindLink(t: ExecutionContext, options: Partial<ClientOptions> = {}) {
+  const cluster = await startInProcessCluster(t, 1);
   const other = cluster.client();
-  await eventually(async () => (await other.status()).clusterVersion === clusterVersion);
+  await eventually(async () => (await other.status()).clusterVersion === NEWEST_VERSION);
   const endpoints = cluster.config.nodes.map(({ client }) => client);
   return { other, ...connectThroughLink(t, { endpoints, ...options }) };
 }

@@ -11,7 +11,7 @@ type Setup = Awaited<ReturnType<typeof startBehindLink>>;
 const HOUR_MS = 3_600_000;
 const times = <T>(length: number, create: (i: number) => T): T[] =>
   Array.from({ length }, (_, i) => create(i));
-const isLogged = (op: unknown): boolean => op === 'txn' || op === 'get.logged';
+const isLogged = (op: unknown): boolean => op === 'get.logged';
 const listOps = (messages: Fields[][]) => messages.map((it) => it.map(({ op }) => op));
 
 /** Starts a client whose session is open, so that its link carries only the requests of the test. */
@@ -31,103 +31,101 @@ async function loseReplies<T>({ client, other, link }: Setup, start: () => Promi
   return (await results)[0];
 }
 
-for (const version of [9, 10]) {
-  test(`alternating writes and gets of one key do not take a round trip each (version ${version})`, async (t) => {
-    const { client, link } = await startBehindLink(t, {}, version);
-    const rounds = times(200, (i) =>
-      Promise.all([client.put('k', { i }), client.get('k'), client.get('k')]),
+test('alternating writes and gets of one key do not take a round trip each', async (t) => {
+  const { client, link } = await startBehindLink(t);
+  const rounds = times(200, (i) =>
+    Promise.all([client.put('k', { i }), client.get('k'), client.get('k')]),
+  );
+  for (const [i, [{ rev }, first, second]] of (await Promise.all(rounds)).entries()) {
+    t.deepEqual<object, object>(first, {
+      ok: true,
+      found: true,
+      value: { i },
+      rev,
+      created: 1,
+      version: i + 1,
+      at: rev,
+    });
+    t.deepEqual(second, first);
+    t.not(second.value, first.value);
+  }
+  t.true(link.messages.length < 10, `${link.messages.length} messages`);
+});
+
+test('gets keep their order when the cluster has no space for logged reads', async (t) => {
+  const { client, link } = await startBehindLink(t);
+  link.forward = (requests, reply) =>
+    requests.filter(
+      ({ id, op }) => !isLogged(op) || reply({ id, ...errorReply('NO_SPACE', 'full') }),
     );
-    for (const [i, [{ rev }, first, second]] of (await Promise.all(rounds)).entries()) {
-      t.deepEqual<object, object>(first, {
-        ok: true,
-        found: true,
-        value: { i },
-        rev,
-        created: 1,
-        version: i + 1,
-        at: rev,
-      });
-      t.deepEqual(second, first);
-      t.not(second.value, first.value);
-    }
-    t.true(link.messages.length < 10, `${link.messages.length} messages`);
-  });
+  const rounds = await Promise.all(
+    times(10, () => Promise.all([client.increment('n'), client.get('n')])),
+  );
+  t.deepEqual(
+    rounds.map(([, { value }]) => value),
+    times(10, (i) => i + 1),
+  );
+  t.true(link.messages.flat().some(({ op }) => isLogged(op)));
+});
 
-  test(`gets keep their order when the cluster has no space for logged reads (version ${version})`, async (t) => {
-    const { client, link } = await startBehindLink(t, {}, version);
-    link.forward = (requests, reply) =>
-      requests.filter(
-        ({ id, op }) => !isLogged(op) || reply({ id, ...errorReply('NO_SPACE', 'full') }),
-      );
-    const rounds = await Promise.all(
-      times(10, () => Promise.all([client.increment('n'), client.get('n')])),
-    );
-    t.deepEqual(
-      rounds.map(([, { value }]) => value),
-      times(10, (i) => i + 1),
-    );
-    t.true(link.messages.flat().some(({ op }) => isLogged(op)));
-  });
-
-  test(`a get does not let later writes, a publish or the release of a lock leave before a put (version ${version})`, async (t) => {
-    const { client, link } = await startBehindLink(t, {}, version);
-    for (const isBetweenWrites of [false, true]) {
-      const lock = await client.lock('l');
-      link.messages.length = 0;
-      await Promise.all([
-        isBetweenWrites && client.increment('k'),
-        client.get('k'),
-        client.put('k', 1),
-        client.put('flag', true, { ttlMs: 600_000 }),
-        client.queue('q').publish(1),
-        lock.release(),
-      ]);
-      const writes = link.messages
-        .flat()
-        .filter(({ op }) => /put|publish|delete|revoke/.test(`${op}`));
-      t.like(writes, [{ key: 'k' }, { key: 'flag' }]);
-      t.is(writes.length, 4);
-    }
-  });
-
-  test(`gets of a large value fail no call when their replies are lost (version ${version})`, async (t) => {
-    const setup = await startWriter(t, {}, version);
-    const { client } = setup;
-    const value = 'x'.repeat(12_000);
-    const load = () => Promise.all([client.get('k'), client.expire('k', HOUR_MS)]);
-    setup.link.losesReplies = true;
-    const calls = Promise.all([client.increment('n'), client.put('k', value), ...times(30, load)]);
-    await eventually(async () => Number((await setup.other.get('k')).version) > 1);
-    setup.link.reset();
-    const [count, , ...loads] = await calls;
-    t.is(count.value, 1);
-    t.deepEqual(
-      loads.map(([get]) => get.value === value && get.version),
-      times(30, (i) => i + 1),
-    );
-  });
-
-  test(`a get that waits for a later revision delays no other key (version ${version})`, async (t) => {
-    const { client } = await startWriter(t, {}, version);
-    const calls = Promise.allSettled([client.get('k', { atLeast: 1000 }), client.put('k', 1)]);
-    t.like(await client.put('other', 1), { ok: true });
-    await client.close();
-    t.like((await calls)[0], { reason: { code: 'CLOSED' } });
-  });
-
-  test(`a get that waits for a later revision still returns it (version ${version})`, async (t) => {
-    const { client, other } = await startWriter(t, {}, version);
-    const { rev } = await other.put('k', 0);
-    const calls = [
+test('a get does not let later writes, a publish or the release of a lock leave before a put', async (t) => {
+  const { client, link } = await startBehindLink(t);
+  for (const isBetweenWrites of [false, true]) {
+    const lock = await client.lock('l');
+    link.messages.length = 0;
+    await Promise.all([
+      isBetweenWrites && client.increment('k'),
+      client.get('k'),
       client.put('k', 1),
-      client.get('k', { atLeast: rev + 3 }),
-      client.put('k', 2),
-    ] as const;
-    await calls[2];
-    await other.put('k', 3);
-    t.like(await calls[1], { value: 3 });
-  });
-}
+      client.put('flag', true, { ttlMs: 600_000 }),
+      client.queue('q').publish(1),
+      lock.release(),
+    ]);
+    const writes = link.messages
+      .flat()
+      .filter(({ op }) => /put|publish|delete|revoke/.test(`${op}`));
+    t.like(writes, [{ key: 'k' }, { key: 'flag' }]);
+    t.is(writes.length, 4);
+  }
+});
+
+test('gets of a large value fail no call when their replies are lost', async (t) => {
+  const setup = await startWriter(t);
+  const { client } = setup;
+  const value = 'x'.repeat(12_000);
+  const load = () => Promise.all([client.get('k'), client.expire('k', HOUR_MS)]);
+  setup.link.losesReplies = true;
+  const calls = Promise.all([client.increment('n'), client.put('k', value), ...times(30, load)]);
+  await eventually(async () => Number((await setup.other.get('k')).version) > 1);
+  setup.link.reset();
+  const [count, , ...loads] = await calls;
+  t.is(count.value, 1);
+  t.deepEqual(
+    loads.map(([get]) => get.value === value && get.version),
+    times(30, (i) => i + 1),
+  );
+});
+
+test('a get that waits for a later revision delays no other key', async (t) => {
+  const { client } = await startWriter(t);
+  const calls = Promise.allSettled([client.get('k', { atLeast: 1000 }), client.put('k', 1)]);
+  t.like(await client.put('other', 1), { ok: true });
+  await client.close();
+  t.like((await calls)[0], { reason: { code: 'CLOSED' } });
+});
+
+test('a get that waits for a later revision still returns it', async (t) => {
+  const { client, other } = await startWriter(t);
+  const { rev } = await other.put('k', 0);
+  const calls = [
+    client.put('k', 1),
+    client.get('k', { atLeast: rev + 3 }),
+    client.put('k', 2),
+  ] as const;
+  await calls[2];
+  await other.put('k', 3);
+  t.like(await calls[1], { value: 3 });
+});
 
 test('no option of a get makes a write of its key wait, and each call is one request', async (t) => {
   const { client, link } = await startWriter(t);
@@ -295,18 +293,8 @@ test('a backlog of gets and puts of a large value does not take a round trip for
   t.true(link.messages.length < 20, `${link.messages.length} messages`);
 });
 
-test('at version 9, gets of large values stay out of the log, where they would evict the replies to writes', async (t) => {
-  const { client, link } = await startBehindLink(t, {}, 9);
-  const values = times(8, (i) => `${i}`.repeat(200_000));
-  const rounds = await Promise.all(
-    values.map((value) => Promise.all([client.put('k', value), client.get('k')])),
-  );
-  t.true(rounds.every(([, { value }], i) => value === values[i]));
-  t.false(link.messages.flat().some(({ op }) => op === 'txn'));
-});
-
-test('at version 9, a write that waits for a get delays no renewal, read or token, and nothing once it is aborted', async (t) => {
-  const { client, link } = await startBehindLink(t, {}, 9);
+test('without a session, a write that waits for a get delays no renewal, read or token, and nothing once it is aborted', async (t) => {
+  const { client, link } = await startBehindLink(t, { session: false });
   const { lease } = await client.grantLease(600_000);
   link.forward = (requests) => requests.filter(({ key }) => key !== 'stuck');
   const abort = new AbortController();

@@ -13,10 +13,11 @@ function reportMembers(
   role?: string,
 ): Behaviour {
   const list = members.map(({ id, endpoint: client }) => ({ id, client, ...(role && { role }) }));
-  return ({ op }) => {
+  return (request) => {
+    const { op } = request;
     if (op === 'members') return { ok: true, members: list, joint: false, index, committed: true };
     if (op !== 'status') return undefined;
-    return { ok: true, cluster: 'fake', node: node.id, term: 1, leader: null, membersIndex: index };
+    return { ...node.store.execute(request, node.id), leader: null, membersIndex: index };
   };
 }
 

@@ -36,7 +36,14 @@ async function startVoters(t: ExecutionContext, quorumIds = [10, 20, 30]): Promi
     if (op !== 'status') return undefined;
     if (fixture.isSilent && node !== leader) return 'silent';
     const quorumId = quorumIds[node.id - 1];
-    const statusFields = { node: node.id, cluster: 'fake', term: 1, leader: 1, membersIndex: 1 };
+    const statusFields = {
+      clusterVersion: node.store.clusterVersion,
+      node: node.id,
+      cluster: 'fake',
+      term: 1,
+      leader: 1,
+      membersIndex: 1,
+    };
     return {
       ok: true,
       ...statusFields,

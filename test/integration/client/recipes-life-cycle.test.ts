@@ -4,7 +4,12 @@ import type { KeyValue } from '../../../lib/client/common/operations.ts';
 import { clientError } from '../../../lib/client/common/request.ts';
 import type { Lock } from '../../../lib/client/features/locks/lock.ts';
 import { sleep } from '../../../lib/client/time/clock.ts';
-import { MemoryCluster, track } from '../../unit/client/recipes-fixture.ts';
+import {
+  LOCK_MODES,
+  type LockMode,
+  MemoryCluster,
+  track,
+} from '../../unit/client/recipes-fixture.ts';
 
 const TTL = { ttlMs: 600 };
 
@@ -16,19 +21,15 @@ const LOSSES: Record<string, (cluster: MemoryCluster, lock: Pick<Lock, 'key'>) =
   'lease is revoked': (cluster, lock) => cluster.execute('lease.revoke', { lease: leaseOf(lock) }),
 };
 
-/** A waiter uses watches with cluster version 8, and `lock.wait` with 9. */
-const VERSIONS = [8, 9];
-const LOSS_CASES = VERSIONS.flatMap((version) =>
-  Object.entries(LOSSES).map(
-    ([loss, inflict]) => [`${loss} (version ${version})`, inflict, version] as const,
-  ),
+const LOSS_CASES = LOCK_MODES.flatMap((mode) =>
+  Object.entries(LOSSES).map(([loss, inflict]) => [`${loss} (${mode})`, inflict, mode] as const),
 );
 
-for (const [loss, inflict, version] of LOSS_CASES) {
+for (const [loss, inflict, mode] of LOSS_CASES) {
   test(`a holder loses the lock to the next waiter when its ${loss}`, async (t) => {
     const cluster = new MemoryCluster();
-    const lock = await cluster.connect(undefined, version).locks().acquire(null, {});
-    const next = track(cluster.connect(undefined, version).locks().acquire(null, {}));
+    const lock = await cluster.connect(undefined, mode).locks().acquire(null, {});
+    const next = track(cluster.connect(undefined, mode).locks().acquire(null, {}));
     await cluster.run();
     inflict(cluster, lock);
     await cluster.run(50);
@@ -41,7 +42,7 @@ for (const [loss, inflict, version] of LOSS_CASES) {
   test(`a waiter rejoins at once from any place when its ${loss}`, async (t) => {
     const cluster = new MemoryCluster();
     for (let n = 0; n < 20; n += 1)
-      track(cluster.connect(undefined, version).locks().acquire(null, {}));
+      track(cluster.connect(undefined, mode).locks().acquire(null, {}));
     await cluster.run();
     for (const place of [1, 10, 19]) {
       const entry = cluster.queue()[place] as KeyValue;
@@ -54,10 +55,10 @@ for (const [loss, inflict, version] of LOSS_CASES) {
 
   test(`a waiter does not take its turn if its ${loss} just before the release`, async (t) => {
     const cluster = new MemoryCluster();
-    const holder = await cluster.connect(undefined, version).locks().acquire(null, {});
-    const first = track(cluster.connect(undefined, version).locks().acquire(null, {}));
+    const holder = await cluster.connect(undefined, mode).locks().acquire(null, {});
+    const first = track(cluster.connect(undefined, mode).locks().acquire(null, {}));
     await cluster.run();
-    const second = track(cluster.connect(undefined, version).locks().acquire(null, {}));
+    const second = track(cluster.connect(undefined, mode).locks().acquire(null, {}));
     await cluster.run();
     inflict(cluster, cluster.queue()[1] as KeyValue);
     cluster.execute('delete', { key: holder.key });
@@ -66,12 +67,12 @@ for (const [loss, inflict, version] of LOSS_CASES) {
   });
 }
 
-test('clients of all cluster versions hold a lock one at a time, in order of arrival', async (t) => {
+test('clients of all modes hold a lock one at a time, in order of arrival', async (t) => {
   const cluster = new MemoryCluster();
   const waiters = Array.from({ length: 24 }, (_, n) =>
     track(
       cluster
-        .connect(undefined, 7 + (n % 3))
+        .connect(undefined, LOCK_MODES[n % 3])
         .locks()
         .acquire(null, {}),
     ),
@@ -130,14 +131,10 @@ test('a waiter rejoins the queue after an outage, and a canceled one leaves it',
 });
 
 /** Queues two waiters behind a holder. From then on, `onReply` handles the replies to the first. */
-async function queueSlowWaiter(
-  cluster: MemoryCluster,
-  onReply: (op: string) => Promise<void>,
-  version = 9,
-) {
+async function queueSlowWaiter(cluster: MemoryCluster, onReply: (op: string) => Promise<void>) {
   const holder = await cluster.connect().locks().acquire(null, TTL);
   let isQueued = false;
-  const client = cluster.connect(async (op) => (isQueued ? onReply(op) : undefined), version);
+  const client = cluster.connect(async (op) => (isQueued ? onReply(op) : undefined));
   const slow = track(client.locks().acquire(null, TTL));
   await cluster.run();
   const next = track(cluster.connect().locks().acquire(null, TTL));
@@ -175,29 +172,22 @@ test('a waiter keeps its place during an outage that its lease outlasts', async 
   t.is(waiter.value?.fence, holder.fence + 1);
 });
 
-/** With watches, a handover needs no reply, so a waiter whose lease still lasts gets the lock, and then loses it. */
-const SLOW_WAITERS = [
-  [8, 'late', 500, 'lost'],
-  [8, 'lost', 500, 'lost'],
-  [8, 'late', 650, undefined],
-  [8, 'lost', 650, undefined],
-  [9, 'late', 500, undefined],
-  [9, 'lost', 500, undefined],
-] as const;
-
-for (const [version, replies, heldMs, state] of SLOW_WAITERS) {
-  test(`a waiter whose replies are always ${replies} lets the next one pass after ${heldMs} ms (version ${version})`, async (t) => {
+for (const replies of ['late', 'lost']) {
+  test(`a waiter whose replies are always ${replies} lets the next one pass`, async (t) => {
     const cluster = new MemoryCluster();
     const delay = async (op: string) => {
       await sleep(cluster.clock, 450);
       if (replies === 'lost')
         throw new RaftmqError(op, clientErrorReply('TIMEOUT', 'the reply was lost', 'unknown'));
     };
-    const { holder, slow, next } = await queueSlowWaiter(cluster, delay, version);
-    await cluster.run(heldMs);
+    const { holder, slow, next } = await queueSlowWaiter(cluster, delay);
+    await cluster.run(500);
     await holder.release();
     await cluster.run(3 * TTL.ttlMs);
-    t.deepEqual([slow.value?.state, slow.error, next.value?.state], [state, undefined, 'holding']);
+    t.deepEqual(
+      [slow.value?.state, slow.error, next.value?.state],
+      [undefined, undefined, 'holding'],
+    );
   });
 }
 
@@ -274,12 +264,12 @@ test('leader() finds the oldest candidate when the keys fill several pages', asy
   t.is((await cluster.connect().election().leader())?.fence, 1);
 });
 
-for (const version of [4, ...VERSIONS]) {
-  test(`a waiter honors older keys that sort after a long queue (version ${version})`, async (t) => {
-    const cluster = new MemoryCluster(1, version === 4);
+for (const mode of LOCK_MODES) {
+  test(`a waiter honors older keys that sort after a long queue (${mode})`, async (t) => {
+    const cluster = new MemoryCluster();
     const foreign = Array.from({ length: 40 }, (_, n) => `locks/a/${n % 2 ? '!' : '~'}${99 - n}`);
     for (const key of foreign) cluster.execute('put', { key, value: null });
-    const waiter = track(cluster.connect(undefined, version).locks().acquire(null, {}));
+    const waiter = track(cluster.connect(undefined, mode).locks().acquire(null, {}));
     await cluster.run();
     for (let n = 0; n < 20; n += 1) cluster.execute('put', { key: `locks/a/!!${n}`, value: null });
     for (const key of foreign.reverse()) {
@@ -321,9 +311,9 @@ for (const isRevoked of [false, true]) {
 const HANDOVERS = 32;
 
 /** Returns the work per waiter to join a queue of `size`, and the work per handover. */
-async function measureQueue(size: number, version: number): Promise<readonly [number, number]> {
+async function measureQueue(size: number, mode: LockMode): Promise<readonly [number, number]> {
   const cluster = new MemoryCluster();
-  const locks = cluster.connect(undefined, version).locks();
+  const locks = cluster.connect(undefined, mode).locks();
   const waiters = Array.from({ length: size }, () => track(locks.acquire(null, {})));
   await cluster.run();
   const joinWork = cluster.work;
@@ -335,19 +325,19 @@ async function measureQueue(size: number, version: number): Promise<readonly [nu
 }
 
 test('the work per waiter and per handover does not grow with the queue', async (t) => {
-  for (const version of VERSIONS) {
-    const [small, large] = [await measureQueue(100, version), await measureQueue(400, version)];
+  for (const mode of LOCK_MODES) {
+    const [small, large] = [await measureQueue(100, mode), await measureQueue(400, mode)];
     t.true(large[0] < 2 * small[0] && large[1] < 2 * small[1], `${small} and ${large}`);
   }
 });
 
 /** Runs random calls and faults. At most one lock is ever held, and the queue ends up empty. */
 async function runRandomCalls(t: ExecutionContext, seed: number): Promise<void> {
-  const cluster = new MemoryCluster(seed, seed % 3 === 0);
+  const cluster = new MemoryCluster(seed);
   const { prng } = cluster;
   const clients = [
-    cluster.connect(undefined, seed % 3 === 0 ? 4 : 8 + (seed % 2)),
-    cluster.connect(undefined, 4),
+    cluster.connect(undefined, LOCK_MODES[seed % 3]),
+    cluster.connect(undefined, 'stepwise'),
   ];
   const elections = [...clients, ...clients].map((client) => client.election());
   const campaigns: ReturnType<typeof track<Lock>>[] = [];

@@ -3,7 +3,6 @@ import test from 'ava';
 import { Dealer } from 'zeromq';
 import { unpackMap } from '../../../lib/protocol/msgpack/decode.ts';
 import { pack } from '../../../lib/protocol/msgpack/encode.ts';
-import { FEATURES } from '../../../lib/raft/membership/cluster-version.ts';
 import { eventually } from '../../support/wait.ts';
 import { startGateway } from './fixture.ts';
 
@@ -129,23 +128,5 @@ test('a wrong option gets a clear error and changes nothing', async (t) => {
   }
   const { json } = await root.call('queue.forward', { room: 0 });
   t.regex(json.message, /does not offer queue.forward/);
-  t.deepEqual((await root.ok('queue.list', {})).queues, []);
-});
-
-test('an older cluster rejects the new options and changes nothing', async (t) => {
-  const requiresVersion = FEATURES.jobGroups;
-  const { root } = await startGateway(t, { settings: { clusterVersion: requiresVersion - 1 } });
-  for (const [path, body] of [
-    ['queues/q/jobs?group=a', 1],
-    ['queue.publish', { queue, values: [1], groups: ['a'] }],
-    ['queue.publish', { queue, values: [1], keys: ['a'] }],
-    ['txn', { then: [{ op: 'queue.publish', queue, values: [1], keys: ['a'] }] }],
-    ['queue.jobs', { queue, group: 'a' }],
-    ['queue.configure', { queue, maxRunningPerGroup: 2 }],
-    ['queue.configure', { queue, deadLetterQueue: 'failed' }],
-  ] as const) {
-    const { json } = await root.call(path, body);
-    t.like(json, { code: 'BAD_REQUEST', requiresVersion }, JSON.stringify(body));
-  }
   t.deepEqual((await root.ok('queue.list', {})).queues, []);
 });

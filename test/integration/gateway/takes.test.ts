@@ -50,25 +50,21 @@ test('a job returns unused after a hang-up, and a later repeat does not get it',
   t.like((await take(2)).json.jobs, [{ value: 'job', attempt: 1 }]);
 });
 
-for (const clusterVersion of [7, 8]) {
-  test(`an interrupted take keeps a job that another gateway has delivered, at version ${clusterVersion}`, async (t) => {
-    const { take, queue, ownClient, gateway, addGateway, root, lease } = await startWorker(t, {
-      clusterVersion,
-    });
-    const other = new HttpCaller(await addGateway(), root.token);
-    await root.ok('queues/q/jobs', 1);
-    void interceptOnce(ownClient, 'queue.take', (send) =>
-      send().finally(async () => {
-        t.like(await other.ok('queue.take', { queue: 'q', lease, serial: 1 }), {
-          jobs: [{ value: 1 }],
-        });
-        void gateway.close();
-      }),
-    );
-    t.like((await take(1)).json, { code: 'SHUTTING_DOWN', outcome: 'unknown' });
-    t.like(await queue.info(), { ready: 0, running: 1 });
-  });
-}
+test('an interrupted take keeps a job that another gateway has delivered', async (t) => {
+  const { take, queue, ownClient, gateway, addGateway, root, lease } = await startWorker(t);
+  const other = new HttpCaller(await addGateway(), root.token);
+  await root.ok('queues/q/jobs', 1);
+  void interceptOnce(ownClient, 'queue.take', (send) =>
+    send().finally(async () => {
+      t.like(await other.ok('queue.take', { queue: 'q', lease, serial: 1 }), {
+        jobs: [{ value: 1 }],
+      });
+      void gateway.close();
+    }),
+  );
+  t.like((await take(1)).json, { code: 'SHUTTING_DOWN', outcome: 'unknown' });
+  t.like(await queue.info(), { ready: 0, running: 1 });
+});
 
 test('a job stays with its lease after a hang-up, if the outcome of the take is unknown', async (t) => {
   const { take, queue, ownClient, hangUp, signal, log } = await startWorker(t);

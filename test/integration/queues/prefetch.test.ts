@@ -153,32 +153,13 @@ test('the first take of a worker that starts before its cluster carries its name
   await job?.ack();
 });
 
-test('a worker with prefetch warns once on older clusters, and follows their upgrades', async (t) => {
-  const old = await createCluster(t);
-  await old.boot(1, { clusterVersion: 5 });
-  const endpoints = [`${old.config.nodes[0]?.client}`];
-  const warnings: string[] = [];
-  const platform = {
-    ...SYSTEM_PLATFORM,
-    processName: 'host:1',
-    warn: warnings.push.bind(warnings),
-  };
-  await using owner = new Client({ endpoints, timeoutMs: 60_000 }, platform);
-  const queue = await fill('q', 2, owner);
-  const handler = ({ value, signal }: Job<number>) => value < 0 && once(signal, 'abort');
-  const worker = queue.work(handler, { prefetch: 4, ttlMs: 600_000, onError: () => {} });
-  await untilCounts(queue, { acknowledged: 2 });
-  for (const clusterVersion of [6, 7]) {
-    await old.stop(1);
-    await old.boot(1, { clusterVersion });
-    await eventually(async () => (await owner.status()).clusterVersion === clusterVersion);
-    await queue.publish(0);
-    await untilCounts(queue, { acknowledged: clusterVersion - 3 });
-  }
-  await owner.request('queue.publish', { queue: 'q', values: [-1, -1, -1] });
+test('the jobs that a worker prefetches name its process', async (t) => {
+  const endpoints = cluster.config.nodes.map((it) => it.client);
+  await using owner = new Client({ endpoints }, { ...SYSTEM_PLATFORM, processName: 'host:1' });
+  const queue = owner.queue('named');
+  const worker = queue.work(({ signal }) => once(signal, 'abort'), { prefetch: 4, onError() {} });
+  await owner.request('queue.publish', { queue: 'named', values: [1, 2, 3] });
   await untilCounts(queue, { running: 3 });
   t.like(await collect(queue.list({ state: 'running' })), [{ worker: 'host:1' }]);
   await worker.close({ waitMs: 0 });
-  t.is(warnings.length, 1);
-  t.regex(`${warnings[0]}`, /runs without prefetch until the cluster is upgraded/);
 });

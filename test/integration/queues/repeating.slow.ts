@@ -133,20 +133,3 @@ for (const runtime of ['async', 'threaded']) {
     },
   );
 }
-
-test.serial('below cluster version 7, only the calls with new options fail', async (t) => {
-  const queue = (await startWith(t, {}, { clusterVersion: 6 })).client().queue('q');
-  await eventually(() => queue.publish(0, { priority: 1 }));
-  const newCalls = [
-    queue.publish(1, { key: 'k' }),
-    queue.publish(2, { maxAttempts: 2 }),
-    queue.get({ key: 'k' }),
-    queue.remove({ key: 'k' }),
-    queue.configure({ keepDead: { count: 1 } }),
-  ];
-  const plain = queue.publish(3);
-  const message = /requires cluster version 7/;
-  await Promise.all(newCalls.map((call) => t.throwsAsync(call, { message })));
-  t.true((await plain).added);
-  t.like(await queue.info(), { ready: 2, suspects: 0, crashed: 0 });
-});

@@ -144,33 +144,6 @@ test.serial('a backlog at the quota drains, although its queue keeps completed j
   await checkBacklogDrains(t, cluster.client, 2000);
 });
 
-test.serial(
-  'below cluster version 9, the new calls name that version, and jobs still run',
-  async (t) => {
-    await using cluster = await testCluster({ size: 1, settings: { clusterVersion: 8 } });
-    const queue = cluster.client.queue('q');
-    const { id } = await queue.publish(1);
-    const calls = [
-      () => queue.configure({ maxAttempts: 9, keepCompleted: {} }),
-      () => queue.result(id),
-      () => queue.purge({ state: 'completed' }),
-      () => collect(queue.list({ state: 'completed' })),
-      () => collect(queue.list({ state: 'ready', offset: 1 })),
-      () => collect(queue.list({ state: 'ready', reverse: true })),
-    ];
-    for (const call of calls) await t.throwsAsync(call, { message: /requires cluster version 9/ });
-    t.like(await collect(queue.list({ state: 'ready', offset: 0, reverse: false, limit: 5 })), [
-      { id },
-    ]);
-    const errors: string[] = [];
-    queue.work((job) => job.progress(1).then(() => job.ack({ result: 1 })), {
-      onError: ({ message }) => errors.push(message),
-    });
-    t.like(await untilCounts(queue, { acknowledged: 1 }), { maxAttempts: 5, completed: 0 });
-    t.regex(errors.join(), /progress.*requires cluster version 9/);
-  },
-);
-
 test.serial('a wait continues after its node has defragmented its database', async (t) => {
   await using cluster = await testCluster({ size: 1 });
   const queue = cluster.client.queue('q');

@@ -113,30 +113,3 @@ test.serial('a node that cannot park more takes still delivers ready jobs', asyn
   for (const _ of range(2))
     t.like(await socket.call({ ...take, queue: 'busy' }), { jobs: [{ value: 'job' }] });
 });
-
-test.serial(
-  'queues name the cluster version that they need, and work once it is raised',
-  async (t) => {
-    const cluster = await startWith(t, {}, { clusterVersion: 4 });
-    const client = cluster.client();
-    const queue = client.queue('q');
-    const seen: unknown[] = [];
-    const warned = once(process, 'warning');
-    const worker = queue.work(({ value }) => void seen.push(value));
-    const calls = [
-      queue.publish(0),
-      queue.publish(1, { once: 'a' }),
-      queue.info(),
-      client.queues(),
-    ];
-    const message = /cluster version 5/;
-    await Promise.all(calls.map((call) => t.throwsAsync(call, { message })));
-    await t.throwsAsync(collect(queue.jobs()), { message });
-    t.regex((await warned)[0].message, message);
-    await cluster.stop(1);
-    await cluster.boot(1);
-    await eventually(() => queue.publish(2, { once: 'b' }));
-    await eventually(() => seen.length > 0 || worker.signal.aborted);
-    t.deepEqual(seen, [2]);
-  },
-);

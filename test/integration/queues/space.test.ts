@@ -15,9 +15,9 @@ const GROWING = { then: [{ op: 'put', key: 'result', value: LARGE }] } as const;
 const LACK_OF_SPACE = /at the limit that the quota|are waiting for space, .*?: txn: /;
 
 /** Starts a node whose quota is exactly full, with a queue whose jobs have two attempts. */
-async function startFull(t: ExecutionContext, values: readonly unknown[], clusterVersion = 6) {
+async function startFull(t: ExecutionContext, values: readonly unknown[]) {
   const { warnings } = captureOutput(t, LACK_OF_SPACE);
-  const settings = { 'db.quotaBytes': 20_000, clusterVersion };
+  const settings = { 'db.quotaBytes': 20_000 };
   const cluster = await testCluster({ size: 1, settings });
   t.teardown(() => cluster.close());
   const { client } = cluster;
@@ -61,8 +61,8 @@ test.serial('a job that lacks space lets the jobs behind it free that space', as
   t.like(await untilCounts(queue, { acknowledged: 3 }), { dead: 0 });
 });
 
-test.serial('a worker warns once and pauses, also below cluster version 6', async (t) => {
-  const { queue, warnings } = await startFull(t, [1], 5);
+test.serial('a worker warns once and pauses', async (t) => {
+  const { queue, warnings } = await startFull(t, [1]);
   const startsMs: number[] = [];
   const worker = queue.work((job) => {
     t.is(job.attempt, 1);
@@ -92,17 +92,12 @@ test.serial('closing a client returns a job that lacks space with its attempt', 
   t.like(await queue.get(firstId), { attempts: 0 });
 });
 
-for (const clusterVersion of [5, 7]) {
-  test.serial(
-    `a job with one attempt that lacks space runs once at version ${clusterVersion}`,
-    async (t) => {
-      const { queue } = await startFull(t, [1], clusterVersion);
-      await queue.configure({ maxAttempts: 1 });
-      let calls = 0;
-      await using _ = queue.work((job) => ++calls && job.ack(GROWING), { onError: () => {} });
-      await eventually(async () => calls > 1 || (await queue.info()).dead === 1);
-      t.is(calls, 1);
-      t.regex(String((await collect(queue.deadLetters()))[0]?.reason), /NO_SPACE|quota/);
-    },
-  );
-}
+test.serial('a job with one attempt that lacks space runs once', async (t) => {
+  const { queue } = await startFull(t, [1]);
+  await queue.configure({ maxAttempts: 1 });
+  let calls = 0;
+  await using _ = queue.work((job) => ++calls && job.ack(GROWING), { onError: () => {} });
+  await eventually(async () => calls > 1 || (await queue.info()).dead === 1);
+  t.is(calls, 1);
+  t.regex(String((await collect(queue.deadLetters()))[0]?.reason), /NO_SPACE|quota/);
+});

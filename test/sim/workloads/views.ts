@@ -86,10 +86,7 @@ export class ViewWorkload {
 /** Calls `readAll` with one item on each page, because full pages would take megabytes. */
 async function readInPages(client: Client): Promise<void> {
   const request = (op: string, args: Arguments) => client.request(op, { ...args, limit: 1 });
-  const { entries } = await readAll(
-    { request, reportsLeases: async () => false },
-    { prefix: PREFIX },
-  );
+  const { entries } = await readAll(request, { prefix: PREFIX });
   checkWhole(
     'readAll',
     entries.map(({ value }) => value),

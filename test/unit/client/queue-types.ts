@@ -63,7 +63,10 @@ type Changes = {
 type Options = Partial<Omit<Rows<typeof Fields.JOB_OPTIONS>, 'at'>> & { at?: Date | number };
 type PublishStep = Omit<Extract<TxnOp, { op: 'queue.publish' }>, 'op' | 'queue' | 'values'>;
 /** A worker reports `crashes` through `onError` instead. */
-type JobFields = Omit<Result<typeof Fields.TAKEN_JOB>, 'crashes'>;
+type JobFields = Omit<Result<typeof Fields.TAKEN_JOB>, 'crashes'> & {
+  delivery: number;
+  maxAttempts: number;
+};
 type JobControls = 'signal' | 'ack' | 'progress' | 'retry' | 'snooze' | 'fail';
 
 export type DocumentedTypeChecks = [

@@ -15,6 +15,7 @@ import { WaitQueue } from '../../../lib/client/features/locks/wait-queue.ts';
 import { StallReporter } from '../../../lib/client/time/stalls.ts';
 import { isReadOnly } from '../../../lib/protocol/client/operations.ts';
 import { makeEntry } from '../../../lib/raft/log/entry.ts';
+import { NEWEST_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
 import { encodeConfiguration } from '../../../lib/raft/membership/codec.ts';
 import { votersOnly } from '../../../lib/raft/membership/quorum.ts';
 import { Prng } from '../../../lib/sim/prng.ts';
@@ -26,6 +27,14 @@ import {
   LIMITS,
   read,
 } from '../kv/state-machine-fixture.ts';
+
+/**
+ * How a client waits for a lock. With `stepwise` it has no session, and so does not use `lock.join`. With
+ * `watching`, the node gives up every search for an older key, so the client watches one.
+ */
+export const LOCK_MODES = ['parked', 'stepwise', 'watching'] as const;
+export type LockMode = (typeof LOCK_MODES)[number];
+const GIVEN_UP = { held: false, more: true };
 
 /** The real database without Raft or sockets, on a manual clock. Requests are reordered at random. */
 export class MemoryCluster {
@@ -39,17 +48,14 @@ export class MemoryCluster {
   /** These operations get no reply, and fail when their signal aborts. */
   readonly unanswered = new Set<string>();
   readonly #machine = createMemoryStateMachine({ ...LIMITS, leases: 10_000 });
-  readonly #isOld: boolean;
   readonly #watchers = new Map<() => void, string>();
 
-  /** @param isOld Whether to act as a node that lacks reverse ranges and does not report leases. */
-  constructor(seed = 1, isOld = false) {
+  constructor(seed = 1) {
     this.prng = new Prng(seed);
-    this.#isOld = isOld;
     // With a cluster ID, all lease IDs have the same number of digits.
     const configuration = encodeConfiguration({
       ...votersOnly([1]),
-      version: isOld ? 4 : 9,
+      version: NEWEST_VERSION,
       history: 7,
     });
     this.#machine.apply([makeEntry(1, 1, 'config', configuration)]);
@@ -57,8 +63,6 @@ export class MemoryCluster {
 
   /** Executes a request at once and without faults. */
   execute(op: string, args: Arguments): Result {
-    if (this.#isOld && args['reverse'])
-      throw new RaftmqError(op, clientErrorReply('BAD_REQUEST', 'unknown argument reverse'));
     const fields = { op, ...args };
     const reply = (
       isReadOnly(op, true) ? read(this.#machine, fields) : apply(this.#machine, fields)[0]
@@ -66,10 +70,6 @@ export class MemoryCluster {
     if (!reply['ok']) throw new RaftmqError(op, reply as ClientErrorReply);
     if (!isReadOnly(op, true))
       this.#notify(op === 'lock.join' ? `${args['prefix']}${reply['lease']}` : args['key']);
-    if (this.#isOld && isReadOnly(op, true)) {
-      const entries = (reply['entries'] ?? [reply]) as { lease?: number }[];
-      for (const entry of entries) delete entry.lease;
-    }
     return reply;
   }
 
@@ -89,18 +89,16 @@ export class MemoryCluster {
     }
   }
 
-  /**
-   * @param onReply Can delay or fail the replies to this client.
-   * @param version The cluster version that the client assumes. 8 has `lock.join`, and 9 `lock.wait`.
-   */
-  connect(onReply?: (op: string) => Promise<void>, version = this.#isOld ? 4 : 9) {
+  /** @param onReply Can delay or fail the replies to this client. */
+  connect(onReply?: (op: string) => Promise<void>, mode: LockMode = 'parked') {
     const request = (op: string, args: Arguments, options?: RequestOptions) => {
+      if (op === 'lock.wait' && mode === 'watching') return Promise.resolve(GIVEN_UP as never);
       const reply = this.#send(op, args, options?.signal) as Promise<never>;
       return onReply ? reply.finally(() => onReply(op)) : reply;
     };
     const client: FeatureRequests = {
       request,
-      ...(version >= 8 && { clusterVersion: version, canJoinAtOnce: async () => true }),
+      canJoinAtOnce: () => mode !== 'stepwise',
       grantLease: (ttl) => request('lease.grant', { ttl }),
       renewLease: (lease) => request('lease.keep', { lease }),
       revokeLease: (lease) => request('lease.revoke', { lease }),

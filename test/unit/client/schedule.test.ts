@@ -138,13 +138,3 @@ test('simultaneous ticks share requests', async (t) => {
   t.is(new Set(state.published.map(({ once }) => once)).size, 1000);
   t.is(state.requestCount, 8);
 });
-
-test('a schedule names the cluster version that it needs, and continues after the upgrade', async (t) => {
-  const { client, state, advance, listTicks } = createSchedule(EVERY_MINUTE);
-  client.clusterVersion = 5;
-  await advance(30_000, 4000);
-  t.regex(state.warnings.join(), /a schedule requires cluster version 6, but .* version 5/);
-  client.clusterVersion = 6;
-  await advance(1000);
-  t.deepEqual(listTicks(), ['01-01T00:01']);
-});

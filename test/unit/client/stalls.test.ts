@@ -55,7 +55,7 @@ test('a waiter reports the end of its lease, and not the request that this abort
   const cluster = new MemoryCluster();
   cluster.unanswered.add('put').add('lease.keep');
   cluster
-    .connect(undefined, 7)
+    .connect(undefined, 'stepwise')
     .locks()
     .acquire(null, { ttlMs: 4000 })
     .catch(() => {});

@@ -119,7 +119,7 @@ export class ChannelSender {
       this.#node = nodes.chooseNear(canPublish);
     const node = this.#node;
     if (node === null) return this.#continueAfter(this.#waitForNode(outboxes), outboxes);
-    const isShared = node.supportsBundles && outboxes.length > SEPARATE_REQUESTS_MAX;
+    const isShared = outboxes.length > SEPARATE_REQUESTS_MAX;
     for (const group of isShared ? groupOutboxes(outboxes) : outboxes.map((outbox) => [outbox]))
       this.#continueAfter(this.#send(group, node), group);
   }

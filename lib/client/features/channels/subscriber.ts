@@ -4,7 +4,6 @@ import { presenceTopic } from '../../../protocol/presence.ts';
 import { RaftmqError } from '../../common/error.ts';
 import type { Member } from '../../common/operations.ts';
 import { clientError } from '../../common/request.ts';
-import { supportsChannels } from '../../compat/versions.ts';
 import type { Coordinator } from '../../requests/coordinator.ts';
 import type { Stall } from '../../time/stalls.ts';
 import { EVENTS_PORT_REMEDY, MemberFeeds } from '../feeds/member-feeds.ts';
@@ -188,7 +187,7 @@ class UnheardNodes {
     const serving = this.#nodes.connected().filter(canPublish);
     const isUp = (member: Member): boolean =>
       serving.some((node) => node.id === member.id) ||
-      (supportsChannels(member) && feeds.some(({ peers }) => peers.includes(member.id)));
+      feeds.some(({ peers }) => peers.includes(member.id));
     const unheard = members.filter((member) => !isHeard(member, feeds) && isUp(member));
     const lasting = unheard.filter(({ id }) => this.#previous.some((it) => it.id === id));
     this.#previous = unheard;

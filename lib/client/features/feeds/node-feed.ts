@@ -12,7 +12,7 @@ const MEMBERS_TOPIC = 'raft.members';
 export const CHECK_MS = 1000;
 /** A node that owes an answer counts as unavailable after this long without any. */
 const UNANSWERED_MS_MAX = 2500;
-/** A feed probes its node after this long without an event. Older nodes have no pulse. */
+/** A feed probes its node after this long without an event. */
 const PROBE_AFTER_MS = 2 * PULSE_INTERVAL_MS - CHECK_MS / 2;
 /** The silence after which a feed redials. It allows TCP five retransmissions of the probe, which take over 6 s. */
 const REDIAL_AFTER_MS = PROBE_AFTER_MS + 7000;

@@ -22,11 +22,9 @@ export type JoinResult = Omit<LeaseResult, 'lease' | 'ttl'> & {
 
 /** The requests that locks, elections, registrations and workers are built on. */
 export interface FeatureRequests extends LeaseClient {
-  /** The highest cluster version that a node has reported, if any has. */
-  readonly clusterVersion?: number;
   request(op: string, args: Arguments, options?: UpkeepOptions): Promise<Result>;
-  /** Resolves to whether a contender with this TTL can use `lock.join`. */
-  canJoinAtOnce?(ttlMs: number): Promise<boolean>;
+  /** Returns whether a contender with this TTL can use `lock.join`. */
+  canJoinAtOnce?(ttlMs: number): boolean;
   /** Sends the queued requests without waiting for the next iteration of the event loop. */
   flushNow?(): void;
   watch(options: WatchOptions): { batches(): AsyncIterable<readonly Change[]> };

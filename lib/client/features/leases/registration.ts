@@ -33,8 +33,6 @@ export class Registration {
   readonly #ended = new AbortController();
   /** The leases that the key may be attached to. Only the last one is renewed. */
   #leases: KeepAliveLease[] = [];
-  /** The revision of this registration's last write. */
-  #rev = 0;
   #closed: Promise<void> | null = null;
 
   /** @internal */
@@ -115,7 +113,6 @@ export class Registration {
           args,
           requestOptions(),
         )) as PutResult;
-        this.#rev = rev;
         // The earlier leases have no key now, and expire by themselves.
         this.#leases = [lease];
         if (!lease.signal.aborted) return rev;
@@ -182,8 +179,7 @@ export class Registration {
       const stored = (await this.#context.client.request('get', { key: this.#spec.key })) as
         | GetResult
         | MissingKeyResult;
-      // Older nodes do not report the lease.
-      if (stored.lease !== undefined || stored.rev === this.#rev) return stored.at;
+      if (stored.lease !== undefined) return stored.at;
     }
     return await this.#write(() => ({ signal: this.signal }));
   }

@@ -3,7 +3,6 @@ import type { QueueTxns } from '../../calls/queue-txns.ts';
 import type { Change, LeaseResult, RevokeResult } from '../../common/operations.ts';
 import type { WatchOptions } from '../../common/options.ts';
 import type { Arguments, RequestOptions, Result } from '../../common/request.ts';
-import { supportsLockJoin } from '../../compat/versions.ts';
 import type { Coordinator } from '../../requests/coordinator.ts';
 import type { Watch } from '../watch/watch.ts';
 import type { WatchManager } from '../watch/watches.ts';
@@ -21,17 +20,12 @@ export class UpkeepClient implements FeatureRequests {
   readonly #coordinator: Coordinator;
   readonly #watches: WatchManager;
   readonly #queueTxns: QueueTxns;
-  #firstStatus: Promise<unknown> | null = null;
 
   constructor(coordinator: Coordinator, watches: WatchManager, queueTxns: QueueTxns) {
     this.renewals = new RenewalSchedule(coordinator.clock);
     this.#queueTxns = queueTxns;
     this.#coordinator = coordinator;
     this.#watches = watches;
-  }
-
-  get clusterVersion(): number {
-    return this.#coordinator.nodes.clusterVersion;
   }
 
   request(op: string, args: Arguments, options: UpkeepOptions = {}): Promise<Result> {
@@ -56,25 +50,14 @@ export class UpkeepClient implements FeatureRequests {
     return op === 'txn' ? this.#queueTxns.track(args, request) : request;
   }
 
-  async canJoinAtOnce(ttlMs: number): Promise<boolean> {
+  canJoinAtOnce(ttlMs: number): boolean {
     // Only a session can repeat a lost reply, without which the key blocks the lock until it expires.
-    if (!this.#coordinator.settings.session || ttlMs > SESSION_TTL_MS) return false;
-    if (this.clusterVersion === 0) {
-      this.#firstStatus ??= this.request('status', {}).finally(() => {
-        this.#firstStatus = null;
-      });
-    }
-    // Later calls wait too, so that they join in order.
-    await this.#firstStatus;
-    return supportsLockJoin(this.clusterVersion);
+    return this.#coordinator.settings.session && ttlMs <= SESSION_TTL_MS;
   }
 
-  async grantLease(ttl: number, options?: RequestOptions): Promise<LeaseResult> {
+  grantLease(ttl: number, options?: RequestOptions): Promise<LeaseResult> {
     this.#coordinator.onLeaseRenewed(Number(ttl));
-    const result = await this.request('lease.grant', { ttl }, options);
-    // The last status may predate the first leader, and a lock's guard depends on the version.
-    this.#coordinator.refreshVersion();
-    return result as LeaseResult;
+    return this.request('lease.grant', { ttl }, options) as Promise<LeaseResult>;
   }
 
   async renewLease(lease: number, options?: RequestOptions): Promise<LeaseResult> {

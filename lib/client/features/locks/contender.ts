@@ -3,7 +3,6 @@ import { abortable, onAbort } from '../../common/abort.ts';
 import { RaftmqError } from '../../common/error.ts';
 import { hasCode, isTransient } from '../../common/error-policy.ts';
 import { type Arguments, clientError, type RequestOptions } from '../../common/request.ts';
-import { supportsLockWait } from '../../compat/versions.ts';
 import { RELEASE_WAIT_MS_MAX, sleep, waitAtMost } from '../../time/clock.ts';
 import { retry } from '../../time/retry.ts';
 import type { Stall } from '../../time/stalls.ts';
@@ -180,11 +179,8 @@ export class Contender {
   async #join(stall: Stall): Promise<WaiterPosition | null> {
     const { client, clock } = this.#context;
     const { value, ttlMs } = this.#spec;
-    const { signal } = this.#ended;
-    signal.throwIfAborted();
-    const isAtOnce = await client.canJoinAtOnce?.(ttlMs);
-    signal.throwIfAborted();
-    if (isAtOnce) {
+    this.#ended.signal.throwIfAborted();
+    if (client.canJoinAtOnce?.(ttlMs)) {
       const joined = await this.#joinAtOnce(stall);
       if (joined === null) return null;
       return this.#enter(joined.lease).onJoined(joined.result);
@@ -354,10 +350,7 @@ async function removeEntry(
       throw reason;
     }
   };
-  if (!supportsLockWait(client.clusterVersion)) {
-    await Promise.all([succeeds('delete', { key }), succeeds('lease.revoke', { lease })]);
-  } else if (!(await succeeds('lease.revoke', { lease, deleteKey: key }))) {
-    // The revocation of a lease that has ended has no effect.
+  // The revocation of a lease that has ended has no effect.
+  if (!(await succeeds('lease.revoke', { lease, deleteKey: key })))
     await succeeds('delete', { key });
-  }
 }

@@ -202,10 +202,7 @@ class CandidateList {
     options: () => RequestOptions,
   ): Promise<CandidateList> {
     const request = (op: string, args: Arguments) => client.request(op, args, options());
-    const { entries, at } = await readAll(
-      { request, reportsLeases: async () => false },
-      { prefix },
-    );
+    const { entries, at } = await readAll(request, { prefix });
     return new CandidateList(entries, at);
   }
 

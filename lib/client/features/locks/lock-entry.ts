@@ -3,7 +3,6 @@ import { collect, readPages } from '../../calls/pages.ts';
 import { onAbort } from '../../common/abort.ts';
 import type { RaftmqError } from '../../common/error.ts';
 import type {
-  Expect,
   GetResult,
   KeyValue,
   MissingKeyResult,
@@ -12,8 +11,6 @@ import type {
   TxnResult,
 } from '../../common/operations.ts';
 import { type Arguments, clientError, type RequestOptions } from '../../common/request.ts';
-import { expectSameKey, lacksReverseRanges } from '../../compat/requests.ts';
-import { supportsLockWait } from '../../compat/versions.ts';
 import type { FeatureEnvironment, JoinResult } from '../leases/environment.ts';
 import type { KeepAliveLease } from '../leases/keep-alive-lease.ts';
 
@@ -33,10 +30,6 @@ type StoredKey = Pick<KeyValue, 'rev' | 'created'> & { readonly lease?: number |
 
 /** The number of keys to read from the head of a queue, or just ahead of an entry. */
 const SAMPLE_SIZE = 16;
-/** This many waiters watch the whole queue, which bounds the events that one change causes. */
-const FRONT_SIZE = 8;
-/** A waiter further back wakes this many places early, so that it reads while others hold the lock. */
-const EARLY_PLACES = 2;
 /** After this time, a waiter reads its position from the leader, and then waits again. */
 const WAIT_MS = 60_000;
 
@@ -61,19 +54,12 @@ export class LockEntry {
   readonly #prefix: string;
   /** All older keys, and this one, sort before this bound. It is unknown until the first read. */
   #end: string | undefined;
-  /** Whether reads include the lease of a key. Older nodes omit it. */
-  #isLeaseReported = false;
 
   constructor(context: FeatureEnvironment, prefix: string, lease: KeepAliveLease) {
     this.#context = context;
     this.#prefix = prefix;
     this.lease = lease;
     this.key = `${prefix}${lease.id}`;
-  }
-
-  /** A condition that holds while this entry's key exists. */
-  get expectation(): Expect {
-    return expectSameKey(this.fence, this.rev, this.#context.client.clusterVersion);
   }
 
   /** Creates the key at the end of the queue. */
@@ -91,7 +77,6 @@ export class LockEntry {
   onJoined({ ahead, more, rev }: JoinResult): WaiterPosition {
     this.fence = rev;
     this.rev = rev;
-    this.#isLeaseReported = true;
     // This key is ASCII, so comparing it as a string gives the order of the bytes.
     this.#end = `${ahead.find((key) => key > this.key) ?? this.key}\0`;
     return { ahead, more, at: rev };
@@ -120,7 +105,7 @@ export class LockEntry {
 
   /**
    * Reads backward from this key, and returns the first page that has an older key. Returns no keys
-   * if there is no such page, or if the cluster has no reverse ranges yet.
+   * if there is no such page.
    */
   async #readPrecedingKeys(): Promise<readonly KeyValue[]> {
     const pages = readPages(
@@ -128,12 +113,7 @@ export class LockEntry {
       (to) => this.#range({ to, limit: SAMPLE_SIZE, reverse: true, keysOnly: true }),
       ({ entries, more }) => (more ? (entries.at(-1) as KeyValue).key : null),
     );
-    try {
-      for await (const { entries } of pages)
-        if (this.#listOlder(entries).length > 0) return entries;
-    } catch (reason) {
-      if (!lacksReverseRanges(reason)) throw reason;
-    }
+    for await (const { entries } of pages) if (this.#listOlder(entries).length > 0) return entries;
     return [];
   }
 
@@ -161,10 +141,8 @@ export class LockEntry {
 
   #checkOwnKey(stored: StoredKey | undefined): void {
     if (stored?.created !== this.fence) throw this.#lossError('was deleted, or its lease ended');
-    this.#isLeaseReported ||= stored.lease !== undefined;
     // Without its lease, the key would block the queue forever if this process died.
-    if (this.#isLeaseReported && stored.lease !== this.lease.id)
-      throw this.#lossError('was overwritten without its lease');
+    if (stored.lease !== this.lease.id) throw this.#lossError('was overwritten without its lease');
     this.rev = Math.max(this.rev, stored.rev);
   }
 
@@ -177,12 +155,9 @@ export class LockEntry {
    * @returns The new position, or null if that has to be read.
    */
   async advance(position: WaiterPosition): Promise<WaiterPosition | null> {
-    if (supportsLockWait(this.#context.client.clusterVersion)) {
-      const { held, more, at } = await this.#waitOnNode(position);
-      if (!more) return held ? { ahead: [], more: false, at } : null;
-    }
-    const isAtFront = !position.more && position.ahead.length <= FRONT_SIZE;
-    return await (isAtFront ? this.#waitAtFront(position) : this.#waitAtBack(position));
+    const { held, more, at } = await this.#waitOnNode(position);
+    if (more) await this.#watchPredecessor(position);
+    return held ? { ahead: [], more: false, at } : null;
   }
 
   /** No key can become older than this one, so any node that has reached `at` may reply. */
@@ -192,28 +167,9 @@ export class LockEntry {
     return this.#request('lock.wait', { ...args, read: 'stale', atLeast: Math.max(at, rev) });
   }
 
-  /**
-   * One watch delivers the changes of all keys in order. It therefore proves that this key has
-   * outlasted the older ones, and the entry takes its turn without a read.
-   */
-  async #waitAtFront({ ahead, at }: WaiterPosition): Promise<WaiterPosition | null> {
-    const remaining = new Set(ahead);
-    const options = { prefix: this.#prefix, since: at, signal: this.lease.signal };
-    let latestRev = at;
-    for await (const changes of this.#context.client.watch(options).batches()) {
-      for (const { key, deleted, rev } of changes) {
-        if (key === this.key) return null;
-        if (deleted) remaining.delete(key);
-        latestRev = rev;
-      }
-      if (remaining.size === 0) return { ahead: [], more: false, at: latestRev };
-    }
-    return null;
-  }
-
-  /** Any older key will do, because all of them must be deleted before this entry's turn. */
-  async #waitAtBack({ ahead, at }: WaiterPosition): Promise<null> {
-    const older = ahead[Math.min(EARLY_PLACES, ahead.length - 1)] as string;
+  /** Waits without the help of a node. Any older key will do, because all of them must be deleted first. */
+  async #watchPredecessor({ ahead, at }: WaiterPosition): Promise<void> {
+    const older = ahead[0] as string;
     const ended = new AbortController();
     const stopListening = onAbort(this.lease.signal, () => ended.abort());
     const waitForChange = async (key: string): Promise<void> => {
@@ -222,7 +178,6 @@ export class LockEntry {
     };
     try {
       if (!this.lease.signal.aborted) await Promise.race([older, this.key].map(waitForChange));
-      return null;
     } finally {
       stopListening();
       ended.abort(null);

@@ -33,13 +33,7 @@ export class Lock {
   constructor(entry: LockEntry, lifeCycle: LifeCycle) {
     this.key = entry.key;
     this.fence = entry.fence;
-    // Below cluster version 5 the expectation changes with the key, so it is read at each use.
-    this.guard = Object.freeze({
-      key: entry.key,
-      get expect() {
-        return entry.expectation;
-      },
-    });
+    this.guard = Object.freeze({ key: entry.key, expect: Object.freeze({ created: entry.fence }) });
     this.#entry = entry;
     this.#lifeCycle = lifeCycle;
   }

@@ -60,12 +60,9 @@ export class WaitQueue {
       const head = retries ? retry(clock, { stall: null, signal }, readHead) : readHead();
       return ((await abortable(head, signal)) as RangeResult).entries.length > 0;
     };
-    // If the lock is taken, a read spares the cluster a write for each poll, or four without
-    // `lock.join`. A new client has to wait for a reply anyway, to learn the cluster version.
+    // If the lock is taken, a read spares the cluster a write for each poll, or four without `lock.join`.
     const readsFirst =
-      this.#contenders.wasTaken(this.prefix) ||
-      !client.clusterVersion ||
-      !(await client.canJoinAtOnce?.(ttlMs ?? DEFAULT_TTL_MS));
+      this.#contenders.wasTaken(this.prefix) || !client.canJoinAtOnce?.(ttlMs ?? DEFAULT_TTL_MS);
     if (readsFirst && (await isTaken())) return null;
     try {
       return await this.join(null, ttlMs, signal, { waits: false, retries }).acquired;

@@ -9,7 +9,6 @@ import { retry } from '../../time/retry.ts';
 import type { Stall } from '../../time/stalls.ts';
 import type { FeatureEnvironment } from '../leases/environment.ts';
 import { KeepAliveLease } from '../leases/keep-alive-lease.ts';
-import { OldClusters } from './compat/old-clusters.ts';
 import { Delivery, type DeliveryListener } from './delivery.ts';
 import { type ErrorHandler, ErrorReporter } from './error-reporter.ts';
 import { withoutStack } from './reason.ts';
@@ -30,8 +29,6 @@ export type ConsumerSpec = {
 export type ConsumerListener = DeliveryListener & {
   /** Receives a job, which uses a slot until it is passed to `freeSlot`. */
   onDelivery(delivery: Delivery): void;
-  /** Whether the consumer outlasts a cluster version without queues. */
-  readonly awaitsQueues?: true;
 };
 
 /** A node cannot notice every worker that has died, such as one behind a proxy, so takes are renewed. */
@@ -43,7 +40,7 @@ export const CLEANUP_MS = 600;
 type TakeResult = {
   readonly claim: number | null;
   readonly jobs: readonly TakenJob[];
-  readonly maxAttempts?: number;
+  readonly maxAttempts: number;
   readonly redeliver?: boolean;
   readonly resultBytes?: number;
 };
@@ -59,7 +56,6 @@ export class Consumer {
   readonly #environment: FeatureEnvironment;
   readonly #spec: ConsumerSpec;
   readonly #listener: ConsumerListener;
-  readonly #oldClusters: OldClusters;
   readonly #settler: Settler;
   readonly #shortage: Shortage;
   readonly #pacer: StartPacer;
@@ -79,7 +75,6 @@ export class Consumer {
     this.#spec = spec;
     this.#listener = listener;
     this.reporter = new ErrorReporter(environment, spec.queue, spec.onError);
-    this.#oldClusters = new OldClusters(environment, spec.queue, spec.prefetch ?? 0);
     this.#shortage = new Shortage(environment, spec.queue, {
       concurrency: spec.concurrency,
       signal: this.signal,
@@ -88,13 +83,7 @@ export class Consumer {
         this.#wake();
       },
     });
-    this.#settler = new Settler(
-      environment,
-      spec.queue,
-      this.reporter,
-      this.#oldClusters,
-      this.#shortage,
-    );
+    this.#settler = new Settler(environment, spec.queue, this.reporter, this.#shortage);
     this.#pacer = new StartPacer(environment, {
       canStart: () => this.#buffer.length > 0 && this.#freeSlots > 0,
       startNext: () => this.#startNext(),
@@ -203,16 +192,12 @@ export class Consumer {
 
   /** Takes jobs, and rejects when the consumer stops or the lease is lost. */
   async #takeWhileHeld(lease: WorkerLease, onTaken: () => void): Promise<void> {
-    const oldClusters = this.#oldClusters;
     const retries = (reason: unknown): boolean => {
       if (hasCode(reason, 'LEASE_EXPIRED')) lease.abandon(reason);
-      if (canPass(reason)) return !lease.signal.aborted;
-      if (oldClusters.isTakeEarly(reason)) return true;
-      return this.#listener.awaitsQueues === true && oldClusters.awaitsQueues(reason);
+      return canPass(reason) && !lease.signal.aborted;
     };
     const options = { stall: this.#stall, signal: this.signal, retries };
     await retry(this.#environment.clock, options, async (onProgress) => {
-      await oldClusters.refreshVersion(this.signal);
       for (;;) {
         await this.#waitForSlot();
         this.signal.throwIfAborted();
@@ -248,15 +233,15 @@ export class Consumer {
     // The wait ends when the lease is renewed, so the idle workers of a client wake up together.
     const dueMs = Math.min(Math.floor(ttlMs / WAITS_PER_TTL), Math.ceil(lease.untilRenewalMs));
     const wait = Math.min(Math.max(dueMs, WAIT_MS.min), WAIT_MS.max);
-    const newer = this.#oldClusters.prepareTake(!Number.isFinite(this.#shortage.jobsMax));
-    const args = { queue, lease: lease.id, limit, wait, serial: lease.serial, ...newer };
+    const prefetch = Number.isFinite(this.#shortage.jobsMax) ? 0 : this.#spec.prefetch;
+    const consumer = { worker: this.#environment.processName, prefetch: prefetch || undefined };
+    const args = { queue, lease: lease.id, limit, wait, serial: lease.serial, ...consumer };
     lease.isTaking = true;
     const options = { signal: lease.signal };
     const result = await this.#environment.client.request('queue.take', args, options);
     lease.isTaking = false;
     const { claim: id, jobs, maxAttempts, redeliver = false, resultBytes } = result as TakeResult;
     if (id === null || lease.signal.aborted) return;
-    this.#oldClusters.onTaken(maxAttempts, jobs[0]?.delivery);
     lease.serial += 1;
     const claim = { id, lease, maxAttempts, redeliver, resultBytes };
     // All jobs are held before the first one runs, because its handler may close the worker.

@@ -31,12 +31,12 @@ export class DeliveredJob implements Job {
   readonly publishedAt: Job['publishedAt'];
   readonly #delivery: JobControl;
 
-  /** @param maxAttempts The setting of the queue, which older clusters do not report. */
-  constructor(taken: TakenJob, maxAttempts: number | undefined, delivery: JobControl) {
+  /** @param maxAttempts The setting of the queue, which applies unless the job has its own. */
+  constructor(taken: TakenJob, maxAttempts: number, delivery: JobControl) {
     this.id = taken.id;
     this.value = taken.value;
     this.attempt = taken.attempt;
-    this.delivery = taken.delivery;
+    this.delivery = taken.delivery as number;
     this.key = taken.key;
     this.group = taken.group;
     this.tickAt = taken.tickAt;

@@ -150,20 +150,8 @@ export class Delivery {
 
   /** Settles the job as `decideSettlement` says. */
   conclude(outcome: Outcome): Promise<void> {
-    const { maxAttempts } = this.job;
-    const settlement = this.#decide(outcome, maxAttempts ?? Number.POSITIVE_INFINITY);
-    if (maxAttempts !== undefined || !refundsAttempt(settlement) || !this.isOpen)
-      return this.#execute(settlement, outcome.kind === 'returned' ? outcome.result : undefined);
-    // An older cluster does not report the limit with the job, and only a refund could exceed it.
-    const state = this.#state;
-    const request = this.#settler.oldClusters
-      .readMaxAttempts(this.#claim.lease.signal)
-      .then((limit) => {
-        this.#state = state;
-        return this.#execute(this.#decide(outcome, limit));
-      });
-    this.#state = { name: 'settling', request };
-    return request;
+    const result = outcome.kind === 'returned' ? outcome.result : undefined;
+    return this.#execute(this.#decide(outcome), result);
   }
 
   /** Settles the job after its handler has ended, unless the handler has done so, and reports a failure. */
@@ -191,15 +179,15 @@ export class Delivery {
     if (this.#signal.abort?.cause !== 'shutdown') this.report(reason);
   }
 
-  #decide(outcome: Outcome, maxAttempts: number): Settlement {
+  #decide(outcome: Outcome): Settlement {
     const hasReadSignal = this.#signal.isRead;
     if (hasReadSignal) void this.isAborted;
     const rejection = this.#state.name === 'rejected' ? this.#state : null;
-    const [{ abort }, { redeliver }] = [this.#signal, this.#claim];
+    const [{ abort }, { redeliver }, { maxAttempts }] = [this.#signal, this.#claim, this.job];
     return decideSettlement(outcome, { abort, hasReadSignal, rejection, maxAttempts, redeliver });
   }
 
-  #execute(settlement: Settlement, result?: unknown): Promise<void> {
+  #execute(settlement: Settlement, result: unknown): Promise<void> {
     const { action, failure, spaceError } = settlement;
     const isRefunded = refundsAttempt(settlement);
     if (failure) this.report(failure.reason, isRefunded);

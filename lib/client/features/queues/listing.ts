@@ -39,12 +39,11 @@ export async function* listJobs<Value>(
     Object.keys(selectors).length === 0 || state != null ? { ...selectors, state } : selectors;
   let remaining = Number(limit ?? Number.POSITIVE_INFINITY);
   const read = async (after: string | undefined): Promise<Page> => {
-    // Older clusters reject the newer arguments even if they have their default values.
     const paging: Arguments = {
       after,
-      reverse: reverse === false ? undefined : reverse,
-      newestFirst: newestFirst === false ? undefined : newestFirst,
-      offset: after !== undefined || offset === 0 ? undefined : offset,
+      reverse,
+      newestFirst,
+      offset: after === undefined ? offset : undefined,
       limit: limit == null ? undefined : Math.min(remaining, JOBS_PER_OPERATION_MAX),
     };
     const page = (await queues.call(op, { queue, ...wanted }, { ...others, ...paging })) as Page;

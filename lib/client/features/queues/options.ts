@@ -65,7 +65,7 @@ export function resolvePublishOptions(options: PublishOptions): JobArguments {
   checkTimeout(op, options.timeoutMs);
   const problem = findJobProblem(options);
   if (problem !== null) throw clientError(op, 'BAD_REQUEST', problem);
-  // Older clusters reject the newer arguments even if they have their default values.
+  // Defaults are omitted, so that equal options compare equal and take no space in the log.
   return {
     delay: resolveDelay(op, delayMs ?? 0) || undefined,
     at: at == null ? undefined : toWireTime(at),

@@ -42,7 +42,7 @@ export type Release = {
   readonly isSnooze?: true;
   /**
    * Set if the job is not at fault. The settings may have changed since the take, so the cluster
-   * decides whether it runs again. `as` then applies only to older clusters.
+   * decides whether it runs again. `as` is then only what the worker expects.
    */
   readonly isInterruption?: true;
 };

@@ -35,22 +35,18 @@ export class OutgoingJob extends WaitingCall<PublishResult> {
     this.isOrdered = isOrdered;
   }
 
-  /**
-   * Returns whether both jobs can be values of one `queue.publish`.
-   *
-   * @param hasLabels Whether the cluster accepts a key and a group for each value.
-   */
-  canShareStep(other: OutgoingJob, hasLabels: boolean): boolean {
-    if (!this.#canShare(hasLabels) || !other.#canShare(hasLabels)) return false;
+  /** Returns whether both jobs can be values of one `queue.publish`. */
+  canShareStep(other: OutgoingJob): boolean {
+    if (!this.#canShare || !other.#canShare) return false;
     const [{ delay, at, priority, maxAttempts }, { args }] = [this.args, other];
     const hasSameTime = delay === args.delay && at === args.at;
     return hasSameTime && priority === args.priority && maxAttempts === args.maxAttempts;
   }
 
-  #canShare(hasLabels: boolean): boolean {
+  get #canShare(): boolean {
     if (!this.isOrdered) return true;
     const { once, unique, replace, repeat } = this.args;
-    return hasLabels && (once ?? unique ?? replace ?? repeat) === undefined;
+    return (once ?? unique ?? replace ?? repeat) === undefined;
   }
 }
 

@@ -21,8 +21,6 @@ export type PublisherContext = {
   /** The timeout of a request that has none of its own. */
   readonly timeoutMs: number;
   readonly keyOrder: KeyOrder;
-  /** Returns whether the cluster accepts a key and a group for each value. Without it, each such job is a step. */
-  readonly hasLabels?: () => boolean;
   /** Called when no job is waiting or in flight. */
   readonly onIdle: (queue: string) => void;
 };
@@ -36,7 +34,6 @@ type Batch = {
   readonly bytes: number;
 };
 
-/** Below cluster version 6, the result does not say whether `once` has found an earlier job. */
 type Published = {
   readonly ids: readonly number[];
   readonly added?: boolean;
@@ -71,7 +68,7 @@ const LABEL_BYTES = 6;
 /**
  * Publishes the jobs of one queue in the order of the calls. The batches in flight form a chain, in
  * which the cluster skips a batch unless the previous one has succeeded. Skipped jobs are sent again once
- * the whole chain has ended. Without a session or on an older cluster, a chain has only one batch.
+ * the whole chain has ended. Without a session, a chain has only one batch.
  */
 export class Publisher {
   readonly #queue: string;
@@ -161,7 +158,6 @@ export class Publisher {
     const steps: OutgoingJob[][] = [];
     // Most jobs have an order only within their priority, so the others need not split a step.
     const lastByPriority: OutgoingJob[][] = [];
-    const hasLabels = this.#context.hasLabels?.() === true;
     let [taken, count, bytes] = [0, 0, 0];
     for (; taken < this.#waiting.length && count < this.#batchJobsMax; taken += 1) {
       const job = this.#waiting[taken] as OutgoingJob;
@@ -170,7 +166,7 @@ export class Publisher {
       const { priority = 0 } = job.args;
       const [first, step] = [steps[0]?.[0], lastByPriority[priority]];
       const keepsOrder = step === steps.at(-1) || !(job.isOrdered || step?.at(-1)?.isOrdered);
-      const isSameStep = keepsOrder && step?.[0]?.canShareStep(job, hasLabels) === true;
+      const isSameStep = keepsOrder && step?.[0]?.canShareStep(job) === true;
       const jobBytes =
         job.bytes + (job.isOrdered ? LABEL_BYTES : 0) + (isSameStep ? 0 : STEP_BYTES);
       if (bytes + jobBytes > room && (first || this.#inFlight.length > 0)) break;

@@ -204,7 +204,7 @@ export class Queue<Value = unknown> {
    * With a `group` instead, it yields the jobs of that group that have a turn, and then the held ones in order.
    * It skips `offset` jobs, and yields at most `limit`. `reverse` starts at the end: with the job that
    * completed last, or with the newest dead letter by ID. `newestFirst` instead starts with the dead letter that
-   * failed last, and needs cluster version 10.
+   * failed last.
    * @example
    * for await (const { id, reason } of client.queue('emails').list({ state: 'delayed' })) console.log(id, reason);
    */
@@ -258,7 +258,7 @@ export class Queue<Value = unknown> {
 
   /**
    * Makes delayed jobs ready now, and skips all other IDs. A repeating job that waits for its next tick
-   * gets an extra run, and keeps its schedule. It needs cluster version 9.
+   * gets an extra run, and keeps its schedule.
    * @example
    * const emails = client.queue('emails');
    * const { id } = await emails.publish({ to: 'ada' }, { delayMs: 60_000 });

@@ -11,7 +11,6 @@ import {
   type RequestOptions,
   type Result,
 } from '../../common/request.ts';
-import { supportsJobLabels } from '../../compat/versions.ts';
 import type { SkipListener } from '../../platform/test-clock.ts';
 import { createValueLimits, type PendingLimits } from '../../requests/pending-limits.ts';
 import { TIMER_MS_MAX, waitAtMost, waitForCleanup } from '../../time/clock.ts';
@@ -60,8 +59,7 @@ export class Queues implements SkipListener {
     this.#calls = calls;
     this.#limits = createValueLimits(settings, pendingMax);
     const context = { clock: environment.clock, request: calls.sendChained, timeoutMs };
-    const hasLabels = (): boolean => supportsJobLabels(environment.client.clusterVersion);
-    this.#publishers = new Publishers({ ...context, keyOrder: this.#keyOrder, hasLabels });
+    this.#publishers = new Publishers({ ...context, keyOrder: this.#keyOrder });
     this.#scheduler = new Scheduler(environment, timeoutMs);
     this.#scheduleSizes = new ScheduleSizes(environment, settings.requestBytesMax);
   }

@@ -1,6 +1,5 @@
 import { isTransient } from '../../common/error-policy.ts';
 import { warn } from '../../common/warning.ts';
-import { explainScheduleError } from '../../compat/requests.ts';
 import { PendingLimits } from '../../requests/pending-limits.ts';
 import { backoffMs, retry } from '../../time/retry.ts';
 import type { FeatureEnvironment } from '../leases/environment.ts';
@@ -131,11 +130,7 @@ export class Scheduler {
     const nextMs = declaration.findNextTick(tickMs);
     const args = declaration.toJobArguments(tickMs, nextMs);
     const job = new OutgoingJob(declaration.value, args, { signal }, this.#limits, clock);
-    try {
-      await this.publishers.add(declaration.queue, job);
-    } catch (reason) {
-      throw explainScheduleError(reason, this.#environment.client.clusterVersion);
-    }
+    await this.publishers.add(declaration.queue, job);
     entry.doneUntilMs = tickMs;
     entry.tickMs = nextMs;
   }

@@ -6,7 +6,6 @@ import { sleep } from '../../time/clock.ts';
 import { backoffMs } from '../../time/retry.ts';
 import type { Stall } from '../../time/stalls.ts';
 import type { FeatureEnvironment } from '../leases/environment.ts';
-import type { OldClusters } from './compat/old-clusters.ts';
 import type { ErrorReporter } from './error-reporter.ts';
 import { dropValue, measureResult, type OutgoingResult } from './job-result.ts';
 import type { Release } from './outcome.ts';
@@ -21,7 +20,7 @@ export type Claim = {
   readonly id: number;
   readonly lease: WorkerLease;
   /** The settings of the queue at the time of the take. */
-  readonly maxAttempts: number | undefined;
+  readonly maxAttempts: number;
   readonly redeliver: boolean;
   /** The size limit of a result. It is undefined if the queue keeps none. */
   readonly resultBytes?: number | undefined;
@@ -64,7 +63,6 @@ type Batch = {
 export class Settler {
   readonly shortage: Shortage;
   readonly reporter: ErrorReporter;
-  readonly oldClusters: OldClusters;
   readonly #environment: FeatureEnvironment;
   readonly #queue: string;
   readonly #resultBytesMax: number;
@@ -74,7 +72,6 @@ export class Settler {
     environment: FeatureEnvironment,
     queue: string,
     reporter: ErrorReporter,
-    oldClusters: OldClusters,
     shortage: Shortage,
   ) {
     this.reporter = reporter;
@@ -85,7 +82,6 @@ export class Settler {
       BATCH_RESULT_BYTES_MAX,
       (environment.requestBytesMax ?? Number.POSITIVE_INFINITY) / 2,
     );
-    this.oldClusters = oldClusters;
     this.shortage = shortage;
   }
 
@@ -165,7 +161,7 @@ export class Settler {
       try {
         const result = await this.#request(
           request,
-          release && this.oldClusters.adaptRelease(release),
+          release?.isInterruption ? { ...release, as: 'interrupted' } : release,
         );
         if (release === null) this.shortage.onSuccess();
         const reply =
@@ -177,7 +173,7 @@ export class Settler {
         if (reason.code === 'JOB_LOST') return { lost: request.ids, isInDoubt: doubt !== null };
         if (reason.outcome === 'unknown') doubt ??= reason;
         if (dropRejectedResults(request, reason)) continue;
-        const recovery = this.#findRecovery(request, reason);
+        const recovery = findRecovery(request, reason);
         if (recovery === 'abandon') lease.abandon(reason);
         if (recovery !== 'retry' || lease.signal.aborted) throw doubt ?? reason;
         stall ??= this.reporter.track(
@@ -188,19 +184,6 @@ export class Settler {
         await sleep(this.#environment.clock, this.#findDelayMs(reason, failures));
       }
     }
-  }
-
-  /** After `reject`, the application can settle the job again. After `abandon`, only the lease's end can. */
-  #findRecovery(
-    { op, release, results }: Request,
-    error: RaftmqError,
-  ): 'retry' | 'reject' | 'abandon' {
-    if (results.length > 0 && this.oldClusters.isResultEarly(error)) return 'retry';
-    // The other errors of a transaction are due to the caller's steps.
-    if (op === 'txn') return isTransient(error) ? 'retry' : 'reject';
-    const tooOld = this.oldClusters.findTooOld(release, error);
-    if (tooOld !== null) return tooOld === 'node' ? 'retry' : 'reject';
-    return isFatal(error) ? 'abandon' : 'retry';
   }
 
   #findDelayMs(error: RaftmqError, failures: number): number {
@@ -227,9 +210,16 @@ export class Settler {
   }
 }
 
+/** After `reject`, the application can settle the job again. After `abandon`, only the lease's end can. */
+function findRecovery({ op }: Request, error: RaftmqError): 'retry' | 'reject' | 'abandon' {
+  // The other errors of a transaction are due to the caller's steps.
+  if (op === 'txn') return isTransient(error) ? 'retry' : 'reject';
+  return isFatal(error) ? 'abandon' : 'retry';
+}
+
 /** Replaces the results that may have caused an error, and returns whether there were any. */
 function dropRejectedResults({ results }: Request, error: RaftmqError): boolean {
-  if (!hasPolicy(error, 'splitsBatch') || error.reply.requiresVersion !== undefined) return false;
+  if (!hasPolicy(error, 'splitsBatch')) return false;
   // The results of jobs never make a queue full.
   if (error.code === 'QUEUE_FULL' || !results.some(({ value }) => value)) return false;
   for (const result of results) dropValue(result, error.code);

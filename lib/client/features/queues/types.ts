@@ -40,7 +40,7 @@ export type PublishOptions = RequestOptions & {
   readonly maxAttempts?: number | undefined;
   /**
    * The jobs of a group run one at a time, in the order in which they became due, unless the queue has
-   * `maxRunningPerGroup`. It excludes `replace`, and needs cluster version 10.
+   * `maxRunningPerGroup`. It excludes `replace`.
    */
   readonly group?: string | undefined;
 };
@@ -96,7 +96,7 @@ export type WorkOptions<Value = unknown> = ConsumerOptions<Value> & {
   readonly timeoutMs?: number | undefined;
   /**
    * The most jobs that the worker holds beyond `concurrency`, up to 1,000. It makes short jobs much
-   * faster, but no other worker can start those jobs meanwhile. It needs cluster version 7.
+   * faster, but no other worker can start those jobs meanwhile.
    * @default 0
    */
   readonly prefetch?: number | undefined;
@@ -119,21 +119,21 @@ export type Job<Value = unknown> = {
   readonly attempt: number;
   /**
    * The number of this delivery, from 1. It also counts interruptions and snoozes, so 1 means that no
-   * handler has started this run before. It is undefined below cluster version 8.
+   * handler has started this run before.
    */
-  readonly delivery?: number | undefined;
+  readonly delivery: number;
   /**
    * The tick that this run of a repeating job serves, in epoch milliseconds. It is the same for every
-   * delivery of the run, and differs between runs. It is undefined below cluster version 8.
+   * delivery of the run, and differs between runs.
    */
   readonly tickAt?: number | undefined;
   /** The `key` with which the job was published, if any. */
   readonly key?: string | undefined;
   /** The `group` with which the job was published, if any. */
   readonly group?: string | undefined;
-  /** The limit on the attempts of this job. It is undefined below cluster version 7. */
-  readonly maxAttempts?: number | undefined;
-  /** The time of the publish in epoch milliseconds, unless that was below cluster version 7. */
+  /** The limit on the attempts of this job. */
+  readonly maxAttempts: number;
+  /** The time of the publish in epoch milliseconds. It is undefined if the stored job has no times. */
   readonly publishedAt?: number | undefined;
   /** Aborts before the job can go to another worker. */
   readonly signal: AbortSignal;
@@ -147,7 +147,7 @@ export type Job<Value = unknown> = {
   }) => Promise<void>;
   /**
    * Sets `progress` in the job's record to a value of up to 1,024 bytes. It need not be awaited, and the newest
-   * value wins. It never rejects: the worker passes a failure to `onError`. It needs cluster version 9.
+   * value wins. It never rejects: the worker passes a failure to `onError`.
    */
   readonly progress: (value: unknown) => Promise<void>;
   /**
@@ -182,7 +182,7 @@ export type QueueSettings = {
   readonly keepDead?: { readonly count?: number | undefined; readonly ageMs?: number | undefined };
   /**
    * Keeps acknowledged jobs with their results. The oldest are removed beyond either limit, or when other
-   * jobs need their space. It is absent if none are kept, and needs cluster version 9.
+   * jobs need their space. It is absent if none are kept.
    */
   readonly keepCompleted?: {
     readonly count?: number | undefined;
@@ -192,22 +192,22 @@ export type QueueSettings = {
   readonly redeliver?: boolean;
   /**
    * A period begins with a delivery, and has at most `count` deliveries to all workers together, including
-   * retries. It is absent without a limit, and `null` removes it. It needs cluster version 9.
+   * retries. It is absent without a limit, and `null` removes it.
    */
   readonly rateLimit?: { readonly count: number; readonly periodMs: number };
   /**
    * The queue delivers no job while this many are running on all workers together. It is absent without
-   * a limit, and `null` removes it. It needs cluster version 9.
+   * a limit, and `null` removes it.
    */
   readonly maxRunning?: number;
   /**
    * Replaces the order within each group with a limit: at most this many of its jobs have a turn. It is absent
-   * while groups keep their order, and `null` removes it. It needs cluster version 10.
+   * while groups keep their order, and `null` removes it.
    */
   readonly maxRunningPerGroup?: number;
   /**
    * The name of another queue, which gets `{ queue, id, key, group, attempts, reason, value }` for each new dead
-   * letter. It is absent if there is none, and `null` removes it. It needs cluster version 10.
+   * letter. It is absent if there is none, and `null` removes it.
    */
   readonly deadLetterQueue?: string;
 };
@@ -233,7 +233,7 @@ export type QueueInfo = QueueSettings & {
   readonly suspects: number;
   /** The number of dead letters that crashes have caused. */
   readonly crashed: number;
-  /** The number of repeating jobs. It is absent if there are none, and below cluster version 8. */
+  /** The number of repeating jobs. It is absent if there are none. */
   readonly repeating?: number;
   /** The size that counts against `maxBytes`. */
   readonly bytes: number;
@@ -250,7 +250,7 @@ export type QueueInfo = QueueSettings & {
 
 /**
  * A job as `Queue.get` and `Queue.list` show it. Its times are epoch milliseconds on the leader's clock.
- * The optional fields other than `reason` need cluster version 7, and older jobs may lack them.
+ * A job that was stored before times were recorded has none.
  */
 export type JobRecord<Value = unknown> = {
   readonly id: number;
@@ -279,7 +279,7 @@ export type JobRecord<Value = unknown> = {
   readonly worker?: string;
   /** When the job became a dead letter. */
   readonly failedAt?: number;
-  /** The number of deliveries of the current run. This and the next three fields need cluster version 8. */
+  /** The number of deliveries of the current run. */
   readonly deliveries?: number;
   /** How many shutdowns in a row have interrupted the job, if any have. */
   readonly shutdowns?: number;

@@ -48,7 +48,6 @@ export class Worker {
     this.#spec = spec;
     this.consumer = new Consumer(environment, spec, {
       onDelivery: (delivery) => void this.#processJob(delivery),
-      awaitsQueues: true,
     });
     onAbort(this.signal, () => {
       const { reason } = this.signal;

@@ -84,7 +84,7 @@ export class EventFeeds extends MemberFeeds<EventFeed> {
 }
 
 /**
- * The events of one node. Older nodes have no sync topics, so the probe watches a unique prefix. A node
+ * The events of one node. The probe watches a unique prefix. A node
  * notifies a new prefix at once, and repeats that until the probe ends.
  */
 class EventFeed extends NodeFeed {

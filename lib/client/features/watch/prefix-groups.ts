@@ -15,8 +15,7 @@ type Group = {
   /** The string with which all members start. */
   readonly start: string;
   readonly members: Set<Selector>;
-  /** Null if the group subscribes to `start`, and so also receives the changes of other keys. */
-  readonly bundle: WatchBundle | null;
+  readonly bundle: WatchBundle;
   readonly divider: RangeDivider;
 };
 
@@ -28,18 +27,13 @@ type Group = {
 export class PrefixGroups {
   readonly #subscriber: Subscriber;
   readonly #onRange: OnRange;
-  readonly #bundleContext: BundleContext | null;
+  readonly #bundleContext: BundleContext;
   /** The selectors that have their own subscription, by their first character. */
   readonly #separate = new Map<string, Set<Selector>>();
   /** By the subscribed selector. */
   readonly #groups = new Map<Selector, Group>();
 
-  /** @param bundleContext Null if the cluster has no bundles of watches. */
-  constructor(
-    subscriber: Subscriber,
-    onRange: OnRange,
-    bundleContext: BundleContext | null = null,
-  ) {
+  constructor(subscriber: Subscriber, onRange: OnRange, bundleContext: BundleContext) {
     this.#subscriber = subscriber;
     this.#onRange = onRange;
     this.#bundleContext = bundleContext;
@@ -62,7 +56,7 @@ export class PrefixGroups {
     for (const [subscribed, { members, bundle, divider }] of this.#groups) {
       if (!members.delete(selector)) continue;
       divider.remove(selector);
-      if (members.size >= GROUP_SIZE_MIN) return bundle?.edit(selector, false);
+      if (members.size >= GROUP_SIZE_MIN) return bundle.edit(selector, false);
       this.#closeGroup(subscribed);
       for (const member of members) this.add(member);
       return;
@@ -71,15 +65,14 @@ export class PrefixGroups {
 
   /** Replaces the bundles, whose members the node of a new connection does not know. */
   onConnected(): void {
-    for (const [subscribed, group] of [...this.#groups])
-      if (group.bundle) this.#replaceGroup(subscribed, group);
+    for (const [subscribed, group] of [...this.#groups]) this.#replaceGroup(subscribed, group);
   }
 
   /** Passes on a range of a subscribed selector. */
   divide({ prefix: subscribed, range, confirms }: PrefixRange): void {
     const group = this.#groups.get(subscribed);
     if (group === undefined) return this.#onRange(subscribed, range);
-    if (group.bundle && confirms) {
+    if (confirms) {
       const [count, rev] = confirms;
       const added = group.bundle.confirm(count);
       if (added === null) return this.#replaceGroup(subscribed, group);
@@ -94,16 +87,15 @@ export class PrefixGroups {
     this.#openGroup(start, members);
     for (const selector of members) {
       similar.delete(selector);
-      if (!this.#groups.has(selector)) this.#subscriber.unsubscribe(selector);
+      this.#subscriber.unsubscribe(selector);
     }
   }
 
   #openGroup(start: string, members: Iterable<Selector>): void {
-    const bundle = this.#bundleContext && new WatchBundle(this.#bundleContext);
+    const bundle = new WatchBundle(this.#bundleContext);
     const group: Group = { start, bundle, members: new Set(), divider: new RangeDivider() };
-    const subscribed = bundle?.selector ?? start;
-    this.#groups.set(subscribed, group);
-    this.#subscriber.subscribe(subscribed);
+    this.#groups.set(bundle.selector, group);
+    this.#subscriber.subscribe(bundle.selector);
     for (const selector of members) addMember(group, selector);
   }
 
@@ -119,10 +111,9 @@ export class PrefixGroups {
 }
 
 /** The member of a bundle gets no range until the node has confirmed it. */
-function addMember({ members, bundle, divider }: Group, selector: Selector): void {
+function addMember({ members, bundle }: Group, selector: Selector): void {
   members.add(selector);
-  if (bundle) bundle.edit(selector, true);
-  else divider.add(selector, 0);
+  bundle.edit(selector, true);
 }
 
 /** Returns the longest string with which more than half of the prefixes start. */

@@ -22,8 +22,6 @@ export type Bystander = {
 type SchedulerContext = {
   /** Sends a request, and resolves with its result or its error reply. */
   readonly send: (op: string, args: Arguments) => Promise<WatchQueryReply>;
-  /** Returns whether a `changes` request may list keys and prefixes. */
-  readonly canFilter: () => boolean;
   /** Returns the watches under `prefix` that can use the changes after `since`. */
   readonly findBystanders: (prefix: string, since: number) => readonly Bystander[];
 };
@@ -40,7 +38,7 @@ const POLL_FILTER_ITEMS_MAX = 128;
  * request, so when many watches need changes at once, as after a reconnect, one request serves them
  * all. It lists their keys and prefixes.
  *
- * If they are too many, or the cluster is older, it asks for their common prefix. That reply also goes
+ * If they are too many, it asks for their common prefix. That reply also goes
  * to the watches that have not asked yet, because each would fetch the same changes again.
  */
 export class QueryScheduler {
@@ -91,12 +89,12 @@ export class QueryScheduler {
   }
 
   #sendOne({ query, selector, onReply }: ScheduledQuery): void {
-    const isFiltered = query.kind === 'Changes' && this.#context.canFilter();
+    const isFiltered = query.kind === 'Changes';
     this.#start(this.#send(isFiltered ? filterQuery(query, [selector]) : query), onReply);
   }
 
   #sendMerged(group: ScheduledQuery[]): void {
-    const isFiltered = group.length <= FILTER_ITEMS_MAX && this.#context.canFilter();
+    const isFiltered = group.length <= FILTER_ITEMS_MAX;
     if (isFiltered) this.#changes.push(...group.splice(countFitting(group)));
     const merged = mergeQueries(group.map(({ query }) => query));
     const selectors = group.map(({ selector }) => selector);
@@ -125,8 +123,13 @@ export class QueryScheduler {
     return this.#send(filterQuery(query, selectors));
   }
 
-  #send({ op, args }: WatchQuery): Promise<WatchQueryReply> {
-    return this.#context.send(op, args);
+  /** A filter only saves work, so a query is repeated without one that exceeds a limit of the node. */
+  async #send({ op, args }: WatchQuery): Promise<WatchQueryReply> {
+    const reply = await this.#context.send(op, args);
+    const { keys, prefixes, ...unfiltered } = args;
+    const code = reply !== null && 'code' in reply ? reply.code : null;
+    const isRejected = (keys || prefixes) && (code === 'BAD_REQUEST' || code === 'TOO_LARGE');
+    return isRejected ? this.#context.send(op, unfiltered) : reply;
   }
 
   #start(

@@ -2,12 +2,10 @@ import { isUint } from '../../../protocol/codec.ts';
 import {
   BATCH_TOPIC_PREFIX,
   type DecodedEvent,
-  KEY_TOPIC_PREFIX,
-  PROGRESS_TOPIC_PREFIX,
   parseBatchTopic,
   parseProgressTopic,
 } from '../../../protocol/events.ts';
-import { keySelector, type Selector } from '../../../protocol/selectors.ts';
+import type { Selector } from '../../../protocol/selectors.ts';
 import type { BundleConfirmation } from '../../../protocol/watch-bundles.ts';
 import type { Change } from '../../common/operations.ts';
 
@@ -22,7 +20,7 @@ export type RevisionRange = {
   readonly changes: readonly Change[];
   /**
    * The revisions in the range at which a log entry is known to end, in ascending order. No entry
-   * has changes under the prefix on both sides of such a revision. Older nodes reveal only some.
+   * has changes under the prefix on both sides of such a revision.
    */
   readonly ends: readonly number[];
   /** The size of the event that carried the range. */
@@ -39,10 +37,7 @@ export type PrefixRange = {
 export function extractPrefixRanges(decoded: DecodedEvent, bytes: number): readonly PrefixRange[] {
   const ranges = decodeRanges(decoded, bytes);
   const { confirms } = decoded.event;
-  if (isConfirmation(confirms)) return ranges.map((range) => ({ ...range, confirms }));
-  if (!decoded.topic.startsWith(PROGRESS_TOPIC_PREFIX)) return ranges;
-  // A single key has no such topic, but it is unchanged if everything that starts with it is.
-  return ranges.flatMap((it) => [it, { ...it, prefix: keySelector(it.prefix) }]);
+  return isConfirmation(confirms) ? ranges.map((range) => ({ ...range, confirms })) : ranges;
 }
 
 function isConfirmation(field: unknown): field is BundleConfirmation {
@@ -50,23 +45,14 @@ function isConfirmation(field: unknown): field is BundleConfirmation {
 }
 
 function decodeRanges({ topic, event }: DecodedEvent, bytes: number): readonly PrefixRange[] {
-  const { after, rev, last, key, value, deleted, changes, boundaries } = event;
+  const { after, rev, last, changes } = event;
   const prefix = parseProgressTopic(topic);
   if (prefix !== null)
     return createPrefixRange(prefix, last, rev, { changes: [], ends: [rev as number], bytes });
-  if (topic.startsWith(BATCH_TOPIC_PREFIX)) {
-    if (!Array.isArray(changes) || !changes.every(isChange)) return [];
-    const content = { ...extractEntryEnds(changes, boundaries === true), bytes };
-    return createPrefixRange(parseBatchTopic(topic), after, rev, content);
-  }
-  if (!topic.startsWith(KEY_TOPIC_PREFIX) || !Array.isArray(after) || typeof key !== 'string')
+  if (!topic.startsWith(BATCH_TOPIC_PREFIX) || !Array.isArray(changes) || !changes.every(isChange))
     return [];
-  const change = (deleted === true ? { rev, key, deleted } : { rev, key, value }) as Change;
-  const content = { changes: [change], ends: [], bytes };
-  return after.flatMap((pair: unknown) => {
-    const [prefixBytes, afterRev] = Array.isArray(pair) ? pair : [];
-    return createPrefixRange(bytePrefix(key, prefixBytes), afterRev, rev, content);
-  });
+  const content = { ...extractEntryEnds(changes, true), bytes };
+  return createPrefixRange(parseBatchTopic(topic), after, rev, content);
 }
 
 /**
@@ -106,14 +92,4 @@ function createPrefixRange(
 ): readonly PrefixRange[] {
   if (prefix === null || !isUint(after) || !isUint(upTo) || after > upTo) return [];
   return [{ prefix, range: { after, upTo, ...content } }];
-}
-
-/** Returns the first `bytes` bytes of a key, or null if `bytes` is not a valid length. */
-function bytePrefix(key: string, bytes: unknown): string | null {
-  if (!isUint(bytes)) return null;
-  const start = key.slice(0, bytes);
-  // Fast path for ASCII, where each character is one byte.
-  return Buffer.byteLength(start) === bytes
-    ? start
-    : Buffer.from(key).subarray(0, bytes).toString('utf8');
 }

@@ -15,7 +15,6 @@ export function createWatchManager(coordinator: Coordinator): WatchManager {
       stalls,
       submit: (op, args) => coordinator.submit(op, args, WATCH_QUERY),
       clusterId: () => nodes.cluster.clusterId,
-      clusterVersion: () => nodes.clusterVersion,
       distances: {
         listNearest: (exceptId) => nodes.listNearest(exceptId),
         measure: (id) =>

@@ -4,11 +4,8 @@ import {
   batchTopic,
   type DecodedEvent,
   decodeEvent,
+  EXACT_PROGRESS_TOPIC_PREFIX,
   exactProgressTopic,
-  keyTopic,
-  NODE_PROGRESS_TOPIC,
-  PROGRESS_TOPIC_PREFIX,
-  progressTopic,
   WATCH_STATUS_TOPIC,
 } from '../../../protocol/events.ts';
 import type { ClientAuth } from '../../platform/auth.ts';
@@ -25,19 +22,6 @@ import { DEFAULT_FEED, type FeedStatus } from './watch-state.ts';
 
 /** An event on `WATCH_STATUS_TOPIC`. Its fields have not been validated. */
 export type WatchStatus = DecodedEvent['event'];
-
-/**
- * The topics that a node supports. A connection starts with `periodic`, which every release has. The
- * node's first notifications then reveal whether it has `exact` progress, or is so old that it
- * publishes each change as a separate event.
- */
-type TopicSet = 'exact' | 'periodic' | 'unbatched';
-
-const PREFIX_TOPICS: Readonly<Record<TopicSet, readonly ((prefix: string) => string)[]>> = {
-  exact: [batchTopic, exactProgressTopic],
-  periodic: [batchTopic, progressTopic],
-  unbatched: [batchTopic, progressTopic, keyTopic],
-};
 
 export type EventSubscriberOptions = {
   readonly platform: Platform;
@@ -74,7 +58,7 @@ const QUICK_DIALS_MAX = 5;
 const REDIAL_MS_MAX = 4000;
 /** A longer time between two checks means that this process was busy or paused. */
 const CHECK_GAP_MS_MAX = 400;
-/** The subscriber switches nodes after this long without a status or the node's own progress. */
+/** The subscriber switches nodes after this long without a status. */
 const NODE_TIMEOUT_MS = 1000;
 
 /**
@@ -93,8 +77,7 @@ export class EventSubscriber {
   feed: FeedStatus = DEFAULT_FEED;
   /** Whether the node has confirmed the cluster ID. Until it has, its events are ignored. */
   #isSameCluster = false;
-  #topicSet: TopicSet = 'periodic';
-  /** The last round on `#nodeTopic`, or null if none has arrived. */
+  /** The round of the last status, or null if none has arrived. */
   #round: number | null = null;
   /** The number of connection attempts since the last progress notification. */
   #dialCount = 0;
@@ -120,14 +103,14 @@ export class EventSubscriber {
     if (this.#prefixes.has(prefix)) return;
     if (this.#prefixes.size === 0) this.#resume();
     this.#prefixes.add(prefix);
-    this.#source?.subscribe(this.#topicsFor(prefix));
+    this.#source?.subscribe(topicsFor(prefix));
   }
 
   unsubscribe(prefix: string): void {
     if (!this.#prefixes.delete(prefix)) return;
-    this.#source?.unsubscribe(this.#topicsFor(prefix));
+    this.#source?.unsubscribe(topicsFor(prefix));
     if (this.#prefixes.size > 0) return;
-    this.#source?.unsubscribe([this.#nodeTopic]);
+    this.#source?.unsubscribe([WATCH_STATUS_TOPIC]);
     if (this.#deadlineMs === 0) this.#disconnect();
   }
 
@@ -138,7 +121,7 @@ export class EventSubscriber {
   }
 
   #resume(): void {
-    this.#source?.subscribe([this.#nodeTopic]);
+    this.#source?.subscribe([WATCH_STATUS_TOPIC]);
     this.#round = null;
     this.#behind = null;
     const timeoutMs = this.#isSameCluster ? NODE_TIMEOUT_MS : CONNECT_TIMEOUT_MS;
@@ -178,7 +161,6 @@ export class EventSubscriber {
     this.#source = null;
     this.publisher = null;
     this.#isSameCluster = false;
-    this.#topicSet = 'periodic';
     this.#round = null;
     this.#options.onFeedLost?.();
   }
@@ -217,8 +199,8 @@ export class EventSubscriber {
   #onEvent(topic: Buffer, body: Buffer): void {
     const decoded = decodeEvent(topic, body);
     if (typeof decoded === 'string') return; // Ignore malformed events.
-    if (decoded.topic === this.#nodeTopic) this.#onNodeEvent(decoded.event);
-    else if (decoded.topic.startsWith(PROGRESS_TOPIC_PREFIX)) this.#onPrefixProgress(decoded.event);
+    if (decoded.topic === WATCH_STATUS_TOPIC) this.#onStatus(decoded.event);
+    else if (decoded.topic.startsWith(EXACT_PROGRESS_TOPIC_PREFIX)) this.#onProgress(decoded.event);
     if (!this.#isSameCluster) return;
     // Progress notifications queue behind a burst of changes, which shows that the node is alive.
     this.#deadlineMs = Math.max(
@@ -231,47 +213,21 @@ export class EventSubscriber {
     }
   }
 
-  /** The topic on which the node shows that it is alive, however many prefixes are watched. */
-  get #nodeTopic(): string {
-    return this.#topicSet === 'exact' ? WATCH_STATUS_TOPIC : NODE_PROGRESS_TOPIC;
-  }
-
-  #topicsFor(prefix: string): readonly string[] {
-    return PREFIX_TOPICS[this.#topicSet].map((toTopic) => toTopic(prefix));
-  }
-
   #listTopics(): readonly string[] {
-    const prefixTopics = [...this.#prefixes].flatMap((prefix) => this.#topicsFor(prefix));
-    return prefixTopics.length === 0 ? [] : [this.#nodeTopic, ...prefixTopics];
+    const prefixTopics = [...this.#prefixes].flatMap(topicsFor);
+    return prefixTopics.length === 0 ? [] : [WATCH_STATUS_TOPIC, ...prefixTopics];
   }
 
-  #switchTopics(topicSet: TopicSet): void {
-    if (topicSet === this.#topicSet) return;
-    const previous = new Set(this.#listTopics());
-    this.#topicSet = topicSet;
-    this.#round = null;
-    const added = this.#listTopics().filter((topic) => !previous.delete(topic));
-    // A node tracks a limited number of topics, so the old ones go first. The batch topics stay.
-    this.#source?.unsubscribe([...previous]);
-    this.#source?.subscribe(added);
-  }
-
-  #onNodeEvent(event: WatchStatus): void {
-    const { rev, notified, exact } = event;
+  #onStatus(event: WatchStatus): void {
+    const { rev, notified } = event;
     const round = Number(event['round']);
     const isConsecutive = this.#round !== null && round === this.#round + 1;
     if (this.#round !== null && !isConsecutive) this.#options.onFeedLost?.();
     this.#round = round;
     if (!this.#onProgress(event)) return;
-    if (exact === true) return this.#switchTopics('exact');
     // No notification is repeated, so after a possible loss every watch must reach `rev` by itself.
     const expectedRev = isConsecutive ? notified : rev;
-    if (this.#topicSet === 'exact' && isUint(expectedRev))
-      this.#options.onStatus?.(event, emptyRangeAt(expectedRev));
-  }
-
-  #onPrefixProgress(event: DecodedEvent['event']): void {
-    if (this.#onProgress(event) && event['batches'] !== true) this.#switchTopics('unbatched');
+    if (isUint(expectedRev)) this.#options.onStatus?.(event, emptyRangeAt(expectedRev));
   }
 
   /** Returns whether the node belongs to the watched cluster. */
@@ -286,10 +242,11 @@ export class EventSubscriber {
     const everyMs = typeof every === 'number' && every >= 0 ? every : 0;
     this.#dialCount = 0;
     this.feed = { everyMs, isUnreachable: false };
-    // The oldest nodes publish only the progress of each prefix.
-    const hasNodeTopic = this.#round !== null || this.#topicSet === 'exact';
-    const timeoutMs = hasNodeTopic ? NODE_TIMEOUT_MS : 3 * everyMs + PROGRESS_TIMEOUT_MS;
-    this.#deadlineMs = this.#options.platform.clock.now() + timeoutMs;
+    this.#deadlineMs = this.#options.platform.clock.now() + NODE_TIMEOUT_MS;
     return true;
   }
+}
+
+function topicsFor(prefix: string): readonly string[] {
+  return [batchTopic(prefix), exactProgressTopic(prefix)];
 }

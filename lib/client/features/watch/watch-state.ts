@@ -48,7 +48,7 @@ export type WatchQueryReply =
   Pick<ChangesResult, 'at'> | ChangesPage | RangeResult | ClientErrorReply | null;
 
 export type WatchStateOptions = Omit<WatchSettings, 'prefix' | 'signal'> & {
-  /** For a single key it is the key itself. An older cluster also sends the longer keys. */
+  /** For a single key it is the key itself. Its queries may also return the longer keys. */
   readonly prefix: string;
   readonly deliver: (item: AnyItem, bytes: number) => void;
   /**

@@ -10,13 +10,10 @@ import {
   type WatchOptions,
 } from '../../common/options.ts';
 import { type Arguments, clientError, type Result } from '../../common/request.ts';
-import { ChangeFilters } from '../../compat/change-filters.ts';
-import { supportsWatchSelectors } from '../../compat/versions.ts';
 import type { ClientAuth } from '../../platform/auth.ts';
 import type { Platform } from '../../platform/platform.ts';
 import { type ClientClock, every } from '../../time/clock.ts';
 import type { Stall, StallReporter } from '../../time/stalls.ts';
-import type { BundleContext } from './bundle.ts';
 import type { AnyItem } from './items.ts';
 import { PrefixGroups } from './prefix-groups.ts';
 import type { Distances, PublisherAddress } from './publisher-choice.ts';
@@ -35,8 +32,6 @@ export type WatchContext = {
   readonly submit: SubmitRequest;
   readonly closure?: Closure | undefined;
   readonly clusterId: () => number | null;
-  /** The highest cluster version that a node has reported, or 0. */
-  readonly clusterVersion: () => number;
   readonly distances?: Distances;
   readonly locateEvents?: (member: Member) => string;
   /** Called for each status of the node whose events the watches receive. */
@@ -59,10 +54,7 @@ export class WatchManager {
   readonly #stall: Stall;
   readonly #eventEndpoints: readonly string[] | null;
   readonly #subscriber: EventSubscriber;
-  readonly #bundleContext: BundleContext;
-  #groups: PrefixGroups;
-  /** Whether the subscriptions use single keys and bundles. Otherwise they use only prefixes. */
-  #usesSelectors = false;
+  readonly #groups: PrefixGroups;
   readonly #queries: QueryScheduler;
   readonly #watches = new Set<ActiveWatch>();
   readonly #bySelector = new Map<Selector, Set<ActiveWatch>>();
@@ -82,12 +74,8 @@ export class WatchManager {
     this.#clock = platform.clock;
     this.#stall = stalls.track('watch', 'a watch');
     this.#eventEndpoints = settings.eventEndpoints ?? null;
-    const filters = new ChangeFilters(context.clusterVersion, (op, args) =>
-      this.#request(op, args),
-    );
     this.#queries = new QueryScheduler({
-      send: (op, args) => filters.send(op, args) as Promise<WatchQueryReply>,
-      canFilter: () => filters.mayBeSupported,
+      send: (op, args) => this.#request(op, args) as Promise<WatchQueryReply>,
       findBystanders: (prefix, since) => this.#findBystanders(prefix, since),
     });
     this.#subscriber = new EventSubscriber({
@@ -113,29 +101,15 @@ export class WatchManager {
         for (const { state } of this.#watches) state.onFeedLost();
       },
     });
-    this.#bundleContext = {
-      random: () => platform.random(),
-      defer: (task) => platform.clock.next(task),
-      send: (topic) => this.#subscriber.send(topic),
-    };
-    this.#groups = this.#createGroups();
-  }
-
-  #createGroups(): PrefixGroups {
-    return new PrefixGroups(
+    this.#groups = new PrefixGroups(
       this.#subscriber,
       (selector, range) => this.#onRange(this.#bySelector.get(selector) ?? [], range),
-      this.#usesSelectors ? this.#bundleContext : null,
+      {
+        random: () => platform.random(),
+        defer: (task) => platform.clock.next(task),
+        send: (topic) => this.#subscriber.send(topic),
+      },
     );
-  }
-
-  /** Subscribes again if the cluster version has changed the topics that its nodes have. */
-  #followClusterVersion(): void {
-    if (this.#usesSelectors === supportsWatchSelectors(this.#context.clusterVersion())) return;
-    for (const watch of this.#watches) this.#unsubscribe(watch);
-    this.#usesSelectors = !this.#usesSelectors;
-    this.#groups = this.#createGroups();
-    for (const watch of this.#watches) this.#subscribe(watch);
   }
 
   /** @throws {ConfigError} If an option is invalid. */
@@ -178,7 +152,6 @@ export class WatchManager {
   ): Promise<readonly PublisherAddress[]> {
     // The request also establishes the cluster ID, against which events are checked.
     const { members } = (await this.#context.submit('members', {})) as MembersResult;
-    this.#followClusterVersion();
     return (
       this.#eventEndpoints?.map((events, id) => ({ id, events })) ??
       members.map((member) => ({ id: member.id, events: locate(member) }))
@@ -194,13 +167,13 @@ export class WatchManager {
   }
 
   #subscribe(watch: ActiveWatch): void {
-    const selector = this.#usesSelectors ? watch.selector : watch.prefix;
+    const { selector } = watch;
     if (!this.#bySelector.has(selector)) this.#groups.add(selector);
     this.#bySelector.set(selector, (this.#bySelector.get(selector) ?? new Set()).add(watch));
   }
 
   #unsubscribe(watch: ActiveWatch): void {
-    const selector = this.#usesSelectors ? watch.selector : watch.prefix;
+    const { selector } = watch;
     const watches = this.#bySelector.get(selector);
     if (!watches?.delete(watch) || watches.size > 0) return;
     this.#bySelector.delete(selector);
@@ -208,7 +181,6 @@ export class WatchManager {
   }
 
   #add(watch: ActiveWatch): void {
-    this.#followClusterVersion();
     this.#watches.add(watch);
     this.#subscribe(watch);
     watch.resolveReadyIfKnown();
@@ -230,7 +202,6 @@ export class WatchManager {
 
   #tick(): void {
     const now = this.#clock.now();
-    this.#followClusterVersion();
     this.#subscriber.checkPublisher(now);
     for (const watch of this.#watches) {
       watch.state.observeClusterRev(this.#clusterRev, now);

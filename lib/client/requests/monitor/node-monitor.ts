@@ -14,6 +14,7 @@ import { Redialer } from '../../connections/redialer.ts';
 import { StateTracker } from '../../connections/state.ts';
 import type { Platform } from '../../platform/platform.ts';
 import type { Dispatcher } from '../dispatcher.ts';
+import { isVersionSupported } from '../version-check.ts';
 import { PollSchedule } from './poll-schedule.ts';
 import type { MonitorContext } from './status-poller.ts';
 import { StatusPoller } from './status-poller.ts';
@@ -182,9 +183,7 @@ export class NodeMonitor {
   }
 
   #onStatus(connection: Connection, status: Status, askedAtMs: number): void {
-    connection.supportsMultiRequest = status.packed === true;
-    connection.supportsChannels = status.channels === true;
-    connection.supportsBundles = status.bundles === true;
+    connection.hasChannels = status.channels === true;
     connection.quorumId = status.quorumId ?? null;
     for (const op of status.customWrites ?? []) this.#dispatcher.customWrites.add(op);
     const previousClusterId = this.#nodes.cluster.clusterId;
@@ -205,6 +204,8 @@ export class NodeMonitor {
     this.#dispatcher.lifecycle.queue.scheduleFlush();
     if (clusterMatch !== 'same') return;
     this.#dispatcher.onStatus(status);
+    // Only a later status can release the requests that wait for the version of a new cluster.
+    if (!isVersionSupported(this.#nodes) && this.#dispatcher.isBusy) this.#leaderSearch.start();
     if (canServe(connection)) this.#leaveUnreadyNodes(askedAtMs);
     this.#advanceFirstContact(status, askedAtMs);
     if (this.#nodes.connections.isNewerMembership(status.membersIndex ?? -1))

@@ -46,9 +46,8 @@ export class StatusPoller {
     const cancelTimer = platform.clock.after(settings.silenceMs, allowNextPoll);
     const { queue, session } = dispatcher.lifecycle;
     const withOffer = (queue.firstContact.isPending && session.wantsOffer) || undefined;
-    const args = connection.rejectsPollArguments ? {} : { mark: poll.mark, withOffer };
     dispatcher
-      .submit('status', args, this.#pollOptions, connection)
+      .submit('status', { mark: poll.mark, withOffer }, this.#pollOptions, connection)
       .finally(() => {
         cancelTimer();
         allowNextPoll();
@@ -63,7 +62,6 @@ export class StatusPoller {
           if (!(reason instanceof RaftmqError)) throw reason;
           if (!isSameEpoch() || reason.code === 'TIMEOUT') return;
           connection.detector.onAnswered(poll);
-          if (reason.code === 'BAD_REQUEST') connection.rejectsPollArguments = true;
           // Any authenticated client may request the status, so the node no longer accepts the
           // credentials of this connection.
           if (reason.code === 'UNAUTHORIZED') connection.redial();

@@ -1,8 +1,7 @@
-import { BEHIND_MAX, encodeBehind } from '../../../protocol/client/behind.ts';
+import { encodeBehind } from '../../../protocol/client/behind.ts';
 import { findOperation } from '../../../protocol/client/operations.ts';
 import type { RequestRouting } from '../../../protocol/client/request.ts';
 import type { Arguments } from '../../common/request.ts';
-import type { OrderSupport } from '../../compat/versions.ts';
 import type { Platform } from '../../platform/platform.ts';
 import type { CallPosition, ClientRequest, RequestSettlement } from '../pending-request.ts';
 import { type ClientRequestSpec, isRenewal } from '../request-spec.ts';
@@ -13,6 +12,15 @@ import { OrderPosition } from './position.ts';
 
 /** The session of a request: its ID, `next` while it has yet to get one, or null if it uses none. */
 type Session = number | 'next' | null;
+
+/**
+ * Whether the cluster keeps calls in order while several are in flight.
+ *
+ * - `unknown`: no request has been sent yet, and all calls wait for the earlier ones.
+ * - `none`: a custom state machine does not. Only gets wait, because each write would otherwise cost a round trip.
+ * - `full`: the key-value database has `behind` and `get.logged`.
+ */
+export type OrderSupport = 'unknown' | 'none' | 'full';
 
 type OrderContext = LoggedReadContext &
   Pick<Platform, 'clock' | 'onError'> & {
@@ -147,7 +155,7 @@ export class CallOrder {
 
   /** Returns the field `behind` for a numbered write that is not held. */
   findBehind({ earlier }: CallPosition): RequestRouting['behind'] {
-    if (earlier.length === 0 || !this.#canPipeline) return undefined;
+    if (earlier.length === 0 || this.support !== 'full') return undefined;
     return encodeBehind(earlier.map(seqOf));
   }
 
@@ -174,35 +182,27 @@ export class CallOrder {
   }
 
   onSettled(pending: ClientRequest, position: CallPosition, settlement: RequestSettlement): void {
-    if ('result' in settlement && position.line) {
+    if ('result' in settlement && position.line)
       position.line.repliedAtMs = this.#context.clock.now();
-      if (this.support === 'writes' && position.gets?.has(pending))
-        this.#loggedReads.txnReads.onResult(position, settlement.result);
-    }
     position.held?.delete(pending);
     position.gets?.delete(pending);
     if (position.write === pending) {
       // The position may outlast the write, and must not retain its value.
       position.write = null;
-      if (position.isRead) this.#onLoggedReadSettled(position, pending.spec.op, settlement);
+      if (position.isRead) this.#onLoggedReadSettled(position, settlement);
     }
     this.leave(position);
   }
 
-  get #canPipeline(): boolean {
-    return this.support === 'full' || this.support === 'writes';
-  }
-
   /** Returns an earlier position for which a request in this session has to wait, or null. */
   #findBlocker({ earlier }: CallPosition, session: Session): CallPosition | null {
-    const countMax = this.support === 'full' ? Number.POSITIVE_INFINITY : BEHIND_MAX;
     // The newest usually ends last, so waiting for it first needs the fewest checks.
     for (let i = earlier.length - 1; i >= 0; i -= 1) {
       const other = earlier[i] as CallPosition;
       if (other.hasEnded) {
         const last = earlier.pop() as CallPosition;
         if (last !== other) earlier[i] = last;
-      } else if (earlier.length - i > countMax || !this.#canGoBehind(other, session)) return other;
+      } else if (!this.#canGoBehind(other, session)) return other;
     }
     return null;
   }
@@ -212,7 +212,7 @@ export class CallOrder {
     const { state, sessionFields } = write;
     // The session numbers its waiting writes in order, and each is checked again with its number.
     if (state.name === 'awaitingSession') return session === 'next';
-    if (!this.#canPipeline || sessionFields === null) return false;
+    if (this.support !== 'full' || sessionFields === null) return false;
     if (session !== 'next' && session !== sessionFields.session) return false;
     if (state.name === 'queued') return line?.mayFollow(depth) === true;
     return state.name === 'sent' && line?.mayFollow(depth, state.sentAtMs) === true;
@@ -283,16 +283,14 @@ export class CallOrder {
     const { gets, write, hasLater, earlier } = position;
     if (!gets?.size || write !== null || !this.#context.hasSessions()) return;
     const followsWrite = this.#findBlocker(position, 'next') === null && earlier.length > 0;
-    if (this.support === 'writes' && followsWrite && hasLater)
-      this.#loggedReads.startAsTxn(position);
     // Gets that only follow a logged read wait for it, or else a busy reader would never leave the log.
-    else if (this.support === 'full' && (hasLater || (followsWrite && !earlier[0]?.isRead)))
+    if (this.support === 'full' && (hasLater || (followsWrite && !earlier[0]?.isRead)))
       this.#loggedReads.start(position);
   }
 
   /** The gets that their logged read does not settle become ordinary reads. */
-  #onLoggedReadSettled(position: CallPosition, op: string, settlement: RequestSettlement): void {
-    this.#loggedReads.onSettled(position, op, settlement);
+  #onLoggedReadSettled(position: CallPosition, settlement: RequestSettlement): void {
+    this.#loggedReads.onSettled(position, settlement);
     if ('error' in settlement) {
       position.gets = null;
       this.#schedule(position);
@@ -323,7 +321,7 @@ function seqOf({ write }: CallPosition): number {
 }
 
 /**
- * A write has to wait for the reply to a get that has no logged read, as on an older cluster or without a
+ * A write has to wait for the reply to a get that has no logged read, as without a
  * session. The client's later writes then wait with it. Otherwise a get anywhere in the application would
  * let the release of a lock, or a publish, leave before a put that was called first. Only first attempts
  * wait here, so this is no guarantee during a failover.

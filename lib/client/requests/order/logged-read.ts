@@ -5,7 +5,6 @@ import { Raw } from '../../../protocol/msgpack/raw.ts';
 import { type ClientErrorReply, clientErrorReply } from '../../common/error.ts';
 import type { Arguments, Result, SubmitOptions } from '../../common/request.ts';
 import type { CallPosition, ClientRequest, RequestSettlement } from '../pending-request.ts';
-import { TxnReads } from './compat/txn-reads.ts';
 import type { LoggedGetOptions } from './gets.ts';
 
 export type LoggedReadContext = {
@@ -28,7 +27,6 @@ const VALUE_GONE = clientErrorReply(
  * request of its own, so that the timeout or the signal of a get cannot disturb that write.
  */
 export class LoggedReads {
-  readonly txnReads = new TxnReads();
   readonly #context: LoggedReadContext;
 
   constructor(context: LoggedReadContext) {
@@ -37,16 +35,6 @@ export class LoggedReads {
 
   /** Submits the logged read of a position, which becomes its `write`. */
   start(position: CallPosition): void {
-    this.#submit(position, LOGGED_GET, { key: position.named });
-  }
-
-  /** Like `start`, for cluster version 9. It does nothing unless that is safe. */
-  startAsTxn(position: CallPosition): void {
-    const then = [{ op: 'get', key: position.named }];
-    if (this.txnReads.reserve(position)) this.#submit(position, 'txn', { then });
-  }
-
-  #submit(position: CallPosition, op: string, args: Arguments): void {
     // The gets may have longer timeouts than this request.
     const resendUntil = {
       get aborted(): boolean {
@@ -56,20 +44,17 @@ export class LoggedReads {
     const part = { position, isLast: true };
     const options = { builtIn: true, isUnlimited: true, resendUntil, part };
     // `onSettled` gets the outcome, before any caller can run.
-    this.#context.submit(op, args, options).catch(() => {});
+    this.#context.submit(LOGGED_GET, { key: position.named }, options).catch(() => {});
   }
 
   /**
    * Passes the outcome of a logged read to its gets. After a result, only those remain that require a later
    * revision. After an error, they all remain if an ordinary read can still give them the right value.
    */
-  onSettled(position: CallPosition, op: string, settlement: RequestSettlement): void {
+  onSettled(position: CallPosition, settlement: RequestSettlement): void {
     const gets = position.gets?.list() ?? [];
-    this.txnReads.release(position);
-    if ('result' in settlement) {
-      const { result } = settlement;
-      this.#answer(gets, op === 'txn' ? (result['results'] as [Result])[0] : result);
-    } else if (position.isFollowed && settlement.error.outcome === 'unknown') {
+    if ('result' in settlement) this.#answer(gets, settlement.result);
+    else if (position.isFollowed && settlement.error.outcome === 'unknown') {
       const { error } = settlement;
       const isGone = isReplyEvicted(error) || error.code === 'SESSION_EXPIRED';
       for (const [get] of gets) this.#context.fail(get, isGone ? VALUE_GONE : error);

@@ -88,14 +88,3 @@ for (const [name, fields] of Object.entries(NEWS)) {
     t.pass();
   });
 }
-
-test('a watch stays on the topics of older releases if its node lacks exact progress', async (t) => {
-  const { client, other, spy } = await start(t, 1);
-  spy.alter = (_, { exact: __, ...event }) => event as Event;
-  const watch = client.watch({ prefix: 'a' });
-  await eventually(() => spy.traffic.filter((topic) => topic === 'watch.progress').length > 3);
-  const { rev } = await other.put('b', 1);
-  await eventually(() => watch.rev === rev);
-  const topics = new Set(spy.traffic.filter((it) => it !== 'request'));
-  t.deepEqual([...topics].sort(), ['mark.a', 'watch.progress']);
-});

@@ -6,7 +6,7 @@ import type { PrefixRange } from '../../../../lib/client/features/watch/revision
 import { EventSubscriber } from '../../../../lib/client/features/watch/subscriber.ts';
 import { ClientAuth } from '../../../../lib/client/platform/auth.ts';
 import { SYSTEM_PLATFORM } from '../../../../lib/client/platform/system-platform.ts';
-import { encodeEvent } from '../../../../lib/protocol/events.ts';
+import { encodeEvent, exactProgressTopic } from '../../../../lib/protocol/events.ts';
 import { eventually } from '../../../support/wait.ts';
 import { unusedEndpoint } from '../fake-node.ts';
 
@@ -29,7 +29,7 @@ class FakePublisher {
   #publish(): void {
     if (this.isSilent) return;
     const event = { node: this.id, at: 0, seq: 1, rev: this.rev, last: 0, every: 5 };
-    for (const topic of ['mark.a', 'mark.ab', 'kv.a']) {
+    for (const topic of [exactProgressTopic('a'), exactProgressTopic('ab'), 'kv.a']) {
       void this.#socket.send([topic, encodeEvent(event)]);
     }
   }

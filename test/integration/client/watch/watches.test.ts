@@ -10,9 +10,10 @@ import { SYSTEM_PLATFORM } from '../../../../lib/client/platform/system-platform
 import { StallReporter } from '../../../../lib/client/time/stalls.ts';
 import {
   encodeEvent,
-  NODE_PROGRESS_TOPIC,
-  progressTopic,
+  exactProgressTopic,
+  WATCH_STATUS_TOPIC,
 } from '../../../../lib/protocol/events.ts';
+import { keySelector } from '../../../../lib/protocol/selectors.ts';
 import { ConfigError } from '../../../../lib/util/errors.ts';
 import { eventually } from '../../../support/wait.ts';
 
@@ -36,8 +37,6 @@ function createManager(submit: SubmitRequest): WatchManager {
     submit,
     auth: new ClientAuth(),
     clusterId: () => null,
-    // The stub node has neither bundles nor topics for single keys.
-    clusterVersion: () => 8,
   });
 }
 
@@ -109,11 +108,9 @@ test('the default watch options select all keys, starting now', (t) => {
 
 test('malformed events produce no revision ranges', (t) => {
   const events: readonly [topic: string, fields: object][] = [
-    ['mark.a', { rev: 4, last: 9 }],
-    ['mark.a', { rev: 'x', last: 0 }],
-    ['mark.a', { rev: -1, last: -2 }],
-    ['kv.a', { rev: 4, key: 'a', after: [1, [1], [1, 9], ['a', 1], null] }],
-    ['kv.a', { rev: 4, key: 5, after: [[1, 2]] }],
+    [exactProgressTopic('a'), { rev: 4, last: 9 }],
+    [exactProgressTopic('a'), { rev: 'x', last: 0 }],
+    [exactProgressTopic('a'), { rev: -1, last: -2 }],
     ['batch.1.a', { rev: 4, after: 9, changes: [] }],
     ['batch.1.a', { rev: 4, after: 1, changes: [{ rev: 4 }] }],
     ['batch.1.a', { rev: 4, after: 1, changes: [null] }],
@@ -134,19 +131,17 @@ const KEY_COUNT = 200;
  * Watches each of many keys, and then deletes them all in one log entry whose events are dropped.
  * The node announces a rotation of an hour, so the watches cannot recover by polling.
  */
-async function dropEvents(t: ExecutionContext, isGrouped = false) {
+async function dropEvents(t: ExecutionContext) {
   const socket = new XPublisher({ linger: 0, sendTimeout: 0, sendHighWaterMark: 0 });
   await socket.bind('tcp://127.0.0.1:*');
-  const keys = Array.from(
-    { length: KEY_COUNT },
-    (_, i) => `${isGrouped || i % 2 ? 'k' : 'l'}/${i}/`,
-  );
+  const keys = Array.from({ length: KEY_COUNT }, (_, i) => `${i % 2 ? 'k' : 'l'}/${i}/`);
   const node = { rev: 0, round: 0, queries: 0 };
   const publish = (topic: string, fields: object): void => {
-    const header = { node: 1, at: 0, seq: 1, rev: node.rev, every: 3_600_000, batches: true };
+    const header = { node: 1, at: 0, seq: 1, rev: node.rev, every: 3_600_000 };
     void socket.send([topic, encodeEvent({ ...header, ...fields })]);
   };
-  const publishRound = (): void => publish(NODE_PROGRESS_TOPIC, { round: ++node.round });
+  const publishRound = (): void =>
+    publish(WATCH_STATUS_TOPIC, { round: ++node.round, notified: 0 });
   const timer = setInterval(publishRound, 20);
   const submit: SubmitRequest = async (op, { prefix, since }) => {
     if (op === 'members') return { members: [{ id: 1, events: socket.lastEndpoint }] };
@@ -166,14 +161,14 @@ async function dropEvents(t: ExecutionContext, isGrouped = false) {
     socket.close();
   });
   const watches = keys.map((key) => manager.open({ key }));
-  // Each watch or group subscribes to two topics, and the client to one more.
-  for (let i = 0; i <= 2 * (isGrouped ? 1 : KEY_COUNT); i += 1) await socket.receive();
+  // Each watch subscribes to two topics, and the client to one more.
+  for (let i = 0; i <= 2 * KEY_COUNT; i += 1) await socket.receive();
   await Promise.all(watches.map(({ ready }) => ready));
   // A client can miss a round only after it has seen one.
   publishRound();
   node.rev = 1;
   keys.unshift('other');
-  for (const key of isGrouped ? ['k/'] : keys) publish(progressTopic(key), { last: 0 });
+  for (const key of keys) publish(exactProgressTopic(keySelector(key)), { last: 0 });
   await eventually(() => watches.every(({ rev }) => rev === 1));
   Object.assign(node, { rev: keys.length, queries: 0 });
   const expectDeletes = async (): Promise<void> => {
@@ -185,24 +180,11 @@ async function dropEvents(t: ExecutionContext, isGrouped = false) {
     );
     t.true(node.queries < KEY_COUNT / 4, `${node.queries} queries`);
   };
-  return { node, keys, publish, expectDeletes };
+  return { node, expectDeletes };
 }
 
 test('all watches fetch their changes together if a round of progress events is missing', async (t) => {
   const { node, expectDeletes } = await dropEvents(t);
   node.round += 1;
-  await expectDeletes();
-});
-
-test('the changes that some watches fetch after dropped events also reach the others', async (t) => {
-  const { keys, publish, expectDeletes } = await dropEvents(t);
-  for (const [i, key] of keys.slice(0, KEY_COUNT / 2).entries())
-    publish(progressTopic(key), { last: i + 1 });
-  await expectDeletes();
-});
-
-test('the watches of a group fetch their changes if its progress reveals dropped events', async (t) => {
-  const { node, publish, expectDeletes } = await dropEvents(t, true);
-  publish(progressTopic('k/'), { last: node.rev });
   await expectDeletes();
 });

@@ -60,12 +60,12 @@ export const RECIPE_PROMISES = {
   'read-all-ignores-changes-between-pages': replace(
     () => import('../../../../lib/client/calls/read-all.ts'),
     {
-      readAll: (readAll, context, options) => {
-        const request: typeof context.request = async (op, args) => ({
-          ...(await context.request(op, args)),
+      readAll: (readAll, send, options) => {
+        const request: typeof send = async (op, args) => ({
+          ...(await send(op, args)),
           ...(op === 'changes' && { changes: [], more: false }),
         });
-        return readAll(patch(context, { request }), options);
+        return readAll(request, options);
       },
     },
   ),

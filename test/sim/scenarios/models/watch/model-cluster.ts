@@ -21,16 +21,12 @@ export type Event = {
 class ModelNode {
   rev = 0;
   readonly #cluster: ModelCluster;
-  readonly isBatching: boolean;
   #progress = new WatchProgress<Change>(0);
   #progressTopics: readonly string[] = [];
   #batched: readonly string[] = [];
 
-  /** @param isBatching False models an older node that publishes each change separately, and
-   * does not mark the end of a log entry. */
-  constructor(cluster: ModelCluster, isBatching: boolean) {
+  constructor(cluster: ModelCluster) {
     this.#cluster = cluster;
-    this.isBatching = isBatching;
   }
 
   subscribe(prefixes: readonly string[]): void {
@@ -42,13 +38,12 @@ class ModelNode {
   apply(count: number): readonly Event[] {
     this.#progress.setSubscriptions(this.#progressTopics, this.#batched, []);
     const end = this.#cluster.entryEnd(this.rev + count);
-    const each = this.#cluster.changeLog.slice(this.rev, end).map((change) => {
+    for (const change of this.#cluster.changeLog.slice(this.rev, end)) {
       this.rev = change.rev;
-      const after = this.#progress.record(change);
-      return createEvent(`kv.${change.key}`, after.length === 0 ? change : { ...change, after });
-    });
+      this.#progress.record(change);
+    }
     // Each batch is split after its first change, as a large one would be.
-    const batches = this.#progress.drainBatches().flatMap(({ prefix, after, changes }) => {
+    return this.#progress.drainBatches().flatMap(({ prefix, after, changes }) => {
       const [first, ...rest] = this.#cluster.markEntries(changes) as [Change, ...Change[]];
       const part = (after: number, changes: readonly Change[]): Event =>
         createEvent(batchTopic(prefix), {
@@ -59,7 +54,6 @@ class ModelNode {
         });
       return [part(after, [first]), ...(rest.length > 0 ? [part(first.rev, rest)] : [])];
     });
-    return this.isBatching ? batches : each;
   }
 
   /** Installs a snapshot of the latest state, which publishes no events for the skipped changes. */
@@ -97,7 +91,7 @@ export class ModelCluster {
   readonly #continued = new Set<number>();
 
   constructor(count: number) {
-    this.nodes = Array.from({ length: count }, (_, i) => new ModelNode(this, i !== 1));
+    this.nodes = Array.from({ length: count }, () => new ModelNode(this));
   }
 
   node(id: number): ModelNode {
@@ -145,11 +139,8 @@ export class ModelCluster {
       const { oldest } = this;
       return { ok: false, code: 'COMPACTED', outcome: 'rejected', message: 'gone', oldest };
     }
-    // An older node treats a single key as a prefix.
-    const served = this.node(id).isBatching ? selector : args.prefix;
-    const all = this.changes(served, since).filter(({ rev }) => rev <= at);
+    const all = this.changes(selector, since).filter(({ rev }) => rev <= at);
     const more = all.length > limit;
-    if (!this.node(id).isBatching) return { changes: all.slice(0, limit), at, more };
     return { changes: this.markEntries(all).slice(0, limit), at, more, boundaries: true };
   }
 

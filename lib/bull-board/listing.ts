@@ -1,4 +1,4 @@
-import type { JobRecord, JobState, Queue, RaftmqError } from '../client/client.ts';
+import type { JobRecord, JobState, Queue } from '../client/client.ts';
 import { BoardJob } from './job.ts';
 import { findState } from './statuses.ts';
 
@@ -19,38 +19,14 @@ export async function listRecords(
   end: number,
 ): Promise<JobRecord[]> {
   const range = { offset: start, limit: end < 0 ? undefined : end - start + 1 };
-  const readPage = (state: JobState): Promise<JobRecord[]> =>
-    state === 'dead'
-      ? listDead(queue, range)
-      : toArray(queue.list({ state, reverse: state === 'completed', ...range }));
+  const readPage = (state: JobState): Promise<JobRecord[]> => {
+    const order = { newestFirst: state === 'dead', reverse: state === 'completed' };
+    return Array.fromAsync(queue.list({ state, ...order, ...range }));
+  };
   const states = statuses.flatMap((status) => findState(status) ?? []);
-  // A cluster that has not been upgraded rejects the state `completed`.
-  const hasCompleted = states.includes('completed') && (await queue.info()).completed > 0;
-  const pages = await Promise.all(
-    states.filter((state) => state !== 'completed' || hasCompleted).map(readPage),
-  );
+  const pages = await Promise.all(states.map(readPage));
   // A job that changes its state meanwhile can be on two pages.
   return [...new Map(pages.flat().map((job) => [job.id, job])).values()];
-}
-
-/** Starts with the newest failure, or below cluster version 10 with the highest ID. */
-async function listDead(
-  queue: Queue,
-  range: { readonly offset: number; readonly limit: number | undefined },
-): Promise<JobRecord[]> {
-  try {
-    return await toArray(queue.list({ state: 'dead', newestFirst: true, ...range }));
-  } catch (reason) {
-    // A mistake in the range fails again, with its own error.
-    if ((reason as RaftmqError).code !== 'BAD_REQUEST') throw reason;
-    return await toArray(queue.list({ state: 'dead', reverse: true, ...range }));
-  }
-}
-
-async function toArray(records: AsyncIterable<JobRecord>): Promise<JobRecord[]> {
-  const array: JobRecord[] = [];
-  for await (const record of records) array.push(record);
-  return array;
 }
 
 export async function promoteDelayed(queue: Queue): Promise<void> {

@@ -130,7 +130,7 @@ export class DashboardModel {
     if (node.id === this.hello?.node) return this.isConnected;
     const lostAt = this.#disconnectedAt.get(node.id);
     if (this.now - node.lastReportAt > REPORT_TIMEOUT_MS) {
-      // Older versions send no reports, so rely on the state of the peer connection.
+      // Until its first report arrives, the state of the peer connection decides.
       return node.report === null && this.localNode?.report?.links.includes(node.id) === true;
     }
     return lostAt === undefined || node.lastReportAt > lostAt + LATE_REPORT_MS;
@@ -182,7 +182,7 @@ export class DashboardModel {
 
   /**
    * How many more voters can fail without affecting writes. Negative if quorum is already lost. The
-   * leader judges that, but an older one does not, and its report may predate a failure.
+   * leader judges that, but its report may predate a failure.
    */
   get failuresTolerated(): number {
     const reported = this.leader?.report?.health?.failuresTolerated ?? Number.POSITIVE_INFINITY;

@@ -156,7 +156,7 @@ function describeProgress(node: NodeModel, role: DisplayRole, { lag, model }: Ro
     if (!report) return 'no report received';
     return `last seen ${formatDuration(Math.max(1000, model.now - lastReportAt))} ago`;
   }
-  if (!report) return 'no reports (older version)';
+  if (!report) return 'no report yet';
   if (role === 'leader') return `last index ${formatInteger(report.last)}`;
   if (model.leader === null) return 'no leader';
   if (lag === 0) return 'up to date';

@@ -155,14 +155,12 @@ function renderRetention(state: string, { info }: Listing): TemplateResult | typ
   return html`<p class="legend">This queue keeps ${jobs}${time}.</p>`;
 }
 
-/** Completed and dead jobs do not repeat, and an older cluster cannot keep the jobs that do. */
+/** Completed and dead jobs do not repeat. */
 function describePurge(
   state: string,
-  { repeating }: Listing['info'],
 ): readonly [description: string, options: string] {
   const [description, options] = [`Remove all ${state} jobs`, `--purge --state ${state}`];
   if (state === 'dead' || state === 'completed') return [description, options];
-  if (repeating === undefined) return [`${description}, including repeating ones`, options];
   return [`${description} that do not repeat`, `${options} --keep-repeating`];
 }
 
@@ -191,7 +189,7 @@ function renderCommands(
     ...(jobs.some((it) => it.state === 'delayed')
       ? ([['Make a job ready now', '--promote ID']] as const)
       : []),
-    ...(isByState(query) && shownState ? [describePurge(shownState, info)] : []),
+    ...(isByState(query) && shownState ? [describePurge(shownState)] : []),
     ['Change the settings', `--max-attempts ${info.maxAttempts} --backoff ${info.backoff}`],
   ];
   return html`<section aria-labelledby="commands-title">

@@ -4,19 +4,15 @@ import { type Message, parseProcessId } from './frames.ts';
 
 /** An awaited message counts as lost if nothing arrives from its sender for this many checks. */
 const AWAITED_CHECKS_MAX = 3;
-/** A replica sends a heartbeat every five seconds, and is forgotten after this many silent checks. */
-export const FORGET_CHECKS = 60;
 
 type Numbered = Required<Message>;
 
 type Sender = {
-  /** The roster tracks the silence of a sender that names its process. */
-  readonly processId: string | null;
+  readonly processId: string;
   /** The `seq` of the last message that has arrived. */
   seq: number;
   readonly held: Numbered[];
   awaitedChecks: number;
-  silentChecks: number;
 };
 
 export type OrderListener = {
@@ -49,10 +45,7 @@ export class CausalOrder {
 
   /** Whether `check` has nothing to count. */
   get isIdle(): boolean {
-    return (
-      this.#blocked.size === 0 &&
-      [...this.#senders.values()].every(({ processId }) => processId !== null)
-    );
+    return this.#blocked.size === 0;
   }
 
   /** Adds `seq` and `after` to an outgoing message, and uses them up unless `encode` throws. */
@@ -71,7 +64,6 @@ export class CausalOrder {
       seq,
       held: [],
       awaitedChecks: 0,
-      silentChecks: 0,
     };
     this.#senders.set(uid, sender);
     this.markAlive(uid);
@@ -92,7 +84,6 @@ export class CausalOrder {
     const sender = this.#senders.get(uid);
     if (sender === undefined) return false;
     sender.awaitedChecks = 0;
-    sender.silentChecks = 0;
     return true;
   }
 
@@ -101,13 +92,7 @@ export class CausalOrder {
     const awaited = new Set(
       [...this.#blocked].map(({ held }) => held[0] && this.#findAwaited(held[0])),
     );
-    for (const [uid, sender] of this.#senders) {
-      if (awaited.has(sender)) sender.awaitedChecks += 1;
-      if (sender.processId !== null) continue;
-      if (++sender.silentChecks < FORGET_CHECKS || sender.held.length > 0) continue;
-      this.#senders.delete(uid);
-      this.#listener.onError(createSilenceError(uid));
-    }
+    for (const sender of awaited) if (sender) sender.awaitedChecks += 1;
     this.#release();
   }
 
@@ -164,13 +149,7 @@ export class CausalOrder {
   }
 }
 
-export function createSilenceError(replica: string): Error {
-  return createLossError(
-    `has not heard from the replica ${replica} for ${FORGET_CHECKS} s, which is cut off or has ended without io.close()`,
-  );
-}
-
-function createLossError(problem: string): Error {
+export function createLossError(problem: string): Error {
   const advice = 'browsers may have missed events, and should reload their state';
   return new Error(`the Socket.IO adapter ${problem}; ${advice}`);
 }

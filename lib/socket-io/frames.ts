@@ -1,7 +1,4 @@
-/**
- * The values on an adapter's channel. An adapter that is a plain `ClusterAdapter`, like the example of
- * raftmq 0.6.0, understands a `Message`. It ignores the other frames, because they have no `nsp`.
- */
+/** The values on an adapter's channel. */
 import type { MessageType } from 'socket.io-adapter';
 
 /** A message or a response of Socket.IO's `ClusterAdapter`, with the fields that order it. */
@@ -48,8 +45,6 @@ export function formatUid(processId: string, number: number): string {
   return `${processId}.${number}`;
 }
 
-/** Returns null for an adapter of raftmq 0.7.0 or earlier. */
-export function parseProcessId(uid: string): string | null {
-  const dot = uid.indexOf('.');
-  return dot === -1 ? null : uid.slice(0, dot);
+export function parseProcessId(uid: string): string {
+  return uid.split('.', 1)[0] as string;
 }

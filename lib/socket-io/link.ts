@@ -148,7 +148,7 @@ export class Link implements RosterListener {
     for (const part of [this.#assembler, this.#pacer, this.#order, this.requests]) part.check();
     if (this.#state === 'open' && !silence.isIdle) {
       silence.check();
-      // Older adapters expect a heartbeat in each namespace, and the detector needs its echo.
+      // The detector needs the echo of a message.
       if (this.#roster.checkCount - this.#sentAtCheck >= HEARTBEAT_CHECKS)
         this.#listener.announce(MessageType.HEARTBEAT);
     }

@@ -2,17 +2,14 @@ import { parseProcessId } from './frames.ts';
 import type { Roster } from './roster.ts';
 import { SilenceDetector, type SilenceListener } from './silence-detector.ts';
 
-/**
- * The other adapters of one namespace. An adapter counts for as long as the roster has its process.
- * Those of raftmq 0.7.0 and earlier name no process, so they must keep sending in the namespace.
- */
+/** The other adapters of one namespace. An adapter counts for as long as the roster has its process. */
 export class Replicas {
-  /** Tracks the older adapters, and those that have not been heard since a gap. */
+  /** Tracks the adapters that have not been heard since a gap. */
   readonly silence: SilenceDetector;
   readonly #roster: Roster;
   readonly #onAbsent: (uid: string) => void;
   /** The process of each adapter. */
-  readonly #processes = new Map<string, string | null>();
+  readonly #processes = new Map<string, string>();
 
   constructor(roster: Roster, { requestEcho, onAbsent }: SilenceListener) {
     this.#roster = roster;
@@ -23,7 +20,7 @@ export class Replicas {
   /** Returns the adapters for which a request waits. */
   list(): readonly string[] {
     return [...this.#processes].flatMap(([uid, id]) =>
-      id !== null && this.#roster.isAbsent(id) ? [] : uid,
+      this.#roster.isAbsent(id) ? [] : uid,
     );
   }
 
@@ -33,7 +30,6 @@ export class Replicas {
 
   onHeard(uid: string): void {
     const id = this.#processes.getOrInsertComputed(uid, () => parseProcessId(uid));
-    if (id === null) return this.silence.onHeard(uid);
     this.silence.forget(uid);
     this.#roster.onHeard(id);
   }

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import type { Channel, ChannelSubscription } from '../client/client.ts';
 import { type ConnectionPresence, GET_PRESENCE } from '../client/features/channels/presence.ts';
 import { clearInterval, monotonicNow, setInterval } from '../util/real-timers.ts';
-import { createSilenceError, FORGET_CHECKS } from './causal-order.ts';
+import { createLossError } from './causal-order.ts';
 import { readFrame } from './codec.ts';
 import { formatUid, type ProcessHeartbeat } from './frames.ts';
 import { HEARTBEAT_CHECKS, SilenceDetector } from './silence-detector.ts';
@@ -11,9 +11,9 @@ import { HEARTBEAT_CHECKS, SilenceDetector } from './silence-detector.ts';
 const CHECK_MS = 1000;
 /** The nodes are not asked about a process for this long after a message from it, or a query about it. */
 const QUERY_PAUSE_MS = 250;
+/** A process sends a heartbeat every five seconds, and is forgotten after this many silent checks. */
+const FORGET_CHECKS = 60;
 const FORGOTTEN_MAX = 10_000;
-/** Starts the ID of a process that the nodes cannot see, because its client is from an older copy of the package. */
-const UNREGISTERED = '-';
 
 /** A namespace, as the roster sees it. */
 export type RosterListener = {
@@ -42,11 +42,11 @@ export class Roster {
   readonly listeners = new Set<RosterListener>();
   checkCount = 0;
   isStopped = false;
-  readonly #id: string;
+  readonly #id = randomBytes(8).toString('hex');
   readonly #channel: Channel;
   readonly #onError: (error: unknown) => void;
-  readonly #presence: ConnectionPresence | undefined;
-  readonly #unregister: (() => void) | undefined;
+  readonly #presence: ConnectionPresence;
+  readonly #unregister: () => void;
   readonly #peers = new Map<string, Peer>();
   /** The processes whose namespaces must be learned again if they return. */
   readonly #forgotten = new Set<string>();
@@ -64,9 +64,8 @@ export class Roster {
   constructor(channel: Channel, onError: (error: unknown) => void) {
     this.#channel = channel;
     this.#onError = onError;
-    this.#presence = channel[GET_PRESENCE]?.();
-    this.#id = `${this.#presence ? '' : UNREGISTERED}${randomBytes(8).toString('hex')}`;
-    this.#unregister = this.#presence?.register(this.#id);
+    this.#presence = channel[GET_PRESENCE]();
+    this.#unregister = this.#presence.register(this.#id);
   }
 
   /** Returns the ID for a new adapter, which must call `leave` when it has closed. */
@@ -79,7 +78,7 @@ export class Roster {
     this.isStopped = true;
     clearInterval(this.#timer);
     this.#subscription?.close();
-    this.#unregister?.();
+    this.#unregister();
   }
 
   wake(listener: RosterListener): void {
@@ -112,11 +111,10 @@ export class Roster {
   /** Asks the nodes whether a process has ended. */
   verify(id: string): void {
     const peer = this.#peers.get(id);
-    if (peer === undefined || id.startsWith(UNREGISTERED)) return;
-    if (monotonicNow() - peer.checkedAtMs < QUERY_PAUSE_MS) return;
+    if (peer === undefined || monotonicNow() - peer.checkedAtMs < QUERY_PAUSE_MS) return;
     peer.checkedAtMs = monotonicNow();
     this.#presence
-      ?.hasDisconnected(id)
+      .hasDisconnected(id)
       .then((hasEnded) => {
         // A message that has arrived meanwhile has replaced the record.
         if (hasEnded && this.#peers.get(id) === peer) this.#markAbsent(id);
@@ -170,4 +168,10 @@ export class Roster {
       this.#subscription = null;
     }
   }
+}
+
+function createSilenceError(replica: string): Error {
+  return createLossError(
+    `has not heard from the replica ${replica} for ${FORGET_CHECKS} s, which is cut off or has ended without io.close()`,
+  );
 }

@@ -16,7 +16,7 @@ import { TestClock } from '../client/platform/test-clock.ts';
 import type { AdapterOptions, MachineAdapter } from '../machine/adapter.ts';
 import { Audit, AuditedAdapter } from '../machine/audit.ts';
 import { type AnyMachine, checkDefinition, type Machine } from '../machine/definition.ts';
-import { NEWEST_VERSION } from '../raft/membership/cluster-version.ts';
+import { supportedVersion } from '../raft/membership/cluster-version.ts';
 import { realClock } from '../server/common/clock.ts';
 import { createConfig } from '../server/startup/create-config.ts';
 import { createStderrLogger } from '../util/application-logger.ts';
@@ -153,11 +153,10 @@ class TestCluster<Node extends TestNode> {
 
   /** Waits until the cluster has a leader that is ready for every operation, and returns it. */
   async leader(): Promise<Node> {
-    const { clusterVersion } = this.#config;
     const deadline = performance.now() + READY_TIMEOUT_MS;
     while (performance.now() < deadline) {
       const status = await this.client.status({ timeoutMs: READY_TIMEOUT_MS });
-      const isCurrent = status.clusterVersion === Math.min(clusterVersion, NEWEST_VERSION);
+      const isCurrent = status.clusterVersion === supportedVersion(this.#config);
       if (status.leader !== null && this.#running.has(status.leader) && isCurrent) {
         return (await this.#running.get(status.leader)) as Node;
       }

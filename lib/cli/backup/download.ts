@@ -8,7 +8,6 @@ import {
   connectToNode,
   notCurrentError,
   SNAPSHOT_TIMEOUT_MS,
-  servesBackups,
 } from './node-client.ts';
 
 /** The size of one read. It divides the snapshot's chunk size, so that every reply is full. */
@@ -82,10 +81,10 @@ export async function downloadBackup(
 async function syncNode(client: Client, { timeoutMs }: BackupContext): Promise<CurrentNode> {
   const status = await client.status({ timeoutMs });
   const { node } = status;
-  if (!servesBackups(status)) {
+  if (!status.backups) {
     throw new TransportError(
-      `node ${node} runs an older release that cannot send backups over the network; upgrade ` +
-        'it, or run raftmq backup DIR/N --out FILE on its host',
+      `node ${node} runs an older release that cannot send backups over the network; stop ` +
+        'it, and run raftmq backup DIR/N --out FILE on its host',
     );
   }
   try {

@@ -64,10 +64,8 @@ export async function backUpLocalNode(
   if (lockHolder(root) === null) return backUpStopped(local, inCluster);
   context.progress.start(`connecting to node ${node}`);
   const anyCluster = { ...context, connection: { ...credentials } };
-  const { endpoint, status } = await findRunningNode(local, identity, running?.client, anyCluster);
-  return servesBackups(status)
-    ? downloadBackup([endpoint], inCluster)
-    : backUpOlderNode(root, endpoint, inCluster);
+  const endpoint = await findRunningNode(local, identity, running?.client, anyCluster);
+  return downloadBackup([endpoint], inCluster);
 }
 
 /**
@@ -122,16 +120,13 @@ async function selectPossiblyRunning(endpoints: readonly string[]): Promise<read
   return distinct.filter((_, i) => !diagnoses[i]?.isCertain);
 }
 
-/**
- * Finds the client endpoint of the running node. A node of an older release publishes none, and if it
- * has joined, it may not be in any file.
- */
+/** Finds the client endpoint of the running node: the one that it publishes, or else a configured or stored one. */
 async function findRunningNode(
   { root, config, endpoints }: LocalNode,
   identity: Identity,
   published: string | undefined,
   context: BackupContext,
-): Promise<{ readonly endpoint: string; readonly status: Status }> {
+): Promise<string> {
   const { node, cluster } = identity;
   const isSameCluster = config.cluster === cluster;
   const configured = isSameCluster ? config.nodes.find(({ id }) => id === node) : undefined;
@@ -144,10 +139,6 @@ async function findRunningNode(
       : null;
   const untried = endpoints ?? known.filter((each) => each !== published);
   found ??= await findEndpoint(untried, identity, context, problems);
-  if (found === null && endpoints === null) {
-    const logged = (await readLoggedEndpoints(root, node)).filter((each) => !known.includes(each));
-    found = await findEndpoint(logged, identity, context, problems);
-  }
   if (found !== null) return found;
   if (!isSameCluster) {
     problems.push(`the configuration is for cluster ${JSON.stringify(config.cluster)}`);
@@ -165,13 +156,13 @@ async function findEndpoint(
   { node, cluster }: Identity,
   context: BackupContext,
   problems: string[],
-) {
+): Promise<string | null> {
   const clients = [...new Set(endpoints)].map((endpoint) => {
     return { endpoint, client: connectToNode(endpoint, context) };
   });
   const attempts = clients.map(async ({ endpoint, client }) => {
     const status = await client.status({ timeoutMs: context.timeoutMs });
-    if (status.node === node && status.cluster === cluster) return { endpoint, status };
+    if (status.node === node && status.cluster === cluster) return endpoint;
     const owner = `node ${status.node} of cluster ${JSON.stringify(status.cluster)}`;
     throw new TransportError(`${endpoint} belongs to ${owner}`);
   });
@@ -187,95 +178,4 @@ async function findEndpoint(
   } finally {
     await Promise.all(clients.map(({ client }) => client.close()));
   }
-}
-
-/** Returns the node's client endpoint according to its log, which is slow to read. */
-async function readLoggedEndpoints(root: string, node: number): Promise<readonly string[]> {
-  const log = await readLog(nodePaths(root).walPath);
-  await log?.close();
-  const members = (log && findLatestConfiguration(log))?.configuration.members ?? [];
-  return members.filter(({ id }) => id === node).flatMap(({ client }) => client || []);
-}
-
-const POLL_MS = 100;
-/** The time for one status request to another member, or for one snapshot request. */
-const ATTEMPT_MS = 2000;
-
-/**
- * Backs up a running node of a release that cannot serve downloads. This function makes sure that
- * the node is up to date, has it take a snapshot, and copies that from its directory.
- */
-async function backUpOlderNode(
-  root: string,
-  endpoint: string,
-  context: BackupContext,
-): Promise<SnapshotMetadata> {
-  const { file, progress } = context;
-  await using client = connectToNode(endpoint, context);
-  progress.start('waiting for the node to be up to date');
-  const index = await waitUntilCurrent(client, context);
-  progress.start('the node is taking a snapshot');
-  await takeSnapshot(client, index);
-  return await copyNewestSnapshot(root, index, file, progress);
-}
-
-/** Returns an applied index that covers every write acknowledged before the call. */
-async function waitUntilCurrent(client: Client, context: BackupContext): Promise<Index> {
-  const { timeoutMs } = context;
-  const deadline = performance.now() + timeoutMs;
-  let index: Index | null = null;
-  for (; ; await sleep(POLL_MS)) {
-    index ??= await findLeaderIndex(client, context);
-    const { node, applied } = await client.status({ timeoutMs });
-    if (index !== null && applied >= index) return index;
-    if (performance.now() < deadline) continue;
-    throw notCurrentError(
-      node,
-      index === null
-        ? 'the leader and a majority of the voters did not reply on their client endpoints'
-        : `it has applied entry ${applied} of ${index}`,
-    );
-  }
-}
-
-/**
- * Returns the end of the leader's log, or null if no leader can be confirmed. A leader has every
- * acknowledged write unless a later one was elected, of which a majority would know the term.
- */
-async function findLeaderIndex(client: Client, context: BackupContext): Promise<Index | null> {
-  const own = await client.status({ timeoutMs: context.timeoutMs });
-  const { members, joint, index } = await client.members({ timeoutMs: context.timeoutMs });
-  const voters = members.filter(({ role }) => role === 'voter');
-  const statuses = await Promise.all(
-    voters.map(async ({ id, client: endpoint }) => {
-      if (id === own.node) return [own];
-      await using other = connectToNode(endpoint, context);
-      const status = await tryStatus(other, ATTEMPT_MS);
-      return status?.node === id ? [status] : [];
-    }),
-  ).then((lists) => lists.flat());
-  const term = Math.max(...statuses.map((status) => status.term));
-  const leader = statuses.find((status) => status.role === 'leader' && status.term === term);
-  const hasSameMembers = !joint && (leader?.membersIndex ?? index) === index;
-  return leader && hasSameMembers && 2 * statuses.length > voters.length ? leader.last : null;
-}
-
-/**
- * Requests snapshots until one includes `minIndex`. An older node reports a full disk as NOT_READY,
- * which the client retries until its timeout. Each request is therefore short, and the next one
- * joins the snapshot in progress.
- */
-async function takeSnapshot(client: Client, minIndex: Index): Promise<void> {
-  const deadline = performance.now() + SNAPSHOT_TIMEOUT_MS;
-  while (performance.now() < deadline) {
-    try {
-      const { index } = await client.snapshot({ timeoutMs: ATTEMPT_MS });
-      if (index >= minIndex) return;
-    } catch (error) {
-      if (!hasCode(error, 'TIMEOUT')) throw error;
-    }
-  }
-  throw new TransportError(
-    `the node did not finish a snapshot within ${SNAPSHOT_TIMEOUT_MS} ms; check its log`,
-  );
 }

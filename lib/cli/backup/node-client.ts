@@ -24,11 +24,6 @@ export function connectToNode(endpoint: string, { connection }: BackupContext): 
   return connectToEndpoint(endpoint, { ...connection, silenceMs: 60_000 });
 }
 
-/** Returns false for a node of a release that cannot serve downloads. */
-export function servesBackups(status: Status): boolean {
-  return status.backups === true;
-}
-
 export function notCurrentError(node: number, reason: string): TransportError {
   return new TransportError(
     `node ${node} cannot confirm that it has every acknowledged write: ${reason}. It may be cut ` +

@@ -102,7 +102,7 @@ function parseDirectory(args: Args): string | null {
 
 /**
  * Returns true if the backup of `--data` must be that of a single node's directory, which also works
- * for a stopped node and for one of an older release. Otherwise it is a download from any node.
+ * for a stopped node. Otherwise it is a download from any node.
  */
 function isDirectoryTheSource(args: Args, data: string): boolean {
   if (hasEndpoints(args) || isConfigured(args, 'nodes')) return false;
@@ -116,7 +116,7 @@ async function writeBackup(
   base: Omit<BackupContext, 'connection'>,
 ): Promise<SnapshotMetadata> {
   if (root !== null && args.options['as-is'] === true) {
-    return await copyNewestSnapshot(root, 0, base.file, base.progress);
+    return await copyNewestSnapshot(root, base.file, base.progress);
   }
   if (root === null) {
     const { endpoints, connection, advice } = resolveTarget(args);

@@ -19,7 +19,7 @@ type CatchUp = {
 /**
  * Waits until the members have applied what is committed now, or until `deadline`. After a test
  * write, only a member to which the leader really replicates can pass. That finds a stalled disk in
- * an idle cluster, and it also judges nodes of older releases.
+ * an idle cluster.
  */
 export async function waitForCatchUp(
   surveyor: Surveyor,

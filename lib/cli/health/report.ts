@@ -1,6 +1,5 @@
 import type { Member, Status } from '../../client/common/operations.ts';
 import type { Problem } from '../../protocol/health.ts';
-import { hasFeature, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import { publishLimit } from '../../server/disk/budget.ts';
 import { listSpaceWarnings } from '../../server/disk/space-warnings.ts';
 import { describeLimit } from '../../server/health/condition.ts';
@@ -128,7 +127,6 @@ function findReachedLimit(survey: Survey): Status['space'] {
   if (overQuota || limited.length === 0) return overQuota?.space;
   const members = survey.members.map(({ member }) => member);
   const leaderId = leader?.node ?? statuses.find((status) => status.leader !== null)?.leader;
-  const { version = OLDEST_VERSION } = members.find(({ id }) => id === leaderId) ?? {};
   const unusable = new Set([
     ...limited.map(({ space }) => space?.node),
     // A status names only one of the nodes whose limit has rejected a publish.
@@ -138,7 +136,7 @@ function findReachedLimit(survey: Survey): Status['space'] {
   ]);
   const voters = members.filter(({ role }) => role === 'voter');
   const hasQuorum = voters.filter(({ id }) => !unusable.has(id)).length >= majority(voters.length);
-  const isAccepting = hasQuorum && !unusable.has(leaderId) && hasFeature(version, 'quorumSpace');
+  const isAccepting = hasQuorum && !unusable.has(leaderId);
   return isAccepting ? undefined : limited[0]?.space;
 }
 

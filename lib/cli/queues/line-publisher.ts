@@ -12,7 +12,6 @@ export type PublishSpec = Arguments & {
   readonly once?: string | undefined;
 };
 
-/** A cluster reports `added` from version 6. */
 type Published = { readonly ids: number[]; readonly added?: boolean };
 
 export type OnPublished = (lines: readonly Line[], ids: readonly number[]) => Promise<void>;

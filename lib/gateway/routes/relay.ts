@@ -61,14 +61,12 @@ async function addOwner(
   const args = op === 'txn' ? addToSteps(token, operation.args) : addTo(token, op, operation.args);
   if (args === operation.args) return operation;
   // A share of the queues protects other tokens. The application's locks and workers also need leases.
-  if (op !== 'lease.grant' && tokens.count === 1) return operation;
-  if (op !== 'lease.grant' && limits.supportsOwners) return { ...operation, args };
+  if (op !== 'lease.grant') return tokens.count === 1 ? operation : { ...operation, args };
   const [{ timeoutMs }, startMs] = [operation.options, monotonicNow()];
   const { leasesMax } = await limits.read(timeoutMs);
   const leftMs = timeoutMs && Math.max(1, Math.ceil(startMs + timeoutMs - monotonicNow()));
   const options = { ...operation.options, timeoutMs: leftMs };
-  if (!limits.supportsOwners) return { ...operation, options };
-  return { ...operation, args: op === 'lease.grant' ? { ...args, leasesMax } : args, options };
+  return { ...operation, args: { ...args, leasesMax }, options };
 }
 
 function addTo({ grants, owner }: Token, op: unknown, args: Arguments): Arguments {

@@ -130,7 +130,6 @@ export class Takes {
         const { lost } = await this.#client.request('queue.release', args, RELEASE_OPTIONS);
         return (lost as readonly number[]).length === 0;
       } catch (error) {
-        // An older cluster rejects `undelivered`, without which a release is not safe.
         if (!(error instanceof RaftmqError)) throw error;
         reason = error.message;
       }

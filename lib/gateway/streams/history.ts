@@ -59,7 +59,7 @@ export class History {
         if (reply.boundaries && !continues) batches.push(partial.splice(0));
       }
       if (reply.more && batches.length === 0) continue;
-      // Before cluster version 4, only the last reply is known to end a transaction.
+      // If the stored changes have no boundaries, only the last reply is known to end a transaction.
       if (!reply.more && partial.length > 0) batches.push(partial);
       const rev = reply.more ? lastRevOf(batches.at(-1)) : reply.at;
       return { blocks: this.#encoder.encode(query, batches), rev };

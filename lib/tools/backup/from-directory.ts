@@ -24,26 +24,20 @@ import {
 /**
  * Copies a node's newest intact snapshot, verifying every byte. The node may be running, because
  * snapshot files never change.
- *
- * @param minIndex the entry that the snapshot must include.
  */
 export async function copyNewestSnapshot(
   root: string,
-  minIndex: Index,
   file: BackupFile,
   progress: Progress,
 ): Promise<SnapshotMetadata> {
   const { cluster } = await requireIdentity(root);
   const { snapshotFiles } = await listNodeSnapshots(root, cluster);
   progress.start('verifying the snapshot');
-  const newest = await findNewestIntact(snapshotFiles, minIndex);
+  const newest = await findNewestIntact(snapshotFiles, 0);
   if (newest !== null) return copySnapshot(newest, file, progress);
   throw new StorageError(
     'CORRUPT',
-    `${nodePaths(root).snapshotsPath} contains no intact snapshot` +
-      (minIndex === 0
-        ? ': run the command without --as-is'
-        : ` that includes entry ${minIndex}: back up another node`),
+    `${nodePaths(root).snapshotsPath} contains no intact snapshot: run the command without --as-is`,
   );
 }
 

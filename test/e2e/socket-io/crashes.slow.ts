@@ -89,25 +89,3 @@ test.serial('fetchSockets completes in a new namespace under fake timers', async
   });
   t.deepEqual(await server.call('fetchUnderFakeTimers'), []);
 });
-
-const COMMIT = RELEASES['0.7.0'];
-const hasHistory = spawnSync('git', ['cat-file', '-e', COMMIT]).status === 0;
-
-testIf(hasHistory, 'the git history', { isSerial: true })(
-  'a server of 0.7.0 and a new one keep counting each other while idle',
-  async (t) => {
-    const old = compileRelease(COMMIT);
-    const { config } = await startInProcessCluster(t, 1);
-    const endpoints = config.nodes.map(({ client }) => client);
-    const [a, b, c] = await startThree(t, (id) => ({ endpoints, build: id === 1 ? '.' : old }));
-    for (const { call } of [a, b]) t.is(await call('requestAll'), 'abc,abc,abc');
-    // Noticing this crash takes as long as it would take to drop an idle server.
-    c.child.kill('SIGKILL');
-    await waitForCount([a, b]);
-    await sleep(1500);
-    for (const { call } of [b, a]) {
-      t.is(await call('requestAll'), 'ab,ab,ab');
-      t.deepEqual(await call('errors'), []);
-    }
-  },
-);

@@ -11,21 +11,20 @@ type Setup = {
   readonly settings?: Record<string, unknown>;
   readonly client?: Partial<ClientOptions>;
   readonly server?: Partial<ServerOptions>;
-  readonly createOther?: typeof createAdapter;
 };
 
 /** Starts two replicas with one browser each. */
 async function startPair(t: ExecutionContext, setup: Setup = {}) {
   const cluster = await startInProcessCluster(t, 1, undefined, setup.settings);
   const errors: Error[] = [];
-  const start = async (name: string, create = createAdapter, options = {}) => {
+  const start = async (name: string, options = {}) => {
     const raftmq = cluster.client(options);
-    const adapter = create(raftmq, { onError: (error) => errors.push(error) });
+    const adapter = createAdapter(raftmq, { onError: (error) => errors.push(error) });
     const replica = await startReplica(t, { ...setup.server, adapter });
     return { ...replica, ...(await replica.visit(name)), raftmq };
   };
-  const here = await start('here', createAdapter, setup.client);
-  const there = await start('there', setup.createOther);
+  const here = await start('here', setup.client);
+  const there = await start('there');
   await waitUntilJoined([here, there]);
   return { here, there, errors };
 }
@@ -161,33 +160,6 @@ test.serial('fetchSockets lists 10,000 sockets with 3 kB of cookies each', async
   const listed = await here.io.in('crowd').timeout(TIMEOUT_MS).fetchSockets();
   t.is(listed.map(({ id }) => id).join(), ids.join());
   t.true(listed.every(({ id, handshake }) => handshake.headers.cookie === cookieOf(id)));
-  t.deepEqual(errors, []);
-});
-
-test.serial('a replica with the example of 0.6.0 exchanges events and requests', async (t) => {
-  const old = await import(pathToFileURL('test/fixtures/socket-io-adapter-0.6.0.mjs').href);
-  const { here, there, errors } = await startPair(t, { createOther: old.createAdapter });
-  // The old replica must ignore the frames that it cannot read.
-  here.io.to('nobody').emit('large', 'x'.repeat(3 << 20));
-  here.io.to('nobody').emit('cut', HALF_EMOJI);
-  for (const [from, to] of [
-    [here, there],
-    [there, here],
-  ] as const) {
-    const value = { text: 'a'.repeat(900_000), bytes: Buffer.from('b') };
-    from.io.in(to.socket.id).socketsJoin(to.name);
-    const room = from.io.to(to.name).timeout(TIMEOUT_MS);
-    room.emit('say', value);
-    t.deepEqual(await room.emitWithAck('ask', 1), [{ name: to.name, args: [1] }]);
-    t.deepEqual(to.events, [
-      ['say', value],
-      ['ask', 1],
-    ]);
-    t.deepEqual(
-      (await room.fetchSockets()).map(({ data }) => data),
-      [{ name: to.name }],
-    );
-  }
   t.deepEqual(errors, []);
 });
 

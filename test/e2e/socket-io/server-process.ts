@@ -9,16 +9,14 @@ import { io as connectSocket } from 'socket.io-client';
 
 export type ServerSpec = {
   readonly name: string;
-  /** The directory of a build of raftmq. */
-  readonly build?: string;
   readonly endpoints?: readonly string[];
   /** The options of `startNode`, for a server without `endpoints`. */
   readonly node?: object;
 };
 export type Command = keyof typeof COMMANDS;
 
-const { name, build = '.', endpoints, node }: ServerSpec = JSON.parse(process.argv[2] as string);
-const load = (path: string) => import(pathToFileURL(`${build}/dist/${path}.js`).href);
+const { name, endpoints, node }: ServerSpec = JSON.parse(process.argv[2] as string);
+const load = (path: string) => import(pathToFileURL(`dist/${path}.js`).href);
 process.on('disconnect', () => process.exit());
 
 const client = endpoints

@@ -6,11 +6,11 @@ type Options = {
   silent?: Record<number, number[]>;
   lagging?: number;
   isChanging?: boolean;
-  /** The status fields of single nodes. A node without `health` runs an older release. */
+  /** The status fields of single nodes. */
   fields?: Record<number, object>;
 };
 
-const full = (node: number) => ({ space: { limit: 'disk', node } });
+const full = (node: number) => ({ space: { limit: 'disk', node }, ...reports(node, 'space') });
 const reports = (node: number, check: string) => ({
   health: { problems: [{ node, check, message: `${check} fails` }] },
 });
@@ -57,7 +57,7 @@ test('a voter with a full disk is no spare while the other voters have space', (
 });
 
 test('a reached quota or a majority of full disks allows a restart, unless a node is stuck', (t) => {
-  const quota = (node: number) => ({ space: { limit: 'quota', node } });
+  const quota = (node: number) => ({ space: { limit: 'quota', node }, ...reports(node, 'quota') });
   t.is(check(2, { fields: { 1: quota(1), 2: quota(2), 3: quota(3) } }), null);
   const fields = { 1: full(1), 2: full(2), 3: full(3) };
   t.is(check(2, { fields }), null);
@@ -65,7 +65,7 @@ test('a reached quota or a majority of full disks allows a restart, unless a nod
   t.regex(`${check(2, { fields, lagging: 3 })}`, /node 3: behind$/);
 });
 
-test("the leader's view of an older node counts, and so does a check of a newer release", (t) => {
+test("the leader's view of a node counts, and so does a check of a newer release", (t) => {
   t.regex(
     `${check(2, { fields: { 1: reports(3, 'replication') } })}`,
     /node 3: replication fails$/,

@@ -3,7 +3,7 @@ import { DashboardModel, type NodeModel } from '../../../lib/dashboard/model.ts'
 import type { NodeReport } from '../../../lib/protocol/dashboard-events.ts';
 import type { HealthReport } from '../../../lib/protocol/health.ts';
 
-/** Node 1 leads three voters. A node without a health report runs an older release. */
+/** Node 1 leads three voters. */
 function createModel(reports: Record<number, HealthReport>): DashboardModel {
   const model = new DashboardModel();
   const members = { index: 1, voters: [1, 2, 3], outgoing: [], learners: [] };
@@ -31,7 +31,7 @@ test("the dashboard shows each node's problems, and the failures that the leader
   t.is(model.failuresTolerated, 0);
 });
 
-test('the dashboard counts the reachable voters if the leader runs an older release', (t) => {
+test('the dashboard counts the reachable voters if the leader has not reported its health', (t) => {
   t.is(createModel({}).failuresTolerated, 1);
 });
 

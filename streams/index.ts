@@ -45,6 +45,5 @@ export type {
   ReplicaMember,
   RoleState,
 } from './embed/types.ts';
-export * from './startup/deprecated.ts';
 export type { OpenStateMachine, RunningNode } from './startup/run-node.ts';
 export { replicate, runMember, runNode, startNode } from './startup/start.ts';

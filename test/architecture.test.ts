@@ -38,7 +38,6 @@ const CLIENT_LAYERS = [
   'features/locks/',
   'features/queues/',
   'features/channels/',
-  'deprecated.ts',
   'client.ts',
 ];
 
@@ -286,8 +285,8 @@ test('the Raft core uses no clock, randomness, I/O or promises', (t) => {
 
 test('no file consists only of re-exports', (t) => {
   assertNoViolations(t, ({ path, code }) => {
-    // A public entry point and its file of deprecated aliases exist to re-export.
-    if (path === 'streams/index.ts' || path.endsWith('/deprecated.ts')) return [];
+    // A public entry point exists to re-export.
+    if (path === 'streams/index.ts') return [];
     const own = code.replace(/^(?:import|export\s+(?:type\s+)?(?:\*|\{))[^;]*;/gm, '').trim();
     return own === '' ? ['a barrel: import from where it is declared'] : [];
   });

@@ -59,7 +59,6 @@ import { Coordinator } from './requests/coordinator.ts';
 
 export type { CommandOptions, QueryOptions, Remote, RemoteOf } from './calls/remote-machine.ts';
 export type * from './common/operations.ts';
-export type * from './deprecated.ts';
 export type { Election, ElectionLeader } from './features/locks/election.ts';
 export type { LockState } from './features/locks/lock.ts';
 export type { Schedule } from './features/queues/schedule.ts';
@@ -393,11 +392,6 @@ export class Client {
    */
   renewLease(lease: number, options: RequestOptions = NO_OPTIONS) {
     return this.#call<Op.LeaseResult>('lease.keep', { lease }, options);
-  }
-
-  /** @deprecated Use {@link Client.renewLease}. */
-  keepLease(lease: number, options: RequestOptions = NO_OPTIONS) {
-    return this.renewLease(lease, options);
   }
 
   /**

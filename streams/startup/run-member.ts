@@ -19,7 +19,6 @@ import {
   internalsOf,
   type RunningNode,
   runNode,
-  withDeprecatedMembers,
   withInternals,
 } from './run-node.ts';
 
@@ -102,7 +101,7 @@ function joinInBackground(context: JoinContext, node: RunningNode): RunningNode 
     .finally(() => context.client.close());
   const closed = Promise.all([nodeClosed, joined]).then(() => {});
   const stop = (): Promise<void> => Promise.all([node.stop(), closed]).then(() => {});
-  return withDeprecatedMembers({ ...node, closed, stop });
+  return { ...node, closed, stop };
 }
 
 /**
@@ -128,7 +127,7 @@ function joinIfRejected(options: Options, first: RunningNode): RunningNode {
   const second = first.closed.then(() => null, restart);
   const closed = second.then((node) => node?.closed);
   const laterStatus$ = from(second.catch(() => null)).pipe(switchMap((it) => it?.status$ ?? EMPTY));
-  const node = withDeprecatedMembers({
+  const node: RunningNode = {
     ...first,
     closed,
     status: () => current.status(),
@@ -141,6 +140,6 @@ function joinIfRejected(options: Options, first: RunningNode): RunningNode {
       current.stop().catch(() => {}); // `closed` reports the error.
       return closed;
     },
-  });
+  };
   return withInternals(node, () => internalsOf(current));
 }

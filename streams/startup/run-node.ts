@@ -93,13 +93,6 @@ export type RunningNode = {
   machineVersions(): ReadonlyMap<NodeId, number>;
   /** Shuts down gracefully: rejects new requests, drains pending ones, and closes all resources. */
   stop(): Promise<void>;
-
-  /** @deprecated Use `closed`. */
-  readonly ended: Promise<void>;
-  /** @deprecated Use `endpoints`. */
-  readonly listens: Endpoints;
-  /** @deprecated Use `status`. */
-  view(): RaftStatus | null;
 };
 
 const INTERNALS = Symbol('internals');
@@ -399,7 +392,7 @@ function supervise(
     () => cleanup.close(),
     (reason: unknown) => cleanup.closeAndRethrow(reason),
   );
-  return withDeprecatedMembers({
+  return {
     closed,
     isJoining: context.isJoining,
     endpoints: context.endpoints,
@@ -411,12 +404,5 @@ function supervise(
       shutdown.request();
       return closed;
     },
-  });
-}
-
-/** Sets the deprecated members of a node from the members that replace them. */
-export function withDeprecatedMembers(
-  node: Omit<RunningNode, 'ended' | 'listens' | 'view'>,
-): RunningNode {
-  return { ...node, ended: node.closed, listens: node.endpoints, view: node.status };
+  };
 }

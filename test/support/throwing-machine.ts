@@ -20,7 +20,7 @@ function throwIfKeySelects(step: string, key: string | null): void {
 }
 
 /** The built-in database, with a bug in each step of request handling. The key selects the bug. */
-export const openMachine: OpenStateMachine = async (): Promise<StateMachine> => {
+export const openStateMachine: OpenStateMachine = async (): Promise<StateMachine> => {
   const database = createMemoryStateMachine();
   const overrides: Partial<StateMachine> = {
     check(request, version) {

@@ -42,17 +42,16 @@ export function createDatabaseOpener(config: Config): OpenStateMachine {
 }
 
 /**
- * Imports a module and returns its `openStateMachine` export, which may also be named
- * `openMachine`.
+ * Imports a module and returns its `openStateMachine` export.
  *
  * @param url an absolute module URL, such as the result of `import.meta.resolve`.
  * @throws {ConfigError} if the module exports no such function.
  */
 export async function importStateMachine(url: string): Promise<OpenStateMachine> {
   const exports = (await import(url)) as Readonly<Record<string, unknown>>;
-  const open = exports['openMachine'] ?? exports['openStateMachine'];
+  const open = exports['openStateMachine'];
   if (typeof open === 'function') return open as OpenStateMachine;
   throw new ConfigError([
-    `the state machine module ${url} must export a function named openStateMachine or openMachine`,
+    `the state machine module ${url} must export a function named openStateMachine`,
   ]);
 }

@@ -67,12 +67,6 @@ export type ManagedStorage = Inlined<{
   /** Null while a snapshot is being installed. */
   readonly accounting?: SpaceAccounting | null | undefined;
 
-  /** @deprecated The node measures writes with `accounting`. */
-  estimateGrowth?(request: Request): number;
-
-  /** @deprecated The node measures writes with `accounting`. */
-  estimateRewrite?(request: Request): number;
-
   /** Limits the change history to `bytes`, or to its configured size if that is smaller. */
   limitHistory(bytes: number): void;
 

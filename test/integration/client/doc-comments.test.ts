@@ -22,8 +22,7 @@ const EXAMPLES: readonly Example[] = readdirSync('lib/client', {
   });
 
 test('every client method has an example', (t) => {
-  // `keepLease` is a deprecated alias of `renewLease`.
-  const shown = ['constructor', 'keepLease', ...EXAMPLES.map(({ of }) => of)];
+  const shown = ['constructor', ...EXAMPLES.map(({ of }) => of)];
   const calls = Object.getOwnPropertyNames(Client.prototype);
   t.deepEqual(
     calls.filter((name) => !shown.includes(name)),

@@ -60,7 +60,6 @@ const METHODS: Readonly<Record<string, readonly (keyof typeof PARAMETERS)[]>> = 
   txn: ['txn', 'options'],
   grantLease: ['ttl', 'options'],
   renewLease: ['number', 'options'],
-  keepLease: ['number', 'options'],
   revokeLease: ['number', 'options'],
   leaseInfo: ['number', 'options'],
   listLeases: ['options'],

@@ -46,28 +46,8 @@ test('raftmq/node exports every released name', (t) => {
   }
 });
 
-test('the deprecated exports of raftmq/node are aliases of their replacements', (t) => {
-  t.is(configured, createConfig);
-  t.is(refuse, errorReply);
-  const reply: ErrorReply = refuse('BUSY', 'retry') satisfies Refusal;
-  t.like(reply, { ok: false, code: 'BUSY' });
+test('a state machine module must export its factory as openStateMachine', async (t) => {
+  const load = (name: string) => importStateMachine(`data:text/javascript,export function ${name}() {}`);
+  t.is((await load('openStateMachine')).name, 'openStateMachine');
+  await t.throwsAsync(load('open'), { message: /must export a function named openStateMachine$/ });
 });
-
-test('the deprecated members of a running node mirror their replacements', async (t) => {
-  const [peer, client, events] = (await freePorts(3)).map((port) => `tcp://127.0.0.1:${port}`);
-  const nodes = [{ id: 1, peer, client, events }];
-  const open: OpenStateMachine = openStateMachine satisfies OpenMachine;
-  const node = await runNode(createConfig({ data: temporaryDirectory(t), nodes }), 1, SILENT, open);
-  await node.stop();
-  t.is(node.ended, node.closed);
-  t.deepEqual([node.listens, node.endpoints], new Array(2).fill({ peer, client, events }));
-  t.like(node.status(), { id: 1 });
-  t.is(node.view(), node.status());
-});
-
-for (const name of ['openStateMachine', 'openMachine']) {
-  test(`a state machine module can export its factory as ${name}`, async (t) => {
-    const open = await importStateMachine(`data:text/javascript,export function ${name}() {}`);
-    t.is(open.name, name);
-  });
-}

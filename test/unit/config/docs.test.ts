@@ -29,12 +29,12 @@ test('docs/logging.md gives the meaning of every log event, and lists no others'
   t.deepEqual(explained.sort(), LOG_EVENTS.toSorted());
 });
 
-test('docs/library.md lists every method of the client, except deprecated ones', (t) => {
+test('docs/library.md lists every method of the client', (t) => {
   const [, rest = ''] = readFileSync('docs/library.md', 'utf8').split('| Methods | Purpose |');
   const [table = ''] = rest.split('\n\n');
   const listed = table.split('\n').flatMap((row) => findCode(row.split('|')[1] ?? ''));
   t.deepEqual(
-    [...listed, 'constructor', 'keepLease'].sort(),
+    [...listed, 'constructor'].sort(),
     Object.getOwnPropertyNames(Client.prototype).sort(),
   );
 });

@@ -14,7 +14,7 @@ import { METHODS, type Method, type Operation, sizeOf, spanOf } from './program.
 /** The members of the client that are not single calls on keys. */
 const OTHER_MEMBERS = [
   'constructor state states close request machine queue queues channel',
-  'grantLease renewLease keepLease revokeLease leaseInfo listLeases lease register',
+  'grantLease renewLease revokeLease leaseInfo listLeases lease register',
   'lock tryLock election mirror watch events status members snapshot transfer',
   'addMember promoteMember demoteMember removeMember updateMember changeMembers',
 ].flatMap((line) => line.split(' '));

@@ -61,7 +61,6 @@ export type { CommandOptions, QueryOptions, Remote, RemoteOf } from './calls/rem
 export type * from './common/operations.ts';
 export type { Election, ElectionLeader } from './features/locks/election.ts';
 export type { LockState } from './features/locks/lock.ts';
-export type { Schedule } from './features/queues/schedule.ts';
 export type * from './features/queues/types.ts';
 export type { Worker } from './features/queues/worker.ts';
 export type {

@@ -92,18 +92,15 @@ async function skip(leader: RunningNode, skipMs: number): Promise<boolean> {
 }
 
 /**
- * Runs `skip` while the clients of a cluster rest, and then lets them catch up. Otherwise the result
+ * Runs `skip` while the clients of a cluster rest. Otherwise the result
  * would depend on a race between their requests and the clock entries.
  */
 export async function skipWithClients<T>(clock: TestClock, skip: () => Promise<T>): Promise<T> {
   const { promise: skipped, resolve: onSkipped } = Promise.withResolvers<void>();
-  let result: T;
   try {
     await Promise.all([...clock.listeners].map((client) => client.prepareForSkip(skipped)));
-    result = await skip();
+    return await skip();
   } finally {
     onSkipped();
   }
-  await Promise.all([...clock.listeners].map((client) => client.catchUp()));
-  return result;
 }

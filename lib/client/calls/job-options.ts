@@ -26,7 +26,7 @@ export const JOB_HINTS: Hints = new Map([
   ],
   ['removeOnFail', 'set it for the queue with configure({ keepDead })'],
 ]);
-export const CRON_HINTS: Hints = new Map([
+const CRON_HINTS: Hints = new Map([
   ['pattern', 'use cron'],
   ['tz', 'use timeZone'],
 ]);

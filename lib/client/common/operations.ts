@@ -216,8 +216,12 @@ export type AnyOperation = keyof typeof OPERATIONS | (string & Record<never, nev
 /** When a job repeats: at the ticks of a cron expression, or at an interval that starts with the publish. */
 export type RepeatOptions =
   | {
-      /** As for `Queue.schedule`. */
+      /** A cron expression with five fields, or six of which the first is the second, or a name such as `@daily`. */
       readonly cron: string;
+      /**
+       * An IANA time zone, such as `Europe/Berlin`.
+       * @default 'UTC'
+       */
       readonly timeZone?: string | undefined;
       readonly everyMs?: undefined;
     }

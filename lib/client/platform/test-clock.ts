@@ -6,8 +6,6 @@ import type { Platform } from './platform.ts';
 export type SkipListener = {
   /** Resolves when the client is ready for the skip. `skipped` resolves when that is over. */
   prepareForSkip(skipped: Promise<void>): Promise<void>;
-  /** Resolves when the client has done what became due. */
-  catchUp(): Promise<void>;
 };
 
 /** The clocks of the test clusters in this process, by the client endpoints of their nodes. */

@@ -9,7 +9,7 @@ const [HOUR_MS, DAY_MS] = [3_600_000, 86_400_000];
 const settings = { 'raft.election': [500, 1000] };
 
 test.serial(
-  'advance ticks the schedules and repeating jobs of any client in the process',
+  'advance ticks the repeating jobs of any client in the process',
   async (t) => {
     await using cluster = await testCluster({ size: 1, settings });
     await using client = connect({ endpoints: cluster.endpoints });
@@ -18,13 +18,12 @@ test.serial(
     queue.work(({ value }) => seen.push(value), { onError });
     // This time of day is far from the present, so no tick passes in real time.
     const cron = `0 ${(new Date().getUTCHours() + 12) % 24} * * *`;
-    queue.schedule('s', { cron, value: 'schedule' });
     void queue.publish('cron', { key: 'cron', repeat: { cron } });
     void queue.publish('every', { key: 'every', repeat: { everyMs: DAY_MS } });
     for (const days of [1, 1, 30, 1]) {
       await cluster.advance(days * DAY_MS);
       await queue.idle();
-      t.deepEqual(seen.splice(0).sort(), ['cron', 'every', 'schedule']);
+      t.deepEqual(seen.splice(0).sort(), ['cron', 'every']);
     }
     await cluster.advance(HOUR_MS);
     await queue.idle();
@@ -72,16 +71,3 @@ test.serial(
     t.like(await queue.get({ key: 'k' }), { id, state: 'delayed', attempts: 0, repeat });
   },
 );
-
-test.serial('a schedule warns at once if the nodes would reject its value', async (t) => {
-  const { warnings } = captureOutput(t, /^the schedule /);
-  await using cluster = await testCluster({ size: 1, settings });
-  const queue = cluster.client.queue('q');
-  queue.schedule('fits', { cron: '@yearly', value: 'x'.repeat(100_000) });
-  queue.schedule('large', { cron: '@yearly', value: 'x'.repeat(2 << 20) });
-  t.regex(
-    await eventually(() => warnings[0] ?? false),
-    /schedule large of the queue q cannot publish .* the limit is/,
-  );
-  t.deepEqual(await cluster.client.queues(), []);
-});

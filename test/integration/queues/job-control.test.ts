@@ -231,17 +231,3 @@ test('a node cancels the take of a connection that has closed', async (t) => {
   await client.put('later', 1);
   t.like(await queue.info(), { ready: 1, running: 0 });
 });
-
-test('several clients with one schedule publish each tick once, until they close', async (t) => {
-  const clients = range(3).map(() => cluster.client());
-  const startMs = Date.now();
-  const schedules = clients.map((it) =>
-    it.queue('ticks').schedule('s', { cron: '* * * * * *', value: 'tick', priority: 4 }),
-  );
-  const queue = client.queue('ticks');
-  await eventually(async () => (await queue.info()).published >= 2);
-  await Promise.all([schedules[0]?.close(), clients[1]?.close(), schedules[2]?.close()]);
-  const jobs = await collect(queue.list({ state: 'ready' }));
-  t.true(jobs.length <= Math.floor(Date.now() / 1000) - Math.floor(startMs / 1000));
-  t.like(jobs[0], { value: 'tick', priority: 4 });
-});

@@ -14,10 +14,10 @@ import { type Arguments, checkTimeout, clientError, NO_OPTIONS } from '../../com
 import { resolveDelay } from './delay.ts';
 import type { PublishOptions } from './types.ts';
 
-/** The arguments of `queue.publish` that the options of a job or a schedule set. Defaults are left undefined. */
+/** The arguments of `queue.publish` that the options of a job set. Defaults are left undefined. */
 export type JobArguments = {
   readonly [Name in keyof WireOptions]?: WireOptions[Name] | undefined;
-} & { readonly window?: number | undefined };
+};
 
 const NO_ARGUMENTS: JobArguments = {};
 /** Errors suggest these names in this order. */

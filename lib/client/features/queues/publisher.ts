@@ -1,6 +1,5 @@
 import { TXN_ITEMS_MAX } from '../../../protocol/client/arguments.ts';
 import { JOBS_PER_OPERATION_MAX } from '../../../protocol/client/queue-operations.ts';
-import { describeClosed } from '../../common/closure.ts';
 import { RaftmqError } from '../../common/error.ts';
 import { policyOf } from '../../common/error-policy.ts';
 import {
@@ -106,7 +105,7 @@ export class Publisher {
   }
 
   /** Rejects the jobs that have not been sent. */
-  close(message = describeClosed()): void {
+  close(message: string): void {
     const error = clientError('queue.publish', 'CLOSED', message);
     for (const job of this.#waiting) job.reject(error);
   }

@@ -30,7 +30,7 @@ export class Publishers {
     else await Promise.all([...this.#byQueue.values()].map((publisher) => publisher.drain()));
   }
 
-  close(message?: string): void {
+  close(message: string): void {
     for (const publisher of this.#byQueue.values()) publisher.close(message);
   }
 }

@@ -17,7 +17,6 @@ import { rejectBareKey, resolveKey, resolveSettings } from './options.ts';
 import type { Queues } from './queues.ts';
 import { toJobRecord, toQueueInfo, toQueueSettings } from './records.ts';
 import { waitForResult } from './result-wait.ts';
-import type { Schedule } from './schedule.ts';
 import type * as Types from './types.ts';
 import { Worker } from './worker.ts';
 
@@ -48,19 +47,6 @@ export class Queue<Value = unknown> {
     } catch (reason) {
       return Promise.reject(reason);
     }
-  }
-
-  /**
-   * Publishes `value` at each tick of a cron expression, while this client is open. However many
-   * processes declare the same `name`, each tick makes one job. It replaces this client's earlier
-   * schedule with that name. For a job that must survive restarts, use `publish` with `repeat`.
-   * @example
-   * const reports = client.queue('reports');
-   * const schedule = reports.schedule('daily', { cron: '0 6 * * *', timeZone: 'Europe/Berlin', value: 'sales' });
-   * await schedule.close();
-   */
-  schedule(name: string, options: Types.ScheduleOptions<Value>): Schedule {
-    return this.#queues.schedule(this.name, name, options);
   }
 
   /**

@@ -20,15 +20,11 @@ import { type KeyCall, KeyOrder } from './key-order.ts';
 import { resolvePublishOptions } from './options.ts';
 import { OutgoingJob } from './outgoing-job.ts';
 import { Publishers } from './publishers.ts';
-import type { Schedule } from './schedule.ts';
-import { ScheduleDeclaration } from './schedule-declaration.ts';
-import { ScheduleSizes } from './schedule-sizes.ts';
-import { Scheduler } from './scheduler.ts';
 import { SharedReads } from './shared-reads.ts';
-import type { PublishOptions, ScheduleOptions } from './types.ts';
+import type { PublishOptions } from './types.ts';
 import type { Worker } from './worker.ts';
 
-/** Holds the publishers, workers and schedules of one client, which all handles of a queue share. */
+/** Holds the publishers and workers of one client, which all handles of a queue share. */
 export class Queues implements SkipListener {
   readonly environment: FeatureEnvironment;
   /** The polls of `Queue.idle`. */
@@ -42,8 +38,6 @@ export class Queues implements SkipListener {
   readonly #publishers: Publishers;
   /** The consumer of a job stream has no worker. */
   readonly #consumers = new Map<Consumer, Worker | null>();
-  readonly #scheduler: Scheduler;
-  readonly #scheduleSizes: ScheduleSizes;
   readonly #closed = new AbortController();
   #isClosed = false;
 
@@ -60,8 +54,6 @@ export class Queues implements SkipListener {
     this.#limits = createValueLimits(settings, pendingMax);
     const context = { clock: environment.clock, request: calls.sendChained, timeoutMs };
     this.#publishers = new Publishers({ ...context, keyOrder: this.#keyOrder });
-    this.#scheduler = new Scheduler(environment, timeoutMs);
-    this.#scheduleSizes = new ScheduleSizes(environment, settings.requestBytesMax);
   }
 
   get isPublishing(): boolean {
@@ -121,16 +113,7 @@ export class Queues implements SkipListener {
 
   /** Resolves when the requests so far that may add a job to one queue, or to any, have ended. */
   async drainWrites(queue?: string): Promise<void> {
-    const ticks = this.#scheduler.publishers.drain(queue);
-    await Promise.all([this.#publishers.drain(queue), ticks, this.#calls.queueTxns.drain()]);
-  }
-
-  /** @throws {RaftmqError} If the declaration is invalid, in which case an earlier one continues. */
-  schedule(queue: string, name: string, options: ScheduleOptions): Schedule {
-    this.checkOpen('schedule');
-    const declaration = new ScheduleDeclaration(queue, name, options);
-    this.#scheduleSizes.check(declaration);
-    return this.#scheduler.add(declaration);
+    await Promise.all([this.#publishers.drain(queue), this.#calls.queueTxns.drain()]);
   }
 
   async prepareForSkip(skipped: Promise<void>): Promise<void> {
@@ -138,11 +121,6 @@ export class Queues implements SkipListener {
       [...this.#consumers.keys()].map((consumer) => consumer.suspendIfIdle(skipped)),
     );
     await this.drainWrites();
-  }
-
-  async catchUp(): Promise<void> {
-    this.#scheduler.publishDueTicks();
-    await this.#scheduler.publishers.drain();
   }
 
   /** Keeps a consumer until it has ended, so that closing the client can abort it. */
@@ -170,7 +148,6 @@ export class Queues implements SkipListener {
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#closed.abort();
-    this.#scheduler.close();
     this.#publishers.close(describeClosed(this.environment.closure));
     const aborted = [...this.#consumers.keys()].map((consumer) => consumer.abort());
     await waitForCleanup(this.environment.clock, aborted);

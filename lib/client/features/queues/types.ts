@@ -52,21 +52,6 @@ export type PublishResult = {
   readonly added: boolean;
 };
 
-/** The options of `Queue.schedule`. */
-export type ScheduleOptions<Value = unknown> = {
-  /** A cron expression with five fields, or six of which the first is the second, or a name such as `@daily`. */
-  readonly cron: string;
-  /**
-   * An IANA time zone, such as `Europe/Berlin`.
-   * @default 'UTC'
-   */
-  readonly timeZone?: string | undefined;
-  /** The value of each job. */
-  readonly value: Value;
-  /** As for `publish`. */
-  readonly priority?: number | undefined;
-};
-
 type ConsumerOptions<Value> = {
   /**
    * Called for each failed attempt, and before a job starts whose worker has crashed at least twice. It is

@@ -11,9 +11,8 @@ export class JobCounts {
   results = 0;
   lateAcks = 0;
   deadLetters = 0;
-  /** The completed rounds of job-control.ts, and the jobs that its schedule has made. */
+  /** The completed rounds of job-control.ts. */
   controlRounds = 0;
-  ticks = 0;
   /** The runs of repeating jobs. */
   repetitions = 0;
   /** The completed rounds of each workload that uses `startRounds`. */

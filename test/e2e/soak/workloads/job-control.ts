@@ -14,7 +14,6 @@ const DAY_MS = 86_400_000;
 const POLL_INTERVAL_MS = 100;
 /** Only replies count, so an outage does not use up the wait. */
 const POLLS_MAX = 400;
-const TICK_MS = 2000;
 
 async function listValues(queue: Queue, state: JobState): Promise<readonly unknown[]> {
   const values: unknown[] = [];
@@ -74,33 +73,6 @@ async function runRound(queue: Queue<string>): Promise<void> {
   await queue.delete();
 }
 
-/** Two clients declare one schedule, whose ticks must make at most one job each, and must not stop. */
-function startSchedule({ kv, jobCounts }: Soak): Audit {
-  const { client, nodes } = kv.cluster;
-  for (const it of [client, nodes.client()])
-    it.queue('ticks').schedule('soak', { cron: '*/2 * * * * *', value: null });
-  let last = { published: 0, atMs: Date.now() };
-  const count = async (): Promise<number> =>
-    (await retryUntilDone(() => client.queue('ticks').info())).published;
-  return async () => {
-    const before = await count();
-    for (let polls = 0; (await count()) === before; polls += 1) {
-      assert.ok(polls < POLLS_MAX, 'the schedule has stopped');
-      await sleep(POLL_INTERVAL_MS);
-    }
-    const atMs = Date.now();
-    const published = await count();
-    // The tick that was due at the last audit may have been published after it.
-    const ticks = Math.floor(Date.now() / TICK_MS) - Math.floor(last.atMs / TICK_MS) + 1;
-    assert.ok(
-      published - last.published <= ticks,
-      `${ticks} ticks made ${published - last.published} jobs`,
-    );
-    [last, jobCounts.ticks] = [{ published, atMs }, published];
-    await retryUntilDone(() => client.queue('ticks').purge());
-  };
-}
-
 /** Each round has a new queue, because a write of an interrupted round may take effect later. */
 export const start: Workload = async (soak) => {
   if (!hasQueues(soak, FEATURES.jobControl)) return undefined;
@@ -110,10 +82,8 @@ export const start: Workload = async (soak) => {
     await runRound(client.queue(`${PREFIX}${round++}`));
     soak.jobCounts.controlRounds += 1;
   });
-  const auditSchedule = startSchedule(soak);
   return async () => {
     for (const { name } of await retryUntilDone(() => client.queues()))
       if (name.startsWith(PREFIX)) await retryUntilDone(() => client.queue(name).delete());
-    await auditSchedule();
   };
 };

@@ -302,10 +302,6 @@ export const TAKE_CASES: Readonly<Record<string, Case>> = {
     (queue) => queue.publish(1, { key: 'key', repeat: { cron: '* * * * * *' } }),
     { periodMs: 1000 },
   ),
-  'takes at the ticks of a schedule': awaitPeriods(
-    async (queue) => queue.schedule('tick', { cron: '* * * * * *', value: 1 }),
-    { periodMs: 1000 },
-  ),
 };
 
 /** The ways in which the first job of a queue ends. */

@@ -9,9 +9,6 @@ export const QUEUE = 'jobs';
 export const COUNTER_KEY = 'acknowledged';
 export const RECEIPTS_QUEUE = 'receipts';
 
-/** Each producer declares the same schedule for this queue, which has no workers either. */
-export const TICKS_QUEUE = 'ticks';
-
 /** What the processes of the queue workload share. */
 export type QueueContext = {
   readonly sim: LibraryContext;

@@ -1,11 +1,10 @@
-import { type Queue, RaftmqError, type Schedule } from '../../../../lib/client/client.ts';
+import { type Queue, RaftmqError } from '../../../../lib/client/client.ts';
 import { WALL_TOLERANCE_MS } from '../../../../lib/kv/queues/tables/wall-clock.ts';
 import { ignoreRequestError, type LibraryProcess } from '../../library/process.ts';
-import { QUEUE, type QueueContext, TICKS_QUEUE } from './context.ts';
+import { QUEUE, type QueueContext } from './context.ts';
 
 /** Few keys, so that the producers repeat their own and each other's. */
 const ONCE_KEYS = 5;
-const TIME_ZONES = ['UTC', 'Asia/Kolkata'];
 
 /** Publishes jobs, reads the counts and retries dead letters, until the queue is being drained. */
 export async function runProducer(context: QueueContext, process: LibraryProcess): Promise<void> {
@@ -13,17 +12,10 @@ export async function runProducer(context: QueueContext, process: LibraryProcess
   const { prng } = process;
   const client = process.connect();
   const queue = client.queue(QUEUE);
-  // Every zone has the same seconds, so no new declaration may publish a tick again.
-  const declare = (): Schedule =>
-    client
-      .queue(TICKS_QUEUE)
-      .schedule('second', { cron: '* * * * * *', value: 0, timeZone: prng.pick(TIME_ZONES) });
-  let schedule = declare();
   await process.insist(() => queue.configure(options));
   for (;;) {
     await process.sleep(sim.plan.settings.electionMsMax / ttlMs);
-    if (context.isDraining) return await schedule.close();
-    if (prng.happens(0.1)) schedule = declare();
+    if (context.isDraining) return;
     const roll = prng.between(0, 1);
     // The library sends the jobs of concurrent calls as one batch.
     const publishes = (): Promise<void>[] =>

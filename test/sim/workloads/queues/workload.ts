@@ -10,7 +10,7 @@ import { finishWithin } from '../../library/finish.ts';
 import { ignoreRequestError, LibraryProcess } from '../../library/process.ts';
 import { hasGroups } from '../group-requests.ts';
 import { runOrderedCalls } from './call-order.ts';
-import { COUNTER_KEY, QUEUE, type QueueContext, RECEIPTS_QUEUE, TICKS_QUEUE } from './context.ts';
+import { COUNTER_KEY, QUEUE, type QueueContext, RECEIPTS_QUEUE } from './context.ts';
 import { DRILLS } from './drills.ts';
 import { GroupedJobs } from './grouped-jobs.ts';
 import { InterruptionWorkload } from './interruptions.ts';
@@ -186,8 +186,6 @@ export class QueueWorkload implements QueueContext {
     this.checker.checkDrained(info, dead);
     const { value = 0 } = await process.insist(() => client.get<number>(COUNTER_KEY));
     this.checker.checkSteps(value, (await describe(RECEIPTS_QUEUE)).ready);
-    const [{ published }, seconds] = [await describe(TICKS_QUEUE), this.sim.eventQueue.now / 1000];
-    invariant(published <= seconds + 1, `a schedule made ${published} jobs in ${seconds} seconds`);
   }
 
   /** Parks a take whose process then exits. It would keep a job for as long as its lease lasts. */

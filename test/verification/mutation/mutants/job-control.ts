@@ -98,19 +98,4 @@ export const JOB_DELIVERY = {
         },
     },
   ),
-  'each-process-publishes-each-tick': replace(
-    () => import('../../../../lib/client/features/queues/schedule-declaration.ts'),
-    {
-      ScheduleDeclaration: (ScheduleDeclaration) => {
-        let count = 0;
-        return class extends ScheduleDeclaration {
-          constructor(
-            ...[queue, name, options]: ConstructorParameters<typeof ScheduleDeclaration>
-          ) {
-            super(queue, `${name}${count++}`, options);
-          }
-        };
-      },
-    },
-  ),
 };

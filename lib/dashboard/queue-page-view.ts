@@ -156,9 +156,7 @@ function renderRetention(state: string, { info }: Listing): TemplateResult | typ
 }
 
 /** Completed and dead jobs do not repeat. */
-function describePurge(
-  state: string,
-): readonly [description: string, options: string] {
+function describePurge(state: string): readonly [description: string, options: string] {
   const [description, options] = [`Remove all ${state} jobs`, `--purge --state ${state}`];
   if (state === 'dead' || state === 'completed') return [description, options];
   return [`${description} that do not repeat`, `${options} --keep-repeating`];

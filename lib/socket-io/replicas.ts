@@ -19,9 +19,7 @@ export class Replicas {
 
   /** Returns the adapters for which a request waits. */
   list(): readonly string[] {
-    return [...this.#processes].flatMap(([uid, id]) =>
-      this.#roster.isAbsent(id) ? [] : uid,
-    );
+    return [...this.#processes].flatMap(([uid, id]) => (this.#roster.isAbsent(id) ? [] : uid));
   }
 
   listInProcess(processId: string): readonly string[] {

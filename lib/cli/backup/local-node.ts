@@ -1,34 +1,22 @@
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { Config } from '../../../config/schema.ts';
-import { type Client, RaftmqError } from '../../client/client.ts';
-import { hasCode } from '../../client/common/error-policy.ts';
-import type { Status } from '../../client/common/operations.ts';
+import { RaftmqError } from '../../client/client.ts';
 import { diagnoseEndpoint } from '../../client/platform/probe.ts';
 import { isVoter } from '../../raft/membership/quorum.ts';
-import type { Index } from '../../raft/types.ts';
 import { computeDatabaseLimits } from '../../server/startup/limits.ts';
-import { nodePaths } from '../../storage/data-dir/data-directory.ts';
 import type { Identity } from '../../storage/data-dir/identity.ts';
 import { lockHolder } from '../../storage/data-dir/lock.ts';
 import { findRunningNodes } from '../../storage/data-dir/nodes.ts';
 import type { SnapshotMetadata } from '../../storage/snapshot/format.ts';
 import { requireIdentity } from '../../tools/backup/backup.ts';
 import { isEmbedded } from '../../tools/backup/embedded-cluster.ts';
-import { backUpStoppedNode, copyNewestSnapshot } from '../../tools/backup/from-directory.ts';
-import { findLatestConfiguration, inspectStoppedNode } from '../../tools/backup/stopped-node.ts';
-import { readLog } from '../../tools/doctor/read-log.ts';
+import { backUpStoppedNode } from '../../tools/backup/from-directory.ts';
+import { inspectStoppedNode } from '../../tools/backup/stopped-node.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { StorageError, TransportError } from '../../util/errors.ts';
-import { selectCredentials, tryStatus } from '../connection-options.ts';
+import { selectCredentials } from '../connection-options.ts';
 import { warn } from '../terminal.ts';
 import { DownloadError, downloadBackup } from './download.ts';
-import {
-  type BackupContext,
-  connectToNode,
-  notCurrentError,
-  SNAPSHOT_TIMEOUT_MS,
-  servesBackups,
-} from './node-client.ts';
+import { type BackupContext, connectToNode } from './node-client.ts';
 
 /** A node's data directory, and what the command line says about where the nodes listen. */
 export type LocalNode = {
@@ -122,7 +110,7 @@ async function selectPossiblyRunning(endpoints: readonly string[]): Promise<read
 
 /** Finds the client endpoint of the running node: the one that it publishes, or else a configured or stored one. */
 async function findRunningNode(
-  { root, config, endpoints }: LocalNode,
+  { config, endpoints }: LocalNode,
   identity: Identity,
   published: string | undefined,
   context: BackupContext,

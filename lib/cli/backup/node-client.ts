@@ -1,5 +1,4 @@
 import type { Client, ClientOptions } from '../../client/client.ts';
-import type { Status } from '../../client/common/operations.ts';
 import type { BackupFile } from '../../tools/backup/backup-file.ts';
 import type { Progress } from '../../tools/progress.ts';
 import { TransportError } from '../../util/errors.ts';

@@ -3,7 +3,6 @@ import { FILE_NAME } from '../../kv/lmdb/database-file.ts';
 import { measureContents } from '../../kv/lmdb/file-contents.ts';
 import type { KvLimits } from '../../kv/state-machine.ts';
 import { toSnapshotMembership } from '../../raft/log/snapshot.ts';
-import type { Index } from '../../raft/types.ts';
 import { nodePaths } from '../../storage/data-dir/data-directory.ts';
 import { findNewestIntact } from '../../storage/recover-node.ts';
 import type { SnapshotFile, SnapshotSource } from '../../storage/snapshot/content.ts';

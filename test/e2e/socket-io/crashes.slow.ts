@@ -1,14 +1,11 @@
-import { fork, spawnSync } from 'node:child_process';
+import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import { planCluster } from '../../integration/machine/embedding.ts';
 import { startInProcessCluster } from '../../support/in-process-cluster.ts';
-import { testIf } from '../../support/prerequisite.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { eventually, withTimeout } from '../../support/wait.ts';
-import { compileRelease } from '../../verification/previous-release/build.ts';
-import { RELEASES } from '../../verification/previous-release/releases.ts';
 import type { Command, ServerSpec } from './server-process.ts';
 
 type Server = Awaited<ReturnType<typeof startServer>>;

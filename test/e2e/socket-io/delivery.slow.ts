@@ -1,4 +1,3 @@
-import { pathToFileURL } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
 import type { ServerOptions, Socket } from 'socket.io';
 import type { ClientOptions, RaftmqError } from '../../../lib/client/client.ts';

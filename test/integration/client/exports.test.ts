@@ -1,7 +1,5 @@
 import test from 'ava';
 import { Client, ConfigError, connect, RaftmqError, Raw } from '../../../lib/client/client.ts';
-import { start } from './client-fixture.ts';
-import type { FakeNode } from './fake-node.ts';
 
 test('raftmq exports every released class and function', (t) => {
   for (const exported of [Client, ConfigError, RaftmqError, Raw, connect]) {

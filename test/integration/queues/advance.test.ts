@@ -1,38 +1,34 @@
 import test from 'ava';
 import { connect } from '../../../lib/client/client.ts';
 import { testCluster } from '../../../lib/testing/index.ts';
-import { captureOutput } from '../../support/capture-output.ts';
 import { eventually } from '../../support/wait.ts';
 import { collect, createGate, range } from './queue-fixture.ts';
 
 const [HOUR_MS, DAY_MS] = [3_600_000, 86_400_000];
 const settings = { 'raft.election': [500, 1000] };
 
-test.serial(
-  'advance ticks the repeating jobs of any client in the process',
-  async (t) => {
-    await using cluster = await testCluster({ size: 1, settings });
-    await using client = connect({ endpoints: cluster.endpoints });
-    const [queue, seen] = [client.queue<string>('q'), [] as string[]];
-    const onError = (error: Error) => t.fail(error.message);
-    queue.work(({ value }) => seen.push(value), { onError });
-    // This time of day is far from the present, so no tick passes in real time.
-    const cron = `0 ${(new Date().getUTCHours() + 12) % 24} * * *`;
-    void queue.publish('cron', { key: 'cron', repeat: { cron } });
-    void queue.publish('every', { key: 'every', repeat: { everyMs: DAY_MS } });
-    for (const days of [1, 1, 30, 1]) {
-      await cluster.advance(days * DAY_MS);
-      await queue.idle();
-      t.deepEqual(seen.splice(0).sort(), ['cron', 'every']);
-    }
-    await cluster.advance(HOUR_MS);
+test.serial('advance ticks the repeating jobs of any client in the process', async (t) => {
+  await using cluster = await testCluster({ size: 1, settings });
+  await using client = connect({ endpoints: cluster.endpoints });
+  const [queue, seen] = [client.queue<string>('q'), [] as string[]];
+  const onError = (error: Error) => t.fail(error.message);
+  queue.work(({ value }) => seen.push(value), { onError });
+  // This time of day is far from the present, so no tick passes in real time.
+  const cron = `0 ${(new Date().getUTCHours() + 12) % 24} * * *`;
+  void queue.publish('cron', { key: 'cron', repeat: { cron } });
+  void queue.publish('every', { key: 'every', repeat: { everyMs: DAY_MS } });
+  for (const days of [1, 1, 30, 1]) {
+    await cluster.advance(days * DAY_MS);
     await queue.idle();
-    t.deepEqual(seen, []);
-    const { publishedAt = 0 } =
-      (await queue.get((await queue.publish('', { delayMs: DAY_MS })).id)) ?? {};
-    t.is(Math.round((publishedAt - Date.now()) / HOUR_MS), 33 * 24 + 1);
-  },
-);
+    t.deepEqual(seen.splice(0).sort(), ['cron', 'every']);
+  }
+  await cluster.advance(HOUR_MS);
+  await queue.idle();
+  t.deepEqual(seen, []);
+  const { publishedAt = 0 } =
+    (await queue.get((await queue.publish('', { delayMs: DAY_MS })).id)) ?? {};
+  t.is(Math.round((publishedAt - Date.now()) / HOUR_MS), 33 * 24 + 1);
+});
 
 test.serial('advance takes a job from a worker that holds it beyond its TTL', async (t) => {
   await using cluster = await testCluster({ size: 1, settings });

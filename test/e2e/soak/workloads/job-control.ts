@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { JobState, Queue } from '../../../../lib/client/client.ts';
 import { FEATURES } from '../../../../lib/raft/membership/cluster-version.ts';
 import { retryUntilDone } from '../../support/cluster.ts';
-import type { Audit, Soak, Workload } from '../context.ts';
+import type { Workload } from '../context.ts';
 import { settleAll } from '../load.ts';
 import { hasQueues } from '../queues/tracked-queue.ts';
 import { ignore, WORKER_TTL_MS } from '../queues/workers.ts';

@@ -267,9 +267,8 @@ test('nodes that restart from older snapshots compare states, and later outcomes
   t.deepEqual(restarted.adapter.bookkeeping, nodes[0].adapter.bookkeeping);
 });
 
-test('digests are not exchanged with a node of an older release', (t) => {
+test('the digests of a machine are sent in a field of their own', (t) => {
   const { digests } = started().adapter;
-  t.is(digests.compare(2, [{ index: 1, sum: 5 }]), null);
   t.deepEqual(replyToCheck(digests), { ok: true, machineDigests: digests.recent });
 });
 

@@ -7,8 +7,8 @@ import { createState } from '../../../lib/raft/state/init.ts';
 import { entries, from, SETTINGS, step } from './builders.ts';
 
 /** Node 2 has no vote. Each function returns the acknowledgements of its turn. */
-function setUp(version = 5) {
-  const configurations = [{ index: 0, configuration: { ...votersOnly([1]), version } }];
+function setUp() {
+  const configurations = [{ index: 0, configuration: votersOnly([1]) }];
   const state = createState({ id: 2, configurations, settings: SETTINGS, seed: 1 });
   const turn = (...inputs: Input[]) =>
     step(state, { now: 0, inputs }).messagesAfterSync.flatMap(({ message: m }) => {
@@ -28,20 +28,20 @@ function setUp(version = 5) {
 
 test('a learner acknowledges entries once it has applied those that are committed', (t) => {
   const { append, ready } = setUp();
-  t.deepEqual([append(10, 10), append(30, 20)], [[], []]);
+  t.deepEqual([append(10, 10), append(30, 20)], [['10, not ready'], ['30, not ready']]);
   t.deepEqual([ready(9), ready(10), ready(20)], [[], [10], [30]]);
 });
 
 test('a learner that is not ready keeps one of its repeated replies', (t) => {
   const { append, ready } = setUp();
-  for (let i = 0; i < 100; i += 1) t.deepEqual(append(10, 10), []);
+  for (let i = 0; i < 100; i += 1) t.deepEqual(append(10, 10), ['10, not ready']);
   t.deepEqual(ready(10), [10]);
 });
 
 test('a voter delays nothing, not even what it kept as a learner', (t) => {
   const { append, send } = setUp();
   append(10, 10);
-  const promotion = encodeConfiguration({ ...votersOnly([1, 2]), version: 5 });
+  const promotion = encodeConfiguration(votersOnly([1, 2]));
   t.deepEqual(send([makeEntry(11, 1, 'config', promotion)], 10), [11, 10]);
 });
 
@@ -52,8 +52,8 @@ test('a learner drops the acknowledgements that it delayed in an earlier term', 
   t.deepEqual(ready(5), []);
 });
 
-test('from version 6, a learner that is not ready acknowledges at once, and again when it is', (t) => {
-  const { append, ready } = setUp(6);
+test('a learner that is not ready acknowledges at once, and again when it is', (t) => {
+  const { append, ready } = setUp();
   for (let i = 1; i <= 100; i += 1) t.deepEqual(append(i, i), [`${i}, not ready`]);
   t.deepEqual(ready(100), [1, 100]);
 });
@@ -69,5 +69,5 @@ test('a learner also waits for entries that are committed later in the same turn
     commit: 0,
   });
   const commit = from(1, { kind: 'Heartbeat', term: 1, round: 1, commit: { index: 1, term: 1 } });
-  t.deepEqual([turn(append, commit), ready(1)], [[], [1]]);
+  t.deepEqual([turn(append, commit), ready(1)], [['1, not ready'], [1]]);
 });

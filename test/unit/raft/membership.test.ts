@@ -3,6 +3,10 @@ import { formatConfiguration } from '../../../lib/diagnostics/format.ts';
 import { type Entry, makeEntry } from '../../../lib/raft/log/entry.ts';
 import { CATCH_UP_ROUNDS_MAX } from '../../../lib/raft/membership/catch-up.ts';
 import type { MembershipChange } from '../../../lib/raft/membership/change.ts';
+import {
+  NEWEST_VERSION as NEW,
+  PREVIOUS_VERSION as OLD,
+} from '../../../lib/raft/membership/cluster-version.ts';
 import { encodeConfiguration } from '../../../lib/raft/membership/codec.ts';
 import { votersOnly } from '../../../lib/raft/membership/quorum.ts';
 import type { Output } from '../../../lib/raft/output.ts';
@@ -302,36 +306,43 @@ const WITH_MEMBER_RECORDS: Recovered = { members: [1, 2, 3].map(createMember) };
 
 test('a leader raises the cluster version only after support by all members is committed', (t) => {
   const n1 = stableLeader(WITH_MEMBER_RECORDS);
-  reportVersions(n1, 2, 2);
+  reportVersions(n1, NEW, NEW, OLD);
+  t.is(members(n1), 'n1,n2,n3', 'the versions are not committed');
+  ackAll(n1, 2, 2, 2);
+  t.regex(members(n1), /^n1,n2,n3 v10 h\d+$/);
+  reportVersions(n1, NEW, NEW, NEW);
+  t.regex(members(n1), / v10 /, 'the version of n3 is not committed');
   ackAll(n1, 2);
-  t.is(members(n1), 'n1,n2,n3', 'n3 has not reported its version');
-  reportVersions(n1, 2, 2, 2);
-  t.is(members(n1), 'n1,n2,n3', 'the version of n3 is not committed');
-  n1.receiveAck(3);
-  t.is(members(n1), 'n1,n2,n3 v2');
-  t.is(committedVersion(n1.status), 1, 'the new version is in effect but not committed');
-  n1.sync();
-  n1.receiveAck(2);
-  t.is(committedVersion(n1.status), 2);
+  t.regex(members(n1), / v11 /);
+  t.is(committedVersion(n1.status), OLD, 'the new version is in effect but not committed');
+  ackAll(n1, 2);
+  t.is(committedVersion(n1.status), NEW);
 });
 
-test('removing an outdated member raises the version, and version 3 assigns a cluster ID', (t) => {
-  const n1 = stableLeader(WITH_MEMBER_RECORDS);
-  reportVersions(n1, 3, 3, 1);
+test('a member that has never started does not keep a new cluster from the newest version', (t) => {
+  const n1 = leader(WITH_MEMBER_RECORDS);
   ackAll(n1, 2);
+  reportVersions(n1, NEW, NEW);
+  ackAll(n1, 2, 2, 2);
+  t.is(committedVersion(n1.status), NEW);
+});
+
+test('a member that has replied holds the newest version back until its own is recorded', (t) => {
+  const n1 = stableLeader(WITH_MEMBER_RECORDS);
+  reportVersions(n1, NEW, NEW);
+  ackAll(n1, 2, 2, 2);
+  t.is(committedVersion(n1.status), OLD);
+});
+
+test('removing an outdated member raises the version, and the cluster ID stays', (t) => {
+  const n1 = stableLeader(WITH_MEMBER_RECORDS);
+  reportVersions(n1, NEW, NEW, OLD);
+  ackAll(n1, 2, 2, 2);
   change(n1, 8, remove(3));
   ackAll(n1, 2, 2, 2, 2, 2);
-  t.regex(members(n1), /^n1,n2 v3 h\d+$/);
+  t.regex(members(n1), /^n1,n2 v11 h\d+$/);
   const clusterId = committedClusterId(n1.status);
   change(n1, 9, add(4, 'learner'));
   ackAll(n1, 2);
   t.is(committedClusterId(n1.status), clusterId, 'later changes keep the cluster ID');
-});
-
-test('a follower rejects a configuration that lowers the cluster version', (t) => {
-  const n2 = followerWith(2, { ...votersOnly([1, 2, 3]), version: 2 });
-  const entries = [configEntry(2, votersOnly([1, 2, 3]))];
-  const { protocolErrors, messagesAfterSync } = n2.receive(1, { ...append(1, '1/1'), entries });
-  t.regex(protocolErrors.join(), /from 2 to 1; the leader is running an older release/);
-  t.deepEqual([messagesAfterSync, members(n2)], [[], 'n1,n2,n3 v2']);
 });

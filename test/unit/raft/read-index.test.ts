@@ -123,9 +123,10 @@ test('in a joint configuration, reads and leases need both majorities', (t) => {
   t.deepEqual(n1.readByLease(9).readable, [{ requestIds: [9], index: 1 }]);
 });
 
-/** Creates a leader that has just sent a heartbeat and has received no reply yet. */
+/** Creates a leader that serves lease reads, has just sent a heartbeat and has received no reply yet. */
 function afterHeartbeat(recovered: Recovered = {}): TestNode {
   const n1 = stableLeader(recovered);
+  n1.readByLease(1);
   n1.after(50);
   return n1;
 }

@@ -272,16 +272,10 @@ test('a snapshot configuration has its recorded index, or else the index of the 
   t.is(n2.turn(receivedWithConfigurationIndex('20/1', 12, {})).status.configurationIndex, 12);
 
   const configuration = votersOnly([1, 2]);
-  t.deepEqual(
-    toSnapshotMembership({ index: 5, configuration }),
-    { configuration },
-    'the index is omitted before version 2',
-  );
-  const version2 = { ...configuration, version: 2 };
-  const membership = toSnapshotMembership({ index: 5, configuration: version2 });
+  const membership = toSnapshotMembership({ index: 5, configuration });
   t.deepEqual(snapshotConfiguration({ index: 9, ...membership }), {
     index: 5,
-    configuration: version2,
+    configuration,
   });
 });
 

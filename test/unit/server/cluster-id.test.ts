@@ -2,6 +2,7 @@ import type { ExecutionContext } from 'ava';
 import test from 'ava';
 import { firstValueFrom } from 'rxjs';
 import { encodePeerMessage } from '../../../lib/protocol/peer/envelope.ts';
+import { NEWEST_VERSION as NEW } from '../../../lib/raft/membership/cluster-version.ts';
 import { bootstrapConfiguration } from '../../../lib/raft/membership/quorum.ts';
 import { DuplicateDetector } from '../../../lib/server/peers/duplicate-check.ts';
 import { IdentityError } from '../../../lib/util/errors.ts';
@@ -18,22 +19,6 @@ import {
 
 const SECOND = 1000;
 
-test('a node sends its cluster ID only to peers that advertise support for it', (t) => {
-  const { peerMessage$, link$, sent } = setUp({ identity: { clusterId: 5 } });
-  link$.next({ peer: 2, up: true });
-  peerMessage$.next(versionInfo(2, 2));
-  t.deepEqual(sent(), [
-    [2, 'VersionInfo'],
-    [2, 'Hello'],
-  ]);
-  peerMessage$.next(versionInfo(2, 3));
-  peerMessage$.next(versionInfo(2, 3));
-  t.deepEqual(sent(), [[2, 'ClusterInfo']]);
-  link$.next({ peer: 2, up: false });
-  link$.next({ peer: 2, up: true });
-  t.is(sent().length, 2, 'the peer may have come back with an older binary');
-});
-
 type Fixture = ReturnType<typeof setUp>;
 
 /**
@@ -43,6 +28,7 @@ function runHandshake(
   { peerMessage$, network, link$, sent, addressBook }: Fixture,
   report: Parameters<typeof clusterInfo>[1],
 ) {
+  peerMessage$.next(versionInfo(3, NEW));
   peerMessage$.next(clusterInfo(3, report));
   peerMessage$.next(hello(3));
   sent();
@@ -85,9 +71,9 @@ for (const [description, fixture, report, expected] of CASES) {
 }
 
 test('a restored node drops messages from a peer until that peer reports its backup', (t) => {
-  const options = { enabledVersion: 3, version: 3, identity: { origin: 7 } };
+  const options = { enabledVersion: 3, identity: { origin: 7 } };
   const { addressBook, peerMessage$ } = setUp(options);
-  peerMessage$.next(versionInfo(2, 3));
+  peerMessage$.next(versionInfo(2, NEW));
   peerMessage$.next(hello(2));
   t.regex(addressBook.checkSender(2, 22) ?? '', /has not yet reported which backup/);
   peerMessage$.next(clusterInfo(2, { origin: 7 }));
@@ -192,6 +178,7 @@ test('a node rejected by an unknown peer exits if no quorum of its members start
       members,
       identity: { clusterId: 5 },
     });
+    peerMessage$.next(versionInfo(2, NEW));
     peerMessage$.next(clusterInfo(2));
     peerMessage$.next(hello(2));
     t.is(
@@ -209,7 +196,7 @@ test('a node rejected by an unknown peer exits if no quorum of its members start
     emitOutput({ leader: null });
     clock.advance(29 * SECOND);
     link$.next({ peer: 4, up: true });
-    if (isRunning) peerMessage$.next(hello(4));
+    if (isRunning) for (const it of [versionInfo(4, NEW), hello(4)]) peerMessage$.next(it);
     peerMessage$.next(rejection('ClusterIdMismatch'));
     t.deepEqual(errors, []);
     clock.advance(SECOND);
@@ -295,31 +282,22 @@ test('a node keeps running if a majority was replaced one member at a time while
 });
 
 test('a leader waits for the cluster ID report of a member before pinning its incarnation', (t) => {
-  const members = [member(1, 11, 3), member(2, 22, 3), member(3)];
-  for (const [version, updateCounts] of [
-    [2, [1, 1]],
-    [3, [0, 1]],
-  ] as const) {
-    const { peerMessage$, emitOutput, inputs } = setUp({ members, version });
-    emitOutput({ role: 'leader', leader: 1 });
-    inputs.splice(0);
-    peerMessage$.next(versionInfo(3, 3));
-    peerMessage$.next(hello(3));
-    const countBeforeReport = inputs.length;
-    peerMessage$.next(clusterInfo(3));
-    t.deepEqual(
-      [countBeforeReport, inputs.length],
-      updateCounts,
-      `a leader that supports version ${version}`,
-    );
-  }
+  const members = [member(1, 11, NEW), member(2, 22, NEW), member(3)];
+  const { peerMessage$, emitOutput, inputs } = setUp({ members });
+  emitOutput({ role: 'leader', leader: 1 });
+  peerMessage$.next(versionInfo(3, NEW));
+  peerMessage$.next(hello(3));
+  t.is(inputs.length, 0);
+  peerMessage$.next(clusterInfo(3));
+  t.is(inputs.length, 1);
 });
 
 test('a leader does not pin a member that expects a different incarnation of the leader', (t) => {
   const { peerMessage$, emitOutput, inputs } = setUp({
-    members: [member(1, 11, 2), member(2, 22, 2), member(3)],
+    members: [member(1, 11, NEW), member(2, 22, NEW), member(3)],
   });
   emitOutput({ role: 'leader', leader: 1 });
+  peerMessage$.next(versionInfo(3, NEW));
   peerMessage$.next(clusterInfo(3, { receiverIncarnation: 12 }));
   peerMessage$.next(hello(3));
   t.deepEqual(inputs, []);
@@ -405,10 +383,10 @@ test('duplicate detection forgets an exited duplicate and detects the next one',
 function sendFromBothProcesses(fixture: ReturnType<typeof setUp>): void {
   const { peerMessage$, clock } = fixture;
   for (let i = 0; i < 5; i += 1) {
-    peerMessage$.next(versionInfo(2, 2, OLDER));
+    peerMessage$.next(versionInfo(2, NEW, OLDER));
     peerMessage$.next(hello(2));
     clock.advance(SECOND);
-    peerMessage$.next(versionInfo(2, 2, NEWER));
+    peerMessage$.next(versionInfo(2, NEW, NEWER));
     peerMessage$.next(hello(2, COPY_ENDPOINTS));
     clock.advance(SECOND);
   }
@@ -417,7 +395,7 @@ function sendFromBothProcesses(fixture: ReturnType<typeof setUp>): void {
 const COPY_ENDPOINTS = { peer: 'tcp://copy:21', client: 'tcp://copy:22', events: 'tcp://copy:23' };
 
 test('a duplicate process is rejected at its own address, which is not recorded for the member', (t) => {
-  const fixture = setUp({ members: [member(1, 11, 2), member(2, 22, 2), member(3, 33)] });
+  const fixture = setUp({ members: [member(1, 11, NEW), member(2, 22, NEW), member(3, 33)] });
   const { network, link$, peerMessage$, emitOutput, inputs, sent } = fixture;
   emitOutput({ role: 'leader', leader: 1 });
   sendFromBothProcesses(fixture);
@@ -427,25 +405,26 @@ test('a duplicate process is rejected at its own address, which is not recorded 
   sent();
   link$.next({ peer: auxiliaryLink, up: true });
   t.deepEqual(sent(), [[2, 'DuplicateProcess']]);
-  peerMessage$.next(versionInfo(2, 2, OLDER));
+  peerMessage$.next(versionInfo(2, NEW, OLDER));
   peerMessage$.next(hello(2));
   t.deepEqual(sent(), [], 'the older process is accepted');
   t.deepEqual(inputs, []);
 });
 
 test('a connected member keeps its address when a copy of it appears, until its link goes down', (t) => {
-  const fixture = setUp({ members: [member(1, 11, 2), member(2, 22, 2), member(3, 33)] });
+  const fixture = setUp({ members: [member(1, 11, NEW), member(2, 22, NEW), member(3, 33)] });
   const { network, link$, peerMessage$, emitOutput, inputs } = fixture;
   emitOutput({ role: 'leader', leader: 1 });
   const dialedEndpoint = () => network.peers.find(({ id }) => id === 2)?.peer;
   link$.next({ peer: 2, up: true });
   for (const processId of [OLDER, NEWER]) {
-    peerMessage$.next(versionInfo(2, 2, processId));
+    peerMessage$.next(versionInfo(2, NEW, processId));
     peerMessage$.next(hello(2, processId === OLDER ? {} : COPY_ENDPOINTS));
   }
   t.is(dialedEndpoint(), endpointsOf(2).peer);
   t.deepEqual(inputs, [], 'the member record is not updated');
   link$.next({ peer: 2, up: false });
+  peerMessage$.next(versionInfo(2, NEW, NEWER));
   peerMessage$.next(hello(2, COPY_ENDPOINTS));
   t.is(dialedEndpoint(), COPY_ENDPOINTS.peer);
 });

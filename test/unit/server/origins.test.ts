@@ -1,13 +1,13 @@
 import test from 'ava';
-import { decodePeerMessage } from '../../../lib/protocol/peer/envelope.ts';
 import type { ClusterInfo, NodeDetails } from '../../../lib/protocol/peer/handshake.ts';
+import { NEWEST_VERSION as NEW } from '../../../lib/raft/membership/cluster-version.ts';
 import { bootstrapConfiguration } from '../../../lib/raft/membership/quorum.ts';
 import type { Message } from '../../../lib/raft/message.ts';
 import { withMachineCheck } from '../../../lib/server/peers/machine-identity.ts';
 import { STARTED_EMPTY } from '../../../lib/server/peers/origin-check.ts';
 import { NotMemberError } from '../../../lib/util/errors.ts';
 import { SILENT } from '../../../lib/util/logger.ts';
-import { clusterInfo, hello, member, rejection, setUp, versionInfo } from './handshake-fixture.ts';
+import { clusterInfo, hello, member, setUp, versionInfo } from './handshake-fixture.ts';
 
 type Fixture = ReturnType<typeof setUp>;
 type Options = NonNullable<Parameters<typeof setUp>[0]>;
@@ -16,17 +16,15 @@ const [BACKUP, OTHER_BACKUP] = [7, 8];
 const MEMBERS = [member(1), member(2), member(3)];
 const PRISTINE = { leader: null, first: 1, last: 0, commit: 0 };
 const EMPTY: Options = {
-  version: 4,
   options: { initialMembers: MEMBERS },
   initialStatus: PRISTINE,
 };
 const RESTORED: Options = {
-  version: 4,
   enabledVersion: 4,
   identity: { origin: BACKUP },
   initialStatus: { leader: null },
 };
-const JOINING: Options = { version: 4, members: [], initialStatus: PRISTINE };
+const JOINING: Options = { members: [], initialStatus: PRISTINE };
 
 function details(overrides: Partial<NodeDetails> = {}): { details: NodeDetails } {
   const defaults = {
@@ -40,7 +38,7 @@ function details(overrides: Partial<NodeDetails> = {}): { details: NodeDetails }
 
 /** Receives a peer's handshake, and returns whether its messages are then accepted. */
 function greet({ peerMessage$, addressBook }: Fixture, id: number, report: Partial<ClusterInfo>) {
-  peerMessage$.next(versionInfo(id, 4));
+  peerMessage$.next(versionInfo(id, NEW));
   peerMessage$.next(clusterInfo(id, report));
   peerMessage$.next(hello(id));
   return addressBook.checkSender(id, id * 11) === null;
@@ -49,7 +47,7 @@ function greet({ peerMessage$, addressBook }: Fixture, id: number, report: Parti
 const ORIGIN_CASES: readonly [string, Options, Partial<ClusterInfo>, boolean][] = [
   ['an empty node rejects a restored one', EMPTY, { origin: BACKUP }, false],
   ['an empty node accepts another', EMPTY, { origin: STARTED_EMPTY }, true],
-  ['an empty node accepts an older release', EMPTY, {}, true],
+  ['an empty node accepts a joining one', EMPTY, {}, true],
   [
     'an empty node follows a restored cluster that has added it',
     EMPTY,
@@ -64,7 +62,7 @@ const ORIGIN_CASES: readonly [string, Options, Partial<ClusterInfo>, boolean][] 
   ],
   ['a restored node rejects an empty one', RESTORED, { origin: STARTED_EMPTY }, false],
   [
-    'a restored node rejects an empty cluster of an older release',
+    'a restored node rejects a cluster that reports no origin',
     RESTORED,
     { clusterId: 5, receiverIncarnation: 11 },
     false,
@@ -72,14 +70,14 @@ const ORIGIN_CASES: readonly [string, Options, Partial<ClusterInfo>, boolean][] 
   ['a restored node accepts a joining one', RESTORED, details({ isLogEmpty: true }), true],
   ['a joining node accepts a restored cluster', JOINING, { origin: BACKUP, clusterId: 5 }, true],
   [
-    'an empty initial member that an older release admitted stays in its restored cluster',
+    'an empty initial member that was admitted stays in its restored cluster',
     { ...EMPTY, identity: { clusterId: 5 } },
     { origin: BACKUP, clusterId: 5 },
     true,
   ],
   [
     'a node that joined a cluster rejects a restored node that the cluster does not know',
-    { version: 4, identity: { clusterId: 5 } },
+    { identity: { clusterId: 5 } },
     { origin: BACKUP },
     false,
   ],
@@ -105,7 +103,7 @@ test('a restored node that starts late accepts the nodes that have joined its cl
 });
 
 test('a node that joined a restored cluster checks late members against its backup', (t) => {
-  const fixture = setUp({ version: 4, identity: { clusterId: 5 } });
+  const fixture = setUp({ identity: { clusterId: 5 } });
   greet(fixture, 2, { clusterId: 5, origin: BACKUP });
   const origins = [OTHER_BACKUP, STARTED_EMPTY, BACKUP];
   t.deepEqual(
@@ -133,8 +131,6 @@ for (const [title, options, origin, message] of [
     const fixture = setUp(options);
     fixture.clock.advance(60_000);
     greet(fixture, 2, { origin, hasLeader: false });
-    // An older release rejects even without a leader.
-    fixture.peerMessage$.next(rejection('ClusterIdMismatch'));
     t.deepEqual(fixture.errors, []);
     greet(fixture, 3, { origin, hasLeader: false });
     t.regex(String(fixture.errors[0]), message);
@@ -170,7 +166,7 @@ test('no node exits when all three have different origins', (t) => {
 });
 
 test('a second cluster is reported until it has been gone for ten seconds', (t) => {
-  const fixture = setUp({ version: 4, identity: { clusterId: 5 } });
+  const fixture = setUp({ identity: { clusterId: 5 } });
   greet(fixture, 3, { clusterId: 6 });
   t.deepEqual(fixture.peerStatus.current.conflicts, [{ node: 3, reason: 'cluster' }]);
   for (let i = 0; i < 6; i += 1) fixture.clock.advance(2000);
@@ -205,7 +201,6 @@ test('a lone node exits if its former cluster calls, unless it has data of its o
   const meet = (report: Partial<ClusterInfo>, rev: number, origin: number | null = null) => {
     const logged: string[] = [];
     const fixture = setUp({
-      version: 4,
       members: [member(1, 11)],
       identity: { clusterId: 5, origin },
       initialStatus: { leader: 1, role: 'leader' },
@@ -225,10 +220,10 @@ test('a lone node exits if its former cluster calls, unless it has data of its o
 const HEARTBEAT = { kind: 'Heartbeat' } as Message;
 
 test('heartbeats of a peer that is not on record are held until its handshake has passed', (t) => {
-  const fixture = setUp({ version: 4, members: [member(1, 11), member(2, 22), member(3)] });
+  const fixture = setUp({ members: [member(1, 11), member(2, 22), member(3)] });
   const { peerMessage$, addressBook } = fixture;
   for (const id of [3, 4]) {
-    peerMessage$.next(versionInfo(id, 4));
+    peerMessage$.next(versionInfo(id, NEW));
     peerMessage$.next(hello(id));
     t.false(addressBook.admit(id, HEARTBEAT));
     peerMessage$.next(clusterInfo(id));
@@ -251,7 +246,7 @@ for (const [own, machine, isLogEmpty, isAccepted] of [
 ] as const) {
   const peer = `${isLogEmpty ? 'a new' : 'an existing'} node with the machine ${machine}`;
   test(`a node with the ${own} machine ${isAccepted ? 'accepts' : 'rejects'} ${peer}`, (t) => {
-    const fixture = withMachine({ version: 4 }, { machineName: own }, own === 'built-in');
+    const fixture = withMachine({}, { machineName: own }, own === 'built-in');
     t.is(greet(fixture, 3, details({ machine, isLogEmpty })), isAccepted);
     t.deepEqual(fixture.errors, []);
   });
@@ -287,7 +282,7 @@ for (const [sender, leader, id, report, exits] of [
 ] as const) {
   const node = `a node ${leader ? 'with' : 'without'} a leader ${exits ? 'exits' : 'keeps running'}`;
   test(`${node} if ${sender} has enabled a newer machine version`, (t) => {
-    const fixture = withMachine({ version: 4, initialStatus: { leader } }, { machineVersion: 1 });
+    const fixture = withMachine({ initialStatus: { leader } }, { machineVersion: 1 });
     const newer = details({ machineVersion: 2, enabledMachineVersion: 2 });
     t.false(greet(fixture, id, { ...report, ...newer }));
     t.regex(fixture.errors.join(), exits ? /unsupported machine version/ : /^$/);
@@ -295,25 +290,12 @@ for (const [sender, leader, id, report, exits] of [
 }
 
 test('a node knows the machine versions of its connected peers, and rejects outdated ones', (t) => {
-  const fixture = withMachine({ version: 4 }, { machineVersion: 3, enabledMachineVersion: 2 });
+  const fixture = withMachine({}, { machineVersion: 3, enabledMachineVersion: 2 });
   t.true(greet(fixture, 2, details({ machineVersion: 4 })));
   t.false(greet(fixture, 3, details({ machineVersion: 1 })));
   t.deepEqual([...fixture.peerStatus.current.machineVersions], [[2, 4]]);
   fixture.link$.next({ peer: 2, up: false });
   t.is(fixture.peerStatus.current.machineVersions.size, 0);
-});
-
-test('a node reports its machine only to peers that can decode it', (t) => {
-  for (const version of [3, 4]) {
-    const { peerMessage$, link$, network } = setUp({ version: 4 });
-    link$.next({ peer: 2, up: true });
-    peerMessage$.next(versionInfo(2, version));
-    const receiver = { cluster: 'test', node: 2, incarnation: 22 };
-    const report = decodePeerMessage(network.peerMessages.at(-1)?.frames ?? [], receiver, {
-      recordBytes: 0,
-    });
-    t.is(Object.hasOwn(report as object, 'details'), version === 4);
-  }
 });
 
 /** Opens a machine on a fake directory. Returns the ID that is then recorded, or the error. */

@@ -1,12 +1,6 @@
 import test from 'ava';
 import { decodeFields, FieldReader, tryDecodeFields } from '../../../lib/protocol/codec.ts';
-import { unpackMap } from '../../../lib/protocol/msgpack/decode.ts';
-import { pack } from '../../../lib/protocol/msgpack/encode.ts';
-import {
-  decodePeerMessage,
-  type Forward,
-  type PeerMessage,
-} from '../../../lib/protocol/peer/envelope.ts';
+import { decodePeerMessage, type PeerMessage } from '../../../lib/protocol/peer/envelope.ts';
 import { REPORT } from '../../../lib/protocol/peer/node-report.ts';
 import type { RaftStatus } from '../../../lib/raft/state/status.ts';
 import { answerMachineRequest, PeerTable } from '../../../lib/server/peers/peer-table.ts';
@@ -16,18 +10,12 @@ import { FULL_REPORT } from '../protocol/report-fixture.ts';
 
 const { space, machine } = FULL_REPORT;
 
-/** Returns a status in which `version` is committed, and version 7 is merely appended. */
-function statusOf(version: number, ids = [1, 2]): RaftStatus {
-  const configuration = { members: ids.map((id) => ({ id })), version: 7, history: 77 };
-  const configurations = [
-    { index: 0, configuration: { ...configuration, version } },
-    { index: 5, configuration },
-  ];
-  return { commit: 4, configuration, configurations } as unknown as RaftStatus;
+function statusOf(ids = [1, 2]): RaftStatus {
+  return { configuration: { members: ids.map((id) => ({ id })) } } as unknown as RaftStatus;
 }
 
 /** Creates the tables of nodes 1 and 2. Only node 1 sends. */
-function createPair(version: number) {
+function createPair() {
   const clock = manualClock();
   const sent: PeerMessage[] = [];
   const identityOf = (node: number) => ({ cluster: 'test', node, incarnation: 1 });
@@ -40,74 +28,45 @@ function createPair(version: number) {
   };
   const sender = new PeerTable({ clock, identity: identityOf(1), network: { toPeer } });
   const receiver = new PeerTable({ clock, identity: identityOf(2), network: { toPeer } });
-  sender.onStatus(statusOf(version));
-  receiver.onStatus(statusOf(7));
+  sender.onStatus(statusOf());
+  receiver.onStatus(statusOf());
   return { clock, sent, sender, receiver };
 }
 
-test('one NodeReport carries every field once version 7 is committed', (t) => {
-  const { sender, sent } = createPair(7);
+test('one NodeReport carries every field', (t) => {
+  const { sender, sent } = createPair();
   sender.send([2], FULL_REPORT);
   t.deepEqual(sent, [{ kind: 'NodeReport', from: 1, incarnation: 1, report: FULL_REPORT }]);
 });
 
-test('each field has the form that release 0.5.0 reads until version 7 is committed', (t) => {
-  const { sender, sent } = createPair(6);
-  sender.send([2], FULL_REPORT);
-  const forms = (sent as Forward[]).map(({ kind, items }) => [
-    kind,
-    ...items.flatMap(({ internalId, frame }) => [internalId, unpackMap(frame)]),
-  ]);
-  t.deepEqual(forms, [
-    ['ForwardReply', 0, { ...space, working: space.required }],
-    ['ForwardReply', 2 ** 48 - 1, { isSpare: false }],
-    ['Forward', 2 ** 48 - 2, { id: 1, op: 'digest', history: 77, trial: true }],
-  ]);
+test('each field expires on its own', (t) => {
+  const { clock, sender, receiver } = createPair();
+  const read = () => [receiver.collect('space').get(1)?.files, receiver.get(1, 'isSpare')];
+  sender.send([2], { space });
+  clock.advance(4000);
+  sender.send([2], { isSpare: false });
+  t.deepEqual(read(), [space.files, false]);
+  clock.advance(1000);
+  t.deepEqual(read(), [undefined, false]);
+  sender.send([2], { isSpare: true });
+  t.deepEqual(read(), [undefined, true]);
 });
 
-for (const version of [6, 7]) {
-  test(`each field expires on its own at version ${version}`, (t) => {
-    const { clock, sender, receiver } = createPair(version);
-    const read = () => [receiver.collect('space').get(1)?.files, receiver.get(1, 'isSpare')];
-    sender.send([2], { space });
-    clock.advance(4000);
-    sender.send([2], { isSpare: false });
-    t.deepEqual(read(), [space.files, false]);
-    clock.advance(1000);
-    t.deepEqual(read(), [undefined, false]);
-    sender.send([2], { isSpare: true });
-    t.deepEqual(read(), [undefined, true]);
-  });
-}
-
 test('a report outlasts a membership change, but not its link or its member', (t) => {
-  const { sender, receiver } = createPair(7);
+  const { sender, receiver } = createPair();
   const isKeptAfter = (event: () => void): boolean => {
     sender.send([2], { space });
     event();
     return receiver.get(1, 'space') !== null;
   };
-  t.true(isKeptAfter(() => receiver.onStatus(statusOf(7, [1, 2, 3]))));
+  t.true(isKeptAfter(() => receiver.onStatus(statusOf([1, 2, 3]))));
   t.false(isKeptAfter(() => receiver.onLink({ peer: 1, up: false })));
-  t.false(isKeptAfter(() => receiver.onStatus(statusOf(7, [2, 3]))));
+  t.false(isKeptAfter(() => receiver.onStatus(statusOf([2, 3]))));
   t.false(isKeptAfter(() => {}));
 });
 
-test('an old machine report is found among other replies, and a missing one blocks no upgrade', (t) => {
-  const { receiver } = createPair(6);
-  const receive = (reply: object) => {
-    const frame = pack({ id: 1, ...reply });
-    const items = [5, 2 ** 48 - 2, 6].map((internalId) => ({ internalId, frame }));
-    return receiver.receive({ kind: 'ForwardReply', from: 1, incarnation: 1, items })?.machine;
-  };
-  t.deepEqual(receive({ ok: true, report: machine }), machine);
-  t.like(receive({ ok: true, digests: [] }), { canApply: Infinity, barriers: [] });
-  t.is(receive({ ok: true, report: { ...machine, barriers: 1 } }), undefined);
-  t.is(receive({ ok: false, code: 'NOT_READY', outcome: 'rejected', message: '' }), undefined);
-});
-
-test('a node that has not yet committed version 7 answers a machine request', (t) => {
-  const { sender, receiver } = createPair(6);
+test('a node answers a machine request', (t) => {
+  const { sender, receiver } = createPair();
   const report = (wantsTrial: boolean) => ({ ...machine, canApply: wantsTrial ? 3 : 0 });
   const versions = (['report', 'trial'] as const).map((machineRequest) => {
     answerMachineRequest(sender, { report } as Deployment, { from: 2, machineRequest });
@@ -117,7 +76,7 @@ test('a node that has not yet committed version 7 answers a machine request', (t
 });
 
 test('a long upgrade error is truncated, even within a surrogate pair', (t) => {
-  const { sender, receiver } = createPair(7);
+  const { sender, receiver } = createPair();
   sender.send([2], { machine: { ...machine, upgradeError: `x${'😀'.repeat(100_000)}` } });
   t.is(receiver.get(1, 'machine')?.upgradeError?.length, 4096);
 });

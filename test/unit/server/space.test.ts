@@ -3,7 +3,6 @@ import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import { type DatabaseOptions, openDatabase } from '../../../lib/kv/open.ts';
-import { pack } from '../../../lib/protocol/msgpack/encode.ts';
 import { decodePeerMessage, type PeerMessage } from '../../../lib/protocol/peer/envelope.ts';
 import type { Input } from '../../../lib/raft/input.ts';
 import { NEWEST_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
@@ -327,22 +326,6 @@ test('a file that is being removed does not reduce the shares', async (t) => {
   node.disk.free = 0;
   node.manager.check();
   t.is(node.offer(put('a')), 'NO_SPACE', 'a disk without any free space is full at once');
-});
-
-test('the leader obeys the report of an older release, which has no data limit', async (t) => {
-  const leader = new Node((await open(t)).machine);
-  const sizes = { applied: 0, free: 9, required: 9, working: 9, writable: MIB, largestWrite: MIB };
-  const offerAfter = (report: object): string => {
-    const items = [{ internalId: 0, frame: pack(report) }];
-    leader.receive({
-      kind: 'ForwardReply',
-      from: 2,
-      items,
-    } as unknown as PeerMessage);
-    return leader.offer(put('a'));
-  };
-  const reports = [false, true].map((isFull) => ({ ...sizes, volume: 'other', isFull }));
-  t.deepEqual([...reports, {}].map(offerAfter), ['ok', 'NO_SPACE', 'ok']);
 });
 
 test('a full disk in a cluster of two blocks writes until its node has been silent', async (t) => {

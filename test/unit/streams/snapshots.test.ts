@@ -354,13 +354,9 @@ test('a busy leader sends a snapshot over a fast link at half the rate of a back
   }
 });
 
-test('a follower adds its time to a reply only from cluster version 9', async (t) => {
-  for (const version of [8, 9]) {
-    const configuration = { ...votersOnly([1, 2]), version };
-    const snapshot = { ...createSnapshotFile(9, 25).snapshot, configuration };
-    const { replies } = await createReceiver().receive(probe(snapshot));
-    t.is(replies[0]?.repliedAt, version === 9 ? 0 : undefined);
-  }
+test('a follower adds its time to a reply', async (t) => {
+  const { replies } = await createReceiver().receive(probe(createSnapshotFile(9, 25).snapshot));
+  t.is(replies[0]?.repliedAt, 0);
 });
 
 test('a snapshot counts as received once, although probes follow its last chunk', async (t) => {

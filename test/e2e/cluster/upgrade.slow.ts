@@ -1,16 +1,16 @@
 import test from 'ava';
-import { NEWEST_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
+import { NEWEST_VERSION, PREVIOUS_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
 import { fileContext } from '../../support/file-context.ts';
 import { processCluster } from '../support/cluster.ts';
 import { RollingUpgrade } from '../support/rolling.ts';
 
 /**
- * Three nodes pinned to cluster version 1, so that they behave like the first release. `npm run
+ * Three nodes pinned to the previous cluster version, so that they behave like the previous release. `npm run
  * upgrade` tests against a real older build.
  */
 const started = processCluster(fileContext(), {
   nodes: 3,
-  settings: { clusterVersion: 1 },
+  settings: { clusterVersion: PREVIOUS_VERSION },
 });
 const OLD = [1, 2, 3];
 const UNPINNED_FLAGS = ['--clusterVersion', `${NEWEST_VERSION}`];
@@ -22,13 +22,13 @@ test.serial(
     const rolling = new RollingUpgrade(cluster, cluster.load(16));
     const { leader } = await cluster.leader();
     // Two nodes elect a leader, while the third may still be starting.
-    for (const id of OLD) await rolling.waitForVersion(id, 1);
+    for (const id of OLD) await rolling.waitForVersion(id, PREVIOUS_VERSION);
     for (const id of [...OLD.filter((node) => node !== leader), leader]) {
       const client = cluster.singleNodeClient(id);
       t.is(
         (await client.status()).clusterVersion,
-        1,
-        `the version must stay at 1 until node ${id} is upgraded`,
+        PREVIOUS_VERSION,
+        `the version must stay until node ${id} is upgraded`,
       );
       // One node crashes instead of shutting down gracefully.
       rolling.signal = id === 2 ? 'SIGKILL' : 'SIGTERM';
@@ -54,7 +54,7 @@ test.serial(
     t.is(await cluster.waitForExit(1), 1);
     t.regex(
       cluster.log(1),
-      /requires cluster version 10, but this node supports at most version 1: remove the clusterVersion setting/,
+      /requires cluster version 11, but this node supports at most version 10: remove the clusterVersion setting/,
     );
     // The failed start changed nothing, so the node runs again without the pin.
     cluster.boot(1, ...UNPINNED_FLAGS);

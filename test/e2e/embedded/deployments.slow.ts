@@ -32,11 +32,27 @@ test('a rolling deployment and its rollback each end with their own options', as
 
 test('a migration that raises clusterVersion does not end the service that held it', async (t) => {
   const { start, observe } = await planService(t);
-  const service = await start({ settings: { clusterVersion: 6 } });
-  const migration = await start({ settings: { clusterVersion: 7 } });
-  await eventually(async () => (await migration.client.status(PATIENT)).clusterVersion === 7);
+  const service = await start({ settings: { clusterVersion: 10 } });
+  const migration = await start({ settings: { clusterVersion: 11 } });
+  await eventually(async () => (await migration.client.status(PATIENT)).clusterVersion === 11);
   await migration.stop();
   t.like(await observe(service), { large: 'ok' });
+});
+
+test('a takeover keeps the cluster version, and a start from rest raises it', async (t) => {
+  const { data, start } = await planService(t);
+  const old = await start({ settings: { clusterVersion: 10 } });
+  await old.client.queue('emails').publish('first', PATIENT);
+  // The previous release supports that version without a setting.
+  fs.rmSync(join(data, '1/options'));
+  const deployed = await start();
+  await old.stop();
+  await deployed.client.queue('emails').publish('second', PATIENT);
+  t.like((await deployed.client.members(PATIENT)).members, [{ version: 10 }]);
+  t.like(await deployed.client.status(PATIENT), { clusterVersion: 10 });
+  await deployed.stop();
+  const { client } = await start();
+  await eventually(async () => (await client.status(PATIENT)).clusterVersion === 11);
 });
 
 test('an old process whose release was deleted takes over with the last keys, and warns', async (t) => {

@@ -98,7 +98,7 @@ test('options that do not work fail only the start that gave them', async (t) =>
   await service.stop();
   await observe(script);
   // Only the node itself can find this mistake.
-  const settings = { clusterVersion: 1, ...createKeys(t) };
+  const settings = { clusterVersion: 10, ...createKeys(t) };
   await t.throwsAsync(start({ settings }), { message: /version/ });
   t.deepEqual(await observe(script), { large: 'TOO_LARGE', access: 'own key', http: null });
 });

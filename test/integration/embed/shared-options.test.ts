@@ -33,7 +33,7 @@ test('callers with conflicting options stop asking for handovers', async (t) => 
   t.is(findAsking(), undefined);
 });
 
-test('the options of a holder of 0.7.0 are inherited, and its keys stay on until it ends', async (t) => {
+test('stored options without a list of inherited names are inherited, apart from unknown ones', async (t) => {
   const data = temporaryDirectory(t);
   const options = { 'access.keys': '/etc/keys', 'access.plain': 'never', 'client.leases': 500 };
   writeFileSync(
@@ -41,6 +41,5 @@ test('the options of a holder of 0.7.0 are inherited, and its keys stay on until
     JSON.stringify({ format: 1, inode: readInode(data), options }),
   );
   const caller = await createCaller(data, { 'access.keys': '' });
-  t.deepEqual(caller.listChanges(), []);
   t.deepEqual(caller.resolve(false, false).given, { 'client.leases': 500, 'access.keys': '' });
 });

@@ -835,17 +835,13 @@ for (const isThreaded of [false, true]) {
 }
 
 testBothRuntimes(
-  'an operation that needs a newer cluster version is rejected with the outdated node named',
+  'an operation is retried until the version of a new log has been raised',
   async (t, { becomeLeader, request }) => {
     await becomeLeader();
-    const [error] = await request(ALICE, encodeRequest(1, 'digest', {}));
-    t.like(error, { id: 1, outcome: 'rejected', requiresVersion: 3 });
-    t.regex(
-      JSON.stringify(error),
-      /digest requires cluster version 3, .*Node 2 supports at most version 2/,
-    );
+    const [error] = await request(ALICE, encodeRequest(1, 'increment', { key: 'n' }));
+    t.like(error, { id: 1, code: 'NOT_READY', outcome: 'rejected', requiresVersion: 4 });
   },
-  { configuration: { members: [member(1), { ...member(2), version: 2 }, member(3)] } },
+  { configuration: { members: [member(1), member(2), member(3)] } },
 );
 
 testBothRuntimes(

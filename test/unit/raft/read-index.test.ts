@@ -127,7 +127,10 @@ test('in a joint configuration, reads and leases need both majorities', (t) => {
 function afterHeartbeat(recovered: Recovered = {}): TestNode {
   const n1 = stableLeader(recovered);
   n1.readByLease(1);
+  // Replies to an earlier round confirm that read, and their lease has ended by the next heartbeat.
+  for (const id of n1.status.configuration.voters) if (id !== 1) n1.receiveHeartbeatReply(id);
   n1.after(50);
+  n1.after(leaseMs);
   return n1;
 }
 

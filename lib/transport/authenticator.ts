@@ -3,6 +3,7 @@ import { capability } from 'zeromq';
 import type { KeyPair } from '../auth/curve.ts';
 import type { Keyring } from '../auth/keyring.ts';
 import type { Role } from '../protocol/client/operations.ts';
+import { backoffMs } from '../util/backoff.ts';
 import { ConfigError } from '../util/errors.ts';
 import { type LogFields, type Logger, rateLimited } from '../util/logger.ts';
 import type { AuthFailureReason, AuthMetrics } from './auth-metrics.ts';
@@ -172,7 +173,7 @@ export class Authenticator {
  * The backoff after a peer has rejected all credentials. It starts low, because a restarting peer
  * may soon accept one of them.
  */
-const BACKOFF_MS = { min: 25, max: 1000 };
+const BACKOFF_MS = { min: 50, max: 1000 };
 /** After this many rejected rounds through all credentials, the failure is unlikely to be transient. */
 const WARN_AFTER_ROUNDS = 3;
 
@@ -225,8 +226,7 @@ export class PeerDialStrategy implements DialStrategy {
     // Failures in the first round are normal while keys are rotated.
     if (this.#failures > dialCredentials.length) void this.#diagnose(error, elapsedMs);
     if (this.#failures % dialCredentials.length > 0) return 0;
-    const rounds = this.#failures / dialCredentials.length;
-    return Math.min(BACKOFF_MS.max, BACKOFF_MS.min << Math.min(rounds, 6));
+    return backoffMs(this.#failures / dialCredentials.length, BACKOFF_MS);
   }
 
   /** Warns once the peer has rejected all credentials repeatedly. It does not delay the next dial. */

@@ -3,6 +3,7 @@ import { type Context, XPublisher } from 'zeromq';
 import { SYNC_TOPIC_PREFIX } from '../protocol/channels.ts';
 import { HEARTBEAT_TOPIC } from '../protocol/events.ts';
 import { RESET_HOLD_MS } from '../protocol/reconnect.ts';
+import { backoffMs } from '../util/backoff.ts';
 import { type Logger, rateLimited } from '../util/logger.ts';
 import type { Authenticator } from './authenticator.ts';
 import { ListenError, listenAt } from './listen.ts';
@@ -19,8 +20,8 @@ const UNREAD_BYTES_MAX = 64 << 20;
 const RESET_LINGER_MS = 250;
 /** A small event may retain a shared buffer of up to this size. */
 const SHARED_BYTES_MAX = 16 << 10;
-/** The longest delay between attempts to bind the port again. */
-const RETRY_MS_MAX = 100;
+/** The delay before each attempt to bind the port again. */
+const BACKOFF_MS = { min: 1, max: 100 };
 
 export type EventPortOptions = {
   readonly self: NodeEndpoints;
@@ -137,8 +138,8 @@ export class EventPort {
   }
 
   async #bindAgain(): Promise<SubscriptionTable | null> {
-    for (let delayMs = 1; ; delayMs = Math.min(2 * delayMs, RETRY_MS_MAX)) {
-      await sleep(delayMs);
+    for (let attempt = 1; ; attempt += 1) {
+      await sleep(backoffMs(attempt, BACKOFF_MS));
       if (this.#isClosed) return null;
       try {
         return this.#open();

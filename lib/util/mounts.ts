@@ -15,20 +15,15 @@ export function findMountedFiles(paths: readonly string[]): readonly string[] {
 export function readMountedName(path: string): string | null {
   try {
     const target = realpathSync(path);
-    const source = readMountTable().findLast(
-      (fields) => unescapeOctal(fields[4] ?? '') === target,
-    )?.[3];
+    // The fields of a mount are ID PARENT DEVICE ROOT POINT, and then its options.
+    const source = readFileSync('/proc/self/mountinfo', 'utf8')
+      .split('\n')
+      .map((line) => line.split(' '))
+      .findLast((fields) => unescapeOctal(fields[4] ?? '') === target)?.[3];
     return source?.match(/[^/]*(?:\/\/deleted)?$/)?.[0] ?? null;
   } catch {
     return null;
   }
-}
-
-/** Returns the fields of each mount: ID PARENT DEVICE ROOT POINT OPTIONS ... - TYPE SOURCE OPTIONS. */
-function readMountTable(): readonly (readonly string[])[] {
-  return readFileSync('/proc/self/mountinfo', 'utf8')
-    .split('\n')
-    .map((line) => line.split(' '));
 }
 
 function unescapeOctal(text: string): string {

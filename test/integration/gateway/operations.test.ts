@@ -82,7 +82,7 @@ test('a mistake gets its status and a message that names it', async (t) => {
   await root.ok('queue.configure', { queue: 'full', maxBytes: 1 });
   const nest = (depth: number) => '['.repeat(depth) + ']'.repeat(depth);
   for (const [path, body, status, message] of [
-    ['put', "{'key':1}", 400, /double quotes/],
+    ['put', "{'key':1}", 400, /not valid JSON: Expected property name .* column 2/],
     ['put', '{"key":"a","key":"b","value":1}', 400, /duplicate field/],
     ['put', Buffer.from('{"key":"\xe9"}', 'latin1'), 400, /UTF-8/],
     ['put', '{"key":"\\ud800","value":1}', 400, /surrogate/],

@@ -1,4 +1,4 @@
-import { NEWEST_VERSION, OLDEST_VERSION } from '../raft/membership/cluster-version.ts';
+import { NEWEST_VERSION } from '../raft/membership/cluster-version.ts';
 import type { NodeId } from '../raft/types.ts';
 import { createRaftSettings, type RaftConfig } from '../server/startup/boot.ts';
 import { FAULT_NAMES, type Fault } from './faults/kinds.ts';
@@ -93,9 +93,7 @@ function generateBasePlan(
     /** The maximum relative clock drift, in either direction. */
     drift: prng.pick([0.001, 0.02, 0.1]),
     clients: generateClients(prng, electionMsMax),
-    /** The highest cluster version that a node supports before an upgrade, or after a downgrade. */
-    oldVersion: OLDEST_VERSION,
-    /** The nodes that support only `oldVersion` until they are upgraded. */
+    /** The nodes that support only the previous cluster version until they are upgraded. */
     old: actions.flatMap((action): readonly NodeId[] => {
       const isNewer = action.fault === 'upgrade' && action.version === NEWEST_VERSION;
       return isNewer && !isSpare(action.whom.id) ? [action.whom.id] : [];

@@ -33,7 +33,7 @@ import {
  *     cluster 3 n1=1,1,2 n1.term=3 n1.vote=n2 inflightMessagesMax=1
  *                            create n1 to n3 with these logs (as terms), terms, votes and settings
  *     cluster 3 spares=2     also create n4 and n5, which are not members
- *     cluster 3 version=4    enable this cluster version
+ *     cluster 3 version=10   enable this cluster version
  *     cluster 3 bootstrap=all
  *                            create the cluster only if every node is present
  *

@@ -1,4 +1,3 @@
-import { OLDEST_VERSION } from '../../lib/raft/membership/cluster-version.ts';
 import { generatePlan, type Plan, type PlanChanges } from '../../lib/sim/plan.ts';
 import { derivePrng } from '../../lib/sim/prng.ts';
 
@@ -16,8 +15,6 @@ export type OptionalWorkload =
 export type SeedRole = {
   readonly system: 'database' | 'queues' | 'machine';
   readonly workloads?: readonly OptionalWorkload[];
-  /** The cluster versions of the nodes that await an upgrade. Successive cycles take them in turn. */
-  readonly oldVersions?: readonly number[];
   /** Whether a second cluster runs on small disks afterwards (see small-disks/run.ts). */
   readonly hasSmallDisks?: true;
 };
@@ -33,7 +30,7 @@ const CYCLE: readonly SeedRole[] = [
   { system: 'queues' },
   { system: 'database', workloads: ['hasPrograms'] },
   { system: 'database', workloads: ['hasTransactions', 'hasLeases', 'hasChannels'] },
-  { system: 'queues', oldVersions: [6, 5, 6, OLDEST_VERSION] },
+  { system: 'queues' },
   { system: 'machine' },
 ];
 
@@ -49,12 +46,6 @@ export function generateSeedPlan(seed: number, changes: PlanChanges = {}): Plan 
   const enabled = Object.fromEntries(workloads.map((name) => [name, true]));
   return {
     ...plan,
-    oldVersion: getOldVersion(seed),
     clients: { ...plan.clients, hasChannels, ...enabled },
   };
-}
-
-function getOldVersion(seed: number): number {
-  const { oldVersions = [] } = getSeedRole(seed);
-  return oldVersions.at(Math.floor(seed / CYCLE.length) % oldVersions.length) ?? OLDEST_VERSION;
 }

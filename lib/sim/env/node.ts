@@ -5,6 +5,7 @@ import {
   maxSupportedVersion,
   NEWEST_VERSION,
   OLDEST_VERSION,
+  PREVIOUS_VERSION,
 } from '../../raft/membership/cluster-version.ts';
 import type { Output } from '../../raft/output.ts';
 import type { RaftState } from '../../raft/state/state.ts';
@@ -81,7 +82,7 @@ export class SimNode {
   #wasLeader = false;
   /** The highest cluster version that the next process supports. */
   version: number;
-  #runningVersion = OLDEST_VERSION;
+  #runningVersion = NEWEST_VERSION;
   /**
    * The Raft state after the latest turn. Null until recovery finishes, and while the node is down.
    */
@@ -100,7 +101,7 @@ export class SimNode {
     this.#prng = derivePrng(plan.seed, 'server', id);
     this.storage = new SimStorage(sim, host);
     this.#directory = createEmptyDirectory(id, initialIncarnation(id, plan.disksBefore));
-    this.version = plan.old.includes(id) ? plan.oldVersion : NEWEST_VERSION;
+    this.version = plan.old.includes(id) ? PREVIOUS_VERSION : NEWEST_VERSION;
   }
 
   /** True while a process exists, including during recovery. */

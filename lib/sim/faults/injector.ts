@@ -194,8 +194,7 @@ export class FaultInjector {
         : this.operator.changeVotes(node, changes),
     join: (node) => this.operator.join(node),
     remove: (node) => this.operator.remove(node),
-    upgrade: (node, { version: chosen, downMs }) => {
-      const version = Math.max(chosen, this.#sim.plan.oldVersion);
+    upgrade: (node, { version, downMs }) => {
       if (node.version === version) return false;
       node.version = version;
       // Shut down gracefully if possible. The node restarts with the other version and the same

@@ -1,4 +1,3 @@
-import { enabledVersion, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import { isMember } from '../../raft/membership/quorum.ts';
 import type { Configuration, NodeId } from '../../raft/types.ts';
 import type { SimNode } from '../env/node.ts';
@@ -87,7 +86,7 @@ export class MembershipOperator {
       (leader) => {
         if (!hasMember(leader, id)) {
           finishUpgrade(node);
-          return createAddChange(node, leader);
+          return createAddChange(node);
         }
         const isPromoting = leader.state?.configuration.promoting.includes(id);
         return isPromoting ? null : { op: 'promote', id };
@@ -148,13 +147,10 @@ function finishUpgrade(node: SimNode): void {
   node.start();
 }
 
-function createAddChange(joiner: SimNode, leader: SimNode): object {
+function createAddChange(joiner: SimNode): object {
   const { id, incarnation, runningVersion: version } = joiner;
   const { peer, client, events } = createMember(id);
-  const known = leader.state?.configuration;
-  const acceptsVersion = known !== undefined && enabledVersion(known) > OLDEST_VERSION;
-  const node = { id, peer, client, events, incarnation, ...(acceptsVersion && { version }) };
-  return { op: 'add', node };
+  return { op: 'add', node: { id, peer, client, events, incarnation, version } };
 }
 
 function hasMember({ state }: SimNode, id: NodeId): boolean {

@@ -1,4 +1,4 @@
-import { NEWEST_VERSION, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
+import { NEWEST_VERSION, PREVIOUS_VERSION } from '../../raft/membership/cluster-version.ts';
 import type { NodeId } from '../../raft/types.ts';
 import { isSpare, SPARES } from '../identity.ts';
 import type { Prng } from '../prng.ts';
@@ -105,7 +105,7 @@ const SCHEDULED_FAULTS = {
   wipe: weighted(2, ({ prng, crash: { downMs } }) => ({ place: prng.between(0, 1), downMs })),
   /** The node restarts with support for this cluster version. Occasionally that is a downgrade. */
   upgrade: weighted(2, ({ prng, crash: { downMs } }) => {
-    return { version: prng.happens(0.8) ? NEWEST_VERSION : OLDEST_VERSION, downMs };
+    return { version: prng.happens(0.8) ? NEWEST_VERSION : PREVIOUS_VERSION, downMs };
   }),
   reconfigure: weighted(6, generateReconfiguration),
   join: weighted(3, () => ({})),

@@ -1,4 +1,3 @@
-import { committedVersion } from '../../../lib/raft/state/configurations.ts';
 import type { Index, Millis } from '../../../lib/raft/types.ts';
 import type { SimNode } from '../../../lib/sim/env/node.ts';
 import type { Plan } from '../../../lib/sim/plan.ts';
@@ -136,9 +135,6 @@ async function checkRequestsSucceed(
   const committedBefore = checker.oracle.committed;
   const operationsBefore = clients.operations.length;
   const pendingBefore = clients.pendingCount;
-  const version = Math.min(
-    ...nodes.map(({ state }) => (state ? committedVersion(state.status) : 0)),
-  );
   // A follower applies a machine's initial state after the leader has acknowledged it.
   const lacksMachine = nodes.some(({ stateMachine }) => stateMachine?.enabledMachineVersion === 0);
   const prng = derivePrng(plan.seed, 'asked', operationsBefore);
@@ -164,7 +160,7 @@ async function checkRequestsSucceed(
     mayHaveReachedUncommittedLimit(cluster, committedBefore);
   const allowed = [...EXPECTED_ERRORS, ...leaderErrors, ...(mayBeBusy ? ['BUSY'] : [])];
   for (const { id, ask, answer } of clients.operations.slice(operationsBefore)) {
-    const codes = [...allowed, ...expectedErrors(ask, version, lacksMachine)];
+    const codes = [...allowed, ...expectedErrors(ask, lacksMachine)];
     const isAllowed = answer.kind === 'rejected' && codes.includes(answer.code);
     if (answer.kind === 'ok' || isAllowed || !requestIds.includes(id)) continue;
     const result = JSON.stringify(answer);

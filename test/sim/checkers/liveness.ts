@@ -1,4 +1,4 @@
-import { NEWEST_VERSION, OLDEST_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
+import { PREVIOUS_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
 import { committedVersion } from '../../../lib/raft/state/configurations.ts';
 import type { NodeId } from '../../../lib/raft/types.ts';
 import { LAZY_REPLY_MS } from '../../../lib/server/requests/channel-sends.ts';
@@ -85,11 +85,11 @@ async function checkHealedCluster(cluster: FullCluster): Promise<void> {
   await cluster.checkDatabasesEqual();
   await cluster.waitUntilResolved(WATCH_MS, () => sim.watches.missing);
   const { leader } = cluster;
-  const isUpgraded = leader.state && committedVersion(leader.state) > OLDEST_VERSION;
+  const isUpgraded = leader.state && committedVersion(leader.state) > PREVIOUS_VERSION;
   // Cut the power to all nodes. Every acknowledged write must survive.
   for (const node of healthy) node.losePower({ kept: 0, torn: 0 });
   // If the cluster was upgraded, restart one node with the old version, which must be rejected.
-  if (isUpgraded && sim.plan.old.length > 0) leader.version = OLDEST_VERSION;
+  if (isUpgraded && sim.plan.old.length > 0) leader.version = PREVIOUS_VERSION;
   for (const node of healthy) node.start();
   await cluster.checkDatabasesEqual(cluster.replayMs);
   await cluster.waitUntilReady();
@@ -110,11 +110,9 @@ async function checkChannels({ sim, healthy, leader }: FullCluster): Promise<voi
   sim.isPendingLimitLifted = false;
 }
 
-/** By now the cluster has the newest version, unless a member that stays down holds it back. */
 async function checkQueues(cluster: FullCluster): Promise<void> {
-  const { sim, leader } = cluster;
-  const isNewest = leader.state && committedVersion(leader.state) === NEWEST_VERSION;
-  if (!sim.queues || !sim.plan.hasQueueDrills || !isNewest) return;
+  const { sim } = cluster;
+  if (!sim.queues || !sim.plan.hasQueueDrills) return;
   sim.isPendingLimitLifted = true;
   await sim.queues.runDrills();
   if (sim.plan.clients.perConnection > 0) await completeQueueCoverage(cluster);

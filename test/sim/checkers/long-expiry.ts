@@ -1,5 +1,3 @@
-import { OPERATIONS } from '../../../lib/protocol/client/operations.ts';
-import { committedVersion } from '../../../lib/raft/state/configurations.ts';
 import type { Millis } from '../../../lib/raft/types.ts';
 import { formatRequest, type ReplyFields } from '../../../lib/sim/history/operation.ts';
 import { derivePrng, type Prng } from '../../../lib/sim/prng.ts';
@@ -40,8 +38,6 @@ export type Expiring = {
   /** Names an item in a violation, such as "a lease". */
   readonly description: string;
   readonly point: CoveragePoint;
-  /** The cluster version that the item requires. */
-  readonly since?: number;
   /** The lifetime, unless the client chooses it. */
   readonly fixedMs?: (typeof LIFETIMES_MS)[number];
   /** @param name A name for keys and queues that nothing else uses. */
@@ -73,13 +69,9 @@ export async function checkLongExpiry(cluster: FullCluster): Promise<void> {
   // A leader whose wall clock is ahead of its predecessor's is allowed to end delays early.
   for (const { host } of sim.nodes) host.wallErrorMs = 0;
   const prng = derivePrng(sim.plan.seed, 'long expiry');
-  const { state } = cluster.leader;
-  const version = state ? committedVersion(state.status) : 0;
-  const hasQueues = sim.system.hasQueues && version >= OPERATIONS['queue.take'].since;
-  const holder = hasQueues ? new SuspendedHolder(sim) : null;
+  const holder = sim.system.hasQueues ? new SuspendedHolder(sim) : null;
   await holder?.start();
-  const kinds = expiring.filter(({ since = 0 }) => since <= version);
-  const items = await createItems(cluster, kinds, prng);
+  const items = await createItems(cluster, expiring, prng);
   const startMs = sim.eventQueue.now;
   let jumpedMs = 0;
   const advanceTo = async (elapsedMs: Millis): Promise<void> => {

@@ -1,9 +1,8 @@
 import type { StateSummary } from '../../../lib/diagnostics/invariants.ts';
 import {
-  allowedVersion,
   enabledVersion,
-  maxSupportedVersion,
   OLDEST_VERSION,
+  PREVIOUS_VERSION,
 } from '../../../lib/raft/membership/cluster-version.ts';
 import { isMember } from '../../../lib/raft/membership/quorum.ts';
 import type { RaftState } from '../../../lib/raft/state/state.ts';
@@ -129,8 +128,8 @@ export function isQuorum(
 }
 
 /**
- * Checks the cluster version. A version is enabled only after every member has reported support for
- * it. The version never decreases. A node uses only a committed version that it supports.
+ * Checks the cluster version. The newest is enabled only after every known member has reported
+ * support for it. The version never decreases. A node uses only a committed version that it supports.
  */
 export class VersionChecker {
   /** The version that each process of a node supported. The last is that of the current process. */
@@ -148,20 +147,17 @@ export class VersionChecker {
   checkAppend(previous: Configuration, { index, configuration }: ConfigurationAt): void {
     const [before, version] = [enabledVersion(previous), enabledVersion(configuration)];
     const prefix = `the configuration at index ${index} has version ${version}`;
-    for (const member of configuration.members) {
-      const { id } = member;
-      const supported = maxSupportedVersion(member);
-      const isReported = member.version !== undefined;
+    for (const { id, incarnation, version: reported } of configuration.members) {
+      // A member that no leader has ever seen does not hold the cluster back.
+      const isUnseen = incarnation === null && reported === undefined;
+      const allowed = reported ?? PREVIOUS_VERSION;
       invariant(
-        version === before || version <= allowedVersion(member),
-        `${prefix}, but n${id} allows only version ${allowedVersion(member)}`,
+        version === before || isUnseen || version <= allowed,
+        `${prefix}, but n${id} allows only version ${allowed}`,
       );
-      // A member that has not reported a version is assumed to support the oldest.
-      const didSupport =
-        supported === OLDEST_VERSION || this.#supported.get(id)?.includes(supported);
       invariant(
-        !isReported || didSupport === true,
-        `n${id} is recorded with version ${supported} at index ${index}, which it never supported`,
+        reported === undefined || this.#supported.get(id)?.includes(reported) === true,
+        `n${id} is recorded with version ${reported} at index ${index}, which it never supported`,
       );
     }
     this.#appended = Math.max(this.#appended, version);

@@ -1,3 +1,4 @@
+import { NEWEST_VERSION, PREVIOUS_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
 import type { NodeId } from '../../../lib/raft/types.ts';
 import type { FaultAction } from '../../../lib/sim/faults/schedule.ts';
 import type { CoveragePoint } from '../coverage.ts';
@@ -93,7 +94,8 @@ export const SITUATIONS: readonly Situation[] = [
       troubleMs: 3000,
       actions: [1, 2, 3, 1].map((id, i) => {
         const at = i === 3 ? 2500 : 400 * id;
-        return faultAt(at, id, { fault: 'upgrade', version: i === 3 ? 1 : 2, downMs: ELECTION_MS });
+        const version = i === 3 ? PREVIOUS_VERSION : NEWEST_VERSION;
+        return faultAt(at, id, { fault: 'upgrade', version, downMs: ELECTION_MS });
       }),
     },
     reaches: ['switchedOn', 'refusedOld'],

@@ -2,10 +2,6 @@ import type { Millis } from '../../../lib/raft/types.ts';
 import type { ReplyFields } from '../../../lib/sim/history/operation.ts';
 import { DAY_MS, type Expiring, HOUR_MS, type Send } from '../checkers/long-expiry.ts';
 
-/** The cluster versions that introduced the TTLs of keys, and queues. */
-const KEY_TTL_VERSION = 4;
-const QUEUE_VERSION = 5;
-
 /** The database and embedded machines open and renew sessions with the same requests. */
 export const EXPIRING_SESSION: Expiring = {
   description: 'a session',
@@ -31,7 +27,6 @@ export const EXPIRING_IN_DATABASE: readonly Expiring[] = [
   {
     description: 'the TTL of a key',
     point: 'longKeyExpired',
-    since: KEY_TTL_VERSION,
     async create(send, key, ttl) {
       await send({ op: 'put', key, value: key, ttl });
       return () => isAbsent(send, key);
@@ -40,7 +35,6 @@ export const EXPIRING_IN_DATABASE: readonly Expiring[] = [
   {
     description: 'the delay of a job',
     point: 'longDelayEnded',
-    since: QUEUE_VERSION,
     async create(send, queue, delay) {
       await publish(send, queue, { delay });
       return () => isReady(send, queue);
@@ -49,7 +43,6 @@ export const EXPIRING_IN_DATABASE: readonly Expiring[] = [
   {
     description: 'the lease of a running job',
     point: 'longClaimExpired',
-    since: QUEUE_VERSION,
     async create(send, queue, ttl) {
       await publish(send, queue);
       await send({ op: 'queue.take', queue, lease: await grantLease(send, ttl) });
@@ -59,7 +52,6 @@ export const EXPIRING_IN_DATABASE: readonly Expiring[] = [
   {
     description: 'the backoff of a job',
     point: 'longBackoffEnded',
-    since: QUEUE_VERSION,
     async create(send, queue, lifetimeMs) {
       // The second attempt doubles the backoff, but only up to an hour or the queue's own backoff.
       const backoff = lifetimeMs === HOUR_MS ? 0.75 * HOUR_MS : lifetimeMs;
@@ -76,7 +68,6 @@ export const EXPIRING_IN_DATABASE: readonly Expiring[] = [
   {
     description: 'the once key of a publish',
     point: 'onceKeyExpired',
-    since: QUEUE_VERSION,
     fixedMs: DAY_MS,
     async create(send, queue) {
       const [first] = await publish(send, queue, { once: queue });
@@ -86,7 +77,6 @@ export const EXPIRING_IN_DATABASE: readonly Expiring[] = [
   {
     description: 'a limit on the age of a backlog',
     point: 'backlogAged',
-    since: QUEUE_VERSION,
     async create(send, queue, ageMs) {
       await publish(send, queue);
       return async () => Number((await describeQueue(send, queue))['age']) >= ageMs;

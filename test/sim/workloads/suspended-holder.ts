@@ -1,6 +1,5 @@
 import { type Client, type Job, type Lock, RaftmqError } from '../../../lib/client/client.ts';
 import { hasCode } from '../../../lib/client/common/error-policy.ts';
-import { isFeatureEnabled } from '../../../lib/raft/membership/cluster-version.ts';
 import type { Millis } from '../../../lib/raft/types.ts';
 import { invariant } from '../../../lib/sim/violation.ts';
 import { LIBRARY_TIMEOUTS_MS, type LibraryContext } from '../library/context.ts';
@@ -64,10 +63,8 @@ export class SuspendedHolder {
       const { fence } = this.#holds.lock;
       invariant(fence > lock.fence, `a lock has fence ${fence} after fence ${lock.fence}`);
       const { id, attempt } = this.#holds.job;
-      const { configuration } = this.#sim.checker.oracle.log.latestConfiguration;
-      const lostAttempts = isFeatureEnabled(configuration, 'crashCount') ? 0 : 1;
       invariant(
-        id === job.id && attempt === job.attempt + lostAttempts,
+        id === job.id && attempt === job.attempt,
         `attempt ${attempt} of job ${id} followed attempt ${job.attempt} of job ${job.id}`,
       );
       // Each suspension counts as a crash, and too many in a row would make the job a dead letter.

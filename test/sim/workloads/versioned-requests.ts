@@ -1,8 +1,6 @@
-import { findOperation } from '../../../lib/protocol/client/operations.ts';
-import { FEATURES, OLDEST_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
 import type { KvRequest } from '../../../lib/sim/history/operation.ts';
 import type { Prng } from '../../../lib/sim/prng.ts';
-import { isTooNewFor, type QueueRequest } from '../history/queue-request.ts';
+import type { QueueRequest } from '../history/queue-request.ts';
 
 /** What the key-value workload contributes to a generated request. */
 export type RequestParts = {
@@ -31,7 +29,7 @@ const QUEUE_ERRORS: Readonly<Record<string, string | readonly string[]>> = {
   'queue.result': ['JOB_FAILED', 'NO_RESULT', 'BAD_REQUEST'],
 };
 
-/** Generates a request that needs cluster version 4 or 5. A cluster below that version rejects it. */
+/** Generates a request that the state machine accepts only from cluster version 4 or 5 on. */
 export function generateVersionedRequest(prng: Prng, parts: RequestParts): KvRequest {
   const roll = prng.between(0, 1);
   if (roll < 0.35) return generateRead(prng, parts);
@@ -47,24 +45,14 @@ export function generateVersionedRequest(prng: Prng, parts: RequestParts): KvReq
 
 /**
  * Returns the codes with which a healthy cluster may reject one of these requests.
- * @param version The lowest cluster version that any node had enabled before the request.
  * @param lacksMachine Whether a node had not applied the initial state of a machine before the request.
  */
-export function expectedErrors(
-  request: unknown,
-  version: number,
-  lacksMachine = false,
-): readonly string[] {
+export function expectedErrors(request: unknown, lacksMachine = false): readonly string[] {
   const fields = (request ?? {}) as KvRequest;
   // A member may lack the code, or may not have passed its trial yet.
   if (fields.op === 'machine.enable') return ['BAD_REQUEST'];
   if (lacksMachine && (fields.op === 'call' || fields.op === 'query')) return ['NOT_READY'];
   const parts = Array.isArray(fields.then) ? fields.then : [fields];
-  const isTooNew =
-    parts.some((part) => version < requiredVersion(part)) ||
-    isTooNewFor(fields, version) ||
-    (fields.behind !== undefined && version < FEATURES.keyOrder);
-  if (isTooNew) return ['NOT_READY', 'BAD_REQUEST'];
   const queueErrors = parts.flatMap(({ op }) => QUEUE_ERRORS[op] ?? []);
   // A job with a group cannot be replaced. The model of the queues checks which jobs have one.
   if (parts.some((part: QueueRequest) => part.replace)) queueErrors.push('BAD_REQUEST');
@@ -73,21 +61,6 @@ export function expectedErrors(
     ({ op, key = '' }) => op === 'increment' && !COUNTERS.includes(key),
   );
   return mayFindString ? ['BAD_REQUEST'] : [];
-}
-
-function requiredVersion(request: KvRequest): number {
-  const { since = 0, args = {} } = findOperation(request.op, true) ?? {};
-  return Math.max(
-    since > OLDEST_VERSION ? since : 0,
-    ...Object.keys(request).map((name) => args[name]?.since ?? 0),
-    request.lease === 'keep' ? 4 : 0,
-    isSnooze(request as QueueRequest) ? FEATURES.unusedDelay : 0,
-    request.expect?.created === undefined ? 0 : FEATURES.createdCondition,
-  );
-}
-
-function isSnooze({ as, delay = 0 }: QueueRequest): boolean {
-  return as === 'unused' && delay > 0;
 }
 
 function generateWrite(prng: Prng, { key, value, ttlMs, rev }: RequestParts): KvRequest {

@@ -1,5 +1,5 @@
 import type { Input } from '../../../lib/raft/input.ts';
-import { NEWEST_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
+import { NEWEST_VERSION, PREVIOUS_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
 import { bootstrapConfiguration } from '../../../lib/raft/membership/quorum.ts';
 import type { Envelope } from '../../../lib/raft/message.ts';
 import type { Output, SnapshotAction } from '../../../lib/raft/output.ts';
@@ -59,7 +59,7 @@ export class StepCluster {
 
   constructor(prng: Prng) {
     this.prng = prng;
-    this.#version = prng.pick([4, NEWEST_VERSION]);
+    this.#version = prng.pick([PREVIOUS_VERSION, NEWEST_VERSION]);
     const ids = Array.from({ length: prng.pick([1, 2, 3, 3, 3, 3, 4, 5]) + 1 }, (_, i) => i + 1);
     const members = ids.slice(0, -1).map((id) => this.createMember(id));
     const configuration = { ...bootstrapConfiguration(members), version: this.#version };

@@ -70,7 +70,6 @@ function createPlan(seed: number, faults: readonly Fault[]): Plan {
     troubleMs: (actions.length + 5) * GAP_MS,
     spares: SPARES.filter((id) => actions.some(({ whom }) => whom.id === id)),
     old: actions.flatMap(({ fault, whom }) => (fault === 'upgrade' ? [whom.id] : [])),
-    oldVersion: NEWEST_VERSION - 1,
     drift: 0.02,
     network: { parts: MESSAGE_FAULTS },
     snapshots: { everyEntries: 200, chunkBytes: 1 << 16 },
@@ -131,10 +130,7 @@ for (const [name, system, points] of SYSTEMS) {
         const missing = findMissing(FAULT_NAMES);
         if (missing.length === 0) break;
         const others = missing.filter((fault) => !CLOCK_FAULTS.includes(fault));
-        // An old node would keep the newest operations out of the first, long run.
-        const faults = (others.length > 0 ? others : missing).filter(
-          (it) => seed > 1 || it !== 'upgrade',
-        );
+        const faults = others.length > 0 ? others : missing;
         t.log(`seed ${seed}: ${faults.join(' ')}`);
         t.is(await runAndRecord(createPlan(seed, faults), system, seen), null);
       }

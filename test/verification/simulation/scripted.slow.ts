@@ -1,5 +1,9 @@
 import test, { type ExecutionContext } from 'ava';
-import { NEWEST_VERSION, OLDEST_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
+import {
+  NEWEST_VERSION,
+  OLDEST_VERSION,
+  PREVIOUS_VERSION,
+} from '../../../lib/raft/membership/cluster-version.ts';
 import { committedVersion } from '../../../lib/raft/state/configurations.ts';
 import type { Millis, NodeId } from '../../../lib/raft/types.ts';
 import {
@@ -206,7 +210,7 @@ testScripted(
     await c.run(5000);
     t.deepEqual(
       c.ids.map((id) => versionAt(c, id)),
-      [1, 1, 1],
+      c.ids.map(() => PREVIOUS_VERSION),
     );
     if ((await c.leader()) === 3) {
       c.sim.clients.sendAndForget(3, 'transfer', { to: 1 });

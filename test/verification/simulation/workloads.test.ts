@@ -14,8 +14,7 @@ const WINDOW_SEEDS = 10;
 const WORKLOADS: Record<string, (plan: Plan, system: BuiltInSystem) => boolean> = {
   'keys and values': (_, system) => system === kvSystem,
   machine: (_, system) => system === machineSystem,
-  'queues, without old nodes': ({ actions }, system) =>
-    system === queueSystem && actions.every(({ fault }) => fault !== 'upgrade'),
+  queues: (_, system) => system === queueSystem,
   'locks and elections': ({ clients }, { hasTurns }) => hasTurns === true && clients.hasPrograms,
   watches: (plan, system) => (system.watched?.(plan) ?? []).length > 0,
   channels: ({ clients }, system) => system === kvSystem && clients.hasChannels,
@@ -44,9 +43,7 @@ function listFaults({ actions, endings, network, drift }: Plan): readonly string
 
 test('the plans of 300 seeds combine every workload with every kind of fault', (t) => {
   const runs = createRuns();
-  const { 'queues, without old nodes': _, ...workloads } = WORKLOADS;
-  workloads['queues'] = (_, system) => system === queueSystem;
-  for (const [name, has] of Object.entries(workloads)) {
+  for (const [name, has] of Object.entries(WORKLOADS)) {
     const met = new Set(runs.filter((it) => has(...it)).flatMap(([plan]) => listFaults(plan)));
     t.deepEqual(
       FAULT_NAMES.filter((fault) => !met.has(fault)),

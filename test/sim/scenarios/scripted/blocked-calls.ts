@@ -2,24 +2,16 @@
 import type { Client, Job, Lock } from '../../../../lib/client/client.ts';
 import { REPLIES_BYTES_MAX } from '../../../../lib/kv/sessions/reply-cache.ts';
 import { SESSION_WINDOW } from '../../../../lib/protocol/client/request.ts';
-import { FEATURES } from '../../../../lib/raft/membership/cluster-version.ts';
 import type { KvRequest } from '../../../../lib/sim/history/operation.ts';
-import { ignoreRequestError } from '../../library/process.ts';
 import type { ScriptedCluster } from '../cluster.ts';
 import { type Application, getOutcome, resetLinks, startApplication } from '../library.ts';
 import { expect, expectEqual, type Scenario, startCluster } from '../scenario.ts';
 
-/** Only an older cluster evicts small replies for large ones. */
-const PLAN = {
-  disk: { segmentBytes: 1 << 20 },
-  clients: { isWatched: true },
-  old: [1],
-  oldVersion: FEATURES.largeReplies - 1,
-};
+const PLAN = { disk: { segmentBytes: 1 << 20 }, clients: { isWatched: true } };
 const DOCUMENT_BYTES = 60_000;
 const LOCK_OPTIONS = { ttlMs: 2000 };
 
-/** A node gives the same answer to a resent write, whether or not its first attempt has arrived. */
+/** The first attempt of a resent write may or may not have arrived. */
 const LOSSES = ['reply', 'request'] as const;
 
 type Fixture = Application & {
@@ -45,22 +37,22 @@ function defineEviction(script: (fixture: Fixture) => Promise<void>): Scenario {
 }
 
 /**
- * Starts a call, and loses its request `op` or the reply. Large replies then displace all others from
- * the session's cache before the connection is reset. Returns null if the call gives up.
+ * Starts a call, and loses its request `op` or the reply. Newer large replies then displace any older
+ * large one from the session's cache, before the connection is reset.
  */
 async function completeAfterEviction<T>(
   { cluster, client, process, loss }: Fixture,
   op: string,
   call: () => Promise<T>,
-  onEvicted: () => void = () => {},
-): Promise<T | null> {
+  onEvicted: () => Promise<void> = async () => {},
+): Promise<T> {
   const resumes: (() => void)[] = [];
   process.dropsRequest = (request) => {
     if (request.op !== op || resumes.length > 0) return false;
     resumes.push(...[...process.links].map((link) => link.stall()));
     return loss === 'request';
   };
-  const result = call().catch(ignoreRequestError);
+  const result = call();
   await cluster.waitFor(() => resumes.length > 0, `the client sends ${op}`);
   const { committed } = cluster.sim.checker.oracle;
   const length = Math.ceil(REPLIES_BYTES_MAX / DOCUMENT_BYTES) + 1;
@@ -71,7 +63,7 @@ async function completeAfterEviction<T>(
       .committedAfter(committed)
       .filter(({ ask }) => (ask as KvRequest | null)?.then?.[0]?.op === 'get').length;
   await cluster.waitFor(() => countReads() >= length, 'the large replies are cached');
-  onEvicted();
+  await onEvicted();
   await cluster.run(20);
   resetLinks(process);
   for (const resume of resumes) resume();
@@ -84,10 +76,9 @@ function defineJoin(join: (client: Client) => Promise<Lock | null>): Scenario {
     const { cluster, client } = fixture;
     const lock = await completeAfterEviction(fixture, 'lock.join', () => join(client));
     const { client: other } = startApplication(cluster, 1);
-    if (lock) {
-      expect((await cluster.complete(other.tryLock('l'))) === null, 'the lock has one holder');
-      await cluster.complete(lock.release());
-    }
+    expect(lock !== null, 'the client gets the lock');
+    expect((await cluster.complete(other.tryLock('l'))) === null, 'the lock has one holder');
+    await cluster.complete((lock as Lock).release());
     // The key of the first attempt must not keep the lock from either client.
     for (const next of [other, client])
       await cluster.complete(next.lock('l').then((it) => it.release()));
@@ -117,11 +108,11 @@ function defineSettlement(
 }
 
 export const BLOCKED_CALL_SCENARIOS: Readonly<Record<string, Scenario>> = {
-  'lock() ends if the reply to its join is evicted': defineJoin((client) =>
+  'lock() succeeds if its join is lost among large replies': defineJoin((client) =>
     client.lock('l', LOCK_OPTIONS),
   ),
 
-  'tryLock() ends if the reply to its join is evicted': defineJoin((client) =>
+  'tryLock() succeeds if its join is lost among large replies': defineJoin((client) =>
     client.tryLock('l', LOCK_OPTIONS),
   ),
 
@@ -138,20 +129,21 @@ export const BLOCKED_CALL_SCENARIOS: Readonly<Record<string, Scenario>> = {
     },
   ),
 
-  'an acknowledgement ends if its reply is evicted': defineSettlement(
+  'an acknowledgement succeeds if it is lost among large replies': defineSettlement(
     'queue.ack',
     (job) => job.ack(),
     { acknowledged: 1, dead: 0 },
   ),
 
-  'the steps of an acknowledgement take effect once if its reply is evicted': defineSettlement(
-    'txn',
-    // biome-ignore lint/suspicious/noThenProperty: the library names this option `then`
-    (job) => job.ack({ then: [{ op: 'increment', key: 'counter' }] }),
-    { acknowledged: 1, dead: 0, counter: 1 },
-  ),
+  'the steps of an acknowledgement take effect once if it is lost among large replies':
+    defineSettlement(
+      'txn',
+      // biome-ignore lint/suspicious/noThenProperty: the library names this option `then`
+      (job) => job.ack({ then: [{ op: 'increment', key: 'counter' }] }),
+      { acknowledged: 1, dead: 0, counter: 1 },
+    ),
 
-  'the failure of a job is recorded if its reply is evicted': defineSettlement(
+  'the failure of a job is recorded if it is lost among large replies': defineSettlement(
     'queue.release',
     (job) => job.fail('it failed'),
     { acknowledged: 0, dead: 1 },
@@ -160,15 +152,28 @@ export const BLOCKED_CALL_SCENARIOS: Readonly<Record<string, Scenario>> = {
   'a write whose reply is evicted is not repeated, and fails no later write of its key':
     defineEviction(async (fixture) => {
       const { cluster, client, loss } = fixture;
-      const increment = (): Promise<string> => getOutcome(client.increment('n'));
+      const then = [
+        { op: 'increment', key: 'n' },
+        { op: 'get', key: 'document' },
+      ] as const;
       let later = Promise.resolve('not called');
-      const first = await completeAfterEviction(fixture, 'increment', increment, () => {
-        later = increment();
-      });
+      const first = await completeAfterEviction(
+        fixture,
+        'txn',
+        () => getOutcome(client.txn({ then })),
+        async () => {
+          later = getOutcome(client.increment('n'));
+          // A node keeps evicted replies in memory, and would rebuild them by a replay after a crash.
+          cluster.node(1).shutDown();
+          await cluster.waitFor(() => !cluster.node(1).isUp, 'the node shuts down');
+          await cluster.leader();
+        },
+      );
       const outcomes = [first, await cluster.complete(later)];
-      expectEqual(outcomes, ['TIMEOUT unknown', 'ok'], 'the list of outcomes');
+      const expected = [loss === 'reply' ? 'TIMEOUT unknown' : 'ok', 'ok'];
+      expectEqual(outcomes, expected, `the list of outcomes after a lost ${loss}`);
       const { value } = await cluster.complete(client.get('n'));
-      expectEqual(value, loss === 'reply' ? 2 : 1, `the counter after a lost ${loss}`);
+      expectEqual(value, 2, `the counter after a lost ${loss}`);
     }),
 
   async 'the first write succeeds once after a process has slept beyond the TTL of its session'(

@@ -2,8 +2,7 @@
 import type { ClientOptions } from '../../../../lib/client/client.ts';
 import { BEHIND_MAX } from '../../../../lib/protocol/client/behind.ts';
 import { SESSION_WINDOW } from '../../../../lib/protocol/client/request.ts';
-import { LOGGED_GET } from '../../../../lib/protocol/client/sessions.ts';
-import { FEATURES, NEWEST_VERSION } from '../../../../lib/raft/membership/cluster-version.ts';
+import { NEWEST_VERSION } from '../../../../lib/raft/membership/cluster-version.ts';
 import type { NodeId } from '../../../../lib/raft/types.ts';
 import type { KvRequest } from '../../../../lib/sim/history/operation.ts';
 import { Burst } from '../../workloads/order/burst.ts';
@@ -204,9 +203,8 @@ export const CALL_ORDER_SCENARIOS: Readonly<Record<string, Scenario>> = {
     cluster.checkHistory();
   },
 
-  async 'calls keep their order although large replies evict those of earlier writes'(seed) {
-    const plan = { ...LARGE_SEGMENTS, old: [1], oldVersion: FEATURES.largeReplies - 1 };
-    const { cluster } = await startCluster(1, seed, plan);
+  async 'calls keep their order among large replies'(seed) {
+    const { cluster } = await startCluster(1, seed, LARGE_SEGMENTS);
     const application = await startWriter(cluster);
     await cluster.complete(application.client.put('document', 'x'.repeat(60_000)));
     const then = Array(3).fill({ op: 'get', key: 'document' });
@@ -265,35 +263,14 @@ export const CALL_ORDER_SCENARIOS: Readonly<Record<string, Scenario>> = {
     cluster.checkHistory();
   },
 
-  async 'a client that has outlived an upgrade keeps its calls in order'(seed) {
-    const plan = { old: [3], oldVersion: FEATURES.keyOrder - 1 };
-    const { cluster, healed } = await startCluster(3, seed, plan);
+  async 'calls keep their order while the cluster enables the newest version'(seed) {
+    const { cluster, healed } = await startCluster(3, seed, { ...LARGE_SEGMENTS, old: [3] });
     const application = await startWriter(cluster);
-    const { client } = application;
-    await cluster.complete(Promise.all([client.increment('n'), client.increment('n')]));
     cluster.node(3).version = NEWEST_VERSION;
     cluster.restart(3);
-    await healed.waitUntilReady();
-    for (let second = 0; second < 10; second += 1) {
-      await cluster.complete(client.increment('n'));
-      await cluster.run(1000);
-    }
-    const burst = new Burst(application, 'upgraded', 1);
-    const call = (): void => burst.call({ op: 'increment', key: burst.keys[0] as string });
-    await loseFirstCalls(cluster, application, call, call);
-    await checkSuccess(cluster, burst);
-    cluster.checkHistory();
-  },
-
-  async 'calls keep their order while the cluster enables logged reads'(seed) {
-    const plan = { ...LARGE_SEGMENTS, old: [3], oldVersion: FEATURES.loggedGets - 1 };
-    const { cluster } = await startCluster(3, seed, plan);
-    const application = await startWriter(cluster);
-    const ops = new Set<string>();
-    application.process.dropsRequest = ({ op }) => !ops.add(op);
-    cluster.node(3).version = NEWEST_VERSION;
-    cluster.restart(3);
-    for (let round = 0; round < 100 && !ops.has(LOGGED_GET); round += 1) {
+    const isUpgraded = (): boolean =>
+      cluster.sim.committed.some((it) => it.version === NEWEST_VERSION);
+    for (let round = 0; round < 100 && !isUpgraded(); round += 1) {
       const burst = new Burst(application, `${round}`, 2);
       for (let turn = 0; turn < 5; turn += 1) {
         burst.callAtRandom(3);
@@ -301,7 +278,12 @@ export const CALL_ORDER_SCENARIOS: Readonly<Record<string, Scenario>> = {
       }
       await checkSuccess(cluster, burst);
     }
-    expect(ops.has(LOGGED_GET), 'the client has started to use logged reads');
+    expect(isUpgraded(), 'the cluster has enabled the newest version');
+    await healed.waitUntilReady();
+    const burst = new Burst(application, 'upgraded', 1);
+    const call = (): void => burst.call({ op: 'increment', key: burst.keys[0] as string });
+    await loseFirstCalls(cluster, application, call, call);
+    await checkSuccess(cluster, burst);
     cluster.checkHistory();
   },
 

@@ -13,9 +13,8 @@ const RECONNECT_MS = 50;
 const LEASE_READ = { op: 'get', key: 'k1', read: 'lease' } as const;
 
 /** Starts a cluster in which an election takes much less than `RANK_MS`, and no lease is granted. */
-async function start(size: number, seed: number, old: NodeId[] = []) {
+async function start(size: number, seed: number) {
   const started = await startCluster(size, seed, {
-    old,
     settings: {
       heartbeatMs: HEARTBEAT_MS,
       electionMsMin: ELECTION_MS,
@@ -26,7 +25,7 @@ async function start(size: number, seed: number, old: NodeId[] = []) {
     disk: { syncMs: 0.5 },
     clients: { hasLeaseReads: true },
   });
-  // Heartbeats request a lease until the leader has enabled cluster version 4.
+  // Any lease from the start of the term expires meanwhile.
   await started.cluster.run(derivePrng(seed, 'idle').between(1.2, 2) * ELECTION_MS);
   return started;
 }
@@ -261,14 +260,6 @@ export const FAILOVER_SCENARIOS: Readonly<Record<string, Scenario>> = {
     await cluster.run(3 * HEARTBEAT_MS);
     for (const release of releases) release();
     await cluster.run(ELECTION_MS);
-  },
-
-  async 'failover waits for an election timeout while one node runs an older version'(seed) {
-    const { cluster, leader } = await start(3, seed, [3]);
-    cluster.crash(leader);
-    await cluster.run(HEARTBEAT_MS / 2);
-    expect(cluster.sim.leaders.length === 0, 'no node is elected early');
-    await cluster.replicate(2);
   },
 
   async 'failover is fast again once lease reads have stopped'(seed) {

@@ -1,10 +1,17 @@
-import { OLDEST_VERSION } from '../../../../lib/raft/membership/cluster-version.ts';
+import {
+  NEWEST_VERSION,
+  PREVIOUS_VERSION,
+} from '../../../../lib/raft/membership/cluster-version.ts';
 import { MembershipOperator } from '../../../../lib/sim/faults/membership-changes.ts';
 import { checkRebootstrap } from '../../faults/rebootstrap.ts';
 import { ELECTION_MS, ScriptedCluster } from '../cluster.ts';
-import { expect, type Scenario, startCluster } from '../scenario.ts';
+import { expect, expectEqual, type Scenario, startCluster } from '../scenario.ts';
 
 const SPARE = 101;
+
+function getVersion({ sim }: ScriptedCluster): number | undefined {
+  return sim.checker.oracle.log.latestConfiguration.configuration.version;
+}
 
 /** Membership changes combined with log compaction, cluster versions and cluster IDs. */
 export const MEMBERSHIP_SCENARIOS: Readonly<Record<string, Scenario>> = {
@@ -35,11 +42,22 @@ export const MEMBERSHIP_SCENARIOS: Readonly<Record<string, Scenario>> = {
     await cluster.waitFor(() => cluster.sim.offline.has(SPARE), 'the removed node exits');
   },
 
-  async 'snapshots stay readable for a member that runs the oldest version'(seed) {
-    const cluster = new ScriptedCluster(3, { seed, old: [3], snapshots: { everyEntries: 5 } });
-    cluster.start(...cluster.ids);
+  async 'a member of the previous release holds the version back, also across snapshots'(seed) {
+    const { cluster } = await startCluster(3, seed, { old: [3], snapshots: { everyEntries: 5 } });
     for (let i = 0; i < 12; i += 1) await cluster.replicate(3);
+    cluster.crash(...cluster.ids);
+    cluster.start(1, 2);
+    await cluster.replicate(2);
     await cluster.run(ELECTION_MS);
+    expectEqual(getVersion(cluster), PREVIOUS_VERSION, 'the cluster version');
+  },
+
+  async 'a new cluster reaches the newest version while one member has never started'(seed) {
+    const cluster = new ScriptedCluster(3, { seed });
+    cluster.start(1, 2);
+    await cluster.waitFor(() => getVersion(cluster) === NEWEST_VERSION, 'the version is enabled');
+    cluster.start(3);
+    await cluster.replicate(3);
   },
 
   async 'an older binary refuses the data directory of an upgraded cluster'(seed) {
@@ -47,7 +65,7 @@ export const MEMBERSHIP_SCENARIOS: Readonly<Record<string, Scenario>> = {
     await cluster.run(ELECTION_MS);
     // Without peers, only the data directory can show that the node is too old.
     cluster.crash(...cluster.ids);
-    cluster.node(follower).version = OLDEST_VERSION;
+    cluster.node(follower).version = PREVIOUS_VERSION;
     let hasOpenedData = false;
     cluster.sim.addTracer({
       onStart: () => {

@@ -1,8 +1,7 @@
-import { hasFeature } from '../../../../lib/raft/membership/cluster-version.ts';
 import type { Millis } from '../../../../lib/raft/types.ts';
 import { LIBRARY_TIMEOUTS_MS, type LibraryContext } from '../../library/context.ts';
 import { finishWithin } from '../../library/finish.ts';
-import { ignoreRequestError, LibraryProcess } from '../../library/process.ts';
+import { LibraryProcess } from '../../library/process.ts';
 import type { Caller } from '../counter-calls.ts';
 import { Burst } from './burst.ts';
 
@@ -46,7 +45,6 @@ export class OrderWorkload {
   async #run(process: LibraryProcess): Promise<void> {
     const { prng, host, sessionTtlMs } = process;
     let client = process.connect();
-    await this.#waitForVersion({ process, client });
     while (!this.#isStopping) {
       if (prng.happens(0.2)) {
         void client.close();
@@ -58,15 +56,6 @@ export class OrderWorkload {
     }
     await process.insist(() => client.put(`order/${host.id}`, 'done'));
     process.kill();
-  }
-
-  /** An older cluster promises no order. */
-  async #waitForVersion({ process, client }: Caller): Promise<void> {
-    while (!this.#isStopping) {
-      const status = await client.status().catch(ignoreRequestError);
-      if (hasFeature(status?.clusterVersion ?? 0, 'keyOrder')) return;
-      await process.sleep(1 / 4);
-    }
   }
 
   async #runBurst(caller: Caller): Promise<void> {

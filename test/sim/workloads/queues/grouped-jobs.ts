@@ -19,7 +19,7 @@ const LIFE_TTLS = 6;
 
 /**
  * A workload in which jobs with groups fail, snooze and die, while their workers close and crash. The queue
- * keeps no dead letters, so its notices are their only trace. Below cluster version 10, it only retries its first request.
+ * keeps no dead letters, so its notices are their only trace.
  */
 export class GroupedJobs {
   readonly #context: QueueContext;

@@ -49,10 +49,6 @@ export class InterruptionWorkload implements InterruptionContext {
     const ms = LIBRARY_TIMEOUTS_MS + DEADLINE_TTLS * this.ttlMs;
     const failure = `the interrupted jobs did not end within ${ms} ms`;
     await finishWithin(this.#sim, ms, this.#producer, failure);
-    this.stop();
-  }
-
-  stop(): void {
     for (const process of this.#processes) process.kill();
   }
 

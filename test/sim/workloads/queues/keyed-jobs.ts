@@ -15,7 +15,7 @@ const LIFE_TTLS = 6;
 
 /**
  * A workload in which a producer keeps replacing the jobs of two keys and declares two repeating jobs,
- * while workers fail, close and crash. Below cluster version 7, it only retries its first request.
+ * while workers fail, close and crash.
  */
 export class KeyedJobs {
   readonly #context: QueueContext;

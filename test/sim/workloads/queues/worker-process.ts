@@ -135,8 +135,7 @@ export class WorkerProcess {
       if (roll < 0.05) await job.fail('the job is invalid');
       else if (roll < 0.1) await job.retry();
       else if (roll < 0.2) await job.retry({ delayMs: prng.pick([0, Math.ceil(ttlMs / 4)]) });
-      // Below cluster version 6, a snooze is rejected.
-      else if (roll < 0.25) await job.snooze(ttlMs / 4).catch(() => job.retry());
+      else if (roll < 0.25) await job.snooze(ttlMs / 4);
       else await this.#acknowledge(job, roll < 0.6);
     } catch (reason) {
       if (!(reason instanceof RaftmqError)) sim.fail(reason);

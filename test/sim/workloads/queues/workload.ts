@@ -1,5 +1,4 @@
 import { sleep } from '../../../../lib/client/time/clock.ts';
-import { type Feature, isFeatureEnabled } from '../../../../lib/raft/membership/cluster-version.ts';
 import type { Millis } from '../../../../lib/raft/types.ts';
 import { derivePrng } from '../../../../lib/sim/prng.ts';
 import { invariant } from '../../../../lib/sim/violation.ts';
@@ -87,8 +86,7 @@ export class QueueWorkload implements QueueContext {
     while (!this.isDraining) {
       const rate = { count: prng.integer(2, 6), periodMs: this.sim.plan.settings.electionMsMax };
       const limits = { rateLimit: prng.pick([rate, null]), maxRunning: prng.pick([2, 4, null]) };
-      if (this.#has('queueLimits'))
-        await queue.configure({ ...this.options, ...limits }).catch(ignoreRequestError);
+      await queue.configure({ ...this.options, ...limits }).catch(ignoreRequestError);
       await process.sleep(2);
     }
   }
@@ -109,21 +107,19 @@ export class QueueWorkload implements QueueContext {
     this.isDraining = true;
     this.#interruptions.isDraining = true;
     for (const { host } of this.sim.nodes) host.wallErrorMs = 0;
-    if (this.#has('queues')) await this.#finish(this.#drain(), 'the queue was not drained');
-    if (this.#has('jobKeys'))
-      await this.#finish(this.#keyedJobs.drain(), 'keyed and repeating jobs did not run');
-    if (this.#groupedJobs && this.#has('jobGroups'))
+    await this.#finish(this.#drain(), 'the queue was not drained');
+    await this.#finish(this.#keyedJobs.drain(), 'keyed and repeating jobs did not run');
+    if (this.#groupedJobs)
       await this.#finish(
         this.#groupedJobs.drain(),
         'jobs with groups or their notices did not run',
       );
     this.#groupedJobs?.stop();
     this.#stopProcesses();
-    if (this.#has('queues')) await this.#interruptions.checkLiveness();
-    else this.#interruptions.stop();
+    await this.#interruptions.checkLiveness();
   }
 
-  /** Runs the drills side by side. The cluster must be healthy, and must count crashes. */
+  /** Runs the drills side by side. The cluster must be healthy. */
   async runDrills(): Promise<void> {
     const drills = Object.entries(DRILLS).map(([name, run]) => [name, run(this)] as const);
     for (const [, task] of drills) task.catch((reason: unknown) => this.sim.fail(reason));
@@ -136,16 +132,10 @@ export class QueueWorkload implements QueueContext {
    * overload a slow cluster until every request of this check times out.
    */
   async checkParkedTakes(): Promise<void> {
-    if (!this.#has('queues')) return;
     // A leader wakes its own takes when it proposes a publish, and for a delayed job only later.
     for (const delay of [0, this.ttlMs])
       await this.#finish(this.#wakeParkedTake(delay), 'a parked take did not get a job');
     this.#stopProcesses();
-  }
-
-  #has(feature: Feature): boolean {
-    const { configuration } = this.sim.checker.oracle.log.latestConfiguration;
-    return isFeatureEnabled(configuration, feature);
   }
 
   #stopProcesses(): void {

@@ -42,6 +42,22 @@ const FINAL_FAULT_PROBABILITY = 0.25;
 /** These faults have generators of their own, so that they do not shift the other choices of a seed. */
 const SLOW_FAULTS: readonly Fault[] = ['slowLink', 'slowNode', 'slowDisk'];
 
+/**
+ * One seed in this many has the limits that a node has by default. The others have tiny ones, which
+ * find faults at their boundaries, but which no user can configure.
+ */
+const DEFAULT_LIMITS_CYCLE = 7;
+/** A real node derives `windowBytes` from its memory, up to this value. */
+const DEFAULT_RAFT_LIMITS = {
+  inflightMessages: 256,
+  inflightBytes: 16 << 20,
+  messageBytes: 2 << 20,
+  windowBytes: 16 << 20,
+  uncommittedBytes: 64 << 20,
+};
+const DEFAULT_PENDING_REQUESTS = 20_000;
+const DEFAULT_CHUNK_BYTES = 256 << 10;
+
 /** Generates the plan for a seed. The order of the random choices defines what each seed runs. */
 export function generatePlan(seed: number, changes: PlanChanges = {}): Plan {
   const prng = derivePrng(seed, 'plan');
@@ -51,7 +67,20 @@ export function generatePlan(seed: number, changes: PlanChanges = {}): Plan {
     return source.happens(0.35);
   });
   const without = [...disabled, ...(changes.without ?? [])];
-  return applyPlanChanges(generateBasePlan(seed, prng, disabled, changes), { ...changes, without });
+  const base = generateBasePlan(seed, prng, disabled, changes);
+  const plan = seed % DEFAULT_LIMITS_CYCLE === 0 ? withDefaultLimits(base) : base;
+  return applyPlanChanges(plan, { ...changes, without });
+}
+
+/** Segments and the thresholds for snapshots stay small, because a short run must reach them. */
+function withDefaultLimits(plan: Plan): Plan {
+  const { config, clients, snapshots } = plan;
+  return {
+    ...plan,
+    config: { ...config, raft: { ...config.raft, ...DEFAULT_RAFT_LIMITS } },
+    clients: { ...clients, pendingRequests: DEFAULT_PENDING_REQUESTS },
+    snapshots: { ...snapshots, chunkBytes: DEFAULT_CHUNK_BYTES },
+  };
 }
 
 function generateBasePlan(

@@ -65,7 +65,7 @@ export type TimedNode = {
  *
  * @param nodes the nodes whose votes count.
  * @param duplicates the second process of each node that has one. Both reply with the same node ID
- * and incarnation, so a lease that the duplicate has granted counts as the node's own.
+ * and incarnation, so a lease that a running duplicate has granted counts as the node's own.
  */
 export function checkLeaderLease(
   { id, state }: TimedNode,
@@ -77,9 +77,11 @@ export function checkLeaderLease(
     (node) => node.state?.role.name === 'leader' && node.state.hard.term > state.hard.term,
   );
   invariant(!successor, `n${id} holds a leader lease although n${successor?.id} has replaced it`);
-  const freeVoters = nodes.filter(
-    (node) => node.id !== id && canVote(node) && canVote(duplicates.get(node.id) ?? node),
-  );
+  const isFree = (node: TimedNode): boolean => {
+    const duplicate = duplicates.get(node.id);
+    return canVote(node) && (!duplicate?.state || canVote(duplicate));
+  };
+  const freeVoters = nodes.filter((node) => node.id !== id && isFree(node));
   const canElect = isQuorum(state.configuration, (voter) =>
     freeVoters.some((node) => node.id === voter),
   );

@@ -33,6 +33,8 @@ const WATCH_MS = 60_000;
 const HEALTH_CHECK_PROBABILITY = 0.3;
 /** A message of this size rarely has room for a second entry. */
 const ONE_ENTRY_BYTES = 100;
+/** The delay of the slowest network that a plan can have. */
+const SLOW_NETWORK_MS = 8;
 const FAST_NETWORK_SPEEDUP = 8;
 const ROUNDS_MAX = 24;
 
@@ -59,7 +61,7 @@ async function checkLibraryWorkloads(sim: FullSimulation): Promise<void> {
   // Admission is not fair. Lease renewals alone can fill a tiny limit, and starve any other request.
   sim.isPendingLimitLifted = true;
   // On a slow network, they can also saturate a leader that sends one entry at a time.
-  if (replicatesOneByOne(sim)) sim.network.speedup = FAST_NETWORK_SPEEDUP;
+  if (replicatesOneByOne(sim) && sim.plan.network.delayMs >= SLOW_NETWORK_MS) sim.network.speedup = FAST_NETWORK_SPEEDUP;
   await sim.order?.checkLiveness();
   await sim.queues?.checkLiveness();
   await sim.calls?.checkLiveness();

@@ -1,6 +1,7 @@
 /** The checks at the end of a run must accept what a correct cluster does. */
 import test from 'ava';
 import { selectSystem } from '../../sim/built-in-systems.ts';
+import { checkLeaderLease } from '../../sim/checkers/clocks.ts';
 import { findMissedQueuePoints } from '../../sim/queue-coverage.ts';
 import { runPlan } from '../../sim/run-seed.ts';
 import { quietPlan } from '../../sim/scenarios/cluster.ts';
@@ -49,4 +50,18 @@ test('a follower may reject a call until it has applied the initial state of a m
   // Without clients, the first request of the final checks enables the machine.
   const plan = quietPlan(3, { seed: 4, clients: { perConnection: 0 } });
   t.is((await runPlan(plan, selectSystem(MACHINE_SEED))).violation, null);
+});
+
+test('a duplicate process excuses a free quorum only while it runs', async (t) => {
+  const { cluster, leader, follower, followers } = await startCluster(3, 1);
+  await cluster.request(leader, { op: 'get', key: 'k1', read: 'lease' });
+  await cluster.run(100);
+  // By these clocks, the leases that both followers have granted are over.
+  const host = { aheadMs: 0, now: () => Number.POSITIVE_INFINITY };
+  const voters = followers.map((id) => ({ id, state: cluster.node(id).state, host }));
+  const duplicates = new Map([[follower, cluster.node(follower)]]);
+  const check = (): void => checkLeaderLease(cluster.node(leader), voters, duplicates);
+  t.notThrows(check);
+  cluster.crash(follower);
+  t.throws(check, { message: /holds a leader lease while a quorum could elect another leader/ });
 });

@@ -1,4 +1,6 @@
+import { readFileSync } from 'node:fs';
 import test from 'ava';
+import { memorySettings } from '../../../lib/server/startup/limits.ts';
 import { FAULT_NAMES } from '../../../lib/sim/faults/kinds.ts';
 import type { Plan } from '../../../lib/sim/plan.ts';
 import { machineSystem, selectSystem } from '../../sim/built-in-systems.ts';
@@ -34,6 +36,22 @@ test('any ten consecutive seeds run every workload', (t) => {
     const missing = Object.entries(WORKLOADS).filter(([, has]) => !window.some((it) => has(...it)));
     t.deepEqual(missing, [], `from seed ${first}`);
   }
+});
+
+test('every seventh plan has the default limits of a node', (t) => {
+  const { raft, client, snapshot } = JSON.parse(readFileSync('config/default.json', 'utf8'));
+  const expected = {
+    settings: {
+      inflightMessagesMax: raft.inflightMessages,
+      inflightBytesMax: raft.inflightBytes,
+      messageBytesMax: raft.messageBytes,
+      windowBytesMax: memorySettings(2 ** 40)['raft.windowBytes'],
+      uncommittedBytesMax: raft.uncommittedBytes,
+    },
+    clients: { pendingRequests: client.pendingRequests },
+    snapshots: { chunkBytes: snapshot.chunkBytes },
+  };
+  for (let seed = 0; seed < 56; seed += 7) t.like(generateSeedPlan(seed), expected);
 });
 
 function listFaults({ actions, endings, network, drift }: Plan): readonly string[] {

@@ -1,4 +1,7 @@
-type ScheduledEvent = { readonly at: number; readonly run: () => void };
+import TinyQueue from 'tinyqueue';
+
+/** `order` breaks ties between equal times, because a heap is not stable. */
+type ScheduledEvent = { readonly at: number; readonly order: number; readonly run: () => void };
 
 /** Yield to the real event loop after this many events, so that signals and output are handled. */
 const EVENTS_PER_YIELD = 4096;
@@ -8,18 +11,12 @@ export class EventQueue {
   now = 0;
   events = 0;
   #wasCancelled = false;
-  /** Sorted by descending time, so that the next event can be popped from the end. */
-  readonly #items: ScheduledEvent[] = [];
+  #scheduled = 0;
+  readonly #items = new TinyQueue<ScheduledEvent>([], (a, b) => a.at - b.at || a.order - b.order);
 
   after(ms: number, run: () => void): void {
-    const at = this.now + Math.max(0, ms);
-    let [low, high] = [0, this.#items.length];
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if ((this.#items[middle] as ScheduledEvent).at > at) low = middle + 1;
-      else high = middle;
-    }
-    this.#items.splice(low, 0, { at, run });
+    this.#scheduled += 1;
+    this.#items.push({ at: this.now + Math.max(0, ms), order: this.#scheduled, run });
   }
 
   /** Called by an event that was cancelled and does nothing, so that it is not counted. */
@@ -61,7 +58,7 @@ export class EventQueue {
    * Runs the next event. If none is due by `end`, advances the clock to `end` and returns false.
    */
   #step(end: number): boolean {
-    const next = this.#items.at(-1);
+    const next = this.#items.peek();
     if (!next || next.at > end) {
       this.now = end;
       return false;

@@ -28,28 +28,26 @@ export const detectWithSmallDisks = createSeedDetector(
 /** Runs the bare Raft core with random inputs. */
 export const detectWithSteps = createSeedDetector(async (seed) => runRandomSteps(seed));
 
-/** Creates the detector that runs a suite of `raftmq simulate`. */
+/** Creates the detector that runs a suite of `npm run simulate`. */
 export function createSuiteDetector(suite: string): Detector {
   const scenarios = findScenarios(suite);
-  return async ({ firstSeed, seconds }) => {
-    const endMs = cpuUsedMs() + seconds * 1000;
-    const isOver = (seed: number): boolean =>
-      suite in SCRIPTED_SUITES ? seed >= firstSeed + SCENARIO_SEEDS : cpuUsedMs() >= endMs;
-    for (let seed = firstSeed; !isOver(seed); seed += 1) {
-      for (const scenario of scenarios) {
-        const { violation } = await runScenario(scenario, seed);
-        if (violation) return { kind: violation.kind, rule: violation.message, seed };
-      }
+  const detect = createSeedDetector(async (seed) => {
+    for (const scenario of scenarios) {
+      const { violation } = await runScenario(scenario, seed);
+      if (violation) return violation;
     }
     return null;
-  };
+  });
+  if (!(suite in SCRIPTED_SUITES)) return detect;
+  return ({ firstSeed, seeds }) =>
+    detect({ firstSeed, seeds: Math.min(seeds, SCENARIO_SEEDS), seconds: Infinity });
 }
 
 /** Creates a detector that runs consecutive seeds until one fails or the CPU time is used up. */
 function createSeedDetector(run: (seed: number) => Promise<FullResult['violation']>): Detector {
-  return async ({ firstSeed, seconds }) => {
+  return async ({ firstSeed, seeds, seconds }) => {
     const endMs = cpuUsedMs() + seconds * 1000;
-    for (let seed = firstSeed; cpuUsedMs() < endMs; seed += 1) {
+    for (let seed = firstSeed; seed < firstSeed + seeds && cpuUsedMs() < endMs; seed += 1) {
       const violation = await run(seed);
       if (violation) return { kind: violation.kind, rule: violation.message, seed };
     }

@@ -72,19 +72,24 @@ export async function evaluateMutant(
 }
 
 /**
- * Runs each detector against the unmodified code, with the same budget.
+ * Repeats the run behind each kill against the unmodified code. A finding without a seed takes the
+ * whole budget of its detector.
  *
- * @throws {Error} if a detector reports a bug, because its kills would then be meaningless.
+ * @throws {Error} if such a run reports a bug, because the kill would then be meaningless.
  */
 export async function checkBaseline(
-  mutants: readonly Mutant[],
+  results: readonly MutantResult[],
   options: EvaluationOptions,
 ): Promise<void> {
-  const names = mutants.flatMap((mutant) => selectDetectors(mutant, options));
-  for (const detector of new Set(names)) {
-    const { finding } = await runDetector(detector, null, options);
-    if (finding)
-      throw new Error(`detector ${detector} reports a bug without any mutant: ${finding.rule}`);
+  const checked = new Set<string>();
+  for (const { detectors, finding } of results) {
+    if (finding === null) continue;
+    const [detector = '', { seed }] = [detectors.at(-1), finding];
+    if (checked.has(`${detector} ${seed}`)) continue;
+    checked.add(`${detector} ${seed}`);
+    const limits = seed === undefined ? options : { ...options, firstSeed: seed, seeds: 1 };
+    const { finding: bug } = await runDetector(detector, null, limits);
+    if (bug) throw new Error(`detector ${detector} reports a bug without any mutant: ${bug.rule}`);
   }
 }
 
@@ -93,10 +98,10 @@ const PROGRAM = fileURLToPath(new URL('./run-detector.js', import.meta.url));
 async function runDetector(
   detector: string,
   mutant: Mutant | null,
-  { seconds, firstSeed, signal }: EvaluationOptions,
+  { seconds, firstSeed, seeds = Infinity, signal }: EvaluationOptions & { readonly seeds?: number },
 ): Promise<DetectorResult> {
   const limitSeconds = Math.ceil(seconds) + GRACE_SECONDS;
-  const limits = ['--seconds', `${seconds}`, '--first-seed', `${firstSeed}`];
+  const limits = ['--seconds', `${seconds}`, '--first-seed', `${firstSeed}`, '--seeds', `${seeds}`];
   const injection = mutant ? await createInjectionFlags(mutant.name, mutant) : [];
   const argv = [`--max-old-space-size=${MEMORY_MB}`, ...injection, PROGRAM, detector, ...limits];
   // `ulimit` limits CPU time rather than wall time, so the result does not depend on system load.

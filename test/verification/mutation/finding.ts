@@ -8,8 +8,9 @@ export type Finding = {
   readonly seed?: number;
 };
 
-/** Runs a detector for about `seconds` of CPU time, starting at the seed `firstSeed`. */
+/** Runs a detector for about `seconds` of CPU time, and at most `seeds` seeds from `firstSeed` on. */
 export type Detector = (limits: {
   readonly firstSeed: number;
+  readonly seeds: number;
   readonly seconds: number;
 }) => Promise<Finding | null>;

@@ -49,8 +49,8 @@ const print = (line: string): void => {
   if (!values.json) console.log(line);
 };
 try {
-  await checkBaseline(mutants, options);
   await Promise.all(Array.from({ length: Number(values.jobs) }, work));
+  await checkBaseline(results, options);
 } catch (reason) {
   if (!abort.signal.aborted) throw reason;
   process.exitCode = 130;

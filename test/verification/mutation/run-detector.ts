@@ -23,6 +23,7 @@ const { positionals, values } = parseArgs({
   allowPositionals: true,
   options: {
     seconds: { type: 'string', default: '30' },
+    seeds: { type: 'string', default: 'Infinity' },
     'first-seed': { type: 'string', default: '1' },
   },
 });
@@ -40,8 +41,8 @@ process.stdout.write(`${JSON.stringify(result)}\n`, () => process.exit(0));
 async function runDetector(): Promise<Finding | null> {
   try {
     const detect = await load?.();
-    const seconds = Number(values.seconds);
-    return (await detect?.({ firstSeed: Number(values['first-seed']), seconds })) ?? null;
+    const [seeds, seconds] = [Number(values.seeds), Number(values.seconds)];
+    return (await detect?.({ firstSeed: Number(values['first-seed']), seeds, seconds })) ?? null;
   } catch (error) {
     return { kind: 'crash', rule: String(error) };
   }

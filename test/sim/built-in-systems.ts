@@ -16,7 +16,7 @@ import { getSeedRole } from './seed-cycle.ts';
 import type { BuiltInSystem } from './simulation.ts';
 import { EXPIRING_SESSION } from './workloads/expiring-items.ts';
 
-/** Returns the system that `raftmq simulate` tests with a seed. */
+/** Returns the system that `npm run simulate` tests with a seed. */
 export function selectSystem(seed: number): BuiltInSystem {
   const systems = { database: kvSystem, queues: queueSystem, machine: machineSystem };
   return systems[getSeedRole(seed).system];

@@ -182,7 +182,7 @@ const RANDOM_SUITES: Readonly<Record<string, Entry | readonly Entry[]>> = {
   ],
 };
 
-/** The scenarios of `raftmq simulate`. Each suite is also a detector of the mutation tests. */
+/** The scenarios of `npm run simulate`. Each suite is also a detector of the mutation tests. */
 export const CATALOG: readonly CatalogEntry[] = Object.entries({
   ...SCRIPTED_SUITES,
   ...RANDOM_SUITES,

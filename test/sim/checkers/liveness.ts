@@ -61,7 +61,8 @@ async function checkLibraryWorkloads(sim: FullSimulation): Promise<void> {
   // Admission is not fair. Lease renewals alone can fill a tiny limit, and starve any other request.
   sim.isPendingLimitLifted = true;
   // On a slow network, they can also saturate a leader that sends one entry at a time.
-  if (replicatesOneByOne(sim) && sim.plan.network.delayMs >= SLOW_NETWORK_MS) sim.network.speedup = FAST_NETWORK_SPEEDUP;
+  if (replicatesOneByOne(sim) && sim.plan.network.delayMs >= SLOW_NETWORK_MS)
+    sim.network.speedup = FAST_NETWORK_SPEEDUP;
   await sim.order?.checkLiveness();
   await sim.queues?.checkLiveness();
   await sim.calls?.checkLiveness();

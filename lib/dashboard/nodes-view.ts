@@ -1,6 +1,7 @@
 import { html, nothing, svg, type TemplateResult } from 'lit-html';
 import type { DataReport, NodeReport } from '../protocol/dashboard-events.ts';
-import { formatBytes, formatCount, formatDuration, formatInteger } from './format.ts';
+import { formatBytes } from '../util/bytes.ts';
+import { formatCount, formatDuration, formatInteger } from './format.ts';
 import type { DashboardModel, DisplayRole, NodeModel } from './model.ts';
 
 const MIN_WINDOW_ENTRIES = 100;

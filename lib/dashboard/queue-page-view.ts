@@ -1,9 +1,9 @@
 import { html, nothing, type TemplateResult } from 'lit-html';
 import type { CommandTarget, JobListing, JobQuery } from '../protocol/dashboard-events.ts';
+import { formatBytes } from '../util/bytes.ts';
 import { printable, unambiguous } from '../util/characters.ts';
 import {
   capitalize,
-  formatBytes,
   formatCount,
   formatDuration,
   formatInteger,

@@ -1,8 +1,9 @@
 import { html, type TemplateResult } from 'lit-html';
 import { repeat } from 'lit-html/directives/repeat.js';
 import type { QueueListing, QueueRow } from '../protocol/dashboard-events.ts';
+import { formatBytes } from '../util/bytes.ts';
 import { unambiguous } from '../util/characters.ts';
-import { formatBytes, formatCount, formatDuration, formatInteger } from './format.ts';
+import { formatCount, formatDuration, formatInteger } from './format.ts';
 import { linkToQueue } from './queue-page.ts';
 
 const COLUMNS = [

@@ -229,7 +229,7 @@ browserTest('the dashboard shows limits, and progress and results as text', asyn
   t.is(oldest, `Result ${shown}`);
   t.regex(
     String(await page.textContent('#queue-page')),
-    /at its rate limit.*2 in 1 h.*Took [\d.]+ m?s/s,
+    /at its rate limit.*2 in 1h.*Took [\d.]+m?s/s,
   );
   t.is(await page.locator('img').count(), 0);
   await queue.delete();
@@ -257,7 +257,7 @@ browserTest('the page of a queue shows keys, times and workers, and finds a job'
   await page.goto(`${http}/?queue=reports&state=delayed`);
   t.regex(
     `${await readRows()}`,
-    /Due .* \(in 3 h\) Published .* Key \d+, repeats every 3 h "second"/,
+    /Due .* \(in (?:3h|2h 59m)\) Published .* Key \d+, repeats every 3h "second"/,
   );
   t.regex(
     String(await page.textContent('#queue-page dl')),

@@ -56,9 +56,9 @@ test('the timeline merges the events of several nodes into leaderships and outag
   t.deepEqual(
     items.map(({ text }) => text.replace(/:.*/, '')),
     [
-      'Node 2 became leader in term 4 after 400 ms without a leader',
+      'Node 2 became leader in term 4 after 400ms without a leader',
       'Node 1 is unreachable',
-      'Node 1 lost leadership after 8 s',
+      'Node 1 lost leadership after 8s',
       'Node 1 became leader in term 3',
     ],
   );

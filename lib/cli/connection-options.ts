@@ -5,7 +5,6 @@ import { findSecret } from '../auth/secret.ts';
 import { type Client, connect, RaftmqError } from '../client/client.ts';
 import type { Status } from '../client/common/operations.ts';
 import { type ClientOptions, checkEndpoints, type LocalOptions } from '../client/common/options.ts';
-import { withoutTimeoutAdvice } from '../client/common/request.ts';
 import { nodeCredentials } from '../server/access/node-credentials.ts';
 import { readCredentials } from '../storage/data-dir/credentials.ts';
 import { lockHolder } from '../storage/data-dir/lock.ts';
@@ -125,10 +124,10 @@ export function adviceFor({ advice }: Target, code: unknown): string {
   return code === 'UNREACHABLE' ? advice : '';
 }
 
-/** Throws an error with the target's advice, for a command that cannot change the request timeout. */
+/** Throws an error with the target's advice. */
 export function throwWithAdvice(target: Target, error: unknown): never {
   const advice = adviceFor(target, Object(error).code);
-  if (error instanceof Error) error.message = withoutTimeoutAdvice(error.message) + advice;
+  if (error instanceof Error) error.message += advice;
   throw error;
 }
 
@@ -208,8 +207,7 @@ export function warnIfUnreachable(client: Client, target: Target): void {
     // An authorization error also ends the command's stream, which reports it.
     const hasEnded = error.code === 'UNAUTHORIZED' || error.code === 'CLOSED';
     if (hasEnded) return;
-    const message = withoutTimeoutAdvice(error.reply.message);
-    warn(`${printable(message)}; still trying${adviceFor(target, error.code)}`);
+    warn(`${printable(error.reply.message)}; still trying${adviceFor(target, error.code)}`);
   });
 }
 

@@ -4,7 +4,7 @@ import { PATHS } from '../../config/schema.ts';
 import { REPLACEMENT } from '../util/characters.ts';
 import { throwConfigError } from '../util/config-errors.ts';
 import { refuseKeptOptions } from './kept-options.ts';
-import { CONFIG_OPTIONS } from './syntax/common.ts';
+import { CLIENT_CONFIG_OPTIONS, CONFIG_OPTIONS } from './syntax/common.ts';
 import type { OptionSpec, ParsedArgs, Syntax } from './syntax/types.ts';
 
 /** A command that throws a `ConfigError` for a usage error, and a `CommanderError` after its help. */
@@ -104,14 +104,16 @@ function addSettings(
 ): void {
   // A client command uses the configuration only to find the nodes, so its help omits the settings.
   const isClient = 'endpoints' in options;
-  const listed = isClient ? ['config', 'data'] : Object.keys(CONFIG_OPTIONS);
+  const listed = isClient ? CLIENT_CONFIG_OPTIONS : CONFIG_OPTIONS;
   const names = new Set([...Object.keys(CONFIG_OPTIONS), ...PATHS]).difference(
     new Set(Object.keys(options)),
   );
-  const added = [...names].map((name) => add(name, CONFIG_OPTIONS[name] ?? ['VALUE', '']));
+  const added = [...names].map((name) =>
+    add(name, listed[name] ?? CONFIG_OPTIONS[name] ?? ['VALUE', '']),
+  );
   // An option that is always hidden would never be suggested for a misspelled one.
   command.on('beforeHelp', () => {
-    for (const option of added) option.hideHelp(!listed.includes(option.name()));
+    for (const option of added) option.hideHelp(!(option.name() in listed));
   });
   if (!isClient) command.addHelpText('after', SETTINGS_HELP);
 }

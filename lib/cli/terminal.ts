@@ -92,18 +92,11 @@ export type Style = 'bold' | 'dim' | 'red' | 'green' | 'yellow' | 'blue' | 'mage
 
 export type Paint = (style: Style, text: string) => string;
 
-export const colored: Paint = (style, text) => styleText(style, text, { validateStream: false });
 export const plain: Paint = (_style, text) => text;
 
-/**
- * Returns the color function for a stream. NO_COLOR and FORCE_COLOR take precedence over TTY
- * detection.
- */
-export function paintFor(stream: { readonly isTTY?: boolean }): Paint {
-  if (process.env['NO_COLOR']) return plain;
-  const forced = process.env['FORCE_COLOR'];
-  if (forced !== undefined) return forced === '0' ? plain : colored;
-  return stream.isTTY === true ? colored : plain;
+/** Returns the color function for a stream. Node.js decides by the terminal, NO_COLOR and FORCE_COLOR. */
+export function paintFor(stream: NodeJS.WriteStream): Paint {
+  return (style, text) => styleText(style, text, { stream });
 }
 
 export function timeOfDay(at: string | number): string {
@@ -112,6 +105,7 @@ export function timeOfDay(at: string | number): string {
   return `${time.toTimeString().slice(0, 8)}.${`${time.getMilliseconds()}`.padStart(3, '0')}`;
 }
 
+/** Aligns columns. cli-table3 takes quadratic time, and `raftmq queues` can have thousands of rows. */
 export function formatTable(rows: readonly (readonly string[])[]): readonly string[] {
   const widths = (rows[0] ?? []).map((_, column) =>
     Math.max(...rows.map((row) => (row[column] ?? '').length)),
@@ -122,10 +116,4 @@ export function formatTable(rows: readonly (readonly string[])[]): readonly stri
       .join('  ')
       .trimEnd(),
   );
-}
-
-export function formatListing(rows: readonly (readonly string[])[]): string {
-  return formatTable(rows)
-    .map((line) => `  ${line}\n`)
-    .join('');
 }

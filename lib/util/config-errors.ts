@@ -22,20 +22,6 @@ const UNREADABLE_REASONS: Readonly<Record<string, string>> = {
   EACCES: 'permission denied; run this command as the owner, or change the owner with chown',
 };
 
-/**
- * Runs every parser and returns the results by name. It combines their errors into one ConfigError.
- */
-export function parseAll<const Parsers extends Readonly<Record<string, () => unknown>>>(
-  parsers: Parsers,
-) {
-  const problems: string[] = [];
-  const results = Object.entries(parsers).map(([name, parse]) => [name, tryParse(problems, parse)]);
-  if (problems.length > 0) throwConfigError(...problems);
-  return Object.fromEntries(results) as {
-    readonly [Name in keyof Parsers]: ReturnType<Parsers[Name]>;
-  };
-}
-
 /** Returns the result of `parse`, or null after it has added the reasons of a ConfigError to `problems`. */
 export function tryParse<T>(problems: string[], parse: () => T): T | null {
   try {

@@ -1,6 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client, connect, type RaftmqError } from '../../client/client.ts';
-import { withoutTimeoutAdvice } from '../../client/common/request.ts';
 import { toHttpError } from '../../gateway/errors.ts';
 import { Gateway } from '../../gateway/gateway.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
@@ -83,7 +82,7 @@ async function logOutage(client: Client, target: Target, logger: Logger): Promis
     );
     if (client.state !== 'unavailable') return;
     const reason = error
-      ? withoutTimeoutAdvice((toHttpError(error) ?? error).message) + adviceFor(target, error.code)
+      ? (toHttpError(error) ?? error).message + adviceFor(target, error.code)
       : 'the nodes that answer know no leader; run raftmq health';
     if (!loggedCodes.has(error?.code)) logger.warn('gateway.cluster', { isReady: false, reason });
     loggedCodes.add(error?.code);

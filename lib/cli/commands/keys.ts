@@ -10,7 +10,6 @@ import {
 } from '../../auth/keyring.ts';
 import { findSecret } from '../../auth/secret.ts';
 import { RaftmqError } from '../../client/client.ts';
-import { withoutTimeoutAdvice } from '../../client/common/request.ts';
 import { nodeCredentials } from '../../server/access/node-credentials.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { connectToEndpoint, findLocalNodes, listEndpoints } from '../connection-options.ts';
@@ -87,7 +86,7 @@ async function compareWithNodes(endpoints: readonly string[], directory: string)
         'Remove each revoked key on both sides, and only then copy the missing files. The list in RAFTMQ_SECRET must also be the same'
       );
     } catch (reason) {
-      if (reason instanceof RaftmqError) return withoutTimeoutAdvice(reason.message);
+      if (reason instanceof RaftmqError) return reason.message;
       throw reason;
     }
   };

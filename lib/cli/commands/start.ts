@@ -6,6 +6,7 @@ import { lockHolder } from '../../storage/data-dir/lock.ts';
 import { checkNotMisplaced } from '../../storage/data-dir/misplaced.ts';
 import { StorageError } from '../../util/errors.ts';
 import { checkPlatform } from '../../util/platform.ts';
+import { formatSeconds } from '../../util/seconds.ts';
 import { parseLogRecord } from '../format/log.ts';
 import { type ExitStatus, listenForStop, spawnNode } from '../processes.ts';
 import {
@@ -54,8 +55,8 @@ export async function run(parsed: ParsedArgs<typeof START>): Promise<number> {
   const isLocked = (id: number): boolean => holdsLock(config.data, id);
   using cleanup = new DisposableStack();
   const progress = trackProgress(present, isLocked, output.print, (leader) => {
-    const seconds = ((performance.now() - startedAt) / 1000).toFixed(1);
-    output.print(`node ${leader} leads; the cluster is ready after ${seconds} s`);
+    const elapsed = formatSeconds(performance.now() - startedAt);
+    output.print(`node ${leader} leads; the cluster is ready after ${elapsed}`);
     const link = cleanup.use(openLoginLink(config, plan, progress.started, output.print));
     output.printUnlogged(formatUsageHints(link?.url ?? null, args, output));
   });

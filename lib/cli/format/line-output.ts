@@ -22,6 +22,9 @@ export type Footer = {
  * Writes log lines without blocking or throwing. Writes are synchronous when possible, so that a
  * crash loses no lines. If the disk is full or the reader is slow, up to 1 MiB is queued, and
  * further lines are dropped and counted.
+ *
+ * `pino.destination` cannot do this. With `sync`, it blocks on a full pipe, or never resumes once it
+ * has reached `maxLength`. Without it, a crash loses the last lines.
  */
 export class LineOutput {
   readonly #fd: number;

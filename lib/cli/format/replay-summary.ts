@@ -4,6 +4,7 @@ import type { RecordingSegment, SegmentEnd } from '../../diagnostics/recorder/re
 import type { ReplayedTurn } from '../../diagnostics/recorder/replay.ts';
 import type { Input } from '../../raft/input.ts';
 import { plural } from '../../util/plural.ts';
+import { formatSeconds } from '../../util/seconds.ts';
 import type { Paint } from '../terminal.ts';
 
 /** The maximum number of role changes or alarms to list. The rest are only counted. */
@@ -131,7 +132,7 @@ function describeEnd(end: SegmentEnd): string {
 
 export function formatRun(run: RunSummary, paint: Paint): string {
   const last = run.first_turn + run.turns - 1;
-  const seconds = ((Date.parse(run.to) - Date.parse(run.from)) / 1000).toFixed(1);
+  const duration = formatSeconds(Date.parse(run.to) - Date.parse(run.from));
   const inputs = Object.entries(run.inputs)
     .sort(([, a], [, b]) => b - a)
     .map(([kind, count]) => `  ${String(count).padStart(9)} ${kind}`);
@@ -140,7 +141,7 @@ export function formatRun(run: RunSummary, paint: Paint): string {
       'bold',
       `node ${run.node} of cluster ${JSON.stringify(run.cluster)}, raftmq ${run.version}`,
     ),
-    `  ${run.from} to ${run.to} (${seconds} s), ${plural(run.segments, 'file')}, ${plural(run.bytes, 'byte')}`,
+    `  ${run.from} to ${run.to} (${duration}), ${plural(run.segments, 'file')}, ${plural(run.bytes, 'byte')}`,
     `  turns ${run.first_turn} to ${last}, all match the recording${run.missing > 0 ? `; ${plural(run.missing, 'turn')} in between ${run.missing === 1 ? 'was' : 'were'} not recorded` : ''}`,
     `  end: ${run.end}`,
     paint('bold', 'inputs'),

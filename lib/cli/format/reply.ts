@@ -6,6 +6,7 @@ import { toText } from '../../protocol/msgpack/to-text.ts';
 import { OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import { printable, TYPOGRAPHIC_QUOTE, unambiguous } from '../../util/characters.ts';
 import { plural } from '../../util/plural.ts';
+import { formatSeconds } from '../../util/seconds.ts';
 import type { Paint } from '../terminal.ts';
 
 /**
@@ -117,7 +118,7 @@ const FORMATTERS: Readonly<Partial<Record<OperationName, Formatter>>> = {
     const state =
       role === 'leader' ? 'leads' : leader ? `follows node ${leader}` : 'knows no leader';
     const details = printable(
-      `commit ${commit}, applied ${applied}, up ${formatSeconds(uptime)}, version ${version}, cluster version ${clusterVersion}`,
+      `commit ${commit}, applied ${applied}, up ${formatSeconds(Number(uptime))}, version ${version}, cluster version ${clusterVersion}`,
     );
     return `node ${node} of ${toText(cluster)} ${state} in term ${term}  ${paint('dim', details)}`;
   },
@@ -148,11 +149,11 @@ function formatFields(reply: Reply, paint: Paint): string {
 }
 
 function formatLease({ lease, ttl }: Reply, paint: Paint): string {
-  return `lease ${lease}  ${paint('dim', `lives for ${formatSeconds(ttl)} unless it is kept`)}`;
+  return `lease ${lease}  ${paint('dim', `lives for ${formatSeconds(Number(ttl))} unless it is kept`)}`;
 }
 
 function formatLeaseInfo({ lease, ttl, remaining }: Reply, paint: Paint): string {
-  const times = `${formatSeconds(remaining)} of ${formatSeconds(ttl)} left`;
+  const times = `${formatSeconds(Number(remaining))} of ${formatSeconds(Number(ttl))} left`;
   return `lease ${lease}  ${paint('dim', times)}`;
 }
 
@@ -160,7 +161,7 @@ function formatTtl({ found, lease, remaining }: Reply, paint: Paint): string {
   if (found !== true) return 'absent';
   if (remaining === undefined) return 'does not expire';
   const cause = lease === undefined ? '' : `  ${paint('dim', `lease ${lease}`)}`;
-  return `expires in ${formatSeconds(remaining)}${cause}`;
+  return `expires in ${formatSeconds(Number(remaining))}${cause}`;
 }
 
 function listReply(items: readonly string[], noun: string, more: unknown): FormattedReply {
@@ -170,10 +171,6 @@ function listReply(items: readonly string[], noun: string, more: unknown): Forma
 
 function asArray<T>(items: readonly T[] | undefined): readonly T[] {
   return Array.isArray(items) ? items : [];
-}
-
-function formatSeconds(ms: unknown): string {
-  return `${(Number(ms) / 1000).toFixed(1)} s`;
 }
 
 export function formatWatchItem(item: WatchItem, paint: Paint): string {

@@ -77,7 +77,7 @@ function findLeader(survey: Survey): Status | undefined {
 }
 
 /** Returns the condition of a member, and its lag after the test write unless it reports one. */
-export function findMemberProblems(
+function findMemberProblems(
   status: Status,
   survey: Survey,
   lagging: ReadonlyMap<number, string>,

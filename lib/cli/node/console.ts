@@ -6,7 +6,7 @@ import { createLogger, type Logger } from '../../util/logger.ts';
 import { LineOutput } from '../format/line-output.ts';
 import { isPretty, openLogger } from '../format/log.ts';
 import { formatInvocation } from '../settings.ts';
-import { formatListing, paintFor } from '../terminal.ts';
+import { formatTable, paintFor } from '../terminal.ts';
 import { watchForeground } from './foreground.ts';
 import { formatStarting, formatStatus, type NodeSample } from './format-status.ts';
 import { StatusLine } from './status-line.ts';
@@ -105,10 +105,11 @@ function formatEndpoints(
 ): string {
   // The node's own directory selects this node, and provides its local address and its keys.
   const login = formatInvocation('page', ['--data', resolve(data, `${identity.node}`)]);
-  return formatListing([
+  const lines = formatTable([
     ['peer', endpoints.peer],
     ['client', endpoints.client],
     ['events', endpoints.events],
     ...(dashboardAuth ? [['dashboard', `${dashboardAuth.http} (to log in, run: ${login})`]] : []),
   ]);
+  return lines.map((line) => `  ${line}\n`).join('');
 }

@@ -5,6 +5,7 @@ import { removeFrames } from '../../protocol/client/queue-operations.ts';
 import { toText } from '../../protocol/msgpack/to-text.ts';
 import { printable } from '../../util/characters.ts';
 import { plural } from '../../util/plural.ts';
+import { formatSeconds } from '../../util/seconds.ts';
 import { formatKey } from '../format/reply.ts';
 import { formatTable } from '../terminal.ts';
 import { formatFlags } from './field-flags.ts';
@@ -26,7 +27,7 @@ export function formatCounts(queues: readonly QueueInfo[]): readonly string[] {
   const rows = queues.map(({ name, ready, running, delayed, dead, bytes, ...info }) => [
     formatKey(name) + formatRestriction(info),
     ...[ready, running, delayed, dead, bytes].map(String),
-    ready === 0 ? '-' : `${(info.ageMs / 1000).toFixed(1)} s`,
+    ready === 0 ? '-' : formatSeconds(info.ageMs),
     ...(hasCrashes ? [info.suspects, info.crashed].map((count) => `${count ?? 0}`) : []),
     ...(hasCompleted ? [info.keepCompleted ? `${info.completed}` : '-'] : []),
     ...(hasHeld ? [`${info.held}`] : []),

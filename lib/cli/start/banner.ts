@@ -57,14 +57,10 @@ export function formatUsageHints(
     [formatInvocation('help', []), 'list all commands'],
     ['Ctrl-C', 'stop all nodes'],
   ];
-  const width = Math.max(...rows.map(([invocation = '']) => invocation.length));
   return [
     '',
     ...(link === null ? [] : [`Open the live dashboard: ${paint('cyan', link)}`, '']),
-    ...rows.map(
-      ([invocation = '', description]) =>
-        `${paint('cyan', invocation.padEnd(width))}  ${description}`,
-    ),
+    ...formatTable(rows.map(([invocation = '', text = '']) => [paint('cyan', invocation), text])),
     '',
     ...(logPath === null
       ? []

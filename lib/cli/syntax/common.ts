@@ -5,16 +5,19 @@ import type { OptionTable } from './types.ts';
 
 export const CONFIG_OPTIONS: OptionTable = {
   config: ['FILE', 'a JSON file with any subset of the settings'],
-  data: [
-    'DIR',
-    'the data directory, in which node N has DIR/N; a client connects to the nodes that run there',
-  ],
+  data: ['DIR', 'the data directory; node N stores its files in DIR/N'],
   nodes: ['K', 'use only the first K configured nodes, as a cluster of K'],
   runtime: [
     'NAME',
     'async (one thread) or threaded (Raft and request handling in separate threads)',
   ],
   log: ['LEVEL', 'the log level: debug, info, warn or error'],
+};
+
+/** The settings that the help of a client command shows. It uses them only to find the nodes. */
+export const CLIENT_CONFIG_OPTIONS: OptionTable = {
+  data: ['DIR', 'connect to the nodes that run in this data directory, with their key'],
+  config: ['FILE', 'a JSON file with any subset of the settings'],
 };
 
 const KEYS = [

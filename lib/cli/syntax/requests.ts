@@ -8,6 +8,7 @@ import {
   usage,
 } from '../request-parser.ts';
 import { SHELL_COMMANDS } from '../shell/syntax.ts';
+import { formatTable } from '../terminal.ts';
 import {
   CONNECTION_OPTIONS,
   jsonOption,
@@ -56,7 +57,8 @@ VALUE and EXPECT can then be - (standard input) or @FILE. docs/commands.md lists
 `;
 
 function formatLineCommands(commands: readonly CommandSyntax[]): string {
-  return `\nInput lines:\n${commands.map((command) => `  ${usage(command).padEnd(26)}  ${command.help}`).join('\n')}`;
+  const rows = commands.map((command) => [`  ${usage(command)}`, command.help]);
+  return ['\nInput lines:', ...formatTable(rows)].join('\n');
 }
 
 export const CLIENT = {

@@ -102,8 +102,3 @@ export function clientError(
 export function describeEncodingError(reason: unknown): string {
   return `cannot encode the arguments as msgpack: ${(reason as Error).message}`;
 }
-
-/** Removes the advice to raise the timeout, for a reader who has not chosen it and cannot change it. */
-export function withoutTimeoutAdvice(message: string): string {
-  return message.replace(/, or raise the timeout\b/, '');
-}

@@ -1,6 +1,5 @@
 import { printable } from '../../util/characters.ts';
 import { RaftmqError } from '../common/error.ts';
-import { withoutTimeoutAdvice } from '../common/request.ts';
 import type { ClientClock } from './clock.ts';
 
 /** A failover ends well within this time, and is not worth a warning. */
@@ -61,8 +60,6 @@ export class StallReporter {
     if (now - sinceMs < REPORT_AFTER_MS || now - warnedAtMs < REPEAT_MS) return;
     this.#warnedAtMs.set(key, now);
     const seconds = Math.round((now - sinceMs) / 1000);
-    this.warn(
-      `${subject} has been failing for ${seconds} s, and keeps trying: ${withoutTimeoutAdvice(message)}`,
-    );
+    this.warn(`${subject} has been failing for ${seconds} s, and keeps trying: ${message}`);
   }
 }

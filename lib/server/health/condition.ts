@@ -1,6 +1,7 @@
 import type { HealthReport, Problem } from '../../protocol/health.ts';
 import type { Index, Millis, NodeId } from '../../raft/types.ts';
 import { type AllocationFailure, describeFailure } from '../../storage/space/allocation-failure.ts';
+import { formatSeconds } from '../../util/seconds.ts';
 import type { PeerConflict, PeerFindings } from '../observability/peer-status.ts';
 
 /** How far a log or a database may lag behind the leader. Under load it always lags a little. */
@@ -235,8 +236,4 @@ function describeConflicts(
 
 function describeLag(stalenessMs: Millis): string {
   return Number.isFinite(stalenessMs) ? `${formatSeconds(stalenessMs)} behind` : 'catching up';
-}
-
-export function formatSeconds(ms: Millis): string {
-  return `${(ms / 1000).toFixed(1)} s`;
 }

@@ -7,9 +7,10 @@ import type { CleanupStack } from '../../util/cleanup-stack.ts';
 import { applyListenHost } from '../../util/endpoint.ts';
 import type { Logger } from '../../util/logger.ts';
 import { type LabeledValue, labelBy, type MetricValues } from '../../util/metrics.ts';
+import { formatSeconds } from '../../util/seconds.ts';
 import { type Clock, realClock } from '../common/clock.ts';
 import type { RaftContext } from '../context.ts';
-import { formatSeconds, READINESS_CHECKS } from '../health/condition.ts';
+import { READINESS_CHECKS } from '../health/condition.ts';
 import {
   collectConnectionMetrics,
   collectProcessMetrics,

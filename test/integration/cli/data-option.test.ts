@@ -55,7 +55,7 @@ for (const [name, usage] of Object.entries(usages)) {
     t.true(`${stdout}${stderr}`.includes(usage.prints), `${stdout}${stderr}`);
     if (code !== 0) t.regex(stderr, /^error (?!UNREACHABLE|UNAUTHORIZED)\w+ \(rejected\)/);
     if (name.startsWith('{')) return;
-    t.regex((await command('help', name).finish()).stdout, /--data DIR +connect to the nodes/);
+    t.regex((await command('help', name).finish()).stdout, /--data <DIR> +connect to the nodes/);
   });
 }
 

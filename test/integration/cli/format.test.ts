@@ -13,6 +13,7 @@ import {
 } from 'node:fs';
 import { join, relative } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
+import { styleText } from 'node:util';
 import test from 'ava';
 import { EventDeduplicator, formatEvent } from '../../../lib/cli/commands/events.ts';
 import { formatCommand } from '../../../lib/cli/commands/log.ts';
@@ -27,7 +28,7 @@ import {
 import { resolveConfig } from '../../../lib/cli/settings.ts';
 import { formatBanner } from '../../../lib/cli/start/banner.ts';
 import { openLogFile } from '../../../lib/cli/start/console.ts';
-import { colored, plain, sanitize } from '../../../lib/cli/terminal.ts';
+import { type Paint, plain, sanitize } from '../../../lib/cli/terminal.ts';
 import { encodeRequest } from '../../../lib/protocol/client/request.ts';
 import { Raw } from '../../../lib/protocol/msgpack/raw.ts';
 import { toJson } from '../../../lib/protocol/msgpack/to-text.ts';
@@ -36,6 +37,8 @@ import { encodeClock } from '../../../lib/raft/log-clock.ts';
 import { formatLogMessage, LOG_EVENTS } from '../../../lib/util/log-messages.ts';
 import type { LogFields } from '../../../lib/util/logger.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
+
+const colored: Paint = (style, text) => styleText(style, text, { validateStream: false });
 
 const printsJson = test.macro({
   exec(t, value: unknown, expected: string) {

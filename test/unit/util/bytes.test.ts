@@ -8,6 +8,6 @@ test('formatBytes picks the largest unit that fits', (t) => {
     '1.0 KiB',
     '1.5 MiB',
     '300.0 GiB',
-    '1024.0 TiB',
+    '1.0 PiB',
   ]);
 });

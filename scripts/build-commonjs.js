@@ -1,10 +1,14 @@
 /**
  * Builds a CommonJS copy of the entry points in dist/commonjs for Jest, which can `require` an ES module
  * only with `--experimental-vm-modules`. Node.js loads the ES modules through the `module-sync` condition.
+ * The copy contains the dependencies that are only ES modules, for the same reason.
  */
 import { appendFileSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { resolve } from 'node:path';
 import { dirname, join, relative } from 'node:path/posix';
 import { build } from 'rolldown';
+import { createGroups } from './chunks.js';
+import { formatLicenses, isInLibrary, isInstalled, isOnlyModule } from './libraries.js';
 
 const OUTPUT = 'dist/commonjs';
 const { exports } = JSON.parse(readFileSync('package.json', 'utf8'));
@@ -15,6 +19,19 @@ const MSGPACKR = 'lib/protocol/msgpack/msgpackr.js';
 const MSGPACKR_COPY = "exports.msgpackr = require('msgpackr/index-no-eval');\n";
 /** This module must run before any chunk, which may fail without it. */
 const REFUSE_BUNDLE = 'streams/startup/refuse-bundle.js';
+/** The programs by which the modules are divided into chunks (see chunks.js). */
+const PROGRAMS = [
+  { guard: [REFUSE_BUNDLE] },
+  { client: ['lib/client/client.js'], api: ['streams/index.js'] },
+  {
+    node: [
+      'streams/startup/run-node.js',
+      'streams/startup/run-member.js',
+      'streams/embed/replica.js',
+    ],
+    sim: ['lib/sim/index.js'],
+  },
+];
 
 /** Returns the path from a file in the copy to its original, or to another path in dist/. */
 const pathToOriginal = (file, path = file) =>
@@ -41,9 +58,15 @@ function bundleCopy() {
     name: 'compiled-modules',
     resolveId(id, importer) {
       if (importer === undefined) return id;
-      return id.startsWith('.') ? join(dirname(importer), id) : { id, external: true };
+      if (isInLibrary(importer)) return null;
+      if (id.startsWith('.')) return join(dirname(importer), id);
+      if (isInstalled(id) && !isOnlyModule(id)) return { id, external: true };
+      return this.resolve(id, resolve('package.json'));
     },
-    load: (id) => (id === MSGPACKR ? MSGPACKR_COPY : replaceImportMeta(readCompiled(id), id)),
+    load(id) {
+      if (isInLibrary(id)) return null;
+      return id === MSGPACKR ? MSGPACKR_COPY : replaceImportMeta(readCompiled(id), id);
+    },
   };
   // Tests pass values between the encoders of both copies.
   const inputs = [...ENTRY_POINTS, REFUSE_BUNDLE, 'lib/protocol/msgpack/encode.js'];
@@ -61,9 +84,12 @@ function bundleCopy() {
       esModule: true,
       dynamicImportInCjs: false,
       chunkFileNames: 'chunks/[name].js',
+      codeSplitting: { groups: createGroups(readCompiled, (id) => id, PROGRAMS) },
       intro: requireGuard,
+      postFooter: formatLicenses,
       keepNames: true,
-      minify: false,
+      // Short local names save a fifth of the size. Stack traces keep their names and lines.
+      minify: { mangle: true, compress: false, codegen: { removeWhitespace: false } },
       comments: false,
     },
   });

@@ -7,15 +7,19 @@
  * Without that record, `tsc -b` compiles every module again, which gives a correct unbundled build.
  */
 import { spawnSync } from 'node:child_process';
-import { existsSync, renameSync } from 'node:fs';
+import { existsSync, globSync, renameSync, rmSync } from 'node:fs';
 import { bundle, unbundle } from './bundle.js';
 import { bundleDashboard } from './bundle-dashboard.js';
-import { clearSelection, selectPackedFiles } from './select-packed-files.js';
 
 const PLAIN_RECORD = 'dist/.tsbuildinfo';
 const OWN_RECORD = 'dist/.bundled.tsbuildinfo';
 
-const tsc = (args) => spawnSync(`tsc ${args}`, { shell: true, stdio: 'inherit' }).status ?? 1;
+const tsc = (args) =>
+  spawnSync(`node node_modules/typescript/bin/tsc ${args}`, { shell: true, stdio: 'inherit' })
+    .status ?? 1;
+
+// A checkout may have these from the build of another commit, and npm would then omit files.
+for (const path of globSync('dist/**/.npmignore')) rmSync(path);
 
 // If tsc has run on its own since the last build, only its record describes the files in dist/.
 if (existsSync(PLAIN_RECORD)) renameSync(PLAIN_RECORD, OWN_RECORD);
@@ -23,11 +27,5 @@ const statuses = [tsc(`-p . --tsBuildInfoFile ${OWN_RECORD}`), tsc('-b lib/dashb
 process.exitCode = Math.max(...statuses);
 await bundleDashboard();
 // tsc writes its output despite type errors, so the bundle must follow it in that case too.
-if (process.argv.includes('--unbundled')) {
-  unbundle();
-  // The selection for the bundle would omit modules that are needed now.
-  clearSelection();
-} else {
-  await bundle();
-  selectPackedFiles();
-}
+if (process.argv.includes('--unbundled')) unbundle();
+else await bundle();

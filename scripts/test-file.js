@@ -7,8 +7,8 @@ import { spawnSync } from 'node:child_process';
 import { readdirSync, statSync } from 'node:fs';
 import { join, relative, resolve } from 'node:path';
 
-/** These tests examine the CommonJS copy too, so they need the whole build. */
-const PACKAGE_TESTS = 'test/e2e/package/';
+/** These tests use the declarations or the CommonJS copy too, so they need the whole build. */
+const PACKAGE_TESTS = /^test\/e2e\/(package|manual)\//;
 
 /** tsc spends a quarter of its time on collecting garbage. */
 const ENVIRONMENT = { GOGC: 'off', GOMEMLIMIT: '2GiB', ...process.env };
@@ -43,7 +43,7 @@ const names = firstFlag === -1 ? args : args.slice(0, firstFlag);
 if (names.length === 0) exitWithUsage('name a test file or a folder before any flag');
 const tests = names.flatMap(findTests);
 
-if (tests.some((test) => test.startsWith(PACKAGE_TESTS))) {
+if (tests.some((test) => PACKAGE_TESTS.test(test))) {
   runOrExit(process.env.npm_execpath, 'run', '--silent', 'build');
 } else {
   runOrExit('scripts/compile.js');

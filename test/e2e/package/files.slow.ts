@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import test from 'ava';
 
-const FILES_MAX = 1600;
-/** This follows the syntax that loads a file, unlike the script that selects the files. */
+const FILES_MAX = 250;
+/** Matches the syntax that loads a file. */
 const REFERENCE =
   /\b(?:from |import |(?:import|require|resolve|URL)\()['"`](\.[^'"`]*\w)['"`](?:, importMetaOf\(['"]([^'"]+))?/g;
 
@@ -32,7 +32,8 @@ const packed = listPackedFiles();
 
 test(`the package has at most ${FILES_MAX} files, and no tests, maps, sources or stale output`, (t) => {
   t.true(packed.size <= FILES_MAX, `it has ${packed.size}; this test needs "npm run build"`);
-  const unwanted = /^dist\/(test|bench|unbundled|lib\/stale)|\.map$|tsbuildinfo$|^lib\/.*\.ts$/;
+  const unwanted =
+    /^dist\/(test|bench|declarations|unbundled|lib\/stale)|\.map$|tsbuildinfo$|^lib\/.*\.ts$/;
   t.deepEqual(
     [...packed].filter((path) => unwanted.test(path)),
     [],

@@ -145,15 +145,18 @@ export async function checkEntryPoints(project: Project, tarball: string): Promi
   await run('attw', tarball);
 }
 
-/** Checks the relative links of the manual. The pages on internals also link to sources, which are not shipped. */
+/** docs/internals/README.md tells the reader of an installed package that these are in a checkout. */
+const ONLY_IN_CHECKOUT = /(?:^|\/)(?:internals\/(?!README)|CONTRIBUTING\.md$)|\.png$/;
+
+/** Checks the relative links of the manual. */
 export function checkLinks({ packagePath }: Project): void {
-  const manual = ['docs', 'docs/internals'].flatMap((folder) =>
+  const manual = ['docs', 'docs/api'].flatMap((folder) =>
     listNames(join(packagePath, folder), '.md').map((name) => `${folder}/${name}.md`),
   );
   const broken = ['README.md', 'examples/README.md', ...manual].flatMap((page) =>
     [...readFileSync(join(packagePath, page), 'utf8').matchAll(/\]\(([^)#\s]+)/g)]
       .map(([, link = '']) => link)
-      .filter((link) => !/^\.\.\/\.\.\/(?:lib|streams)\//.test(link))
+      .filter((link) => !ONLY_IN_CHECKOUT.test(link))
       .filter((link) => !link.includes(':') && !existsSync(join(packagePath, dirname(page), link)))
       .map((link) => `${page} links to ${link}`),
   );

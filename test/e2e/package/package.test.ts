@@ -1,4 +1,5 @@
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { spawnSync } from 'node:child_process';
+import { existsSync, globSync, readdirSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join, resolve } from 'node:path';
 import test from 'ava';
@@ -44,6 +45,25 @@ test('the CommonJS copy of each entry point has the same exports as the original
   for (const path of ENTRY_POINTS) {
     const names = Object.keys(require(resolve('dist/commonjs', path)));
     t.deepEqual(names.sort(), Object.keys(await import(resolve('dist', path))));
+  }
+});
+
+test('the CommonJS copy loads where `require` cannot load an ES module, as in Jest', (t) => {
+  const files = globSync('dist/commonjs/**/*.js').map((path) => resolve(path));
+  const program = 'for (const file of process.argv.slice(1)) require(file)';
+  const args = ['--no-require-module', '-e', program, ...files];
+  t.like(spawnSync(process.execPath, args, { encoding: 'utf8' }), { status: 0, stderr: '' });
+});
+
+test('a bundle that contains a library has its license', (t) => {
+  const libraries = {
+    'dist/chunks': '@exodus/bytes',
+    'dist/commonjs': '@exodus/bytes',
+    'dist/dashboard': 'lit-html',
+  };
+  for (const [folder, name] of Object.entries(libraries)) {
+    const code = globSync(`${folder}/**/*.js`).map((path) => readFileSync(path, 'utf8'));
+    t.true(new RegExp(`contains code of ${name} [^*]+Copyright`).test(code.join('')), folder);
   }
 });
 

@@ -26,7 +26,7 @@ function listPackagePaths(): readonly string[] {
         path.lastIndexOf('node_modules/') === 0 && !dev && !devOptional && !link,
     )
     .map(([path]) => path);
-  const built = ['chunks', 'config', 'lib', 'streams'].map((name) => `dist/${name}`);
+  const built = ['chunks', 'config', 'dashboard', 'lib', 'streams'].map((name) => `dist/${name}`);
   return ['package.json', 'config', 'lib/dashboard', ...built, ...dependencies].filter(existsSync);
 }
 

@@ -835,16 +835,6 @@ for (const isThreaded of [false, true]) {
 }
 
 testBothRuntimes(
-  'an operation is retried until the version of a new log has been raised',
-  async (t, { becomeLeader, request }) => {
-    await becomeLeader();
-    const [error] = await request(ALICE, encodeRequest(1, 'increment', { key: 'n' }));
-    t.like(error, { id: 1, code: 'NOT_READY', outcome: 'rejected', requiresVersion: 4 });
-  },
-  { configuration: { members: [member(1), member(2), member(3)] } },
-);
-
-testBothRuntimes(
   'requests that depend on the cluster ID are rejected until the node knows it',
   async (t, node) => {
     await becomeFollower(node);

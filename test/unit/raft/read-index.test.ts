@@ -127,7 +127,7 @@ test('in a joint configuration, reads and leases need both majorities', (t) => {
 function afterHeartbeat(recovered: Recovered = {}): TestNode {
   const n1 = stableLeader(recovered);
   n1.readByLease(1);
-  // Replies to an earlier round confirm that read, and their lease has ended by the next heartbeat.
+  // These replies confirm that read, and the lease that they grant ends before the last heartbeat.
   for (const id of n1.status.configuration.voters) if (id !== 1) n1.receiveHeartbeatReply(id);
   n1.after(50);
   n1.after(leaseMs);
@@ -141,9 +141,9 @@ test('a lease read is served immediately, and the lease runs from when the heart
   n1.receiveHeartbeatReply(2);
   const leaseRead = { kind: 'ReadIndexRequested', requestIds: [7], byLease: true } as const;
   t.deepEqual(n1.after(leaseMs - 41, leaseRead).readable, [{ requestIds: [7], index: 1 }]);
-  const { readable, heartbeat } = n1.after(1, leaseRead);
-  t.deepEqual(readable, []);
-  t.like(heartbeat, { kind: 'Heartbeat' }, 'without a lease, the read starts a round');
+  const { round } = n1;
+  t.deepEqual(n1.after(1, leaseRead).readable, []);
+  t.is(n1.round, round + 1, 'without a lease, the read starts a round');
 });
 
 test('an idle leader repeats an acknowledged round once, and the repeat does not extend the lease', (t) => {

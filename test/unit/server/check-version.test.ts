@@ -1,8 +1,8 @@
 import test from 'ava';
 import { formatVersionError } from '../../../lib/protocol/client/operations.ts';
-import { errorReply } from '../../../lib/protocol/client/request.ts';
+import { type ErrorReply, errorReply, type Request } from '../../../lib/protocol/client/request.ts';
 import type { Member } from '../../../lib/raft/types.ts';
-import { checkVersion } from '../../../lib/server/common/check-version.ts';
+import { classifyRequest } from '../../../lib/server/admission/validate.ts';
 import { idleOutput } from '../../support/idle-output.ts';
 
 /** Returns the reply to a request that needs `since`, if the members last reported these versions. */
@@ -11,9 +11,12 @@ function replyWith(since: number, reported: readonly (number | undefined)[]) {
   const members = reported.map(
     (version, i) => ({ id: i + 1, incarnation: version ? 7 : null, version }) as Member,
   );
-  return checkVersion({ ...status, configuration: { ...status.configuration, members } }, (it) =>
-    it < since ? errorReply('BAD_REQUEST', formatVersionError('a queue', since, it)) : null,
-  );
+  const check = (_: Request, it: number) =>
+    it < since ? errorReply('BAD_REQUEST', formatVersionError('a queue', since, it)) : null;
+  return classifyRequest({ op: 'queue.info' } as Request, { route: () => 'read', check } as never, {
+    ...status,
+    configuration: { ...status.configuration, members },
+  }) as ErrorReply;
 }
 
 test('a request is retried while the leader is about to enable its version', (t) => {

@@ -20,6 +20,7 @@ import { command } from '../cli/command.ts';
 
 /** A spurious election does no harm to these tests, and each of them waits for a first one. */
 const FAST_ELECTIONS = { heartbeat: 30, election: [150, 300] };
+const SMALL_SEGMENTS = { segmentBytes: 4 << 20 };
 
 /**
  * Extracts an archive as if its processes had just been killed here. A node would otherwise discard a
@@ -60,7 +61,8 @@ export async function createCluster(
     const { http: _, ...address } = await freeAddress(id);
     nodes.push(address);
   }
-  const [settings, file] = [{ cluster: name, data, nodes, raft: FAST_ELECTIONS }, `${data}.json`];
+  const settings = { cluster: name, data, nodes, raft: FAST_ELECTIONS, wal: SMALL_SEGMENTS };
+  const file = `${data}.json`;
   writeFileSync(file, JSON.stringify(settings));
   const cluster = new InProcessCluster(createConfig(settings));
   t.teardown(() => cluster.close());

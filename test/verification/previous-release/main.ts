@@ -72,7 +72,7 @@ function compareReferences(directory: string): void {
 }
 
 function openStoredData(): void {
-  const files = globSync('test/integration/releases/*.test.ts');
+  const files = globSync('test/integration/releases/*.{test,slow}.ts');
   const args = files.map((file) => `dist/${file.replace(/\.ts$/, '.js')}`);
   if (spawnSync('node_modules/.bin/ava', args, { stdio: 'inherit' }).status !== 0)
     process.exitCode = 1;

@@ -8,7 +8,7 @@ for (const release of RELEASE_NAMES) {
     const { root } = extract(t, release);
     for (const path of [join(root, 'one/1'), join(root, 'three/2')]) {
       await run(t, 'doctor', path, '--cluster', 'kept');
-      t.regex(await run(t, 'log', path), /delete.*deleted/);
+      t.regex(await run(t, 'log', path, '--entries'), /delete.*deleted/);
     }
   });
 

@@ -33,7 +33,7 @@ export type RetainedChange = {
  *     u16 flags and key length   u32 value length, or DELETED   [u48 lifetime]   key   value
  *
  * The flags are `SAME_ENTRY` and `HAS_LIFETIME`. They are only set from cluster version 4 on,
- * because older releases cannot read them and digests cover these bytes.
+ * because digests cover these bytes, and a replay must arrive at the digests of the first run.
  */
 export class ChangeLog {
   readonly #table: Table;

@@ -59,7 +59,7 @@ export class KvState implements FastPath {
 
   /**
    * Whether the change log records lifetimes and log entry boundaries, and txn results name leases.
-   * Until cluster version 4, both must have the same bytes as on a node with an older release.
+   * Until cluster version 4, both must have the same bytes as in the releases that wrote those entries.
    */
   get isVersion4(): boolean {
     return this.version4Rev !== null;

@@ -1,17 +1,14 @@
-import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Settings } from './driver.ts';
 
 export const CONTAINER_BYTES = 256 * 2 ** 20;
-/** Releases up to 0.7.0 have no `memorySettings`, and chose this for such a container. */
-const SETTINGS_OF_OLDER_BUILDS = { 'db.memtableBytes': 64 * 2 ** 20 };
 
-type Limits = { readonly memorySettings?: (memoryBytes: number) => Settings };
+type Limits = { readonly memorySettings: (memoryBytes: number) => Settings };
 
 /** Returns the settings that a node of this checkout chooses when its process may use 256 MiB. */
 export async function findContainerSettings(checkout: string): Promise<Settings> {
   const path = resolve(checkout, 'dist/lib/server/startup/limits.js');
-  const limits: Limits = existsSync(path) ? await import(pathToFileURL(path).href) : {};
-  return limits.memorySettings?.(CONTAINER_BYTES) ?? SETTINGS_OF_OLDER_BUILDS;
+  const limits: Limits = await import(pathToFileURL(path).href);
+  return limits.memorySettings(CONTAINER_BYTES);
 }

@@ -96,7 +96,7 @@ export class Deduplication {
     this.#findNextExpiry();
   }
 
-  /** Removes all expired keys in steps. An older release would honor any that a snapshot holds. */
+  /** Removes all expired keys in steps, so that a snapshot does not store them. */
   *purge(): Generator<undefined, void> {
     while (this.#removeExpiredKeys()) yield;
   }

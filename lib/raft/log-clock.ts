@@ -77,7 +77,7 @@ export function onExpiryDue(state: RaftState, input?: Input<'ExpiryDue'>): void 
 
 /**
  * Records the elapsed time before a leadership transfer, because the next leader may have just
- * started, or may run an older release, and would not count it. If this leader has appended no
+ * started, and would not count it. If this leader has appended no
  * clock entry, no TTLs are in use and none is needed.
  */
 export function appendClockBeforeTransfer(state: RaftState, leader: Leader): void {

@@ -1,7 +1,7 @@
 /**
  * The layout of a value is what its tokens do not say: which objects are frozen, and which binary
- * values share memory. It is stored apart from the tokens, so that older releases can still read
- * them. Objects are numbered as for `TAG.reference`.
+ * values share memory. It is stored apart from the tokens, and a snapshot need not have one.
+ * Objects are numbered as for `TAG.reference`.
  */
 export type Layout = {
   /** The objects that were passed to each function of `LOCKS`. */

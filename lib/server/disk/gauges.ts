@@ -19,7 +19,7 @@ export type SpaceStatus = {
   readonly free?: number;
   /** The free space that this node keeps for a flush, its next snapshot and deletes. */
   readonly required: number;
-  /** The live data, and the share of this node's disk that it may take. Older releases omit both. */
+  /** The live data, and the share of this node's disk that it may take. */
   readonly data?: number;
   readonly dataLimit?: number;
   /** `stored` and `quota` are omitted if no quota is set. */

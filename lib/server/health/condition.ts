@@ -23,7 +23,7 @@ export type MemberFacts = {
   readonly replication?: ReplicationFacts;
 };
 
-/** The facts that the `status` reply of an older release also has. */
+/** The facts that the member's `status` reply also has. */
 type StatusFacts = Pick<PeerFindings, 'awaited' | 'conflicts' | 'silent'> & {
   readonly leader: NodeId | null;
   readonly differing: readonly NodeId[];

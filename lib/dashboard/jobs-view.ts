@@ -11,8 +11,6 @@ const COLUMNS = ['ID', 'Priority', 'Attempts', 'Times', 'Value and outcome'];
 export type JobTable = {
   readonly queue: string;
   readonly jobs: readonly JobRow[];
-  /** The queue's setting, for clusters whose jobs do not report their own. */
-  readonly maxAttempts: number;
   readonly showsState: boolean;
 };
 
@@ -28,12 +26,12 @@ export function renderJobTable(table: JobTable): TemplateResult {
   </table>`;
 }
 
-function renderJob(job: JobRow, { queue, maxAttempts, showsState }: JobTable): TemplateResult {
+function renderJob(job: JobRow, { queue, showsState }: JobTable): TemplateResult {
   const { id, state, priority, attempts, key, value, reason } = job;
   return html`<tr>
     <th scope="row">${id}${showsState ? html`<p class="state">${state}</p>` : nothing}</th>
     <td data-label="Priority">${priority}</td>
-    <td data-label="Attempts">${attempts} of ${job.maxAttempts ?? maxAttempts}${renderCrashes(job)}${renderShutdowns(job)}</td>
+    <td data-label="Attempts">${attempts} of ${job.maxAttempts}${renderCrashes(job)}${renderShutdowns(job)}</td>
     <td class="times">${renderTimes(job)}</td>
     <td>
       ${key === undefined ? nothing : html`<p class="muted">Key <code>${unambiguous(key)}</code>${renderRepeat(job)}</p>`}

@@ -99,7 +99,6 @@ function renderJobs(query: JobQuery, listing: Listing): TemplateResult {
       ? renderJobTable({
           queue,
           jobs,
-          maxAttempts: info.maxAttempts,
           showsState: !isByState(query) || state === 'repeating',
         })
       : html`<p class="muted empty">${printable(jobsProblem ?? describeEmptyList(query))}</p>`;

@@ -64,8 +64,6 @@ export type ChannelEvent = NumberedValues & {
   readonly history: number | null;
   /** In a sync event, the encoded list of the nodes to which this one is connected. */
   readonly peers: Span | null;
-  /** In a sync event, whether the node supports bundles (bundles.ts). */
-  readonly hasBundles: boolean;
   /** In the answer to a query of presence.ts, 1 or 0. It is null if the node is too old to know. */
   readonly present: number | null;
 };
@@ -90,7 +88,6 @@ export function decodeChannelEvent(body: Uint8Array): ChannelEvent | null {
     drops: readUint(fields, 'drops'),
     history: readUint(fields, 'history'),
     peers: findField(fields, 'peers') ?? null,
-    hasBundles: findField(fields, 'bundles') !== undefined,
     present: readUint(fields, 'present'),
   };
   const isComplete =

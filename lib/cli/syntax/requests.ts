@@ -194,7 +194,7 @@ function flagOptions(command: LineCommand): Record<string, readonly [null, strin
   return Object.fromEntries(flagsOf(command).map(([name, [, help]]) => [name, [null, help]]));
 }
 
-/** Returns the arguments for the given flags. The others are omitted, since old nodes reject them. */
+/** Returns the arguments for the given flags. */
 export function flagArguments(
   command: LineCommand,
   options: Readonly<Record<string, unknown>>,

@@ -3,6 +3,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import { MessageType } from 'socket.io-adapter';
 import type { Client } from '../../../lib/client/client.ts';
+import { GET_PRESENCE } from '../../../lib/client/features/channels/presence.ts';
 import { unpackMap } from '../../../lib/protocol/msgpack/decode.ts';
 import { pack } from '../../../lib/protocol/msgpack/encode.ts';
 import { createAdapter } from '../../../lib/socket-io/index.ts';
@@ -11,7 +12,7 @@ import { eventually } from '../../support/wait.ts';
 /** Returns a client whose only namespace uses `channel`. The heartbeats of its process go nowhere. */
 function createClient(channel: object): Client {
   const subscribe = () => Object.assign(new PassThrough(), { close() {} });
-  const processes = { send: async () => {}, subscribe };
+  const processes = { send: async () => {}, subscribe, [GET_PRESENCE]: () => ({ register: () => () => {}, hasDisconnected: async () => false }) };
   return {
     channel: (name: string) => (name.endsWith('/processes') ? processes : channel),
   } as unknown as Client;

@@ -3,6 +3,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import { MessageType } from 'socket.io-adapter';
 import type { Channel } from '../../../lib/client/client.ts';
+import { GET_PRESENCE } from '../../../lib/client/features/channels/presence.ts';
 import { unpackMap } from '../../../lib/protocol/msgpack/decode.ts';
 import { pack } from '../../../lib/protocol/msgpack/encode.ts';
 import { ChannelAdapter } from '../../../lib/socket-io/adapter.ts';
@@ -21,6 +22,7 @@ function startProcess(t: ExecutionContext, { sent, receivers }: Network) {
   const errors: unknown[] = [];
   const channel = (name: string) =>
     ({
+      [GET_PRESENCE]: () => ({ register: () => () => {}, hasDisconnected: async () => false }),
       async send(value: unknown) {
         if (faults.isMute) throw new Error('unreachable');
         sent.push(name);

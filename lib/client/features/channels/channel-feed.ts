@@ -58,7 +58,6 @@ export class NodeChannelFeed extends NodeFeed {
   readonly #queries = new Map<string, (event: ChannelEvent) => void>();
   #confirmedAtMs = 0;
   #bundle: Bundle | null = null;
-  #hasBundles = false;
   /** The confirmed process. It is kept after a disconnect, because its last events may follow. */
   #boot: number | null = null;
   /** The node's count of drops when the channels were last synced. */
@@ -74,7 +73,7 @@ export class NodeChannelFeed extends NodeFeed {
   subscribe(channel: string): void {
     if (!this.isConfirmed) return;
     if (!this.#direct.has(channel)) {
-      if (this.#hasBundles && this.#direct.size >= DIRECT_CHANNELS_MAX) {
+      if (this.#direct.size >= DIRECT_CHANNELS_MAX) {
         this.#bundle ??= this.#openBundle();
         return this.#bundle.add(channel);
       }
@@ -131,8 +130,6 @@ export class NodeChannelFeed extends NodeFeed {
   protected onLost(wasConfirmed: boolean): void {
     for (const topic of this.#probes.splice(0)) this.removeTopic(topic);
     for (const channel of this.#requests.keys()) this.#endRequest(channel);
-    // The node may return with a release that has bundles.
-    for (const channel of [...this.#direct].slice(DIRECT_CHANNELS_MAX)) this.unsubscribe(channel);
     this.#bundle?.close();
     this.#bundle = null;
     this.peers = [];
@@ -203,7 +200,7 @@ export class NodeChannelFeed extends NodeFeed {
     if (event.history !== null || this.isConfirmed) this.lose();
   }
 
-  #onNodeSynced({ node, boot, drops, peers, hasBundles }: ChannelEvent): void {
+  #onNodeSynced({ node, boot, drops, peers }: ChannelEvent): void {
     const [isNew, hasDropped] = [!this.isConfirmed, drops !== this.#drops];
     if (isNew && !this.claimNode(node)) return;
     const list = peers && scanArray(peers, peers.length);
@@ -211,7 +208,6 @@ export class NodeChannelFeed extends NodeFeed {
     this.nodeId = node;
     this.#boot = boot;
     this.#drops = drops;
-    this.#hasBundles = hasBundles;
     if (isNew) this.#confirmedAtMs = this.coordinator.platform.clock.now();
     this.confirm();
     if (isNew) for (const channel of this.#listener.channels()) this.subscribe(channel);

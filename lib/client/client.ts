@@ -55,6 +55,7 @@ import type { WatchManager } from './features/watch/watches.ts';
 import type { Platform } from './platform/platform.ts';
 import { SYSTEM_PLATFORM } from './platform/system-platform.ts';
 import { TestClock } from './platform/test-clock.ts';
+import { findVersionError } from './requests/version-check.ts';
 import { Coordinator } from './requests/coordinator.ts';
 
 export type { CommandOptions, QueryOptions, Remote, RemoteOf } from './calls/remote-machine.ts';
@@ -157,6 +158,7 @@ export class Client {
       stalls,
       jobContext: dispatcher.jobContext,
       closure,
+      findVersionError: () => findVersionError(this.#coordinator.nodes),
       processName: platform.processName,
       omitsStackFrames: platform.omitsStackFrames,
       requestBytesMax: settings.requestBytesMax,

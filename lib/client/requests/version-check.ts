@@ -11,6 +11,8 @@ import { ANY_VERSION } from '../common/internal-options.ts';
 import type { NodePool } from '../connections/nodes.ts';
 import type { ClientRequest } from './pending-request.ts';
 
+const NO_LEADER = clientErrorReply('NO_LEADER', 'the cluster has no leader; run raftmq health');
+
 /** A new cluster passes the check soon after it has elected its first leader. */
 export function isVersionSupported({ clusterVersion }: NodePool): boolean {
   return clusterVersion >= PREVIOUS_VERSION;
@@ -23,15 +25,20 @@ export function isForOperators({ spec }: ClientRequest): boolean {
   return ['node', 'members', 'sessions'].includes(touches) || ANY_VERSION in spec.options;
 }
 
-/** Returns the error for a request that the check holds back, or null if it waits for something else. */
+/** Returns the error for a request that the check holds back, or null if something else explains its wait. */
 export function explainVersionWait(
   pending: ClientRequest,
   nodes: NodePool,
 ): ClientErrorReply | null {
   const isHeld = !isVersionSupported(nodes) && !isForOperators(pending) && !pending.spec.target;
   if (!isHeld || nodes.choose() === null) return null;
-  if (!nodes.canReachLeader)
-    return clientErrorReply('NO_LEADER', 'the cluster has no leader; run raftmq health');
+  // A write has the error with which a node has rejected its session, which says more.
+  return findVersionError(nodes) ?? (pending.lastError ? null : NO_LEADER);
+}
+
+/** Returns the error for a cluster that has a leader but a low version, or else null. */
+export function findVersionError(nodes: NodePool): ClientErrorReply | null {
+  if (isVersionSupported(nodes) || !nodes.canReachLeader) return null;
   return clientErrorReply(
     'NOT_READY',
     `the cluster is at version ${nodes.clusterVersion}, but this client needs version ${PREVIOUS_VERSION}; ` +

@@ -27,6 +27,9 @@ test('below the required version, calls are not sent, and fail with the remedy',
     client.update('n', () => 1, SHORT),
     client.grantLease(60_000, SHORT),
     client.queue('q').info(SHORT),
+    client.queue('q').publish(1, SHORT),
+    client.queue('q').idle(SHORT),
+    client.lock('l', SHORT),
     client.request('custom', {}, SHORT),
   ];
   for (const error of await Promise.all(calls.map((call) => expectError(t, call)))) {

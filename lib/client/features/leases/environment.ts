@@ -1,4 +1,5 @@
 import type { Closure } from '../../common/closure.ts';
+import type { ClientErrorReply } from '../../common/error.ts';
 import type { Change, LeaseResult } from '../../common/operations.ts';
 import type { WatchOptions } from '../../common/options.ts';
 import type { Arguments, Result, SubmitOptions } from '../../common/request.ts';
@@ -37,6 +38,8 @@ export type FeatureEnvironment = {
   readonly stalls: StallReporter;
   readonly jobContext?: JobContext;
   readonly closure?: Closure;
+  /** Returns the error for a cluster whose version holds all requests back, or null. */
+  readonly findVersionError?: () => ClientErrorReply | null;
   /** See `Platform`. Without it, the cluster treats each lease of a worker as a process. */
   readonly processName?: string;
   readonly requestBytesMax?: number;

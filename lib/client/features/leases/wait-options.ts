@@ -1,6 +1,7 @@
 import { OPERATIONS } from '../../../protocol/client/operations.ts';
 import { checkArgument, checkOptions, REQUEST_OPTIONS } from '../../calls/validate.ts';
 import { describeClosed } from '../../common/closure.ts';
+import { clientErrorReply, RaftmqError } from '../../common/error.ts';
 import { ABORTED_MESSAGE, clientError } from '../../common/request.ts';
 import { TIMER_MS_MAX } from '../../time/clock.ts';
 import { startWait } from '../../time/wait.ts';
@@ -36,7 +37,7 @@ type WaitSpec = {
  * whose reason is the call's error. The action decides when to reject, so that it can clean up first.
  */
 export async function runWait<T>(
-  { clock, closure }: FeatureEnvironment,
+  { clock, closure, findVersionError }: FeatureEnvironment,
   { op, describeTimeout, isLock, closed = closure?.finished.signal }: WaitSpec,
   options: WaitOptions,
   action: (signal: AbortSignal) => Promise<T>,
@@ -47,7 +48,7 @@ export async function runWait<T>(
   if (timeoutMs != null) checkArgument(op, 'timeoutMs', timeoutMs, WAIT_TIMEOUT);
   const ended = new AbortController();
   const stop = startWait(clock, { timeoutMs, signal, closed }, (end) => {
-    if (end === 'TIMEOUT') ended.abort(clientError(op, end, describeTimeout()));
+    if (end === 'TIMEOUT') ended.abort(new RaftmqError(op, findVersionError?.() ?? clientErrorReply(end, describeTimeout())));
     else if (end === 'CLOSED') ended.abort(clientError(op, end, describeClosed(closure)));
     else ended.abort(isLock ? signal?.reason : clientError(op, end, ABORTED_MESSAGE));
   });

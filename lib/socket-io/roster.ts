@@ -1,4 +1,5 @@
 import { randomBytes } from 'node:crypto';
+import { LRUCache } from 'lru-cache';
 import type { Channel, ChannelSubscription } from '../client/client.ts';
 import { type ConnectionPresence, GET_PRESENCE } from '../client/features/channels/presence.ts';
 import { clearInterval, monotonicNow, setInterval } from '../util/real-timers.ts';
@@ -49,7 +50,7 @@ export class Roster {
   readonly #unregister: () => void;
   readonly #peers = new Map<string, Peer>();
   /** The processes whose namespaces must be learned again if they return. */
-  readonly #forgotten = new Set<string>();
+  readonly #forgotten = new LRUCache<string, true>({ max: FORGOTTEN_MAX });
   readonly #awake = new Set<RosterListener>();
   readonly #silence = new SilenceDetector({
     requestEcho: () => this.#sendHeartbeat(),
@@ -143,8 +144,7 @@ export class Roster {
 
   #forget(id: string): void {
     this.#peers.delete(id);
-    const [oldest] = this.#forgotten.add(id);
-    if (this.#forgotten.size > FORGOTTEN_MAX) this.#forgotten.delete(oldest as string);
+    this.#forgotten.set(id, true);
     const unclosed = [...this.listeners].filter((listener) => listener.onForgotten(id));
     if (unclosed.length > 0) this.#onError(createSilenceError(id));
   }

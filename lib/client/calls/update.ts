@@ -96,11 +96,8 @@ export class Updater {
       const attemptMs = clock.now() - startedAtMs;
       const delayMs =
         this.#random() * Math.min(attemptMs * 2 ** conflicts, CONFLICT_BACKOFF_MS_MAX);
-      let cancelTimer = (): void => {};
-      const backoff = new Promise<void>((resolve) => {
-        cancelTimer = clock.after(delayMs, resolve, true);
-      });
-      await deadline.race(backoff).finally(cancelTimer);
+      const backoff = Promise.withResolvers<void>();
+      await deadline.race(backoff.promise).finally(clock.after(delayMs, backoff.resolve, true));
     }
   }
 

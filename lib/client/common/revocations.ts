@@ -1,3 +1,4 @@
+import { LRUCache } from 'lru-cache';
 import { hasCode } from './error-policy.ts';
 
 type Send = (timeoutMs: number) => Promise<unknown>;
@@ -12,16 +13,15 @@ const UNCONFIRMED_MAX = 10_000;
 export class Revocations {
   /** Runs when the closing client has released what it can, and still has its connections. */
   beforeDisconnect: (() => Promise<void>) | null = null;
-  readonly #unconfirmed = new Map<unknown, Send>();
+  readonly #unconfirmed = new LRUCache<number, Send>({ max: UNCONFIRMED_MAX });
 
   get size(): number {
     return this.#unconfirmed.size;
   }
 
   /** @param resend sends the same revocation again, and passes it to this method. */
-  track(lease: unknown, request: Promise<unknown>, resend: Send): void {
+  track(lease: number, request: Promise<unknown>, resend: Send): void {
     const unconfirmed = this.#unconfirmed.set(lease, resend);
-    if (unconfirmed.size > UNCONFIRMED_MAX) unconfirmed.delete(unconfirmed.keys().next().value);
     request.then(
       () => unconfirmed.delete(lease),
       (reason: unknown) => hasCode(reason, 'LEASE_EXPIRED') && unconfirmed.delete(lease),

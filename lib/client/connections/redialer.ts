@@ -1,13 +1,13 @@
 import type { Platform } from '../platform/platform.ts';
+import { backoffMs } from '../time/retry.ts';
 import type { Connection } from './connection.ts';
 import { canServe, isAvailable, isIdentified } from './node-choice.ts';
 import type { NodePool } from './nodes.ts';
 
 /** The pause before a round. Most elections end within the first one. */
-const PAUSE_MS_MIN = 200;
+const PAUSE_MS = { min: 200, max: 2000 };
 /** A balancer may pick the failed node several times, so the pause doubles only after this many rounds. */
 const QUICK_ROUNDS = 8;
-const PAUSE_MS_MAX = 2000;
 /** A round also lasts this many round trips, for the handshake and the status of a far node. */
 const ROUND_TRIPS = 6;
 const DRAIN_CHECK_MS = 250;
@@ -45,7 +45,7 @@ export class Redialer {
   /** Starts or ends the rounds. Call it when a node may have begun or ceased to serve. */
   update(): void {
     if (this.#isClosed || this.#nodes.hasServingNode) this.#stop();
-    else this.#cancelRound ??= this.#platform.clock.after(PAUSE_MS_MIN, () => this.#dial());
+    else this.#cancelRound ??= this.#platform.clock.after(PAUSE_MS.min, () => this.#dial());
   }
 
   /** Decides about a spare, once the node pool has recorded its status. */
@@ -85,8 +85,7 @@ export class Redialer {
     for (const seed of seeds) this.#spares.set(this.#nodes.connections.openSpare(seed), seed);
     if (seeds.length === 0) return this.#stop();
     this.#rounds += 1;
-    const doublings = Math.max(0, this.#rounds - QUICK_ROUNDS);
-    const pauseMs = Math.min(PAUSE_MS_MIN * 2 ** doublings, PAUSE_MS_MAX);
+    const pauseMs = backoffMs(this.#rounds + 1 - QUICK_ROUNDS, 1, PAUSE_MS);
     const roundTripMs = Math.max(0, ...seeds.map((it) => it.distanceMs).filter(Number.isFinite));
     // Jitter keeps a round-robin balancer from giving each client the same node in every round.
     const roundMs = pauseMs * (1 + random() / 2) + ROUND_TRIPS * roundTripMs;

@@ -2,17 +2,15 @@ import { isTransient } from '../common/error-policy.ts';
 import { type ClientClock, sleep } from './clock.ts';
 import type { Stall } from './stalls.ts';
 
-const BACKOFF_MS_MIN = 20;
-/** An election takes about this long, so a longer backoff would only delay recovery. */
-const BACKOFF_MS_MAX = 400;
+/** An election takes about as long as the maximum, so a longer backoff would only delay recovery. */
+const BACKOFF_MS = { min: 20, max: 400 };
 
 /**
- * Returns the delay after attempt number `attempt`: exponential backoff with jitter. `random` is in
- * [0, 1).
+ * Returns the delay after attempt number `attempt`: exponential backoff with jitter.
+ * @param random A number from 0 to 1, of which 1 gives the whole delay.
  */
-export function backoffMs(attempt: number, random: number): number {
-  const delayMs = Math.min(BACKOFF_MS_MAX, BACKOFF_MS_MIN * 2 ** Math.min(attempt - 1, 10));
-  return delayMs * (0.5 + 0.5 * random);
+export function backoffMs(attempt: number, random: number, { min, max } = BACKOFF_MS): number {
+  return Math.min(max, min * 2 ** Math.max(0, attempt - 1)) * (0.5 + 0.5 * random);
 }
 
 export type RetryOptions = {

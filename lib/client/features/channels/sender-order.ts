@@ -16,7 +16,7 @@ const DELIVER: DeliveryVerdict = { skip: 0, isGap: false };
  * sender has moved to another node, its messages can be repeated or overtake earlier ones.
  */
 export class SenderOrder {
-  /** The least recently added sender comes first. */
+  /** The least recently added sender comes first. Each channel has this map, so an `LRUCache` would be too large. */
   readonly #senders = new Map<number, Accounted>();
 
   /** @param readyForMs The time for which the channel has been subscribed. */

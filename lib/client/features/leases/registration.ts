@@ -4,7 +4,7 @@ import { hasCode, isFatal } from '../../common/error-policy.ts';
 import type { GetResult, MissingKeyResult, PutResult } from '../../common/operations.ts';
 import { clientError, type RequestOptions } from '../../common/request.ts';
 import { RELEASE_WAIT_MS_MAX, sleep, waitAtMost } from '../../time/clock.ts';
-import { retry } from '../../time/retry.ts';
+import { backoffMs, retry } from '../../time/retry.ts';
 import type { FeatureEnvironment } from './environment.ts';
 import { KeepAliveLease, LOST_LEASES_MAX, ttlTooShort } from './keep-alive-lease.ts';
 
@@ -191,5 +191,5 @@ function canPass(reason: unknown): boolean {
 }
 
 function repairDelayMs(failures: number): number {
-  return Math.min(REPAIR_INTERVAL_MS.min * 2 ** failures, REPAIR_INTERVAL_MS.max);
+  return backoffMs(failures + 1, 1, REPAIR_INTERVAL_MS);
 }

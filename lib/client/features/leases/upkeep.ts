@@ -45,7 +45,7 @@ export class UpkeepClient implements FeatureRequests {
     });
     if (op === 'lease.revoke') {
       const resend = (timeoutMs: number): Promise<Result> => this.request(op, args, { timeoutMs });
-      this.#coordinator.closure.revocations?.track(args['lease'], request, resend);
+      this.#coordinator.closure.revocations?.track(Number(args['lease']), request, resend);
     }
     return op === 'txn' ? this.#queueTxns.track(args, request) : request;
   }

@@ -15,12 +15,7 @@ export class Publishers {
   }
 
   add(queue: string, job: OutgoingJob): OutgoingJob['result'] {
-    let publisher = this.#byQueue.get(queue);
-    if (publisher === undefined) {
-      publisher = new Publisher(queue, this.#context);
-      this.#byQueue.set(queue, publisher);
-    }
-    publisher.add(job);
+    this.#byQueue.getOrInsertComputed(queue, () => new Publisher(queue, this.#context)).add(job);
     return job.result;
   }
 

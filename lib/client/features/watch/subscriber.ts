@@ -11,6 +11,7 @@ import {
 import type { ClientAuth } from '../../platform/auth.ts';
 import type { Platform, Subscription } from '../../platform/platform.ts';
 import { DetectorClock } from '../../time/detector-clock.ts';
+import { backoffMs } from '../../time/retry.ts';
 import { type Distances, type PublisherAddress, PublisherChoice } from './publisher-choice.ts';
 import {
   emptyRangeAt,
@@ -51,11 +52,10 @@ const FAR_TIMEOUT_MS = 3 * CONNECT_TIMEOUT_MS;
  * The subscriber switches nodes when its node has not reached a known revision within this time.
  */
 const LAG_TIMEOUT_MS = 1000;
-/** The minimum interval between connection attempts. */
-const REDIAL_MS = 250;
-/** After this many failed attempts in a row, the interval doubles up to `REDIAL_MS_MAX`. */
+/** The interval between connection attempts. */
+const REDIAL_MS = { min: 250, max: 4000 };
+/** After this many failed attempts in a row, the interval doubles. */
 const QUICK_DIALS_MAX = 5;
-const REDIAL_MS_MAX = 4000;
 /** A longer time between two checks means that this process was busy or paused. */
 const CHECK_GAP_MS_MAX = 400;
 /** The subscriber switches nodes after this long without a status. */
@@ -143,8 +143,7 @@ export class EventSubscriber {
     const isFar =
       this.#isSameCluster && this.publisher && this.#choice.shouldLeave(this.publisher, nowMs);
     const shouldSwitch = this.#source === null || nowMs >= this.#deadlineMs || isBehind || isFar;
-    const doublings = Math.max(0, this.#dialCount - QUICK_DIALS_MAX);
-    const intervalMs = Math.min(REDIAL_MS * 2 ** doublings, REDIAL_MS_MAX);
+    const intervalMs = backoffMs(this.#dialCount + 1 - QUICK_DIALS_MAX, 1, REDIAL_MS);
     if (shouldSwitch && nowMs - this.#dialledAtMs >= intervalMs)
       this.#dial(nowMs).catch(this.#options.platform.onError);
   }

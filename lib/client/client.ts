@@ -55,8 +55,8 @@ import type { WatchManager } from './features/watch/watches.ts';
 import type { Platform } from './platform/platform.ts';
 import { SYSTEM_PLATFORM } from './platform/system-platform.ts';
 import { TestClock } from './platform/test-clock.ts';
-import { findVersionError } from './requests/version-check.ts';
 import { Coordinator } from './requests/coordinator.ts';
+import { findVersionError } from './requests/version-check.ts';
 
 export type { CommandOptions, QueryOptions, Remote, RemoteOf } from './calls/remote-machine.ts';
 export type * from './common/operations.ts';

@@ -1,5 +1,5 @@
 import type { Platform } from '../platform/platform.ts';
-import { backoffMs } from '../time/retry.ts';
+import { backoffMs } from '../../util/backoff.ts';
 import type { Connection } from './connection.ts';
 import { canServe, isAvailable, isIdentified } from './node-choice.ts';
 import type { NodePool } from './nodes.ts';
@@ -85,7 +85,7 @@ export class Redialer {
     for (const seed of seeds) this.#spares.set(this.#nodes.connections.openSpare(seed), seed);
     if (seeds.length === 0) return this.#stop();
     this.#rounds += 1;
-    const pauseMs = backoffMs(this.#rounds + 1 - QUICK_ROUNDS, 1, PAUSE_MS);
+    const pauseMs = backoffMs(Math.max(1, this.#rounds + 1 - QUICK_ROUNDS), PAUSE_MS);
     const roundTripMs = Math.max(0, ...seeds.map((it) => it.distanceMs).filter(Number.isFinite));
     // Jitter keeps a round-robin balancer from giving each client the same node in every round.
     const roundMs = pauseMs * (1 + random() / 2) + ROUND_TRIPS * roundTripMs;

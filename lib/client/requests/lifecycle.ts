@@ -14,7 +14,7 @@ import {
 import type { Connection } from '../connections/connection.ts';
 import type { NodePool } from '../connections/nodes.ts';
 import type { Platform } from '../platform/platform.ts';
-import { backoffMs } from '../time/retry.ts';
+import { retryDelayMs } from '../time/retry.ts';
 import { countInflight } from './batches.ts';
 import { findExtension } from './deadlines.ts';
 import { setBehind } from './frames.ts';
@@ -252,7 +252,7 @@ export class RequestLifecycle {
 
   #backOff(pending: ClientRequest, connection: Connection, { code }: ErrorReply): void {
     const { clock, random } = this.#platform;
-    const delayMs = backoffMs(pending.attempts, random());
+    const delayMs = retryDelayMs(pending.attempts, random());
     const cancelTimer = clock.after(delayMs, () => this.#advance(pending));
     this.#enter(pending, { name: 'backoff', cancelTimer });
     if (code !== 'BUSY') return void this.#waitingForLeader.add(pending);

@@ -1,3 +1,4 @@
+import { backoffMs } from '../../util/backoff.ts';
 import { isTransient } from '../common/error-policy.ts';
 import { type ClientClock, sleep } from './clock.ts';
 import type { Stall } from './stalls.ts';
@@ -9,8 +10,8 @@ const BACKOFF_MS = { min: 20, max: 400 };
  * Returns the delay after attempt number `attempt`: exponential backoff with jitter.
  * @param random A number from 0 to 1, of which 1 gives the whole delay.
  */
-export function backoffMs(attempt: number, random: number, { min, max } = BACKOFF_MS): number {
-  return Math.min(max, min * 2 ** Math.max(0, attempt - 1)) * (0.5 + 0.5 * random);
+export function retryDelayMs(attempt: number, random: number): number {
+  return backoffMs(attempt, BACKOFF_MS) * (0.5 + 0.5 * random);
 }
 
 export type RetryOptions = {
@@ -30,7 +31,7 @@ export type RetryOptions = {
  */
 export async function retry<T>(
   clock: ClientClock,
-  { stall, signal, retries = isTransient, delayMs = (n) => backoffMs(n, 1) }: RetryOptions,
+  { stall, signal, retries = isTransient, delayMs = (n) => retryDelayMs(n, 1) }: RetryOptions,
   action: (onProgress: () => void) => Promise<T>,
 ): Promise<T> {
   let failures = 0;

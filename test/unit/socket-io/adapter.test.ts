@@ -12,7 +12,11 @@ import { eventually } from '../../support/wait.ts';
 /** Returns a client whose only namespace uses `channel`. The heartbeats of its process go nowhere. */
 function createClient(channel: object): Client {
   const subscribe = () => Object.assign(new PassThrough(), { close() {} });
-  const processes = { send: async () => {}, subscribe, [GET_PRESENCE]: () => ({ register: () => () => {}, hasDisconnected: async () => false }) };
+  const processes = {
+    send: async () => {},
+    subscribe,
+    [GET_PRESENCE]: () => ({ register: () => () => {}, hasDisconnected: async () => false }),
+  };
   return {
     channel: (name: string) => (name.endsWith('/processes') ? processes : channel),
   } as unknown as Client;

@@ -13,7 +13,7 @@ import type { Connection } from '../../connections/connection.ts';
 import type { Coordinator } from '../../requests/coordinator.ts';
 import { BlockedTime } from '../../time/blocked-time.ts';
 import { type ClientClock, sleep } from '../../time/clock.ts';
-import { backoffMs } from '../../time/retry.ts';
+import { retryDelayMs } from '../../time/retry.ts';
 import { groupOutboxes, Outbox, type PendingSend } from './outbox.ts';
 import { canPublish, DISCOVERY_MS, UNSUPPORTED } from './support.ts';
 
@@ -209,7 +209,7 @@ export class ChannelSender {
         outbox.lastError = reply;
       }
       const { failures } = outboxes[0] as Outbox;
-      await sleep(this.#clock, backoffMs(failures, this.#coordinator.platform.random()));
+      await sleep(this.#clock, retryDelayMs(failures, this.#coordinator.platform.random()));
     }
   }
 

@@ -1,10 +1,11 @@
 import type { Raw } from '../../../protocol/msgpack/raw.ts';
+import { backoffMs } from '../../../util/backoff.ts';
 import type { Deadline } from '../../calls/deadline.ts';
 import { hasCode, isFatal } from '../../common/error-policy.ts';
 import type { GetResult, MissingKeyResult, PutResult } from '../../common/operations.ts';
 import { clientError, type RequestOptions } from '../../common/request.ts';
 import { RELEASE_WAIT_MS_MAX, sleep, waitAtMost } from '../../time/clock.ts';
-import { backoffMs, retry } from '../../time/retry.ts';
+import { retry } from '../../time/retry.ts';
 import type { FeatureEnvironment } from './environment.ts';
 import { KeepAliveLease, LOST_LEASES_MAX, ttlTooShort } from './keep-alive-lease.ts';
 
@@ -191,5 +192,5 @@ function canPass(reason: unknown): boolean {
 }
 
 function repairDelayMs(failures: number): number {
-  return backoffMs(failures + 1, 1, REPAIR_INTERVAL_MS);
+  return backoffMs(failures + 1, REPAIR_INTERVAL_MS);
 }

@@ -48,7 +48,10 @@ export async function runWait<T>(
   if (timeoutMs != null) checkArgument(op, 'timeoutMs', timeoutMs, WAIT_TIMEOUT);
   const ended = new AbortController();
   const stop = startWait(clock, { timeoutMs, signal, closed }, (end) => {
-    if (end === 'TIMEOUT') ended.abort(new RaftmqError(op, findVersionError?.() ?? clientErrorReply(end, describeTimeout())));
+    if (end === 'TIMEOUT')
+      ended.abort(
+        new RaftmqError(op, findVersionError?.() ?? clientErrorReply(end, describeTimeout())),
+      );
     else if (end === 'CLOSED') ended.abort(clientError(op, end, describeClosed(closure)));
     else ended.abort(isLock ? signal?.reason : clientError(op, end, ABORTED_MESSAGE));
   });

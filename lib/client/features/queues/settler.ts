@@ -3,7 +3,7 @@ import { RaftmqError } from '../../common/error.ts';
 import { hasCode, hasPolicy, isFatal, isTransient } from '../../common/error-policy.ts';
 import type { Arguments } from '../../common/request.ts';
 import { sleep } from '../../time/clock.ts';
-import { backoffMs } from '../../time/retry.ts';
+import { retryDelayMs } from '../../time/retry.ts';
 import type { Stall } from '../../time/stalls.ts';
 import type { FeatureEnvironment } from '../leases/environment.ts';
 import type { ErrorReporter } from './error-reporter.ts';
@@ -187,7 +187,7 @@ export class Settler {
   }
 
   #findDelayMs(error: RaftmqError, failures: number): number {
-    if (error.code !== 'NO_SPACE') return backoffMs(failures, 1);
+    if (error.code !== 'NO_SPACE') return retryDelayMs(failures, 1);
     // The retries of a release must not keep slowing down the jobs that free the space for it.
     if (failures === 1) this.shortage.slowDown(null);
     this.shortage.warn(error);

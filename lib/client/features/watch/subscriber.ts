@@ -11,7 +11,7 @@ import {
 import type { ClientAuth } from '../../platform/auth.ts';
 import type { Platform, Subscription } from '../../platform/platform.ts';
 import { DetectorClock } from '../../time/detector-clock.ts';
-import { backoffMs } from '../../time/retry.ts';
+import { backoffMs } from '../../../util/backoff.ts';
 import { type Distances, type PublisherAddress, PublisherChoice } from './publisher-choice.ts';
 import {
   emptyRangeAt,
@@ -143,7 +143,7 @@ export class EventSubscriber {
     const isFar =
       this.#isSameCluster && this.publisher && this.#choice.shouldLeave(this.publisher, nowMs);
     const shouldSwitch = this.#source === null || nowMs >= this.#deadlineMs || isBehind || isFar;
-    const intervalMs = backoffMs(this.#dialCount + 1 - QUICK_DIALS_MAX, 1, REDIAL_MS);
+    const intervalMs = backoffMs(Math.max(1, this.#dialCount + 1 - QUICK_DIALS_MAX), REDIAL_MS);
     if (shouldSwitch && nowMs - this.#dialledAtMs >= intervalMs)
       this.#dial(nowMs).catch(this.#options.platform.onError);
   }

@@ -5,7 +5,7 @@ import type { SubmitOptions } from '../../common/request.ts';
 import type { Connection } from '../../connections/connection.ts';
 import type { NodePool } from '../../connections/nodes.ts';
 import type { Platform } from '../../platform/platform.ts';
-import { backoffMs } from '../../time/retry.ts';
+import { retryDelayMs } from '../../time/retry.ts';
 import type { Dispatcher } from '../dispatcher.ts';
 
 /** The minimum interval between two refreshes of all nodes' statuses. */
@@ -92,7 +92,7 @@ export class StatusPoller {
     const retries = connection.statusRetries;
     // Beyond this, regular polling is enough.
     if (retries > STATUS_RETRIES_MAX) return;
-    const delayMs = backoffMs(retries, this.#context.platform.random());
+    const delayMs = retryDelayMs(retries, this.#context.platform.random());
     this.#context.platform.clock.after(delayMs, () => this.requestStatus(connection));
   }
 

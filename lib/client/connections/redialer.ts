@@ -1,5 +1,5 @@
-import type { Platform } from '../platform/platform.ts';
 import { backoffMs } from '../../util/backoff.ts';
+import type { Platform } from '../platform/platform.ts';
 import type { Connection } from './connection.ts';
 import { canServe, isAvailable, isIdentified } from './node-choice.ts';
 import type { NodePool } from './nodes.ts';

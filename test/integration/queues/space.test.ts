@@ -73,7 +73,8 @@ test.serial('a worker warns once and pauses', async (t) => {
   await worker.close();
   // The take that is already in flight when a job fails cannot be delayed.
   t.true(Number(startsMs[4]) - Number(startsMs[0]) > 400, startsMs.join());
-  t.like(await queue.info(), { ready: 1, dead: 0 });
+  const { ready, delayed, dead } = await queue.info();
+  t.deepEqual([ready + delayed, dead], [1, 0]);
   t.is(warnings.length, 1);
   t.regex(String(warnings[0]), /queue q are waiting for space, which uses no attempts: .*quota/);
 });

@@ -8,10 +8,10 @@ import {
   exactProgressTopic,
   WATCH_STATUS_TOPIC,
 } from '../../../protocol/events.ts';
+import { backoffMs } from '../../../util/backoff.ts';
 import type { ClientAuth } from '../../platform/auth.ts';
 import type { Platform, Subscription } from '../../platform/platform.ts';
 import { DetectorClock } from '../../time/detector-clock.ts';
-import { backoffMs } from '../../../util/backoff.ts';
 import { type Distances, type PublisherAddress, PublisherChoice } from './publisher-choice.ts';
 import {
   emptyRangeAt,

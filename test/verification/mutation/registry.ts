@@ -127,7 +127,7 @@ const FIRST_DETECTOR: Readonly<Record<string, string>> = {
   'constant-cluster-id': 'membership',
   'past-membership-lost-in-compaction': 'membership',
   'compaction-implies-past-membership': 'membership',
-  'snapshot-has-fields-unknown-to-older-versions': 'membership',
+  'version-raised-past-a-member-that-is-down': 'membership',
   'older-binary-opens-newer-directory': 'membership',
   'queue-counts-are-flushed-only-once': 'queues',
   'publish-overtakes-the-one-it-follows': 'pipelining',

@@ -242,6 +242,16 @@ export const MEMBERSHIP = {
         Math.max(...configurations.map(({ configuration: { version = 1 } }) => version)),
     },
   ),
+  'version-raised-past-a-member-that-is-down': replace(
+    () => import('../../../../lib/raft/membership/cluster-version.ts'),
+    {
+      raiseClusterVersion: (real, current, leader, hasReplied) => {
+        const members = current.members.filter(({ id }) => id === leader || hasReplied(id));
+        const raised = real(patch(current, { members }), leader, hasReplied);
+        return raised && patch(raised, { members: current.members });
+      },
+    },
+  ),
   'learners-count-like-voters': replace(() => import('../../../../lib/raft/membership/quorum.ts'), {
     quorumValue: (real, configuration, reached) => {
       const { voters, learners } = configuration;
@@ -286,12 +296,6 @@ export const SNAPSHOTS = {
         const has = ({ index }: EntryId): boolean => index <= log.last.index;
         real(withOverrides(state, { log: withOverrides(log, { has }) }), input, out);
       },
-    },
-  ),
-  'snapshot-has-fields-unknown-to-older-versions': replace(
-    () => import('../../../../lib/raft/log/snapshot.ts'),
-    {
-      toSnapshotMembership: (real, at) => patch(real(at), { configuration: at.configuration }),
     },
   ),
 };

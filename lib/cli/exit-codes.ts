@@ -14,7 +14,9 @@ export function exitCodeOf(signal: NodeJS.Signals): number {
 export function reportStartFailure(program: string, reason: unknown): number {
   const { code, message } = reason as NodeJS.ErrnoException;
   const cause =
-    code === 'ENOENT' ? 'command not found, or the interpreter in its #! line' : message;
+    code === 'ENOENT'
+      ? 'command not found; if the file exists, check its #! line, which must not end in a carriage return'
+      : message;
   warn(`raftmq: cannot run ${JSON.stringify(program)}: ${cause}`);
   return code === 'ENOENT' ? EXIT_NOT_FOUND : EXIT_CANNOT_EXECUTE;
 }

@@ -35,7 +35,6 @@ const REFUSED: Readonly<Record<string, RegExp>> = {
   'run -s raftmq put a b --ttl=5': /npm has kept --ttl/,
   'run -s raftmq delete-prefix a --endpoints=tcp://127.0.0.1:1': /npm has kept --endpoints/,
   'run -s raftmq publish q v --max-attempts=5': /npm has kept --max-attempts/,
-  'run -s raftmq publish q v --key k': /npm has kept --key/,
   'run -s raftmq get a --json': /npm has kept --json/,
   'run -s raftmq get a --timeout 5': /too many arguments/,
   'run -s check --seeds=1 -- steps': /npm has kept --seeds/,

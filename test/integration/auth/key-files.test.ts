@@ -364,7 +364,10 @@ test('raftmq keys creates keys and lists which nodes use them', async (t) => {
   // This directory still has a key that the node may have revoked, which a copy would restore.
   cpSync(keys, join(outputDirectory, 'revoked'), { recursive: true });
   addClient(join(outputDirectory, 'revoked'), 'bob', 'read', { publicFile: null, outputDirectory });
-  t.regex(await raftmq('revoked', 'list', ...nodes), /^1 .* run raftmq keys remove bob here/s);
+  t.regex(
+    await raftmq('revoked', 'list', ...nodes),
+    /^1 .* different keys than .*revoked; .* Remove each revoked key on both sides/s,
+  );
   t.regex(await raftmq('new', 'new'), /^0 .*cluster\.key_secret\n.*Copy .* to every node/s);
   t.regex(await raftmq('new', 'list', ...nodes), /^1 .* cluster key mismatch/s);
 });

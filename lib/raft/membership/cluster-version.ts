@@ -41,10 +41,6 @@ export const FEATURES = {
    * the map's keys (see lib/kv/stored-entries/applied-version.ts).
    */
   canonicalEquality: 4,
-  /** A snapshot of the database may have rows in its journal (see lib/kv/engine/journal.ts). */
-  snapshotJournal: 4,
-  /** A snapshot of the database keeps the checksums of its rows (see lib/kv/lmdb/row-checksum.ts). */
-  snapshotChecksums: 5,
   /** A leader accepts writes while a quorum has space. An older one rejects them if any disk is full. */
   quorumSpace: 5,
   /** `cas` and `txn` accept the condition `{created: n}`. */

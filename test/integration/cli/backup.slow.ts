@@ -359,10 +359,11 @@ test('restore and recover reject data of a later cluster version than their sett
     '--config',
     newest.file,
   ).finish();
-  const root = join(newest.data, '1');
+  const [root, backup] = [join(newest.data, '1'), join(newest.data, 'backup')];
+  await command('backup', root, '--out', backup).finish();
   const { file, data } = newCluster(t, [1]);
   for (const argv of [
-    ['restore', await backUp(t, root)],
+    ['restore', backup],
     ['recover', root, '--yes'],
   ]) {
     const flags = ['--config', file, '--cluster', 'third', '--clusterVersion', '10'];

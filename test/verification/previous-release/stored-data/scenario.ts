@@ -48,7 +48,7 @@ export async function writeRest(send: Send, version: number): Promise<void> {
   await send('delete', { key: 'deleted' });
   if (version >= 4) await send('increment', { key: 'counter', by: 3 });
   if (version < 5) return;
-  await loseLeases(send);
+  await loseLeases(send, version);
   await writeJobs(send, version);
 }
 
@@ -59,13 +59,18 @@ async function take(send: Send, queue: string, ttl = LONG_TTL_MS): Promise<Field
 }
 
 /** Almost every cluster version has its own rule for a job whose lease has expired. */
-async function loseLeases(send: Send): Promise<void> {
+async function loseLeases(send: Send, version: number): Promise<void> {
   const loseTwice = async (queue: string, maxAttempts: number): Promise<void> => {
     await send('queue.configure', { queue, maxAttempts, backoff: 10 });
     await send('queue.publish', { queue, values: [queue] });
-    for (const _ of [1, 2]) {
+    for (const loss of [1, 2]) {
       await take(send, queue, 1000);
-      await eventually(async () => (await send('queue.info', { queue }))['running'] === 0);
+      // Only version 7 delivers the suspect before this job.
+      if (loss === 2 && version === 7) await send('queue.publish', { queue, values: ['later'] });
+      await eventually(async () => {
+        const { running, delayed } = await send('queue.info', { queue });
+        return running + delayed === 0;
+      });
     }
   };
   await Promise.all([loseTwice('lost', 2), loseTwice('acknowledged', 5)]);

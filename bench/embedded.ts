@@ -7,12 +7,12 @@ import { type ChildProcess, fork } from 'node:child_process';
 import { join, resolve } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import type { Harness } from '../lib/cli/bench/harness.ts';
-import { readMemoryUsage } from '../lib/cli/bench/host-info.ts';
 import { median } from '../lib/cli/bench/stats.ts';
 import { BENCH } from '../lib/cli/syntax/bench.ts';
 import { freePorts } from '../lib/util/free-ports.ts';
 import { compare, listProcesses, receive, stopHost } from './applications.ts';
 import type { HostLoad } from './embedded-host.ts';
+import { readMemoryUsage } from './memory-usage.ts';
 import { listCheckouts } from './other-build.ts';
 import { runStandalone } from './standalone.ts';
 

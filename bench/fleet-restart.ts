@@ -6,6 +6,7 @@ import type { RaftmqCluster } from '../lib/cli/bench/cluster.ts';
 import { findSocketCredentials } from '../lib/cli/bench/credentials.ts';
 import { type Client, connect } from '../lib/client/client.ts';
 import { encodeRequest } from '../lib/protocol/client/request.ts';
+import { waitForNode } from './wait-for-node.ts';
 
 const WRITE_INTERVAL_MS = 10;
 /** Lets a node finish the large requests, or catch up after its restart. */
@@ -66,7 +67,7 @@ async function restart(cluster: RaftmqCluster, id: number, stalled: StalledSocke
   await cluster.stopNode(id, 'stop');
   for (const socket of stalled) socket.close();
   cluster.startNode(id);
-  await cluster.waitForNode(id);
+  await waitForNode(cluster, id);
   await sleep(SETTLE_MS);
 }
 

@@ -10,6 +10,7 @@ import { splitMaps } from '../lib/protocol/client/multi-request.ts';
 import { encodeRequest, peekReply } from '../lib/protocol/client/request.ts';
 import { unpackMap } from '../lib/protocol/msgpack/decode.ts';
 import { defineLoads, type HeavyLoad, type HeavyRequest, listInitialPuts } from './heavy-loads.ts';
+import { waitForNode } from './wait-for-node.ts';
 
 /**
  * `cpu_ms` is the CPU time of the leader. `wait_ms` is the longest wait of another client, and
@@ -54,7 +55,7 @@ export class RaftmqContender implements HeavyContender {
       await call(socket, [{ op: 'snapshot' }]).finally(() => socket.close());
       await this.#cluster.stopNode(id, 'stop');
       this.#cluster.startNode(id);
-      await this.#cluster.waitForNode(id);
+      await waitForNode(this.#cluster, id);
       await this.#cluster.waitUntilWritable();
     }
     this.close();

@@ -1,9 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { RaftmqCluster } from '../lib/cli/bench/cluster.ts';
-import { readMemoryUsage } from '../lib/cli/bench/host-info.ts';
 import { median, round3 } from '../lib/cli/bench/stats.ts';
 import { type Client, connect, type Queue } from '../lib/client/client.ts';
 import { assert } from '../lib/util/assert.ts';
+import { readMemoryUsage } from './memory-usage.ts';
 import { JOB_VALUE } from './queue-loads.ts';
 
 export type CostContext = { readonly client: Client; readonly cluster: RaftmqCluster };

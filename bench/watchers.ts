@@ -15,6 +15,7 @@ import type * as Library from '../lib/client/client.ts';
 import { compare, receive, stopHost } from './applications.ts';
 import { findLibrary, listCheckouts, spawnFrom } from './other-build.ts';
 import { runStandalone } from './standalone.ts';
+import { waitForNode } from './wait-for-node.ts';
 
 const PROGRAM = fileURLToPath(new URL('./watchers-program.js', import.meta.url));
 /** The time for the clients to connect to every node, and for V8 to finish compiling. */
@@ -139,6 +140,6 @@ async function measureFailover(
     await cluster.stopNode(victim, 'kill');
     await Promise.all([writer, ...clients].map((client) => client.close()));
     cluster.startNode(victim);
-    await cluster.waitForNode(victim);
+    await waitForNode(cluster, victim);
   }
 }

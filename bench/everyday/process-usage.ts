@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
-import { readCpuMicros, readMemoryUsage } from '../../lib/cli/bench/host-info.ts';
+import { readCpuMicros } from '../../lib/cli/bench/host-info.ts';
 import { listProcesses } from '../applications.ts';
+import { readMemoryUsage } from '../memory-usage.ts';
 
 const TICK_MS = 10;
 /** The positions of `cutime` and `cstime` in /proc/PID/stat, counted from the field after the name. */

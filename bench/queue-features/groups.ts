@@ -1,10 +1,10 @@
 /** Measures what the backlog of one group costs the others, and what many groups cost a node. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Harness } from '../../lib/cli/bench/harness.ts';
-import { readMemoryUsage } from '../../lib/cli/bench/host-info.ts';
 import { median, round3 } from '../../lib/cli/bench/stats.ts';
 import type { Queue } from '../../lib/client/client.ts';
 import { assert } from '../../lib/util/assert.ts';
+import { readMemoryUsage } from '../memory-usage.ts';
 import { type CostContext, fill, time } from '../queue-costs.ts';
 import { JOB_VALUE } from '../queue-loads.ts';
 import { runRounds } from '../slices.ts';

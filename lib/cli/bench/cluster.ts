@@ -8,7 +8,7 @@ import { toArgv } from '../settings.ts';
 import { BenchError } from './errors.ts';
 
 /** The timeout is generous, so that only a hung cluster exceeds it, even on a busy host. */
-const READY_TIMEOUT_MS = 60_000;
+export const READY_TIMEOUT_MS = 60_000;
 const STOP_TIMEOUT_MS = 5_000;
 const MAX_OUTPUT_LINES = 12;
 
@@ -34,8 +34,6 @@ export type RaftmqClusterOptions = {
   /** Setting values by path, in command-line syntax. */
   readonly settings: Readonly<Record<string, string>>;
   readonly configFile: string | null;
-  /** Whether the nodes serve HTTP, for their metrics. */
-  readonly hasHttp?: boolean;
   /** Runs the nodes without authentication. Otherwise, they inherit `RAFTMQ_SECRET`. */
   readonly isOpen?: boolean;
   /** Overrides how a node is started, for example to run another build. */
@@ -70,7 +68,7 @@ export class RaftmqCluster implements BenchCluster {
     const addresses: NodeAddress[] = [];
     for (let id = 1; id <= options.nodes; id++) {
       const { http, ...address } = await freeAddress(id);
-      addresses.push(options.hasHttp ? { ...address, http } : address);
+      addresses.push(address);
     }
     const cluster = new RaftmqCluster(addresses, options);
     for (const { id } of addresses) cluster.startNode(id);
@@ -151,13 +149,6 @@ export class RaftmqCluster implements BenchCluster {
     this.#children.delete(id);
     child?.[method]();
     await child?.exited;
-  }
-
-  /** Waits until the given node replies to requests, for example after a restart. */
-  async waitForNode(id: number): Promise<void> {
-    const endpoints = this.addresses.flatMap((node) => (node.id === id ? node.client : []));
-    await using client = this.connect({ endpoints, follow: false });
-    await Promise.race([client.status({ timeoutMs: READY_TIMEOUT_MS }), this.crashed]);
   }
 
   /** Stops all nodes gracefully so that their exit handlers run, and kills any that time out. */

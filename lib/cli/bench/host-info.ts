@@ -80,15 +80,3 @@ export function readCpuMicros(pid: number | undefined): number {
   if (nanos === null) return Number.NaN;
   return nanos.reduce((sum, threadNanos) => sum + threadNanos, 0) / 1000;
 }
-
-/**
- * Returns the memory use of a process in bytes, from /proc/PID/status. `resident` includes mapped
- * file pages, such as those of the database; `anonymous` does not. Both are NaN if unavailable.
- */
-export function readMemoryUsage(pid: number | undefined): { resident: number; anonymous: number } {
-  // The process may have exited, or the platform may have no /proc.
-  const text = attempt(() => readFileSync(`/proc/${pid}/status`, 'utf8')) ?? '';
-  const field = (name: string): number =>
-    Number(new RegExp(`^${name}:\\s+(\\d+) kB$`, 'm').exec(text)?.[1]) * 1024;
-  return { resident: field('VmRSS'), anonymous: field('RssAnon') };
-}

@@ -74,9 +74,9 @@ export async function warmUp(
 export async function measureLevels(
   harness: Harness,
   cluster: BenchCluster,
-  op: BenchWorkload['op'] = harness.options.op,
 ): Promise<readonly LevelResult[]> {
   const { options } = harness;
+  const { op } = options;
   const measureMs = options.seconds * 1000;
   const library = cluster.targetModule === undefined ? options.library : undefined;
   const overrides = { library, workload: { op } };
@@ -87,12 +87,7 @@ export async function measureLevels(
   const results: LevelResult[] = [];
   for (const concurrency of options.outstanding) {
     const report = await harness.runLoad(cluster, { ...overrides, concurrency, timing });
-    const result = createLevelResult(
-      cluster.system,
-      { ...options, op, library },
-      concurrency,
-      report,
-    );
+    const result = createLevelResult(cluster.system, { ...options, library }, concurrency, report);
     const failures = formatFailures(result.failures);
     harness.printResult(result, `${TABLE.row(result)}${failures && `   failed: ${failures}`}`);
     results.push(result);

@@ -7,8 +7,9 @@ import type { RaftContext } from '../lib/server/context.ts';
 import { type AddressBook, isAuxiliaryLink } from '../lib/server/peers/address-book.ts';
 import type { TurnFilter } from '../lib/server/turns/turn-filter.ts';
 import type { LinkEvent } from '../lib/transport/network.ts';
+import { totalLength } from '../lib/transport/retained-bytes.ts';
 import { rateLimited } from '../lib/util/logger.ts';
-import { fromSocket, totalBytes } from './operators/from-socket.ts';
+import { fromSocket } from './operators/from-socket.ts';
 
 /** Everything that a node receives from its peers. */
 export type Inbound = {
@@ -66,7 +67,7 @@ export function receivePeerMessages(
     }
     return message;
   };
-  return fromSocket(network.fromPeers, clock, decode, totalBytes);
+  return fromSocket(network.fromPeers, clock, decode, totalLength);
 }
 
 const HANDSHAKE_KINDS: ReadonlySet<string> = new Set([

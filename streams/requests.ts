@@ -10,10 +10,11 @@ import { RequestService } from '../lib/server/service/request-service.ts';
 import type { OutputSummary } from '../lib/server/turns/output-summary.ts';
 import type { Applied } from '../lib/storage/state-machine.ts';
 import type { ClientMessage, LinkEvent } from '../lib/transport/network.ts';
+import { totalLength } from '../lib/transport/retained-bytes.ts';
 import { bufferBurst } from './operators/buffer-burst.ts';
 import { effect, keepRunningIf, stage } from './operators/effect.ts';
 import { fromShutdown } from './operators/from-shutdown.ts';
-import { fromSocket, totalBytes } from './operators/from-socket.ts';
+import { fromSocket } from './operators/from-socket.ts';
 import { paceIntake } from './operators/pace-intake.ts';
 
 /** The client socket is read much faster than requests are admitted, so that it stays empty. */
@@ -75,7 +76,7 @@ export function serveRequests(
 }
 
 function readClients({ network, clock }: ServiceContext): Observable<Intake> {
-  const bytesOf = ({ frames }: ClientMessage): number => totalBytes(frames);
+  const bytesOf = ({ frames }: ClientMessage): number => totalLength(frames);
   return fromSocket(network.fromClients, clock, undefined, bytesOf, READ_BYTES_MAX).pipe(
     bufferBurst(clock),
     paceIntake(clock),

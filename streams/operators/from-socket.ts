@@ -39,10 +39,3 @@ export function fromSocket<T, R = T>(
     loop().catch((reason: unknown) => subscriber.error(reason));
   });
 }
-
-/** Returns the total size of a message's frames. */
-export function totalBytes(frames: readonly Uint8Array[]): number {
-  let bytes = 0;
-  for (const { length } of frames) bytes += length;
-  return bytes;
-}

@@ -9,6 +9,7 @@ import {
   statSync,
 } from 'node:fs';
 import { basename } from 'node:path';
+import { attempt } from '../../util/attempt.ts';
 
 /**
  * Identifies the OS page cache that holds the files of a directory. While both IDs stay the same,
@@ -116,7 +117,7 @@ function findSysfsEntry({ device, source }: Mount): string | null {
     const btrfs = disk === null ? [] : pathsUnder('/sys/fs/btrfs', `devices/${disk}`);
     return [...btrfs, `/sys/class/bdi/${device}`].find(existsSync) ?? null;
   }
-  const disk = orNull(() => basename(realpathSync(`/sys/dev/block/${device}`)));
+  const disk = attempt(() => basename(realpathSync(`/sys/dev/block/${device}`)));
   return (disk === null ? [] : pathsUnder('/sys/fs', disk)).find(existsSync) ?? null;
 }
 
@@ -127,7 +128,7 @@ function findSysfsEntry({ device, source }: Mount): string | null {
 function findDiskName(source: string): string | null {
   if (existsSync(source)) return basename(realpathSync(source));
   const isSource = (name: string): boolean => {
-    const mapped = orNull(() => readFileSync(`/sys/class/block/${name}/dm/name`, 'utf8').trim());
+    const mapped = attempt(() => readFileSync(`/sys/class/block/${name}/dm/name`, 'utf8').trim());
     return source === `/dev/${name}` || (mapped !== null && source === `/dev/mapper/${mapped}`);
   };
   return listIfReadable('/sys/class/block').find(isSource) ?? null;
@@ -138,21 +139,13 @@ function pathsUnder(directory: string, path: string): readonly string[] {
 }
 
 function listIfReadable(directory: string): readonly string[] {
-  return orNull(() => readdirSync(directory)) ?? [];
-}
-
-function orNull<T>(read: () => T): T | null {
-  try {
-    return read();
-  } catch {
-    return null;
-  }
+  return attempt(() => readdirSync(directory)) ?? [];
 }
 
 /** A service can have a root of its own, as with `RootImage=`, which is mounted at each start. */
 function isRootOfInit({ device, point }: Mount): boolean {
   if (point !== '/') return false;
-  const mounts = orNull(() => readMounts(1)) ?? [];
+  const mounts = attempt(() => readMounts(1)) ?? [];
   return mounts.some((mount) => mount.point === '/' && mount.device === device);
 }
 

@@ -52,10 +52,8 @@ export function isIntact(
   return xxhash32(words, at, valueEnd, seed) === words.getInt32(valueEnd, true);
 }
 
-const HEADS_SUFFIX = ' heads';
-
 export function headsName(table: string): string {
-  return `${table}${HEADS_SUFFIX}`;
+  return `${table} heads`;
 }
 
 export function storedName(table: string): string {
@@ -65,14 +63,13 @@ export function storedName(table: string): string {
 export type TableName = {
   readonly name: string;
   readonly hasChecksums: boolean;
-  readonly isHeads: boolean;
 };
 
 /** Parses a key of LMDB's main tree, which ends with a zero byte. Returns null if it is damaged. */
 export function parseTableName(key: Buffer): TableName | null {
   const stored = key.toString('latin1');
   const [name = ''] = /^[a-z ]+/.exec(stored) ?? [];
-  if (stored === `${name}\0`) return { name, hasChecksums: false, isHeads: false };
+  if (stored === `${name}\0`) return { name, hasChecksums: false };
   if (stored !== `${storedName(name)}\0`) return null;
-  return { name, hasChecksums: true, isHeads: name.endsWith(HEADS_SUFFIX) };
+  return { name, hasChecksums: true };
 }

@@ -23,13 +23,14 @@ import { PauseDetector } from '../../../lib/server/turns/pause-detector.ts';
 import { TurnFilter } from '../../../lib/server/turns/turn-filter.ts';
 import { withRecorder } from '../../../lib/server/turns/turn-recorder.ts';
 import { MemoryDisk } from '../../../lib/sim/env/disk-memory.ts';
+import { totalLength } from '../../../lib/transport/retained-bytes.ts';
 import { InvariantViolation } from '../../../lib/util/errors.ts';
 import { SILENT } from '../../../lib/util/logger.ts';
 import { version } from '../../../lib/util/version.ts';
 import { batchInputs } from '../../../streams/operators/batch-inputs.ts';
 import { batchMap } from '../../../streams/operators/batch-map.ts';
 import { bufferBurst } from '../../../streams/operators/buffer-burst.ts';
-import { fromSocket, totalBytes } from '../../../streams/operators/from-socket.ts';
+import { fromSocket } from '../../../streams/operators/from-socket.ts';
 import { scheduleTicks } from '../../../streams/timers.ts';
 import { idleOutput } from '../../support/idle-output.ts';
 import { manualClock } from '../../support/manual-clock.ts';
@@ -127,7 +128,7 @@ test('fromSocket yields to the event loop after a burst, by size or by count', a
   }
   const read: number[] = [];
   const bursts: number[] = [];
-  fromSocket(socket(), clock, totalBytes, totalBytes).subscribe((bytes) => read.push(bytes));
+  fromSocket(socket(), clock, totalLength, totalLength).subscribe((bytes) => read.push(bytes));
   for (let i = 0; i < 6; i += 1) {
     await nextTick();
     bursts.push(read.length);

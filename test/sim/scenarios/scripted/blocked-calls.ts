@@ -160,7 +160,8 @@ export const BLOCKED_CALL_SCENARIOS: Readonly<Record<string, Scenario>> = {
       const first = await completeAfterEviction(
         fixture,
         'txn',
-        () => getOutcome(client.txn({ then })),
+        // The error must come from the eviction, and not from the end of the timeout.
+        () => getOutcome(client.txn({ then }, { timeoutMs: 600_000 })),
         async () => {
           later = getOutcome(client.increment('n'));
           // A node keeps evicted replies in memory, and would rebuild them by a replay after a crash.

@@ -17,12 +17,15 @@ const COMMON = {
   sim: ['lib/sim/index.js'],
 };
 
-/** These programs divide the modules that remain. Some combine several commands, to save files. */
+/**
+ * These programs divide the modules that remain. Some combine commands that need the same chunks
+ * of `COMMON`, to save files. A module that no program imports gets a chunk of its own.
+ */
 const OTHERS = {
   bench: [...commands('bench'), 'lib/cli/bench/driver-main.js'],
   board: ['lib/bull-board/index.js'],
   calls: [
-    ...commands('client', 'events', 'health', 'keys', 'lock', 'publish', 'queues', 'send'),
+    ...commands('client', 'events', 'keys', 'lock', 'publish', 'queues', 'send'),
     ...commands('subscribe', 'watch', 'work'),
     'lib/cli/shell/shell.js',
   ],
@@ -34,10 +37,10 @@ const OTHERS = {
   io: ['lib/socket-io/index.js'],
   launch: commands('node', 'start'),
   machine: ['streams/embed/replica.js'],
-  secrets: commands('secret', 'tokens'),
   testing: ['lib/testing/index.js'],
   thread: ['streams/worker/service-main.js'],
-  tools: commands('backup', 'doctor'),
+  tokens: commands('tokens'),
+  tools: commands('backup', 'doctor', 'health'),
 };
 
 const STATIC_IMPORT = /^(?:import|export) (?:.* from )?['"](\.[^'"]+)['"];$/gm;
@@ -46,7 +49,9 @@ const STATIC_IMPORT = /^(?:import|export) (?:.* from )?['"](\.[^'"]+)['"];$/gm;
 export function findImported(readModule, roots) {
   const found = new Set(roots);
   for (const path of found) {
-    for (const [, specifier] of readModule(path).matchAll(STATIC_IMPORT)) {
+    const code = readModule(path);
+    if (code === undefined) throw new Error(`cannot bundle ${path}, because it has no source`);
+    for (const [, specifier] of code.matchAll(STATIC_IMPORT)) {
       found.add(join(dirname(path), specifier));
     }
   }

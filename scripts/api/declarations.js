@@ -87,13 +87,12 @@ function applyEdits(text, findEdits) {
     );
 }
 
-/** Creates a program of the given declaration files. It leaves out the deprecated exports. */
+/** Creates a program of the given declaration files. */
 export function loadDeclarations(paths) {
   const host = ts.createCompilerHost(OPTIONS);
   host.readFile = (path) => {
     const text = ts.sys.readFile(path);
     if (text === undefined || !path.endsWith('.d.ts') || path.includes('node_modules')) return text;
-    if (path.endsWith('/deprecated.d.ts')) return 'export {};';
     // TypeDoc omits a type in braces.
     const withErrors = text.replace(/@throws \{(\w+)\}/g, '@throws `$1`:');
     return applyEdits(applyEdits(withErrors, editInlined), editStatement);

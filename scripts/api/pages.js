@@ -68,7 +68,7 @@ export function finishPages(pages) {
     return [
       '<!-- Generated from the doc comments by `npm run docs -- api`. Do not edit. -->',
       `# API reference: \`${name}\``,
-      `${summary} The other entry points are ${links}. Deprecated exports are not listed.`,
+      `${summary} The other entry points are ${links}.`,
       formatContents(bodies.get(file)),
       `${relink(bodies.get(file), file, headings).trim()}\n`,
     ].join('\n\n');

@@ -358,7 +358,7 @@ export type Status = {
   /** The IDs of the cluster's members. `membersIndex` is the log index of that membership. */
   readonly members: readonly number[];
   readonly membersIndex?: number;
-  /** The enabled cluster version, as far as the node knows. A node that omits it has version 1. */
+  /** The enabled cluster version, as far as the node knows. */
   readonly clusterVersion?: number;
   /** The versions of a custom state machine. Absent if it has none. */
   readonly machine?: {

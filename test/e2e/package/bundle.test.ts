@@ -1,4 +1,5 @@
 import { readdirSync, readFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import test from 'ava';
 import { ENTRY_POINTS } from './entry-points.ts';
@@ -33,4 +34,27 @@ test('no class has been renamed, because errors and stack traces show its name',
   const code = chunks.map((name) => readFileSync(`dist/chunks/${name}`, 'utf8')).join('');
   t.regex(code, /\bRaftmqError = class/);
   t.deepEqual(code.match(/\w+\$\d+ = class|class \w+\$\d+/g), null);
+});
+
+/** Returns the libraries that a module in dist/ loads before it runs. */
+function listLibraries(path: string): ReadonlySet<string> {
+  const [files, libraries] = [new Set([path]), new Set<string>()];
+  for (const file of files) {
+    for (const [, name = ''] of readFileSync(file, 'utf8').matchAll(
+      /^import (?:.* from )?['"](.*)['"];$/gm,
+    )) {
+      if (name.startsWith('.')) files.add(join(dirname(file), name));
+      else libraries.add(name);
+    }
+  }
+  return libraries;
+}
+
+test('sharing a chunk makes no client and no request of a command load the database', (t) => {
+  t.true(listLibraries('dist/streams/startup/run-node.js').has('lmdb'));
+  const commands = ['request', 'queues', 'lock', 'work', 'tokens', 'secret'];
+  for (const path of ['client/client', ...commands.map((name) => `cli/commands/${name}`)]) {
+    t.false(listLibraries(`dist/lib/${path}.js`).has('lmdb'), path);
+  }
+  t.false(listLibraries('dist/lib/cli/commands/secret.js').has('zeromq'));
 });

@@ -120,12 +120,10 @@ test('raftmq/node exports what is needed to embed a node or write a state machin
   const needed = [
     'runNode',
     'createConfig',
-    'configured',
     'SILENT',
     'decodeRequest',
     'payloadOf',
     'errorReply',
-    'refuse',
     'unpack',
   ];
   for (const name of needed) t.true(name in node, name);

@@ -18,8 +18,7 @@ test('instanceof accepts the other copy of every exported class, and no other cl
   const pairs = [];
   for (const path of ENTRY_POINTS) {
     const [imported, required] = [await import(resolve('dist', path)), requireCopy(path)];
-    // Transcript is deprecated, and no function accepts or returns one.
-    for (const name of Object.keys(imported).filter((name) => name !== 'Transcript')) {
+    for (const name of Object.keys(imported)) {
       if (isClass(imported[name])) pairs.push([imported[name], required[name]]);
     }
   }

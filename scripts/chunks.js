@@ -14,7 +14,8 @@ const COMMON = {
   client: ['lib/client/client.js'],
   request: commands('request'),
   node: ['streams/embed/run-embedded.js', 'streams/startup/run-member.js'],
-  sim: ['lib/sim/index.js'],
+  // `raftmq health` needs a part of the simulator's modules, and one more of a node's.
+  sim: ['lib/sim/index.js', 'lib/server/disk/space-warnings.js'],
 };
 
 /**
@@ -32,6 +33,7 @@ const OTHERS = {
   dashboard: ['lib/server/http/dashboard/server.js'],
   files: commands('log', 'recover', 'replay', 'restore'),
   gateway: commands('gateway'),
+  health: commands('health'),
   help: commands('help-settings'),
   http: ['lib/gateway/index.js'],
   io: ['lib/socket-io/index.js'],
@@ -40,7 +42,7 @@ const OTHERS = {
   testing: ['lib/testing/index.js'],
   thread: ['streams/worker/service-main.js'],
   tokens: commands('tokens'),
-  tools: commands('backup', 'doctor', 'health'),
+  tools: commands('backup', 'doctor'),
 };
 
 const STATIC_IMPORT = /^(?:import|export) (?:.* from )?['"](\.[^'"]+)['"];$/gm;

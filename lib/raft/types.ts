@@ -69,7 +69,7 @@ export type Configuration = Inlined<{
   readonly version?: number;
   /**
    * The cluster ID (see membership/cluster-id.ts). Absent until the leader assigns one, shortly
-   * after cluster version 3 is enabled.
+   * after the first election.
    */
   readonly history?: number;
 }>;

@@ -52,7 +52,7 @@ function listLibraries(path: string): ReadonlySet<string> {
 
 test('sharing a chunk makes no client and no request of a command load the database', (t) => {
   t.true(listLibraries('dist/streams/startup/run-node.js').has('lmdb'));
-  const commands = ['request', 'queues', 'lock', 'work', 'tokens', 'secret'];
+  const commands = ['request', 'queues', 'lock', 'work', 'health', 'secret'];
   for (const path of ['client/client', ...commands.map((name) => `cli/commands/${name}`)]) {
     t.false(listLibraries(`dist/lib/${path}.js`).has('lmdb'), path);
   }

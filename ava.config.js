@@ -21,7 +21,7 @@ const GROUPED =
   /^(dist\/test\/(?:(?:unit|integration)\/[^/]+|verification\/(?:previous-release|simulation)|e2e\/soak))\/.*\.test\.js$/;
 /** These files need something of which a process has only one: its ZAP handler or its heap. */
 const ALONE =
-  /unit\/server\/heap-growth\.test|integration\/(?:client\/auth|streams\/slow-clients|transport\/(?:authenticator|minor-collections|reply-budget|retained-bytes|slow-consumers))\.test/;
+  /unit\/server\/heap-growth\.test|integration\/(?:client\/auth|streams\/slow-clients|transport\/(?:authenticator|reply-budget|retained-bytes|slow-consumers))\.test/;
 
 /** Writes one module per folder that imports its test files, and returns those modules. */
 function groupByFolder(files) {

@@ -9,7 +9,6 @@ import { ConnectionGate, readLowFileLimit } from './connection-gate.ts';
 import { EventPort } from './event-port.ts';
 import { scheduleInBatches } from './io-scheduling.ts';
 import { listenAt, namedEndpoint, toBindAddress } from './listen.ts';
-import { countReceived } from './minor-collections.ts';
 import type {
   ClientMessage,
   ClientRoute,
@@ -145,10 +144,7 @@ function openRaftSockets(attempt: OpenAttempt, context: Context): RaftNetwork & 
   const links = resources.add(new PeerLinks(context, attempt));
   const events = resources.add(new EventPort(context, attempt, links.fail));
   return {
-    fromPeers: receiveMessages(peerSocket, ([, ...frames]) => {
-      countReceived(frames);
-      return frames.length > 0 ? frames : null;
-    }),
+    fromPeers: receiveMessages(peerSocket, ([, ...frames]) => (frames.length > 0 ? frames : null)),
     heartbeats: links.heartbeats,
     pings: links.pings,
     links: links.links,
@@ -245,7 +241,6 @@ function openClientPort(context: Context, options: ClientPortOptions) {
   const replies = new ReplyQueues(socket, options);
   return {
     fromClients: receiveMessages(socket, (frames) => {
-      countReceived(frames);
       const message = readClientMessage(frames);
       if (message !== null) replies.onMessage(message.client);
       if (message === null || !authenticator?.serverKeyPair) return message;

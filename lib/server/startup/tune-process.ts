@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
-import { collectGarbage, enableMinorCollections } from '../../transport/minor-collections.ts';
+import { runInNewContext } from 'node:vm';
 
 const TUNE_AFTER_MS = 2000;
 
@@ -22,10 +22,10 @@ export function tuneProcess(): void {
 
 function tuneCollector(): void {
   adaptHeapGrowth();
-  enableMinorCollections();
   // The limit that V8 chose during the start lasts until the next full collection, and would let
-  // the heap grow fourfold.
-  collectGarbage('major');
+  // the heap grow fourfold. V8 adds `gc` only to the contexts that are created while its flag is set.
+  setFlagsFromString('--expose-gc');
+  runInNewContext('gc')({ type: 'major' });
 }
 
 /**

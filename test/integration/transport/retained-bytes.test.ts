@@ -1,8 +1,12 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import test from 'ava';
-import { collectGarbage } from '../../../lib/transport/minor-collections.ts';
 import { RetainedBytes, sumBytes } from '../../../lib/transport/retained-bytes.ts';
 import { eventually } from '../../support/wait.ts';
+
+setFlagsFromString('--expose-gc');
+const gc = runInNewContext('gc') as NodeJS.GCFunction;
 
 const MIB = 1 << 20;
 
@@ -11,7 +15,7 @@ async function trackMessage() {
   const reports: number[] = [];
   const meter = new RetainedBytes<null>((retained) => reports.push(sumBytes(retained)));
   const queue = [meter.track([new Uint8Array(MIB)], null)];
-  for (let i = 0; i < 3; i += 1) collectGarbage('minor');
+  for (let i = 0; i < 3; i += 1) gc({ type: 'minor' });
   await sleep(60);
   // The caller keeps the meter, because one that is collected reports nothing.
   return { meter, queue, reports };
@@ -20,7 +24,7 @@ async function trackMessage() {
 /** Runs a full collection, and waits for the report that follows it. */
 async function measure({ reports }: { readonly reports: readonly number[] }): Promise<void> {
   const count = reports.length;
-  collectGarbage('major');
+  gc({ type: 'major' });
   await eventually(() => reports.length > count);
 }
 
@@ -29,7 +33,7 @@ test.serial(
   async (t) => {
     const tracked = await trackMessage();
     tracked.queue.pop();
-    collectGarbage('minor');
+    gc({ type: 'minor' });
     await sleep(20);
     await measure(tracked);
     t.deepEqual(tracked.reports, [0]);

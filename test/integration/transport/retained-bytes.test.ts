@@ -12,6 +12,8 @@ const MIB = 1 << 20;
 
 /** Tracks a message that is held like one in ZeroMQ, and lets it become old and overdue. */
 async function trackMessage() {
+  // Otherwise a full collection that V8 has begun could end during the test, and report too early.
+  gc({ type: 'major' });
   const reports: number[] = [];
   const meter = new RetainedBytes<null>((retained) => reports.push(sumBytes(retained)));
   const queue = [meter.track([new Uint8Array(MIB)], null)];

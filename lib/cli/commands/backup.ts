@@ -81,7 +81,7 @@ async function copyToStdout(file: BackupFile): Promise<void> {
 
 function formatResult(args: Args, file: string, { cluster, snapshot }: SnapshotMetadata): string {
   const { index, term, rev, bytes } = snapshot;
-  if (args.options.json === true) return JSON.stringify({ file, cluster, index, term, rev, bytes });
+  if (args.options.json) return JSON.stringify({ file, cluster, index, term, rev, bytes });
   return (
     `${file}: cluster ${JSON.stringify(cluster)} as of entry ${index} of term ${term}, ` +
     `rev ${rev}, ${bytes} bytes, checksums verified`
@@ -115,7 +115,7 @@ async function writeBackup(
   root: string | null,
   base: Omit<BackupContext, 'connection'>,
 ): Promise<SnapshotMetadata> {
-  if (root !== null && args.options['as-is'] === true) {
+  if (root !== null && args.options['as-is']) {
     return await copyNewestSnapshot(root, base.file, base.progress);
   }
   if (root === null) {

@@ -17,18 +17,12 @@ import { paintFor, warn } from '../terminal.ts';
  *     printf 'put a 1\nget a\n' | npm run -s client -- --json
  *
  * @returns 0 if every command succeeded, or 1 if any failed or a closed output cut a series of writes short.
- * @throws {ConfigError} if an option is invalid.
  */
 export async function run(args: ParsedArgs<typeof CLIENT>): Promise<number> {
   const target = resolveTarget(args);
   const advise = adviseOnce(target);
-  const isTyped = args.options.typed === true;
-  await using client = connect({
-    ...target.options,
-    timeoutMs: args.options.timeout,
-    rawValues: isTyped,
-  });
-  const isJson = args.options.json === true;
+  const { typed: isTyped, json: isJson, timeout: timeoutMs } = args.options;
+  await using client = connect({ ...target.options, timeoutMs, rawValues: isTyped });
   const paint = paintFor(process.stdout);
   if (process.stdin.isTTY) warn(HINT);
   let hasWritten = false;

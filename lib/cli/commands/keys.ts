@@ -138,7 +138,7 @@ const ACTIONS: Readonly<
   },
   list: ({ directory, args }) => {
     const keys = listKeys(directory);
-    if (args.options.json === true) return keys.map((key) => JSON.stringify(key));
+    if (args.options.json) return keys.map((key) => JSON.stringify(key));
     return formatTable(keys.map(({ name, role, key }) => [name, role.padEnd(5), key]));
   },
 };

@@ -18,14 +18,14 @@ import { BufferedOutput, printLine, warn } from '../terminal.ts';
  * @returns 0 if every job was published, and with `--result`, if the job has completed.
  */
 export async function run(args: ParsedArgs<typeof PUBLISH>): Promise<number> {
-  const values = args.options;
-  const { bytes = false, json = false } = values;
+  const { options: flags } = args;
+  const { bytes = false, json = false, timeout: timeoutMs } = flags;
   const [name, text] = args.positionals;
   const queue = parseName('queue', name);
   checkBytesOption(bytes, text);
-  const jobOptions = parseJobOptions(values, text !== undefined);
+  const jobOptions = parseJobOptions(flags, text !== undefined);
   const target = resolveTarget(args);
-  const options = { ...target.options, [QUICK_CLOSE]: true, timeoutMs: args.options.timeout };
+  const options = { ...target.options, [QUICK_CLOSE]: true, timeoutMs };
   if (text === undefined) {
     await using client = connect(options);
     const { delayMs: delay, at, priority, ...others } = jobOptions;
@@ -35,11 +35,11 @@ export async function run(args: ParsedArgs<typeof PUBLISH>): Promise<number> {
   const value = await readValueArgument(text, bytes);
   await using client = connect({ ...options, awaitStart: false });
   try {
-    if (values.result && !(await checkKeepsResults(client.queue(queue)))) return 1;
+    if (flags.result && !(await checkKeepsResults(client.queue(queue)))) return 1;
     const { id, added } = await client.queue(queue).publish(value, jobOptions);
     const hasKey = (jobOptions.key ?? jobOptions.unique) !== undefined;
     const job = { id, ...(hasKey && { added }) };
-    if (values.result) return await printResult(client.queue(queue), job, values, target);
+    if (flags.result) return await printResult(client.queue(queue), job, flags, target);
     printLine(json ? JSON.stringify(job) : `${id}`);
     return 0;
   } catch (reason) {

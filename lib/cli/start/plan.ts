@@ -118,7 +118,7 @@ const PORTS = ['peer', 'client', 'events', 'http'] as const;
 /**
  * Checks that the nodes' ports are available.
  *
- * @throws {ListenError} for permanent errors only, because the nodes retry transient ones.
+ * @throws {ListenError} if one is in use or privileged. The nodes report any other error.
  */
 export async function checkPorts(nodes: readonly NodeAddress[], listenHost: string): Promise<void> {
   const listeners = nodes.flatMap((node) =>

@@ -88,7 +88,14 @@ export class NodeMonitor {
   onRequest(): void {
     this.outage.schedule();
     this.#leaderSearch.onRequest();
+    this.#pollForVersion();
     this.schedule.wake();
+  }
+
+  /** Only a later status can release the requests that wait for the version of a new cluster. */
+  #pollForVersion(): void {
+    if (this.#nodes.clusterVersion > 0 && !isVersionSupported(this.#nodes))
+      this.#leaderSearch.start();
   }
 
   createDetector(connection: Connection): FailureDetector {
@@ -204,8 +211,7 @@ export class NodeMonitor {
     this.#dispatcher.lifecycle.queue.scheduleFlush();
     if (clusterMatch !== 'same') return;
     this.#dispatcher.onStatus(status);
-    // Only a later status can release the requests that wait for the version of a new cluster.
-    if (!isVersionSupported(this.#nodes) && this.#dispatcher.isBusy) this.#leaderSearch.start();
+    if (this.#dispatcher.isBusy) this.#pollForVersion();
     if (canServe(connection)) this.#leaveUnreadyNodes(askedAtMs);
     this.#advanceFirstContact(status, askedAtMs);
     if (this.#nodes.connections.isNewerMembership(status.membersIndex ?? -1))

@@ -41,14 +41,10 @@ export const FEATURES = {
    * the map's keys (see lib/kv/stored-entries/applied-version.ts).
    */
   canonicalEquality: 4,
-  /** A leader accepts writes while a quorum has space. An older one rejects them if any disk is full. */
-  quorumSpace: 5,
   /** `cas` and `txn` accept the condition `{created: n}`. */
   createdCondition: 5,
   /** The database has work queues. */
   queues: 5,
-  /** Deleting a queue removes the rows of its deduplication keys (see lib/kv/queues/tables/once-keys.ts). */
-  onceKeyRemoval: 6,
   /** `queue.release` accepts a `delay` for jobs that are `unused`. */
   unusedDelay: 6,
   /**
@@ -80,8 +76,6 @@ export const FEATURES = {
   revisionGaps: 8,
   /** Leases and queues can have an owner, which gets only a share of them (see lib/kv/owners.ts). */
   owners: 8,
-  /** Removing a job erases its value from a row that it shares (see lib/kv/queues/tables/job-values.ts). */
-  erasedValues: 8,
   /** A write in a session can say that a job's handler makes it, with `fromJob`. */
   jobWrites: 8,
   /** Any write in a session can name earlier writes that it must not overtake. */

@@ -103,7 +103,7 @@ test('client pipelines commands, and keeps replies and writes to the same key in
     replies.slice(1000).map(({ value }) => value),
     Array.from({ length: 100 }, (_, i) => 900 + i),
   );
-  t.true(Math.max(...node.messages) > 10);
+  t.true(Math.max(...node.batchSizes) > 10);
   t.is(code, 0);
 });
 

@@ -62,7 +62,10 @@ for (const release of listReleasesSince('0.6.0')) {
     const { root, contents } = extract(t, release);
     const [client] = await (await createCluster(t, join(root, 'one'), 1)).start();
     await client.get('plain');
-    const gateway = createHttpHandler(client, { tokens: join(root, 'tokens.json') });
+    const gateway = createHttpHandler(client, {
+      tokens: join(root, 'tokens.json'),
+      logger: SILENT,
+    });
     const server = createServer(gateway).listen(0, '127.0.0.1');
     t.teardown(() => gateway.close().finally(() => server.close().closeAllConnections()));
     await once(server, 'listening');

@@ -9,6 +9,7 @@ import { LIMITS } from '../../unit/kv/state-machine-fixture.ts';
 const STEPS = runLength(720, 6000);
 
 for (const [first, last] of [
+  [5, 6],
   [6, 6],
   [7, 7],
   [6, 8],

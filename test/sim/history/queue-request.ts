@@ -1,4 +1,5 @@
 /** The requests and replies of work queues, as simulated clients see them on the wire. */
+import { findOperation } from '../../../lib/protocol/client/operations.ts';
 import type { JobState } from '../../../lib/protocol/client/queue-fields.ts';
 import { FEATURES } from '../../../lib/raft/membership/cluster-version.ts';
 
@@ -68,15 +69,24 @@ export type QueueRequest = {
   readonly times?: readonly number[];
 };
 
-/** Returns whether a cluster at `version` lacks something that version 7 or a later one has added to a request. */
+/** Returns whether a cluster at `version` lacks something that version 6 or a later one has added to a request. */
 export function isTooNewFor(request: QueueRequest, version: number): boolean {
   return (
+    (version < FEATURES.jobControl && needsVersion6(request)) ||
     (version < FEATURES.jobHistory && needsHistory(request)) ||
     (version < FEATURES.jobKeys && needsVersion7(request)) ||
     (version < FEATURES.runTicks && needsVersion8(request)) ||
     (version < FEATURES.queueLimits && needsLimits(request)) ||
     (version < FEATURES.jobGroups && needsVersion10(request))
   );
+}
+
+function needsVersion6(request: QueueRequest): boolean {
+  const { then = [] } = request as { readonly then?: readonly QueueRequest[] };
+  const { since = 0, args = {} } = findOperation(request.op, true) ?? {};
+  const versions = [since, ...Object.keys(request).map((name) => args[name]?.since ?? 0)];
+  const isSnooze = request.as === 'unused' && (request.delay ?? 0) > 0;
+  return isSnooze || versions.includes(FEATURES.jobControl) || then.some(needsVersion6);
 }
 
 function needsVersion10(request: QueueRequest): boolean {

@@ -18,6 +18,7 @@ import { type AnyReply, QueueDriver } from './queue-driver.ts';
 import { checkNoJobRows, checkStoredTotal } from './queue-rows.ts';
 
 const TTL_MS = 600;
+const ONCE_WINDOW_MS = 24 * 3_600_000;
 const MEMORY_STEPS = 1080;
 const WALL_ERRORS_MS = [...Array<number>(12).fill(0), 1500, 1500, -5000, 86_400_000];
 const REQUEST_PLAN = { clients: { ttlMs: TTL_MS }, troubleMs: 10_000 };
@@ -30,7 +31,7 @@ export function checkQueueModel(
   seed: number,
   machine: KvStateMachine = createMemoryStateMachine(),
 ): void {
-  const run = new QueueModelRun(machine, FEATURES.deliveries - (seed % 3), seed);
+  const run = new QueueModelRun(machine, FEATURES.deliveries - (seed % 4), seed);
   for (let step = 1; step <= MEMORY_STEPS; step += 1) {
     if (step === MEMORY_STEPS / 3) run.enable(NEWEST_VERSION);
     run.step();
@@ -65,11 +66,13 @@ export class QueueModelRun {
   readonly #random: Prng;
   readonly #requests: QueueRequests;
   readonly #hasGroups: boolean;
+  readonly #firstVersion: number;
   #steps = 0;
   #label = '';
 
   constructor(machine: KvStateMachine, version: number, seed: number, hasGroups: boolean = false) {
     this.#hasGroups = hasGroups;
+    this.#firstVersion = version;
     this.#requests = hasGroups
       ? new GroupRequests(REQUEST_PLAN, 0.7)
       : new QueueRequests(REQUEST_PLAN);
@@ -126,6 +129,8 @@ export class QueueModelRun {
   checkCleanup(): void {
     const { driver } = this;
     for (const queue of this.model.queues.state.queues.keys()) driver.run('delete', { queue });
+    // Under the oldest rules, the `once` keys of a deleted queue stay until they expire.
+    if (this.#firstVersion < FEATURES.onceKeyRemoval) advanceTime(driver.machine, ONCE_WINDOW_MS);
     for (let i = 0; i < 3; i += 1) advanceTime(driver.machine, 2 * TTL_MS);
     const rows = { jobs: driver.countRows('jobs'), queues: driver.countRows('queues') };
     assert.deepEqual(rows, { jobs: 0, queues: 1 }, `rows remain: ${JSON.stringify(rows)}`);

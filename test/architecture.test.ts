@@ -297,6 +297,16 @@ test('no file consists only of re-exports', (t) => {
   });
 });
 
+/** The stopping rule for growth: a change that needs more must first remove as much. */
+const LIB_LINES_MAX = 125_000;
+
+test('lib stays within its budget of lines', (t) => {
+  const lines = SOURCES.filter(({ path }) => path.startsWith('lib/'))
+    .map(({ text }) => text.split('\n').length - 1)
+    .reduce((sum, count) => sum + count);
+  t.true(lines <= LIB_LINES_MAX, `lib has ${lines} lines, and may have ${LIB_LINES_MAX}`);
+});
+
 test('files are named in kebab-case', (t) => {
   assertNoViolations(t, ({ path }) =>
     /^(?:[a-z\d]+(?:[-.][a-z\d]+)*\/)*[a-z\d]+(?:[-.][a-z\d]+)*\.ts$/.test(path)

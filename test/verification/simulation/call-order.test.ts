@@ -50,6 +50,6 @@ test('the order checker reports a call that fails with the error of an earlier o
 const SCENARIOS = { ...CALL_ORDER_SCENARIOS, ...BLOCKED_CALL_SCENARIOS };
 for (const title of [
   'a call that is rejected, aborted or late neither fails nor reorders the others',
-  'lock() ends if the reply to its join is evicted',
+  'lock() succeeds if its join is lost among large replies',
 ])
   test.serial(title, (t) => t.notThrowsAsync(SCENARIOS[title]?.(1) as Promise<void>));

@@ -130,7 +130,7 @@ export class QueueModelRun {
     const { driver } = this;
     for (const queue of this.model.queues.state.queues.keys()) driver.run('delete', { queue });
     // Under the oldest rules, the `once` keys of a deleted queue stay until they expire.
-    if (this.#firstVersion < FEATURES.onceKeyRemoval) advanceTime(driver.machine, ONCE_WINDOW_MS);
+    if (this.#firstVersion < FEATURES.jobControl) advanceTime(driver.machine, ONCE_WINDOW_MS);
     for (let i = 0; i < 3; i += 1) advanceTime(driver.machine, 2 * TTL_MS);
     const rows = { jobs: driver.countRows('jobs'), queues: driver.countRows('queues') };
     assert.deepEqual(rows, { jobs: 0, queues: 1 }, `rows remain: ${JSON.stringify(rows)}`);

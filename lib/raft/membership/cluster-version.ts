@@ -45,6 +45,8 @@ export const FEATURES = {
   createdCondition: 5,
   /** The database has work queues. */
   queues: 5,
+  /** Deleting a queue removes the rows of its deduplication keys (see lib/kv/queues/tables/once-keys.ts). */
+  onceKeyRemoval: 6,
   /** `queue.release` accepts a `delay` for jobs that are `unused`. */
   unusedDelay: 6,
   /**

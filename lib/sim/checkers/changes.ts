@@ -1,7 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Change } from '../../client/client.ts';
 import { unpack } from '../../protocol/msgpack/decode.ts';
-import { type Selector, selectorKind, selectorText } from '../../protocol/selectors.ts';
 import { type Entry, payloadOf } from '../../raft/log/entry.ts';
 import { decodeNoop } from '../../raft/restore.ts';
 import type { Applied } from '../../storage/state-machine.ts';
@@ -15,6 +14,11 @@ export class CommittedChanges {
   readonly #byRev = new Map<number, Change>();
   /** The revs to which a restore has skipped. */
   readonly #skipTargets = new Set<number>();
+
+  /** The changes in the order of their revs. */
+  get all(): readonly Change[] {
+    return this.#changes;
+  }
 
   /** The rev of the last change. */
   get rev(): number {
@@ -57,32 +61,6 @@ export class CommittedChanges {
   at(rev: number): Change | null {
     return this.#byRev.get(rev) ?? null;
   }
-
-  /** Returns the first change after `rev` to a selected key. */
-  next(rev: number, selector: Selector): Change | null {
-    return this.#changes.find((it) => it.rev > rev && isSelected(it.key, selector)) ?? null;
-  }
-
-  isWrittenAfter(rev: number, key: string): boolean {
-    return this.#changes.some((change) => change.rev > rev && change.key === key);
-  }
-
-  /** Returns the latest change to each selected key that exists at `rev`. */
-  stateAt(rev: number, selector: Selector): ReadonlyMap<string, Change> {
-    const stateAt = new Map<string, Change>();
-    for (const change of this.#changes) {
-      if (change.rev > rev || !isSelected(change.key, selector)) continue;
-      if (change.deleted) stateAt.delete(change.key);
-      else stateAt.set(change.key, change);
-    }
-    return stateAt;
-  }
-}
-
-export function isSelected(key: string, selector: Selector): boolean {
-  return selectorKind(selector) === 'key'
-    ? key === selectorText(selector)
-    : key.startsWith(selector);
 }
 
 function decodeValue(bytes: Uint8Array): unknown {

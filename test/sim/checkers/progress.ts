@@ -7,6 +7,7 @@ import {
 } from '../../../lib/protocol/events.ts';
 import type { CommittedChanges } from '../../../lib/sim/checkers/changes.ts';
 import { invariant } from '../../../lib/sim/violation.ts';
+import { findNext } from './selection.ts';
 
 /** Checks the progress events that one process publishes to one subscriber, before any is lost. */
 export class ProgressChecker {
@@ -26,7 +27,7 @@ export class ProgressChecker {
     const prefix = parseProgressTopic(topic);
     if (prefix === null) return;
     const [last, rev] = [Number(event['last']), Number(event['rev'])];
-    const next = this.#changes.next(last, prefix);
+    const next = findNext(this.#changes, last, prefix);
     invariant(
       next === null || next.rev > rev,
       `n${node} published ${topic} for revs ${last} to ${rev}, which hides rev ${next?.rev}`,

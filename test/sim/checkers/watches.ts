@@ -2,6 +2,7 @@ import type { Change, WatchItem } from '../../../lib/client/client.ts';
 import type { Selector } from '../../../lib/protocol/selectors.ts';
 import { type CommittedChanges, isSame } from '../../../lib/sim/checkers/changes.ts';
 import { invariant } from '../../../lib/sim/violation.ts';
+import { findNext, findStateAt, isWrittenAfter } from './selection.ts';
 
 /** Checks that a watch delivers exactly the committed changes, in order. */
 export class WatchChecker {
@@ -47,7 +48,7 @@ export class WatchChecker {
     invariant(this.#reread === null, `${this.#name} ended a batch inside a reread`);
     invariant(skipped === undefined, `${this.#name} ended a batch without the key ${skipped}`);
     const rev = this.#lastChangeRev;
-    const next = rev === null ? null : this.#changes.next(rev, this.#selector);
+    const next = rev === null ? null : findNext(this.#changes, rev, this.#selector);
     invariant(
       rev === null || next === null || !this.#changes.isSameEntry(rev, next.rev),
       `${this.#name} split a log entry between revs ${rev} and ${next?.rev}`,
@@ -55,7 +56,7 @@ export class WatchChecker {
   }
 
   #checkChange(change: Change): void {
-    const expected = this.#changes.next(this.#deliveredRev ?? 0, this.#selector);
+    const expected = findNext(this.#changes, this.#deliveredRev ?? 0, this.#selector);
     const prefix = `${this.#name} delivered rev ${change.rev} after rev ${this.#deliveredRev}`;
     invariant(isSame(expected, change), `${prefix}, expected rev ${expected?.rev}`);
     this.#deliveredRev = change.rev;
@@ -82,7 +83,7 @@ export class WatchChecker {
     this.#deliveredRev = rev;
     this.#lastChangeRev = null;
     this.#skippedKeys.clear();
-    const stateAt = this.#changes.stateAt(rev, this.#selector);
+    const stateAt = findStateAt(this.#changes, rev, this.#selector);
     for (const [key, change] of keys) {
       invariant(
         stateAt.get(key)?.rev === change.rev,
@@ -90,7 +91,7 @@ export class WatchChecker {
       );
     }
     for (const [key, { rev: written }] of stateAt) {
-      const isRead = keys.has(key) || this.#changes.isWrittenAfter(rev, key);
+      const isRead = keys.has(key) || isWrittenAfter(this.#changes, rev, key);
       invariant(isRead, `${this.#name} did not read ${key}, which was written at rev ${written}`);
       if (!keys.has(key)) this.#skippedKeys.add(key);
     }
@@ -99,7 +100,7 @@ export class WatchChecker {
   /** Describes what the watch has yet to deliver. Null if the watch has caught up. */
   get missing(): string | null {
     if (this.#reread) return `${this.#name} has not finished rereading`;
-    const next = this.#changes.next(this.#deliveredRev ?? 0, this.#selector);
+    const next = findNext(this.#changes, this.#deliveredRev ?? 0, this.#selector);
     return next === null ? null : `${this.#name} has not delivered rev ${next.rev}`;
   }
 }

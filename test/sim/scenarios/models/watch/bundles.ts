@@ -12,9 +12,9 @@ import { batchTopic, exactProgressTopic } from '../../../../../lib/protocol/even
 import { keySelector, type Selector } from '../../../../../lib/protocol/selectors.ts';
 import { parseWatchBundleRequest } from '../../../../../lib/protocol/watch-bundles.ts';
 import { WatchProgress } from '../../../../../lib/server/events/watch-progress.ts';
-import { isSelected } from '../../../../../lib/sim/checkers/changes.ts';
 import { derivePrng, type Prng } from '../../../../../lib/sim/prng.ts';
 import { invariant } from '../../../../../lib/sim/violation.ts';
+import { isSelected } from '../../../checkers/selection.ts';
 import { createEvent, type Event } from './model-cluster.ts';
 
 const STEPS = 2000;

@@ -7,7 +7,7 @@ import type {
 import { batchTopic, progressTopic } from '../../../../../lib/protocol/events.ts';
 import { type Selector, selectorText } from '../../../../../lib/protocol/selectors.ts';
 import { WatchProgress } from '../../../../../lib/server/events/watch-progress.ts';
-import { isSelected } from '../../../../../lib/sim/checkers/changes.ts';
+import { isSelected } from '../../../checkers/selection.ts';
 
 /** A published event. */
 export type Event = {

@@ -14,6 +14,8 @@ const COMMON = {
   client: ['lib/client/client.js'],
   request: commands('request'),
   node: ['streams/embed/run-embedded.js', 'streams/startup/run-member.js'],
+  // These read a node's files, and would otherwise load the whole node and RxJS with its storage.
+  tools: commands('doctor', 'log', 'restore'),
   // `raftmq health` needs a part of the simulator's modules, and one more of a node's.
   sim: ['lib/sim/index.js', 'lib/server/disk/space-warnings.js'],
 };
@@ -27,11 +29,11 @@ const OTHERS = {
   board: ['lib/bull-board/index.js'],
   calls: [
     ...commands('client', 'events', 'keys', 'lock', 'publish', 'queues', 'send'),
-    ...commands('subscribe', 'watch', 'work'),
+    ...commands('subscribe', 'watch'),
     'lib/cli/shell/shell.js',
   ],
   dashboard: ['lib/server/http/dashboard/server.js'],
-  files: commands('log', 'recover', 'replay', 'restore'),
+  files: commands('backup', 'recover', 'replay'),
   gateway: commands('gateway'),
   health: commands('health'),
   help: commands('help-settings'),
@@ -42,7 +44,7 @@ const OTHERS = {
   testing: ['lib/testing/index.js'],
   thread: ['streams/worker/service-main.js'],
   tokens: commands('tokens'),
-  tools: commands('backup', 'doctor'),
+  work: commands('work'),
 };
 
 const STATIC_IMPORT = /^(?:import|export) (?:.* from )?['"](\.[^'"]+)['"];$/gm;

@@ -65,6 +65,7 @@ async function dispatch(argv: readonly string[]): Promise<number> {
 function addHelpCommand(program: Command): void {
   program
     .command('help [COMMAND]')
+    .allowExcessArguments()
     .description('show the options of a command; help settings lists all settings')
     .action(async (topic: string | undefined) => {
       if (topic === undefined) program.help();

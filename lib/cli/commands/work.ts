@@ -1,5 +1,6 @@
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
+import { resolve } from 'node:path';
 import which from 'which';
 import { connect } from '../../client/client.ts';
 import { abortable } from '../../client/common/abort.ts';
@@ -30,10 +31,10 @@ export async function run(args: ParsedArgs<typeof WORK>): Promise<number> {
   if (!program) throwConfigError('the command is empty');
   const target = resolveTarget(args);
   // A wrong command must fail before the first job arrives.
-  if (
-    which.sync(program, { path: process.env['PATH'] ?? '/usr/bin:/bin', nothrow: true }) === null
-  ) {
-    const code = program.includes('/') && existsSync(program) ? 'EACCES' : 'ENOENT';
+  const path = process.env['PATH'] ?? '/usr/bin:/bin';
+  if (which.sync(program, { path, nothrow: true }) === null) {
+    const folders = program.includes('/') ? ['.'] : path.split(':');
+    const code = folders.some((it) => existsSync(resolve(it, program))) ? 'EACCES' : 'ENOENT';
     return reportStartFailure(program, { code, message: 'it is not an executable file' });
   }
 

@@ -46,7 +46,7 @@ export const LOG = {
 
 export const BACKUP = {
   arguments: '[DIR/N]',
-  summary: 'back up a running cluster, or the node in a directory, to a single file',
+  summary: 'back up a running cluster, or the node in a directory, to the file that --out names',
   options: {
     out: ['FILE', 'the backup file to create; it must not exist; - is standard output'],
     verify: ['FILE', 'verify the checksums of this backup file instead of creating one'],

@@ -16,7 +16,7 @@ export const START = {
 } as const satisfies Syntax;
 
 export const NODE = {
-  summary: 'run a single node',
+  summary: 'run the single node that --id names',
   options: {
     id: ['N', 'the ID of this node: a configured ID, or a new one with --join'],
     join: ['LIST', 'join a running cluster through these client endpoints: tcp://HOST:PORT,…'],

@@ -1,6 +1,8 @@
+import { execFile } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
 import { DUPLICATE_SIGNAL_MS } from '../../../lib/cli/processes.ts';
 import {
@@ -284,6 +286,16 @@ test.serial('a command that cannot start stops the worker, and costs no attempt'
     t.regex(result.stderr, /^raftmq: cannot run ".+": .+\n$/);
   }
   t.like(await queue.info(), { ready: 3, running: 0, dead: 0 });
+});
+
+test.serial('a file in PATH that is not executable gives the exit code 126', async (t) => {
+  const { connection, directory } = await setUp(t);
+  writeFileSync(join(directory, 'job'), '#!/bin/sh\n', { mode: 0o644 });
+  const argv = [resolve('dist/lib/cli/main.js'), 'work', 'q', ...connection, 'job'];
+  const error = await t.throwsAsync(
+    promisify(execFile)(process.execPath, argv, { env: { PATH: directory } }),
+  );
+  t.like(error, { code: 126 });
 });
 
 test.serial('work fails if the cluster rejects the worker', async (t) => {

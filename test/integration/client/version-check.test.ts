@@ -28,12 +28,13 @@ test('below the required version, calls are not sent, and fail with the remedy',
     client.grantLease(60_000, SHORT),
     client.queue('q').info(SHORT),
     client.queue('q').publish(1, SHORT),
-    client.queue('q').idle(SHORT),
-    client.lock('l', SHORT),
     client.request('custom', {}, SHORT),
   ];
-  for (const error of await Promise.all(calls.map((call) => expectError(t, call)))) {
-    t.like(error, { code: 'NOT_READY', outcome: 'rejected' });
+  // A wait that has reached its own limit has one code, whatever has delayed it.
+  const waits = [client.queue('q').idle(SHORT), client.lock('l', SHORT)];
+  const errors = await Promise.all([...calls, ...waits].map((call) => expectError(t, call)));
+  for (const [i, error] of errors.entries()) {
+    t.like(error, { code: i < calls.length ? 'NOT_READY' : 'TIMEOUT', outcome: 'rejected' });
     t.regex(
       `${error?.message}`,
       /is at version 9, but this client needs version 10; start every member/,

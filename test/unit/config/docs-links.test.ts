@@ -33,10 +33,11 @@ test('the source, alerts and manifests name only pages and headings that exist',
   );
 });
 
-test('the index links to every page', (t) => {
-  const index = readFileSync('docs/README.md', 'utf8');
+test('the index of the manual, or that of the internals, links to every page', (t) => {
+  const isListed = (page: string, folder: string): boolean =>
+    readFileSync(`${folder}/README.md`, 'utf8').includes(`](${page.slice(folder.length + 1)})`);
   const unlisted = listFiles('docs', /\.md$/).filter(
-    (page) => !index.includes(`](${page.slice('docs/'.length)})`),
+    (page) => !isListed(page, 'docs') && !isListed(page, 'docs/internals'),
   );
-  t.deepEqual(unlisted.sort(), ['docs/README.md']);
+  t.deepEqual(unlisted, ['docs/README.md']);
 });

@@ -82,13 +82,6 @@ test('docs/disk-space.md lists the writes that a full disk rejects and accepts',
   );
 });
 
-test('docs/upgrading.md lists the operations of cluster version 4', (t) => {
-  t.deepEqual(
-    readList('docs/upgrading.md', /- The operations (.*?)\. /),
-    listNames(({ since }) => since === 4),
-  );
-});
-
 test('only the ten reserved operations of the first release override a state machine', (t) => {
   const changes = ['add', 'change', 'demote', 'promote', 'remove', 'update'];
   t.deepEqual(

@@ -10,13 +10,13 @@ const LINE_END = /\r?\n|\r/;
  * Decodes a user's text in the encoding of its byte order mark, or else as UTF-8. Invalid bytes are an
  * error. So is NUL, because UTF-16 without a mark would otherwise pass as UTF-8.
  *
- * @param linesBefore the number of lines that precede `bytes`, for the error message.
+ * @param linesBefore the number of lines that precede `bytes`. Only the first can have a mark.
  */
 export function decodeText(
   bytes: Uint8Array,
   linesBefore = 0,
 ): { readonly text: string } | Undecodable {
-  const encoding = getBOMEncoding(bytes) ?? 'utf-8';
+  const encoding = (linesBefore === 0 && getBOMEncoding(bytes)) || 'utf-8';
   let cause = { character: '\0', name: 'contains a NUL character' };
   try {
     const text = new TextDecoder(encoding, { fatal: true }).decode(bytes);
@@ -52,12 +52,12 @@ export async function* readLines(
  */
 async function* splitAfterNewlines(input: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   let pending: Uint8Array[] = [];
-  let isUtf16 = false;
+  let isUtf16: boolean | undefined;
   for await (let chunk of input) {
     for (let at = chunk.indexOf(NEWLINE); at >= 0 && !isUtf16; at = chunk.indexOf(NEWLINE)) {
       const line: Uint8Array = Buffer.concat([...pending, chunk.subarray(0, at + 1)]);
       chunk = chunk.subarray(at + 1);
-      isUtf16 = (getBOMEncoding(line) ?? 'utf-8') !== 'utf-8';
+      isUtf16 ??= (getBOMEncoding(line) ?? 'utf-8') !== 'utf-8';
       pending = isUtf16 ? [line] : [];
       if (!isUtf16) yield line;
     }

@@ -1,6 +1,6 @@
 /**
  * This folder has the rules for the log entries of earlier cluster versions. Stored logs and backups need
- * them for good: a node replays its log after a host crash, and today's rules would give another result.
+ * them permanently: a node replays its log after a host crash, and today's rules would give another result.
  * Nothing else in lib/kv knows the cluster versions.
  *
  * The version of an entry comes from the applied configuration entries and is stored in the database, so it

@@ -55,7 +55,7 @@ export function listRecoverable({
   throw new Error(`only ${recoverable.length} nodes can recover, which is not a majority`);
 }
 
-/** Starts the healthy nodes, kills the others for good, waits for a leader, and stops the clients. */
+/** Starts the healthy nodes, kills the others permanently, waits for a leader, and stops the clients. */
 export async function heal(cluster: HealedCluster): Promise<void> {
   const { sim, healthy } = cluster;
   for (const node of sim.nodes.filter((candidate) => !healthy.includes(candidate))) {

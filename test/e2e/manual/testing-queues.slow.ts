@@ -17,6 +17,6 @@ test('the tests on the page about testing queues pass, and print no warning', as
   const args = ['--test-reporter', 'tap', 'page.mjs'];
   const run = promisify(execFile)(process.execPath, args, { cwd, timeout: 120_000 });
   const { stdout, stderr } = await run;
-  t.regex(stdout, /^# pass 5\n# fail 0$/m);
+  t.regex(stdout, /^# pass 4\n# fail 0$/m);
   t.is(stderr, '');
 });

@@ -28,7 +28,7 @@ const OPERATIONS: Record<string, readonly [commits: readonly string[], prepare: 
   'a channel message': [[], (client) => () => client.channel('c').send(1)],
   'a registration': [['lease.grant', 'put'], (client) => () => client.register('r', 1)],
   'closing a client': [['session.close'], (client) => () => client.close()],
-  'a first lock': [['session.open', 'lock.join'], (_, connect) => () => connect().lock('l')],
+  'a first lock': [['session.open+lock.join'], (_, connect) => () => connect().lock('l')],
   'a lock': [['lock.join'], (client) => () => client.lock('l')],
   'a lock that outlasts a session': [
     ['lease.grant', 'put'],

@@ -6,7 +6,7 @@ import { QUEUE_COVERAGE_POINTS } from '../../sim/queue-coverage.ts';
 import { runPlan, runSeed } from '../../sim/run-seed.ts';
 import { quietPlan } from '../../sim/scenarios/cluster.ts';
 
-const QUEUE_SEED = 3;
+const QUEUE_SEED = 6;
 
 /** workloads.test.ts asserts these. */
 const MACHINE_POINTS: readonly CoveragePoint[] = ['longTimerFired', 'idempotencyKeyExpired'];

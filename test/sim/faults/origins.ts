@@ -90,9 +90,11 @@ const ORIGIN_SCENARIOS = {
 
   async 'the node list grows while the only member is down, and the two clusters meet'({
     cluster,
+    prng,
   }) {
     const { nodes, offline } = cluster.sim;
     const [first, added] = await runSingleNodeCluster(cluster);
+    if (prng.happens(0.5)) return await checkMeetingWithoutId(cluster, first, added);
     cluster.start(added);
     await cluster.checkServes(added, 0);
     await cluster.run(ELECTION_TIMEOUTS);
@@ -178,6 +180,30 @@ async function checkMinorityExits(
   }
   cluster.start(minority);
   await cluster.checkServes(nodes);
+}
+
+/** Only the initial members distinguish two clusters that meet before the second has committed an ID. */
+async function checkMeetingWithoutId(
+  cluster: OriginCluster,
+  first: SimNode,
+  added: readonly SimNode[],
+): Promise<void> {
+  const [second] = added as readonly [SimNode];
+  cluster.start(added);
+  const isRecorded = ({ id, state }: SimNode): boolean =>
+    state?.configuration.members.some((it) => it.id === id && it.incarnation !== null) === true &&
+    state.log.persisted === state.log.last.index;
+  await cluster.waitFor(() => isRecorded(second), `n${second.id} to be recorded`);
+  // Without a quorum, the second cluster cannot commit an ID.
+  const hasId = second.state?.configuration.history !== undefined;
+  for (const node of added) node.kill();
+  if (hasId) return;
+  cluster.start([first, second]);
+  await cluster.waitFor(
+    () => second.peerStatus.current.conflicts.length > 0 || cluster.sim.offline.has(second.id),
+    `n${second.id} to notice the other cluster`,
+  );
+  await cluster.checkServes([first]);
 }
 
 /** Runs node 1 as a cluster of its own and stops it. Returns that node and the unused ones. */

@@ -75,7 +75,10 @@ export class AddressBook {
   #sameBackupNodes: Map<NodeId, number> | null;
   /** The nodes whose state machine does not match this node's, by node ID. */
   readonly #otherMachineNodes = new Map<NodeId, { incarnation: number; problem: string }>();
-  /** The latest advertisements of the nodes that do not support the previous version, by node ID. */
+  /**
+   * The latest advertisements of the nodes that do not support the previous version, by node ID.
+   * An entry outlasts a link, because heartbeats still arrive without one.
+   */
   readonly #outdatedNodes = new Map<NodeId, VersionInfo>();
   /** The hellos that are waiting for their sender's cluster ID report, by node ID. */
   readonly #deferredHellos = new Map<NodeId, Hello>();

@@ -224,8 +224,7 @@ export class Handshake {
     else this.#logRejection(hello, 'ReleaseSkipped', { version, required: PREVIOUS_VERSION });
     const rejection = version < switched ? 'VersionUnsupported' : null;
     if (!isMember) return this.#trackNonMember(hello, rejection);
-    this.#addressBook.recordMemberHello(hello);
-    this.#sendRejection({ link: hello.from, hello, rejection });
+    if (this.#acceptAddress(hello)) this.#sendRejection({ link: hello.from, hello, rejection });
   }
 
   /**
@@ -283,13 +282,20 @@ export class Handshake {
     this.#trackNonMember(hello, canNotify ? 'IncarnationMismatch' : null);
   }
 
-  #onMemberHello(hello: Hello, member: Member, version: number): void {
+  /** Dials a member where its hello says. Returns false instead if the sender is a copy of the member. */
+  #acceptAddress(hello: Hello): boolean {
     if (this.#duplicates.findDuplicateProcess(hello.from) !== null) {
       this.#logRejection(hello, 'DuplicateProcess');
-      return this.#trackNonMember(hello, 'DuplicateProcess');
+      this.#trackNonMember(hello, 'DuplicateProcess');
+      return false;
     }
-    if (!this.#duplicates.checkAddress(hello, this.#openLinks.has(hello.from))) return;
+    if (!this.#duplicates.checkAddress(hello, this.#openLinks.has(hello.from))) return false;
     this.#addressBook.recordMemberHello(hello);
+    return true;
+  }
+
+  #onMemberHello(hello: Hello, member: Member, version: number): void {
+    if (!this.#acceptAddress(hello)) return;
     // A sender that remembers another incarnation of this node has stale data, possibly from an
     // earlier cluster. Do not pin it as the member.
     if (member.incarnation === null && this.#clusterIds.expectsOtherIncarnation(hello)) return;

@@ -244,6 +244,18 @@ test('a member that does not support the cluster version is rejected and not rec
   t.deepEqual([sent(), inputs], [[[2, 'VersionUnsupported']], []]);
 });
 
+test('an outdated copy of a member at another address does not take over its link', (t) => {
+  const { greet, link$, emitOutput, addressBook, sent } = setUp();
+  const members = [member(1, 11, NEW), member(2, 22, NEW)];
+  emitOutput({ role: 'leader', leader: 1, ...statusWithVersion(NEW, ...members) });
+  link$.next({ peer: 2, up: true });
+  greet(hello(2));
+  sent();
+  greet(hello(2, endpointsOf(8)), OLD);
+  t.true(addressBook.isKnownAddress(hello(2)));
+  t.deepEqual(sent(), [], 'the member gets no rejection that is meant for its copy');
+});
+
 test('a node that has skipped a release ignores its old peers, and does not make them exit', (t) => {
   const warnings: string[] = [];
   const warn = (event: string, fields = {}) => warnings.push(formatLogMessage(event, fields).text);

@@ -37,9 +37,7 @@ export function checkVersion(
       'upgrade it, or restart it with a higher clusterVersion setting';
     return { ...error, message: `${error.message}. ${hint}` };
   }
-  // No member is known to be old, so the words about releases would mislead.
-  const problem = error.message.replace(/; it is enabled once .*/, '');
-  const message = `${problem}. The leader is about to raise the version; retry shortly`;
+  const message = `${error.message}. No member is known to lack it, so retry shortly`;
   const { requiresVersion = requiredVersion } = error;
   return { ...errorReply('NOT_READY', message), requiresVersion };
 }

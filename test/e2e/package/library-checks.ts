@@ -145,7 +145,7 @@ export async function checkEntryPoints(project: Project, tarball: string): Promi
   await run('attw', tarball);
 }
 
-/** docs/internals/README.md tells the reader of an installed package that these are in a checkout. */
+/** docs/internals/README.md says that these are in a checkout, and not in the installed package. */
 const ONLY_IN_CHECKOUT = /(?:^|\/)(?:internals\/(?!README)|CONTRIBUTING\.md$)|\.png$/;
 
 /** Checks the relative links of the manual. */

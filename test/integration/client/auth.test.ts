@@ -187,7 +187,7 @@ test('a client without a key finds out whether a node that closed the handshake 
   }
 });
 
-test('a client with the right key is told to check the port, if a node keeps closing the handshake', async (t) => {
+test('the error of a client with the right key names the port, if a node keeps closing the handshake', async (t) => {
   const [node] = (await open(t, ['keyed'])) as [FakeNode];
   const strategy = new ClientAuth({ keys: file('alice') }).strategyFor(node.endpoint);
   const error = await eventually(async () => {

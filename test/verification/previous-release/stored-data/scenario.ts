@@ -14,7 +14,7 @@ export type Contents = {
   readonly duplicate: Reading;
 };
 
-/** Log time stands still while no node runs, so a TTL of 20 days never ends. */
+/** Log time stops while no node runs, so a TTL of 20 days never ends. */
 const LONG_TTL_MS = 1_728_000_000;
 /** The wall clock releases delayed jobs, so they need a time that no test will reach. */
 const NEVER = Date.UTC(2400, 0, 1);

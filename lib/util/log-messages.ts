@@ -43,7 +43,6 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
     true: 'starting raftmq {version} as a new node: no data found in {data}',
     otherwise: 'starting raftmq {version} from {data}: term {term}, last log entry {last}',
   },
-  'data.beside': `starting with an empty data directory, but found other data for this node in {path}; to use that data, stop all nodes and change the "data" setting to its parent directory`,
   'endpoints.unwritten':
     'cannot write {path}, so programs that connect through the data directory may not find this ' +
     'node until it is restarted: {reason}',

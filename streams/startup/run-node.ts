@@ -54,7 +54,6 @@ import type { OpenStateMachine } from '../../lib/server/startup/open-state-machi
 import { publishEndpoints } from '../../lib/server/startup/publish-endpoints.ts';
 import { openDataDirectory } from '../../lib/storage/data-dir/data-directory.ts';
 import { checkVersionSupported, toInitialMembers } from '../../lib/storage/data-dir/identity.ts';
-import { findMisplacedData } from '../../lib/storage/data-dir/misplaced.ts';
 import { ensureOwnKey } from '../../lib/storage/data-dir/own-key.ts';
 import { Volume } from '../../lib/storage/space/volume.ts';
 import { readFileLimit } from '../../lib/transport/connection-gate.ts';
@@ -340,15 +339,12 @@ function openAccess(
   return { keyringWatcher, record: describeAccess(options, path, ownKey) };
 }
 
-/** Logs the start, and warns if a new data directory seems to be the result of a wrong path. */
 function logStart(
-  { directory: { path: data, isNew }, identity: { cluster, node }, logger }: NodeSetup,
+  { directory: { path: data, isNew }, logger }: NodeSetup,
   { version, endpoints }: RaftContext,
   { term, last }: RaftStatus,
 ): void {
   logger.info('node.start', { version, ...endpoints, term, last, data, isNew });
-  const misplacedPath = isNew ? findMisplacedData(data, { cluster, node }) : null;
-  if (misplacedPath !== null) logger.warn('data.beside', { path: misplacedPath });
 }
 
 /** Combines the start time with a random number, as two starts can fall in the same millisecond. */

@@ -70,7 +70,7 @@ export async function openDataDirectory(
 ) {
   const paths = nodePaths(path);
   const { path: root, walPath, snapshotsPath } = paths;
-  await prepareDirectory(root);
+  await prepareDirectory(root, expected);
   const lock = heldLock ?? (await acquireLock(root));
   const release = (): void => {
     if (heldLock === undefined) releaseLock(lock);

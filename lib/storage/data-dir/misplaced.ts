@@ -4,7 +4,7 @@ import { attempt } from '../../util/attempt.ts';
 import { StorageError } from '../../util/errors.ts';
 import { IDENTITY_FILE, type Identity, parseIdentity } from './identity.ts';
 
-type NodeName = Pick<Identity, 'cluster' | 'node'>;
+export type NodeName = Pick<Identity, 'cluster' | 'node'>;
 
 /**
  * Prevents a node from starting empty because of a path mistake. It detects two cases:
@@ -32,16 +32,17 @@ export function checkNotMisplaced(root: string): void {
   );
 }
 
-/**
- * Looks next to a new data directory for existing data of the same node. That data may have been
- * moved aside on purpose, or copied one level too deep.
- */
-export function findMisplacedData(root: string, name: NodeName): string | null {
-  const candidates = listChildren(dirname(root)).map((directory) =>
-    join(directory, basename(root)),
-  );
-  return (
-    candidates.find((directory) => isNodeDirectory(directory) && belongsTo(directory, name)) ?? null
+/** Prevents a node from starting empty while its data is in a subdirectory of `DATA`, as after `cp -r`. */
+export function checkNotBesideOwnData(root: string, name: NodeName): void {
+  if (existsSync(join(root, IDENTITY_FILE))) return;
+  const found = listChildren(dirname(root))
+    .map((directory) => join(directory, basename(root)))
+    .find((directory) => isNodeDirectory(directory) && belongsTo(directory, name));
+  if (found === undefined) return;
+  throw new StorageError(
+    'FOREIGN',
+    `${root} has no node data, but ${found} has that of node ${name.node}: set the data directory to ` +
+      `${dirname(found)}, or move it out of ${dirname(root)} to start a new node`,
   );
 }
 

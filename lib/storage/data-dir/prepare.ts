@@ -5,14 +5,15 @@ import { hideDirectory } from '../../util/git-ignore.ts';
 import { checkPlatform } from '../../util/platform.ts';
 import { makeDirectory, syncDirectory, withStorageError } from '../fs/node-disk.ts';
 import { RESERVE_FILE } from '../wal/segment.ts';
-import { checkNotMisplaced } from './misplaced.ts';
+import { checkNotBesideOwnData, checkNotMisplaced, type NodeName } from './misplaced.ts';
 import { checkRestoreFinished } from './restore-marker.ts';
 
 /** Checks that a node may use the absolute path `root`, and creates it so that it can be locked. */
-export async function prepareDirectory(root: string): Promise<void> {
+export async function prepareDirectory(root: string, name?: NodeName): Promise<void> {
   checkPlatform();
   checkRestoreFinished(root);
   checkNotMisplaced(root);
+  if (name) checkNotBesideOwnData(root, name);
   await createDirectories(root, join(root, 'wal'));
   hideDirectory(root);
 }

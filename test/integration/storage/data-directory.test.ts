@@ -18,7 +18,6 @@ import {
   ensureIdentity,
   toInitialMembers,
 } from '../../../lib/storage/data-dir/identity.ts';
-import { findMisplacedData } from '../../../lib/storage/data-dir/misplaced.ts';
 import { StorageError } from '../../../lib/util/errors.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { entries, hard, openLog, seededRandom, write } from '../../unit/storage/wal-fixture.ts';
@@ -203,8 +202,11 @@ test('a node does not start empty inside another node or when its data is one le
 
   const above = temporaryDirectory(t);
   cpSync(path, join(above, 'data', '3'), { recursive: true });
-  t.is(findMisplacedData(join(above, '3'), NODE), join(above, 'data', '3'));
-  t.is(findMisplacedData(join(above, '3'), { ...NODE, cluster: 'other' }), null);
+  const beside = await failToOpen(t, join(above, '3'));
+  t.true(beside.message.includes(`set the data directory to ${join(above, 'data')},`));
+  t.false(existsSync(join(above, '3')));
+  // Several clusters may keep their data side by side.
+  await (await openDataDirectory(join(above, '3'), { ...NODE, cluster: 'other' })).close();
 });
 
 test('opening a path below a regular file fails with an error that includes the path', async (t) => {

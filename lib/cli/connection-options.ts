@@ -1,4 +1,5 @@
 import { accessSync, constants } from 'node:fs';
+import { readConfigFile } from '../../config/file.ts';
 import type { Config } from '../../config/schema.ts';
 import { hasVariable } from '../../config/sources.ts';
 import { findSecret } from '../auth/secret.ts';
@@ -40,9 +41,9 @@ export type Target = {
 };
 
 /**
- * Finds the nodes to connect to: `--endpoints`, then `RAFTMQ_ENDPOINTS` (client port only), then the
- * nodes that run in the directory of `--data`, then the configured nodes. `--event-endpoints` replaces
- * their events ports.
+ * Finds the nodes to connect to: `--endpoints`, then the nodes that run in the directory of `--data`, then
+ * the configured nodes. `RAFTMQ_ENDPOINTS` (client port only) applies unless the command line names nodes.
+ * `--event-endpoints` replaces their events ports.
  */
 export function resolveTarget(args: ConnectionArgs, port: 'client' | 'events' = 'client'): Target {
   const eventEndpoints = listEventEndpoints(args);
@@ -89,15 +90,11 @@ export function selectCredentials(own: Credentials, node?: RunningNodeInfo): Cre
 
 /** Returns the endpoints that the user has listed, or null if there is no list. */
 export function listEndpoints(
-  { options, settings }: ConnectionArgs,
+  args: ConnectionArgs,
   port: 'client' | 'events' = 'client',
 ): readonly string[] | null {
-  const list = options.endpoints ?? (port === 'client' ? endpointsFromEnvironment() : undefined);
+  const list = args.options.endpoints ?? (port === 'client' ? findVariable(args) : undefined);
   if (list === undefined) return null;
-  // A script that has both must keep its cluster, but a user who forgot the variable must notice.
-  if (options.endpoints === undefined && settings['data'] !== undefined) {
-    warn(`raftmq: using RAFTMQ_ENDPOINTS (${list}); to connect through --data, unset it`);
-  }
   return checkEndpoints(list.split(',').map((endpoint) => endpoint.trim()));
 }
 
@@ -111,12 +108,16 @@ function listEventEndpoints({ options }: ConnectionArgs): readonly string[] | un
 }
 
 /** Returns true if `--endpoints` or `RAFTMQ_ENDPOINTS` names the nodes. */
-export function hasEndpoints({ options }: ConnectionArgs): boolean {
-  return (options.endpoints ?? endpointsFromEnvironment()) !== undefined;
+export function hasEndpoints(args: ConnectionArgs): boolean {
+  return (args.options.endpoints ?? findVariable(args)) !== undefined;
 }
 
-function endpointsFromEnvironment(): string | undefined {
-  return process.env['RAFTMQ_ENDPOINTS'] || undefined;
+/** Returns `RAFTMQ_ENDPOINTS`, unless the command line names the nodes, which may be another cluster. */
+function findVariable({ settings, configFile }: ConnectionArgs): string | undefined {
+  const { RAFTMQ_ENDPOINTS: list, RAFTMQ_CONFIG: defaultFile } = process.env;
+  if (!list || 'data' in settings || 'nodes' in settings) return undefined;
+  const hasFile = configFile !== null && configFile !== defaultFile;
+  return hasFile && 'nodes' in readConfigFile(configFile) ? undefined : list;
 }
 
 /** Returns the target's advice if `code` says that no node was reachable, and otherwise ''. */

@@ -1,4 +1,4 @@
-import { chmodSync, mkdirSync } from 'node:fs';
+import { chmodSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { addClient, createClusterKeys } from '../../../lib/auth/edit-keys.ts';
@@ -100,22 +100,31 @@ test.serial("--keys replaces the node's key, and DIR/N works like DIR", async (t
   t.regex((await command('put', 'raw', '2', ...options).finish()).stderr, /UNAUTHORIZED/);
 });
 
-test.serial('listed nodes are reached as before, although --data is given', async (t) => {
-  const { config } = await startInProcessCluster(t, 1);
-  const endpoint = `${config.nodes[0]?.client}`;
-  const nodes = JSON.stringify(config.nodes);
-  const status = async (...options: string[]) => {
-    const { stdout, stderr } = await command('status', '--json', ...options).finish();
-    return [JSON.parse(stdout).cluster, stderr];
-  };
-  t.deepEqual(await status('--data', data, '--endpoints', endpoint), ['local', '']);
-  t.deepEqual(await status('--data', join(root, 'missing'), '--nodes', nodes), ['local', '']);
-  t.deepEqual(await status('--data', data, '--nodes', nodes), ['mailer', '']);
+test.serial(
+  'a command prefers --endpoints to --data, and any flag to RAFTMQ_ENDPOINTS',
+  async (t) => {
+    const { config } = await startInProcessCluster(t, 1);
+    const endpoint = `${config.nodes[0]?.client}`;
+    const nodes = JSON.stringify(config.nodes);
+    const status = async (...options: string[]) => {
+      const { stdout, stderr } = await command('status', '--json', ...options).finish();
+      return [JSON.parse(stdout).cluster, stderr];
+    };
+    t.deepEqual(await status('--data', data, '--endpoints', endpoint), ['local', '']);
+    t.deepEqual(await status('--data', join(root, 'missing'), '--nodes', nodes), ['local', '']);
+    t.deepEqual(await status('--data', data, '--nodes', nodes), ['mailer', '']);
 
-  process.env['RAFTMQ_ENDPOINTS'] = endpoint;
-  t.teardown(() => delete process.env['RAFTMQ_ENDPOINTS']);
-  t.deepEqual(await status('--data', data), [
-    'local',
-    `raftmq: using RAFTMQ_ENDPOINTS (${endpoint}); to connect through --data, unset it\n`,
-  ]);
-});
+    process.env['RAFTMQ_ENDPOINTS'] = endpoint;
+    t.teardown(() => delete process.env['RAFTMQ_ENDPOINTS']);
+    t.deepEqual(await status(), ['local', '']);
+    t.deepEqual(await status('--data', data), ['mailer', '']);
+
+    const [withNodes, without] = [join(root, 'nodes.json'), join(root, 'other.json')];
+    writeFileSync(withNodes, JSON.stringify({ nodes: config.nodes }));
+    writeFileSync(without, '{}');
+    t.deepEqual(await status('--config', without), ['local', '']);
+    process.env['RAFTMQ_ENDPOINTS'] = 'tcp://127.0.0.1:1';
+    t.deepEqual(await status('--config', withNodes), ['local', '']);
+    t.deepEqual(await status('--nodes', nodes), ['local', '']);
+  },
+);

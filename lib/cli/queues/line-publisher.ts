@@ -1,7 +1,9 @@
+import { hash } from 'node:crypto';
 import { type Arguments, type Client, RaftmqError } from '../../client/client.ts';
 import { policyOf } from '../../client/common/error-policy.ts';
 import { TXN_ITEMS_MAX } from '../../protocol/client/arguments.ts';
 import { JOBS_PER_OPERATION_MAX } from '../../protocol/client/queue-operations.ts';
+import { pack } from '../../protocol/msgpack/encode.ts';
 import { describeProgress, type LineSink } from '../input/forward-lines.ts';
 import type { Line } from '../input/line-batches.ts';
 import { SkippedLines } from './skipped-lines.ts';
@@ -11,6 +13,9 @@ export type PublishSpec = Arguments & {
   readonly queue: string;
   readonly once?: string | undefined;
 };
+
+/** It keeps 72 bits. Two lines with one digest would still get different names. */
+const DIGEST_LENGTH = 12;
 
 type Published = { readonly ids: number[]; readonly added?: boolean };
 
@@ -27,6 +32,9 @@ export class LinePublisher implements LineSink {
   readonly #client: Client;
   readonly #spec: PublishSpec;
   readonly #onPublished: OnPublished;
+  /** The number of lines so far with each digest. */
+  readonly #counts = new Map<string, number>();
+  readonly #names = new WeakMap<Line, string>();
   #lastPublished = 0;
   /** The last line of a request whose outcome is not known. */
   #lastUncertain: number | null = null;
@@ -66,6 +74,20 @@ export class LinePublisher implements LineSink {
       : progress;
   }
 
+  /**
+   * Names a line by its value, and by how many earlier lines have that value. A repeated command then
+   * recognizes it wherever it is in the input.
+   */
+  #identify(line: Line): string {
+    // A line of a rejected batch is sent again, under the same name.
+    return this.#names.getOrInsertComputed(line, () => {
+      const digest = hash('sha256', pack(line.value), 'base64url').slice(0, DIGEST_LENGTH);
+      const count = (this.#counts.get(digest) ?? 0) + 1;
+      this.#counts.set(digest, count);
+      return `${digest}/${count}`;
+    });
+  }
+
   async #request(lines: readonly Line[]): Promise<readonly number[]> {
     const { once, ...common } = this.#spec;
     const send = (op: string, args: Arguments) => this.#client.request(op, args, { builtIn: true });
@@ -73,9 +95,9 @@ export class LinePublisher implements LineSink {
       const values = lines.map(({ value }) => value);
       return (await send('queue.publish', { ...common, values }))['ids'] as number[];
     }
-    // A key for each line makes the result independent of how a repeated run divides the input.
-    const then = lines.map(({ number, value }) => {
-      return { op: 'queue.publish', ...common, values: [value], once: `${once}/${number}` };
+    const then = lines.map((line) => {
+      const key = `${once}/${this.#identify(line)}`;
+      return { op: 'queue.publish', ...common, values: [line.value], once: key };
     });
     const results = (await send('txn', { then }))['results'] as readonly Published[];
     for (const [i, { number }] of lines.entries()) {

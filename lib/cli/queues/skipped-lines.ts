@@ -19,8 +19,7 @@ export class SkippedLines {
     if (this.#count === 0) return;
     warn(
       `raftmq: skipped ${plural(this.#count, 'line')} (${describeLines(this.#first, this.#last)}), ` +
-        'because an earlier command with this --once key has published the same line numbers; ' +
-        'values are not compared, so publish inserted or changed lines with another key',
+        'which an earlier command with this --once key has published',
     );
     this.#count = 0;
   }

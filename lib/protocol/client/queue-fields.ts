@@ -184,7 +184,7 @@ export const JOB_OPTIONS = {
   once: {
     ...KEY,
     flag: ['once', 'KEY'],
-    help: 'add no job if KEY was used in the last 24 hours; line N has the key KEY/N',
+    help: 'add no job if KEY was used in the last 24 hours; a piped line is recognized by its value',
   },
   unique: {
     ...KEY,

@@ -122,12 +122,18 @@ test.serial('publish --once reports the lines that it skips, and nothing else', 
   t.like(first, { code: 0, stderr: '' });
   const repeated = await run('publish skips --once k', 'a\n\nc\n\ne');
   t.like(repeated, { code: 0, stdout: first.stdout });
-  t.regex(repeated.stderr, /^raftmq: skipped 3 lines \(lines 1 to 5\), .*another key\n$/);
+  t.regex(repeated.stderr, /^raftmq: skipped 3 lines \(lines 1 to 5\), .*has published\n$/);
   const { stderr } = await run('publish skips --once k', 'a\nb\nc\n\ne\nf');
   t.deepEqual(stderr.match(/\(.*\)/g), ['(line 1)', '(lines 3 to 5)']);
   t.deepEqual(await takeValues('skips'), ['a', 'c', 'e', 'b', 'f']);
   // Several hosts run this from cron, which would report any message.
   for (const host of [1, 2]) t.is((await run(`publish skips ${host} --once daily`)).stderr, '');
+});
+
+test.serial('publish --once adds each missing line, wherever it is in the input', async (t) => {
+  await run('publish moved --once k', 'a\nc\nc\n1');
+  t.is((await run('publish moved --once k', 'c\n"1"\nb\nc\n1\nc\na')).code, 0);
+  t.deepEqual(await takeValues('moved'), ['a', 'c', 'c', 1, '1', 'b', 'c']);
 });
 
 test.serial('publish and send warn about plain text among JSON lines', async (t) => {

@@ -1,10 +1,11 @@
 import { isUtf8 } from 'node:buffer';
 import { createHmac } from 'node:crypto';
+import type { Result } from '../../client/client.ts';
 import { KEY_BYTES_MAX } from '../../protocol/client/arguments.ts';
 import { isReadOnly } from '../../protocol/client/operations.ts';
 import { isObject } from '../../protocol/msgpack/decode.ts';
 import type { Call } from '../call.ts';
-import { throwBadRequest } from '../errors.ts';
+import { rejection, throwBadRequest } from '../errors.ts';
 
 /** The IETF draft defines the header as a string of RFC 8941, but most callers omit the quotes. */
 const QUOTED = /^"((?:[^"\\]|\\["\\])*)"$/;
@@ -30,6 +31,20 @@ export function applyIdempotencyKey(call: Call, op: string, fields: unknown): un
   // Another token cannot compute this key, so it cannot occupy it with an explicit `once` either.
   const hmac = createHmac('sha256', call.token.leaseKey).update(`once/${parseKey(header)}`);
   return { ...fields, once: `http/${hmac.digest().toString('base64url', 0, 16)}` };
+}
+
+/**
+ * Returns the result of a publish.
+ *
+ * @throws {HttpError} if it is no retry of the request that has used its `Idempotency-Key`.
+ */
+export function checkIsRetry(call: Call, result: Result): Result {
+  const { differs, ids } = result;
+  if (!differs || call.responder.request.headers['idempotency-key'] === undefined) return result;
+  const message =
+    `this Idempotency-Key has published job ${(ids as readonly number[])[0]} with another value; ` +
+    'repeat a request with the same body, and give each new job a new key';
+  throw rejection('BAD_REQUEST', message, 422);
 }
 
 function parseKey(header: string): string {

@@ -8,6 +8,7 @@ import type { Call } from '../call.ts';
 import { throwBadRequest } from '../errors.ts';
 import { asUpkeep, type Operation, OUTSIDE_SESSION } from '../operation.ts';
 import type { Services } from './context.ts';
+import { checkIsRetry } from './idempotency-key.ts';
 import { acknowledgeWithResults } from './job-results.ts';
 
 /** Sends the operation of a caller to the cluster. */
@@ -17,6 +18,7 @@ export async function relay(services: Services, call: Call, operation: Operation
   const send = (fields: Arguments): Promise<Result> =>
     services.client.request(op, fields, isUpkeep(call, operation) ? asUpkeep(options) : options);
   if (op === 'queue.ack' && args['results']) return await acknowledgeWithResults(send, args);
+  if (op === 'queue.publish') return checkIsRetry(call, await send(args));
   try {
     return await send(op === 'lease.keep' ? { ...args, ...OUTSIDE_SESSION } : args);
   } catch (error) {

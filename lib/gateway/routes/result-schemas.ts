@@ -101,6 +101,7 @@ const STEP_RESULTS = {
       ...listOf(INTEGER),
       description: 'The positions in keys that have found an earlier job.',
     },
+    'differs?': { ...FLAG, description: 'The once key was used for other values.' },
     index: INTEGER,
   },
   'queue.ack': { ...SETTLED, 'unstored?': listOf(INTEGER) },

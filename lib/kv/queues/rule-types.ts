@@ -35,6 +35,8 @@ export type Rules<Database extends { readonly queues: unknown }> = {
   readonly labelsKeys: boolean;
   /** Whether deleting a queue removes its deduplication keys. */
   readonly removesOnceKeys: boolean;
+  /** Whether a deduplication key is stored with the checksum of its values. */
+  readonly comparesOnceValues: boolean;
   /** Sets the fields of a job that belong to its current run (current-run.ts). */
   updateRun(job: Job, changes: Partial<Extras>): void;
   storeRetryReason(database: Database, queue: Queue, job: Job, reason: string | null): void;

@@ -16,6 +16,7 @@ export const CURRENT_RULES: Omit<QueueRules, 'continueUpgrades' | 'findUpgradeEr
   indexesRepeatingJobs: true,
   labelsKeys: true,
   removesOnceKeys: true,
+  comparesOnceValues: true,
   updateRun: setExtras,
   storeRetryReason: ({ queues }, queue, job, reason) => queues.reasons.set(queue, job, reason),
   eraseValues: ({ queues }, jobs) => queues.values.erase(jobs),

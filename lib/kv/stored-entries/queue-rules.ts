@@ -13,10 +13,12 @@ import { VERSION_7 } from './queues-version-7.ts';
 import { VERSION_8 } from './queues-version-8.ts';
 import { VERSION_9 } from './queues-version-9.ts';
 import { VERSION_10 } from './queues-version-10.ts';
+import { VERSION_11 } from './queues-version-11.ts';
 import { listOlderRepeatingJobs } from './repeating-upgrade.ts';
 
 /** Each set of rules with a feature of its version, the newest first. */
 const RULES_BY_FEATURE: readonly (readonly [Feature, QueueRules])[] = [
+  ['onceChecksums', VERSION_11],
   ['jobLabels', VERSION_10],
   ['queueLimits', VERSION_9],
   ['deliveries', VERSION_8],

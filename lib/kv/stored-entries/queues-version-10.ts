@@ -1,30 +1,5 @@
-import { errorReply } from '../../protocol/client/request.ts';
-import { DEADLINES_PER_ENTRY, ROWS_PER_ENTRY } from '../queues/cleanup/cleanup.ts';
-import { CURRENT_RULES } from '../queues/rules.ts';
 import type { QueueRules } from '../queues/store.ts';
-import { indexOlderJobs } from './location-upgrade.ts';
-import { listOlderRepeatingJobs } from './repeating-upgrade.ts';
+import { VERSION_11 } from './queues-version-11.ts';
 
-const UPGRADING = errorReply(
-  'NOT_READY',
-  'the cluster is still indexing the jobs from before its upgrade; retry shortly',
-);
-
-const NEEDS_LOCATIONS = ['queue.get', 'queue.remove', 'queue.promote', 'queue.result'];
-
-/** Cluster version 10 has the current rules. It may still have to index the jobs of earlier versions. */
-export const VERSION_10: QueueRules = {
-  ...CURRENT_RULES,
-
-  continueUpgrades(queues) {
-    const { counters } = queues.catalog;
-    if (counters.isUpgrading === 1) indexOlderJobs(queues, ROWS_PER_ENTRY);
-    if (counters.unlistedFrom > 0) listOlderRepeatingJobs(queues, DEADLINES_PER_ENTRY);
-  },
-
-  findUpgradeError({ catalog: { counters } }, { op, repeating }) {
-    if (counters.isUpgrading === 1 && NEEDS_LOCATIONS.includes(op)) return UPGRADING;
-    if (counters.unlistedFrom === 0) return null;
-    return (op === 'queue.jobs' ? repeating : op === 'queue.purge') ? UPGRADING : null;
-  },
-};
+/** Cluster version 10 does not record which values a `once` key was used for. */
+export const VERSION_10: QueueRules = { ...VERSION_11, comparesOnceValues: false };

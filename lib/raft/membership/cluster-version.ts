@@ -106,6 +106,8 @@ export const FEATURES = {
   jobGroups: 10,
   /** Queues have `deadLetterQueue` (see lib/kv/queues/dead-letters/notices.ts). */
   deadLetterQueues: 10,
+  /** A publish reports whether its `once` key was used for other values (see lib/kv/queues/tables/once-keys.ts). */
+  onceChecksums: 11,
 } as const satisfies Record<string, number>;
 
 export type Feature = keyof typeof FEATURES;

@@ -195,6 +195,24 @@ test('no write ignores Idempotency-Key', async (t) => {
   t.like(await root.ok('get', { key: 'a' }, options), { found: false });
 });
 
+test('an Idempotency-Key with another value gets 422 on both routes, and once does not', async (t) => {
+  const { root } = await startGateway(t);
+  const options = { headers: { 'Idempotency-Key': 'k' } };
+  const { id } = await root.ok('queues/q/jobs', { to: 'ada' }, options);
+  await root.ok('queue.purge', { queue: 'q' });
+  for (const [path, body] of [
+    ['queues/q/jobs', { to: 'bob' }],
+    ['queue.publish', { queue: 'q', values: [{ to: 'ada' }, { to: 'bob' }] }],
+  ] as const) {
+    const { status, json } = await root.call(path, body, options);
+    t.deepEqual([status, json.outcome], [422, 'rejected']);
+    t.regex(json.message, new RegExp(`published job ${id} with another value`));
+  }
+  t.deepEqual(await root.ok('queues/q/jobs', { to: 'ada' }, options), { id, added: false });
+  await root.ok('queues/q/jobs?once=minute-7', 1);
+  t.like(await root.ok('queues/q/jobs?once=minute-7', 2), { added: false });
+});
+
 test('the error for a missing lease asks for a string', async (t) => {
   const { root } = await startGateway(t);
   t.regex((await root.call('queue.take', { queue: 'q' })).json.message, /pass the string/);

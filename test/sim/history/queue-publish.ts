@@ -47,7 +47,11 @@ export function publish(state: ModelState, queue: ModelQueue, request: QueueRequ
   const toResult = (ids: readonly number[], added: boolean): ReplyFields =>
     hasFeature(state.version, 'jobControl') ? { ids, added } : { ids };
   const earlier = once === undefined ? undefined : queue.onceKeys.get(once);
-  if (earlier && earlier.expiresAt > state.now) return toResult(earlier.ids, false);
+  const values = hasFeature(state.version, 'onceChecksums') ? request.values : null;
+  if (earlier && earlier.expiresAt > state.now) {
+    const differs = earlier.values !== null && !pack(earlier.values).equals(pack(values));
+    return { ...toResult(earlier.ids, false), ...(differs && { differs }) };
+  }
   const wallMs = estimateWallClock(state);
   if ((at !== undefined || repeat) && wallMs === null) return { ok: false, code: 'NOT_READY' };
   const delayMs = request.delay ?? (at === undefined ? 0 : Math.max(0, at - Number(wallMs)));
@@ -68,7 +72,7 @@ export function publish(state: ModelState, queue: ModelQueue, request: QueueRequ
     ? [found.id]
     : contents.map((it, i) => addJob(state, queue, it, findLabels(request, i), due));
   const expiresAt = timeAfter(state.now, window);
-  if (once !== undefined) queue.onceKeys.set(once, { ids, expiresAt });
+  if (once !== undefined) queue.onceKeys.set(once, { ids, expiresAt, values });
   return toResult(ids, !found);
 }
 

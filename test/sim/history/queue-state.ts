@@ -106,7 +106,10 @@ export type CompletedRecord = {
 
 export type ModelQueue = {
   readonly jobs: Map<number, ModelJob>;
-  readonly onceKeys: Map<string, { readonly ids: readonly number[]; readonly expiresAt: number }>;
+  readonly onceKeys: Map<
+    string,
+    { readonly ids: readonly number[]; readonly expiresAt: number; readonly values: unknown }
+  >;
   /** In the order of their acknowledgements. */
   completed: readonly CompletedRecord[];
   /** The records of the last acknowledgement, which a caller that waits sees even if they are not kept. */

@@ -3,6 +3,7 @@
 import type { Key, ParsedOperation } from '../../../protocol/client/operations.ts';
 import type { ErrorReply } from '../../../protocol/client/request.ts';
 import type { Raw } from '../../../protocol/msgpack/raw.ts';
+import { checksum } from '../../../util/checksum.ts';
 import { groupedJobReplaced, queueFull, wallClockUnknown } from '../../stored-errors.ts';
 import { groupOf } from '../job.ts';
 import type { Label } from '../labels.ts';
@@ -30,6 +31,8 @@ type Published = {
   readonly added?: boolean;
   /** The positions in `keys` that have found an earlier job, if any have. */
   readonly existing?: readonly number[];
+  /** Set if the `once` key was used for other values. */
+  readonly differs?: true;
 };
 
 /** Adds all the jobs or none. */
@@ -39,7 +42,11 @@ export function publish(database: QueueDatabase, command: Publish): Published | 
   const { catalog, onceKeys } = queues;
   const existing = catalog.find(name);
   const earlier = existing && once && onceKeys.find(existing.id, once.bytes);
-  if (earlier) return toResult(queues, earlier, false);
+  const sum = once && queues.rules.comparesOnceValues ? sumValues(values) : null;
+  if (earlier) {
+    const result = toResult(queues, earlier, false);
+    return (earlier.checksum ?? sum) === sum ? result : { ...result, differs: true };
+  }
   const creationError = existing === null && findCreationError(catalog, command);
   if (creationError) return creationError;
   if (lacksWallClock(queues, command)) return wallClockUnknown();
@@ -68,10 +75,15 @@ export function publish(database: QueueDatabase, command: Publish): Published | 
   trimCompleted(database, queue, count + TRIM_SLACK);
   if (once) {
     const expiresAt = timeAfter(now, command.window ?? ONCE_WINDOW_MS);
-    onceKeys.add(queue.id, once.bytes, ids, expiresAt, queues.rules.removesOnceKeys);
+    const record = { ...ids, checksum: sum };
+    onceKeys.add(queue.id, once.bytes, record, expiresAt, queues.rules.removesOnceKeys);
   }
   queues.touch(queue);
   return toResult(queues, ids, holder === null);
+}
+
+function sumValues(values: readonly Raw[]): number {
+  return values.reduce((sum, { bytes }) => checksum(bytes, sum), 0);
 }
 
 /** Adds the jobs whose keys are free. Of several with the same key, it adds the first. */

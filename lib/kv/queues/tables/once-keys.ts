@@ -9,16 +9,21 @@ export const ONCE_WINDOW_MS = 24 * 60 * 60 * 1000;
 /** The consecutive IDs that a publish created. */
 export type IdRange = { readonly first: number; readonly count: number };
 
+/** The publish that has used a key. `checksum` is that of its values, if it was recorded. */
+export type OnceRecord = IdRange & { readonly checksum: number | null };
+
 const EXPIRY_AT = 2 * U48_BYTES;
+const CHECKSUM_AT = 3 * U48_BYTES;
 
 /**
  * The deduplication keys of publishes (`once`):
  *
- *     once          u48 queue ID    key                ─►  u48 first ID    u48 count    [u48 log time]
+ *     once          u48 queue ID    key                ─►  u48 first ID    u48 count    [u48 log time    [u48 checksum]]
  *     onceExpiry    u48 log time    u48 queue ID    key
  *
  * Since cluster version 6, the first row has the log time of the second, so that deleting a queue can
  * remove both. An older key of a deleted queue can no longer be found, and expires like the others.
+ * Since version 11, it also has the checksum, which distinguishes a retry from another use of the key.
  */
 export class OnceKeys {
   readonly #table: SummedTable;
@@ -34,20 +39,23 @@ export class OnceKeys {
     else this.next = next;
   }
 
-  find(queueId: number, key: Uint8Array): IdRange | null {
+  find(queueId: number, key: Uint8Array): OnceRecord | null {
     const row = this.#table.get(rowKey('once', [queueId], key));
-    return row && { first: readU48BE(row, 0), count: readU48BE(row, U48_BYTES) };
+    if (row === null) return null;
+    const checksum = row.length > CHECKSUM_AT ? readU48BE(row, CHECKSUM_AT) : null;
+    return { first: readU48BE(row, 0), count: readU48BE(row, U48_BYTES), checksum };
   }
 
   /** @param isRemovable Whether cluster version 6 is enabled. */
   add(
     queueId: number,
     key: Uint8Array,
-    { first, count }: IdRange,
+    { first, count, checksum }: OnceRecord,
     expiresAt: number,
     isRemovable: boolean,
   ): void {
     const fields = isRemovable ? [first, count, expiresAt] : [first, count];
+    if (checksum !== null) fields.push(checksum);
     this.#table.put(rowKey('once', [queueId], key), u48s(fields));
     this.#table.put(rowKey('onceExpiry', [expiresAt, queueId], key), PRESENT);
     this.#addBytes(queueId, key.length);

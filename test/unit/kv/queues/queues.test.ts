@@ -87,6 +87,17 @@ test('a once key returns the first IDs for 24 hours, even when the queue is full
   t.deepEqual(driver.run('publish', { values: [3], once: 'k' }).ids, [4]);
 });
 
+test('a once key reports other values, unless it is from before cluster version 11', (t) => {
+  const driver = new QueueDriver(enableVersion(createMemoryStateMachine(), 10));
+  const differs = (once: string, ...values: unknown[]) =>
+    driver.run('publish', { values, once })['differs'];
+  t.deepEqual([differs('old', 1), differs('old', 2)], [undefined, undefined]);
+  enableVersion(driver.machine, 11);
+  t.is(differs('old', 2), undefined);
+  t.deepEqual([differs('new', 1, 2), differs('new', 1, 2)], [undefined, undefined]);
+  t.deepEqual([differs('new', 2, 1), differs('new', 1)], [true, true]);
+});
+
 test('the backoff doubles with each attempt, and the last attempt makes a dead letter', (t) => {
   const { driver, machine, lease } = setUp(['a']);
   driver.run('configure', { maxAttempts: 3 });

@@ -1,7 +1,7 @@
 import type { Table } from '../../../../lib/kv/engine/store.ts';
 import type { Queue } from '../../../../lib/kv/queues/queue.ts';
 import type { ListRow } from '../../../../lib/kv/queues/tables/job-lists.ts';
-import type { IdRange } from '../../../../lib/kv/queues/tables/once-keys.ts';
+import type { OnceRecord } from '../../../../lib/kv/queues/tables/once-keys.ts';
 import { ROW_KINDS } from '../../../../lib/kv/queues/tables/rows.ts';
 import type { Bookkeeping } from '../../../../lib/machine/replicated.ts';
 import { patch, replace } from '../inject.ts';
@@ -183,7 +183,7 @@ export const EXPIRY = {
           override add(
             queueId: number,
             key: Uint8Array,
-            ids: IdRange,
+            ids: OnceRecord,
             expiresAt: number,
             isRemovable: boolean,
           ): void {

@@ -97,9 +97,6 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
       'cannot record the options of the node in {path}, so give the same ones to every process ' +
       'that shares it: {reason}',
   },
-  'data.temporary':
-    'the data directory {path} is inside {inside}, which the next build or installation deletes; ' +
-    'move it, and set data to an absolute path outside the application',
   'stop.unreleased':
     'stopping although the cluster has not confirmed the end of {leases} of the leases of this ' +
     'process; their locks, jobs and keys may stay taken until their ttlMs has passed',

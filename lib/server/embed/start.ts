@@ -1,5 +1,5 @@
 import { existsSync, realpathSync } from 'node:fs';
-import { join, resolve, sep } from 'node:path';
+import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import {
   createLockedError,
@@ -17,8 +17,6 @@ import { recordOptions } from './options-file.ts';
 import { connectWhenRunning, type NodeConnection } from './own-client.ts';
 import { shareNode } from './share.ts';
 
-/** A build or an installation deletes these directories with everything in them. */
-const BUILD_DIRECTORIES = ['.next', 'node_modules'];
 /** The time for the previous process of a reloaded application to finish its graceful shutdown. */
 const LOCK_TIMEOUT_MS = 10_000;
 /** A node of the same application is either stopping already, or will never be stopped. */
@@ -43,7 +41,6 @@ export async function startEmbedded(
   checkAccess(options);
   await checkNotBesideData(options);
   if (!existsSync(path)) await prepareDirectory(path);
-  warnIfTemporary(realpathSync(path), options);
   // 2. Take the lock, which decides who runs the node. 3. Run it. 4. Connect a client to it.
   const connection = options.shared
     ? await share(options, run)
@@ -65,11 +62,6 @@ async function runAlone(path: string, options: EmbeddedOptions, run: RunNode): P
   // A script with `shared` can also take over from a service without it.
   if (shared === false) await recordOptions(path, given, logger);
   return node;
-}
-
-function warnIfTemporary(path: string, { logger }: EmbeddedOptions): void {
-  const inside = path.split(sep).find((name) => BUILD_DIRECTORIES.includes(name));
-  if (inside !== undefined) logger.warn('data.temporary', { path, inside });
 }
 
 /**

@@ -1,19 +1,24 @@
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
-import { basename, dirname, join } from 'node:path';
+import { existsSync, readdirSync, readFileSync, realpathSync } from 'node:fs';
+import { basename, dirname, join, sep } from 'node:path';
 import { attempt } from '../../util/attempt.ts';
-import { StorageError } from '../../util/errors.ts';
+import { ConfigError, StorageError } from '../../util/errors.ts';
 import { IDENTITY_FILE, type Identity, parseIdentity } from './identity.ts';
 
 export type NodeName = Pick<Identity, 'cluster' | 'node'>;
 
+/** A package manager, or the build of Next.js, Nuxt or SvelteKit, deletes these with everything in them. */
+const BUILD_DIRECTORIES = ['node_modules', '.next', '.nuxt', '.output', '.svelte-kit'];
+
 /**
- * Prevents a node from starting empty because of a path mistake. It detects two cases:
+ * Prevents a node from starting empty because of a path mistake. It detects three cases:
+ * - `root` is inside a directory that the next build or installation deletes.
  * - `root` is inside another node's directory, because `DATA/N` was configured instead of `DATA`.
  * - The node's data is one level too deep inside `root`, which is what `cp -r` and `rsync` produce
  *   when the target directory already exists.
  */
 export function checkNotMisplaced(root: string): void {
   if (existsSync(join(root, IDENTITY_FILE))) return;
+  checkNotInBuild(root);
   const data = dirname(root);
   for (const ancestor of [data, dirname(data)]) {
     if (!isNodeDirectory(ancestor)) continue;
@@ -30,6 +35,23 @@ export function checkNotMisplaced(root: string): void {
     `${root} has no node data, but its subdirectory ${nested} does: move those files up to ` +
       `${root}, or move them elsewhere to start a new node`,
   );
+}
+
+function checkNotInBuild(root: string): void {
+  const path = resolveLinks(root);
+  const inside = path.split(sep).find((name) => BUILD_DIRECTORIES.includes(name));
+  if (inside === undefined) return;
+  throw new ConfigError([
+    `cannot create a node in ${path}: the next build or installation deletes ${inside} with all ` +
+      'its contents; set data to an absolute path outside the application',
+  ]);
+}
+
+/** Resolves the links in a path whose last parts may not exist yet. */
+function resolveLinks(path: string): string {
+  const parent = dirname(path);
+  if (parent === path) return path;
+  return attempt(() => realpathSync(path)) ?? join(resolveLinks(parent), basename(path));
 }
 
 /** Prevents a node from starting empty while its data is in a subdirectory of `DATA`, as after `cp -r`. */

@@ -2,8 +2,11 @@ import {
   closeSync,
   cpSync,
   existsSync,
+  mkdirSync,
   openSync,
+  readdirSync,
   readFileSync,
+  renameSync,
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
@@ -333,4 +336,23 @@ test('the directory opens after a crash at any point of a format upgrade', async
     outcomes.add(`${isChanged} ${identity.version}`);
   });
   t.true(outcomes.has('false 1') && outcomes.has('true 2'), [...outcomes].join());
+});
+
+test('a node is not created where a build deletes it, but existing data there opens', async (t) => {
+  const top = temporaryDirectory(t);
+  mkdirSync(join(top, '.next'));
+  symlinkSync(join(top, '.next'), join(top, 'link'));
+  for (const data of ['.next/standalone/data', 'node_modules/.cache', 'link/data']) {
+    const opening = openDataDirectory(join(top, data, '1'), NODE);
+    await t.throwsAsync(opening, { name: 'ConfigError', message: /set data to an absolute path/ });
+  }
+  t.deepEqual([readdirSync(top), readdirSync(join(top, '.next'))], [['.next', 'link'], []]);
+
+  await (await openDataDirectory(join(top, 'app.next', '1'), NODE)).close();
+  symlinkSync(join(top, 'app.next'), join(top, '.next', 'outside'));
+  await (await openDataDirectory(join(top, '.next', 'outside', '2'), { ...NODE, node: 2 })).close();
+  renameSync(join(top, 'app.next'), join(top, 'node_modules'));
+  const existing = await openDataDirectory(join(top, 'node_modules', '1'), NODE);
+  t.false(existing.isNew);
+  await existing.close();
 });

@@ -1,10 +1,12 @@
 import { existsSync } from 'node:fs';
 import { mkdir } from 'node:fs/promises';
-import { join } from 'node:path';
-import type { Index } from '../raft/types.ts';
+import { dirname, join } from 'node:path';
+import type { EntryId, Index } from '../raft/types.ts';
 import { readOnlyDisk, removeFile, withStorageError } from '../storage/fs/node-disk.ts';
+import { LOST_ENTRIES_ADVICE } from '../storage/recover-node.ts';
 import { StorageError } from '../util/errors.ts';
 import { FILE_NAME, LmdbDatabaseFile, type SpaceOptions } from './lmdb/database-file.ts';
+import { readAppliedEntry } from './lmdb/file-contents.ts';
 import { type PageCacheId, readPageCacheId } from './lmdb/page-cache.ts';
 import {
   DAMAGE_NAME,
@@ -34,8 +36,8 @@ export type OpenedDatabase = {
 };
 
 /**
- * Opens the key-value database on disk. The database is derived from the log, so it can always be
- * rebuilt.
+ * Opens the key-value database on disk. The database is derived from a snapshot and the log, so it
+ * can be rebuilt.
  *
  * LMDB does not sync its transactions, because that costs a tenth of the throughput and blocks the
  * event loop. The file therefore survives a process crash, but not a host crash or a remount. It is
@@ -48,8 +50,9 @@ export type OpenedDatabase = {
  * `applied` 0, and the caller replays the log. Verification alone would not be enough, because a
  * power failure can leave intact pages from different transactions.
  *
- * @throws {StorageError} CORRUPT if the database is ahead of the log, which means that the log has
- * lost acknowledged entries and must not be appended to. Also TOO_NEW, IO or FULL.
+ * @throws {StorageError} CORRUPT if the database is ahead of the log, which has then lost acknowledged
+ * entries, or if it needs a rebuild and no snapshot is intact. The file may then be the last copy of
+ * some writes, and is kept. Also TOO_NEW, IO or FULL.
  */
 export async function openDatabase(options: DatabaseOptions): Promise<OpenedDatabase> {
   const { directory, limits } = options;
@@ -60,6 +63,8 @@ export async function openDatabase(options: DatabaseOptions): Promise<OpenedData
   let isDamaged = reason !== null && (await hasLostMarker(directory));
   const file = new LmdbDatabaseFile(directory, cache, limits, options);
   const discard = async (why: string): Promise<void> => {
+    const error = await findDiscardError(options);
+    if (error !== null) throw error;
     await file.discard();
     await removeFile(join(directory, DAMAGE_NAME));
     notes.push(`discarded the database ${directory} and will rebuild it from the log: ${why}`);
@@ -77,6 +82,32 @@ export async function openDatabase(options: DatabaseOptions): Promise<OpenedData
   const machine = new SnapshottableKvStateMachine(stateMachine, file);
   await throwIfAheadOfLog(machine, options);
   return { machine, notes, isDamaged };
+}
+
+/** Returns an error unless the snapshots and the log, which recovery has verified, can replace the file. */
+async function findDiscardError(options: DatabaseOptions): Promise<StorageError | null> {
+  const { directory, lastLogIndex, findSnapshotError } = options;
+  if (!existsSync(join(directory, FILE_NAME))) return null;
+  const error = await findSnapshotError?.();
+  if (error) return addSalvageAdvice(error, directory);
+  return checkAheadOfLog(directory, (await peekApplied(directory))?.index ?? 0, lastLogIndex);
+}
+
+/** Returns the last entry that a database has applied, or null if that is unreadable. It needs no trust in the file. */
+export function peekApplied(directory: string): Promise<EntryId | null> {
+  return readAppliedEntry(join(directory, FILE_NAME)).catch((error: unknown) => {
+    if (isUnreadable(error)) return null;
+    throw error;
+  });
+}
+
+/** Completes the remedy of an error after which the database may be the last copy of the data. */
+export function addSalvageAdvice({ code, message }: StorageError, directory: string): StorageError {
+  const command = `raftmq recover ${dirname(directory)} --cluster NEW_NAME --data NEW_DIR`;
+  return new StorageError(
+    code,
+    `${message}, or salvage the database, which was kept, with ${command}`,
+  );
 }
 
 /**
@@ -165,10 +196,8 @@ export function checkAheadOfLog(
   lastLogIndex: Index,
 ): StorageError | null {
   if (applied <= lastLogIndex) return null;
-  return new StorageError(
-    'CORRUPT',
+  const message =
     `the database ${directory} has applied entry ${applied}, but the log ends at ` +
-      `${lastLogIndex}: the log has lost acknowledged entries. Restore the whole data ` +
-      'directory, or remove this node from the cluster and add it again with a new ID',
-  );
+    `${lastLogIndex}: the log has lost acknowledged entries. ${LOST_ENTRIES_ADVICE}`;
+  return addSalvageAdvice(new StorageError('CORRUPT', message), directory);
 }

@@ -5,7 +5,7 @@ import { StorageError } from '../util/errors.ts';
 import type { Disk } from './fs/disk.ts';
 import type { RecoveredLog } from './log-store.ts';
 import type { SnapshotFile } from './snapshot/content.ts';
-import { type DiskSnapshots, openSnapshots } from './snapshot/store.ts';
+import { type DiskSnapshots, listSnapshots, openSnapshots } from './snapshot/store.ts';
 import type { RecoverableStateMachine, StateMachine } from './state-machine.ts';
 import { type RecoverOptions, recoverLog } from './wal/recover.ts';
 
@@ -13,10 +13,10 @@ export type NodeFiles<Machine extends RecoverableStateMachine> = {
   readonly wal: Disk;
   readonly snapshots: Disk;
   /**
-   * Opens the state machine, given the log's last index. The state machine starts empty if its
-   * files cannot be trusted.
+   * Opens the state machine, given the log's last index and the one after which it starts. The
+   * state machine starts empty if its files cannot be trusted.
    */
-  readonly openStateMachine: (logLast: Index) => Promise<Machine>;
+  readonly openStateMachine: (logLast: Index, logBase: Index) => Promise<Machine>;
 };
 
 export type RecoveredNode<Machine extends RecoverableStateMachine = StateMachine> = {
@@ -55,7 +55,7 @@ export async function recoverNode<Machine extends RecoverableStateMachine>(
   const cleanup = new CleanupStack();
   cleanup.add(log.store);
   try {
-    const stateMachine = cleanup.add(await files.openStateMachine(log.last.index));
+    const stateMachine = cleanup.add(await files.openStateMachine(log.last.index, log.base.index));
     checkNotAhead(stateMachine.applied, log.last.index);
     snapshots.attach(stateMachine);
     const restoreNotes = await restoreStateMachine(log, snapshots, stateMachine);
@@ -97,7 +97,7 @@ async function restoreStateMachine(
   const damaged = files.filter(({ isDamaged }) => isDamaged);
   const notes = damaged.map(({ path }) => `${path}: its content is damaged`);
   if (intact !== null) {
-    await snapshots.install(intact.metadata.snapshot);
+    await snapshots.install(intact.metadata.snapshot, { isVerified: true });
     const { index } = intact.position;
     return [
       ...notes,
@@ -121,6 +121,23 @@ export async function findNewestIntact(
   return null;
 }
 
+/** Returns an error unless an empty state machine can reach a log that starts after `base`. */
+export async function findSnapshotError(
+  disk: Disk,
+  cluster: string,
+  base: Index,
+): Promise<StorageError | null> {
+  if (base === 0) return null;
+  const { snapshotFiles } = await listSnapshots(disk, cluster);
+  if ((await findNewestIntact(snapshotFiles, base)) !== null) return null;
+  return checkGap(0, base, snapshotFiles[0]?.path ?? null);
+}
+
+/** The remedy for a node whose files lack acknowledged entries. */
+export const LOST_ENTRIES_ADVICE =
+  'If the cluster has other members, remove this node, and add it again with an empty directory. ' +
+  'Otherwise restore a backup';
+
 /**
  * Returns an error if entries are missing between the applied index and a log that starts after
  * `base`. `newestPath` is the path of the newest snapshot, for the error message.
@@ -135,9 +152,7 @@ export function checkGap(
     newestPath === null ? 'there is no snapshot' : `the snapshot ${newestPath} is damaged`;
   return new StorageError(
     'CORRUPT',
-    `cannot rebuild the database: it has applied entry ${applied}, the log starts after entry ` +
-      `${base}, and ${reason}. The entries in between are missing from this disk; other nodes are ` +
-      'not affected. Remove this node and add a new one with a different ID, or restore a copy of ' +
-      'the whole data directory',
+    `cannot rebuild the database: the log starts after entry ${base}, and ${reason}. ` +
+      `Other nodes are not affected. ${LOST_ENTRIES_ADVICE}`,
   );
 }

@@ -32,7 +32,7 @@ export type Runtime = {
    * @throws {StorageError} if the state machine cannot be opened.
    * @throws {ConfigError} if its module does not export one.
    */
-  readonly openStateMachine: (logLast: Index) => Promise<RecoverableStateMachine>;
+  readonly openStateMachine: (logLast: Index, logBase: Index) => Promise<RecoverableStateMachine>;
   /**
    * Opens the sockets.
    * @throws {TransportError} if a socket cannot be bound.
@@ -60,9 +60,9 @@ function createAsyncRuntime(setup: NodeSetup): Runtime {
   const { config, logger, directory, customStateMachine: custom } = setup;
   let stateMachine: GuardedStateMachine;
   return {
-    openStateMachine: async (logLast) => {
+    openStateMachine: async (logLast, logBase) => {
       const imported = custom instanceof URL ? await importStateMachine(custom.href) : custom;
-      const open = imported ?? createDatabaseOpener(config);
+      const open = imported ?? createDatabaseOpener(config, logBase);
       const opened = await open(directory.dbPath, logLast, logger);
       if (imported) await checkOperationNames(opened, logLast, logger);
       stateMachine = guardInstalls(opened);
@@ -99,9 +99,10 @@ function createThreadedRuntime(setup: NodeSetup): Runtime {
   assert(typeof custom !== 'function', 'a function cannot be passed to a worker thread');
   let proxy: ServiceProxy;
   return {
-    openStateMachine: async (logLast) => {
+    openStateMachine: async (logLast, logBase) => {
       const stateMachineUrl = custom?.href ?? null;
-      const options = { config, identity, dbPath: directory.dbPath, logLast, stateMachineUrl };
+      const { dbPath } = directory;
+      const options = { config, identity, dbPath, logLast, logBase, stateMachineUrl };
       proxy = await openServiceThread(options, logger);
       return proxy;
     },

@@ -35,10 +35,10 @@ let isClosing = false;
 
 const service = new ServiceHost(port, realClock, () => void close(), {
   open: async () => {
-    const { config, dbPath, logLast, stateMachineUrl } = workerOptions;
+    const { config, dbPath, logLast, logBase, stateMachineUrl } = workerOptions;
     const openStateMachine = stateMachineUrl
       ? await importStateMachine(stateMachineUrl)
-      : createDatabaseOpener(config);
+      : createDatabaseOpener(config, logBase);
     const stateMachine = await openStateMachine(dbPath, logLast, service.logger);
     if (stateMachineUrl) await checkOperationNames(stateMachine, logLast, service.logger);
     return service.attach(cleanup.add(guardInstalls(stateMachine)));

@@ -68,15 +68,20 @@ export async function run(args: ParsedArgs<typeof RECOVER>): Promise<number> {
   return 0;
 }
 
+const SALVAGE_RISK =
+  'May be inconsistent: the snapshot or the log is damaged, so the database is used. Its rows are ' +
+  'verified, but after a crash of the host, some may be older than others. Check your latest data.';
+
 function formatPlan(
-  { root, cluster, node, snapshot, last }: StoppedNode,
+  { root, cluster, node, snapshot, salvaged, last }: StoppedNode,
   plan: ClusterPlan,
   target: string,
 ) {
-  const from =
+  const intact =
     snapshot === null
       ? 'the complete log'
       : `the snapshot at entry ${snapshot.position.index} and the log`;
+  const from = salvaged ? `its database at entry ${salvaged.index} and the log` : intact;
   return [
     `Source: node ${node} of cluster ${JSON.stringify(cluster)} in ${root}, ` +
       `using ${from}, up to entry ${last.index} of term ${last.term}.`,
@@ -86,6 +91,7 @@ function formatPlan(
       'Compare the surviving nodes with raftmq log, and recover the one with the highest ' +
       'last term, then the highest last entry.',
     'May appear: writes at the end of this log that were never acknowledged to a client.',
+    ...(salvaged ? [SALVAGE_RISK] : []),
     'The new cluster rejects the nodes of the old one. Shut all of them down, and add new nodes ' +
       `with ${plan.isEmbedded ? 'autoJoin' : '--join'} and empty directories.`,
   ].join('\n');

@@ -7,6 +7,7 @@ import { realDisk, removeFile } from '../../storage/fs/node-disk.ts';
 import { type FreeSpace, isFull } from '../../storage/space/volume.ts';
 import type { SnapshotPoint } from '../../storage/state-machine.ts';
 import { assert } from '../../util/assert.ts';
+import type { StorageError } from '../../util/errors.ts';
 import { DEFAULT_LIMITS, WriteBackStore } from '../engine/write-back-store.ts';
 import { KEY_DRAFT_MERGER } from '../keys/key-table.ts';
 import type { DatabaseFile, WriteBytes } from '../snapshot-support.ts';
@@ -29,6 +30,11 @@ export type SpaceOptions = {
   readonly countsStoredBytes?: boolean;
   /** The memory for recent writes, which is also the size limit of their journal. */
   readonly memtableBytes?: number;
+  /**
+   * Verifies the snapshot that a rebuild would need. It reads the whole file, so it is called only
+   * before the database is discarded or overwritten. If omitted, the log must start at entry 1.
+   */
+  readonly findSnapshotError?: () => Promise<StorageError | null>;
 };
 
 /**
@@ -64,7 +70,8 @@ export class LmdbDatabaseFile implements DatabaseFile {
     for (const name of COPY_NAMES) await removeFile(join(this.#directory, name));
     const marker = await this.#markOpening();
     const path = join(this.#directory, FILE_NAME);
-    if (this.#space.volume) await shrinkInPlace(path, this.#space.volume);
+    const canRebuild = async (): Promise<boolean> => !(await this.#space.findSnapshotError?.());
+    if (this.#space.volume) await shrinkInPlace(path, this.#space.volume, canRebuild);
     const rowBytes = await verifyAndMeasure({
       path,
       damaged: (reason) => corruptionError(path, reason),

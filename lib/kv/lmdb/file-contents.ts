@@ -1,10 +1,12 @@
 import { statSync } from 'node:fs';
+import type { EntryId } from '../../raft/types.ts';
+import { readStateRow } from '../database/meta.ts';
 import { copyFile } from './compacting-copy.ts';
 import { corruptionError } from './errors.ts';
 import { PageError } from './page-format.ts';
 import { readPages } from './page-reader.ts';
 import { headsName } from './row-checksum.ts';
-import { listTables, type StoredTable, TreeWalker } from './verify-file.ts';
+import { listTables, type StoredTable, TreeWalker, verifyTable } from './verify-file.ts';
 
 /** The size of the pages that each part of a database uses, in bytes. */
 export type FileContents = {
@@ -35,6 +37,30 @@ export async function measureContents(path: string): Promise<FileContents | null
     if (error instanceof PageError) return null;
     throw error;
   }
+}
+
+/**
+ * Reads the last applied entry from a database file that is not open. Returns null if the file is
+ * missing, or has no checksums that would prove the number.
+ *
+ * @throws {StorageError} CORRUPT or IO.
+ */
+export async function readAppliedEntry(path: string): Promise<EntryId | null> {
+  if (!statSync(path, { throwIfNoEntry: false })?.size) return null;
+  return await readPages(
+    { path, damaged: (reason) => corruptionError(path, reason) },
+    async (reader) => {
+      const walker = new TreeWalker(reader);
+      const tables = await listTables(reader, walker);
+      const table = tables.find(({ name, hasChecksums }) => name === 'meta' && hasChecksums);
+      if (table === undefined) return null;
+      const rows = new Map<string, Buffer>();
+      await verifyTable(walker, table, (_, key, value) =>
+        rows.set(key.view.toHex(), Buffer.from(value.view)),
+      );
+      return readStateRow({ get: (key) => rows.get(key.toHex()) ?? null }, () => false).applied;
+    },
+  );
 }
 
 export function sumContents(tables: readonly StoredTable[], pageBytes: number): FileContents {

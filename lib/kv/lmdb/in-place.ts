@@ -99,10 +99,15 @@ const HISTORY_RATIO_MAX = 1 / 2;
  * from an older release may fill that room with history and free pages.
  *
  * The file must not be open, and its shutdown marker must make the node discard it after a crash.
+ * It is therefore left as it is unless `canRebuild` confirms that its replacement is intact.
  *
  * @throws {StorageError} CORRUPT or IO.
  */
-export async function shrinkInPlace(path: string, volume: FreeSpace): Promise<void> {
+export async function shrinkInPlace(
+  path: string,
+  volume: FreeSpace,
+  canRebuild: () => Promise<boolean>,
+): Promise<void> {
   const free = volume.freeBytes - RESERVE_BYTES;
   const fileBytes = statSync(path, { throwIfNoEntry: false })?.size ?? 0;
   // A full disk may not return the blocks that the file gives up.
@@ -111,12 +116,12 @@ export async function shrinkInPlace(path: string, volume: FreeSpace): Promise<vo
   const live = contents.data + contents.journal;
   const used = live + contents.history;
   if (free >= used) return;
-  if (fitsCopyAfterShrinking(used, fileBytes, volume)) await overwrite(path, []);
-  else if (
-    fitsCopyAfterShrinking(live, fileBytes, volume) &&
-    contents.history > live * HISTORY_RATIO_MAX
-  )
-    await overwrite(path, HISTORY_TABLES);
+  const keepsHistory = fitsCopyAfterShrinking(used, fileBytes, volume);
+  const helps =
+    keepsHistory ||
+    (fitsCopyAfterShrinking(live, fileBytes, volume) &&
+      contents.history > live * HISTORY_RATIO_MAX);
+  if (helps && (await canRebuild())) await overwrite(path, keepsHistory ? [] : HISTORY_TABLES);
 }
 
 /** Whether the disk has room for a copy of a file once `shrinkInPlace` has left `bytes` of it. */

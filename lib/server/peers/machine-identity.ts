@@ -44,7 +44,7 @@ type MachineSetup = {
   readonly logger: Logger;
 };
 
-type Open = (logLast: Index) => Promise<RecoverableStateMachine>;
+type Open = (logLast: Index, logBase: Index) => Promise<RecoverableStateMachine>;
 
 /**
  * Wraps the function that opens the state machine, so that a machine never applies the log or
@@ -56,13 +56,13 @@ type Open = (logLast: Index) => Promise<RecoverableStateMachine>;
 export function withMachineCheck(setup: MachineSetup, open: Open): Open {
   const { directory, customStateMachine, logger } = setup;
   const isBuiltIn = customStateMachine === null;
-  return async (logLast) => {
+  return async (logLast, logBase) => {
     // Opening a machine can replace files that it does not recognize, so check first if possible.
     // The name of a custom machine is known only once it is open.
     if (isBuiltIn) checkDirectory(directory, BUILT_IN, logLast);
     else if (directory.machine === BUILT_IN) checkDirectory(directory, null, logLast);
     const cleanup = new CleanupStack();
-    const stateMachine = cleanup.add(await open(logLast));
+    const stateMachine = cleanup.add(await open(logLast, logBase));
     try {
       validateMachine(stateMachine);
       const machine = toMachineId(isBuiltIn, stateMachine.machineName);

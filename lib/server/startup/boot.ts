@@ -49,7 +49,7 @@ export type NodeSetup = {
 /** Recovers the log, snapshots and state machine from the data directory, and logs any repairs. */
 export async function recoverFiles(
   { config, directory, identity: owner, logger, customStateMachine, space }: NodeSetup,
-  openStateMachine: (logLast: Index) => Promise<RecoverableStateMachine>,
+  openStateMachine: (logLast: Index, logBase: Index) => Promise<RecoverableStateMachine>,
 ): Promise<RecoveredNode<RecoverableStateMachine>> {
   const { path, walDisk, snapshotsPath } = directory;
   if (customStateMachine === null) checkSpaceForDatabase(path);

@@ -1,6 +1,9 @@
 import { dirname } from 'node:path';
 import type { Config } from '../../../config/schema.ts';
 import { openDatabase } from '../../kv/open.ts';
+import { nodePaths } from '../../storage/data-dir/data-directory.ts';
+import { readOnlyDisk } from '../../storage/fs/node-disk.ts';
+import { findSnapshotError } from '../../storage/recover-node.ts';
 import { Volume } from '../../storage/space/volume.ts';
 import type { StateMachine } from '../../storage/state-machine.ts';
 import { ConfigError } from '../../util/errors.ts';
@@ -21,8 +24,12 @@ export type OpenStateMachine = (
   logger: Logger,
 ) => Promise<StateMachine>;
 
-/** Returns a function that opens the built-in key-value database with the configured limits. */
-export function createDatabaseOpener(config: Config): OpenStateMachine {
+/**
+ * Returns a function that opens the built-in key-value database with the configured limits.
+ *
+ * @param logBase the index after which the log starts.
+ */
+export function createDatabaseOpener(config: Config, logBase: number): OpenStateMachine {
   const limits = computeDatabaseLimits(config);
   return async (directory, lastLogIndex, logger) => {
     const space = {
@@ -30,11 +37,13 @@ export function createDatabaseOpener(config: Config): OpenStateMachine {
       countsStoredBytes: config.db.quotaBytes > 0,
       memtableBytes: config.db.memtableBytes || memorySettings()['db.memtableBytes'],
     };
+    const snapshots = readOnlyDisk(nodePaths(dirname(directory)).snapshotsPath);
     const { machine, notes, isDamaged } = await openDatabase({
       directory,
       lastLogIndex,
       limits,
       ...space,
+      findSnapshotError: () => findSnapshotError(snapshots, config.cluster, logBase),
     });
     for (const note of notes) logger.warn('database.note', { note, isDamaged });
     return machine;

@@ -88,6 +88,7 @@ export type WorkerOptions = {
   readonly identity: NodeIdentity;
   readonly dbPath: string;
   readonly logLast: Index;
+  readonly logBase: Index;
   /** The module of a custom state machine, or null for the built-in database. */
   readonly stateMachineUrl: string | null;
   /** Two 32-bit flags, at the indexes in `EXIT_FLAG`. */

@@ -143,8 +143,11 @@ export class DiskSnapshots {
     return receiveSnapshot(this.#disk, this.#cluster, snapshot, (metadata) => this.#add(metadata));
   }
 
-  /** Restores the state machine from a snapshot. The caller must not apply entries meanwhile. */
-  async install(snapshot: Snapshot): Promise<void> {
+  /**
+   * Verifies a snapshot, unless the caller has just done so, and restores the state machine from it.
+   * The caller must not apply entries meanwhile.
+   */
+  async install(snapshot: Snapshot, { isVerified = false } = {}): Promise<void> {
     const file = this.#find(snapshot);
     const stateMachine = this.#stateMachine;
     assert(
@@ -153,7 +156,7 @@ export class DiskSnapshots {
     );
     const corruptError = (detail: string) =>
       new StorageError('CORRUPT', `the snapshot ${file.path} ${detail}`);
-    if (!(await file.verify())) throw corruptError('is damaged');
+    if (!isVerified && !(await file.verify())) throw corruptError('is damaged');
     await stateMachine.install(file.content());
     const { applied } = stateMachine;
     if (applied === snapshot.index) return;

@@ -62,6 +62,13 @@ export async function backUpStoppedNode(
   if (last.index === 0) {
     throw new StorageError('CORRUPT', `${root} has no log entries, so there is nothing to back up`);
   }
+  if (source.salvaged !== null) {
+    throw new StorageError(
+      'CORRUPT',
+      `cannot back up ${root}: its snapshot or its log is damaged, and lacks acknowledged writes. ` +
+        'Start the node and try again. If it does not start, follow its error',
+    );
+  }
   if (snapshot !== null && !(await hasCommandsAfterSnapshot(source))) {
     return copySnapshot(snapshot, file, progress);
   }

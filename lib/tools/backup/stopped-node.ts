@@ -1,18 +1,16 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { copyFile } from '../../kv/lmdb/compacting-copy.ts';
 import { FILE_NAME } from '../../kv/lmdb/database-file.ts';
-import {
-  copyWithoutHistory,
-  type FileContents,
-  measureContents,
-} from '../../kv/lmdb/file-contents.ts';
+import { corruptionError } from '../../kv/lmdb/errors.ts';
+import { type FileContents, HISTORY_TABLES, measureContents } from '../../kv/lmdb/file-contents.ts';
 import { STAMP_NAME } from '../../kv/lmdb/shutdown-marker.ts';
-import { type DatabaseOptions, openDatabase } from '../../kv/open.ts';
+import { type DatabaseOptions, openDatabase, peekApplied } from '../../kv/open.ts';
 import type { SnapshottableKvStateMachine } from '../../kv/snapshot-support.ts';
 import { snapshotConfiguration } from '../../raft/log/snapshot.ts';
 import { enabledVersion } from '../../raft/membership/cluster-version.ts';
 import { bootstrapConfiguration } from '../../raft/membership/quorum.ts';
-import { type ConfigurationAt, ORIGIN } from '../../raft/types.ts';
+import { type ConfigurationAt, type EntryId, type Index, ORIGIN } from '../../raft/types.ts';
 import { measureData } from '../../server/disk/budget.ts';
 import { nodePaths } from '../../storage/data-dir/data-directory.ts';
 import { lockHolder } from '../../storage/data-dir/lock.ts';
@@ -35,21 +33,45 @@ export async function inspectStoppedNode(root: string, progress: Progress = NO_P
   const identity = await requireIdentity(root);
   await using log = await openIntactLog(root, progress);
   progress.start('verifying the snapshot');
-  const snapshot = await findUsableSnapshot(root, log);
+  const snapshot = await findUsableSnapshot(log);
   const entryIndex = log.scan?.entryIndex;
   // A snapshot whose last entry is not in the log replaces the log, including any later entries.
   const replacesLog = snapshot !== null && !entryIndex?.contains(snapshot.position);
-  const { index, term } = replacesLog ? snapshot.position : (entryIndex?.last ?? ORIGIN);
+  const logged = replacesLog ? snapshot.position : (entryIndex?.last ?? ORIGIN);
+  const gapEnd = snapshot === null ? (entryIndex?.base.index ?? 0) : 0;
+  const salvaged = await findSalvage({ ...identity, root }, gapEnd, logged.index);
+  const { index, term } = salvaged && salvaged.index > logged.index ? salvaged : logged;
   const initial = { index: 0, configuration: bootstrapConfiguration(identity.members) };
   const membership = findLatestConfiguration(log) ?? initial;
   // The highest cluster version that this node knows to be enabled.
   const version = Math.max(identity.version, enabledVersion(membership.configuration));
   const { cluster, node, machine } = identity;
-  return { root, cluster, node, machine, snapshot, last: { index, term }, membership, version };
+  const last = { index, term };
+  return { root, cluster, node, machine, snapshot, salvaged, last, membership, version };
 }
 
+/**
+ * Returns the last entry of the node's own database, if only that file has some of the entries.
+ *
+ * @param gapEnd the entries up to this index are in neither an intact snapshot nor the log.
+ * @throws {StorageError} CORRUPT if the database lacks them too.
+ */
+async function findSalvage(node: NodeKind, gapEnd: Index, logLast: Index): Promise<EntryId | null> {
+  const { dbPath, snapshotsPath } = nodePaths(node.root);
+  const applied = runsDatabase(node) ? await peekApplied(dbPath) : null;
+  const index = applied?.index ?? 0;
+  if (index >= gapEnd) return gapEnd > 0 || index > logLast ? applied : null;
+  throw new StorageError(
+    'CORRUPT',
+    `${snapshotsPath} contains no intact snapshot at or after entry ${gapEnd}, ` +
+      'where the log starts: recover another node, or restore a backup',
+  );
+}
+
+type NodeKind = { readonly root: string; readonly machine?: string | undefined };
+
 /** Returns true if the node is known to run the built-in database, so tools can apply its log. */
-export function runsDatabase({ root, machine }: StoppedNode): boolean {
+export function runsDatabase({ root, machine }: NodeKind): boolean {
   if (machine !== undefined) return machine === 'kv';
   return existsSync(join(nodePaths(root).dbPath, STAMP_NAME));
 }
@@ -76,9 +98,14 @@ export async function estimateData(node: StoppedNode): Promise<number> {
   return (await measureSnapshot(node))?.data ?? 0;
 }
 
-/** Returns null if the node has no snapshot, or if that is not one of the key-value database. */
-export async function measureSnapshot({ snapshot }: StoppedNode): Promise<FileContents | null> {
-  return snapshot && (await measureContents(snapshot.path));
+/** Measures the file that a rebuild starts from. Returns null if there is none, or if it is not a key-value database. */
+export async function measureSnapshot(node: StoppedNode): Promise<FileContents | null> {
+  const path = findBasePath(node);
+  return path === null ? null : await measureContents(path);
+}
+
+function findBasePath({ root, snapshot, salvaged }: StoppedNode): string | null {
+  return salvaged ? join(nodePaths(root).dbPath, FILE_NAME) : (snapshot?.path ?? null);
 }
 
 export type RebuildOptions = Pick<DatabaseOptions, 'directory' | 'limits' | 'memtableBytes'> & {
@@ -96,12 +123,14 @@ export async function withRebuiltDatabase<T>(
   progress: Progress,
   work: (database: SnapshottableKvStateMachine) => Promise<T>,
 ): Promise<T> {
-  const { snapshot, last } = source;
+  const { snapshot, salvaged, last } = source;
+  const path = findBasePath(source);
   const { machine } = await openDatabase({ ...options, lastLogIndex: last.index });
   try {
-    if (snapshot !== null) {
-      progress.start('loading the snapshot');
-      await machine.install(omitsHistory ? readWithoutHistory(snapshot) : snapshot.content());
+    if (path !== null) {
+      progress.start(salvaged ? 'loading the database' : 'loading the snapshot');
+      const whole = salvaged || omitsHistory ? undefined : snapshot?.content();
+      await machine.install(whole ?? readCopy(path, omitsHistory ? HISTORY_TABLES : []));
     }
     await applyLog(machine, source, progress);
     return await work(machine);
@@ -110,11 +139,14 @@ export async function withRebuiltDatabase<T>(
   }
 }
 
-function readWithoutHistory({ path }: SnapshotFile): AsyncIterable<Uint8Array> {
+/** Streams a copy of a database file or a snapshot, and verifies each of its rows. */
+function readCopy(path: string, emptied: readonly string[]): AsyncIterable<Uint8Array> {
+  const damaged = (reason: string): Error =>
+    corruptionError(path, `${reason}; recover another node, or restore a backup`);
   const { readable, writable } = new TransformStream<Uint8Array, Uint8Array>();
   const writer = writable.getWriter();
   // The copy reuses its buffer. An error reaches the caller through the stream.
-  copyWithoutHistory(path, (bytes) => writer.write(Buffer.from(bytes)))
+  copyFile({ path, damaged }, (bytes) => writer.write(Buffer.from(bytes)), emptied)
     .then(() => writer.close())
     .catch((error: unknown) => writer.abort(error));
   return readable;
@@ -136,24 +168,19 @@ async function applyLog(
   }
 }
 
-/** Returns the snapshot to rebuild from, or null if the log alone is enough. */
-async function findUsableSnapshot(
-  root: string,
-  { snapshotFiles, scan, snapshot, isReplaced }: ReadableLog,
-): Promise<SnapshotFile | null> {
+/** Returns the snapshot to rebuild from, or null if none is intact. */
+function findUsableSnapshot({
+  snapshotFiles,
+  scan,
+  snapshot,
+  isReplaced,
+}: ReadableLog): Promise<SnapshotFile | null> {
   const candidates = snapshotFiles.filter(({ position }) => {
     return (
       (isReplaced && position.index === snapshot?.index) || scan?.entryIndex.contains(position)
     );
   });
-  const { index } = scan?.entryIndex.base ?? ORIGIN;
-  const found = await findNewestIntact(candidates, index);
-  if (found !== null || index === 0) return found;
-  throw new StorageError(
-    'CORRUPT',
-    `${nodePaths(root).snapshotsPath} contains no intact snapshot at or after entry ${index}, ` +
-      'where the log starts: recover another node, or restore a backup',
-  );
+  return findNewestIntact(candidates, scan?.entryIndex.base.index ?? 0);
 }
 
 export function findLatestConfiguration(log: ReadableLog): ConfigurationAt | null {

@@ -5,7 +5,7 @@ import { FILE_NAME } from '../../kv/lmdb/database-file.ts';
 import { corruptionError } from '../../kv/lmdb/errors.ts';
 import { readPageCacheId } from '../../kv/lmdb/page-cache.ts';
 import { verifyFile } from '../../kv/lmdb/verify-file.ts';
-import { checkAheadOfLog, findRebuildReason, isUnreadable } from '../../kv/open.ts';
+import { checkAheadOfLog, findRebuildReason, isUnreadable, peekApplied } from '../../kv/open.ts';
 import { NEW_QUEUE } from '../../kv/queues/queue.ts';
 import { decodeFields } from '../../kv/queues/tables/catalog.ts';
 import { ROW_KINDS } from '../../kv/queues/tables/rows.ts';
@@ -46,7 +46,8 @@ export async function* checkDatabase(
   }
   const rebuildReason = await findRebuildReason(directory, readPageCacheId(directory));
   if (rebuildReason !== null) {
-    yield note(describeRebuild(directory, rebuildReason));
+    yield (await checkLostTail(directory, logLast)) ??
+      note(describeRebuild(directory, rebuildReason));
     return 0;
   }
   try {
@@ -64,7 +65,8 @@ export async function* checkDatabase(
     }
     if (isUnreadable(thrown)) {
       // No crash explains damage to a trusted file, so the operator has to look for the cause.
-      yield warning(`${describeRebuild(directory, thrown.message)}; check the disk for errors`);
+      const message = `${describeRebuild(directory, thrown.message)}; check the disk for errors`;
+      yield (await checkLostTail(directory, logLast)) ?? warning(message);
       return 0;
     }
     if (thrown instanceof StorageError || isSystemError(thrown)) {
@@ -75,6 +77,16 @@ export async function* checkDatabase(
     }
     throw thrown;
   }
+}
+
+/** A node does not discard a database that has entries which its log has lost. */
+async function checkLostTail(
+  directory: string,
+  logLast: Index | null,
+): Promise<CheckResult | null> {
+  const applied = await peekApplied(directory);
+  const error = applied && logLast !== null && checkAheadOfLog(directory, applied.index, logLast);
+  return error ? fatal(error) : null;
 }
 
 function describeRebuild(directory: string, cause: string): string {

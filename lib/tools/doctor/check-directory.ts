@@ -2,6 +2,7 @@ import { statSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
 import { loadConfig } from '../../../config/load.ts';
 import { FILE_NAME } from '../../kv/lmdb/database-file.ts';
+import { addSalvageAdvice } from '../../kv/open.ts';
 import type { Index, Member } from '../../raft/types.ts';
 import { nodePaths, readIdentity } from '../../storage/data-dir/data-directory.ts';
 import { checkVersionSupported, type Identity } from '../../storage/data-dir/identity.ts';
@@ -202,13 +203,14 @@ async function* checkRecoverable(
   const { base = 0, preallocatedBytes = 0 } = log ?? {};
   const intact = snapshots.find(({ position }) => !position.isDamaged && position.index >= base);
   if (applied === null) return;
+  const { dbPath } = nodePaths(root);
+  const old = statSync(join(dbPath, FILE_NAME), { throwIfNoEntry: false });
   if (intact !== undefined) {
     if (applied >= intact.position.index) return;
     // The node first removes its old database and any preallocated segment.
-    const old = statSync(join(nodePaths(root).dbPath, FILE_NAME), { throwIfNoEntry: false });
     const neededBytes = intact.metadata.snapshot.bytes - (old?.size ?? 0) - preallocatedBytes;
     return yield* checkSpaceFor(root, 'its database from the snapshot', neededBytes);
   }
   const error = checkGap(applied, base, snapshots[0]?.path ?? null);
-  if (error !== null) yield fatal(error);
+  if (error !== null) yield fatal(old ? addSalvageAdvice(error, dbPath) : error);
 }

@@ -15,7 +15,11 @@ import {
 import { toInitialMembers } from '../../../lib/storage/data-dir/identity.ts';
 import { realDisk } from '../../../lib/storage/fs/node-disk.ts';
 import type { RecoveredLog } from '../../../lib/storage/log-store.ts';
-import { type RecoveredNode, recoverNode } from '../../../lib/storage/recover-node.ts';
+import {
+  findSnapshotError,
+  type RecoveredNode,
+  recoverNode,
+} from '../../../lib/storage/recover-node.ts';
 import type { StateMachine } from '../../../lib/storage/state-machine.ts';
 import type { LogOwner } from '../../../lib/storage/wal/segment.ts';
 import { checkDirectory, type DoctorOptions } from '../../../lib/tools/doctor/check-directory.ts';
@@ -147,8 +151,11 @@ export function recoverDirectory(
   const files = {
     wal: realDisk(walPath),
     snapshots: realDisk(snapshotsPath),
-    openStateMachine: async (lastLogIndex: number) =>
-      (await openDatabase({ directory: dbPath, lastLogIndex, limits: LIMITS })).machine,
+    openStateMachine: async (lastLogIndex: number, logBase: number) => {
+      const check = () => findSnapshotError(realDisk(snapshotsPath), owner.cluster, logBase);
+      const options = { directory: dbPath, lastLogIndex, limits: LIMITS };
+      return (await openDatabase({ ...options, findSnapshotError: check })).machine;
+    },
   };
   return recoverNode(files, { ...OPTIONS, owner, tailBytes: 1 << 20, timer: new ManualTimer() });
 }

@@ -308,7 +308,7 @@ async function openOn(stored: string | undefined, machineName: unknown, logLast 
   const setup = { directory, customStateMachine: machineName === null ? null : {}, logger: SILENT };
   const machine = { machineName: machineName ?? undefined, close: async () => {} };
   const open = withMachineCheck(setup, async () => machine as never);
-  return open(logLast).then(() => `${directory.machine}`, String);
+  return open(logLast, 0).then(() => `${directory.machine}`, String);
 }
 
 test('a data directory records its state machine, and refuses another once it has entries', async (t) => {

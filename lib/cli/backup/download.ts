@@ -24,18 +24,15 @@ type CurrentNode = { readonly client: Client; readonly node: number; readonly in
 
 /** No node could provide a backup. */
 export class DownloadError extends TransportError {
-  /** True if every endpoint belongs to a different cluster than the expected one. */
-  readonly isOtherCluster: boolean;
   /** True if no endpoint could be reached. */
   readonly isUnreachable: boolean;
 
   constructor(failures: ReadonlyMap<string, Error>) {
     const reasons = [...failures].map(([endpoint, { message }]) => `\n  ${endpoint}: ${message}`);
     super(`cannot download a backup:${reasons.join('')}`);
-    const allHave = (code: string): boolean =>
-      [...failures.values()].every((error) => error instanceof RaftmqError && error.code === code);
-    this.isOtherCluster = allHave('OTHER_HISTORY');
-    this.isUnreachable = allHave('UNREACHABLE');
+    this.isUnreachable = failures
+      .values()
+      .every((error) => error instanceof RaftmqError && error.code === 'UNREACHABLE');
   }
 }
 
@@ -79,14 +76,7 @@ export async function downloadBackup(
 }
 
 async function syncNode(client: Client, { timeoutMs }: BackupContext): Promise<CurrentNode> {
-  const status = await client.status({ timeoutMs });
-  const { node } = status;
-  if (!status.backups) {
-    throw new TransportError(
-      `node ${node} runs an older release that cannot send backups over the network; stop ` +
-        'it, and run raftmq backup DIR/N --out FILE on its host',
-    );
-  }
+  const { node } = await client.status({ timeoutMs });
   try {
     const { index } = await client.request('snapshot', { backup: 'sync' }, { timeoutMs });
     return { client, node, index: Number(index) };

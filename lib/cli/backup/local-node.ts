@@ -10,7 +10,11 @@ import type { SnapshotMetadata } from '../../storage/snapshot/format.ts';
 import { requireIdentity } from '../../tools/backup/backup.ts';
 import { isEmbedded } from '../../tools/backup/embedded-cluster.ts';
 import { backUpStoppedNode } from '../../tools/backup/from-directory.ts';
-import { inspectStoppedNode } from '../../tools/backup/stopped-node.ts';
+import {
+  inspectStoppedNode,
+  runsDatabase,
+  type StoppedNode,
+} from '../../tools/backup/stopped-node.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { StorageError, TransportError } from '../../util/errors.ts';
 import { selectCredentials } from '../connection-options.ts';
@@ -57,8 +61,8 @@ export async function backUpLocalNode(
 }
 
 /**
- * A stopped node misses the writes of a cluster that runs without it. Its files are therefore used
- * only if no other voter can be running.
+ * Only the files of a sole voter are known to have every acknowledged write. Any other node may have
+ * been left behind, even if the whole cluster has stopped since.
  */
 async function backUpStopped(
   { root, config, listsNodes, endpoints }: LocalNode,
@@ -70,35 +74,36 @@ async function backUpStopped(
   const voters = configuration.members.filter(
     ({ id }) => id !== node && isVoter(configuration, id),
   );
+  if (voters.length === 0) {
+    const limits = computeDatabaseLimits(config);
+    return await backUpStoppedNode(source, limits, context.file, context.progress);
+  }
   // Members may have moved, or joined, since this node stopped.
   const isListed = config.cluster === cluster && (listsNodes || !isEmbedded(configuration));
   const configured = isListed ? config.nodes.filter(({ id }) => id !== node) : [];
   const others = endpoints ?? [...voters, ...configured].map(({ client }) => client);
-  const running = voters.length === 0 ? [] : await selectPossiblyRunning(others);
-  if (running.length > 0) {
-    try {
-      const metadata = await downloadBackup(running, context);
-      warn(`raftmq: node ${node} is stopped, so the backup was downloaded from a running member`);
-      return metadata;
-    } catch (error) {
-      if (!(error instanceof DownloadError)) throw error;
-      if (!error.isOtherCluster) {
-        throw new TransportError(
-          `node ${node} is stopped, but other members may be running and have newer writes. ` +
-            `Start the node, or ${AS_IS_ADVICE}; ${error.message}`,
-        );
-      }
-    }
-  }
-  const limits = computeDatabaseLimits(config);
-  const metadata = await backUpStoppedNode(source, limits, context.file, context.progress);
-  if (voters.length > 0) {
-    warn(
-      `raftmq: warning: no member of the cluster is running. The backup has every write that ` +
-        `node ${node} stored, but none that other members acknowledged without it`,
-    );
-  }
+  const running = await selectPossiblyRunning(others);
+  if (running.length === 0) throw createStoppedError(source, 'no other member is running');
+  const metadata = await downloadBackup(running, context).catch((error: unknown) => {
+    throw error instanceof DownloadError ? createStoppedError(source, error.message) : error;
+  });
+  warn(`raftmq: node ${node} is stopped, so the backup was downloaded from a running member`);
   return metadata;
+}
+
+function createStoppedError(source: StoppedNode, cause: string): TransportError {
+  const { root, node, snapshot } = source;
+  const alternatives = [
+    runsDatabase(source) &&
+      `keep all that this node has with raftmq recover ${root} --cluster NEW_NAME --data NEW_DIR, and back up NEW_DIR`,
+    snapshot && AS_IS_ADVICE,
+  ].filter(Boolean);
+  const otherwise =
+    alternatives.length === 0 ? '' : ` If you cannot, ${alternatives.join(', or ')}.`;
+  return new TransportError(
+    `cannot back up ${root}: node ${node} is stopped, and the other members may have acknowledged ` +
+      `writes without it. Start a majority of the members, and try again.${otherwise}\n${cause}`,
+  );
 }
 
 /** Drops the endpoints at which certainly no node is listening. */

@@ -45,11 +45,11 @@ function addressOf(id: number) {
 const LARGE_REQUEST = encodeRequest(1, 'put', { key: 'large', value: randomBytes(200_000) });
 
 /** Returns the committed entries of the old cluster. */
-function committedEntries(from: number, to: number) {
+function committedEntries(from: number, to: number, configuration = CONFIGURATION) {
   return generatedEntries(from, to).map((entry) => {
     if (entry.index === 1) return makeEntry(1, 1, 'command', LARGE_REQUEST);
     if (entry.index !== VERSION_ENTRY_INDEX) return entry;
-    return makeEntry(VERSION_ENTRY_INDEX, 1, 'config', encodeConfiguration(CONFIGURATION));
+    return makeEntry(VERSION_ENTRY_INDEX, 1, 'config', encodeConfiguration(configuration));
   });
 }
 
@@ -57,21 +57,27 @@ function committedEntries(from: number, to: number) {
  * Creates a node of the old cluster that has stored and applied all entries, optionally with a
  * snapshot.
  */
-export async function createOldNode(t: ExecutionContext, takesSnapshot = true): Promise<string> {
+export async function createOldNode(
+  t: ExecutionContext,
+  takesSnapshot = true,
+  voters = [1, 2, 3],
+): Promise<string> {
+  const members = initialMembers(voters);
+  const configuration = { ...bootstrapConfiguration(members), version: 2 };
   const root = join(temporaryDirectory(t), 'data', '1');
   const resources = new CleanupStack();
-  const directory = resources.add(await openDataDirectory(root, OLD_NODE));
+  const directory = resources.add(await openDataDirectory(root, { ...OLD_NODE, members }));
   const owner = { ...OLD_NODE, incarnation: directory.incarnation };
   const { log, stateMachine, snapshots } = await recoverDirectory(directory, owner);
   resources.add(log.store);
   resources.add(stateMachine);
   await log.store.commit([write([], hard(1))]);
   for (let first = 1; first <= LAST_INDEX; first += 20) {
-    const entries = committedEntries(first, first + 19);
+    const entries = committedEntries(first, first + 19, configuration);
     await log.store.commit([write(entries)]);
     stateMachine.apply(entries);
     if (takesSnapshot && first + 19 === SNAPSHOT_INDEX) {
-      await snapshots.create(() => ({ index: VERSION_ENTRY_INDEX, configuration: CONFIGURATION }));
+      await snapshots.create(() => ({ index: VERSION_ENTRY_INDEX, configuration }));
     }
   }
   await resources.close();

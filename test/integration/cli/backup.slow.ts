@@ -207,7 +207,7 @@ test('recover rejects a running node, and backup needs its configuration or --as
 });
 
 test('backup, restore and recover fail and clean up when the disk is full', async (t) => {
-  const root = await createOldNode(t);
+  const root = await createOldNode(t, true, [1]);
   const out = await backUp(t, root);
   const { file } = newCluster(t, [1]);
   const folders = [dirname(dirname(root)), dirname(out), dirname(file)];
@@ -229,13 +229,28 @@ for (const [condition, takesSnapshot] of [
   ['an older snapshot', true],
   ['no snapshot', false],
 ] as const) {
-  test(`a backup of a stopped node with ${condition} contains its whole log`, async (t) => {
+  test(`a backup of a stopped member with ${condition} fails, and recover saves its whole log`, async (t) => {
     const root = await createOldNode(t, takesSnapshot);
+    const out = join(temporaryDirectory(t), 'backup');
+    const refused = await command('backup', root, '--out', out).finish();
+    t.deepEqual([refused.code, readdirSync(dirname(out))], [1, []]);
+    t.regex(refused.stderr, /Start a majority of the members/);
+    t.is(refused.stderr.includes('--as-is'), takesSnapshot);
+    const rescued = temporaryDirectory(t);
+    const advice = /raftmq (recover .* NEW_DIR), and back up NEW_DIR/.exec(refused.stderr)?.[1];
+    const argv = `${advice} --yes`.replace('NEW_NAME', 'rescued').replace('NEW_DIR', rescued);
+    t.like(await command(...argv.split(' ')).finish(), { code: 0 });
+    t.like(await command('backup', rescued, '--out', out).finish(), { code: 0, stderr: '' });
+    const { file, data } = newCluster(t, [1]);
+    await command('restore', '--in', out, '--config', file).finish();
+    t.deepEqual(await recoverNode(data, 1, [1]), expectedState(LAST_INDEX, [1]));
+  });
+
+  test(`a backup of a stopped sole voter with ${condition} contains its whole log`, async (t) => {
+    const root = await createOldNode(t, takesSnapshot, [1]);
     const before = fingerprint(root);
     const out = join(temporaryDirectory(t), 'backup');
-    const { code, stderr } = await command('backup', root, '--out', out).finish();
-    t.is(code, 0, stderr);
-    t.regex(stderr, /warning: no member of the cluster is running/);
+    t.like(await command('backup', root, '--out', out).finish(), { code: 0, stderr: '' });
     t.is(fingerprint(root), before);
     t.deepEqual(readdirSync(dirname(out)), ['backup']);
     t.is(statSync(out).mode & 0o777, 0o600);
@@ -250,7 +265,7 @@ for (const [condition, change, message] of [
   ['has writes for a custom state machine', { machine: 'custom' }, /only the node can apply/],
 ] as const) {
   test(`a backup of a stopped node that ${condition} needs --as-is`, async (t) => {
-    const root = await createOldNode(t);
+    const root = await createOldNode(t, true, [1]);
     const directory = await openDataDirectory(root, OLD_NODE);
     await directory.change(change);
     await directory.close();
@@ -308,21 +323,6 @@ test('a backup over the network is current, and fails when the cluster has no qu
     t.regex(stderr, /cannot download a backup/);
   }
   t.deepEqual(readdirSync(folder).sort(), ['0', '1', '2']);
-});
-
-test('a backup over the network says that an older node cannot serve it', async (t) => {
-  const [node] = (await fakeCluster(1)) as [FakeNode];
-  t.teardown(() => node.close());
-  const out = join(temporaryDirectory(t), 'backup');
-  const { code, stderr } = await command(
-    'backup',
-    '--out',
-    out,
-    '--endpoints',
-    node.endpoint,
-  ).finish();
-  t.is(code, 1);
-  t.regex(stderr, /node 1 runs an older release that cannot send backups over the network/);
 });
 
 test('restore completes the last directory of a run, but never replaces one that a node has used', async (t) => {

@@ -31,6 +31,11 @@ export function txnReplyTooLarge(maxBytes: number): ErrorReply {
   return errorReply('TOO_LARGE', message);
 }
 
+export function txnRangesTooLarge(maxKeys: number, maxBytes: number): ErrorReply {
+  const message = `the range steps without a limit cover more than ${maxKeys} keys or ${maxBytes} bytes, so the txn had no effect; read them in pages with limit, or outside the txn`;
+  return errorReply('TOO_LARGE', message);
+}
+
 export function notAnInteger(key: string): ErrorReply {
   const message = `cannot increment ${JSON.stringify(key)}: its value is not an integer; put an integer or delete the key first`;
   return errorReply('BAD_REQUEST', message);

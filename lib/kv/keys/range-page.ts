@@ -41,6 +41,7 @@ export type RangePage = {
   readonly result: { readonly entries: Raw; readonly more: boolean; readonly at: number };
   /** What the page counts toward the reply of a txn: UTF-16 units of keys, and bytes of values. */
   readonly size: number;
+  readonly count: number;
 };
 
 /**
@@ -68,7 +69,7 @@ export function readRangePage(
     return true;
   });
   const result = { entries: writer.finish(), more: !isComplete, at: state.rev };
-  return { result, size: writer.size };
+  return { result, size: writer.size, count: writer.count };
 }
 
 /** Returns an encoded name of up to seven characters as the float64 that has the same bytes. */

@@ -112,8 +112,8 @@ export const KEY_STEPS: { readonly [Name in KeyStepName]: KeyStep<Step<Name>> } 
     returns: () => null,
   },
   range: {
-    execute: ({ state }, range) =>
-      range.countOnly ? executeCount(state, range) : readStepPage(state, range).result,
+    execute: (database, range) =>
+      range.countOnly ? executeCount(database.state, range) : readStepPage(database, range).result,
     predict: (dryRun, range) => (range.countOnly ? dryRun.count(range) : null),
     canFail: ({ countOnly }) => countOnly,
     returns: (range) => (range.countOnly ? null : range),

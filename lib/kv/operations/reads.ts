@@ -10,6 +10,7 @@ import type { Lease } from '../keys/leases.ts';
 import { MAX_REPLY_BYTES, type RangePage, readRangePage } from '../keys/range-page.ts';
 import type { KvState } from '../keys/state.ts';
 import { QUEUE_READ_HANDLERS } from '../queues/reads.ts';
+import { defaultStepLimit } from '../stored-entries/applied-version.ts';
 import { leaseExpired, rewordForClient } from '../stored-errors.ts';
 import { remainingAt, remainingMs } from '../time/ttl.ts';
 import { readLockTurn } from './locks.ts';
@@ -108,9 +109,17 @@ function keyMetadata(
   return lease === 0 ? { rev, created, version } : { rev, created, version, lease };
 }
 
-/** Reads a range that is a step of a txn. */
-export function readStepPage(state: KvState, range: Step<'range'>): RangePage {
-  return readRangePage(state, range, STEP_REPLY_BYTES, state.isVersion4);
+/** Reads a range that is a step of a txn. The txn has checked the size of a whole one. */
+export function readStepPage(database: KvDatabase, range: Step<'range'>): RangePage {
+  const { state } = database;
+  if (isWholeRange(database, range)) return readRangePage(state, range, Infinity, true);
+  const limit = Math.min(range.limit, defaultStepLimit(database));
+  return readRangePage(state, { ...range, limit }, STEP_REPLY_BYTES, state.isVersion4);
+}
+
+/** Returns whether a step must return all of its keys. */
+export function isWholeRange(database: KvDatabase, { limit }: Step<'range'>): boolean {
+  return limit === Infinity && defaultStepLimit(database) === Infinity;
 }
 
 export function executeCount(state: KvState, range: KeyRange): ResultFields {

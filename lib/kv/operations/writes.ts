@@ -4,7 +4,7 @@ import type { Key, ParsedOperation, Step, TxnStep } from '../../protocol/client/
 import type { ErrorReply } from '../../protocol/client/request.ts';
 import type { KvDatabase } from '../database/database.ts';
 import { LEASE_KEYS_MAX, type Lease } from '../keys/leases.ts';
-import { isInBounds, type RangePage } from '../keys/range-page.ts';
+import { isInBounds, RANGE_KEYS_MAX, type RangePage, readRangePage } from '../keys/range-page.ts';
 import type { KvState } from '../keys/state.ts';
 import { onLeaseEnded } from '../queues/cleanup/cleanup.ts';
 import { findQueueStepError } from '../queues/dry-run.ts';
@@ -16,6 +16,7 @@ import {
   leaseFull,
   leaseShareUsed,
   sessionExpired,
+  txnRangesTooLarge,
   txnReplyTooLarge,
 } from '../stored-errors.ts';
 import { expiryTime } from '../time/ttl.ts';
@@ -27,7 +28,7 @@ import {
   storedConditionHolds,
 } from './key-steps.ts';
 import { joinLock } from './locks.ts';
-import { executeLoggedGet, type ResultFields, readStepPage } from './reads.ts';
+import { executeLoggedGet, isWholeRange, type ResultFields, readStepPage } from './reads.ts';
 
 /**
  * The implementation of each write that is not in `KEY_STEPS`. A handler depends only on the command
@@ -147,7 +148,9 @@ function txn(database: KvDatabase, command: ParsedOperation<'txn'>): ResultField
     storedConditionHolds(database, key, expect),
   );
   const steps = (succeeded ? command.then : command.else) ?? [];
-  const pages = readPagesWithinLimit(state, steps);
+  const wholePages = readWholeRanges(database, steps);
+  if (wholePages === null) return txnRangesTooLarge(RANGE_KEYS_MAX, TXN_REPLY_BYTES);
+  const pages = readPagesWithinLimit(database, steps, wholePages);
   if (pages === null) return txnReplyTooLarge(TXN_REPLY_BYTES);
   const error =
     checkLeases(state, steps) ??
@@ -208,6 +211,22 @@ const TXN_REPLY_BYTES = 1 << 20;
 type StepPages = ReadonlyMap<TxnStep, RangePage>;
 const NO_PAGES: StepPages = new Map();
 
+/** Reads the ranges that have no limit before any write. Returns null if they do not fit in a reply. */
+function readWholeRanges(database: KvDatabase, steps: readonly TxnStep[]): StepPages | null {
+  let pages: Map<TxnStep, RangePage> | undefined;
+  let [limit, bytes] = [RANGE_KEYS_MAX, TXN_REPLY_BYTES];
+  for (const step of steps) {
+    if (step.op !== 'range' || step.countOnly || !isWholeRange(database, step)) continue;
+    const page = readRangePage(database.state, { ...step, limit }, bytes, true);
+    if (page.result.more) return null;
+    limit -= page.count;
+    bytes -= page.size;
+    pages ??= new Map();
+    pages.set(step, page);
+  }
+  return pages ?? NO_PAGES;
+}
+
 /**
  * Returns null if `steps` could produce an oversized reply, and otherwise the ranges that it has read
  * to find that out. Without this check, a 2 KB request could read a 1 MiB value 128 times. It runs
@@ -216,13 +235,17 @@ const NO_PAGES: StepPages = new Map();
  * The estimate is an upper bound: a value that the txn writes counts for every step that could read
  * it.
  */
-function readPagesWithinLimit(state: KvState, steps: readonly TxnStep[]): StepPages | null {
+function readPagesWithinLimit(
+  database: KvDatabase,
+  steps: readonly TxnStep[],
+  wholePages: StepPages,
+): StepPages | null {
   const sources: (Key | Step<'range'>)[] = [];
   for (const step of steps) {
     const source = findKeyStep(step)?.returns(step);
     if (source) sources.push(source);
   }
-  if (sources.length < 2) return NO_PAGES;
+  if (sources.length < 2) return wholePages;
   const written = new Map<string, number>();
   let writtenBytes = 0;
   for (const step of steps) {
@@ -235,10 +258,10 @@ function readPagesWithinLimit(state: KvState, steps: readonly TxnStep[]): StepPa
   let bytes = 0;
   for (const source of sources) {
     if ('text' in source) {
-      const before = state.values.valueBytesOf(source.bytes);
+      const before = database.state.values.valueBytesOf(source.bytes);
       bytes += Math.max(before, written.get(source.text) ?? 0);
     } else {
-      const page = readStepPage(state, source);
+      const page = wholePages.get(source) ?? readStepPage(database, source);
       pages.set(source, page);
       bytes += page.size + writtenBytes;
     }

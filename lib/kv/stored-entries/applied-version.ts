@@ -48,6 +48,11 @@ export function equalityRules(database: KvDatabase): Equality {
   return database.clusterId === 0 ? 'basic' : 'timestamps';
 }
 
+/** Returns the limit of a `range` step that has none. */
+export function defaultStepLimit(database: KvDatabase): number {
+  return hasApplied(database, 'wholeRangeSteps') ? Infinity : 100;
+}
+
 /** Returns whether a write waits for those that it names in `behind`. */
 export function checksKeyOrder(database: KvDatabase): boolean {
   return hasApplied(database, 'keyOrder');

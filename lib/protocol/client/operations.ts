@@ -204,7 +204,13 @@ const ENDPOINT = { type: 'endpoint' } as const;
  * The `limit` argument, which caps the entries or changes in a reply. Its maximum is lower in a
  * `txn` step, because every node executes the step.
  */
-const STEP_LIMIT = { type: 'uint', optional: true, min: 1, max: 100, defaultValue: 100 } as const;
+const STEP_LIMIT = {
+  type: 'uint',
+  optional: true,
+  min: 1,
+  max: 100,
+  defaultValue: Infinity,
+} as const;
 const LIMIT = { ...STEP_LIMIT, max: 10_000, defaultValue: 1_000, inStep: STEP_LIMIT } as const;
 
 export const CONDITION = { key: KEY, expect: EXPECT } as const;

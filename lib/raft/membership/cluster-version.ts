@@ -108,6 +108,8 @@ export const FEATURES = {
   deadLetterQueues: 10,
   /** A publish reports whether its `once` key was used for other values (see lib/kv/queues/tables/once-keys.ts). */
   onceChecksums: 11,
+  /** A `range` step without a `limit` returns all of its keys, or its `txn` is rejected. */
+  wholeRangeSteps: 11,
 } as const satisfies Record<string, number>;
 
 export type Feature = keyof typeof FEATURES;

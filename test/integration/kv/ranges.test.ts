@@ -52,7 +52,7 @@ function expectPage({ values, rev: at }: KvState, step: Step<'range'>) {
     lease: leaseOf(lifetime) || undefined,
   }));
   const size = entries.reduce((sum, it) => sum + it.key.length + (it.value?.bytes.length ?? 0), 0);
-  return { result: { entries, more: rows.length > step.limit, at }, size };
+  return { result: { entries, more: rows.length > step.limit, at }, size, count: entries.length };
 }
 
 test('a page has the same bytes wherever its rows are stored', async (t) => {

@@ -127,7 +127,7 @@ test('parseCommand parses the conditions and steps of a txn', (t) => {
     // biome-ignore lint/suspicious/noThenProperty: `then` is a field of the protocol
     then: [
       { op: 'put', key: KEY_A, value: raw(1), lease: null, ttl: null },
-      { op: 'range', ...VERSION_4_DEFAULTS['range'], ...unbounded, prefix: 'c', limit: 100 },
+      { op: 'range', ...VERSION_4_DEFAULTS['range'], ...unbounded, prefix: 'c', limit: Infinity },
     ],
     else: [{ op: 'delete', key: KEY_A }],
   } as never);

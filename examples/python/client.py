@@ -413,9 +413,22 @@ class Client:
                     self.idle.append(channel)
 
     def prefix(self, prefix):
-        """Returns the values of all keys under a prefix, and the revision to watch from."""
+        """Returns the values of all keys under a prefix as of one revision, and that revision."""
         pages = list(self.pages(prefix=prefix))
-        return {entry["key"]: entry["value"] for page in pages for entry in page["entries"]}, pages[0]["at"]
+        values = {entry["key"]: entry["value"] for page in pages for entry in page["entries"]}
+        # A later page may have seen later writes, so the changes since the first one are applied to all.
+        rev, last_rev = pages[0]["at"], pages[-1]["at"]
+        while rev < last_rev:
+            reply = self.request("changes", since=rev, prefix=prefix)
+            for change in reply["changes"]:
+                if change["rev"] > last_rev:
+                    break
+                if change.get("deleted"):
+                    values.pop(change["key"], None)
+                else:
+                    values[change["key"]] = change["value"]
+            rev = reply["changes"][-1]["rev"] if reply["more"] else last_rev
+        return values, last_rev
 
     def pages(self, timeout=5.0, send=None, **arguments):
         """Yields the reply for each page of a `range`. `send` is `request` unless it is given."""

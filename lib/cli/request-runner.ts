@@ -1,4 +1,5 @@
 import { rethrowWithRemedy } from '../client/calls/delete-range.ts';
+import { isUnlimitedListing, readListing } from '../client/calls/listing.ts';
 import { type Arguments, type Client, RaftmqError, type Result } from '../client/client.ts';
 import type { ClientErrorReply } from '../client/common/error.ts';
 import { clientError } from '../client/common/request.ts';
@@ -22,7 +23,11 @@ export async function submitRequest(
   const timeoutMs = (timeout ?? undefined) as number | undefined;
   if (op === 'delete.range' && isBuiltIn)
     return await deleteKeys(resolveEmptyEnd(others), client, timeoutMs);
-  return await client.request(op, others, { timeoutMs, builtIn: isBuiltIn });
+  const request = (op: string, args: Arguments): Promise<Result> =>
+    client.request(op, args, { timeoutMs, builtIn: isBuiltIn });
+  return await (isUnlimitedListing(op, others)
+    ? readListing(request, op, others)
+    : request(op, others));
 }
 
 type Deletion = {

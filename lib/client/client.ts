@@ -312,6 +312,7 @@ export class Client {
 
   /**
    * Reads the keys from `from` (inclusive) to `to` (exclusive) in byte order. A null bound is open.
+   * Without `limit`, it returns all of them, as `prefix` does.
    * To type the values, cast the result to `RangeResult<Value>`, or use `readAll<Value>`.
    * @example
    * const { entries, more } = await client.range('orders/100', 'orders/200', { limit: 10 });
@@ -324,17 +325,18 @@ export class Client {
     // `range` and `prefix` must not be generic or overloaded. TypeScript would then reject a loop
     // that computes `from` from the previous page, with TS7022.
     const bounds = { ...(from != null && { from }), ...(to != null && { to }) };
-    return this.#call<Op.RangeResult>('range', bounds, options);
+    return this.#calls.list('range', bounds, options) as Promise<Op.RangeResult>;
   }
 
   /**
-   * Reads the keys that start with `prefix`. For the next page, set `from` to the last key followed
-   * by `'\0'`. To type the values, cast the result to `RangeResult<Value>`, or use `readAll<Value>`.
+   * Reads all keys that start with `prefix` as of one revision, or one page of them with `limit`. For the
+   * next page, set `from` to the last key followed by `'\0'`. `timeoutMs` applies to each request.
+   * To type the values, cast the result to `RangeResult<Value>`, or use `readAll<Value>`.
    * @example
    * for (const { key, value } of (await client.prefix('orders/')).entries) console.log(key, value);
    */
   prefix(prefix: string, options: Op.PrefixOptions & RequestOptions = NO_OPTIONS) {
-    return this.#call<Op.RangeResult>('range', { prefix }, options);
+    return this.#calls.list('range', { prefix }, options) as Promise<Op.RangeResult>;
   }
 
   /**
@@ -542,7 +544,8 @@ export class Client {
   }
 
   /**
-   * Reads the changes after revision `since`. Fails with `COMPACTED` if they are no longer kept.
+   * Reads all changes after revision `since`, or one page of them with `limit`. Fails with `COMPACTED`
+   * if they are no longer kept.
    * @example
    * const { changes, at } = await client.changes(0, { prefix: 'orders/' });
    */
@@ -550,7 +553,7 @@ export class Client {
     since: number,
     options: Op.ChangesOptions & RequestOptions = NO_OPTIONS,
   ) {
-    return this.#call<Op.ChangesResult<Value>>('changes', { since }, options);
+    return this.#calls.list('changes', { since }, options) as Promise<Op.ChangesResult<Value>>;
   }
 
   /**

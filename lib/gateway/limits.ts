@@ -1,6 +1,8 @@
 /** The limits of the gateway (docs/http-gateway.md, "Limits"). */
 
 export const BODY_BYTES_MAX = 2 << 20;
+/** The estimated memory of a listing without a `limit`. It is half of the share of one token. */
+export const LISTING_BYTES_MAX = 32 << 20;
 /** The time that a caller has to send a body, or to read what the gateway has written. */
 export const TRANSFER_MS_MAX = 20_000;
 /** The longest `wait` and `timeout`. Many load balancers end a request after 30 s. */

@@ -1,6 +1,5 @@
 import { type Client, connect, RaftmqError, type Result } from '../../client/client.ts';
 import { QUICK_CLOSE } from '../../client/common/internal-options.ts';
-import type { Arguments } from '../../client/common/request.ts';
 import { findOperation } from '../../protocol/client/operations.ts';
 import { TIMEOUT_MS_MAX } from '../../protocol/client/request.ts';
 import { StoredValue } from '../../protocol/client/stored-value.ts';
@@ -18,6 +17,8 @@ import { paintFor, warn } from '../terminal.ts';
 import { loadTypedArguments } from '../typed-input.ts';
 
 type Args = ParsedArgs<{ readonly options: RequestOptions }>;
+
+const LINES_PER_WRITE = 100;
 
 /**
  * Runs a one-line command such as `raftmq put a 1`, and prints the result.
@@ -50,10 +51,8 @@ export async function runRequest(command: LineCommand | string, cliArgs: Args): 
       ttl && op === 'put'
         ? await client.put(String(args['key']), args['value'], { ttlMs: ttl })
         : await submitRequest(isLong ? await withLongTimeout(request, client) : request, client);
-    // A raw request is sent exactly as written, so it returns a single page.
-    const pages = typeof command === 'string' ? [reply] : fetchPages(client, request, reply);
-    if (isJson) print(toJson({ id: 1, ...(await mergePages(op, pages)) }));
-    else if (typeof command !== 'string' && 'more' in reply) await printItems(request, pages);
+    if (isJson) print(toJson({ id: 1, ...reply }));
+    else if (typeof command !== 'string' && 'more' in reply) printItems(request, reply);
     else printReply(request, reply, bytes === true);
     return isSuccess(reply) ? 0 : 1;
   } catch (reason) {
@@ -146,57 +145,13 @@ function formatValue(value: unknown): string {
   return value.split('\n').map(printable).join('\n');
 }
 
-async function* fetchPages(client: Client, request: CliRequest, first: Result) {
-  for (let page = first; ;) {
-    yield page;
-    const next = nextPageArguments(request.op, request.args, page);
-    if (next === null) return;
-    page = await submitRequest({ ...request, args: next }, client);
-  }
-}
-
-/**
- * Merges all pages into one reply. Keys may change between pages, so a range keeps the `at` of the
- * first page, from which a watch can safely resume.
- */
-async function mergePages(op: string, pages: AsyncIterable<Result> | readonly Result[]) {
-  const replies: Result[] = [];
-  for await (const page of pages) replies.push(page);
-  const [first = {}, last = first] = [replies[0], replies.at(-1)];
-  if (replies.length < 2) return first;
-  const field = LIST_FIELDS[op] ?? '';
-  return {
-    ...(op === 'range' ? first : last),
-    more: false,
-    [field]: replies.flatMap((page) => page[field]),
-  };
-}
-
-async function printItems(request: CliRequest, pages: AsyncIterable<Result> | Iterable<Result>) {
-  const paint = paintFor(process.stdout);
-  for await (const page of pages) {
-    const { items } = formatReply(request.op, page, paint, request);
-    if (items.length > 0) print(items.join('\n'));
-  }
+/** The lines are joined in parts, because a string is limited to 512 MB. */
+function printItems(request: CliRequest, reply: Result): void {
+  const { items } = formatReply(request.op, reply, paintFor(process.stdout), request);
+  for (let i = 0; i < items.length; i += LINES_PER_WRITE)
+    print(items.slice(i, i + LINES_PER_WRITE).join('\n'));
 }
 
 function print(text: string): void {
   process.stdout.write(`${text}\n`);
-}
-
-/** The field of a reply that holds one page of items, by operation. */
-const LIST_FIELDS: Readonly<Record<string, string>> = {
-  range: 'entries',
-  changes: 'changes',
-  'lease.list': 'leases',
-};
-
-/** Returns the arguments that request the page after `page`, or null if it is the last one. */
-function nextPageArguments(op: string, args: Arguments, page: Result): Arguments | null {
-  const items = page[LIST_FIELDS[op] ?? ''];
-  const last: Result | undefined = Array.isArray(items) ? items.at(-1) : undefined;
-  if (page['more'] !== true || last === undefined) return null;
-  if (op === 'changes') return { ...args, since: last['rev'] };
-  if (op === 'lease.list') return { ...args, from: Number(last['lease']) + 1 };
-  return args['reverse'] ? { ...args, to: last['key'] } : { ...args, from: `${last['key']}\0` };
 }

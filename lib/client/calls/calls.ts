@@ -15,7 +15,7 @@ import type { Coordinator } from '../requests/coordinator.ts';
 import { type CasRequests, casByValue, expectsContainer } from './cas-by-value.ts';
 import { Deadline } from './deadline.ts';
 import { deleteInParts, rethrowWithRemedy } from './delete-range.ts';
-import { collect, readPages } from './pages.ts';
+import { isUnlimitedListing, readListing } from './listing.ts';
 import { QueueTxns } from './queue-txns.ts';
 import { readAll } from './read-all.ts';
 import { renameStepTimes, renameTimes } from './ttl.ts';
@@ -133,6 +133,15 @@ export class Calls {
     return await this.#updater.update(key, change, requests, deadline);
   }
 
+  /** Sends a listing. Each page has the whole timeout, so that the size of the result does not make it fail. */
+  async list(op: OperationName, args: Arguments, options: RequestOptions): Promise<Result> {
+    const query = prepareCall(op, args, options);
+    const request = (op: string, args: Arguments) => this.send(op, args, options);
+    return await (isUnlimitedListing(op, query)
+      ? readListing(request, op, query)
+      : request(op, query));
+  }
+
   async readAll(options: Op.ReadAllOptions & RequestOptions): Promise<Op.ReadAllResult> {
     checkOptions('readAll', options, READ_ALL_OPTIONS);
     const { timeoutMs, signal, prefix = '', ...readOptions } = options;
@@ -140,7 +149,8 @@ export class Calls {
     const query = prepareCall('range', { prefix }, readOptions);
     const deadline = this.deadline('readAll', options);
     const request = (op: string, args: Arguments) => this.send(op, args, deadline.requestOptions());
-    return await readAll(request, query);
+    const { entries, at } = await readAll(request, query);
+    return { entries, at };
   }
 
   async deleteRange(
@@ -166,16 +176,10 @@ export class Calls {
   }
 
   async listLeases(options: RequestOptions): Promise<Op.LeaseSummary[]> {
-    type Page = { readonly leases: readonly Op.LeaseSummary[]; readonly more: boolean };
     const args = prepareCall('lease.list', {}, options);
     const deadline = this.deadline('lease.list', options);
-    const pages = readPages(
-      0,
-      (from) =>
-        this.send('lease.list', { ...args, from }, deadline.requestOptions()) as Promise<Page>,
-      ({ leases, more }) => (more ? Number(leases.at(-1)?.lease) + 1 : null),
-    );
-    return await collect(pages, ({ leases }) => leases);
+    const request = (op: string, args: Arguments) => this.send(op, args, deadline.requestOptions());
+    return (await readListing(request, 'lease.list', args))['leases'] as Op.LeaseSummary[];
   }
 
   /** Starts the deadline of a call that makes several requests. */

@@ -1,8 +1,7 @@
 import { RaftmqError } from '../common/error.ts';
 import type * as Op from '../common/operations.ts';
-import type { Arguments, Result } from '../common/request.ts';
-
-type SendRequest = (op: string, args: Arguments) => Promise<Result>;
+import type { Arguments } from '../common/request.ts';
+import type { SendRequest } from './pages.ts';
 
 /** Every node deletes a part in one step, so a small part keeps other requests from waiting. */
 const PART_KEYS = 1000;

@@ -1,3 +1,25 @@
+import { formatBytes } from '../../util/bytes.ts';
+import { type Arguments, clientError, type Result } from '../common/request.ts';
+
+export type SendRequest = (op: string, args: Arguments) => Promise<Result>;
+
+/** Receives the estimated memory of a growing result, and throws if that is too much. */
+export type CheckSize = (bytes: number) => void;
+
+/** Lets a result take a quarter of the heap, so that the call fails before the process does. */
+export function limitToHeap(op: string): CheckSize {
+  let bytesMax: number | undefined;
+  return (bytes) => {
+    // Loading this module would slow the start of every client.
+    bytesMax ??= process.getBuiltinModule('node:v8').getHeapStatistics().heap_size_limit / 4;
+    if (bytes <= bytesMax) return;
+    const message =
+      `the whole result needs more than ${formatBytes(bytesMax)}, a quarter of the heap; ` +
+      'read it in pages with limit, select less, or raise --max-old-space-size';
+    throw clientError(op, 'TOO_LARGE', message);
+  };
+}
+
 /**
  * The number of keys or changes that the library asks for at a time. The node builds a page in one
  * step and the client decodes it in one, so a larger page would make other work wait.

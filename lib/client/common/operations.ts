@@ -65,7 +65,8 @@ export type RevokeResult = PutResult & LeaseResult;
 
 type PageOptions = ReadOptions & {
   /**
-   * The maximum number of results. The node also applies its own limit; check `more` in the result.
+   * Asks for one page of at most this many results and about 1 MiB; check `more` in the result. Without it,
+   * the call returns everything, or fails with `TOO_LARGE` if that needs over a quarter of the heap.
    */
   readonly limit?: number | undefined;
 };
@@ -199,10 +200,10 @@ export type MissingKeyResult = { readonly [Name in keyof StoredFields<never>]?: 
   readonly at: number;
 };
 
-/** One page of keys. To type the values, cast it: `as RangeResult<Order>`. */
+/** The keys of a range, or one page of them. To type the values, cast it: `as RangeResult<Order>`. */
 export type RangeResult<Value = unknown> = {
   readonly entries: readonly KeyValue<Value>[];
-  /** True if a limit truncated the result. Request the next page starting after the last key. */
+  /** True if `limit` was given and there are further keys. Request the next page starting after the last key. */
   readonly more: boolean;
   /** The store revision that the read saw. */
   readonly at: number;
@@ -320,7 +321,7 @@ export type Change<Value = unknown> = {
  */
 export type ChangesOptions = PageOptions & { readonly prefix?: string | undefined };
 
-/** One page of changes in revision order. `more` is true if a limit truncated it. */
+/** Changes in revision order. `more` is true if `limit` was given and there are further ones. */
 export type ChangesResult<Value = unknown> = {
   readonly changes: readonly Change<Value>[];
   /** The store revision that the read saw. */

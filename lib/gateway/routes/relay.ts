@@ -1,11 +1,15 @@
+import { isUnlimitedListing, readListing } from '../../client/calls/listing.ts';
 import { type Arguments, RaftmqError, type Result } from '../../client/client.ts';
+import { clientErrorReply } from '../../client/common/error.ts';
 import { describeReason } from '../../client/features/queues/reason.ts';
 import { findOperation, OPERATIONS } from '../../protocol/client/operations.ts';
 import { SHORT_REASON_BYTES } from '../../protocol/client/queue-operations.ts';
+import { formatBytes } from '../../util/bytes.ts';
 import { monotonicNow } from '../../util/real-timers.ts';
 import type { Token } from '../access/tokens.ts';
-import type { Call } from '../call.ts';
-import { throwBadRequest } from '../errors.ts';
+import { type Call, createBufferError } from '../call.ts';
+import { HttpError, throwBadRequest } from '../errors.ts';
+import { LISTING_BYTES_MAX } from '../limits.ts';
 import { asUpkeep, type Operation, OUTSIDE_SESSION } from '../operation.ts';
 import type { Services } from './context.ts';
 import { checkIsRetry } from './idempotency-key.ts';
@@ -19,6 +23,10 @@ export async function relay(services: Services, call: Call, operation: Operation
     services.client.request(op, fields, isUpkeep(call, operation) ? asUpkeep(options) : options);
   if (op === 'queue.ack' && args['results']) return await acknowledgeWithResults(send, args);
   if (op === 'queue.publish') return checkIsRetry(call, await send(args));
+  if (isUnlimitedListing(op, args)) {
+    const request = (op: string, args: Arguments) => services.client.request(op, args, options);
+    return await readListing(request, op, args, (bytes) => holdListing(call, bytes));
+  }
   try {
     return await send(op === 'lease.keep' ? { ...args, ...OUTSIDE_SESSION } : args);
   } catch (error) {
@@ -26,6 +34,17 @@ export async function relay(services: Services, call: Call, operation: Operation
     if (reason === null) throw error;
     return await send({ ...args, reason });
   }
+}
+
+/** Counts a growing listing toward the token's capacity. */
+function holdListing(call: Call, bytes: number): void {
+  call.throwIfInterrupted();
+  call.release();
+  if (bytes > LISTING_BYTES_MAX) {
+    const message = `the whole result needs more than ${formatBytes(LISTING_BYTES_MAX)}; read it in pages with limit`;
+    throw new HttpError(clientErrorReply('TOO_LARGE', message));
+  }
+  if (!call.tryHold(bytes)) throw createBufferError('rejected');
 }
 
 /** A long reason needs space, and a worker that waited for it could not drain the jobs that free some. */

@@ -76,7 +76,9 @@ export function describeArgument(name: string, argument: Argument): object {
   const describe = SCHEMAS[argument.type];
   if (describe === null) throw new Error(`the type ${argument.type} of ${name} has no schema`);
   const limited = name === 'wait' ? { ...argument, max: WAIT_MS_MAX } : argument;
-  return { ...describe(limited), default: argument.defaultValue };
+  // Only the `limit` of a take has a default. Without one, a listing is whole.
+  const isListingLimit = name === 'limit' && argument.defaultValue !== 1;
+  return { ...describe(limited), default: isListingLimit ? undefined : argument.defaultValue };
 }
 
 /** Only the gateway requires the `serial` of a take. */

@@ -3,6 +3,8 @@ import type { Call } from '../call.ts';
 import type { Block } from './backlog.ts';
 import { type Batch, type ChangeEncoder, lastRevOf, type WatchTarget } from './change-events.ts';
 
+const PAGE_CHANGES = 1000;
+
 /** A page has about 1 MiB, and thousands of watches may resume at once. */
 const CONCURRENT_READS_MAX = 8;
 
@@ -46,7 +48,7 @@ export class History {
 
   /** Reads until it has a whole transaction, which may be longer than one reply. */
   async #read(query: Query, atLeast: number): Promise<Page> {
-    const options = { prefix: query.prefix, read: 'stale' } as const;
+    const options = { prefix: query.prefix, read: 'stale', limit: PAGE_CHANGES } as const;
     const batches: Batch[] = [];
     const partial: Change[] = [];
     for (;;) {

@@ -80,16 +80,16 @@ test('range and changes print every page of a paginated result', async (t) => {
       op === 'range' ? key >= String(from) : rev > Number(since),
     );
     const listField = op === 'range' ? 'entries' : 'changes';
-    return { ok: true, [listField]: [next], more: remaining.length > 0, at: next?.rev };
+    return { ok: true, [listField]: [next], more: remaining.length > 0, at: 3 };
   };
   const run = (...argv: string[]) => command(...argv, '--endpoints', node.endpoint).finish();
-  for (const [argv, listField, at] of [
-    [['range', '', ''], 'entries', 1],
-    [['changes', '0'], 'changes', 3],
+  for (const [argv, listField] of [
+    [['range', '', ''], 'entries'],
+    [['changes', '0'], 'changes'],
   ] as const) {
     t.deepEqual((await run(...argv)).lines, ['a = 1  rev 1', 'b = 1  rev 2', 'c = 1  rev 3']);
     const { stdout } = await run(...argv, '--json');
-    t.deepEqual(JSON.parse(stdout), { id: 1, ok: true, more: false, at, [listField]: items });
+    t.deepEqual(JSON.parse(stdout), { id: 1, ok: true, more: false, at: 3, [listField]: items });
   }
   const { stdout } = await run('{"op":"range","limit":1}', '--json');
   t.like(JSON.parse(stdout), { more: true, entries: [{ key: 'a' }] });

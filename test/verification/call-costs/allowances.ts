@@ -15,6 +15,7 @@ import {
 
 const KEYS_PER_PART = 1000;
 const KEYS_PER_PAGE = 2000;
+const CHANGES_PER_PAGE = 1000;
 const BYTES_PER_PAGE = 1 << 20;
 /** An attempt of `update` is a read and a write. */
 const ATTEMPT_REQUESTS = 2;
@@ -23,24 +24,33 @@ export type Requests = { readonly all: number; readonly writes: number };
 
 /**
  * Returns the most requests that each call makes if nothing disturbs it. A deletion with
- * `atomic: false` lists and deletes each part, and `readAll` reads each further page and its changes.
+ * `atomic: false` lists and deletes each part, a listing of keys reads each further page and its
+ * changes, and `changes` reads each page of the program's writes.
  */
 export function listRequests({ calls, stored }: Program): readonly Requests[] {
   const sizes = new Map([...stored].map(([key, value]) => [key, sizeOf(value)]));
+  let [writes, writtenBytes] = [0, 0];
   for (const { operation } of calls) {
     const steps = operation.op === 'txn' ? [...operation.then, ...operation.else] : [operation];
-    for (const step of steps)
-      if ('key' in step) sizes.set(step.key, Math.max(sizes.get(step.key) ?? 0, sizeOf(step)));
+    for (const step of steps) {
+      if (!('key' in step)) continue;
+      sizes.set(step.key, Math.max(sizes.get(step.key) ?? 0, sizeOf(step)));
+      if (step.op !== 'get') [writes, writtenBytes] = [writes + 1, writtenBytes + sizeOf(step)];
+    }
   }
+  // A deletion of a range makes at most one change for each key that was stored or written.
+  const changePages = (stored.size + 2 * writes) / CHANGES_PER_PAGE + writtenBytes / BYTES_PER_PAGE;
   const entries = [...sizes];
   return calls.map(({ method, operation, options }) => {
     if (method === 'update') return { all: ATTEMPT_REQUESTS, writes: 1 };
-    if (method !== 'readAll' && options['atomic'] !== false)
+    if (method === 'changes') return { all: 1 + Math.floor(changePages), writes: 0 };
+    const listsKeys = ['readAll', 'range', 'prefix'].includes(method);
+    if (!listsKeys && options['atomic'] !== false)
       return { all: 1, writes: isRead(operation) ? 0 : 1 };
     const [span] = listSpans(operation) as [Span];
     const covered = entries.filter(([key]) => contains(span, key));
     const parts = countParts(covered.length);
-    if (method !== 'readAll') return { all: 2 * parts, writes: parts };
+    if (!listsKeys) return { all: 2 * parts, writes: parts };
     const bytes = covered.reduce((sum, [, size]) => sum + size, 0);
     const morePages = Math.floor(covered.length / KEYS_PER_PAGE + bytes / BYTES_PER_PAGE);
     return { all: 1 + 2 * morePages, writes: 0 };

@@ -2,12 +2,18 @@ import type { QueueSummary, WireRecord } from '../../../protocol/client/queue-fi
 import { QUEUE_OPERATIONS, removeFrames } from '../../../protocol/client/queue-operations.ts';
 import { describeValue } from '../../../util/describe-value.ts';
 import type { Inlined } from '../../../util/inlined.ts';
-import { collect, readPages } from '../../calls/pages.ts';
+import { readListing } from '../../calls/listing.ts';
+import { readPages } from '../../calls/pages.ts';
 import { checkArgument, checkOptions, REQUEST_OPTIONS } from '../../calls/validate.ts';
 import type { ItemStream } from '../../common/item-stream.ts';
 import type { ReadOptions } from '../../common/operations.ts';
 import { isOptionsObject } from '../../common/options.ts';
-import { clientError, NO_OPTIONS, type RequestOptions } from '../../common/request.ts';
+import {
+  type Arguments,
+  clientError,
+  NO_OPTIONS,
+  type RequestOptions,
+} from '../../common/request.ts';
 import { byIds, purgeJobs, retryDeadLetters, runInPages } from './bulk.ts';
 import { resolveConsumerOptions, resolveJobTimeout } from './consumer-options.ts';
 import { waitUntilIdle } from './idle.ts';
@@ -348,16 +354,9 @@ export async function listQueues(
   options: QueueReadOptions,
 ): Promise<Types.QueueInfo[]> {
   checkOptions('queue.list', options, ['read', ...REQUEST_OPTIONS]);
-  type Page = { readonly queues: readonly QueueSummary[]; readonly more: boolean };
   const deadline = queues.deadline('queue.list', options);
-  const read = (from: string) =>
-    queues.call(
-      'queue.list',
-      { from },
-      { ...options, ...deadline.requestOptions() },
-    ) as Promise<Page>;
-  const pages = readPages('', read, (page) =>
-    page.more ? `${page.queues.at(-1)?.queue}\0` : null,
-  );
-  return await collect(pages, (page) => page.queues.map(toQueueInfo));
+  const read = (_: string, args: Arguments) =>
+    queues.call('queue.list', args, { ...options, ...deadline.requestOptions() });
+  const listing = await readListing(read, 'queue.list', { from: '' });
+  return (listing['queues'] as readonly QueueSummary[]).map(toQueueInfo);
 }

@@ -19,27 +19,3 @@ export type Ready = { readonly ready: true; readonly rev: number };
 export type WatchItem<Value = unknown> = Change<Value> | Reread;
 
 export type AnyItem<Value = unknown> = WatchItem<Value> | Ready;
-
-/** The estimated memory overhead of one object. */
-const OBJECT_BYTES = 64;
-
-/** Estimates the memory that a buffered change takes. */
-export function estimateChangeBytes(change: {
-  readonly key: string;
-  readonly value?: unknown;
-}): number {
-  return OBJECT_BYTES + change.key.length + estimateBytes(change.value);
-}
-
-function estimateBytes(value: unknown): number {
-  if (typeof value === 'string') return value.length;
-  if (typeof value !== 'object' || value === null) return 8;
-  if (value instanceof Uint8Array) return OBJECT_BYTES + value.length;
-  if (Array.isArray(value))
-    return value.reduce((sum, item) => sum + estimateBytes(item), OBJECT_BYTES);
-  const fields = value instanceof Map ? [...value] : Object.entries(value);
-  return fields.reduce(
-    (sum, [name, item]) => sum + estimateBytes(name) + estimateBytes(item),
-    OBJECT_BYTES,
-  );
-}

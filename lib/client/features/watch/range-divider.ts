@@ -1,6 +1,6 @@
 import { type Selector, SelectorMap } from '../../../protocol/selectors.ts';
+import { estimateChangeBytes } from '../../common/estimate-bytes.ts';
 import type { Change } from '../../common/operations.ts';
-import { estimateChangeBytes } from './items.ts';
 import type { PrefixRange, RevisionRange } from './revision-range.ts';
 
 type Member = {

@@ -3,11 +3,11 @@ import { copyDecoded } from '../../../protocol/msgpack/copy.ts';
 import { PAGE_ITEMS } from '../../calls/pages.ts';
 import { type ClientErrorReply, clientErrorReply } from '../../common/error.ts';
 import { policyOf } from '../../common/error-policy.ts';
+import { estimateChangeBytes } from '../../common/estimate-bytes.ts';
 import type { Change, ChangesResult, RangeResult } from '../../common/operations.ts';
 import type { WatchSettings } from '../../common/options.ts';
 import type { Arguments } from '../../common/request.ts';
 import type { AnyItem } from './items.ts';
-import { estimateChangeBytes } from './items.ts';
 import { extractEntryEnds, type RevisionRange } from './revision-range.ts';
 import { ChangeSequencer, RANGE_OVERHEAD_BYTES } from './sequence.ts';
 

@@ -18,6 +18,7 @@ const MAX_VALUE_LENGTH = 100_000;
 const MAX_VERSIONS = 100;
 /** The maximum number of pages of changes that one query reads to find those versions. */
 const MAX_CHANGE_PAGES = 20;
+const PAGE_CHANGES = 1000;
 /** The number of keys whose versions are cached: one for each browser that can be connected. */
 const MAX_CACHED_KEYS = 24;
 /** Stale reads let the dashboard show keys even when there is no leader. */
@@ -94,12 +95,13 @@ export class KeyReader {
   }
 
   async #readChanges(key: string, since: number) {
+    const options = { ...LOCAL_READ, prefix: key, limit: PAGE_CHANGES };
     try {
-      return await this.#client.changes(since, { ...LOCAL_READ, prefix: key });
+      return await this.#client.changes(since, options);
     } catch (error) {
       const oldest = error instanceof RaftmqError ? error.reply.oldest : undefined;
       if (oldest === undefined) throw error;
-      return await this.#client.changes(oldest, { ...LOCAL_READ, prefix: key });
+      return await this.#client.changes(oldest, options);
     }
   }
 }

@@ -1,8 +1,7 @@
-import { CommanderError } from 'commander';
 import { type ClientMode, type Harness, withHarness } from '../lib/cli/bench/harness.ts';
 import { parseBenchOptions } from '../lib/cli/bench/options.ts';
 import { toErrorReport } from '../lib/cli/errors.ts';
-import { parseCommandLine } from '../lib/cli/parser.ts';
+import { CommanderError, parseCommandLine } from '../lib/cli/parser.ts';
 import { BENCH, type BENCH_COMMAND } from '../lib/cli/syntax/bench.ts';
 import type { OptionTable, OptionValues, ParsedArgs } from '../lib/cli/syntax/types.ts';
 import { throwConfigError } from '../lib/util/config-errors.ts';

@@ -3,6 +3,7 @@
  * the restarts, the sound jobs that became dead letters, and the minutes until every sound job had ended.
  */
 import { printLine } from '../../lib/cli/terminal.ts';
+import { runScript } from '../standalone.ts';
 import { ModelRun, type Result, type Rule, type Situation } from './model.ts';
 import { RULES } from './rules.ts';
 import { SITUATIONS } from './situations.ts';
@@ -19,9 +20,12 @@ function measure(rule: Rule, situation: Situation): string {
   return `${mean('restarts').toFixed(0)}, ${mean('killed').toFixed(2)}, ${(mean('endedAt') / 60).toFixed(0)}`;
 }
 
-printLine(`| Situation | ${Object.keys(RULES).join(' | ')} |`);
-printLine(`|---|${'---|'.repeat(Object.keys(RULES).length)}`);
-for (const [name, situation] of Object.entries(SITUATIONS)) {
-  const cells = Object.values(RULES).map((rule) => measure(rule, situation));
-  printLine(`| ${name} | ${cells.join(' | ')} |`);
-}
+await runScript('Compares rules for interrupted jobs in a model', {}, async () => {
+  printLine(`| Situation | ${Object.keys(RULES).join(' | ')} |`);
+  printLine(`|---|${'---|'.repeat(Object.keys(RULES).length)}`);
+  for (const [name, situation] of Object.entries(SITUATIONS)) {
+    const cells = Object.values(RULES).map((rule) => measure(rule, situation));
+    printLine(`| ${name} | ${cells.join(' | ')} |`);
+  }
+  return 0;
+});

@@ -7,6 +7,9 @@ import { refuseKeptOptions } from './kept-options.ts';
 import { CLIENT_CONFIG_OPTIONS, CONFIG_OPTIONS } from './syntax/common.ts';
 import type { OptionSpec, ParsedArgs, Syntax } from './syntax/types.ts';
 
+/** The build bundles commander, so a script that imported it by name would get another class. */
+export { CommanderError } from 'commander';
+
 /** A command that throws a `ConfigError` for a usage error, and a `CommanderError` after its help. */
 export class CommandLine extends Command {
   /** True if the second argument starts the command line of another program. */

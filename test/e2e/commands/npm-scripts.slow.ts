@@ -35,6 +35,8 @@ const REFUSED: Readonly<Record<string, RegExp>> = {
   'run -s raftmq put a b --ttl=5': /npm has kept --ttl/,
   'run -s raftmq delete-prefix a --endpoints=tcp://127.0.0.1:1': /npm has kept --endpoints/,
   'run -s raftmq publish q v --max-attempts=5': /npm has kept --max-attempts/,
+  'run -s raftmq increment stock -5': /npm has kept -5 /,
+  'run -s raftmq delete-prefix a --no-atomic': /npm has kept --no-atomic/,
   'run -s raftmq get a --json': /npm has kept --json/,
   'run -s raftmq get a --timeout 5': /too many arguments/,
   'run -s check --seeds=1 -- steps': /npm has kept --seeds/,
@@ -68,4 +70,20 @@ test("npm's own settings are not refused", async (t) => {
 test('the scripts of another package are not checked', async (t) => {
   const run = await createProject(t, { name: 'shop' });
   t.regex(run('npm run -s raftmq put a b --ttl=5').stderr, /missing\.json/);
+});
+
+test('every benchmark and the simulator print their help, and exit with 0', (t) => {
+  const run = (...argv: string[]) =>
+    spawnSync(process.execPath, [...argv, '--help'], { encoding: 'utf8' });
+  const runner = ['scripts/run-named.js', 'benchmark'];
+  const names = /^The names are (.*)\.$/m.exec(run(...runner).stdout)?.[1]?.split(', ') ?? [];
+  t.true(names.includes('embedded'));
+  for (const argv of [
+    ...names.map((name) => [...runner, name]),
+    ['dist/test/sim/command/main.js'],
+  ]) {
+    const { status, stdout, stderr } = run(...argv);
+    t.regex(stdout, /^Usage: npm run /, argv.join(' '));
+    t.deepEqual([status, stderr], [0, ''], argv.join(' '));
+  }
 });

@@ -115,12 +115,6 @@ test('the channels benchmark measures an embedded node and the subscribers of th
   );
 });
 
-test('the cost benchmark lists its options with --help', (t) => {
-  const { status, stdout } = runBenchScript('cost', '--help');
-  t.regex(stdout, /--other DIR/);
-  t.is(status, 0);
-});
-
 test('the cost benchmark rejects an unknown operation in --ops', (t) => {
   const { status, stderr } = runBenchScript('cost', '--ops', 'put,scan');
   t.regex(stderr, /'--ops <LIST>' argument 'put,scan' is invalid/);

@@ -15,7 +15,7 @@ export function reportStartFailure(program: string, reason: unknown): number {
   const { code, message } = reason as NodeJS.ErrnoException;
   const cause =
     code === 'ENOENT'
-      ? 'command not found; if the file exists, check its #! line, which must not end in a carriage return'
+      ? 'command not found; if the file exists, check its #! line, which must not end in a carriage return, and that it is executable'
       : message;
   warn(`raftmq: cannot run ${JSON.stringify(program)}: ${cause}`);
   return code === 'ENOENT' ? EXIT_NOT_FOUND : EXIT_CANNOT_EXECUTE;

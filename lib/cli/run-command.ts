@@ -35,7 +35,11 @@ const REQUESTS =
   'Requests to a running cluster (VALUE is JSON or plain text; use - to read it from standard input):';
 
 async function dispatch(argv: readonly string[]): Promise<number> {
-  const [first = ''] = argv;
+  const [first = '', second = '-'] = argv;
+  if (['--help', '-h'].includes(first) && !second.startsWith('-'))
+    return await dispatch(['help', second]);
+  if (first === '--kill-watched')
+    return (await import('./supervision/watchdog.ts')).killWatched(Number(second));
   const raw = rawCommand(first);
   const program = new CommandLine('raftmq')
     .description('Replicated keys, locks and work queues (Raft over ZeroMQ)')

@@ -7,6 +7,7 @@ import { LockedCommand } from '../lock/locked-command.ts';
 import { SignalRelay } from '../lock/signal-relay.ts';
 import { describeProcesses, listProcesses } from '../supervision/process-table.ts';
 import { type StopOptions, stopRemaining, terminate, waitForExit } from '../supervision/stop.ts';
+import { Watchdog } from '../supervision/watchdog.ts';
 import type { LOCK } from '../syntax/lock.ts';
 import type { ParsedArgs } from '../syntax/types.ts';
 import { warn } from '../terminal.ts';
@@ -102,9 +103,10 @@ async function runLocked(
 ): Promise<number> {
   lock.signal.throwIfAborted();
   const variables = { RAFTMQ_LOCK_KEY: lock.key, RAFTMQ_FENCE: String(lock.fence) };
+  await using watchdog = new Watchdog();
   let command: LockedCommand;
   try {
-    command = await LockedCommand.start(program, argv, variables);
+    command = await LockedCommand.start(watchdog, program, argv, variables);
   } catch (reason) {
     return reportStartFailure(program, reason);
   }
@@ -121,6 +123,7 @@ async function runLocked(
     else await terminate(command.processes, killAfterMs);
   }
   const { code, signal } = await command.exited;
+  command.release();
   if (code === 0 && isLost) return EXIT_LOCK_LOST;
   return code ?? exitCodeOf(signal as NodeJS.Signals);
 }

@@ -1,6 +1,5 @@
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
-import { resolve } from 'node:path';
 import which from 'which';
 import { connect } from '../../client/client.ts';
 import { abortable } from '../../client/common/abort.ts';
@@ -13,6 +12,7 @@ import { DUPLICATE_SIGNAL_MS } from '../processes.ts';
 import { CommandWorker, STOP_SIGNALS } from '../queues/command-worker.ts';
 import { parseName } from '../queues/queue-name.ts';
 import { checkKeepsResults } from '../queues/result.ts';
+import { Watchdog } from '../supervision/watchdog.ts';
 import type { WORK } from '../syntax/queues.ts';
 import type { ParsedArgs } from '../syntax/types.ts';
 import { warn } from '../terminal.ts';
@@ -33,8 +33,7 @@ export async function run(args: ParsedArgs<typeof WORK>): Promise<number> {
   // A wrong command must fail before the first job arrives.
   const path = process.env['PATH'] ?? '/usr/bin:/bin';
   if (which.sync(program, { path, nothrow: true }) === null) {
-    const folders = program.includes('/') ? ['.'] : path.split(':');
-    const code = folders.some((it) => existsSync(resolve(it, program))) ? 'EACCES' : 'ENOENT';
+    const code = program.includes('/') && existsSync(program) ? 'EACCES' : 'ENOENT';
     return reportStartFailure(program, { code, message: 'it is not an executable file' });
   }
 
@@ -43,7 +42,8 @@ export async function run(args: ParsedArgs<typeof WORK>): Promise<number> {
   await client.status().catch((reason: unknown) => throwWithAdvice(target, reason));
   // This is only a warning, because the application may configure the queue after the worker has started.
   if (options.result) void checkKeepsResults(client.queue(queue)).catch(() => {});
-  const commands = new CommandWorker(client, queue, { ...options, program, argv });
+  await using watchdog = new Watchdog();
+  const commands = new CommandWorker(client, queue, { ...options, program, argv, watchdog });
   const { worker } = commands;
   // The library would repeat a fatal error as a warning, and advise its own options for a slow stop.
   worker.signal.addEventListener('abort', () => process.removeAllListeners('warning'));
@@ -82,7 +82,5 @@ function handleStopSignals(commands: CommandWorker): AbortSignal {
     }
   };
   for (const signal of STOP_SIGNALS) process.on(signal, () => onSignal(signal));
-  // The commands have their own process groups, so nothing else would end them.
-  process.on('exit', () => commands.killAll());
   return killed.signal;
 }

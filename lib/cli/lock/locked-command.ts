@@ -1,20 +1,17 @@
-import { type ChildProcess, type StdioOptions, spawn } from 'node:child_process';
-import { once } from 'node:events';
+import type { ChildProcess, StdioOptions } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { environmentWithoutSecret } from '../../auth/secret.ts';
 import {
   hasVariable,
   includeChild,
   listProcesses,
+  type ProcessInfo,
   type ProcessTable,
   ProcessTree,
-  signalIfPossible,
+  signalAll,
 } from '../supervision/process-table.ts';
 import type { Exit, ProcessSet } from '../supervision/stop.ts';
+import type { Watchdog, WatchedCommand } from '../supervision/watchdog.ts';
 import { warn } from '../terminal.ts';
-
-/** Bounds the search for new processes, in case one that cannot be paused keeps creating them. */
-const SEARCHES_MAX = 20;
 
 /**
  * A command and the processes that it starts. As under `flock`, the command stays in the caller's
@@ -27,8 +24,8 @@ export class LockedCommand {
   readonly processes: ProcessSet = this.#createSet((table) =>
     includeChild(this.#inGroup.update(table, this.#findRoots(table, 'group')), this.#child),
   );
+  readonly release: WatchedCommand['release'];
   readonly #child: ChildProcess;
-  /** A variable that only this command's processes inherit, as `NAME=value`. */
   readonly #marker: string;
   readonly #inGroup = new ProcessTree();
   /** The processes that were running when a signal arrived. */
@@ -36,26 +33,26 @@ export class LockedCommand {
   #remaining: ProcessSet | null = null;
 
   /**
-   * @param variables Added to the environment. The first one must be unique to this command.
+   * @param variables Added to the environment.
    * @throws If the program cannot be started.
    */
   static async start(
+    watchdog: Watchdog,
     program: string,
     argv: readonly string[],
     variables: Readonly<Record<string, string>>,
   ): Promise<LockedCommand> {
-    const env = { ...environmentWithoutSecret(), ...variables };
-    const child = spawn(program, argv, { stdio: inheritedDescriptors(argv), env });
-    const command = new LockedCommand(child, Object.entries(variables)[0]?.join('=') ?? '');
-    await once(child, 'spawn');
-    // A signal that cannot be delivered, as to a command run by sudo, must not end the hold early.
-    child.on('error', ({ message }) => warn(`raftmq: cannot signal the command: ${message}`));
-    return command;
+    const stdio = inheritedDescriptors(argv);
+    return new LockedCommand(await watchdog.spawn(program, argv, { stdio, env: variables }));
   }
 
-  private constructor(child: ChildProcess, marker: string) {
+  private constructor({ child, marker, forgetPid, release }: WatchedCommand) {
     this.#child = child;
     this.#marker = marker;
+    this.release = release;
+    // A signal that cannot be delivered, as to a command run by sudo, must not end the hold early.
+    child.on('error', ({ message }) => warn(`raftmq: cannot signal the command: ${message}`));
+    child.once('exit', forgetPid);
     this.exited = new Promise((resolve) => {
       child.once('exit', (code, signal) => resolve({ code, signal }));
     });
@@ -116,20 +113,11 @@ export class LockedCommand {
     return { find, signal: (signal) => this.#signalEach(find, signal) };
   }
 
-  /** The processes are paused first, so that none escapes by forking. */
   #signalEach(find: ProcessSet['find'], signal: NodeJS.Signals): void {
-    const paused = new Set<number>();
-    for (let search = 0; search < SEARCHES_MAX; search += 1) {
-      const found = find(listProcesses()).filter(({ pid }) => !paused.has(pid));
-      if (found.length === 0) break;
-      for (const { pid } of found) {
-        paused.add(pid);
-        signalIfPossible(pid, 'SIGSTOP');
-      }
-    }
-    this.#child.kill(signal);
-    for (const pid of paused) if (pid !== this.#child.pid) signalIfPossible(pid, signal);
-    for (const pid of paused) signalIfPossible(pid, 'SIGCONT');
+    const isCommand = ({ pid }: ProcessInfo): boolean => pid === this.#child.pid;
+    const hasSignaled = signalAll(find, signal).some(isCommand);
+    // The signal 0 only reports a command that this process may not signal.
+    this.#child.kill(hasSignaled ? 0 : signal);
   }
 
   /** Returns the command, and the processes that it has left in its process group or session. */

@@ -14,6 +14,7 @@ import { printable } from '../../util/characters.ts';
 import { exitCodeOf } from '../exit-codes.ts';
 import { listProcesses } from '../supervision/process-table.ts';
 import { type Exit, KILL_AFTER_MS_DEFAULT, stopRemaining, terminate } from '../supervision/stop.ts';
+import type { Watchdog } from '../supervision/watchdog.ts';
 import type { WORK } from '../syntax/queues.ts';
 import type { OptionValues } from '../syntax/types.ts';
 import { warn } from '../terminal.ts';
@@ -23,6 +24,7 @@ import { JobProcess } from './job-process.ts';
 export type CommandSpec = OptionValues<typeof WORK.options> & {
   readonly program: string;
   readonly argv: readonly string[];
+  readonly watchdog: Watchdog;
 };
 
 export const STOP_SIGNALS: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'];
@@ -94,6 +96,7 @@ export class CommandWorker {
     this.#processes.add(running);
     const failure = await this.#supervise(running, job);
     this.#processes.delete(running);
+    running.release();
     const result = failure === null ? output?.read() : undefined;
     output?.close();
     // The library returns the job of a command that was stopped by the signal of that job.
@@ -128,7 +131,7 @@ export class CommandWorker {
 
   #start(job: Job, output: number | undefined): Promise<JobProcess> {
     const { id, attempt, delivery, key, group, tickAt, value } = job;
-    const { program, argv } = this.#spec;
+    const { program, argv, watchdog } = this.#spec;
     const variables = {
       RAFTMQ_QUEUE: this.#queue,
       RAFTMQ_JOB_ID: `${id}`,
@@ -141,7 +144,7 @@ export class CommandWorker {
     };
     const input = typeof value === 'string' || value instanceof Uint8Array ? value : toText(value);
     const onProgress = this.#spec.progress ? job.progress : undefined;
-    return JobProcess.start({ program, argv, variables, input, output, onProgress });
+    return JobProcess.start(watchdog, { program, argv, variables, input, output, onProgress });
   }
 
   /**

@@ -1,13 +1,12 @@
-import { type ChildProcess, type StdioOptions, spawn } from 'node:child_process';
+import type { ChildProcess, StdioOptions } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
-import { once } from 'node:events';
 import { type FileHandle, open, unlink, writeFile } from 'node:fs/promises';
 import type { Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { environmentWithoutSecret } from '../../auth/secret.ts';
 import { includeChild, type ProcessTable, signalIfPossible } from '../supervision/process-table.ts';
 import type { Exit, ProcessSet } from '../supervision/stop.ts';
+import type { Watchdog, WatchedCommand } from '../supervision/watchdog.ts';
 import { readProgress } from './job-output.ts';
 
 export type ProcessSpec = {
@@ -27,28 +26,33 @@ export type ProcessSpec = {
  */
 export class JobProcess implements ProcessSet {
   readonly exited: Promise<Exit>;
+  readonly release: WatchedCommand['release'];
   readonly #child: ChildProcess;
 
   /** @throws If the program cannot be started. */
-  static async start(spec: ProcessSpec): Promise<JobProcess> {
+  static async start(watchdog: Watchdog, spec: ProcessSpec): Promise<JobProcess> {
     const { program, argv, variables, input, output, onProgress } = spec;
-    const env = { ...environmentWithoutSecret(), ...variables };
     const file = await openInput(input);
     try {
       const stdio: StdioOptions = [file?.fd ?? 'pipe', output ?? 'inherit', 'inherit'];
       if (onProgress) stdio.push('pipe');
-      const child = spawn(program, argv, { stdio, env, detached: true });
-      await once(child, 'spawn');
+      const command = await watchdog.spawn(program, argv, {
+        stdio,
+        env: variables,
+        detached: true,
+      });
+      const { child } = command;
       // A command need not read its input. Only its exit code decides the outcome.
       child.stdin?.on('error', () => {}).end(input);
       if (onProgress) readProgress(child.stdio[3] as Socket, onProgress);
-      return new JobProcess(child);
+      return new JobProcess(command);
     } finally {
       file?.close().catch(() => {});
     }
   }
 
-  private constructor(child: ChildProcess) {
+  private constructor({ child, release }: WatchedCommand) {
+    this.release = release;
     this.#child = child;
     this.exited = new Promise((resolve) => {
       child.once('exit', (code, signal) => resolve({ code, signal }));

@@ -16,6 +16,8 @@ export type ProcessInfo = {
 export type ProcessTable = readonly ProcessInfo[];
 
 const POLL_MS = 20;
+/** Bounds the search for new processes, in case one that cannot be paused keeps creating them. */
+const SEARCHES_MAX = 20;
 
 let nextTable: Promise<ProcessTable> | null = null;
 
@@ -61,15 +63,41 @@ export function signalIfPossible(pid: number, signal: NodeJS.Signals): void {
   }
 }
 
+/** Signals the processes that `find` selects, and returns them. They are paused first, so that none escapes by forking. */
+export function signalAll(
+  find: (table: ProcessTable) => ProcessTable,
+  signal: NodeJS.Signals,
+): ProcessTable {
+  const paused = new Map<number, ProcessInfo>();
+  for (let search = 0; search < SEARCHES_MAX; search += 1) {
+    const found = find(listProcesses()).filter(({ pid }) => !paused.has(pid));
+    if (found.length === 0) break;
+    for (const it of found) {
+      paused.set(it.pid, it);
+      signalIfPossible(it.pid, 'SIGSTOP');
+    }
+  }
+  for (const pid of paused.keys()) signalIfPossible(pid, signal);
+  for (const pid of paused.keys()) signalIfPossible(pid, 'SIGCONT');
+  return [...paused.values()];
+}
+
+/** Returns the session of this process, or 0 outside Linux. */
+export function findOwnSession(): number {
+  return readStat(`${process.pid}`)?.session ?? 0;
+}
+
 function readProc(): readonly ProcessInfo[] {
-  return readdirSync('/proc').flatMap((name) => {
-    const stat = /^\d+$/.test(name) ? readIfPossible(`/proc/${name}/stat`) : '';
-    // The fields follow the name of the program, which may contain spaces and parentheses.
-    const [state = '', parent, group, ...rest] = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-    if (state === '' || state === 'Z') return [];
-    const [session, startedAt] = [Number(rest[0]), rest[16] ?? ''];
-    return { pid: Number(name), parent: Number(parent), group: Number(group), session, startedAt };
-  });
+  return readdirSync('/proc').flatMap((name) => (/^\d+$/.test(name) && readStat(name)) || []);
+}
+
+function readStat(pid: string): ProcessInfo | null {
+  const stat = readIfPossible(`/proc/${pid}/stat`);
+  // The fields follow the name of the program, which may contain spaces and parentheses.
+  const [state = '', parent, group, ...rest] = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
+  if (state === '' || state === 'Z') return null;
+  const [session, startedAt] = [Number(rest[0]), rest[16] ?? ''];
+  return { pid: Number(pid), parent: Number(parent), group: Number(group), session, startedAt };
 }
 
 function runPs(): readonly ProcessInfo[] {

@@ -24,6 +24,7 @@ test('help lists the commands, and help COMMAND lists its options', async (t) =>
   for (const argv of [
     ['help', 'node'],
     ['node', '--help'],
+    ['--help', 'node'],
     ['node', '--id', '1', '-h'],
   ]) {
     const result = await command(...argv).finish();

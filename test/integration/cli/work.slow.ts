@@ -288,14 +288,15 @@ test.serial('a command that cannot start stops the worker, and costs no attempt'
   t.like(await queue.info(), { ready: 3, running: 0, dead: 0 });
 });
 
-test.serial('a file in PATH that is not executable gives the exit code 126', async (t) => {
+test.serial('a file in PATH that is not executable counts as not found', async (t) => {
   const { connection, directory } = await setUp(t);
   writeFileSync(join(directory, 'job'), '#!/bin/sh\n', { mode: 0o644 });
   const argv = [resolve('dist/lib/cli/main.js'), 'work', 'q', ...connection, 'job'];
   const error = await t.throwsAsync(
     promisify(execFile)(process.execPath, argv, { env: { PATH: directory } }),
   );
-  t.like(error, { code: 126 });
+  t.like(error, { code: 127 });
+  t.regex(error.message, /that it is executable/);
 });
 
 test.serial('work fails if the cluster rejects the worker', async (t) => {

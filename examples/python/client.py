@@ -28,6 +28,7 @@ import sys
 import threading
 import time
 import uuid
+from decimal import Decimal
 from socket import create_connection
 from urllib.parse import urlsplit
 
@@ -711,9 +712,17 @@ def demonstrate(client, events):
 
 
 def parse_value(text):
-    """Reads JSON, and rejects the numbers that Python accepts but JSON or msgpack lacks."""
+    """Reads JSON, and rejects the numbers that JSON or msgpack lacks, or that would change."""
+
+    def parse_float(literal):
+        number = float(literal)
+        # A number by itself may be a version such as 1.10, or a hash such as 1234e56.
+        if Decimal(repr(number)) != Decimal(literal) or literal == text.strip() != repr(number):
+            raise ValueError(f"{literal} would be stored as {number!r}")
+        return number
+
     try:
-        value = json.loads(text)
+        value = json.loads(text, parse_float=parse_float)
         json.dumps(value, allow_nan=False)
         msgpack.packb(value)
         return value

@@ -8,7 +8,7 @@ import { interceptSignals } from './signals.ts';
  * Any other command finishes first, because its exit code reports the outcome of its work.
  */
 const ENDS_WITH_READER: ReadonlySet<string> = new Set(
-  'bench events gateway log node queues replay shell start subscribe watch work'.split(' '),
+  'bench events gateway log node queues replay start subscribe watch work'.split(' '),
 );
 
 const name = process.argv[2] ?? '';

@@ -7,14 +7,19 @@ import {
   OPERATIONS,
   type OperationName,
   type OperationSpec,
-  takesMemberIdOnly,
 } from '../protocol/client/operations.ts';
 import { throwConfigError } from '../util/config-errors.ts';
 import type { Undecodable } from '../util/decode.ts';
 import { ConfigError } from '../util/errors.ts';
 import { readJson } from '../util/json.ts';
 import { nearest } from '../util/suggest.ts';
-import { parseExpectation, parseJsonOrText, Tokenizer, type Word } from './tokenizer.ts';
+import {
+  parseExpectation,
+  parseValue,
+  rejectOptionOrComment,
+  Tokenizer,
+  type Word,
+} from './tokenizer.ts';
 import { convertTypedFields, parseTypedExpectation, parseTypedValue } from './typed-input.ts';
 
 export type ParsedLine =
@@ -102,7 +107,10 @@ const READERS = {
   expect: (words, _, isTyped) =>
     withWord(words.next(), isTyped ? parseTypedExpectation : parseExpectation),
   value: (words, _, isTyped) =>
-    withWord(words.rest(), isTyped ? parseTypedValue : ({ text }) => parseJsonOrText(text)),
+    withWord(words.rest(), (word) => {
+      if (words instanceof Tokenizer) rejectOptionOrComment(word);
+      return isTyped ? parseTypedValue(word) : parseValue(word.text);
+    }),
 } as const satisfies Readonly<Partial<Record<keyof ArgumentValues | 'ttl', Reader>>>;
 
 /**
@@ -117,9 +125,9 @@ function deriveCommand(op: OperationName, args: ArgumentTable, help: string): Li
     op,
     help,
     name: op.slice(op.lastIndexOf('.') + 1),
-    parameters: positionalArgs.map(([name, { type, optional, defaultFrom }]) => ({
+    parameters: positionalArgs.map(([name, { type, optional }]) => ({
       name: type === 'member' ? 'ID' : name.toUpperCase(),
-      optional: optional === true && defaultFrom === undefined,
+      optional: optional === true,
       type: type as Parameter['type'],
     })),
     args: (...values) => {
@@ -174,9 +182,9 @@ const CUSTOM_COMMANDS: readonly LineCommand[] = [
     op: 'delete.range',
     name: 'delete-range',
     parameters: toParameters({ FROM: 'key', TO: 'bound' }),
-    help: 'delete the keys from FROM up to but excluding TO atomically; TO may be "" with --all',
-    // `submitRequest` decides what an empty TO means, because that depends on a flag.
-    args: (from, to) => ({ from: from || null, to }),
+    help: 'delete the keys from FROM up to but excluding TO atomically; either may be "" with --all',
+    // `submitRequest` decides what an empty bound means, because that depends on a flag.
+    args: (from, to) => ({ from, to }),
   },
   {
     op: 'delete.range',
@@ -361,12 +369,9 @@ export function parseRaw(line: string, isTyped = false): Request {
     return throwConfigError(`a line that starts with { must be a JSON request: ${parsed.problem}`);
   }
   const request = parsed.value as Record<string, unknown>;
-  const { op, id, ...others } = isTyped ? convertTypedFields(request) : request;
+  const { op, id, ...args } = isTyped ? convertTypedFields(request) : request;
   if (typeof op !== 'string')
     return throwConfigError('a JSON request requires an "op" field, such as "get"');
-  // In a membership request without `node`, the `id` field also names the member.
-  const idNamesMember = takesMemberIdOnly(op) && others['node'] === undefined;
-  const args = idNamesMember ? { node: id, ...others } : others;
   if (id === undefined) return { kind: 'Request', op, args };
   if (typeof id === 'number' && Number.isSafeInteger(id) && id >= 0) {
     return { kind: 'Request', op, args, id };

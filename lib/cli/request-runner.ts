@@ -4,7 +4,6 @@ import { type Arguments, type Client, RaftmqError, type Result } from '../client
 import type { ClientErrorReply } from '../client/common/error.ts';
 import { clientError } from '../client/common/request.ts';
 import { findOperation, isReadOnly } from '../protocol/client/operations.ts';
-import { toText } from '../protocol/msgpack/to-text.ts';
 import type { Undecodable } from '../util/decode.ts';
 import { type FormattedReply, formatFailure, formatReply } from './format/reply.ts';
 import { type ParsedLine, parseLine, type Request, WATCH } from './request-parser.ts';
@@ -22,7 +21,7 @@ export async function submitRequest(
   const { timeout, ...others } = args;
   const timeoutMs = (timeout ?? undefined) as number | undefined;
   if (op === 'delete.range' && isBuiltIn)
-    return await deleteKeys(resolveEmptyEnd(others), client, timeoutMs);
+    return await deleteKeys(resolveEmptyBounds(others), client, timeoutMs);
   const request = (op: string, args: Arguments): Promise<Result> =>
     client.request(op, args, { timeoutMs, builtIn: isBuiltIn });
   return await (isUnlimitedListing(op, others)
@@ -52,12 +51,13 @@ function deleteKeys(args: Deletion, client: Client, timeoutMs?: number): Promise
     .catch((reason) => rethrowWithRemedy(reason, remedy));
 }
 
-/** An unset variable in a script must not extend a deletion to the end of the database. */
-function resolveEmptyEnd(args: Arguments): Arguments {
-  if (args['to'] !== '') return args;
-  if (args['all'] === true) return { ...args, to: null };
-  const message =
-    'TO is empty; to delete every key from FROM on, run raftmq delete-range with --all';
+/** An unset variable in a script must not extend a deletion to either end of the database. */
+function resolveEmptyBounds(args: Arguments): Arguments {
+  const { from, to, all } = args;
+  if (from !== '' && to !== '') return args;
+  if (all === true) return { ...args, from: from || null, to: to || null };
+  const [name, keys] = to === '' ? ['TO', 'from FROM on'] : ['FROM', 'below TO'];
+  const message = `${name} is empty; to delete every key ${keys}, run raftmq delete-range with --all`;
   throw clientError('delete.range', 'BAD_REQUEST', message);
 }
 
@@ -70,22 +70,10 @@ export async function sendRequest(request: CliRequest, client: Client): Promise<
   }
 }
 
-/**
- * Matches an option or a comment inside a value. A value extends to the end of the line, so the
- * user probably did not mean to store this part.
- */
-const TRAILING_OPTION_OR_COMMENT = /\s(?:--[a-z]|#\s)/;
-
 export function formatResult(result: CliResult, paint: Paint): FormattedReply {
-  const { op, args, reply } = result;
+  const { op, reply } = result;
   if (reply['ok'] === false) return formatFailure(reply as ClientErrorReply, paint);
-  const { head, items } = formatReply(op, reply, paint, result);
-  const { value } = args;
-  const isStored = op === 'put' || ('swapped' in reply && reply['swapped'] === true);
-  if (isStored && typeof value === 'string' && TRAILING_OPTION_OR_COMMENT.test(value)) {
-    return { head: `${head}; all of this is the value: ${toText(value)}`, items };
-  }
-  return { head, items };
+  return formatReply(op, reply, paint, result);
 }
 
 /** A result with the number of its command, or with the `id` that a raw request specified. */
@@ -106,10 +94,10 @@ export async function runLines(
   const queue = new KeyedSerialQueue();
   const unprinted: Promise<void>[] = [];
   let printed = Promise.resolve();
-  let commandNumber = 0;
+  let [lineNumber, commandNumber] = [0, 0];
   let allSucceeded = true;
   for await (const line of lines) {
-    const command = parseLine(line, isTyped);
+    const command = locate(parseLine(line, isTyped), line, ++lineNumber);
     if (command.kind === 'Blank') continue;
     const pending = runLine(client, queue, command, ++commandNumber);
     printed = printed.then(async () => {
@@ -121,6 +109,16 @@ export async function runLines(
   }
   await printed;
   return allSucceeded;
+}
+
+/** Adds the number of a line of piped input to its error. A decoding error has it already. */
+export function locate<Command extends { readonly kind: string; readonly message?: string }>(
+  command: Command,
+  line: string | Undecodable,
+  number: number,
+): Command {
+  if (command.kind !== 'Invalid' || typeof line !== 'string') return command;
+  return { ...command, message: `line ${number}: ${command.message}` };
 }
 
 async function runLine(

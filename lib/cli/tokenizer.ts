@@ -93,38 +93,51 @@ function bracketsEnd(line: string, start: number): number {
 }
 
 /**
- * Parses a word as JSON, and falls back to plain text. A word that looks like JSON but is invalid
- * is an error, so that a typo is not silently stored as a string.
+ * Parses a VALUE as JSON, and falls back to plain text. A scalar that would be printed as other text,
+ * such as the version `1.10` or the hash `4521e12`, is a string.
+ *
+ * @throws {ConfigError} if the text is almost JSON, so that a typo is not stored as a string.
  */
-export function parseJsonOrText(source: string): unknown {
-  const json = readJson(source);
+export function parseValue(text: string): unknown {
+  const json = readJson(text);
+  if (SCALAR.test(text.trim()))
+    return 'value' in json && `${json.value}` === text ? json.value : text;
   if ('value' in json) return json.value;
-  if (!looksLikeJson(source)) return source;
-  const { problem } = json;
-  if (NUMBER.test(source)) return throwConfigError(problem);
-  const asText = JSON.stringify(source);
+  const problem = looksLikeJson(text) ? json.problem : findTextBeforeJson(text);
+  if (problem === null) return text;
+  const asText = JSON.stringify(text);
   const remedy = asText.length > 60 ? 'quote it as a JSON string' : `use ${asText}`;
   return throwConfigError(`${problem}; to store it as text, ${remedy}`);
 }
 
-/**
- * Parses the value of a job. A scalar that would reach a worker's command as other text, such as the
- * version `1.10` or the hash `4521e12`, is a string.
- */
-export function parseJobValue(text: string): unknown {
-  if (!NUMBER.test(text.trim()) && !/^(?:true|false|null)$/.test(text.trim()))
-    return parseJsonOrText(text);
-  const json = readJson(text);
-  return 'value' in json && `${json.value}` === text ? json.value : text;
+/** Finds lines, such as a comment or a Markdown fence, that precede a complete JSON object or array. */
+function findTextBeforeJson(text: string): string | null {
+  const start = text.search(/^[{[]/m);
+  if (start < 0 || 'problem' in readJson(text.slice(start).replace(/```\s*$/, ''))) return null;
+  const line = text.slice(0, start).split('\n').length;
+  return `line ${line} starts a JSON value, but text precedes it; remove that text`;
 }
 
-const NUMBER = /^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?$/;
+/**
+ * Rejects an option or a comment in an unquoted argument of a line. A value extends to the end of the
+ * line, so `hello --ttl 5000` could be meant as a value, or as a value with an option.
+ */
+export function rejectOptionOrComment({ text, quote }: Word): void {
+  if (quote !== '' || /^["[{]/.test(text)) return;
+  const found = /(?<!\S)(?:--[a-z]\S*|#(?=\s))/.exec(text)?.[0];
+  if (found === undefined) return;
+  throwConfigError(
+    `found ${found}, but the command on a line has no options or comment; remove it, run the command by itself, or quote the argument to pass it as text`,
+  );
+}
+
+const SCALAR = /^(?:true|false|null|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?)$/;
 const IN_TYPOGRAPHIC_QUOTES =
   /^[\u2018-\u201f\u00ab\u00bb][^\u2018-\u201f\u00ab\u00bb]*[\u2018-\u201f\u00ab\u00bb]$/;
 
-/** Returns whether the text is a number, starts with a bracket, or is quoted as a whole. */
+/** Returns whether the text starts with a bracket, or is quoted as a whole. */
 function looksLikeJson(source: string): boolean {
-  if (/^[{[]/.test(source) || NUMBER.test(source)) return true;
+  if (/^[{[]/.test(source)) return true;
   if (!source.startsWith('"')) return IN_TYPOGRAPHIC_QUOTES.test(source);
   const end = findStringEnd(source, 0);
   return end === null || end === source.length;
@@ -138,7 +151,7 @@ export function parseExpectation({ text: source, quote }: Word): object {
   if (quote === '"') return { value: source };
   if (quote === '' && source === 'absent') return { absent: true };
   const rev = quote === '' ? /^rev:(\d+)$/.exec(source)?.[1] : undefined;
-  const expected = rev === undefined ? parseJsonOrText(source) : { rev: Number(rev) };
+  const expected = rev === undefined ? parseValue(source) : { rev: Number(rev) };
   if (quote !== '' || !isExpectation(expected)) return { value: expected };
   if ('rev' in expected && !Number.isSafeInteger(expected.rev)) {
     throwConfigError(`revision ${rev ?? source} is out of range`);

@@ -8,8 +8,8 @@ const LONG_NUMBER = /(?:^|[:,[\s])-?(?:\d{16}|[\d.]+[eE])/;
 const [INT64_MIN, UINT64_MAX] = [-(2n ** 63n), 2n ** 64n - 1n];
 
 /**
- * Parses JSON written by a user. Integers above 2^53 become BigInts, and duplicate field names are
- * rejected.
+ * Parses JSON written by a user. Integers above 2^53 become BigInts. Duplicate field names, and
+ * numbers that would be rounded, are rejected.
  *
  * @param allowsFloatDigits accepts an integer beyond 64 bits that is a float as JavaScript and Go print it.
  */
@@ -30,16 +30,17 @@ export function readJson(
 }
 
 /**
- * Rejects what `JSON.parse` accepts: it keeps only the last of two fields with one name, and would
- * build a million levels. Other syntax errors are left to it.
+ * Rejects what `JSON.parse` accepts: it keeps only the last of two fields with one name, rounds
+ * numbers, and would build a million levels. Other syntax errors are left to it.
  */
 function checkStructure(text: string): void {
   /** The names of each open array or object. */
   const levels: (Set<string> | null)[] = [];
   let lastString = '';
   for (let at = 0; at < text.length; at++) {
-    const char = text[at];
-    if (char === '"') {
+    const char = text[at] as string;
+    if (char >= '0' && char <= '9') at = checkNumber(text, at) - 1;
+    else if (char === '"') {
       const end = findStringEnd(text, at) ?? text.length;
       lastString = text.slice(at, end);
       at = end - 1;
@@ -56,6 +57,36 @@ function checkStructure(text: string): void {
     if (levels.length > DEPTH_MAX)
       throw new RangeError(`arrays and objects are nested more than ${DEPTH_MAX} levels deep`);
   }
+}
+
+const UNSIGNED_NUMBER = /\d+(?:\.\d+)?(?:[eE][+-]?\d+)?/y;
+/** `parseExactly` keeps these, or rejects them. */
+const INTEGER = /^(?:\d+|\d{1,19}\.0+)$/;
+
+/**
+ * Returns the offset after the number at `start`. Programs print a float with up to 17 digits, of which the
+ * last may differ, or with more of its exact digits, as 0.10000000000000000555 for 0.1.
+ *
+ * @throws {RangeError} if a float cannot hold the digits.
+ */
+function checkNumber(text: string, start: number): number {
+  UNSIGNED_NUMBER.lastIndex = start;
+  const literal = UNSIGNED_NUMBER.exec(text)?.[0] as string;
+  const end = start + literal.length;
+  if ((literal.length < 16 && !/e/i.test(literal)) || INTEGER.test(literal)) return end;
+  const number = Number(literal);
+  if (`${number}` === literal || !Number.isFinite(number)) return end;
+  const digits = significantDigits(literal);
+  if (digits.length <= 17 && (!Number.isInteger(number) || number >= 1e17)) return end;
+  if (significantDigits(number.toPrecision(Math.min(digits.length || 1, 100))) === digits)
+    return end;
+  throw new RangeError(
+    `${literal} would be rounded to ${number}; round it, or quote it to use it as a string`,
+  );
+}
+
+function significantDigits(literal: string): string {
+  return /[1-9](?:\d*[1-9])?/.exec(literal.replace(/\.|e.*/gi, ''))?.[0] ?? '';
 }
 
 /**

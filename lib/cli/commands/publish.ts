@@ -1,7 +1,7 @@
 import { type Client, connect } from '../../client/client.ts';
 import { QUICK_CLOSE } from '../../client/common/internal-options.ts';
 import { resolveTarget, type Target } from '../connection-options.ts';
-import { forwardLines } from '../input/forward-lines.ts';
+import { forwardLines, type LineFormat } from '../input/forward-lines.ts';
 import { checkBytesOption, readValueArgument } from '../input/value-argument.ts';
 import { reportRequestFailure } from '../queues/failure.ts';
 import { parseJobOptions } from '../queues/job-options.ts';
@@ -19,10 +19,10 @@ import { BufferedOutput, printLine, warn } from '../terminal.ts';
  */
 export async function run(args: ParsedArgs<typeof PUBLISH>): Promise<number> {
   const { options: flags } = args;
-  const { bytes = false, json = false, timeout: timeoutMs } = flags;
+  const { json = false, timeout: timeoutMs } = flags;
   const [name, text] = args.positionals;
   const queue = parseName('queue', name);
-  checkBytesOption(bytes, text);
+  checkBytesOption(flags, text);
   const jobOptions = parseJobOptions(flags, text !== undefined);
   const target = resolveTarget(args);
   const options = { ...target.options, [QUICK_CLOSE]: true, timeoutMs };
@@ -30,9 +30,9 @@ export async function run(args: ParsedArgs<typeof PUBLISH>): Promise<number> {
     await using client = connect(options);
     const { delayMs: delay, at, priority, ...others } = jobOptions;
     const spec = { queue, delay, at, priority: priority || undefined, ...others };
-    return await publishLines(client, target, spec, json);
+    return await publishLines(client, target, spec, flags);
   }
-  const value = await readValueArgument(text, bytes);
+  const value = await readValueArgument(text, flags);
   await using client = connect({ ...options, awaitStart: false });
   try {
     if (flags.result && !(await checkKeepsResults(client.queue(queue)))) return 1;
@@ -51,12 +51,12 @@ async function publishLines(
   client: Client,
   target: Target,
   spec: PublishSpec,
-  isJson: boolean,
+  format: LineFormat,
 ): Promise<number> {
   const output = new BufferedOutput();
   const publisher = new LinePublisher(client, spec, async (lines, ids) => {
-    const format = (id: number, i: number) => JSON.stringify({ id, line: lines[i]?.number });
-    await output.line((isJson ? ids.map(format) : ids).join('\n'));
+    const toJson = (id: number, i: number) => JSON.stringify({ id, line: lines[i]?.number });
+    await output.line((format.json ? ids.map(toJson) : ids).join('\n'));
     await output.flush();
   });
   // The input may have no end, so the command stops, and says which lines it has published.
@@ -67,7 +67,7 @@ async function publishLines(
   };
   process.stdout.prependListener('error', onOutputError);
   try {
-    return await forwardLines(publisher, target, isJson);
+    return await forwardLines(publisher, target, format);
   } finally {
     publisher.skipped.flush();
     process.stdout.off('error', onOutputError);

@@ -7,7 +7,7 @@ import { toJson, toText } from '../../protocol/msgpack/to-text.ts';
 import { printable, REPLACEMENT, unicodeEscape } from '../../util/characters.ts';
 import { adviceFor, resolveTarget, type Target } from '../connection-options.ts';
 import { formatFailure, formatReply } from '../format/reply.ts';
-import { checkBytesOption, readValue } from '../input/value-argument.ts';
+import { checkBytesOption, readValueArgument } from '../input/value-argument.ts';
 import { formatMemberTable } from '../member-table.ts';
 import { type LineCommand, parseRaw, parseWords, takesValue } from '../request-parser.ts';
 import { type CliRequest, submitRequest } from '../request-runner.ts';
@@ -90,16 +90,16 @@ async function readRequest(
   command: LineCommand | string,
   { positionals, options }: Args,
 ): Promise<CliRequest> {
-  const isRaw = typeof command === 'string';
-  const { typed: isTyped = false, bytes: isBytes = false } = options;
-  const request = isRaw
-    ? parseRaw(command, isTyped)
-    : await parseArguments(command, positionals, isTyped);
-  if (options.stale) return { ...request, args: { ...request.args, read: 'stale' } };
-  if (isRaw || isTyped || !takesValue(command)) return request;
-  checkBytesOption(isBytes, positionals.at(-1));
-  if (positionals.at(-1) !== '-') return request;
-  return { ...request, args: { ...request.args, value: await readValue(isBytes) } };
+  const isTyped = options.typed === true;
+  if (typeof command === 'string') return parseRaw(command, isTyped);
+  if (isTyped || !takesValue(command)) {
+    const request = await parseArguments(command, positionals, isTyped);
+    return options.stale ? { ...request, args: { ...request.args, read: 'stale' } } : request;
+  }
+  const word = positionals.at(-1) as string;
+  checkBytesOption(options, word);
+  const request = parseWords(command, options.text ? positionals.with(-1, '-') : positionals);
+  return { ...request, args: { ...request.args, value: await readValueArgument(word, options) } };
 }
 
 async function parseArguments(

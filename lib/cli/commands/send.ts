@@ -14,17 +14,16 @@ import type { ParsedArgs } from '../syntax/types.ts';
  * @returns 0 if every message was sent.
  */
 export async function run(args: ParsedArgs<typeof SEND>): Promise<number> {
-  const { bytes = false } = args.options;
   const [word, text] = args.positionals;
   const name = parseName('channel', word);
-  checkBytesOption(bytes, text);
+  checkBytesOption(args.options, text);
   const target = resolveTarget(args);
   const options = { ...target.options, timeoutMs: args.options.timeout };
   if (text === undefined) {
     await using client = connect(options);
-    return await forwardLines(new LineSender(client.channel(name)), target, false);
+    return await forwardLines(new LineSender(client.channel(name)), target, args.options);
   }
-  const value = await readValueArgument(text, bytes);
+  const value = await readValueArgument(text, args.options);
   await using client = connect({ ...options, awaitStart: false });
   try {
     await client.channel(name).send(value);

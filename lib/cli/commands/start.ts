@@ -32,7 +32,7 @@ const SHUTDOWN_TIMEOUT_MS = 12_000;
  * `raftmq start`: runs all configured nodes as child processes. If one node exits, this is reported
  * and the others keep running.
  *
- * @returns 1 if a node failed or had to be killed during shutdown.
+ * @returns 1 if a node failed, the last one was killed with SIGKILL, or one had to be killed during shutdown.
  */
 export async function run(parsed: ParsedArgs<typeof START>): Promise<number> {
   checkPlatform();
@@ -136,7 +136,8 @@ async function runNodes(
   const exits = children.map(async ({ id, exited }) => {
     const exit = await exited;
     running.delete(id);
-    hasFailed ||= isFailure(exit);
+    const hasLostAll = !isStopping && running.size === 0 && exit.signal === 'SIGKILL';
+    hasFailed ||= isFailure(exit) || hasLostAll;
     if (isStopping && !isFailure(exit)) return;
     const summary = `node ${id} ${describeExit(exit)}`;
     if (isStopping || running.size === 0) return output.print(summary);

@@ -8,7 +8,7 @@ import { parseName } from '../queues/queue-name.ts';
 import type { SUBSCRIBE } from '../syntax/channels.ts';
 import type { ParsedArgs } from '../syntax/types.ts';
 import { BufferedOutput, warn } from '../terminal.ts';
-import { parseJobValue } from '../tokenizer.ts';
+import { parseValue } from '../tokenizer.ts';
 
 /**
  * `raftmq subscribe`: prints one line for each message of a channel, until Ctrl-C. A slow reader
@@ -51,12 +51,12 @@ export async function run(args: ParsedArgs<typeof SUBSCRIBE>): Promise<number> {
   }
 }
 
-/** Formats a string as plain text if `raftmq send` would read that line as the same string. */
+/** Formats a string as plain text if it would be parsed as the same string. */
 function formatMessage(value: unknown): string {
   return typeof value === 'string' && isPlainText(value) ? value : toText(value);
 }
 
 function isPlainText(text: string): boolean {
   if (text.trim() === '' || printable(text) !== text) return false;
-  return tryParse([], () => parseJobValue(text)) === text;
+  return tryParse([], () => parseValue(text)) === text;
 }

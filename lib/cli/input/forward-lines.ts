@@ -16,6 +16,9 @@ export type LineSink = {
   describeProgress(): string;
 };
 
+/** `text` applies to the input, and `json` to the output. */
+export type LineFormat = { readonly text?: boolean; readonly json?: boolean };
+
 /**
  * Passes the lines of standard input to `sink`, until one is invalid or fails, or a signal arrives.
  *
@@ -24,10 +27,10 @@ export type LineSink = {
 export async function forwardLines(
   sink: LineSink,
   target: Target,
-  isJson: boolean,
+  { text: isText = false, json: isJson = false }: LineFormat,
 ): Promise<number> {
   if (process.stdin.isTTY) warn('Enter one value per line, and Ctrl-D to finish.');
-  const batches = new LineBatches(readLines(process.stdin), sink.linesMax);
+  const batches = new LineBatches(readLines(process.stdin), sink.linesMax, isText);
   let failureCode = 1;
   for (const signal of ['SIGINT', 'SIGTERM'] as const) {
     process.once(signal, () => {

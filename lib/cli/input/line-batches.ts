@@ -1,7 +1,7 @@
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Undecodable } from '../../util/decode.ts';
 import { ConfigError } from '../../util/errors.ts';
-import { warn } from '../terminal.ts';
-import { parseJobValue } from '../tokenizer.ts';
+import { parseValue } from '../tokenizer.ts';
 
 export type Line = {
   /** The position in the input, from 1. Empty lines count too. */
@@ -26,9 +26,9 @@ export class LineBatches {
   #wakeReader: (() => void) | null = null;
   #wakeTaker: (() => void) | null = null;
 
-  constructor(input: AsyncIterable<string | Undecodable>, linesMax: number) {
+  constructor(input: AsyncIterable<string | Undecodable>, linesMax: number, isText: boolean) {
     this.#linesMax = linesMax;
-    this.#read(input).then(
+    this.#read(input, isText).then(
       (problem) => this.#end(problem),
       ({ message }: Error) => this.#end(`cannot read standard input: ${message}`),
     );
@@ -41,6 +41,8 @@ export class LineBatches {
         this.#wakeTaker = resolve;
       });
     }
+    // The lines that have arrived with the first one may show that it is ambiguous.
+    await nextTurn();
     const batch = this.#batch;
     [this.#batch, this.#characters] = [[], 0];
     this.#wakeReader?.();
@@ -55,8 +57,8 @@ export class LineBatches {
   }
 
   /** Returns the problem of the first invalid line, or null at the end of the input. */
-  async #read(input: AsyncIterable<string | Undecodable>): Promise<string | null> {
-    const mixed = new MixedLines();
+  async #read(input: AsyncIterable<string | Undecodable>, isText: boolean): Promise<string | null> {
+    const kinds = new LineKinds();
     let number = 0;
     for await (const text of input) {
       number += 1;
@@ -64,12 +66,16 @@ export class LineBatches {
       if (typeof text !== 'string') return text.problem;
       if (text.trim() === '') continue;
       try {
-        const value = parseJobValue(text);
-        mixed.check(number, text, value);
+        const value = isText ? text : parseValue(text);
+        const ambiguous = isText ? null : kinds.findAmbiguous(number, text, value);
+        if (ambiguous !== null) {
+          this.#batch = this.#batch.filter((line) => line.number < ambiguous.number);
+          return `line ${ambiguous.number} ${ambiguous.problem}; remove it, quote it as a JSON string, or ${TEXT_ADVICE}`;
+        }
         this.#batch.push({ number, value });
       } catch (reason) {
         if (!(reason instanceof ConfigError)) throw reason;
-        return `line ${number}: ${reason.message}`;
+        return `line ${number}: ${reason.message}, or ${TEXT_ADVICE}`;
       }
       this.#characters += text.length;
       if (this.#batch.length === 1) this.#wakeTaker?.();
@@ -88,29 +94,28 @@ export class LineBatches {
   }
 }
 
-/** A log can mix both kinds of lines without end. */
-const WARNINGS_MAX = 5;
+const TEXT_ADVICE = 'pass --text to take every line as a string';
+/** A name such as `#general` or `//host/share` is no comment. */
+const COMMENT = /^\s*(?:#|\/\/)(?:\s|$)/;
+
+type AmbiguousLine = { readonly number: number; readonly problem: string };
 
 /**
- * Warns about plain text, such as a comment or a Markdown fence, in an input that also has JSON objects
+ * Finds plain text that need not be a value: a comment, or any text in an input that also has JSON objects
  * or arrays. JSON strings and numbers do not count, because a list of names or hashes contains them too.
  */
-class MixedLines {
-  /** The numbers of the lines of text that have not been reported. */
-  readonly #unreported: number[] = [];
-  #textCount = 0;
-  #hasJson = false;
+class LineKinds {
+  #firstText: number | null = null;
+  #firstJson: number | null = null;
 
-  check(number: number, text: string, value: unknown): void {
-    if (typeof value === 'object' && value !== null) this.#hasJson = true;
-    else if (value === text && ++this.#textCount <= WARNINGS_MAX) this.#unreported.push(number);
-    if (!this.#hasJson || this.#unreported.length === 0) return;
-    for (const line of this.#unreported.splice(0)) {
-      warn(
-        `raftmq: line ${line} is plain text among JSON lines, and is used as a string; ` +
-          'remove it from the input, or quote it as a JSON string',
-      );
-    }
-    if (this.#textCount >= WARNINGS_MAX) warn('raftmq: further such lines are not reported');
+  findAmbiguous(number: number, text: string, value: unknown): AmbiguousLine | null {
+    if (COMMENT.test(text)) return { number, problem: 'may be a comment' };
+    if (typeof value === 'object' && value !== null) this.#firstJson ??= number;
+    else if (value === text) this.#firstText ??= number;
+    if (this.#firstText === null || this.#firstJson === null) return null;
+    return {
+      number: this.#firstText,
+      problem: `is plain text, but line ${this.#firstJson} is JSON`,
+    };
   }
 }

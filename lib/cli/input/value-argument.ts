@@ -2,26 +2,25 @@ import { VALUE_BYTES_MAX } from '../../../config/schema.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { decodeText } from '../../util/decode.ts';
 import type { ConfigError } from '../../util/errors.ts';
-import { parseJobValue, parseJsonOrText } from '../tokenizer.ts';
+import { parseValue } from '../tokenizer.ts';
+
+/** The options that turn off the parsing of a VALUE. */
+export type ValueFormat = { readonly bytes?: boolean; readonly text?: boolean };
 
 /** @throws {ConfigError} if `--bytes` is given, but the value is not read from standard input. */
-export function checkBytesOption(isBytes: boolean, text: string | undefined): void {
-  if (isBytes && text !== '-') {
+export function checkBytesOption({ bytes }: ValueFormat, word: string | undefined): void {
+  if (bytes && word !== '-') {
     throwConfigError('--bytes requires - as VALUE, to read the value from standard input');
   }
 }
 
-/** Returns the VALUE of `publish` or `send`. For `-`, it reads all of standard input. */
-export async function readValueArgument(text: string, isBytes: boolean): Promise<unknown> {
-  if (text === '-') return await readValue(isBytes, parseJobValue);
-  return parseJobValue(text);
-}
-
 /**
- * Reads a value from standard input. For text, it strips the trailing newline that `get` and
- * editors add.
+ * Returns the value of a VALUE argument. For `-`, it reads all of standard input, and strips the trailing
+ * newline that `get` and editors add to text.
  */
-export async function readValue(isBytes: boolean, parse = parseJsonOrText): Promise<unknown> {
+export async function readValueArgument(word: string, format: ValueFormat): Promise<unknown> {
+  const { bytes: isBytes, text: isText } = format;
+  if (word !== '-') return isText ? word : parseValue(word);
   // Text in UTF-16 takes up to twice the size of its value.
   const bytes = await readInput(isBytes ? VALUE_BYTES_MAX : 2 * VALUE_BYTES_MAX);
   if (isBytes) return bytes;
@@ -31,10 +30,11 @@ export async function readValue(isBytes: boolean, parse = parseJsonOrText): Prom
       `standard input: ${decoded.problem}, or use --bytes to store the raw bytes`,
     );
   }
+  const text = decoded.text.replace(/\r?\n$/, '');
   try {
-    return parse(decoded.text.replace(/\r?\n$/, ''));
+    return isText ? text : parseValue(text);
   } catch (reason) {
-    return throwConfigError(`standard input: ${(reason as ConfigError).message}`);
+    return throwConfigError(`standard input: ${(reason as ConfigError).message}, or pass --text`);
   }
 }
 

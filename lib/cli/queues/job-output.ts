@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { VALUE_BYTES_MAX } from '../../../config/schema.ts';
 import { UnavailableResult } from '../../client/features/queues/job-result.ts';
-import { parseJobValue } from '../tokenizer.ts';
+import { parseValue } from '../tokenizer.ts';
 
 /** This bounds the memory for a line without an end. The library rejects a much shorter one. */
 const LINE_LENGTH_MAX = 1 << 16;
@@ -69,7 +69,7 @@ export function readProgress(pipe: Socket, report: (value: unknown) => unknown):
 
 function parseOutput(text: string): unknown {
   try {
-    return parseJobValue(text);
+    return parseValue(text);
   } catch {
     // The text only starts like JSON, as `[info] done` does.
     return text;

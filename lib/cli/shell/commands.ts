@@ -33,15 +33,14 @@ export type ShellContext = {
   readonly abort: AbortSignal;
 };
 
-/** Runs a command and prints its result. Returns false if a library call has failed. */
+/** Runs a command and prints its result. Returns false if it has failed. */
 export async function runShellCommand(
   command: LibraryCall | Extract<ParsedLine, { kind: 'Request' }>,
   context: ShellContext,
 ): Promise<boolean> {
   if (command.kind === 'Call') return await runCall(command, context);
-  if (command.op === WATCH) await printChanges(command.args, context);
-  else await runRequest(command, context);
-  return true;
+  if (command.op === WATCH) return await printChanges(command.args, context);
+  return await runRequest(command, context);
 }
 
 const STOPPED_WAITING = 'stopped waiting; the request may still take effect';
@@ -49,15 +48,20 @@ const STOPPED_WAITING = 'stopped waiting; the request may still take effect';
 async function runRequest(
   request: CliRequest,
   { client, paint, isTerminal, advise, abort }: ShellContext,
-): Promise<void> {
+): Promise<boolean> {
   const aborted = once(abort, 'abort').then(() => null);
   const result = await Promise.race([sendRequest(request, client), aborted]);
-  if (result === null) return printLine(STOPPED_WAITING);
+  if (result === null) {
+    printLine(STOPPED_WAITING);
+    return false;
+  }
   const { head, items } = formatResult(result, paint);
   for (const text of [head, ...items.map((item) => `  ${item}`)]) printLine(text);
   advise(result.reply);
-  if (result.reply['ok'] !== true || !isTerminal || request.op !== 'member.add') return;
-  await Promise.race([printJoinProgress(client, request.args, abort), aborted]);
+  const isOk = result.reply['ok'] === true;
+  if (isOk && isTerminal && request.op === 'member.add')
+    await Promise.race([printJoinProgress(client, request.args, abort), aborted]);
+  return isOk;
 }
 
 async function runCall(call: LibraryCall, context: ShellContext): Promise<boolean> {
@@ -95,12 +99,14 @@ function startCall(
 async function printChanges(
   options: WatchOptions,
   { client, paint, abort }: ShellContext,
-): Promise<void> {
+): Promise<boolean> {
   try {
     const watch = client.watch({ ...options, signal: abort });
     for await (const change of watch) printLine(formatWatchItem(change, paint));
+    return true;
   } catch (error) {
     printFailure(error, paint);
+    return false;
   }
 }
 

@@ -57,9 +57,10 @@ export function pipedLines(input: AsyncIterable<Uint8Array>): LineReader {
   const read = async (): Promise<void> => {
     for await (const line of readLines(input)) lines.emit('line', line);
   };
-  // A read error counts as the end of the input.
   void read()
-    .catch(() => {})
+    .catch(({ message }: Error) =>
+      lines.emit('line', { problem: `cannot read standard input: ${message}` }),
+    )
     .then(close);
   return lines;
 }

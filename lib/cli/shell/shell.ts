@@ -4,6 +4,7 @@ import type { Undecodable } from '../../util/decode.ts';
 import { adviseOnce, resolveTarget } from '../connection-options.ts';
 import { exitCodeOf } from '../exit-codes.ts';
 import { WATCH } from '../request-parser.ts';
+import { locate } from '../request-runner.ts';
 import type { SHELL } from '../syntax/requests.ts';
 import type { ParsedArgs } from '../syntax/types.ts';
 import { paintFor, printLine, warn } from '../terminal.ts';
@@ -44,10 +45,10 @@ export async function run(args: ParsedArgs<typeof SHELL>): Promise<number> {
   lines.on('history', (latest: string[]) => {
     historyLines = latest;
   });
-  process.stdout.prependListener('error', warnAboutClosedOutput);
+  process.stdout.prependListener('error', exitOnClosedOutput);
   const shell = { client, locks, isTerminal, advise: adviseOnce(target) };
   const exitCode = await new Repl(lines, shell, hasTypedValues).run();
-  process.stdout.off('error', warnAboutClosedOutput);
+  process.stdout.off('error', exitOnClosedOutput);
   // This releases the locks. It comes first, because printing fails if the terminal has hung up.
   await client.close();
   if (isTerminal) printLine('');
@@ -56,10 +57,11 @@ export async function run(args: ParsedArgs<typeof SHELL>): Promise<number> {
   return exitCode;
 }
 
-function warnAboutClosedOutput({ message }: Error): void {
+function exitOnClosedOutput({ message }: Error): void {
   warn(
     `raftmq: cannot print: ${message}. Further commands do not run; redirect the output to a file`,
   );
+  process.exit(1);
 }
 
 type Shell = Omit<ShellContext, 'paint' | 'abort'>;
@@ -76,6 +78,7 @@ class Repl {
   #running: { readonly abort: AbortController; readonly endsOnClose: boolean } | null = null;
   #isClosed = false;
   #exitCode = 0;
+  #handled = 0;
   #received = 0;
   /** The lines up to this number do not run, as after Ctrl-C. */
   #discardUpTo = 0;
@@ -104,33 +107,36 @@ class Repl {
   /** Resolves to the exit code. */
   async run(): Promise<number> {
     const lines = this.#lines;
-    let handled = 0;
     lines.prompt();
     for await (const [line] of on(lines, 'line', { close: ['close'] })) {
-      handled += 1;
-      if (handled > this.#discardUpTo) await this.#handle(line);
-      if (!this.#isClosed && handled === this.#received) lines.prompt();
+      this.#handled += 1;
+      if (this.#handled > this.#discardUpTo) await this.#handle(line);
+      if (!this.#isClosed && this.#handled === this.#received) lines.prompt();
     }
     return this.#exitCode;
   }
 
   async #handle(line: string | Undecodable): Promise<void> {
     const [firstWord = '', topic] = typeof line === 'string' ? line.trim().split(/\s+/) : [];
-    if (firstWord === 'exit' || firstWord === 'quit') return this.#end(0);
+    if (firstWord === 'exit' || firstWord === 'quit') return this.#end(this.#exitCode);
     if (firstWord === 'help' || firstWord === '?') return printLine(formatShellHelp(topic));
     const isLock = findLibraryCommand(line)?.name === 'lock';
     const hasSucceeded = await this.#runCommand(line, isLock);
-    if (isLock && !hasSucceeded) this.#discardUnprotectedLines();
+    if (hasSucceeded) return;
+    // A user has seen the error, but a script has only the exit code.
+    if (!this.#shell.isTerminal) this.#exitCode ||= 1;
+    if (isLock) this.#discardUnprotectedLines();
   }
 
   async #runCommand(line: string | Undecodable, isLock: boolean): Promise<boolean> {
-    const command = parseShellLine(line, this.#hasTypedValues);
+    const parsed = parseShellLine(line, this.#hasTypedValues);
+    const command = this.#shell.isTerminal ? parsed : locate(parsed, line, this.#handled);
     if (command.kind === 'Invalid') printLine(this.#paint('red', command.message));
-    if (command.kind === 'Invalid' || command.kind === 'Blank') return false;
+    if (command.kind === 'Invalid' || command.kind === 'Blank') return command.kind === 'Blank';
     const isWatch = command.kind === 'Request' && command.op === WATCH;
     // A pipe usually ends long before its last line has run, so only Ctrl-D cancels `lock`.
     const endsOnClose = isWatch || (isLock && this.#shell.isTerminal);
-    if (endsOnClose && this.#isClosed) return false;
+    if (endsOnClose && this.#isClosed) return isWatch;
     const abort = new AbortController();
     this.#running = { abort, endsOnClose };
     const context = { ...this.#shell, paint: this.#paint, abort: abort.signal };

@@ -9,7 +9,7 @@ import {
   parseLine,
   readParameters,
 } from '../request-parser.ts';
-import { parseJobValue, Tokenizer, type Word } from '../tokenizer.ts';
+import { parseValue, rejectOptionOrComment, Tokenizer, type Word } from '../tokenizer.ts';
 import { parseTypedValue } from '../typed-input.ts';
 
 /** The number of jobs that `queues` lists. `raftmq queues` lists all of them. */
@@ -34,7 +34,7 @@ type LibraryCommand = Omit<CommandSyntax, 'parameters'> & {
 const PARSERS = {
   QUEUE: ({ text }: Word) => text,
   VALUE: (word: Word, isTyped: boolean) =>
-    isTyped ? parseTypedValue(word) : parseJobValue(word.text),
+    isTyped ? parseTypedValue(word) : parseValue(word.text),
   STATE: ({ text }: Word) =>
     JOB_STATES.find((state) => state === text) ??
     throwConfigError(
@@ -88,7 +88,7 @@ export function parseShellLine(
     const values = readParameters(command, words, ({ name }) => {
       const word = name === 'VALUE' ? words.rest() : words.next();
       if (word === null) return undefined;
-      rejectOption(word);
+      rejectOptionOrComment(word);
       return PARSERS[name](word, isTyped);
     });
     return { kind: 'Call', name: command.name, values } as LibraryCall;
@@ -102,17 +102,4 @@ export function parseShellLine(
 export function findLibraryCommand(line: string | Undecodable): LibraryCommand | undefined {
   const firstWord = typeof line === 'string' ? /\S+/.exec(line)?.[0].toLowerCase() : undefined;
   return LIBRARY_COMMANDS.find(({ name }) => name === firstWord);
-}
-
-/**
- * Rejects an option in plain text. `raftmq publish` has options, and a worker would otherwise get
- * `hello --delay 5000` as a value at once.
- */
-function rejectOption({ text, quote }: Word): void {
-  if (quote !== '' || /^["[{]/.test(text)) return;
-  const option = /(?<!\S)--[a-z]\S*/.exec(text)?.[0];
-  if (option === undefined) return;
-  throwConfigError(
-    `found ${option}, but commands have no options in the shell; type help for their arguments, run the command outside the shell, or quote the argument to pass it as text`,
-  );
 }

@@ -1,4 +1,4 @@
-import { CONNECTION_OPTIONS, jsonOption, SUBSCRIBER_OPTIONS, TIMEOUT } from './common.ts';
+import { CONNECTION_OPTIONS, jsonOption, SUBSCRIBER_OPTIONS, TEXT, TIMEOUT } from './common.ts';
 import type { Syntax } from './types.ts';
 
 export const SEND = {
@@ -7,15 +7,17 @@ export const SEND = {
   options: {
     ...CONNECTION_OPTIONS,
     bytes: [null, 'with - as VALUE, send standard input as raw bytes'],
+    text: TEXT,
     timeout: TIMEOUT,
   },
+  exclusive: [['bytes', 'text']],
   manual: `
 VALUE is JSON or plain text, and - reads it from standard input. Without VALUE, each line of standard
 input that is not blank becomes a message, in order. Only the current subscribers get a message, because
 it is not stored. The command prints nothing if it succeeds.
 
   raftmq send cache '{"drop": "user/7"}'
-  tail -f app.log | jq -R --unbuffered | raftmq send logs
+  tail -f app.log | raftmq send logs --text
 `,
 } as const satisfies Syntax;
 

@@ -48,3 +48,8 @@ export const POSITIVE_INTEGER = integer(1, Number.MAX_SAFE_INTEGER);
 export function jsonOption(subject: string) {
   return [null, `print ${subject} as a line of JSON`] as const;
 }
+
+export const TEXT = [
+  null,
+  'take VALUE as a string, even if it looks like JSON or a comment',
+] as const;

@@ -8,7 +8,7 @@ import {
 } from '../../protocol/client/queue-fields.ts';
 import { QUEUE_OPERATIONS } from '../../protocol/client/queue-operations.ts';
 import { describeFlags } from '../queues/field-flags.ts';
-import { CONNECTION_OPTIONS, jsonOption, TIMEOUT } from './common.ts';
+import { CONNECTION_OPTIONS, jsonOption, TEXT, TIMEOUT } from './common.ts';
 import type { OptionTable, Syntax } from './types.ts';
 
 /** The longest delay that a timer supports. */
@@ -71,6 +71,7 @@ export const PUBLISH = {
     ...CONNECTION_OPTIONS,
     ...JOB_FLAGS,
     bytes: [null, 'with - as VALUE, publish standard input as raw bytes'],
+    text: TEXT,
     result: [
       null,
       'with VALUE, wait until the job has completed, and print its result instead of its ID',
@@ -81,6 +82,7 @@ export const PUBLISH = {
   },
   exclusive: [
     ['delay', 'at', 'cron', 'every'],
+    ['bytes', 'text'],
     ['key', 'unique'],
     ['replace', 'group'],
     ['result', ['cron', 'every']],

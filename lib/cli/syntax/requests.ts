@@ -14,6 +14,7 @@ import {
   jsonOption,
   POSITIVE_INTEGER,
   SUBSCRIBER_OPTIONS,
+  TEXT,
   TIMEOUT,
 } from './common.ts';
 import type { OptionTable, Syntax } from './types.ts';
@@ -120,6 +121,7 @@ export const RAW_REQUEST = {
 export type RequestOptions = typeof RAW_REQUEST.options & {
   readonly stale: typeof STALE;
   readonly bytes: readonly [null, string];
+  readonly text: typeof TEXT;
   readonly ttl: typeof TTL;
 };
 
@@ -138,7 +140,7 @@ export function describeRequest(command: LineCommand): Syntax {
     summary: command.help,
     arguments: words.join(' '),
     options: listRequestOptions(command),
-    exclusive: [['typed', 'bytes']],
+    exclusive: [['typed', 'bytes', 'text']],
     ...(hasValues(command) && { manual: TYPED_MANUAL }),
   };
 }
@@ -154,6 +156,7 @@ function listRequestOptions(command: LineCommand): OptionTable {
     }),
     ...(takesValue(command) && {
       bytes: [null, 'with - as VALUE, store standard input as raw bytes'],
+      text: TEXT,
     }),
     ...(hasValues(command) && { typed: TYPED }),
     ...((name === 'put' || name === 'cas') && { ttl: TTL }),
@@ -171,7 +174,7 @@ const LISTING_FLAGS: Flags = {
   'keys-only': ['keysOnly', 'list the keys without their values'],
 };
 const DELETE_FLAGS: Flags = {
-  all: ['all', 'allow an empty P or TO, which deletes every key, or every key from FROM on'],
+  all: ['all', 'allow an empty P, FROM or TO, which leaves the deletion without that limit'],
   'no-atomic': ['inParts', 'delete any number of keys, in parts'],
 };
 

@@ -140,7 +140,9 @@ test.serial('subscribe prints one escaped line per message, which send reads bac
   t.deepEqual([code, stderr], [0, 'raftmq: subscribed to "a"\n']);
   t.deepEqual(lines, [...PRINTED.values()]);
   const collect = await listen(t, 'copy');
-  await start('send copy').finish(lines.join('\n'));
+  // One input cannot have both plain text and an object.
+  for (const part of [lines.slice(0, -1), lines.slice(-1)])
+    await start('send copy').finish(part.join('\n'));
   t.deepEqual(await collect(), [...PRINTED.keys()]);
 });
 

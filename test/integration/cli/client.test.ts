@@ -50,16 +50,6 @@ test('client shows the code points of a missing non-ASCII key', async (t) => {
   t.deepEqual(lines.slice(1), ['absent', 'absent', expectedListing]);
 });
 
-test('client points out an option or comment that became part of a value', async (t) => {
-  const { client } = await startFakeNode(t);
-  const { lines } = await client().finish('put a 1 --ttl 10\nput a tea # mine\nput a #1 --\n');
-  t.deepEqual(lines, [
-    'ok  rev 1; all of this is the value: "1 --ttl 10"',
-    'ok  rev 2; all of this is the value: "tea # mine"',
-    'ok  rev 3',
-  ]);
-});
-
 test('client reports an invalid line in order, runs the other lines and exits with 1', async (t) => {
   const { client } = await startFakeNode(t);
   const { code, lines } = await client('--json').finish('put a 1\nput a\nwatch a\nget a\n');
@@ -159,7 +149,7 @@ test('client fails every command at its timeout if the cluster is unreachable', 
   t.deepEqual([lines.length, code], [2, 1]);
 });
 
-test('shell replies to each line in order, continues after errors and exits with 0', async (t) => {
+test('shell replies to each line in order, continues after errors and exits with 1', async (t) => {
   const { node, shell } = await startFakeNode(t);
   node.behaviour = ({ op }) =>
     op === 'snapshot' ? fakeErrorReply('UNKNOWN_OP', 'not yet') : undefined;
@@ -168,12 +158,12 @@ test('shell replies to each line in order, continues after errors and exits with
   t.deepEqual(lines, [
     'ok  rev 1',
     '1  rev 1, version 1',
-    'put: KEY is missing; usage: put KEY VALUE',
+    'line 3: put: KEY is missing; usage: put KEY VALUE',
     'error UNKNOWN_OP (rejected) not yet',
     '1 key',
     '  a = 1  rev 1',
   ]);
-  t.is(code, 0);
+  t.is(code, 1);
   t.is(node.requests.length, 4);
 });
 
@@ -181,7 +171,7 @@ test('shell reports a line with invalid UTF-8 and runs the remaining lines', asy
   const { node, shell } = await startFakeNode(t);
   const { code, lines } = await shell(Buffer.from('get a\nput Müller 1\nget a', 'latin1'));
   t.deepEqual(lines, ['absent', 'line 2 is not valid UTF-8; save it as UTF-8', 'absent']);
-  t.is(code, 0);
+  t.is(code, 1);
   t.deepEqual(
     node.requests.map(({ op }) => op),
     ['get', 'get'],

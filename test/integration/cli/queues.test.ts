@@ -136,18 +136,6 @@ test.serial('publish --once adds each missing line, wherever it is in the input'
   t.deepEqual(await takeValues('moved'), ['a', 'c', 'c', 1, '1', 'b', 'c']);
 });
 
-test.serial('publish and send warn about plain text among JSON lines', async (t) => {
-  for (const name of ['publish', 'send']) {
-    const { code, stderr } = await run(`${name} mixed`, '```json\n{"a":1}\n# note\n[2]\n```');
-    t.deepEqual([code, stderr.match(/line \d+/g)], [0, ['line 1', 'line 3', 'line 5']]);
-  }
-  t.deepEqual(await takeValues('mixed'), ['```json', { a: 1 }, '# note', [2], '```']);
-  const { stderr } = await run('publish mixed', '{}\ntext\n'.repeat(20));
-  t.regex(stderr, /^(?:.*plain text.*\n){5}.*not reported\n$/);
-  for (const input of ['#a.jpg\n"[b].jpg"', '4521\nab12\nnull', '{}\n"text"\n7'])
-    t.like(await run('publish mixed', input), { code: 0, stderr: '' });
-});
-
 test.serial('publish names the lines whose outcome is unknown', async (t) => {
   const reply = { ok: false, code: 'TIMEOUT', outcome: 'unknown', message: 'no quorum' } as const;
   let requests = 0;
@@ -256,14 +244,15 @@ test.serial('the queue commands reject invalid usage', async (t) => {
 });
 
 test.serial('publish keeps large integers, and text that only looks like a number', async (t) => {
-  await run('publish exact', '1790123456789012480\n1.10\n4521e999\n  \n1.5\n{"a":1.10}\ntrue \n');
+  await run('publish exact', '1790123456789012480\n1.10\n4521e999\n  \n1.5\ntrue \n');
+  await run('publish exact', '{"a":1.10}');
   t.deepEqual(await takeValues('exact'), [
     1790123456789012480n,
     '1.10',
     '4521e999',
     1.5,
-    { a: 1.1 },
     'true ',
+    { a: 1.1 },
   ]);
 });
 

@@ -23,6 +23,7 @@ test(parses, 'put a {"b": 1234567890123456789}', 'put', {
   key: 'a',
   value: { b: 1234567890123456789n },
 });
+test(parses, 'put a #1 --', 'put', { key: 'a', value: '#1 --' });
 test(parses, 'put a 007', 'put', { key: 'a', value: '007' });
 test(parses, 'put a 5"', 'put', { key: 'a', value: '5"' });
 test(parses, 'put a "b","c"', 'put', { key: 'a', value: '"b","c"' });
@@ -75,11 +76,6 @@ test('parseLine treats Unicode spaces and byte-order marks as whitespace', (t) =
   t.deepEqual(parseLine('\ufeff{"op":"get"}\u00a0'), parseLine('{"op":"get"}'));
 });
 
-test('a raw membership request can name the member by its id', (t) => {
-  const line = '{"id":6,"op":"member.remove"}';
-  t.deepEqual(parseLine(line), { kind: 'Request', op: 'member.remove', args: { node: 6 }, id: 6 });
-});
-
 test('the id of a raw request is not passed as an argument', (t) => {
   const line = '{"id":7,"op":"get","key":"a"}';
   t.deepEqual(parseLine(line), { kind: 'Request', op: 'get', args: { key: 'a' }, id: 7 });
@@ -124,7 +120,7 @@ test(rejects, 'put a {', /Expected property name/);
 test(rejects, 'put a {"b": 1, "b": 2}', /duplicate field "b"/);
 test(rejects, 'put a "C:\\data"', /Bad escaped character/);
 test(rejects, 'put a "b', /Unterminated string/);
-test(rejects, 'put a 123456789012345678901', /does not fit in 64 bits; quote it/);
+test(rejects, 'put a [123456789012345678901]', /does not fit in 64 bits; quote it/);
 test(rejects, 'cas a {b: 1} 2', /Expected property name/);
 test(rejects, 'cas a rev:9007199254740993 2', /9007199254740993 is out of range/);
 test(rejects, 'cas a {"rev": 9007199254740993} 2', /is out of range/);

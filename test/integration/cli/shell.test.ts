@@ -70,11 +70,11 @@ test.serial('shell lists the first 100 jobs of a longer queue, and says so', asy
 
 test.serial('shell explains invalid queue and lock commands, and continues', async (t) => {
   const cases = [
-    ['publish unused', /^publish: VALUE is missing; usage: publish QUEUE VALUE$/],
-    ['publish unused hello --delay 5000', /^publish: found --delay, but commands have no options/],
+    ['publish unused', /^line 1: publish: VALUE is missing; usage: publish QUEUE VALUE$/],
+    ['publish unused hello --delay 5000', /^line 2: publish: found --delay, but .* no options/],
     ['publish "" 1', /^error BAD_REQUEST/],
     ['queues unused', /^there is no queue "unused"/],
-    ['queues first waiting', /^queues: STATE must be one of .*found "waiting"/],
+    ['queues first waiting', /^line 5: queues: STATE must be one of .*found "waiting"/],
     ['publsh a 1', /did you mean publish QUEUE VALUE\?$/],
     ['unlock a', /^this shell does not hold the lock "a"; it holds none$/],
     ['{"op": "publish"}', /^error UNKNOWN_OP/],
@@ -82,7 +82,7 @@ test.serial('shell explains invalid queue and lock commands, and continues', asy
   ] as const;
   const { code, lines } = await run(...cases.map(([line]) => line));
   for (const [index, [, expected]] of cases.entries()) t.regex(lines[index] ?? '', expected);
-  t.is(code, 0);
+  t.is(code, 1);
 });
 
 test.serial('shell holds a lock until unlock or its end', async (t) => {

@@ -171,7 +171,7 @@ test.serial('watch in the shell runs until the input ends', async (t) => {
   t.regex(tooLongError ?? '', /prefix must be a string of at most 1024 bytes/);
   t.is(
     sinceError,
-    'watch: SINCE must be a non-negative integer, found "b"; usage: watch [PREFIX] [SINCE]',
+    'line 2: watch: SINCE must be a non-negative integer, found "b"; usage: watch [PREFIX] [SINCE]',
   );
   t.deepEqual(changes, ['other = 1  rev 2', 'other = 2  rev 4']);
 });

@@ -239,6 +239,11 @@ const JSON_ERRORS: readonly (readonly [text: string, problem: RegExp])[] = [
   ['[{"a": 1, "\\u0061" : 1}]', /^duplicate field "a"/],
   ['{"\\\\": [], "\\\\": {}}', /^duplicate field "\\\\"/],
   ['123456789012345678901', /^123456789012345678901 does not fit in 64 bits; quote it/],
+  ['[0.12345678901234567891]', /^0.12345678901234567891 would be rounded to 0.12345678901234568;/],
+  ['{"a":-1.00000000000000000001}', /would be rounded to 1;/],
+  ['9007199254740993.5', /would be rounded/],
+  ['1e-999', /would be rounded to 0;/],
+  ['9007199254740993e0', /would be rounded/],
   ['[1e999]', /^1e999 is too large for a number; quote it/],
 ];
 
@@ -267,6 +272,12 @@ test('readJson parses large integers exactly', (t) => {
   t.deepEqual(readJson('100000000000000000000'), { value: 1e20 });
 });
 
+test('readJson accepts a float as other languages print it', (t) => {
+  const text =
+    '[0.10000000000000001, 0.10000000000000000555, 1.5000000000000000000, 1E+2, 0e0, 5e-324, 2.4603084288253383e-79]';
+  t.deepEqual(readJson(text), { value: [0.1, 0.1, 1.5, 100, 0, 5e-324, 2.4603084288253382e-79] });
+});
+
 test('readJson does not let a __proto__ field set the prototype', (t) => {
   const result = readJson('{"__proto__": {"polluted": 1}}') as { value: object };
   t.deepEqual(Object.keys(result.value), ['__proto__']);
@@ -293,7 +304,9 @@ test('readJson accepts the same texts as JSON.parse and returns the same values'
       const result = readJson(text);
       if ('value' in result)
         t.is(stringifyRounded(result.value), JSON.stringify(JSON.parse(text)), text);
-      else if (!/duplicate field|does not fit in 64 bits|too large/.test(result.problem))
+      else if (
+        !/duplicate field|does not fit in 64 bits|too large|would be rounded/.test(result.problem)
+      )
         t.throws(() => JSON.parse(text), undefined, text);
     }),
     { numRuns: 5000 },

@@ -10,21 +10,31 @@ const endpoint = process.argv[2] ?? 'tcp://127.0.0.1:7201';
 // A node replies within 5 s by default, if only with a TIMEOUT error.
 const socket = new Dealer({ immediate: true, sendTimeout: 2000, receiveTimeout: 7000, linger: 0 });
 
-/** Reads JSON. msgpackr would encode a large integer as a float, so it becomes a bigint. */
+/** Reads JSON without rounding. msgpackr would encode a large integer as a float, so it becomes a bigint. */
 function parseJson(text: string): unknown {
-  return JSON.parse(text, (_, value) => {
-    if (typeof value !== 'number' || Math.abs(value) < 2 ** 31) return value;
-    if (Math.abs(value) >= 2 ** 53) throw new Error('a number is too large; put it in quotes');
-    return Number.isInteger(value) ? BigInt(value) : value;
+  return JSON.parse(text, (_, value, context?: { source?: string }) => {
+    if (typeof value !== 'number') return value;
+    const source = context?.source as string;
+    if (/^-?\d+$/.test(source)) return Math.abs(value) < 2 ** 31 ? value : BigInt(source);
+    const digits = (number: string) =>
+      /[1-9](?:\d*[1-9])?/.exec(number.replace(/\.|e.*/gi, ''))?.[0];
+    if (digits(source) === digits(`${value}`)) return value;
+    throw new Error(`${source} would be rounded; put it in quotes`);
   });
 }
 
-/** As in `raftmq put`, a value is text unless it looks like JSON, in which case it must be valid. */
+/**
+ * As in `raftmq put`, a value is text unless it looks like JSON, in which case it must be valid. A number
+ * that would be printed differently, such as the version 1.10, is text too.
+ */
 function parseValue(text: string): unknown {
-  const isJson = /^[[{"'‘“„«]|^(?:true|false|null|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?)$/;
-  if (isJson.test(text)) return parseJson(text);
-  if (/(?:^|\s)--[a-z]/.test(text))
-    throw new Error('quote this value, or send options in a JSON request');
+  const isInteger =
+    /^(?:0|-?[1-9]\d*)$/.test(text) && BigInt(text) >= -(2n ** 63n) && BigInt(text) < 2n ** 64n;
+  const isFloat = /^-?\d+[.e]/.test(text) && `${Number(text)}` === text;
+  if (isInteger || isFloat || /^[[{"'‘“„«]|^(?:true|false|null)$/.test(text))
+    return parseJson(text);
+  if (/(?:^|\s)(?:--[a-z]|#\s)/.test(text))
+    throw new Error('quote this value, remove its comment, or send options in a JSON request');
   return text;
 }
 
@@ -72,7 +82,7 @@ try {
     id += 1;
     if (line.trim() === '') continue;
     try {
-      await socket.send(pack({ ...parseCommand(line.trim()), id }));
+      await socket.send(pack({ id, ...parseCommand(line.trim()) }));
       const [frame] = await socket.receive();
       const reply = unpack(frame as Buffer);
       if (!reply.ok) throw new Error(`${reply.code} (${reply.outcome}): ${reply.message}`);

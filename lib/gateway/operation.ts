@@ -74,8 +74,6 @@ export function prepareOperation(
     for (const [name, { removal }] of REMOVABLE) if (args[name] === null) args[name] = removal;
   const parsed = parseAsNode(op, args);
   authorizeOperation(token, parsed, conversion.leases);
-  // The protocol reads a missing TTL as null, but the library wants to see it.
-  if (op === 'expire') args['ttl'] ??= null;
   return {
     parsed,
     args,

@@ -21,6 +21,7 @@ import {
   CONDITION,
   OPERATIONS,
   type OperationName,
+  type OperationSpec,
   takesMemberIdOnly,
 } from '../../protocol/client/operations.ts';
 import {
@@ -299,21 +300,35 @@ function findItemProblem(item: Arguments, allowed: OperationLookup): Problem {
   return findOmission(operation.op, item) ?? findFieldProblem(item, operation.args, ITEM_NAMES);
 }
 
+/** The name of the argument that limits what an operation destroys, by operation. */
+const SELECTORS: ReadonlyMap<string, string> = new Map(
+  Object.entries<OperationSpec>(OPERATIONS).flatMap(([op, { args }]) =>
+    Object.keys(args).flatMap((name) => (args[name]?.isSelector ? [[op, name] as const] : [])),
+  ),
+);
+
 /**
  * Finds a missing argument that a node would accept, with a far larger effect than the caller
  * intended. Unlike the other checks, this one also applies to `request`.
  */
 export function findOmission(op: string, args: Arguments): Problem {
-  if (op === 'delete.range') {
-    const name = ['from', 'to', 'prefix'].find((it) => it in args && args[it] === undefined);
-    const advice = name === 'prefix' ? 'omit it' : 'pass null for an open bound';
-    return name === undefined
-      ? null
-      : `${name} is undefined, which would widen the range; ${advice}`;
-  }
+  const selector = SELECTORS.get(op);
+  if (selector !== undefined && selector in args && args[selector] == null)
+    return `${selector} is ${args[selector]}, which would widen the request; omit it if that is intended`;
+  if (op === 'delete.range') return findOpenBound(args);
   if (op === 'expire' && args['ttlMs'] === undefined && args['ttl'] === undefined)
     return 'the TTL is undefined; pass a number of milliseconds, or null to clear the TTL';
   return null;
+}
+
+/** Only null opens a bound, because JSON drops an undefined one, and an unset variable is empty. */
+function findOpenBound(args: Arguments): Problem {
+  const { from, to, prefix, all } = args;
+  const needsBoth = !all && prefix === undefined && Boolean(from || to);
+  const name = ['from', 'to'].find((it) => args[it] === undefined && (needsBoth || it in args));
+  const advice = 'which would widen the range; pass null for an open bound';
+  if (name !== undefined) return `${name} is undefined, ${advice}`;
+  return from === '' && !all ? `from is empty, ${advice}` : null;
 }
 
 /** Fields of every request, for callers that set them directly. */
@@ -345,9 +360,9 @@ export function checkCall(op: OperationName, args: Arguments, options: object): 
         throwIf(op, isNullable(op, name) ? `${problem}; or pass null` : problem);
     }
   }
+  if (op === 'delete.range') throwIf(op, findOmission(op, { ...args, ...options }));
   if (options === NO_OPTIONS) return;
   checkOptions(op, options, listOptions(op));
-  if (op === 'delete.range') throwIf(op, findOmission(op, options as Arguments));
   for (const [name, value] of Object.entries(options)) {
     const argument = findArgument(table, name);
     if (argument && value != null) throwIf(op, findValueProblem(name, value, argument));
@@ -456,10 +471,10 @@ export function checkRawArguments(op: string, args: Arguments, isBuiltIn: boolea
 
 function findRawProblem(op: string, args: Arguments, isBuiltIn: boolean): string | null {
   if (typeof args !== 'object') return null;
-  // A node would take the ID of the request for that of the member.
-  if (takesMemberIdOnly(op) && args['node'] == null && args['id'] == null)
-    return 'node is missing; pass the ID of the member';
-  if (op !== 'txn') return op === 'delete.range' || isBuiltIn ? findOmission(op, args) : null;
+  // A node of the previous release would take the ID of the request for that of the member.
+  if (takesMemberIdOnly(op) && args['node'] == null)
+    return 'node is missing; pass the ID of the member as node';
+  if (op !== 'txn') return SELECTORS.has(op) || isBuiltIn ? findOmission(op, args) : null;
   for (const branch of ['then', 'else']) {
     const steps = args[branch];
     for (const [i, step] of (Array.isArray(steps) ? steps : []).entries()) {

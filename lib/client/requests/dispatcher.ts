@@ -302,13 +302,11 @@ function resolveCollisions(name: string, args: Arguments, isBuiltIn: boolean): A
     throw clientError(name, 'BAD_REQUEST', message);
   };
   if (op !== undefined && (op !== name || kind === undefined)) reject('op', 'the operation');
-  // Membership operations accept `id` for their argument `node`.
-  if (id !== undefined && (kind === undefined || kind === 'read' || kind === 'write'))
-    reject('id', 'the request ID');
+  if (id !== undefined) reject('id', 'the request ID');
   // No built-in operation has such an argument, so there the caller means the request field.
   if (kind === undefined && timeout !== undefined)
     reject('timeout', 'the request timeout', ', or pass { timeoutMs } as an option');
   if (kind === undefined && rest['session'] != null && rest['seq'] == null)
     reject('session', 'the client session', ', or pass seq with it');
-  return { ...(id !== undefined && { node: id }), ...(timeout != null && { timeout }), ...rest };
+  return { ...(timeout != null && { timeout }), ...rest };
 }

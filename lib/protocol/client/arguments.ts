@@ -33,7 +33,7 @@ import {
   RELEASE_KINDS,
 } from './queue-operations.ts';
 import { READ_OPTIONS } from './read-options.ts';
-import { type ErrorReply, errorReply, type Request, TOO_LARGE_ADVICE } from './request.ts';
+import { type ErrorReply, errorReply, TOO_LARGE_ADVICE } from './request.ts';
 
 /** The maximum length of a key in UTF-8 bytes. The minimum is 1. */
 export const KEY_BYTES_MAX = 1024;
@@ -51,8 +51,10 @@ export const READ_MODES = ['linearizable', 'lease', 'stale'];
 /** The maximum number of nodes in the `quorum` argument of a read. */
 const QUORUM_MAX = 64;
 
-/** The request whose arguments are being parsed, and the limits that apply to them. */
-type ParseContext = Pick<Request, 'id' | 'session'> & {
+/** The limits that apply to the arguments of a request. */
+type ParseContext = {
+  /** False for a log entry, which keeps the meaning that it had when it was accepted. */
+  readonly isArriving: boolean;
   readonly valueBytesMax: number;
   /** The enabled cluster version, which determines the features that a request may use. */
   readonly version: number;
@@ -500,12 +502,14 @@ function parseArgument(
   definition: CompiledArgument,
   span: Span | undefined,
 ): unknown {
-  const { name, argument, isOptional, defaultValue, defaultFrom, since, typeError } = definition;
-  if (span === undefined || (isOptional && span.isNil)) {
-    const fallback = defaultFrom && context[defaultFrom];
-    if (typeof fallback === 'number' && isInRange(fallback, argument)) return fallback;
-    if (isOptional && !defaultFrom) return defaultValue;
-    return throwInvalid(`argument ${name} is missing; ${typeError}`);
+  const { name, argument, isOptional, defaultValue, since, typeError } = definition;
+  if (span === undefined)
+    return isOptional ? defaultValue : throwInvalid(`argument ${name} is missing; ${typeError}`);
+  if (isOptional && span.isNil) {
+    if (!context.isArriving || !argument.isSelector) return defaultValue;
+    return throwInvalid(
+      `${name} is nil, which would widen the request; omit it if that is intended`,
+    );
   }
   if (since !== undefined) requireVersion(context, since, `argument ${name}`);
   return definition.read(span, context, name, argument) ?? throwInvalid(typeError);
@@ -516,10 +520,10 @@ function parseArgument(
  * same properties, which lets V8 optimize access to them.
  */
 function compileArgument([name, argument]: readonly [string, Argument]) {
-  const { optional: isOptional = false, defaultValue = null, defaultFrom, since, type } = argument;
+  const { optional: isOptional = false, defaultValue = null, since, type } = argument;
   const { expected, read } = ARGUMENT_TYPES[type];
   const typeError = `${name} must be ${typeof expected === 'string' ? expected : expected(argument)}`;
-  return { name, argument, isOptional, defaultValue, defaultFrom, since, typeError, read };
+  return { name, argument, isOptional, defaultValue, since, typeError, read };
 }
 
 type CompiledArgument = ReturnType<typeof compileArgument>;

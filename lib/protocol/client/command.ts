@@ -1,5 +1,6 @@
 import type { MembershipChange } from '../../raft/membership/change.ts';
 import { FEATURES } from '../../raft/membership/cluster-version.ts';
+import { pack } from '../msgpack/encode.ts';
 import type { Field } from '../msgpack/scan.ts';
 import { Span } from '../msgpack/span.ts';
 import { quote } from '../quote.ts';
@@ -79,10 +80,13 @@ export function parseOperation<Name extends OperationName>(
   const { op } = request;
   const operation: OperationSpec = OPERATIONS[op as Name];
   const valueBytesMax = limits?.valueBytes ?? Number.POSITIVE_INFINITY;
-  const context = { id: request.id, session: request.session, valueBytesMax, version };
+  const context = { isArriving: limits !== undefined, valueBytesMax, version };
   try {
     requireVersion(context, operation.since, 'this operation');
     let fields = ownArguments(request);
+    // `decodeRequest` has consumed the field that names the session to renew or close.
+    if (operation.touches === 'sessions' && operation.args['session'] && request.session !== null)
+      fields = [...fields, { name: 'session', value: Span.of(pack(request.session)) }];
     const follows = op === 'txn' || op === 'queue.publish' ? readFollows(request) : null;
     if (follows !== null) {
       requireVersion(context, FEATURES.orderedWrites, 'the field follows');

@@ -144,8 +144,11 @@ export type Argument = Omit<FieldSpec, 'fields'> & {
   readonly type: keyof ArgumentValues;
   /** Set if the argument may be omitted. It is then null, unless it has a `defaultValue`. */
   readonly optional?: true;
-  /** The request field that supplies the value of an omitted argument. */
-  readonly defaultFrom?: 'id' | 'session';
+  /**
+   * Set if the argument limits what a request destroys. It may be omitted, but it cannot be nil, which
+   * is what an unset variable produces.
+   */
+  readonly isSelector?: true;
   /** The cluster version that introduced the argument, if it is newer than the operation. */
   readonly since?: number;
   readonly min?: number;
@@ -237,7 +240,7 @@ const NEW_NODE = { type: 'node', fields: { ...NODE_FIELDS, version: SUPPORTED_VE
 /** An existing member has no `version` argument, because it reports its own version. */
 const EXISTING_NODE = { type: 'node', fields: NODE_FIELDS } as const;
 /** The member is named by `node`, because `id` is already the request ID. */
-const MEMBER_ARGS = { node: { ...MEMBER, optional: true, defaultFrom: 'id' } } as const;
+const MEMBER_ARGS = { node: MEMBER } as const;
 
 const WRITE_KEY = { ...WRITE, touches: 'key', isStep: true } as const;
 const READ_KEYS = {
@@ -369,7 +372,7 @@ export const OPERATIONS = {
     touches: 'keys',
     isStep: true,
     isAudited: true,
-    args: { ...KEY_RANGE, all: FLAG },
+    args: { ...KEY_RANGE, prefix: { ...BOUND, isSelector: true }, all: FLAG },
   },
   txn: {
     ...WRITE,
@@ -496,13 +499,13 @@ export const OPERATIONS = {
     usesReserve: true,
     renewsTtl: true,
     isIdempotent: true,
-    args: { session: { ...POSITIVE_UINT, defaultFrom: 'session' } },
+    args: { session: POSITIVE_UINT },
   },
   'session.close': {
     ...SESSION,
     since: 1,
     renewsTtl: false,
-    args: { session: { ...POSITIVE_UINT, defaultFrom: 'session' } },
+    args: { session: POSITIVE_UINT },
   },
   ...QUEUE_OPERATIONS,
   'channel.send': {
@@ -595,7 +598,7 @@ export type ParsedArguments<Args extends ArgumentTable> = {
   readonly [Name in keyof Args]: ArgumentValues[Args[Name]['type']] | NullIfOmitted<Args[Name]>;
 };
 type NullIfOmitted<Arg extends Argument> = Arg extends { optional: true }
-  ? Arg extends { defaultValue: unknown } | { defaultFrom: string }
+  ? Arg extends { defaultValue: unknown }
     ? never
     : null
   : never;
@@ -656,9 +659,9 @@ export function isReadOnly(op: string, isBuiltIn = false): boolean {
   return kind === 'read' || kind === 'local' || kind === 'snapshot';
 }
 
-/** Returns whether `op` is a membership change whose only argument is an optional member ID. */
+/** Returns whether `op` is a membership change whose only argument is a member ID. */
 export function takesMemberIdOnly(op: string): boolean {
-  return OPERATIONS_BY_NAME.get(op)?.args['node']?.defaultFrom === 'id';
+  return OPERATIONS_BY_NAME.get(op)?.args === MEMBER_ARGS;
 }
 
 export type ArgumentValues = {

@@ -202,7 +202,7 @@ export const QUEUE_OPERATIONS = {
     needs: needs.manages,
     since: FEATURES.queues,
     mayGrow: false,
-    args: { queue: QUEUE, ids: { ...JOB_IDS, optional: true }, from: FROM_ID },
+    args: { queue: QUEUE, ids: { ...JOB_IDS, optional: true, isSelector: true }, from: FROM_ID },
     isAudited: true,
   },
   'queue.promote': {
@@ -220,7 +220,7 @@ export const QUEUE_OPERATIONS = {
     mayGrow: false,
     args: {
       queue: QUEUE,
-      state: { ...NEW_OPTION, type: 'jobState' },
+      state: { ...NEW_OPTION, type: 'jobState', isSelector: true },
       keepRepeating: { ...SCHEDULE_OPTION, type: 'boolean' },
       after: { ...SCHEDULE_OPTION, type: 'bound' },
     },

@@ -32,7 +32,7 @@ assert list(pool.map(read_own_key, range(8))) == [{number} for number in range(8
 pages = client.pages(prefix="users/", from_="users/5", limit=2, reverse=True)
 assert [entry["value"] for page in pages for entry in page["entries"]] == [7, 6, 5]
 try:
-    client.request("member.remove", id=99)
+    client.request("member.remove", node=99)
 except Refused as error:
     assert "99" in str(error), error
 

@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs';
 import { setTimeout } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
+import { parseValue } from '../../../lib/cli/tokenizer.ts';
 import { Raw } from '../../../lib/protocol/msgpack/raw.ts';
 import { startProcess } from '../../integration/cli/process.ts';
 import { eventually } from '../../support/wait.ts';
@@ -132,3 +133,25 @@ for (const [name, field] of [
     t.regex(stderr, /^not-an-endpoint: .+\n$/);
   });
 }
+
+test('the dealer example reads values as raftmq put does, and removes no member by default', async (t) => {
+  const cluster = await processCluster(t, { nodes: 1 });
+  await cluster.leader();
+  const texts =
+    '1.10 1234e56 1.0 -0 007 5 -2.5 1e+21 9007199254740993 18446744073709551616 [1.50] true'.split(
+      ' ',
+    );
+  const input = [
+    ...texts.map((text, i) => `put k${i} ${text}`),
+    'put a [0.12345678901234567891]',
+    'put a 1 # note',
+    '{"op":"member.remove","id":3}',
+  ];
+  const { stderr } = await runExample(t, 'dealer', cluster.address(1).client).finish(
+    input.join('\n'),
+  );
+  t.regex(stderr, /^line 13: .*rounded.*\nline 14: .*comment.*\nline 15: .*node is missing.*\n$/);
+  const client = cluster.client();
+  for (const [i, text] of texts.entries())
+    t.deepEqual((await client.get(`k${i}`)).value, parseValue(text), text);
+});

@@ -72,7 +72,7 @@ test('a quorum read in a joint configuration needs a quorum of both old and new 
   const { request, peers, getStatus } = await isolatedLeader();
   peers.isResponding = true;
   peers.isWriting = false;
-  await request(ALICE, encodeRequest(2, 'member.remove', { id: 3 }));
+  await request(ALICE, encodeRequest(2, 'member.remove', { node: 3 }));
   t.deepEqual(getStatus().configuration.outgoing, [1, 2, 3]);
   peers.isResponding = false;
   t.deepEqual(await request(ALICE, get(3, { quorum: [QUORUM_ID_3] })), []);

@@ -341,7 +341,6 @@ for (const [op, args, ...changes] of [
   ['member.promote', { node: 3 }, { kind: 'promote', id: 3 }],
   ['member.demote', { node: 3 }, { kind: 'demote', id: 3 }],
   ['member.remove', { node: 3 }, { kind: 'remove', id: 3 }],
-  ['member.remove', {}, { kind: 'remove', id: 7 }],
   ['member.change', { changes: addAndRemove }, addChange('voter'), { kind: 'remove', id: 3 }],
 ] as const) {
   test(`parseMembershipChanges parses ${op} ${JSON.stringify(args)}`, (t) => {
@@ -413,11 +412,23 @@ for (const [op, rows] of Object.entries(INVALID_CHANGES)) {
   });
 }
 
-test('member.remove requires node if the request ID is not a valid member ID', (t) => {
-  t.like(parseChanges('member.remove', {}, 0), { code: 'BAD_REQUEST' });
-  t.deepEqual(parseChanges('member.remove', { node: 3 }, 0) as unknown, [
-    { kind: 'remove', id: 3 },
-  ]);
+test('a membership change never takes the request ID for the member', (t) => {
+  for (const op of ['member.promote', 'member.demote', 'member.remove'])
+    for (const args of [{}, { node: null }])
+      t.like(parseChanges(op, args), { code: 'BAD_REQUEST' });
+});
+
+test('a nil selector is rejected on arrival, and counts as omitted in a log entry', (t) => {
+  const range = { op: 'delete.range', prefix: null, to: 'z' };
+  for (const { op, ...args } of [
+    range,
+    { op: 'txn', else: [range] },
+    { op: 'queue.purge', queue: 'q', state: null },
+    { op: 'queue.retry', queue: 'q', ids: null },
+  ]) {
+    t.regex((parse(op, args) as ErrorReply).message, /is nil, which would widen the request/);
+    t.like(parseCommand(decodeRequest(encodeRequest(1, op, args)) as Request), { op });
+  }
 });
 
 /** The manual names only the cluster versions that are newer than that of the previous release. */

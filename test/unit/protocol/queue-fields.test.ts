@@ -8,7 +8,7 @@ import { pack } from '../../../lib/protocol/msgpack/encode.ts';
 import { type Field, scanFields } from '../../../lib/protocol/msgpack/scan.ts';
 import { Span } from '../../../lib/protocol/msgpack/span.ts';
 
-const CONTEXT = { id: 1, session: null, valueBytesMax: 1024, version: Number.MAX_SAFE_INTEGER };
+const CONTEXT = { isArriving: true, valueBytesMax: 1024, version: Number.MAX_SAFE_INTEGER };
 
 /** Returns whether the parser of a node accepts a value for an argument. */
 function isParsed(value: unknown, setting: Argument): boolean {

@@ -216,7 +216,7 @@ testScripted(
       c.sim.clients.sendAndForget(3, 'transfer', { to: 1 });
       await c.waitFor(() => c.node(3).state?.role.name === 'follower', 'n3 transfers leadership');
     }
-    c.sim.clients.sendAndForget(await c.leader(), 'member.remove', { id: 3 });
+    c.sim.clients.sendAndForget(await c.leader(), 'member.remove', { node: 3 });
     await c.waitFor(
       () => versionAt(c, 1) === NEWEST_VERSION,
       'the remaining nodes enable the new version',

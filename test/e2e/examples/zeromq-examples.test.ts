@@ -32,7 +32,7 @@ const MALFORMED = [
   'put “a b” c',
   'put a [1',
   'put a b --ttl 500',
-  'put a 1e99',
+  'put a [1e999]',
   'put a \ufffd',
 ];
 

@@ -244,7 +244,7 @@ export type TxnOp =
       readonly by?: number | bigint | undefined;
     } & IncrementOptions)
   | { readonly op: 'expire'; readonly key: string; readonly ttlMs: number | null }
-  // A bound that is present must not be undefined. Null is an open bound.
+  // A range without a prefix needs both bounds. Only null is an open bound.
   | ({
       readonly op: 'delete.range';
       readonly prefix?: string | undefined;

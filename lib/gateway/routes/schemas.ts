@@ -1,6 +1,11 @@
 /** Converts the arguments in the table of operations to JSON Schema. */
 import { READ_MODES, TXN_ITEMS_MAX, TXN_OPERATIONS } from '../../protocol/client/arguments.ts';
-import { type Argument, type ArgumentTable, CONDITION } from '../../protocol/client/operations.ts';
+import {
+  type Argument,
+  type ArgumentTable,
+  CONDITION,
+  OPERATIONS,
+} from '../../protocol/client/operations.ts';
 import { JOB_STATES } from '../../protocol/client/queue-fields.ts';
 import {
   JOBS_PER_OPERATION_MAX,
@@ -96,9 +101,10 @@ export function describeArguments(table: ArgumentTable, others: object = {}): ob
   const entries = Object.entries(table).filter(([, { notOverHttp }]) => !notOverHttp);
   const properties = entries.map(([name, argument]) => {
     const schema = describeArgument(name, argument);
-    return [name, isRequired(argument) ? schema : allowNull(schema)];
+    return [name, isRequired(argument) || argument.isSelector ? schema : allowNull(schema)];
   });
-  const required = entries.filter(([, argument]) => isRequired(argument));
+  // Only an explicit null removes a TTL.
+  const required = entries.filter(([, it]) => isRequired(it) || it === OPERATIONS.expire.args.ttl);
   return {
     type: 'object',
     properties: { ...others, ...Object.fromEntries(properties) },

@@ -153,6 +153,9 @@ test('an optional argument may be null, and a required one may not', async (t) =
     ],
     ['queue.jobs', { queue: 'q', state: 'ready', after: null }, true],
     ['lease.grant', { ttl: null }, false],
+    ['expire', { key: 'a' }, false],
+    ['queue.purge', { queue: 'q', state: null }, false],
+    ['delete.range', { prefix: null, from: 'a', to: 'b' }, false],
   ] as const)
     t.deepEqual([accepts(op, body), (await call(op, body)).ok], [isValid, isValid], op);
 });

@@ -48,7 +48,7 @@ for (const rawValues of [false, true]) {
     t.like(await root.ok('cas?typed', { key: 'b', expect: { value: typed }, value: 1 }), {
       swapped: true,
     });
-    t.like(await root.ok('expire', { key: 'b' }), { found: true });
+    t.like(await root.ok('expire', { key: 'b', ttl: null }), { found: true });
   });
 }
 

@@ -6,7 +6,7 @@ import { throwConfigError } from '../util/config-errors.ts';
 import { describeValue } from '../util/describe-value.ts';
 import { BaseAdapter } from './base-adapter.ts';
 import { throwConflict, throwUnsupported } from './errors.ts';
-import { addJob, toPublishOptions } from './job.ts';
+import { addJob, fromBoardJson, toPublishOptions } from './job.ts';
 import { findJob, listRecords, promoteDelayed } from './listing.ts';
 import { RetryAll } from './retry-all.ts';
 import {
@@ -78,7 +78,7 @@ export class RaftmqAdapter<Value = unknown> extends BaseAdapter {
     data: unknown,
     options: Board.QueueJobOptions = {},
   ): Promise<Board.QueueJob> {
-    return await addJob(this.#queue, data, toPublishOptions(options));
+    return await addJob(this.#queue, fromBoardJson(data), toPublishOptions(options));
   }
 
   async clean(status: Board.JobCleanStatus, _graceMs?: number): Promise<void> {
@@ -185,7 +185,7 @@ export class RaftmqAdapter<Value = unknown> extends BaseAdapter {
     repeat: Board.JobSchedulerRepeatOptions,
   ): Promise<'created'> {
     // The board's API lets a caller omit the data, which BullMQ stores as an empty object.
-    return createScheduler(this.#queue, id, data === undefined ? {} : data, repeat);
+    return createScheduler(this.#queue, id, fromBoardJson(data) ?? {}, repeat);
   }
 
   removeJobScheduler(id: string): Promise<boolean> {

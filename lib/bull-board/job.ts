@@ -1,7 +1,11 @@
 import type { JobState, QueueJob, QueueJobJson } from '@bull-board/api/typings/app';
 import type { JobRecord, PublishOptions, Queue } from '../client/client.ts';
+import { pack } from '../protocol/msgpack/encode.ts';
+import { Raw } from '../protocol/msgpack/raw.ts';
 import { toJson } from '../protocol/msgpack/to-text.ts';
-import { throwConflict, throwUnsupported } from './errors.ts';
+import { fromTypedJson } from '../protocol/typed-json/parse.ts';
+import { toTypedJson } from '../protocol/typed-json/print.ts';
+import { throwBadRequest, throwConflict, throwUnsupported } from './errors.ts';
 import { STATUSES } from './statuses.ts';
 
 /** The options of BullMQ that have a counterpart. "Duplicate" sends back those that a job shows. */
@@ -66,11 +70,11 @@ export class BoardJob implements QueueJob {
     return {
       id: this.id,
       name: [record.key, record.held && HELD_NOTE].filter(Boolean).join(' '),
-      data: toPlainJson(record.value),
+      data: toBoardJson(record.value),
       opts: this.opts,
       priority: record.priority,
-      progress: toPlainJson(record.progress) ?? 0,
-      returnvalue: resultError === undefined ? toPlainJson(result) : { resultError },
+      progress: toBoardJson(record.progress) ?? 0,
+      returnvalue: resultError === undefined ? toBoardJson(result) : { resultError },
       attemptsMade: record.attempts,
       stalledCounter: record.crashes ?? 0,
       failedReason: stack.split('\n', 1).join(),
@@ -172,7 +176,16 @@ export async function addJob(
   return new BoardJob(queue, options.group ? { ...record, group: options.group } : record);
 }
 
-/** Bull Board calls `JSON.stringify`, so one bigint would otherwise make a whole page fail. */
-export function toPlainJson(value: unknown): QueueJobJson['progress'] | null {
-  return JSON.parse(toJson(value));
+/** Shows a value as typed JSON, because "Duplicate" publishes what the board shows. */
+export function toBoardJson(value: unknown): QueueJobJson['progress'] | null {
+  return toTypedJson(pack(value)) as QueueJobJson['progress'] | null;
+}
+
+/** Reads the data of a form, which is typed JSON. */
+export function fromBoardJson(data: unknown): Raw | undefined {
+  try {
+    return data === undefined ? data : new Raw(fromTypedJson(data, 'data'));
+  } catch (error) {
+    return throwBadRequest((error as Error).message);
+  }
 }

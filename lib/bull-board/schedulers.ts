@@ -14,7 +14,7 @@ import type {
 } from '../client/client.ts';
 import { toJson } from '../protocol/msgpack/to-text.ts';
 import { throwBadRequest, throwConflict, throwUnsupported } from './errors.ts';
-import { addJob, type BoardJob, findReadyTime, toGroupOption, toPlainJson } from './job.ts';
+import { addJob, type BoardJob, findReadyTime, toBoardJson, toGroupOption } from './job.ts';
 
 export type Scheduler = Omit<AppJobScheduler, 'queueName'>;
 
@@ -31,7 +31,7 @@ export async function listSchedulers(queue: Queue): Promise<Scheduler[]> {
       next: findReadyTime(job),
       nextRunJobId: `${job.id}`,
       template: {
-        data: toPlainJson(value),
+        data: toBoardJson(value),
         opts: { attempts: maxAttempts, group: toGroupOption(job), priority },
       },
     });

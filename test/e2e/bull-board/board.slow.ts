@@ -127,6 +127,22 @@ test.serial('a control that cannot work says why, and changes nothing', async (t
   t.throws(() => new RaftmqAdapter('emails' as never), { message: /client\.queue\(name\)/ });
 });
 
+test.serial('a duplicate of what the board shows has the types of the original', async (t) => {
+  const { queue, change, listData } = await startBoard(t);
+  const value = { at: new Date(5), id: 2n ** 60n + 1n, bytes: Buffer.of(1), $ref: [Number.NaN] };
+  await queue.publish(value);
+  const [data] = await listData('status=waiting');
+  const { job } = await change('POST', 'add', { name: '', data, options: {} });
+  t.deepEqual((await queue.get(Number(job.id)))?.value, value);
+  const refused = await change('POST', 'add', {
+    name: '',
+    data: { a: { $bytes: 1 } },
+    options: {},
+  });
+  t.like(refused, { http: 400 });
+  t.regex(refused.message, /data\.a: \$bytes must be/);
+});
+
 test.serial('the board edits, runs and removes a schedule, which keeps its value', async (t) => {
   const { queue, call, change, list, take } = await startBoard(t);
   const [key, value] = ['sales/daily', { since: new Date(0) }];

@@ -31,8 +31,6 @@ const PUBLIC_MESSAGES: Readonly<Partial<Record<Code, string>>> = {
     'the gateway cannot reach the cluster; retry, or use another gateway. If the cluster was restored, restart the gateway',
 };
 const UNKNOWN_REMEDY = 'Retry only if the request is safe to repeat';
-const TYPED_HINT =
-  'If the value has $bytes, add ?typed, without which they are stored as longer text';
 const ENDPOINT = /\b(?:tcp|ipc):\/\/[^\s,;)]*[^\s,;:.)]/g;
 
 /** A message may quote a part of the request, which can be as long as the body. */
@@ -84,8 +82,6 @@ export function toHttpError(error: unknown): HttpError | null {
   if (error instanceof ConfigError) return rejection('BAD_REQUEST', error.problems.join('; '));
   if (!(error instanceof RaftmqError)) return null;
   const { reply } = error;
-  if (reply.code === 'TOO_LARGE' && reply.message.includes('client.valueBytes'))
-    return new HttpError({ ...reply, message: `${reply.message}. ${TYPED_HINT}` });
   const explanation = EXPLANATIONS[reply.code];
   if (explanation === undefined) return new HttpError(reply);
   return new HttpError({ ...reply, message: `${explanation}: ${reply.message}` }, 503);

@@ -1,5 +1,5 @@
 /**
- * Plain JSON shows some values inexactly, such as bytes and times. A caller that reads one and then expects
+ * Plain JSON shows some values inexactly, such as times. A caller that reads one and then expects
  * it in a `cas` would retry forever, so that comparison gets an error instead of an ordinary failure.
  */
 import type { Client, Result } from '../client/client.ts';
@@ -20,8 +20,8 @@ import type { Operation } from './operation.ts';
 
 type Comparison = { readonly key: Key; readonly expect: Expectation };
 
-/** Matches the JSON that may stand for another type, or for a rounded number. */
-const STAND_IN = /"\$(?:bytes|map|msgpack)"|\dZ"|"(?:NaN|-?Infinity)"|(?<![.\d])\d{16}/;
+/** Matches the JSON that may stand for a time, or for a rounded number. */
+const STAND_IN = /\dZ"|(?<![.\d])\d{16}/;
 /** Large values are compared byte by byte, and a number may be stored in nine bytes instead of one. */
 const SMALL_BYTES_MAX = COMPARED_BYTES_MAX / 9;
 

@@ -2,7 +2,7 @@
 import { unpack } from '../protocol/msgpack/decode.ts';
 import { pack } from '../protocol/msgpack/encode.ts';
 import { Raw } from '../protocol/msgpack/raw.ts';
-import { toJson } from '../protocol/msgpack/to-text.ts';
+import { formatNumber, toJson } from '../protocol/msgpack/to-text.ts';
 import { toTypedJson } from '../protocol/typed-json/print.ts';
 import { decodeText } from '../util/decode.ts';
 import { readJson } from '../util/json.ts';
@@ -35,23 +35,15 @@ export function formatValue(value: unknown, isTyped: boolean): string {
   return formatPlain(bytes === null ? value : (unpack(bytes) as { readonly value: unknown }).value);
 }
 
-/** Like `toJson`, but a large integer stays a number. */
+/** Like `toJson`, but a large integer stays a number, and NaN and the infinities get a tag. */
 function formatPlain(value: unknown): string {
   if (typeof value === 'string') return JSON.stringify(value);
-  if (typeof value === 'number') return formatNumber(value);
+  if (typeof value === 'number')
+    return Number.isFinite(value) ? formatNumber(value) : `{"$float64":"${value}"}`;
   if (typeof value !== 'object' || value === null) return `${value ?? null}`;
   if (value instanceof Map) return `{"$map":${formatPlain([...value])}}`;
   const isOpaque = ArrayBuffer.isView(value) || value instanceof Date || value instanceof Raw;
   return isOpaque ? toJson(value) : formatContainer(value, formatPlain);
-}
-
-function formatNumber(value: number): string {
-  if (Object.is(value, -0)) return '-0.0';
-  const text = `${value}`;
-  if (Math.abs(value) <= Number.MAX_SAFE_INTEGER) return text;
-  if (!Number.isFinite(value)) return `"${text}"`;
-  // Without an exponent, the rounded digits of a large float would be read as another integer.
-  return text.includes('e') || text === `${BigInt(value)}` ? text : value.toExponential();
 }
 
 function formatContainer(

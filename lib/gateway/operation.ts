@@ -21,6 +21,7 @@ import { scanFields } from '../protocol/msgpack/scan.ts';
 import { Span } from '../protocol/msgpack/span.ts';
 import { quote } from '../protocol/quote.ts';
 import { fromTypedJson } from '../protocol/typed-json/parse.ts';
+import { findStandIn } from '../protocol/typed-json/stand-ins.ts';
 import { authorize, authorizeOperation, denyLease } from './access/authorize.ts';
 import { verifyLease } from './access/leases.ts';
 import type { Token } from './access/tokens.ts';
@@ -166,7 +167,10 @@ function convertFields(
 /** A decoded object can take many times the size of its JSON, so only its encoding is kept. */
 function convertValue(json: unknown, path: string, isTyped: boolean): unknown {
   if (isTyped) return new Raw(fromTypedJson(json, path));
-  return typeof json === 'object' && json !== null ? new Raw(encode(json, path)) : json;
+  if (typeof json !== 'object' || json === null) return json;
+  const [bytes, standIn] = [encode(json, path), findStandIn(json, path)];
+  if (standIn !== null) throwBadRequest(`${standIn}; add ?typed to both reads and writes`);
+  return new Raw(bytes);
 }
 
 function convertLease(field: unknown, { token, leases }: Conversion): unknown {

@@ -3,6 +3,7 @@ import { printable } from '../../util/characters.ts';
 import { StoredValue } from '../client/stored-value.ts';
 import { toTypedJson } from '../typed-json/print.ts';
 import { Raw } from './raw.ts';
+import { exactTime } from './timestamp.ts';
 
 /**
  * Formats a value as one line of JSON. Types that JSON lacks become a string of digits, `"NaN"`,
@@ -18,12 +19,27 @@ export function toText(value: unknown): string {
   let hasMarkedNumber = false;
   const json = JSON.stringify(value, function (this: unknown, name, part) {
     const text = Object.is(part, -0) ? '-0' : jsonReplacer.call(this, name, part);
-    if (text === part || typeof part === 'object') return text;
+    if (text === part || typeof part === 'object' || JSON.isRawJSON(text)) return text;
     hasMarkedNumber = true;
     return NUMBER_MARKER + text;
   });
   const unmarked = hasMarkedNumber ? json.replace(MARKED_NUMBERS, '$1') : json;
   return printable(unmarked ?? 'null');
+}
+
+/** Formats a finite number so that a reader in any language gets the same one. */
+export function formatNumber(value: number): string {
+  if (Object.is(value, -0)) return '-0.0';
+  const text = `${value}`;
+  if (Math.abs(value) <= Number.MAX_SAFE_INTEGER) return text;
+  // Without an exponent, the rounded digits of a large float would be read as another integer.
+  return text.includes('e') || text === `${BigInt(value)}` ? text : value.toExponential();
+}
+
+/** Includes the nanoseconds that a client in another language has written. */
+function formatDate(date: Date): string {
+  const finer = `${exactTime(date).nanoseconds % 1e6}`.padStart(6, '0').replace(/(?:000)+$/, '');
+  return date.toISOString().replace('Z', `${finer}Z`);
 }
 
 /**
@@ -38,6 +54,9 @@ function jsonReplacer(this: unknown, name: string, value: unknown): unknown {
   const original = (this as Record<string, unknown>)[name];
   if (typeof value === 'bigint' || (typeof value === 'number' && !Number.isFinite(value)))
     return `${value}`;
+  if (typeof value === 'number' && (Object.is(value, -0) || Math.abs(value) >= 2 ** 53))
+    return JSON.rawJSON(formatNumber(value));
+  if (original instanceof Date && value !== null) return formatDate(original);
   if (original instanceof Uint8Array) return { $bytes: original.toBase64() };
   if (original instanceof Map) return { $map: [...original] };
   if (original instanceof StoredValue) return toTypedJson(original.bytes);

@@ -1,6 +1,7 @@
 // biome-ignore-all lint/suspicious/noThenProperty: `then` is a branch of a transaction.
 import test from 'ava';
 import { Raw } from '../../../lib/protocol/msgpack/raw.ts';
+import { fromTypedJson } from '../../../lib/protocol/typed-json/parse.ts';
 import fc from '../../support/fast-check.ts';
 import { anyValue } from '../../unit/protocol/values.ts';
 import { startGateway } from './fixture.ts';
@@ -23,10 +24,15 @@ const INEXACT = [
   new Map([[1, 2]]),
   new Raw(Buffer.from('a1ff', 'hex')),
   new Array(8000).fill(FLOAT_20),
-  new Map([
-    ['b', 'x'.repeat(70_000)],
-    ['1', ''],
-  ]),
+  new Raw(
+    fromTypedJson({
+      $map: [
+        ['b', 'x'.repeat(70_000)],
+        ['1', ''],
+      ],
+    }),
+  ),
+  new Date(0),
 ];
 
 async function start(t: Parameters<typeof startGateway>[0]) {
@@ -40,7 +46,7 @@ async function start(t: Parameters<typeof startGateway>[0]) {
   return { root, client, read, cas };
 }
 
-test('put accepts every value that was read, and cas accepts it or names ?typed', async (t) => {
+test('put and cas accept a value that was read, or name ?typed', async (t) => {
   const { root, client, read, cas } = await start(t);
   const values = [...EXACT, ...INEXACT, ...(await fc.sample(anyValue, { seed: 1, numRuns: 60 }))];
   await Promise.all(
@@ -48,8 +54,10 @@ test('put accepts every value that was read, and cas accepts it or names ?typed'
       const key = `${i}`;
       await client.put(key, value);
       const json = await read(key);
-      await root.ok('put', `{"key":"copy/${key}","value":${json}}`);
-      t.is(await read(`copy/${key}`), json);
+      const copied = await root.call('put', `{"key":"copy/${key}","value":${json}}`);
+      t.is(copied.status, /\{"\$(bytes|map|msgpack|float64)":/.test(json) ? 400 : 200, json);
+      if (copied.status === 200) t.is(await read(`copy/${key}`), json);
+      else t.regex(copied.json.message, /^value.* stands for .*add \?typed/s);
       const reply = await cas(key, json);
       if (i < EXACT.length + INEXACT.length) t.is(reply.status, i < EXACT.length ? 200 : 400, key);
       if (reply.status === 200) return t.true(reply.json.swapped, json);
@@ -117,12 +125,20 @@ test('a put or get without options is judged like one with options', async (t) =
   }
 });
 
-test('a put of bytes that are too large as text names ?typed, which accepts them', async (t) => {
+test('a put of bytes as plain JSON names ?typed, which accepts them', async (t) => {
   const { root, client } = await startGateway(t);
   await client.put('a', Buffer.alloc(900_000));
   const { value } = await root.ok('get', { key: 'a' });
   const { status, json } = await root.call('put', { key: 'b', value });
-  t.is(status, 413);
+  t.is(status, 400);
   t.regex(json.message, /add \?typed/);
   await root.ok('put?typed', { key: 'b', value });
+});
+
+test('plain JSON keeps the digits of numbers and times, and tags a NaN', async (t) => {
+  const { client, read } = await start(t);
+  const time = '2030-01-31T12:00:00.123456789Z';
+  const nanos = new Raw(fromTypedJson({ $timestamp: time }));
+  await client.put('a', [nanos, Number.NaN, 'NaN', -0, 2n ** 63n]);
+  t.is(await read('a'), `["${time}",{"$float64":"NaN"},"NaN",-0.0,9223372036854775808]`);
 });

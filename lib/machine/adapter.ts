@@ -196,8 +196,8 @@ export class MachineAdapter implements StateMachine {
     const lagMs = this.checks.files ? Math.max(0, Math.floor(this.#lagMs()) - CLOCK_STEP_MS) : 0;
     const context = { now: this.bookkeeping.now + lagMs, version: this.bookkeeping.version };
     try {
-      const outcome = runHandler(() => queries[name]?.(this.state, decodeInput(args), context));
-      return toReply(outcome, this.applied);
+      const query = () => queries[name]?.(this.state, decodeInput(args), context);
+      return toReply(runHandler(query, true), this.applied);
     } catch (error) {
       const details = describeException(error);
       this.#options.logger.error('handler.failed', {

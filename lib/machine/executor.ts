@@ -280,9 +280,9 @@ function toNumber(value: unknown): number | null {
 const FAILURE_SUM = 2;
 
 /** Encodes the result or the rejection of a handler. Other exceptions pass through. */
-export function runHandler(handler: () => unknown): SummedOutcome {
+export function runHandler(handler: () => unknown, isQuery = false): SummedOutcome {
   try {
-    return encodeResult(requireSynchronous(handler()));
+    return encodeResult(requireSynchronous(handler()), isQuery);
   } catch (error) {
     if (error instanceof Rejection) return encodeRejection(error);
     throw error;

@@ -1,6 +1,6 @@
 /** The fields of `call` and `query` requests and their replies (docs/replicating-state.md). */
 import { unpack } from '../protocol/msgpack/decode.ts';
-import { pack } from '../protocol/msgpack/encode.ts';
+import { pack, packNamed } from '../protocol/msgpack/encode.ts';
 import { Raw } from '../protocol/msgpack/raw.ts';
 import { checksum, checksumRange } from '../util/checksum.ts';
 import { ValueDigest } from './codec/digest.ts';
@@ -56,12 +56,16 @@ export type SummedOutcome = Outcome & { readonly sum: number | null };
 
 const NO_RESULT: SummedOutcome = { field: null, bytes: Buffer.alloc(0), sum: 1 };
 
-/** @throws {UnsupportedValueError} with the path of a value that cannot be restored. */
-export function encodeResult(result: unknown): SummedOutcome {
+/**
+ * @param isQuery also rejects symbol keys and named properties of arrays in a plain value. The outcome of a
+ *   command omits them instead, because it must be the same on nodes of every release.
+ * @throws {UnsupportedValueError | RangeError} with the path of a value that cannot be restored.
+ */
+export function encodeResult(result: unknown, isQuery = false): SummedOutcome {
   if (result === undefined) return NO_RESULT;
   const kind = classify(result);
   if (kind !== 'exact') {
-    const bytes = pack(result);
+    const bytes = isQuery ? packNamed('result', result) : pack(result);
     const sum = kind === 'plain' ? checksumRange(bytes, 0, bytes.length) : null;
     return { field: 'result', bytes, sum };
   }

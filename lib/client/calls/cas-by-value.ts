@@ -1,4 +1,4 @@
-import { pack } from '../../protocol/msgpack/encode.ts';
+import { packExact } from '../../protocol/msgpack/encode.ts';
 import { COMPARED_BYTES_MAX } from '../../protocol/msgpack/equal.ts';
 import { Raw } from '../../protocol/msgpack/raw.ts';
 import type * as Op from '../common/operations.ts';
@@ -54,7 +54,7 @@ export function expectsContainer(expect: Op.Expect): expect is { readonly value:
 /** Returns null for a value that cannot be encoded. */
 export function tryPack(value: unknown): Buffer | null {
   try {
-    return value === undefined ? null : pack(value);
+    return value === undefined ? null : packExact(value);
   } catch {
     return null;
   }

@@ -39,7 +39,7 @@ import {
   RELEASE_KINDS,
   type ReleaseKind,
 } from '../../protocol/client/queue-operations.ts';
-import { pack } from '../../protocol/msgpack/encode.ts';
+import { packNamed } from '../../protocol/msgpack/encode.ts';
 import { appendFast } from '../../protocol/msgpack/fast-write.ts';
 import { Raw } from '../../protocol/msgpack/raw.ts';
 import { describeValue } from '../../util/describe-value.ts';
@@ -448,8 +448,7 @@ export function encodeValue(op: string, value: unknown): Raw {
   const simple = appendFast(NO_BYTES, [value]);
   if (simple !== null) return new Raw(simple);
   try {
-    // The map puts the name into the path of an error. Its header and key take seven bytes.
-    return new Raw(pack({ value }).subarray(7));
+    return new Raw(packNamed('value', value));
   } catch (reason) {
     throw clientError(op, 'BAD_REQUEST', describeEncodingError(reason));
   }

@@ -167,7 +167,8 @@ export class ExactEncoder {
   }
 
   #encodeArray(array: readonly unknown[]): void {
-    if ((this.#isState || array.length <= LISTED_ARRAY_LENGTH_MAX) && hasNamedProperty(array)) {
+    const isChecked = this.#isState || this.#isInput || array.length <= LISTED_ARRAY_LENGTH_MAX;
+    if (isChecked && hasNamedProperty(array)) {
       // Indexes come first, so any other property is the last key.
       const name = String(Reflect.ownKeys(array).at(-1));
       const isHidden = !Object.prototype.propertyIsEnumerable.call(array, name);

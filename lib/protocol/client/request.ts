@@ -1,7 +1,7 @@
 import { RECORD_HEADER_BYTES } from '../../raft/log/entry.ts';
 import type { Inlined } from '../../util/inlined.ts';
 import { isObject, unpackMap } from '../msgpack/decode.ts';
-import { pack, packPortable } from '../msgpack/encode.ts';
+import { packExact, packPortable } from '../msgpack/encode.ts';
 import type { Raw } from '../msgpack/raw.ts';
 import { type Field, findField, NAME_BYTES_MAX, scanFields } from '../msgpack/scan.ts';
 import { Span } from '../msgpack/span.ts';
@@ -286,7 +286,7 @@ export const NO_ROUTING: RequestRouting = {};
 
 /**
  * Encodes a request, omitting arguments that are undefined.
- * @throws {RangeError} if an argument cannot be encoded (see `pack`).
+ * @throws {RangeError} if an argument cannot be encoded (see `packExact`).
  */
 export function encodeRequest(
   id: number,
@@ -295,7 +295,7 @@ export function encodeRequest(
   timeoutMs?: number,
   routing: RequestRouting = NO_ROUTING,
 ): Buffer {
-  return pack({ id, op, timeout: timeoutMs, ...args, ...routing });
+  return packExact({ id, op, timeout: timeoutMs, ...args, ...routing });
 }
 
 export type DecodedReply = { readonly id: number | null; readonly reply: Reply | ErrorReply };

@@ -3,21 +3,35 @@ import { encode } from './packr.ts';
 import { ValueValidator } from './validate.ts';
 
 /**
- * Encodes a value as msgpack. Raw values are embedded unchanged. Types that msgpack lacks follow
- * JSON's rules, a Set becomes its items, and an Error becomes its name, message and cause.
+ * Like `pack`, for data that holds a user's value (docs/library.md, "Values").
+ * @throws {RangeError} also with the path of a part that would lose its contents or its type.
+ */
+export function packExact(value: unknown): Buffer {
+  const validator = new ValueValidator('exact');
+  return encode(validator.validate(value, 0), validator.bytesMax);
+}
+
+/** Like `packExact`, with `name` at the start of the path in an error. The name has under 32 ASCII letters. */
+export function packNamed(name: string, value: unknown): Buffer {
+  return packExact({ [name]: value }).subarray(2 + name.length);
+}
+
+/**
+ * Encodes raftmq's own data as msgpack. Raw values are embedded unchanged. Types that msgpack lacks
+ * follow JSON's rules, a Set becomes its items, and an Error becomes its name, message and cause.
  * @returns bytes that are never reused, so they may be sent without a copy.
  * @throws {RangeError} with the path of a value that cannot be encoded or is nested too deeply.
  */
 export function pack(value: unknown): Buffer {
-  const validator = new ValueValidator(false);
+  const validator = new ValueValidator('converting');
   return encode(validator.validate(value, 0), validator.bytesMax);
 }
 
-/** Appends up to 15 keys and values to `head`, which is the encoded beginning of a map. */
+/** Appends up to 15 keys and values to `head`, the encoded beginning of a map, as `packExact` would. */
 export function packAfter(head: Uint8Array, rest: readonly unknown[]): Buffer {
   const fastResult = appendFast(head, rest);
   if (fastResult !== null) return fastResult;
-  const validator = new ValueValidator(false);
+  const validator = new ValueValidator('exact');
   const items = rest.map((item) => validator.validate(item, 1));
   // An array of up to 15 items has a one-byte header, which `encode` replaces with `head`.
   return encode(items, validator.bytesMax, head);
@@ -28,6 +42,6 @@ export function packAfter(head: Uint8Array, rest: readonly unknown[]): Buffer {
  * read numbers instead of bigints. A reply must always be sent, so unsupported values become nil.
  */
 export function packPortable(value: unknown): Buffer {
-  const validator = new ValueValidator(true);
+  const validator = new ValueValidator('portable');
   return encode(validator.validate(value, 0), validator.bytesMax);
 }

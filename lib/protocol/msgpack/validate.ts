@@ -1,5 +1,13 @@
-import { types } from 'node:util';
+import { inspect, types } from 'node:util';
 import { DETACHED, isDetached } from '../../util/detached.ts';
+import {
+  findClassLoss,
+  findExtraField,
+  findFieldLoss,
+  findInstanceLoss,
+  findMapLoss,
+  UNDEFINED_ITEM,
+} from './loss.ts';
 import { encode, Uint64 } from './packr.ts';
 import { Raw } from './raw.ts';
 import { timestampOverride } from './timestamp.ts';
@@ -15,6 +23,9 @@ const VALUE_OVERHEAD_BYTES = 15;
 /** msgpackr would write -0 as the integer 0. */
 const NEGATIVE_ZERO = new Raw(Buffer.from('cb8000000000000000', 'hex'));
 
+/** The rules of `packExact`, `pack` and `packPortable`. */
+type Rules = 'exact' | 'converting' | 'portable';
+
 /**
  * Prepares a value for msgpackr. It rejects what cannot be stored and copies the rest into plain
  * data, so getters and `toJSON` run once and msgpackr runs no application code.
@@ -24,11 +35,12 @@ const NEGATIVE_ZERO = new Raw(Buffer.from('cb8000000000000000', 'hex'));
 export class ValueValidator {
   /** An upper bound of the encoded size of everything validated so far. */
   bytesMax = 0;
+  readonly #isExact: boolean;
   readonly #isPortable: boolean;
 
-  /** @param isPortable whether to apply the rules of `packPortable` instead of those of `pack`. */
-  constructor(isPortable: boolean) {
-    this.#isPortable = isPortable;
+  constructor(rules: Rules) {
+    this.#isExact = rules === 'exact';
+    this.#isPortable = rules === 'portable';
   }
 
   /** Returns the copy to encode, or throws a RangeError with the path of an unsupported value. */
@@ -49,7 +61,7 @@ export class ValueValidator {
     if (typeof value === 'object') return this.#object(value, depth);
     return typeof value === 'bigint'
       ? this.#bigint(value)
-      : this.#rejectOrNull(`a ${typeof value}`);
+      : this.#rejectOrNull(`a ${typeof value}; leave it out`);
   }
 
   #rejectOrNull(description: string): null {
@@ -61,7 +73,9 @@ export class ValueValidator {
     this.bytesMax += 3 * text.length;
     // `packPortable` must not throw, so it lets msgpackr write U+FFFD for a lone surrogate.
     if (this.#isPortable || text.isWellFormed()) return text;
-    throw new UnsupportedValue('a string with a lone surrogate, which UTF-8 cannot encode');
+    throw new UnsupportedValue(
+      'a string with a lone surrogate, which UTF-8 cannot encode; use toWellFormed()',
+    );
   }
 
   #number(value: number): unknown {
@@ -74,7 +88,7 @@ export class ValueValidator {
   #bigint(value: bigint): unknown {
     if (Number.isSafeInteger(Number(value))) return this.#number(Number(value));
     if (value < -(2n ** 63n) || value >= 2n ** 64n) {
-      return this.#rejectOrNull('an integer of more than 64 bits');
+      return this.#rejectOrNull('an integer of more than 64 bits; use a string');
     }
     if (value < 0n) return value;
     const bytes = Buffer.alloc(9, 0xcf);
@@ -82,47 +96,55 @@ export class ValueValidator {
     return new Raw(bytes);
   }
 
-  #object(value: object, depth: number): unknown {
+  /** @param callsToJson is false for the result of `toJSON`, on which JSON does not call it again. */
+  #object(value: object, depth: number, callsToJson = true): unknown {
     if (Array.isArray(value)) return this.#array(value, depth);
-    const prototype: unknown = Object.getPrototypeOf(value);
+    const prototype: object | null = Object.getPrototypeOf(value);
     const isPlain = prototype === Object.prototype || prototype === null;
     if (prototype === null && JSON.isRawJSON(value))
-      return this.#rejectOrNull('a result of JSON.rawJSON');
-    const builtIn = isPlain ? undefined : this.#builtIn(value, depth);
-    if (builtIn !== undefined) return builtIn;
+      return this.#rejectOrNull('a result of JSON.rawJSON; use a string or a bigint');
     const fields = value as Fields;
-    if (typeof fields['toJSON'] === 'function') return this.#json(fields, depth);
+    const hasToJson = callsToJson && typeof fields['toJSON'] === 'function';
+    const builtIn = isPlain ? undefined : this.#builtIn(value, depth, hasToJson);
+    if (builtIn !== undefined) {
+      if (this.#isExact && !(value instanceof Raw)) reject(findClassLoss(value, prototype));
+      return builtIn;
+    }
+    if (hasToJson) return this.#json(fields, depth);
     return isPlain ? this.#record(fields, depth) : this.#instance(fields, depth);
   }
 
   /** Handles classes that have a msgpack type, from any realm. Returns undefined for others. */
-  #builtIn(value: object, depth: number): unknown {
-    if (ArrayBuffer.isView(value)) return this.#binary(value);
+  #builtIn(value: object, depth: number, hasToJson: boolean): unknown {
     if (value instanceof Raw) return this.#raw(value.bytes);
-    if (types.isAnyArrayBuffer(value)) return this.#binary(value);
-    if (value instanceof Map || types.isMap(value)) return this.#map(value, depth);
+    if (ArrayBuffer.isView(value) || types.isAnyArrayBuffer(value))
+      return this.#isExact && !types.isUint8Array(value) ? undefined : this.#binary(value);
+    if (value instanceof Map || types.isMap(value))
+      return this.#isExact && hasToJson ? undefined : this.#map(value, depth);
     return types.isDate(value) ? this.#date(value) : undefined;
   }
 
-  /** As in JSON, `toJSON` is not called again on its own result. */
   #json(value: Fields, depth: number): unknown {
     const json: unknown = (value['toJSON'] as () => unknown)();
-    const isObject = typeof json === 'object' && json !== null && !Array.isArray(json);
-    if (!isObject || !('toJSON' in json)) return this.#value(json, depth);
-    const builtIn = this.#builtIn(json, depth);
+    if (typeof json !== 'object' || json === null || Array.isArray(json) || !('toJSON' in json))
+      return this.#value(json, depth);
+    // A class that returns itself has declared that its public fields are all its data.
+    if (this.#isExact && json !== value) return this.#object(json, depth, false);
+    const builtIn = this.#builtIn(json, depth, false);
     return builtIn === undefined ? this.#record(json as Fields, depth) : builtIn;
   }
 
   #instance(value: Fields, depth: number): unknown {
-    if (value instanceof Set || types.isSet(value)) return this.#array([...value], depth);
-    if (value instanceof Error || Error.isError(value)) {
+    const isThenable = typeof value['then'] === 'function';
+    if (this.#isExact) {
+      if (!isThenable) reject(findInstanceLoss(value, Object.getPrototypeOf(value)));
+    } else if (value instanceof Set || types.isSet(value)) return this.#array([...value], depth);
+    else if (value instanceof Error || Error.isError(value)) {
       return this.#array([value.name, value.message, value.cause], depth);
-    }
-    if (types.isRegExp(value)) return this.#array([value.source, value.flags], depth);
-    if (typeof value['then'] === 'function')
-      return this.#rejectOrNull('a promise: is an await missing?');
+    } else if (types.isRegExp(value)) return this.#array([value.source, value.flags], depth);
+    if (isThenable) return this.#rejectOrNull('a promise: is an await missing?');
     if (types.isBoxedPrimitive(value)) {
-      return this.#rejectOrNull(`a boxed ${typeof value.valueOf()}`);
+      return this.#rejectOrNull(`a boxed ${typeof value.valueOf()}; use valueOf()`);
     }
     const kind = Object.prototype.toString.call(value).slice(8, -1);
     if (kind !== 'Object' && Object.keys(value).length === 0) {
@@ -140,7 +162,6 @@ export class ValueValidator {
     return new Raw(bytes);
   }
 
-  /** A typed array is stored as its bytes; the element type is not kept. */
   #binary(value: ArrayBufferView | ArrayBufferLike): Uint8Array | null {
     if (isDetached(value)) return this.#rejectOrNull(DETACHED);
     this.bytesMax += value.byteLength;
@@ -151,18 +172,18 @@ export class ValueValidator {
 
   #date(date: Date): unknown {
     const millis = date.getTime();
-    if (Number.isNaN(millis)) return this.#rejectOrNull('an invalid date');
+    if (Number.isNaN(millis)) return this.#rejectOrNull('an invalid date; use null');
+    if (this.#isExact) reject(findExtraField(date, 0));
     const override = timestampOverride(date);
     return override === null ? new Date(millis) : this.#raw(override);
   }
 
   #array(items: readonly unknown[], depth: number): unknown[] {
     checkDepth(depth);
-    const { length } = items;
-    const copy: unknown[] = new Array(length);
+    const copy = this.#isExact ? copyItems(items) : Array.from(items);
     let i = 0;
     try {
-      for (; i < length; i++) copy[i] = this.#value(items[i], depth + 1);
+      for (; i < copy.length; i++) copy[i] = this.#value(copy[i], depth + 1);
     } catch (error) {
       throw addToPath(i, error);
     }
@@ -171,11 +192,14 @@ export class ValueValidator {
 
   #map(map: ReadonlyMap<unknown, unknown>, depth: number): Map<unknown, unknown> {
     checkDepth(depth);
+    if (this.#isExact) reject(findMapLoss(map));
     const copy = new Map<unknown, unknown>();
     for (const [key, value] of [...map]) {
       try {
+        if (this.#isExact && (key === undefined || value === undefined)) reject(UNDEFINED_ITEM);
         const bytesMaxBefore = this.bytesMax;
         const validated = this.#value(key, depth + 1);
+        if (this.#isExact && isKeyChanged(key, validated)) reject(CHANGED_KEY);
         // Distinct keys such as 1 and 1n can become equal here, and neither entry may be dropped.
         const uniqueKey = copy.has(validated)
           ? new Raw(encode(validated, this.bytesMax - bytesMaxBefore))
@@ -190,6 +214,7 @@ export class ValueValidator {
 
   #record(record: Fields, depth: number): unknown {
     checkDepth(depth);
+    if (this.#isExact) reject(findFieldLoss(record));
     const bytesMaxBefore = this.bytesMax;
     const names = Object.keys(record);
     const copy: Fields = {};
@@ -214,6 +239,33 @@ export class ValueValidator {
   }
 }
 
+function reject(loss: string | null): void {
+  if (loss !== null) throw new UnsupportedValue(loss);
+}
+
+/** Copies an array that has neither gaps nor other data. */
+function copyItems(items: readonly unknown[]): unknown[] {
+  if (items.includes(undefined)) {
+    // biome-ignore lint/complexity/useIndexOf: `indexOf` skips the holes of a sparse array
+    const index = items.findIndex((item) => item === undefined);
+    throw addToPath(index, new UnsupportedValue(UNDEFINED_ITEM));
+  }
+  const prototype: object | null = Object.getPrototypeOf(items);
+  if (prototype !== Array.prototype) reject(findClassLoss(items, prototype));
+  // This also lists the extra properties, without making a string of each index.
+  const copy = Object.values(items);
+  if (copy.length !== items.length) reject(findExtraField(items, items.length));
+  return copy;
+}
+
+const CHANGED_KEY = 'under a key of a Map that would be read back as another type; use [...map]';
+
+/** Such a key would no longer find its entry, and could replace another one. */
+function isKeyChanged(key: unknown, validated: unknown): boolean {
+  if (typeof key === 'bigint') return Number.isSafeInteger(Number(key));
+  return typeof key === 'object' && key !== null && (typeof validated !== 'object' || !validated);
+}
+
 function mapHeaderBytes(count: number): number {
   return count < 16 ? 1 : count < 0x1_0000 ? 3 : 5;
 }
@@ -231,7 +283,9 @@ function withWideHeader(map: Buffer, count: number, countWithOmitted: number): R
 
 function checkDepth(depth: number): void {
   if (depth < DEPTH_MAX) return;
-  throw new UnsupportedValue(`circular or nested deeper than ${DEPTH_MAX} levels`);
+  throw new UnsupportedValue(
+    `circular or nested deeper than ${DEPTH_MAX} levels; refer to objects by an ID`,
+  );
 }
 
 /**
@@ -242,7 +296,7 @@ class UnsupportedValue extends Error {
 
   describe(): string {
     const steps = this.reversedPath.toReversed().map((step, i) => {
-      if (typeof step !== 'string') return `[${String(step)}]`;
+      if (typeof step !== 'string') return `[${inspect(step, { depth: -1 })}]`;
       if (!/^[\w$]{1,40}$/.test(step)) return `[${JSON.stringify(step.slice(0, 40))}]`;
       return i === 0 ? step : `.${step}`;
     });

@@ -73,7 +73,7 @@ test('a decoded Date is written with its new time after it is changed', (t) => {
   t.deepEqual(pack(date), bytesOf('d6ff 00000002'));
   t.deepEqual(exactTime(date), { seconds: 2, nanoseconds: 0 });
   date.setTime(Number.NaN);
-  t.throws(() => pack(date), { message: 'the value is an invalid date' });
+  t.throws(() => pack(date), { message: 'the value is an invalid date; use null' });
 });
 
 test('a decoded Date keeps its precision when the received frame is overwritten', (t) => {

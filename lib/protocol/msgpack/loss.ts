@@ -6,6 +6,7 @@ import { inspect, types } from 'node:util';
 import { findClassState } from './class-state.ts';
 
 export const UNDEFINED_ITEM = 'undefined, which would be read back as null; use null';
+const CLASS_REMEDY = 'copy its data to an object with string keys, or give it a toJSON method';
 
 /** Checks the properties of an object that becomes a plain one. */
 export function findFieldLoss(record: object): string | null {
@@ -15,7 +16,7 @@ export function findFieldLoss(record: object): string | null {
   const symbol = symbols.find(
     (key) => key !== inspect.custom && Object.prototype.propertyIsEnumerable.call(record, key),
   );
-  return symbol ? `an object with the key ${String(symbol)}; use only strings as keys` : null;
+  return symbol ? `${nameClass(record)} with the key ${String(symbol)}; ${CLASS_REMEDY}` : null;
 }
 
 /** Checks the state that an object has besides its public fields. */
@@ -23,8 +24,6 @@ export function findClassLoss(value: object, prototype: object | null): string |
   const { hidden } = findClassState(prototype);
   return hidden && `${nameClass(value)} with ${hidden}; ${CLASS_REMEDY}`;
 }
-
-const CLASS_REMEDY = 'copy its data to a plain object, or give it a toJSON method';
 
 /** Checks an object that has neither a type in msgpack nor `toJSON`. */
 export function findInstanceLoss(value: object, prototype: object | null): string | null {

@@ -157,7 +157,7 @@ export const REJECTED: readonly (readonly [value: unknown, reason: RegExp])[] = 
   [hide(new (class Handle {})(), 'id'), /^ is an instance of Handle without public fields/],
   [Object.create({ retries: 3 }), /^ is an object with the inherited field retries/],
   [{ [Symbol('gt')]: 5 }, /^ is an object with the key Symbol\(gt\)/],
-  [new EventEmitter(), /^ is an object with the key Symbol/],
+  [new EventEmitter(), /^ is an instance of EventEmitter with the key Symbol/],
   [{ toJSON: () => new Set([1]) }, /^ is an instance of Set/],
   [{ run() {} }, /^\.run is a function/],
   [[Symbol('a')], /^\[0\] is a symbol/],

@@ -9,7 +9,7 @@ const DESCRIPTIONS: Readonly<Record<SettingPath, string>> = {
   'listen.host':
     'The host to bind for the peer, client, events and HTTP ports, if it differs from the advertised one, as behind NAT or in a container. If empty, each port binds the host of its own endpoint. An HTTP address on loopback always stays there.',
   bootstrap:
-    'How many of the listed nodes must be running, with empty data directories, to create a new cluster. Use all in production, so that a changed node list cannot create a second cluster. It has no effect once the cluster exists.',
+    'How many of the listed nodes must be running, with empty data directories, to create a new cluster. With majority, which is the default of the built-in node list only, empty nodes can create a second cluster while the others are down. It has no effect once the cluster exists.',
   data: 'The data directory. Node N stores its files in DATA/N.',
   runtime:
     'The threading model. async runs a node on one thread; threaded moves client requests and the database to a second thread.',
@@ -82,7 +82,8 @@ export type SettingDescription = {
 
 /** Describes all settings, in schema order. */
 export function describeSettings(): readonly SettingDescription[] {
-  const defaults = loadConfig({});
+  // A node list of the user's own has the defaults that matter.
+  const defaults = loadConfig({ settings: { nodes: loadConfig({}).nodes } });
   return [...SETTING_TYPES].map(([path, { expected }]) => ({
     path,
     defaultValue: formatDefault(path, valueAt(defaults, path)),

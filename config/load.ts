@@ -20,6 +20,9 @@ export type ConfigSource = {
 /** default.json is not compiled, so it is two levels above dist/config. */
 const DEFAULTS_FILE = fileURLToPath(new URL('../../config/default.json', import.meta.url));
 
+/** The built-in nodes are for trying raftmq on one host, where people start as many as they like. */
+const BUILT_IN_LIST_SETTINGS = { bootstrap: 'majority' };
+
 /**
  * Reads, validates and layers the configuration. Every call uses its own nconf provider, so it shares no
  * state with other calls or with an application that uses nconf itself.
@@ -34,8 +37,10 @@ export function loadConfig(source: ConfigSource): Config {
     ...addProgramSettings(provider, settings),
     ...(useEnvironment ? addEnvironment(provider) : []),
     ...(file === null ? [] : addFile(provider, 'file', file)),
-    ...addFile(provider, 'defaults', DEFAULTS_FILE),
   ];
+  if (provider.get('nodes') === undefined)
+    provider.add('local', { type: 'literal', store: BUILT_IN_LIST_SETTINGS });
+  errors.push(...addFile(provider, 'defaults', DEFAULTS_FILE));
   const config = provider.get() as Config;
   const messages = errors.map(({ message }) => message);
   const invalid = new Set(errors.map(({ path }) => path));

@@ -9,7 +9,6 @@ x-node: &node
   environment:
     RAFTMQ_SECRET: ${RAFTMQ_SECRET:?create deploy/.env as described in docs/deployment.md#containers}
     RAFTMQ_CLUSTER: raftmq
-    RAFTMQ_BOOTSTRAP: all
     RAFTMQ_LISTEN__HOST: "*"
     RAFTMQ_NODES: >-
       [{"id": 1, "peer": "tcp://node1:7101", "client": "tcp://node1:7201", "events": "tcp://node1:7301", "http": "http://node1:7401"},

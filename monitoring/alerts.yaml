@@ -162,10 +162,10 @@ groups:
         annotations:
           summary: 'Two clusters are running as {{ $labels.job }}, and each accepts writes that the other lacks'
           runbook: >-
-            A second cluster was created, usually because the node list grew while the existing nodes were down. Run
+            A second cluster was created, usually by empty nodes with bootstrap set to majority, or listed alone. Run
             `raftmq health --endpoints ENDPOINT` against each node to see the two sides. Stop the wrong side, and keep
             its data directories, because they may hold acknowledged writes. Then start its nodes with --join and
-            empty directories, and set bootstrap to all.
+            empty directories.
 
       - alert: RaftmqNodeRejected
         expr: max by (job, reason) (max_over_time(raftmq_conflicting_nodes{reason!="cluster"}[2m])) > 0

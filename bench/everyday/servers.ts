@@ -46,7 +46,7 @@ export function planNodes(checkout: string, count: number): Start {
   return async (directory) => {
     const nodes = await Promise.all(times(count, (i) => freeAddress(i + 1)));
     const data = join(directory, 'data');
-    const settings = { cluster: 'everyday', nodes: JSON.stringify(nodes), bootstrap: 'all', data };
+    const settings = { cluster: 'everyday', nodes: JSON.stringify(nodes), data };
     const flags = toArgv({ configFile: null, settings }, RAFTMQ_TIMING);
     const members = nodes.map(({ id, http }) => ({
       id,

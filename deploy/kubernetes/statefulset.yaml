@@ -58,7 +58,6 @@ spec:
             - { name: DOMAIN, value: raftmq.$(POD_NAMESPACE).svc }
             - { name: RAFTMQ_CLUSTER, value: raftmq }
             - { name: RAFTMQ_DATA, value: /var/lib/raftmq }
-            - { name: RAFTMQ_BOOTSTRAP, value: all }
             - { name: RAFTMQ_LISTEN__HOST, value: "*" }
             # This fits the memory request below. The default depends on the memory of the host.
             - { name: RAFTMQ_DB__MEMTABLEBYTES, value: "67108864" }

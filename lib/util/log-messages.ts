@@ -1,3 +1,4 @@
+import { describeBootstrapWait } from './bootstrap-wait.ts';
 import { formatBytes } from './bytes.ts';
 import { printable } from './characters.ts';
 import type { LogFields } from './logger.ts';
@@ -358,7 +359,7 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
     'this node runs as a cluster of its own, but node {id} is in another cluster that knows ' +
     'member {self} with a different data directory. If this node has lost its data, stop it, keep ' +
     'the directories of all nodes, and see "Two clusters with one name" in docs/membership.md',
-  'bootstrap.waiting': `waiting for node {nodes} before creating the cluster: with bootstrap = all, every listed node must be running with an empty data directory. If the cluster already exists, start its nodes, and add this one with --join (or autoJoin)`,
+  'bootstrap.waiting': describeBootstrapWait('{nodes}'),
   'peer.unusable': 'cannot connect to a member: {problem}',
   'members.differ':
     'the configuration lists nodes {configured}, but the cluster members are {members}; ' +

@@ -4,6 +4,7 @@ import type * as Op from '../../client/common/operations.ts';
 import { findOperation, type OperationName } from '../../protocol/client/operations.ts';
 import { toText } from '../../protocol/msgpack/to-text.ts';
 import { OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
+import { describeBootstrapWait } from '../../util/bootstrap-wait.ts';
 import { printable, TYPOGRAPHIC_QUOTE, unambiguous } from '../../util/characters.ts';
 import { plural } from '../../util/plural.ts';
 import { formatSeconds } from '../../util/seconds.ts';
@@ -120,7 +121,9 @@ const FORMATTERS: Readonly<Partial<Record<OperationName, Formatter>>> = {
     const details = printable(
       `commit ${commit}, applied ${applied}, up ${formatSeconds(Number(uptime))}, version ${version}, cluster version ${clusterVersion}`,
     );
-    return `node ${node} of ${toText(cluster)} ${state} in term ${term}  ${paint('dim', details)}`;
+    const head = `node ${node} of ${toText(cluster)} ${state} in term ${term}  ${paint('dim', details)}`;
+    const awaited = leader ? '' : asArray(reply['awaited'] as number[]).join(', ');
+    return { head, items: awaited ? [printable(describeBootstrapWait(awaited))] : [] };
   },
   page: ({ link }) => String(link),
   defrag: ({ before, after }) => `defragmented the database from ${before} to ${after} bytes`,

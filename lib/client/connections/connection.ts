@@ -56,6 +56,8 @@ export class Connection {
   /** The node's term and leader in its last status. */
   term = 0;
   leaderId: number | null = null;
+  /** Whether the node is empty, and waits for all the others before it creates the cluster. */
+  isBootstrapping = false;
   /** The last time that the node rejected a request with `NO_LEADER`. */
   noLeaderAtMs = Number.NEGATIVE_INFINITY;
   /** The client endpoint that the node advertises. It differs from `endpoint` behind a tunnel. */

@@ -202,6 +202,7 @@ export class NodePool implements ClusterFacts {
     connection.hasMatched = true;
     connection.term = term;
     connection.leaderId = leader;
+    connection.isBootstrapping = status.last === 0 && status.awaited !== undefined;
     if (isReady(status)) connection.unreadySinceMs = null;
     else connection.unreadySinceMs ??= this.#platform.clock.now();
     connection.isRestarting =

@@ -1,3 +1,4 @@
+import { describeBootstrapWait } from '../../util/bootstrap-wait.ts';
 import { majority } from '../../util/majority.ts';
 import { type ClientErrorReply, clientErrorReply } from '../common/error.ts';
 import type { Platform } from '../platform/platform.ts';
@@ -25,10 +26,11 @@ export async function detectOutage(
   waitForCluster: boolean,
 ): Promise<QuorumOutage | null> {
   const voters = nodes.connections.voters();
-  const quorumSize = majority(voters.length);
-  const unavailable = voters.filter((node) => !isAvailable(node));
-  if (voters.length - unavailable.length >= quorumSize) return null;
   const available = voters.filter(isAvailable);
+  const isBootstrapping = available.length > 0 && available.every((node) => node.isBootstrapping);
+  const quorumSize = isBootstrapping ? voters.length : majority(voters.length);
+  if (available.length >= quorumSize) return null;
+  const unavailable = voters.filter((node) => !isAvailable(node));
   // A node that rejects the credentials is running, and `Diagnosis` is about to report that.
   if (nodes.connected().length === 0 && voters.some(({ authError }) => authError)) return null;
   // This client may be able to reach only some nodes, as it is through a forwarded port.
@@ -45,7 +47,7 @@ export async function detectOutage(
   const local = available.length === 0 ? nodes.diagnosis.describeDirectory() : null;
   const errorReply =
     local === null
-      ? createOutageError(missing, voters.length, quorumSize)
+      ? createOutageError(missing, voters.length, isBootstrapping)
       : clientErrorReply('UNREACHABLE', local);
   const downCount = missing.filter((node) => node.isCertain).length;
   if (voters.length - downCount >= quorumSize) return { errorReply, isCertain: false };
@@ -97,7 +99,7 @@ async function isForwarded(
 function createOutageError(
   missing: readonly MissingNode[],
   voterCount: number,
-  quorumSize: number,
+  isBootstrapping: boolean,
 ): ClientErrorReply {
   const reasons = groupEndpoints(missing.map(({ reason, endpoint }) => [reason, endpoint]))
     .map(([reason, endpoints]) => reason.replace('{at}', endpoints))
@@ -105,6 +107,11 @@ function createOutageError(
   const availableCount = voterCount - missing.length;
   if (availableCount === 0)
     return clientErrorReply('UNREACHABLE', `no node could be reached: ${reasons}`);
+  if (isBootstrapping) {
+    const ids = missing.map(({ id, endpoint }) => id ?? endpoint).join(', ');
+    return clientErrorReply('NO_LEADER', `${describeBootstrapWait(ids)}; ${reasons}`);
+  }
+  const quorumSize = majority(voterCount);
   const availability = `${availableCount} of ${voterCount} nodes ${availableCount === 1 ? 'is' : 'are'} available`;
   const message =
     `${availability}, but a quorum requires ${quorumSize}: ` +

@@ -197,15 +197,11 @@ function listNodes(
   );
 }
 
-function createDefaults(
-  machineName: string | null,
-  { settings = {}, autoJoin }: AnyOptions,
-): object {
+function createDefaults(machineName: string | null, { settings = {} }: AnyOptions): object {
   const hasLevel = 'log.level' in settings || 'log' in settings;
   return {
     ...(machineName && { cluster: machineName }),
     ...(!hasLevel && { 'log.level': 'warn' }),
-    ...(autoJoin && { bootstrap: 'all' }),
   };
 }
 

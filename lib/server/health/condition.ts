@@ -1,6 +1,7 @@
 import type { HealthReport, Problem } from '../../protocol/health.ts';
 import type { Index, Millis, NodeId } from '../../raft/types.ts';
 import { type AllocationFailure, describeFailure } from '../../storage/space/allocation-failure.ts';
+import { describeBootstrapWait } from '../../util/bootstrap-wait.ts';
 import { formatSeconds } from '../../util/seconds.ts';
 import type { PeerConflict, PeerFindings } from '../observability/peer-status.ts';
 
@@ -123,9 +124,7 @@ function checkLeader({ id, status, local }: MemberFacts): string | null {
   if (!status) return null;
   const { leader, awaited, silent } = status;
   if (leader === id) return local ? checkCommits(local) : null;
-  if (leader === null && awaited.length > 0) {
-    return `waits for node ${awaited.join(', ')} to create the cluster (bootstrap = all)`;
-  }
+  if (leader === null && awaited.length > 0) return describeBootstrapWait(awaited.join(', '));
   if (leader === null) {
     return (
       `no leader${local ? ` for ${formatSeconds(local.leaderlessMs)}` : ''}: an election is in ` +

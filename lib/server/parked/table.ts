@@ -81,7 +81,7 @@ export class ParkedTable {
     const { stateMachine, getStatus } = this.#context;
     if (this.#isClosed) return SHUTTING_DOWN;
     if (!stateMachine.queues) return INSTALLING;
-    return getStatus()?.leader ? null : notLeader(null, null);
+    return getStatus()?.leader ? null : notLeader(this.#context, null);
   }
 
   /** Starts a wait. The caller has checked `findObstacle` and the limits of the kind. */
@@ -125,7 +125,7 @@ export class ParkedTable {
 
   /** Rejects all requests. A node without a leader may be cut off, so its clients must wait elsewhere. */
   onLeaderLost(): void {
-    this.#rejectAll(notLeader(null, null));
+    this.#rejectAll(notLeader(this.#context, null));
   }
 
   /** Rejects all requests, because a snapshot replaces the state that they wait on. */

@@ -184,7 +184,7 @@ export class ReadCoordinator {
     const { responder } = this.#context;
     const status = this.#context.getStatus();
     const leader = status?.leader === queriedNode ? null : (status?.leader ?? null);
-    for (const read of reads) responder.reply(read, notLeader(status, leader));
+    for (const read of reads) responder.reply(read, notLeader(this.#context, leader));
   }
 }
 

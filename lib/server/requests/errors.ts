@@ -6,12 +6,14 @@ import {
 } from '../../raft/output.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { NodeId } from '../../raft/types.ts';
+import { describeBootstrapWait } from '../../util/bootstrap-wait.ts';
+import type { ServiceContext } from '../context.ts';
 
 export function toErrorReply(
   { reason, leader, detail }: RejectedRequests,
-  status: RaftStatus | null,
+  context: LeaderContext,
 ): ErrorReply {
-  if (reason === 'NotLeader') return notLeader(status, leader);
+  if (reason === 'NotLeader') return notLeader(context, leader);
   return errorReply(ERROR_CODES[reason], detail ?? REJECTION_MESSAGES[reason]);
 }
 
@@ -27,10 +29,23 @@ const ERROR_CODES: Readonly<Record<Exclude<RaftRejectionReason, 'NotLeader'>, Er
   TransferUnknown: 'TIMEOUT',
 };
 
+type LeaderContext = Pick<ServiceContext, 'peerStatus'> & {
+  readonly getStatus: () => RaftStatus | null;
+};
+
 /** Returns a `NOT_LEADER` error with the leader's address, or `NO_LEADER` if that is unknown. */
-export function notLeader(status: RaftStatus | null, leader: NodeId | null): ErrorReply {
-  const member = status?.configuration.members.find(({ id }) => id === leader);
-  if (!member) return errorReply('NO_LEADER', 'no leader is currently known; retry shortly');
+export function notLeader(
+  { getStatus, peerStatus }: LeaderContext,
+  leader: NodeId | null,
+): ErrorReply {
+  const member = getStatus()?.configuration.members.find(({ id }) => id === leader);
+  if (!member) {
+    const awaited = peerStatus?.current.awaited.join(', ');
+    const message = awaited
+      ? describeBootstrapWait(awaited)
+      : 'no leader is currently known; retry shortly';
+    return errorReply('NO_LEADER', message);
+  }
   const { id, client } = member;
   return errorReply('NOT_LEADER', `this node is not the leader; send the request to node ${id}`, {
     id,

@@ -21,7 +21,7 @@ export function forward(context: RequestContext, pendingRequests: readonly Pendi
   const items: ForwardedItem[] = [];
   for (const pending of pendingRequests) {
     if (leader === null || pending.requester.kind === 'node') {
-      responder.reply(pending, notLeader(status, leader));
+      responder.reply(pending, notLeader(context, leader));
       continue;
     }
     pending.forwardedTo = leader;

@@ -260,7 +260,7 @@ export class RequestHandler {
   }
 
   #onRejected(rejection: RejectedRequests): void {
-    const error = toErrorReply(rejection, this.#status);
+    const error = toErrorReply(rejection, this.#context);
     for (const requestId of rejection.requestIds) {
       this.#planner.onRejected(requestId);
       this.#noticeRoom.onRejected(requestId);

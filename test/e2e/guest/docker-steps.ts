@@ -7,7 +7,7 @@ import { rejectClient } from './secret-steps.ts';
 /** These options follow "Containers" in docs/deployment.md, and add a read-only root. */
 const OPTIONS = `--read-only --cap-drop ALL --stop-timeout 15 --ulimit nofile=65536:65536 \
   --ulimit core=1 --publish ${ADDRESS}:7201:7201 --volume data:/var/lib/raftmq \
-  --env 'RAFTMQ_LISTEN__HOST=*' --env RAFTMQ_BOOTSTRAP=all \
+  --env 'RAFTMQ_LISTEN__HOST=*' \
   --env 'RAFTMQ_NODES=${JSON.stringify([NODE])}' raftmq node --id 1 --auto-join`;
 const RUN_CONTAINER = `docker run --detach --name node --env-file ${SECRET_FILE} \
   --log-driver journald --log-opt tag=raftmq ${OPTIONS}`;

@@ -170,7 +170,7 @@ test('a node that waits to bootstrap names the missing nodes', (t) => {
   attach();
   turn({ now: 9900 }, null);
   peerStatus.update({ ...peerStatus.current, awaited: [2, 3] });
-  t.regex(failures().join(), /^leader: waits for node 2, 3 to create the cluster/);
+  t.regex(failures().join(), /^leader: waiting for node 2, 3 before creating the cluster/);
 });
 
 test('a node with a full disk is ready and healthy only while it stores entries', (t) => {

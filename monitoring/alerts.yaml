@@ -185,11 +185,11 @@ groups:
         annotations:
           summary: 'The database of {{ $labels.instance }} differs from that of {{ $value }} other nodes'
           runbook: >-
-            For an embedded machine, follow docs/deploying-state-machines.md#states-that-differ. Otherwise this
-            indicates disk or memory corruption, or a bug in raftmq. Check the field differing in /status on all
-            nodes: the node that all others list is the damaged one. Keep a copy of its data directory for a bug
-            report. If it is the leader, run `raftmq transfer`. Then remove it from the cluster, and add a node with a
-            new ID and an empty directory. Test the memory and disk of that host.
+            A node that differs from an agreeing majority stops, and its last error says how to replace it. The field
+            differing in /status names it until then. If no node has stopped, there is no such majority: start the
+            voters that are down, and follow docs/troubleshooting.md#databases-that-differ. The cause is disk or
+            memory corruption, a bug in raftmq, or the code of an embedded machine
+            (docs/deploying-state-machines.md#states-that-differ).
 
       # The node finds damage before its first scrape, so a counter would never be seen to increase.
       - alert: RaftmqDatabaseDamaged

@@ -227,6 +227,7 @@ export class MachineAdapter implements StateMachine {
     const executor = this.#createExecutor(bookkeeping, state);
     for (const _ of executor.load()) await pause();
     this.#executor = executor;
+    this.digests.recent = [];
     this.#isInstalling = false;
     onChange?.();
   }

@@ -41,8 +41,7 @@ export type RaftContext = CommonContext & {
   /** The state machine's progress, its snapshot methods, and the nodes whose state differs. */
   readonly stateMachine: Pick<StateMachine, 'applied' | 'rev' | 'copy' | 'install'> &
     Pick<StateMachine, 'machineName' | 'machineVersion' | 'enabledMachineVersion'> &
-    Pick<BuiltInHooks, 'deployment'> &
-    DigestMismatches;
+    Pick<BuiltInHooks, 'deployment'> & { readonly digests?: DigestMismatches | undefined };
   /** True if the state machine is the built-in key-value database. */
   readonly isBuiltInMachine?: boolean;
   /** Omitted if the state machine does not support snapshots; the log is then never compacted. */
@@ -113,7 +112,7 @@ export type ServiceContext = CommonContext & {
 export const OWN_TRANSFER_ID = 0;
 
 /** The nodes whose database differs from this node's (see requests/consistency-check.ts). */
-type DigestMismatches = { readonly digests?: Pick<DigestTracker, 'differing'> | undefined };
+export type DigestMismatches = Pick<DigestTracker, 'differing'> & { readonly isDisputed?: boolean };
 
 type CommonContext = {
   readonly clock: Clock;

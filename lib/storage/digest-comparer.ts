@@ -5,6 +5,8 @@ import type { DigestComparison, DigestTracker, StateDigest } from './state-machi
 export abstract class DigestComparer implements DigestTracker {
   /** The retained digests, oldest first. */
   abstract readonly recent: readonly StateDigest[];
+  /** True while a voter has another state, and no majority shows which one is right. */
+  isDisputed = false;
   protected readonly differingNodes = new Set<NodeId>();
 
   /** The nodes whose most recently compared digest did not match the local one. */

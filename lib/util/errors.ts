@@ -25,6 +25,20 @@ export class StorageError extends Error {
   }
 }
 
+/** The node's state differs from the one on which a majority of the voters agrees. */
+export class DivergenceError extends StorageError {
+  readonly isDivergence = true;
+
+  constructor(message: string) {
+    super('CORRUPT', message);
+  }
+}
+
+/** An error from another thread keeps its properties, but not its subclass. */
+export function isDivergence(error: unknown): error is DivergenceError {
+  return error instanceof StorageError && 'isDivergence' in error;
+}
+
 export type StorageCode = Inlined<
   | 'IO'
   | 'FULL'

@@ -227,8 +227,8 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
   'quota.available': 'the stored data ({stored:size}) is within the quota of {quota:size} again',
   'database.differs':
     'database mismatch: node {node} differs from this node after entry {index}. ' +
-    'Compare both with the other nodes, remove the one that differs from the rest, ' +
-    'and add it again with a new ID and an empty data directory',
+    'A node that differs from an agreeing majority stops, and says how to replace it. ' +
+    'If none does, see docs/troubleshooting.md#databases-that-differ',
 
   // Network and operating system
   'listen.waiting': 'cannot listen on {endpoint} yet, retrying: {reason}',

@@ -24,6 +24,7 @@ import {
   switchMap,
   take,
   takeUntil,
+  takeWhile,
   timer,
 } from 'rxjs';
 import type { MachineAdapter } from '../../lib/machine/adapter.ts';
@@ -79,6 +80,7 @@ export function observeState(
   const current$ = changed$.pipe(map(() => adapter.state));
   return ready$.pipe(
     switchMap(() => changed$),
+    takeWhile(() => adapter.checks.failure === null),
     map(() => adapter.needsUpgrade),
     distinctUntilChanged(),
     switchMap((needsUpgrade) => (needsUpgrade ? upgraded$ : current$)),

@@ -30,6 +30,7 @@ import {
 } from '../../lib/server/embed/versions.ts';
 import type { MemberOptions } from '../../lib/server/startup/join.ts';
 import { assert } from '../../lib/util/assert.ts';
+import { isDivergence } from '../../lib/util/errors.ts';
 import { rateLimited } from '../../lib/util/logger.ts';
 import type { RunningNode } from '../startup/run-node.ts';
 import { whenIdle } from './idle.ts';
@@ -73,7 +74,11 @@ export async function startReplica(
     const control = await runEmbedded({ ...options, openStateMachine }, lock, (running) => {
       node = running;
     });
-    void control.closed.catch(() => {}).then(() => changed$.complete());
+    void control.closed
+      .catch((error: unknown) => {
+        if (isDivergence(error)) adapter.checks.failure = error;
+      })
+      .then(() => changed$.complete());
     return control;
   };
   const stopping$ = new ReplaySubject<void>(1);

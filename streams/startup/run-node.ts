@@ -1,6 +1,6 @@
 import { randomInt } from 'node:crypto';
 import { join } from 'node:path';
-import { BehaviorSubject, filter, from, type Observable, takeUntil } from 'rxjs';
+import { BehaviorSubject, catchError, filter, from, type Observable, takeUntil } from 'rxjs';
 import type { Config } from '../../config/schema.ts';
 import {
   computeRecordingBytes,
@@ -53,6 +53,7 @@ import { computeLimits, computeSpaceSettings } from '../../lib/server/startup/li
 import type { OpenStateMachine } from '../../lib/server/startup/open-state-machine.ts';
 import { publishEndpoints } from '../../lib/server/startup/publish-endpoints.ts';
 import { openDataDirectory } from '../../lib/storage/data-dir/data-directory.ts';
+import { markIfDiverged } from '../../lib/storage/data-dir/diverged-marker.ts';
 import { checkVersionSupported, toInitialMembers } from '../../lib/storage/data-dir/identity.ts';
 import { ensureOwnKey } from '../../lib/storage/data-dir/own-key.ts';
 import { Volume } from '../../lib/storage/space/volume.ts';
@@ -227,9 +228,21 @@ async function start(options: NodeOptions, cleanup: CleanupStack): Promise<Runni
     const dashboard = cleanup.add(createLazyDashboard(context, config, keyringWatcher));
     adminServer.attach(context, dashboard.routes);
   }
-  // `lost` never resolves. It rejects, which fails the node, if the directory disappears.
-  const node$ = run(initialState).pipe(takeUntil(from(cleanup.add(directory.watch()).lost)));
+  const node$ = guardDirectory(run(initialState), directory, cleanup);
   return withInternals(supervise(node$, context, shutdown, cleanup), () => ({ context, submit }));
+}
+
+/** Fails the node if its directory disappears, and marks the directory if its state is wrong. */
+function guardDirectory(
+  node$: Observable<Output>,
+  directory: NodeSetup['directory'],
+  cleanup: CleanupStack,
+): Observable<Output> {
+  return node$.pipe(
+    // `lost` never resolves. It only rejects.
+    takeUntil(from(cleanup.add(directory.watch()).lost)),
+    catchError((error: unknown) => markIfDiverged(directory.path, error)),
+  );
 }
 
 /** Passes inputs to the Raft loop, which does not exist yet when the context is created. */

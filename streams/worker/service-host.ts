@@ -2,7 +2,7 @@ import { merge, mergeMap, Subject, type Subscription, share, tap } from 'rxjs';
 import type { PeerMessage } from '../../lib/protocol/peer/envelope.ts';
 import type { Millis } from '../../lib/raft/types.ts';
 import { ShutdownSignal } from '../../lib/server/common/shutdown-signal.ts';
-import type { ServiceContext } from '../../lib/server/context.ts';
+import type { DigestMismatches, ServiceContext } from '../../lib/server/context.ts';
 import { PeerStatus } from '../../lib/server/observability/peer-status.ts';
 import { scanQueues } from '../../lib/server/observability/queue-scan.ts';
 import { SnapshotTransfers } from '../../lib/server/observability/snapshot-transfers.ts';
@@ -222,7 +222,8 @@ function getProgress({
   enabledMachineVersion,
   digests,
 }: StateMachine): ApplyProgress {
-  return { applied, rev, enabledMachineVersion, digests: { differing: digests?.differing ?? [] } };
+  const { differing = [], isDisputed = false }: Partial<DigestMismatches> = digests ?? {};
+  return { applied, rev, enabledMachineVersion, digests: { differing, isDisputed } };
 }
 
 async function* readChunks(next: () => Promise<Uint8Array | null>): AsyncGenerator<Uint8Array> {

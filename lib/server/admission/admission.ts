@@ -266,7 +266,7 @@ export class Admission {
       checkReservedName(request, stateMachine) ??
       handleLocalQuery(request.op, this.#context, status, principal);
     if (reply?.ok && request.op === 'digest' && requester.kind === 'node' && stateMachine.digests)
-      return replyToCheck(stateMachine.digests);
+      return replyToCheck(stateMachine);
     if (reply?.ok && request.op === 'status' && requester.kind === 'client') {
       if (hasFlag(request, 'withLimits'))
         return { ...reply, leasesMax: this.#context.limits.leases, keyRole: principal?.role };

@@ -50,14 +50,14 @@ export function computeRetention(
 }
 
 /**
- * Returns the index up to which any snapshot replaces the log. The application may have deleted the
- * code of an earlier machine version, so a new member must start from the snapshot. The leader sends
+ * Returns the index up to which any snapshot replaces the log. The application may have changed the
+ * code that applied those entries, so a new member must start from the snapshot. The leader sends
  * that once its log lacks the first entry.
  */
 export function findMinRetentionIndex({
-  machineVersion = 1,
+  machineVersion,
 }: Pick<StateMachine, 'machineVersion'>): Index {
-  return machineVersion > 1 ? 1 : 0;
+  return machineVersion === undefined ? 0 : 1;
 }
 
 /**

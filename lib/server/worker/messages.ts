@@ -14,14 +14,13 @@ import type { Snapshot } from '../../raft/log/snapshot.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Index } from '../../raft/types.ts';
 import type { Applied, SnapshotPoint, StateMachine } from '../../storage/state-machine.ts';
-import type { DigestTracker } from '../../storage/state-machine-hooks.ts';
 import type { AuthOptions } from '../../transport/authenticator.ts';
 import type { PeerEndpoints } from '../../transport/network.ts';
 import { assert } from '../../util/assert.ts';
 import type { LogFields, LogLevel } from '../../util/logger.ts';
 import type { DashboardAuth } from '../access/dashboard-auth.ts';
 import type { ChannelMessages } from '../channels/messages.ts';
-import type { Endpoints } from '../context.ts';
+import type { DigestMismatches, Endpoints } from '../context.ts';
 import type { PeerFindings } from '../observability/peer-status.ts';
 import type { QueueOverview } from '../observability/queue-scan.ts';
 import type { SnapshotTransfers } from '../observability/snapshot-transfers.ts';
@@ -127,7 +126,7 @@ export type OpenedStateMachine = ApplyProgress &
 
 /** The state machine's progress, and the nodes whose database differs from this node's. */
 export type ApplyProgress = Pick<StateMachine, 'applied' | 'rev' | 'enabledMachineVersion'> & {
-  readonly digests: Pick<DigestTracker, 'differing'>;
+  readonly digests: DigestMismatches;
 };
 
 /**

@@ -13,6 +13,8 @@ export class ReplicaChecker {
   readonly changes = new CommittedChanges();
   /** The nodes whose data was lost, rolled back or copied. Their logs are not checked. */
   readonly untrusted = new Set<NodeId>();
+  /** The nodes whose state a fault has changed. No other node may restore their snapshots. */
+  readonly diverged = new Set<NodeId>();
   /** The checksum of the reply to each applied entry, by index. */
   readonly #replyChecksums: number[] = [];
   /** The state machine digest at each snapshot index. A restored snapshot must match it. */

@@ -57,8 +57,10 @@ export function instrumentStateMachine(
   const { copy, install } = stateMachine;
   /** True while a copy has written nothing, so that it may still capture a later state. */
   let isCopyPending = false;
-  const recordState = (): void =>
+  const recordState = (): void => {
+    if (replicas.diverged.has(id)) return;
     replicas.recordSnapshot(stateMachine.applied, system.digest(stateMachine));
+  };
   return withOverrides(stateMachine, {
     apply: (entries) => {
       const results = stateMachine.apply(entries);

@@ -317,7 +317,7 @@ export class SimNode {
         isExplained,
         `n${this.id} reported a corrupt snapshot, but no fault damaged its disk`,
       );
-      const isSame = event !== 'database.differs';
+      const isSame = event !== 'database.differs' || this.#sim.replicas.diverged.size > 0;
       invariant(isSame, `n${this.id} reported that its database differs from the others`);
       invariant(
         event !== 'request.failed',

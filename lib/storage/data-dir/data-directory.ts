@@ -12,6 +12,7 @@ import {
   syncDirectory,
   withStorageError,
 } from '../fs/node-disk.ts';
+import { checkNotDiverged } from './diverged-marker.ts';
 import {
   type ExpectedIdentity,
   ensureIdentity,
@@ -60,7 +61,7 @@ export function createIncarnation(): number {
  * - LOCKED: another process holds the lock.
  * - FOREIGN: the directory belongs to another node or cluster, or the node's data is misplaced.
  * - REMOVED: the cluster removed the node, and it is not joining again.
- * - CORRUPT: the log or the identity file is lost, or a restore did not finish.
+ * - CORRUPT: the log or the identity file is lost, a restore did not finish, or the state has diverged.
  * - TOO_NEW, FULL or IO.
  */
 export async function openDataDirectory(
@@ -119,6 +120,7 @@ export async function openDataDirectory(
 export async function readIdentity(directory: string, expected: ExpectedIdentity | null = null) {
   const { path, walPath } = nodePaths(directory);
   checkRestoreFinished(path);
+  checkNotDiverged(path);
   return await findIdentity(readOnlyDisk(path), readOnlyDisk(walPath), expected);
 }
 

@@ -5,6 +5,7 @@ import { hideDirectory } from '../../util/git-ignore.ts';
 import { checkPlatform } from '../../util/platform.ts';
 import { makeDirectory, syncDirectory, withStorageError } from '../fs/node-disk.ts';
 import { RESERVE_FILE } from '../wal/segment.ts';
+import { checkNotDiverged } from './diverged-marker.ts';
 import { checkNotBesideOwnData, checkNotMisplaced, type NodeName } from './misplaced.ts';
 import { checkRestoreFinished } from './restore-marker.ts';
 
@@ -12,6 +13,7 @@ import { checkRestoreFinished } from './restore-marker.ts';
 export async function prepareDirectory(root: string, name?: NodeName): Promise<void> {
   checkPlatform();
   checkRestoreFinished(root);
+  checkNotDiverged(root);
   checkNotMisplaced(root);
   if (name) checkNotBesideOwnData(root, name);
   await createDirectories(root, join(root, 'wal'));

@@ -14,6 +14,7 @@ import { CRASH_MARKER_FILE } from '../../machine/crash-marker.ts';
 import { DIFFERING_PEERS_FILE } from '../../machine/local-files.ts';
 import { CHECKSUMS_FILE } from '../../machine/replay-check.ts';
 import { readIdentity } from '../../storage/data-dir/data-directory.ts';
+import { DIVERGED_MARKER } from '../../storage/data-dir/diverged-marker.ts';
 import {
   ENDPOINTS_FILE,
   HANDOVER_FILE,
@@ -54,6 +55,7 @@ const KNOWN_FILES: Readonly<Record<string, readonly string[]>> = {
     HANDOVER_FILE,
     KEYS_REQUIRED_FILE,
     NEIGHBORS_FILE,
+    DIVERGED_MARKER,
     RESTORE_MARKER,
     RESTORE_RECORD,
     RESERVE_FILE,

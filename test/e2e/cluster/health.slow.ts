@@ -52,12 +52,16 @@ async function health(endpoint: string, ...options: readonly string[]) {
 }
 
 test.serial('health follows the quorum, and changes no data', async (t) => {
-  const { start, endpoint } = await setUp(t, { bootstrap: 'all' });
+  const { start, endpoint } = await setUp(t);
   t.regex((await health(endpoint(1), '--timeout', '300')).reason, /^no node replies/);
   const [, second] = [await start(1), await start(2)];
   const waiting = await health(endpoint(1));
   t.like(waiting, { code: 1, reason: 'there is no leader' });
-  t.regex(waiting.members[0].problems.join(), /waits for node .*3 to create the cluster/);
+  t.regex(waiting.members[0].problems.join(), /waiting for node .*3 before creating the cluster/);
+  const status = await command('status', '--endpoints', endpoint(1)).finish();
+  t.regex(status.stdout, /knows no leader.*waiting for node .*3 before creating the cluster/s);
+  const put = await command('put', 'key', '1', '--endpoints', endpoint(1)).finish();
+  t.regex(put.stderr, /NO_LEADER.*waiting for node 3 before creating the cluster/);
   const third = await start(3);
   const alias = endpoint(1).replace('127.0.0.1', 'localhost');
   const formed = await health(alias, ...PATIENT);

@@ -137,7 +137,9 @@ test('a log counts as data even without a cluster ID, unless it is empty', async
 });
 
 test('an initial member may start late in a directory that holds the others', async (t) => {
-  const { options } = await planCluster(t, 3);
+  const plan = await planCluster(t, 3);
+  const settings = { ...plan.common.settings, bootstrap: 'majority' };
+  const options = (id: number) => ({ ...plan.options(id), settings });
   const first = await Promise.all([1, 2].map((id) => replicate(bank, options(id))));
   await first[0]?.commands.book({ name: 'ada', amount: 1 }, PATIENT);
   await first[1]?.ready;

@@ -5,7 +5,7 @@ import { createInProcessCluster } from '../../support/in-process-cluster.ts';
 import { eventually } from '../../support/wait.ts';
 
 test('a new cluster enables the newest version while a listed node has never started', async (t) => {
-  const cluster = await createInProcessCluster(t, 3);
+  const cluster = await createInProcessCluster(t, 3, undefined, { bootstrap: 'majority' });
   await Promise.all([cluster.boot(1), cluster.boot(2)]);
   const client = cluster.client();
   await client.queue('emails').publish('hello');

@@ -21,6 +21,7 @@ import { BLOCKED_CALL_SCENARIOS } from './scripted/blocked-calls.ts';
 import { CALL_ORDER_SCENARIOS } from './scripted/call-order.ts';
 import { CLIENT_SCENARIOS } from './scripted/client.ts';
 import { DATABASE_SCENARIOS } from './scripted/database.ts';
+import { DIVERGENCE_SCENARIOS } from './scripted/divergence.ts';
 import { FAILOVER_SCENARIOS } from './scripted/failover.ts';
 import { FULL_QUEUE_SCENARIOS } from './scripted/full-queues.ts';
 import { runWorkersAtQuota } from './scripted/full-workers.ts';
@@ -180,6 +181,7 @@ const RANDOM_SUITES: Readonly<Record<string, Entry | readonly Entry[]>> = {
     define('groups and dead letter queues against their model', checkGroupModel, 3),
     define('groups and keys during a large purge', checkLargePurge, 3),
   ],
+  divergence: listScripted(DIVERGENCE_SCENARIOS),
 };
 
 /** The scenarios of `npm run simulate`. Each suite is also a detector of the mutation tests. */

@@ -7,6 +7,7 @@ import { encodeExact } from '../../../lib/machine/codec/values.ts';
 import { checkDefinition, defineMachine } from '../../../lib/machine/definition.ts';
 import { decodeResult, encodeInput } from '../../../lib/machine/messages.ts';
 import { Rejection } from '../../../lib/machine/rejection.ts';
+import { TRUST } from '../../../lib/machine/reports.ts';
 import {
   decodeReply,
   decodeRequest,
@@ -267,9 +268,12 @@ test('nodes that restart from older snapshots compare states, and later outcomes
   t.deepEqual(restarted.adapter.bookkeeping, nodes[0].adapter.bookkeeping);
 });
 
-test('the digests of a machine are sent in a field of their own', (t) => {
-  const { digests } = started().adapter;
-  t.deepEqual(replyToCheck(digests), { ok: true, machineDigests: digests.recent });
+test('the digests of a machine are sent in a field of their own, and marked until it serves', (t) => {
+  const { adapter } = started();
+  const reply = { ok: true, machineDigests: adapter.digests.recent };
+  t.deepEqual(replyToCheck(adapter), { ...reply, isStarting: true });
+  adapter.checks.trust = TRUST.serving;
+  t.deepEqual(replyToCheck(adapter), reply);
 });
 
 test('a clock entry removes a bounded number of idempotency keys, and none outlives its time', async (t) => {

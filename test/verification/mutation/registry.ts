@@ -3,6 +3,7 @@ import { BLOCKED_CALLS, CALL_ORDER } from './mutants/call-rules.ts';
 import { CHANNELS } from './mutants/channels.ts';
 import { CLIENT_CALLS, CLIENT_WORKERS } from './mutants/client.ts';
 import { DEPLOYMENTS } from './mutants/deployments.ts';
+import { DIVERGENCE } from './mutants/divergence.ts';
 import { HEALTH } from './mutants/health.ts';
 import { JOB_CONTROL, JOB_DELIVERY } from './mutants/job-control.ts';
 import { JOB_GROUPS, LATE_NOTICES } from './mutants/job-groups.ts';
@@ -64,6 +65,7 @@ const GROUPS: readonly (readonly [
   ['disk', 'crash-states sim', DISK],
   ['nodes', 'sim', NODES],
   ['origins', 'origins sim', ORIGINS],
+  ['divergence', 'divergence', DIVERGENCE],
   ['clients', 'requests sim', CLIENTS],
   ['batching', 'requests', BATCHING],
   ['failover', 'failover sim', FAILOVER],

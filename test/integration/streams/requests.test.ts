@@ -878,10 +878,10 @@ testBothRuntimes(
       }[];
       t.deepEqual(reported, differing);
     }
-    await advance(10_000);
+    await advance(500);
     t.is(peers.drain(2, 'Forward').length, 1, 'the postponed check runs although the node is idle');
-    await write();
-    t.is(peers.drain(2, 'Forward').length, 1);
+    await advance(1000);
+    t.is(peers.drain(2, 'Forward').length, 1, 'the checks continue while a node differs');
   },
   { configuration: { version: 3 } },
 );

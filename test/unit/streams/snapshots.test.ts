@@ -63,6 +63,7 @@ function createSender(store: MemorySnapshots, snapshot: Snapshot, chunkBytes = C
       store,
       chunkBytes,
       transfers: new SnapshotTransfers(),
+      stateMachine: {},
       getStatus: () => STATUS,
       onEvent: ({ kind }: SnapshotEvent) => sendResults.push(kind === 'sent'),
     } as unknown as SnapshotContext,

@@ -97,7 +97,7 @@ export class ConsistencyCheck {
       const digests = readDigests(decoded.reply);
       if (!digests) continue;
       this.#compare(from, digests);
-      if (decoded.reply['isStarting'] !== true) this.#reports.set(from, toStateSums(digests));
+      if (isWitness(decoded.reply)) this.#reports.set(from, toStateSums(digests));
       this.#enforce(this.#judge());
     }
   }
@@ -152,7 +152,7 @@ export function replyToCheck(stateMachine: CheckedMachine): Reply {
   return {
     ok: true,
     [field]: digests?.recent,
-    ...(isStarting(stateMachine) && { isStarting: true }),
+    ...(digests instanceof MachineDigests && { isServing: !isStarting(stateMachine) }),
   };
 }
 
@@ -162,6 +162,14 @@ export function replyToCheck(stateMachine: CheckedMachine): Reply {
  */
 function isStarting({ deployment }: CheckedMachine): boolean {
   return deployment !== undefined && deployment.report(false).trust !== TRUST.serving;
+}
+
+/**
+ * Returns whether a reply may outvote this node. A machine of release 0.9.0 does not say whether it
+ * serves, and its digest of a float array depends on the bits of a NaN.
+ */
+function isWitness(reply: Reply): boolean {
+  return reply['machineDigests'] === undefined || reply['isServing'] === true;
 }
 
 /** A machine's `sum` also covers results, which a reworded `Rejection` changes without any harm. */

@@ -268,12 +268,12 @@ test('nodes that restart from older snapshots compare states, and later outcomes
   t.deepEqual(restarted.adapter.bookkeeping, nodes[0].adapter.bookkeeping);
 });
 
-test('the digests of a machine are sent in a field of their own, and marked until it serves', (t) => {
+test('the digests of a machine are sent in a field of their own, with whether it serves', (t) => {
   const { adapter } = started();
   const reply = { ok: true, machineDigests: adapter.digests.recent };
-  t.deepEqual(replyToCheck(adapter), { ...reply, isStarting: true });
+  t.deepEqual(replyToCheck(adapter), { ...reply, isServing: false });
   adapter.checks.trust = TRUST.serving;
-  t.deepEqual(replyToCheck(adapter), reply);
+  t.deepEqual(replyToCheck(adapter), { ...reply, isServing: true });
 });
 
 test('a clock entry removes a bounded number of idempotency keys, and none outlives its time', async (t) => {

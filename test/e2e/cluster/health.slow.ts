@@ -137,7 +137,10 @@ test.serial('health falls back to a read with a read-only key', async (t) => {
 });
 
 test.serial('two clusters that meet are reported by health, /readyz and a metric', async (t) => {
-  const { config, start, endpoint, http } = await setUp(t, { runtime: 'threaded' });
+  const { config, start, endpoint, http } = await setUp(t, {
+    runtime: 'threaded',
+    bootstrap: 'majority',
+  });
   // Nodes 2 and 3 would refuse to create their cluster beside this node's data.
   const data = temporaryDirectory(t);
   const first = await start(1, { data, nodes: config.nodes.slice(0, 1) });
@@ -164,7 +167,7 @@ test.serial('two clusters that meet are reported by health, /readyz and a metric
 test.serial(
   'a node with the database exits among custom machines, and cannot open their data',
   async (t) => {
-    const { start, endpoint } = await setUp(t, { runtime: 'threaded' });
+    const { start, endpoint } = await setUp(t, { runtime: 'threaded', bootstrap: 'majority' });
     const [first, , databaseNode] = await Promise.all([
       start(1, {}, COUNTER),
       start(2, {}, COUNTER),

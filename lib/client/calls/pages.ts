@@ -10,15 +10,23 @@ export type CheckSize = (bytes: number) => void;
 export function limitToHeap(op: string): CheckSize {
   let bytesMax: number | undefined;
   return (bytes) => {
-    // Loading this module would slow the start of every client.
-    bytesMax ??= process.getBuiltinModule('node:v8').getHeapStatistics().heap_size_limit / 4;
+    bytesMax ??= estimateOldSpace() / 4;
     if (bytes <= bytesMax) return;
     const message =
-      `the whole result needs more than ${formatBytes(bytesMax)}, a quarter of the heap; ` +
+      `the whole result needs more than ${formatBytes(bytesMax)}, its share of the heap; ` +
       'read it in pages with limit, select less, or raise --max-old-space-size';
     throw clientError(op, 'TOO_LARGE', message);
   };
 }
+
+/** V8 reports its limit including the young generation, which is most of a small heap and keeps nothing. */
+function estimateOldSpace(): number {
+  // Loading this module would slow the start of every client.
+  const bytes = process.getBuiltinModule('node:v8').getHeapStatistics().heap_size_limit;
+  return bytes - Math.min(bytes / 2, YOUNG_GENERATION_BYTES_MAX);
+}
+
+const YOUNG_GENERATION_BYTES_MAX = 192 << 20;
 
 /**
  * The number of keys or changes that the library asks for at a time. The node builds a page in one

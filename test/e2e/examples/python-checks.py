@@ -36,6 +36,19 @@ try:
 except Refused as error:
     assert "99" in str(error), error
 
+# A prefix has one revision, although the keys of its first page change before the second.
+def pages_with_writes(**arguments):
+    for number, page in enumerate(type(client).pages(client, limit=2, **arguments)):
+        yield page
+        if number == 0:
+            client.request("delete", key="users/0")
+            client.request("put", key="users/1", value="new")
+
+
+client.pages = pages_with_writes
+assert client.prefix("users/")[0] == {"users/1": "new", **{f"users/{n}": n for n in range(2, 8)}}
+del client.pages
+
 # Map keys that Python cannot hash are read as tuples, and a take may wait for longer than the timeout.
 client.request("put", key="odd", value={(1, (2, 3)): "x"})
 assert client.prefix("odd")[0] == {"odd": {(1, (2, 3)): "x"}}

@@ -126,11 +126,10 @@ test.serial('a listing that is too large for the memory fails, and names the rem
   t.regex(refused.text, /TOO_LARGE.*in pages with limit/);
   t.like(await root.ok('range', { prefix: 'k/', limit: 100 }), { more: true });
   const endpoints = ['--endpoints', `${cluster.config.nodes[0]?.client}`];
-  const heap = ['--max-old-space-size=128', '--max-semi-space-size=4'];
-  const argv = [...heap, 'dist/lib/cli/main.js', 'prefix', 'k/', ...endpoints];
+  const argv = ['--max-old-space-size=64', 'dist/lib/cli/main.js', 'prefix', 'k/', ...endpoints];
   const error = await t.throwsAsync(promisify(execFile)(process.execPath, argv));
   t.like(error, { code: 1, stdout: '' });
-  t.regex(error.message, /a quarter of the heap; read it in pages with limit/);
+  t.regex(error.message, /its share of the heap; read it in pages with limit/);
 });
 
 test.serial('a range step without a limit has all keys, or its txn has no effect', async (t) => {

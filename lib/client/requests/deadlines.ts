@@ -1,9 +1,12 @@
-/** Decides whether a request that has reached its deadline gets more time. */
+/** Keeps the wait of a request within its deadline, and decides whether it gets more time after that. */
 import { TRANSFER_MS_MAX } from '../time/clock.ts';
+import { rewriteFrame } from './frames.ts';
 import { type ClientRequest, findLoggedRead } from './pending-request.ts';
 
 /** Extra time after the deadline for the node's own timeout reply, which may give a definite outcome. */
 const GRACE_MS = 250;
+/** The grace period covers a wait that ends this much too late, so a prompt attempt is not encoded again. */
+const WAIT_SLACK_MS = 100;
 
 export type Extension = {
   /**
@@ -14,6 +17,19 @@ export type Extension = {
   readonly reason: 'progress' | 'outcome' | 'grace';
   readonly ms: number;
 };
+
+/**
+ * Makes the next attempt of a parked request wait only for the rest of its time. A node starts each
+ * wait anew, so after a failover its reply would otherwise come after the deadline.
+ */
+export function shortenWait(pending: ClientRequest, nowMs: number): void {
+  const { waitMs, timeoutMs } = pending.spec;
+  const leftMs = pending.deadlineMs - timeoutMs - pending.callClock.read(nowMs);
+  if (leftMs > waitMs - WAIT_SLACK_MS) return;
+  // A take that does not wait at all costs a log entry.
+  const wait = Math.max(1, Math.floor(leftMs));
+  pending.frame = rewriteFrame(pending.frame, (fields) => ({ ...fields, wait }));
+}
 
 /** Returns null if the request has timed out. */
 export function findExtension(

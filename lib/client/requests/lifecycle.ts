@@ -16,7 +16,7 @@ import type { NodePool } from '../connections/nodes.ts';
 import type { Platform } from '../platform/platform.ts';
 import { retryDelayMs } from '../time/retry.ts';
 import { countInflight } from './batches.ts';
-import { findExtension } from './deadlines.ts';
+import { findExtension, shortenWait } from './deadlines.ts';
 import { setBehind } from './frames.ts';
 import { CallOrder, type OrderSupport } from './order/call-order.ts';
 import {
@@ -170,6 +170,7 @@ export class RequestLifecycle {
 
   #onSent(pending: ClientRequest, attempt: Attempt): void {
     pending.callClock.onAttempt(attempt.sentAtMs);
+    if (pending.spec.waitMs > 0) shortenWait(pending, attempt.sentAtMs);
     pending.attempts += 1;
     pending.lastAttempt = attempt;
     this.#enter(pending, attempt);

@@ -28,6 +28,7 @@ import { runWorkersAtQuota } from './scripted/full-workers.ts';
 import { LINK_SCENARIOS } from './scripted/link.ts';
 import { MEMBERSHIP_SCENARIOS } from './scripted/membership.ts';
 import { OPERATOR_SCENARIOS } from './scripted/operator.ts';
+import { PARKED_WAIT_SCENARIOS } from './scripted/parked-waits.ts';
 import { PIPELINING_SCENARIOS } from './scripted/pipelining.ts';
 import { POINTS_BY_TITLE } from './scripted/points.ts';
 import { QUEUE_SCENARIOS } from './scripted/queue.ts';
@@ -182,6 +183,7 @@ const RANDOM_SUITES: Readonly<Record<string, Entry | readonly Entry[]>> = {
     define('groups and keys during a large purge', checkLargePurge, 3),
   ],
   divergence: listScripted(DIVERGENCE_SCENARIOS),
+  'parked-waits': listScripted(PARKED_WAIT_SCENARIOS),
 };
 
 /** The scenarios of `npm run simulate`. Each suite is also a detector of the mutation tests. */

@@ -1,7 +1,7 @@
 import type { Mutation } from './inject.ts';
 import { BLOCKED_CALLS, CALL_ORDER } from './mutants/call-rules.ts';
 import { CHANNELS } from './mutants/channels.ts';
-import { CLIENT_CALLS, CLIENT_WORKERS } from './mutants/client.ts';
+import { CLIENT_CALLS, CLIENT_WORKERS, PARKED_WAITS } from './mutants/client.ts';
 import { DEPLOYMENTS } from './mutants/deployments.ts';
 import { DIVERGENCE } from './mutants/divergence.ts';
 import { HEALTH } from './mutants/health.ts';
@@ -80,6 +80,7 @@ const GROUPS: readonly (readonly [
   ['job-keys', 'queue-model queue-requests', JOB_KEYS],
   ['job-history', 'queue-model queue-requests', JOB_HISTORY],
   ['result-waits', 'queue-results', RESULT_WAITS],
+  ['parked-waits', 'parked-waits', PARKED_WAITS],
   ['job-life-cycle', 'drills queues', JOB_LIFE_CYCLE],
   ['queue-limits', 'queue-model queue-requests', QUEUE_LIMITS],
   ['limited-takes', 'queue-limits', LIMITED_TAKES],

@@ -109,3 +109,11 @@ export const CLIENT_WORKERS = {
     },
   ),
 };
+
+/** Bugs in the requests that a node parks. */
+export const PARKED_WAITS = {
+  'resent-request-waits-its-whole-time-again': replace(
+    () => import('../../../../lib/client/requests/deadlines.ts'),
+    { shortenWait: () => {} },
+  ),
+};

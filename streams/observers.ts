@@ -13,6 +13,7 @@ import type { PauseDetector } from '../lib/server/turns/pause-detector.ts';
 import type { Applied } from '../lib/storage/state-machine.ts';
 import type { LinkEvent } from '../lib/transport/network.ts';
 import type { Changes } from './changes.ts';
+import type { Inbound } from './inbound.ts';
 import { effect } from './operators/effect.ts';
 import { fromShutdown } from './operators/from-shutdown.ts';
 
@@ -82,7 +83,7 @@ export function monitorHealth(
 export function logStateChanges(
   context: RaftContext,
   pauses: Pick<PauseDetector, 'recentPauseMs'>,
-  observed: Changes & Pick<Observed, 'link$' | 'snapshotEvent$'>,
+  observed: Changes & Pick<Observed, 'link$' | 'snapshotEvent$'> & Pick<Inbound, 'peerMessage$'>,
 ): Observable<never> {
   const { notice$, leadership$, membership$, version$, snapshotEvent$, link$ } = observed;
   const logger = new StateLogger(context, pauses);
@@ -92,6 +93,8 @@ export function logStateChanges(
     membership$.pipe(effect((change) => logger.onMembershipChange(change))),
     version$.pipe(effect((version) => context.logger.info('cluster.version', version))),
     snapshotEvent$.pipe(effect((event) => logger.onSnapshotEvent(event))),
+    observed.peerMessage$.pipe(effect((message) => logger.peers.receive(message))),
+    fromShutdown(context.shutdown).pipe(effect(() => logger.onShutdown())),
     // Links are expected to go down while a cluster stops, so those changes are not logged.
     link$.pipe(
       takeUntil(fromShutdown(context.shutdown)),

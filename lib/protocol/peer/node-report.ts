@@ -68,6 +68,8 @@ const FIELDS = {
   }),
   /** Asks for the receiver's `machine`. With `trial`, the receiver also tries its `upgrade`. */
   machineRequest: is.oneOf('report', 'trial'),
+  /** Whether the sender has begun a graceful shutdown. */
+  isStopping: is.boolean,
 };
 
 export type ReportField = keyof typeof FIELDS;

@@ -11,14 +11,17 @@ import { majority } from '../../util/majority.ts';
 import type { RaftContext } from '../context.ts';
 import { type SnapshotEvent, snapshotPeerFields } from '../observability/snapshot-events.ts';
 import { WARN_AFTER_ATTEMPTS } from '../observability/snapshot-transfers.ts';
+import { PeerTable } from '../peers/peer-table.ts';
 import type { PauseDetector } from '../turns/pause-detector.ts';
 import type { StatusChange } from '../turns/status-change.ts';
 
-type LoggerContext = Pick<RaftContext, 'clock' | 'identity' | 'logger'>;
+type LoggerContext = Pick<RaftContext, 'clock' | 'identity' | 'logger' | 'network'>;
 type Pauses = Pick<PauseDetector, 'recentPauseMs'>;
 
 /** Writes one log line per change of the node's state. Events that can repeat are rate-limited. */
 export class StateLogger {
+  /** Knows which peers are stopping on purpose, which is no reason for a warning. */
+  readonly peers: PeerTable;
   readonly #context: LoggerContext;
   readonly #pauses: Pauses;
   readonly #linkLogger: Logger;
@@ -28,6 +31,7 @@ export class StateLogger {
     const { logger, clock } = context;
     this.#context = context;
     this.#pauses = pauses;
+    this.peers = new PeerTable(context);
     // The burst allowance ensures that a quick reconnect is logged, so "down" is not the last line.
     this.#linkLogger = rateLimited(logger, { by: ['peer'], burst: 5, now: clock.now });
     this.#alarmLogger = rateLimited(logger, { by: ['alarm', 'notice'], now: clock.now });
@@ -47,9 +51,16 @@ export class StateLogger {
     logger[level](`snapshot.${event.kind}`, { ...snapshotPeerFields(event), index, bytes });
   }
 
-  logLink({ peer, up }: LinkEvent): void {
-    if (up) this.#linkLogger.info('peer.up', { peer });
-    else this.#linkLogger.warn('peer.down', { peer });
+  logLink(link: LinkEvent): void {
+    const { peer, up } = link;
+    const level = up || this.peers.get(peer, 'isStopping') ? 'info' : 'warn';
+    this.#linkLogger[level](up ? 'peer.up' : 'peer.down', { peer });
+    this.peers.onLink(link);
+  }
+
+  /** If the report is lost, the peer only logs a warning. */
+  onShutdown(): void {
+    this.peers.send(this.peers.connected, { isStopping: true });
   }
 
   onLeadershipChange({ previous, status }: StatusChange, state: RaftState): void {
@@ -65,6 +76,7 @@ export class StateLogger {
 
   onMembershipChange({ previous, status }: StatusChange): void {
     const members = summarizeMembers(status);
+    this.peers.onStatus(status);
     // A configuration that only updates an address or a version is not a membership change.
     if (previous && !isDeepStrictEqual(members, summarizeMembers(previous))) {
       this.#context.logger.info('members', { index: status.configurationIndex, ...members });

@@ -25,4 +25,5 @@ export const FULL_REPORT: ReportValues = {
     upgradeError: 'it threw',
   },
   machineRequest: 'trial',
+  isStopping: true,
 };

@@ -1,13 +1,16 @@
 import test from 'ava';
 import { NEVER, Subject } from 'rxjs';
+import type { PeerMessage } from '../../../lib/protocol/peer/envelope.ts';
 import type { Input } from '../../../lib/raft/input.ts';
 import { votersOnly } from '../../../lib/raft/membership/quorum.ts';
 import type { Output } from '../../../lib/raft/output.ts';
 import { ShutdownSignal } from '../../../lib/server/common/shutdown-signal.ts';
 import { PauseDetector } from '../../../lib/server/turns/pause-detector.ts';
 import { findVersionChange } from '../../../lib/server/turns/status-change.ts';
+import { createMember } from '../../../lib/sim/identity.ts';
+import type { LinkEvent } from '../../../lib/transport/network.ts';
 import type { LogFields } from '../../../lib/util/logger.ts';
-import { SILENT } from '../../../lib/util/logger.ts';
+import { createLogger, SILENT } from '../../../lib/util/logger.ts';
 import { deriveChanges } from '../../../streams/changes.ts';
 import { logStateChanges, warnAboutSlowLinks } from '../../../streams/observers.ts';
 import { idleOutput } from '../../support/idle-output.ts';
@@ -60,6 +63,7 @@ for (const [
     const observed = {
       ...deriveChanges(output$, idleOutput().status),
       link$: NEVER,
+      peerMessage$: NEVER,
       snapshotEvent$: NEVER,
     };
     logStateChanges(context as never, pauses, observed).subscribe();
@@ -73,6 +77,24 @@ for (const [
     t.is(new Map(logged).get(event)?.['silence'], silence);
   });
 }
+
+test('a link that goes down is a warning, unless the peer has announced that stop', (t) => {
+  const levels: string[] = [];
+  const logger = createLogger((level, event) => event === 'peer.down' && levels.push(level));
+  const [output$, link$] = [new Subject<Output>(), new Subject<LinkEvent>()];
+  const peerMessage$ = new Subject<PeerMessage>();
+  const shutdown = new ShutdownSignal();
+  const context = { clock: manualClock(), logger, identity: { node: 1 }, shutdown };
+  const changes = deriveChanges(output$, idleOutput().status);
+  const observed = { ...changes, link$, peerMessage$, snapshotEvent$: NEVER };
+  logStateChanges(context as never, new PauseDetector(), observed).subscribe();
+  const members = [1, 2, 3].map((id) => createMember(id));
+  output$.next(idleOutput({ configuration: { ...votersOnly([1, 2, 3]), members } }));
+  peerMessage$.next({ kind: 'NodeReport', from: 2, report: { isStopping: true } } as PeerMessage);
+  link$.next({ peer: 3, up: false });
+  for (const up of [false, true, false]) link$.next({ peer: 2, up });
+  t.deepEqual(levels, ['warn', 'info', 'warn']);
+});
 
 test('a restarted node does not report a version change that was already in its log', (t) => {
   const idle = idleOutput();

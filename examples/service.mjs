@@ -18,8 +18,6 @@ const node = await startNode({
   id: ID ? Number(ID) : undefined,
   http: DASHBOARD,
 });
-// If the node fails, it logs why. Exit, so that a supervisor restarts the service.
-node.closed.catch(() => process.exit(1));
 await node.ready;
 
 const emails = node.client.queue('emails');
@@ -71,5 +69,5 @@ await new Promise((resolve) => {
 });
 // Finish the requests first, because they need the node. It then waits for the running jobs.
 await new Promise((resolve) => server.close(resolve));
-await node.stop({ waitMs: 10_000 });
+await node.stop();
 console.log(`node ${node.id} has stopped`);

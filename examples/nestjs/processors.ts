@@ -68,7 +68,7 @@ export class ProcessorRunner implements OnApplicationBootstrap, OnModuleDestroy 
 
   /** The workers close together, so none keeps taking jobs while another finishes its own. */
   async onModuleDestroy(): Promise<void> {
-    await Promise.all(this.#workers.map((worker) => worker.close({ waitMs: 10_000 })));
+    await Promise.all(this.#workers.map((worker) => worker.close({ waitMs: 5000 })));
   }
 
   #start(host: WorkerHost): Worker {

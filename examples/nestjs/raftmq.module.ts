@@ -6,8 +6,6 @@ const NODE = Symbol('raftmq node');
 
 async function createNode(): Promise<EmbeddedNode> {
   const node = await startNode({ data: '.raftmq', shared: true });
-  // If the node fails, it logs why. Exit, so that a supervisor restarts the service.
-  node.closed.catch(() => process.exit(1));
   await node.ready;
   return node;
 }
@@ -26,6 +24,6 @@ export class RaftmqModule implements OnApplicationShutdown {
 
   /** Nest calls this hook after the last request. The node stays for the jobs of other replicas. */
   onApplicationShutdown(): Promise<void> {
-    return this.node.stop({ waitMs: 10_000 });
+    return this.node.stop();
   }
 }

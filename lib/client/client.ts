@@ -8,7 +8,7 @@ import { checkClientRuntime } from '../util/platform.ts';
 import { Calls } from './calls/calls.ts';
 import { createRemote, type RemoteOf } from './calls/remote-machine.ts';
 import { checkCloseOptions } from './calls/validate.ts';
-import { Closure } from './common/closure.ts';
+import { Closure, JOBS_WAIT_MS } from './common/closure.ts';
 import { RaftmqError } from './common/error.ts';
 import type { ItemStream, WatchObserver } from './common/item-stream.ts';
 import type * as Op from './common/operations.ts';
@@ -166,7 +166,7 @@ export class Client {
     this.#contenders = new Contenders(context, settings.awaitStart);
     this.#leases = new HeldLeases(context);
     this.#queues = new Queues(this.#calls, context, settings, options.pendingMax);
-    closure.finishJobs = (waitMs) => finishJobs(this.#queues, waitMs);
+    closure.finishJobs = (waitMs, scope) => finishJobs(this.#queues, waitMs, scope);
     this.#channels = new Channels(this.#coordinator, options.pendingMax);
     testClock?.listen(this.#queues, this.#queues.closed);
   }
@@ -725,16 +725,21 @@ export class Client {
   }
 
   /**
-   * Releases the client's locks, leaderships, leases, registrations and jobs, closes all sockets and
-   * rejects pending requests. With `waitMs`, it first waits up to that long for their replies.
+   * Closes the client's workers, and gives running jobs 5 s to finish. It then releases the client's
+   * locks, leaderships, leases, registrations and jobs, closes all sockets and rejects pending requests.
+   * With `waitMs`, it waits up to that long instead, and also for the replies to those requests.
    * @example
    * client.put('last/words', 'goodbye');
    * await client.close({ waitMs: 1000 });
    */
   async close(options: { readonly waitMs?: number | undefined } = {}): Promise<void> {
     const waitMs = checkCloseOptions(options);
+    const jobsMs = options.waitMs ?? JOBS_WAIT_MS;
+    const { clock } = this.#coordinator;
+    const endMs = clock.now() + waitMs;
+    if (jobsMs > 0 && this.#queues.stopConsumers()) await finishJobs(this.#queues, jobsMs, 'own');
     const hasUnsent = (): boolean => this.#queues.isPublishing || this.#channels.isSending;
-    if (waitMs > 0) await this.#coordinator.drain(waitMs, hasUnsent);
+    if (waitMs > 0) await this.#coordinator.drain(endMs - clock.now(), hasUnsent);
     this.#closed ??= this.#close();
     await this.#closed;
   }

@@ -207,7 +207,7 @@ class TestCluster<Node extends TestNode> {
 
   async #close(): Promise<void> {
     this.#clock.close();
-    await this.client.close();
+    await this.client.close({ waitMs: 0 }); // The data is deleted, so no job needs to finish.
     await Promise.allSettled([...this.#running.keys()].map((id) => this.stop(id)));
     await rm(this.#config.data, { recursive: true, force: true });
     this.#mistakes.throwFirst(this.#audit.checkNodes(this.#adapters));

@@ -83,6 +83,7 @@ export async function startReplica(
   };
   const stopping$ = new ReplaySubject<void>(1);
   const embedded = await startEmbedded(options, run, {
+    hasQueues: false,
     onStopping: () => stopping$.next(),
     afterSync: (client) =>
       untilServing({ client, adapter, commonVersion, isConnected }, changed$, stopping$),

@@ -7,10 +7,10 @@ import { findSecret } from '../../lib/auth/secret.ts';
 import { checkDefinition, type Machine } from '../../lib/machine/definition.ts';
 import { checkAccess } from '../../lib/server/access/check-access.ts';
 import { warnAboutBlocks } from '../../lib/server/embed/block-detector.ts';
-import { containFailure } from '../../lib/server/embed/contain-failure.ts';
 import type { EmbeddedNode } from '../../lib/server/embed/embedded-node.ts';
 import { startNodeProcess } from '../../lib/server/embed/node-process.ts';
 import { type ReplicateOptions, resolveOptions } from '../../lib/server/embed/options.ts';
+import { reportEnd } from '../../lib/server/embed/report-end.ts';
 import { startEmbedded } from '../../lib/server/embed/start.ts';
 import { checkNotBesideData } from '../../lib/server/startup/beside-data.ts';
 import type { MemberOptions } from '../../lib/server/startup/join.ts';
@@ -42,7 +42,7 @@ export async function startNode(options: ReplicateOptions): Promise<EmbeddedNode
   const node = await startEmbedded(resolved, (lock, current) =>
     startNodeProcess(entryPoint, current, lock),
   );
-  return { ...node, closed: containFailure(node.closed, resolved.logger) };
+  return reportEnd(node, resolved.logger);
 }
 
 /**
@@ -73,7 +73,7 @@ export async function replicate<State, Commands, Queries>(
   const { startReplica } = await import('../embed/replica.ts');
   const { replica, node } = await startReplica(definition, resolved);
   warnAboutBlocks(resolved, node.closed);
-  return replica as Replica<State, Commands, Queries>;
+  return reportEnd(replica, resolved.logger) as Replica<State, Commands, Queries>;
 }
 
 /**

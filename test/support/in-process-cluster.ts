@@ -63,7 +63,7 @@ export class InProcessCluster {
   }
 
   async close(): Promise<void> {
-    for (const client of this.#clients) await client.close();
+    for (const client of this.#clients) await client.close({ waitMs: 0 });
     await Promise.all([...this.#running.keys()].map((id) => this.stop(id)));
   }
 }

@@ -1,5 +1,14 @@
 import { Revocations } from './revocations.ts';
 
+/**
+ * A shutdown gives running jobs this long by default. The rest of it then still fits into the 10 s
+ * after which Docker kills a process.
+ */
+export const JOBS_WAIT_MS = 5000;
+
+/** `all` adds the jobs that are running elsewhere in the cluster to those of the client. */
+export type JobScope = 'own' | 'all';
+
 /** What an embedded node needs to close its client, which is not part of the client's public API. */
 export class Closure {
   /** Words the errors of a closed client. An application did not close the client of a failed node. */
@@ -7,7 +16,7 @@ export class Closure {
   /** Only the client of an embedded node has these. */
   revocations: Revocations | null = null;
   /** See features/queues/finish-jobs.ts. */
-  finishJobs: ((waitMs: number) => Promise<void>) | null = null;
+  finishJobs: ((waitMs: number, scope: JobScope) => Promise<void>) | null = null;
   /** Aborts after the client has closed, to end the calls that are between two attempts. */
   readonly finished = new AbortController();
 
@@ -32,8 +41,8 @@ export function trackRevocations(client: object): Revocations {
   return revocations;
 }
 
-export async function finishJobsOf(client: object, waitMs: number): Promise<void> {
-  await closures.get(client)?.finishJobs?.(waitMs);
+export async function finishJobsOf(client: object, waitMs: number, scope: JobScope): Promise<void> {
+  await closures.get(client)?.finishJobs?.(waitMs, scope);
 }
 
 export function describeClosed(closure?: Closure, message = 'the client is closed'): string {

@@ -23,6 +23,8 @@ export type Platform = {
   readonly warn: (message: string) => void;
   /** Prints an error of a worker that has no `onError`. */
   readonly printError: (text: string) => void;
+  /** Ends the process with an error, unless the application notices it in time. */
+  readonly raise: (error: Error, isNoticed: () => boolean) => void;
   /** Receives an unexpected error of a background task, which indicates a bug. */
   readonly onError: (reason: unknown) => void;
 };

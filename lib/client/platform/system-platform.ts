@@ -1,6 +1,7 @@
 import { hostname } from 'node:os';
 import { probeMechanism } from '../../transport/greeting.ts';
 import { printable } from '../../util/characters.ts';
+import { raiseUnhandled } from '../../util/unhandled.ts';
 import { emitWarning, warn } from '../common/warning.ts';
 import { SYSTEM_CLOCK } from '../time/clock.ts';
 import { EventSource } from './event-source.ts';
@@ -22,5 +23,6 @@ export const SYSTEM_PLATFORM: Platform = {
   diagnoseEndpoint,
   warn: emitWarning,
   printError: (text) => console.error('%s', text),
+  raise: raiseUnhandled,
   onError: warn,
 };

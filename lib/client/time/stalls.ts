@@ -1,4 +1,5 @@
 import { printable } from '../../util/characters.ts';
+import { describeException } from '../../util/describe-exception.ts';
 import { RaftmqError } from '../common/error.ts';
 import type { ClientClock } from './clock.ts';
 
@@ -17,6 +18,7 @@ type Output = {
   readonly clock: ClientClock;
   readonly warn: (message: string) => void;
   readonly printError: (text: string) => void;
+  readonly raise: (error: Error, isNoticed: () => boolean) => void;
 };
 
 /** Warns when a task that retries in the background keeps failing, because no call reports that. */
@@ -29,7 +31,17 @@ export class StallReporter {
     this.#platform = platform;
   }
 
-  /** Reports a task that has stopped, or waits for an operator. Names in it must not control the terminal. */
+  /**
+   * Reports a task that has ended for good. That ends the process, which would otherwise run on
+   * without the task, unless the application has asked for the task's signal.
+   */
+  onEnded(subject: string, cause: unknown, isWatched: () => boolean): void {
+    const message = printable(`${subject} has stopped: ${describeException(cause).reason}`);
+    if (isWatched()) this.#platform.warn(message);
+    else this.#platform.raise(new Error(message, { cause }), isWatched);
+  }
+
+  /** Reports a task that waits for an operator. Names in it must not control the terminal. */
   warn(message: string): void {
     this.#platform.warn(printable(message));
   }

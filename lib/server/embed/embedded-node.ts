@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client } from '../../client/client.ts';
-import { finishJobsOf } from '../../client/common/closure.ts';
+import { finishJobsOf, JOBS_WAIT_MS } from '../../client/common/closure.ts';
 import { clientErrorReply, RaftmqError } from '../../client/common/error.ts';
 import { hasPolicy } from '../../client/common/error-policy.ts';
 import type { Revocations } from '../../client/common/revocations.ts';
@@ -22,20 +22,26 @@ export type EmbeddedNode = {
    * Rejects if the node stops first.
    */
   readonly ready: Promise<void>;
-  /** Resolves once the node has stopped or was removed. Rejects with the cause if it fails. */
+  /**
+   * Resolves once the node has stopped or was removed. Rejects with the cause if it fails. If the
+   * application does not use this promise, a failure or a removal by others ends the process.
+   */
   readonly closed: Promise<void>;
   /**
-   * Stops the node. It remains a member, and a leader first transfers leadership. With `shared`, this
-   * ends only the caller's use, and any other caller keeps the node running.
+   * Closes the workers of `client`, gives running jobs 5 s to finish, and stops the node. It remains a
+   * member, and a leader first transfers leadership. With `shared`, this ends only the caller's use,
+   * and any other caller keeps the node running.
    */
   stop(): Promise<void>;
   /**
-   * First closes the workers of `client`, and waits for their jobs and for those that are running on
-   * other replicas, which may need this node's vote. After `waitMs`, it aborts its own jobs as
-   * `Worker.close` does.
+   * Gives the jobs `waitMs` instead, and then aborts them as `Worker.close` does. The node also waits for
+   * the jobs that are running on other replicas, which may need its vote.
    */
   stop(options: { readonly waitMs?: number | undefined }): Promise<void>;
-  /** Removes the node from the cluster permanently, and stops it. */
+  /**
+   * Closes the workers of `client` as `stop` does, removes the node from the cluster permanently, and
+   * stops it.
+   */
   leave(): Promise<void>;
   /** Stops the node. */
   [Symbol.asyncDispose](): Promise<void>;
@@ -54,6 +60,8 @@ const LEADER_WAIT_MS = 3000;
 const REVOKE_ATTEMPT_MS = 1000;
 
 export type Hooks = {
+  /** False for a user's state machine. */
+  readonly hasQueues?: boolean;
   /** Called when the node begins to stop, or has stopped by itself. */
   readonly onStopping?: () => void;
   /** Awaited after the node has caught up, before it counts as ready. */
@@ -66,14 +74,15 @@ export type Hooks = {
 export function embedNode(
   options: EmbeddedOptions,
   { node, client, close, revocations }: NodeConnection,
-  { onStopping, afterSync, onStopped }: Hooks,
+  { hasQueues = true, onStopping, afterSync, onStopped }: Hooks,
 ): EmbeddedNode {
   const { id } = options;
+  let isReady = false;
   let isClosed = false;
   const onClosed = (reason: string): Promise<void> => {
     isClosed = true;
     onStopping?.();
-    return close(reason);
+    return close(reason, { waitMs: 0 });
   };
   const closed = node.closed.then(onStopped).then(
     () => onClosed(`node ${id} has left its cluster`),
@@ -85,7 +94,9 @@ export function embedNode(
   const ready = catchUp(client, options)
     .then(() => afterSync?.(client))
     .then(
-      () => {},
+      () => {
+        isReady = true;
+      },
       // If the node has failed, its error is the cause.
       (error: unknown) => closed.then(() => Promise.reject(error)),
     );
@@ -102,6 +113,7 @@ export function embedNode(
   };
   let removal: Promise<void> | null = null;
   const leave = async (): Promise<void> => {
+    await finishJobsOf(client, JOBS_WAIT_MS, 'own'); // A removed node cannot acknowledge them.
     // Concurrent calls share one removal. After a failure, the next call starts a new one.
     removal ??= removeSelf(id, node, client).catch((error: unknown) => {
       removal = null;
@@ -114,7 +126,7 @@ export function embedNode(
   };
   const stop = async (stopOptions?: StopOptions): Promise<void> => {
     const waitMs = resolveStopWait(stopOptions);
-    if (waitMs !== null) await finishJobsOf(client, waitMs);
+    await finishJobsOf(client, waitMs, hasQueues && isReady && waitMs > 0 ? 'all' : 'own');
     await shutDown(false);
   };
   return { id, client, ready, closed, stop, leave, [Symbol.asyncDispose]: stop };
@@ -123,9 +135,8 @@ export function embedNode(
 type StopOptions = { readonly waitMs?: unknown } | null;
 
 /** As a listener or a hook, `stop` gets arguments of any kind, so only `waitMs` is checked. */
-function resolveStopWait(options?: StopOptions): number | null {
-  const waitMs = options?.waitMs ?? null;
-  if (waitMs === null) return null;
+function resolveStopWait(options?: StopOptions): number {
+  const waitMs = options?.waitMs ?? JOBS_WAIT_MS;
   if (typeof waitMs === 'number' && !Number.isNaN(waitMs)) return Math.max(0, waitMs);
   const message = `waitMs must be a number, found ${describeValue(waitMs)}`;
   throw new RaftmqError('stop', clientErrorReply('BAD_REQUEST', message));

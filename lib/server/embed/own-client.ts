@@ -14,7 +14,7 @@ export type OwnClient = {
   readonly client: Client;
   readonly revocations: Revocations;
   /** Closes the client, and makes its errors say why. */
-  close(reason: string, options?: { readonly waitMs: number }): Promise<void>;
+  close(reason: string, options: { readonly waitMs: number }): Promise<void>;
 };
 
 export type NodeConnection = OwnClient & { readonly node: NodeControl };

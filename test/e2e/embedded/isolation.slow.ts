@@ -154,22 +154,6 @@ test('a crash and a lost directory arrive through closed, and the node can start
   t.is(process.exitCode, undefined);
 });
 
-test('a failure that the application ignores is logged, and changes only its exit code', async (t) => {
-  const application = runApplication(
-    t,
-    async ({ startNode }, options) => {
-      await (await startNode(options)).ready;
-      process.stdin.once('data', () => console.log('still running'));
-      console.log('ready');
-    },
-    { data: temporaryDirectory(t) },
-  );
-  await application.waitForStdout('ready');
-  for (const pid of listChildren(application.child.pid)) process.kill(pid, 'SIGKILL');
-  await application.waitForStderr(/error: fatal error: the process of node 1/);
-  t.like(await application.finish('\n'), { code: 1, stdout: 'ready\nstill running\n' });
-});
-
 test('a start waits for the previous process, says so, and can be cancelled', async (t) => {
   const { common, find } = await planCluster(t);
   const previous = runApplication(

@@ -11,7 +11,7 @@ async function planReplicas(t: ExecutionContext, size: number) {
   const { common, members } = await planCluster(t, size);
   const start = async (_: unknown, i: number) => {
     const node = await startNode({ ...common, settings: {}, id: i + 1, members, autoJoin: true });
-    t.teardown(() => node.stop());
+    t.teardown(() => node.stop({ waitMs: 0 }));
     await node.ready;
     return node;
   };
@@ -35,8 +35,8 @@ const readCounts = (node: EmbeddedNode) => node.client.queue('emails').info(PATI
 test.serial('replicas that stop together vote until the last job is acknowledged', async (t) => {
   const startAll = await planReplicas(t, 3);
   const nodes = await startAll();
-  await startJob(nodes[2], () => sleep(4000));
-  await Promise.all(nodes.map((node) => node.stop(FOREVER)));
+  await startJob(nodes[2], () => sleep(3000));
+  await Promise.all(nodes.map((node) => node.stop()));
 
   t.like(await readCounts((await startAll())[0]), { acknowledged: 1, running: 0 });
 });
@@ -73,13 +73,64 @@ test.serial('stop ends a stream of jobs, and waits for the one that it has yield
   t.like(await readCounts((await startAll())[0]), { acknowledged: 1, ready: 1 });
 });
 
-test.serial('a wrong waitMs stops nothing, and a stop without one ends the wait', async (t) => {
-  const [node] = await (await planReplicas(t, 1))();
-  await startJob(node, () => new Promise(() => {}));
-  await t.throwsAsync(node.stop({ waitMs: '10s' as never }), { message: /waitMs must be a num/ });
-  t.like(await readCounts(node), { running: 1 });
+test.serial(
+  'a wrong waitMs stops nothing, and the default deadline ends a longer wait',
+  async (t) => {
+    const [node] = await (await planReplicas(t, 1))();
+    await startJob(node, () => new Promise(() => {}));
+    await t.throwsAsync(node.stop({ waitMs: '10s' as never }), { message: /waitMs must be a num/ });
+    t.like(await readCounts(node), { running: 1 });
 
-  const listener: (signal: string) => Promise<void> = node.stop;
-  await Promise.all([node.stop(FOREVER), listener('SIGTERM')]);
-  await node.stop(FOREVER);
+    const listener: (signal: string) => Promise<void> = node.stop;
+    await Promise.all([node.stop(FOREVER), listener('SIGTERM')]);
+    await node.stop(FOREVER);
+  },
+);
+
+const ENDINGS: Readonly<Record<string, (node: EmbeddedNode) => Promise<unknown>>> = {
+  'stop()': (node) => node.stop(),
+  'two calls of stop()': (node) => Promise.all([node.stop(), sleep(50).then(() => node.stop())]),
+  'await using': (node) => node[Symbol.asyncDispose](),
+  'client.close()': (node) => node.client.close().then(() => node.stop()),
+};
+
+for (const [name, end] of Object.entries(ENDINGS)) {
+  test.serial(`${name} lets a job finish that uses the client, and starts no other`, async (t) => {
+    const startAll = await planReplicas(t, 1);
+    const [node] = await startAll();
+    await startJob(node, async (signal) => {
+      await sleep(1500, null, { signal });
+      await using _ = await node.client.lock('mailbox');
+      await node.client.queue('emails').publish('grace');
+    });
+    await end(node);
+
+    t.like(await readCounts((await startAll())[0]), { acknowledged: 1, ready: 1 });
+  });
+}
+
+const ENDLESS: Readonly<
+  Record<string, (node: EmbeddedNode, signal: AbortSignal) => Promise<unknown>>
+> = {
+  'waits for its signal': (_, signal) => once(signal, 'abort'),
+  'awaits stop() itself': (node) => node.stop(),
+};
+
+for (const [name, run] of Object.entries(ENDLESS)) {
+  test.serial(`stop() returns the job of a handler that ${name}`, async (t) => {
+    const startAll = await planReplicas(t, 1);
+    const [node] = await startAll();
+    await startJob(node, (signal) => run(node, signal));
+    await node.stop();
+
+    t.like(await readCounts((await startAll())[0]), { ready: 1, running: 0 });
+  });
+}
+
+test.serial('leave() lets a job finish before the node is removed', async (t) => {
+  const [first, , third] = await (await planReplicas(t, 3))();
+  await startJob(third, (signal) => sleep(1500, null, { signal }));
+  await third.leave();
+
+  t.like(await readCounts(first), { acknowledged: 1, running: 0 });
 });

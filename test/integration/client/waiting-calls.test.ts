@@ -232,7 +232,7 @@ async function prepareRun(t: ExecutionContext, call: Call) {
   const { client, link } = connectThroughLink(
     t,
     { endpoints },
-    { clock, warn() {}, printError() {} },
+    { clock, warn() {}, printError() {}, raise() {} },
   );
   const name = `name${++nameCount}`;
   await client.put(`session/${name}`, 0);

@@ -16,7 +16,7 @@ test.serial("startNode's client publishes and works, and stopping returns its jo
     queue.work(({ attempt }) => new Promise(() => attempts.push(attempt)), { ttlMs: 600_000 });
     await queue.publish('job', { once: 'only' });
     await eventually(() => attempts.length === run);
-    await node.stop();
+    await node.stop({ waitMs: 0 });
   }
   t.deepEqual(attempts, [1, 1]);
 });

@@ -50,8 +50,9 @@ test.serial('the role read may inspect a queue, but not change it or take jobs',
   await t.throwsAsync(collect(queue.jobs()), { code: 'UNAUTHORIZED' });
   const warned = once(process, 'warning');
   const worker = queue.work(() => t.fail());
+  const { signal } = worker; // Otherwise the error would end the process.
   t.regex((await warned)[0].message, /worker of the queue q has stopped/);
-  t.is(worker.signal.reason.code, 'UNAUTHORIZED');
+  t.is(signal.reason.code, 'UNAUTHORIZED');
   await worker.close();
   t.like(await takeAll(writer, 'q'), [{ value: 'job', attempt: 1 }]);
 });

@@ -27,7 +27,7 @@ const HOUR_MS = 3_600_000;
 
 const SHUTDOWNS: Record<string, (worker: Worker, owner: Client) => Promise<void>> = {
   'closing a worker': (worker) => worker.close({ waitMs: 0 }),
-  'closing a client': (_, owner) => owner.close(),
+  'closing a client': (_, owner) => owner.close({ waitMs: 0 }),
 };
 
 const INTERRUPTED: readonly ((job: Job) => unknown)[] = [
@@ -103,6 +103,25 @@ for (const [name, shutDown] of Object.entries(SHUTDOWNS)) {
     t.like(await collect(queue.list({ state: 'delayed' })), [{ attempts: 0 }, { attempts: 1 }]);
   });
 }
+
+test('closing a client lets a running job finish, and releases its locks only then', async (t) => {
+  const [owner, queue, gate] = [cluster.client(), client.queue('finishing'), createGate()];
+  const lock = await owner.lock('finishing');
+  await Promise.all([1, 2].map((value) => queue.publish(value)));
+  let isStarted = false;
+  const worker = owner.queue(queue.name).work(async ({ signal }) => {
+    isStarted = true;
+    await gate.opened;
+    await owner.put('finishing', [signal.aborted, lock.signal.aborted]);
+  });
+  await eventually(() => isStarted);
+  const closed = owner.close();
+  t.true(worker.signal.aborted);
+  gate.open();
+  await closed;
+  t.deepEqual((await client.get('finishing')).value, [false, false]);
+  t.like(await queue.info(), { acknowledged: 1, ready: 1 });
+});
 
 test('a job with one attempt survives a shutdown while its take is in flight', async (t) => {
   const queue = client.queue('in-flight');

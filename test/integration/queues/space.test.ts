@@ -88,7 +88,7 @@ test.serial('closing a client returns a job that lacks space with its attempt', 
     for await (const job of other.queue('q').jobs()) await job.ack(GROWING);
   };
   await t.throwsAsync(consume(), { code: 'NO_SPACE' });
-  await other.close();
+  await other.close({ waitMs: 0 });
   t.like(await untilCounts(queue, { running: 0 }), { ready: 1, dead: 0 });
   t.like(await queue.get(firstId), { attempts: 0 });
 });

@@ -226,14 +226,14 @@ test('a handler that closes its worker returns the other jobs of its take unused
   ]);
 });
 
-test('closing the client aborts a running job, which returns at once', async (t) => {
+test('closing the client with waitMs 0 aborts a running job, which returns at once', async (t) => {
   // The deadlines of `close` never pass, so it waits for the job to return however busy the host is.
   const owner = cluster.client({}, shortTimerClock(500));
   const queue = await fill('client-close', 1, owner);
   const started: Job[] = [];
   const worker = queue.work((job) => started.push(job) && once(job.signal, 'abort'));
   await eventually(() => started.length > 0);
-  await owner.close();
+  await owner.close({ waitMs: 0 });
   await worker.close();
   t.is(started[0]?.signal.reason.code, 'CLOSED');
   t.deepEqual(await takeAttempts('client-close'), [[0, 1]]);

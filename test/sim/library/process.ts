@@ -122,6 +122,7 @@ export class LibraryProcess implements SocketOwner {
         this.warnings.push(message);
         sim.trace('onClient', host.id, 1, () => `warns: ${message}`);
       },
+      raise: ({ message }) => void this.warnings.push(message),
       printError: (text) => sim.trace('onClient', host.id, 1, () => `prints: ${text}`),
       onError: (reason) => sim.fail(reason),
     };

@@ -12,7 +12,12 @@ import { manualClock } from '../../support/manual-clock.ts';
 test('many calls of idle share their reads, and warn once when the queue is stuck', async (t) => {
   const [clock, warnings] = [manualClock(), [] as string[]];
   const warn = (message: string) => warnings.push(message);
-  const stalls = new StallReporter({ clock, warn, printError: warn });
+  const stalls = new StallReporter({
+    clock,
+    warn,
+    printError: warn,
+    raise: ({ message }) => warn(message),
+  });
   const environment = { clock, stalls, client: { request() {} } } as unknown as FeatureEnvironment;
   let [ready, readCount] = [30, 0];
   const call = async () => {

@@ -106,7 +106,12 @@ export class MemoryCluster {
     };
     const { clock } = this;
     const warn = (message: string) => this.warnings.push(message);
-    const stalls = new StallReporter({ clock, warn, printError: warn });
+    const stalls = new StallReporter({
+      clock,
+      warn,
+      printError: warn,
+      raise: ({ message }) => warn(message),
+    });
     const contenders = new Contenders({ client, clock, stalls });
     return {
       locks: (name = 'a') => new WaitQueue(contenders, 'locks', name),

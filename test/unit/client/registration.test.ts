@@ -90,7 +90,7 @@ test('closing a client deletes the keys of its leases and registrations', async 
   t.false(leases.isBusy);
 });
 
-test('a registration warns when a permanent error ends it', async (t) => {
+test('a registration reports the permanent error that ends it', async (t) => {
   const { cluster, registration } = await start();
   cluster.execute = (op) => {
     throw clientError(op, 'OTHER_HISTORY', 'the cluster was restored');

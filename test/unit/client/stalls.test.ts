@@ -8,7 +8,12 @@ test('a thousand failing tasks share one warning per minute, and a brief failure
   const clock = manualClock();
   const warnings: string[] = [];
   const warn = (message: string) => warnings.push(message);
-  const reporter = new StallReporter({ clock, warn, printError: warn });
+  const reporter = new StallReporter({
+    clock,
+    warn,
+    printError: warn,
+    raise: ({ message }) => warn(message),
+  });
   const stalls = Array.from({ length: 1000 }, (_, i) => reporter.track('work', `worker ${i}`));
   const failFor = (seconds: number) => {
     for (let i = 0; i < seconds; i += 1) {

@@ -19,6 +19,7 @@ function createReporter(onError: ErrorHandler | null, queue = 'q') {
     clock,
     warn: (text) => printed.push(text),
     printError: (text) => printed.push(text),
+    raise: ({ message }) => printed.push(message),
   });
   const environment = { clock, stalls } as unknown as FeatureEnvironment;
   return { clock, printed, reporter: new ErrorReporter(environment, queue, onError) };
@@ -45,7 +46,7 @@ test('a worker escapes the invisible characters of a name in all that it prints'
   const { clock, printed, reporter } = createReporter(null, 'a\u202e\u2028');
   for (let i = 0; i < 11; i += 1) reporter.onAttemptFailed('bad', { ...JOB });
   reporter.onSuspect(JOB, 2);
-  reporter.onStopped('denied');
+  reporter.onStopped('denied', () => false);
   const stall = reporter.track('work', 'the worker of a\u202e\u2028');
   for (const _ of [1, 2]) {
     stall.onFailure(clientError('queue.take', 'TIMEOUT', 'no reply'));

@@ -16,7 +16,7 @@ import { KeepAliveLease } from './keep-alive-lease.ts';
 import { type RegisterOptions, Registration } from './registration.ts';
 import { DEFAULT_TTL_MS } from './wait-options.ts';
 
-type Held = { readonly signal: AbortSignal; close(): Promise<void> };
+type Held = { close(): Promise<void> };
 
 /** Tracks the leases and registrations of one client, so that closing the client deletes their keys. */
 export class HeldLeases {
@@ -39,7 +39,7 @@ export class HeldLeases {
     const lease = await KeepAliveLease.open(client, ttlMs, options, clock);
     if (this.#isClosed) void lease.close();
     this.#checkOpen('lease.grant');
-    this.#track(lease);
+    this.#track(lease, lease.signal);
     return lease;
   }
 
@@ -52,7 +52,7 @@ export class HeldLeases {
     const deadline = new Deadline(this.#context.clock, 'register', options);
     this.#checkOpen('register');
     const registration = new Registration(this.#context, spec);
-    this.#track(registration);
+    this.#track(registration, registration.ended);
     await registration.start(deadline);
     return registration;
   }
@@ -71,8 +71,7 @@ export class HeldLeases {
   }
 
   /** Keeps `held` until it has ended and its lease was revoked. */
-  #track(held: Held): void {
-    const { signal } = held;
+  #track(held: Held, signal: AbortSignal): void {
     const forget = async (): Promise<void> => {
       await null; // The call that aborted the signal returns first.
       if (signal.reason?.code !== 'LEASE_EXPIRED') await held.close();

@@ -35,6 +35,7 @@ export class Registration {
   /** The leases that the key may be attached to. Only the last one is renewed. */
   #leases: KeepAliveLease[] = [];
   #closed: Promise<void> | null = null;
+  #isWatched = false;
 
   /** @internal */
   constructor(context: FeatureEnvironment, spec: RegistrationSpec) {
@@ -44,9 +45,19 @@ export class Registration {
 
   /**
    * Aborts when the key is no longer maintained: after `close`, or after an error that retrying cannot
-   * overcome, such as `OTHER_HISTORY`. The signal's `reason` gives the cause.
+   * overcome, such as `OTHER_HISTORY`. The signal's `reason` gives the cause. Such an error ends the
+   * process, unless the application uses this signal.
    */
   get signal(): AbortSignal {
+    this.#isWatched = true;
+    return this.#ended.signal;
+  }
+
+  /**
+   * The same signal, for the library.
+   * @internal
+   */
+  get ended(): AbortSignal {
     return this.#ended.signal;
   }
 
@@ -127,17 +138,17 @@ export class Registration {
 
   async #grant(options: RequestOptions): Promise<KeepAliveLease> {
     const { client, clock } = this.#context;
-    this.signal.throwIfAborted();
+    this.ended.throwIfAborted();
     const lease = await KeepAliveLease.open(client, this.#spec.ttlMs, options, clock);
-    if (this.signal.aborted) void this.#revoke(lease);
-    this.signal.throwIfAborted();
+    if (this.ended.aborted) void this.#revoke(lease);
+    this.ended.throwIfAborted();
     this.#leases.push(lease);
     return lease;
   }
 
   async #maintain(writtenRev: number): Promise<void> {
     const { clock, stalls } = this.#context;
-    const { signal } = this;
+    const { signal } = this.#ended;
     const subject = `the registration of the key ${this.#spec.key}`;
     const stall = stalls.track('register', subject);
     const options = { stall, signal, retries: canPass, delayMs: repairDelayMs };
@@ -156,9 +167,7 @@ export class Registration {
       });
     } catch (reason) {
       if (signal.aborted) return;
-      // Few applications watch the signal, and the others would run on without their key.
-      if (reason instanceof Error && !hasCode(reason, 'CLOSED'))
-        stalls.warn(`${subject} has stopped: ${reason.message}`);
+      if (!hasCode(reason, 'CLOSED')) stalls.onEnded(subject, reason, () => this.#isWatched);
       await this.#end(reason);
     }
   }
@@ -182,7 +191,7 @@ export class Registration {
         | MissingKeyResult;
       if (stored.lease !== undefined) return stored.at;
     }
-    return await this.#write(() => ({ signal: this.signal }));
+    return await this.#write(() => ({ signal: this.ended }));
   }
 }
 

@@ -69,6 +69,7 @@ export class Consumer {
   #opening: Promise<WorkerLease> | null = null;
   /** Resolves when the last suspension has ended. */
   #resumed: Promise<void> | null = null;
+  #isAborted = false;
 
   constructor(environment: FeatureEnvironment, spec: ConsumerSpec, listener: ConsumerListener) {
     this.#environment = environment;
@@ -95,6 +96,13 @@ export class Consumer {
   /** Aborts when the consumer takes no more jobs. Its reason has the code `CLOSED` unless it failed. */
   get signal(): AbortSignal {
     return this.#stopped.signal;
+  }
+
+  /** Whether a job has started, and can still finish: its handler or its settlement has not ended. */
+  get isBusy(): boolean {
+    if (this.#isAborted) return false;
+    const isActive = ({ jobs }: WorkerLease): boolean => jobs.values().some((job) => job.isActive);
+    return this.#occupied.size > 0 || this.#leases.values().some(isActive);
   }
 
   get flagsWrites(): boolean {
@@ -134,6 +142,7 @@ export class Consumer {
   async abort(
     reason: unknown = withoutStack(clientError('queue.take', 'CLOSED', 'the client was closed')),
   ): Promise<void> {
+    this.#isAborted = true;
     this.interrupt(reason);
     await waitAtMost(this.#environment.clock, CLEANUP_MS, this.ended);
     for (const lease of this.#leases) lease.revoke();

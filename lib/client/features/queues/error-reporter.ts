@@ -68,10 +68,9 @@ export class ErrorReporter {
   }
 
   /** Reports the error that has ended the worker. */
-  onStopped(reason: unknown): void {
+  onStopped(reason: unknown, isWatched: () => boolean): void {
     if (this.#onError) return this.#call(reason);
-    const message = describeReason(withoutFrames(reason));
-    this.#environment.stalls.warn(`the worker of the queue ${this.#queue} has stopped: ${message}`);
+    this.#environment.stalls.onEnded(`the worker of the queue ${this.#queue}`, reason, isWatched);
   }
 
   /** Follows a task of the worker that retries in the background. See `StallReporter.track`. */

@@ -1,5 +1,6 @@
-/** The first step of `node.stop({ waitMs })` (docs/embedded-nodes.md#stopping). */
+/** The first step of `node.stop` and `client.close` (docs/embedded-nodes.md#stopping). */
 import { onAbort } from '../../common/abort.ts';
+import type { JobScope } from '../../common/closure.ts';
 import { RaftmqError } from '../../common/error.ts';
 import type { MembersResult } from '../../common/operations.ts';
 import type { RequestOptions } from '../../common/request.ts';
@@ -18,19 +19,21 @@ type Run = { readonly queue: Queue; readonly id: number; readonly startedAt: num
 type ReadOptions = RequestOptions & { readonly signal: AbortSignal };
 
 /**
- * Closes the workers of a client, and waits for the jobs that are running on other replicas, whose
- * acknowledgements may need this node's vote. It ends early if the client closes.
+ * Closes the workers of a client, and waits for their jobs. With `all`, it also waits for those on other
+ * replicas, whose acknowledgements may need this node's vote. It ends early if the client closes.
  */
-export async function finishJobs(queues: Queues, waitMs: number): Promise<void> {
+export async function finishJobs(queues: Queues, waitMs: number, scope: JobScope): Promise<void> {
   if (queues.closed.aborted) return;
   const ended = new AbortController();
   const stopListening = onAbort(queues.closed, () => ended.abort());
   // The jobs that other replicas abort at the same deadline need a majority to return to their queues.
   const limitMs = Math.min(waitMs + ABORT_WAIT_MS, TIMER_MS_MAX);
   const options = { timeoutMs: READ_TIMEOUT_MS, signal: ended.signal };
-  const others = waitForRuns(queues, options).catch((error: unknown) => {
-    if (!(error instanceof RaftmqError)) throw error;
-  });
+  const others =
+    scope === 'all' &&
+    waitForRuns(queues, options).catch((error: unknown) => {
+      if (!(error instanceof RaftmqError)) throw error;
+    });
   try {
     await Promise.race([
       Promise.all([queues.closeConsumers(waitMs), others]),
@@ -46,9 +49,11 @@ export async function finishJobs(queues: Queues, waitMs: number): Promise<void> 
 async function waitForRuns(queues: Queues, options: ReadOptions): Promise<void> {
   const { clock } = queues.environment;
   const { members } = (await queues.call('members', {}, options)) as MembersResult;
-  if (members.length === 1 || (await listQueues(queues, options)).length === 0) return;
+  // The last replica has no majority, and must not wait for one unless a job is running.
+  const local = { ...options, read: 'stale' } as const;
+  if (members.length === 1 || (await listQueues(queues, local)).length === 0) return;
   await sleep(clock, SIGNAL_SPREAD_MS, options.signal);
-  for (const { queue, id, startedAt } of await listRuns(queues, options)) {
+  for (const { queue, id, startedAt } of await listRuns(queues, local)) {
     for (;;) {
       const job = await queue.get(id, options);
       if (job?.state !== 'running' || job.startedAt !== startedAt) break;

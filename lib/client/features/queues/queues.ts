@@ -129,11 +129,21 @@ export class Queues implements SkipListener {
     void consumer.ended.then(() => this.#consumers.delete(consumer));
   }
 
-  /** Closes all workers and job streams, and aborts the jobs that are still running after `waitMs`. */
+  /** Makes all workers and job streams take no more jobs, and returns whether any job is still running. */
+  stopConsumers(): boolean {
+    for (const consumer of this.#consumers.keys()) consumer.stop();
+    return [...this.#consumers.keys()].some((consumer) => consumer.isBusy);
+  }
+
+  /**
+   * Closes all workers and job streams, and aborts the jobs that are still running after `waitMs`. It does
+   * not wait for an idle one, whose revocation could take all that time if the cluster is down.
+   */
   async closeConsumers(waitMs: number): Promise<void> {
+    this.stopConsumers();
     const closing = [...this.#consumers].map(async ([consumer, worker]) => {
+      if (!consumer.isBusy) return;
       if (worker) return await worker.close({ waitMs });
-      consumer.stop();
       await waitAtMost(this.environment.clock, Math.min(waitMs, TIMER_MS_MAX), consumer.ended);
       await consumer.abort();
     });

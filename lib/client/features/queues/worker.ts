@@ -40,6 +40,7 @@ export class Worker {
   #onIdle = (): void => {};
   #closed: Promise<void> | null = null;
   #isClosed = false;
+  #isWatched = false;
   #onClosed = (): void => {};
 
   /** @internal */
@@ -49,17 +50,20 @@ export class Worker {
     this.consumer = new Consumer(environment, spec, {
       onDelivery: (delivery) => void this.#processJob(delivery),
     });
-    onAbort(this.signal, () => {
-      const { reason } = this.signal;
-      if (!hasCode(reason, 'CLOSED')) this.consumer.reporter.onStopped(reason);
+    const { signal, reporter } = this.consumer;
+    onAbort(signal, () => {
+      if (!hasCode(signal.reason, 'CLOSED'))
+        reporter.onStopped(signal.reason, () => this.#isWatched);
     });
   }
 
   /**
    * Aborts when the worker takes no more jobs: after `close`, or after an error that retrying cannot
-   * overcome, such as `UNAUTHORIZED`. The signal's `reason` gives the cause.
+   * overcome, such as `UNAUTHORIZED`. The signal's `reason` gives the cause. Such an error ends the
+   * process, unless the worker has `onError` or the application uses this signal.
    */
   get signal(): AbortSignal {
+    this.#isWatched = true;
     return this.consumer.signal;
   }
 

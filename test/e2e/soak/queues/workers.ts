@@ -125,7 +125,7 @@ export class Workers {
     const client = connect({ endpoints: addresses.map((address) => address.client) });
     this.#work(client, TEMPORARY, () => new Promise(() => {}));
     await sleep(LIFETIME_MS);
-    await client.close();
+    await client.close({ waitMs: 0 });
     this.#soak.jobCounts.closedClients += 1;
   }
 

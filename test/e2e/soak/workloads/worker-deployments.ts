@@ -37,7 +37,7 @@ function startInstance({ kv, report }: Soak, name: string, number: number): Inst
   const stop = async (): Promise<void> => {
     // Some applications close only their client.
     if (number % 2 === 0) await worker.close({ waitMs: 5 * CLEANUP_MS });
-    await client.close();
+    await client.close({ waitMs: 0 });
   };
   return { hasJob: () => hasJob, stop };
 }

@@ -72,7 +72,7 @@ const TURN_OBSTACLES: Readonly<Record<string, Obstacle>> = {
       await setup.queue.publish(1, GROUP);
       return holder;
     },
-    (_, holder) => holder.close(),
+    (_, holder) => holder.close({ waitMs: 0 }),
   ),
   'a retry in a limited group': endedBy(blockGroup(LIMITED), (_, { job }) => job.retry()),
   'a snooze in a limited group': endedBy(blockGroup(LIMITED), (_, { job }) => job.snooze(HOUR_MS)),

@@ -176,7 +176,7 @@ const TAKE_OBSTACLES: Readonly<Record<string, Obstacle>> = {
     async (setup) => (await holdJob(setup)).job.fail('it failed'),
     ({ queue }) => queue.retryDead(),
   ),
-  'the shutdown of a worker': endedBy(runUntilAborted, (_, holder) => holder.close()),
+  'the shutdown of a worker': endedBy(runUntilAborted, (_, holder) => holder.close({ waitMs: 0 })),
   'the death of a worker': endedByDeath((setup, ttlMs) => holdJob(setup, {}, ttlMs)),
   'a resume': endedBy(
     ({ queue }) => queue.pause().then(() => queue.publish(1)),

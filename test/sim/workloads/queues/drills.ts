@@ -42,7 +42,9 @@ async function deployRepeatedly(context: QueueContext): Promise<void> {
     const worker = client.queue('deployed').work(handler, { concurrency: 3, prefetch, ttlMs });
     await operator.waitUntil(() => started.size === 2);
     if (generation === DEPLOYMENTS) await operator.insist(() => queue.idle());
-    await (process.prng.happens(0.7) ? worker.close({ waitMs: ttlMs / 8 }) : client.close());
+    await (process.prng.happens(0.7)
+      ? worker.close({ waitMs: ttlMs / 8 })
+      : client.close({ waitMs: 0 }));
     process.kill();
   }
   await checkDeadLetters(operator, queue, (value) => value === 'single');

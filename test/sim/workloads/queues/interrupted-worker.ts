@@ -61,7 +61,7 @@ export class InterruptedWorker {
     while (this.#context.isDraining);
     const ending = prng.pick(['worker', 'client', 'crash']);
     if (ending === 'worker') await worker.close({ waitMs: prng.pick([0, ttlMs / 8]) });
-    if (ending === 'client') await this.#client.close();
+    if (ending === 'client') await this.#client.close({ waitMs: 0 });
     this.#exit();
   }
 

@@ -76,7 +76,7 @@ test.serial(
     t.deepEqual(await listData('status=failed&page=2&jobsPerPage=2'), [117, 116]);
     t.like(await list('status=completed'), {
       counts: { completed: 130, failed: 120, waiting: 0 },
-      jobs: [{ data: 249, returnValue: '1152921504606846976', isFailed: false }],
+      jobs: [{ data: 249, returnValue: { $uint64: '1152921504606846976' }, isFailed: false }],
     });
     t.deepEqual(await listData('status=latest&jobsPerPage=1'), [249, 119]);
     t.deepEqual(await listData('status=prioritized'), []);

@@ -20,7 +20,12 @@ import {
   Tokenizer,
   type Word,
 } from './tokenizer.ts';
-import { convertTypedFields, parseTypedExpectation, parseTypedValue } from './typed-input.ts';
+import {
+  convertTypedFields,
+  parseTypedExpectation,
+  parseTypedValue,
+  requireUntyped,
+} from './typed-input.ts';
 
 export type ParsedLine =
   | Request
@@ -109,7 +114,7 @@ const READERS = {
   value: (words, _, isTyped) =>
     withWord(words.rest(), (word) => {
       if (words instanceof Tokenizer) rejectOptionOrComment(word);
-      return isTyped ? parseTypedValue(word) : parseValue(word.text);
+      return isTyped ? parseTypedValue(word) : requireUntyped(parseValue(word.text));
     }),
 } as const satisfies Readonly<Partial<Record<keyof ArgumentValues | 'ttl', Reader>>>;
 

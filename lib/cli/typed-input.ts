@@ -3,6 +3,7 @@ import { buffer } from 'node:stream/consumers';
 import { isObject } from '../protocol/msgpack/decode.ts';
 import { Raw } from '../protocol/msgpack/raw.ts';
 import { fromTypedJson } from '../protocol/typed-json/parse.ts';
+import { findStandIn } from '../protocol/typed-json/stand-ins.ts';
 import { throwConfigError } from '../util/config-errors.ts';
 import { decodeText } from '../util/decode.ts';
 import { readJson } from '../util/json.ts';
@@ -16,6 +17,12 @@ export function parseTypedValue({ text, quote }: Word, name = 'VALUE'): Raw {
   return throwConfigError(
     `with --typed, ${name} must be JSON (a string needs double quotes): ${json.problem}`,
   );
+}
+
+/** Returns a plain VALUE, unless a part of it is what `get` prints for a type that JSON lacks. */
+export function requireUntyped(value: unknown): unknown {
+  const standIn = findStandIn(value, 'VALUE');
+  return standIn === null ? value : throwConfigError(`${standIn}; read and write it with --typed`);
 }
 
 /**

@@ -14,7 +14,7 @@ import { type CliRequest, submitRequest } from '../request-runner.ts';
 import { flagArguments, type RequestOptions } from '../syntax/requests.ts';
 import type { ParsedArgs } from '../syntax/types.ts';
 import { paintFor, warn } from '../terminal.ts';
-import { loadTypedArguments } from '../typed-input.ts';
+import { loadTypedArguments, requireUntyped } from '../typed-input.ts';
 
 type Args = ParsedArgs<{ readonly options: RequestOptions }>;
 
@@ -99,7 +99,8 @@ async function readRequest(
   const word = positionals.at(-1) as string;
   checkBytesOption(options, word);
   const request = parseWords(command, options.text ? positionals.with(-1, '-') : positionals);
-  return { ...request, args: { ...request.args, value: await readValueArgument(word, options) } };
+  const value = requireUntyped(await readValueArgument(word, options));
+  return { ...request, args: { ...request.args, value } };
 }
 
 async function parseArguments(

@@ -19,14 +19,13 @@ export function findStandIn(json: unknown, path: string): string | null {
 }
 
 function find(json: unknown): string | null {
-  if (typeof json !== 'object' || json === null) return null;
-  if (!isObject(json)) {
-    for (const [i, item] of (json as unknown[]).entries()) {
+  if (Array.isArray(json)) {
+    for (const [i, item] of json.entries()) {
       const found = find(item);
       if (found !== null) return `[${i}]${found}`;
     }
-    return null;
   }
+  if (!isObject(json)) return null;
   const names = Object.keys(json);
   const type = names.length === 1 ? STAND_INS.get(names[0]) : undefined;
   if (type !== undefined && isTag(json))

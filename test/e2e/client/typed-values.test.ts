@@ -85,9 +85,11 @@ test.serial('--typed applies to lists, transactions, client, shell and watch', a
   t.is((await watch.finish()).code, 0);
 });
 
-test.serial('tags have no meaning without --typed', async (t) => {
-  await plain('put', 'plain', '{"$bytes":""}').finish();
-  t.is(await storedHex('plain'), VALUES['a map that looks like a tag']);
+test.serial('without --typed, put rejects the tags that get prints, and no others', async (t) => {
+  t.like(await plain('put', 'plain', '{"$bytes":""}').finish(), { code: 2 });
+  t.is(await storedHex('plain'), '');
+  await plain('put', 'plain', '{"$int8":5}').finish();
+  t.is(await storedHex('plain'), '81a524696e743805');
   await store('plain', 'd6ff00000005');
   t.regex(
     (await plain('get', 'plain', '--json').finish()).stdout,

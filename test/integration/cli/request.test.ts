@@ -26,6 +26,8 @@ const CASES: readonly CommandCase[] = [
   ['put photo -', BYTES, 2, '', /or use --bytes to store the raw bytes/],
   ['put photo - --bytes', BYTES, 0, /^ok/],
   ['get photo', '', 0, '{"$bytes":"/wAK"}\n'],
+  ['put copy -', '{"$bytes":"/wAK"}\n', 2, '', /VALUE stands for binary data.*--typed/],
+  ['put copy [{"$map":[[1,2]]}]', '', 2, '', /VALUE\[0\] stands for a Map.*--typed/],
   ['get photo --bytes', '', 0, String(BYTES)],
   ['get greeting --bytes', '', 0, 'hello there'],
   ['put photo 1 --bytes', '', 2, '', /--bytes requires -/],

@@ -173,3 +173,10 @@ test.serial('a second Ctrl-C makes start kill a hanging node and exit with 1', a
   t.regex(stdout, /^raftmq │ forcing an exit \(second SIGINT\)$/m);
   t.false(signal(0));
 });
+
+test.serial('start exits with 1 if its last node is killed with SIGKILL', async (t) => {
+  const { pidOf, waitForStdout, finish } = await start(t, 1);
+  await waitForStdout(/the cluster is ready/);
+  process.kill(pidOf(1), 'SIGKILL');
+  t.is((await finish()).code, 1);
+});

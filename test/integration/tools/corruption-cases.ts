@@ -378,7 +378,7 @@ export const CORRUPTION_CASES: Readonly<Record<string, CorruptionCase>> = {
     findings: [
       ['warning', 'snapshots', 'its content is damaged'],
       ['note', 'database', 'there is no database'],
-      ['refuses', 'database', 'The entries in between are missing from this disk', 'CORRUPT'],
+      ['refuses', 'database', 'cannot rebuild the database: the log starts after entry', 'CORRUPT'],
     ],
   },
   'a snapshot with corrupt metadata': {

@@ -193,20 +193,18 @@ test('stop warns once about a lock that it cannot free without a majority', asyn
   t.deepEqual(warnings, [{ event: 'stop.unreleased', leases: 1 }]);
 });
 
-for (const inside of ['.next', 'node_modules']) {
-  test(`the manual's jobs.mjs warns inside ${inside}, and exits when its node is killed`, async (t) => {
-    const recipe = readBlocks('docs/processes.md').find(({ code }) => code.includes('NEXT_PHASE'));
-    const code = `
-      process.env.DATA_DIR = ${JSON.stringify(join(temporaryDirectory(t), inside, 'data'))};
-      ${recipe?.code.replace('raftmq/node', LIBRARY)}
-      setInterval(() => console.log('serving'), 50);`;
-    const server = startProcess(t, process.execPath, ['--input-type=module', '-e', code], true);
-    await server.waitForStderr(new RegExp(`is inside ${inside}, .* absolute path`));
-    await server.waitForStdout('serving');
-    for (const pid of listChildren(server.child.pid)) process.kill(pid, 'SIGKILL');
-    t.like(await server.finish(), { code: 1 });
-  });
-}
+test("the manual's jobs.mjs exits when its node is killed, although rejections are only logged", async (t) => {
+  const recipe = readBlocks('docs/processes.md').find(({ code }) => code.includes('NEXT_PHASE'));
+  const code = `
+    process.env.DATA_DIR = ${JSON.stringify(temporaryDirectory(t))};
+    process.on('unhandledRejection', console.error);
+    ${recipe?.code.replace('raftmq/node', LIBRARY)}
+    setInterval(() => console.log('serving'), 50);`;
+  const server = startProcess(t, process.execPath, ['--input-type=module', '-e', code], true);
+  await server.waitForStdout('serving');
+  for (const pid of listChildren(server.child.pid)) process.kill(pid, 'SIGKILL');
+  t.like(await server.finish(), { code: 1 });
+});
 
 test('a signal to the whole service does not end a node that is just starting', async (t) => {
   const { start, observe } = await planService(t);

@@ -20,7 +20,7 @@ export type Extension = {
 
 /**
  * Makes the next attempt of a parked request wait only for the rest of its time. A node starts each
- * wait anew, so after a failover its reply would otherwise come after the deadline.
+ * wait from zero, so after a failover its reply would otherwise come after the deadline.
  */
 export function shortenWait(pending: ClientRequest, nowMs: number): void {
   const { waitMs, timeoutMs } = pending.spec;

@@ -32,7 +32,7 @@ export class StallReporter {
   }
 
   /**
-   * Reports a task that has ended for good. That ends the process, which would otherwise run on
+   * Reports a task that has ended permanently. That ends the process, which would otherwise run on
    * without the task, unless the application has asked for the task's signal.
    */
   onEnded(subject: string, cause: unknown, isWatched: () => boolean): void {

@@ -193,7 +193,7 @@ export class SnapshotSender {
     const isWindowFull = offset + length - this.#progress.done > this.#window.bytes;
     const isBusy = this.#isReading || this.#isRefreshing;
     if (isBusy || this.#isStopped || length <= 0 || isWindowFull) return;
-    // A copy of a wrong state would side with it, and the two could outvote the right one. The probes go on.
+    // A copy of a wrong state would side with it, and the two could outvote the right one. The probes continue.
     if (this.#context.stateMachine.digests?.isDisputed) return;
     this.#isReading = true;
     store

@@ -123,7 +123,7 @@ for (const [habit, code] of [
   ['onError', 0],
   ['signal', 0],
 ] as const) {
-  test(`a worker that stops for good and has ${habit} leads to exit code ${code}`, async (t) => {
+  test(`a worker that stops permanently and has ${habit} leads to exit code ${code}`, async (t) => {
     const data = temporaryDirectory(t);
     await using node = await startNode({ data });
     await node.ready;

@@ -122,7 +122,7 @@ test.serial(
   'a result or a progress report is kept or names its path, and no job runs twice',
   async (t) => {
     const client = await connect(t);
-    const [queue, forgetful] = [client.queue('kept'), client.queue<number>('forgetful')];
+    const [queue, unkept] = [client.queue('kept'), client.queue<number>('unkept')];
     await queue.configure({ keepCompleted: {} });
     const errors: unknown[] = [];
     const jobs = queue.jobs({ onError: (error) => errors.push(error) })[Symbol.asyncIterator]();
@@ -147,9 +147,9 @@ test.serial(
 
     const runs: number[] = [];
     const handler = ({ value }: { value: number }) => runs.push(value) && [SAMPLES[value]?.value];
-    forgetful.work(handler, { onError: (error) => t.fail(String(error)) });
-    await Promise.all(SAMPLES.map((_, i) => forgetful.publish(i)));
-    await forgetful.idle();
+    unkept.work(handler, { onError: (error) => t.fail(String(error)) });
+    await Promise.all(SAMPLES.map((_, i) => unkept.publish(i)));
+    await unkept.idle();
     t.deepEqual(runs, [...SAMPLES.keys()]);
   },
 );

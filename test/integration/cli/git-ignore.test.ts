@@ -103,9 +103,9 @@ withGit(
   "a node hides its own directory, also an existing or moved one, and not the user's files",
   async (t) => {
     const { top, path, staged } = createProject(t, { 'index.js': '' });
+    await runNodeOnce(top);
     await runNodeOnce(path('.raftmq'));
     writeFileSync(path('.raftmq/notes'), '');
-    await runNodeOnce(top);
     rmSync(path('1/.gitignore'));
     await runNodeOnce(top);
     t.notRegex((await raftmq('doctor', path('1'))).stdout, /gitignore/);

@@ -117,7 +117,8 @@ const expectation: Generate = (draft) =>
 /** Returns the ID of a job in the claim of the request, or else of a recent or a foremost job in its queue. */
 const jobId: Generate = ({ random, known, args }) => {
   const held = known.claims.find(({ claim }) => claim === args['claim']);
-  if (held) return random.pick(held.ids);
+  // A claim may have no jobs left, which makes the request invalid.
+  if (held) return random.pick(held.ids) ?? null;
   const first =
     random.happens(0.5) &&
     known.listFirstJobs(String(args['queue']), random.pick(['ready', ...JOB_STATES]));

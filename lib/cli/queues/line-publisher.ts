@@ -1,9 +1,9 @@
-import { hash } from 'node:crypto';
 import { type Arguments, type Client, RaftmqError } from '../../client/client.ts';
 import { policyOf } from '../../client/common/error-policy.ts';
 import { TXN_ITEMS_MAX } from '../../protocol/client/arguments.ts';
 import { JOBS_PER_OPERATION_MAX } from '../../protocol/client/queue-operations.ts';
 import { pack } from '../../protocol/msgpack/encode.ts';
+import { fingerprint } from '../../protocol/msgpack/fingerprint.ts';
 import { describeProgress, type LineSink } from '../input/forward-lines.ts';
 import type { Line } from '../input/line-batches.ts';
 import { SkippedLines } from './skipped-lines.ts';
@@ -14,8 +14,8 @@ export type PublishSpec = Arguments & {
   readonly once?: string | undefined;
 };
 
-/** It keeps 72 bits. Two lines with one digest would still get different names. */
-const DIGEST_LENGTH = 12;
+/** Two fingerprints have 64 bits, so that no two of millions of lines are likely to share them. */
+const SEEDS = [0x243f_6a88, 0x1319_8a2e];
 
 type Published = { readonly ids: number[]; readonly added?: boolean };
 
@@ -81,7 +81,8 @@ export class LinePublisher implements LineSink {
   #identify(line: Line): string {
     // A line of a rejected batch is sent again, under the same name.
     return this.#names.getOrInsertComputed(line, () => {
-      const digest = hash('sha256', pack(line.value), 'base64url').slice(0, DIGEST_LENGTH);
+      const bytes = pack(line.value);
+      const digest = SEEDS.map((seed) => fingerprint(bytes, seed).toString(36)).join('.');
       const count = (this.#counts.get(digest) ?? 0) + 1;
       this.#counts.set(digest, count);
       return `${digest}/${count}`;

@@ -134,6 +134,12 @@ test.serial('publish --once adds each missing line, wherever it is in the input'
   await run('publish moved --once k', 'a\nc\nc\n1');
   t.is((await run('publish moved --once k', 'c\n"1"\nb\nc\n1\nc\na')).code, 0);
   t.deepEqual(await takeValues('moved'), ['a', 'c', 'c', 1, '1', 'b', 'c']);
+  await run('publish records --once k', '{"a":1,"b":2}');
+  await run('publish records --once k', '{"a":2,"b":1}\n{"b":2,"a":1}');
+  t.deepEqual(await takeValues('records'), [
+    { a: 1, b: 2 },
+    { a: 2, b: 1 },
+  ]);
 });
 
 test.serial('publish names the lines whose outcome is unknown', async (t) => {

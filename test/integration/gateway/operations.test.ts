@@ -198,17 +198,17 @@ test('no write ignores Idempotency-Key', async (t) => {
 test('an Idempotency-Key with another value gets 422 on both routes, and once does not', async (t) => {
   const { root } = await startGateway(t);
   const options = { headers: { 'Idempotency-Key': 'k' } };
-  const { id } = await root.ok('queues/q/jobs', { to: 'ada' }, options);
+  const { id } = await root.ok('queues/q/jobs', { to: 'ada', n: 1 }, options);
   await root.ok('queue.purge', { queue: 'q' });
   for (const [path, body] of [
-    ['queues/q/jobs', { to: 'bob' }],
+    ['queues/q/jobs', { to: 'bob', n: 1 }],
     ['queue.publish', { queue: 'q', values: [{ to: 'ada' }, { to: 'bob' }] }],
   ] as const) {
     const { status, json } = await root.call(path, body, options);
     t.deepEqual([status, json.outcome], [422, 'rejected']);
     t.regex(json.message, new RegExp(`published job ${id} with another value`));
   }
-  t.deepEqual(await root.ok('queues/q/jobs', { to: 'ada' }, options), { id, added: false });
+  t.deepEqual(await root.ok('queues/q/jobs', { n: 1, to: 'ada' }, options), { id, added: false });
   await root.ok('queues/q/jobs?once=minute-7', 1);
   t.like(await root.ok('queues/q/jobs?once=minute-7', 2), { added: false });
 });

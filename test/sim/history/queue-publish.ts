@@ -49,7 +49,7 @@ export function publish(state: ModelState, queue: ModelQueue, request: QueueRequ
   const earlier = once === undefined ? undefined : queue.onceKeys.get(once);
   const values = hasFeature(state.version, 'onceChecksums') ? request.values : null;
   if (earlier && earlier.expiresAt > state.now) {
-    const differs = earlier.values !== null && !pack(earlier.values).equals(pack(values));
+    const differs = earlier.values !== null && !isDeepStrictEqual(earlier.values, values);
     return { ...toResult(earlier.ids, false), ...(differs && { differs }) };
   }
   const wallMs = estimateWallClock(state);

@@ -2,8 +2,8 @@
 
 import type { Key, ParsedOperation } from '../../../protocol/client/operations.ts';
 import type { ErrorReply } from '../../../protocol/client/request.ts';
+import { fingerprint } from '../../../protocol/msgpack/fingerprint.ts';
 import type { Raw } from '../../../protocol/msgpack/raw.ts';
-import { checksum } from '../../../util/checksum.ts';
 import { groupedJobReplaced, queueFull, wallClockUnknown } from '../../stored-errors.ts';
 import { groupOf } from '../job.ts';
 import type { Label } from '../labels.ts';
@@ -83,7 +83,7 @@ export function publish(database: QueueDatabase, command: Publish): Published | 
 }
 
 function sumValues(values: readonly Raw[]): number {
-  return values.reduce((sum, { bytes }) => checksum(bytes, sum), 0);
+  return values.reduce((sum, { bytes }) => fingerprint(bytes, sum), 1);
 }
 
 /** Adds the jobs whose keys are free. Of several with the same key, it adds the first. */

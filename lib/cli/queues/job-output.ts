@@ -7,6 +7,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { VALUE_BYTES_MAX } from '../../../config/schema.ts';
 import { UnavailableResult } from '../../client/features/queues/job-result.ts';
+import { attempt } from '../../util/attempt.ts';
+import { printable } from '../../util/characters.ts';
+import { warn } from '../terminal.ts';
 import { parseValue } from '../tokenizer.ts';
 
 /** This bounds the memory for a line without an end. The library rejects a much shorter one. */
@@ -63,15 +66,21 @@ export function readProgress(pipe: Socket, report: (value: unknown) => unknown):
     const lines = (rest + text).split(/\r?\n/);
     rest = (lines.pop() ?? '').slice(0, LINE_LENGTH_MAX);
     const newest = lines.findLast((line) => line !== '');
-    if (newest !== undefined) report(parseOutput(newest));
+    try {
+      if (newest !== undefined) report(parseOutput(newest));
+    } catch (error) {
+      warn(`raftmq: cannot report the progress of a job: ${printable((error as Error).message)}`);
+    }
   });
 }
 
+/** @throws {ConfigError} for JSON that cannot be stored exactly, which must not turn into a string. */
 function parseOutput(text: string): unknown {
   try {
     return parseValue(text);
-  } catch {
-    // The text only starts like JSON, as `[info] done` does.
-    return text;
+  } catch (reason) {
+    // Either the text only starts like JSON, as `[info] done` does, or the JSON would change.
+    if (attempt(() => JSON.parse(text)) === null) return text;
+    throw reason;
   }
 }

@@ -121,7 +121,11 @@ test.serial('work --result stores any output, and never fails a job because of i
       code: 'NO_RESULT',
       message: /bytes/,
     });
-  t.like(await queue.info(), { completed: 7, dead: 0 });
+  await t.throwsAsync(runScript(`echo '{"mean": 33.3333333333333333}'`), {
+    code: 'NO_RESULT',
+    message: /33\.3333333333333333/,
+  });
+  t.like(await queue.info(), { completed: 8, dead: 0 });
 
   const { id } = await queue.publish('seq 5000 >&3; while kill -0 $PPID; do sleep 0.1; done');
   await eventually(async () => (await queue.get(id))?.progress === 5000);

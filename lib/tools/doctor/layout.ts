@@ -22,6 +22,7 @@ import {
   KEYS_REQUIRED_FILE,
   NEIGHBORS_FILE,
   OPTIONS_FILE,
+  OWN_KEY_FILE,
 } from '../../storage/data-dir/file-names.ts';
 import {
   IDENTITY_FILE,
@@ -56,6 +57,7 @@ const KNOWN_FILES: Readonly<Record<string, readonly string[]>> = {
     KEYS_REQUIRED_FILE,
     NEIGHBORS_FILE,
     DIVERGED_MARKER,
+    OWN_KEY_FILE,
     RESTORE_MARKER,
     RESTORE_RECORD,
     RESERVE_FILE,

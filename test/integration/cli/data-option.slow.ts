@@ -34,6 +34,20 @@ test.serial('every command mentions --data if no configured node is reachable', 
   }
 });
 
+test.serial('events and doctor raise no false alarm about an embedded node', async (t) => {
+  const data = temporaryDirectory(t);
+  await using node = await startNode({ data });
+  await node.ready;
+  const events = raftmq(t, 'events', '--data', data);
+  const timer = setInterval(() => node.client.put('word', 'early').catch(() => {}), 1);
+  await events.waitForStdout('early').finally(() => clearInterval(timer));
+  await node.client.put('word', 'late');
+  await events.waitForStdout('late');
+  events.signal('SIGTERM');
+  t.is((await events.finish()).stderr, '');
+  t.notRegex((await command('doctor', data).finish()).stdout, /not a raftmq file/);
+});
+
 test.serial('commands follow a node to other ports, past a cluster at the old ones', async (t) => {
   const data = temporaryDirectory(t);
   const first = await startNode({ data });

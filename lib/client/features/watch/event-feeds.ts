@@ -130,7 +130,8 @@ class EventFeed extends NodeFeed {
   }
 
   protected onEvent(topic: string, body: Buffer): void {
-    if (topic === this.#probe?.topic) return this.#onAnswer(topic, body, this.#probe.openedCount);
+    // The answer is delivered too, or a subscriber to all topics would find a gap in `seq`.
+    if (topic === this.#probe?.topic) this.#onAnswer(topic, body, this.#probe.openedCount);
     // A node that applies writes knows its cluster ID, which may not be the client's.
     if (this.#isUnproven && this.isConfirmed && /^(?:kv\.|raft\.commit)/.test(topic)) {
       this.#held ??= [];

@@ -18,7 +18,7 @@ export function describeRejection(
     case 'VersionUnsupported':
       return describeUnsupportedVersion(rejection.version, maxSupported);
     case 'IncarnationMismatch':
-      return `incarnation mismatch: node ${from} knows member ${self} with a different data directory. Either the directory was lost, along with the votes and entries it had acknowledged, or another process is using ID ${self}. Restart this node with its original directory. If that is lost, remove the member (raftmq remove ${self}) and start this node with ${JOIN}, or give it a new ID and other addresses.`;
+      return `incarnation mismatch: node ${from} knows member ${self} with a different data directory. Either the directory was lost, along with the votes and entries it had acknowledged, or another process is using ID ${self}. Restart this node with its original directory. If that is lost, remove the member (raftmq remove ${self}) and start this node with ${JOIN}, or give it a new ID and other addresses. If a majority has lost its data, run raftmq recover on a node that has it, or restore a backup.`;
     case 'LogRegression':
       return `acknowledged entries are missing: this node acknowledged entry ${index} to the leader (node ${from}), but its log does not contain that entry. Either the data directory was replaced with an older copy, or the disk lost writes in a power failure (check that it honors fsync). Put the current directory back. If that is lost, remove the member (raftmq remove ${self}) and start this node with ${JOIN} and an empty data directory.`;
     case 'NotMember':

@@ -2,6 +2,7 @@
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
+import { PREVIOUS_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
 import { testIf } from '../../support/prerequisite.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import type { Network } from '../conditions/network.ts';
@@ -54,12 +55,13 @@ if (hasRelease && (isIsolated() || canIsolate()))
   packetTest(OPEN_CLUSTER, upgradeOpenCluster, { hasSecret: false });
 else test(`${OPEN_CLUSTER}, on loopback`, (t) => upgradeOpenCluster(t));
 
-test('a cluster of 0.9.0 with key files is upgraded and rolled back with no change', async (t) => {
+test('a cluster of 0.9.0 with key files is upgraded and rolled back without a secret', async (t) => {
   const cwd = temporaryDirectory(t);
   await raftmq('keys new', { cwd, build: release });
   await raftmq('keys add shop --role write', { cwd, build: release });
   const [binary, keys] = [findCommand(release), join(cwd, 'shop.key_secret')];
-  const settings = { access: { keys: join(cwd, 'keys') } };
+  // Without this setting, the last restart would enable a version that 0.9.0 rejects.
+  const settings = { access: { keys: join(cwd, 'keys') }, clusterVersion: PREVIOUS_VERSION };
   const cluster = await LoadedCluster.start(t, undefined, { binary, settings });
   await cluster.startApplication('released', { keys }, (await importLibrary(release)).connect);
   await cluster.startApplication('upgraded', { keys });

@@ -92,7 +92,7 @@ async function restoreBackup(trial: Trial): Promise<void> {
 
 async function upgradeWhenFull(trial: Trial): Promise<void> {
   trial.mount();
-  await trial.start(trial.builds.getOlder());
+  await trial.startOlder();
   await trial.fill();
   await trial.restart('SIGTERM');
 }

@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
-import { type Client, RaftmqError } from '../../../lib/client/client.ts';
+import { pathToFileURL } from 'node:url';
+import type { Client, RaftmqError } from '../../../lib/client/client.ts';
 import { derivePrng } from '../../../lib/sim/prng.ts';
+import { eventually } from '../../support/wait.ts';
 import { type ProcessCluster, retryUntilDone } from '../support/cluster.ts';
 import { canMount } from '../support/filled-disk.ts';
 import { type Contents, Jobs, Keys } from './contents.ts';
@@ -53,17 +55,32 @@ export class Trial {
     this.disk.mount(isExt4 ? 'ext4' : 'tmpfs', this.plan.nodes * bytesPerNode);
   }
 
-  async start(binary = this.builds.current): Promise<void> {
-    const { cluster, plan } = this;
-    for (const id of cluster.ids) {
-      cluster.setBinary(id, binary);
-      cluster.boot(id, '--runtime', plan.runtime);
+  #boot(binary: string | undefined): void {
+    for (const id of this.cluster.ids) {
+      this.cluster.setBinary(id, binary);
+      this.cluster.boot(id, '--runtime', this.plan.runtime);
     }
+  }
+
+  async start(): Promise<void> {
+    const { cluster } = this;
+    this.#boot(this.builds.current);
     for (const id of cluster.ids) {
       await using node = this.connect([id]);
       await retryUntilDone(() => node.queues());
     }
     this.#client = this.connect(cluster.ids);
+  }
+
+  /** Starts an older release, with its own client, because this build's needs a higher cluster version. */
+  async startOlder(): Promise<void> {
+    const { cluster } = this;
+    const binary = this.builds.getOlder();
+    this.#boot(binary);
+    const library = await import(new URL('../client/client.js', pathToFileURL(binary)).href);
+    const endpoints = cluster.ids.map((id) => cluster.address(id).client);
+    this.#client = library.connect({ endpoints, timeoutMs: TIMEOUT_MS });
+    await eventually(() => this.client.queues(), 'the older release did not enable queues');
   }
 
   async stop(signal: NodeJS.Signals): Promise<void> {
@@ -94,7 +111,9 @@ export class Trial {
       await this.contents.grow(this.client);
       return null;
     } catch (error) {
-      if (error instanceof RaftmqError && error.code === 'NO_SPACE') return error.message;
+      // The client of an older release has an error class of its own.
+      const { code, message } = error as RaftmqError;
+      if (code === 'NO_SPACE') return message;
       throw error;
     }
   }

@@ -1,3 +1,4 @@
+import { mix } from './fingerprint.ts';
 import { type Header, readHeader } from './header.ts';
 import { readTimestamp } from './timestamp.ts';
 import { MESSAGE_DEPTH_MAX, numberAt, valueEnd } from './walk.ts';
@@ -196,9 +197,4 @@ function hashNumber(value: number | bigint): number {
   // NaN and zero have several bit patterns.
   FLOAT.setFloat64(0, Number(value) || 0);
   return mix(mix(0, FLOAT.getInt32(0)), FLOAT.getInt32(4));
-}
-
-function mix(hash: number, value: number): number {
-  const product = Math.imul(hash ^ value, 0x9e37_79b1);
-  return product ^ (product >>> 15);
 }

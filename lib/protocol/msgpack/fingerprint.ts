@@ -22,7 +22,8 @@ export function fingerprint(source: Uint8Array, seed: number): number {
   return read(seed) >>> 0;
 }
 
-function mix(hash: number, item: number): number {
+/** Adds a number to a hash. */
+export function mix(hash: number, item: number): number {
   const product = Math.imul(hash ^ item, 0x85eb_ca6b);
   return product ^ (product >>> 15);
 }

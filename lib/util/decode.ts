@@ -35,33 +35,49 @@ export async function* readLines(
   input: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<string | Undecodable> {
   let lineCount = 0;
-  for await (const bytes of splitAfterNewlines(input)) {
-    const decoded = decodeText(bytes, lineCount);
-    // Concatenated files have a byte order mark each.
-    const lines =
-      'text' in decoded ? decoded.text.replace(/^\ufeff/gm, '').split(LINE_END) : [decoded];
-    if (lines.at(-1) === '') lines.pop();
-    lineCount += lines.length;
-    yield* lines;
+  for await (const bytes of cutAfterNewlines(input)) {
+    for (const line of decodeLines(bytes, lineCount)) {
+      lineCount += 1;
+      yield line;
+    }
   }
 }
 
+/** Decodes whole lines in one call. If that fails, it decodes each half, so that an error affects only its line. */
+function decodeLines(bytes: Uint8Array, linesBefore: number): readonly (string | Undecodable)[] {
+  const decoded = decodeText(bytes, linesBefore);
+  if ('text' in decoded) {
+    // Concatenated files have a byte order mark each.
+    const lines = decoded.text.replace(/^\ufeff/gm, '').split(LINE_END);
+    return lines.at(-1) === '' ? lines.slice(0, -1) : lines;
+  }
+  const inner = bytes.subarray(0, -1);
+  const cut = inner.lastIndexOf(NEWLINE, inner.length >> 1) + 1 || inner.indexOf(NEWLINE) + 1;
+  if (cut === 0 || (linesBefore === 0 && isUtf16(bytes))) return [decoded];
+  const first = decodeLines(bytes.subarray(0, cut), linesBefore);
+  return [...first, ...decodeLines(bytes.subarray(cut), linesBefore + first.length)];
+}
+
+function isUtf16(bytes: Uint8Array): boolean {
+  return (getBOMEncoding(bytes) ?? 'utf-8') !== 'utf-8';
+}
+
 /**
- * Yields the bytes of each line, so that an error affects only its own. UTF-16 stays in one piece,
- * because the byte of a newline also occurs within its characters.
+ * Yields the lines that each chunk completes. UTF-16 stays in one piece, because the byte of a newline
+ * also occurs within its characters.
  */
-async function* splitAfterNewlines(input: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+async function* cutAfterNewlines(input: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   let pending: Uint8Array[] = [];
-  let isUtf16: boolean | undefined;
-  for await (let chunk of input) {
-    for (let at = chunk.indexOf(NEWLINE); at >= 0 && !isUtf16; at = chunk.indexOf(NEWLINE)) {
-      const line: Uint8Array = Buffer.concat([...pending, chunk.subarray(0, at + 1)]);
-      chunk = chunk.subarray(at + 1);
-      isUtf16 ??= (getBOMEncoding(line) ?? 'utf-8') !== 'utf-8';
-      pending = isUtf16 ? [line] : [];
-      if (!isUtf16) yield line;
+  let staysWhole: boolean | undefined;
+  for await (const chunk of input) {
+    const end = staysWhole ? 0 : chunk.lastIndexOf(NEWLINE) + 1;
+    if (end > 0) {
+      const lines = Buffer.concat([...pending, chunk.subarray(0, end)]);
+      staysWhole ??= isUtf16(lines);
+      pending = staysWhole ? [lines] : [];
+      if (!staysWhole) yield lines;
     }
-    pending.push(chunk);
+    pending.push(chunk.subarray(end));
   }
   yield Buffer.concat(pending);
 }

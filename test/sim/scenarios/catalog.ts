@@ -8,7 +8,7 @@ import { generateSeedPlan } from '../seed-cycle.ts';
 import * as focused from './focused.ts';
 import { CheckedKvStateMachine } from './models/checked-state-machine.ts';
 import { checkLargePurge } from './models/large-purges.ts';
-import { checkGroupModel, checkQueueModel } from './models/queue-model-run.ts';
+import { checkEveryStep, checkGroupModel, checkQueueModel } from './models/queue-model-run.ts';
 import { checkAdmission, checkStoredBytes } from './models/quota/checks.ts';
 import { checkStalledClients, STALL_SCENARIOS } from './models/stalled-clients.ts';
 import { checkBundleModel } from './models/watch/bundles.ts';
@@ -184,6 +184,7 @@ const RANDOM_SUITES: Readonly<Record<string, Entry | readonly Entry[]>> = {
   ],
   divergence: listScripted(DIVERGENCE_SCENARIOS),
   'parked-waits': listScripted(PARKED_WAIT_SCENARIOS),
+  'job-fields': define('every field of every job against the model', checkEveryStep, 4),
 };
 
 /** The scenarios of `npm run simulate`. Each suite is also a detector of the mutation tests. */

@@ -27,6 +27,7 @@ const OMITTED_SUITES = [
   'reload',
   'timeliness',
   'group-model',
+  'job-fields',
   'watches',
   'watch-bundles',
   'space',

@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
+import type { Queue } from '../../../../lib/kv/queues/queue.ts';
 import type { KvStateMachine } from '../../../../lib/kv/state-machine.ts';
+import { JOB_STATES } from '../../../../lib/protocol/client/queue-fields.ts';
 import { unpack } from '../../../../lib/protocol/msgpack/decode.ts';
 import { makeEntry } from '../../../../lib/raft/log/entry.ts';
 import { encodeClock } from '../../../../lib/raft/log-clock.ts';
@@ -9,17 +11,19 @@ import { Prng } from '../../../../lib/sim/prng.ts';
 import { DatabaseModel } from '../../history/database-model.ts';
 import { QUEUE_READS, readQueues } from '../../history/queue-reads.ts';
 import { asTaken, isTooNewFor } from '../../history/queue-request.ts';
-import { listJobs } from '../../history/queue-state.ts';
+import { listAllJobs, listJobs } from '../../history/queue-state.ts';
 import { listUnplannedTicks } from '../../history/queue-times.ts';
 import { GROUPS, GroupRequests } from '../../workloads/group-requests.ts';
 import { LISTINGS, QueueRequests } from '../../workloads/queue-requests.ts';
 import { advanceTime, createMemoryStateMachine, enableVersion } from './kv-driver.ts';
 import { type AnyReply, QueueDriver } from './queue-driver.ts';
 import { checkNoJobRows, checkStoredTotal } from './queue-rows.ts';
+import { predictStoredFields, readStoredFields } from './stored-jobs.ts';
 
 const TTL_MS = 600;
 const ONCE_WINDOW_MS = 24 * 3_600_000;
 const MEMORY_STEPS = 1080;
+const COMPARED_STEPS = 720;
 const WALL_ERRORS_MS = [...Array<number>(12).fill(0), 1500, 1500, -5000, 86_400_000];
 const REQUEST_PLAN = { clients: { ttlMs: TTL_MS }, troubleMs: 10_000 };
 /** The room that a leader logs for notices. One without a large value takes about 100 bytes. */
@@ -56,6 +60,18 @@ export function checkGroupModel(
   run.checkCleanup();
 }
 
+/** Runs a seed at the newest cluster version, and compares every job after each step. Most seeds have groups. */
+export function checkEveryStep(seed: number): void {
+  const run = new QueueModelRun(createMemoryStateMachine(), NEWEST_VERSION, seed, seed % 3 > 0);
+  for (let step = 1; step <= COMPARED_STEPS; step += 1) {
+    run.step();
+    run.compareJobs();
+    if (step % 120 === 0) run.compareQueues();
+  }
+  run.checkRemovals();
+  run.checkCleanup();
+}
+
 /**
  * Applies random queue operations to a state machine and to the model of the simulator. Its methods
  * throw an `AssertionError` if the two differ.
@@ -69,6 +85,7 @@ export class QueueModelRun {
   readonly #firstVersion: number;
   #steps = 0;
   #label = '';
+  #comparedInputs = '';
 
   constructor(machine: KvStateMachine, version: number, seed: number, hasGroups: boolean = false) {
     this.#hasGroups = hasGroups;
@@ -101,7 +118,27 @@ export class QueueModelRun {
     );
   }
 
-  /** Compares the counts and all jobs of every queue. */
+  /** Compares every field of every queue and job, both as replies show it and as it is stored. */
+  compareJobs(): void {
+    const [{ state }, { queues }] = [this.model.queues, this.driver.machine.context.database];
+    const summaries: AnyReply[] = this.#send({ op: 'queue.list' }).queues;
+    // Many steps change neither the checksum of the rows nor a job of the model.
+    const inputs = JSON.stringify([queues.digestCounters, summaries, listAllJobs(state)]);
+    if (inputs === this.#comparedInputs) return;
+    this.#comparedInputs = inputs;
+    for (const summary of summaries) {
+      const { queue: name } = summary;
+      for (const listed of JOB_STATES.filter((it) => summary[it] > 0))
+        this.#send({ op: 'queue.jobs', queue: name, state: listed, limit: 1000 });
+      const queue = queues.catalog.find(name) as Queue;
+      for (const job of state.queues.get(name)?.jobs.values() ?? []) {
+        const stored = readStoredFields(queues, queue, job.id);
+        this.#compare([job.id, stored], [job.id, predictStoredFields(state, job)]);
+      }
+    }
+  }
+
+  /** Compares the counts and every listing of every queue, in small pages. */
   compareQueues(): void {
     const { state } = this.model.queues;
     for (const queue of state.queues.keys()) {

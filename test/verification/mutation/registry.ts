@@ -6,6 +6,7 @@ import { DEPLOYMENTS } from './mutants/deployments.ts';
 import { DIVERGENCE } from './mutants/divergence.ts';
 import { HEALTH } from './mutants/health.ts';
 import { JOB_CONTROL, JOB_DELIVERY } from './mutants/job-control.ts';
+import { JOB_FIELDS } from './mutants/job-fields.ts';
 import { JOB_GROUPS, LATE_NOTICES } from './mutants/job-groups.ts';
 import { JOB_HISTORY, RESULT_WAITS } from './mutants/job-history.ts';
 import { JOB_KEYS, JOB_LIFE_CYCLE, WALL_CLOCK } from './mutants/job-keys.ts';
@@ -78,6 +79,7 @@ const GROUPS: readonly (readonly [
   ['deployments', 'deployments sim', DEPLOYMENTS],
   ['job-control', 'queue-model queue-requests sim', JOB_CONTROL],
   ['job-keys', 'queue-model queue-requests', JOB_KEYS],
+  ['job-fields', 'job-fields', JOB_FIELDS],
   ['job-history', 'queue-model queue-requests', JOB_HISTORY],
   ['result-waits', 'queue-results', RESULT_WAITS],
   ['parked-waits', 'parked-waits', PARKED_WAITS],

@@ -14,6 +14,7 @@ import { asTaken, isTooNewFor } from '../../history/queue-request.ts';
 import { listAllJobs, listJobs } from '../../history/queue-state.ts';
 import { listUnplannedTicks } from '../../history/queue-times.ts';
 import { GROUPS, GroupRequests } from '../../workloads/group-requests.ts';
+import { JobLives, WORKER_TTL_MS } from '../../workloads/job-lives.ts';
 import { LISTINGS, QueueRequests } from '../../workloads/queue-requests.ts';
 import { advanceTime, createMemoryStateMachine, enableVersion } from './kv-driver.ts';
 import { type AnyReply, QueueDriver } from './queue-driver.ts';
@@ -60,11 +61,19 @@ export function checkGroupModel(
   run.checkCleanup();
 }
 
-/** Runs a seed at the newest cluster version, and compares every job after each step. Most seeds have groups. */
+/** Runs a seed at the newest cluster version, and compares every job after each step. Even seeds have few jobs. */
 export function checkEveryStep(seed: number): void {
-  const run = new QueueModelRun(createMemoryStateMachine(), NEWEST_VERSION, seed, seed % 3 > 0);
+  const lives = seed % 2 === 0 ? new JobLives(REQUEST_PLAN, 0.7) : undefined;
+  const run = new QueueModelRun(
+    createMemoryStateMachine(),
+    NEWEST_VERSION,
+    seed,
+    seed % 6 !== 3,
+    lives,
+  );
   for (let step = 1; step <= COMPARED_STEPS; step += 1) {
     run.step();
+    if (lives?.hasCrashed) run.pass(2 * WORKER_TTL_MS);
     run.compareJobs();
     if (step % 120 === 0) run.compareQueues();
   }
@@ -87,12 +96,18 @@ export class QueueModelRun {
   #label = '';
   #comparedInputs = '';
 
-  constructor(machine: KvStateMachine, version: number, seed: number, hasGroups: boolean = false) {
+  constructor(
+    machine: KvStateMachine,
+    version: number,
+    seed: number,
+    hasGroups: boolean = false,
+    requests: QueueRequests = hasGroups
+      ? new GroupRequests(REQUEST_PLAN, 0.7)
+      : new QueueRequests(REQUEST_PLAN),
+  ) {
     this.#hasGroups = hasGroups;
     this.#firstVersion = version;
-    this.#requests = hasGroups
-      ? new GroupRequests(REQUEST_PLAN, 0.7)
-      : new QueueRequests(REQUEST_PLAN);
+    this.#requests = requests;
     this.driver = new QueueDriver(machine);
     this.#random = new Prng(seed);
     this.enable(version);
@@ -116,6 +131,10 @@ export class QueueModelRun {
       request,
       reply.ok ? { kind: 'ok', reply: { jobs, ...reply } } : { kind: 'rejected', code: reply.code },
     );
+  }
+
+  pass(ms: number): void {
+    this.#passTime(true, ms);
   }
 
   /** Compares every field of every queue and job, both as replies show it and as it is stored. */
@@ -182,9 +201,8 @@ export class QueueModelRun {
     }
   }
 
-  #passTime(hasWallClock: boolean): void {
+  #passTime(hasWallClock: boolean, ms: number = this.#random.integer(0, 150)): void {
     const { machine } = this.driver;
-    const ms = this.#random.integer(0, 150);
     const errorMs = this.#random.pick(WALL_ERRORS_MS);
     const wallMs = hasWallClock ? EPOCH_MS + this.model.now + ms + errorMs : undefined;
     machine.apply([makeEntry(machine.applied + 1, 1, 'clock', encodeClock(ms, wallMs))]);

@@ -27,6 +27,10 @@ const LAYOUT = ['extras', 'count', 'bytes', 'slot', 'rowJobs', 'hasKey', 'queueI
 /** The fields whose effect is compared instead: the order of trimming, and the tick that the leader plans. */
 const INDIRECT = ['deathNumber', 'query'];
 const UNCOMPARED = new Set([...SHOWN, ...LAYOUT, ...INDIRECT]);
+/** A retry of a dead letter sets these anew. */
+const UNUSED_WHEN_DEAD = { readyAt: 0, strikes: 0, suspectsSeen: 0 };
+/** The first crash sets these anew. */
+const UNUSED_BEFORE_CRASH = { strikes: 0, suspectsSeen: 0 };
 
 /** Returns every other field that the database stores for a job, including any that is added to it. */
 export function readStoredFields(queues: QueueStore, queue: Queue, id: number): Fields {
@@ -35,11 +39,13 @@ export function readStoredFields(queues: QueueStore, queue: Queue, id: number): 
   const unique = row?.details.unique;
   return mergeFields(job, job.extras, row?.details, entry, {
     unique: unique && Buffer.from(unique).toString(),
-    readyAt: row?.list !== 'dead' && !isUnplanned(job) && job.readyAt,
+    readyAt: !isUnplanned(job) && job.readyAt,
     // These two mean something only in the run of a repeating job.
     startedAt: (entry?.repeat || job.extras.tickAt) && job.extras.startedAt,
     tick: entry?.repeat && entry.tick,
     owed: entry?.owed.map((run) => ('tickAt' in run ? run : { untilMs: run.untilMs })),
+    ...(job.extras.crashes === 0 && UNUSED_BEFORE_CRASH),
+    ...(row?.list === 'dead' && UNUSED_WHEN_DEAD),
   });
 }
 
@@ -53,7 +59,7 @@ export function predictStoredFields({ now }: ModelState, job: ModelJob): Fields 
     unique: job.unique,
     strikes: job.strikes,
     suspectsSeen: job.suspectsSeen,
-    readyAt: !job.isDead && !awaitsPlan(job) && job.readyAt,
+    readyAt: !awaitsPlan(job) && job.readyAt,
     wallAt: stateOf(job, now) === 'delayed' && job.wallAt,
     keptPlace: job.keptReadyAt !== undefined && job.keptReadyAt + 1,
     tickAt: job.runTick,
@@ -64,6 +70,8 @@ export function predictStoredFields({ now }: ModelState, job: ModelJob): Fields 
       untilMs === undefined ? { tickAt: tick, refunds: spared } : { untilMs },
     ),
     successor: job.successor && toSuccessor(job.successor),
+    ...(job.crashes === 0 && UNUSED_BEFORE_CRASH),
+    ...(job.isDead && UNUSED_WHEN_DEAD),
   });
 }
 

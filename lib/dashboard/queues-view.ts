@@ -16,7 +16,11 @@ const COLUMNS = [
   'Size',
   'Oldest ready job',
 ];
-const LIMIT_LABELS = { rateLimit: 'at its rate limit', maxRunning: 'at its limit of running jobs' };
+const LIMIT_LABELS = {
+  rateLimit: 'at its rate limit',
+  maxRunning: 'at its limit of running jobs',
+  rateLimitPerGroup: 'at the rate limit of its group',
+};
 
 /**
  * Renders the queues in the order of their names, so that rows stay in place. Names are untrusted

@@ -242,6 +242,7 @@ function findValueProblem(name: string, value: unknown, argument: Argument): Pro
 /** The wire names of the durations, which the library calls by a name that has the unit. */
 export const DURATION_NAMES: ReadonlyMap<string, string> = new Map([
   ['ttlMs', 'ttl'],
+  ['forMs', 'for'],
   ...Object.entries<Argument>({ ...JOB_OPTIONS, ...QUEUE_SETTINGS }).flatMap(
     ([name, { libraryName }]) => (libraryName ? [[libraryName, name] as const] : []),
   ),
@@ -360,7 +361,7 @@ export function checkCall(op: OperationName, args: Arguments, options: object): 
         throwIf(op, isNullable(op, name) ? `${problem}; or pass null` : problem);
     }
   }
-  if (op === 'delete.range') throwIf(op, findOmission(op, { ...args, ...options }));
+  if (SELECTORS.has(op)) throwIf(op, findOmission(op, { ...args, ...options }));
   if (options === NO_OPTIONS) return;
   checkOptions(op, options, listOptions(op));
   for (const [name, value] of Object.entries(options)) {

@@ -87,6 +87,7 @@ function applyEntry(database: KvDatabase, entry: Entry): Applied {
   let reply: Reply | ErrorReply | null = null;
   database.queues.term = entry.term;
   database.queues.groups.startEntry();
+  database.queues.gates.startEntry();
   if (entry.kind === 'command') reply = applyCommand(database, entry);
   else if (entry.kind === 'clock') applyClock(database, payloadOf(entry));
   else if (entry.kind === 'config') applyConfiguration(database, entry);

@@ -55,7 +55,9 @@ export function createQueueHooks(database: QueueDatabase): QueueHooks {
     },
     findAllowance(name) {
       const queue = catalog.find(name);
-      return queue && hasLimits(queue) ? estimateAllowance(database, queue) : null;
+      return queue && (hasLimits(queue) || queue.groupRateCount > 0)
+        ? estimateAllowance(database, queue)
+        : null;
     },
     hasOwner: (lease) => database.state.leases.hasOwner(lease),
     previewTake: (take) => previewTake(database, take),

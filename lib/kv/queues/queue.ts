@@ -103,6 +103,11 @@ export const NEW_QUEUE = {
   unforwarded: 0,
   /** The owner that has set `deadLetterQueue`. If a notice creates that queue, it counts toward this owner's share. */
   noticeOwner: 0,
+  /** The rate limit of each group (gates.ts), or 0 without a limit. It exists from cluster version 11. */
+  groupRateCount: 0,
+  groupRatePeriod: 0,
+  /** The size of the gates of its groups. */
+  gateBytes: 0,
 } as const;
 
 /** The number of fields that every row of a queue has. */
@@ -172,7 +177,8 @@ export function countStoredBytes(queue: Queue): number {
   const ownBytes = Buffer.byteLength(name + queue.deadLetterQueue) + QUEUE_FIELDS_MIN * U48_BYTES;
   const valueBytes = bytes + queue.completedBytes + queue.progressBytes;
   const jobBytes = valueBytes + (countJobs(queue) + queue.completed) * JOB_BYTES;
-  return ownBytes + jobBytes + onceBytes + uniqueBytes + keyBytes + reasonBytes + retryReasonBytes;
+  const nameBytes = onceBytes + uniqueBytes + keyBytes + queue.gateBytes;
+  return ownBytes + jobBytes + nameBytes + reasonBytes + retryReasonBytes;
 }
 
 /**

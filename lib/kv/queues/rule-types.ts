@@ -63,6 +63,7 @@ export type Rules<Database extends { readonly queues: unknown }> = {
     command: ParsedOperation<'queue.take'>,
     worker: Worker | null,
   ): Exclude<TakePreview, 'decided'>;
+  readonly prefetchesGroups: boolean;
   handleLeaseEnd(database: Database, queue: Queue, job: Job, end: LeaseEnd): Outcome;
   readonly keepsPlaceAfterShutdowns: boolean;
   /** Makes a job ready again. */

@@ -25,6 +25,7 @@ export const CURRENT_RULES: Omit<QueueRules, 'continueUpgrades' | 'findUpgradeEr
   readWallTime: ({ queues, now }) => queues.wallClock.estimate(now) ?? 0,
   dateDeadLetter,
   findEligibleJobs,
+  prefetchesGroups: false,
   handleLeaseEnd,
   keepsPlaceAfterShutdowns: true,
   requeue: ({ queues }, queue, job, details) => queues.lists.addLast(queue, job, details),

@@ -4,6 +4,7 @@ import type { Argument, ParsedOperation } from '../../protocol/client/operations
 import { QUEUE_SETTINGS, type WireSettings } from '../../protocol/client/queue-fields.ts';
 import { JOBS_PER_OPERATION_MAX } from '../../protocol/client/queue-operations.ts';
 import { setDeadLetterQueue } from './dead-letters/notices.ts';
+import { setGroupRate } from './groups/gates.ts';
 import type { NEW_QUEUE, Queue } from './queue.ts';
 import { setKeepCompleted } from './retention/completed-retention.ts';
 import { setKeepDead, trimDeadLetters } from './retention/dead-retention.ts';
@@ -49,6 +50,11 @@ const STORES: {
   rateLimit: {
     write: (_database, queue, limit) => setRateLimit(queue, limit),
     read: ({ rateCount: count, ratePeriod: period }) => (count > 0 ? { count, period } : undefined),
+  },
+  rateLimitPerGroup: {
+    write: setGroupRate,
+    read: ({ groupRateCount: count, groupRatePeriod: period }) =>
+      count > 0 ? { count, period } : undefined,
   },
 };
 

@@ -17,6 +17,7 @@ import { type Claim, Claims } from './tables/claims.ts';
 import { CleanupTasks } from './tables/cleanup-tasks.ts';
 import { CompletedJobs } from './tables/completed-jobs.ts';
 import { FailureReasons } from './tables/failure-reasons.ts';
+import { GroupGates } from './tables/group-gates.ts';
 import type { GroupIndex } from './tables/job-groups.ts';
 import { GROUP_ROWS, JobGroups } from './tables/job-groups.ts';
 import { JobKeys, KEY_ROWS, measureEntry } from './tables/job-keys.ts';
@@ -85,6 +86,7 @@ export class QueueStore {
   readonly awaited = new AwaitedJobs();
   readonly keys: JobKeys;
   readonly groups: JobGroups;
+  readonly gates: GroupGates;
   readonly onceKeys: OnceKeys;
   readonly tasks: CleanupTasks;
   readonly locations: Locations;
@@ -140,6 +142,7 @@ export class QueueStore {
     ];
     this.keys = new JobKeys(index, counters, this.#names[0]);
     this.groups = new JobGroups(index, this.#names[1]);
+    this.gates = new GroupGates(index, this.catalog);
     this.isFork = fork !== undefined;
     this.onceKeys = new OnceKeys(index, this.catalog, fork?.base.onceKeys.next);
     this.tasks = new CleanupTasks(index, counters);
@@ -161,15 +164,18 @@ export class QueueStore {
   findJob(queue: Queue, id: number): FoundJob | null {
     const key = this.locations.find(id);
     if (key === null) return null;
-    if (key[0] !== ROW_KINDS.claim) {
-      const row = this.lists.find(queue, key);
-      if (row === null || id < row.run.id) return null;
-      return { job: sliceRun(row.run, id - row.run.id, 1), claim: null, row };
-    }
-    if (readOwner(key) !== queue.id) return null;
+    const row = this.findRow(queue, id, key);
+    if (row) return { job: sliceRun(row.run, id - row.run.id, 1), claim: null, row };
+    if (key[0] !== ROW_KINDS.claim || readOwner(key) !== queue.id) return null;
     const claim = this.claims.find(queue.id, readU48BE(key, fieldOffset(1)));
     const job = claim?.jobs.find((held) => held.id === id);
     return claim && job ? { job, claim, row: null } : null;
+  }
+
+  /** Returns the row of a job that is in a list, or null. */
+  findRow(queue: Queue, id: number, key = this.locations.find(id)): ListRow | null {
+    const row = key && key[0] !== ROW_KINDS.claim ? this.lists.find(queue, key) : null;
+    return row && id >= row.run.id ? row : null;
   }
 
   /** Returns the ready, delayed or running job that has this key, or null. */
@@ -260,6 +266,7 @@ export class QueueStore {
       ready > 0 ? now + BACKLOG_HORIZON_MS : Number.POSITIVE_INFINITY,
       delaying[0]?.dueAt ?? Number.POSITIVE_INFINITY,
       Math.max(now, this.wallClock.next),
+      this.gates.next,
     );
     return Number.isFinite(next) ? next : null;
   }

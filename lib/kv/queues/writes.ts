@@ -1,15 +1,17 @@
-import type { ParsedOperation } from '../../protocol/client/operations.ts';
+import type { Key, ParsedOperation } from '../../protocol/client/operations.ts';
 import { JOBS_PER_OPERATION_MAX } from '../../protocol/client/queue-operations.ts';
 import type { ErrorReply } from '../../protocol/client/request.ts';
 import { startTask } from './cleanup/cleanup.ts';
 import { purge, purgeAll, removeJobs } from './cleanup/removal.ts';
 import { forwardNotices, setDeadLetterQueue } from './dead-letters/notices.ts';
 import { retryDead } from './dead-letters/retry-dead.ts';
+import { ENDLESS, setPause, sweepGates } from './groups/gates.ts';
 import { promoteJobs } from './publish/promotion.ts';
 import { publish } from './publish/publish.ts';
 import type { Queue } from './queue.ts';
 import { planTicks } from './repeat/repetition.ts';
 import { retrimCompleted, trimToCount } from './retention/completed-retention.ts';
+import { timeAfter } from './runs/scheduling.ts';
 import { changeSettings, describeSettings } from './settings.ts';
 import { acknowledge, release } from './settle/settle.ts';
 import type { QueueDatabase, QueueStore } from './store.ts';
@@ -31,12 +33,13 @@ export const QUEUE_WRITE_HANDLERS = {
   'queue.remove': removeJobs,
   'queue.plan': planTicks,
   'queue.purge': purge,
-  'queue.pause'({ queues }: QueueDatabase, command: ParsedOperation<'queue.pause'>) {
-    const queue = findOrCreate(queues, command);
-    return 'ok' in queue ? queue : setPaused(queues, queue, true);
+  'queue.pause'(database: QueueDatabase, command: ParsedOperation<'queue.pause'>) {
+    const queue = findOrCreate(database.queues, command);
+    const end = command.for === null ? ENDLESS : timeAfter(database.now, command.for);
+    return 'ok' in queue ? queue : setPaused(database, queue, command.group, end);
   },
-  'queue.resume'({ queues }: QueueDatabase, { queue: name }: ParsedOperation<'queue.resume'>) {
-    return setPaused(queues, queues.catalog.find(name), false);
+  'queue.resume'(database: QueueDatabase, { queue, group }: ParsedOperation<'queue.resume'>) {
+    return setPaused(database, database.queues.catalog.find(queue), group, null);
   },
   'queue.delete'(database: QueueDatabase, { queue: name }: ParsedOperation<'queue.delete'>) {
     const { queues } = database;
@@ -47,6 +50,7 @@ export const QUEUE_WRITE_HANDLERS = {
     queues.catalog.remove(queue);
     startTask(database, { kind: 'claims', target: queue.id });
     if (queues.rules.removesOnceKeys) startTask(database, { kind: 'onceKeys', target: queue.id });
+    if (queue.gateBytes > 0) sweepGates(database, queue.id, '');
     return { deleted: true };
   },
 };
@@ -77,12 +81,19 @@ function reportProgress(
   return { lost: [] };
 }
 
-function setPaused(queues: QueueStore, queue: Queue | null, paused: boolean) {
+/** Pauses a queue or a group until `end`, or with null, resumes it. */
+function setPaused(
+  database: QueueDatabase,
+  queue: Queue | null,
+  group: Key | null,
+  end: number | null,
+) {
   if (queue) {
-    queue.paused = paused ? 1 : 0;
-    queues.touch(queue);
+    if (group) setPause(database, queue, group.text, end);
+    else queue.paused = end === null ? 0 : 1;
+    database.queues.touch(queue);
   }
-  return { paused };
+  return { paused: end !== null };
 }
 
 function configure(database: QueueDatabase, command: ParsedOperation<'queue.configure'>) {

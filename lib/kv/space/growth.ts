@@ -1,4 +1,4 @@
-import { outlineSteps, parseCommand } from '../../protocol/client/command.ts';
+import { outlineSteps, parseCommand, parseOperation } from '../../protocol/client/command.ts';
 import { findOperation, type Key } from '../../protocol/client/operations.ts';
 import type { Request } from '../../protocol/client/request.ts';
 import type { KvState } from '../keys/state.ts';
@@ -39,11 +39,21 @@ export function isPublish(request: Request): boolean {
 }
 
 /** Like `mayGrow`, but lets workers drain the queues, within limits on the space that they take. */
-export function mayGrowDatabase({ catalog }: QueueStore, request: Request): boolean {
+export function mayGrowDatabase(queues: QueueStore, request: Request): boolean {
+  const { catalog } = queues;
   // A worker needs a lease. `client.leases` bounds the space of leases.
   if (request.op === 'lease.grant') return catalog.totals.jobs === 0;
   // A claim has a record for each job, whereas jobs that were never delivered share one.
   if (request.op === 'queue.take') return catalog.totals.running >= RUNNING_JOBS_MAX;
   if (request.op === 'queue.ack') return request.args.has('results');
+  if (request.op === 'queue.pause') return pausesIdleGroup(queues, request);
   return mayGrow(request);
+}
+
+/** Returns whether a pause is for a group that has no job to stop. Nothing else bounds the number of those. */
+function pausesIdleGroup({ catalog, groups }: QueueStore, request: Request): boolean {
+  const command = parseOperation<'queue.pause'>(request);
+  if ('ok' in command || command.group === null) return false;
+  const queue = catalog.find(command.queue);
+  return !queue || groups.open({ queueId: queue.id, group: command.group.text }).number === 0;
 }

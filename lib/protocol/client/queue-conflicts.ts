@@ -37,6 +37,9 @@ export function findQueueConflict(op: string, args: Parsed, version: number): st
     case 'queue.purge':
       if (args['after'] === null || args['keepRepeating']) return findCursorProblem(args);
       return 'after continues a purge that keeps repeating jobs; set keepRepeating';
+    case 'queue.pause':
+      if (args['for'] === null || args['group'] !== null) return null;
+      return 'only a group can be paused for a time; set group, or omit the time and resume the queue later';
     case 'queue.plan':
       if (lengthOf(args['serials']) === lengthOf(args['times'])) return null;
       return 'serials and times must have the same length';

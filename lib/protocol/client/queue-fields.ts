@@ -146,6 +146,24 @@ export const QUEUE_SETTINGS = {
     flag: ['max-running-per-group', 'N', 'none'],
     help: 'run up to N jobs of each group at once; none runs them one at a time, in order',
   },
+  rateLimitPerGroup: {
+    type: 'rateLimit',
+    optional: true,
+    since: FEATURES.groupLimits,
+    removal: {},
+    fields: {
+      count: {
+        ...RATE_LIMIT_FIELDS.count,
+        flag: ['rate-limit-per-group', 'N', 'none'],
+        help: 'deliver at most N jobs of each group in each --rate-period-per-group; none removes the limit',
+      },
+      period: {
+        ...RATE_LIMIT_FIELDS.period,
+        flag: ['rate-period-per-group', 'MS'],
+        help: 'the period of --rate-limit-per-group',
+      },
+    },
+  },
   deadLetterQueue: {
     type: 'queue',
     optional: true,
@@ -311,7 +329,7 @@ export type QueueFieldTypes<Value> = {
   readonly value: Value;
   readonly jobState: JobState;
   readonly repeat: WireRepeat;
-  readonly limit: 'rateLimit' | 'maxRunning';
+  readonly limit: 'rateLimit' | 'maxRunning' | 'rateLimitPerGroup';
 };
 
 export type WireSettings = ReplyOf<typeof QUEUE_SETTINGS, QueueFieldTypes<never>>;

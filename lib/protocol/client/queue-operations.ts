@@ -94,6 +94,8 @@ export const JOB_RESULT_FIELDS = {
 /** One key or group for each value of a publish, or nil for a job that has none. */
 const LABELS = { type: 'labels', optional: true, since: FEATURES.jobLabels } as const;
 
+const PAUSED_GROUP = { ...JOB_KEY, since: FEATURES.groupLimits, isSelector: true } as const;
+
 const { delay, once, ...NEWER_JOB_OPTIONS } = JOB_OPTIONS;
 
 const QUEUE_WRITE = { ...WRITE, touches: 'queues', renewsTtl: false } as const;
@@ -265,13 +267,18 @@ export const QUEUE_OPERATIONS = {
     args: { room: { ...ID, min: 0 }, bytesMax: { ...ID, optional: true } },
   },
   'queue.pause': {
-    ...QUEUE_WRITE,
+    ...TIMED_WRITE,
     needs: needs.manages,
     since: FEATURES.jobControl,
-    // An operator must be able to stop the workers on a full disk. `QUEUES_MAX` bounds the growth.
+    // An operator must be able to stop the workers on a full disk. The queues and their jobs bound the growth.
     mayGrow: false,
     isIdempotent: true,
-    args: { queue: QUEUE, owner: OWNER },
+    args: {
+      queue: QUEUE,
+      group: PAUSED_GROUP,
+      for: { ...DELAY, since: FEATURES.groupLimits, libraryName: 'forMs' },
+      owner: OWNER,
+    },
     isAudited: true,
   },
   'queue.resume': {
@@ -280,7 +287,7 @@ export const QUEUE_OPERATIONS = {
     since: FEATURES.jobControl,
     mayGrow: false,
     isIdempotent: true,
-    args: { queue: QUEUE },
+    args: { queue: QUEUE, group: PAUSED_GROUP },
     isAudited: true,
   },
   'queue.delete': {

@@ -110,6 +110,8 @@ export const FEATURES = {
   onceChecksums: 11,
   /** A `range` step without a `limit` returns all of its keys, or its `txn` is rejected. */
   wholeRangeSteps: 11,
+  /** A group can be paused, and queues have `rateLimitPerGroup` (see lib/kv/queues/groups/gates.ts). */
+  groupLimits: 11,
 } as const satisfies Record<string, number>;
 
 export type Feature = keyof typeof FEATURES;

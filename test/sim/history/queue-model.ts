@@ -176,8 +176,10 @@ export class QueueModel {
     if (last && serial !== undefined && serial <= last.serial)
       return serial < last.serial ? { ok: false, code: 'BAD_REQUEST' } : { claim: last.claim };
     const eligible = this.#findEligible(queue, lease, worker).slice(0, limit + prefetch);
+    const mayBePaused = ({ group }: ModelJob) =>
+      group !== null && hasFeature(this.#state.version, 'groupLimits');
     const end = eligible.findIndex(
-      (job, i) => i >= limit && (job.crashes > 0 || runsAtMostOnce(queue, job)),
+      (job, i) => i >= limit && (job.crashes > 0 || runsAtMostOnce(queue, job) || mayBePaused(job)),
     );
     const wanted = end === -1 ? eligible : eligible.slice(0, end);
     const jobs = admitJobs(this.#state, queue, wanted, limit);

@@ -101,7 +101,12 @@ export function resolveSettings(settings: Arguments): Arguments {
 
 function resolveMap(setting: string, map: Arguments, fields: ArgumentTable): Arguments {
   const op = 'queue.configure';
-  checkOptions(op, map, listNames(fields), setting === 'rateLimit' ? RATE_HINTS : undefined);
+  checkOptions(
+    op,
+    map,
+    listNames(fields),
+    setting.startsWith('rateLimit') ? RATE_HINTS : undefined,
+  );
   const entries = Object.entries(fields).map(([name, argument]) => {
     const { libraryName = name } = argument;
     const value = map[libraryName];

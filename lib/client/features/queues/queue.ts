@@ -121,6 +121,7 @@ export class Queue<Value = unknown> {
       readonly rateLimit?: Types.QueueSettings['rateLimit'] | null;
       readonly maxRunning?: number | null | undefined;
       readonly maxRunningPerGroup?: number | null | undefined;
+      readonly rateLimitPerGroup?: Types.QueueSettings['rateLimitPerGroup'] | null;
       readonly deadLetterQueue?: string | null | undefined;
     },
     options: RequestOptions = NO_OPTIONS,
@@ -317,20 +318,27 @@ export class Queue<Value = unknown> {
 
   /**
    * Stops the delivery of jobs to all workers. Running jobs continue, and new ones are accepted.
+   * With `group`, it stops only the jobs of that group, until `resume` or for `forMs`. A pause never shortens an earlier one.
    * @example
    * await client.queue('emails').pause();
    * await client.queue('emails').resume();
+   * await client.queue('emails').pause({ group: 'tenant-42', forMs: 30_000 });
    */
-  async pause(options: RequestOptions = NO_OPTIONS): Promise<void> {
+  async pause(
+    options: RequestOptions & {
+      readonly group?: string;
+      readonly forMs?: number | undefined;
+    } = NO_OPTIONS,
+  ): Promise<void> {
     await this.#call('queue.pause', options);
   }
 
   /**
-   * Ends a pause.
+   * Ends the pause of the queue, or with `group`, that of one group. Neither ends the other.
    * @example
    * await client.queue('emails').resume();
    */
-  async resume(options: RequestOptions = NO_OPTIONS): Promise<void> {
+  async resume(options: RequestOptions & { readonly group?: string } = NO_OPTIONS): Promise<void> {
     await this.#call('queue.resume', options);
   }
 

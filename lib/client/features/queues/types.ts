@@ -191,6 +191,11 @@ export type QueueSettings = {
    */
   readonly maxRunningPerGroup?: number;
   /**
+   * Like `rateLimit`, for each group. It does not limit jobs without a group. It is absent without a limit,
+   * and `null` removes it.
+   */
+  readonly rateLimitPerGroup?: { readonly count: number; readonly periodMs: number };
+  /**
    * The name of another queue, which gets `{ queue, id, key, group, attempts, reason, value }` for each new dead
    * letter. It is absent if there is none, and `null` removes it.
    */
@@ -202,7 +207,7 @@ export type QueueInfo = QueueSettings & {
   readonly name: string;
   /** The number of jobs that wait for a worker. */
   readonly ready: number;
-  /** How many of the `ready` jobs wait for a turn in their group. */
+  /** How many of the `ready` jobs wait for their group: for a turn, or for its pause or rate limit. */
   readonly held: number;
   /** The number of jobs that workers hold. */
   readonly running: number;
@@ -230,7 +235,7 @@ export type QueueInfo = QueueSettings & {
   /** Whether the queue delivers no jobs, because of `pause`. */
   readonly paused: boolean;
   /** The limit that is holding ready jobs back. It is absent if none is. */
-  readonly limitedBy?: 'rateLimit' | 'maxRunning';
+  readonly limitedBy?: 'rateLimit' | 'maxRunning' | 'rateLimitPerGroup';
 };
 
 /**

@@ -1,11 +1,12 @@
 /** The background work of queues, which clock entries do in pages. removal.ts removes and purges jobs. */
 
+import { advanceGates } from '../groups/gates.ts';
 import { holdBack } from '../groups/turns.ts';
 import { trimCompleted } from '../retention/completed-retention.ts';
 import { trimDeadLetters } from '../retention/dead-retention.ts';
 import { discard } from '../retention/discard.ts';
 import { returnClaim } from '../settle/settle.ts';
-import type { QueueDatabase, QueueStore } from '../store.ts';
+import type { QueueDatabase } from '../store.ts';
 import type { CleanupTask, LeaseEnd } from '../tables/cleanup-tasks.ts';
 import { estimateWork } from '../tables/completed-jobs.ts';
 import { weighRun } from '../tables/job-lists.ts';
@@ -29,17 +30,19 @@ export function advanceQueues(database: QueueDatabase): void {
     if (budget <= 0) break;
   }
   queues.rules.continueUpgrades(queues);
-  promoteDueJobs(queues, now);
+  advanceGates(database);
+  promoteDueJobs(database);
   queues.onceKeys.expire(now, ROWS_PER_ENTRY);
 }
 
-function promoteDueJobs(queues: QueueStore, now: number): void {
+function promoteDueJobs(database: QueueDatabase): void {
+  const { queues, now } = database;
   let budget = ROWS_PER_ENTRY;
   // The list does not change until `totals` is read again.
   for (const queue of queues.catalog.totals.delaying) {
     if (queue.dueAt > now || budget <= 0) return;
     const promoted = queues.lists.promoteDue(queue, now, budget, (job, details) =>
-      holdBack(queues, queue, job, details),
+      holdBack(database, queue, job, details),
     );
     // If the job that was due has been removed, the search for the next one is work too.
     budget -= Math.max(1, promoted);
@@ -77,7 +80,7 @@ export function advanceWallClock(database: QueueDatabase, wallMs: number): void 
       { ...row.run, readyAt: now },
       { ...row.details, wallAt: 0 },
     ];
-    if (!holdBack(queues, queue, run, details)) lists.addLast(queue, run, details);
+    if (!holdBack(database, queue, run, details)) lists.addLast(queue, run, details);
     queues.touch(queue);
   }
 }

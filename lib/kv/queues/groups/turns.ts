@@ -16,35 +16,37 @@ import type { QueueDatabase, QueueStore } from '../store.ts';
 import type { Group, GroupName } from '../tables/job-groups.ts';
 import type { Details, HeldPlace, ListRow } from '../tables/job-lists.ts';
 import { readHeldPlace } from '../tables/job-lists.ts';
+import { passGate, refillGate } from './gates.ts';
 
-/** Gives a job that has become due a turn, and returns null. If none is free, it returns the job's place among the held ones. */
+/** Gives a job that has become due a turn, and returns null. If it must wait, it returns the job's place among the held ones. */
 export function joinGroup(
-  queues: QueueStore,
+  database: QueueDatabase,
   queue: Queue,
   name: GroupName,
   id: number,
 ): HeldPlace | null {
+  const { queues } = database;
   const { groups } = queues;
   const group = groups.open(name, id);
-  if (groups.hasTurn(group, id)) return null;
+  if (groups.hasTurn(group, id)) return passGate(database, queue, name.group);
   const isFree = group.turns < countTurns(queue) && findFirstHeld(queues, queue, group) === null;
   if (isFree) groups.addTurn(group, id);
   else group.tail += 1;
   groups.save(group);
-  return isFree ? null : [group.number, group.tail - 1];
+  return isFree ? passGate(database, queue, name.group) : [group.number, group.tail - 1];
 }
 
 /** Lets a due job that is in no list join its group, if it has one. Returns its row if it is held, and otherwise null. */
 export function holdBack(
-  queues: QueueStore,
+  database: QueueDatabase,
   queue: Queue,
   job: Job,
   details: Details,
 ): ListRow | null {
   // A delayed job with a group has a row of its own, so the first label decides.
   const label = job.labels?.[0];
-  const place = label && hasGroup(label) ? joinGroup(queues, queue, label, job.id) : null;
-  return place && queues.lists.addHeld(queue, job, place, details);
+  const place = label && hasGroup(label) ? joinGroup(database, queue, label, job.id) : null;
+  return place && database.queues.lists.addHeld(queue, job, place, details);
 }
 
 /** Ends the turn of each job of a run that has one. The run must be in no list or claim. */
@@ -57,8 +59,9 @@ export function leaveGroups(database: QueueDatabase, { id, labels }: Job): void 
     const group = groups.open(label);
     if (!groups.hasTurn(group, id + i)) continue;
     groups.removeTurn(group, id + i);
-    const queue = group.head < group.tail && database.queues.catalog.findById(label.queueId);
-    if (queue) giveTurns(database, queue, group);
+    const queue = database.queues.catalog.findById(label.queueId);
+    if (queue?.groupRateCount) refillGate(database, queue, label.group);
+    if (queue && group.head < group.tail) giveTurns(database, queue, group);
     groups.save(group);
   }
 }
@@ -69,7 +72,8 @@ export function leaveForDelay(database: QueueDatabase, queue: Queue, job: Job): 
 }
 
 /** Makes held jobs ready while turns are free. More than one is free only after the limit has been raised. */
-function giveTurns({ queues, now }: QueueDatabase, queue: Queue, group: Group): void {
+function giveTurns(database: QueueDatabase, queue: Queue, group: Group): void {
+  const { queues, now } = database;
   const { groups, lists } = queues;
   for (let isSpare = false; group.turns < countTurns(queue); isSpare = true) {
     const row = isSpare && groups.spareTurns === 0 ? null : findFirstHeld(queues, queue, group);
@@ -78,7 +82,9 @@ function giveTurns({ queues, now }: QueueDatabase, queue: Queue, group: Group): 
     group.head += 1;
     groups.addTurn(group, row.run.id);
     lists.remove(queue, row);
-    lists.addLast(queue, row.run, row.details, now);
+    const place = passGate(database, queue, group.name);
+    if (place) lists.addHeld(queue, row.run, place, row.details);
+    else lists.addLast(queue, row.run, row.details, now);
     queues.touch(queue);
   }
 }

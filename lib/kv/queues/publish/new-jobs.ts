@@ -77,7 +77,7 @@ export function storeJobs(
   for (let i = 0; i < labels.length; i += 1) {
     const label = labels[i] as Label;
     const bytes = LABEL_HEADER_BYTES + label.keyBytes + label.groupBytes;
-    const place = !isDelayed && hasGroup(label) ? joinGroup(queues, queue, label, id + i) : null;
+    const place = !isDelayed && hasGroup(label) ? joinGroup(database, queue, label, id + i) : null;
     // A job that has yet to get its turn moves by itself, and may wait long after its neighbors have gone.
     const isAlone = place !== null || (isDelayed && hasGroup(label));
     const isFull = i - start === RUN_LABELS_MAX || runBytes + bytes > RUN_LABEL_BYTES_MAX;

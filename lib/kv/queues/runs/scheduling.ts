@@ -65,6 +65,6 @@ export function schedule(
   if (isDelayed) return queues.lists.add(queue, 'delayed', run, details);
   if (isNew) return queues.lists.add(queue, 'ready', run, details);
   return (
-    holdBack(queues, queue, run, details) ?? queues.rules.requeue(database, queue, run, details)
+    holdBack(database, queue, run, details) ?? queues.rules.requeue(database, queue, run, details)
   );
 }

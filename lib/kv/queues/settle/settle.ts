@@ -1,7 +1,7 @@
 /** Ends a delivery. The worker acknowledges or releases the job, or its lease ends (interruptions.ts). */
 
 import type { ParsedOperation } from '../../../protocol/client/operations.ts';
-import { leaveForDelay } from '../groups/turns.ts';
+import { holdBack, leaveForDelay } from '../groups/turns.ts';
 import type { Job } from '../job.ts';
 import { applySuccessor } from '../publish/replacement.ts';
 import { findMaxAttempts, type Queue } from '../queue.ts';
@@ -13,7 +13,7 @@ import { backoffMs, dueAfter, schedule } from '../runs/scheduling.ts';
 import type { QueueDatabase, QueueStore } from '../store.ts';
 import type { Claim } from '../tables/claims.ts';
 import type { LeaseEnd } from '../tables/cleanup-tasks.ts';
-import { findReadyList } from '../tables/job-lists.ts';
+import { findReadyList, NO_DETAILS } from '../tables/job-lists.ts';
 import { complete } from './completion.ts';
 import { survivesInterruption } from './interruptions.ts';
 import { failPermanently, type Run, succeed } from './run-end.ts';
@@ -136,7 +136,12 @@ function returnJobs(run: Run, jobs: readonly Job[], end: LeaseEnd): void {
 
 /** Makes a job ready again. It keeps the time at which it became ready, which puts it ahead of newer ones. */
 function returnJob({ database, queue }: Run, job: Job): void {
-  applySuccessor(database, queue, database.queues.lists.add(queue, findReadyList(job), job));
+  const held = queue.gateBytes > 0 ? holdBack(database, queue, job, NO_DETAILS) : null;
+  applySuccessor(
+    database,
+    queue,
+    held ?? database.queues.lists.add(queue, findReadyList(job), job),
+  );
 }
 
 function delayJob({ database, queue }: Run, job: Job, delayMs: number): void {

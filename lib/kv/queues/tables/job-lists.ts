@@ -6,6 +6,7 @@
  *     prioritized                   lists    priority    readyAt    [place]    last ID
  *     dead                          lists    ID
  *     held                          lists    number of the group    place in the group
+ *     held at a gate                lists    `GATED`    number of the group    readyAt    ID
  *
  * A run is keyed by its last job, so that taking its first jobs does not move it. Many jobs have the same
  * `readyAt`, and their IDs then order them. An older job that must go behind them has a `place`: the last
@@ -45,6 +46,9 @@ import type { WallClock } from './wall-clock.ts';
 export type List = 'ready' | 'isolated' | 'held' | 'delayed' | 'dead';
 
 export type HeldPlace = readonly [group: number, place: number];
+
+/** Stands for the group in the place of a job that has a turn, and waits at a gate (gates.ts). Its group follows. */
+export const GATED = 2 ** 48 - 1;
 
 /** What a row holds besides its job. */
 export type Details = {
@@ -222,7 +226,8 @@ export class JobLists {
 
   addHeld(queue: Queue, job: Job, place: HeldPlace, details = NO_DETAILS): ListRow {
     restorePlace(job);
-    const key = rowKey('held', [queue.lists, ...place]);
+    const order = place[0] === GATED ? [job.readyAt, job.id] : [];
+    const key = rowKey('held', [queue.lists, ...place, ...order]);
     return this.#insert(queue, { list: 'held', key, run: job, details });
   }
 
@@ -234,6 +239,12 @@ export class JobLists {
     if (head) return [head];
     const range = [from, rowKey('held', [queue.lists, group + 1])] as const;
     return this.#table.firstRows(range, Math.min(limit, queue.held)).map(decodeListRow);
+  }
+
+  /** Returns the first jobs at the gate of a group. */
+  listGated({ lists }: Queue, group: number, limit: number): readonly ListRow[] {
+    const from = rowKey('held', [lists, GATED, group]);
+    return this.#table.firstRows([from, withLastField(from, group + 1)], limit).map(decodeListRow);
   }
 
   /** Moves one job of a row to a row of its own in the same place, as `changed`. */

@@ -59,6 +59,10 @@ export const ROW_KINDS = {
   unforwarded: 30,
   /** catalog.ts */
   deadLetterQueue: 31,
+  /** group-gates.ts */
+  gate: 40,
+  pausedGroup: 41,
+  gateDeadline: 42,
 } as const;
 
 const PAGE_ROWS = 1024;

@@ -49,7 +49,7 @@ export function estimateAllowance({ now, lagMs }: QueueDatabase, queue: Queue): 
     jobs: countAllowed(queue, time),
     jobsMax: Math.min(maxRunning || UNLIMITED, rateCount || UNLIMITED),
     waitMs: countLeftInPeriod(queue, time) > 0 ? 0 : periodStart + ratePeriod - time,
-    hasRateLimit: rateCount > 0,
+    hasRateLimit: rateCount + queue.groupRateCount > 0,
   };
 }
 

@@ -12,6 +12,7 @@ import { survivesInterruption } from '../settle/interruptions.ts';
 import { type QueueDatabase, type QueueStore, readWallTime } from '../store.ts';
 import { NEW_WORKER, type Worker } from '../tables/claims.ts';
 import { findPriorityLanes, ISOLATED_LANE, type Lane } from '../tables/job-lists.ts';
+import { GateCheck } from './gate-check.ts';
 import { countAllowed, hasLimits, recordDeliveries } from './limits.ts';
 
 /** The size limit for the values and labels of one claim. The first value is delivered whatever its size. */
@@ -45,7 +46,8 @@ export function take(
   const wanted = applyLimits(queue, command, database.now);
   if (wanted.limit === 0) return { claim: null };
 
-  const delivery: Delivery = { jobs: [], bytes: 0, isFull: false };
+  const gates = queue.gateBytes + queue.groupRateCount > 0 ? new GateCheck(database, queue) : null;
+  const delivery: Delivery = { jobs: [], bytes: 0, isFull: false, gates };
   const eligible = queues.rules.findEligibleJobs(database, queue, command, worker);
   if (eligible === 'any' || eligible === 'isolated')
     deliver(queues, queue, ISOLATED_LANE, ONE_JOB, delivery);
@@ -53,6 +55,7 @@ export function take(
     for (const lane of findPriorityLanes(queue)) deliver(queues, queue, lane, wanted, delivery);
   }
   const { jobs } = delivery;
+  gates?.finish();
   if (jobs.length === 0) return { claim: null };
   for (const job of jobs) countOlderCrashes(database, job);
   queues.claims.add(
@@ -96,17 +99,23 @@ export function findEligibleJobs(
   return name && claims.runsSuspect(name) ? 'ordinary' : 'any';
 }
 
-type Delivery = { readonly jobs: Job[]; bytes: number; isFull: boolean };
+type Delivery = {
+  readonly jobs: Job[];
+  bytes: number;
+  isFull: boolean;
+  /** Null if no group of the queue has a pause or a rate limit. */
+  readonly gates: GateCheck | null;
+};
 
 /** Moves jobs from the front of a lane to `delivery`, until that has as many as wanted or is full. */
 function deliver(
-  { lists, values }: QueueStore,
+  queues: QueueStore,
   queue: Queue,
   lane: Lane,
   { limit, prefetch }: Pick<Take, 'limit' | 'prefetch'>,
   delivery: Delivery,
 ): void {
-  const { jobs } = delivery;
+  const [{ lists, values, rules }, { jobs, gates }] = [queues, delivery];
   // A small job of a lower priority must not overtake a large one that did not fit.
   if (delivery.isFull) return;
   const total = Math.min(limit + prefetch, JOBS_PER_OPERATION_MAX);
@@ -117,18 +126,22 @@ function deliver(
       const label = row.run.labels?.[count];
       const jobBytes = label ? bytes + label.keyBytes + label.groupBytes : bytes;
       const isTooLarge = jobs.length > 0 && delivery.bytes + jobBytes > CLAIM_BYTES_MAX;
-      delivery.isFull = isTooLarge || jobs.length >= countMax;
+      // A prefetched job could start after its group has been paused.
+      const jobsMax = label?.group && !rules.prefetchesGroups ? limit : countMax;
+      delivery.isFull = isTooLarge || jobs.length >= jobsMax || gates?.isSpent === true;
       if (delivery.isFull) break;
       const job = sliceRun(row.run, count, 1);
+      count += 1;
+      if (gates?.admit(job, row.details) === false) continue;
       job.bytes = bytes;
       job.attempts += 1;
       jobs.push(job);
       delivery.bytes += jobBytes;
-      count += 1;
     }
     if (count > 0) lists.shift(queue, row, count);
     if (count < row.run.count) return;
   }
+  if (gates?.holdRejected()) deliver(queues, queue, lane, { limit, prefetch }, delivery);
 }
 
 /** Returns whether a crash is harmless to a job. The cluster does not know whether a prefetched job has started. */

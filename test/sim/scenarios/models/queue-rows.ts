@@ -5,7 +5,17 @@ import type { KvStateMachine } from '../../../../lib/kv/state-machine.ts';
 import { countQueues } from './quota/recount.ts';
 
 /** The kinds of rows that do not belong to a job. */
-const LASTING_KINDS = ['counters', 'queue', 'deadLetterQueue', 'worker', 'once', 'onceExpiry'];
+const LASTING_KINDS = [
+  'counters',
+  'queue',
+  'deadLetterQueue',
+  'worker',
+  'once',
+  'onceExpiry',
+  'gate',
+  'pausedGroup',
+  'gateDeadline',
+];
 
 /** @throws {AssertionError} if the total of the queues that counts against the quota is not that of the rows. */
 export function checkStoredTotal(machine: KvStateMachine): void {

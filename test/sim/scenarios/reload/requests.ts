@@ -162,6 +162,7 @@ const VALUES: Readonly<Record<string, Generate>> = {
   '<values>': listOf(oneOf(...SMALL_VALUES)),
   ttl: duration,
   delay: duration,
+  for: duration,
   window: duration,
   backoff: oneOf(0, 100, 2000),
   at: wallTime,

@@ -51,7 +51,7 @@ export const JOB_CONTROL = {
       patch(handlers, {
         'queue.pause': (database, command) => {
           const result = handlers['queue.pause'](database, command);
-          handlers['queue.resume'](database, { op: 'queue.resume', queue: command.queue });
+          handlers['queue.resume'](database, { op: 'queue.resume', group: null, queue: command.queue });
           return result;
         },
       }),

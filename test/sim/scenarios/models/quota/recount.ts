@@ -7,6 +7,7 @@ import { hasFeature } from '../../../../../lib/raft/membership/cluster-version.t
 import { type AnyReply, QueueDriver } from '../queue-driver.ts';
 
 /** These repeat the figures of the manual, so that a wrong constant in lib/kv is detected. */
+const GATE_BYTES = 49;
 const QUEUE_BYTES = 90;
 const JOB_BYTES = 22;
 const SHORT_REASON_BYTES = 64;
@@ -41,6 +42,9 @@ export function countQueues(machine: KvStateMachine): number {
       bytes +
       (ready + running + delayed + dead) * JOB_BYTES +
       sum(onceKeys, (key) => (key.readUIntBE(1, 6) === id ? key.length - 7 : 0)) +
+      sum(keysOf(ROW_KINDS.gate), (key) =>
+        key.readUIntBE(1, 6) === id ? key.length - 7 + GATE_BYTES : 0,
+      ) +
       sum(uniqueKeys, (key) => (key.readUIntBE(1, 6) === lists ? key.length - 7 : 0)) +
       sum<AnyReply>(jobs, ({ reason = '' }) => Math.max(0, reason.length - SHORT_REASON_BYTES)) +
       sum<AnyReply>(jobs, ({ group = '' }) => Buffer.byteLength(group)) +

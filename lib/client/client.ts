@@ -151,7 +151,7 @@ export class Client {
     const { clock, stalls, dispatcher } = this.#coordinator;
     this.#watches = createWatchManager(this.#coordinator);
     this.#events = new EventFeeds(this.#coordinator);
-    const client = new UpkeepClient(this.#coordinator, this.#watches, this.#calls.queueTxns);
+    const client = new UpkeepClient(this.#coordinator, this.#watches);
     const context = {
       client,
       clock,

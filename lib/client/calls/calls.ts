@@ -12,11 +12,11 @@ import {
   type SubmitOptions,
 } from '../common/request.ts';
 import type { Coordinator } from '../requests/coordinator.ts';
+import type { CallOrder } from '../requests/order/call-order.ts';
 import { type CasRequests, casByValue, expectsContainer } from './cas-by-value.ts';
 import { Deadline } from './deadline.ts';
 import { deleteInParts, rethrowWithRemedy } from './delete-range.ts';
 import { isUnlimitedListing, readListing } from './listing.ts';
-import { QueueTxns } from './queue-txns.ts';
 import { readAll } from './read-all.ts';
 import { renameStepTimes, renameTimes } from './ttl.ts';
 import { type ChangeFunction, createUpdateRequests, Updater } from './update.ts';
@@ -36,7 +36,7 @@ const READ_ALL_OPTIONS = ['prefix', 'read', 'atLeast', ...REQUEST_OPTIONS];
 
 /** Turns the calls of the client's methods into requests. Each call is validated first. */
 export class Calls {
-  readonly queueTxns = new QueueTxns();
+  readonly order: CallOrder;
   readonly #coordinator: Coordinator;
   readonly #updater: Updater;
   /** Sends a request of the key-value database whose arguments are already valid. */
@@ -54,10 +54,11 @@ export class Calls {
   constructor(coordinator: Coordinator) {
     this.#updater = new Updater(coordinator.platform.random);
     this.#coordinator = coordinator;
+    this.order = coordinator.dispatcher.lifecycle.order;
   }
 
   /** Returns a `send` for the requests of a call that keeps its order as a whole. */
-  #sendAs(part: NonNullable<SubmitOptions['part']>): Calls['send'] {
+  sendAs(part: NonNullable<SubmitOptions['part']>): Calls['send'] {
     return (op, args, { timeoutMs, signal }) =>
       this.#coordinator.submit(op, args, { timeoutMs, signal, builtIn: true, part });
   }
@@ -66,11 +67,9 @@ export class Calls {
   call(op: OperationName, args: Arguments, options: object & RequestOptions): Promise<Result> {
     try {
       const wireArgs = prepareCall(op, args, options);
-      const request =
-        options === NO_OPTIONS
-          ? this.#coordinator.submit(op, wireArgs, BUILT_IN)
-          : this.send(op, wireArgs, options);
-      return op === 'txn' ? this.queueTxns.track(wireArgs, request) : request;
+      return options === NO_OPTIONS
+        ? this.#coordinator.submit(op, wireArgs, BUILT_IN)
+        : this.send(op, wireArgs, options);
     } catch (reason) {
       return Promise.reject(reason);
     }
@@ -105,9 +104,9 @@ export class Calls {
   ): Promise<Op.CasResult<Value>> {
     const args = prepareCall('cas', { key, expect, value }, options);
     const deadline = this.deadline('cas', options);
-    return await this.#coordinator.dispatcher.lifecycle.order.during('cas', args, (position) => {
+    return await this.order.during('cas', args, (position) => {
       const send = <T>(op: string, fields: Arguments, isLast = false) =>
-        this.#sendAs({ position, isLast })(op, fields, deadline.requestOptions()) as Promise<T>;
+        this.sendAs({ position, isLast })(op, fields, deadline.requestOptions()) as Promise<T>;
       const requests: CasRequests<Value> = {
         cas: (expect, value, isLast) => send('cas', { ...args, expect, value }, isLast),
         isFollowed: () => position?.isFollowed === true,
@@ -168,9 +167,9 @@ export class Calls {
       return await request.catch((reason) => rethrowWithRemedy(reason, 'pass { atomic: false }'));
     }
     const deadline = this.deadline(op, options);
-    return await this.#coordinator.dispatcher.lifecycle.order.during(op, args, (position) => {
+    return await this.order.during(op, args, (position) => {
       // The listing only chooses the size of a part, so it need not wait for earlier writes.
-      const send = (op: string) => (op === 'range' ? this.send : this.#sendAs({ position }));
+      const send = (op: string) => (op === 'range' ? this.send : this.sendAs({ position }));
       return deleteInParts((op, args) => send(op)(op, args, deadline.requestOptions()), args);
     });
   }
@@ -196,7 +195,7 @@ export class Calls {
  * Validates a call, and returns the arguments of its request.
  * @throws {RaftmqError} With code `BAD_REQUEST`.
  */
-function prepareCall(op: OperationName, args: Arguments, options: object): Arguments {
+export function prepareCall(op: OperationName, args: Arguments, options: object): Arguments {
   checkCall(op, args, options);
   const own = op === 'txn' ? renameStepTimes(args) : args;
   if (options === NO_OPTIONS && !('ttlMs' in own)) return own;

@@ -61,6 +61,8 @@ export type SubmitOptions = RawRequestOptions & {
   /** Set for a write that may be applied twice, and therefore needs no session. */
   readonly isRepeatable?: boolean;
   readonly chain?: WriteChain | undefined;
+  /** Set for a batch that its sender splits and sends again if it is rejected. */
+  readonly maySplit?: boolean;
   /**
    * Until this signal aborts, a write whose outcome is unknown is resent beyond its timeout. A new
    * request would get a new sequence number, which would leave the outcome of the first unknown.

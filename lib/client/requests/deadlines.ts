@@ -53,7 +53,10 @@ export function findExtension(
 
 /** Returns the time of the last reply to a request for which this one has had to wait. */
 function findProgress({ spec, state, position }: ClientRequest): number | undefined {
-  if (position === null || spec.hasExplicitTimeout) return spec.options.chain?.repliedAtMs;
+  const { chain } = spec.options;
+  if (position === null || spec.hasExplicitTimeout) return chain?.repliedAtMs;
+  if (chain)
+    return Math.max(chain.repliedAtMs ?? -Infinity, position.line?.repliedAtMs ?? -Infinity);
   return state.name === 'held' ? position.line?.repliedAtMs : position.releasedAfterMs;
 }
 

@@ -164,6 +164,13 @@ export class Dispatcher {
       this.lifecycle.queue.window.onReply(pending.sentAtMs, connection.lastContactAtMs);
     if (reply.ok && pending.position?.line && isSkippedBehind(reply)) {
       if (pending.sentOn === connection) this.lifecycle.onSkipped(pending);
+    } else if (
+      reply.ok &&
+      reply['skipped'] &&
+      pending.sessionFields?.follows &&
+      !pending.isChained
+    ) {
+      if (pending.sentOn === connection) this.lifecycle.onSkippedForGood(pending);
     } else if (reply.ok) {
       if (pending.quorum !== null && 'term' in reply)
         this.#confirmQuorumRead(pending, reply).catch(this.#platform.onError);

@@ -30,11 +30,16 @@ export function rewriteFrame(
   return typeof entries === 'string' ? frame : pack(change(Object.fromEntries(entries)));
 }
 
-/** Updates the earlier writes that a numbered write names. It must not be in flight. */
-export function setBehind(
+/** Updates the earlier writes that a numbered write names. It must not be in flight, and keeps its `follows`. */
+export function setEarlier(
   pending: { frame: Uint8Array; sessionFields: RequestRouting | null },
   behind: RequestRouting['behind'],
+  follows: number | undefined,
 ): void {
+  if (follows !== undefined && pending.sessionFields?.follows === undefined) {
+    pending.sessionFields = { ...pending.sessionFields, follows };
+    pending.frame = appendSessionFields(pending.frame, { follows });
+  }
   const previous = pending.sessionFields?.behind;
   if (behind === previous || String(behind) === String(previous)) return;
   pending.sessionFields = { ...pending.sessionFields, behind };

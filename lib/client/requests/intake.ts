@@ -76,6 +76,7 @@ export class RequestIntake {
     const nowMs = this.#clock.now();
     const callClock = new CallClock(this.#blockedTime, nowMs);
     const pending = new ClientRequest(id, spec, frame, sessionFields, callClock);
+    pending.isChained = follows !== null;
     pending.needsSeq = usesSession && sessionFields === null;
     if (position) order.onAdmitted(pending, position, args, usesSession);
     table.add(pending, spec.timeoutMs + spec.waitMs, nowMs);
@@ -126,8 +127,8 @@ export class RequestIntake {
   /** Returns the session fields of a write that can be queued at once, which saves encoding it again. */
   #number(position: CallPosition | null, follows: number | null): RequestRouting | null {
     const { order, session } = this.#lifecycle;
-    if (position === null) return session.allocateSeq(follows);
-    if (session.hasWaiting || order.willHold(position)) return null;
+    if (position === null || follows !== null) return session.allocateSeq(follows);
+    if (session.hasWaiting || !order.isClear(position)) return null;
     // Several writes are named only once the request is known to be in their session.
     const behind = position.earlier.length === 1 ? order.findBehind(position) : undefined;
     return session.allocateSeq(null, behind);

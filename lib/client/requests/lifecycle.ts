@@ -17,7 +17,7 @@ import type { Platform } from '../platform/platform.ts';
 import { retryDelayMs } from '../time/retry.ts';
 import { countInflight } from './batches.ts';
 import { findExtension, shortenWait } from './deadlines.ts';
-import { setBehind } from './frames.ts';
+import { setEarlier } from './frames.ts';
 import { CallOrder, type OrderSupport } from './order/call-order.ts';
 import {
   type Attempt,
@@ -57,7 +57,7 @@ const SETTLED: RequestState = { name: 'settled' };
  *                 │                                             │ skipped write or unusable number
  *                 └────────────────── backoff ◄─────────────────┘ transient error, such as NO_LEADER
  *
- *     held              waits for earlier calls for the same key, or for a logged read (order/call-order.ts)
+ *     held              waits for earlier calls for the same key or queue, or for a logged read (order/call-order.ts)
  *     awaitingSession   waits for a sequence number, by which the cluster applies a write only once
  *     queued            waits for a node that can serve, which is chosen when its batch is sent
  *     sent              waits for the reply
@@ -146,7 +146,8 @@ export class RequestLifecycle {
       this.session.assignSeq(pending);
     } else {
       this.#enter(pending, queued);
-      if (position && pending.sessionFields) setBehind(pending, this.order.findBehind(position));
+      if (position && pending.sessionFields && !pending.isChained)
+        setEarlier(pending, this.order.findBehind(position), this.order.findFollows(position));
       this.queue.add(pending);
     }
     if (position && !pending.isSettled) this.order.onMoved(pending, position);
@@ -172,6 +173,7 @@ export class RequestLifecycle {
     pending.callClock.onAttempt(attempt.sentAtMs);
     if (pending.spec.waitMs > 0) shortenWait(pending, attempt.sentAtMs);
     pending.attempts += 1;
+    pending.isNumberUsed = true;
     pending.lastAttempt = attempt;
     this.#enter(pending, attempt);
   }
@@ -221,6 +223,16 @@ export class RequestLifecycle {
     this.#advance(pending);
   }
 
+  /** The write has followed one that did not succeed. Its session repeats that reply, so it needs a new number. */
+  onSkippedForGood(pending: ClientRequest): void {
+    pending.mayHaveExecuted = false;
+    this.#enter(pending, HELD);
+    if (!this.session.renumber(pending))
+      return this.fail(pending, this.#context.explainTimeout(pending));
+    this.table.changeId(pending);
+    this.onSkipped(pending);
+  }
+
   /** The attempt in flight has ended with an error. */
   onErrorReply(pending: ClientRequest, connection: Connection, reply: ErrorReply): void {
     if (reply.code === 'SESSION_EXPIRED' || isReplyEvicted(reply))
@@ -246,7 +258,7 @@ export class RequestLifecycle {
     if (isExpired && this.session.onExpired(pending)) return;
     if (this.session.renumber(pending)) return this.#advance(pending);
     // A publisher sends a skipped batch again, together with those behind it.
-    const isSkipped = !isExpired && !pending.mayHaveExecuted && pending.sessionFields?.follows;
+    const isSkipped = !isExpired && !pending.mayHaveExecuted && pending.isChained;
     if (isSkipped) this.succeed(pending, { ok: true, skipped: true });
     else this.fail(pending, reply);
   }

@@ -43,7 +43,7 @@ export const HELD: RequestState = { name: 'held' };
 
 /** A request that has been submitted, with what it keeps through all of its states. */
 export class ClientRequest {
-  readonly id: number;
+  id: number;
   readonly spec: ClientRequestSpec;
   state: RequestState = HELD;
 
@@ -54,6 +54,10 @@ export class ClientRequest {
   sessionFields: RequestRouting | null;
   /** Whether it is a write that has yet to get them. */
   needsSeq = false;
+  /** Whether it has been sent with its current sequence number. */
+  isNumberUsed = false;
+  /** Whether it follows another batch of its publisher, which then keeps its order and sends it again. */
+  isChained = false;
 
   attempts = 0;
   lastAttempt: Attempt | null = null;
@@ -69,7 +73,7 @@ export class ClientRequest {
   /** Whether the deadline has passed and only the grace period remains. */
   isOverdue = false;
 
-  /** Null if the request names no key, or if the library has made it for a lock, a lease or a job. */
+  /** Null if the request names no key or queue, or if the library has made it for a lock, a lease or a job. */
   position: CallPosition | null = null;
   /** Removes the abort listener when the request settles. */
   cleanup: (() => void) | null = null;

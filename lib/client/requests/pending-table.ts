@@ -1,5 +1,6 @@
 import { runOrWarn } from '../common/warning.ts';
 import { type ClientClock, TIMER_MS_MAX } from '../time/clock.ts';
+import { rewriteFrame } from './frames.ts';
 import type { ClientRequest } from './pending-request.ts';
 
 const ID_MAX = 0xffff_ffff;
@@ -54,6 +55,15 @@ export class PendingRequests {
     if (this.find(pending.id) !== pending) return;
     this.#slots[this.#slotIndex(pending.id)] = null;
     this.#size -= 1;
+  }
+
+  /** Gives a request a new ID, so that late replies to its earlier attempts are ignored. */
+  changeId(pending: ClientRequest): void {
+    const id = this.nextId();
+    this.#slots[this.#slotIndex(pending.id)] = null;
+    this.#slots[this.#slotIndex(id)] = pending;
+    pending.id = id;
+    pending.frame = rewriteFrame(pending.frame, (fields) => ({ ...fields, id }));
   }
 
   /** The pending requests, oldest first. */

@@ -51,10 +51,11 @@ export function explainUnsent(
   if (loggedRead !== null && loggedRead.state.name !== 'held')
     return explainLoggedRead(timeoutMs, loggedRead);
   if (state.name === 'held') {
+    const subject = typeof pending.position?.named === 'object' ? 'key or queue' : 'key';
     const message = isReadOnly(spec.op, true)
-      ? `the read waited ${timeoutMs} ms for an earlier write of the same key by this client; ` +
+      ? `the read waited ${timeoutMs} ms for an earlier write of the same ${subject} by this client; ` +
         'check the outcome of that write, or use a stale read'
-      : `the write waited ${timeoutMs} ms for a get or an earlier call for the same key by this client; ` +
+      : `the write waited ${timeoutMs} ms for a get or an earlier call for the same ${subject} by this client; ` +
         'check the outcome of that call, or raise the timeout';
     return clientErrorReply('TIMEOUT', message);
   }

@@ -203,11 +203,12 @@ export class SessionManager {
    */
   renumber(pending: ClientRequest): boolean {
     const { sessionFields, mayHaveExecuted, isOverdue } = pending;
-    if (!sessionFields || mayHaveExecuted || isOverdue || sessionFields.follows) return false;
+    if (!sessionFields || mayHaveExecuted || isOverdue || pending.isChained) return false;
     this.remove(pending, false);
     pending.sessionFields = null;
     pending.needsSeq = true;
-    pending.frame = rewriteFrame(pending.frame, ({ session, seq, acked, ...fields }) =>
+    pending.isNumberUsed = false;
+    pending.frame = rewriteFrame(pending.frame, ({ session, seq, acked, follows, ...fields }) =>
       sessionFields.behind ? { ...fields, behind: undefined } : fields,
     );
     return true;

@@ -1,7 +1,6 @@
 import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
 import type { Calls } from '../../../lib/client/calls/calls.ts';
-import { QueueTxns } from '../../../lib/client/calls/queue-txns.ts';
 import { resolveClientOptions } from '../../../lib/client/common/options.ts';
 import type { FeatureEnvironment } from '../../../lib/client/features/leases/environment.ts';
 import { Queue } from '../../../lib/client/features/queues/queue.ts';
@@ -24,7 +23,7 @@ test('many calls of idle share their reads, and warn once when the queue is stuc
     readCount += 1;
     return { ready, running: 0, acknowledged: 0, dead: 0 };
   };
-  const calls = { call, queueTxns: new QueueTxns() } as unknown as Calls;
+  const calls = { call } as unknown as Calls;
   const settings = resolveClientOptions({ endpoints: ['tcp://a:1'] });
   const queue = new Queue(new Queues(calls, environment, settings, undefined), 'q');
   const idle = Promise.all(Array.from({ length: 100 }, () => queue.idle()));

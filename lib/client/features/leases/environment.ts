@@ -28,6 +28,8 @@ export interface FeatureRequests extends LeaseClient {
   canJoinAtOnce?(ttlMs: number): boolean;
   /** Sends the queued requests without waiting for the next iteration of the event loop. */
   flushNow?(): void;
+  /** Resolves when the pending transactions that acknowledge a job have ended. */
+  drainAcks?(): Promise<void>;
   watch(options: WatchOptions): { batches(): AsyncIterable<readonly Change[]> };
 }
 

@@ -1,5 +1,4 @@
 import { findOperation, OPERATIONS } from '../../../protocol/client/operations.ts';
-import type { QueueTxns } from '../../calls/queue-txns.ts';
 import type { Change, LeaseResult, RevokeResult } from '../../common/operations.ts';
 import type { WatchOptions } from '../../common/options.ts';
 import type { Arguments, RequestOptions, Result } from '../../common/request.ts';
@@ -19,11 +18,11 @@ export class UpkeepClient implements FeatureRequests {
   readonly renewals: RenewalSchedule;
   readonly #coordinator: Coordinator;
   readonly #watches: WatchManager;
-  readonly #queueTxns: QueueTxns;
+  /** The pending transactions that acknowledge a job. Their steps may publish others. */
+  readonly #acks = new Set<Promise<Result>>();
 
-  constructor(coordinator: Coordinator, watches: WatchManager, queueTxns: QueueTxns) {
+  constructor(coordinator: Coordinator, watches: WatchManager) {
     this.renewals = new RenewalSchedule(coordinator.clock);
-    this.#queueTxns = queueTxns;
     this.#coordinator = coordinator;
     this.#watches = watches;
   }
@@ -47,7 +46,14 @@ export class UpkeepClient implements FeatureRequests {
       const resend = (timeoutMs: number): Promise<Result> => this.request(op, args, { timeoutMs });
       this.#coordinator.closure.revocations?.track(Number(args['lease']), request, resend);
     }
-    return op === 'txn' ? this.#queueTxns.track(args, request) : request;
+    if (op !== 'txn' || (args['then'] as Arguments[] | undefined)?.[0]?.['op'] !== 'queue.ack')
+      return request;
+    this.#acks.add(request);
+    return request.finally(() => this.#acks.delete(request));
+  }
+
+  async drainAcks(): Promise<void> {
+    await Promise.allSettled(this.#acks);
   }
 
   canJoinAtOnce(ttlMs: number): boolean {

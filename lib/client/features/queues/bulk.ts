@@ -23,9 +23,9 @@ const COUNT_FIELDS = {
 const JOB_ID = QUEUE_OPERATIONS['queue.get'].args.job;
 
 type BulkOperation = keyof typeof COUNT_FIELDS;
-type Plan = (send: (args: Arguments) => Promise<Result>) => Promise<void>;
+type Plan = (send: (args: Arguments, isLast?: boolean) => Promise<Result>) => Promise<void>;
 
-/** Sends the requests of `plan` within one deadline, and returns the number of changed jobs. */
+/** Sends the requests of `plan` within one deadline and as one call, and returns the number of changed jobs. */
 export async function runInPages(
   queues: Queues,
   op: BulkOperation,
@@ -36,11 +36,13 @@ export async function runInPages(
   const deadline = queues.deadline(op, options);
   let count = 0;
   try {
-    await plan(async (args) => {
-      const result = await queues.call(op, { queue, ...args }, deadline.requestOptions());
-      count += Number(result[COUNT_FIELDS[op]]);
-      return result;
-    });
+    await queues.inOrder(op, { queue }, (send) =>
+      plan(async (args, isLast = false) => {
+        const result = await send({ queue, ...args }, deadline.requestOptions(), isLast);
+        count += Number(result[COUNT_FIELDS[op]]);
+        return result;
+      }),
+    );
   } catch (reason) {
     if (count === 0 || !(reason instanceof RaftmqError)) throw reason;
     // The outcome `rejected` would claim that the call had no effect.
@@ -58,7 +60,8 @@ export function byIds(op: BulkOperation, ids: readonly number[]): Plan {
   const copy = [...ids];
   for (const [i, id] of copy.entries()) checkArgument(op, `ids[${i}]`, id, JOB_ID);
   return async (send) => {
-    for (let at = 0; at < copy.length; at += size) await send({ ids: copy.slice(at, at + size) });
+    for (let at = 0; at < copy.length; at += size)
+      await send({ ids: copy.slice(at, at + size) }, at + size >= copy.length);
   };
 }
 
@@ -96,8 +99,8 @@ export async function retryDeadLetters(
   const plan = ids === undefined ? ALL_DEAD_LETTERS : byIds('queue.retry', ids);
   let superseded = 0;
   const retried = await runInPages(queues, 'queue.retry', queue, options, (send) =>
-    plan(async (args) => {
-      const result = await send(args);
+    plan(async (args, isLast) => {
+      const result = await send(args, isLast);
       superseded += Number(result['superseded'] ?? 0);
       return result;
     }),

@@ -47,7 +47,8 @@ async function poll(
   const startMs = clock.now();
   let acknowledgedWhenIdle: number | null = null;
   for (;;) {
-    await queues.drainWrites(queue);
+    // The read itself waits for the application's calls, but not for the steps of an acknowledgement.
+    await queues.environment.client.drainAcks?.();
     signal.throwIfAborted();
     const read = () => queues.infoReads.read(queue);
     const summary = (await retry(clock, { stall, signal }, read)) as QueueSummary;

@@ -3,7 +3,6 @@ import { type CallKind, WaitingCall } from '../../calls/waiting-call.ts';
 import type { Arguments, RequestOptions } from '../../common/request.ts';
 import type { PendingLimits } from '../../requests/pending-limits.ts';
 import type { ClientClock } from '../../time/clock.ts';
-import type { KeyCalls } from './key-order.ts';
 import type { JobArguments } from './options.ts';
 import type { PublishResult } from './types.ts';
 
@@ -16,8 +15,6 @@ export class OutgoingJob extends WaitingCall<PublishResult> {
   readonly hasKey: boolean;
   /** Whether the job keeps its order among the others whatever their priorities. */
   readonly isOrdered: boolean;
-  /** The job's place among the calls for its `key`. */
-  keyCalls: KeyCalls | null = null;
 
   /** @throws {RaftmqError} With code `TOO_MANY_PENDING`. */
   constructor(

@@ -9,8 +9,8 @@ import {
   type SubmitOptions,
   type WriteChain,
 } from '../../common/request.ts';
+import type { CallPosition } from '../../requests/pending-request.ts';
 import type { ClientClock } from '../../time/clock.ts';
-import type { KeyOrder } from './key-order.ts';
 import type { OutgoingJob } from './outgoing-job.ts';
 import { toPublishArguments } from './outgoing-job.ts';
 
@@ -19,9 +19,8 @@ export type PublisherContext = {
   readonly request: (op: string, args: Arguments, options: SubmitOptions) => Promise<Result>;
   /** The timeout of a request that has none of its own. */
   readonly timeoutMs: number;
-  readonly keyOrder: KeyOrder;
   /** Called when no job is waiting or in flight. */
-  readonly onIdle: (queue: string) => void;
+  readonly onIdle: (publisher: Publisher) => void;
 };
 
 /** The jobs of one request. */
@@ -65,12 +64,13 @@ const STEP_BYTES = 384;
 const LABEL_BYTES = 6;
 
 /**
- * Publishes the jobs of one queue in the order of the calls. The batches in flight form a chain, in
- * which the cluster skips a batch unless the previous one has succeeded. Skipped jobs are sent again once
- * the whole chain has ended. Without a session, a chain has only one batch.
+ * Publishes consecutive jobs for one queue, which share a position among its calls. The batches in flight
+ * form a chain, in which the cluster skips a batch unless the previous one has succeeded. Skipped jobs are
+ * sent again once the whole chain has ended. Without a session, a chain has only one batch.
  */
 export class Publisher {
-  readonly #queue: string;
+  readonly queue: string;
+  readonly position: CallPosition;
   readonly #context: PublisherContext;
   #waiting: OutgoingJob[] = [];
   readonly #inFlight: SentBatch[] = [];
@@ -80,28 +80,21 @@ export class Publisher {
   readonly #failures: { readonly error: RaftmqError; readonly batch: SentBatch }[] = [];
   #isFlushScheduled = false;
   #addedCount = 0;
-  /** The calls of `drain`, each with the number of jobs that were added before it. */
-  readonly #drains: { readonly count: number; readonly resolve: () => void }[] = [];
   /** It is halved to find the job for which a batch was rejected. */
   #batchJobsMax = JOBS_PER_OPERATION_MAX;
 
-  constructor(queue: string, context: PublisherContext) {
-    this.#queue = queue;
+  constructor(queue: string, position: CallPosition, context: PublisherContext) {
+    this.queue = queue;
+    this.position = position;
     this.#context = context;
   }
 
   add(job: OutgoingJob): void {
-    const { key } = job.args;
-    if (key !== undefined)
-      job.keyCalls = this.#context.keyOrder.enter('queue.publish', this.#queue, key);
+    // The batch in flight is no longer the last one.
+    this.position.write = null;
     this.#waiting.push(job);
     this.#addedCount += 1;
     if (this.#inFlight.length < BUSY_BATCHES) this.#scheduleFlush();
-  }
-
-  /** Resolves when the jobs that were added so far are neither waiting nor in flight. */
-  drain(): Promise<void> {
-    return new Promise((resolve) => this.#drains.push({ count: this.#addedCount, resolve }));
   }
 
   /** Rejects the jobs that have not been sent. */
@@ -121,20 +114,13 @@ export class Publisher {
     this.#isFlushScheduled = false;
     if (this.#inFlight.length === 0) this.#startChain();
     if (this.#returned.length > 0 || this.#failures.length > 0) return;
-    let doneCount = this.#addedCount - this.#waiting.length;
-    for (const { taken } of this.#inFlight) doneCount -= taken.length;
-    while (this.#drains[0] && this.#drains[0].count <= doneCount) this.#drains.shift()?.resolve();
-    if (doneCount === this.#addedCount) return this.#context.onIdle(this.#queue);
+    if (this.#waiting.length + this.#inFlight.length === 0) return this.#context.onIdle(this);
     if (this.#inFlight.length >= BUSY_BATCHES) return;
     while (this.#waiting.length > 0 && this.#canSend) {
       const batch = this.#takeBatch();
       if (batch.taken.length === 0) break;
       this.#send(batch);
     }
-    if (this.#inFlight.length > 0) return;
-    // The first job waits for an earlier `get` or `remove` of its key, and all others wait for it.
-    this.#isFlushScheduled = true;
-    void this.#waiting[0]?.keyCalls?.blocked?.then(() => this.#context.clock.next(this.#flush));
   };
 
   get #canSend(): boolean {
@@ -161,7 +147,6 @@ export class Publisher {
     for (; taken < this.#waiting.length && count < this.#batchJobsMax; taken += 1) {
       const job = this.#waiting[taken] as OutgoingJob;
       if (job.isSettled) continue;
-      if (job.keyCalls?.blocked) break;
       const { priority = 0 } = job.args;
       const [first, step] = [steps[0]?.[0], lastByPriority[priority]];
       const keepsOrder = step === steps.at(-1) || !(job.isOrdered || step?.at(-1)?.isOrdered);
@@ -190,8 +175,10 @@ export class Publisher {
 
   async #request(steps: Batch['steps']): Promise<Outcome> {
     if (steps.length === 0) return { results: [] };
-    const options = { timeoutMs: steps[0]?.[0]?.timeoutMs, chain: this.#chain };
-    const publishes = steps.map((jobs) => toPublishArguments(this.#queue, jobs));
+    const part = { position: this.position, isLast: this.#waiting.length === 0 };
+    const maySplit = steps.length > 1 || Number(steps[0]?.length) > 1;
+    const options = { timeoutMs: steps[0]?.[0]?.timeoutMs, chain: this.#chain, part, maySplit };
+    const publishes = steps.map((jobs) => toPublishArguments(this.queue, jobs));
     const then = steps.length > 1 && publishes.map((args) => ({ op: 'queue.publish', ...args }));
     try {
       const reply = then
@@ -211,13 +198,9 @@ export class Publisher {
         'reason' in outcome
           ? this.#onError(batch, outcome.reason)
           : this.#onReply(batch, outcome.results);
-      for (const job of batch.taken) {
-        if (!hasEnded) {
-          job.isSent = false;
-          this.#returned.push(job);
-        }
-        // A job that was cancelled in flight keeps its place among the calls for its key until now, because it may still be added.
-        else if (job.keyCalls !== null) this.#context.keyOrder.leave(job.keyCalls);
+      for (const job of hasEnded ? [] : batch.taken) {
+        job.isSent = false;
+        this.#returned.push(job);
       }
       this.#inFlight.shift();
       this.#scheduleFlush();

@@ -41,9 +41,8 @@ export class Queue<Value = unknown> {
   }
 
   /**
-   * Adds a job, and resolves once a majority of the nodes has stored it. A client's jobs of one
-   * priority enter the queue in the order of the calls, whether or not each call is awaited. Its calls
-   * of `publish`, `get` and `remove` with the same `key` also take effect in order.
+   * Adds a job, and resolves once a majority of the nodes has stored it. A client's calls for a queue
+   * take effect in their order, whether or not each is awaited.
    * @example
    * const { id } = await client.queue('reminders').publish({ to: 'ada' }, { delayMs: 60_000 });
    */
@@ -169,9 +168,8 @@ export class Queue<Value = unknown> {
     const op = 'queue.get';
     rejectBareKey(op, id);
     if (!isOptionsObject(id)) checkArgument(op, 'id', id, QUEUE_OPERATIONS[op].args.job);
-    const { job } = await (isOptionsObject(id)
-      ? this.#queues.callByKey(op, this.name, resolveKey(op, id), options)
-      : this.#queues.call(op, { queue: this.name, job: id }, options));
+    const selector = isOptionsObject(id) ? { key: resolveKey(op, id) } : { job: id };
+    const { job } = await this.#queues.call(op, { queue: this.name, ...selector }, options);
     return job == null ? undefined : toJobRecord(job as WireRecord<Value>);
   }
 
@@ -282,8 +280,10 @@ export class Queue<Value = unknown> {
     checkOptions('queue.remove', options, REQUEST_OPTIONS);
     rejectBareKey('queue.remove', ids);
     if (isOptionsObject(ids)) {
-      const key = resolveKey('queue.remove', ids);
-      const { removed } = await this.#queues.callByKey('queue.remove', this.name, key, options);
+      const args = { queue: this.name, key: resolveKey('queue.remove', ids) };
+      const { removed } = await this.#queues.inOrder('queue.remove', args, (send) =>
+        send(args, options, true),
+      );
       return { removed: removed as number };
     }
     const plan = byIds(

@@ -1,28 +1,32 @@
 import type { OperationName } from '../../../protocol/client/operations.ts';
 import { TIMEOUT_MS_DEFAULT } from '../../../protocol/client/request.ts';
-import type { Calls } from '../../calls/calls.ts';
+import { type Calls, prepareCall } from '../../calls/calls.ts';
 import type { Deadline } from '../../calls/deadline.ts';
 import { encodeValue } from '../../calls/validate.ts';
 import { describeClosed } from '../../common/closure.ts';
+import { RaftmqError } from '../../common/error.ts';
 import type { ClientSettings } from '../../common/options.ts';
 import {
   type Arguments,
   clientError,
   type RequestOptions,
   type Result,
+  type SubmitOptions,
 } from '../../common/request.ts';
 import type { SkipListener } from '../../platform/test-clock.ts';
 import { createValueLimits, type PendingLimits } from '../../requests/pending-limits.ts';
 import { TIMER_MS_MAX, waitAtMost, waitForCleanup } from '../../time/clock.ts';
 import type { FeatureEnvironment } from '../leases/environment.ts';
 import type { Consumer } from './consumer.ts';
-import { type KeyCall, KeyOrder } from './key-order.ts';
 import { resolvePublishOptions } from './options.ts';
 import { OutgoingJob } from './outgoing-job.ts';
 import { Publishers } from './publishers.ts';
 import { SharedReads } from './shared-reads.ts';
 import type { PublishOptions } from './types.ts';
 import type { Worker } from './worker.ts';
+
+/** Sends a request of a call. `isLast` promises that no other follows, so later calls need not wait for its reply. */
+type SendPart = (args: Arguments, options: RequestOptions, isLast: boolean) => Promise<Result>;
 
 /** Holds the publishers and workers of one client, which all handles of a queue share. */
 export class Queues implements SkipListener {
@@ -34,7 +38,6 @@ export class Queues implements SkipListener {
   readonly #calls: Calls;
   /** Waiting jobs have limits of their own, because the batches in flight count as requests too. */
   readonly #limits: PendingLimits;
-  readonly #keyOrder = new KeyOrder();
   readonly #publishers: Publishers;
   /** The consumer of a job stream has no worker. */
   readonly #consumers = new Map<Consumer, Worker | null>();
@@ -53,7 +56,7 @@ export class Queues implements SkipListener {
     this.#calls = calls;
     this.#limits = createValueLimits(settings, pendingMax);
     const context = { clock: environment.clock, request: calls.sendChained, timeoutMs };
-    this.#publishers = new Publishers({ ...context, keyOrder: this.#keyOrder });
+    this.#publishers = new Publishers(calls.order, context);
   }
 
   get isPublishing(): boolean {
@@ -94,33 +97,40 @@ export class Queues implements SkipListener {
     return this.#publishers.add(queue, job);
   }
 
-  /** Sends a request about a key, after this client's earlier calls for that key have ended. */
-  async callByKey(
-    op: KeyCall,
-    queue: string,
-    key: string,
-    options: RequestOptions,
-  ): Promise<Result> {
-    const deadline = this.deadline(op, options);
-    const calls = this.#keyOrder.enter(op, queue, key);
-    try {
-      if (calls.blocked) await deadline.race(calls.blocked);
-      return await this.call(op, { queue, key }, { ...options, ...deadline.requestOptions() });
-    } finally {
-      this.#keyOrder.leave(calls);
-    }
+  /** Runs a call that keeps one position among the calls for its queue, however many requests it sends. */
+  inOrder<T>(
+    op: OperationName,
+    named: Arguments,
+    call: (send: SendPart) => Promise<T>,
+  ): Promise<T> {
+    return this.#calls.order.during(op, named, (position) =>
+      call((args, options, isLast) => this.#sendPart(op, args, options, { position, isLast })),
+    );
   }
 
-  /** Resolves when the requests so far that may add a job to one queue, or to any, have ended. */
-  async drainWrites(queue?: string): Promise<void> {
-    await Promise.all([this.#publishers.drain(queue), this.#calls.queueTxns.drain()]);
+  async #sendPart(
+    op: OperationName,
+    args: Arguments,
+    options: RequestOptions,
+    part: NonNullable<SubmitOptions['part']>,
+  ): Promise<Result> {
+    const [send, wireArgs] = [this.#calls.sendAs(part), prepareCall(op, args, options)];
+    if (op !== 'queue.remove' || !this.#publishers.has(args['queue'] as string))
+      return await send(op, wireArgs, options);
+    try {
+      // Only a `txn` can be sent right behind a batch of jobs (call-order.ts).
+      const { results } = await send('txn', { then: [{ op, ...wireArgs }] }, options);
+      return (results as readonly Result[])[0] as Result;
+    } catch (reason) {
+      throw reason instanceof RaftmqError ? new RaftmqError(op, reason.reply) : reason;
+    }
   }
 
   async prepareForSkip(skipped: Promise<void>): Promise<void> {
     await Promise.all(
       [...this.#consumers.keys()].map((consumer) => consumer.suspendIfIdle(skipped)),
     );
-    await this.drainWrites();
+    await Promise.all([this.#calls.order.drainQueues(), this.environment.client.drainAcks?.()]);
   }
 
   /** Keeps a consumer until it has ended, so that closing the client can abort it. */

@@ -7,11 +7,11 @@ import type { CallPosition, ClientRequest, RequestSettlement } from '../pending-
 import { type ClientRequestSpec, isRenewal } from '../request-spec.ts';
 import { KeyIndex } from './key-index.ts';
 import { type LoggedReadContext, LoggedReads, readGetOptions } from './logged-read.ts';
-import { findNamedKeys } from './named-keys.ts';
+import { findNamedKeys, nameJob } from './named-keys.ts';
 import { OrderPosition } from './position.ts';
 
-/** The session of a request: its ID, `next` while it has yet to get one, or null if it uses none. */
-type Session = number | 'next' | null;
+/** The session of a request: its ID, `next` while it has yet to get one, or null if it uses none. A read of a queue has `read`. */
+type Session = number | 'next' | 'read' | null;
 
 /**
  * Whether the cluster keeps calls in order while several are in flight.
@@ -30,13 +30,16 @@ type OrderContext = LoggedReadContext &
   };
 
 /**
- * Makes a client's calls for a key take effect in the order of the calls.
+ * Makes a client's calls for a key or a queue take effect in the order of the calls.
  *
  * A request is held until the earlier calls for its keys have ended. Two rules spare it that wait:
  *
  * - A write is sent right behind the writes of its session that are on their way. It names them in
  *   `behind`, and the cluster skips it if it arrives first.
  * - A get that overlaps a write of its key is read through the log (logged-read.ts), and so counts as a write.
+ *
+ * `behind` also lets a write pass a batch of jobs that has failed, and that its publisher then sends again in
+ * halves. Such a batch is tentative: a write either waits for it, or names it in `follows` and is tentative too.
  */
 export class CallOrder {
   support: OrderSupport = 'unknown';
@@ -94,9 +97,8 @@ export class CallOrder {
     args: Arguments,
     call: (position: Pick<CallPosition, 'isFollowed'> | null) => Promise<T>,
   ): Promise<T> {
-    const position = this.#find(op, args);
+    const position = this.open(op, args);
     if (position === null) return await call(null);
-    position.pendingCount += 1;
     try {
       return await call(position);
     } finally {
@@ -104,17 +106,40 @@ export class CallOrder {
     }
   }
 
+  /** Like `during`, for a caller that passes the position to `leave` itself. */
+  open(op: string, args: Arguments): CallPosition | null {
+    const position = this.#find(op, args);
+    if (position !== null) position.pendingCount += 1;
+    return position;
+  }
+
+  /** Whether a get for the job with this key has not ended. */
+  isReadingJob(queue: string, key: string): boolean {
+    return this.#index.byQueue.has(nameJob(queue, key));
+  }
+
+  /** Resolves when the calls so far for all queues have ended. */
+  async drainQueues(): Promise<void> {
+    const ends = Array.from(this.#index.byQueue.values(), (position) => {
+      // No further publish may join it.
+      position.hasLater = true;
+      position.ended ??= Promise.withResolvers();
+      return position.ended.promise;
+    });
+    await Promise.all(ends);
+  }
+
   #find(op: string, args: Arguments, caller?: string): CallPosition | null {
     const named = findNamedKeys(op, args);
     if (named === null) return null;
     const index = caller === undefined ? this.#index : this.#indexOf(caller);
-    if (findOperation(op, true)?.kind === 'write') {
+    if (typeof named !== 'string' || findOperation(op, true)?.kind === 'write') {
       const position = new OrderPosition(index, named, false);
       // A logged read must get its number before this write does.
       for (const other of position.earlier) if (other.isRead) this.#logIfOverlapping(other);
       return position;
     }
-    const newest = index.get(named as string);
+    const newest = index.get(named);
     return newest && acceptsGet(newest, args) ? newest : new OrderPosition(index, named, true);
   }
 
@@ -137,17 +162,23 @@ export class CallOrder {
     this.#scheduleResume();
   }
 
-  /** Whether a new write at this position will be held, so that it should not take a sequence number. */
-  willHold(position: CallPosition): boolean {
-    return this.support !== 'none' && this.#findBlocker(position, 'next') !== null;
+  /** Whether a new write at this position can be numbered and queued without a look at the earlier ones. */
+  isClear(position: CallPosition): boolean {
+    if (this.support === 'none') return true;
+    return this.#findBlocker(position, 'next') === null && !position.earlier.some(isTentative);
   }
 
   /** Returns whether a request must wait. If so, it is advanced again when that may have changed. */
   hold(pending: ClientRequest, position: CallPosition): boolean {
-    if (this.support === 'none' && !position.isRead) return false;
-    const session = pending.needsSeq ? 'next' : (pending.sessionFields?.session ?? null);
+    if (pending.isChained || (this.support === 'none' && !position.isRead)) return false;
+    const own = pending.needsSeq ? 'next' : (pending.sessionFields?.session ?? null);
+    const session = position.isQueueRead ? 'read' : own;
     const awaitsLog = position.isRead && position.write !== null && position.write !== pending;
-    if (!awaitsLog && !this.#awaitBlocker(position, session)) return false;
+    const mustWait =
+      awaitsLog ||
+      this.#awaitBlocker(position, session) ||
+      this.#await(position, findUnfollowable(pending, position));
+    if (!mustWait) return false;
     position.held ??= new Set();
     position.held.add(pending);
     return true;
@@ -157,6 +188,13 @@ export class CallOrder {
   findBehind({ earlier }: CallPosition): RequestRouting['behind'] {
     if (earlier.length === 0 || this.support !== 'full') return undefined;
     return encodeBehind(earlier.map(seqOf));
+  }
+
+  /** Returns the field `follows` for such a write, or undefined if it needs none. */
+  findFollows({ earlier }: CallPosition): number | undefined {
+    return this.support === 'full'
+      ? earlier.find(isTentative)?.write?.sessionFields?.seq
+      : undefined;
   }
 
   /** Records that a request is no longer held, or has lost its number. Either concerns those behind it. */
@@ -207,7 +245,8 @@ export class CallOrder {
     return null;
   }
 
-  #canGoBehind({ write, line, depth }: CallPosition, session: Session): boolean {
+  #canGoBehind({ write, line, depth, isQueueRead }: CallPosition, session: Session): boolean {
+    if (session === 'read') return isQueueRead;
     if (write === null || session === null) return false;
     const { state, sessionFields } = write;
     // The session numbers its waiting writes in order, and each is checked again with its number.
@@ -219,7 +258,10 @@ export class CallOrder {
   }
 
   #awaitBlocker(position: CallPosition, session: Session): boolean {
-    const blocker = this.#findBlocker(position, session);
+    return this.#await(position, this.#findBlocker(position, session));
+  }
+
+  #await(position: CallPosition, blocker: CallPosition | null): boolean {
     if (blocker === null) return false;
     blocker.waiters ??= new Set();
     blocker.waiters.add(position);
@@ -314,6 +356,24 @@ export class CallOrder {
 function acceptsGet({ isRead, write }: CallPosition, args: Arguments): boolean {
   if (!isRead || write === null) return isRead;
   return write.attempts === 0 && readGetOptions(args) !== null;
+}
+
+function isTentative({ write }: CallPosition): boolean {
+  return write?.spec.options.maySplit === true || write?.sessionFields?.follows !== undefined;
+}
+
+/**
+ * Returns a tentative position for which a write has to wait, or null. Only a `txn` or a publish can follow
+ * another write, and only one, which it must choose before others rely on its number.
+ */
+function findUnfollowable(pending: ClientRequest, { earlier }: CallPosition): CallPosition | null {
+  const [first, second] = earlier.filter(isTentative);
+  if (first === undefined) return null;
+  const { spec, sessionFields, isNumberUsed } = pending;
+  if (second || (spec.op !== 'txn' && spec.op !== 'queue.publish')) return first;
+  if (sessionFields === null || sessionFields.follows === seqOf(first)) return null;
+  const isFree = !isNumberUsed && sessionFields.follows === undefined;
+  return isFree && seqOf(first) < Number(sessionFields.seq) ? null : first;
 }
 
 function seqOf({ write }: CallPosition): number {

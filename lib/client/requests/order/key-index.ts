@@ -4,13 +4,15 @@ import { type Bounds, type NamedKeys, toByteOrder } from './named-keys.ts';
 type Segment<Call> = Bounds & { readonly call: Call };
 
 /**
- * Remembers the newest unfinished call for each key and range of keys. A call must not end before the calls
- * that it has replaced here.
+ * Remembers the newest unfinished call for each key, range of keys and queue. A call must not end before
+ * the calls that it has replaced here.
  *
  * Most calls name single keys, which need only a hash table. A range needs the keys in order, so it first
  * moves them into a sorted list. Each key moves once, and a range visits only the segments that it overlaps.
  */
-export class KeyIndex<Call extends { readonly hasEnded: boolean }> {
+export class KeyIndex<Call extends { readonly hasEnded: boolean; readonly named?: NamedKeys }> {
+  /** The newest calls for queues, and for the keys of jobs. */
+  readonly byQueue = new Map<string, Call>();
   /** The keys that were named after the last range. Their calls are newer than those in `#segments`. */
   readonly #byKey = new Map<string, Call>();
   /** Sorted and disjoint. Those of calls that have ended stay until the next sweep. */
@@ -33,14 +35,23 @@ export class KeyIndex<Call extends { readonly hasEnded: boolean }> {
     const previous = named.keys.flatMap((key) => this.#addKey(call, key));
     if (named.ranges.length > 0) this.#sortKeys();
     const replaced = named.ranges.flatMap((bounds) => this.#assign({ ...bounds, call }));
-    const calls = new Set([...previous, ...replaced.map((segment) => segment.call)]);
-    return [...calls].filter((it) => it !== call && !it.hasEnded);
+    const ahead = [...named.awaited, ...named.queues].flatMap((it) => this.byQueue.get(it) ?? []);
+    for (const queue of named.queues) this.byQueue.set(queue, call);
+    // A transaction that shares a queue with this call is ahead of that queue's newest call, or is that call.
+    const others = [...previous, ...replaced.map((segment) => segment.call)].filter(
+      ({ named: its }) =>
+        typeof its !== 'object' || !its.queues.some((it) => named.queues.includes(it)),
+    );
+    return [...new Set([...others, ...ahead])].filter((it) => it !== call && !it.hasEnded);
   }
 
   /** Forgets a call that has ended. */
   remove(call: Call, named: NamedKeys): void {
     if (typeof named === 'string') this.#removeKey(call, named);
-    else for (const key of named.keys) this.#removeKey(call, key);
+    else {
+      for (const key of named.keys) this.#removeKey(call, key);
+      for (const it of named.queues) if (this.byQueue.get(it) === call) this.byQueue.delete(it);
+    }
     if (this.#segments.length === 0) return;
     // A sweep visits every segment, so it runs rarely enough to cost each call a constant time.
     this.#endedCount += 1;

@@ -4,8 +4,8 @@ import { CallLine } from './line.ts';
 import type { NamedKeys } from './named-keys.ts';
 
 /**
- * The position of one write, or of consecutive gets, among the client's calls for its keys. It ends when
- * its calls and all earlier positions have ended, so later ones need to know only their neighbors.
+ * The position of one call, or of consecutive gets or publishes, among the client's calls for its keys and queues.
+ * It ends when its calls and all earlier positions have ended, so later ones need to know only their neighbors.
  */
 export class OrderPosition<Request> {
   readonly named: NamedKeys;
@@ -34,6 +34,8 @@ export class OrderPosition<Request> {
   waiters: Set<OrderPosition<Request>> | null = null;
   /** The value of `line.repliedAtMs` when a held request last moved on. */
   releasedAfterMs = Number.NEGATIVE_INFINITY;
+  /** Resolves when the position ends. It exists only if somebody waits for that. */
+  ended: PromiseWithResolvers<void> | null = null;
   readonly #index: KeyIndex<OrderPosition<Request>>;
 
   constructor(index: KeyIndex<OrderPosition<Request>>, named: NamedKeys, isRead: boolean) {
@@ -50,10 +52,15 @@ export class OrderPosition<Request> {
     }
   }
 
+  get isQueueRead(): boolean {
+    return typeof this.named !== 'string' && this.named.isQueueRead;
+  }
+
   end(): void {
     this.hasEnded = true;
     this.write = null;
     this.line?.onEnded(this.depth);
     this.#index.remove(this, this.named);
+    this.ended?.resolve();
   }
 }

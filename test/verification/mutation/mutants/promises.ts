@@ -26,9 +26,10 @@ export const QUEUE_PROMISES = {
     {
       Publisher: (Real) =>
         class extends Real {
-          constructor(...[queue, context]: ConstructorParameters<typeof Real>) {
-            super(queue, context);
-            this.add = (job) => new Real(queue, patch(context, { onIdle: () => {} })).add(job);
+          constructor(...[queue, position, context]: ConstructorParameters<typeof Real>) {
+            super(queue, position, context);
+            const own = patch(context, { onIdle: () => {} });
+            this.add = (job) => new Real(queue, position, own).add(job);
           }
         },
     },
@@ -38,15 +39,8 @@ export const QUEUE_PROMISES = {
     { hasSucceeded: () => true },
   ),
   'calls-for-a-key-do-not-wait': replace(
-    () => import('../../../../lib/client/features/queues/key-order.ts'),
-    {
-      KeyOrder: (Real) =>
-        class extends Real {
-          override enter(...args: Parameters<typeof Real.prototype.enter>) {
-            return new Real().enter(...args);
-          }
-        },
-    },
+    () => import('../../../../lib/client/requests/order/named-keys.ts'),
+    { findNamedKeys: (real, op, args) => (op === 'queue.remove' ? null : real(op, args)) },
   ),
 };
 

@@ -231,8 +231,9 @@ export class KvStateMachine implements NodeStateMachine {
       last = entry;
     }
     let results: readonly Applied[] = [];
-    const { activity, interruptions } = this.#database.queues;
+    const { activity, interruptions, leasesWithRemovals } = this.#database.queues;
     if (activity.size > 0) activity.clear();
+    if (leasesWithRemovals.size > 0) leasesWithRemovals.clear();
     if (interruptions.length > 0) interruptions.length = 0;
     this.context.tables.transaction(() => {
       results = applyEntries(this.#database, entries, budget);

@@ -12,6 +12,8 @@ export interface QueueHooks {
   readonly activity: ReadonlyMap<string, ReadonlySet<number>>;
   /** The jobs that the last call of `apply` delayed after an interruption, or ended after a crash. */
   readonly interruptions: readonly InterruptionReport[];
+  /** @internal The leases whose jobs the last call of `apply` removed. */
+  readonly leasesWithRemovals: ReadonlySet<number>;
   /** @internal */
   readonly history: HistoryHooks;
   /** @internal */

@@ -73,6 +73,9 @@ export const QUEUE_COVERAGE_POINTS = {
   diedOfCrashes: 'a suspect becomes a dead letter',
   jobHeld: 'a job waits for a turn in its group',
   turnPassed: 'a held job gets its turn',
+  runningJobRemoved: 'a running job is removed, and stays until its delivery ends',
+  keyPassed: 'a job gets its key from a removed one that has stopped',
+  'queue.lost': 'a worker learns that it has lost a job',
   noticePublished: 'the notice of a dead letter is published',
   'queue.forward': 'the leader forwards a dead letter whose notice has waited for room',
 } as const satisfies Record<keyof typeof QUEUE_OPERATIONS | ModelEvent, string> &
@@ -120,6 +123,7 @@ const DETECTORS: Readonly<Record<string, Detector>> = {
   'queue.jobs': (_, { jobs }) => [count(jobs) > 0 && 'queue.jobs'],
   'queue.progress': (_, { lost }) => [count(lost) === 0 && 'queue.progress'],
   'queue.result': (_, { completed }) => [completed === true && 'queue.result'],
+  'queue.lost': (_, { lost }) => [count(lost) > 0 && 'queue.lost'],
   'queue.trim': () => ['queue.trim'],
   'queue.delete': (_, { deleted }) => [deleted === true && 'queue.delete'],
   'queue.info': (_, { bytes }) => [bytes !== 0 && 'queue.info'],

@@ -12,20 +12,21 @@ type JobResult = { readonly id: number; readonly value?: unknown };
 const TOO_LARGE =
   'the acknowledgement was too large with this result (client.valueBytes); store it elsewhere, and send a reference';
 
-/** Serves `queue.result`. A reply without a result means that the time has passed. */
+/** Serves `queue.result` and `queue.lost`. A reply without a result or a lost job means that the time has passed. */
 export async function waitForResult(
   client: Client,
   call: Call,
-  { parsed, args, options }: Operation<'queue.result'>,
+  { parsed, args, options }: Operation<'queue.result' | 'queue.lost'>,
 ): Promise<Result> {
   const endMs = monotonicNow() + Math.min(parsed.wait, WAIT_MS_MAX);
   for (;;) {
     const wait = Math.max(0, Math.min(Math.ceil(endMs - monotonicNow()), PARK_MS_MAX));
     // A token that was removed during the wait must see neither the result nor the reason of a failure.
     const reply = await client
-      .request('queue.result', { ...args, wait }, options)
+      .request(parsed.op, { ...args, wait }, options)
       .finally(() => call.throwIfInterrupted());
-    if (reply['completed'] || monotonicNow() >= endMs) return reply;
+    const hasLost = Array.isArray(reply['lost']) && reply['lost'].length > 0;
+    if (reply['completed'] || hasLost || monotonicNow() >= endMs) return reply;
   }
 }
 

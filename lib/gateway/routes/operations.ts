@@ -36,7 +36,7 @@ export async function serveOperation(services: Services, request: RouteRequest):
   const { parsed } = operation;
   const format = (result: Result): string => formatResult(result, isTyped);
   if (parsed.op === 'queue.take') return await takes.serve(call, { ...operation, parsed }, format);
-  if (parsed.op === 'queue.result')
+  if (parsed.op === 'queue.result' || parsed.op === 'queue.lost')
     return call.reply(
       format(await waitForResult(client, call, { ...operation, parsed })),
       'rejected',

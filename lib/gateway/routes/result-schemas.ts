@@ -70,7 +70,8 @@ const KEY = { 'value?': VALUE, ...integers('rev', 'created', 'version'), 'lease?
 const GAPS = listOf(listOf(INTEGER));
 const WRITTEN = integers('rev', 'index');
 const OWN_LEASE = { lease: LEASE, ttl: INTEGER };
-const SETTLED = { lost: listOf(INTEGER), index: INTEGER };
+const LOST = { lost: listOf(INTEGER), index: INTEGER };
+const SETTLED = { ...LOST, 'removed?': listOf(INTEGER) };
 
 /** The operations that a `txn` can also run as steps. */
 const STEP_RESULTS = {
@@ -131,7 +132,8 @@ export const RESULTS: Readonly<Partial<Record<OperationName, Fields>>> = {
     ...integers('maxAttempts?', 'resultBytes?', 'index?'),
   },
   'queue.release': SETTLED,
-  'queue.progress': SETTLED,
+  'queue.progress': LOST,
+  'queue.lost': { lost: listOf(INTEGER), removals: INTEGER },
   'queue.result': { completed: FLAG, 'value?': VALUE },
   'queue.configure': { ...toFields(QUEUE_SETTINGS), index: INTEGER },
   'queue.promote': integers('promoted', 'index'),
@@ -181,5 +183,6 @@ export const NAMED_OBJECTS: Readonly<Record<string, Fields>> = {
     message: TEXT,
     outcome: { ...TEXT, enum: ['rejected', 'unknown'] },
     ...makeOptional({ oldest: INTEGER, gaps: GAPS, limit: TEXT, requiresVersion: INTEGER }),
+    'removed?': listOf(INTEGER),
   },
 };

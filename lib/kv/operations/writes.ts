@@ -7,7 +7,7 @@ import { LEASE_KEYS_MAX, type Lease } from '../keys/leases.ts';
 import { isInBounds, RANGE_KEYS_MAX, type RangePage, readRangePage } from '../keys/range-page.ts';
 import type { KvState } from '../keys/state.ts';
 import { onLeaseEnded } from '../queues/cleanup/cleanup.ts';
-import { findQueueStepError } from '../queues/dry-run.ts';
+import { findQueueStepError, rejectSteps } from '../queues/dry-run.ts';
 import { QUEUE_WRITE_HANDLERS } from '../queues/writes.ts';
 import type { KvSession } from '../sessions/sessions.ts';
 import { renewSession } from '../sessions/sessions.ts';
@@ -156,7 +156,7 @@ function txn(database: KvDatabase, command: ParsedOperation<'txn'>): ResultField
     checkLeases(state, steps) ??
     findQueueStepError(database, steps) ??
     findStepError(database, steps);
-  if (error) return error;
+  if (error) return rejectSteps(database, steps, error);
   const writes: TxnStep[] = [];
   const results = steps.map((step) => {
     const { rev } = state;

@@ -12,7 +12,7 @@ import {
 import { removeJobs } from './cleanup/removal.ts';
 import { findGrowth, lacksWallClock, measureReplaced, publish } from './publish/publish.ts';
 import { NEW_QUEUE, type Queue } from './queue.ts';
-import { acknowledge } from './settle/settle.ts';
+import { acknowledge, endRemovedJobs } from './settle/settle.ts';
 import type { QueueDatabase, QueueStore } from './store.ts';
 import { findCreationError } from './tables/catalog.ts';
 
@@ -57,6 +57,22 @@ export function findQueueStepError(
     if (error) return error;
   }
   return null;
+}
+
+/**
+ * Returns the reply to a txn that has failed. If a lost job is the cause, its worker settles that job no more, so
+ * the deliveries of the removed ones end although no step takes effect.
+ */
+export function rejectSteps(
+  database: QueueDatabase,
+  steps: readonly TxnStep[],
+  error: ErrorReply,
+): ErrorReply {
+  if (error.code !== 'JOB_LOST') return error;
+  const removed = steps.flatMap((it) =>
+    it.op === 'queue.ack' ? endRemovedJobs(database, it) : [],
+  );
+  return removed.length === 0 ? error : { ...error, removed };
 }
 
 /** Returns whether keys or removals may affect the steps, which `QueueDryRun` does not follow. */
@@ -181,6 +197,6 @@ class QueueDryRun {
   #readClaim(name: string, id: number): Map<number, number> {
     const queue = this.#queues.catalog.find(name);
     const jobs = (queue && this.#queues.claims.find(queue.id, id))?.jobs ?? [];
-    return new Map(jobs.map((job) => [job.id, job.bytes]));
+    return new Map(jobs.flatMap((job) => (job.extras.isRemoved ? [] : [[job.id, job.bytes]])));
   }
 }

@@ -24,6 +24,7 @@ export function createQueueHooks(database: QueueDatabase): QueueHooks {
   return {
     activity,
     interruptions,
+    leasesWithRemovals: queues.leasesWithRemovals,
     history: createHistoryHooks(queues),
     notices: createNoticeHooks(queues),
     get count() {

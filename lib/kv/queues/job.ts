@@ -54,6 +54,9 @@ export type Extras = {
   /** Set for the notice of a dead letter, and for a letter whose notice waits for room (notices.ts). They share that byte too. */
   readonly isNotice: boolean;
   readonly isUnforwarded: boolean;
+  /** Set for a running job that has been removed, and for a later job that waits for its key (kept-keys.ts). So do these. */
+  readonly isRemoved: boolean;
+  readonly awaitsKey: boolean;
   /** Two u8 and a u16 (crashes.ts). */
   readonly crashes: number;
   readonly strikes: number;
@@ -78,6 +81,8 @@ export const NO_EXTRAS: Extras = {
   hasProgress: false,
   isNotice: false,
   isUnforwarded: false,
+  isRemoved: false,
+  awaitsKey: false,
   crashes: 0,
   strikes: 0,
   suspectsSeen: 0,
@@ -105,6 +110,8 @@ const HAS_KEY = 1;
 const HAS_PROGRESS = 2;
 const IS_NOTICE = 4;
 const IS_UNFORWARDED = 8;
+const IS_REMOVED = 16;
+const AWAITS_KEY = 32;
 const HAS_LABELS = 0x80;
 
 /** Changes the extras of a job. It replaces the object, because other jobs of a run may share it. */
@@ -166,7 +173,9 @@ function encodeExtras(extras: Extras, row: Buffer, at: number): void {
     (extras.hasKey ? HAS_KEY : 0) |
     (extras.hasProgress ? HAS_PROGRESS : 0) |
     (extras.isNotice ? IS_NOTICE : 0) |
-    (extras.isUnforwarded ? IS_UNFORWARDED : 0);
+    (extras.isUnforwarded ? IS_UNFORWARDED : 0) |
+    (extras.isRemoved ? IS_REMOVED : 0) |
+    (extras.awaitsKey ? AWAITS_KEY : 0);
   row[at + 3] = extras.crashes;
   row[at + 4] = extras.strikes;
   row.writeUInt16BE(extras.suspectsSeen, at + 5);
@@ -227,6 +236,8 @@ function decodeExtras(row: Buffer, at: number, bytes: number): Extras {
     hasProgress: ((row[at + 2] as number) & HAS_PROGRESS) !== 0,
     isNotice: ((row[at + 2] as number) & IS_NOTICE) !== 0,
     isUnforwarded: ((row[at + 2] as number) & IS_UNFORWARDED) !== 0,
+    isRemoved: ((row[at + 2] as number) & IS_REMOVED) !== 0,
+    awaitsKey: ((row[at + 2] as number) & AWAITS_KEY) !== 0,
     crashes: row[at + 3] as number,
     strikes: row[at + 4] as number,
     suspectsSeen: row.readUInt16BE(at + 5),

@@ -108,6 +108,8 @@ export const NEW_QUEUE = {
   groupRatePeriod: 0,
   /** The size of the gates of its groups. */
   gateBytes: 0,
+  /** The number of running jobs that have been removed. */
+  stopping: 0,
 } as const;
 
 /** The number of fields that every row of a queue has. */

@@ -1,5 +1,6 @@
 import type { ParsedOperation } from '../../protocol/client/operations.ts';
 import type { QueueSummary } from '../../protocol/client/queue-fields.ts';
+import { readLost } from './cleanup/running-removal.ts';
 import { getJob, listDeadLetters, listJobs, readResult } from './listing/job-records.ts';
 import { countState, NEW_QUEUE, type Queue, UNSTORED_FIELDS } from './queue.ts';
 import { describeSettings } from './settings.ts';
@@ -22,6 +23,7 @@ export const QUEUE_READ_HANDLERS = {
   'queue.get': getJob,
   'queue.jobs': listJobs,
   'queue.result': readResult,
+  'queue.lost': readLost,
 };
 
 export function summarizeQueue(database: QueueDatabase, queue: Queue): QueueSummary {

@@ -4,7 +4,7 @@ import type { Raw } from '../../protocol/msgpack/raw.ts';
 import type { TakePreview } from '../../storage/queue-hooks.ts';
 import type { Extras, Job } from './job.ts';
 import type { Queue } from './queue.ts';
-import type { Worker } from './tables/claims.ts';
+import type { Claim, Worker } from './tables/claims.ts';
 import type { LeaseEnd } from './tables/cleanup-tasks.ts';
 import type { JobOptions, KeyEntry } from './tables/job-keys.ts';
 import type { Details, ListRow } from './tables/job-lists.ts';
@@ -69,6 +69,8 @@ export type Rules<Database extends { readonly queues: unknown }> = {
   /** Makes a job ready again. */
   requeue(database: Database, queue: Queue, job: Job, details: Details): ListRow;
   keepsPlace(database: Database, row: ListRow, replacement: JobOptions): boolean;
+  removeRunning(database: Database, queue: Queue, claim: Claim, ids: Set<number>): number;
+  countRemovals(queues: Database['queues'], lease: number, count: number): void;
 
   // Repeating jobs
   isDeclaredAs(database: Database, job: Job, value: Raw, options: JobOptions): boolean;

@@ -1,4 +1,5 @@
 import { DEADLINES_PER_ENTRY } from './cleanup/cleanup.ts';
+import { countRemovals, removeRunning } from './cleanup/running-removal.ts';
 import { retryRun } from './dead-letters/retry-dead.ts';
 import { setExtras } from './job.ts';
 import { isDeclaredAs, keepsPlace } from './publish/replacement.ts';
@@ -30,6 +31,8 @@ export const CURRENT_RULES: Omit<QueueRules, 'continueUpgrades' | 'findUpgradeEr
   keepsPlaceAfterShutdowns: true,
   requeue: ({ queues }, queue, job, details) => queues.lists.addLast(queue, job, details),
   keepsPlace,
+  removeRunning,
+  countRemovals,
   isDeclaredAs,
   findIntervalWait,
   scheduleNextRun,

@@ -98,6 +98,8 @@ export class QueueStore {
   readonly activity = new Map<string, Set<number>>();
   /** See `QueueHooks.interruptions`. It is cleared at the same time. */
   readonly interruptions: InterruptionReport[] = [];
+  /** See `QueueHooks.leasesWithRemovals`. So is this. */
+  readonly leasesWithRemovals = new Set<number>();
   /** The term of the entry that is being applied, for `interruptions`. */
   term = 0;
   /** See `JobSizes`. These are not part of the replicated state. */
@@ -201,6 +203,7 @@ export class QueueStore {
       // A job that was isolated at an earlier cluster version may have been taken without being counted.
       if (job.extras.crashes > 0 && isSuspect(job)) queue.runningSuspects += sign;
       queue.runningKeyBytes += sign * countLabelBytes(job.labels);
+      if (job.extras.isRemoved) queue.stopping += sign;
       if (!job.extras.hasKey) continue;
       const entry = this.keys.read(job.id);
       if (entry.isListed) queue.runningRepeating += sign;

@@ -71,7 +71,7 @@ function reportProgress(
   const queue = queues.catalog.find(command.queue);
   const claim = queue && queues.claims.find(queue.id, command.claim);
   const job = claim?.jobs.find(({ id }) => id === command.job);
-  if (!claim || !job) return { lost: [command.job] };
+  if (!claim || !job || job.extras.isRemoved) return { lost: [command.job] };
   const report = { queueId: claim.queueId, claim: claim.id, serial: command.serial ?? 0 };
   const isFirst = !job.extras.hasProgress;
   if (!queues.progress.isOutdated(job, report))

@@ -1,3 +1,4 @@
+import { discard } from '../queues/retention/discard.ts';
 import type { QueueRules } from '../queues/store.ts';
 import { VERSION_11 } from './queues-version-11.ts';
 
@@ -6,4 +7,12 @@ export const VERSION_10: QueueRules = {
   ...VERSION_11,
   comparesOnceValues: false,
   prefetchesGroups: true,
+  countRemovals() {},
+
+  /** A running job is gone at once, and its worker is not told. */
+  removeRunning(database, queue, claim, ids) {
+    const jobs = database.queues.detachJobs(queue, claim, ids);
+    discard(database, queue, jobs);
+    return jobs.length;
+  },
 };

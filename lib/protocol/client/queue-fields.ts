@@ -306,6 +306,7 @@ export const JOB_RECORD = {
   state: { type: 'jobState', isAlwaysSet: true },
   priority: INTEGER,
   held: BOOLEAN,
+  removed: BOOLEAN,
   readyAt: UINT,
   startedAt: UINT,
   completedAt: UINT,

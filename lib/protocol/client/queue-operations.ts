@@ -333,6 +333,20 @@ export const QUEUE_OPERATIONS = {
     canWait: true,
     args: { queue: QUEUE, job: ID, wait: WAIT, ...READ_OPTIONS },
   },
+  'queue.lost': {
+    ...QUEUE_READ,
+    needs: needs.works,
+    since: FEATURES.jobRemoval,
+    canWait: true,
+    args: {
+      queue: QUEUE,
+      lease: { ...ID, max: Number.MAX_SAFE_INTEGER },
+      ids: { ...JOB_IDS, optional: true },
+      removals: { ...ID, min: 0, optional: true, notOverHttp: true },
+      wait: WAIT,
+      ...READ_OPTIONS,
+    },
+  },
   'queue.jobs': {
     ...QUEUE_READ,
     needs: needs.manages,

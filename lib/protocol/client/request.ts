@@ -54,6 +54,8 @@ export type ErrorReply = Inlined<{
   readonly gaps?: readonly (readonly [from: number, to: number])[];
   /** For BUSY: the setting whose limit was reached, if backing off is unlikely to help. */
   readonly limit?: string;
+  /** For JOB_LOST: the acknowledged jobs that had been removed. */
+  readonly removed?: readonly number[];
   /** The cluster version that the request needs, if the node has not seen it enabled. */
   readonly requiresVersion?: number;
 }>;

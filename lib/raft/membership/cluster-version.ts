@@ -112,6 +112,8 @@ export const FEATURES = {
   wholeRangeSteps: 11,
   /** A group can be paused, and queues have `rateLimitPerGroup` (see lib/kv/queues/groups/gates.ts). */
   groupLimits: 11,
+  /** A removed job keeps running until its worker has learned of that (see lib/kv/queues/cleanup/running-removal.ts). */
+  jobRemoval: 11,
 } as const satisfies Record<string, number>;
 
 export type Feature = keyof typeof FEATURES;

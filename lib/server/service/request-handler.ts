@@ -8,6 +8,7 @@ import { Admission } from '../admission/admission.ts';
 import type { ServiceContext } from '../context.ts';
 import { LockWaits } from '../parked/lock-waits.ts';
 import { ParkedReads } from '../parked/reads.ts';
+import { RemovalWaits } from '../parked/removal-waits.ts';
 import { ResultWaits } from '../parked/result-waits.ts';
 import { ParkedTable } from '../parked/table.ts';
 import { ParkedTakes } from '../parked/takes.ts';
@@ -80,6 +81,7 @@ export class RequestHandler {
   readonly #takes: ParkedTakes;
   readonly #results: ResultWaits;
   readonly #lockWaits: LockWaits;
+  readonly #removalWaits: RemovalWaits;
   readonly #sends: ChannelSends;
   readonly #wallClock: WallClockReports;
   readonly #planner: TickPlanner;
@@ -117,12 +119,12 @@ export class RequestHandler {
     const parkedReads = new ParkedReads(context, this.#parked, this.#admission);
     this.#results = new ResultWaits(context, parkedReads);
     this.#lockWaits = new LockWaits(context, parkedReads);
-    this.#readQueue = new ReadQueue(context, (pending, reply) =>
-      (pending.request.op === 'lock.wait' ? this.#lockWaits : this.#results).intercept(
-        pending,
-        reply,
-      ),
-    );
+    this.#removalWaits = new RemovalWaits(context, parkedReads);
+    this.#readQueue = new ReadQueue(context, (pending, reply) => {
+      const { op } = pending.request;
+      if (op === 'queue.lost') return this.#removalWaits.intercept(pending, reply);
+      return (op === 'lock.wait' ? this.#lockWaits : this.#results).intercept(pending, reply);
+    });
     this.#snapshots = new SnapshotRequests(context, (pending) => this.#reads.add([pending]));
     this.#reads = new ReadCoordinator(context, {
       add: (pending, index) => {
@@ -276,6 +278,7 @@ export class RequestHandler {
     replyToWrites(this.#context, batch, this.#takes);
     this.#takes.onApplied(batch.length === 0);
     this.#results.onApplied();
+    this.#removalWaits.onApplied();
     this.#lockWaits.onApplied(batch);
     this.#planner.onApplied();
     this.#noticeRoom.onApplied();

@@ -100,6 +100,7 @@ test('the optional fields of keys, queues and jobs match the description', async
       { id: ids[1], error: 'too large' },
     ],
   });
+  t.like(await run('queue.lost', { queue, lease, ids }), { lost: ids });
   t.like(await run('queue.result', { queue, job: ids[0] }), { value: 1 });
   t.is((await run('queue.jobs', { queue, state: 'completed' })).jobs.length, 2);
   for (const [serial, outcome, field] of [

@@ -248,7 +248,9 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
     for (const [key, stored] of keysBefore) this.keys.set(key, stored);
     this.changes.length = changeCount;
     if (undoQueues) undoQueues();
-    return error;
+    const lostAcks = steps.filter(({ op }) => op === 'queue.ack' && error['code'] === 'JOB_LOST');
+    const removed = lostAcks.flatMap((step) => this.queues.settleRemoved(step));
+    return removed.length > 0 ? { ...error, removed } : error;
   }
 
   #write(request: KvRequest, index = 0): ReplyFields {

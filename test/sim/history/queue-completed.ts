@@ -84,7 +84,7 @@ export function removeCompleted(
 export function reportProgress(queue: ModelQueue, request: QueueRequest): ReplyFields {
   const { job: id = 0, claim = 0, serial = 0, value } = request;
   const job = queue.jobs.get(id);
-  if (job?.holder?.claim !== claim) return { lost: [id] };
+  if (job?.holder?.claim !== claim || job.isRemoved) return { lost: [id] };
   const isOutdated = serial > 0 && job.progress?.claim === claim && job.progress.serial >= serial;
   if (!isOutdated) job.progress = { value, claim, serial };
   return { lost: [] };
@@ -101,7 +101,7 @@ export function readResult(queue: ModelQueue, { job: id = 0, wait }: QueueReques
   if (job?.isDead) return { code: 'JOB_FAILED' };
   if (!queue.options.keepCompleted || (job?.successor ?? job)?.repeat)
     return { code: 'BAD_REQUEST' };
-  if (job) return { completed: false };
+  if (job && !job.isRemoved) return { completed: false };
   if (!record || 'resultError' in record) return { code: 'NO_RESULT' };
   return { completed: true, ...('result' in record && { value: record['result'] }) };
 }

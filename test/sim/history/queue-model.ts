@@ -7,7 +7,7 @@ import { joinGroup } from './queue-groups.ts';
 import { admitJobs, configureLimits } from './queue-limits.ts';
 import { forwardNotices } from './queue-notices.ts';
 import { publish } from './queue-publish.ts';
-import { purge, remove } from './queue-removal.ts';
+import { countRemoval, endRemoved, purge, remove } from './queue-removal.ts';
 import type { QueueRequest, TakenJob } from './queue-request.ts';
 import { EXPIRY_REASON, interrupt, type LeaseEnd, type Run, release } from './queue-runs.ts';
 import {
@@ -125,6 +125,7 @@ export class QueueModel {
         queue.paused = op === 'queue.pause';
         return { paused: queue.paused };
       case 'queue.delete':
+        for (const job of listJobs(queue)) countRemoval(state, job);
         return { deleted: state.queues.delete(name) };
       case 'queue.plan':
         return { planned: planTicks(state, request) };
@@ -146,6 +147,7 @@ export class QueueModel {
   /** The jobs return by claim, in the order of their delivery. */
   endLease(lease: number, end: LeaseEnd): void {
     const state = this.#state;
+    state.removals.delete(lease);
     const claims = [...state.queues.values()].flatMap((queue) => {
       const ids = listJobs(queue).flatMap(({ holder }) =>
         holder?.lease === lease ? holder.claim : [],
@@ -153,7 +155,9 @@ export class QueueModel {
       return [...new Set(ids)].map((claim) => ({ queue, claim }));
     });
     for (const { queue, claim } of claims.sort((a, b) => a.claim - b.claim)) {
-      for (const run of this.#listRuns(queue, claim)) interrupt(stop(run), end);
+      const runs = this.#listRuns(queue, claim);
+      endRemoved(runs);
+      for (const run of runs) if (!run.job.isRemoved) interrupt(stop(run), end);
       trimDeadLetters(state, queue);
       trimCompleted(state, queue);
     }
@@ -211,7 +215,7 @@ export class QueueModel {
   #findEligible(queue: ModelQueue, lease: number, worker?: string): readonly ModelJob[] {
     const { version, now, workers } = this.#state;
     if (queue.paused) return [];
-    const ready = listInState(queue, 'ready', now).filter((job) => !isHeld(job));
+    const ready = listInState(queue, 'ready', now).filter((job) => !isHeld(job, now));
     const held = listAllJobs(this.#state).filter(
       ({ holder }) =>
         holder && (holder.lease === lease || (worker && workers.get(holder.lease) === worker)),
@@ -227,7 +231,18 @@ export class QueueModel {
     return held.length === 0 ? suspect : [];
   }
 
+  /** Ends the deliveries of the removed jobs that a settlement names, and returns their IDs. */
+  settleRemoved({ queue: name = '', claim, ids = [] }: QueueRequest): number[] {
+    const runs = this.#listRuns(this.#state.queues.get(name) ?? createQueue(), Number(claim));
+    return endRemoved(runs.filter(({ job }) => ids.includes(job.id)));
+  }
+
   #settle(queue: ModelQueue, request: QueueRequest): ReplyFields {
+    const removed = this.settleRemoved(request);
+    return { ...this.#settleOthers(queue, request), ...(removed.length > 0 && { removed }) };
+  }
+
+  #settleOthers(queue: ModelQueue, request: QueueRequest): ReplyFields {
     const lost = new Set(request.ids);
     const runs = this.#listRuns(queue, Number(request.claim)).filter(({ job }) =>
       lost.delete(job.id),

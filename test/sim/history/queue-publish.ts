@@ -151,6 +151,8 @@ function addJob(
 ): number {
   const job = { ...createJob(nextJobId(state), content, null), ...labels };
   supersedeDeadLetters(queue, job);
+  job.awaitsKey =
+    job.key !== null && listJobs(queue).some((it) => it.isRemoved && it.key === job.key);
   queue.jobs.set(job.id, job);
   queue.published += 1;
   if (job.repeat) startRepeating(state, job);

@@ -4,6 +4,7 @@ import type { ReplyFields } from '../../../lib/sim/history/operation.ts';
 import { listCompleted, readResult } from './queue-completed.ts';
 import { listMembers } from './queue-groups.ts';
 import { findReachedLimit } from './queue-limits.ts';
+import { readLost } from './queue-removal.ts';
 import type { QueueRequest } from './queue-request.ts';
 import { SUSPECT_CRASHES } from './queue-runs.ts';
 import {
@@ -29,6 +30,7 @@ export const QUEUE_READS: readonly string[] = [
   'queue.get',
   'queue.jobs',
   'queue.result',
+  'queue.lost',
 ];
 
 const PAGE_ITEMS = 100;
@@ -64,6 +66,7 @@ export function readQueues(state: ModelState, request: QueueRequest): ReplyField
     return { queues, more: names.length > limit };
   }
   if (op === 'queue.result') return readResult(queue, request);
+  if (op === 'queue.lost') return readLost(state, queue, request);
   if (op === 'queue.get') {
     const job = key === undefined ? queue.jobs.get(Number(request.job)) : findByKey(queue, key);
     const completed = listCompleted(queue).find(({ id }) => id === request.job) ?? null;
@@ -108,7 +111,8 @@ function toRecord(state: ModelState, queue: ModelQueue, job: ModelJob): ReplyFie
   const details = hasFeature(state.version, 'jobTimes') && {
     key,
     group: job.group,
-    held: isHeld(job) || null,
+    held: isHeld(job, state.now) || null,
+    removed: job.isRemoved || null,
     maxAttempts: maxAttemptsOf(queue, job),
     publishedAt,
     repeat,
@@ -141,7 +145,7 @@ function summarize({ queues, now, version }: ModelState, name: string, lagMs = 0
   const counts = { ready: 0, running: 0, delayed: 0, dead: 0 };
   const jobs = listJobs(queue);
   for (const job of jobs) counts[stateOf(job, now)] += 1;
-  const held = jobs.filter(isHeld).length;
+  const held = jobs.filter((job) => isHeld(job, now)).length;
   const unforwarded = jobs.filter(({ isUnforwarded }) => isUnforwarded).length;
   const crashCounts = hasFeature(version, 'crashCount') && {
     // A job that was isolated below version 7 counts only while it waits, until its next crash.

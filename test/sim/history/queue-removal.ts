@@ -4,7 +4,9 @@ import type { ReplyFields } from '../../../lib/sim/history/operation.ts';
 import { removeCompleted } from './queue-completed.ts';
 import { removeJob } from './queue-groups.ts';
 import type { QueueRequest } from './queue-request.ts';
+import type { Run } from './queue-runs.ts';
 import {
+  countEvent,
   findByKey,
   isHeld,
   listInState,
@@ -12,6 +14,8 @@ import {
   type ModelJob,
   type ModelQueue,
   type ModelState,
+  stateOf,
+  waitsForTurn,
 } from './queue-state.ts';
 
 /** Returns the jobs that a claim still has, in the order of their delivery. */
@@ -26,10 +30,50 @@ export function remove(
 ): ReplyFields {
   const named = key === undefined ? [...new Set(ids)] : [findByKey(queue, key)?.id ?? 0];
   const completed = removeCompleted(queue, ({ id }) => named.includes(id));
-  const found = named.flatMap((id) => queue.jobs.get(id) ?? []);
+  const found = named.flatMap((id) => queue.jobs.get(id) ?? []).filter((job) => !job.isRemoved);
   const jobs = new Set(found.flatMap((job) => (job.holder ? listClaim(job.holder.claim) : job)));
-  for (const job of jobs) if (found.includes(job)) removeJob(state, queue, job);
+  for (const job of jobs) if (found.includes(job)) cancel(state, queue, job);
   return { removed: found.length + completed };
+}
+
+/** Removes a job. One that is running loses only its future, and stays until `endRemoved`. */
+function cancel(state: ModelState, queue: ModelQueue, job: ModelJob): void {
+  if (!job.holder || !hasFeature(state.version, 'jobRemoval')) return removeJob(state, queue, job);
+  Object.assign(job, { isRemoved: true, repeat: null, successor: null, plan: null, owed: [] });
+  countEvent(state, 'runningJobRemoved');
+  countRemoval(state, job);
+}
+
+export function countRemoval({ version, removals }: ModelState, { holder }: ModelJob): void {
+  if (holder && hasFeature(version, 'jobRemoval'))
+    removals.set(holder.lease, (removals.get(holder.lease) ?? 0) + 1);
+}
+
+export function readLost(state: ModelState, queue: ModelQueue, request: QueueRequest): ReplyFields {
+  const isKept = (job?: ModelJob): boolean =>
+    job?.holder?.lease === request.lease && !job?.isRemoved;
+  const lost = [...new Set(request.ids)].filter((id) => !isKept(queue.jobs.get(id)));
+  return { lost, removals: state.removals.get(Number(request.lease)) ?? 0 };
+}
+
+/** Ends those runs whose jobs have been removed, and returns their IDs. Each passes on its key, and then its turn. */
+export function endRemoved(runs: readonly Run[]): number[] {
+  const removed = runs.filter(({ job }) => job.isRemoved);
+  for (const { state, queue, job } of removed) {
+    const next = job.key === null ? undefined : findByKey(queue, job.key);
+    if (next) passKey(state, next);
+    removeJob(state, queue, job);
+  }
+  return removed.map(({ job }) => job.id);
+}
+
+/** A job that needs nothing else goes behind all ready jobs. */
+function passKey(state: ModelState, job: ModelJob): void {
+  job.awaitsKey = false;
+  countEvent(state, 'keyPassed');
+  if (stateOf(job, state.now) !== 'ready' || waitsForTurn(job)) return;
+  job.turnAt = state.now;
+  job.place = [state.lastJobId, ++state.lastPlace];
 }
 
 export function purge(
@@ -46,13 +90,15 @@ export function purge(
         ? [...claims].sort((a, b) => a - b).flatMap(listClaim)
         : listInState(queue, it, model.now),
     )
+    .filter(({ isRemoved }) => !isRemoved)
     .filter(({ repeat, successor }) => !(keepRepeating && (repeat || successor?.repeat)))
-    .sort((a, b) => Number(isHeld(b)) - Number(isHeld(a)));
-  for (const job of purged) removeJob(model, queue, job);
+    .sort((a, b) => Number(isHeld(b, model.now)) - Number(isHeld(a, model.now)));
+  const schedules = purged.filter((job) => job.repeat).length;
+  for (const job of purged) cancel(model, queue, job);
   const count = purged.length + removeCompleted(queue, () => !state || state === 'completed');
   if (keepRepeating) return { purged: count, remaining: 0, next: null };
   const hasRuns = hasFeature(model.version, 'runTicks');
-  const repeating = hasRuns ? purged.filter((job) => job.repeat).length : 0;
+  const repeating = hasRuns ? schedules : 0;
   return {
     purged: count,
     ...(state && { remaining: 0 }),

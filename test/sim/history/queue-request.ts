@@ -72,6 +72,7 @@ export type QueueRequest = {
 /** Returns whether a cluster at `version` lacks something that version 6 or a later one has added to a request. */
 export function isTooNewFor(request: QueueRequest, version: number): boolean {
   return (
+    (version < FEATURES.jobRemoval && request.op === 'queue.lost') ||
     (version < FEATURES.jobControl && needsVersion6(request)) ||
     (version < FEATURES.jobHistory && needsHistory(request)) ||
     (version < FEATURES.jobKeys && needsVersion7(request)) ||

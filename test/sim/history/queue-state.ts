@@ -52,6 +52,9 @@ export type ModelJob = JobContent &
     membership: Membership | null;
     /** When a ready job that was held got its turn. It then orders the job instead of `readyAt`. */
     turnAt: number | null;
+    /** True for a running job that has been removed, and for a later job with its key. */
+    isRemoved: boolean;
+    awaitsKey: boolean;
     isNotice: boolean;
     /** True for a dead letter whose notice waits for room. */
     isUnforwarded: boolean;
@@ -154,6 +157,8 @@ export type ModelEvent =
   | 'diedOfCrashes'
   | 'jobHeld'
   | 'turnPassed'
+  | 'runningJobRemoved'
+  | 'keyPassed'
   | 'noticePublished'
   | 'queue.forward';
 
@@ -177,6 +182,8 @@ export type ModelState = {
   noticeRoom: number;
   /** By lease, the name in its last take that had one and delivered jobs. */
   readonly workers: Map<number, string>;
+  /** By lease, the number of its jobs that have been removed or deleted. */
+  readonly removals: Map<number, number>;
   /** How often a job that was not isolated has come under suspicion. */
   suspects: number;
   readonly events: Map<ModelEvent, number>;
@@ -213,6 +220,7 @@ export function createState(): ModelState {
     queues: new Map(),
     events: new Map(),
     workers: new Map(),
+    removals: new Map(),
     version: 0,
     now: 0,
     wallOffsetMs: null,
@@ -230,7 +238,7 @@ export function copyState(state: ModelState): ModelState {
     onceKeys: new Map(queue.onceKeys),
   });
   const queues = new Map([...state.queues].map(([name, queue]) => [name, copyQueue(queue)]));
-  return { ...state, queues, events: new Map(state.events) };
+  return { ...state, queues, events: new Map(state.events), removals: new Map(state.removals) };
 }
 
 export function countEvent({ events }: ModelState, event: ModelEvent): void {
@@ -260,6 +268,8 @@ export function createJob(id: number, content: JobContent, key: string | null): 
     group: null,
     membership: null,
     turnAt: null,
+    isRemoved: false,
+    awaitsKey: false,
     isNotice: false,
     successor: null,
     holder: null,
@@ -286,7 +296,7 @@ export function listAllJobs({ queues }: ModelState): ModelJob[] {
 
 /** Returns the ready, delayed or running job that has a key. */
 export function findByKey(queue: ModelQueue, key: string): ModelJob | undefined {
-  return listJobs(queue).find((job) => job.key === key && !job.isDead);
+  return listJobs(queue).find((job) => job.key === key && !job.isDead && !job.isRemoved);
 }
 
 export function maxAttemptsOf({ options }: ModelQueue, job: ModelJob): number {
@@ -307,7 +317,12 @@ export function stateOf(job: ModelJob, now: number): Exclude<JobState, 'complete
   return job.readyAt > now ? 'delayed' : 'ready';
 }
 
-export function isHeld({ membership }: ModelJob): boolean {
+/** Returns whether a ready job waits for its turn or its key. */
+export function isHeld(job: ModelJob, now: number): boolean {
+  return waitsForTurn(job) || (job.awaitsKey && stateOf(job, now) === 'ready');
+}
+
+export function waitsForTurn({ membership }: ModelJob): boolean {
   return membership !== null && membership.heldAs !== null;
 }
 
@@ -320,6 +335,7 @@ export function listInState(queue: ModelQueue, state: JobState, now: number): Mo
     if (state === 'delayed') return [readyAt, id];
     if (membership?.heldAs)
       return [Number.POSITIVE_INFINITY, membership.founder, membership.heldAs];
+    if (job.awaitsKey) return [Number.POSITIVE_INFINITY, 0, id];
     return [isIsolated ? Number.NEGATIVE_INFINITY : -priority, turnAt ?? readyAt, ...place, id];
   };
   return listJobs(queue)

@@ -65,6 +65,8 @@ export class QueueRequests {
   #published: Claim[] = [];
   /** The recent publishes with a key, newest first. */
   #declared: QueueRequest[] = [];
+  /** The last delivered job that had a key. */
+  #keyed: { readonly queue: string; readonly key: string } | null = null;
   readonly #troubleMs: number;
   readonly #generators: readonly (readonly [Weights, Generate])[];
   readonly #history = new HistoryRequests();
@@ -95,6 +97,8 @@ export class QueueRequests {
       [[3, 3, 1], (prng, queue) => ({ op: 'queue.promote', ...this.#pickAnyJobs(prng, queue) })],
       [[3, 1, 0], (prng, queue) => this.#purge(prng, queue)],
       [[4, 2, 0], (prng, queue) => this.#remove(prng, queue)],
+      [[1, 3, 1], (prng, queue, id) => this.#restart(prng, queue, id)],
+      [[2, 2, 1], (prng, queue) => this.#readLost(prng, queue)],
       [[1, 0, 0], (_, queue) => ({ op: 'queue.pause', queue })],
       [[4, 2, 1], (_, queue) => ({ op: 'queue.resume', queue })],
       [[8, 6, 4], (prng, queue) => this.#readJobs(prng, queue)],
@@ -141,6 +145,7 @@ export class QueueRequests {
     if (jobs.length === 0) return;
     const claim = { queue, claim: Number(reply['claim']), ids: jobs.map(({ id }) => id) };
     this.#claims = prepend(claim, this.#claims);
+    for (const { key } of jobs) if (key !== undefined) this.#keyed = { queue, key };
     const holder = this.#leases.find(({ lease }) => lease === request.lease);
     if (holder) holder.serial = Math.max(holder.serial, serial);
   }
@@ -201,6 +206,22 @@ export class QueueRequests {
     const op = 'queue.remove';
     if (prng.happens(0.4)) return { op, queue, key: prng.pick(JOB_KEYS) };
     return { op, ...this.#pickAnyJobs(prng, queue) };
+  }
+
+  /** Removes a job that is probably running, and publishes its key again. */
+  #restart(prng: Prng, queue: string, id: number): Request {
+    const job = this.#keyed ?? { queue, key: prng.pick(JOB_KEYS) };
+    const publish = prng.happens(0.6)
+      ? { ...this.#publishWithKey(prng, queue, `${id}`), ...job }
+      : { op: 'queue.publish', ...job, values: [`${id}`] };
+    // biome-ignore lint/suspicious/noThenProperty: the protocol names this field `then`
+    return { op: 'txn', then: [{ op: 'queue.remove', ...job }, publish] };
+  }
+
+  #readLost(prng: Prng, queue: string): Request {
+    if (this.#leases.length === 0) return this.#grantLease(prng);
+    const { claim: _, ...jobs } = this.#pickJobs(prng, queue);
+    return { op: 'queue.lost', ...jobs, lease: prng.pick(this.#leases).lease };
   }
 
   #purge(prng: Prng, queue: string): Request {

@@ -12,6 +12,7 @@ import { KeepAliveLease } from '../leases/keep-alive-lease.ts';
 import { Delivery, type DeliveryListener } from './delivery.ts';
 import { type ErrorHandler, ErrorReporter } from './error-reporter.ts';
 import { withoutStack } from './reason.ts';
+import { RemovalWatch } from './removal-watch.ts';
 import { Settler } from './settler.ts';
 import { Shortage } from './shortage.ts';
 import { StartPacer } from './start-pacer.ts';
@@ -206,6 +207,7 @@ export class Consumer {
       return canPass(reason) && !lease.signal.aborted;
     };
     const options = { stall: this.#stall, signal: this.signal, retries };
+    const watch = new RemovalWatch(this.#environment, this.#spec.queue, lease);
     await retry(this.#environment.clock, options, async (onProgress) => {
       for (;;) {
         await this.#waitForSlot();
@@ -213,7 +215,7 @@ export class Consumer {
         if (lease.signal.aborted) throw leaseLost(lease.signal.reason);
         if (this.#shortage.isPauseDue) await this.#shortage.pause();
         else if (this.#buffer.length > 0) await this.#pacer.yield();
-        else await this.#take(lease);
+        else await this.#take(lease, watch);
         await this.#pacer.run();
         onProgress();
         onTaken();
@@ -236,7 +238,7 @@ export class Consumer {
     this.#onSlotFreed = null;
   }
 
-  async #take(lease: WorkerLease): Promise<void> {
+  async #take(lease: WorkerLease, watch: RemovalWatch): Promise<void> {
     const { queue, ttlMs } = this.#spec;
     const limit = Math.min(this.#freeSlots, JOBS_PER_OPERATION_MAX);
     // The wait ends when the lease is renewed, so the idle workers of a client wake up together.
@@ -255,6 +257,7 @@ export class Consumer {
     const claim = { id, lease, maxAttempts, redeliver, resultBytes };
     // All jobs are held before the first one runs, because its handler may close the worker.
     this.#buffer = jobs.map((job) => new Delivery(job, claim, this.#settler, this.#listener));
+    watch.onTaken(id);
     if (this.signal.aborted || this.#shortage.isPauseDue) this.#returnBuffered();
   }
 

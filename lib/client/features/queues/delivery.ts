@@ -50,6 +50,8 @@ const ENDED: State = { name: 'ended' };
 /** A job that this process holds. The application sees only `job`. */
 export class Delivery {
   readonly job: Job;
+  /** Whether the job is known to have been removed. Nothing that follows is a failure. */
+  isRemoved = false;
   readonly #crashes: number;
   readonly #claim: Claim;
   readonly #settler: Settler;
@@ -66,6 +68,10 @@ export class Delivery {
     this.#listener = listener;
     this.job = new DeliveredJob(taken, claim.maxAttempts, this);
     claim.lease.hold(this);
+  }
+
+  get claimId(): number {
+    return this.#claim.id;
   }
 
   /** Whether the application has seen the job, and the job has not ended. */
@@ -87,6 +93,10 @@ export class Delivery {
     // The check of the clock aborts the job if its lease has run out.
     void this.isAborted;
     return this.#signal.read();
+  }
+
+  get hasReadSignal(): boolean {
+    return this.#signal.isRead;
   }
 
   /** Must be called just before the application gets the job. */
@@ -114,6 +124,15 @@ export class Delivery {
       this.finish({ kind: 'threw', reason: state.reason });
   }
 
+  /** Aborts a job that has been removed. The cluster keeps its turn and its key until it is settled. */
+  onRemoved(): void {
+    // A job that is being settled is lost if that has succeeded, and otherwise the reply says why.
+    if (this.isRemoved || !(this.isOpen || this.#state.name === 'buffered')) return;
+    this.isRemoved = true;
+    this.abort('removed', withoutStack(clientError('work', 'JOB_LOST', describeRemoval(this.job))));
+    this.returnUnused();
+  }
+
   reportProgress(value: unknown): Promise<void> {
     if (!this.isOpen) return Promise.resolve();
     this.#progress ??= this.#settler.createProgressReporter(this.#claim, this.job);
@@ -125,6 +144,7 @@ export class Delivery {
     const op = release === null ? 'queue.ack' : 'queue.release';
     const { id } = this.job;
     if (!this.isOpen) {
+      if (this.isRemoved && release) return Promise.resolve();
       const message = `job ${id} was already settled, or has timed out; settle each job once`;
       return Promise.reject(clientError(op, 'JOB_LOST', message));
     }
@@ -171,7 +191,7 @@ export class Delivery {
 
   /** Reports that this attempt has failed. Only the first call has an effect. */
   report(reason: unknown, isRefunded = false): void {
-    this.#settler.reporter.onAttemptFailed(reason, this.job, isRefunded);
+    if (!this.isRemoved) this.#settler.reporter.onAttemptFailed(reason, this.job, isRefunded);
   }
 
   /** An error that follows a shutdown is not the fault of the job. */
@@ -180,7 +200,8 @@ export class Delivery {
   }
 
   #decide(outcome: Outcome): Settlement {
-    const hasReadSignal = this.#signal.isRead;
+    if (this.isRemoved) return { action: { as: 'unused' } };
+    const { hasReadSignal } = this;
     if (hasReadSignal) void this.isAborted;
     const rejection = this.#state.name === 'rejected' ? this.#state : null;
     const [{ abort }, { redeliver }, { maxAttempts }] = [this.#signal, this.#claim, this.job];
@@ -211,26 +232,23 @@ export class Delivery {
     return this.settle({ ...action, delay: action.delay ?? delayMs });
   }
 
-  #onReply(
-    op: string,
-    { lost, isInDoubt, unstored }: Settled,
-    result: OutgoingResult | null,
-  ): void {
+  #onReply(op: string, settled: Settled, result: OutgoingResult | null): void {
+    const { lost, removed, isInDoubt, unstored } = settled;
     const { id } = this.job;
     if (!lost.includes(id)) {
       const problem = result && (result.error ?? (unstored?.includes(id) && NO_ROOM));
       if (problem) this.#settler.reporter.onNotStored('result', this.job, problem);
       return this.#end(ENDED, true);
     }
-    const message = isInDoubt
-      ? `job ${id} is no longer held by this worker. An earlier attempt, whose reply was lost, may have settled it; or its lease ended, it was removed, or its queue was deleted`
-      : `job ${id} is no longer held by this worker, so nothing was changed: its lease ended, it was removed, or its queue was deleted`;
-    const outcome = isInDoubt ? 'unknown' : 'rejected';
-    const reason = withoutStack(
-      new RaftmqError(op, clientErrorReply('JOB_LOST', message, outcome)),
-    );
+    this.isRemoved ||= removed?.includes(id) === true;
+    const isUnknown = isInDoubt && !this.isRemoved;
+    const message = this.isRemoved ? describeRemoval(this.job) : describeLoss(this.job, isInDoubt);
+    const reply = clientErrorReply('JOB_LOST', message, isUnknown ? 'unknown' : 'rejected');
+    const reason = withoutStack(new RaftmqError(op, reply));
     this.#end({ name: 'ended', failure: { reason } }, true);
     this.abort('lost', reason);
+    // Giving up a removed job has its effect, whereas an acknowledgement has stored no result and run no step.
+    if (this.isRemoved && op === 'queue.release') return;
     throw reason;
   }
 
@@ -245,6 +263,16 @@ export class Delivery {
     this.#claim.lease.forget(this, isSettled);
     this.#listener.onEnded?.(this);
   }
+}
+
+function describeRemoval({ id }: Job): string {
+  return `job ${id} was removed, or its queue was deleted; stop working on it`;
+}
+
+function describeLoss({ id }: Job, isInDoubt: boolean): string {
+  return isInDoubt
+    ? `job ${id} is no longer held by this worker. An earlier attempt, whose reply was lost, may have settled it; or its lease ended, it was removed, or its queue was deleted`
+    : `job ${id} is no longer held by this worker, so nothing was changed: its lease ended, it was removed, or its queue was deleted`;
 }
 
 /** Most handlers never read their signal, and a controller costs more than the rest of a job. */

@@ -20,7 +20,7 @@ export type Outcome =
     };
 
 /** Why the signal of a job has aborted. `lost` means that the job may go to another worker. */
-export type Abort = Failure & { readonly cause: 'timeout' | 'shutdown' | 'lost' };
+export type Abort = Failure & { readonly cause: 'timeout' | 'shutdown' | 'lost' | 'removed' };
 
 /** What else has happened to the job. */
 export type Circumstances = {

@@ -266,8 +266,8 @@ export class Queue<Value = unknown> {
   }
 
   /**
-   * Removes jobs in any state, and skips IDs that the queue does not have. The handler of a running job
-   * continues, but cannot acknowledge it. `{ key }` removes the ready, delayed or running job with that key.
+   * Removes jobs in any state, and skips IDs that the queue does not have. A running job has its signal aborted, and
+   * keeps its turn and its key until its handler has ended. `{ key }` removes the ready, delayed or running job with that key.
    * @example
    * const emails = client.queue('emails');
    * const { id } = await emails.publish({ to: 'ada' }, { delayMs: 60_000 });

@@ -30,6 +30,8 @@ export type Claim = {
 export type Settled = {
   /** The jobs that their claim no longer held. */
   readonly lost: readonly number[];
+  /** The part of them that had been removed. */
+  readonly removed?: readonly number[] | undefined;
   /** Whether an earlier attempt, whose outcome is unknown, may have settled those jobs. */
   readonly isInDoubt: boolean;
   /** The jobs that have completed, but whose results found no space. */
@@ -166,11 +168,12 @@ export class Settler {
         if (release === null) this.shortage.onSuccess();
         const reply =
           request.op === 'txn' ? (result['results'] as Arguments[] | undefined)?.[0] : result;
-        const { lost = [], unstored } = (reply ?? {}) as Partial<Settled>;
-        return { lost, isInDoubt: doubt !== null, unstored };
+        const { lost = [], removed, unstored } = (reply ?? {}) as Partial<Settled>;
+        return { lost, removed, isInDoubt: doubt !== null, unstored };
       } catch (reason) {
         if (!(reason instanceof RaftmqError)) throw reason;
-        if (reason.code === 'JOB_LOST') return { lost: request.ids, isInDoubt: doubt !== null };
+        if (reason.code === 'JOB_LOST')
+          return { lost: request.ids, removed: reason.reply.removed, isInDoubt: doubt !== null };
         if (reason.outcome === 'unknown') doubt ??= reason;
         if (dropRejectedResults(request, reason)) continue;
         const recovery = findRecovery(request, reason);

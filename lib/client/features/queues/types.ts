@@ -95,7 +95,8 @@ export type JobsOptions<Value = unknown> = ConsumerOptions<Value> & {
 
 /**
  * One delivery of a job. It is settled by one call of `ack`, `retry`, `snooze` or `fail`. They reject
- * with `JOB_LOST` if the job was already settled or removed, or may have gone to another worker.
+ * with `JOB_LOST` if the job was already settled, or may have gone to another worker. So does `ack` if the
+ * job was removed, whereas the others then just end the delivery.
  */
 export type Job<Value = unknown> = {
   readonly id: number;
@@ -120,7 +121,7 @@ export type Job<Value = unknown> = {
   readonly maxAttempts: number;
   /** The time of the publish in epoch milliseconds. It is undefined if the stored job has no times. */
   readonly publishedAt?: number | undefined;
-  /** Aborts before the job can go to another worker. */
+  /** Aborts before the job can go to another worker, and within a second after the job is removed. */
   readonly signal: AbortSignal;
   /**
    * Removes the job from the queue. The steps in `then` commit atomically with that. If one of them
@@ -253,8 +254,10 @@ export type JobRecord<Value = unknown> = {
   readonly reason?: string;
   readonly key?: string;
   readonly group?: string;
-  /** Set for a ready job that waits for a turn in its group. */
+  /** Set for a ready job that waits for a turn in its group, or for a removed job with its key to stop. */
   readonly held?: boolean;
+  /** Set for a running job that has been removed. It is gone when its handler has ended. */
+  readonly removed?: boolean;
   /** The job's own limit, or else that of its queue. */
   readonly maxAttempts?: number;
   readonly repeat?: RepeatOptions;

@@ -6,9 +6,12 @@ import type { FeatureEnvironment } from '../leases/environment.ts';
 import type { KeepAliveLease } from '../leases/keep-alive-lease.ts';
 
 export type HeldJob = {
+  readonly job: { readonly id: number };
+  readonly claimId: number;
   /** Whether the job has started, and has not ended. */
   readonly isActive: boolean;
   abort(cause: 'lost' | 'shutdown', reason: unknown): void;
+  onRemoved(): void;
 };
 
 /** A lease of a worker, and the jobs that it holds. It is revoked once it is retired and has none. */

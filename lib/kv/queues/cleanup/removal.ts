@@ -9,7 +9,6 @@ import { purgeCompleted, retrimCompleted } from '../retention/completed-retentio
 import { setDeadline } from '../retention/dead-retention.ts';
 import { discard } from '../retention/discard.ts';
 import type { QueueDatabase, QueueStore } from '../store.ts';
-import type { Claim } from '../tables/claims.ts';
 import { DELIVERY_LANES, HELD_LANE, LANES } from '../tables/job-lists.ts';
 import { startTask } from './cleanup.ts';
 
@@ -30,7 +29,7 @@ export function removeJobs(
   for (const id of pending) {
     const found = queues.findJob(queue, id);
     // All the named jobs of a claim go at once, so that its row is rewritten only once.
-    if (found?.claim) removed += removeRunning(database, queue, found.claim, pending);
+    if (found?.claim) removed += queues.rules.removeRunning(database, queue, found.claim, pending);
     else if (found) {
       queues.lists.removeJob(queue, found.row, id);
       discard(database, queue, [found.job]);
@@ -49,18 +48,6 @@ export function removeJobs(
   return { removed };
 }
 
-/** Removes the jobs of a claim that are in `ids`, also from that set, and returns their number. */
-function removeRunning(
-  database: QueueDatabase,
-  queue: Queue,
-  claim: Claim,
-  ids: Set<number>,
-): number {
-  const jobs = database.queues.detachJobs(queue, claim, ids);
-  discard(database, queue, jobs);
-  return jobs.length;
-}
-
 /** The lanes of each state, in the order of a purge. Held jobs go first, or they would get the turns of the others. */
 const PURGE_LANES = { ...LANES, ready: [HELD_LANE, ...DELIVERY_LANES] };
 
@@ -76,8 +63,11 @@ function purgeState(
   const { queues } = database;
   let purged = 0;
   if (state === 'running') {
-    for (const claim of queues.claims.firstOfQueue(queue.id, JOBS_PER_OPERATION_MAX))
-      purged += removeRunning(database, queue, claim, new Set(claim.jobs.map(({ id }) => id)));
+    const limit = JOBS_PER_OPERATION_MAX + queue.stopping;
+    for (const claim of queues.claims.firstOfQueue(queue.id, limit)) {
+      const ids = new Set(claim.jobs.map(({ id }) => id));
+      purged += queues.rules.removeRunning(database, queue, claim, ids);
+    }
   }
   for (const lane of state === 'running' ? [] : PURGE_LANES[state]) {
     for (const row of queues.lists.first(queue, lane, JOBS_PER_OPERATION_MAX - purged)) {
@@ -87,7 +77,11 @@ function purgeState(
     }
   }
   queues.touch(queue);
-  return { purged, remaining: countState(queue, state) };
+  return { purged, remaining: countRemaining(queue, state) };
+}
+
+function countRemaining(queue: Queue, state: JobState): number {
+  return countState(queue, state) - (state === 'running' ? queue.stopping : 0);
 }
 
 /** Gives a queue new, empty lists, and returns the number of jobs in the old ones. */
@@ -151,9 +145,12 @@ function purgeOthers(
       ? findRunning(queues, queue, cursor, limit)
       : findWaiting(queues, queue, state ? PURGE_LANES[state] : WAITING_LANES, cursor, limit);
   const others = found.filter(({ job }) => !repeats(queues, job));
-  const [before, ids] = [countJobs(queue), new Set(others.map(({ job }) => job.id))];
+  const [before, ids] = [
+    countJobs(queue) - queue.stopping,
+    new Set(others.map(({ job }) => job.id)),
+  ];
   for (const claim of new Set(others.flatMap((it) => it.claim ?? [])))
-    removeRunning(database, queue, claim, ids);
+    queues.rules.removeRunning(database, queue, claim, ids);
   // A repeating job has a row of its own, so no row has jobs of both kinds.
   const rows = [...new Set(others.flatMap((it) => it.row ?? []))];
   // The end of a turn moves a held row, so those must be gone by then.
@@ -163,8 +160,8 @@ function purgeOthers(
   }
   queues.touch(queue);
   const completed = state === null ? purgeCompleted(queues, queue) : 0;
-  const [purged, last] = [before - countJobs(queue) + completed, found.at(-1)];
-  const remaining = state ? countState(queue, state) : countJobs(queue) - queue.running;
+  const [purged, last] = [before - countJobs(queue) + queue.stopping + completed, found.at(-1)];
+  const remaining = state ? countRemaining(queue, state) : countJobs(queue) - queue.running;
   if (!last || found.length < limit || remaining === 0) return { purged, ...LAST_PAGE };
   return { purged, remaining, next: last.position.toString('hex') };
 }

@@ -180,7 +180,8 @@ function releaseJobs(database: QueueDatabase, queue: Queue, gate: Gate): void {
   }
   queues.gates.steps -= Math.min(count, rows.length);
   gate.isHolding = Number(rows.length > count);
-  gate.owed = owed - count;
+  // A job that still waits for its key does not use the rate.
+  gate.owed = owed - count + rows.slice(0, count).filter(({ run }) => run.extras.awaitsKey).length;
 }
 
 function listGated({ queues }: QueueDatabase, queue: Queue, gate: Gate, limit: number) {

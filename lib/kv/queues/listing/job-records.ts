@@ -209,6 +209,7 @@ function describeJob(database: QueueDatabase, queue: Queue, found: FoundJob): Jo
     key: entry?.key ?? job.labels?.[0]?.key,
     group: groupOf(job),
     held: row?.list === 'held',
+    removed: job.extras.isRemoved,
     repeat: entry?.repeat,
     crashes: job.extras.crashes,
     publishedAt: job.publishedAt,
@@ -272,6 +273,7 @@ export function readResult(
     const record = queues.completed.find(queue, id);
     return record ? jobCompleted(name, record.completed) : jobGone(name, id);
   }
+  if (found.job.extras.isRemoved) return jobGone(name, id);
   const runs = found.claim ? found.claim.jobs : [found.row.run];
   LAST_NEIGHBORS.set(queues, { queue, writes: queues.index.writes, runs });
   const entry = findContinuation(queues, found.job);
@@ -282,5 +284,6 @@ export function readResult(
 function isKnownUnfinished(queues: QueueStore, queue: Queue, id: number): boolean {
   const last = LAST_NEIGHBORS.get(queues);
   if (last?.queue !== queue || last.writes !== queues.index.writes) return false;
-  return last.runs.some((run) => run.id <= id && id <= lastIdOf(run) && !run.extras.hasKey);
+  const run = last.runs.find((it) => it.id <= id && id <= lastIdOf(it));
+  return run !== undefined && !run.extras.hasKey && !run.extras.isRemoved;
 }

@@ -2,6 +2,7 @@
 
 import type { Key, ParsedOperation } from '../../../protocol/client/operations.ts';
 import type { Raw } from '../../../protocol/msgpack/raw.ts';
+import { isKeyKept } from '../groups/kept-keys.ts';
 import { hasGroup, joinGroup } from '../groups/turns.ts';
 import type { Job } from '../job.ts';
 import { NO_EXTRAS, setExtras, sliceRun } from '../job.ts';
@@ -39,7 +40,7 @@ export function addJobs(
     : null;
   const model = createJob(id, options, labels);
   if (labels) queues.keys.addLabelled(labels[0] as Label, id);
-  if (needsEntry) setExtras(model, { hasKey: true });
+  if (needsEntry) setExtras(model, { hasKey: true, awaitsKey: isKeyKept(queues, queue, key.text) });
   const entry = needsEntry && queues.keys.add(queue, id, key.text, true);
   if (!entry || !repeat) return storeJobs(database, queue, model, values, options, unique?.bytes);
 
@@ -78,8 +79,9 @@ export function storeJobs(
     const label = labels[i] as Label;
     const bytes = LABEL_HEADER_BYTES + label.keyBytes + label.groupBytes;
     const place = !isDelayed && hasGroup(label) ? joinGroup(database, queue, label, id + i) : null;
+    const awaitsKey = isKeyKept(queues, queue, label.key);
     // A job that has yet to get its turn moves by itself, and may wait long after its neighbors have gone.
-    const isAlone = place !== null || (isDelayed && hasGroup(label));
+    const isAlone = place !== null || awaitsKey || (isDelayed && hasGroup(label));
     const isFull = i - start === RUN_LABELS_MAX || runBytes + bytes > RUN_LABEL_BYTES_MAX;
     if (i > start && (isAlone || isFull)) {
       addRuns(addValues(start, i));
@@ -88,6 +90,7 @@ export function storeJobs(
     runBytes += bytes;
     if (!isAlone) continue;
     const [job] = addValues(i, i + 1) as [Job];
+    if (awaitsKey) setExtras(job, { awaitsKey });
     if (place === null) addRuns([job]);
     else queues.lists.addHeld(queue, { ...job, readyAt: now }, place, { ...NO_DETAILS, unique });
     [start, runBytes] = [i + 1, 0];

@@ -19,7 +19,9 @@ import { survivesInterruption } from './interruptions.ts';
 import { failPermanently, type Run, succeed } from './run-end.ts';
 
 type Release = ParsedOperation<'queue.release'>;
-type Settled = { readonly lost: readonly number[] };
+type Settlement = Pick<Release, 'queue' | 'claim' | 'ids'>;
+/** `removed` is the part of `lost` whose deliveries have just ended, if there is any. */
+type Settled = { readonly lost: readonly number[]; readonly removed?: readonly number[] };
 
 /** Removes finished jobs, or keeps them as completed. */
 export function acknowledge(
@@ -95,7 +97,10 @@ export function returnClaim(database: QueueDatabase, claim: Claim, end: LeaseEnd
   const queue = queues.catalog.findById(claim.queueId);
   const startedAt = findStart(queues, claim);
   queues.claims.shrink(claim, []);
-  if (queue === null) return discard(database, null, claim.jobs);
+  if (queue === null) {
+    queues.rules.countRemovals(queues, claim.lease, claim.jobs.length);
+    return discard(database, null, claim.jobs);
+  }
   queues.countRunning(queue, claim.lease, claim.jobs, -1);
   returnJobs({ database, queue, startedAt }, claim.jobs, end);
   trimEndedJobs(database, queue, claim.jobs.length);
@@ -110,7 +115,9 @@ function trimEndedJobs(database: QueueDatabase, queue: Queue, count: number): vo
 function returnJobs(run: Run, jobs: readonly Job[], end: LeaseEnd): void {
   const { database, queue } = run;
   const { queues } = database;
+  discard(database, queue, jobs.filter(isRemoved));
   for (const job of jobs) {
+    if (isRemoved(job)) continue;
     if (end === 'unused') {
       job.attempts -= 1;
       returnJob(run, job);
@@ -149,10 +156,36 @@ function delayJob({ database, queue }: Run, job: Job, delayMs: number): void {
   applySuccessor(database, queue, schedule(database, queue, job, dueAfter(database, delayMs)));
 }
 
-/** Removes the jobs that a claim still holds from it, and passes them to `onSettled`. */
+function isRemoved({ extras }: Job): boolean {
+  return extras.isRemoved;
+}
+
+/** Ends the deliveries of the named jobs that have been removed, and returns their IDs. */
+export function endRemovedJobs(database: QueueDatabase, command: Settlement): readonly number[] {
+  const { queues } = database;
+  const queue = queues.catalog.find(command.queue);
+  const claim = queue?.stopping && queues.claims.find(queue.id, command.claim);
+  if (!claim) return [];
+  const removed = new Set(claim.jobs.filter(isRemoved).map(({ id }) => id));
+  const jobs = queues.detachJobs(queue, claim, removed.intersection(new Set(command.ids)));
+  discard(database, queue, jobs);
+  return jobs.map(({ id }) => id);
+}
+
 function settle(
   database: QueueDatabase,
-  { queue: name, claim: id, ids }: Pick<Release, 'queue' | 'claim' | 'ids'>,
+  command: Settlement,
+  onSettled: (run: Run, jobs: readonly Job[]) => void,
+): Settled {
+  const removed = endRemovedJobs(database, command);
+  const settled = settleHeld(database, command, onSettled);
+  return removed.length === 0 ? settled : { ...settled, removed };
+}
+
+/** Removes the jobs that a claim still holds from it, and passes them to `onSettled`. */
+function settleHeld(
+  database: QueueDatabase,
+  { queue: name, claim: id, ids }: Settlement,
   onSettled: (run: Run, jobs: readonly Job[]) => void,
 ): Settled {
   const { queues } = database;

@@ -20,6 +20,8 @@ export type Worker = {
   /** Whether a second take has returned that claim. It is recorded only for a lease with an owner. */
   readonly isRepeated: boolean;
   readonly holdsIsolatedJob: boolean;
+  /** The number of its jobs that have been removed, from cluster version 11. It is stored above the flags. */
+  readonly removals: number;
   /** The `worker` of its takes, which names its process, or an empty string. */
   readonly name: string;
 };
@@ -29,9 +31,11 @@ export const NEW_WORKER: Worker = {
   claim: 0,
   isRepeated: false,
   holdsIsolatedJob: false,
+  removals: 0,
   name: '',
 };
 const FLAGS = { holdsIsolatedJob: 1, isRepeated: 2 };
+const REMOVALS_UNIT = 256;
 const NAME_AT = 3 * U48_BYTES;
 
 /**
@@ -127,7 +131,8 @@ export class Claims {
     const name = row.toString('utf8', NAME_AT);
     const isRepeated = (at(2) & FLAGS.isRepeated) !== 0;
     const holdsIsolatedJob = (at(2) & FLAGS.holdsIsolatedJob) !== 0;
-    return { serial: at(0), claim: at(1), isRepeated, holdsIsolatedJob, name };
+    const removals = Math.floor(at(2) / REMOVALS_UNIT);
+    return { serial: at(0), claim: at(1), isRepeated, holdsIsolatedJob, removals, name };
   }
 
   /** Returns whether any lease of the process with this name holds a suspect. */
@@ -141,11 +146,11 @@ export class Claims {
     if (before.holdsIsolatedJob && before.name)
       this.#table.remove(suspectHolderKey(before.name, lease));
     if (after === null) return this.#table.remove(rowKey('worker', [lease]));
-    const { serial, claim, isRepeated, holdsIsolatedJob, name } = after;
+    const { serial, claim, isRepeated, holdsIsolatedJob, removals, name } = after;
     if (holdsIsolatedJob && name) this.#table.put(suspectHolderKey(name, lease), PRESENT);
     const flags =
       (holdsIsolatedJob ? FLAGS.holdsIsolatedJob : 0) | (isRepeated ? FLAGS.isRepeated : 0);
-    const row = u48s([serial, claim, flags], Buffer.byteLength(name));
+    const row = u48s([serial, claim, flags + removals * REMOVALS_UNIT], Buffer.byteLength(name));
     row.write(name, NAME_AT);
     this.#table.put(rowKey('worker', [lease]), row);
   }

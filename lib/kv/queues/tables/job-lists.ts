@@ -133,6 +133,11 @@ export function readHeldPlace(key: Buffer): HeldPlace {
   return [readU48BE(key, fieldOffset(1)), readU48BE(key, fieldOffset(2))];
 }
 
+/** Returns whether a job would be ready if it had its key (kept-keys.ts). No group has the number 0. */
+export function waitsOnlyForKey({ list, key }: ListRow): boolean {
+  return list === 'held' && readHeldPlace(key)[0] === 0;
+}
+
 /** Returns the position of a job in a listing: the key that its row would have if it held no other. */
 export function findPosition({ list, key }: ListRow, id: number): Buffer {
   return list === 'held' ? key : withLastField(key, id);
@@ -256,8 +261,9 @@ export class JobLists {
   /** Gives `run` the time and the place of a row that was just removed, which had the same job. */
   addInPlaceOf(queue: Queue, row: ListRow, run: Job): ListRow {
     run.readyAt = row.run.readyAt;
-    if (run.priority !== row.run.priority) return this.add(queue, row.list, run, row.details);
-    return this.#insert(queue, { ...row, run });
+    if (run.priority === row.run.priority || row.list === 'held')
+      return this.#insert(queue, { ...row, run });
+    return this.add(queue, row.list, run, row.details);
   }
 
   addDead(queue: Queue, job: Job, reason: string): void {
@@ -403,6 +409,8 @@ export class JobLists {
 
   #insert(queue: Queue, row: ListRow): ListRow {
     const { list, key, run, details } = row;
+    if (run.extras.awaitsKey && list === 'ready')
+      return this.addHeld(queue, run, [0, run.id], details);
     const [{ wallAt, unique }, lastId] = [details, lastIdOf(run)];
     this.#table.put(key, encodeListRow(row));
     this.#locations.add(lastId, key);

@@ -63,6 +63,8 @@ export const ROW_KINDS = {
   gate: 40,
   pausedGroup: 41,
   gateDeadline: 42,
+  /** groups/kept-keys.ts */
+  keptKey: 48,
 } as const;
 
 const PAGE_ROWS = 1024;

@@ -69,6 +69,7 @@ export function take(
     claim: serial === null ? before.claim : id,
     isRepeated: serial === null && before.isRepeated,
     holdsIsolatedJob: before.holdsIsolatedJob || (jobs[0] as Job).isIsolated,
+    removals: before.removals,
     name: command.worker ?? before.name,
   });
   queues.countRunning(queue, lease, jobs, 1);

@@ -173,7 +173,10 @@ export class QueueModelRun {
   /** Removes the jobs one by one, and checks that no row of a job, a key or a group remains. */
   checkRemovals(): void {
     for (const [queue, it] of this.model.queues.state.queues) {
-      for (const { id } of listJobs(it)) this.#send({ op: 'queue.remove', queue, ids: [id] });
+      for (const { id, holder } of listJobs(it)) {
+        this.#send({ op: 'queue.remove', queue, ids: [id] });
+        if (holder) this.#send({ op: 'queue.ack', queue, claim: holder.claim, ids: [id] });
+      }
       this.#send({ op: 'queue.purge', queue });
     }
     // A clock entry removes the rows of completed jobs.
@@ -241,7 +244,10 @@ export class QueueModelRun {
     }
     const expected = model.apply(request, driver.machine.applied);
     if (reply.ok) this.#compare(reply, { ok: true, ...expected });
-    else this.#compare({ ok: false, code: reply.code }, expected);
+    else {
+      const { code, removed } = reply;
+      this.#compare({ ok: false, code, ...(removed && { removed }) }, expected);
+    }
     return reply;
   }
 

@@ -53,6 +53,8 @@ export function readStoredFields(queues: QueueStore, queue: Queue, id: number): 
 export function predictStoredFields({ now }: ModelState, job: ModelJob): Fields {
   return mergeFields({
     isIsolated: job.isIsolated,
+    isRemoved: job.isRemoved,
+    awaitsKey: job.awaitsKey,
     isNotice: job.isNotice,
     isUnforwarded: job.isUnforwarded,
     maxAttempts: job.maxAttempts,

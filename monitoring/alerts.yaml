@@ -361,10 +361,12 @@ groups:
       # Queues. These rules read the leader, because a node that is cut off reports old values.
       # An alert without the label `queue` is about the queues that have no time series of their own.
 
+      # One of the next two fires for an old job, depending on whether the queue has had jobs for more workers all along.
       - alert: RaftmqQueueBacklogOld
         expr: |
           max by (job, queue) (
             (raftmq_queue_oldest_age_seconds or raftmq_other_queues_oldest_age_seconds)
+              unless min_over_time(raftmq_queue_startable_jobs[10m]) == 0
               and on (job, instance) raftmq_is_leader == 1
           ) > 900
         for: 5m
@@ -372,14 +374,28 @@ groups:
         annotations:
           summary: 'A job in {{ or $labels.queue "a queue" }} of {{ $labels.job }} has waited {{ $value | humanizeDuration }} to start'
           runbook: >-
-            No job is lost, but the jobs are not starting in time. `raftmq queues` shows the counts of every queue. If
-            this one is paused, run `raftmq queues QUEUE --resume`. If HELD equals READY, the jobs wait for a turn in
-            their groups, and more workers do not help. `raftmq queues QUEUE --state ready` shows their groups, and
-            `raftmq queues QUEUE --group NAME` starts with the job that has the turn, which may be slow or waiting for a
-            retry. See docs/queue-groups.md. If other jobs are ready and none is running, start the workers, and check
-            that they use this queue name and a key with the write role. If jobs are running but none is acknowledged,
-            the handlers hang or fail, so read their logs and set timeoutMs. Otherwise add workers or raise their
-            concurrency.
+            No job is lost, but the workers do not keep up. `raftmq queues` shows the counts of every queue. If no job
+            is running, start the workers, and check that they use this queue name and a key with the write role. If
+            jobs are running but none is acknowledged, the handlers hang or fail, so read their logs and set timeoutMs.
+            Otherwise add workers or raise their concurrency. If this alert names no queue, see RaftmqQueueBlocked too.
+
+      - alert: RaftmqQueueBlocked
+        expr: |
+          max by (job, queue) (
+            raftmq_queue_oldest_age_seconds
+              and min_over_time(raftmq_queue_startable_jobs[10m]) == 0
+              and on (job, instance) raftmq_is_leader == 1
+          ) > 900
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'A job in {{ $labels.queue }} of {{ $labels.job }} has waited {{ $value | humanizeDuration }} for its group, a pause or a limit'
+          runbook: >-
+            No job is lost, and more workers do not help. `raftmq queues QUEUE` shows whether the queue is paused or at
+            a limit, and how many jobs are HELD by their groups. Run `raftmq queues QUEUE --resume`, or raise the limit.
+            For held jobs, `raftmq queues QUEUE --groups` lists the groups, and `raftmq queues QUEUE --group NAME` says
+            why one waits: it may be paused or at its rate limit, or its first job may be slow or waiting for a retry.
+            See docs/queue-groups.md.
 
       - alert: RaftmqQueueNearlyFull
         expr: |
@@ -393,7 +409,7 @@ groups:
           summary: 'The jobs in {{ or $labels.queue "a queue" }} of {{ $labels.job }} use {{ $value | humanizePercentage }} of its size limit'
           runbook: >-
             At the limit, publishes fail with QUEUE_FULL. `raftmq queues` shows which jobs take up the space. For
-            ready jobs, see RaftmqQueueBacklogOld. Dead letters count too, so fix their cause and run
+            ready jobs, see RaftmqQueueBacklogOld and RaftmqQueueBlocked. Dead letters count too, so fix their cause and run
             `raftmq queues QUEUE --retry-dead`, or limit them with `raftmq queues QUEUE --keep-dead COUNT`. If the
             backlog is expected, raise the limit with `raftmq queues QUEUE --max-bytes BYTES`, up to 1 GiB.
 

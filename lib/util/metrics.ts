@@ -75,6 +75,9 @@ export const METRICS = {
     'Total size of the requests with which clients have sent messages to channels through this node, in bytes.',
   raftmq_queues: 'Number of work queues.',
   raftmq_queue_jobs: 'Number of jobs in a queue, by queue and state.',
+  raftmq_queue_held_jobs: 'Number of ready jobs of a queue that wait for their group or key.',
+  raftmq_queue_startable_jobs:
+    'Number of ready jobs that more workers could start now, given the groups, pause and limits of their queue.',
   raftmq_queue_bytes: 'Total size of the jobs in a queue, including dead letters, in bytes.',
   raftmq_queue_limit_bytes: 'Size beyond which a queue rejects jobs with QUEUE_FULL, in bytes.',
   raftmq_queue_oldest_age_seconds:

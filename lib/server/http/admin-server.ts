@@ -242,6 +242,8 @@ export function collectQueueMetrics(overview: QueueOverview | null): MetricValue
     raftmq_queue_jobs: first.flatMap((summary) =>
       JOB_STATES.map((state): LabeledValue => [{ queue: summary.queue, state }, summary[state]]),
     ),
+    raftmq_queue_held_jobs: byQueue(({ held }) => held ?? 0),
+    raftmq_queue_startable_jobs: byQueue(countStartable),
     raftmq_queue_bytes: byQueue(({ bytes }) => bytes),
     raftmq_queue_limit_bytes: byQueue(({ maxBytes }) => maxBytes),
     raftmq_queue_oldest_age_seconds: byQueue(({ age }) => age / 1000),
@@ -253,4 +255,11 @@ export function collectQueueMetrics(overview: QueueOverview | null): MetricValue
     raftmq_other_queues_usage_ratio: others.usage,
     raftmq_other_queues_dead_jobs: others.dead,
   };
+}
+
+/** Counts the jobs that wait only for a worker. A rate limit that is not reached counts with a whole period. */
+function countStartable(summary: QueueSummary): number {
+  const { ready, held = 0, running, paused, limitedBy, maxRunning = Infinity, rateLimit } = summary;
+  if (paused || limitedBy) return 0;
+  return Math.max(0, Math.min(ready - held, maxRunning - running, rateLimit?.count ?? Infinity));
 }

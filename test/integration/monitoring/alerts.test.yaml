@@ -131,6 +131,16 @@ tests:
       - { series: 'raftmq_is_leader{job="QueueBacklogOld2", instance="a"}', values: '1x60' }
       - { series: 'raftmq_queue_oldest_age_seconds{job="QueueBacklogOld2", instance="a", queue="idle"}', values: '0x60' }
       - { series: 'raftmq_other_queues_oldest_age_seconds{job="QueueBacklogOld2", instance="a"}', values: '0+60x60' }
+      - { series: 'raftmq_is_leader{job="QueueBacklogOld3", instance="a"}', values: '1x60' }
+      - { series: 'raftmq_queue_oldest_age_seconds{job="QueueBacklogOld3", instance="a", queue="q"}', values: '0+60x60' }
+      - { series: 'raftmq_queue_startable_jobs{job="QueueBacklogOld3", instance="a", queue="q"}', values: '5x60' }
+      # One group is paused, and the workers keep up with the others.
+      - { series: 'raftmq_is_leader{job="QueueBlocked", instance="a"}', values: '1x60' }
+      - { series: 'raftmq_queue_oldest_age_seconds{job="QueueBlocked", instance="a", queue="q"}', values: '0+60x60' }
+      - { series: 'raftmq_queue_startable_jobs{job="QueueBlocked", instance="a", queue="q"}', values: '0x16 3 0 2 1 0 4x2 0 1 0x35' }
+      - { series: 'raftmq_is_leader{job="QueueBlocked", instance="b"}', values: '0x60' }
+      - { series: 'raftmq_queue_oldest_age_seconds{job="QueueBlocked", instance="b", queue="q"}', values: '0+60x60' }
+      - { series: 'raftmq_queue_startable_jobs{job="QueueBlocked", instance="b", queue="q"}', values: '9x60' }
       - { series: 'raftmq_is_leader{job="QueueNearlyFull", instance="a"}', values: '1x60' }
       - { series: 'raftmq_queue_bytes{job="QueueNearlyFull", instance="a", queue="full"}', values: '90x60' }
       - { series: 'raftmq_queue_limit_bytes{job="QueueNearlyFull", instance="a", queue="full"}', values: '100x60' }
@@ -186,6 +196,8 @@ tests:
           - { labels: '{alertname="RaftmqFilesShort", job="FilesShort"}', value: 1 }
           - { labels: '{alertname="RaftmqQueueBacklogOld", job="QueueBacklogOld"}', value: 1 }
           - { labels: '{alertname="RaftmqQueueBacklogOld", job="QueueBacklogOld2"}', value: 1 }
+          - { labels: '{alertname="RaftmqQueueBacklogOld", job="QueueBacklogOld3"}', value: 1 }
+          - { labels: '{alertname="RaftmqQueueBlocked", job="QueueBlocked"}', value: 1 }
           - { labels: '{alertname="RaftmqQueueNearlyFull", job="QueueNearlyFull"}', value: 1 }
           - { labels: '{alertname="RaftmqQueueNearlyFull", job="QueueNearlyFull2"}', value: 1 }
           - { labels: '{alertname="RaftmqNodesRefused", job="NodesRefused"}', value: 1 }

@@ -65,11 +65,43 @@ test('held jobs and unforwarded letters count in the metrics that the alerts use
   t.like(values, {
     'raftmq_queue_jobs{queue="q",state="ready"}': 1,
     'raftmq_queue_jobs{queue="q",state="dead"}': 1,
+    'raftmq_queue_held_jobs{queue="q"}': 1,
+    'raftmq_queue_startable_jobs{queue="q"}': 0,
   });
   const age = 'raftmq_queue_oldest_age_seconds{queue="q"}';
   await eventually(async () => Number((await scrape())[age]) > Number(values[age]));
   await eventually(() => listings.at(-1)?.rows[0]?.ready === 1);
   t.like(listings.at(-1), { rows: [{ queue: 'q', held: 1, unforwarded: 1 }] });
+});
+
+test('a job counts as startable only if no group, pause or limit holds it back', async (t) => {
+  const { client, scrape } = await start(t, 'async');
+  const { lease } = await client.request('lease.grant', { ttl: 600_000 });
+  const periodMs = 600_000;
+  const settings = {
+    free: {},
+    paused: {},
+    slots: { maxRunning: 3 },
+    full: { maxRunning: 1 },
+    rate: { rateLimit: { count: 3, periodMs } },
+    spent: { rateLimit: { count: 1, periodMs } },
+  };
+  for (const [queue, options] of Object.entries(settings)) {
+    await client.queue(queue).configure({ maxAttempts: 2, ...options });
+    const groups = ['a', 'a', 'b', 'b', null, null, null];
+    await client.request('queue.publish', { queue, values: groups.map(() => 1), groups });
+    if (queue !== 'rate') await client.request('queue.take', { queue, lease });
+  }
+  await client.queue('paused').pause();
+  const values = await until(
+    'the pause',
+    scrape,
+    (it) => it['raftmq_queue_paused{queue="paused"}'] === 1,
+  );
+  const read = (metric: string) =>
+    Object.keys(settings).map((queue) => values[`raftmq_queue_${metric}_jobs{queue="${queue}"}`]);
+  t.deepEqual(read('startable'), [4, 0, 2, 0, 3, 0]);
+  t.deepEqual(read('held'), [2, 2, 2, 2, 2, 2]);
 });
 
 for (const runtime of ['async', 'threaded']) {

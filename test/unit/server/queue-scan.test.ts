@@ -45,7 +45,7 @@ test('the metrics of 10,000 queues are bounded and reveal a backlog in any of th
   });
   const overview = await scanQueues(() => queues);
   const lines = (await formatMetrics(collectQueueMetrics(overview))).split('\n');
-  t.is(lines.filter((line) => line.startsWith('raftmq_')).length, 100 * 11 + 4);
+  t.is(lines.filter((line) => line.startsWith('raftmq_')).length, 100 * 13 + 4);
   for (const line of [
     'raftmq_queues 10000',
     'raftmq_queue_suspect_jobs{queue="q00098"} 0',

@@ -76,6 +76,8 @@ export const QUEUE_COVERAGE_POINTS = {
   runningJobRemoved: 'a running job is removed, and stays until its delivery ends',
   keyPassed: 'a job gets its key from a removed one that has stopped',
   'queue.lost': 'a worker learns that it has lost a job',
+  jobGated: 'a job waits for the pause or the rate limit of its group',
+  gateOpened: 'such a job becomes ready',
   noticePublished: 'the notice of a dead letter is published',
   'queue.forward': 'the leader forwards a dead letter whose notice has waited for room',
 } as const satisfies Record<keyof typeof QUEUE_OPERATIONS | ModelEvent, string> &

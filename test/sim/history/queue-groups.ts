@@ -2,6 +2,7 @@
  * Groups in the reference model (queue-model.ts), after the table in docs/internals/queue-design.md#groups.
  * A group has no state of its own here, so the model cannot leak a turn.
  */
+import { passGate, vacateGate } from './queue-gates.ts';
 import {
   countEvent,
   listJobs,
@@ -19,13 +20,15 @@ export function listMembers(queue: ModelQueue, group: string): ModelJob[] {
 
 /** Lets a job that has become due join its group, unless it has kept its turn. */
 export function joinGroup(state: ModelState, job: ModelJob): void {
-  if (job.group === null || job.membership !== null) return;
+  if (job.group === null) return;
   const queue = [...state.queues.values()].find(({ jobs }) => jobs.has(job.id)) as ModelQueue;
+  if (job.membership !== null) return passGate(state, queue, job);
   const members = listMembers(queue, job.group);
   const isFree = members.length < countTurns(queue) && !members.at(-1)?.membership?.heldAs;
   const founder = members[0]?.membership?.founder ?? job.id;
   job.membership = { founder, heldAs: isFree ? null : ++state.lastPlace };
-  if (!isFree) countEvent(state, 'jobHeld');
+  if (isFree) passGate(state, queue, job);
+  else countEvent(state, 'jobHeld');
 }
 
 /** Takes a job out of its group. If it had a turn, held jobs get the free ones, behind all ready jobs. */
@@ -33,11 +36,13 @@ export function leaveGroup(state: ModelState, queue: ModelQueue, job: ModelJob):
   const hadTurn = job.membership?.heldAs === null;
   job.membership = null;
   if (!hadTurn) return;
+  vacateGate(state, queue, job.group as string);
   for (const next of listMembers(queue, job.group as string).slice(0, countTurns(queue))) {
     if (!next.membership?.heldAs) continue;
     next.membership = { ...next.membership, heldAs: null };
     next.turnAt = state.now;
     next.place = [state.lastJobId, ++state.lastPlace];
+    passGate(state, queue, next);
     countEvent(state, 'turnPassed');
   }
 }

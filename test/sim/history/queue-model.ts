@@ -3,6 +3,13 @@ import type { ReplyFields } from '../../../lib/sim/history/operation.ts';
 import { complete, removeCompleted, reportProgress } from './queue-completed.ts';
 import { trimCompleted } from './queue-completed-retention.ts';
 import { retryDead, trimDeadLetters } from './queue-dead-letters.ts';
+import {
+  configureGates,
+  countDeliveries,
+  openGates,
+  pauseGroup,
+  skipLimitedJobs,
+} from './queue-gates.ts';
 import { joinGroup } from './queue-groups.ts';
 import { admitJobs, configureLimits } from './queue-limits.ts';
 import { forwardNotices } from './queue-notices.ts';
@@ -32,6 +39,7 @@ import {
   planTicks,
   promote,
   returnToPlace,
+  timeAfter,
 } from './queue-times.ts';
 
 const CREATING_OPS: readonly string[] = ['queue.configure', 'queue.pause'];
@@ -71,6 +79,7 @@ export class QueueModel {
     const hasWallClock = wallMs !== undefined && hasFeature(state.version, 'jobControl');
     if (hasWallClock) Object.assign(state, { wallMs, wallOffsetMs: wallMs - now });
     for (const lease of expiredLeases.toSorted((a, b) => a - b)) this.endLease(lease, 'expired');
+    for (const queue of state.queues.values()) openGates(state, queue);
     for (const job of due) joinGroup(state, job);
     if (!hasWallClock) return;
     endDelays(state, wallMs);
@@ -122,8 +131,7 @@ export class QueueModel {
         return purge(state, queue, request, listClaim);
       case 'queue.pause':
       case 'queue.resume':
-        queue.paused = op === 'queue.pause';
-        return { paused: queue.paused };
+        return setPaused(state, queue, request);
       case 'queue.delete':
         for (const job of listJobs(queue)) countRemoval(state, job);
         return { deleted: state.queues.delete(name) };
@@ -179,7 +187,8 @@ export class QueueModel {
     const last = this.#lastTakes.get(lease);
     if (last && serial !== undefined && serial <= last.serial)
       return serial < last.serial ? { ok: false, code: 'BAD_REQUEST' } : { claim: last.claim };
-    const eligible = this.#findEligible(queue, lease, worker).slice(0, limit + prefetch);
+    const ready = this.#findEligible(queue, lease, worker);
+    const eligible = skipLimitedJobs(this.#state, queue, ready, limit).slice(0, limit + prefetch);
     const mayBePaused = ({ group }: ModelJob) =>
       group !== null && hasFeature(this.#state.version, 'groupLimits');
     const end = eligible.findIndex(
@@ -203,6 +212,7 @@ export class QueueModel {
       if (hasRuns && job.reason === EXPIRY_REASON) job.spared ||= job.crashes;
       Object.assign(job, { holder, unique: null, place: [], turnAt: null, wallAt: 0 });
     }
+    countDeliveries(this.#state, queue, jobs);
     if (worker !== undefined) this.#state.workers.set(lease, worker);
     this.claims.set(
       claim,
@@ -279,6 +289,14 @@ function toTakenJob(job: ModelJob, hasRuns: boolean): TakenJob {
   };
 }
 
+function setPaused(state: ModelState, queue: ModelQueue, request: QueueRequest): ReplyFields {
+  const paused = request.op === 'queue.pause';
+  const until = timeAfter(state.now, request.for ?? Number.POSITIVE_INFINITY);
+  if (request.group === undefined) queue.paused = paused;
+  else pauseGroup(state, queue, request.group, paused ? until : null);
+  return { paused };
+}
+
 function configure(state: ModelState, queue: ModelQueue, request: QueueRequest): ReplyFields {
   if (queue.options.keepDead?.age === undefined) queue.ageLimitedAt = estimateWallClock(state) ?? 0;
   const {
@@ -289,10 +307,11 @@ function configure(state: ModelState, queue: ModelQueue, request: QueueRequest):
     keepCompleted,
     redeliver,
     maxRunningPerGroup,
+    rateLimitPerGroup,
     deadLetterQueue,
   } = { ...queue.options, ...request };
   const isLimited = keepDead.count !== undefined || keepDead.age !== undefined;
-  queue.options = {
+  const options = {
     maxAttempts,
     maxBytes,
     backoff,
@@ -300,8 +319,10 @@ function configure(state: ModelState, queue: ModelQueue, request: QueueRequest):
     ...(keepCompleted && keepCompleted.count !== 0 && { keepCompleted }),
     ...(redeliver && { redeliver }),
     ...(maxRunningPerGroup && { maxRunningPerGroup }),
+    ...(rateLimitPerGroup?.count && { rateLimitPerGroup }),
     ...(deadLetterQueue && { deadLetterQueue }),
   };
+  configureGates(state, queue, options);
   if (request.keepDead) trimDeadLetters(state, queue);
   configureLimits(queue, request);
   return { ...queue.options, ...queue.limits };

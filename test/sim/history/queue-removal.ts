@@ -2,6 +2,7 @@
 import { hasFeature } from '../../../lib/raft/membership/cluster-version.ts';
 import type { ReplyFields } from '../../../lib/sim/history/operation.ts';
 import { removeCompleted } from './queue-completed.ts';
+import { passGate } from './queue-gates.ts';
 import { removeJob } from './queue-groups.ts';
 import type { QueueRequest } from './queue-request.ts';
 import type { Run } from './queue-runs.ts';
@@ -15,7 +16,6 @@ import {
   type ModelQueue,
   type ModelState,
   stateOf,
-  waitsForTurn,
 } from './queue-state.ts';
 
 /** Returns the jobs that a claim still has, in the order of their delivery. */
@@ -61,19 +61,20 @@ export function endRemoved(runs: readonly Run[]): number[] {
   const removed = runs.filter(({ job }) => job.isRemoved);
   for (const { state, queue, job } of removed) {
     const next = job.key === null ? undefined : findByKey(queue, job.key);
-    if (next) passKey(state, next);
+    if (next) passKey(state, queue, next);
     removeJob(state, queue, job);
   }
   return removed.map(({ job }) => job.id);
 }
 
 /** A job that needs nothing else goes behind all ready jobs. */
-function passKey(state: ModelState, job: ModelJob): void {
+function passKey(state: ModelState, queue: ModelQueue, job: ModelJob): void {
   job.awaitsKey = false;
   countEvent(state, 'keyPassed');
-  if (stateOf(job, state.now) !== 'ready' || waitsForTurn(job)) return;
+  if (stateOf(job, state.now) !== 'ready' || isHeld(job, state.now)) return;
   job.turnAt = state.now;
   job.place = [state.lastJobId, ++state.lastPlace];
+  passGate(state, queue, job);
 }
 
 export function purge(

@@ -49,6 +49,8 @@ export type QueueRequest = {
   readonly rateLimit?: { readonly count?: number; readonly period?: number };
   readonly maxRunning?: number;
   readonly maxRunningPerGroup?: number;
+  readonly rateLimitPerGroup?: QueueRequest['rateLimit'];
+  readonly for?: number;
   readonly deadLetterQueue?: string;
   readonly room?: number;
   readonly bytesMax?: number | null;
@@ -78,6 +80,7 @@ export function isTooNewFor(request: QueueRequest, version: number): boolean {
     (version < FEATURES.jobKeys && needsVersion7(request)) ||
     (version < FEATURES.runTicks && needsVersion8(request)) ||
     (version < FEATURES.queueLimits && needsLimits(request)) ||
+    (version < FEATURES.groupLimits && needsGroupLimits(request)) ||
     (version < FEATURES.jobGroups && needsVersion10(request))
   );
 }
@@ -96,6 +99,11 @@ function needsVersion10(request: QueueRequest): boolean {
   if (!op.startsWith('queue.')) return then.some(needsVersion10);
   const option = keys ?? group ?? groups ?? maxRunningPerGroup ?? deadLetterQueue;
   return op === 'queue.forward' || option !== undefined;
+}
+
+function needsGroupLimits({ op, group, rateLimitPerGroup }: QueueRequest): boolean {
+  const isPause = op === 'queue.pause' || op === 'queue.resume';
+  return (isPause ? group : rateLimitPerGroup) !== undefined;
 }
 
 function needsLimits({ op, rateLimit, maxRunning }: QueueRequest): boolean {

@@ -1,6 +1,7 @@
 /** The ways in which the run of a job ends in the reference model (queue-model.ts). */
 import { findShutdownDelay } from '../../../lib/kv/queues/settle/interruptions.ts';
 import { hasFeature } from '../../../lib/raft/membership/cluster-version.ts';
+import { passGate } from './queue-gates.ts';
 import { leaveForDelay, leaveGroup, removeJob } from './queue-groups.ts';
 import { publishNotice } from './queue-notices.ts';
 import { replaceWaitingJob } from './queue-publish.ts';
@@ -69,6 +70,7 @@ export function release(run: Run, { as, delay, reason }: QueueRequest): void {
     spare(run);
     if (delay) delayJob(run, delay);
   }
+  passGate(state, queue, job);
   startSuccessor(run);
 }
 
@@ -105,6 +107,7 @@ export function interrupt(run: Run, end: LeaseEnd): void {
       delayJob(run, findShutdownDelay(job.id, job.shutdowns));
     }
   }
+  passGate(state, queue, job);
   startSuccessor(run);
 }
 

@@ -39,6 +39,18 @@ export type Membership = {
   readonly heldAs: number | null;
   /** The ID of the job that began the group, which orders the groups in a listing. */
   readonly founder: number;
+  /** True if the job has a turn, and waits for the pause or the rate limit of its group. */
+  readonly isGated?: boolean;
+};
+
+/** The pause and the rate of a group (queue-gates.ts). */
+export type GroupGate = {
+  readonly pausedUntil: number;
+  /** The time of each delivery in the latest period. */
+  readonly deliveredAt: readonly number[];
+  /** The turns that have ended since jobs were last released, and the time of the latest. */
+  readonly vacancies: number;
+  readonly vacatedAt: number;
 };
 
 export type ModelJob = JobContent &
@@ -125,6 +137,7 @@ export type ModelQueue = {
     readonly keepCompleted?: KeepDead;
     readonly redeliver?: true;
     readonly maxRunningPerGroup?: number;
+    readonly rateLimitPerGroup?: QueueRequest['rateLimit'];
     readonly deadLetterQueue?: string;
   };
   /** The time from which the age of a dead letter without `failedAt` counts. */
@@ -133,6 +146,7 @@ export type ModelQueue = {
   limits: Pick<QueueRequest, 'rateLimit' | 'maxRunning'>;
   /** The log time of each delivery in the latest period of the rate limit. */
   deliveredAt: readonly number[];
+  gates: ReadonlyMap<string, GroupGate>;
   published: number;
   acknowledged: number;
 };
@@ -159,6 +173,8 @@ export type ModelEvent =
   | 'turnPassed'
   | 'runningJobRemoved'
   | 'keyPassed'
+  | 'jobGated'
+  | 'gateOpened'
   | 'noticePublished'
   | 'queue.forward';
 
@@ -257,6 +273,7 @@ export function createQueue(): ModelQueue {
     paused: false,
     limits: {},
     deliveredAt: [],
+    gates: new Map(),
     ...totals,
   };
 }
@@ -317,8 +334,9 @@ export function stateOf(job: ModelJob, now: number): Exclude<JobState, 'complete
   return job.readyAt > now ? 'delayed' : 'ready';
 }
 
-/** Returns whether a ready job waits for its turn or its key. */
+/** Returns whether a ready job waits for its turn, its key or the gate of its group. */
 export function isHeld(job: ModelJob, now: number): boolean {
+  if (job.membership?.isGated) return true;
   return waitsForTurn(job) || (job.awaitsKey && stateOf(job, now) === 'ready');
 }
 
@@ -333,6 +351,8 @@ export function listInState(queue: ModelQueue, state: JobState, now: number): Mo
     if (state === 'dead') return [id];
     if (state === 'running') return [Number(holder?.claim), id];
     if (state === 'delayed') return [readyAt, id];
+    if (membership?.isGated)
+      return [Number.POSITIVE_INFINITY, Number.POSITIVE_INFINITY, membership.founder, readyAt, id];
     if (membership?.heldAs)
       return [Number.POSITIVE_INFINITY, membership.founder, membership.heldAs];
     if (job.awaitsKey) return [Number.POSITIVE_INFINITY, 0, id];

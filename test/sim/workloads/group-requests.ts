@@ -86,6 +86,7 @@ function generateRequest(prng: Prng, id: number): Request {
   const others = [...new Set(RAW_QUEUES)].filter((name) => name !== queue);
   const values = Array.from({ length: prng.integer(1, 4) }, (_, i) => `${id}.${i}`);
   const limit = prng.happens(0.3) && { limit: prng.integer(1, 3) };
+  if (prng.happens(0.4)) return generateGateRequest(prng, queue);
   return prng.pick<Request>([
     { op, queue, maxRunningPerGroup: prng.pick([0, 0, 1, 2, 3]) },
     { op, queue, deadLetterQueue: prng.pick([...others, '']) },
@@ -93,5 +94,17 @@ function generateRequest(prng: Prng, id: number): Request {
     { op, queue: prng.pick(['q2', 'q3']), maxBytes: prng.pick(TARGET_BYTES) },
     { op: 'queue.jobs', queue, group: prng.pick(GROUPS), ...limit },
     { op: 'queue.publish', queue, values, maxAttempts: prng.integer(1, 2) },
+  ]);
+}
+
+/** Pauses a group or limits the rate of each. Most pauses end by themselves, so that jobs keep moving. */
+function generateGateRequest(prng: Prng, queue: string): Request {
+  const group = prng.pick(GROUPS);
+  const rateLimitPerGroup = { count: prng.integer(1, 3), period: prng.pick([60, 300, 1000]) };
+  return prng.pick<Request>([
+    { op: 'queue.pause', queue, group, ...(prng.happens(0.7) && { for: prng.pick([0, 50, 600]) }) },
+    { op: 'queue.resume', queue, group },
+    { op: 'queue.configure', queue, rateLimitPerGroup: prng.happens(0.3) ? {} : rateLimitPerGroup },
+    { op: 'queue.configure', queue, rateLimitPerGroup, maxRunningPerGroup: prng.pick([3, 8]) },
   ]);
 }

@@ -85,7 +85,7 @@ export class RaftmqAdapter<Value = unknown> extends BaseAdapter {
     const state = findState(status);
     if (state === 'running')
       throwUnsupported('cleaning active jobs', 'wait until they have finished');
-    if (state) await this.#queue.purge({ state, keepRepeating: true });
+    if (state) await this.#queue.purge({ state });
   }
 
   empty(): Promise<void> {
@@ -98,8 +98,8 @@ export class RaftmqAdapter<Value = unknown> extends BaseAdapter {
       throwConflict('the queue has active jobs; wait for them, or select "Force obliterate"');
     // `delete` would also remove the settings, on which the workers still rely. The running jobs go
     // first, because they could return to the queue between the two requests.
-    if (running > 0) await this.#queue.purge({ state: 'running' });
-    await this.#queue.purge();
+    if (running > 0) await this.#queue.purge({ state: 'running', keepRepeating: false });
+    await this.#queue.purge({ keepRepeating: false });
     // As in BullMQ, the pause that the board requires ends too.
     await this.#queue.resume();
   }

@@ -158,7 +158,7 @@ function renderRetention(state: string, { info }: Listing): TemplateResult | typ
 function describePurge(state: string): readonly [description: string, options: string] {
   const [description, options] = [`Remove all ${state} jobs`, `--purge --state ${state}`];
   if (state === 'dead' || state === 'completed') return [description, options];
-  return [`${description} that do not repeat`, `${options} --keep-repeating`];
+  return [`${description} that do not repeat`, options];
 }
 
 function renderCommands(

@@ -21,6 +21,8 @@ export const QUEUE_COVERAGE_POINTS = {
   'queue.delete': 'a queue is deleted',
   'queue.info': 'a client reads the counts of a queue that has jobs',
   'queue.list': 'a client lists several queues',
+  'queue.groups': 'a client lists the groups of a queue',
+  groupPurged: 'a purge removes the jobs of one group',
   'queue.dead': 'a client reads dead letters',
   'queue.remove': 'jobs are removed by their IDs',
   'queue.pause': 'a queue is paused',
@@ -112,7 +114,8 @@ const DETECTORS: Readonly<Record<string, Detector>> = {
     retried !== 0 && (ids ? 'retriedById' : 'queue.retry'),
     superseded !== undefined && 'retrySuperseded',
   ],
-  'queue.purge': ({ state }, { purged }) => [
+  'queue.purge': ({ state, group }, { purged }) => [
+    purged !== 0 && group !== undefined && 'groupPurged',
     purged !== 0 && (state ? 'purgedByState' : 'queue.purge'),
   ],
   'queue.remove': ({ ids }, { removed }) => [
@@ -130,6 +133,7 @@ const DETECTORS: Readonly<Record<string, Detector>> = {
   'queue.delete': (_, { deleted }) => [deleted === true && 'queue.delete'],
   'queue.info': (_, { bytes }) => [bytes !== 0 && 'queue.info'],
   'queue.list': (_, { queues }) => [count(queues) > 1 && 'queue.list'],
+  'queue.groups': (_, { groups }) => [count(groups) > 0 && 'queue.groups'],
   'queue.dead': (_, { jobs }) => [count(jobs) > 0 && 'queue.dead'],
   'lease.revoke': ({ unused }) => [unused === true && 'revokedAsUnused'],
   txn: ({ then = [] }, { results }) => [

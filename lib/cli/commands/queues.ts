@@ -167,7 +167,7 @@ async function change(
     return [result, describeRetry(result.retried, result.superseded ?? 0)];
   }
   if (options.purge) {
-    const { state, 'keep-repeating': keepRepeating } = options;
+    const [{ state }, keepRepeating] = [options, !options['no-keep-repeating']];
     const result = await queue.purge({ ...(state && { state }), keepRepeating });
     return [result, describePurge(result.purged, result.repeating ?? 0)];
   }
@@ -183,7 +183,7 @@ async function change(
 function describePurge(purged: number, repeating: number): string {
   const done = `purged ${plural(purged, 'job')}`;
   if (repeating === 0) return done;
-  return `${done}, including ${plural(repeating, 'repeating job')} that will not run again; --keep-repeating leaves such jobs alone`;
+  return `${done}, including ${plural(repeating, 'repeating job')} that will not run again`;
 }
 
 function describeRetry(retried: number, superseded: number): string {

@@ -191,9 +191,10 @@ export const QUEUES = {
     'retry-dead': [null, 'make all dead letters of QUEUE ready again'],
     purge: [
       null,
-      'remove all jobs of QUEUE that are not running, including completed and dead ones',
+      'remove all jobs of QUEUE that neither run nor repeat, including completed and dead ones',
     ],
-    'keep-repeating': [null, 'with --purge, keep the repeating jobs'],
+    'keep-repeating': [null, 'with --purge, keep the repeating jobs, which is the default'],
+    'no-keep-repeating': [null, 'with --purge, end the repeating jobs too'],
     delete: [null, 'remove QUEUE with all its jobs, settings and --once keys'],
     ...SETTING_OPTIONS,
     json: jsonOption('each queue, job or result'),
@@ -202,10 +203,12 @@ export const QUEUES = {
   exclusive: [
     QUEUE_ACTIONS,
     ['redeliver', 'no-redeliver'],
+    ['keep-repeating', 'no-keep-repeating'],
     ['purge', ['reverse', 'offset', 'limit']],
   ],
   requires: {
     'keep-repeating': ['purge'],
+    'no-keep-repeating': ['purge'],
     wait: ['result'],
     reverse: ['state'],
     offset: ['state'],

@@ -15,6 +15,7 @@ type Listing = {
 const LISTINGS: Readonly<Record<string, Listing>> = {
   'lease.list': { field: 'leases', after: ({ lease }) => ({ from: Number(lease) + 1 }) },
   'queue.list': { field: 'queues', after: ({ queue }) => ({ from: `${queue}\0` }) },
+  'queue.groups': { field: 'groups', after: (_, { next }) => ({ from: next }) },
   'queue.dead': { field: 'jobs', after: ({ id }) => ({ from: Number(id) + 1 }) },
   'queue.jobs': { field: 'jobs', after: (_, { next }) => ({ after: next, offset: undefined }) },
 };

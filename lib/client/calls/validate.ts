@@ -301,11 +301,12 @@ function findItemProblem(item: Arguments, allowed: OperationLookup): Problem {
   return findOmission(operation.op, item) ?? findFieldProblem(item, operation.args, ITEM_NAMES);
 }
 
-/** The name of the argument that limits what an operation destroys, by operation. */
-const SELECTORS: ReadonlyMap<string, string> = new Map(
-  Object.entries<OperationSpec>(OPERATIONS).flatMap(([op, { args }]) =>
-    Object.keys(args).flatMap((name) => (args[name]?.isSelector ? [[op, name] as const] : [])),
-  ),
+/** The names of the arguments that limit what an operation destroys, by operation. */
+const SELECTORS: ReadonlyMap<string, readonly string[]> = new Map(
+  Object.entries<OperationSpec>(OPERATIONS).flatMap(([op, { args }]) => {
+    const names = Object.keys(args).filter((name) => args[name]?.isSelector);
+    return names.length > 0 ? [[op, names] as const] : [];
+  }),
 );
 
 /**
@@ -313,8 +314,8 @@ const SELECTORS: ReadonlyMap<string, string> = new Map(
  * intended. Unlike the other checks, this one also applies to `request`.
  */
 export function findOmission(op: string, args: Arguments): Problem {
-  const selector = SELECTORS.get(op);
-  if (selector !== undefined && selector in args && args[selector] == null)
+  const selector = SELECTORS.get(op)?.find((name) => name in args && args[name] == null);
+  if (selector !== undefined)
     return `${selector} is ${args[selector]}, which would widen the request; omit it if that is intended`;
   if (op === 'delete.range') return findOpenBound(args);
   if (op === 'expire' && args['ttlMs'] === undefined && args['ttl'] === undefined)

@@ -4,6 +4,7 @@ import type { FieldTable } from '../../protocol/client/field-spec.ts';
 import type { OperationName } from '../../protocol/client/operations.ts';
 import {
   DEAD_LETTER,
+  GROUP_SUMMARY,
   JOB_RECORD,
   JOB_STATES,
   QUEUE_SETTINGS,
@@ -143,6 +144,7 @@ export const RESULTS: Readonly<Partial<Record<OperationName, Fields>>> = {
   'queue.resume': { paused: FLAG, index: INTEGER },
   'queue.delete': { deleted: FLAG, index: INTEGER },
   'queue.info': { found: FLAG, ...toFields(QUEUE_SUMMARY) },
+  'queue.groups': { groups: listOf(refer('Group')), next: CURSOR },
   'queue.list': { queues: listOf(refer('Queue')), more: FLAG },
   'queue.dead': { jobs: listOf(refer('DeadLetter')), more: FLAG },
   'queue.get': { job: { anyOf: [refer('JobRecord'), { type: 'null' }] } },
@@ -155,6 +157,7 @@ const { index: _, ...STEP_FIELDS }: Fields = Object.assign({}, ...Object.values(
 /** The objects to which `refer` refers. Generators use these names for their types. */
 export const NAMED_OBJECTS: Readonly<Record<string, Fields>> = {
   Entry: { key: TEXT, ...KEY },
+  Group: toFields(GROUP_SUMMARY),
   Change: {
     rev: INTEGER,
     key: TEXT,

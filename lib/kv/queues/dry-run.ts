@@ -110,7 +110,7 @@ function tryStep(fork: QueueDatabase, step: QueueStep): ErrorReply | null {
 function canAllBePublished(queues: QueueStore, steps: readonly TxnStep[]): boolean {
   const [first] = steps;
   const queue = first?.op === 'queue.publish' ? queues.catalog.find(first.queue) : null;
-  if (queue === null) return false;
+  if (queue === null || queue.formerLists > 0) return false;
   let [jobs, bytes] = [0, queue.bytes];
   for (const step of steps) {
     if (step.op !== 'queue.publish' || step.queue !== queue.name) return false;

@@ -51,7 +51,7 @@ export function createQueueHooks(database: QueueDatabase): QueueHooks {
     },
     countReady(name) {
       const queue = catalog.find(name);
-      if (queue === null || queue.paused === 1) return { ready: 0, isolated: 0 };
+      if (queue === null || queue.paused + queue.purgingTurns > 0) return { ready: 0, isolated: 0 };
       return { ready: queue.ready + queue.isolated, isolated: queue.isolated };
     },
     findAllowance(name) {

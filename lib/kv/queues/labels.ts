@@ -21,6 +21,10 @@ export type Label = {
 const HEADER_BYTES = 2 + U48_BYTES;
 export const LABEL_HEADER_BYTES = 4;
 
+export function hasGroup(label: Label): label is Label & { readonly group: string } {
+  return label.group !== null;
+}
+
 /** Returns the size of the keys and groups. */
 export function countLabelBytes(labels: readonly Label[] | null): number {
   let bytes = 0;

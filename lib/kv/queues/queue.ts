@@ -110,6 +110,13 @@ export const NEW_QUEUE = {
   gateBytes: 0,
   /** The number of running jobs that have been removed. */
   stopping: 0,
+  /** The number of purges that have replaced `lists`. A group notices one by this (job-groups.ts). */
+  purges: 0,
+  /** The old `lists` and the job ID at which kept-schedules.ts continues, while it has work left. */
+  formerLists: 0,
+  unmovedFrom: 0,
+  /** The number of groups whose purge has yet to remove ready jobs. No job is delivered meanwhile. */
+  purgingTurns: 0,
 } as const;
 
 /** The number of fields that every row of a queue has. */

@@ -1,6 +1,8 @@
 import type { ParsedOperation } from '../../protocol/client/operations.ts';
 import type { QueueSummary } from '../../protocol/client/queue-fields.ts';
 import { readLost } from './cleanup/running-removal.ts';
+import { describeGroupLimit } from './groups/gates.ts';
+import { describeGroup, listGroups } from './listing/group-counts.ts';
 import { getJob, listDeadLetters, listJobs, readResult } from './listing/job-records.ts';
 import { countState, NEW_QUEUE, type Queue, UNSTORED_FIELDS } from './queue.ts';
 import { describeSettings } from './settings.ts';
@@ -9,11 +11,24 @@ import { describeReachedLimit } from './take/limits.ts';
 
 /** The implementation of each read of a queue. A queue that does not exist reads as an empty one. */
 export const QUEUE_READ_HANDLERS = {
-  'queue.info'(database: QueueDatabase, { queue: name }: ParsedOperation<'queue.info'>) {
-    const queue = database.queues.catalog.find(name);
+  'queue.info'(database: QueueDatabase, command: ParsedOperation<'queue.info'>) {
+    const [{ queues }, { queue: name, group }] = [database, command];
+    const queue = queues.catalog.find(name);
     const shown = queue ?? { ...NEW_QUEUE, name, ...UNSTORED_FIELDS };
-    return { found: queue !== null, ...summarizeQueue(database, shown) };
+    if (group === null) return { found: queue !== null, ...summarizeQueue(database, shown) };
+    const info = {
+      found: queue !== null,
+      queue: name,
+      ...describeGroup(database, shown, group.text),
+    };
+    return (
+      queues.rules.findUpgradeError(queues, command) ?? {
+        ...info,
+        ...describeGroupLimit(database, shown, group.text),
+      }
+    );
   },
+  'queue.groups': listGroups,
   'queue.list'(database: QueueDatabase, { from, limit }: ParsedOperation<'queue.list'>) {
     const found = database.queues.catalog.list(from ?? '', limit + 1);
     const queues = found.slice(0, limit).map((queue) => summarizeQueue(database, queue));

@@ -15,6 +15,14 @@ export type Outcome =
   | { readonly kind: 'delay'; readonly delayMs: number }
   | { readonly kind: 'dead'; readonly reason: string };
 
+/** The reply to one request of a purge. `next` is the `after` of the next request, or null. */
+export type Purged = {
+  readonly purged: number;
+  readonly remaining?: number;
+  readonly next?: string | null;
+  readonly repeating?: number;
+};
+
 /**
  * The behavior of queues that has changed between cluster versions. Every node must apply an entry by the
  * rules of its version. rules.ts has the current ones, and ../stored-entries has the older ones.
@@ -31,6 +39,7 @@ export type Rules<Database extends { readonly queues: unknown }> = {
   // Stored rows
   readonly indexesLocations: boolean;
   readonly indexesRepeatingJobs: boolean;
+  readonly indexesGroups: boolean;
   /** Whether the key of a new job is stored in its label (labels.ts). */
   readonly labelsKeys: boolean;
   /** Whether deleting a queue removes its deduplication keys. */
@@ -47,7 +56,7 @@ export type Rules<Database extends { readonly queues: unknown }> = {
   /** Returns the error for a command that needs such an index before it is complete, or null. */
   findUpgradeError(
     queues: Database['queues'],
-    command: { readonly op: string; readonly repeating?: boolean | null },
+    command: { readonly op: string; readonly repeating?: boolean | null; readonly group?: unknown },
   ): ErrorReply | null;
 
   // The wall clock
@@ -71,6 +80,11 @@ export type Rules<Database extends { readonly queues: unknown }> = {
   keepsPlace(database: Database, row: ListRow, replacement: JobOptions): boolean;
   removeRunning(database: Database, queue: Queue, claim: Claim, ids: Set<number>): number;
   countRemovals(queues: Database['queues'], lease: number, count: number): void;
+
+  /** Purges the jobs of a queue in every state, and keeps the repeating ones. */
+  purgeOthers(database: Database, queue: Queue, after: string | null): Purged;
+  /** Whether a purge keeps repeating jobs unless it says otherwise. */
+  readonly keepsRepeating: boolean;
 
   // Repeating jobs
   isDeclaredAs(database: Database, job: Job, value: Raw, options: JobOptions): boolean;

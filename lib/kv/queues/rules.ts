@@ -1,4 +1,5 @@
 import { DEADLINES_PER_ENTRY } from './cleanup/cleanup.ts';
+import { purgeOthers } from './cleanup/removal.ts';
 import { countRemovals, removeRunning } from './cleanup/running-removal.ts';
 import { retryRun } from './dead-letters/retry-dead.ts';
 import { setExtras } from './job.ts';
@@ -15,6 +16,7 @@ export const CURRENT_RULES: Omit<QueueRules, 'continueUpgrades' | 'findUpgradeEr
   omitNewerDetails: (details) => details,
   indexesLocations: true,
   indexesRepeatingJobs: true,
+  indexesGroups: true,
   labelsKeys: true,
   removesOnceKeys: true,
   comparesOnceValues: true,
@@ -33,6 +35,8 @@ export const CURRENT_RULES: Omit<QueueRules, 'continueUpgrades' | 'findUpgradeEr
   keepsPlace,
   removeRunning,
   countRemovals,
+  purgeOthers,
+  keepsRepeating: true,
   isDeclaredAs,
   findIntervalWait,
   scheduleNextRun,

@@ -18,8 +18,8 @@ import { CleanupTasks } from './tables/cleanup-tasks.ts';
 import { CompletedJobs } from './tables/completed-jobs.ts';
 import { FailureReasons } from './tables/failure-reasons.ts';
 import { GroupGates } from './tables/group-gates.ts';
-import type { GroupIndex } from './tables/job-groups.ts';
-import { GROUP_ROWS, JobGroups } from './tables/job-groups.ts';
+import { GroupPurges } from './tables/group-purges.ts';
+import { GROUP_ROWS, type GroupIndexes, JobGroups, RUNNING_ROWS } from './tables/job-groups.ts';
 import { JobKeys, KEY_ROWS, measureEntry } from './tables/job-keys.ts';
 import { countReasonBytes, decodeListRow, JobLists, type ListRow } from './tables/job-lists.ts';
 import { JobValues } from './tables/job-values.ts';
@@ -87,6 +87,7 @@ export class QueueStore {
   readonly keys: JobKeys;
   readonly groups: JobGroups;
   readonly gates: GroupGates;
+  readonly purges: GroupPurges;
   readonly onceKeys: OnceKeys;
   readonly tasks: CleanupTasks;
   readonly locations: Locations;
@@ -108,7 +109,7 @@ export class QueueStore {
   /** See `NoticeHooks.updates`. */
   noticeUpdates = 0;
   readonly isFork: boolean;
-  readonly #names: readonly [keys: NameIndex<number>, groups: GroupIndex];
+  readonly #names: readonly [keys: NameIndex<number>, ...GroupIndexes];
   readonly #source: Pick<Tables, 'open'>;
   readonly #tables: readonly [index: SummedTable, values: SummedTable];
 
@@ -133,7 +134,6 @@ export class QueueStore {
     this.locations = new Locations(index, rules.indexesLocations);
     this.reasons = new FailureReasons(index);
     this.wallClock = new WallClock(index, counters);
-    this.lists = new JobLists(index, counters, this.locations, this.wallClock);
     this.claims = new Claims(index, this.locations);
     this.completed = new CompletedJobs(index, this.locations, this.values);
     this.progress = new JobProgress(index, this.catalog);
@@ -141,10 +141,14 @@ export class QueueStore {
     this.#names = [
       new NameIndex(table, KEY_ROWS, this.catalog, baseNames[0]),
       new NameIndex(table, GROUP_ROWS, this.catalog, baseNames[1]),
+      new NameIndex(table, RUNNING_ROWS, this.catalog, baseNames[2]),
     ];
-    this.keys = new JobKeys(index, counters, this.#names[0]);
-    this.groups = new JobGroups(index, this.#names[1]);
+    const [keyNames, ...groupNames] = this.#names;
+    this.keys = new JobKeys(index, counters, keyNames);
+    this.groups = new JobGroups(index, this.catalog, groupNames, rules.indexesGroups);
     this.gates = new GroupGates(index, this.catalog);
+    this.purges = new GroupPurges(index, counters, this.groups, this.keys);
+    this.lists = new JobLists(index, counters, this.locations, this.wallClock, this.groups);
     this.isFork = fork !== undefined;
     this.onceKeys = new OnceKeys(index, this.catalog, fork?.base.onceKeys.next);
     this.tasks = new CleanupTasks(index, counters);
@@ -164,6 +168,12 @@ export class QueueStore {
 
   /** Returns the job with this ID, or null if the queue has none. */
   findJob(queue: Queue, id: number): FoundJob | null {
+    const found = this.findStoredJob(queue, id);
+    return found?.row && this.purges.covers(found.job, found.row) ? null : found;
+  }
+
+  /** Like `findJob`, but also finds a job that the purge of its group has yet to reach. */
+  findStoredJob(queue: Queue, id: number): FoundJob | null {
     const key = this.locations.find(id);
     if (key === null) return null;
     const row = this.findRow(queue, id, key);
@@ -193,8 +203,9 @@ export class QueueStore {
     return id === null ? null : this.findJob(queue, id);
   }
 
-  /** Updates the counts of a queue for jobs that a lease has just taken (1) or no longer holds (-1). */
-  countRunning(queue: Queue, lease: number, jobs: readonly Job[], sign: 1 | -1): void {
+  /** Updates the counts of a queue for jobs that have just entered (1) or left (-1) a claim. */
+  countRunning(queue: Queue, claim: Claim, jobs: readonly Job[], sign: 1 | -1): void {
+    if (queue.usesGroups === 1) this.groups.trackRunning(claim, jobs, sign);
     const bytesBefore = countRunningBytes(queue);
     queue.running += sign * jobs.length;
     for (const job of jobs) {
@@ -211,7 +222,7 @@ export class QueueStore {
       queue.runningBytes += sign * (entry.successor?.bytes ?? 0);
     }
     this.endedBytes += Math.max(0, bytesBefore - countRunningBytes(queue));
-    this.touch(queue, lease);
+    this.touch(queue, claim.lease);
   }
 
   /** Removes the jobs that are in `ids` from a claim and from that set, and returns them. */
@@ -220,7 +231,7 @@ export class QueueStore {
     for (const job of claim.jobs) (ids.delete(job.id) ? detached : kept).push(job);
     if (detached.length === 0) return detached;
     this.claims.shrink(claim, kept);
-    this.countRunning(queue, claim.lease, detached, -1);
+    this.countRunning(queue, claim, detached, -1);
     return detached;
   }
 
@@ -261,8 +272,8 @@ export class QueueStore {
   /** Returns the earliest log time at which the queues need a clock entry, or null. */
   nextDeadline(now: number): number | null {
     if (!this.catalog.isUsed) return null;
-    const { isUpgrading, unlistedFrom } = this.catalog.counters;
-    if (this.tasks.count + isUpgrading + unlistedFrom > 0) return now;
+    const { isUpgrading, unlistedFrom, isIndexingGroups } = this.catalog.counters;
+    if (this.tasks.count + isUpgrading + unlistedFrom + isIndexingGroups > 0) return now;
     const { ready, delaying } = this.catalog.totals;
     const next = Math.min(
       this.onceKeys.next ?? Number.POSITIVE_INFINITY,

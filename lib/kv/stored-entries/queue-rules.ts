@@ -6,6 +6,7 @@
 import { type Feature, hasFeature } from '../../raft/membership/cluster-version.ts';
 import { DEADLINES_PER_ENTRY, ROWS_PER_ENTRY } from '../queues/cleanup/cleanup.ts';
 import type { QueueRules, QueueStore } from '../queues/store.ts';
+import { indexOlderGroups, startGroupUpgrade } from './group-upgrade.ts';
 import { indexOlderJobs } from './location-upgrade.ts';
 import { VERSION_5 } from './queues-version-5.ts';
 import { VERSION_6 } from './queues-version-6.ts';
@@ -50,5 +51,9 @@ export function onConfiguration(
   if (rules.indexesLocations && !before.indexesLocations) {
     queues.locations.isEnabled = true;
     if (queues.catalog.isUsed) indexOlderJobs(queues, ROWS_PER_ENTRY);
+  }
+  if (rules.indexesGroups && !before.indexesGroups) {
+    startGroupUpgrade(queues);
+    indexOlderGroups(queues, ROWS_PER_ENTRY);
   }
 }

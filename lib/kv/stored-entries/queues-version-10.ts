@@ -1,3 +1,4 @@
+import { purgePage } from '../queues/cleanup/removal.ts';
 import { discard } from '../queues/retention/discard.ts';
 import type { QueueRules } from '../queues/store.ts';
 import { VERSION_11 } from './queues-version-11.ts';
@@ -8,6 +9,10 @@ export const VERSION_10: QueueRules = {
   comparesOnceValues: false,
   prefetchesGroups: true,
   countRemovals() {},
+  indexesGroups: false,
+  keepsRepeating: false,
+  /** The caller's requests remove the jobs page by page, and turns pass to those that are left. */
+  purgeOthers: (database, queue, after) => purgePage(database, queue, null, after),
 
   /** A running job is gone at once, and its worker is not told. */
   removeRunning(database, queue, claim, ids) {

@@ -472,6 +472,8 @@ function findConflict(
     return `prefix must have at most ${LOCK_PREFIX_BYTES_MAX} bytes, because the key also has a lease ID; use a shorter name`;
   if (op === 'queue.jobs' && parsed['reverse'] && parsed['state'] !== 'dead')
     requireVersion({ version }, FEATURES.jobHistory, 'reverse for a state other than dead');
+  if (op === 'queue.jobs' && parsed['group'] && parsed['state'])
+    requireVersion({ version }, FEATURES.groupIndex, 'state with group');
   if (op !== 'delete.range') return findQueueConflict(op, parsed, version);
   if (parsed['all']) return null;
   const { from, to, prefix } = parsed;

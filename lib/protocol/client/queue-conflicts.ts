@@ -35,11 +35,9 @@ export function findQueueConflict(op: string, args: Parsed, version: number): st
     case 'queue.jobs':
       return findListingConflict(args) ?? findOrderConflict(args) ?? findCursorProblem(args);
     case 'queue.purge':
-      if (args['after'] === null || args['keepRepeating']) return findCursorProblem(args);
-      return 'after continues a purge that keeps repeating jobs; set keepRepeating';
-    case 'queue.pause':
-      if (args['for'] === null || args['group'] !== null) return null;
-      return 'only a group can be paused for a time; set group, or omit the time and resume the queue later';
+      return findPurgeConflict(args, version) ?? findCursorProblem(args);
+    case 'queue.retry':
+      return args['ids'] && args['group'] ? 'set either ids or group, not both' : null;
     case 'queue.plan':
       if (lengthOf(args['serials']) === lengthOf(args['times'])) return null;
       return 'serials and times must have the same length';
@@ -104,10 +102,22 @@ export function findProgressProblem({ bytes }: Raw): string | null {
   return `the progress has ${bytes.length} bytes, but the limit is ${PROGRESS_BYTES_MAX}; report a smaller value, such as a percentage`;
 }
 
-function findListingConflict({ state, repeating, reverse, offset, group }: Parsed): string | null {
+const COMPLETED_BY_GROUP = 'completed jobs cannot be selected by group; omit group or state';
+
+function findPurgeConflict(args: Parsed, version: number): string | null {
+  const { after, keepRepeating, group, state } = args;
+  if (group !== null && state === 'completed') return COMPLETED_BY_GROUP;
+  if (after === null || group !== null) return null;
+  if (keepRepeating ?? hasFeature(version, 'groupIndex')) return null;
+  return 'after continues a purge that keeps repeating jobs; set keepRepeating';
+}
+
+function findListingConflict(args: Parsed): string | null {
+  const { state, repeating, reverse, offset, group, newestFirst } = args;
   if (group !== null) {
-    if (state === null && !repeating && !reverse && !offset) return null;
-    return 'a group is listed whole and in order; omit state, repeating, reverse and offset';
+    if (state === 'completed') return COMPLETED_BY_GROUP;
+    if (!repeating && !reverse && !offset && !newestFirst) return null;
+    return 'a group is listed in order; omit repeating, reverse, newestFirst and offset';
   }
   if (repeating && (reverse || offset))
     return 'reverse and offset apply only to a state; omit them, or set state instead of repeating';

@@ -271,6 +271,22 @@ export const QUEUE_SUMMARY = {
   limitedBy: { type: 'limit' },
 } as const;
 
+/** A group as `queue.groups` lists it. `ready` includes the held jobs. */
+export const GROUP_SUMMARY = {
+  group: { ...TEXT, isAlwaysSet: true },
+  ready: INTEGER,
+  delayed: INTEGER,
+  running: INTEGER,
+  paused: { ...BOOLEAN, isAlwaysSet: true },
+} as const;
+
+/** A group as `queue.info` reports it. */
+export const GROUP_INFO = {
+  ...GROUP_SUMMARY,
+  dead: INTEGER,
+  limitedBy: QUEUE_SUMMARY.limitedBy,
+} as const;
+
 /**
  * The fields that every reply about a job can have. The rules in lib/kv/stored-entries omit the
  * optional fields of these tables below the cluster version that introduced them.
@@ -336,5 +352,6 @@ export type QueueFieldTypes<Value> = {
 export type WireSettings = ReplyOf<typeof QUEUE_SETTINGS, QueueFieldTypes<never>>;
 export type WireOptions = ReplyOf<typeof JOB_OPTIONS, QueueFieldTypes<never>>;
 export type QueueSummary = ReplyOf<typeof QUEUE_SUMMARY, QueueFieldTypes<never>>;
+export type WireGroup = ReplyOf<typeof GROUP_INFO, QueueFieldTypes<never>>;
 export type TakenJob<Value = unknown> = ReplyOf<typeof TAKEN_JOB, QueueFieldTypes<Value>>;
 export type WireRecord<Value = unknown> = ReplyOf<typeof JOB_RECORD, QueueFieldTypes<Value>>;

@@ -69,6 +69,7 @@ const NEW_OPTION = { optional: true, since: FEATURES.jobControl } as const;
 const JOB_KEY = { type: 'key', optional: true, since: FEATURES.jobKeys } as const;
 const SCHEDULE_OPTION = { optional: true, since: FEATURES.runTicks } as const;
 const HISTORY_OPTION = { optional: true, since: FEATURES.jobHistory } as const;
+const ONE_GROUP = { type: 'key', optional: true, since: FEATURES.groupIndex } as const;
 export const WAIT = {
   type: 'uint',
   optional: true,
@@ -204,7 +205,12 @@ export const QUEUE_OPERATIONS = {
     needs: needs.manages,
     since: FEATURES.queues,
     mayGrow: false,
-    args: { queue: QUEUE, ids: { ...JOB_IDS, optional: true, isSelector: true }, from: FROM_ID },
+    args: {
+      queue: QUEUE,
+      ids: { ...JOB_IDS, optional: true, isSelector: true },
+      from: FROM_ID,
+      group: { ...ONE_GROUP, isSelector: true },
+    },
     isAudited: true,
   },
   'queue.promote': {
@@ -225,6 +231,7 @@ export const QUEUE_OPERATIONS = {
       state: { ...NEW_OPTION, type: 'jobState', isSelector: true },
       keepRepeating: { ...SCHEDULE_OPTION, type: 'boolean' },
       after: { ...SCHEDULE_OPTION, type: 'bound' },
+      group: { ...ONE_GROUP, isSelector: true },
     },
     isAudited: true,
   },
@@ -302,7 +309,19 @@ export const QUEUE_OPERATIONS = {
     ...QUEUE_READ,
     needs: needs.manages,
     since: FEATURES.queues,
-    args: { queue: QUEUE, ...READ_OPTIONS },
+    args: { queue: QUEUE, group: ONE_GROUP, ...READ_OPTIONS },
+  },
+  'queue.groups': {
+    ...QUEUE_READ,
+    needs: needs.manages,
+    since: FEATURES.groupIndex,
+    args: {
+      queue: QUEUE,
+      prefix: { type: 'bound', optional: true },
+      from: { type: 'bound', optional: true },
+      limit: { ...LIMIT, defaultValue: 100 },
+      ...READ_OPTIONS,
+    },
   },
   'queue.list': {
     ...QUEUE_READ,
@@ -318,7 +337,13 @@ export const QUEUE_OPERATIONS = {
     ...QUEUE_READ,
     needs: needs.manages,
     since: FEATURES.queues,
-    args: { queue: QUEUE, from: FROM_ID, limit: { ...LIMIT, defaultValue: 100 }, ...READ_OPTIONS },
+    args: {
+      queue: QUEUE,
+      from: FROM_ID,
+      limit: { ...LIMIT, defaultValue: 100 },
+      group: ONE_GROUP,
+      ...READ_OPTIONS,
+    },
   },
   'queue.get': {
     ...QUEUE_READ,

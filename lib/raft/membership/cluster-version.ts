@@ -110,6 +110,8 @@ export const FEATURES = {
   onceChecksums: 11,
   /** A `range` step without a `limit` returns all of its keys, or its `txn` is rejected. */
   wholeRangeSteps: 11,
+  /** Groups can be listed, counted and purged, and a purge keeps repeating jobs (see lib/kv/queues/tables/job-groups.ts). */
+  groupIndex: 11,
   /** A group can be paused, and queues have `rateLimitPerGroup` (see lib/kv/queues/groups/gates.ts). */
   groupLimits: 11,
   /** A removed job keeps running until its worker has learned of that (see lib/kv/queues/cleanup/running-removal.ts). */

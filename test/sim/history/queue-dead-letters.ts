@@ -19,12 +19,12 @@ import { estimateWallClock, hasOpenRun, runEarly, schedule } from './queue-times
 export function retryDead(
   state: ModelState,
   queue: ModelQueue,
-  { ids, from = 0 }: QueueRequest,
+  { ids, from = 0, group }: QueueRequest,
 ): ReplyFields {
   let [retried, superseded] = [0, 0];
   for (const id of new Set(ids ?? [...queue.jobs.keys()].filter((it) => it >= Number(from)))) {
     const job = queue.jobs.get(id);
-    if (!job?.isDead) continue;
+    if (!job?.isDead || (group ?? job.group) !== job.group) continue;
     if (revive(state, queue, job)) retried += 1;
     else superseded += 1;
   }

@@ -2,7 +2,8 @@ import { isDeepStrictEqual } from 'node:util';
 import { hasFeature } from '../../../lib/raft/membership/cluster-version.ts';
 import type { ReplyFields } from '../../../lib/sim/history/operation.ts';
 import { listCompleted, readResult } from './queue-completed.ts';
-import { listMembers } from './queue-groups.ts';
+import { isGroupLimited, isGroupPaused, listGroups } from './queue-gates.ts';
+import { listGroupJobs } from './queue-groups.ts';
 import { findReachedLimit } from './queue-limits.ts';
 import { readLost } from './queue-removal.ts';
 import type { QueueRequest } from './queue-request.ts';
@@ -26,6 +27,7 @@ import { computeTick, isUnplanned, WALL_MARGIN_MS } from './queue-times.ts';
 export const QUEUE_READS: readonly string[] = [
   'queue.info',
   'queue.list',
+  'queue.groups',
   'queue.dead',
   'queue.get',
   'queue.jobs',
@@ -44,7 +46,7 @@ export function matchesQueueRead(
   { ok: _, ...reply }: ReplyFields,
 ): boolean {
   const expected = readQueues(state, request);
-  if (request.op === 'queue.info')
+  if (request.op === 'queue.info' && request.group === undefined)
     return matchSummaries(state, [reply as Summary], [expected as Summary]);
   if (request.op === 'queue.list')
     return (
@@ -59,6 +61,16 @@ export function matchesQueueRead(
 export function readQueues(state: ModelState, request: QueueRequest): ReplyFields {
   const { op, queue: name = '', from, key, limit = PAGE_ITEMS } = request;
   const queue = state.queues.get(name) ?? createQueue();
+  if (op === 'queue.groups') return readGroups(state, queue, request);
+  if (op === 'queue.info' && request.group !== undefined) {
+    const limit = isGroupLimited(state, queue, request.group) && { limitedBy: 'rateLimitPerGroup' };
+    return {
+      found: state.queues.has(name),
+      queue: name,
+      ...countGroup(state, queue, request.group),
+      ...limit,
+    };
+  }
   if (op === 'queue.info') return { found: state.queues.has(name), ...summarize(state, name) };
   if (op === 'queue.list') {
     const names = [...state.queues.keys()].filter((it) => it >= String(from ?? '')).sort();
@@ -85,8 +97,26 @@ export function readQueues(state: ModelState, request: QueueRequest): ReplyField
   return { jobs: isDead ? page.map(toDeadLetter) : page, more: jobs.length > limit };
 }
 
-function selectJobs({ now }: ModelState, queue: ModelQueue, request: QueueRequest): ModelJob[] {
-  if (request.group !== undefined) return listMembers(queue, request.group);
+function countGroup(state: ModelState, queue: ModelQueue, group: string) {
+  const counts = { ready: 0, delayed: 0, running: 0, dead: 0 };
+  for (const job of listJobs(queue)) if (job.group === group) counts[stateOf(job, state.now)] += 1;
+  return { group, ...counts, paused: isGroupPaused(state, queue, group) };
+}
+
+function readGroups(state: ModelState, queue: ModelQueue, request: QueueRequest): ReplyFields {
+  const { prefix = '', from = '', limit = PAGE_ITEMS } = request;
+  const paused = listGroups(queue).filter((group) => isGroupPaused(state, queue, group));
+  const names = [...new Set([...paused, ...listJobs(queue).flatMap(({ group }) => group ?? [])])]
+    .filter((name) => name.startsWith(prefix) && name >= String(from))
+    .sort();
+  const groups = names.slice(0, limit).map((name) => countGroup(state, queue, name));
+  return { groups: groups.map(({ dead: _, ...group }) => group), next: names[limit] ?? null };
+}
+
+function selectJobs(state: ModelState, queue: ModelQueue, request: QueueRequest): ModelJob[] {
+  const [{ now }, { op, group }] = [state, request];
+  if (group !== undefined)
+    return listGroupJobs(state, queue, group, op === 'queue.dead' ? 'dead' : request.state);
   return request.repeating
     ? listRepeating(queue)
     : listInState(queue, request.state ?? 'dead', now);

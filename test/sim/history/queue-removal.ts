@@ -2,8 +2,8 @@
 import { hasFeature } from '../../../lib/raft/membership/cluster-version.ts';
 import type { ReplyFields } from '../../../lib/sim/history/operation.ts';
 import { removeCompleted } from './queue-completed.ts';
-import { passGate } from './queue-gates.ts';
-import { removeJob } from './queue-groups.ts';
+import { passGate, vacateGate } from './queue-gates.ts';
+import { listGroupJobs, passTurns, removeJob } from './queue-groups.ts';
 import type { QueueRequest } from './queue-request.ts';
 import type { Run } from './queue-runs.ts';
 import {
@@ -16,6 +16,7 @@ import {
   type ModelQueue,
   type ModelState,
   stateOf,
+  waitsForTurn,
 } from './queue-state.ts';
 
 /** Returns the jobs that a claim still has, in the order of their delivery. */
@@ -80,22 +81,20 @@ function passKey(state: ModelState, queue: ModelQueue, job: ModelJob): void {
 export function purge(
   model: ModelState,
   queue: ModelQueue,
-  { state, keepRepeating }: QueueRequest,
+  request: QueueRequest,
   listClaim: ListClaim,
 ): ReplyFields {
-  const claims = new Set(listJobs(queue).flatMap(({ holder }) => holder?.claim ?? []));
-  const states = state ? [state] : (['dead', 'delayed', 'ready'] as const);
-  const purged = states
-    .flatMap((it) =>
-      it === 'running'
-        ? [...claims].sort((a, b) => a - b).flatMap(listClaim)
-        : listInState(queue, it, model.now),
-    )
+  const isIndexed = hasFeature(model.version, 'groupIndex');
+  const { state, group, keepRepeating = isIndexed } = request;
+  const purged = selectPurged(model, queue, request, listClaim)
     .filter(({ isRemoved }) => !isRemoved)
-    .filter(({ repeat, successor }) => !(keepRepeating && (repeat || successor?.repeat)))
-    .sort((a, b) => Number(isHeld(b, model.now)) - Number(isHeld(a, model.now)));
+    .filter(({ repeat, successor }) => !(keepRepeating && (repeat || successor?.repeat)));
   const schedules = purged.filter((job) => job.repeat).length;
-  for (const job of purged) cancel(model, queue, job);
+  if (isIndexed && (!state || (group && state === 'ready')))
+    removeAtOnce(model, queue, purged, group);
+  else for (const job of purged) cancel(model, queue, job);
+  const ofGroup = { purged: purged.length, remaining: 0, next: null };
+  if (group) return { ...ofGroup, ...(schedules > 0 && { repeating: schedules }) };
   const count = purged.length + removeCompleted(queue, () => !state || state === 'completed');
   if (keepRepeating) return { purged: count, remaining: 0, next: null };
   const hasRuns = hasFeature(model.version, 'runTicks');
@@ -105,4 +104,37 @@ export function purge(
     ...(state && { remaining: 0 }),
     ...(repeating > 0 && { repeating }),
   };
+}
+
+function selectPurged(
+  model: ModelState,
+  queue: ModelQueue,
+  { state, group }: QueueRequest,
+  listClaim: ListClaim,
+): ModelJob[] {
+  const states = state ? [state] : (['dead', 'delayed', 'ready'] as const);
+  if (group) return states.flatMap((it) => listGroupJobs(model, queue, group, it));
+  const claims = new Set(listJobs(queue).flatMap(({ holder }) => holder?.claim ?? []));
+  return states
+    .flatMap((it) =>
+      it === 'running'
+        ? [...claims].sort((a, b) => a - b).flatMap(listClaim)
+        : listInState(queue, it, model.now),
+    )
+    .sort((a, b) => Number(isHeld(b, model.now)) - Number(isHeld(a, model.now)));
+}
+
+/** Removes waiting jobs so that none of them gets a turn. The held jobs that stay get the free ones. */
+function removeAtOnce(
+  model: ModelState,
+  queue: ModelQueue,
+  jobs: readonly ModelJob[],
+  only?: string,
+): void {
+  for (const { id } of jobs) queue.jobs.delete(id);
+  const held = listInState(queue, 'ready', model.now).filter(waitsForTurn);
+  for (const { group } of held)
+    if ((only ?? group) === group) passTurns(model, queue, group as string);
+  for (const { group, membership } of jobs)
+    if (membership?.heldAs === null) vacateGate(model, queue, group as string);
 }

@@ -25,6 +25,7 @@ export type QueueRequest = {
   readonly keys?: readonly (string | null)[];
   readonly group?: string;
   readonly groups?: readonly (string | null)[];
+  readonly prefix?: string;
   readonly replace?: boolean;
   readonly repeat?: Repeat;
   readonly job?: number;
@@ -39,7 +40,7 @@ export type QueueRequest = {
   readonly ids?: readonly number[];
   readonly as?: 'retry' | 'dead' | 'unused' | 'interrupted';
   readonly reason?: string;
-  /** A queue name for `queue.list`, and otherwise a job ID. */
+  /** A name for `queue.list` and `queue.groups`, and otherwise a job ID. */
   readonly from?: string | number;
   readonly maxAttempts?: number;
   readonly maxBytes?: number;
@@ -81,6 +82,7 @@ export function isTooNewFor(request: QueueRequest, version: number): boolean {
     (version < FEATURES.runTicks && needsVersion8(request)) ||
     (version < FEATURES.queueLimits && needsLimits(request)) ||
     (version < FEATURES.groupLimits && needsGroupLimits(request)) ||
+    (version < FEATURES.groupIndex && needsGroupIndex(request)) ||
     (version < FEATURES.jobGroups && needsVersion10(request))
   );
 }
@@ -104,6 +106,11 @@ function needsVersion10(request: QueueRequest): boolean {
 function needsGroupLimits({ op, group, rateLimitPerGroup }: QueueRequest): boolean {
   const isPause = op === 'queue.pause' || op === 'queue.resume';
   return (isPause ? group : rateLimitPerGroup) !== undefined;
+}
+
+function needsGroupIndex({ op, group, state }: QueueRequest): boolean {
+  if (group === undefined) return op === 'queue.groups';
+  return op === 'queue.jobs' ? state !== undefined : op !== 'queue.publish';
 }
 
 function needsLimits({ op, rateLimit, maxRunning }: QueueRequest): boolean {

@@ -6,6 +6,7 @@ import { QueueRequests, RAW_QUEUES } from './queue-requests.ts';
 
 /** The last name is long enough to split the jobs of one publish into several rows. */
 export const GROUPS: readonly string[] = ['g', 'g', 'g', 'h', 'ü'.repeat(200)];
+export const GROUP_STATES = ['ready', 'delayed', 'running', 'dead'] as const;
 /** Other requests replace and remove the jobs with the first three keys. */
 const KEYS: readonly (string | null)[] = ['a', 'b', 'c', 'd', 'e', 'f', null];
 /** The first size holds no notice, and the second holds one, unless it is large. */
@@ -87,6 +88,7 @@ function generateRequest(prng: Prng, id: number): Request {
   const values = Array.from({ length: prng.integer(1, 4) }, (_, i) => `${id}.${i}`);
   const limit = prng.happens(0.3) && { limit: prng.integer(1, 3) };
   if (prng.happens(0.4)) return generateGateRequest(prng, queue);
+  if (prng.happens(0.3)) return generateRequestForGroup(prng, queue);
   return prng.pick<Request>([
     { op, queue, maxRunningPerGroup: prng.pick([0, 0, 1, 2, 3]) },
     { op, queue, deadLetterQueue: prng.pick([...others, '']) },
@@ -106,5 +108,28 @@ function generateGateRequest(prng: Prng, queue: string): Request {
     { op: 'queue.resume', queue, group },
     { op: 'queue.configure', queue, rateLimitPerGroup: prng.happens(0.3) ? {} : rateLimitPerGroup },
     { op: 'queue.configure', queue, rateLimitPerGroup, maxRunningPerGroup: prng.pick([3, 8]) },
+  ]);
+}
+
+/** Reads, retries or purges the jobs of one group, or lists the groups. */
+function generateRequestForGroup(prng: Prng, queue: string): Request {
+  const group = prng.pick(GROUPS);
+  const state = prng.happens(0.6) && { state: prng.pick(GROUP_STATES) };
+  const limit = prng.happens(0.5) && { limit: prng.integer(1, 2) };
+  const schedules = prng.happens(0.3) && { keepRepeating: prng.happens(0.3) };
+  return prng.pick<Request>([
+    { op: 'queue.purge', queue, group, ...state, ...schedules },
+    { op: 'queue.purge', queue, group, ...state },
+    { op: 'queue.retry', queue, group },
+    { op: 'queue.info', queue, group },
+    { op: 'queue.jobs', queue, group, ...state, ...limit },
+    { op: 'queue.dead', queue, group, ...limit },
+    {
+      op: 'queue.groups',
+      queue,
+      prefix: prng.pick(['', '', 'g', 'ü']),
+      from: prng.pick(['', '', 'h']),
+      ...limit,
+    },
   ]);
 }

@@ -229,7 +229,7 @@ export class QueueRequests {
       op: 'queue.purge',
       queue,
       ...(prng.happens(0.65) && { state: prng.pick(JOB_STATES) }),
-      ...(prng.happens(0.4) && { keepRepeating: true }),
+      ...(prng.happens(0.7) && { keepRepeating: prng.happens(0.4) }),
     };
   }
 

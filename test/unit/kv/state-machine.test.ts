@@ -222,6 +222,10 @@ const VERSION_9_EXAMPLES: typeof EXAMPLES = [
   ],
   [{ op: 'queue.result', queue: 'h', job: 4 }, { completed: false }],
   [
+    { op: 'queue.groups', queue: 'q' },
+    { groups: [], next: null },
+  ],
+  [
     { op: 'queue.lost', queue: 'h', lease: 1, ids: [99] },
     { lost: [99], removals: 0 },
   ],

@@ -7,8 +7,9 @@ import {
   REMOVE_IDS_MAX,
 } from '../../../protocol/client/queue-operations.ts';
 import { plural } from '../../../util/plural.ts';
-import { checkArgument } from '../../calls/validate.ts';
+import { checkArgument, checkOptions } from '../../calls/validate.ts';
 import { RaftmqError } from '../../common/error.ts';
+import { isOptionsObject } from '../../common/options.ts';
 import type { Arguments, RequestOptions, Result } from '../../common/request.ts';
 import type { Queues } from './queues.ts';
 
@@ -65,15 +66,17 @@ export function byIds(op: BulkOperation, ids: readonly number[]): Plan {
   };
 }
 
-const ALL_DEAD_LETTERS: Plan = async (send) => {
-  for (let from: unknown = 0; from !== null;) from = (await send({ from }))['next'];
-};
+function byPages(args: Arguments): Plan {
+  return async (send) => {
+    for (let from: unknown = 0; from !== null;) from = (await send({ ...args, from }))['next'];
+  };
+}
 
-/** It stops after as many jobs as there were at first, so that fast producers cannot keep it going. */
+/** The purge of a state stops after as many jobs as there were at first, so that fast producers cannot keep it going. */
 export async function purgeJobs(
   queues: Queues,
   queue: string,
-  args: { readonly state?: JobState; readonly keepRepeating?: true },
+  args: { readonly state?: JobState; readonly group?: string; readonly keepRepeating: boolean },
   options: RequestOptions,
 ): Promise<{ readonly purged: number; readonly repeating?: number }> {
   let repeating = 0;
@@ -81,7 +84,8 @@ export async function purgeJobs(
     let after: unknown;
     for (let left = Number.POSITIVE_INFINITY; left > 0;) {
       const page = await send(after ? { ...args, after } : args);
-      left = Math.min(left - Number(page['purged']), Number(page['remaining'] ?? 0));
+      const remaining = Number(page['remaining'] ?? 0);
+      left = args.group ? remaining : Math.min(left - Number(page['purged']), remaining);
       repeating += Number(page['repeating'] ?? 0);
       after = page['next'];
     }
@@ -89,16 +93,22 @@ export async function purgeJobs(
   return repeating > 0 ? { purged, repeating } : { purged };
 }
 
-/** Retries the given dead letters, or all of them. */
+/** Retries the given dead letters, those of a group, or all of them. */
 export async function retryDeadLetters(
   queues: Queues,
   queue: string,
-  ids: readonly number[] | undefined,
+  ids: readonly number[] | { readonly group: string } | undefined,
   options: RequestOptions,
 ): Promise<{ readonly retried: number; readonly superseded?: number }> {
-  const plan = ids === undefined ? ALL_DEAD_LETTERS : byIds('queue.retry', ids);
+  const op = 'queue.retry';
+  if (isOptionsObject(ids)) {
+    checkOptions(op, ids, ['group']);
+    checkArgument(op, 'group', ids['group'], QUEUE_OPERATIONS[op].args.group);
+  }
+  const plan =
+    ids === undefined || isOptionsObject(ids) ? byPages({ ...ids }) : byIds(op, ids as number[]);
   let superseded = 0;
-  const retried = await runInPages(queues, 'queue.retry', queue, options, (send) =>
+  const retried = await runInPages(queues, op, queue, options, (send) =>
     plan(async (args, isLast) => {
       const result = await send(args, isLast);
       superseded += Number(result['superseded'] ?? 0);

@@ -2,10 +2,11 @@ import type { WireRecord } from '../../../protocol/client/queue-fields.ts';
 import { JOBS_PER_OPERATION_MAX } from '../../../protocol/client/queue-operations.ts';
 import { readPages } from '../../calls/pages.ts';
 import { checkArgument, checkOptions, REQUEST_OPTIONS } from '../../calls/validate.ts';
+import { isOptionsObject } from '../../common/options.ts';
 import type { Arguments } from '../../common/request.ts';
 import type { Queues } from './queues.ts';
 import { toJobRecord } from './records.ts';
-import type { JobRecord } from './types.ts';
+import type { GroupSummary, JobRecord } from './types.ts';
 
 const OPTIONS = [
   'state',
@@ -19,6 +20,25 @@ const OPTIONS = [
   ...REQUEST_OPTIONS,
 ];
 const LIMIT = { type: 'uint', min: 1, max: Number.MAX_SAFE_INTEGER } as const;
+
+/** Rejects a group that is undefined by mistake, which would select the whole queue. */
+export function checkGroup(op: string, options: object): void {
+  if (isOptionsObject(options) && 'group' in options)
+    checkArgument(op, 'group', options['group'], { type: 'key' });
+}
+
+/** Implements `Queue.groups`. */
+export async function* listGroups(
+  queues: Queues,
+  queue: string,
+  options: Arguments,
+): AsyncGenerator<GroupSummary, void, undefined> {
+  type Page = { readonly groups: GroupSummary[]; readonly next: string | null };
+  const op = 'queue.groups';
+  checkOptions(op, options, ['prefix', 'read', ...REQUEST_OPTIONS]);
+  const read = (from: string) => queues.call(op, { queue, from }, options) as Promise<Page>;
+  for await (const { groups } of readPages('', read, ({ next }) => next)) yield* groups;
+}
 
 /** Implements `Queue.list`. Only the first request has the offset, and the others continue from its cursor. */
 export async function* listJobs<Value>(

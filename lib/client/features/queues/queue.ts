@@ -18,10 +18,10 @@ import { byIds, purgeJobs, retryDeadLetters, runInPages } from './bulk.ts';
 import { resolveConsumerOptions, resolveJobTimeout } from './consumer-options.ts';
 import { waitUntilIdle } from './idle.ts';
 import { JobStream } from './job-stream.ts';
-import { listJobs } from './listing.ts';
+import { checkGroup, listGroups, listJobs } from './listing.ts';
 import { rejectBareKey, resolveKey, resolveSettings } from './options.ts';
 import type { Queues } from './queues.ts';
-import { toJobRecord, toQueueInfo, toQueueSettings } from './records.ts';
+import { toGroupInfo, toJobRecord, toQueueInfo, toQueueSettings } from './records.ts';
 import { waitForResult } from './result-wait.ts';
 import type * as Types from './types.ts';
 import { Worker } from './worker.ts';
@@ -135,8 +135,29 @@ export class Queue<Value = unknown> {
    * @example
    * const { ready, running, dead } = await client.queue('emails').info();
    */
-  async info(options: QueueReadOptions = NO_OPTIONS): Promise<Types.QueueInfo> {
-    return toQueueInfo((await this.#call('queue.info', options)) as QueueSummary);
+  info(options?: QueueReadOptions & { readonly group?: never }): Promise<Types.QueueInfo>;
+  /**
+   * Returns the counts of one group. A group that has no jobs is reported as empty.
+   * @example
+   * const { ready, delayed, paused } = await client.queue('emails').info({ group: 'tenant-42' });
+   */
+  info(options: QueueReadOptions & { readonly group: string }): Promise<Types.GroupInfo>;
+  async info(options: object = NO_OPTIONS): Promise<Types.QueueInfo | Types.GroupInfo> {
+    checkGroup('queue.info', options);
+    const reply = await this.#call('queue.info', options);
+    return 'group' in reply ? toGroupInfo(reply) : toQueueInfo(reply as QueueSummary);
+  }
+
+  /**
+   * Yields each group that has a job or a pause, ordered by name. `prefix` selects those whose names start with it.
+   * It reads them in pages, and `timeoutMs` applies to each.
+   * @example
+   * for await (const { group, ready } of client.queue('emails').groups()) console.log(group, ready);
+   */
+  groups(
+    options: QueueReadOptions & { readonly prefix?: string | undefined } = NO_OPTIONS,
+  ): AsyncGenerator<Types.GroupSummary, void, undefined> {
+    return listGroups(this.#queues, this.name, options);
   }
 
   /**
@@ -192,7 +213,8 @@ export class Queue<Value = unknown> {
    * Yields the jobs in a state, and ready jobs in the order of delivery. It reads them in pages, so it can
    * miss or repeat a job whose state changes meanwhile, or that gets its group's turn. `timeoutMs` applies to each page.
    * With `repeating: true` instead of a state, it yields every repeating job once.
-   * With a `group` instead, it yields the jobs of that group that have a turn, and then the held ones in order.
+   * With a `group`, it yields the jobs of that group that have a turn, then the held ones in order, and then the other
+   * delayed ones by their due times. A state selects among them, or the group's dead letters.
    * It skips `offset` jobs, and yields at most `limit`. `reverse` starts at the end: with the job that
    * completed last, or with the newest dead letter by ID. `newestFirst` instead starts with the dead letter that
    * failed last.
@@ -208,21 +230,22 @@ export class Queue<Value = unknown> {
             readonly offset?: number | undefined;
           }
         | { readonly repeating: true; readonly state?: never }
-        | { readonly group: string; readonly state?: never }
+        | { readonly group: string; readonly state?: Exclude<Types.JobState, 'completed'> }
       ),
   ): AsyncGenerator<Types.JobRecord<Value>, void, undefined> {
     return listJobs(this.#queues, this.name, options);
   }
 
   /**
-   * Yields the dead letters by ascending ID, with reasons that omit the stack. `timeoutMs` applies to each page.
+   * Yields the dead letters by ascending ID, or those of `group`, with reasons that omit the stack. `timeoutMs` applies to each page.
    * @example
    * for await (const { id, reason } of client.queue('emails').deadLetters()) console.log(id, reason);
    */
   async *deadLetters(
-    options: QueueReadOptions = NO_OPTIONS,
+    options: QueueReadOptions & { readonly group?: string } = NO_OPTIONS,
   ): AsyncGenerator<Types.DeadLetter<Value>, void, undefined> {
-    checkOptions('queue.dead', options, ['read', ...REQUEST_OPTIONS]);
+    checkOptions('queue.dead', options, ['group', 'read', ...REQUEST_OPTIONS]);
+    checkGroup('queue.dead', options);
     type Page = { readonly jobs: Types.DeadLetter<Value>[]; readonly more: boolean };
     const pages = readPages(
       0,
@@ -234,13 +257,13 @@ export class Queue<Value = unknown> {
   }
 
   /**
-   * Makes the given dead letters, or all of them, ready again with all their attempts. One whose key a
+   * Makes the given dead letters, those of a group, or all of them ready again with all their attempts. One whose key a
    * later job has taken stays dead, and is counted in `superseded`, which is absent if there are none.
    * @example
    * const { retried } = await client.queue('emails').retryDead();
    */
   async retryDead(
-    ids?: readonly number[],
+    ids?: readonly number[] | { readonly group: string },
     options: RequestOptions = NO_OPTIONS,
   ): Promise<{ readonly retried: number; readonly superseded?: number }> {
     checkOptions('queue.retry', options, REQUEST_OPTIONS);
@@ -294,25 +317,32 @@ export class Queue<Value = unknown> {
   }
 
   /**
-   * Removes the jobs in `state`. Without one, it removes all that are not running. That ends the repeating
-   * jobs among them, unless `keepRepeating` is set. `repeating` counts those, and is absent if there are none.
+   * Removes the jobs in `state`, or else all that are not running. With `group`, it removes only that group's, and
+   * none of them starts meanwhile. Repeating jobs stay, unless `keepRepeating` is false. `repeating` then counts
+   * those that have ended, and is absent if there are none.
    * @example
    * const { purged } = await client.queue('emails').purge({ state: 'dead' });
    */
   async purge(
     options: RequestOptions & {
       readonly state?: Types.JobState;
+      readonly group?: string;
       readonly keepRepeating?: boolean | undefined;
     } = NO_OPTIONS,
   ): Promise<{ readonly purged: number; readonly repeating?: number }> {
     const op = 'queue.purge';
-    checkOptions(op, options, ['state', 'keepRepeating', ...REQUEST_OPTIONS]);
-    const [{ state, keepRepeating, ...others }, { args }] = [options, QUEUE_OPERATIONS[op]];
+    checkOptions(op, options, ['state', 'group', 'keepRepeating', ...REQUEST_OPTIONS]);
+    const [{ state, group, keepRepeating, ...others }, { args }] = [options, QUEUE_OPERATIONS[op]];
     // A state that is undefined by mistake must not remove the jobs in every state.
     if ('state' in options) checkArgument(op, 'state', state, args.state);
+    checkGroup(op, options);
     if (keepRepeating != null)
       checkArgument(op, 'keepRepeating', keepRepeating, args.keepRepeating);
-    const wanted = { ...(state && { state }), ...(keepRepeating && { keepRepeating }) };
+    const wanted = {
+      ...(state && { state }),
+      ...(group && { group }),
+      keepRepeating: keepRepeating ?? true,
+    };
     return await purgeJobs(this.#queues, this.name, wanted, others);
   }
 

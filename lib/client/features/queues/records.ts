@@ -1,13 +1,14 @@
 /** Gives the replies about queues and jobs the names that the library uses. */
 import { type FieldTable, moveToFront } from '../../../protocol/client/field-spec.ts';
 import {
+  GROUP_INFO,
   QUEUE_SETTINGS,
   QUEUE_SUMMARY,
   type QueueSummary,
   type WireRecord,
 } from '../../../protocol/client/queue-fields.ts';
 import type { Arguments } from '../../common/request.ts';
-import type { JobRecord, QueueInfo, QueueSettings } from './types.ts';
+import type { GroupInfo, JobRecord, QueueInfo, QueueSettings } from './types.ts';
 
 // These tables have the order in which `--json` prints the fields.
 const { keepDead, keepCompleted, ...OTHER_SETTINGS } = QUEUE_SETTINGS;
@@ -34,6 +35,10 @@ export function toQueueSettings(reply: Arguments): QueueSettings {
 
 export function toQueueInfo(summary: QueueSummary): QueueInfo {
   return renameFields({ ...summary, repeating: summary.repeating || undefined }, INFO) as QueueInfo;
+}
+
+export function toGroupInfo(reply: Arguments): GroupInfo {
+  return renameFields(reply, GROUP_INFO) as GroupInfo;
 }
 
 /** Returns the fields that `table` lists, by their names in the library. */

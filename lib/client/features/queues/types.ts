@@ -239,6 +239,26 @@ export type QueueInfo = QueueSettings & {
   readonly limitedBy?: 'rateLimit' | 'maxRunning' | 'rateLimitPerGroup';
 };
 
+/** A group as `Queue.groups` lists it, with the number of its jobs in each state. */
+export type GroupSummary = {
+  readonly group: string;
+  /** The number of jobs that wait for a worker, for their turn, or for the end of a pause or of a rate limit. */
+  readonly ready: number;
+  /** The number of jobs that wait for a delay or a backoff. */
+  readonly delayed: number;
+  readonly running: number;
+  /** Whether the group itself is paused. */
+  readonly paused: boolean;
+};
+
+/** A group as `Queue.info` reports it. */
+export type GroupInfo = GroupSummary & {
+  /** The number of dead letters. */
+  readonly dead: number;
+  /** The limit that is holding the group's jobs back. It is absent if none is. */
+  readonly limitedBy?: 'rateLimitPerGroup';
+};
+
 /**
  * A job as `Queue.get` and `Queue.list` show it. Its times are epoch milliseconds on the leader's clock.
  * A job that was stored before times were recorded has none.

@@ -2,6 +2,8 @@
 
 import { advanceGates } from '../groups/gates.ts';
 import { holdBack } from '../groups/turns.ts';
+import type { Queue } from '../queue.ts';
+import { moveNextSchedules } from '../repeat/kept-schedules.ts';
 import { trimCompleted } from '../retention/completed-retention.ts';
 import { trimDeadLetters } from '../retention/dead-retention.ts';
 import { discard } from '../retention/discard.ts';
@@ -11,6 +13,7 @@ import type { CleanupTask, LeaseEnd } from '../tables/cleanup-tasks.ts';
 import { estimateWork } from '../tables/completed-jobs.ts';
 import { weighRun } from '../tables/job-lists.ts';
 import { COMPLETED_DEADLINE_ID } from '../tables/wall-clock.ts';
+import { continueGroupPurge, dropIfPurged } from './group-purge.ts';
 
 /**
  * The approximate number of jobs or runs that one entry handles for each kind of background work.
@@ -41,8 +44,12 @@ function promoteDueJobs(database: QueueDatabase): void {
   // The list does not change until `totals` is read again.
   for (const queue of queues.catalog.totals.delaying) {
     if (queue.dueAt > now || budget <= 0) return;
-    const promoted = queues.lists.promoteDue(queue, now, budget, (job, details) =>
-      holdBack(database, queue, job, details),
+    const promoted = queues.lists.promoteDue(
+      queue,
+      now,
+      budget,
+      (job, details) => holdBack(database, queue, job, details),
+      (row) => dropIfPurged(database, queue, row),
     );
     // If the job that was due has been removed, the search for the next one is work too.
     budget -= Math.max(1, promoted);
@@ -74,7 +81,7 @@ export function advanceWallClock(database: QueueDatabase, wallMs: number): void 
     const key = locations.findByLastId(lastId);
     const row = queue && key && lists.find(queue, key);
     // The job has been purged, and its rows are about to be removed.
-    if (!queue || !row) continue;
+    if (!queue || !row || dropIfPurged(database, queue, row)) continue;
     lists.remove(queue, row);
     const [run, details] = [
       { ...row.run, readyAt: now },
@@ -104,8 +111,12 @@ export function startTask(database: QueueDatabase, task: CleanupTask): void {
 }
 
 /** Works on a task, removes it if it is complete, and returns the part of `budget` that it used. */
-function runTask(database: QueueDatabase, task: CleanupTask, budget: number): number {
+export function runTask(database: QueueDatabase, task: CleanupTask, budget: number): number {
   const [{ queues }, { kind, target }] = [database, task];
+  // These two end their tasks themselves, because requests work on them too.
+  if (kind === 'group') continueGroupPurge(database, target);
+  if (kind === 'schedules') moveNextSchedules(database, queues.catalog.findById(target) as Queue);
+  if (kind === 'group' || kind === 'schedules') return budget;
   let used = 0;
   if (kind === 'lists') {
     const runs = queues.lists.removeAbandoned(target, budget);

@@ -2,15 +2,20 @@ import type { ParsedOperation } from '../../../protocol/client/operations.ts';
 import type { JobState } from '../../../protocol/client/queue-fields.ts';
 import { JOBS_PER_OPERATION_MAX } from '../../../protocol/client/queue-operations.ts';
 import type { ErrorReply } from '../../../protocol/client/request.ts';
+import { purgeInProgress } from '../../stored-errors.ts';
 import type { Job } from '../job.ts';
 import { findRunning, findWaiting, parseCursor } from '../listing/listing.ts';
 import { countJobs, countState, PRIORITY_FIELDS, type Queue } from '../queue.ts';
+import { endMove, moveNextSchedules, moveSchedules } from '../repeat/kept-schedules.ts';
 import { purgeCompleted, retrimCompleted } from '../retention/completed-retention.ts';
 import { setDeadline } from '../retention/dead-retention.ts';
 import { discard } from '../retention/discard.ts';
+import type { Purged } from '../rule-types.ts';
 import type { QueueDatabase, QueueStore } from '../store.ts';
+import { taskKey } from '../tables/cleanup-tasks.ts';
 import { DELIVERY_LANES, HELD_LANE, LANES } from '../tables/job-lists.ts';
-import { startTask } from './cleanup.ts';
+import { ROWS_PER_ENTRY, runTask, startTask } from './cleanup.ts';
+import { purgeGroup } from './group-purge.ts';
 
 /** Removes jobs in any state. An ID or a key that the queue does not have is skipped. */
 export function removeJobs(
@@ -22,6 +27,7 @@ export function removeJobs(
   if (error) return error;
   const queue = queues.catalog.find(name);
   if (queue === null) return { removed: 0 };
+  moveSchedules(database, queue, ids ?? [key]);
   const holder = key && queues.findKeyHolder(queue, key.text);
   const pending = new Set(holder ? [holder.job.id] : ids);
   const waiting: Job[] = [];
@@ -84,10 +90,39 @@ function countRemaining(queue: Queue, state: JobState): number {
   return countState(queue, state) - (state === 'running' ? queue.stopping : 0);
 }
 
-/** Gives a queue new, empty lists, and returns the number of jobs in the old ones. */
+/** Removes all jobs that are not running, and returns their number. */
 export function purgeAll(database: QueueDatabase, queue: Queue): number {
-  const { queues } = database;
-  const [{ lists }, purged] = [queue, countJobs(queue) - queue.running];
+  const [{ queues }, { lists }] = [database, queue];
+  if (queue.formerLists > 0) endMove(queues, queue);
+  const purged = replaceLists(queues, queue);
+  startTask(database, { kind: 'lists', target: lists });
+  return purged + purgeCompleted(queues, queue);
+}
+
+/** Like `purgeAll`, but keeps the repeating jobs. If they are many, further requests help to move them. */
+export function purgeOthers(database: QueueDatabase, queue: Queue, after: string | null): Purged {
+  const [{ queues }, { lists, repeating, runningRepeating }] = [database, queue];
+  const task = { kind: 'schedules', target: queue.id } as const;
+  const next = taskKey(task).toString('hex');
+  let purged = 0;
+  if (after !== next) {
+    purged =
+      replaceLists(queues, queue) - (repeating - runningRepeating) + purgeCompleted(queues, queue);
+    Object.assign(queue, { repeating, formerLists: lists });
+    queues.tasks.add(task);
+  }
+  const { formerLists } = queue;
+  if (formerLists > 0) moveNextSchedules(database, queue);
+  if (queue.formerLists > 0) return { purged, remaining: queue.repeating, next };
+  if (formerLists > 0) runTask(database, { kind: 'lists', target: formerLists }, ROWS_PER_ENTRY);
+  return { purged, ...LAST_PAGE };
+}
+
+/** Gives a queue new, empty lists, and returns the number of jobs in the old ones. */
+function replaceLists(queues: QueueStore, queue: Queue): number {
+  const purged = countJobs(queue) - queue.running;
+  if (queues.groups.isEnabled) queue.purges += queue.usesGroups;
+  queue.purgingTurns = 0;
   Object.assign(queue, { ready: 0, isolated: 0, held: 0, delayed: 0, dead: 0, dueAt: 0 });
   Object.assign(queue, { unforwarded: 0, unforwardedFrom: null, heldFrom: null });
   Object.assign(queue, { reasonBytes: 0, uniqueBytes: 0, readyFrom: [], oldestAt: null });
@@ -100,32 +135,34 @@ export function purgeAll(database: QueueDatabase, queue: Queue): number {
   queue.repeating = queue.runningRepeating;
   setDeadline(queues, queue, 0);
   queues.touch(queue);
-  startTask(database, { kind: 'lists', target: lists });
-  return purged + purgeCompleted(queues, queue);
+  return purged;
 }
 
 type Purge = ParsedOperation<'queue.purge'>;
-type Purged = {
-  readonly purged: number;
-  readonly remaining?: number;
-  readonly next?: string | null;
-  readonly repeating?: number;
-};
 
 /** The lanes that a purge visits. Ready jobs come last, because a delayed job can become ready between pages. */
 const WAITING_LANES = [...LANES.dead, ...LANES.delayed, ...PURGE_LANES.ready];
 const LAST_PAGE = { remaining: 0, next: null };
 
 /** Chooses how to purge a queue, and keeps or counts its repeating jobs. */
-export function purge(database: QueueDatabase, command: Purge): Purged {
-  const [{ queues }, { state, keepRepeating }] = [database, command];
+export function purge(database: QueueDatabase, command: Purge): Purged | ErrorReply {
+  const [{ queues }, { state, group, after }] = [database, command];
+  const keepRepeating = command.keepRepeating ?? queues.rules.keepsRepeating;
   const queue = queues.catalog.find(command.queue);
+  const error = queues.groups.isEnabled && queues.rules.findUpgradeError(queues, command);
+  if (error) return error;
+  if (queue?.formerLists && (group || state || !after)) return purgeInProgress(queue.name);
+  if (group)
+    return queue ? purgeGroup(database, queue, group.text, command) : { purged: 0, ...LAST_PAGE };
   if (state === 'completed') {
     const purged = queue ? purgeCompleted(queues, queue) : 0;
     return keepRepeating ? { purged, ...LAST_PAGE } : { purged, remaining: 0 };
   }
-  if (keepRepeating)
-    return queue ? purgeOthers(database, queue, state, command.after) : { purged: 0, ...LAST_PAGE };
+  if (keepRepeating && queue === null) return { purged: 0, ...LAST_PAGE };
+  if (keepRepeating && queue)
+    return state
+      ? purgePage(database, queue, state, after)
+      : queues.rules.purgeOthers(database, queue, after);
   if (queue === null) return state ? { purged: 0, remaining: 0 } : { purged: 0 };
   const before = queue.repeating;
   const result = state ? purgeState(database, queue, state) : { purged: purgeAll(database, queue) };
@@ -133,7 +170,7 @@ export function purge(database: QueueDatabase, command: Purge): Purged {
 }
 
 /** Examines one page of jobs. It needs a cursor, because the repeating ones can fill any number of pages. */
-function purgeOthers(
+export function purgePage(
   database: QueueDatabase,
   queue: Queue,
   state: Exclude<Purge['state'], 'completed'>,
@@ -144,7 +181,7 @@ function purgeOthers(
     state === 'running'
       ? findRunning(queues, queue, cursor, limit)
       : findWaiting(queues, queue, state ? PURGE_LANES[state] : WAITING_LANES, cursor, limit);
-  const others = found.filter(({ job }) => !repeats(queues, job));
+  const others = found.filter(({ job }) => !queues.keys.repeats(job));
   const [before, ids] = [
     countJobs(queue) - queue.stopping,
     new Set(others.map(({ job }) => job.id)),
@@ -164,9 +201,4 @@ function purgeOthers(
   const remaining = state ? countRemaining(queue, state) : countJobs(queue) - queue.running;
   if (!last || found.length < limit || remaining === 0) return { purged, ...LAST_PAGE };
   return { purged, remaining, next: last.position.toString('hex') };
-}
-
-function repeats({ keys }: QueueStore, { id, extras }: Job): boolean {
-  const entry = extras.hasKey ? keys.read(id) : null;
-  return (entry?.repeat ?? entry?.successor?.repeat) != null;
 }

@@ -23,13 +23,13 @@ export function removeRunning(
   const jobs = claim.jobs.filter(({ id, extras }) => ids.delete(id) && !extras.isRemoved);
   if (jobs.length === 0) return 0;
   const { endedBytes } = queues;
-  queues.countRunning(queue, claim.lease, jobs, -1);
+  queues.countRunning(queue, claim, jobs, -1);
   for (const job of jobs) {
     if (job.extras.hasKey) moveKeyToLabel(queues, queue, job);
     keepKey(queues, job);
     setExtras(job, { isRemoved: true });
   }
-  queues.countRunning(queue, claim.lease, jobs, 1);
+  queues.countRunning(queue, claim, jobs, 1);
   queues.endedBytes = endedBytes;
   queues.claims.shrink(claim, claim.jobs);
   queues.awaited.onDiscarded(jobs);

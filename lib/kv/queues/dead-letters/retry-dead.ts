@@ -1,16 +1,32 @@
 import type { ParsedOperation } from '../../../protocol/client/operations.ts';
 import { JOBS_PER_OPERATION_MAX } from '../../../protocol/client/queue-operations.ts';
+import type { ErrorReply } from '../../../protocol/client/request.ts';
 import { type Job, setExtras } from '../job.ts';
 import type { Queue } from '../queue.ts';
+import { moveSchedules } from '../repeat/kept-schedules.ts';
 import { OWED_RUNS_MAX, runEarly } from '../repeat/repetition.ts';
 import { hasRunDue } from '../repeat/schedule-change.ts';
 import { discard } from '../retention/discard.ts';
 import { clearInterruptions, countDeliveries, refundAttempts } from '../runs/current-run.ts';
 import { dueAfter, schedule } from '../runs/scheduling.ts';
-import { type FoundJob, type QueueDatabase, readWallTime } from '../store.ts';
+import { type FoundJob, type QueueDatabase, type QueueStore, readWallTime } from '../store.ts';
+import { findIndexPosition } from '../tables/job-groups.ts';
 import type { KeyEntry } from '../tables/job-keys.ts';
 import type { ListRow } from '../tables/job-lists.ts';
 import { rowKey } from '../tables/rows.ts';
+
+/** Returns up to `limit` dead letters of a queue or of one group, by ascending ID from `from`. */
+export function listDead(
+  { lists, groups }: QueueStore,
+  queue: Queue,
+  { group, from }: Pick<ParsedOperation<'queue.dead'>, 'group' | 'from'>,
+  limit: number,
+): readonly ListRow[] {
+  if (group === null) return lists.listDead(queue, from, limit);
+  const after = findIndexPosition('dead', { id: Math.max(0, from - 1), readyAt: 0 });
+  const ids = groups.listIndexed(queue, group.text, after, limit);
+  return ids.map((id) => lists.find(queue, rowKey('dead', [queue.lists, id])) as ListRow);
+}
 
 /**
  * Makes dead letters ready again, with all their attempts. Without `ids` it handles one page, and
@@ -19,17 +35,21 @@ import { rowKey } from '../tables/rows.ts';
 export function retryDead(
   database: QueueDatabase,
   command: ParsedOperation<'queue.retry'>,
-): { readonly retried: number; readonly next: number | null; readonly superseded?: number } {
+):
+  | { readonly retried: number; readonly next: number | null; readonly superseded?: number }
+  | ErrorReply {
   const { queues } = database;
+  const error = queues.rules.findUpgradeError(queues, command);
+  if (error) return error;
   const queue = queues.catalog.find(command.queue);
   if (queue === null) return { retried: 0, next: null };
   const ids =
     command.ids ??
-    queues.lists.listDead(queue, command.from, JOBS_PER_OPERATION_MAX + 1).map(({ run }) => run.id);
+    listDead(queues, queue, command, JOBS_PER_OPERATION_MAX + 1).map(({ run }) => run.id);
   let [retried, superseded] = [0, 0];
   for (const id of new Set(ids.slice(0, JOBS_PER_OPERATION_MAX))) {
     const row = queues.lists.find(queue, rowKey('dead', [queue.lists, id]));
-    if (row === null) continue;
+    if (row === null || queues.purges.covers(row.run, row)) continue;
     if (retry(database, queue, row)) retried += 1;
     else superseded += 1;
   }
@@ -52,6 +72,7 @@ function retry(database: QueueDatabase, queue: Queue, row: ListRow): boolean {
     return true;
   }
   // A repeating job makes up for its failed run itself.
+  moveSchedules(database, queue, [queues.keys.findId(queue.id, key)]);
   const holder = queues.findKeyHolder(queue, key);
   const entry = holder?.job.extras.hasKey ? queues.keys.read(holder.job.id) : null;
   if (!holder || !entry?.repeat) return false;

@@ -10,7 +10,7 @@
  */
 
 import type { Job } from '../job.ts';
-import type { Label } from '../labels.ts';
+import { hasGroup, type Label } from '../labels.ts';
 import type { Queue } from '../queue.ts';
 import type { QueueDatabase, QueueStore } from '../store.ts';
 import type { Group, GroupName } from '../tables/job-groups.ts';
@@ -29,11 +29,11 @@ export function joinGroup(
   const { groups } = queues;
   const group = groups.open(name, id);
   if (groups.hasTurn(group, id)) return passGate(database, queue, name.group);
-  const isFree = group.turns < countTurns(queue) && findFirstHeld(queues, queue, group) === null;
+  const isFree = hasFreeTurn(queue, group) && findFirstHeld(queues, queue, group) === null;
   if (isFree) groups.addTurn(group, id);
-  else group.tail += 1;
+  const place = isFree ? null : groups.addPlace(queue, group);
   groups.save(group);
-  return isFree ? passGate(database, queue, name.group) : [group.number, group.tail - 1];
+  return place ?? passGate(database, queue, name.group);
 }
 
 /** Lets a due job that is in no list join its group, if it has one. Returns its row if it is held, and otherwise null. */
@@ -75,13 +75,13 @@ export function leaveForDelay(database: QueueDatabase, queue: Queue, job: Job): 
 function giveTurns(database: QueueDatabase, queue: Queue, group: Group): void {
   const { queues, now } = database;
   const { groups, lists } = queues;
-  for (let isSpare = false; group.turns < countTurns(queue); isSpare = true) {
+  for (let isSpare = false; hasFreeTurn(queue, group); isSpare = true) {
     const row = isSpare && groups.spareTurns === 0 ? null : findFirstHeld(queues, queue, group);
     if (row === null) return;
     if (isSpare) groups.spareTurns -= 1;
     group.head += 1;
     groups.addTurn(group, row.run.id);
-    lists.remove(queue, row);
+    lists.remove(queue, row, group);
     const place = passGate(database, queue, group.name);
     if (place) lists.addHeld(queue, row.run, place, row.details);
     else lists.addLast(queue, row.run, row.details, now);
@@ -97,10 +97,6 @@ function findFirstHeld({ lists }: QueueStore, queue: Queue, group: Group): ListR
   return row;
 }
 
-function countTurns({ maxRunningPerGroup }: Queue): number {
-  return Math.max(1, maxRunningPerGroup);
-}
-
-export function hasGroup(label: Label): label is Label & GroupName {
-  return label.group !== null;
+function hasFreeTurn({ maxRunningPerGroup }: Queue, { turns, purgedTurns }: Group): boolean {
+  return turns - purgedTurns < Math.max(1, maxRunningPerGroup);
 }

@@ -1,61 +1,120 @@
-/** Lists the jobs of one group: those that have a turn by ID, and then the held ones in their order. */
+/** Finds the jobs of one group: those that have a turn by ID, the held ones in their order, the delayed and the dead ones. */
 
-import type { Key } from '../../../protocol/client/operations.ts';
+import type { JobState } from '../../../protocol/client/queue-fields.ts';
 import { readU48BE } from '../../engine/u48.ts';
 import type { Queue } from '../queue.ts';
-import type { QueueStore } from '../store.ts';
-import type { Group } from '../tables/job-groups.ts';
-import { readHeldPlace } from '../tables/job-lists.ts';
+import type { FoundJob, QueueStore } from '../store.ts';
+import { findIndexPosition, findMemberPosition, type Group } from '../tables/job-groups.ts';
+import { findState, type ListRow, readHeldPlace } from '../tables/job-lists.ts';
 import { readOwner } from '../tables/locations.ts';
 import { fieldOffset, ROW_KINDS, rowKey } from '../tables/rows.ts';
-import type { Listed, Page } from './listing.ts';
+import { type Listed, type Page, STEP_ROWS } from './listing.ts';
 
-/** The most jobs with a turn in one page. Finding one can mean decoding a whole claim. */
-const TURNS_PER_PAGE = 100;
+/** The cost of finding a job that has a turn, in rows. It can mean decoding a whole claim. */
+const TURN_WEIGHT = 8;
+const ID_MAX = 2 ** 48 - 1;
 
-/** Returns a page of the jobs that are in a group. A purge can make it short. */
+/** `found` is null for a job that is not to be listed here. */
+type Member = { readonly found: FoundJob | null; readonly position: Buffer };
+type Walk = { readonly queues: QueueStore; readonly queue: Queue; readonly group: Group };
+
+/** Returns a page of the jobs of a group that are in one of `states`. It can be short or empty. */
 export function findMembers(
-  queues: QueueStore,
-  queue: Queue,
-  { text }: Key,
+  walk: Walk,
+  states: readonly JobState[],
   cursor: Buffer | null,
   limit: number,
 ): Page {
-  const group = queues.groups.open({ queueId: queue.id, group: text });
-  if (group.turns === 0) return { found: [], next: null };
-  // If the cursor has another number, the group has been empty since, and all its jobs are new.
-  const isHeld = cursor?.[0] === ROW_KINDS.held && cursor.length === fieldOffset(3);
-  const [number, place] = isHeld ? readHeldPlace(cursor) : [0, 0];
-  // If the job after the cursor has left the held ones, it may have a turn, so the listing starts over.
-  if (number === group.number && group.head <= place + 1)
-    return findHeld(queues, queue, group, place + 1, limit);
-
-  const isOwn = cursor?.[0] === ROW_KINDS.turn && readOwner(cursor) === group.number;
-  const from = isOwn ? Math.min(readU48BE(cursor, fieldOffset(1)) + 1, 2 ** 48 - 1) : 0;
-  const count = Math.min(limit, TURNS_PER_PAGE);
-  const ids = queues.groups.listTurns(group, from, count + 1);
-  const positionOf = (id: number): Buffer => rowKey('turn', [group.number, id]);
-  const found = ids.slice(0, count).flatMap((id) => {
-    const job = queues.findJob(queue, id);
-    return job ? { ...job, position: positionOf(id) } : [];
-  });
-  if (ids.length > count) return { found, next: positionOf(ids[count - 1] as number) };
-  const held = findHeld(queues, queue, group, 0, limit - found.length + 1).found;
-  const all = [...found, ...held].slice(0, limit);
-  const hasMore = found.length + held.length > limit;
-  return { found: all, next: hasMore ? (all.at(-1) as Listed).position : null };
+  const listed: Listed[] = [];
+  let [work, last] = [0, cursor];
+  for (const { found, position } of walkMembers(walk, states, cursor, limit + 1)) {
+    const isWanted = found !== null && states.includes(findState(found.row));
+    if (work >= STEP_ROWS || (isWanted && listed.length === limit))
+      return { found: listed, next: last };
+    if (isWanted) listed.push({ ...found, position });
+    work += position[0] === ROW_KINDS.turn ? TURN_WEIGHT : 1;
+    last = position;
+  }
+  return { found: listed, next: null };
 }
 
-function findHeld(
-  { lists }: QueueStore,
-  queue: Queue,
-  { number, head, tail }: Group,
-  from: number,
-  limit: number,
-): Page {
-  const rows = from < tail ? lists.listHeld(queue, [number, Math.max(head, from)], limit + 1) : [];
-  const found = rows
-    .slice(0, limit)
-    .map((row) => ({ job: row.run, row, claim: null, position: row.key }));
-  return { found, next: rows.length > limit ? (found.at(-1) as Listed).position : null };
+function* walkMembers(
+  walk: Walk,
+  states: readonly JobState[],
+  cursor: Buffer | null,
+  count: number,
+): Iterable<Member> {
+  const { group, queues } = walk;
+  const hasTurns = states.includes('ready') || states.includes('running');
+  const sections = [
+    hasTurns && group.turns > 0 && rowKey('turn', [group.number, 0]),
+    states.includes('ready') && group.head < group.tail && rowKey('held', [0, 0, 0]),
+    ...(['delayed', 'dead'] as const).map(
+      (list) =>
+        states.includes(list) && group[list] > 0 && findIndexPosition(list, { id: 0, readyAt: 0 }),
+    ),
+  ];
+  const resumed = cursor && isResumable(group, cursor) ? cursor : null;
+  for (const start of sections) {
+    if (!start || Number(start[0]) < (resumed?.[0] ?? 0)) continue;
+    let after = start[0] === resumed?.[0] ? (resumed as Buffer) : start;
+    for (let size = count; size >= count;) {
+      size = 0;
+      for (const { found, position } of readSection(walk, after, count)) {
+        const isRepeat =
+          hasTurns &&
+          start[0] === ROW_KINDS.delayedOfGroup &&
+          queues.groups.hasTurn(group, found?.job.id ?? -1);
+        yield { found: isRepeat ? null : found, position };
+        [after, size] = [position, size + 1];
+      }
+    }
+  }
+}
+
+/** Returns false if jobs may have passed the cursor, so that the listing must start over. */
+function isResumable({ number, head }: Group, cursor: Buffer): boolean {
+  // If the cursor has another number, the group has been empty since, and all its jobs are new.
+  if (cursor[0] === ROW_KINDS.turn) return readOwner(cursor) === number;
+  if (cursor[0] !== ROW_KINDS.held) return cursor.length === fieldOffset(2);
+  const [owner, place] = cursor.length === fieldOffset(3) ? readHeldPlace(cursor) : [-1, 0];
+  // If the job after the cursor has left the held ones, it may have a turn.
+  return owner === number && head <= place + 1;
+}
+
+function* readSection(
+  { queues, queue, group }: Walk,
+  after: Buffer,
+  count: number,
+): Iterable<Member> {
+  const { groups, lists } = queues;
+  if (after[0] === ROW_KINDS.turn) {
+    const from = Math.min(readU48BE(after, fieldOffset(1)) + 1, ID_MAX);
+    for (const id of groups.listTurns(group, from, count))
+      yield {
+        found: queues.findStoredJob(queue, id),
+        position: rowKey('turn', [group.number, id]),
+      };
+    return;
+  }
+  const [owner, place] = after[0] === ROW_KINDS.held ? readHeldPlace(after) : [null, 0];
+  const rows =
+    owner === null
+      ? groups
+          .listIndexed(queue, group.name, after, count)
+          .map((id) => findOwnRow(queues, queue, id))
+      : lists.listHeld(
+          queue,
+          [group.number, owner === 0 ? group.head : Math.min(place + 1, ID_MAX)],
+          count,
+        );
+  for (const row of rows)
+    yield {
+      found: { job: row.run, row, claim: null },
+      position: findMemberPosition(group, row.run, row),
+    };
+}
+
+function findOwnRow({ lists, locations }: QueueStore, queue: Queue, id: number): ListRow {
+  return lists.find(queue, locations.findByLastId(id) as Buffer) as ListRow;
 }

@@ -7,8 +7,10 @@ import { Raw } from '../../../protocol/msgpack/raw.ts';
 import type { ResultReply } from '../../../storage/queue-hooks.ts';
 import { findNextTick } from '../../../util/cron.ts';
 import { finishSteps } from '../../engine/store.ts';
+import { listDead } from '../dead-letters/retry-dead.ts';
 import { groupOf, type Job, lastIdOf } from '../job.ts';
 import { countState, findMaxAttempts, NEW_QUEUE, type Queue } from '../queue.ts';
+import { findEvenIfUnmoved } from '../repeat/kept-schedules.ts';
 import { isUnplanned } from '../repeat/repetition.ts';
 import { jobCompleted, jobFailed, jobGone, jobRepeats, keepsNoResults } from '../result-replies.ts';
 import { countDeliveries, findRunTick } from '../runs/current-run.ts';
@@ -16,6 +18,7 @@ import { findContinuation } from '../settle/run-end.ts';
 import type { FoundJob, QueueDatabase, QueueStore } from '../store.ts';
 import type { FoundCompleted } from '../tables/completed-jobs.ts';
 import type { KeyEntry } from '../tables/job-keys.ts';
+import { findState } from '../tables/job-lists.ts';
 import { WALL_MARGIN_MS } from '../tables/wall-clock.ts';
 import { CLAIM_BYTES_MAX } from '../take/take.ts';
 import { findMembers } from './group-members.ts';
@@ -36,8 +39,9 @@ export function getJob(
   const queue = queues.catalog.find(name);
   if (queue === null) return { job: null };
   const found = key
-    ? queues.findKeyHolder(queue, key.text)
-    : (queues.findJob(queue, Number(id)) ?? queues.completed.find(queue, Number(id)));
+    ? findEvenIfUnmoved(queues, queue, (it) => queues.findKeyHolder(it, key.text))
+    : (findEvenIfUnmoved(queues, queue, (it) => queues.findJob(it, Number(id))) ??
+      queues.completed.find(queue, Number(id)));
   return { job: found && toRecord(database, queue, found) };
 }
 
@@ -83,12 +87,14 @@ export function* listJobsInSteps(
 /** Returns one page of dead letters, in the order of their IDs. */
 export function listDeadLetters(
   database: QueueDatabase,
-  { queue: name, from, limit }: ParsedOperation<'queue.dead'>,
-) {
-  const { queues } = database;
+  command: ParsedOperation<'queue.dead'>,
+): { readonly jobs: readonly object[]; readonly more: boolean } | ErrorReply {
+  const [{ queues }, { queue: name, limit }] = [database, command];
+  const error = queues.rules.findUpgradeError(queues, command);
+  if (error) return error;
   const queue = queues.catalog.find(name);
   if (queue === null) return { jobs: [], more: false };
-  const found = queues.lists.listDead(queue, from, limit + 1);
+  const found = listDead(queues, queue, command, limit + 1);
   const jobs: object[] = [];
   let bytes = 0;
   for (const row of found.slice(0, limit)) {
@@ -131,7 +137,14 @@ function findPage(
   { state, limit, reverse, group, newestFirst }: Listing,
   cursor: Buffer | null,
 ): { readonly found: readonly ListedJob[]; readonly next: Buffer | null } {
-  if (group) return findMembers(queues, queue, group, cursor, limit);
+  if (group) {
+    const walk = {
+      queues,
+      queue,
+      group: queues.groups.open({ queueId: queue.id, group: group.text }),
+    };
+    return findMembers(walk, state ? [state] : ['running', 'ready', 'delayed'], cursor, limit);
+  }
   if (newestFirst) return findNewestDead(queues, queue, cursor, limit);
   if (state === null) return findRepeating(queues, queue, cursor, limit);
   const { found, hasMore } = readJobs(
@@ -158,8 +171,7 @@ function toRecord(
   if ('completed' in found) return toCompletedRecord(database.queues, queue, found);
   const [{ values, reasons }, { job, row }] = [database.queues, found];
   const { id, attempts, priority } = job;
-  const list = row?.list ?? 'running';
-  const state = list === 'isolated' || list === 'held' ? 'ready' : list;
+  const state = findState(row);
   const record = { id, state, value: values.read([job])[0] as Raw, attempts, priority } as const;
   const reason = row?.details.reason?.toString() ?? reasons.find(job);
   const progress = database.queues.progress.find(job);
@@ -266,7 +278,7 @@ export function readResult(
 ): ResultReply {
   const queue = queues.catalog.find(name);
   if (queue?.completedList && isKnownUnfinished(queues, queue, id)) return NOT_COMPLETED;
-  const found = queue && queues.findJob(queue, id);
+  const found = queue && findEvenIfUnmoved(queues, queue, (it) => queues.findJob(it, id));
   if (found?.row?.list === 'dead') return jobFailed(name, id, String(found.row.details.reason));
   if (!queue?.completedList) return keepsNoResults(name);
   if (found === null) {

@@ -5,6 +5,7 @@ import type { Row } from '../../engine/store.ts';
 import { readU48BE, u48 } from '../../engine/u48.ts';
 import { readRunCount, sliceRun } from '../job.ts';
 import type { Queue } from '../queue.ts';
+import { findEvenIfUnmoved } from '../repeat/kept-schedules.ts';
 import type { FoundJob, QueueStore } from '../store.ts';
 import { countClaimJobs, decodeClaim } from '../tables/claims.ts';
 import {
@@ -195,7 +196,7 @@ export function findRepeating(
   const ids = queues.keys.listRepeating(queue.id, from, limit + 1);
   const positionOf = (id: number): Buffer => rowKey('repeating', [queue.id, id]);
   const found = ids.slice(0, limit).flatMap((id) => {
-    const job = queues.findJob(queue, id);
+    const job = findEvenIfUnmoved(queues, queue, (it) => queues.findJob(it, id));
     return job ? { ...job, position: positionOf(id) } : [];
   });
   return { found, next: ids.length > limit ? positionOf(ids[limit - 1] as number) : null };

@@ -3,11 +3,11 @@
 import type { Key, ParsedOperation } from '../../../protocol/client/operations.ts';
 import type { Raw } from '../../../protocol/msgpack/raw.ts';
 import { isKeyKept } from '../groups/kept-keys.ts';
-import { hasGroup, joinGroup } from '../groups/turns.ts';
+import { joinGroup } from '../groups/turns.ts';
 import type { Job } from '../job.ts';
 import { NO_EXTRAS, setExtras, sliceRun } from '../job.ts';
 import type { Label } from '../labels.ts';
-import { countLabelBytes, LABEL_HEADER_BYTES } from '../labels.ts';
+import { countLabelBytes, hasGroup, LABEL_HEADER_BYTES } from '../labels.ts';
 import type { Queue } from '../queue.ts';
 import { scheduleTick } from '../repeat/repetition.ts';
 import type { Due } from '../runs/scheduling.ts';

@@ -2,6 +2,7 @@ import type { ParsedOperation } from '../../../protocol/client/operations.ts';
 import type { ErrorReply } from '../../../protocol/client/request.ts';
 import { type Job, setExtras } from '../job.ts';
 import type { Queue } from '../queue.ts';
+import { moveSchedules } from '../repeat/kept-schedules.ts';
 import { isUnplanned, runEarly } from '../repeat/repetition.ts';
 import { hasRunDue } from '../repeat/schedule-change.ts';
 import { dueAfter, schedule } from '../runs/scheduling.ts';
@@ -18,6 +19,7 @@ export function promoteJobs(
   if (error) return error;
   const queue = queues.catalog.find(name);
   if (queue === null) return { promoted: 0 };
+  moveSchedules(database, queue, ids);
   let promoted = 0;
   for (const id of ids) {
     const found = queues.findJob(queue, id);

@@ -8,6 +8,7 @@ import { groupedJobReplaced, queueFull, wallClockUnknown } from '../../stored-er
 import { groupOf } from '../job.ts';
 import type { Label } from '../labels.ts';
 import { NEW_QUEUE, type Queue } from '../queue.ts';
+import { moveSchedules } from '../repeat/kept-schedules.ts';
 import { jobRepeats } from '../result-replies.ts';
 import { trimCompleted } from '../retention/completed-retention.ts';
 import { TRIM_SLACK } from '../retention/dead-retention.ts';
@@ -50,6 +51,7 @@ export function publish(database: QueueDatabase, command: Publish): Published | 
   const creationError = existing === null && findCreationError(catalog, command);
   if (creationError) return creationError;
   if (lacksWallClock(queues, command)) return wallClockUnknown();
+  if (existing?.formerLists) moveSchedules(database, existing, command.keys ?? [command.key]);
   if (command.keys) return publishWithKeys(database, existing, command, command.keys);
   const holder = existing && findHolder(queues, existing, command);
   if (holder && command.replace && groupOf(holder.job) !== null)

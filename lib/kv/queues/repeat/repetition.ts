@@ -15,6 +15,7 @@ import { type FoundJob, type QueueDatabase, readWallTime } from '../store.ts';
 import type { KeyEntry } from '../tables/job-keys.ts';
 import type { ListRow } from '../tables/job-lists.ts';
 import { WALL_MARGIN_MS, WALL_TOLERANCE_MS } from '../tables/wall-clock.ts';
+import { moveSchedules } from './kept-schedules.ts';
 
 /** The due time of an unplanned job, which waits among the delayed ones, behind all others. */
 export const UNPLANNED: Due = { readyAt: 2 ** 47, wallAt: 0 };
@@ -181,6 +182,7 @@ export function planTicks(
     if (id === null) continue;
     const entry = queues.keys.read(id);
     const queue = queues.catalog.findById(entry.queueId);
+    if (queue) moveSchedules(database, queue, [id]);
     const found = queue && queues.findJob(queue, id);
     // The job has been purged, and its rows are about to be removed.
     if (!queue || !found) continue;

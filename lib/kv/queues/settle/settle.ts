@@ -99,9 +99,10 @@ export function returnClaim(database: QueueDatabase, claim: Claim, end: LeaseEnd
   queues.claims.shrink(claim, []);
   if (queue === null) {
     queues.rules.countRemovals(queues, claim.lease, claim.jobs.length);
+    queues.groups.trackRunning(claim, claim.jobs, -1);
     return discard(database, null, claim.jobs);
   }
-  queues.countRunning(queue, claim.lease, claim.jobs, -1);
+  queues.countRunning(queue, claim, claim.jobs, -1);
   returnJobs({ database, queue, startedAt }, claim.jobs, end);
   trimEndedJobs(database, queue, claim.jobs.length);
 }
@@ -199,7 +200,7 @@ function settleHeld(
   // Workers usually settle a whole claim in its order, which needs no set.
   if (ids.length === claim.jobs.length && claim.jobs.every((job, i) => job.id === ids[i])) {
     queues.claims.shrink(claim, []);
-    queues.countRunning(queue, claim.lease, claim.jobs, -1);
+    queues.countRunning(queue, claim, claim.jobs, -1);
     onSettled(run, claim.jobs);
     return { lost: [] };
   }

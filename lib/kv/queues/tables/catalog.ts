@@ -67,6 +67,8 @@ const NEW_COUNTERS = {
   // The rest is 0 until cluster version 10.
   /** The space that new notices may take plus 1, or 0 if no leader has limited it (notices.ts). */
   noticeRoom: 0,
+  /** 1 while group-upgrade.ts has work left. It is 0 until cluster version 11. */
+  isIndexingGroups: 0,
   /** No deadline of a gate is before this time (group-gates.ts). It is 0 if there is none. */
   gateDueAt: 0,
 };

@@ -8,10 +8,11 @@ export type LeaseEnd = 'expired' | 'revoked' | 'unused';
 /**
  * Work that may be too much for one entry. `target` is the lease whose jobs must be returned, the
  * `lists` or the `completedList` of a purged queue, or the ID of a deleted queue whose claims or deduplication keys must
- * be removed.
+ * be removed. From cluster version 11, it can also be the ID of a purged queue whose repeating jobs must be
+ * moved, or a number that identifies the purge of a group.
  */
 export type CleanupTask = {
-  readonly kind: LeaseEnd | 'lists' | 'claims' | 'onceKeys' | 'completed';
+  readonly kind: LeaseEnd | 'lists' | 'claims' | 'onceKeys' | 'completed' | 'schedules' | 'group';
   readonly target: number;
 };
 
@@ -24,6 +25,8 @@ const KINDS: readonly CleanupTask['kind'][] = [
   'lists',
   'onceKeys',
   'completed',
+  'schedules',
+  'group',
 ];
 
 /** The unfinished tasks. Each is a row whose key holds its kind and its target as u48. */
@@ -58,6 +61,6 @@ export class CleanupTasks {
   }
 }
 
-function taskKey({ kind, target }: CleanupTask): Buffer {
+export function taskKey({ kind, target }: CleanupTask): Buffer {
   return rowKey('task', [KINDS.indexOf(kind), target]);
 }

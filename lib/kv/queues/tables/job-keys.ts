@@ -91,6 +91,12 @@ export class JobKeys {
     return extras.hasKey ? this.read(id).key : (labels?.[0]?.key ?? null);
   }
 
+  /** Returns whether a job repeats, or will once its run has ended. */
+  repeats({ id, extras }: Job): boolean {
+    const entry = extras.hasKey ? this.read(id) : null;
+    return (entry?.repeat ?? entry?.successor?.repeat) != null;
+  }
+
   /** Gives a job the key in its label. */
   addLabelled({ queueId, key }: Label, id: number): void {
     if (key === null) return;

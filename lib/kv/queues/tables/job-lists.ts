@@ -18,7 +18,7 @@
 import { type JobState, PRIORITY_MAX } from '../../../protocol/client/queue-fields.ts';
 import { SHORT_REASON_BYTES } from '../../../protocol/client/queue-operations.ts';
 import type { Row } from '../../engine/store.ts';
-import { readU48BE, U48_BYTES, u48 } from '../../engine/u48.ts';
+import { readU48BE, U48_BYTES, u48, writeU48BE } from '../../engine/u48.ts';
 import {
   decodeJob,
   encodeJobs,
@@ -32,6 +32,7 @@ import {
 } from '../job.ts';
 import { countState, PRIORITY_FIELDS, type Queue } from '../queue.ts';
 import type { Counters } from './catalog.ts';
+import type { Group, JobGroups } from './job-groups.ts';
 import { type Locations, readOwner } from './locations.ts';
 import {
   fieldOffset,
@@ -114,6 +115,12 @@ export function laneRange({ lists }: Queue, lane: Lane): readonly [from: Buffer,
 /** Returns the list in which a job waits for a worker. */
 export function findReadyList({ isIsolated }: Job): List {
   return isIsolated ? 'isolated' : 'ready';
+}
+
+/** Returns the state of the jobs in a row, or that of a job that has none. */
+export function findState(row: ListRow | null): Exclude<JobState, 'completed'> {
+  const list = row?.list ?? 'running';
+  return list === 'isolated' || list === 'held' ? 'ready' : list;
 }
 
 function listKey(
@@ -203,8 +210,16 @@ export class JobLists {
   readonly #counters: Counters;
   readonly #locations: Locations;
   readonly #wallClock: WallClock;
+  readonly #groups: JobGroups;
 
-  constructor(table: SummedTable, counters: Counters, locations: Locations, wallClock: WallClock) {
+  constructor(
+    table: SummedTable,
+    counters: Counters,
+    locations: Locations,
+    wallClock: WallClock,
+    groups: JobGroups,
+  ) {
+    this.#groups = groups;
     this.#table = table;
     this.#counters = counters;
     this.#locations = locations;
@@ -229,11 +244,12 @@ export class JobLists {
     return this.#insert(queue, { list, key: listKey(queue, list, run, place, now), run, details });
   }
 
+  /** The group has counted the job, when it gave out the place. */
   addHeld(queue: Queue, job: Job, place: HeldPlace, details = NO_DETAILS): ListRow {
     restorePlace(job);
     const order = place[0] === GATED ? [job.readyAt, job.id] : [];
     const key = rowKey('held', [queue.lists, ...place, ...order]);
-    return this.#insert(queue, { list: 'held', key, run: job, details });
+    return this.#store(queue, { list: 'held', key, run: job, details });
   }
 
   /** Returns up to `limit` held jobs of one group, starting at a place. */
@@ -288,13 +304,13 @@ export class JobLists {
   }
 
   /** Returns the row with this key, or null if it does not exist or belongs to other lists. */
-  find(queue: Queue, key: Buffer): ListRow | null {
+  find(queue: Pick<Queue, 'lists'>, key: Buffer): ListRow | null {
     const value = readOwner(key) === queue.lists ? this.#table.get(key) : null;
     return value && decodeListRow({ key, value: Buffer.from(value) });
   }
 
   /** Returns the ID of the waiting job that has this unique key, or null. */
-  findUnique({ lists }: Queue, unique: Uint8Array): number | null {
+  findUnique({ lists }: Pick<Queue, 'lists'>, unique: Uint8Array): number | null {
     const row = this.#table.get(rowKey('unique', [lists], unique));
     return row && readU48BE(row, 0);
   }
@@ -311,8 +327,10 @@ export class JobLists {
     else if (list === 'delayed') queue.dueAt = run.readyAt;
   }
 
-  remove(queue: Queue, row: ListRow): void {
+  /** @param group The group of a held row, if the caller has opened it and will save it. */
+  remove(queue: Queue, row: ListRow, group?: Group): void {
     this.#erase(queue.lists, row);
+    this.#groups.track(row, -1, group);
     addToCounts(queue, row, -row.run.count);
     addToSizes(queue, row.details, -1);
   }
@@ -335,16 +353,19 @@ export class JobLists {
    * Makes up to `limit` delayed runs ready if they are due, and returns their number.
    *
    * @param holdBack Returns a row if it has put the job elsewhere.
+   * @param drop Returns true if it has removed the row.
    */
   promoteDue(
     queue: Queue,
     now: number,
     limit: number,
     holdBack: (job: Job, details: Details) => ListRow | null,
+    drop: (row: ListRow) => boolean,
   ): number {
     const from = rowKey('delayed', [queue.lists, queue.dueAt]);
     const due = this.#table.firstRows([from, rowKey('delayed', [queue.lists, now + 1])], limit);
     for (const row of due.map(decodeListRow)) {
+      if (drop(row)) continue;
       const [{ run }, details] = [row, { ...row.details, wallAt: 0 }];
       this.remove(queue, row);
       restorePlace(run);
@@ -399,7 +420,7 @@ export class JobLists {
     for (const kind of ALL_KINDS) {
       for (const stored of this.#table.firstRows(rowRange(kind, lists), left, weigh)) {
         const row = decodeListRow(stored);
-        this.#erase(lists, row);
+        this.removePurged(row);
         runs.push(row.run);
         left -= weighRun(row.run);
       }
@@ -407,7 +428,25 @@ export class JobLists {
     return runs;
   }
 
+  /** Removes a row of lists that no queue uses any more. */
+  removePurged(row: ListRow): void {
+    this.#erase(readOwner(row.key), row);
+    this.#groups.trackPurged(row);
+  }
+
+  /** Adds such a row to the present lists, in its former position. */
+  restore(queue: Queue, row: ListRow): void {
+    const key = Buffer.from(row.key);
+    writeU48BE(key, queue.lists, fieldOffset(0));
+    this.#insert(queue, { ...row, key });
+  }
+
   #insert(queue: Queue, row: ListRow): ListRow {
+    this.#groups.track(row, 1);
+    return this.#store(queue, row);
+  }
+
+  #store(queue: Queue, row: ListRow): ListRow {
     const { list, key, run, details } = row;
     if (run.extras.awaitsKey && list === 'ready')
       return this.addHeld(queue, run, [0, run.id], details);
@@ -440,7 +479,9 @@ export class JobLists {
     this.#table.remove(key);
     this.#locations.remove(lastIdOf(run));
     if (wallAt > 0) this.#wallClock.remove({ wallAt, lastId: lastIdOf(run), queueId: 0 });
-    if (unique) this.#table.remove(rowKey('unique', [lists], unique));
+    // A later job takes the unique key of one that waits to be purged.
+    if (unique && this.findUnique({ lists }, unique) === run.id)
+      this.#table.remove(rowKey('unique', [lists], unique));
     if (index !== null) this.#table.remove(timeKey(index, lists, run));
   }
 }

@@ -1,5 +1,5 @@
 import type { Table } from '../../engine/store.ts';
-import { countJobs } from '../queue.ts';
+import { countJobs, type Queue } from '../queue.ts';
 import type { QueueCatalog } from './catalog.ts';
 import { fieldOffset, type RowKind, rowRange, textKey } from './rows.ts';
 
@@ -8,6 +8,8 @@ export type NameRows<Value> = {
   readonly kind: RowKind;
   encode(value: Value): Buffer;
   decode(row: Buffer): Value;
+  /** Returns the number of jobs that can have a name in this index, unless all can. */
+  countJobs?(queue: Queue): number;
 };
 
 /** All names of one queue, as they are now and as the table has them. */
@@ -94,6 +96,17 @@ export class NameIndex<Value> {
     this.#drop(queueId, cached);
   }
 
+  /** Returns up to `limit` names in the order of their bytes, starting at `from`. A dry run cannot list them. */
+  list(queueId: number, from: string, limit: number): readonly string[] {
+    const cached = this.#cache.get(queueId);
+    if (cached) return sortNames(cached.current.keys(), from).slice(0, limit);
+    const { kind } = this.#rows;
+    const names: string[] = [];
+    for (const key of this.#table.keys(textKey(kind, queueId, from), rowRange(kind, queueId)[1]))
+      if (names.push(key.toString('utf8', fieldOffset(1))) >= limit) break;
+    return names;
+  }
+
   /** Writes the changes, and forgets the queues that have not been used. It requires a transaction. */
   flush(): void {
     this.#lookups.clear();
@@ -110,7 +123,7 @@ export class NameIndex<Value> {
     this.#lookups.set(queueId, lookups);
     const isPowerOfTwo = (lookups & (lookups - 1)) === 0;
     const queue = isPowerOfTwo && lookups <= LOAD_ROWS_MAX && this.#catalog.findById(queueId);
-    if (!queue || countJobs(queue) > lookups) return null;
+    if (!queue || (this.#rows.countJobs ?? countJobs)(queue) > lookups) return null;
     const stored = new Map<string, Value>();
     let size = 0;
     for (const { key, value } of this.#table.rows(...rowRange(this.#rows.kind, queueId))) {
@@ -145,6 +158,15 @@ export class NameIndex<Value> {
     if (value === null) this.#table.remove(key);
     else this.#table.put(key, this.#rows.encode(value));
   }
+}
+
+/** Returns the names from `from` on, in the order of their rows. That of strings differs beyond U+FFFF. */
+export function sortNames(names: Iterable<string>, from = ''): readonly string[] {
+  const first = Buffer.from(from);
+  const later = Array.from(names, (name) => Buffer.from(name)).filter(
+    (it) => first.compare(it) <= 0,
+  );
+  return later.sort(Buffer.compare).map(String);
 }
 
 function measureName(name: string): number {

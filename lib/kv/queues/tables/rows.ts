@@ -59,6 +59,11 @@ export const ROW_KINDS = {
   unforwarded: 30,
   /** catalog.ts */
   deadLetterQueue: 31,
+  /** job-groups.ts */
+  delayedOfGroup: 32,
+  deadOfGroup: 33,
+  runningOfGroup: 34,
+  groupCursor: 35,
   /** group-gates.ts */
   gate: 40,
   pausedGroup: 41,

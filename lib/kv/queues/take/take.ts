@@ -58,11 +58,8 @@ export function take(
   gates?.finish();
   if (jobs.length === 0) return { claim: null };
   for (const job of jobs) countOlderCrashes(database, job);
-  queues.claims.add(
-    { id, queueId: queue.id, lease, jobs },
-    readWallTime(database),
-    queue.completedList > 0,
-  );
+  const claim = { id, queueId: queue.id, lease, jobs };
+  queues.claims.add(claim, readWallTime(database), queue.completedList > 0);
   const before = worker ?? NEW_WORKER;
   queues.claims.updateWorker(lease, before, {
     serial: serial ?? before.serial,
@@ -72,7 +69,7 @@ export function take(
     removals: before.removals,
     name: command.worker ?? before.name,
   });
-  queues.countRunning(queue, lease, jobs, 1);
+  queues.countRunning(queue, claim, jobs, 1);
   recordDeliveries(queue, database.now, jobs.length);
   return { claim: id };
 }
@@ -94,7 +91,7 @@ export function findEligibleJobs(
   worker: Worker | null,
 ): Exclude<TakePreview, 'decided'> {
   const { claims } = database.queues;
-  if (queue?.paused) return 'none';
+  if (queue?.paused || queue?.purgingTurns) return 'none';
   if (!queue?.isolated || worker?.holdsIsolatedJob) return 'ordinary';
   const name = command.worker ?? worker?.name;
   return name && claims.runsSuspect(name) ? 'ordinary' : 'any';

@@ -13,7 +13,7 @@ import { QUEUE_READS, readQueues } from '../../history/queue-reads.ts';
 import { asTaken, isTooNewFor } from '../../history/queue-request.ts';
 import { listAllJobs, listJobs } from '../../history/queue-state.ts';
 import { listUnplannedTicks } from '../../history/queue-times.ts';
-import { GROUPS, GroupRequests } from '../../workloads/group-requests.ts';
+import { GROUP_STATES, GROUPS, GroupRequests } from '../../workloads/group-requests.ts';
 import { JobLives, WORKER_TTL_MS } from '../../workloads/job-lives.ts';
 import { LISTINGS, QueueRequests } from '../../workloads/queue-requests.ts';
 import { advanceTime, createMemoryStateMachine, enableVersion } from './kv-driver.ts';
@@ -29,7 +29,10 @@ const WALL_ERRORS_MS = [...Array<number>(12).fill(0), 1500, 1500, -5000, 86_400_
 const REQUEST_PLAN = { clients: { ttlMs: TTL_MS }, troubleMs: 10_000 };
 /** The room that a leader logs for notices. One without a large value takes about 100 bytes. */
 const NOTICE_ROOMS = [0, 150, 400, 1 << 20, 1 << 20, 1 << 20];
-const GROUP_LISTINGS = [...new Set(GROUPS)].map((group) => ({ group }));
+const GROUP_LISTINGS = [...new Set(GROUPS)].flatMap((group) => [
+  { group },
+  ...GROUP_STATES.map((state) => ({ group, state })),
+]);
 
 /** Runs a seed in memory. It starts with the queues of an earlier cluster version. */
 export function checkQueueModel(
@@ -150,6 +153,7 @@ export class QueueModelRun {
       for (const listed of JOB_STATES.filter((it) => summary[it] > 0))
         this.#send({ op: 'queue.jobs', queue: name, state: listed, limit: 1000 });
       const queue = queues.catalog.find(name) as Queue;
+      if (queue.usesGroups === 1) this.#compareGroups(name);
       for (const job of state.queues.get(name)?.jobs.values() ?? []) {
         const stored = readStoredFields(queues, queue, job.id);
         this.#compare([job.id, stored], [job.id, predictStoredFields(state, job)]);
@@ -166,6 +170,7 @@ export class QueueModelRun {
         if (isTooNewFor(request, state.version)) continue;
         this.#compare(this.#readAllPages(request), readQueues(state, request)['jobs']);
       }
+      if (this.#hasGroups) this.#compareGroups(queue);
     }
     this.#send({ op: 'queue.list' });
   }
@@ -193,6 +198,13 @@ export class QueueModelRun {
     for (let i = 0; i < 3; i += 1) advanceTime(driver.machine, 2 * TTL_MS);
     const rows = { jobs: driver.countRows('jobs'), queues: driver.countRows('queues') };
     assert.deepEqual(rows, { jobs: 0, queues: 1 }, `rows remain: ${JSON.stringify(rows)}`);
+  }
+
+  #compareGroups(queue: string): void {
+    const request = { op: 'queue.groups', queue };
+    if (isTooNewFor(request, this.model.queues.state.version)) return;
+    for (const { group } of this.#send(request).groups)
+      this.#send({ op: 'queue.info', queue, group });
   }
 
   /** A node rejects the requests of a later version before they reach the log. */
@@ -235,6 +247,7 @@ export class QueueModelRun {
     if (!QUEUE_READS.includes(request.op)) this.#label = JSON.stringify(request);
     const { ok: _, next, ...fields } = reply;
     if (request.op === 'queue.jobs') fields.more = next !== null;
+    if (request.op === 'queue.groups') fields.next = next;
     if (QUEUE_READS.includes(request.op)) {
       this.#compare(
         reply.ok ? fields : { code: reply.code },

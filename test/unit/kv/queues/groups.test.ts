@@ -246,5 +246,5 @@ test('groups need cluster version 10, and a list with one item for each value', 
   const driver = new GroupDriver();
   t.regex(driver.run('publish', { values: [1, 2], groups: ['a'] }).message, /groups has 1 items/);
   t.regex(driver.run('publish', { values: [1], groups: [''] }).message, /1 to 1024 bytes/);
-  t.regex(driver.run('jobs', { group: 'a', state: 'ready' }).message, /omit state/);
+  t.regex(driver.run('jobs', { group: 'a', offset: 1 }).message, /omit .*offset/);
 });

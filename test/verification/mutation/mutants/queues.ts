@@ -105,7 +105,8 @@ export const QUEUE_OPERATIONS = {
             op: 'queue.purge',
             queue,
             state: null,
-            keepRepeating: null,
+            group: null,
+            keepRepeating: false,
             after: null,
           });
           return { deleted: database.queues.catalog.find(queue) !== null };
@@ -125,7 +126,7 @@ export const QUEUE_OPERATIONS = {
         'queue.retry': (database, command) => {
           const result = handlers['queue.retry'](database, command);
           const queue = database.queues.catalog.find(command.queue);
-          if (queue) queue.published += result.retried;
+          if (queue && 'retried' in result) queue.published += result.retried;
           return result;
         },
       }),

@@ -40,8 +40,8 @@ export function createLogger(
 export const SILENT = createLogger(() => {});
 
 /**
- * The maximum number of event kinds to track. Beyond it, the kind with the oldest interval is
- * evicted.
+ * The maximum number of event kinds in one interval. Further ones share the limit of their event name,
+ * because a kind that was forgotten early would be logged every time.
  */
 const KINDS_MAX = 1024;
 
@@ -70,9 +70,14 @@ export function rateLimited(logger: Logger, options: RateLimitOptions): Logger {
   const kinds = new Map<string, { since: number; seen: number; suppressed: number }>();
 
   return createLogger((level, event, fields) => {
-    const kind = JSON.stringify([level, event, ...by.map((name) => fields[name])]);
-    const interval = kinds.get(kind);
     const time = now();
+    let kind = JSON.stringify([level, event, ...by.map((name) => fields[name])]);
+    if (kinds.size >= KINDS_MAX && !kinds.has(kind)) {
+      const oldest = kinds.keys().next().value as string;
+      if (time - Number(kinds.get(oldest)?.since) >= intervalMs) kinds.delete(oldest);
+      else kind = JSON.stringify([level, event]);
+    }
+    const interval = kinds.get(kind);
     if (interval !== undefined && time - interval.since < intervalMs) {
       if (interval.seen < burst) logger[level](event, fields);
       else interval.suppressed += 1;
@@ -81,7 +86,6 @@ export function rateLimited(logger: Logger, options: RateLimitOptions): Logger {
     }
     // Delete before inserting, so that the map stays ordered by interval start.
     kinds.delete(kind);
-    if (kinds.size === KINDS_MAX) kinds.delete(kinds.keys().next().value as string);
     kinds.set(kind, { since: time, seen: 1, suppressed: 0 });
     const suppressed = interval?.suppressed ?? 0;
     logger[level](event, suppressed === 0 ? fields : { ...fields, suppressed });

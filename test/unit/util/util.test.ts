@@ -97,10 +97,10 @@ test('rateLimited passes a burst of events in each interval', (t) => {
   t.deepEqual(runRateLimited({ intervalMs: 1000, burst: 3 }, events), passed);
 });
 
-test('rateLimited evicts the oldest kind when it tracks more than 1024', (t) => {
-  const events = Array.from({ length: 1025 }, (_, n) => [n, n] as const);
-  const lines = runRateLimited({ intervalMs: 1e9 }, [...events, [2000, 2], [2000, 0]]);
-  t.deepEqual(lines.slice(1025), ['2000: 0'], 'an evicted kind passes as new');
+test('rateLimited lets the kinds beyond 1024 share one limit, until an interval has ended', (t) => {
+  const round = (at: number) => Array.from({ length: 1200 }, (_, n) => [at, n] as const);
+  const lines = runRateLimited({ intervalMs: 1000 }, [...round(0), ...round(999), [1000, 1199]]);
+  t.deepEqual(lines.slice(1023), ['0: 1023', '0: 1024', '1000: 1199']);
 });
 
 test('rateLimited limits each level separately, so a warning does not suppress an error', (t) => {

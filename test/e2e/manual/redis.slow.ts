@@ -1,6 +1,5 @@
-import { once } from 'node:events';
 import test, { type ExecutionContext } from 'ava';
-import { createGate, untilCounts } from '../../integration/queues/queue-fixture.ts';
+import { createGate } from '../../integration/queues/queue-fixture.ts';
 import { startInProcessCluster } from '../../support/in-process-cluster.ts';
 import { eventually } from '../../support/wait.ts';
 import { compileRecipes } from './compile-recipes.ts';
@@ -38,33 +37,6 @@ test.serial('the cache reloads after an invalidation, a failed load and a gap', 
   t.is(await reader.get('b'), 1);
   await cluster.stop(1);
   await eventually(async () => (await reader.get('b')) === 2);
-});
-
-test.serial('a job is cancelled while it waits, starts or runs, and others finish', async (t) => {
-  const { client, here, there } = await loadRecipes(t);
-  const queue = client.queue<string>('videos');
-  const log: string[] = [];
-  const publish = async (value: string): Promise<number> => (await queue.publish(value)).id;
-  await there.cancelJob('videos', await publish('waiting'));
-  const handler = async ({ value }: { value: string }, signal: AbortSignal): Promise<void> => {
-    log.push(value);
-    if (value === 'kept') return;
-    if (!signal.aborted) await once(signal, 'abort');
-    log.push(`aborted ${value}`);
-    signal.throwIfAborted();
-  };
-  queue.work(
-    async (job) => {
-      if (job.value === 'starting') await there.cancelJob('videos', job.id);
-      await here.runCancellable(job, handler);
-    },
-    { onError: () => {} },
-  );
-  const [running] = [await publish('running'), await publish('starting'), await publish('kept')];
-  await eventually(() => log.includes('running'));
-  await there.cancelJob('videos', running);
-  await untilCounts(queue, { acknowledged: 1, ready: 0, delayed: 0, running: 0, dead: 0 });
-  t.deepEqual(log, ['running', 'aborted running', 'starting', 'aborted starting', 'kept']);
 });
 
 test.serial('a writer and a watcher see the previous value of a key', async (t) => {

@@ -69,6 +69,17 @@ test.serial('a command of work can run raftmq, and need not read its input', asy
   t.deepEqual(await listReasons(queue), ['exited with code 2']);
 });
 
+test.serial('work stops the command of a removed job, and runs the next job', async (t) => {
+  const { queue, ids, work } = await setUp(t, '100', '0');
+  const worker = work('--', 'sh', '-c', 'echo "pid $$" >&2; exec sleep "$(cat)"');
+  const line = await worker.waitForStderr('pid ');
+  await queue.remove(ids[0] as number);
+  await waitForExit(line);
+  t.like(await waitForCount(queue, 'acknowledged', 1), { running: 0, delayed: 0, dead: 0 });
+  worker.signal('SIGTERM');
+  t.notRegex((await worker.finish()).stderr, /failed/);
+});
+
 test.serial('work kills a command that exceeds --timeout, with its children', async (t) => {
   const { queue, work } = await setUp(t, 1);
   await queue.configure({ maxAttempts: 1 });

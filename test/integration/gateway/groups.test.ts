@@ -37,6 +37,23 @@ test('a worker gets one job of each group at a time, in order', async (t) => {
   t.is(summarize(await second), 'a2');
 });
 
+test('a worker waits for the removal of its job, whose group continues when it is settled', async (t) => {
+  const { root, addToken } = await startGateway(t);
+  const worker = addToken('out', 'work:q');
+  const { ids } = await root.ok('queue.publish', { queue, values: [1, 2], group: 'a' });
+  const { lease } = await worker.ok('lease.grant', { ttl: 600_000 });
+  const take = (serial: number): Promise<Taken> =>
+    worker.ok('queue.take', { queue, lease, serial });
+  const [{ claim }, job] = [await take(1), { queue, ids: [ids[0]] }];
+  t.like(await worker.ok('queue.lost', { ...job, lease, wait: 50 }), { lost: [], removals: 0 });
+  const lost = worker.ok('queue.lost', { ...job, lease, wait: 25_000 });
+  await root.ok('queue.remove', job);
+  t.like(await lost, { lost: job.ids, removals: 1 });
+  t.is(summarize(await take(2)), '');
+  t.like(await worker.ok('queue.ack', { ...job, claim }), { lost: job.ids, removed: job.ids });
+  t.is(summarize(await take(2)), 'a2');
+});
+
 test('a plain socket gets one job of each group at a time, in order', async (t) => {
   const { cluster } = await startGateway(t);
   const socket = new Dealer({ linger: 0, receiveTimeout: 30_000 });

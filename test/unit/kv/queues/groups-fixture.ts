@@ -5,10 +5,10 @@ import { TimedDriver } from './version-7-fixture.ts';
 /** The rows that remain when a queue has no job. */
 const LASTING_KINDS = ['counters', 'queue', 'worker', 'deadLetterQueue'];
 
-/** A driver at cluster version 10. The group of a job is the first letter of its value. */
+/** A driver at cluster version 10 or later. The group of a job is the first letter of its value. */
 export class GroupDriver extends TimedDriver {
-  constructor(settings: object = {}) {
-    super(10);
+  constructor(settings: object = {}, version = 10) {
+    super(version);
     this.run('configure', settings);
   }
 

@@ -53,8 +53,8 @@ export async function createScheduler(
 ): Promise<'created'> {
   const repeat = toRepeat(schedule);
   const job = await findRepeating(queue, key);
-  if (job !== null) checkReplaceable(job);
-  const { id, added } = await publish(queue, value, { key, repeat, replace: job !== null });
+  const options = { key, repeat, group: job?.group, replace: job !== null };
+  const { id, added } = await publish(queue, value, options);
   if (job === null && !added) {
     throwConflict(
       `no scheduler was created, because job ${id} has the key ${toJson(key)}; wait until it has finished, or use another ID`,
@@ -71,11 +71,10 @@ export async function updateScheduler(
   const repeat = toRepeat(schedule);
   const [job, info] = await Promise.all([findRepeating(queue, key), queue.info()]);
   if (job === null) return 'not-found';
-  checkReplaceable(job);
   // A job that has the limit of its queue must keep following that setting.
   const maxAttempts = job.maxAttempts === info.maxAttempts ? undefined : job.maxAttempts;
-  const { value, priority } = job;
-  await publish(queue, value, { key, repeat, replace: true, priority, maxAttempts });
+  const { value, group, priority } = job;
+  await publish(queue, value, { key, repeat, group, priority, maxAttempts });
   return 'updated';
 }
 
@@ -100,14 +99,6 @@ async function publish(
     if (code === 'BAD_REQUEST') throwBadRequest(message);
     throw error;
   }
-}
-
-function checkReplaceable({ group }: JobRecord): void {
-  if (group === undefined) return;
-  throwUnsupported(
-    'editing the schedule of a job in a group',
-    'remove the job, and publish it again',
-  );
 }
 
 function toRepeat({

@@ -70,6 +70,11 @@ export function groupedJobReplaced(queue: string, id: number): ErrorReply {
   return errorReply('BAD_REQUEST', message);
 }
 
+export function scheduleRegrouped(queue: string, id: number): ErrorReply {
+  const message = `job ${id} of the queue ${JSON.stringify(queue)} has this key, but is not a repeating job with the same group, so nothing was changed; remove it and publish again`;
+  return errorReply('BAD_REQUEST', message);
+}
+
 export function tooManyQueues(queue: string, max: number): ErrorReply {
   const message = `cannot create the queue ${JSON.stringify(queue)}: the limit of ${max} queues is reached; delete unused queues`;
   return errorReply('TOO_LARGE', message);

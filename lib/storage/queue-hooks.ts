@@ -85,7 +85,7 @@ export type NoticeHooks = {
   readonly room: number;
   /** The number of times that `queue.forward` was applied since the database was opened. */
   readonly updates: number;
-  listUnforwarded(limits: NoticeLimits, wallMs: number): readonly Unforwarded[];
+  scanUnforwarded(limits: NoticeLimits, wallMs: number): NoticeScan;
 };
 
 /** @internal The space that notices may take together, and the size above which one could never fit. */
@@ -94,12 +94,19 @@ export type NoticeLimits = { readonly room: number; readonly bytesMax: number | 
 /** @internal What a notice lacks: room in the other queue, space in the cluster, or a place for a new queue. */
 export type NoticeObstacle = 'maxBytes' | 'space' | 'queues';
 
-/** @internal The unforwarded letters of a queue. `obstacle` is null if the oldest can be forwarded now. */
+/** @internal The queues with unforwarded letters. `isPartial` is set if some have not been examined. */
+export type NoticeScan = {
+  readonly fitting: readonly string[];
+  readonly blocked: Readonly<Partial<Record<NoticeObstacle, Unforwarded>>>;
+  readonly isPartial: boolean;
+};
+
+/** @internal The letters of the first queue that meets an obstacle, and the number of all such queues. */
 export type Unforwarded = {
   readonly queue: string;
   readonly target: string;
   readonly count: number;
-  readonly obstacle: NoticeObstacle | null;
+  queues: number;
 };
 
 /** @internal Reports how the given jobs end. */

@@ -410,7 +410,7 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
     'removing the {count} oldest completed jobs of the queue {queue}, because a write needs their space; ' +
     'lower keepCompleted, or enlarge the disks or db.quotaBytes',
   'queue.unforwarded':
-    'the notices of {count} dead letters of the queue {queue} wait for the queue {target}, because {reason}',
+    'the notices of {count} dead letters of the queue {queue} wait for the queue {target}, because {reason} (queues affected: {queues})',
   'queue.unplanned':
     'cannot plan the next run of the repeating job {key} of the queue {queue}: {reason}; ' +
     'update Node.js on this node, transfer leadership, or replace the job',

@@ -84,7 +84,6 @@ export const PUBLISH = {
     ['delay', 'at', 'cron', 'every'],
     ['bytes', 'text'],
     ['key', 'unique'],
-    ['replace', 'group'],
     ['result', ['cron', 'every']],
   ],
   requires: {
@@ -99,7 +98,7 @@ VALUE is JSON or plain text, and - reads it from standard input. Without VALUE, 
 input that is not blank becomes a job, in order. The command prints the ID of each job.
 
   raftmq publish emails '{"to": "ada@example.com"}' --once welcome/ada
-  raftmq publish reports sales --key daily --replace --cron '0 6 * * *'
+  raftmq publish reports sales --key daily --cron '0 6 * * *'
   raftmq publish webhooks order.paid --group endpoint-7
   find photos -name '*.jpg' | raftmq publish thumbnails
 `,

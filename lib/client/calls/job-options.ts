@@ -50,7 +50,7 @@ export function findJobProblem(options: Arguments): string | null {
   if (key != null && unique != null) return 'specify either key or unique, not both';
   if (replace && key == null && unique == null)
     return 'replace needs the key of the job to replace; set unique or key';
-  if (replace && group != null) return GROUP_EXCLUDES_REPLACE;
+  if (replace && group != null && repeat == null) return GROUP_EXCLUDES_REPLACE;
   if (repeat != null && key == null)
     return 'repeat needs a key with which to replace or remove the job; set key';
   if (repeat != null && (delayMs != null || at != null))

@@ -81,7 +81,7 @@ function needsFork({ catalog }: QueueStore, steps: readonly QueueStep[]): boolea
   return steps.some((step) => {
     if (step.op === 'queue.ack') return publishes && Number(catalog.find(step.queue)?.keyBytes) > 0;
     if (step.op === 'queue.remove' || step.key !== null || step.keys !== null) return true;
-    return step.replace && mayHaveGroups(catalog.find(step.queue), steps);
+    return step.replace === true && mayHaveGroups(catalog.find(step.queue), steps);
   });
 }
 
@@ -118,7 +118,9 @@ function canAllBePublished(queues: QueueStore, steps: readonly TxnStep[]): boole
     jobs += step.values.length;
     bytes += findGrowth(step, null);
   }
-  const replaces = steps.some((step) => step.op === 'queue.publish' && step.replace);
+  const replaces = steps.some(
+    (step) => step.op === 'queue.publish' && (step.replace ?? step.repeat),
+  );
   if (replaces && mayHaveGroups(queue, steps)) return false;
   return jobs <= TXN_JOBS_MAX && bytes <= queue.maxBytes;
 }

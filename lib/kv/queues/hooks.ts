@@ -8,7 +8,7 @@ import type {
   TakePreview,
   UnplannedTick,
 } from '../../storage/queue-hooks.ts';
-import { listUnforwarded, readNoticeRoom } from './dead-letters/notices.ts';
+import { readNoticeRoom, scanUnforwarded } from './dead-letters/notices.ts';
 import { groupOf, JOB_BYTES, type Job, NO_EXTRAS } from './job.ts';
 import { summarizeQueue } from './reads.ts';
 import { findTickQuery } from './repeat/schedule-change.ts';
@@ -128,7 +128,7 @@ function createNoticeHooks(queues: QueueStore): NoticeHooks {
     get updates() {
       return queues.noticeUpdates;
     },
-    listUnforwarded: (limits, wallMs) => listUnforwarded(queues, limits, wallMs),
+    scanUnforwarded: (limits, wallMs) => scanUnforwarded(queues, limits, wallMs),
   };
 }
 

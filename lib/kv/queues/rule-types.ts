@@ -87,6 +87,10 @@ export type Rules<Database extends { readonly queues: unknown }> = {
   readonly keepsRepeating: boolean;
 
   // Repeating jobs
+  /** Whether `repeat` implies `replace`. */
+  readonly updatesSchedules: boolean;
+  /** Whether the notice of a failed run waits for room even if the run's own queue is full. */
+  readonly keepsNoticesOfRuns: boolean;
   isDeclaredAs(database: Database, job: Job, value: Raw, options: JobOptions): boolean;
   findIntervalWait(
     database: Database,

@@ -37,6 +37,8 @@ export const CURRENT_RULES: Omit<QueueRules, 'continueUpgrades' | 'findUpgradeEr
   countRemovals,
   purgeOthers,
   keepsRepeating: true,
+  updatesSchedules: true,
+  keepsNoticesOfRuns: true,
   isDeclaredAs,
   findIntervalWait,
   scheduleNextRun,

@@ -8,6 +8,8 @@ export const VERSION_10: QueueRules = {
   ...VERSION_11,
   comparesOnceValues: false,
   prefetchesGroups: true,
+  updatesSchedules: false,
+  keepsNoticesOfRuns: false,
   countRemovals() {},
   indexesGroups: false,
   keepsRepeating: false,

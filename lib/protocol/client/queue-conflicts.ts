@@ -16,7 +16,7 @@ const CURSOR = /^[0-9a-f]{2}(?:[0-9a-f]{12}){2,6}$/;
 export function findQueueConflict(op: string, args: Parsed, version: number): string | null {
   switch (op) {
     case 'queue.publish':
-      return findPublishConflict(args) ?? findLabelConflict(args);
+      return findPublishConflict(args) ?? findLabelConflict(args, version);
     case 'queue.configure':
       if (args['deadLetterQueue'] !== args['queue']) return null;
       return 'deadLetterQueue names the queue itself; name another queue';
@@ -70,9 +70,10 @@ function findPublishConflict(args: Parsed): string | null {
 export const GROUP_EXCLUDES_REPLACE =
   'a job with a group cannot be replaced; omit replace, or remove the job and publish it again';
 
-function findLabelConflict(args: Parsed): string | null {
+function findLabelConflict(args: Parsed, version: number): string | null {
   const { values, keys, groups, group, replace, key, unique, once } = args;
-  if (replace && (group !== null || groups !== null)) return GROUP_EXCLUDES_REPLACE;
+  const updatesSchedule = args['repeat'] !== null && hasFeature(version, 'scheduleUpdates');
+  if (replace && !updatesSchedule && (group ?? groups) !== null) return GROUP_EXCLUDES_REPLACE;
   if (group !== null && groups !== null) return 'set either group or groups, not both';
   if (keys !== null && (key ?? unique ?? once) !== null)
     return 'keys excludes key, unique and once; publish such a job by itself';

@@ -212,10 +212,9 @@ export const JOB_OPTIONS = {
   },
   replace: {
     ...BOOLEAN,
-    defaultValue: false,
     since: FEATURES.jobControl,
     flag: ['replace', null],
-    help: 'with --key or --unique, give that job the new value and options',
+    help: 'with --key or --unique, give that job the new value and options; --cron and --every imply it',
   },
   key: {
     ...KEY,

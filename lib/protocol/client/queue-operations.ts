@@ -271,7 +271,11 @@ export const QUEUE_OPERATIONS = {
     since: FEATURES.deadLetterQueues,
     role: 'admin',
     mayGrow: false,
-    args: { room: { ...ID, min: 0 }, bytesMax: { ...ID, optional: true } },
+    args: {
+      room: { ...ID, min: 0 },
+      bytesMax: { ...ID, optional: true },
+      queues: { ...LABELS, since: FEATURES.waitingNotices },
+    },
   },
   'queue.pause': {
     ...TIMED_WRITE,

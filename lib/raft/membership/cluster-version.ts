@@ -116,6 +116,10 @@ export const FEATURES = {
   groupLimits: 11,
   /** A removed job keeps running until its worker has learned of that (see lib/kv/queues/cleanup/running-removal.ts). */
   jobRemoval: 11,
+  /** `repeat` implies `replace`, also for a job with a group (see lib/kv/queues/publish/replacement.ts). */
+  scheduleUpdates: 11,
+  /** A failed run always leaves a notice, and `queue.forward` names its queues (see lib/kv/queues/dead-letters/notices.ts). */
+  waitingNotices: 11,
 } as const satisfies Record<string, number>;
 
 export type Feature = keyof typeof FEATURES;

@@ -1,4 +1,6 @@
 import { pack } from '../../protocol/msgpack/encode.ts';
+import { hasFeature } from '../../raft/membership/cluster-version.ts';
+import { committedVersion } from '../../raft/state/configurations.ts';
 import type { Millis } from '../../raft/types.ts';
 import type { NoticeHooks, NoticeLimits, NoticeObstacle } from '../../storage/queue-hooks.ts';
 import type { Logger } from '../../util/logger.ts';
@@ -43,7 +45,7 @@ export class NoticeRoom {
     this.#wallClock = wallClock;
     this.#history = new HistorySpace(context);
     this.#logger = rateLimited(logger, {
-      by: ['queue'],
+      by: ['reason'],
       intervalMs: LOG_INTERVAL_MS,
       now: clock.now,
     });
@@ -70,7 +72,8 @@ export class NoticeRoom {
   onApplied(): void {
     const { stateMachine, getStatus, spaceManager } = this.#context;
     const notices = stateMachine.queues?.notices;
-    if (!notices?.isUsed || getStatus()?.role !== 'leader') return;
+    const status = notices?.isUsed ? getStatus() : null;
+    if (!notices || status?.role !== 'leader') return;
     if (this.#inFlight?.updates === notices.updates) return;
     // After a page has been forwarded, the next one follows at once.
     if (this.#inFlight) this.#checkedAt = Number.NEGATIVE_INFINITY;
@@ -80,11 +83,16 @@ export class NoticeRoom {
     const bytesMax = spaceManager?.guard.quota.copyBytesMax ?? null;
     const limits = { room: Math.min(free, ROOM_BYTES_MAX), bytesMax };
     const isOutdated = notices.room > limits.room || notices.room < Math.floor(limits.room / 4);
-    if (!isOutdated && !this.#canForward(notices, limits)) return;
+    const queues = this.#findFitting(notices, limits);
+    if (!isOutdated && queues.length === 0) return;
 
     const requestId = this.#context.pending.allocateIds(1);
     this.#inFlight = { requestId, updates: notices.updates };
-    const payload = pack({ id: 0, op: 'queue.forward', ...limits });
+    // An entry without a list would examine every queue that waits, so nil stands for none.
+    const named = hasFeature(committedVersion(status), 'waitingNotices') && {
+      queues: queues.length > 0 ? queues : [null],
+    };
+    const payload = pack({ id: 0, op: 'queue.forward', ...limits, ...named });
     this.#wallClock.beforeJobsChange();
     this.#context.submit({ kind: 'Proposed', proposals: [{ requestId, payload }] });
   }
@@ -93,23 +101,23 @@ export class NoticeRoom {
     this.#timer.stop();
   }
 
-  /** Returns whether the notice of an unforwarded letter fits now. If none does, it warns, and checks again later. */
-  #canForward(notices: NoticeHooks, limits: NoticeLimits): boolean {
-    if (!notices.hasUnforwarded) return false;
+  /** Returns the queues with an unforwarded letter whose notice fits now. It warns about the others, and checks again later. */
+  #findFitting(notices: NoticeHooks, limits: NoticeLimits): readonly string[] {
+    if (!notices.hasUnforwarded) return [];
     const { clock, stateMachine } = this.#context;
     const waitMs = this.#checkedAt + CHECK_MS.busy - clock.now();
     this.#timer.start(waitMs > 0 ? Math.ceil(waitMs) : CHECK_MS.idle);
-    if (waitMs > 0) return false;
+    if (waitMs > 0) return [];
     this.#checkedAt = clock.now();
-    const waiting = notices.listUnforwarded(limits, clock.wall());
-    for (const { obstacle, ...fields } of waiting) {
-      if (obstacle)
-        this.#logger.warn('queue.unforwarded', { ...fields, reason: REMEDIES[obstacle] });
+    const { fitting, blocked, isPartial } = notices.scanUnforwarded(limits, clock.wall());
+    if (isPartial) this.#timer.start(CHECK_MS.busy);
+    for (const [obstacle, reason] of Object.entries(REMEDIES)) {
+      const fields = blocked[obstacle as NoticeObstacle];
+      if (fields) this.#logger.warn('queue.unforwarded', { ...fields, reason });
     }
     // Completed jobs give way to a notice, as they do to any write.
     const history = stateMachine.queues?.history;
-    if (history && waiting.some(({ obstacle }) => obstacle === 'space'))
-      this.#history.trim(history);
-    return waiting.some(({ obstacle }) => obstacle === null);
+    if (history && blocked.space) this.#history.trim(history);
+    return fitting;
   }
 }

@@ -209,7 +209,6 @@ test.serial('a schedule that cannot be created says why, and changes nothing', a
   for (const [id, repeat, http, pattern] of [
     ['plain', hourly, 409, /no scheduler was created, because job \d+ has the key "plain"/],
     ['running', hourly, 409, /no scheduler was created/],
-    ['grouped', hourly, 400, /does not support editing the schedule of a job in a group/],
     ['new', { pattern: 'often' }, 400, /cron.*often/],
     ['new', { pattern: '0 0 30 2 *' }, 400, /cron/],
     ['new', { pattern: '0 6 * * *', tz: 'Europe/Atlantis' }, 400, /Europe\/Atlantis/],
@@ -223,6 +222,12 @@ test.serial('a schedule that cannot be created says why, and changes nothing', a
   const body = { id: 'new', name: '', data: 1, repeat: hourly };
   t.is((await call('POST', 'queues/view-emails/job-schedulers', body)).http, 405);
   t.deepEqual(await readJobs(), before);
+  await change('POST', 'job-schedulers', {
+    ...body,
+    id: 'grouped',
+    repeat: { every: 2 * HOUR_MS },
+  });
+  t.like(await queue.get({ key: 'grouped' }), { group: 'g', repeat: { everyMs: 2 * HOUR_MS } });
 });
 
 test.serial(

@@ -82,25 +82,34 @@ function measureFreed(
   const isExpired =
     waiting > count || Number(letter.failedAt) + age <= Number(estimateWallClock(state));
   const reasonBytes = Math.max(0, Buffer.byteLength(String(letter.reason)) - SHORT_REASON_BYTES);
-  return isExpired ? letter.bytes + JOB_BYTES + reasonBytes : 0;
+  const goes = letter.notices > 0 ? letter.notices === 1 : isExpired;
+  return goes ? letter.bytes + JOB_BYTES + reasonBytes : 0;
 }
 
 /** Forwards the oldest waiting letters of each queue while they fit. Later deaths get half of the room that is left. */
 export function forwardNotices(state: ModelState, request: QueueRequest): ReplyFields {
   let forwarded = 0;
   state.noticeRoom = Number(request.room);
-  for (const queue of [...state.queues.values()]) {
+  for (const name of request.queues ?? [...state.queues.keys()]) {
+    const queue = state.queues.get(name ?? '') ?? createQueue();
     const waiting = listDeadByAge(queue).filter(({ isUnforwarded }) => isUnforwarded);
-    for (const [i, letter] of waiting.entries()) {
-      const freed = measureFreed(state, queue, letter, waiting.length - i);
+    const isSet = queue.options.deadLetterQueue !== undefined;
+    let [i, hasChanged] = [0, false];
+    for (let letter = waiting[0]; letter; letter = waiting[i]) {
+      const freed = isSet ? measureFreed(state, queue, letter, waiting.length - i) : 0;
       if (!publishNotice(state, queue, letter, request.bytesMax ?? undefined, freed)) break;
+      hasChanged = true;
+      forwarded += Number(isSet);
+      if (isSet) countEvent(state, 'queue.forward');
+      if (isSet && letter.notices > 1) {
+        letter.notices -= 1;
+        continue;
+      }
       letter.isUnforwarded = false;
-      if (queue.options.deadLetterQueue === undefined) continue;
-      if (freed > 0) queue.jobs.delete(letter.id);
-      forwarded += 1;
-      countEvent(state, 'queue.forward');
+      if (freed > 0 || letter.notices > 0) queue.jobs.delete(letter.id);
+      i += 1;
     }
-    if (waiting[0]?.isUnforwarded === false) trimDeadLetters(state, queue);
+    if (hasChanged) trimDeadLetters(state, queue);
   }
   state.noticeRoom = Math.floor(state.noticeRoom / 2);
   return { forwarded };

@@ -3,6 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { pack } from '../../../lib/protocol/msgpack/encode.ts';
 import { hasFeature } from '../../../lib/raft/membership/cluster-version.ts';
 import type { ReplyFields } from '../../../lib/sim/history/operation.ts';
+import { leaveGroup } from './queue-groups.ts';
 import type { QueueRequest } from './queue-request.ts';
 import {
   countBytes,
@@ -43,7 +44,9 @@ import {
 const ONCE_WINDOW_MS = 86_400_000;
 
 export function publish(state: ModelState, queue: ModelQueue, request: QueueRequest): ReplyFields {
-  const { queue: name = '', at, once, window = ONCE_WINDOW_MS, repeat, replace } = request;
+  const { queue: name = '', at, once, window = ONCE_WINDOW_MS, repeat } = request;
+  const updatesSchedule = repeat !== undefined && hasFeature(state.version, 'scheduleUpdates');
+  const { replace = updatesSchedule } = request;
   const toResult = (ids: readonly number[], added: boolean): ReplyFields =>
     hasFeature(state.version, 'jobControl') ? { ids, added } : { ids };
   const earlier = once === undefined ? undefined : queue.onceKeys.get(once);
@@ -58,7 +61,10 @@ export function publish(state: ModelState, queue: ModelQueue, request: QueueRequ
   const due = findPublishTime(state, request, delayMs);
   if (request.keys) return publishWithKeys(state, queue, request, due);
   const found = findExisting(queue, request);
-  if (replace && found?.group) return { ok: false, code: 'BAD_REQUEST' };
+  const { group } = findLabels(request, 0);
+  const isSameSchedule = updatesSchedule && found?.repeat && found.group === group;
+  if (replace && found && (found.group ?? group) !== null && !isSameSchedule)
+    return { ok: false, code: 'BAD_REQUEST' };
   const given = createContents(state, request);
   const isKept = found !== undefined && (!replace || isUnchanged(state, found, given[0]));
   const contents = isKept ? [] : given;
@@ -197,6 +203,8 @@ function changeSchedule(state: ModelState, job: ModelJob, replacement: Replaceme
   const isOpen = hasOpenRun(state, job, changedAt);
   if (job.runStartedAt !== null || isUnplanned(job)) oweMissedTick(job, changedAt);
   Object.assign(job, toContent(replacement), { tick: changedAt });
+  const queue = [...state.queues.values()].find(({ jobs }) => jobs.has(job.id)) as ModelQueue;
+  if (!isOpen) leaveGroup(state, queue, job);
   if (!isOpen) return scheduleNextRun(state, Object.assign(job, { reason: null }), changedAt);
   if (isUnplanned(job)) return;
   Object.assign(job, { runTick, tick: Math.max(changedAt, runTick), plan: null });

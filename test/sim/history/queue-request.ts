@@ -54,6 +54,7 @@ export type QueueRequest = {
   readonly for?: number;
   readonly deadLetterQueue?: string;
   readonly room?: number;
+  readonly queues?: readonly (string | null)[];
   readonly bytesMax?: number | null;
   readonly keepCompleted?: KeepDead;
   readonly results?: readonly {
@@ -76,6 +77,8 @@ export type QueueRequest = {
 export function isTooNewFor(request: QueueRequest, version: number): boolean {
   return (
     (version < FEATURES.jobRemoval && request.op === 'queue.lost') ||
+    (version < FEATURES.waitingNotices && request.queues !== undefined) ||
+    (version < FEATURES.scheduleUpdates && replacesInGroup(request)) ||
     (version < FEATURES.jobControl && needsVersion6(request)) ||
     (version < FEATURES.jobHistory && needsHistory(request)) ||
     (version < FEATURES.jobKeys && needsVersion7(request)) ||
@@ -84,6 +87,13 @@ export function isTooNewFor(request: QueueRequest, version: number): boolean {
     (version < FEATURES.groupLimits && needsGroupLimits(request)) ||
     (version < FEATURES.groupIndex && needsGroupIndex(request)) ||
     (version < FEATURES.jobGroups && needsVersion10(request))
+  );
+}
+
+function replacesInGroup(request: QueueRequest): boolean {
+  const { then = [] } = request as { readonly then?: readonly QueueRequest[] };
+  return (
+    Boolean(request.replace && (request.group ?? request.groups)) || then.some(replacesInGroup)
   );
 }
 

@@ -160,8 +160,7 @@ function failPermanently(run: Run, reason: string): void {
     job.isUnforwarded = !publishNotice(state, queue, job);
     return;
   }
-  // The value that a successor replaces is already counted.
-  if (job.successor || countBytes(queue) + job.bytes <= queue.options.maxBytes) {
+  const addCopy = (): ModelJob => {
     const { attempts, spared, crashes, shutdowns, runStartedAt } = job;
     const runTick = hasFeature(state.version, 'runTicks') ? tickOf(job) : null;
     const failed = {
@@ -177,12 +176,21 @@ function failPermanently(run: Run, reason: string): void {
     };
     const copy = createJob(nextJobId(state), { ...job, repeat: null }, job.key);
     queue.jobs.set(copy.id, Object.assign(copy, death, failed));
-    copy.isUnforwarded = !publishNotice(state, queue, copy);
     countEvent(state, 'deadCopyMade');
     queue.published += 1;
-  } else {
-    // Without a letter, the notice has nowhere to wait.
-    publishNotice(state, queue, { ...job, reason });
+    return copy;
+  };
+  // The value that a successor replaces is already counted.
+  if (job.successor || countBytes(queue) + job.bytes <= queue.options.maxBytes) {
+    const copy = addCopy();
+    copy.isUnforwarded = !publishNotice(state, queue, copy);
+  } else if (
+    !publishNotice(state, queue, { ...job, reason }) &&
+    hasFeature(state.version, 'waitingNotices')
+  ) {
+    const letter = queue.jobs.get(job.standIn) ?? addCopy();
+    Object.assign(letter, { isUnforwarded: true, notices: letter.notices + 1 });
+    job.standIn = letter.id;
   }
   job.reason = reason;
   startAgain(run);

@@ -70,6 +70,9 @@ export type ModelJob = JobContent &
     isNotice: boolean;
     /** True for a dead letter whose notice waits for room. */
     isUnforwarded: boolean;
+    /** The last letter that a repeating job has left beyond `maxBytes`, and the notices that such a letter still gets. */
+    standIn: number;
+    notices: number;
     /** The replacement that waits for the current run to end. */
     successor: Replacement | null;
     /** The tick that a repeating job waits or runs for. While `plan` is set, the tick comes after this. */
@@ -288,6 +291,8 @@ export function createJob(id: number, content: JobContent, key: string | null): 
     isRemoved: false,
     awaitsKey: false,
     isNotice: false,
+    standIn: 0,
+    notices: 0,
     successor: null,
     holder: null,
     progress: null,

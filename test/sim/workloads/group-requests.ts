@@ -70,7 +70,11 @@ export class GroupRequests extends QueueRequests {
     // biome-ignore lint/suspicious/noThenProperty: the protocol names this field `then`
     if (then) return { ...request, then: then.map((step) => this.#addLabels(prng, step)) };
     if (op !== 'queue.publish') return request;
-    // A repeated declaration has the group of the earlier one, which excludes `replace`.
+    if (request.repeat && (request.group ?? request.groups) && prng.happens(0.8)) {
+      const { replace: _, ...implied } = request;
+      return implied;
+    }
+    // Any other repeated declaration has the group of the earlier one, which excludes `replace`.
     const { group: _, groups: __, ...plain } = request;
     const hasKeys = (key ?? unique ?? once) === undefined && prng.happens(this.#share / 2);
     const keyed = { ...plain, ...(hasKeys && { keys: values.map(() => prng.pick(KEYS)) }) };

@@ -20,7 +20,8 @@ export function generateRepeat(prng: Prng): Repeat {
 export function redeclare(prng: Prng, earlier: QueueRequest, value: string): QueueRequest {
   const { once: _, window: __, ...request } = { ...earlier, replace: true };
   const { repeat, ...single } = request;
-  if (repeat && prng.happens(0.6)) return { ...request, repeat: changeRepeat(prng, repeat) };
+  const { replace: ___, ...implied } = request;
+  if (repeat && prng.happens(0.6)) return { ...implied, repeat: changeRepeat(prng, repeat) };
   return prng.pick<QueueRequest>([
     request,
     single,

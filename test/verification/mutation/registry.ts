@@ -10,6 +10,7 @@ import { JOB_FIELDS } from './mutants/job-fields.ts';
 import { JOB_GROUPS, LATE_NOTICES } from './mutants/job-groups.ts';
 import { JOB_HISTORY, RESULT_WAITS } from './mutants/job-history.ts';
 import { JOB_KEYS, JOB_LIFE_CYCLE, WALL_CLOCK } from './mutants/job-keys.ts';
+import { JOB_RUNS } from './mutants/job-runs.ts';
 import { FAST_FAILOVER, LINKS, SLOW_LEADER } from './mutants/links.ts';
 import { MEMORY } from './mutants/memory.ts';
 import {
@@ -87,6 +88,7 @@ const GROUPS: readonly (readonly [
   ['queue-limits', 'queue-model queue-requests', QUEUE_LIMITS],
   ['limited-takes', 'queue-limits', LIMITED_TAKES],
   ['job-groups', 'group-model workers', JOB_GROUPS],
+  ['job-runs', 'job-fields group-model', JOB_RUNS],
   ['late-notices', 'timeliness', LATE_NOTICES],
   ['wall-clock', 'database', WALL_CLOCK],
   ['job-delivery', 'workers queues', JOB_DELIVERY],

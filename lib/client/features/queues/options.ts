@@ -16,7 +16,9 @@ import type { PublishOptions } from './types.ts';
 
 /** The arguments of `queue.publish` that the options of a job set. Defaults are left undefined. */
 export type JobArguments = {
-  readonly [Name in keyof WireOptions]?: WireOptions[Name] | undefined;
+  readonly [Name in keyof WireOptions]?:
+    | (Name extends 'replace' ? boolean : WireOptions[Name])
+    | undefined;
 };
 
 const NO_ARGUMENTS: JobArguments = {};
@@ -72,7 +74,7 @@ export function resolvePublishOptions(options: PublishOptions): JobArguments {
     priority: Number(priority ?? 0) || undefined,
     once: once ?? undefined,
     unique: unique ?? undefined,
-    replace: replace || undefined,
+    replace: (repeat == null ? replace || null : replace) ?? undefined,
     key: key ?? undefined,
     maxAttempts: maxAttempts ?? undefined,
     repeat: repeat == null ? undefined : toWireRepeat(repeat),

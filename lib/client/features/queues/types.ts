@@ -29,18 +29,18 @@ export type PublishOptions = RequestOptions & {
   readonly key?: string | undefined;
   /**
    * Gives the job that has the `key` or the `unique` key the new value and options instead. A running job
-   * finishes first, and then runs once more.
+   * finishes first, and then runs once more. It is the default with `repeat`.
    */
   readonly replace?: boolean | undefined;
   /** A publish with the same key within 24 hours adds no job, and returns the first one's ID. */
   readonly once?: string | undefined;
-  /** Keeps the job, and runs it at each tick until it is removed. It needs a `key`. */
+  /** Keeps the job, and runs it at each tick until it is removed. It needs a `key`, and implies `replace`. */
   readonly repeat?: RepeatOptions | undefined;
   /** Overrides the queue's setting for this job. */
   readonly maxAttempts?: number | undefined;
   /**
    * The jobs of a group run one at a time, in the order in which they became due, unless the queue has
-   * `maxRunningPerGroup`. It excludes `replace`.
+   * `maxRunningPerGroup`. It excludes `replace`, unless the job repeats.
    */
   readonly group?: string | undefined;
 };

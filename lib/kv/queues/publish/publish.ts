@@ -4,8 +4,13 @@ import type { Key, ParsedOperation } from '../../../protocol/client/operations.t
 import type { ErrorReply } from '../../../protocol/client/request.ts';
 import { fingerprint } from '../../../protocol/msgpack/fingerprint.ts';
 import type { Raw } from '../../../protocol/msgpack/raw.ts';
-import { groupedJobReplaced, queueFull, wallClockUnknown } from '../../stored-errors.ts';
-import { groupOf } from '../job.ts';
+import {
+  groupedJobReplaced,
+  queueFull,
+  scheduleRegrouped,
+  wallClockUnknown,
+} from '../../stored-errors.ts';
+import { groupOf, type Job } from '../job.ts';
 import type { Label } from '../labels.ts';
 import { NEW_QUEUE, type Queue } from '../queue.ts';
 import { moveSchedules } from '../repeat/kept-schedules.ts';
@@ -54,22 +59,26 @@ export function publish(database: QueueDatabase, command: Publish): Published | 
   if (existing?.formerLists) moveSchedules(database, existing, command.keys ?? [command.key]);
   if (command.keys) return publishWithKeys(database, existing, command, command.keys);
   const holder = existing && findHolder(queues, existing, command);
-  if (holder && command.replace && groupOf(holder.job) !== null)
-    return groupedJobReplaced(name, holder.job.id);
+  const replace = command.replace ?? (command.repeat !== null && queues.rules.updatesSchedules);
+  const groupError = holder && replace && findGroupError(queues, holder.job, command);
+  if (groupError) return groupError;
   const { bytes, maxBytes } = existing ?? NEW_QUEUE;
   const [value, options] = [values[0] as Raw, resolveOptions(database, command)];
   // An application declares its schedules at every start, which must also work in a full queue.
   const isUnchanged =
     holder !== null && queues.rules.isDeclaredAs(database, holder.job, value, options);
-  const growth = isUnchanged ? 0 : findGrowth(command, holder && measureReplaced(queues, holder));
+  const growth = isUnchanged
+    ? 0
+    : findGrowth(command, holder && measureReplaced(queues, holder), replace);
   if (growth > 0 && bytes + growth > maxBytes) return queueFull(name, bytes, growth, maxBytes);
 
   const queue = existing ?? catalog.create(name, command.owner ?? 0);
   const count = values.length;
   const ids = { first: holder?.job.id ?? allocateJobIds(database, count), count };
   if (holder === null) addJobs(database, queue, command, options, ids.first);
-  else if (command.replace && !isUnchanged) {
-    const row = holder.job.labels ? moveKeyToEntry(queues, queue, holder) : holder.row;
+  else if (replace && !isUnchanged) {
+    const hasLabel = holder.job.labels !== null && !holder.job.extras.hasKey;
+    const row = hasLabel ? moveKeyToEntry(queues, queue, holder) : holder.row;
     if (row) replaceWaiting(database, queue, row, value, options);
     else setSuccessor(queues, queue, ids.first, value, options);
     if (command.repeat) queues.awaited.end(ids.first, jobRepeats);
@@ -82,6 +91,16 @@ export function publish(database: QueueDatabase, command: Publish): Published | 
   }
   queues.touch(queue);
   return toResult(queues, ids, holder === null);
+}
+
+/** A replacement cannot move a job between groups, and only a repeating one has no place in its group to lose. */
+function findGroupError(queues: QueueStore, job: Job, command: Publish): ErrorReply | null {
+  const [before, after] = [groupOf(job), findGroup(command, 0)?.text ?? null];
+  if (before === null && after === null) return null;
+  if (!command.repeat || !queues.rules.updatesSchedules)
+    return groupedJobReplaced(command.queue, job.id);
+  const repeats = job.extras.hasKey && queues.keys.read(job.id).repeat !== null;
+  return repeats && before === after ? null : scheduleRegrouped(command.queue, job.id);
 }
 
 function sumValues(values: readonly Raw[]): number {
@@ -168,9 +187,13 @@ export function lacksWallClock({ catalog }: QueueStore, { at, repeat }: Publish)
  *
  * @param replacedBytes The result of `measureReplaced`, or null if no job has the key.
  */
-export function findGrowth(command: Publish, replacedBytes: number | null): number {
+export function findGrowth(
+  command: Publish,
+  replacedBytes: number | null,
+  replace: boolean | null = command.replace,
+): number {
   if (replacedBytes === null) return countBytes(command);
-  return command.replace ? countBytes(command) - replacedBytes : 0;
+  return replace ? countBytes(command) - replacedBytes : 0;
 }
 
 /** Returns the size of the value that replacing a job frees. A running job keeps its own. */

@@ -1,5 +1,6 @@
 /** Gives a repeating job another schedule, which affects only the later ticks. */
 
+import { leaveGroups } from '../groups/turns.ts';
 import { type Job, setExtras } from '../job.ts';
 import type { Queue } from '../queue.ts';
 import { countDeliveries, findRunTick } from '../runs/current-run.ts';
@@ -39,6 +40,7 @@ export function changeSchedule(
   job.publishedAt = publishedAt;
   if (!hasRunDue(database, row, entry, publishedAt)) {
     reasons.clear(queue, job);
+    leaveGroups(database, job);
     startNextRun(database, queue, job, update({}), publishedAt);
   } else if (isUnplanned(job)) {
     update({});

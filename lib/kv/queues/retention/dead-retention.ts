@@ -57,7 +57,7 @@ export function trimDeadLetters(database: QueueDatabase, queue: Queue, budget: n
 /** Returns whether `keepDead` removes the oldest of `count` dead letters at a time. */
 export function isBeyondKeepDead(
   queue: Queue,
-  row: ListRow,
+  row: Pick<ListRow, 'run'>,
   count: number,
   wallMs: number,
 ): boolean {
@@ -66,7 +66,11 @@ export function isBeyondKeepDead(
 }
 
 /** Returns the time at which the oldest of `count` dead letters must go, or 0 if it may stay. */
-function findExpiry(queue: Queue, { run: { extras } }: ListRow, count: number): number {
+function findExpiry(
+  queue: Queue,
+  { run: { extras } }: Pick<ListRow, 'run'>,
+  count: number,
+): number {
   if (queue.keepCount > 0 && count >= queue.keepCount) return AT_ONCE;
   if (queue.keepAge === 0) return 0;
   return Math.max(AT_ONCE, (extras.failedAt || queue.keepAgeSince) + queue.keepAge - 1);

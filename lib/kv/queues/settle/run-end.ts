@@ -51,23 +51,45 @@ export function failPermanently(run: Run, job: Job, reason: string): void {
   const { database, queue } = run;
   const { queues } = database;
   queues.reasons.clear(queue, job);
-  const entry = findContinuation(queues, job);
+  let entry = findContinuation(queues, job);
   if (entry === null) return addDeadLetter(run, job, reason);
   // The copy takes the space of a value that a successor replaces.
-  if (entry.successor || queue.bytes + job.bytes <= queue.maxBytes) {
-    const model = sliceRun(job, 0, 1);
-    model.id = allocateJobIds(database, 1);
-    queues.rules.updateRun(model, { tickAt: findRunTick(job, entry) });
-    const [copy] = queues.values.add(model, queues.values.read([job])) as [Job];
-    queues.keys.add(queue, copy.id, entry.key, false);
-    queues.progress.move(job, copy);
-    queue.bytes += copy.bytes;
-    queue.keyBytes += countLabelBytes(copy.labels);
-    queue.published += 1;
-    addDeadLetter(run, copy, reason);
-  } else publishNotice(database, queue, job, reason);
+  if (entry.successor || queue.bytes + job.bytes <= queue.maxBytes)
+    addDeadLetter(run, copyRun(run, job, entry), reason);
+  else if (!publishNotice(database, queue, job, reason) && queues.rules.keepsNoticesOfRuns)
+    entry = keepNotice(run, job, entry, reason);
   queues.reasons.set(queue, job, reason);
   startAgain(run, job, entry);
+}
+
+function copyRun({ database, queue }: Run, job: Job, entry: KeyEntry): Job {
+  const [{ queues }, model] = [database, sliceRun(job, 0, 1)];
+  model.id = allocateJobIds(database, 1);
+  queues.rules.updateRun(model, { tickAt: findRunTick(job, entry) });
+  const [copy] = queues.values.add(model, queues.values.read([job])) as [Job];
+  queues.keys.add(queue, copy.id, entry.key, false);
+  queues.progress.move(job, copy);
+  queue.bytes += copy.bytes;
+  queue.keyBytes += countLabelBytes(copy.labels);
+  queue.published += 1;
+  return copy;
+}
+
+/**
+ * Lets the notice of a run wait although its queue has no room for a copy, and returns the job's entry. A job
+ * has at most one *stand-in* beyond `maxBytes`: a letter that counts such runs, and goes with their last notice.
+ */
+function keepNotice(run: Run, job: Job, entry: KeyEntry, reason: string): KeyEntry {
+  const [{ queues }, { queue }] = [run.database, run];
+  let letter = entry.standIn > 0 ? queues.findJob(queue, entry.standIn)?.job : undefined;
+  if (letter === undefined) {
+    letter = copyRun(run, job, entry);
+    setExtras(letter, { isUnforwarded: true });
+    addDeadLetter(run, letter, reason);
+  }
+  const counted = queues.keys.read(letter.id);
+  queues.keys.update(queue, letter.id, counted, { notices: counted.notices + 1 });
+  return queues.keys.update(queue, job.id, entry, { standIn: letter.id });
 }
 
 /** Returns the entry of a job that repeats or has a successor, or null. */
@@ -94,7 +116,8 @@ function addDeadLetter({ database, queue }: Run, job: Job, reason: string): void
   job.isIsolated = false;
   rules.dateDeadLetter(database, job);
   leaveGroups(database, job);
-  if (!publishNotice(database, queue, job, reason)) setExtras(job, { isUnforwarded: true });
+  if (!job.extras.isUnforwarded && !publishNotice(database, queue, job, reason))
+    setExtras(job, { isUnforwarded: true });
   lists.addDead(queue, job, reason);
   database.queues.awaited.end(job.id, (name, id) => jobFailed(name, id, reason));
 }

@@ -250,9 +250,10 @@ class QueueTotals {
   completedBytes = 0;
   /** The number of queues that have `keepCompleted`. */
   keepingCompleted = 0;
-  /** The number of queues that have `deadLetterQueue`, and the queues that have unforwarded dead letters. */
+  /** The number of queues that have `deadLetterQueue`. */
   forwarding = 0;
-  readonly unforwarded = new Set<Queue>();
+  /** The queues that have unforwarded dead letters, each with an object that every change of the queue replaces. */
+  readonly unforwarded = new Map<Queue, object>();
   /** The queues that have delayed jobs, ordered by `dueAt` and then by `id`, as on every node. */
   readonly delaying: Queue[] = [];
   readonly #shares = new Map<Queue, Share>();
@@ -266,8 +267,9 @@ class QueueTotals {
     if (from !== to && to !== null) this.delaying.splice(this.#findPosition(queue, to), 0, queue);
     if (after) this.#shares.set(queue, after);
     else this.#shares.delete(queue);
-    if (exists && queue.unforwarded > 0) this.unforwarded.add(queue);
-    else if (this.unforwarded.size > 0) this.unforwarded.delete(queue);
+    // A changed queue goes last, so that busy ones cannot keep the leader from examining the others.
+    if (this.unforwarded.size > 0) this.unforwarded.delete(queue);
+    if (after && queue.unforwarded > 0) this.unforwarded.set(queue, after);
   }
 
   #findPosition({ id }: Queue, dueAt: number): number {

@@ -50,9 +50,15 @@ export type KeyEntry = {
   /** What the plan is for, unless that is the first tick of `repeat` after `tick`. */
   readonly query: TickQuery | null;
   readonly owed: readonly OwedRun[];
+  // The rest is 0 until cluster version 11.
+  /** The ID of the last stand-in for the job's failed runs (run-end.ts). It may be gone. */
+  readonly standIn: number;
+  /** For such a letter, the number of runs whose notices wait. */
+  readonly notices: number;
 };
 
 const NO_SCHEDULE = { repeat: null, tick: 0, plan: 0, isListed: false, query: null, owed: [] };
+const NO_STAND_IN = { standIn: 0, notices: 0 };
 
 export const KEY_ROWS: NameRows<number> = {
   kind: 'key',
@@ -114,14 +120,14 @@ export class JobKeys {
   /** Returns the entry of a job, which must have a key. */
   read(id: number): KeyEntry {
     const fields = JSON.parse(this.#table.require(rowKey('keyEntry', [id])).toString());
-    const [queueId, key, repeat, tick, plan, successor, isListed = false, query = null, owed = []] =
-      fields;
-    return { queueId, key, repeat, tick, plan, successor, isListed, query, owed };
+    const [queueId, key, repeat, tick, plan, successor] = fields;
+    const [isListed = false, query = null, owed = [], standIn = 0, notices = 0] = fields.slice(6);
+    return { queueId, key, repeat, tick, plan, successor, isListed, query, owed, standIn, notices };
   }
 
   /** Stores the entry of a new job. @param holdsKey False if the job only shows the key. */
   add(queue: Queue, id: number, key: string, holdsKey: boolean): KeyEntry {
-    const entry = { queueId: queue.id, key, successor: null, ...NO_SCHEDULE };
+    const entry = { queueId: queue.id, key, successor: null, ...NO_SCHEDULE, ...NO_STAND_IN };
     if (holdsKey) this.#setHolder(queue.id, key, id);
     this.#write(id, entry);
     queue.keyBytes += measureEntry(entry);
@@ -205,7 +211,9 @@ export class JobKeys {
 
   #write(id: number, entry: KeyEntry): void {
     const { queueId, key, repeat, tick, plan, successor, isListed, query, owed } = entry;
-    const newer = isListed || query || owed.length > 0 ? [isListed, query, owed] : [];
+    const newest = entry.standIn + entry.notices > 0 ? [entry.standIn, entry.notices] : [];
+    const hasNewer = isListed || query || owed.length + newest.length > 0;
+    const newer = hasNewer ? [isListed, query, owed, ...newest] : [];
     const json = JSON.stringify([queueId, key, repeat, tick, plan, successor, ...newer]);
     this.#table.put(rowKey('keyEntry', [id]), Buffer.from(json));
   }

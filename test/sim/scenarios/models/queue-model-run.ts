@@ -237,7 +237,10 @@ export class QueueModelRun {
   /** Acts as the leader of a cluster whose space comes and goes. */
   #forwardNotices(): void {
     const bytesMax = this.#random.happens(0.3) && { bytesMax: this.#random.pick([60, 1000]) };
-    const request = { op: 'queue.forward', room: this.#random.pick(NOTICE_ROOMS), ...bytesMax };
+    const names = [...this.model.queues.state.queues.keys()];
+    const named = this.#random.happens(0.4) && { queues: [null, ...this.#random.some(names, 3)] };
+    const room = this.#random.pick(NOTICE_ROOMS);
+    const request = { op: 'queue.forward', room, ...bytesMax, ...named };
     if (!isTooNewFor(request, this.model.queues.state.version)) this.#send(request);
   }
 

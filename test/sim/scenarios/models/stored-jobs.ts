@@ -56,6 +56,8 @@ export function predictStoredFields({ now }: ModelState, job: ModelJob): Fields 
     isRemoved: job.isRemoved,
     awaitsKey: job.awaitsKey,
     isNotice: job.isNotice,
+    standIn: job.standIn,
+    notices: job.notices,
     isUnforwarded: job.isUnforwarded,
     maxAttempts: job.maxAttempts,
     unique: job.unique,

@@ -143,6 +143,45 @@ test('removing the setting returns unforwarded letters to keepDead', (t) => {
   t.like(driver.run('info'), { dead: 1, unforwarded: undefined });
 });
 
+test('the failed runs of a job in a full queue share one letter, and each gets a notice', (t) => {
+  const driver = new GroupDriver({ deadLetterQueue: 'dead', maxBytes: 30 }, 11);
+  driver.run('configure', { queue: 'dead', maxBytes: 1 });
+  const id = driver.publish('x'.repeat(20), { key: 'k', repeat: { every: 1000 } });
+  const failRuns = (count: number): void => {
+    for (let i = 0; i < count; i += 1) {
+      driver.pass(3000);
+      t.truthy(driver.finish({ as: 'dead' }));
+    }
+  };
+  failRuns(5);
+  t.like(driver.run('info'), { dead: 1, unforwarded: 1, delayed: 1, bytes: 42 });
+  driver.run('configure', { queue: 'dead', maxBytes: 1000 });
+  t.is(driver.forward(ROOM), 5);
+  t.like(driver.run('info'), { dead: 0, bytes: 21 });
+  failRuns(1);
+  t.like(listNotices(driver).slice(4), [{ key: 'k', value: 'x'.repeat(20) }, { id }]);
+});
+
+test('the leader reads a waiting letter once, and names only the queues that fit together', (t) => {
+  const driver = new GroupDriver({}, 11);
+  driver.run('configure', { queue: 'dead', maxBytes: 1 });
+  for (let i = 0; i < 300; i += 1) {
+    const queue = `q${100 + i}`;
+    driver.run('configure', { queue, deadLetterQueue: 'dead' });
+    driver.publish('a', { queue });
+    driver.start(queue).settle('a', { as: 'dead' });
+  }
+  const limits = { room: ROOM, bytesMax: null };
+  const scan = () => driver.machine.queues.notices.scanUnforwarded(limits, driver.wallMs);
+  t.true(scan().isPartial);
+  t.like(scan(), { fitting: [], isPartial: false, blocked: { maxBytes: { queues: 300 } } });
+  driver.run('configure', { queue: 'dead', maxBytes: 160 });
+  t.like(scan(), { fitting: { 0: 'q100', 1: 'q101', length: 2 }, isPartial: false });
+  t.is(driver.send({ op: 'queue.forward', room: ROOM, queues: [null] }).forwarded, 0);
+  t.is(driver.send({ op: 'queue.forward', room: ROOM, queues: ['q101', 'gone'] }).forwarded, 1);
+  t.deepEqual(scan().fitting, ['q100']);
+});
+
 test('a queue cannot be its own dead letter queue', (t) => {
   t.regex(createDriver().run('configure', { deadLetterQueue: 'q' }).message, /name another queue/);
 });

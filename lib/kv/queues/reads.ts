@@ -1,7 +1,7 @@
 import type { ParsedOperation } from '../../protocol/client/operations.ts';
 import type { QueueSummary } from '../../protocol/client/queue-fields.ts';
 import { readLost } from './cleanup/running-removal.ts';
-import { describeGroupLimit } from './groups/gates.ts';
+import { describeGroupLimit, describeGroupLimits } from './groups/gates.ts';
 import { describeGroup, listGroups } from './listing/group-counts.ts';
 import { getJob, listDeadLetters, listJobs, readResult } from './listing/job-records.ts';
 import { countState, NEW_QUEUE, type Queue, UNSTORED_FIELDS } from './queue.ts';
@@ -62,6 +62,7 @@ export function summarizeQueue(database: QueueDatabase, queue: Queue): QueueSumm
     held,
     ...(unforwarded > 0 && { unforwarded }),
     ...newerSettings,
+    ...describeGroupLimits(database, queue),
     ...describeReachedLimit(queue, time),
   });
 }

@@ -55,5 +55,6 @@ function pausesIdleGroup({ catalog, groups }: QueueStore, request: Request): boo
   const command = parseOperation<'queue.pause'>(request);
   if ('ok' in command || command.group === null) return false;
   const queue = catalog.find(command.queue);
-  return !queue || groups.open({ queueId: queue.id, group: command.group.text }).number === 0;
+  const group = queue && groups.open({ queueId: queue.id, group: command.group.text });
+  return !group || group.turns + group.delayed + group.dead === 0;
 }

@@ -170,7 +170,8 @@ function findReadyTime(job: ModelJob): number | null {
   return job.wallAt === 0 ? null : job.wallAt - WALL_MARGIN_MS;
 }
 
-function summarize({ queues, now, version }: ModelState, name: string, lagMs = 0): Summary {
+function summarize(state: ModelState, name: string, lagMs = 0): Summary {
+  const { queues, now, version } = state;
   const queue = queues.get(name) ?? createQueue();
   const counts = { ready: 0, running: 0, delayed: 0, dead: 0 };
   const jobs = listJobs(queue);
@@ -189,7 +190,9 @@ function summarize({ queues, now, version }: ModelState, name: string, lagMs = 0
   const { published, acknowledged, options, paused } = queue;
   const totals = { bytes: countBytes(queue), age: findAge(queue, now), published, acknowledged };
   const history = options.keepCompleted && { completed: queue.completed.length };
-  const limitedBy = counts.ready > held && !paused && findReachedLimit(queue, now + lagMs);
+  const limitsGroup = listGroups(queue).some((group) => isGroupLimited(state, queue, group));
+  const reached = counts.ready > held && findReachedLimit(queue, now + lagMs);
+  const limitedBy = !paused && (reached || (limitsGroup && 'rateLimitPerGroup'));
   const limits = { ...queue.limits, ...(limitedBy && { limitedBy }) };
   return {
     queue: name,

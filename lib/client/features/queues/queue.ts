@@ -16,6 +16,7 @@ import {
 } from '../../common/request.ts';
 import { byIds, purgeJobs, retryDeadLetters, runInPages } from './bulk.ts';
 import { resolveConsumerOptions, resolveJobTimeout } from './consumer-options.ts';
+import { resolveDelay } from './delay.ts';
 import { waitUntilIdle } from './idle.ts';
 import { JobStream } from './job-stream.ts';
 import { checkGroup, listGroups, listJobs } from './listing.ts';
@@ -360,7 +361,10 @@ export class Queue<Value = unknown> {
       readonly forMs?: number | undefined;
     } = NO_OPTIONS,
   ): Promise<void> {
-    await this.#call('queue.pause', options);
+    const forMs = options?.forMs;
+    const rounded =
+      forMs == null ? options : { ...options, forMs: resolveDelay('queue.pause', forMs, 'forMs') };
+    await this.#call('queue.pause', rounded);
   }
 
   /**

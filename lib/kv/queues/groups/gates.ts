@@ -11,16 +11,19 @@
 
 import type { QueueSummary } from '../../../protocol/client/queue-fields.ts';
 import type { RateLimit } from '../../../protocol/client/queue-operations.ts';
-import { type Job, sliceRun } from '../job.ts';
+import { groupOf, type Job, sliceRun } from '../job.ts';
 import type { Queue } from '../queue.ts';
 import type { QueueDatabase } from '../store.ts';
 import type { Gate } from '../tables/group-gates.ts';
-import { type Details, GATED, type HeldPlace } from '../tables/job-lists.ts';
+import { type Details, GATED, type HeldPlace, readHeldPlace } from '../tables/job-lists.ts';
 
 /** The end of a pause without a time, and the number of jobs that a gate without a limit allows. */
 export const ENDLESS = 2 ** 48 - 1;
 /** Periods for which no job waits are forgotten at multiples of this, so that they share clock entries. */
 const FORGET_STEP_MS = 10_000;
+const SAMPLED_GROUPS = 32;
+
+type Limit = Pick<QueueSummary, 'limitedBy'>;
 
 /** Returns a group's gate without the pause and the period that have ended. */
 export function readGate({ queues, now }: QueueDatabase, queue: Queue, group: string): Gate {
@@ -46,16 +49,25 @@ export function isPaused(database: QueueDatabase, queue: Queue, group: string): 
 }
 
 /** Names the rate limit if it is holding a job of the group back. */
-export function describeGroupLimit(
-  database: QueueDatabase,
-  queue: Queue,
-  group: string,
-): Pick<QueueSummary, 'limitedBy'> {
+export function describeGroupLimit(database: QueueDatabase, queue: Queue, group: string): Limit {
   const gate = readGate(database, queue, group);
   const isLimited = gate.pausedUntil === 0 && countAdmitted(queue, gate) === 0;
   return isLimited && listGated(database, queue, gate, 1).length > 0
     ? { limitedBy: 'rateLimitPerGroup' }
     : {};
+}
+
+/** Does the same for a whole queue. It gives up after a number of groups whose jobs a pause holds back. */
+export function describeGroupLimits(database: QueueDatabase, queue: Queue): Limit {
+  const mayHold = queue.groupRateCount > 0 && queue.paused === 0;
+  for (let from = 0, left = mayHold ? SAMPLED_GROUPS : 0; left > 0; left -= 1) {
+    const [row] = database.queues.lists.listGated(queue, from, 1, GATED);
+    if (!row) break;
+    const limit = describeGroupLimit(database, queue, groupOf(row.run) as string);
+    if (limit.limitedBy) return limit;
+    from = readHeldPlace(row.key)[1] + 1;
+  }
+  return {};
 }
 
 /** Lets a job that has a turn pass, and returns null. If it must wait, it returns the job's place at the gate. */

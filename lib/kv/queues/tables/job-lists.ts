@@ -262,10 +262,10 @@ export class JobLists {
     return this.#table.firstRows(range, Math.min(limit, queue.held)).map(decodeListRow);
   }
 
-  /** Returns the first jobs at the gate of a group. */
-  listGated({ lists }: Queue, group: number, limit: number): readonly ListRow[] {
+  /** Returns the first jobs at the gates of the groups from `group` up to `end`, exclusive. */
+  listGated({ lists }: Queue, group: number, limit: number, end = group + 1): readonly ListRow[] {
     const from = rowKey('held', [lists, GATED, group]);
-    return this.#table.firstRows([from, withLastField(from, group + 1)], limit).map(decodeListRow);
+    return this.#table.firstRows([from, withLastField(from, end)], limit).map(decodeListRow);
   }
 
   /** Moves one job of a row to a row of its own in the same place, as `changed`. */

@@ -4,6 +4,8 @@ import type { Millis } from '../../../../lib/raft/types.ts';
 import { type Case, HOUR_MS } from './cluster.ts';
 import {
   awaitJob,
+  awaitPeriods,
+  endedAfter,
   endedBy,
   endedByDeath,
   forEachRunEnd,
@@ -89,6 +91,35 @@ const TURN_OBSTACLES: Readonly<Record<string, Obstacle>> = {
   }),
 };
 
+async function useUpGroupRate(setup: Setup): Promise<void> {
+  await setup.queue.configure({ rateLimitPerGroup: { count: 1, periodMs: HOUR_MS } });
+  await (await holdJob(setup, GROUP)).job.ack();
+  await setup.queue.publish(1, GROUP);
+}
+
+async function limitGroupRate(queue: Queue, periodMs: Millis): Promise<void> {
+  await queue.configure({ rateLimitPerGroup: { count: 1, periodMs } });
+  await Promise.all([1, 2, 3].map((value) => queue.publish(value, GROUP)));
+}
+
+/** The ways in which the pause or the rate limit of a group ends. */
+const GATE_OBSTACLES: Readonly<Record<string, Obstacle>> = {
+  'the resume of a group': endedBy(
+    ({ queue }) => queue.pause(GROUP).then(() => queue.publish(1, GROUP)),
+    ({ queue }) => queue.resume(GROUP),
+  ),
+  'the pause of a group for a time': endedAfter(
+    async () => {},
+    ({ queue, ms }) => queue.pause({ ...GROUP, forMs: ms }).then(() => queue.publish(1, GROUP)),
+  ),
+  'a higher rate limit per group': endedBy(useUpGroupRate, ({ queue }) =>
+    queue.configure({ rateLimitPerGroup: { count: 2, periodMs: HOUR_MS } }),
+  ),
+  'the removal of a rate limit per group': endedBy(useUpGroupRate, ({ queue }) =>
+    queue.configure({ rateLimitPerGroup: null }),
+  ),
+};
+
 /** Starts a job in another queue, whose notice will go to the queue of the case. */
 async function holdSourceJob(setup: Setup, ttlMs?: Millis): Promise<Held> {
   const source = setup.client.queue(`${setup.queue.name}-source`);
@@ -122,9 +153,11 @@ const NOTICE_OBSTACLES: Readonly<Record<string, Obstacle>> = {
   'a higher maxBytes for a notice': endedByRoom(({ queue }) => queue.configure({ maxBytes: 1000 })),
 };
 
-export const GROUP_CASES: Readonly<Record<string, Case>> = Object.fromEntries(
-  Object.entries({ ...TURN_OBSTACLES, ...NOTICE_OBSTACLES }).map(([title, obstacle]) => [
-    `a take after ${title}`,
-    awaitJob(obstacle),
-  ]),
-);
+const OBSTACLES = { ...TURN_OBSTACLES, ...NOTICE_OBSTACLES, ...GATE_OBSTACLES };
+
+export const GROUP_CASES: Readonly<Record<string, Case>> = {
+  ...Object.fromEntries(
+    Object.entries(OBSTACLES).map(([title, it]) => [`a take after ${title}`, awaitJob(it)]),
+  ),
+  'a take in each period of a group': awaitPeriods(limitGroupRate),
+};

@@ -52,7 +52,7 @@ export function endedBy<T>(
 }
 
 /** Returns an obstacle that ends `setup.ms` after the call of `start`. */
-function endedAfter<T>(
+export function endedAfter<T>(
   prepare: (setup: Setup) => Promise<T>,
   start: (setup: Setup, prepared: T) => unknown,
 ): Obstacle {
@@ -225,7 +225,7 @@ export function awaitJob(obstacle: Obstacle): Case {
  * Returns a case in which a worker must start one job in each period, once `start` has been called.
  * Each node has a worker, unless `node` is given.
  */
-function awaitPeriods(
+export function awaitPeriods(
   start: (queue: Queue, periodMs: Millis) => Promise<unknown>,
   { periodMs, node }: { readonly periodMs?: Millis; readonly node?: number } = {},
 ): Case {

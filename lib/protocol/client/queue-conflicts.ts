@@ -38,6 +38,9 @@ export function findQueueConflict(op: string, args: Parsed, version: number): st
       return findPurgeConflict(args, version) ?? findCursorProblem(args);
     case 'queue.retry':
       return args['ids'] && args['group'] ? 'set either ids or group, not both' : null;
+    case 'queue.pause':
+      if (args['for'] === null || args['group'] !== null) return null;
+      return 'only a group can be paused for a time; set group, or omit the time and resume the queue later';
     case 'queue.plan':
       if (lengthOf(args['serials']) === lengthOf(args['times'])) return null;
       return 'serials and times must have the same length';

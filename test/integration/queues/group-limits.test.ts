@@ -1,3 +1,4 @@
+import { inspect } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
 import { testCluster } from '../../../lib/testing/index.ts';
 import { until } from '../../support/wait.ts';
@@ -18,8 +19,8 @@ test('a wrong option of pause or resume is rejected, and changes nothing', async
   const groups = [undefined, null, '', 7].map((group) => ({ group }));
   const times = [-1, Number.NaN, '5', 2 ** 50].map((forMs) => ({ ...A, forMs }));
   for (const options of [...groups, ...times, { forMs: 5 }, { groups: ['a'] }, 'a']) {
-    t.is(await outcomeOf(queue.pause(options as never)), 'BAD_REQUEST rejected');
-    t.is(await outcomeOf(paused.resume(options as never)), 'BAD_REQUEST rejected');
+    t.is(await outcomeOf(queue.pause(options as never)), 'BAD_REQUEST rejected', inspect(options));
+    t.is(await outcomeOf(paused.resume(options as never)), 'BAD_REQUEST rejected', inspect(options));
   }
   await t.throwsAsync(queue.pause({ forMs: 5 }), { message: /only a group can be paused/ });
   t.deepEqual(

@@ -3,10 +3,15 @@ import { FEATURES } from '../../../../lib/raft/membership/cluster-version.ts';
 import { GroupDriver } from './groups-fixture.ts';
 import { LONG_MS } from './version-7-fixture.ts';
 
-const createDriver = (settings: object = {}) => new GroupDriver(settings, FEATURES.groupLimits);
 const perSecond = (count: number) => ({ rateLimitPerGroup: { count, period: 1000 } });
 const A = { group: 'a' };
 const MANY = 2000;
+
+function createDriver(settings: object = {}): GroupDriver {
+  const driver = new GroupDriver(settings, FEATURES.groupLimits);
+  driver.pass(1000);
+  return driver;
+}
 
 /** Returns whether the queues need a clock entry at once. */
 function hasWork({ machine }: GroupDriver): boolean {

@@ -3,6 +3,7 @@ import type { PeerMessage } from '../lib/protocol/peer/envelope.ts';
 import type { Input } from '../lib/raft/input.ts';
 import type { Intake } from '../lib/server/admission/intake-queue.ts';
 import type { ServiceContext } from '../lib/server/context.ts';
+import type { WallClocks } from '../lib/server/peers/peer-clocks.ts';
 import type { RequestContext } from '../lib/server/requests/responder.ts';
 import type { ApplyDemand } from '../lib/server/service/apply-demand.ts';
 import { RequestHandler } from '../lib/server/service/request-handler.ts';
@@ -37,7 +38,9 @@ export type ServiceSources = {
 export function serveRequests(
   context: ServiceContext,
   { peerMessage$, link$, output$, applied$ }: ServiceSources,
-  managers: Pick<RequestContext, 'snapshotter' | 'spaceManager' | 'publish' | 'connectedPeers'>,
+  managers: Pick<RequestContext, 'snapshotter' | 'spaceManager' | 'publish' | 'connectedPeers'> & {
+    readonly clocks: WallClocks;
+  },
   demand: ApplyDemand,
 ): Observable<Input> {
   return stage((out) => {

@@ -15,13 +15,14 @@ import type { PeerMessage } from '../lib/protocol/peer/envelope.ts';
 import type { Input } from '../lib/raft/input.ts';
 import type { ChannelSend } from '../lib/server/channels/messages.ts';
 import type { ServiceContext } from '../lib/server/context.ts';
+import { PeerClocks } from '../lib/server/peers/peer-clocks.ts';
 import {
   answerMachineRequest,
   createMachinePeers,
   PeerTable,
   type ReceivedReport,
 } from '../lib/server/peers/peer-table.ts';
-import { ClockWarning, requestClockEntry } from '../lib/server/queues/wall-clock-reports.ts';
+import { requestClockEntry } from '../lib/server/queues/wall-clock-reports.ts';
 import {
   Applier,
   type ApplyContext,
@@ -66,7 +67,7 @@ export function createLocalService(context: ServiceContext): ClientService {
       share(),
     );
     const changes = deriveStatusChanges(output$);
-    const { peers, tracking$, ...tracked } = trackPeers(context, {
+    const { peers, clocks, tracking$, ...tracked } = trackPeers(context, {
       ...changes,
       peerMessage$,
       link$,
@@ -75,11 +76,16 @@ export function createLocalService(context: ServiceContext): ClientService {
     const { spaceManager, space$ } = manageSpace(context, sources, peers, snapshotter);
     const channelSend$ = new Subject<ChannelSend>();
     const publish = (send: ChannelSend): void => channelSend$.next(send);
-    const managers = { snapshotter, spaceManager, publish, connectedPeers: peers.connected };
+    const managers = {
+      snapshotter,
+      spaceManager,
+      publish,
+      clocks,
+      connectedPeers: peers.connected,
+    };
     const request$ = serveRequests(context, sources, managers, demand).pipe(share());
-    const clockWarning = new ClockWarning(context);
-    const warning$ = applied$.pipe(effect(() => clockWarning.onApplied()));
-    const background$ = merge(tracking$, scheduleExpiry(context, sources), space$, warning$);
+    const expiry$ = scheduleExpiry(context, sources, () => requestClockEntry(context, clocks));
+    const background$ = merge(tracking$, expiry$, space$);
     const serviceInput$ = merge(request$, background$.pipe(untilComplete(request$)));
     return { applied$, serviceInput$: serviceInput$.pipe(share()), channelSend$ };
   };
@@ -111,12 +117,13 @@ export function applyCommitted(
 export function scheduleExpiry(
   context: Pick<ServiceContext, 'clock' | 'stateMachine'>,
   { leadership$, applied$ }: StatusChanges & Pick<ServiceSources, 'applied$'>,
+  createRequest = (): Input => ({ kind: 'ExpiryDue' }),
 ): Observable<Input> {
   if (!context.stateMachine.logTime) return EMPTY;
   return stage((out) => {
     const scheduler = new ExpiryScheduler(
       context,
-      () => out.next(requestClockEntry(context)),
+      () => out.next(createRequest()),
       (error) => out.error(error),
     );
     return merge(
@@ -138,9 +145,14 @@ type PeerSources = {
 function trackPeers(
   context: ServiceContext,
   sources: StatusChanges & Pick<ServiceSources, 'peerMessage$' | 'link$'>,
-): PeerSources & { readonly peers: PeerTable; readonly tracking$: Observable<never> } {
+): PeerSources & {
+  readonly peers: PeerTable;
+  readonly clocks: PeerClocks;
+  readonly tracking$: Observable<never>;
+} {
   const { deployment } = context.stateMachine;
   const peers = new PeerTable(context);
+  const clocks = new PeerClocks(context, peers);
   deployment?.connect(createMachinePeers(peers, context.clock));
   const link$ = sources.link$.pipe(
     tap((link) => peers.onLink(link)),
@@ -153,9 +165,12 @@ function trackPeers(
   );
   const tracking$ = merge(
     sources.membership$.pipe(effect(({ status }) => peers.onStatus(status))),
+    sources.membership$.pipe(effect(({ status }) => clocks.onStatus(status))),
+    link$.pipe(effect(({ up }) => up && clocks.poll())),
+    report$.pipe(effect((report) => clocks.onReport(report))),
     report$.pipe(effect((report) => answerMachineRequest(peers, deployment, report))),
-  );
-  return { peers, link$, report$, tracking$ };
+  ).pipe(finalize(() => clocks.stop()));
+  return { peers, clocks, link$, report$, tracking$ };
 }
 
 /**

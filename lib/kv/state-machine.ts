@@ -29,7 +29,13 @@ import type {
 } from '../storage/state-machine-hooks.ts';
 import { assert } from '../util/assert.ts';
 import { applyEntries } from './apply/apply.ts';
-import { isTimed, nextExpiry, readsClock, skipRenewed } from './apply/expiry.ts';
+import {
+  describeClusterTime,
+  isTimed,
+  nextExpiry,
+  readsClock,
+  skipRenewed,
+} from './apply/expiry.ts';
 import { completeReply } from './apply/session-replies.ts';
 import type { KvDatabase } from './database/database.ts';
 import { Digests } from './database/digests.ts';
@@ -115,6 +121,7 @@ export function openKvStateMachine(tables: Tables, limits: KvLimits): KvStateMac
     queues: new QueueStore(tables, chooseRules(appliedVersion)),
     now: logTime,
     entries: 0,
+    wallClockIndex: 0,
     lagMs: () => 0,
     clusterId,
     appliedVersion,
@@ -129,6 +136,7 @@ export function openKvStateMachine(tables: Tables, limits: KvLimits): KvStateMac
       database.lagMs = lagMs;
     },
   };
+  database.clusterTime = describeClusterTime(database);
   const queueHooks = createQueueHooks(database);
   return new KvStateMachine({ tables, meta, limits, applied, database, queueHooks });
 }

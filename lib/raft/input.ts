@@ -27,9 +27,14 @@ type Inputs = {
   /**
    * A TTL is about to expire, so the leader should advance log time (see log-clock.ts). An
    * application's tests add `skipMs` to the time that has really passed. The entry records
-   * `wallMs`, the wall clock, if it is given.
+   * the wall clock, if it is given: from cluster version 11 by `wallOffsets`, which are relative
+   * to the monotonic clock, and before that as `wallMs`.
    */
-  ExpiryDue: { skipMs?: number; wallMs?: number };
+  ExpiryDue: {
+    skipMs?: number;
+    wallMs?: number;
+    wallOffsets?: { readonly earliest: number; readonly latest: number };
+  };
   /**
    * A client requested a leadership transfer (thesis §3.10). If `to` is null, the target is the
    * first voter that is ready.

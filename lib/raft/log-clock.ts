@@ -1,5 +1,6 @@
 import type { Input, Proposal } from './input.ts';
 import type { Entry } from './log/entry.ts';
+import { isFeatureEnabled } from './membership/cluster-version.ts';
 import type { Leader, RaftState } from './state/state.ts';
 import type { Millis } from './types.ts';
 
@@ -22,33 +23,41 @@ import type { Millis } from './types.ts';
  *
  * When a proposal starts or renews a TTL, log time lags real time by less than `CLOCK_STEP_MS`.
  *
- * A clock entry can also hold the leader's wall clock, which only delayed jobs use
- * (lib/kv/queues/tables/wall-clock.ts).
+ * A clock entry can also hold the wall clock, from which the database learns of downtime
+ * (docs/internals/time.md).
  */
 export const CLOCK_STEP_MS: Millis = 100;
+
+/** Wall clocks that differ by no more than this count as equal. */
+export const WALL_TOLERANCE_MS = 1000;
+
+/** A majority of the voters' wall clocks has reached `earliest`, and a majority has not passed `latest`. */
+export type WallRange = { readonly earliest: number; readonly latest: number };
 
 const FIELD_BYTES = 6;
 
 /**
  * Encodes the payload of a clock entry: milliseconds as a little-endian u48, optionally followed by
- * the wall clock in the same form.
+ * the wall clock, or by both ends of a `WallRange`, in the same form.
  */
-export function encodeClock(ms: number, wallMs?: number): Uint8Array {
-  const payload = Buffer.alloc(wallMs === undefined ? FIELD_BYTES : 2 * FIELD_BYTES);
-  payload.writeUIntLE(ms, 0, FIELD_BYTES);
-  if (wallMs !== undefined) payload.writeUIntLE(wallMs, FIELD_BYTES, FIELD_BYTES);
+export function encodeClock(ms: number, wallMs?: number, latestMs?: number): Uint8Array {
+  const fields = [ms, wallMs, latestMs].filter((field) => field !== undefined);
+  const payload = Buffer.alloc(fields.length * FIELD_BYTES);
+  for (const [i, field] of fields.entries())
+    payload.writeUIntLE(field, i * FIELD_BYTES, FIELD_BYTES);
   return payload;
 }
 
 /** Returns the milliseconds in a clock entry, or 0 if the payload is malformed. */
 export function decodeClock(payload: Uint8Array): number {
-  const isValid = payload.length === FIELD_BYTES || payload.length === 2 * FIELD_BYTES;
-  return isValid ? readField(payload, 0) : 0;
+  return [1, 2, 3].includes(payload.length / FIELD_BYTES) ? readField(payload, 0) : 0;
 }
 
 /** Returns the wall clock in a clock entry as epoch milliseconds, or null if it has none. */
-export function decodeWallClock(payload: Uint8Array): number | null {
-  return payload.length === 2 * FIELD_BYTES ? readField(payload, FIELD_BYTES) : null;
+export function decodeWallClock(payload: Uint8Array): WallRange | null {
+  if (![2, 3].includes(payload.length / FIELD_BYTES)) return null;
+  const latest = readField(payload, payload.length - FIELD_BYTES);
+  return { earliest: readField(payload, FIELD_BYTES), latest };
 }
 
 function readField({ buffer, byteOffset }: Uint8Array, offset: number): number {
@@ -72,7 +81,7 @@ export function appendClockBeforeProposals(
  */
 export function onExpiryDue(state: RaftState, input?: Input<'ExpiryDue'>): void {
   if (state.role.name === 'leader' && !state.transfer?.sentTimeoutNow)
-    appendClock(state, state.role, input?.skipMs, input?.wallMs);
+    appendClock(state, state.role, input);
 }
 
 /**
@@ -103,9 +112,19 @@ export function trackLeaderClock(
 }
 
 /** Appends a clock entry. The fraction of a millisecond carries over, so rounding loses no time. */
-function appendClock(state: RaftState, leader: Leader, skipMs = 0, wallMs?: number): void {
+function appendClock(state: RaftState, leader: Leader, input?: Input<'ExpiryDue'>): void {
   const ms = Math.floor(state.now - state.clockAt);
   state.clockAt += ms;
-  const payload = encodeClock(ms + skipMs, wallMs);
+  const payload = encodeClock(ms + (input?.skipMs ?? 0), ...chooseWallTimes(state, input));
   leader.uncommittedBytes += state.log.append(state.hard.term, 'clock', [{ payload }]);
+}
+
+/** Only the core knows the cluster version at the end of the log, and the time that the entry stands for. */
+function chooseWallTimes(state: RaftState, input?: Input<'ExpiryDue'>): readonly number[] {
+  const { wallMs, wallOffsets } = input ?? {};
+  if (!isFeatureEnabled(state.configuration, 'clusterTime')) return wallMs ? [wallMs] : [];
+  if (!wallOffsets) return [];
+  const { earliest, latest } = wallOffsets;
+  const offsets = latest - earliest > CLOCK_STEP_MS ? [earliest, latest] : [earliest];
+  return offsets.map((offset) => Math.max(1, Math.floor(state.clockAt + offset)));
 }

@@ -231,8 +231,9 @@ function decodeCommitted(entry: Entry): DecodedEntry<unknown> {
   const skipsToRev = kind === 'noop' ? decodeNoop(payloadOf(entry)) : null;
   if (skipsToRev !== null) return { ...none, skipsToRev };
   if (kind === 'clock') {
-    const wallMs = decodeWallClock(payloadOf(entry));
-    return { ...none, clockMs: decodeClock(payloadOf(entry)), ...(wallMs !== null && { wallMs }) };
+    const range = decodeWallClock(payloadOf(entry));
+    const wall = range && { wallMs: range.earliest, latestWallMs: range.latest };
+    return { ...none, clockMs: decodeClock(payloadOf(entry)), ...wall };
   }
   if (kind === 'config') {
     const configuration = decodeConfiguration(payloadOf(entry));

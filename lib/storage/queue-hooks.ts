@@ -22,14 +22,8 @@ export interface QueueHooks {
   readonly count: number;
   /** @internal */
   readonly sizes: JobSizes;
-  /** Whether there are queues, and they record the wall clock. */
-  readonly usesWallClock: boolean;
-  /** Whether a delayed job or a dead letter waits for a time on the wall clock. */
-  readonly hasWallDeadlines: boolean;
-  /** @internal The wall clock of the leader in the latest clock entry, or 0. */
-  readonly recordedWallMs: number;
-  /** Returns whether the database uses the wall clock, and its estimate is too far from `wallMs`. */
-  isWallClockStale(wallMs: number): boolean;
+  /** @internal Returns whether a queue that uses groups has a delayed job that is due within `ms`. */
+  hasGroupsDueWithin(ms: number): boolean;
   /** Returns the number of jobs that can be delivered, and how many of them are isolated. */
   countReady(queue: string): { readonly ready: number; readonly isolated: number };
   /** @internal Returns what the limits of a queue allow now, or null if it has none. */

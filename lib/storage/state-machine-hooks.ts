@@ -120,3 +120,16 @@ export type DigestTracker = Inlined<{
   /** Compares another node's digests with the local ones. Returns null if they share no index. */
   compare(node: NodeId, theirs: readonly StateDigest[]): DigestComparison | null;
 }>;
+
+/** What the node needs to know about the time of the key-value database (docs/internals/time.md). */
+export type ClusterTime = {
+  /** Returns the time without downtime. */
+  logTime(): number;
+  /** `LogTime.next` is the earlier of these: the exact time of a delayed job, and any other deadline. */
+  nextDue(): number | null;
+  nextDeadline(): number | null;
+  /** Returns whether there is a queue, or a key with a TTL. */
+  isUsed(): boolean;
+  /** Returns whether an entry after `index` had the wall clock, and the keys that expired in an outage are gone. */
+  hasResumed(index: Index): boolean;
+};

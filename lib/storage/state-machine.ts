@@ -2,7 +2,7 @@ import type { ErrorReply, Reply, Request } from '../protocol/client/request.ts';
 import type { Entry } from '../raft/log/entry.ts';
 import type { EntryId, Index } from '../raft/types.ts';
 import type { Inlined } from '../util/inlined.ts';
-import type { BuiltInHooks, StateMachineHooks } from './state-machine-hooks.ts';
+import type { BuiltInHooks, ClusterTime, StateMachineHooks } from './state-machine-hooks.ts';
 
 /**
  * The replicated state machine: a deterministic function of the log. The key-value database is one
@@ -158,6 +158,8 @@ export type LogTime = {
   skipRenewed?(): void;
   /** @internal The key-value database exposes that function. */
   lagMs?: () => number;
+  /** @internal Present for the key-value database, whose `now` and `next` include downtime. */
+  clusterTime?: ClusterTime | undefined;
 };
 
 /** The part of a state machine that recovery and snapshots use. It may run in another thread. */

@@ -37,9 +37,11 @@ export async function advanceLogTime(
   const target = logTimeOf(leader).now + Math.ceil(ms);
   let requestedUntil = 0;
   for (;;) {
-    const { now, next } = logTimeOf(leader);
-    // A timer or TTL that a command has set is late by up to one clock step.
-    const isDue = next !== null && next <= target + CLOCK_STEP_MS;
+    const { now, next, clusterTime } = logTimeOf(leader);
+    // A timer or TTL that a command has set is late by up to one clock step, but a delay is exact.
+    const expiry = clusterTime ? clusterTime.nextDeadline() : next;
+    const isDue =
+      next !== null && (next <= target || (expiry ?? Infinity) <= target + CLOCK_STEP_MS);
     if (!isDue && now >= target) return leader;
     const stopsAtTimer = isDue && (wallClock === null || now >= target);
     const skipMs = Math.max(0, (stopsAtTimer ? next : target) - now);

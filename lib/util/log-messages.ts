@@ -404,7 +404,7 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
     );
   },
   'clock.differs':
-    "a leader's clock was {ms} ms ahead of this node's, which shifts delayed and repeating jobs; " +
+    "the clock of node {peer} is {ms} ms ahead of this node's, so one of them is wrong; " +
     'synchronize the clocks of all hosts, for example with NTP',
   'queue.trimmed':
     'removing the {count} oldest completed jobs of the queue {queue}, because a write needs their space; ' +

@@ -282,8 +282,9 @@ export function formatCommand(entry: Entry): string {
   }
   if (entry.kind === 'config') return printable(`configuration ${payloadOf(entry)}`);
   if (entry.kind === 'clock') {
-    const wallMs = decodeWallClock(payloadOf(entry));
-    const wall = wallMs === null ? '' : `, wall clock ${new Date(wallMs).toISOString()}`;
+    const ends = new Set(Object.values(decodeWallClock(payloadOf(entry)) ?? {}));
+    const times = [...ends].map((wallMs) => new Date(wallMs).toISOString());
+    const wall = times.length === 0 ? '' : `, wall clock ${times.join(' to ')}`;
     return `log time +${decodeClock(payloadOf(entry))} ms${wall}`;
   }
   const request = unpackMap(payloadOf(entry));

@@ -363,9 +363,10 @@ const INPUT = is.variant<Input, 'kind'>('kind', {
     ok: is.boolean,
   }),
   // An input with `wallMs` always has `skipMs`, because only the last fields can be omitted.
-  ExpiryDue: is.struct<{ skipMs?: number; wallMs?: number }>({
+  ExpiryDue: is.struct<Omit<Input<'ExpiryDue'>, 'kind'>>({
     skipMs: is.trailing(is.safeUint),
     wallMs: is.trailing(is.safeUint),
+    wallOffsets: is.trailing(is.struct({ earliest: is.number, latest: is.number })),
   }),
   LinkChanged: is.struct({ peer: is.number, up: is.boolean }),
   PingChanged: is.struct({ peer: is.number, up: is.boolean }),

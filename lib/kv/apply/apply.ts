@@ -19,17 +19,15 @@ import { decodeConfiguration } from '../../raft/membership/codec.ts';
 import { decodeNoop } from '../../raft/restore.ts';
 import type { Configuration, Index } from '../../raft/types.ts';
 import type { Applied, ApplyBudget, Change } from '../../storage/state-machine.ts';
-import type { KvDatabase } from '../database/database.ts';
+import { type KvDatabase, readLogTime } from '../database/database.ts';
 import { ByteSlice, hashKey } from '../engine/byte-slice.ts';
 import { isErrorReply } from '../operations/reads.ts';
 import { executeWrite } from '../operations/writes.ts';
-import { advanceWallClock } from '../queues/cleanup/cleanup.ts';
 import { hasSucceeded, idForEntry, renewSession } from '../sessions/sessions.ts';
 import {
   applyClusterVersion,
   checksKeyOrder,
   parsingVersion,
-  recordsWallClockFirst,
 } from '../stored-entries/applied-version.ts';
 import { onConfiguration } from '../stored-entries/queue-rules.ts';
 import { notAWrite, rewordForClient, sessionExpired } from '../stored-errors.ts';
@@ -89,7 +87,7 @@ function applyEntry(database: KvDatabase, entry: Entry): Applied {
   database.queues.groups.startEntry();
   database.queues.gates.startEntry();
   if (entry.kind === 'command') reply = applyCommand(database, entry);
-  else if (entry.kind === 'clock') applyClock(database, payloadOf(entry));
+  else if (entry.kind === 'clock') applyClock(database, payloadOf(entry), entry.index);
   else if (entry.kind === 'config') applyConfiguration(database, entry);
   else applyNoop(database, entry);
   if (reply?.ok === false) reply = rewordForClient(reply);
@@ -104,13 +102,10 @@ function applyNoop({ state, queues }: KvDatabase, entry: Entry): void {
   queues.catalog.counters.isRestored = 1;
 }
 
-function applyClock(database: KvDatabase, payload: Uint8Array): void {
-  const [ms, wallMs] = [decodeClock(payload), decodeWallClock(payload)];
-  // The jobs of the leases that this entry expires must not be dated by the clock before a downtime.
-  if (wallMs !== null && recordsWallClockFirst(database))
-    database.queues.wallClock.record(database.now + ms, wallMs);
-  advanceLogTime(database, ms);
-  if (wallMs !== null) advanceWallClock(database, wallMs);
+function applyClock(database: KvDatabase, payload: Uint8Array, index: Index): void {
+  const range = decodeWallClock(payload);
+  if (range) database.wallClockIndex = index;
+  advanceLogTime(database, decodeClock(payload), range);
 }
 
 function applyConfiguration(database: KvDatabase, entry: Entry): void {
@@ -180,7 +175,7 @@ function applyDeduplicated(
 ): Reply | ErrorReply {
   const session = database.sessions.find(id);
   if (!session) return sessionExpired(id);
-  renewSession(session, database.now);
+  renewSession(session, readLogTime(database));
   // Only an older leader proposes a seq that the reply cache cannot store. Older nodes apply such a
   // write without deduplicating it, so this node does the same.
   if (seq > STORED_NUMBER_MAX) return applyRequest(database, request, index);
@@ -247,7 +242,7 @@ function readAhead({ state }: KvDatabase, entries: readonly Entry[], first: numb
  * or it may be a duplicate or out of order.
  */
 function applyFastPut(database: KvDatabase, { run, index }: Entry, slot: number): boolean {
-  const { state, sessions, now } = database;
+  const { state, sessions } = database;
   const put = PARSED_PUTS[slot] as FastRequest;
   if (put.keyEnd === 0) return false;
   const session = put.session === 0 ? null : sessions.find(put.session);
@@ -260,7 +255,7 @@ function applyFastPut(database: KvDatabase, { run, index }: Entry, slot: number)
   SCRATCH_VALUE.set(run, put.valueStart, put.valueEnd);
   const rev = state.putSlice(SCRATCH_KEY, SCRATCH_VALUE);
   if (session) {
-    renewSession(session, now);
+    renewSession(session, readLogTime(database));
     session.replies.evictThrough(put.acked);
     session.replies.addPutReply(put.seq, rev, index);
     evictOldest(database, session);

@@ -2,7 +2,9 @@ import { outlineSteps } from '../../protocol/client/command.ts';
 import { findOperation } from '../../protocol/client/operations.ts';
 import type { Request } from '../../protocol/client/request.ts';
 import { readString } from '../../protocol/msgpack/scan.ts';
-import type { KvDatabase } from '../database/database.ts';
+import type { WallRange } from '../../raft/log-clock.ts';
+import type { ClusterTime } from '../../storage/state-machine-hooks.ts';
+import { type KvDatabase, readLogTime, toClusterTime } from '../database/database.ts';
 import { LEASE_KEYS_MAX } from '../keys/leases.ts';
 import { advanceQueues, onLeaseEnded } from '../queues/cleanup/cleanup.ts';
 import type { SessionTable } from '../sessions/sessions.ts';
@@ -24,9 +26,30 @@ export function readsClock({ op, args }: Request): boolean {
   return mode === undefined || readString(mode) !== 'stale';
 }
 
-/** Returns the earliest log time at which something may expire, or null if nothing can. */
-export function nextExpiry({ deadlines, state, queues, now }: KvDatabase): number | null {
-  return earlier(earlier(deadlines.nextExpiry, state.keyDeadlines.next), queues.nextDeadline(now));
+/** Returns the earliest cluster time at which a clock entry has work, or null if it never has. */
+export function nextExpiry(database: KvDatabase): number | null {
+  return earlier(nextDeadline(database), database.queues.nextDue);
+}
+
+/** Like `nextExpiry`, without the delayed jobs. */
+function nextDeadline(database: KvDatabase): number | null {
+  const { deadlines, state, queues, now } = database;
+  const ofLeases = deadlines.nextExpiry && toClusterTime(database, deadlines.nextExpiry);
+  return earlier(earlier(ofLeases, state.keyDeadlines.next), queues.nextDeadline(now));
+}
+
+export function describeClusterTime(database: KvDatabase): ClusterTime {
+  const { state, queues } = database;
+  const { catalog } = queues;
+  return {
+    logTime: () => readLogTime(database),
+    nextDue: () => queues.nextDue,
+    nextDeadline: () => nextDeadline(database),
+    isUsed: () => state.keyDeadlines.count + catalog.count > 0,
+    hasResumed: (index) =>
+      database.wallClockIndex > index &&
+      (state.keyDeadlines.next ?? Number.POSITIVE_INFINITY) > catalog.counters.resumedAt,
+  };
 }
 
 /** Makes `nextExpiry` pass over the former expiry times of renewed sessions and leases. */
@@ -46,23 +69,26 @@ function earlier(first: number | null, second: number | null): number | null {
 const MAX_EXPIRED_PER_ENTRY = LEASE_KEYS_MAX;
 
 /**
- * Advances log time and expires the sessions, leases and keys that are due. The work is limited,
+ * Advances the time and expires the sessions, leases and keys that are due. The work is limited,
  * because a mass expiry would block the event loop on every node. If any are left, the leader
  * immediately appends another clock entry.
  */
-export function advanceLogTime(database: KvDatabase, ms: number): void {
+export function advanceLogTime(database: KvDatabase, ms: number, range: WallRange | null): void {
+  const { rules } = database.queues;
   database.now += ms;
+  database.now += rules.recordWallClock(database, range);
   database.entries += 1;
-  const { now, deadlines, sessions, state } = database;
+  const [{ now, deadlines, sessions, state }, logTime] = [database, readLogTime(database)];
   let budget = MAX_EXPIRED_PER_ENTRY;
-  for (const { kind, id } of deadlines.due(now, MAX_EXPIRED_PER_ENTRY)) {
+  for (const { kind, id } of deadlines.due(logTime, MAX_EXPIRED_PER_ENTRY)) {
     if (budget <= 0) break;
     budget -= 1;
-    if (kind === 'session') expireSession(sessions, id, now);
+    if (kind === 'session') expireSession(sessions, id, logTime);
     else budget -= expireLease(database, id);
   }
   if (budget > 0) state.expireKeys(now, budget);
   advanceQueues(database);
+  rules.endWallDeadlines(database, range);
 }
 
 function expireSession(sessions: SessionTable, id: number, now: number): void {
@@ -74,10 +100,10 @@ function expireSession(sessions: SessionTable, id: number, now: number): void {
 
 /** Expires a lease unless it was renewed, and returns the number of deleted keys. */
 function expireLease(database: KvDatabase, id: number): number {
-  const { state, now } = database;
+  const { state } = database;
   const lease = state.leases.find(id);
   if (!lease) return 0;
-  if (lease.expiresAt > now) {
+  if (lease.expiresAt > readLogTime(database)) {
     state.leases.reschedule(lease);
     return 0;
   }

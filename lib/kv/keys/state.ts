@@ -80,11 +80,12 @@ export class KvState implements FastPath {
     return this.values.get(key.bytes);
   }
 
-  /** Returns the log time at which a key expires with its TTL or its lease, or null if it has neither. */
-  findExpiry(key: Key): number | null {
+  /** Returns the cluster time at which a key expires with its TTL or its lease, or null if it has neither. */
+  findExpiry(key: Key, downtime = 0): number | null {
     const lifetime = this.values.lifetimeOf(key.bytes) ?? PERMANENT;
     if (lifetime === PERMANENT) return null;
-    return expiryOf(lifetime) ?? this.leases.find(lifetime)?.expiresAt ?? null;
+    const lease = expiryOf(lifetime) === null ? this.leases.find(lifetime) : null;
+    return lease ? lease.expiresAt + downtime : expiryOf(lifetime);
   }
 
   /** @param lifetime If it is a lease ID, the lease must exist. */

@@ -14,7 +14,7 @@ import { sameValue } from '../../protocol/msgpack/equal.ts';
 import { Raw } from '../../protocol/msgpack/raw.ts';
 import { Span } from '../../protocol/msgpack/span.ts';
 import { writeInteger } from '../../protocol/typed-json/formats.ts';
-import type { KvDatabase } from '../database/database.ts';
+import { findExpiry, type KvDatabase } from '../database/database.ts';
 import { expiringAt, type Lifetime, PERMANENT, type StoredKeyValue } from '../keys/key-table.ts';
 import { isInBounds, listKeys, RANGE_KEYS_MAX } from '../keys/range-page.ts';
 import type { QueueStepName } from '../queues/dry-run.ts';
@@ -88,7 +88,7 @@ export const KEY_STEPS: { readonly [Name in KeyStepName]: KeyStep<Step<Name>> } 
       if (!(value instanceof Raw)) return value;
       state.put(key, value, found === null && ttl !== null ? lifetimeOfTtl(ttl, now) : 'keep');
       const reportsTtl = ttl !== null && reportsCounterTtl(database);
-      const expiresAt = reportsTtl ? state.findExpiry(key) : null;
+      const expiresAt = reportsTtl ? findExpiry(database, key) : null;
       if (expiresAt === null) return { value, rev: state.rev };
       // The leader makes log time current before it proposes a write with a TTL.
       return { value, remaining: remainingAt(now, expiresAt), rev: state.rev };

@@ -2,7 +2,7 @@
 
 import { toBounds } from '../../protocol/client/key-bounds.ts';
 import type { ParsedOperation } from '../../protocol/client/operations.ts';
-import type { KvDatabase } from '../database/database.ts';
+import { type KvDatabase, readLogTime } from '../database/database.ts';
 import { readMetadata } from '../keys/key-table.ts';
 import { expiryTime } from '../time/ttl.ts';
 
@@ -14,10 +14,11 @@ const AHEAD_KEYS_MAX = 8;
  * prefix already had. A client therefore gets a free lock with one commit.
  */
 export function joinLock(
-  { state, now }: KvDatabase,
+  database: KvDatabase,
   { prefix, value, ttl, ifFree }: ParsedOperation<'lock.join'>,
   id: number,
 ): Readonly<Record<string, unknown>> {
+  const { state } = database;
   const [from, to] = toBounds({ from: null, to: null, prefix: prefix.text });
   const ahead: string[] = [];
   const more = !state.values.scan([from, to, 'descending'], ({ key }) => {
@@ -27,7 +28,7 @@ export function joinLock(
   });
   if (ifFree && ahead.length > 0) return { ahead, more, rev: state.rev };
   const text = `${prefix.text}${id}`;
-  state.leases.grant(id, ttl, expiryTime(now, ttl));
+  state.leases.grant(id, ttl, expiryTime(readLogTime(database), ttl));
   state.put({ text, bytes: Buffer.from(text) }, value, id);
   return { lease: id, ttl, ahead, more, rev: state.rev };
 }

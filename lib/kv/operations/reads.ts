@@ -2,7 +2,7 @@ import type { ReadCommand } from '../../protocol/client/command.ts';
 import { type KeyRange, toBounds } from '../../protocol/client/key-bounds.ts';
 import type { Key, ParsedOperation, Step } from '../../protocol/client/operations.ts';
 import { type ErrorReply, type Reply, STORED_NUMBER_MAX } from '../../protocol/client/request.ts';
-import type { KvDatabase } from '../database/database.ts';
+import { findExpiry, type KvDatabase, toClusterTime } from '../database/database.ts';
 import { finishSteps } from '../engine/store.ts';
 import { readChanges } from '../keys/changes-read.ts';
 import { leaseOf, type StoredMetadata } from '../keys/key-table.ts';
@@ -71,12 +71,16 @@ export function isErrorReply(result: ResultFields | ErrorReply): result is Error
 }
 
 function describeLease(database: KvDatabase, { id, ttlMs, expiresAt }: Lease): ResultFields {
-  return { lease: id, ttl: ttlMs, remaining: remainingMs(database, expiresAt) };
+  return {
+    lease: id,
+    ttl: ttlMs,
+    remaining: remainingMs(database, toClusterTime(database, expiresAt)),
+  };
 }
 
 /** Returns the time until a key expires with its TTL or its lease, or null if it has neither. */
 function findRemaining(database: KvDatabase, key: Key): { readonly remaining: number } | null {
-  const expiresAt = database.state.findExpiry(key);
+  const expiresAt = findExpiry(database, key);
   return expiresAt === null ? null : { remaining: remainingMs(database, expiresAt) };
 }
 
@@ -89,11 +93,12 @@ export function executeGet(state: KvState, { key }: Step<'get'>, withLease: bool
 
 /** Like a `get` with `withTtl`, but with the same result on every node. */
 export function executeLoggedGet(
-  { state, now }: KvDatabase,
+  database: KvDatabase,
   { key }: ParsedOperation<'get.logged'>,
 ): ResultFields {
+  const { state, now } = database;
   const result = executeGet(state, { op: 'get', key }, true);
-  const expiresAt = state.findExpiry(key);
+  const expiresAt = findExpiry(database, key);
   return expiresAt === null ? result : { ...result, remaining: remainingAt(now, expiresAt) };
 }
 

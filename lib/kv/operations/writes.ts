@@ -2,7 +2,7 @@ import type { WriteCommand } from '../../protocol/client/command.ts';
 import { type KeyRange, toBounds } from '../../protocol/client/key-bounds.ts';
 import type { Key, ParsedOperation, Step, TxnStep } from '../../protocol/client/operations.ts';
 import type { ErrorReply } from '../../protocol/client/request.ts';
-import type { KvDatabase } from '../database/database.ts';
+import { type KvDatabase, readLogTime } from '../database/database.ts';
 import { LEASE_KEYS_MAX, type Lease } from '../keys/leases.ts';
 import { isInBounds, RANGE_KEYS_MAX, type RangePage, readRangePage } from '../keys/range-page.ts';
 import type { KvState } from '../keys/state.ts';
@@ -54,9 +54,10 @@ const WRITE_HANDLERS: WriteHandlers = {
   txn,
   'get.logged': executeLoggedGet,
   'session.open': openSession,
-  'session.keep': withSession((session, { now }) => renewSession(session, now)),
+  'session.keep': withSession((session, database) => renewSession(session, readLogTime(database))),
   'session.close': withSession((session, { sessions }) => sessions.remove(session)),
-  'lease.grant'({ state: { leases }, now }, { ttl, owner, leasesMax }, id) {
+  'lease.grant'(database, { ttl, owner, leasesMax }, id) {
+    const { leases } = database.state;
     // The limit is part of the request, because the setting may differ between nodes.
     if (
       owner !== null &&
@@ -64,11 +65,11 @@ const WRITE_HANDLERS: WriteHandlers = {
       !leases.owners.hasRoom(owner, leases.count, leasesMax)
     )
       return leaseShareUsed(leases.owners.count(owner), leasesMax);
-    leases.grant(id, ttl, expiryTime(now, ttl), owner ?? 0);
+    leases.grant(id, ttl, expiryTime(readLogTime(database), ttl), owner ?? 0);
     return { lease: id, ttl };
   },
-  'lease.keep': withLease((lease, { state, now }) => {
-    state.leases.renew(lease, expiryTime(now, lease.ttlMs));
+  'lease.keep': withLease((lease, database) => {
+    database.state.leases.renew(lease, expiryTime(readLogTime(database), lease.ttlMs));
   }),
   'lease.revoke': withLease((lease, database, { unused, deleteKey }) => {
     database.state.revokeLease(lease);
@@ -107,10 +108,11 @@ function dispatch(
  * cached replies, and the copies of its writes would apply twice.
  */
 function openSession(
-  { sessions, now }: KvDatabase,
+  database: KvDatabase,
   { ttl, offer, offeredAt }: ParsedOperation<'session.open'>,
   newId: number,
 ): ResultFields | ErrorReply {
+  const [{ sessions }, now] = [database, readLogTime(database)];
   const [id, validFrom] = [offer ?? newId, offeredAt ?? now];
   const existing = offer === null ? null : sessions.find(id);
   if (existing) renewSession(existing, now);

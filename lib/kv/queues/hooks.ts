@@ -15,12 +15,11 @@ import { findTickQuery } from './repeat/schedule-change.ts';
 import { countDeliveries, findRunTick } from './runs/current-run.ts';
 import { measureRecords } from './settle/completion.ts';
 import type { QueueDatabase, QueueStore } from './store.ts';
-import { WALL_TOLERANCE_MS } from './tables/wall-clock.ts';
 import { estimateAllowance, hasLimits } from './take/limits.ts';
 
 export function createQueueHooks(database: QueueDatabase): QueueHooks {
   const { queues } = database;
-  const { catalog, claims, values, wallClock, keys, activity, interruptions } = queues;
+  const { catalog, claims, values, keys, activity, interruptions } = queues;
   return {
     activity,
     interruptions,
@@ -35,19 +34,10 @@ export function createQueueHooks(database: QueueDatabase): QueueHooks {
       const { endedBytes: ended, finishedBytes: finished } = queues;
       return { stored, running, runningCount, ended, finished };
     },
-    get hasWallDeadlines() {
-      return wallClock.hasDeadlines;
-    },
-    get recordedWallMs() {
-      return wallClock.recordedMs;
-    },
-    get usesWallClock() {
-      return queues.rules.followsWallClock && catalog.count > 0;
-    },
-    isWallClockStale(wallMs) {
-      if (!queues.rules.followsWallClock) return false;
-      const estimate = wallClock.estimate(database.now + database.lagMs());
-      return estimate === null || Math.abs(estimate - wallMs) > WALL_TOLERANCE_MS;
+    hasGroupsDueWithin(ms) {
+      const until = database.now + database.lagMs() + ms;
+      const first = catalog.totals.delaying.find((it) => it.dueAt > until || it.usesGroups === 1);
+      return first !== undefined && first.dueAt <= until;
     },
     countReady(name) {
       const queue = catalog.find(name);

@@ -1,6 +1,7 @@
 import type { ParsedOperation } from '../../protocol/client/operations.ts';
 import type { ErrorReply } from '../../protocol/client/request.ts';
 import type { Raw } from '../../protocol/msgpack/raw.ts';
+import type { WallRange } from '../../raft/log-clock.ts';
 import type { TakePreview } from '../../storage/queue-hooks.ts';
 import type { Extras, Job } from './job.ts';
 import type { Queue } from './queue.ts';
@@ -8,6 +9,8 @@ import type { Claim, Worker } from './tables/claims.ts';
 import type { LeaseEnd } from './tables/cleanup-tasks.ts';
 import type { JobOptions, KeyEntry } from './tables/job-keys.ts';
 import type { Details, ListRow } from './tables/job-lists.ts';
+
+type Due = Pick<JobOptions, 'readyAt' | 'wallAt'>;
 
 /** An interrupted job returns to its place in the line, is delayed, or becomes a dead letter. */
 export type Outcome =
@@ -59,7 +62,18 @@ export type Rules<Database extends { readonly queues: unknown }> = {
     command: { readonly op: string; readonly repeating?: boolean | null; readonly group?: unknown },
   ): ErrorReply | null;
 
-  // The wall clock
+  // Time (docs/internals/time.md)
+  readonly hasClusterTime: boolean;
+  /** Applies the wall clock of a clock entry before anything expires, and returns the downtime to add. */
+  recordWallClock(database: Database, range: WallRange | null): number;
+  endWallDeadlines(database: Database, range: WallRange | null): void;
+  dueAfter(database: Database, delayMs: number): Due;
+  dueAt(database: Database, wallMs: number): Due;
+  findPublishTime(database: Database, at: number, hasGroups: boolean): Due;
+  /** These three deal with the jobs that also have a deadline on the wall clock. */
+  resolveDue(database: Database, due: Due): Due;
+  retimeOlderJobs(database: Database): void;
+  hasOlderDueJobs(database: Database): boolean;
   readonly followsWallClock: boolean;
   readonly wallDeadlinesPerEntry: number;
   readWallTime(database: Database): number;

@@ -41,7 +41,7 @@ const BACKLOG_HORIZON_MS = 240_000;
 /** The part of the database that the operations of queues use. */
 export type QueueDatabase = {
   readonly queues: QueueStore;
-  /** Log time in ms. */
+  /** Cluster time in ms (docs/internals/time.md). */
   readonly now: number;
   readonly lagMs: () => number;
   readonly state: { readonly leases: { has(id: number): boolean; hasOwner(id: number): boolean } };
@@ -269,16 +269,21 @@ export class QueueStore {
     return [counters.sum, count, totals.jobs, totals.bytes];
   }
 
-  /** Returns the earliest log time at which the queues need a clock entry, or null. */
+  /** The earliest time at which a delayed job may be due, or null. */
+  get nextDue(): number | null {
+    return this.catalog.totals.delaying[0]?.dueAt ?? null;
+  }
+
+  /** Returns the earliest time at which the queues need a clock entry for anything else, or null. */
   nextDeadline(now: number): number | null {
     if (!this.catalog.isUsed) return null;
     const { isUpgrading, unlistedFrom, isIndexingGroups } = this.catalog.counters;
     if (this.tasks.count + isUpgrading + unlistedFrom + isIndexingGroups > 0) return now;
-    const { ready, delaying } = this.catalog.totals;
+    if (this.wallClock.isRetiming) return now;
+    const { ready } = this.catalog.totals;
     const next = Math.min(
       this.onceKeys.next ?? Number.POSITIVE_INFINITY,
       ready > 0 ? now + BACKLOG_HORIZON_MS : Number.POSITIVE_INFINITY,
-      delaying[0]?.dueAt ?? Number.POSITIVE_INFINITY,
       Math.max(now, this.wallClock.next),
       this.gates.next,
     );

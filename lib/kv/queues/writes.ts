@@ -1,7 +1,7 @@
 import type { Key, ParsedOperation } from '../../protocol/client/operations.ts';
 import { JOBS_PER_OPERATION_MAX } from '../../protocol/client/queue-operations.ts';
 import type { ErrorReply } from '../../protocol/client/request.ts';
-import { startTask } from './cleanup/cleanup.ts';
+import { promoteDue, startTask } from './cleanup/cleanup.ts';
 import { purge, purgeAll, removeJobs } from './cleanup/removal.ts';
 import { forwardNotices, setDeadLetterQueue } from './dead-letters/notices.ts';
 import { retryDead } from './dead-letters/retry-dead.ts';
@@ -11,7 +11,7 @@ import { publish } from './publish/publish.ts';
 import type { Queue } from './queue.ts';
 import { planTicks } from './repeat/repetition.ts';
 import { retrimCompleted, trimToCount } from './retention/completed-retention.ts';
-import { timeAfter } from './runs/scheduling.ts';
+import { hasDueBacklog, timeAfter } from './runs/scheduling.ts';
 import { changeSettings, describeSettings } from './settings.ts';
 import { acknowledge, release } from './settle/settle.ts';
 import type { QueueDatabase, QueueStore } from './store.ts';
@@ -20,7 +20,14 @@ import { take } from './take/take.ts';
 
 /** The implementation of each write of a queue. See `WriteHandlers` in ../writes.ts. */
 export const QUEUE_WRITE_HANDLERS = {
-  'queue.publish': publish,
+  'queue.publish'(database: QueueDatabase, command: ParsedOperation<'queue.publish'>) {
+    const result = publish(database, command);
+    const queue = 'ok' in result ? null : database.queues.catalog.find(command.queue);
+    // Publishers could otherwise extend the backlog faster than clock entries shorten it.
+    if (queue?.usesGroups && hasDueBacklog(database, queue))
+      promoteDue(database, queue, command.values.length);
+    return result;
+  },
   'queue.take': take,
   'queue.ack': acknowledge,
   'queue.release': release,

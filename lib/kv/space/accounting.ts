@@ -140,6 +140,7 @@ function forkDatabase(tables: ScratchTables, base: KvDatabase, catalog: CatalogF
     queues: new QueueStore(tables, base.queues.rules, { base: base.queues, catalog }),
     now,
     entries,
+    wallClockIndex: 0,
     lagMs,
     clusterId,
     appliedVersion,

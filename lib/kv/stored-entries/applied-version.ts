@@ -67,8 +67,3 @@ export function keepsSmallReplies(database: KvDatabase): boolean {
 export function reportsCounterTtl(database: KvDatabase): boolean {
   return hasApplied(database, 'counterRemaining');
 }
-
-/** Returns whether a clock entry records the wall clock before it expires any lease. */
-export function recordsWallClockFirst(database: KvDatabase): boolean {
-  return hasApplied(database, 'jobTimes');
-}

@@ -2,10 +2,12 @@ import { purgePage } from '../queues/cleanup/removal.ts';
 import { discard } from '../queues/retention/discard.ts';
 import type { QueueRules } from '../queues/store.ts';
 import { VERSION_11 } from './queues-version-11.ts';
+import { TWO_CLOCKS } from './two-clocks.ts';
 
 /** Cluster version 10 does not record which values a `once` key was used for, and prefetches jobs with a group. */
 export const VERSION_10: QueueRules = {
   ...VERSION_11,
+  ...TWO_CLOCKS,
   comparesOnceValues: false,
   prefetchesGroups: true,
   updatesSchedules: false,

@@ -5,6 +5,7 @@ import type { QueueRules } from '../queues/store.ts';
 import { indexOlderGroups } from './group-upgrade.ts';
 import { indexOlderJobs } from './location-upgrade.ts';
 import { listOlderRepeatingJobs } from './repeating-upgrade.ts';
+import { RETIMING } from './two-clocks.ts';
 
 const UPGRADING = errorReply(
   'NOT_READY',
@@ -18,6 +19,7 @@ const SELECTS_GROUP = ['queue.info', 'queue.jobs', 'queue.dead', 'queue.retry', 
 /** Cluster version 11 has the current rules. It may still have to index the jobs of earlier versions. */
 export const VERSION_11: QueueRules = {
   ...CURRENT_RULES,
+  ...RETIMING,
 
   continueUpgrades(queues) {
     const { counters } = queues.catalog;

@@ -10,6 +10,8 @@ export const VERSION_6: QueueRules = {
   omitNewerFields: (reply) => omitFields(VERSION_7.omitNewerFields(reply), ['suspects', 'crashed']),
   omitNewerDetails: () => ({}),
   wallDeadlinesPerEntry: ROWS_PER_ENTRY,
+  // A clock entry records the wall clock only after it has expired leases.
+  recordWallClock: () => 0,
   readWallTime: () => 0,
   dateDeadLetter() {},
   keepsPlace: () => false,

@@ -66,6 +66,8 @@ export function outlineSteps(request: ParsableRequest, command?: Command): reado
   const steps = [...(parsed.then ?? []), ...(parsed.else ?? [])].map((step) => ({
     op: step.op,
     hasTtl: 'ttl' in step && step.ttl !== null,
+    hasDelay: step.op === 'queue.publish' && (step.delay ?? step.at ?? step.repeat) !== null,
+    hasGroup: step.op === 'queue.publish' && (step.group ?? step.groups) !== null,
   }));
   if (args instanceof RequestArguments) args.steps = steps;
   return steps;

@@ -3,7 +3,13 @@ import { type Field, findField } from '../msgpack/scan.ts';
 import { Span } from '../msgpack/span.ts';
 
 /** What the leader needs to know about a step of a `txn` before it proposes the request. */
-export type StepOutline = { readonly op: string; readonly hasTtl: boolean };
+export type StepOutline = {
+  readonly op: string;
+  readonly hasTtl: boolean;
+  /** Whether it publishes a job for a later time, and whether it does so in a group. */
+  readonly hasDelay: boolean;
+  readonly hasGroup: boolean;
+};
 
 /**
  * The arguments of a request to the database. Its parser reads `fields` in place, so the views that

@@ -70,6 +70,9 @@ const FIELDS = {
   machineRequest: is.oneOf('report', 'trial'),
   /** Whether the sender has begun a graceful shutdown. */
   isStopping: is.boolean,
+  /** Asks for the receiver's `clock`. It holds the sender's monotonic time, which the reply repeats. */
+  clockRequest: is.number,
+  clock: is.struct({ requestedAt: is.number, wallMs: is.safeUint }),
 };
 
 export type ReportField = keyof typeof FIELDS;

@@ -120,6 +120,8 @@ export const FEATURES = {
   scheduleUpdates: 11,
   /** A failed run always leaves a notice, and `queue.forward` names its queues (see lib/kv/queues/dead-letters/notices.ts). */
   waitingNotices: 11,
+  /** Keys and jobs follow cluster time, which counts downtime (see docs/internals/time.md). */
+  clusterTime: 11,
 } as const satisfies Record<string, number>;
 
 export type Feature = keyof typeof FEATURES;

@@ -3,7 +3,6 @@ import { isQuorum } from '../../raft/membership/quorum.ts';
 import { committedClusterId, isVersionRaised } from '../../raft/state/configurations.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { NodeId, Term } from '../../raft/types.ts';
-import { isBuiltIn } from '../requests/built-in.ts';
 import type { RequestContext } from '../requests/responder.ts';
 
 const OFFERS_PER_TERM = 2 ** 26;
@@ -41,13 +40,13 @@ export class SessionOffers {
   create(status: RaftStatus): SessionOffer | null {
     const { stateMachine } = this.#context;
     const [{ logTime }, clusterId] = [stateMachine, committedClusterId(status)];
-    if (!isBuiltIn(stateMachine) || !logTime?.lagMs || clusterId === null) return null;
+    if (!logTime?.clusterTime || !logTime.lagMs || clusterId === null) return null;
     if (!isVersionRaised(status) || !this.#expectsToCommit(status)) return null;
     this.#count = status.term === this.#term ? this.#count + 1 : 0;
     this.#term = status.term;
     if (this.#count >= OFFERS_PER_TERM) return null;
     const offer = computeOfferedId(clusterId, this.#term, this.#count);
-    return { offer, offeredAt: Math.floor(logTime.now + logTime.lagMs()) };
+    return { offer, offeredAt: Math.floor(logTime.clusterTime.logTime() + logTime.lagMs()) };
   }
 
   /** In an outage, a write that waits for its session fails as `rejected` instead of `unknown`. */

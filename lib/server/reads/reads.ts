@@ -201,7 +201,7 @@ function parseQuorum(pending: PendingRequest): readonly number[] {
   return readQuorum(Span.of(quorum.bytes)) ?? [];
 }
 
-function parseReadMode({ request }: PendingRequest): string {
+export function parseReadMode({ request }: PendingRequest): string {
   const read = request instanceof FastPathBatch ? undefined : request.args.get('read');
   return (read && readString(read)) ?? 'linearizable';
 }

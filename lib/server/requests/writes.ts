@@ -15,8 +15,14 @@ import type { RequestContext } from './responder.ts';
  *     propose ─► core ─► assignLogIndexes ─► replicate, commit, apply ─► replyToWrites
  *
  * The writes of one call become consecutive entries, or are all rejected.
+ *
+ * @param isAhead Whether they overtake admitted writes, which the space guard must go on counting.
  */
-export function propose(context: RequestContext, writes: readonly PendingRequest[]): void {
+export function propose(
+  context: RequestContext,
+  writes: readonly PendingRequest[],
+  isAhead = false,
+): void {
   const proposals: Proposal[] = [];
   for (const pending of writes) {
     try {
@@ -25,7 +31,7 @@ export function propose(context: RequestContext, writes: readonly PendingRequest
       context.responder.reply(pending, context.exceptions.report(error, pending.request.op));
     }
   }
-  context.spaceManager?.guard.onProposed(writes.at(-1)?.internalId ?? 0);
+  if (!isAhead) context.spaceManager?.guard.onProposed(writes.at(-1)?.internalId ?? 0);
   if (proposals.length === 0) return;
   context.submit({ kind: 'Proposed', proposals });
 }

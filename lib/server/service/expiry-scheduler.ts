@@ -10,6 +10,8 @@ const INTERVAL_FRACTION = 0.25;
 /** The bounds of the interval between clock entries. An imminent expiry overrides the minimum. */
 const MIN_INTERVAL_MS = 1000;
 const MAX_INTERVAL_MS = 60_000;
+/** The shortest interval between the entries that end delays, so that many jobs share one. */
+const DELAY_STEP_MS = 10;
 
 /**
  * A clock entry of an embedded machine fires only a few timers. While more are due, the entries are
@@ -122,7 +124,7 @@ export class ExpiryScheduler {
     const writtenAt = this.#isRequested
       ? this.#burst.startedAt
       : this.#lastEntryAt + (logTimeMs - this.#logTimeMs);
-    this.#lastEntryAt = now - writtenAt > MIN_INTERVAL_MS ? LONG_AGO : now;
+    this.#lastEntryAt = now - writtenAt > MIN_INTERVAL_MS ? LONG_AGO : Math.min(now, writtenAt);
     this.#logTimeMs = logTimeMs;
     this.#advancedAt = now;
     this.#isRequested = false;
@@ -151,13 +153,14 @@ export class ExpiryScheduler {
   }
 
   #reschedule(): void {
-    const { next, now } = this.#logTime;
+    const { next, now, clusterTime } = this.#logTime;
     const isNeeded = this.#leaderTerm !== null && next !== null && !this.#isRequested;
     // The rest of a burst normally follows at once, but the core drops requests during a transfer.
     const { size, lastEntryCount } = this.#burst;
     const waitMs = size > 1 && this.#clockEntryCount < lastEntryCount ? LONG_BURST_MS : 0;
+    const untilDueMs = (clusterTime?.nextDue() ?? Number.POSITIVE_INFINITY) - now;
     const dueAt = isNeeded
-      ? this.#lastEntryAt + Math.max(waitMs, entryInterval(next - now))
+      ? this.#lastEntryAt + Math.max(waitMs, entryInterval(next - now, untilDueMs))
       : Number.POSITIVE_INFINITY;
     if (dueAt === this.#dueAt) return;
     this.#dueAt = dueAt;
@@ -167,10 +170,11 @@ export class ExpiryScheduler {
   }
 }
 
-/** Returns the time from one clock entry to the next, given the time from it to the next expiry. */
-function entryInterval(untilExpiryMs: Millis): Millis {
+/** Returns the time from one clock entry to the next, given the times from it to the next expiry and delayed job. */
+function entryInterval(untilExpiryMs: Millis, untilDueMs: Millis): Millis {
   // The last clock entry could not remove everything that had expired.
   if (untilExpiryMs <= 0) return 0;
+  if (untilDueMs < CLOCK_STEP_MS) return Math.max(untilDueMs, DELAY_STEP_MS);
   // Wait at least `CLOCK_STEP_MS`: under load, a write usually brings a clock entry by then.
   if (untilExpiryMs <= MIN_INTERVAL_MS) return Math.max(untilExpiryMs, CLOCK_STEP_MS);
   return Math.min(Math.max(untilExpiryMs * INTERVAL_FRACTION, MIN_INTERVAL_MS), MAX_INTERVAL_MS);

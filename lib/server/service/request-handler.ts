@@ -12,12 +12,13 @@ import { RemovalWaits } from '../parked/removal-waits.ts';
 import { ResultWaits } from '../parked/result-waits.ts';
 import { ParkedTable } from '../parked/table.ts';
 import { ParkedTakes } from '../parked/takes.ts';
+import type { WallClocks } from '../peers/peer-clocks.ts';
 import { logInterruptions } from '../queues/interruption-log.ts';
 import { NoticeRoom } from '../queues/notice-room.ts';
 import { TickPlanner } from '../queues/tick-planner.ts';
 import { WallClockReports } from '../queues/wall-clock-reports.ts';
 import { ReadQueue } from '../reads/read-queue.ts';
-import { ReadCoordinator } from '../reads/reads.ts';
+import { parseReadMode, ReadCoordinator } from '../reads/reads.ts';
 import { AdminRequests } from '../requests/admin.ts';
 import { readsClock } from '../requests/built-in.ts';
 import { ChannelSends } from '../requests/channel-sends.ts';
@@ -43,6 +44,7 @@ import {
 import { DEFRAG_UNSUPPORTED } from '../space/manager.ts';
 import type { OutputSummary } from '../turns/output-summary.ts';
 import { isSameLeadership } from '../turns/status-change.ts';
+import { DowntimeGate } from './downtime-gate.ts';
 
 /** A read that has waited this long for its index to be applied is forwarded to the leader. */
 const DELAYED_READ_MS = 250;
@@ -84,6 +86,7 @@ export class RequestHandler {
   readonly #removalWaits: RemovalWaits;
   readonly #sends: ChannelSends;
   readonly #wallClock: WallClockReports;
+  readonly #gate: DowntimeGate;
   readonly #planner: TickPlanner;
   readonly #noticeRoom: NoticeRoom;
   #status: RaftStatus | null = null;
@@ -93,7 +96,7 @@ export class RequestHandler {
     core: Pick<
       RequestContext,
       'submit' | 'publish' | 'fail' | 'snapshotter' | 'spaceManager' | 'connectedPeers'
-    >,
+    > & { readonly clocks: WallClocks },
   ) {
     const pending = new PendingTable(service.firstInternalId, service.limits);
     const replies = new ReplyBuffer({ ...service, connectedPeers: core.connectedPeers });
@@ -135,6 +138,7 @@ export class RequestHandler {
     this.#consistencyCheck = new ConsistencyCheck(context);
     this.#sends = new ChannelSends(context);
     this.#wallClock = new WallClockReports(context);
+    this.#gate = new DowntimeGate(context, this.#wallClock);
     this.#planner = new TickPlanner(context, this.#wallClock);
     this.#noticeRoom = new NoticeRoom(context, this.#wallClock);
   }
@@ -189,7 +193,8 @@ export class RequestHandler {
       this.#context.responder.onForwardReply(message.from, message);
       this.#consistencyCheck.onReply(message.from, message);
     }
-    if (message.kind === 'ReadIndex') this.#reads.onReadIndex(message.from, message);
+    if (message.kind === 'ReadIndex')
+      this.#gate.whenOpen(() => this.#reads.onReadIndex(message.from, message));
     if (message.kind === 'ReadIndexReply') {
       this.#reads.onReadIndexReply(message.from, message);
       this.#readQueue.serve();
@@ -202,7 +207,7 @@ export class RequestHandler {
     const writes: PendingRequest[] = [];
     const reads: PendingRequest[] = [];
     const toForward: PendingRequest[] = [];
-    for (const pending of admitted) {
+    for (const pending of this.#holdAtGate(admitted)) {
       if (pending.kind === 'read' && (isLeader || !readsClock(this.#context.stateMachine, pending)))
         reads.push(pending);
       else if (pending.kind === 'send') this.#sends.handle(pending);
@@ -219,6 +224,19 @@ export class RequestHandler {
     if (toForward.length > 0) forward(this.#context, toForward);
     if (reads.length > 0) this.#reads.add(reads);
     this.#readQueue.serve();
+  }
+
+  /** Returns the requests that need not wait for the time. A renewal goes ahead, because leases keep log time. */
+  #holdAtGate(admitted: readonly PendingRequest[]): readonly PendingRequest[] {
+    if (admitted.length === 0 || this.#gate.admits(admitted)) return admitted;
+    const { held, renewals, others } = Object.groupBy(admitted, (pending) => {
+      if (pending.kind === 'write')
+        return pending.request.op.endsWith('.keep') ? 'renewals' : 'held';
+      return pending.kind === 'read' && parseReadMode(pending) !== 'stale' ? 'held' : 'others';
+    });
+    if (held) this.#gate.hold(() => this.#dispatch(held.filter(({ remaining }) => remaining > 0)));
+    if (renewals) propose(this.#context, renewals, this.#gate.isHolding);
+    return others ?? [];
   }
 
   onOutput(output: OutputSummary): void {
@@ -242,8 +260,10 @@ export class RequestHandler {
     }
     for (const { requestIds, index } of readable) this.#reads.onCoreResult(requestIds, index);
     // This must follow the results above, which the core may have produced before the change.
-    if (!previous || !isSameLeadership(previous, status))
+    if (!previous || !isSameLeadership(previous, status)) {
       this.#onLeadershipChange(previous, status);
+      this.#gate.onLeadershipChange(status);
+    }
     if (readable.length > 0) this.#readQueue.serve();
   }
 
@@ -276,6 +296,7 @@ export class RequestHandler {
   /** Replies to the applied writes, and serves the reads that were waiting for them. */
   onApplied(batch: readonly Applied[]): void {
     replyToWrites(this.#context, batch, this.#takes);
+    this.#gate.release();
     this.#takes.onApplied(batch.length === 0);
     this.#results.onApplied();
     this.#removalWaits.onApplied();
@@ -326,6 +347,7 @@ export class RequestHandler {
     this.#consistencyCheck.stop();
     this.#parked.stop();
     this.#sends.stop();
+    this.#gate.stop();
     this.#planner.stop();
     this.#noticeRoom.stop();
   }

@@ -77,8 +77,9 @@ export type Operation<A = KvRequest> = {
 export type CommittedEntry<A = KvRequest> = {
   /** For a clock entry, the elapsed time that it records. */
   readonly clockMs?: number;
-  /** For a clock entry, the wall clock of the leader, if it records that. */
+  /** For a clock entry, the earliest and the latest time on the wall clock, if it records that. */
   readonly wallMs?: number;
+  readonly latestWallMs?: number;
   /** For a configuration entry, the cluster ID from this entry on. */
   readonly history?: number;
   /** For a configuration entry, the cluster version from this entry on. */
@@ -125,7 +126,7 @@ export interface ReplayModel<A> {
   apply(request: A, index: number): ReplyFields;
 
   /** Advances log time, for a clock entry. */
-  pass?(ms: number, wallMs?: number): unknown;
+  pass?(ms: number, wallMs?: number, latestWallMs?: number): unknown;
 
   /** Sets the cluster ID from this entry on. */
   begin?(history: number): void;

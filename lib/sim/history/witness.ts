@@ -153,11 +153,11 @@ class Witness<A> {
   }
 
   #apply(
-    { index, id, ask: request, clockMs, wallMs, history, version, skipsToRev }: DecodedEntry<A>,
+    { index, id, ask: request, clockMs, history, version, skipsToRev, ...wall }: DecodedEntry<A>,
     byId: ReadonlyMap<number, Operation<A>>,
   ): void {
     if (skipsToRev !== undefined) this.#replay.skipTo?.(skipsToRev);
-    if (clockMs !== undefined) this.#replay.pass?.(clockMs, wallMs);
+    if (clockMs !== undefined) this.#replay.pass?.(clockMs, wall.wallMs, wall.latestWallMs);
     if (history !== undefined) this.#replay.begin?.(history);
     if (version !== undefined) this.#replay.enable?.(version);
     if (request === null) return;

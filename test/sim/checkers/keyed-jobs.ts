@@ -1,5 +1,5 @@
 import type { Job } from '../../../lib/client/features/queues/types.ts';
-import { WALL_TOLERANCE_MS } from '../../../lib/kv/queues/tables/wall-clock.ts';
+import { WALL_TOLERANCE_MS } from '../../../lib/raft/log-clock.ts';
 import type { Millis } from '../../../lib/raft/types.ts';
 import { invariant } from '../../../lib/sim/violation.ts';
 import type { CheckedContext } from '../context.ts';

@@ -40,6 +40,8 @@ export type Expiring = {
   readonly point: CoveragePoint;
   /** The lifetime, unless the client chooses it. */
   readonly fixedMs?: (typeof LIFETIMES_MS)[number];
+  /** Set for what downtime does not count toward. */
+  readonly keepsLogTime?: true;
   /** @param name A name for keys and queues that nothing else uses. */
   create(send: Send, name: string, lifetimeMs: Millis): Promise<Probe>;
 };
@@ -66,20 +68,22 @@ export async function checkLongExpiry(cluster: FullCluster): Promise<void> {
   const { sim } = cluster;
   const { expiring } = sim.system as Partial<ExpiringSystem<unknown>>;
   if (!expiring) return;
-  // A leader whose wall clock is ahead of its predecessor's is allowed to end delays early.
+  // A majority of wrong clocks is allowed to end delays early.
   for (const { host } of sim.nodes) host.wallErrorMs = 0;
   const prng = derivePrng(sim.plan.seed, 'long expiry');
   const holder = sim.system.hasQueues ? new SuspendedHolder(sim) : null;
   await holder?.start();
   const items = await createItems(cluster, expiring, prng);
   const startMs = sim.eventQueue.now;
-  let jumpedMs = 0;
+  let [jumpedMs, hasLostLogTime] = [0, false];
   const advanceTo = async (elapsedMs: Millis): Promise<void> => {
     const ms = Math.round(elapsedMs - jumpedMs - (sim.eventQueue.now - startMs));
     await restartNodes(cluster, prng);
+    const downtimeMs = readDowntime(cluster);
     await jumpClocks(cluster, ms, prng);
+    hasLostLogTime ||= readDowntime(cluster) - downtimeMs > MARGIN_MS;
     jumpedMs += ms;
-    await holder?.resumeAfter(ms);
+    if (!hasLostLogTime) await holder?.resumeAfter(ms);
     cluster.sendRequests(cluster.leader, RANDOM_REQUESTS, cluster.leaderDeadlineMs);
     await cluster.waitUntilReady();
   };
@@ -91,12 +95,19 @@ export async function checkLongExpiry(cluster: FullCluster): Promise<void> {
       if (await item.before()) throw describeFailure(item, 'expired', 'before');
     await advanceTo(lifetimeMs + MARGIN_MS);
     for (const item of due) {
+      if (hasLostLogTime && item.kind.keepsLogTime) continue;
       if (!(await item.after())) throw describeFailure(item, 'had not expired', 'after');
       sim.checker.coverage[item.kind.point] += 1;
     }
   }
   holder?.stop();
   await cluster.checkDatabasesEqual();
+}
+
+/** A jump that log time has lost counts as downtime. */
+function readDowntime({ healthy }: FullCluster): Millis {
+  const times = healthy.flatMap(({ stateMachine }) => stateMachine?.logTime ?? []);
+  return Math.max(...times.map(({ now, clusterTime }) => now - (clusterTime?.logTime() ?? now)));
 }
 
 function describeFailure({ kind, lifetimeMs }: Item, what: string, when: string): Violation {

@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { idForEntry } from '../../../lib/kv/sessions/sessions.ts';
 import { CLOCK_STEP_MS } from '../../../lib/raft/log-clock.ts';
+import { hasFeature } from '../../../lib/raft/membership/cluster-version.ts';
 import type {
   DecodedEntry,
   Freshness,
@@ -9,9 +10,10 @@ import type {
   ReplayModel,
   ReplyFields,
 } from '../../../lib/sim/history/operation.ts';
+import { ClusterTimeModel } from './cluster-time.ts';
 import { QueueModel } from './queue-model.ts';
 
-/** The lease of a key, or the log time at which its own TTL expires. */
+/** The lease of a key, or the cluster time at which its own TTL expires. */
 type Lifetime = { readonly lease?: number | undefined; readonly expiresAt?: number | undefined };
 type StoredValue = Lifetime & {
   readonly value: unknown;
@@ -56,6 +58,7 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
   readonly #sessions = new Map<number, Session>();
   readonly #leases = new Map<number, Expiring>();
   readonly #gaps: (readonly [from: number, to: number])[] = [];
+  readonly #time = new ClusterTimeModel();
   #now = 0;
   #clusterId = 0;
   #isVersion4 = false;
@@ -70,6 +73,11 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
   /** The log time. */
   get now(): number {
     return this.#now;
+  }
+
+  /** The time that keys and jobs follow. */
+  get clusterTime(): number {
+    return this.#now + this.#time.downtime;
   }
 
   freshness({ op, read, atLeast = 0 }: KvRequest): Freshness | null {
@@ -97,7 +105,7 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
     this.queues.enable(version);
   }
 
-  pass(ms: number, wallMs?: number): void {
+  pass(ms: number, wallMs?: number, latestWallMs?: number): void {
     this.#now += ms;
     this.#entry += 1;
     const expiredLeases: number[] = [];
@@ -112,9 +120,14 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
       this.#removeLease(id);
       expiredLeases.push(id);
     }
-    this.queues.pass(this.#now, wallMs, expiredLeases);
+    const hasClusterTime = hasFeature(this.queues.state.version, 'clusterTime');
+    if (hasClusterTime && wallMs !== undefined)
+      this.#time.record(this.#now, wallMs, latestWallMs ?? wallMs);
+    const { offset } = this.#time;
+    const confirmedMs = offset === null ? undefined : this.#now + offset;
+    this.queues.pass(this.clusterTime, hasClusterTime ? confirmedMs : wallMs, expiredLeases);
     const expired = [...this.keys]
-      .filter(([, { expiresAt = Number.POSITIVE_INFINITY }]) => expiresAt <= this.#now)
+      .filter(([, { expiresAt = Number.POSITIVE_INFINITY }]) => expiresAt <= this.clusterTime)
       .sort(([a, x], [b, y]) => Number(x.expiresAt) - Number(y.expiresAt) || byteOrder(a, b));
     for (const [key] of expired) this.#delete(key);
   }
@@ -123,7 +136,7 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
   replay(entry: DecodedEntry): ReplyFields | null {
     const { index, ask, clockMs, wallMs, history, version, skipsToRev } = entry;
     if (skipsToRev !== undefined) this.skipTo(skipsToRev);
-    if (clockMs !== undefined) this.pass(clockMs, wallMs);
+    if (clockMs !== undefined) this.pass(clockMs, wallMs, entry.latestWallMs);
     if (history !== undefined) this.begin(history);
     if (version !== undefined) this.enable(version);
     return ask && this.apply(ask, index);
@@ -302,7 +315,10 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
     const lifetime: Lifetime =
       lease === 'keep'
         ? { lease: found?.lease, expiresAt: found?.expiresAt }
-        : { lease, expiresAt: ttl === undefined ? undefined : this.#expiryTime(ttl) };
+        : {
+            lease,
+            expiresAt: ttl === undefined ? undefined : this.#expiryTime(ttl) + this.#time.downtime,
+          };
     const { created, version } = found ?? { created: rev, version: 0 };
     this.keys.set(key, { value, rev, created, version: version + 1, ...lifetime });
     this.#addChange({ rev, key, value }, lifetime.lease);
@@ -353,7 +369,8 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
 
   #describeTtl(key: string): ReplyFields {
     const found = this.keys.get(key);
-    const expiresAt = found?.expiresAt ?? this.#leases.get(found?.lease ?? 0)?.expiresAt;
+    const ownEnd = found?.expiresAt && found.expiresAt - this.#time.downtime;
+    const expiresAt = ownEnd ?? this.#leases.get(found?.lease ?? 0)?.expiresAt;
     return expiresAt === undefined ? {} : { remaining: this.#remaining(expiresAt) };
   }
 

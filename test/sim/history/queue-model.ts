@@ -38,6 +38,7 @@ import {
   estimateWallClock,
   planTicks,
   promote,
+  retimeOlderJobs,
   returnToPlace,
   timeAfter,
 } from './queue-times.ts';
@@ -70,6 +71,8 @@ export class QueueModel {
   /** Applies a clock entry, with the leases that it expires. */
   pass(now: number, wallMs: number | undefined, expiredLeases: readonly number[]): void {
     const state = this.#state;
+    const hasClusterTime = hasFeature(state.version, 'clusterTime');
+    if (hasClusterTime && wallMs !== undefined) retimeOlderJobs(state, now, wallMs);
     const due = listAllJobs(state)
       .filter(({ group, readyAt }) => group !== null && readyAt > state.now && readyAt <= now)
       .sort((a, b) => a.readyAt - b.readyAt || a.id - b.id);
@@ -78,8 +81,9 @@ export class QueueModel {
       for (const job of jobs.values()) returnToPlace(state, job);
     const hasWallClock = wallMs !== undefined && hasFeature(state.version, 'jobControl');
     if (hasWallClock) Object.assign(state, { wallMs, wallOffsetMs: wallMs - now });
-    for (const lease of expiredLeases.toSorted((a, b) => a - b)) this.endLease(lease, 'expired');
     for (const queue of state.queues.values()) openGates(state, queue);
+    for (const job of hasClusterTime ? due.splice(0) : []) joinGroup(state, job);
+    for (const lease of expiredLeases.toSorted((a, b) => a - b)) this.endLease(lease, 'expired');
     for (const job of due) joinGroup(state, job);
     if (!hasWallClock) return;
     endDelays(state, wallMs);

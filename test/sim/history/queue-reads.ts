@@ -147,7 +147,7 @@ function toRecord(state: ModelState, queue: ModelQueue, job: ModelJob): ReplyFie
     publishedAt,
     repeat,
     crashes: job.crashes || null,
-    readyAt: record.state === 'delayed' ? findReadyTime(job) : null,
+    readyAt: record.state === 'delayed' ? findReadyTime(state, job) : null,
     startedAt: holder?.startedAt,
     worker: holder && state.workers.get(holder.lease),
     failedAt,
@@ -165,9 +165,11 @@ function toRecord(state: ModelState, queue: ModelQueue, job: ModelJob): ReplyFie
   );
 }
 
-function findReadyTime(job: ModelJob): number | null {
+function findReadyTime({ version, wallOffsetMs }: ModelState, job: ModelJob): number | null {
   if (isUnplanned(job)) return computeTick(job);
-  return job.wallAt === 0 ? null : job.wallAt - WALL_MARGIN_MS;
+  if (job.wallAt > 0) return job.wallAt - WALL_MARGIN_MS;
+  const isKnown = hasFeature(version, 'clusterTime') && wallOffsetMs !== null;
+  return isKnown ? job.readyAt + wallOffsetMs : null;
 }
 
 function summarize(state: ModelState, name: string, lagMs = 0): Summary {

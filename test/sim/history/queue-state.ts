@@ -15,9 +15,9 @@ export type JobContent = {
 
 /** When a job becomes ready. */
 export type DueTime = {
-  /** In log time. */
+  /** In cluster time. */
   readyAt: number;
-  /** The time on the wall clock that ends a delay, or 0. */
+  /** The time on the wall clock that ends a delay before version 11, or 0. */
   wallAt: number;
 };
 
@@ -185,7 +185,7 @@ export type ModelEvent =
 export type ModelState = {
   readonly queues: Map<string, ModelQueue>;
   version: number;
-  /** The log time. */
+  /** The cluster time. */
   now: number;
   /** The last recorded wall clock minus the log time of that record, or null. */
   wallOffsetMs: number | null;

@@ -47,12 +47,33 @@ export function createTimestamp(state: ModelState): number | null {
 }
 
 export function findDueTime(state: ModelState, delayMs: number): DueTime {
+  if (hasFeature(state.version, 'clusterTime')) return { readyAt: state.now + delayMs, wallAt: 0 };
   const wallMs = estimateWallClock(state);
   const wallAt = delayMs === 0 || wallMs === null ? 0 : wallMs + delayMs + WALL_MARGIN_MS;
   return { readyAt: timeAfter(state.now, delayMs), wallAt };
 }
 
-export function hasPassed(state: ModelState, { readyAt, wallAt }: DueTime): boolean {
+/** From version 11, a time of an earlier version becomes a single one. */
+function toSingleTime(state: ModelState, due: DueTime, marginMs = CLOCK_STEP_MS): DueTime {
+  if (due.wallAt === 0 || !hasFeature(state.version, 'clusterTime')) return due;
+  const byWallClock = due.wallAt - WALL_MARGIN_MS + marginMs - Number(state.wallOffsetMs);
+  return { readyAt: Math.min(due.readyAt, byWallClock), wallAt: 0 };
+}
+
+/** Gives each job of an earlier version a single time, before the time advances to `now`. Overdue ones go first. */
+export function retimeOlderJobs(state: ModelState, now: number, wallMs: number): void {
+  const before = state.now;
+  const older = listAllJobs(state)
+    .filter((job) => job.wallAt > 0 && stateOf(job, before) === 'delayed')
+    .sort((a, b) => a.wallAt - b.wallAt || a.id - b.id);
+  Object.assign(state, { now, wallOffsetMs: wallMs - now });
+  for (const job of older)
+    scheduleAt(state, job, toSingleTime(state, job, job.group === null ? CLOCK_STEP_MS : 0));
+  state.now = before;
+}
+
+export function hasPassed(state: ModelState, due: DueTime): boolean {
+  const { readyAt, wallAt } = toSingleTime(state, due);
   return readyAt <= state.now || (wallAt > 0 && wallAt <= Number(estimateWallClock(state)));
 }
 
@@ -61,7 +82,8 @@ export function schedule(state: ModelState, job: ModelJob, delayMs: number, isNe
   scheduleAt(state, job, findDueTime(state, delayMs), isNew);
 }
 
-export function scheduleAt(state: ModelState, job: ModelJob, due: DueTime, isNew = false): void {
+export function scheduleAt(state: ModelState, job: ModelJob, time: DueTime, isNew = false): void {
+  const due = toSingleTime(state, time);
   const isReady = hasPassed(state, due);
   const goesLast = isReady && !isNew && hasFeature(state.version, 'jobControl');
   job.place = goesLast ? [state.lastJobId, ++state.lastPlace] : [];
@@ -172,8 +194,9 @@ function scheduleTick(state: ModelState, job: ModelJob, tick: number): void {
   scheduleAt(state, job, toDueTime(state, tick));
 }
 
-function toDueTime({ wallOffsetMs }: ModelState, tick: number): DueTime {
-  return { readyAt: tick - Number(wallOffsetMs), wallAt: tick + WALL_MARGIN_MS };
+function toDueTime({ wallOffsetMs, version }: ModelState, tick: number): DueTime {
+  const wallAt = hasFeature(version, 'clusterTime') ? 0 : tick + WALL_MARGIN_MS;
+  return { readyAt: tick - Number(wallOffsetMs), wallAt };
 }
 
 /** Returns the next tick of an unplanned job. */

@@ -5,6 +5,7 @@ import { DAY_MS, type Expiring, HOUR_MS, type Send } from '../checkers/long-expi
 /** The database and embedded machines open and renew sessions with the same requests. */
 export const EXPIRING_SESSION: Expiring = {
   description: 'a session',
+  keepsLogTime: true,
   point: 'longSessionExpired',
   async create(send, _, ttl) {
     const { session } = await send({ op: 'session.open', ttl });
@@ -18,6 +19,7 @@ export const EXPIRING_IN_DATABASE: readonly Expiring[] = [
   EXPIRING_SESSION,
   {
     description: 'the lease of a key',
+    keepsLogTime: true,
     point: 'longLeaseExpired',
     async create(send, key, ttl) {
       await send({ op: 'put', key, value: key, lease: await grantLease(send, ttl) });
@@ -42,6 +44,7 @@ export const EXPIRING_IN_DATABASE: readonly Expiring[] = [
   },
   {
     description: 'the lease of a running job',
+    keepsLogTime: true,
     point: 'longClaimExpired',
     async create(send, queue, ttl) {
       await publish(send, queue);

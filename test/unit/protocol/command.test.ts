@@ -514,8 +514,8 @@ test('outlineSteps lists both branches once, whatever the values contain', (t) =
   const request = decodeRequest(encodeRequest(1, 'txn', args), limits, true) as Request;
   const steps = outlineSteps(request);
   t.deepEqual(steps, [
-    { op: 'put', hasTtl: false },
-    { op: 'expire', hasTtl: true },
+    { op: 'put', hasTtl: false, hasDelay: false, hasGroup: false },
+    { op: 'expire', hasTtl: true, hasDelay: false, hasGroup: false },
   ]);
   t.is(outlineSteps(request), steps);
 });

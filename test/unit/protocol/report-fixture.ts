@@ -25,5 +25,7 @@ export const FULL_REPORT: ReportValues = {
     upgradeError: 'it threw',
   },
   machineRequest: 'trial',
+  clockRequest: 1234.5,
+  clock: { requestedAt: 1234.5, wallMs: 1_700_000_000_000 },
   isStopping: true,
 };

@@ -3,6 +3,7 @@ import { encodeRequest } from '../../../lib/protocol/client/request.ts';
 import type { Proposal } from '../../../lib/raft/input.ts';
 import { makeEntry } from '../../../lib/raft/log/entry.ts';
 import type { Snapshot } from '../../../lib/raft/log/snapshot.ts';
+import { encodeClock } from '../../../lib/raft/log-clock.ts';
 import { NEWEST_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
 import { votersOnly } from '../../../lib/raft/membership/quorum.ts';
 import type { Output } from '../../../lib/raft/output.ts';
@@ -190,6 +191,8 @@ function createLeader(pendingBytes: number) {
     {
       submit: (input) => {
         if (input.kind === 'Proposed') proposals.push(...input.proposals);
+        if (input.kind === 'ExpiryDue')
+          machine.apply([makeEntry(machine.applied + 1, 1, 'clock', encodeClock(0, 1))]);
       },
       publish: () => {},
       fail: (reason) => {
@@ -197,6 +200,7 @@ function createLeader(pendingBytes: number) {
       },
       snapshotter: null,
       connectedPeers: new Set(),
+      clocks: { findOffsets: () => ({ earliest: 1, latest: 1 }), readWallClock: () => 1 },
     },
   );
   const configuration = { ...votersOnly([1]), version: NEWEST_VERSION };

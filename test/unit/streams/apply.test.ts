@@ -385,8 +385,8 @@ for (const [commitMs, expected] of [
     clock.advance(0);
     t.is(requestCount(), expected);
     if (expected > 0) applyClockEntry(commitMs, DAY_MS);
-    clock.advance(59_999);
-    t.is(requestCount(), expected, 'the usual interval applies afterwards');
+    clock.advance(59_999 - (expected > 0 ? 0 : commitMs));
+    t.is(requestCount(), expected, 'the usual interval applies from the write of the last entry');
   });
 }
 

@@ -12,7 +12,7 @@ import type { QueueDatabase } from '../store.ts';
 import type { CleanupTask, LeaseEnd } from '../tables/cleanup-tasks.ts';
 import { estimateWork } from '../tables/completed-jobs.ts';
 import { weighRun } from '../tables/job-lists.ts';
-import { COMPLETED_DEADLINE_ID } from '../tables/wall-clock.ts';
+import { COMPLETED_DEADLINE_ID, type WallDeadline } from '../tables/wall-clock.ts';
 import { continueGroupPurge, dropIfPurged } from './group-purge.ts';
 
 /**
@@ -27,14 +27,17 @@ export const DEADLINES_PER_ENTRY = 256;
 export function advanceQueues(database: QueueDatabase): void {
   const { queues, now } = database;
   if (!queues.catalog.isUsed) return;
+  queues.rules.retimeOlderJobs(database);
+  advanceGates(database);
+  // These jobs became due before any that the tasks return.
+  if (queues.rules.hasClusterTime) promoteDueJobs(database);
   let budget = ROWS_PER_ENTRY;
   for (const task of queues.tasks.first(budget)) {
     budget -= runTask(database, task, budget);
     if (budget <= 0) break;
   }
   queues.rules.continueUpgrades(queues);
-  advanceGates(database);
-  promoteDueJobs(database);
+  if (!queues.rules.hasClusterTime) promoteDueJobs(database);
   queues.onceKeys.expire(now, ROWS_PER_ENTRY);
 }
 
@@ -44,51 +47,47 @@ function promoteDueJobs(database: QueueDatabase): void {
   // The list does not change until `totals` is read again.
   for (const queue of queues.catalog.totals.delaying) {
     if (queue.dueAt > now || budget <= 0) return;
-    const promoted = queues.lists.promoteDue(
-      queue,
-      now,
-      budget,
-      (job, details) => holdBack(database, queue, job, details),
-      (row) => dropIfPurged(database, queue, row),
-    );
     // If the job that was due has been removed, the search for the next one is work too.
-    budget -= Math.max(1, promoted);
-    queues.touch(queue);
+    budget -= Math.max(1, promoteDue(database, queue, budget));
   }
 }
 
-/** Records the leader's wall clock, and makes the jobs ready whose time it has reached. */
-export function advanceWallClock(database: QueueDatabase, wallMs: number): void {
+/** Makes up to `limit` due jobs of a queue ready, or held, and returns their number. */
+export function promoteDue(database: QueueDatabase, queue: Queue, limit: number): number {
   const { queues, now } = database;
-  if (!queues.rules.followsWallClock) return;
-  const { wallClock, catalog, locations, lists } = queues;
-  wallClock.record(now, wallMs);
-  let trimBudget = ROWS_PER_ENTRY;
-  for (const { lastId, queueId } of wallClock.removeDue(queues.rules.wallDeadlinesPerEntry)) {
-    const queue = catalog.findById(queueId);
-    if (queue && lastId === 0) {
+  if (queues.rules.hasOlderDueJobs(database)) return 0;
+  queues.touch(queue);
+  return queues.lists.promoteDue(
+    queue,
+    now,
+    limit,
+    (job, details) => holdBack(database, queue, job, details),
+    (row) => dropIfPurged(database, queue, row),
+  );
+}
+
+/**
+ * Removes the dead letters and completed jobs whose time has come.
+ *
+ * @param onJob Handles the deadline of a job, under the rules that have such deadlines.
+ */
+export function passWallDeadlines(
+  database: QueueDatabase,
+  onJob?: (deadline: WallDeadline) => void,
+): void {
+  const { queues } = database;
+  let budget = ROWS_PER_ENTRY;
+  for (const deadline of queues.wallClock.removeDue(queues.rules.wallDeadlinesPerEntry)) {
+    const queue = queues.catalog.findById(deadline.queueId);
+    if (queue && deadline.lastId === 0) {
       queue.trimAt = 0;
-      trimBudget -= trimDeadLetters(database, queue, trimBudget);
+      budget -= trimDeadLetters(database, queue, budget);
       queues.touch(queue);
-      continue;
-    }
-    if (queue && lastId === COMPLETED_DEADLINE_ID) {
+    } else if (queue && deadline.lastId === COMPLETED_DEADLINE_ID) {
       queue.trimCompletedAt = 0;
-      trimBudget -= trimCompleted(database, queue, trimBudget);
-      catalog.touch(queue);
-      continue;
-    }
-    const key = locations.findByLastId(lastId);
-    const row = queue && key && lists.find(queue, key);
-    // The job has been purged, and its rows are about to be removed.
-    if (!queue || !row || dropIfPurged(database, queue, row)) continue;
-    lists.remove(queue, row);
-    const [run, details] = [
-      { ...row.run, readyAt: now },
-      { ...row.details, wallAt: 0 },
-    ];
-    if (!holdBack(database, queue, run, details)) lists.addLast(queue, run, details);
-    queues.touch(queue);
+      budget -= trimCompleted(database, queue, budget);
+      queues.catalog.touch(queue);
+    } else onJob?.(deadline);
   }
 }
 

@@ -18,7 +18,7 @@ import { findContinuation } from '../settle/run-end.ts';
 import type { FoundJob, QueueDatabase, QueueStore } from '../store.ts';
 import type { FoundCompleted } from '../tables/completed-jobs.ts';
 import type { KeyEntry } from '../tables/job-keys.ts';
-import { findState } from '../tables/job-lists.ts';
+import { findState, type ListRow } from '../tables/job-lists.ts';
 import { WALL_MARGIN_MS } from '../tables/wall-clock.ts';
 import { CLAIM_BYTES_MAX } from '../take/take.ts';
 import { findMembers } from './group-members.ts';
@@ -225,8 +225,7 @@ function describeJob(database: QueueDatabase, queue: Queue, found: FoundJob): Jo
     repeat: entry?.repeat,
     crashes: job.extras.crashes,
     publishedAt: job.publishedAt,
-    readyAt:
-      row?.list === 'delayed' && (nextTick ?? Math.max(0, row.details.wallAt - WALL_MARGIN_MS)),
+    readyAt: row?.list === 'delayed' && (nextTick ?? findWallTime(database, row)),
     startedAt: claim && claims.findStart(claim),
     worker: claim && claims.findWorker(claim.lease)?.name,
     failedAt: job.extras.failedAt,
@@ -238,6 +237,13 @@ function describeJob(database: QueueDatabase, queue: Queue, found: FoundJob): Jo
   };
   const details = { ...omitUnset(fields), deliveries: countDeliveries(job), ...omitUnset(ofRun) };
   return database.queues.rules.omitNewerDetails(details);
+}
+
+/** Returns when a delayed job is due on the wall clock, or 0 if that is unknown. */
+function findWallTime({ queues }: QueueDatabase, { run, details: { wallAt } }: ListRow): number {
+  if (wallAt > 0) return Math.max(0, wallAt - WALL_MARGIN_MS);
+  const isKnown = queues.rules.hasClusterTime && !isUnplanned(run);
+  return isKnown ? (queues.wallClock.estimate(run.readyAt) ?? 0) : 0;
 }
 
 function omitUnset(fields: object): JobDetails {

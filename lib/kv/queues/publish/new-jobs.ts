@@ -11,7 +11,7 @@ import { countLabelBytes, hasGroup, LABEL_HEADER_BYTES } from '../labels.ts';
 import type { Queue } from '../queue.ts';
 import { scheduleTick } from '../repeat/repetition.ts';
 import type { Due } from '../runs/scheduling.ts';
-import { hasPassed, schedule } from '../runs/scheduling.ts';
+import { hasDueBacklog, hasPassed, schedule } from '../runs/scheduling.ts';
 import type { QueueDatabase } from '../store.ts';
 import type { JobOptions } from '../tables/job-keys.ts';
 import { NO_DETAILS } from '../tables/job-lists.ts';
@@ -73,7 +73,7 @@ export function storeJobs(
   addToTotals(queue, model, values);
   if (labels === null) return addRuns(queues.values.add(model, values));
 
-  const isDelayed = !hasPassed(database, due);
+  const isDelayed = hasDueBacklog(database, queue) || !hasPassed(database, due);
   let [start, runBytes] = [0, 0];
   for (let i = 0; i < labels.length; i += 1) {
     const label = labels[i] as Label;

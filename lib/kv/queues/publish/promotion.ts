@@ -41,6 +41,8 @@ function promote(database: QueueDatabase, queue: Queue, row: ListRow, job: Job):
   }
   // The leader is about to log whether a replaced schedule owes a run, which must not be lost.
   if (isUnplanned(job)) return false;
+  // It is due already, and keeps its place among the jobs that clock entries have yet to reach.
+  if (job.readyAt <= database.now && database.queues.rules.hasClusterTime) return true;
   lists.removeJob(queue, row, job.id);
   schedule(database, queue, job, dueAfter(database, 0), false, row.details.unique);
   return true;

@@ -17,7 +17,7 @@ import { moveSchedules } from '../repeat/kept-schedules.ts';
 import { jobRepeats } from '../result-replies.ts';
 import { trimCompleted } from '../retention/completed-retention.ts';
 import { TRIM_SLACK } from '../retention/dead-retention.ts';
-import { alignWithFirstJob, dueAfter, timeAfter } from '../runs/scheduling.ts';
+import { dueAfter, timeAfter } from '../runs/scheduling.ts';
 import {
   allocateJobIds,
   type FoundJob,
@@ -168,11 +168,11 @@ function findHolder(queues: QueueStore, queue: Queue, { key, unique }: Publish):
 }
 
 function resolveOptions(database: QueueDatabase, command: Publish): JobOptions {
-  const [{ queues, now }, { delay, at, priority, maxAttempts, repeat }] = [database, command];
-  const untilAt = at === null ? 0 : Math.max(0, at - Number(queues.wallClock.estimate(now)));
-  const due = dueAfter(database, delay ?? untilAt);
-  const keepsOrder = at !== null && (command.group ?? command.groups) !== null;
-  const { readyAt, wallAt } = keepsOrder ? alignWithFirstJob(database, due) : due;
+  const { delay, at, priority, maxAttempts, repeat, group, groups } = command;
+  const { readyAt, wallAt } =
+    at === null
+      ? dueAfter(database, delay ?? 0)
+      : database.queues.rules.findPublishTime(database, at, (group ?? groups) !== null);
   const publishedAt = readWallTime(database);
   return { priority, maxAttempts: maxAttempts ?? 0, repeat, publishedAt, readyAt, wallAt };
 }

@@ -8,13 +8,13 @@
  */
 
 import type { ParsedOperation } from '../../../protocol/client/operations.ts';
+import { WALL_TOLERANCE_MS } from '../../../raft/log-clock.ts';
 import { type Job, setExtras } from '../job.ts';
 import type { Queue } from '../queue.ts';
 import { type Due, dueAfter, schedule } from '../runs/scheduling.ts';
 import { type FoundJob, type QueueDatabase, readWallTime } from '../store.ts';
 import type { KeyEntry } from '../tables/job-keys.ts';
 import type { ListRow } from '../tables/job-lists.ts';
-import { WALL_MARGIN_MS, WALL_TOLERANCE_MS } from '../tables/wall-clock.ts';
 import { moveSchedules } from './kept-schedules.ts';
 
 /** The due time of an unplanned job, which waits among the delayed ones, behind all others. */
@@ -128,12 +128,9 @@ export function waitForTick(
   return schedule(database, queue, job, dueAt(database, dueMs));
 }
 
-/** Returns the due time for a tick. Log time and the estimated wall clock lag together, so it needs no margin. */
+/** Returns the due time for a time on the wall clock. */
 export function dueAt(database: QueueDatabase, wallMs: number): Due {
-  return {
-    readyAt: database.now + wallMs - readWallTime(database),
-    wallAt: wallMs + WALL_MARGIN_MS,
-  };
+  return database.queues.rules.dueAt(database, wallMs);
 }
 
 /**

@@ -1,6 +1,6 @@
 import { CLOCK_STEP_MS } from '../../../raft/log-clock.ts';
 import { holdBack } from '../groups/turns.ts';
-import type { Job } from '../job.ts';
+import { groupOf, type Job } from '../job.ts';
 import type { Queue } from '../queue.ts';
 import type { QueueDatabase } from '../store.ts';
 import type { JobOptions } from '../tables/job-keys.ts';
@@ -9,32 +9,28 @@ import { type ListRow, NO_DETAILS } from '../tables/job-lists.ts';
 /** The limit up to which a backoff doubles. If the backoff of a queue is longer, it stays the same. */
 export const BACKOFF_MS_MAX = 3_600_000;
 
-/** When a job becomes ready. */
+/** When a job becomes ready. Only the rules before cluster version 11 set `wallAt`. */
 export type Due = Pick<JobOptions, 'readyAt' | 'wallAt'>;
 
-/** Returns the log time at which a delay has certainly passed, given that log time can lag. */
+/** Returns the time at which a period has certainly passed, although no clock entry precedes its start. */
 export function timeAfter(now: number, delayMs: number): number {
   return delayMs === 0 ? now : now + delayMs + CLOCK_STEP_MS;
 }
 
-export function dueAfter({ queues, now }: QueueDatabase, delayMs: number): Due {
-  return { readyAt: timeAfter(now, delayMs), wallAt: queues.wallClock.timeAfter(now, delayMs) };
+/** It needs no margin, because the leader logs the time before each write that starts a delay. */
+export function dueAfter(database: QueueDatabase, delayMs: number): Due {
+  return database.queues.rules.dueAfter(database, delayMs);
 }
 
-/**
- * Gives `due` the log time of the first delayed job that is due at the same time on the wall clock. The
- * offset between the two clocks varies from entry to entry, which would reorder the jobs that name one time.
- */
-export function alignWithFirstJob({ queues }: QueueDatabase, due: Due): Due {
-  const first = due.wallAt > 0 ? queues.wallClock.findFirstJob(due.wallAt) : null;
-  const queue = first && queues.catalog.findById(first.queueId);
-  const key = first && queues.locations.findByLastId(first.lastId);
-  const row = queue && key && queues.lists.find(queue, key);
-  return row ? { ...due, readyAt: row.run.readyAt } : due;
+export function hasPassed(database: QueueDatabase, due: Due): boolean {
+  return database.queues.rules.resolveDue(database, due).readyAt <= database.now;
 }
 
-export function hasPassed({ queues, now }: QueueDatabase, { readyAt, wallAt }: Due): boolean {
-  return readyAt <= now || (wallAt > 0 && wallAt <= (queues.wallClock.estimate(now) ?? 0));
+/** Returns whether clock entries have yet to reach jobs that are due. No job may join a group ahead of those. */
+export function hasDueBacklog(database: QueueDatabase, { delayed, dueAt }: Queue): boolean {
+  const { rules } = database.queues;
+  if (delayed > 0 && dueAt <= database.now) return rules.hasClusterTime;
+  return rules.hasOlderDueJobs(database);
 }
 
 /** Returns the delay after the given number of failures. */
@@ -53,16 +49,18 @@ export function schedule(
   database: QueueDatabase,
   queue: Queue,
   run: Job,
-  due: Due,
+  requested: Due,
   isNew = false,
   unique: Uint8Array | null = null,
 ): ListRow {
   const { queues, now } = database;
-  const isDelayed = !hasPassed(database, due);
+  const due = queues.rules.resolveDue(database, requested);
+  const isDelayed = due.readyAt > now;
   const wallAt = isDelayed ? due.wallAt : 0;
   const details = wallAt > 0 || unique ? { wallAt, unique, reason: null } : NO_DETAILS;
   run.readyAt = isDelayed ? due.readyAt : now;
-  if (isDelayed) return queues.lists.add(queue, 'delayed', run, details);
+  if (isDelayed || (groupOf(run) !== null && hasDueBacklog(database, queue)))
+    return queues.lists.add(queue, 'delayed', run, details);
   if (isNew) return queues.lists.add(queue, 'ready', run, details);
   return (
     holdBack(database, queue, run, details) ?? queues.rules.requeue(database, queue, run, details)

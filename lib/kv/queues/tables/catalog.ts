@@ -4,6 +4,7 @@ import type { Table } from '../../engine/store.ts';
 import { readU48BE, U48_BYTES, u48s } from '../../engine/u48.ts';
 import { OwnerCounts } from '../../owners.ts';
 import { queueShareUsed, tooManyQueues } from '../../stored-errors.ts';
+import { NO_DOWNTIME } from '../../time/downtime.ts';
 import {
   countJobs,
   countRunningBytes,
@@ -47,7 +48,7 @@ const NEW_COUNTERS = {
   isUpgrading: 0,
   /** 1 from a change of the cluster ID until the next job ID is allocated (`allocateJobIds`). */
   isRestored: 0,
-  /** The last record of the wall clock, and its log time (wall-clock.ts). */
+  /** The last estimate of the wall clock, and its cluster time (wall-clock.ts). */
   wallMs: 0,
   wallLogTime: 0,
   /** The number of deadlines on the wall clock. None of them is before `wallDueAt`. */
@@ -67,10 +68,14 @@ const NEW_COUNTERS = {
   // The rest is 0 until cluster version 10.
   /** The space that new notices may take plus 1, or 0 if no leader has limited it (notices.ts). */
   noticeRoom: 0,
-  /** 1 while group-upgrade.ts has work left. It is 0 until cluster version 11. */
+  // The rest is 0 until cluster version 11.
+  /** 1 while group-upgrade.ts has work left. */
   isIndexingGroups: 0,
   /** No deadline of a gate is before this time (group-gates.ts). It is 0 if there is none. */
   gateDueAt: 0,
+  ...NO_DOWNTIME,
+  /** No job with an earlier deadline on the wall clock is left (two-clocks.ts). It is 1 once none is. */
+  retimedUntil: 0,
 };
 const COUNTER_FIELDS_MIN = 5;
 

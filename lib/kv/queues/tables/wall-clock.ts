@@ -1,13 +1,11 @@
-import { CLOCK_STEP_MS } from '../../../raft/log-clock.ts';
+import { CLOCK_STEP_MS, WALL_TOLERANCE_MS, type WallRange } from '../../../raft/log-clock.ts';
 import type { Row } from '../../engine/store.ts';
 import { readU48BE, u48 } from '../../engine/u48.ts';
+import { followWallClock } from '../../time/downtime.ts';
 import type { Counters } from './catalog.ts';
 import { fieldOffset, rowKey, rowRange, type SummedTable } from './rows.ts';
 
-/** The largest error of the estimate. Beyond it, the leader logs its wall clock at once. */
-export const WALL_TOLERANCE_MS = 1000;
-
-/** The margin that a deadline on the wall clock gets, so that log time usually comes first. */
+/** The margin in the deadline of a job from before cluster version 11. */
 export const WALL_MARGIN_MS = CLOCK_STEP_MS + WALL_TOLERANCE_MS;
 
 /** Stands for a job ID in the deadline at which a queue removes completed jobs (completed-retention.ts). */
@@ -21,15 +19,11 @@ export type WallDeadline = {
 };
 
 /**
- * Makes downtime count toward delays. Log time stops while the cluster is down, so from
- * cluster version 6 a delayed job also has a deadline on the wall clock, and the earlier one releases it.
+ * Converts between cluster time and the wall clock, and stores the deadlines of `keepDead` and
+ * `keepCompleted`, which go by recorded times. Only jobs from before cluster version 11 have one too.
  *
- *     wallDeadline    u48 epoch ms    u48 ID of the last job of the run    ─►  u48 queue ID
  *     wallDeadline    u48 epoch ms    u48 0 or 2^48-1    u48 queue ID      ─►  u48 queue ID
- *
- * Nodes agree because the wall clock is the leader's, as recorded in clock entries. Each record replaces
- * the one before, so a wrong one is forgotten. It can release a job early, but it cannot hold one back,
- * because log time continues.
+ *     wallDeadline    u48 epoch ms    u48 ID of the last job of the run    ─►  u48 queue ID
  */
 export class WallClock {
   readonly #table: SummedTable;
@@ -48,7 +42,17 @@ export class WallClock {
     return this.#counters.wallMs;
   }
 
-  /** The log time at which the next deadline is expected, or infinity. */
+  /** Whether a majority has confirmed the wall clock since cluster version 11. */
+  get isConfirmed(): boolean {
+    return this.#counters.doubt > 0;
+  }
+
+  /** Whether clock entries are giving the jobs of earlier versions a single time. */
+  get isRetiming(): boolean {
+    return this.isConfirmed && this.#counters.retimedUntil !== 1;
+  }
+
+  /** The cluster time at which the next deadline is expected, or infinity. */
   get next(): number {
     const { wallDueAt, wallMs, wallLogTime } = this.#counters;
     return this.hasDeadlines ? wallDueAt - wallMs + wallLogTime : Number.POSITIVE_INFINITY;
@@ -59,17 +63,20 @@ export class WallClock {
     this.#counters.wallLogTime = now;
   }
 
-  /** Estimates the wall clock at a log time. Returns null if none was ever recorded. */
+  /** Applies the wall clock of a clock entry, if it has one, and returns the downtime that it reveals. */
+  follow(now: number, range: WallRange | null): number {
+    const estimate = this.estimate(now) ?? 0;
+    const { wallMs = estimate, downtime = 0 } = range
+      ? followWallClock(this.#counters, now, estimate, range)
+      : {};
+    if (this.isConfirmed) this.record(now + downtime, wallMs);
+    return downtime;
+  }
+
+  /** Estimates the wall clock at a cluster time. Returns null if none was ever recorded. */
   estimate(now: number): number | null {
     const { wallMs, wallLogTime } = this.#counters;
     return wallMs === 0 ? null : wallMs + now - wallLogTime;
-  }
-
-  /** Returns the wall clock time at which a delay has certainly passed, or 0 if it is unknown. */
-  timeAfter(now: number, delayMs: number): number {
-    const wallMs = this.estimate(now);
-    if (wallMs === null || delayMs === 0) return 0;
-    return wallMs + delayMs + WALL_MARGIN_MS;
   }
 
   add(deadline: WallDeadline): void {
@@ -94,11 +101,12 @@ export class WallClock {
     if (to > 0) this.add({ wallAt: to, lastId, queueId });
   }
 
-  /** Returns the deadline of the job with the lowest ID among those that are due at `wallAt`, or null. */
-  findFirstJob(wallAt: number): WallDeadline | null {
-    const keyOf = (lastId: number): Buffer => rowKey('wallDeadline', [wallAt, lastId]);
-    const [row] = this.#table.firstRows([keyOf(1), keyOf(COMPLETED_DEADLINE_ID)], 1);
-    return row ? decodeDeadline(row) : null;
+  /** Returns the first `limit` deadlines of jobs from `wallAt` on. */
+  listJobs(wallAt: number, limit: number): readonly WallDeadline[] {
+    const range = [rowKey('wallDeadline', [wallAt, 1]), rowRange('wallDeadline')[1]] as const;
+    const isOfJob = ({ key }: Row): boolean => key.length === fieldOffset(2);
+    const rows = this.#table.firstRows(range, limit, (row) => Number(isOfJob(row)));
+    return rows.filter(isOfJob).map(decodeDeadline);
   }
 
   /** Removes and returns up to `limit` deadlines that the recorded wall clock has reached. */

@@ -220,8 +220,11 @@ export class QueueModelRun {
     const { machine } = this.driver;
     const errorMs = this.#random.pick(WALL_ERRORS_MS);
     const wallMs = hasWallClock ? EPOCH_MS + this.model.now + ms + errorMs : undefined;
-    machine.apply([makeEntry(machine.applied + 1, 1, 'clock', encodeClock(ms, wallMs))]);
-    this.model.pass(ms, wallMs);
+    // A wrong clock leaves a range open while a voter is missing.
+    const hasRange = errorMs < 0 && this.model.queues.state.version >= FEATURES.clusterTime;
+    const latestMs = wallMs && hasRange && ms % 2 === 0 ? wallMs - errorMs : undefined;
+    machine.apply([makeEntry(machine.applied + 1, 1, 'clock', encodeClock(ms, wallMs, latestMs))]);
+    this.model.pass(ms, wallMs, latestMs);
   }
 
   /** Acts as the leader, whose plan may also name a job that has changed since. */

@@ -147,7 +147,7 @@ function describeDatabase(machine: KvStateMachine): object {
     bytes: [accounting.queueBytes, accounting.replyBytes, sizes.running, history.bytes],
     running: sizes.runningCount,
     history: [history.isUsed, history.findLargest()?.name],
-    wallClock: [queues.usesWallClock, queues.hasWallDeadlines],
+    wallClock: [logTime.clusterTime?.logTime(), context.database.queues.wallClock.next],
     unplanned: queues.listUnplanned(0, 10),
     summaries: queues.list('', QUEUES.length),
     deliverable: QUEUES.map((name) => [queues.countReady(name), queues.findAllowance(name)]),

@@ -1,5 +1,5 @@
 import { type Queue, RaftmqError } from '../../../../lib/client/client.ts';
-import { WALL_TOLERANCE_MS } from '../../../../lib/kv/queues/tables/wall-clock.ts';
+import { WALL_TOLERANCE_MS } from '../../../../lib/raft/log-clock.ts';
 import { ignoreRequestError, type LibraryProcess } from '../../library/process.ts';
 import { QUEUE, type QueueContext } from './context.ts';
 

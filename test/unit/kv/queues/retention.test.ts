@@ -40,7 +40,7 @@ test('an age removes dead letters without any write, and counts downtime', (t) =
   t.deepEqual(listDead(driver), ['b']);
   driver.pass(0, 4000);
   t.deepEqual(listDead(driver), []);
-  t.false(driver.machine.queues.hasWallDeadlines);
+  t.false(driver.machine.context.database.queues.wallClock.hasDeadlines);
 });
 
 test('a new limit removes many dead letters in steps, those of older releases first', (t) => {

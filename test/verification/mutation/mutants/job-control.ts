@@ -51,7 +51,11 @@ export const JOB_CONTROL = {
       patch(handlers, {
         'queue.pause': (database, command) => {
           const result = handlers['queue.pause'](database, command);
-          handlers['queue.resume'](database, { op: 'queue.resume', group: null, queue: command.queue });
+          handlers['queue.resume'](database, {
+            op: 'queue.resume',
+            group: null,
+            queue: command.queue,
+          });
           return result;
         },
       }),
@@ -72,12 +76,9 @@ export const JOB_CONTROL = {
       return 'jobs' in page ? { ...page, jobs: page.jobs.toSorted((a, b) => a.id - b.id) } : page;
     },
   }),
-  'delays-ignore-the-wall-clock': replace(
-    () => import('../../../../lib/kv/queues/cleanup/cleanup.ts'),
-    {
-      advanceWallClock: (_, { queues, now }, wallMs) => queues.wallClock.record(now, wallMs),
-    },
-  ),
+  'delays-ignore-the-wall-clock': replace(() => import('../../../../lib/kv/time/downtime.ts'), {
+    followWallClock: (follow, ...args) => ({ ...follow(...args), downtime: 0 }),
+  }),
 };
 
 /** Bugs that need the workers and producers of the client library to show. */

@@ -168,16 +168,11 @@ export const WALL_CLOCK = {
     {
       WallClockReports: (WallClockReports) =>
         class extends WallClockReports {
-          readonly #isStale: () => boolean;
-
-          constructor(...[context]: ConstructorParameters<typeof WallClockReports>) {
-            super(context);
-            const { stateMachine, clock } = context;
-            this.#isStale = () => stateMachine.queues?.isWallClockStale(clock.wall()) === true;
-          }
+          #hasReported = false;
 
           override beforeJobsChange(): void {
-            if (this.#isStale()) super.beforeJobsChange();
+            if (!this.#hasReported) super.beforeJobsChange();
+            this.#hasReported = true;
           }
         },
     },

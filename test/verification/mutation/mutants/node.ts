@@ -255,7 +255,7 @@ export const DATABASE = {
     },
   }),
   'wall-clock-in-the-database': replace(() => import('../../../../lib/kv/apply/expiry.ts'), {
-    advanceLogTime: (real, expiring, ms) => real(expiring, ms + (Date.now() % 7)),
+    advanceLogTime: (real, expiring, ms, range) => real(expiring, ms + (Date.now() % 7), range),
   }),
   'writes-do-not-renew-session': replace(() => import('../../../../lib/kv/sessions/sessions.ts'), {
     renewSession: () => {},

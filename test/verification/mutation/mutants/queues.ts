@@ -240,8 +240,8 @@ export const EXPIRY = {
   'clock-entry-counts-at-most-an-hour': replace(
     () => import('../../../../lib/kv/apply/expiry.ts'),
     {
-      advanceLogTime: (advanceLogTime, database, ms) =>
-        advanceLogTime(database, Math.min(ms, HOUR_MS)),
+      advanceLogTime: (advanceLogTime, database, ms, range) =>
+        advanceLogTime(database, Math.min(ms, HOUR_MS), range),
     },
   ),
   'idempotency-key-expires-with-any-session': replace(

@@ -79,6 +79,7 @@ export type NoticeHooks = {
   readonly room: number;
   /** The number of times that `queue.forward` was applied since the database was opened. */
   readonly updates: number;
+  isWaiting(queue: string): boolean;
   scanUnforwarded(limits: NoticeLimits, wallMs: number): NoticeScan;
 };
 
@@ -92,6 +93,8 @@ export type NoticeObstacle = 'maxBytes' | 'space' | 'queues';
 export type NoticeScan = {
   readonly fitting: readonly string[];
   readonly blocked: Readonly<Partial<Record<NoticeObstacle, Unforwarded>>>;
+  /** The names of their dead letter queues. */
+  readonly targets: { has(name: string): boolean };
   readonly isPartial: boolean;
 };
 

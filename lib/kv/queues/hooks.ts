@@ -118,6 +118,7 @@ function createNoticeHooks(queues: QueueStore): NoticeHooks {
     get updates() {
       return queues.noticeUpdates;
     },
+    isWaiting: (name) => Boolean(queues.catalog.find(name)?.unforwarded),
     scanUnforwarded: (limits, wallMs) => scanUnforwarded(queues, limits, wallMs),
   };
 }

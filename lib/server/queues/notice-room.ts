@@ -2,7 +2,7 @@ import { pack } from '../../protocol/msgpack/encode.ts';
 import { hasFeature } from '../../raft/membership/cluster-version.ts';
 import { committedVersion } from '../../raft/state/configurations.ts';
 import type { Millis } from '../../raft/types.ts';
-import type { NoticeHooks, NoticeLimits, NoticeObstacle } from '../../storage/queue-hooks.ts';
+import type { NoticeHooks, NoticeLimits, NoticeObstacle, NoticeScan } from '../../storage/queue-hooks.ts';
 import type { Logger } from '../../util/logger.ts';
 import { rateLimited } from '../../util/logger.ts';
 import { HistorySpace } from '../admission/job-history.ts';
@@ -12,7 +12,7 @@ import type { WallClockReports } from './wall-clock-reports.ts';
 
 /** The most room that the leader grants. Above it, changes of the free space need no entry. */
 const ROOM_BYTES_MAX = 64 << 20;
-/** The times between two checks of the unforwarded letters, with and without writes in between. */
+/** The times between two checks of the unforwarded letters, with and without a change that may let one fit. */
 const CHECK_MS = { busy: 50, idle: 1000 };
 const LOG_INTERVAL_MS = 60_000;
 
@@ -36,6 +36,8 @@ export class NoticeRoom {
   readonly #logger: Logger;
   readonly #timer: Timer;
   #checkedAt: Millis = Number.NEGATIVE_INFINITY;
+  /** The full queues, while nothing else keeps a notice waiting, and neither they nor the waiting ones have changed. */
+  #fullQueues: NoticeScan['targets'] | null = null;
   /** The proposal that has not been applied yet, with `NoticeHooks.updates` at its time. */
   #inFlight: { readonly requestId: number; readonly updates: number } | null = null;
 
@@ -74,6 +76,8 @@ export class NoticeRoom {
     const notices = stateMachine.queues?.notices;
     const status = notices?.isUsed ? getStatus() : null;
     if (!notices || status?.role !== 'leader') return;
+    for (const name of stateMachine.queues?.activity.keys() ?? [])
+      if (this.#fullQueues?.has(name) || notices.isWaiting(name)) this.#fullQueues = null;
     if (this.#inFlight?.updates === notices.updates) return;
     // After a page has been forwarded, the next one follows at once.
     if (this.#inFlight) this.#checkedAt = Number.NEGATIVE_INFINITY;
@@ -105,11 +109,12 @@ export class NoticeRoom {
   #findFitting(notices: NoticeHooks, limits: NoticeLimits): readonly string[] {
     if (!notices.hasUnforwarded) return [];
     const { clock, stateMachine } = this.#context;
-    const waitMs = this.#checkedAt + CHECK_MS.busy - clock.now();
+    const waitMs = this.#checkedAt + CHECK_MS[this.#fullQueues ? 'idle' : 'busy'] - clock.now();
     this.#timer.start(waitMs > 0 ? Math.ceil(waitMs) : CHECK_MS.idle);
     if (waitMs > 0) return [];
     this.#checkedAt = clock.now();
-    const { fitting, blocked, isPartial } = notices.scanUnforwarded(limits, clock.wall());
+    const { fitting, blocked, targets, isPartial } = notices.scanUnforwarded(limits, clock.wall());
+    this.#fullQueues = isPartial || fitting[0] || blocked.space || blocked.queues ? null : targets;
     if (isPartial) this.#timer.start(CHECK_MS.busy);
     for (const [obstacle, reason] of Object.entries(REMEDIES)) {
       const fields = blocked[obstacle as NoticeObstacle];

@@ -146,7 +146,7 @@ export function scanUnforwarded(
       LETTERS.set(state, readLetter(queues, queue, findOldest(queues, queue)));
     }
     const letter = LETTERS.get(state) as Letter;
-    const taken = reserved.get(target) ?? 0;
+    const taken = reserved.getOrInsert(target, 0);
     const { plan, freed } = planLetter(queues, queue, letter, left, wallMs, taken);
     if (typeof plan === 'string') {
       blocked[plan] ??= { queue: name, target, count, queues: 0 };
@@ -157,7 +157,7 @@ export function scanUnforwarded(
     reserved.set(target, taken + (plan?.bytes ?? 0));
     left.room -= Math.max(0, (plan?.cost ?? 0) - freed);
   }
-  return { fitting, blocked, isPartial: reads > FORWARDS_PER_ENTRY };
+  return { fitting, blocked, targets: reserved, isPartial: reads > FORWARDS_PER_ENTRY };
 }
 
 function findOldest({ lists }: QueueStore, queue: Queue): ListRow {

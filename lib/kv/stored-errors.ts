@@ -85,11 +85,6 @@ export function queueShareUsed(queue: string, count: number, max: number): Error
   return errorReply('TOO_LARGE', message);
 }
 
-export function purgeInProgress(queue: string): ErrorReply {
-  const message = `an earlier purge of the queue ${JSON.stringify(queue)} is still in progress; retry shortly`;
-  return errorReply('NOT_READY', message);
-}
-
 export function wallClockUnknown(): ErrorReply {
   const message = 'the cluster has not recorded its wall clock yet, so it cannot convert at; retry';
   return errorReply('NOT_READY', message);

@@ -111,8 +111,7 @@ const COMPLETED_BY_GROUP = 'completed jobs cannot be selected by group; omit gro
 function findPurgeConflict(args: Parsed, version: number): string | null {
   const { after, keepRepeating, group, state } = args;
   if (group !== null && state === 'completed') return COMPLETED_BY_GROUP;
-  if (after === null || group !== null) return null;
-  if (keepRepeating ?? hasFeature(version, 'groupIndex')) return null;
+  if (after === null || keepRepeating || hasFeature(version, 'groupIndex')) return null;
   return 'after continues a purge that keeps repeating jobs; set keepRepeating';
 }
 

@@ -11,6 +11,7 @@ import { checkLargePurge } from './models/large-purges.ts';
 import { checkEveryStep, checkGroupModel, checkQueueModel } from './models/queue-model-run.ts';
 import { checkAdmission, checkStoredBytes } from './models/quota/checks.ts';
 import { checkStalledClients, STALL_SCENARIOS } from './models/stalled-clients.ts';
+import { checkSteppedPurge } from './models/stepped-purges.ts';
 import { checkBundleModel } from './models/watch/bundles.ts';
 import { checkWatchModel } from './models/watch/check.ts';
 import { checkReloads } from './reload/check.ts';
@@ -185,6 +186,7 @@ const RANDOM_SUITES: Readonly<Record<string, Entry | readonly Entry[]>> = {
   divergence: listScripted(DIVERGENCE_SCENARIOS),
   'parked-waits': listScripted(PARKED_WAIT_SCENARIOS),
   'job-fields': define('every field of every job against the model', checkEveryStep, 4),
+  'stepped-purges': define('purges that take several entries', checkSteppedPurge, 6),
 };
 
 /** The scenarios of `npm run simulate`. Each suite is also a detector of the mutation tests. */

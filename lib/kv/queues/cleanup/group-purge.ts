@@ -5,9 +5,7 @@
 
 import type { ParsedOperation } from '../../../protocol/client/operations.ts';
 import { JOBS_PER_OPERATION_MAX } from '../../../protocol/client/queue-operations.ts';
-import type { ErrorReply } from '../../../protocol/client/request.ts';
 import { readU48BE, u48 } from '../../engine/u48.ts';
-import { purgeInProgress } from '../../stored-errors.ts';
 import { holdBack } from '../groups/turns.ts';
 import { groupOf } from '../job.ts';
 import { findMembers } from '../listing/group-members.ts';
@@ -16,7 +14,7 @@ import type { Queue } from '../queue.ts';
 import { discard } from '../retention/discard.ts';
 import type { Purged } from '../rule-types.ts';
 import type { FoundJob, QueueDatabase } from '../store.ts';
-import { taskKey } from '../tables/cleanup-tasks.ts';
+import { taskCursor } from '../tables/cleanup-tasks.ts';
 import type { GroupPurge } from '../tables/group-purges.ts';
 import { hasPlace } from '../tables/job-groups.ts';
 import { type ListRow, readHeldPlace } from '../tables/job-lists.ts';
@@ -30,12 +28,12 @@ export function purgeGroup(
   queue: Queue,
   name: string,
   command: ParsedOperation<'queue.purge'>,
-): Purged | ErrorReply {
+): Purged {
   const [{ groups, catalog, tasks, purges }, { state, keepRepeating }] = [database.queues, command];
   const cursor = parseCursor(command.after);
-  if (cursor) return continueForCaller(database, queue, readU48BE(cursor, fieldOffset(1)));
+  const target = cursor ? readU48BE(cursor, fieldOffset(1)) : 0;
+  if (target > 0) return continueForCaller(database, queue, target);
   const group = groups.open({ queueId: queue.id, group: name });
-  if (group.purge > 0) return purgeInProgress(queue.name);
   const states = state ? [state] : (['ready', 'delayed', 'dead'] as const);
   const marks = {
     states,
@@ -65,24 +63,17 @@ function continueForCaller(database: QueueDatabase, queue: Queue, target: number
   const purge = purges.find(target);
   if (purge?.queueId !== queue.id) {
     const { first = 0, count = 0 } = onceKeys.find(queue.id, countsKey(target)) ?? {};
-    return toReply({ purged: first, repeating: count }, 0, null);
+    return report({ purged: first, repeating: count });
   }
-  if (removePage(database, target, purge)) return toReply(purge, 0, null);
+  if (removePage(database, target, purge)) return report(purge);
   purges.save(target, { ...purge, purged: 0, repeating: 0 });
   const { turns, held, delayed, dead } = groups.open(purge);
-  return toReply(
-    purge,
-    Math.max(1, turns + held + delayed + dead),
-    taskKey({ kind: 'group', target }).toString('hex'),
-  );
+  const remaining = Math.max(1, turns + held + delayed + dead);
+  return { ...report(purge), remaining, next: taskCursor({ kind: 'group', target }) };
 }
 
-function toReply(
-  { purged, repeating }: Pick<GroupPurge, 'purged' | 'repeating'>,
-  remaining: number,
-  next: string | null,
-): Purged {
-  return { purged, remaining, next, ...(repeating > 0 && { repeating }) };
+function report({ purged, repeating }: Pick<GroupPurge, 'purged' | 'repeating'>): Purged {
+  return { purged, remaining: 0, next: null, ...(repeating > 0 && { repeating }) };
 }
 
 /** Removes a page in a clock entry. The counts of a finished purge expire like a `once` key, because the caller may be gone. */

@@ -2,7 +2,6 @@ import type { ParsedOperation } from '../../../protocol/client/operations.ts';
 import type { JobState } from '../../../protocol/client/queue-fields.ts';
 import { JOBS_PER_OPERATION_MAX } from '../../../protocol/client/queue-operations.ts';
 import type { ErrorReply } from '../../../protocol/client/request.ts';
-import { purgeInProgress } from '../../stored-errors.ts';
 import type { Job } from '../job.ts';
 import { findRunning, findWaiting, parseCursor } from '../listing/listing.ts';
 import { countJobs, countState, PRIORITY_FIELDS, type Queue } from '../queue.ts';
@@ -12,8 +11,9 @@ import { setDeadline } from '../retention/dead-retention.ts';
 import { discard } from '../retention/discard.ts';
 import type { Purged } from '../rule-types.ts';
 import type { QueueDatabase, QueueStore } from '../store.ts';
-import { taskKey } from '../tables/cleanup-tasks.ts';
-import { DELIVERY_LANES, HELD_LANE, LANES } from '../tables/job-lists.ts';
+import { taskCursor } from '../tables/cleanup-tasks.ts';
+import { hasPlace } from '../tables/job-groups.ts';
+import { DELIVERY_LANES, HELD_LANE, LANES, type ListRow } from '../tables/job-lists.ts';
 import { ROWS_PER_ENTRY, runTask, startTask } from './cleanup.ts';
 import { purgeGroup } from './group-purge.ts';
 
@@ -76,7 +76,8 @@ function purgeState(
     }
   }
   for (const lane of state === 'running' ? [] : PURGE_LANES[state]) {
-    for (const row of queues.lists.first(queue, lane, JOBS_PER_OPERATION_MAX - purged)) {
+    const rows = queues.lists.first(queue, lane, JOBS_PER_OPERATION_MAX - purged);
+    for (const row of rows.toSorted(byPlaceFirst)) {
       queues.lists.shift(queue, row, row.run.count);
       discard(database, queue, [row.run]);
       purged += row.run.count;
@@ -84,6 +85,11 @@ function purgeState(
   }
   queues.touch(queue);
   return { purged, remaining: countRemaining(queue, state) };
+}
+
+/** The end of a turn moves a row that waits for it, so those must be gone by then. */
+function byPlaceFirst(a: ListRow, b: ListRow): number {
+  return Number(hasPlace(b)) - Number(hasPlace(a));
 }
 
 function countRemaining(queue: Queue, state: JobState): number {
@@ -103,7 +109,7 @@ export function purgeAll(database: QueueDatabase, queue: Queue): number {
 export function purgeOthers(database: QueueDatabase, queue: Queue, after: string | null): Purged {
   const [{ queues }, { lists, repeating, runningRepeating }] = [database, queue];
   const task = { kind: 'schedules', target: queue.id } as const;
-  const next = taskKey(task).toString('hex');
+  const next = taskCursor(task);
   let purged = 0;
   if (after !== next) {
     purged =
@@ -140,33 +146,50 @@ function replaceLists(queues: QueueStore, queue: Queue): number {
 
 type Purge = ParsedOperation<'queue.purge'>;
 
-/** The lanes that a purge visits. Ready jobs come last, because a delayed job can become ready between pages. */
+/** The lanes that a purge of every state visits below cluster version 11. Ready jobs come last, because a delayed job can become ready between pages. */
 const WAITING_LANES = [...LANES.dead, ...LANES.delayed, ...PURGE_LANES.ready];
 const LAST_PAGE = { remaining: 0, next: null };
+const START_CURSOR = taskCursor({ kind: 'group', target: 0 });
 
 /** Chooses how to purge a queue, and keeps or counts its repeating jobs. */
-export function purge(database: QueueDatabase, command: Purge): Purged | ErrorReply {
+export function purge(database: QueueDatabase, command: Purge): Purged {
   const [{ queues }, { state, group, after }] = [database, command];
   const keepRepeating = command.keepRepeating ?? queues.rules.keepsRepeating;
   const queue = queues.catalog.find(command.queue);
-  const error = queues.groups.isEnabled && queues.rules.findUpgradeError(queues, command);
-  if (error) return error;
-  if (queue?.formerLists && (group || state || !after)) return purgeInProgress(queue.name);
-  if (group)
-    return queue ? purgeGroup(database, queue, group.text, command) : { purged: 0, ...LAST_PAGE };
+  if (queue === null)
+    return keepRepeating || group
+      ? { purged: 0, ...LAST_PAGE }
+      : { purged: 0, ...(state && { remaining: 0 }) };
+  // A session would repeat an error for every attempt, so a purge that must wait asks for another request.
+  if (mustWait(queues, queue, command))
+    return { purged: 0, remaining: countJobs(queue) + queue.repeating + 1, next: START_CURSOR };
+  if (group) return purgeGroup(database, queue, group.text, command);
   if (state === 'completed') {
-    const purged = queue ? purgeCompleted(queues, queue) : 0;
+    const purged = purgeCompleted(queues, queue);
     return keepRepeating ? { purged, ...LAST_PAGE } : { purged, remaining: 0 };
   }
-  if (keepRepeating && queue === null) return { purged: 0, ...LAST_PAGE };
-  if (keepRepeating && queue)
-    return state
-      ? purgePage(database, queue, state, after)
-      : queues.rules.purgeOthers(database, queue, after);
-  if (queue === null) return state ? { purged: 0, remaining: 0 } : { purged: 0 };
+  if (keepRepeating && state) return purgePage(database, queue, state, after);
+  if (keepRepeating) return queues.rules.purgeOthers(database, queue, after);
   const before = queue.repeating;
   const result = state ? purgeState(database, queue, state) : { purged: purgeAll(database, queue) };
   return before > queue.repeating ? { ...result, repeating: before - queue.repeating } : result;
+}
+
+/** Returns whether a purge cannot begin before the groups are indexed, or before an earlier one has ended. */
+function mustWait(
+  { catalog, groups }: QueueStore,
+  queue: Queue,
+  { state, group, after }: Purge,
+): boolean {
+  if (catalog.counters.isIndexingGroups === 1) return true;
+  if (queue.formerLists > 0)
+    return (
+      (group ?? state) !== null || after !== taskCursor({ kind: 'schedules', target: queue.id })
+    );
+  const isFirst = (after ?? START_CURSOR) === START_CURSOR;
+  return (
+    group !== null && isFirst && groups.open({ queueId: queue.id, group: group.text }).purge > 0
+  );
 }
 
 /** Examines one page of jobs. It needs a cursor, because the repeating ones can fill any number of pages. */
@@ -190,8 +213,7 @@ export function purgePage(
     queues.rules.removeRunning(database, queue, claim, ids);
   // A repeating job has a row of its own, so no row has jobs of both kinds.
   const rows = [...new Set(others.flatMap((it) => it.row ?? []))];
-  // The end of a turn moves a held row, so those must be gone by then.
-  for (const row of rows.sort((a, b) => Number(b.list === 'held') - Number(a.list === 'held'))) {
+  for (const row of rows.sort(byPlaceFirst)) {
     queues.lists.remove(queue, row);
     discard(database, queue, [row.run]);
   }

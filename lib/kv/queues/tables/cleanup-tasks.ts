@@ -61,6 +61,11 @@ export class CleanupTasks {
   }
 }
 
+/** Returns the `after` with which a caller continues a purge that has a task. */
+export function taskCursor(task: CleanupTask): string {
+  return taskKey(task).toString('hex');
+}
+
 export function taskKey({ kind, target }: CleanupTask): Buffer {
   return rowKey('task', [KINDS.indexOf(kind), target]);
 }

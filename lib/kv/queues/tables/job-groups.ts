@@ -44,13 +44,13 @@ export type GroupName = Pick<Label, 'queueId'> & { readonly group: string };
 
 const BLANK_GROUP: Group = { ...NEW_GROUP, queueId: 0, name: '' };
 
-/** A group that has had only one job, as most have in a queue of very many, stores only its number. */
+/** A group that has had only one job, as most have in a queue of very many, stores only its number and any `purges`. */
 export const GROUP_ROWS: NameRows<Readonly<Group>> = {
   kind: 'group',
   encode(group) {
-    const { number, turns, firstTurn, tail } = group;
-    if (turns === 1 && firstTurn === number && tail + sumNewerFields(group) === 0)
-      return u48s([number]);
+    const { number, turns, firstTurn, tail, purges } = group;
+    if (turns === 1 && firstTurn === number && tail + sumNewerFields(group) === purges)
+      return u48s(purges === 0 ? [number] : [number, purges]);
     const values = FIELDS.map((field) => group[field]);
     while (values.length > FIELDS_MIN && values.at(-1) === 0) values.pop();
     return u48s(values);
@@ -59,7 +59,7 @@ export const GROUP_ROWS: NameRows<Readonly<Group>> = {
     const [group, count] = [{ ...BLANK_GROUP }, row.length / U48_BYTES];
     for (let i = 0; i < count; i += 1)
       group[FIELDS[i] as keyof StoredGroup] = readU48BE(row, i * U48_BYTES);
-    if (count === 1) [group.turns, group.firstTurn] = [1, group.number];
+    if (count <= 2) [group.purges, group.turns, group.firstTurn] = [group.turns, 1, group.number];
     return group;
   },
 };

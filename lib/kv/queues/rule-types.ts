@@ -24,6 +24,8 @@ export type Purged = {
   readonly remaining?: number;
   readonly next?: string | null;
   readonly repeating?: number;
+  /** Set if the purge has taken effect, and will end even without further requests. */
+  readonly background?: true;
 };
 
 /**

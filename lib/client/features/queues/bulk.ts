@@ -24,7 +24,10 @@ const COUNT_FIELDS = {
 const JOB_ID = QUEUE_OPERATIONS['queue.get'].args.job;
 
 type BulkOperation = keyof typeof COUNT_FIELDS;
-type Plan = (send: (args: Arguments, isLast?: boolean) => Promise<Result>) => Promise<void>;
+type Send = (args: Arguments, isLast?: boolean) => Promise<Result>;
+/** A plan can return another, whose requests the later calls for the queue need not wait for. */
+// biome-ignore lint/suspicious/noConfusingVoidType: most plans return nothing
+type Plan = (send: Send) => Promise<Plan | void>;
 
 /** Sends the requests of `plan` within one deadline and as one call, and returns the number of changed jobs. */
 export async function runInPages(
@@ -36,14 +39,16 @@ export async function runInPages(
 ): Promise<number> {
   const deadline = queues.deadline(op, options);
   let count = 0;
+  const counting =
+    (send: (args: Arguments, options: RequestOptions, isLast: boolean) => Promise<Result>): Send =>
+    async (args, isLast = false) => {
+      const result = await send({ queue, ...args }, deadline.requestOptions(), isLast);
+      count += Number(result[COUNT_FIELDS[op]]);
+      return result;
+    };
   try {
-    await queues.inOrder(op, { queue }, (send) =>
-      plan(async (args, isLast = false) => {
-        const result = await send({ queue, ...args }, deadline.requestOptions(), isLast);
-        count += Number(result[COUNT_FIELDS[op]]);
-        return result;
-      }),
-    );
+    const rest = await queues.inOrder(op, { queue }, (send) => plan(counting(send)));
+    await rest?.(counting((args, limits) => queues.call(op, args, limits)));
   } catch (reason) {
     if (count === 0 || !(reason instanceof RaftmqError)) throw reason;
     // The outcome `rejected` would claim that the call had no effect.
@@ -80,15 +85,24 @@ export async function purgeJobs(
   options: RequestOptions,
 ): Promise<{ readonly purged: number; readonly repeating?: number }> {
   let repeating = 0;
+  let after: unknown;
+  const sendPage = async (send: Send): Promise<Result> => {
+    const page = await send(after ? { ...args, after } : args);
+    repeating += Number(page['repeating'] ?? 0);
+    after = page['next'];
+    return page;
+  };
+  const awaitEnd: Plan = async (send) => {
+    while (after) await sendPage(send);
+  };
   const purged = await runInPages(queues, 'queue.purge', queue, options, async (send) => {
-    let after: unknown;
-    for (let left = Number.POSITIVE_INFINITY; left > 0;) {
-      const page = await send(after ? { ...args, after } : args);
-      const remaining = Number(page['remaining'] ?? 0);
-      left = args.group ? remaining : Math.min(left - Number(page['purged']), remaining);
-      repeating += Number(page['repeating'] ?? 0);
-      after = page['next'];
+    for (let left = Number.POSITIVE_INFINITY; left > 0; ) {
+      const { purged, remaining = 0, background } = await sendPage(send);
+      // The purge has taken effect, and spares the jobs that are published from now on.
+      if (background) return awaitEnd;
+      left = Math.min(left - Number(purged), Number(remaining));
     }
+    return undefined;
   });
   return repeating > 0 ? { purged, repeating } : { purged };
 }

@@ -119,7 +119,7 @@ export function purgeOthers(database: QueueDatabase, queue: Queue, after: string
   }
   const { formerLists } = queue;
   if (formerLists > 0) moveNextSchedules(database, queue);
-  if (queue.formerLists > 0) return { purged, remaining: queue.repeating, next };
+  if (queue.formerLists > 0) return { purged, remaining: queue.repeating, next, background: true };
   if (formerLists > 0) runTask(database, { kind: 'lists', target: formerLists }, ROWS_PER_ENTRY);
   return { purged, ...LAST_PAGE };
 }

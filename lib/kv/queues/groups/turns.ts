@@ -81,7 +81,8 @@ function giveTurns(database: QueueDatabase, queue: Queue, group: Group): void {
     if (isSpare) groups.spareTurns -= 1;
     group.head += 1;
     groups.addTurn(group, row.run.id);
-    lists.remove(queue, row, group);
+    groups.track(row, -1, group);
+    lists.remove(queue, row, false);
     const place = passGate(database, queue, group.name);
     if (place) lists.addHeld(queue, row.run, place, row.details);
     else lists.addLast(queue, row.run, row.details, now);

@@ -32,7 +32,6 @@ import {
 } from '../job.ts';
 import { countState, PRIORITY_FIELDS, type Queue } from '../queue.ts';
 import type { Counters } from './catalog.ts';
-import type { Group, JobGroups } from './job-groups.ts';
 import { type Locations, readOwner } from './locations.ts';
 import {
   fieldOffset,
@@ -68,6 +67,9 @@ export type ListRow = {
   readonly run: Job;
   readonly details: Details;
 };
+
+/** Counts and indexes the rows of each group (job-groups.ts). */
+type GroupTracker = { track(row: ListRow, sign: 1 | -1): void; trackPurged(row: ListRow): void };
 
 /** A range of rows that is read in the order of its keys: a list, or the ready jobs of one priority. */
 export type Lane = { readonly list: List; readonly priority: number };
@@ -210,14 +212,14 @@ export class JobLists {
   readonly #counters: Counters;
   readonly #locations: Locations;
   readonly #wallClock: WallClock;
-  readonly #groups: JobGroups;
+  readonly #groups: GroupTracker;
 
   constructor(
     table: SummedTable,
     counters: Counters,
     locations: Locations,
     wallClock: WallClock,
-    groups: JobGroups,
+    groups: GroupTracker,
   ) {
     this.#groups = groups;
     this.#table = table;
@@ -327,10 +329,10 @@ export class JobLists {
     else if (list === 'delayed') queue.dueAt = run.readyAt;
   }
 
-  /** @param group The group of a held row, if the caller has opened it and will save it. */
-  remove(queue: Queue, row: ListRow, group?: Group): void {
+  /** @param tracksGroup False if the caller updates the group of the row. */
+  remove(queue: Queue, row: ListRow, tracksGroup = true): void {
     this.#erase(queue.lists, row);
-    this.#groups.track(row, -1, group);
+    if (tracksGroup) this.#groups.track(row, -1);
     addToCounts(queue, row, -row.run.count);
     addToSizes(queue, row.details, -1);
   }

@@ -92,6 +92,7 @@ class SteppedPurge {
       driver.machine.digest();
       const { tables, limits } = driver.machine.context;
       driver.machine = openKvStateMachine(tables, limits);
+      Array.from(driver.machine.context.database.queues.count());
     } else this.#checkSchedule(random.pick([...this.#schedules.keys()]) as string);
   }
 
@@ -118,7 +119,7 @@ class SteppedPurge {
 
   #finishTasks(): void {
     const { machine } = this.#driver;
-    do passTime(machine, DELAY_MS);
+    do passTime(machine, 2 * DELAY_MS);
     while (machine.context.database.queues.tasks.count > 0);
   }
 

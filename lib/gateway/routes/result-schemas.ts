@@ -139,7 +139,11 @@ export const RESULTS: Readonly<Partial<Record<OperationName, Fields>>> = {
   'queue.configure': { ...toFields(QUEUE_SETTINGS), index: INTEGER },
   'queue.promote': integers('promoted', 'index'),
   'queue.retry': { next: NULLABLE_INTEGER, ...integers('retried', 'superseded?', 'index') },
-  'queue.purge': { 'next?': CURSOR, 'background?': FLAG, ...integers('purged', 'remaining?', 'repeating?', 'index') },
+  'queue.purge': {
+    'next?': CURSOR,
+    'background?': FLAG,
+    ...integers('purged', 'remaining?', 'repeating?', 'index'),
+  },
   'queue.pause': { paused: FLAG, index: INTEGER },
   'queue.resume': { paused: FLAG, index: INTEGER },
   'queue.delete': { deleted: FLAG, index: INTEGER },

@@ -261,7 +261,7 @@ browserTest('the page of a queue shows keys, times and workers, and finds a job'
   );
   t.regex(
     String(await page.textContent('#queue-page dl')),
-    /--purge --state delayed --keep-repeating/,
+    /do not repeat.*--purge --state delayed/s,
   );
   await page.getByRole('link', { name: 'Repeating 1' }).click(WAIT);
   await page.waitForURL(/state=repeating/, WAIT);

@@ -182,7 +182,11 @@ test.serial(
     t.regex(await output('queues mixed --repeating'), /^job \d+, delayed.*key s, repeats.*"s"$/);
     t.regex((await run('queues mixed --keep-repeating')).stderr, /requires --purge/);
     t.is(await output('queues mixed --purge --keep-repeating'), 'purged 1 job');
-    t.regex(await output('queues mixed --purge'), /^purged 1 job, including 1 repeating job/);
+    t.is(await output('queues mixed --purge'), 'purged 0 jobs');
+    t.regex(
+      await output('queues mixed --purge --no-keep-repeating'),
+      /^purged 1 job, including 1 repeating job/,
+    );
     t.regex(await output('queues mixed --redeliver'), /, redeliver$/);
     t.notRegex(await output('queues mixed --no-redeliver'), /redeliver/);
   },

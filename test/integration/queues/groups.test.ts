@@ -1,6 +1,6 @@
 import { setImmediate } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
-import type { Job, PublishOptions } from '../../../lib/client/client.ts';
+import { connect, type Job, type PublishOptions } from '../../../lib/client/client.ts';
 import { testCluster } from '../../../lib/testing/index.ts';
 import { captureOutput } from '../../support/capture-output.ts';
 import { collect, createGate, outcomeOf, range, untilCounts } from './queue-fixture.ts';
@@ -116,4 +116,59 @@ test.serial('notices never exceed the quota, and follow when data is deleted', a
   await client.deletePrefix('ballast/');
   await untilCounts(dead, { ready: 10 });
   t.like(await queue.info(), { dead: 10, unforwarded: undefined });
+});
+
+test('a client lists, counts, retries and purges one group', async (t) => {
+  const queue = (await start(t)).client.queue<number>('q');
+  await Promise.all(range(250).map((i) => queue.publish(i, { group: `tenant ${i + 100}` })));
+  const [group, other] = ['tenant 100', 'tenant 101'];
+  await queue.publish(-1, { group, delayMs: 60_000 });
+  const worker = queue.work((job) => job.fail('no'), { concurrency: 50, ...QUIET });
+  await untilCounts(queue, { dead: 250 });
+  await worker.close();
+  t.is((await collect(queue.groups())).length, 250);
+  const counts = { group, ready: 0, delayed: 1, running: 0, paused: false };
+  t.deepEqual(await collect(queue.groups({ prefix: group })), [counts]);
+  t.deepEqual(await queue.info({ group }), { ...counts, dead: 1 });
+  t.like(await collect(queue.deadLetters({ group: other })), [{ value: 1 }, undefined]);
+  t.deepEqual(await queue.retryDead({ group }), { retried: 1 });
+  t.like(await collect(queue.list({ group })), [{ value: 0 }, { value: -1 }, undefined]);
+  t.deepEqual(await queue.purge({ group }), { purged: 2 });
+  t.like(await queue.info(), { ready: 0, delayed: 0, dead: 249 });
+});
+
+test('a group that is missing by mistake selects nothing', async (t) => {
+  const { client } = await start(t);
+  const queue = client.queue('q');
+  await queue.publish(1, { group: 'a' });
+  for (const group of [undefined, null, ''] as never[]) {
+    const calls = [
+      () => queue.purge({ group }),
+      () => queue.retryDead({ group }),
+      () => queue.info({ group } as { group: string }),
+      () => collect(queue.deadLetters({ group })),
+      () => client.request('queue.purge', { queue: 'q', group }),
+      () => client.request('queue.purge', { queue: 'q', group: 'a', state: group }),
+      () => client.request('queue.retry', { queue: 'q', group }),
+    ];
+    for (const call of calls) await t.throwsAsync(call, { code: 'BAD_REQUEST' });
+  }
+  await t.throwsAsync(queue.retryDead({} as never), { code: 'BAD_REQUEST' });
+  t.like(await queue.info(), { ready: 1 });
+});
+
+test('two clients purge a large group at once, and a later job passes the purge', async (t) => {
+  const cluster = await start(t);
+  const [queue, group] = [cluster.client.queue<number>('q'), 'a'];
+  const fill = () => Promise.all(range(6000).map((i) => queue.publish(i, { group })));
+  const other = connect({ endpoints: cluster.endpoints });
+  t.teardown(() => other.close());
+  await fill();
+  const results = await Promise.all([queue, other.queue('q')].map((it) => it.purge({ group })));
+  t.deepEqual(results.map(({ purged }) => purged).sort(), [0, 6000]);
+  await fill();
+  const purging = queue.purge({ group });
+  const { id } = await queue.publish(-1, { group });
+  t.deepEqual(await purging, { purged: 6000 });
+  t.like(await collect(queue.list({ group })), [{ id, held: undefined }, undefined]);
 });

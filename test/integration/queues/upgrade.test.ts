@@ -125,9 +125,9 @@ test('the schedules, runs and suspects of release 0.6.0 survive the upgrade', as
     record(3, 'dead', 1, { value: 'b' }),
     record(4, 'delayed', 0, { key: 'once' }),
   ]);
-  t.deepEqual(await kept.purge({ keepRepeating: true }), { purged: 2 });
+  t.deepEqual(await kept.purge(), { purged: 2 });
   t.is((await collect(many.list({ repeating: true }))).length, 300);
-  t.deepEqual(await many.purge(), { purged: 300, repeating: 300 });
+  t.deepEqual(await many.purge({ keepRepeating: false }), { purged: 300, repeating: 300 });
   t.is((await client.queue('crashed').info()).suspects, 1);
 
   for (const { lease } of (await client.request('lease.list', {}))['leases'] as { lease: number }[])

@@ -5,6 +5,7 @@ import { CLIENT_CALLS, CLIENT_WORKERS, PARKED_WAITS } from './mutants/client.ts'
 import { DEPLOYMENTS } from './mutants/deployments.ts';
 import { DIVERGENCE } from './mutants/divergence.ts';
 import { GROUP_GATES } from './mutants/group-gates.ts';
+import { GROUP_INDEX } from './mutants/group-index.ts';
 import { HEALTH } from './mutants/health.ts';
 import { JOB_CONTROL, JOB_DELIVERY } from './mutants/job-control.ts';
 import { JOB_FIELDS } from './mutants/job-fields.ts';
@@ -91,6 +92,7 @@ const GROUPS: readonly (readonly [
   ['job-groups', 'group-model workers', JOB_GROUPS],
   ['job-runs', 'job-fields group-model', JOB_RUNS],
   ['group-gates', 'group-model', GROUP_GATES],
+  ['group-index', 'stepped-purges', GROUP_INDEX],
   ['late-notices', 'timeliness', LATE_NOTICES],
   ['wall-clock', 'database', WALL_CLOCK],
   ['job-delivery', 'workers queues', JOB_DELIVERY],

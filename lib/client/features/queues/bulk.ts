@@ -96,7 +96,7 @@ export async function purgeJobs(
     while (after) await sendPage(send);
   };
   const purged = await runInPages(queues, 'queue.purge', queue, options, async (send) => {
-    for (let left = Number.POSITIVE_INFINITY; left > 0; ) {
+    for (let left = Number.POSITIVE_INFINITY; left > 0;) {
       const { purged, remaining = 0, background } = await sendPage(send);
       // The purge has taken effect, and spares the jobs that are published from now on.
       if (background) return awaitEnd;

@@ -69,7 +69,12 @@ function continueForCaller(database: QueueDatabase, queue: Queue, target: number
   purges.save(target, { ...purge, purged: 0, repeating: 0 });
   const { turns, held, delayed, dead } = groups.open(purge);
   const remaining = Math.max(1, turns + held + delayed + dead);
-  return { ...report(purge), remaining, next: taskCursor({ kind: 'group', target }), background: true };
+  return {
+    ...report(purge),
+    remaining,
+    next: taskCursor({ kind: 'group', target }),
+    background: true,
+  };
 }
 
 function report({ purged, repeating }: Pick<GroupPurge, 'purged' | 'repeating'>): Purged {

@@ -210,15 +210,12 @@ export const INSPECTING: readonly Scenario[] = [
   },
   {
     row: '`drain()`, `clean(0, 0, type)`',
-    differences: [
-      'Without `keepRepeating`, it ends the repeating jobs in that state**, whereas BullMQ keeps its schedulers',
-    ],
     async script(s) {
       await upsert(s, 'daily', { pattern: DAILY }, { cron: DAILY });
       await fillStates(s);
       await s.call(
         (q) => q.drain(),
-        (q) => q.purge({ state: 'ready', keepRepeating: true }),
+        (q) => q.purge({ state: 'ready' }),
       );
       await s.disturbAndRecover();
       await s.expectJobs({
@@ -231,14 +228,14 @@ export const INSPECTING: readonly Scenario[] = [
       ] as const)
         await s.call(
           (q) => q.clean(0, 0, type),
-          (q) => q.purge({ state, keepRepeating: true }),
+          (q) => q.purge({ state }),
         );
       await s.expectJobs({ delayed: ['daily'] });
       await s.call(
         (q) => q.clean(0, 0, 'delayed'),
         (q) => q.purge({ state: 'delayed' }),
       );
-      assert.deepEqual(await listKeys(s), s.differ(['daily'], []));
+      assert.deepEqual(await listKeys(s), ['daily']);
     },
   },
   {

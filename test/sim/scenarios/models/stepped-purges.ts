@@ -71,6 +71,7 @@ class SteppedPurge {
     const { ids } = driver.run('publish', { values: [1, 2, 3], group: 'b' });
     for (const other of ids) (this.#selector.group ? this.#awaited : this.#purged).add(other);
     for (const job of this.#running) this.#purged.delete(job.id);
+    checkGroupCounts(driver, 'q');
   }
 
   purge(): void {
@@ -134,7 +135,8 @@ class SteppedPurge {
   #publishAgain(): void {
     this.#reusedKeys += 1;
     const key = `key ${this.#random.integer(0, 4) * BATCH_JOBS + 300 + this.#reusedKeys}`;
-    const { ids, added } = this.#driver.run('publish', { values: [key], key, group: 'a' });
+    const delay = this.#random.pick([0, 0, DELAY_MS]);
+    const { ids, added } = this.#driver.run('publish', { values: [key], key, group: 'a', delay });
     assert.ok(added, `a purged job has kept "${key}"`);
     this.#awaited.add(ids[0]);
     if (this.#limit > 2 || !this.#driver.run('get', { key }).job.held) return;

@@ -269,9 +269,10 @@ export class QueueStore {
     return [counters.sum, count, totals.jobs, totals.bytes];
   }
 
-  /** The earliest time at which a delayed job may be due, or null. */
+  /** The earliest time at which a delayed job or the gate of a group may be due, or null. */
   get nextDue(): number | null {
-    return this.catalog.totals.delaying[0]?.dueAt ?? null;
+    const next = Math.min(this.catalog.totals.delaying[0]?.dueAt ?? Infinity, this.gates.next);
+    return Number.isFinite(next) ? next : null;
   }
 
   /** Returns the earliest time at which the queues need a clock entry for anything else, or null. */
@@ -285,7 +286,6 @@ export class QueueStore {
       this.onceKeys.next ?? Number.POSITIVE_INFINITY,
       ready > 0 ? now + BACKLOG_HORIZON_MS : Number.POSITIVE_INFINITY,
       Math.max(now, this.wallClock.next),
-      this.gates.next,
     );
     return Number.isFinite(next) ? next : null;
   }

@@ -11,7 +11,7 @@ import { publish } from './publish/publish.ts';
 import type { Queue } from './queue.ts';
 import { planTicks } from './repeat/repetition.ts';
 import { retrimCompleted, trimToCount } from './retention/completed-retention.ts';
-import { hasDueBacklog, timeAfter } from './runs/scheduling.ts';
+import { hasDueBacklog } from './runs/scheduling.ts';
 import { changeSettings, describeSettings } from './settings.ts';
 import { acknowledge, release } from './settle/settle.ts';
 import type { QueueDatabase, QueueStore } from './store.ts';
@@ -42,7 +42,7 @@ export const QUEUE_WRITE_HANDLERS = {
   'queue.purge': purge,
   'queue.pause'(database: QueueDatabase, command: ParsedOperation<'queue.pause'>) {
     const queue = findOrCreate(database.queues, command);
-    const end = command.for === null ? ENDLESS : timeAfter(database.now, command.for);
+    const end = command.for === null ? ENDLESS : database.now + command.for;
     return 'ok' in queue ? queue : setPaused(database, queue, command.group, end);
   },
   'queue.resume'(database: QueueDatabase, { queue, group }: ParsedOperation<'queue.resume'>) {

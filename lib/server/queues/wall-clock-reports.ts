@@ -77,6 +77,7 @@ function startsDelay(request: PendingRequest['request']): boolean {
   if (request instanceof FastPathBatch) return false;
   const { op, args } = request;
   if (op === 'queue.publish') return args.has('delay') || args.has('at') || args.has('repeat');
+  if (op === 'queue.pause') return args.has('for');
   return op === 'queue.release' || outlineSteps(request).some(({ hasDelay }) => hasDelay);
 }
 

@@ -92,7 +92,7 @@ export function openGates(state: ModelState, queue: ModelQueue): void {
   const findEnd = (group: string): number => {
     const { pausedUntil, deliveredAt, vacancies, vacatedAt } = findGate(queue, group);
     const periodEnd = Number(deliveredAt[0]) + Number(queue.options.rateLimitPerGroup?.period);
-    return pausedUntil || (vacancies > 0 ? vacatedAt : periodEnd);
+    return pausedUntil || (vacancies > 0 ? vacatedAt + 1 : periodEnd);
   };
   const due = listGroups(queue).filter((group) => findEnd(group) <= state.now);
   for (const group of due.sort((a, b) => findEnd(a) - findEnd(b))) {

@@ -40,7 +40,6 @@ import {
   promote,
   retimeOlderJobs,
   returnToPlace,
-  timeAfter,
 } from './queue-times.ts';
 
 const CREATING_OPS: readonly string[] = ['queue.configure', 'queue.pause'];
@@ -295,7 +294,7 @@ function toTakenJob(job: ModelJob, hasRuns: boolean): TakenJob {
 
 function setPaused(state: ModelState, queue: ModelQueue, request: QueueRequest): ReplyFields {
   const paused = request.op === 'queue.pause';
-  const until = timeAfter(state.now, request.for ?? Number.POSITIVE_INFINITY);
+  const until = state.now + (request.for ?? Number.POSITIVE_INFINITY);
   if (request.group === undefined) queue.paused = paused;
   else pauseGroup(state, queue, request.group, paused ? until : null);
   return { paused };

@@ -206,7 +206,7 @@ export function saveGate({ queues, now }: QueueDatabase, queue: Queue, gate: Gat
   const owed = gate.isHolding * Math.min(gate.owed, countAdmitted(queue, gate));
   const periodEnd = gate.deliveries > 0 ? gate.periodStart + queue.groupRatePeriod : 0;
   const step = gate.isHolding === 1 ? 1 : FORGET_STEP_MS;
-  const next = owed > 0 ? Math.max(1, now) : Math.ceil(periodEnd / step) * step;
+  const next = owed > 0 ? now + 1 : Math.ceil(periodEnd / step) * step;
   const dueAt = gate.pausedUntil === ENDLESS ? 0 : gate.pausedUntil || next;
   queues.gates.save({ ...gate, owed, periodEnd, dueAt });
 }

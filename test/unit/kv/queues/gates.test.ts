@@ -13,10 +13,9 @@ function createDriver(settings: object = {}): GroupDriver {
   return driver;
 }
 
-/** Returns whether the queues need a clock entry at once. */
-function hasWork({ machine }: GroupDriver): boolean {
-  const { queues, now } = machine.context.database;
-  return (queues.nextDeadline(now) ?? Number.POSITIVE_INFINITY) <= now;
+/** Returns whether the queues need a clock entry within a millisecond. */
+function hasWork({ machine: { logTime } }: GroupDriver): boolean {
+  return (logTime.next ?? Number.POSITIVE_INFINITY) <= logTime.now + 1;
 }
 
 /** Applies clock entries while there is work, and returns the number of jobs that each has released. */
@@ -24,7 +23,7 @@ function finishWork(driver: GroupDriver): number[] {
   const released: number[] = [];
   while (hasWork(driver)) {
     const { held } = driver.run('info');
-    driver.pass(0);
+    driver.pass(1);
     released.push(held - driver.run('info').held);
   }
   return released;
@@ -142,10 +141,21 @@ test('a pause never shortens another', (t) => {
     for (const ms of times) driver.run('pause', { group, for: ms });
   driver.pass(4999);
   t.is(driver.drain(), '');
-  driver.pass(101);
+  driver.pass(1);
   t.is(driver.drain(), 'a1 b1');
   driver.pass(LONG_MS);
   t.like(driver.run('info'), { ready: 2, held: 2 });
+});
+
+test('downtime counts toward a pause and a period', (t) => {
+  const driver = createDriver(perSecond(1));
+  driver.run('pause', { ...A, for: 60_000 });
+  driver.add('a1 b1 b2');
+  t.is(driver.drain(), 'b1');
+  driver.pass(0, 59_000);
+  t.is(driver.drain(), 'b2');
+  driver.pass(0, 5000);
+  t.is(driver.drain(), 'a1');
 });
 
 test('a period counts retries, and outlasts an empty group, a pause and the same setting', (t) => {

@@ -7,8 +7,10 @@ import { findNodeLibrary, listBuilds } from '../other-build.ts';
 import { type RedisServer, SYNC_EVERY_WRITE, startRedis } from '../redis-server.ts';
 import { compareInSlices } from '../slices.ts';
 import { THIS_BUILD } from '../this-build.ts';
+import type { WaitingBackend } from './waiting-host.ts';
 
 const HOST = fileURLToPath(new URL('../bullmq-host.js', import.meta.url));
+const WAITING_HOST = fileURLToPath(new URL('./waiting-host.js', import.meta.url));
 /** The warm-up exceeds this, so both systems also remove one completed job for each new one. */
 const KEPT = { keptJobs: 1000 };
 
@@ -28,16 +30,31 @@ export async function compareWithBullMq(
 }
 
 /** Measures a queue that has no limits and keeps no completed jobs. */
-export async function compareWithBuilds(harness: Harness, other?: string): Promise<void> {
+export async function compareWithBuilds(harness: Harness, name: string, load: string, other?: string): Promise<void> {
   const hosts: Host[] = [];
   for (const [i, { system, checkout }] of listBuilds(harness, other).entries()) {
     const backend = {
       library: findNodeLibrary(checkout),
-      data: join(harness.directory, `plain-${i}`),
+      data: join(harness.directory, `${name}-${i}`),
     };
     hosts.push(await startHost(harness, system, HOST, backend));
   }
-  await compare(harness, 'plain', 'jobs:100', hosts);
+  await compare(harness, name, load, hosts);
+}
+
+/** Compares a queue in which some groups wait with one that has the same settings, and no such groups. */
+export async function compareBesideWaiting(
+  harness: Harness,
+  cause: WaitingBackend['cause'],
+  count: number,
+): Promise<void> {
+  const hosts: Host[] = [];
+  for (const [system, groups] of Object.entries({ beside: count, alone: 0 })) {
+    const data = join(harness.directory, `${cause}-${system}`);
+    const backend = { data, cause, groups } satisfies WaitingBackend;
+    hosts.push(await startHost(harness, system, WAITING_HOST, backend));
+  }
+  await compare(harness, cause, 'jobs:100', hosts);
 }
 
 async function compare(

@@ -3,7 +3,9 @@
 import { integer, matching } from '../../config/values.ts';
 import { SLICE_DEFAULTS, SLICE_OPTIONS } from '../slices.ts';
 import { runStandalone } from '../standalone.ts';
-import { compareWithBuilds, compareWithBullMq } from './comparisons.ts';
+import { compareBesideWaiting, compareWithBuilds, compareWithBullMq } from './comparisons.ts';
+import { measureDelayEnd } from './delay.ts';
+import { measureGroupCalls } from './group-calls.ts';
 import { measureManyGroups, measureTenants } from './groups.ts';
 import { measureMemory, measurePages } from './large-queues.ts';
 import { measureRateShare } from './rate-share.ts';
@@ -16,7 +18,13 @@ const LOADS = [
   'memory',
   'tenants',
   'many-groups',
+  'group-calls',
+  'paused',
+  'limited',
+  'delay',
   'plain',
+  'keyed',
+  'grouped',
 ] as const;
 const LOAD_PATTERN = `(?:${LOADS.join('|')})`;
 const JOBS = 1_000_000;
@@ -32,13 +40,13 @@ await runStandalone(
       ],
       jobs: [
         'N',
-        `size of the large queues; tenants uses a tenth of it (default: ${JOBS})`,
+        `size of the large queues; tenants uses a tenth of it, and paused and limited a hundredth (default: ${JOBS})`,
         integer(1000, 2 * JOBS),
       ],
       ...SLICE_OPTIONS,
       other: [
         'DIRS',
-        'the built raftmq checkouts, separated by commas, with which plain compares this build and its control',
+        'the built raftmq checkouts, separated by commas, with which plain, keyed and grouped compare this build and its control',
       ],
     },
     defaults: SLICE_DEFAULTS,
@@ -53,7 +61,13 @@ await runStandalone(
       memory: () => measureMemory(harness, jobs),
       tenants: () => measureTenants(harness, Math.ceil(jobs / 10)),
       'many-groups': () => measureManyGroups(harness, jobs),
-      plain: () => compareWithBuilds(harness, other),
+      'group-calls': () => measureGroupCalls(harness, jobs),
+      paused: () => compareBesideWaiting(harness, 'paused', Math.ceil(jobs / 100)),
+      limited: () => compareBesideWaiting(harness, 'limited', Math.ceil(jobs / 100)),
+      delay: () => measureDelayEnd(harness),
+      plain: () => compareWithBuilds(harness, 'plain', 'jobs:100', other),
+      keyed: () => compareWithBuilds(harness, 'keyed', 'keyed:100', other),
+      grouped: () => compareWithBuilds(harness, 'grouped', 'groups:100', other),
     };
     for (const load of LOADS)
       if (loads?.split(',').includes(load) ?? true) await measurements[load]();

@@ -46,7 +46,7 @@ Grants (the name of a queue or channel may end in *, and an empty prefix matches
   read:PREFIX          read and watch keys
   write:PREFIX         also write and delete them
   publish:QUEUE        add jobs
-  work:QUEUE           take, acknowledge and release jobs
+  work:QUEUE           take, acknowledge and release jobs, and pause a group for a time
   manage:QUEUE         do both, and inspect, configure, purge or delete the queue
   send:CHANNEL         send messages
   subscribe:CHANNEL    receive messages

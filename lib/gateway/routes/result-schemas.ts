@@ -4,6 +4,7 @@ import type { FieldTable } from '../../protocol/client/field-spec.ts';
 import type { OperationName } from '../../protocol/client/operations.ts';
 import {
   DEAD_LETTER,
+  GROUP_INFO,
   GROUP_SUMMARY,
   JOB_RECORD,
   JOB_STATES,
@@ -67,6 +68,14 @@ function toFields(table: FieldTable): Fields {
   return Object.fromEntries(entries);
 }
 
+/** `queue.info` describes a queue or a group, so only the fields of both are always set. */
+const INFO_FIELDS: FieldTable = Object.fromEntries(
+  Object.entries<FieldTable[string]>({ ...QUEUE_SUMMARY, ...GROUP_INFO }).map(([name, field]) => {
+    const { isAlwaysSet: _, ...optional } = field;
+    const isShared = name === 'queue' || (name in QUEUE_SUMMARY && name in GROUP_INFO);
+    return [name, isShared ? field : optional];
+  }),
+);
 const KEY = { 'value?': VALUE, ...integers('rev', 'created', 'version'), 'lease?': LEASE_ID };
 const GAPS = listOf(listOf(INTEGER));
 const WRITTEN = integers('rev', 'index');
@@ -147,8 +156,11 @@ export const RESULTS: Readonly<Partial<Record<OperationName, Fields>>> = {
   'queue.pause': { paused: FLAG, index: INTEGER },
   'queue.resume': { paused: FLAG, index: INTEGER },
   'queue.delete': { deleted: FLAG, index: INTEGER },
-  'queue.info': { found: FLAG, ...toFields(QUEUE_SUMMARY) },
-  'queue.groups': { groups: listOf(refer('Group')), next: CURSOR },
+  'queue.info': { found: FLAG, ...toFields(INFO_FIELDS) },
+  'queue.groups': {
+    groups: listOf(refer('Group')),
+    next: { ...CURSOR, description: 'Pass it as from until it is null.' },
+  },
   'queue.list': { queues: listOf(refer('Queue')), more: FLAG },
   'queue.dead': { jobs: listOf(refer('DeadLetter')), more: FLAG },
   'queue.get': { job: { anyOf: [refer('JobRecord'), { type: 'null' }] } },

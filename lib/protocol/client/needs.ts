@@ -77,6 +77,11 @@ export function manages({ queue }: WithQueue): readonly Need[] {
   return [{ kind: 'name', action: 'manage', name: queue }];
 }
 
+/** A worker may pause a group for a time, as after a 429. It can hold a group back by a snooze anyway. */
+export function pauses(args: WithQueue & Record<'group' | 'for', unknown>): readonly Need[] {
+  return args.group === null || args.for === null ? manages(args) : works(args);
+}
+
 /** A queue publishes the notices of its dead letters on behalf of whoever names their target. */
 export function configures(
   args: WithQueue & { readonly deadLetterQueue: string | null },

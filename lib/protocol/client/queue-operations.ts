@@ -279,7 +279,7 @@ export const QUEUE_OPERATIONS = {
   },
   'queue.pause': {
     ...TIMED_WRITE,
-    needs: needs.manages,
+    needs: needs.pauses,
     since: FEATURES.jobControl,
     // An operator must be able to stop the workers on a full disk. The queues and their jobs bound the growth.
     mayGrow: false,

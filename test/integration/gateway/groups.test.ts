@@ -54,6 +54,58 @@ test('a worker waits for the removal of its job, whose group continues when it i
   t.is(summarize(await take(2)), 'a2');
 });
 
+test('a manager lists, pauses and purges one group, and a null group widens nothing', async (t) => {
+  const { addToken } = await startGateway(t);
+  const [manager, group] = [addToken('manager', 'manage:q'), 'a'];
+  await manager.ok('queue.publish', { queue, values: [1, 2, 3], groups: ['a', 'a', 'b'] });
+  for (const op of ['queue.purge', 'queue.retry', 'queue.pause', 'queue.resume'])
+    for (const unset of [null, ''])
+      t.is((await manager.call(op, { queue, group: unset })).status, 400, op);
+  await manager.ok('queue.pause', { queue, group });
+  t.like(await manager.ok('queue.info', { queue, group }), { ready: 2, paused: true });
+  const first = await manager.ok('queue.groups', { queue, limit: 1 });
+  t.like(first.groups, [{ group, ready: 2, paused: true }]);
+  t.like(await manager.ok('queue.groups', { queue, from: first.next }), {
+    groups: [{ group: 'b' }],
+    next: null,
+  });
+  t.like(await manager.ok('queue.purge', { queue, group }), { purged: 2 });
+  await manager.ok('queue.resume', { queue, group });
+  t.like(await manager.ok('queue.info', { queue }), { ready: 1, paused: false });
+  const rateLimitPerGroup = { count: 1, period: 1000 };
+  t.like(await manager.ok('queue.configure', { queue, rateLimitPerGroup }), { rateLimitPerGroup });
+  t.false(
+    'rateLimitPerGroup' in
+      (await manager.ok('queue.configure', { queue, rateLimitPerGroup: null })),
+  );
+});
+
+test('a worker may pause a group for a time, but cannot end or shorten a pause', async (t) => {
+  const { root, addToken } = await startGateway(t);
+  const [worker, group] = [addToken('out', 'work:q'), 'a'];
+  await root.ok('queue.publish', { queue, values: [1], group });
+  for (const [op, body] of [
+    ['queue.pause', { queue }],
+    ['queue.pause', { queue, group }],
+    ['queue.pause', { queue, group, for: null }],
+    ['queue.pause', { queue: 'other', group, for: 1 }],
+    ['queue.resume', { queue, group }],
+    ['queue.purge', { queue, group }],
+    ['queue.retry', { queue, group }],
+    ['queue.groups', { queue }],
+    ['queue.info', { queue, group }],
+  ] as const)
+    t.is((await worker.call(op, body)).status, 403, JSON.stringify([op, body]));
+  t.is((await worker.call('queue.pause', { queue, for: 1 })).status, 400);
+  const timed = { queue, group, for: 600_000 };
+  t.is((await addToken('in', 'publish:q').call('queue.pause', timed)).status, 403);
+  t.like(await root.ok('queue.info', { queue }), { held: 0, paused: false });
+
+  await worker.ok('queue.pause', timed);
+  await worker.ok('queue.pause', { ...timed, for: 0 });
+  t.like(await root.ok('queue.info', { queue, group }), { paused: true });
+});
+
 test('a plain socket gets one job of each group at a time, in order', async (t) => {
   const { cluster } = await startGateway(t);
   const socket = new Dealer({ linger: 0, receiveTimeout: 30_000 });
@@ -134,7 +186,7 @@ test('a wrong option gets a clear error and changes nothing', async (t) => {
     [/groups has 1 items?, but values has 2/, 'queue.publish', { ...jobs, groups: ['a'] }],
     [/either group or groups/, 'queue.publish', { ...jobs, group: 'a', groups: ['a', 'b'] }],
     [/Idempotency-Key .* keys/, 'queue.publish', { ...jobs, keys: ['a', 'b'] }, { headers }],
-    [/omit state/, 'queue.jobs', { queue, group: 'a', state: 'ready' }],
+    [/omit group or state/, 'queue.jobs', { queue, group: 'a', state: 'completed' }],
     [/maxRunningPerGroup must be/, 'queue.configure', { queue, maxRunningPerGroup: -1 }],
     [/deadLetterQueue must be/, 'queue.configure', { queue, backoff: 1, deadLetterQueue: ['a'] }],
     [/names the queue itself/, 'queue.configure', { queue, backoff: 1, deadLetterQueue: queue }],

@@ -136,7 +136,16 @@ test('the fields of groups and dead letter queues match the description', async 
   t.like(await run('queue.info'), { held: 1, unforwarded: 1 });
   t.like(await run('queue.dead'), { jobs: [{ group: 'g' }] });
   t.like(await run('queue.jobs', { group: 'g' }), { jobs: [{ group: 'g' }, { held: true }] });
-  await run('queue.configure', { maxRunningPerGroup: null, deadLetterQueue: null });
+  await run('queue.configure', { rateLimitPerGroup: { count: 1, period: 1000 } });
+  await run('queue.pause', { group: 'g', for: 1000 });
+  t.like(await run('queue.groups', { prefix: 'g' }), { groups: [{ group: 'g' }] });
+  for (const op of ['info', 'dead', 'resume', 'retry', 'purge'])
+    await run(`queue.${op}`, { group: 'g' });
+  await run('queue.configure', {
+    rateLimitPerGroup: null,
+    maxRunningPerGroup: null,
+    deadLetterQueue: null,
+  });
   t.false('/v1/queue.forward' in description.paths);
   t.notRegex(JSON.stringify(description.paths['/v1/queues/{name}/jobs']), /"keys"|"groups"/);
 });

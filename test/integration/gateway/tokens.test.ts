@@ -141,6 +141,7 @@ test("destructive requests are logged with the token's name, and never with the 
   await root.ok('put', { key: 'a', value: 1 });
   await root.ok('queue.purge', { queue: 'q' }, { headers: { 'X-Forwarded-For': '192.0.2.7' } });
   t.like(log.at(-1), { address: '127.0.0.1', forwardedFor: '192.0.2.7' });
+  await root.ok('queue.pause', { queue: 'q', group: 'g', for: 5 });
   await root.ok('txn', { else: [{ op: 'delete.range', prefix: 'a\n' }] });
   await new HttpCaller(port, `${root.token}x`).call(`get?token=${root.token}`, {});
   t.deepEqual(
@@ -149,6 +150,7 @@ test("destructive requests are logged with the token's name, and never with the 
       .map(({ token, op, args, txn }) => [token, op, args, txn]),
     [
       ['root', 'queue.purge', '{"queue":"q"}', undefined],
+      ['root', 'queue.pause', '{"queue":"q","group":"g","for":5}', undefined],
       ['root', 'delete.range', '{"prefix":"a\\n"}', 'else'],
     ],
   );

@@ -108,7 +108,7 @@ export function timeOfDay(at: string | number): string {
 /** Aligns columns. cli-table3 takes quadratic time, and `raftmq queues` can have thousands of rows. */
 export function formatTable(rows: readonly (readonly string[])[]): readonly string[] {
   const widths = (rows[0] ?? []).map((_, column) =>
-    Math.max(...rows.map((row) => (row[column] ?? '').length)),
+    rows.reduce((width, row) => Math.max(width, row[column]?.length ?? 0), 0),
   );
   return rows.map((row) =>
     row

@@ -12,6 +12,7 @@ import {
   formatSettings,
   formatSummary,
 } from '../queues/format.ts';
+import { describeGroup, formatGroups, listGroups } from '../queues/groups.ts';
 import { parseName, queueExists } from '../queues/queue-name.ts';
 import { printResult } from '../queues/result.ts';
 import { parseSettings, type SettingChanges } from '../queues/settings.ts';
@@ -37,6 +38,7 @@ export async function run(args: Args): Promise<number> {
   const [word] = args.positionals;
   const settings = parseSettings(options, word);
   if (action && word === undefined) throwConfigError(`--${action} requires QUEUE`);
+  checkGroupFlags(options);
   const name = word === undefined ? null : parseName('queue', word);
   const [shown, removedKey] = [options.get ?? options['get-key'], options['remove-key']];
   const target = resolveTarget(args);
@@ -58,7 +60,10 @@ export async function run(args: Args): Promise<number> {
     else if (options.remove) return await removeJobs(client.queue(name), options.remove, isJson);
     else if (removedKey) return await removeByKey(client.queue(name), removedKey, isJson);
     else if (options.retry) return await retryJobs(client.queue(name), options.retry, isJson);
-    else if (action === 'state' || action === 'repeating' || action === 'group')
+    else if (options.groups) await showGroups(client.queue(name), options);
+    else if (action === 'group' || action === 'counts')
+      await showGroup(client, client.queue(name), options);
+    else if (action === 'state' || action === 'repeating')
       await listJobs(client.queue(name), options);
     else if (action) {
       const [result, text] = await change(client.queue(name), options, settings);
@@ -70,11 +75,16 @@ export async function run(args: Args): Promise<number> {
   }
 }
 
+function checkGroupFlags({ group, state, for: forMs }: Options): void {
+  if (forMs !== undefined && group === undefined)
+    throwConfigError('--for requires --group, because only a group can be paused for a time');
+  if (group !== undefined && state === 'completed')
+    throwConfigError('completed jobs cannot be selected by group; omit --group or --state');
+}
+
 async function listQueues(client: Client, isJson: boolean): Promise<void> {
   const queues = await client.queues();
-  const output = new BufferedOutput();
-  for (const line of isJson ? queues.map(toJson) : formatCounts(queues)) await output.line(line);
-  await output.flush();
+  await printEach(isJson ? queues.map(toJson) : formatCounts(queues), String);
 }
 
 async function showQueue(queue: Queue, isJson: boolean): Promise<void> {
@@ -83,15 +93,31 @@ async function showQueue(queue: Queue, isJson: boolean): Promise<void> {
   await printEach(queue.deadLetters(), isJson ? toJson : formatDeadLetter);
 }
 
+async function showGroups(queue: Queue, options: Options): Promise<void> {
+  const { 'starting-with': prefix, limit = Infinity, json } = options;
+  const groups = listGroups(queue, limit, prefix);
+  if (json) await printEach(groups, toJson);
+  else await printEach(formatGroups(await Array.fromAsync(groups)), String);
+}
+
+/** The JSON is either the counts or the jobs, so that all its lines have the same fields. */
+async function showGroup(client: Client, queue: Queue, options: Options): Promise<void> {
+  const { group = '', counts, json } = options;
+  if (!json) await printEach(await describeGroup(client, queue, group), String);
+  else if (counts) printLine(toJson(await queue.info({ group })));
+  if (!counts) await listJobs(queue, options);
+}
+
 async function listJobs(queue: Queue, options: Options): Promise<void> {
   const { state, group, reverse, offset, limit, json } = options;
-  const others = group === undefined ? ({ repeating: true } as const) : { group };
-  const jobs = queue.list(state ? { state, reverse, offset, limit } : { ...others, limit });
+  const others = state ? { state, reverse, offset } : ({ repeating: true } as const);
+  const ofGroup = group && { group, ...(state && state !== 'completed' && { state }) };
+  const jobs = queue.list({ ...(ofGroup || others), limit });
   await printEach(jobs, json ? toJson : formatJob);
 }
 
 async function printEach<Item>(
-  items: AsyncIterable<Item>,
+  items: AsyncIterable<Item> | Iterable<Item>,
   format: (item: Item) => string,
 ): Promise<void> {
   const output = new BufferedOutput();
@@ -162,17 +188,18 @@ async function change(
   options: Options,
   changes: SettingChanges,
 ): Promise<[result: object, text: string]> {
+  const scope = options.group === undefined ? undefined : { group: options.group };
   if (options['retry-dead']) {
-    const result = await queue.retryDead();
+    const result = await queue.retryDead(scope);
     return [result, describeRetry(result.retried, result.superseded ?? 0)];
   }
   if (options.purge) {
     const [{ state }, keepRepeating] = [options, !options['no-keep-repeating']];
-    const result = await queue.purge({ ...(state && { state }), keepRepeating });
+    const result = await queue.purge({ ...scope, ...(state && { state }), keepRepeating });
     return [result, describePurge(result.purged, result.repeating ?? 0)];
   }
   if (options.pause || options.resume) {
-    await (options.pause ? queue.pause() : queue.resume());
+    await (options.pause ? queue.pause({ ...scope, forMs: options.for }) : queue.resume(scope));
     return [{ paused: options.pause === true }, options.pause ? 'paused' : 'resumed'];
   }
   if (options.delete) return [await queue.delete(), 'deleted'];

@@ -54,7 +54,7 @@ function explainWaits({ held, unforwarded, deadLetterQueue }: QueueInfo): readon
   const lines: string[] = [];
   if (held)
     lines.push(
-      `held: ${plural(held, 'ready job')} waiting for a turn in a group, not for a worker; --group NAME lists the jobs that have the turn first`,
+      `held: ${plural(held, 'ready job')} waiting for a group, not for a worker; --groups lists the groups, and --group NAME says why one waits`,
     );
   if (unforwarded && deadLetterQueue !== undefined)
     lines.push(
@@ -109,8 +109,8 @@ function formatLine(head: string, job: Partial<JobRecord>): string {
   return `${facts}${formatCause(job.reason)}: ${truncate(job.value)}`;
 }
 
-function describeJob({ id, state, held, priority, attempts }: JobRecord): string {
-  const wait = held ? " (held: waits for its group's turn)" : '';
+function describeJob({ id, state, held, removed, priority, attempts }: JobRecord): string {
+  const wait = held ? ' (held: waits for its group or key)' : removed ? ' (removed: stopping)' : '';
   return `job ${id}, ${state}${wait}, priority ${priority}, ${plural(attempts, 'attempt')}`;
 }
 

@@ -12,16 +12,19 @@ const { redeliver: _, ...SETTINGS } = QUEUE_SETTINGS;
 
 /** @throws {ConfigError} if the flags do not fit together, or do not fit the queue. */
 export function parseSettings(flags: Values, queue: string | undefined): SettingChanges {
-  const { redeliver, 'no-redeliver': isOff, 'rate-limit': count, 'rate-period': period } = flags;
-  // The period has no default, because changing only the count of an hourly limit would then multiply it.
-  if (typeof count === 'number' && period === undefined)
-    throwConfigError(
-      '--rate-limit N requires --rate-period MS, such as 1000 for N jobs per second',
-    );
-  if (typeof count !== 'number' && period !== undefined)
-    throwConfigError('--rate-period requires --rate-limit N');
+  const { redeliver, 'no-redeliver': isOff } = flags;
+  for (const scope of ['', '-per-group'])
+    checkRateLimit(flags, `rate-limit${scope}`, `rate-period${scope}`);
   const target = flags['dead-letter-queue'];
   if (typeof target === 'string' && target !== 'none' && parseName('queue', target) === queue)
     throwConfigError('--dead-letter-queue names the queue itself; name another queue');
   return { ...readFlags(SETTINGS, flags), redeliver: isOff ? false : redeliver } as SettingChanges;
+}
+
+/** The period has no default, because changing only the count of an hourly limit would then multiply it. */
+function checkRateLimit(flags: Values, count: string, period: string): void {
+  const [hasCount, hasPeriod] = [typeof flags[count] === 'number', flags[period] !== undefined];
+  if (hasCount && !hasPeriod)
+    throwConfigError(`--${count} N requires --${period} MS, such as 1000 for N jobs per second`);
+  if (!hasCount && hasPeriod) throwConfigError(`--${period} requires --${count} N`);
 }

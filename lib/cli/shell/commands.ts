@@ -3,7 +3,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import {
   type Arguments,
   type Client,
+  type JobRecord,
   type MembersResult,
+  type Queue,
   RaftmqError,
   type WatchOptions,
 } from '../../client/client.ts';
@@ -16,12 +18,16 @@ import { plural } from '../../util/plural.ts';
 import type { adviseOnce } from '../connection-options.ts';
 import { formatFailure, formatWatchItem } from '../format/reply.ts';
 import { formatCounts, formatJob, formatSummary } from '../queues/format.ts';
+import { describeGroup, formatGroups, listGroups } from '../queues/groups.ts';
 import { queueExists } from '../queues/queue-name.ts';
 import { type ParsedLine, usage, WATCH } from '../request-parser.ts';
 import { type CliRequest, formatResult, sendRequest } from '../request-runner.ts';
 import { formatTable, type Paint, printLine } from '../terminal.ts';
 import type { ShellLocks } from './locks.ts';
 import { LISTED_JOBS_MAX, type LibraryCall, SHELL_COMMANDS } from './syntax.ts';
+
+/** One more item shows whether a listing is complete. */
+const PAGE = { limit: LISTED_JOBS_MAX + 1 };
 
 export type ShellContext = {
   readonly client: Client;
@@ -88,6 +94,8 @@ function startCall(
       return publishJob(client, ...call.values);
     case 'queues':
       return inspectQueues(client, ...call.values);
+    case 'groups':
+      return inspectGroups(client, ...call.values);
     case 'lock':
       return locks.acquire(...call.values, abort);
     case 'unlock':
@@ -192,25 +200,50 @@ async function publishJob(
   return [`ok  job ${id}`];
 }
 
-/**
- * Returns the output of `queues`.
- *
- * @throws {ConfigError} if the queue does not exist.
- */
+/** Returns the output of `queues`. */
 async function inspectQueues(
   client: Client,
   name?: string,
   state?: JobState,
 ): Promise<readonly string[]> {
   if (name === undefined) return formatCounts(await client.queues());
-  if (!(await queueExists(client, name)))
-    throwConfigError(`there is no queue ${toJson(name)}; to list the queues, type queues`);
-  const queue = client.queue(name);
+  const queue = await findQueue(client, name);
   if (state === undefined) return formatSummary(await queue.info());
-  const jobs: string[] = [];
-  for await (const job of queue.list({ state, limit: LISTED_JOBS_MAX + 1 }))
-    jobs.push(`  ${formatJob(job)}`);
-  if (jobs.length <= LISTED_JOBS_MAX) return [plural(jobs.length, `${state} job`), ...jobs];
-  const head = `the first ${LISTED_JOBS_MAX} ${state} jobs; to list all, use raftmq queues with --state ${state}`;
-  return [head, ...jobs.slice(0, LISTED_JOBS_MAX)];
+  return listJobs(queue.list({ state, ...PAGE }), `${state} job`, `--state ${state}`);
+}
+
+/** Returns the output of `groups`. */
+async function inspectGroups(
+  client: Client,
+  name: string,
+  group?: string,
+): Promise<readonly string[]> {
+  const queue = await findQueue(client, name);
+  if (group !== undefined) {
+    const head = await describeGroup(client, queue, group);
+    return [...head, ...(await listJobs(queue.list({ group, ...PAGE }), 'job', '--group'))];
+  }
+  const groups = await Array.fromAsync(listGroups(queue, PAGE.limit));
+  const table = formatGroups(groups.slice(0, LISTED_JOBS_MAX));
+  return groups.length > LISTED_JOBS_MAX ? [describeCut('group', '--groups'), ...table] : table;
+}
+
+/** @throws {ConfigError} if the queue does not exist. */
+async function findQueue(client: Client, name: string): Promise<Queue> {
+  if (await queueExists(client, name)) return client.queue(name);
+  return throwConfigError(`there is no queue ${toJson(name)}; to list the queues, type queues`);
+}
+
+async function listJobs(
+  records: AsyncIterable<JobRecord>,
+  noun: string,
+  flags: string,
+): Promise<readonly string[]> {
+  const jobs = await Array.fromAsync(records, (job) => `  ${formatJob(job)}`);
+  if (jobs.length <= LISTED_JOBS_MAX) return [plural(jobs.length, noun), ...jobs];
+  return [describeCut(noun, flags), ...jobs.slice(0, LISTED_JOBS_MAX)];
+}
+
+function describeCut(noun: string, flags: string): string {
+  return `the first ${plural(LISTED_JOBS_MAX, noun)}; to list all, use raftmq queues with ${flags}`;
 }

@@ -135,7 +135,7 @@ export async function complete(
       const { entries } = await client.prefix(word, options);
       return [entries.map(({ key }) => key).filter(needsNoQuotes), word];
     }
-    if (command === 'publish' || command === 'queues') {
+    if (['publish', 'queues', 'groups'].includes(command)) {
       const queues = await client.queues({ read: 'stale', timeoutMs: COMPLETION_TIMEOUT_MS });
       return [startingWith(word, queues.map(({ name }) => name).filter(needsNoQuotes)), word];
     }

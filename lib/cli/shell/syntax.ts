@@ -12,13 +12,14 @@ import {
 import { parseValue, rejectOptionOrComment, Tokenizer, type Word } from '../tokenizer.ts';
 import { parseTypedValue } from '../typed-input.ts';
 
-/** The number of jobs that `queues` lists. `raftmq queues` lists all of them. */
+/** The number of jobs or groups that the shell lists. `raftmq queues` lists all of them. */
 export const LISTED_JOBS_MAX = 100;
 
 /** A command that calls the client library, because it is more than one request. */
 export type LibraryCall = { readonly kind: 'Call' } & (
   | { readonly name: 'publish'; readonly values: readonly [queue: string, value: unknown] }
   | { readonly name: 'queues'; readonly values: readonly [queue?: string, state?: JobState] }
+  | { readonly name: 'groups'; readonly values: readonly [queue: string, group?: string] }
   | { readonly name: 'lock' | 'unlock'; readonly values: readonly [lock: string] }
 );
 
@@ -40,6 +41,7 @@ const PARSERS = {
     throwConfigError(
       `STATE must be one of ${JOB_STATES.join(', ')}, found ${JSON.stringify(text)}`,
     ),
+  GROUP: ({ text }: Word) => text,
   NAME: ({ text }: Word) => text,
 } as const;
 
@@ -59,6 +61,14 @@ const LIBRARY_COMMANDS: readonly LibraryCommand[] = [
       { name: 'STATE', optional: true },
     ],
     help: `list the queues, show QUEUE, or list its first ${LISTED_JOBS_MAX} jobs in STATE, such as ready or dead`,
+  },
+  {
+    name: 'groups',
+    parameters: [
+      { name: 'QUEUE', optional: false },
+      { name: 'GROUP', optional: true },
+    ],
+    help: `list the first ${LISTED_JOBS_MAX} groups of QUEUE, or show why GROUP waits, and its first jobs`,
   },
   {
     name: 'lock',

@@ -55,12 +55,12 @@ const SETTING_OPTIONS: OptionTable = moveToFront(
 );
 
 export const SETTING_FLAGS: readonly string[] = Object.keys(SETTING_OPTIONS);
+/** The actions that `--group` narrows to one group. */
+const GROUP_ACTIONS = ['pause', 'resume', 'retry-dead', 'counts', ['purge', 'state']];
 /** The flags that select what `raftmq queues` does. All settings together are one action. */
 export const QUEUE_ACTIONS: readonly (string | readonly string[])[] = [
-  ...'repeating group get get-key result promote remove remove-key pause resume retry retry-dead delete'.split(
-    ' ',
-  ),
-  ['purge', 'state'],
+  ...'repeating groups get get-key result promote remove remove-key retry delete'.split(' '),
+  [...GROUP_ACTIONS.flat(), 'group'],
   SETTING_FLAGS,
 ];
 
@@ -171,12 +171,16 @@ export const QUEUES = {
       'with --state, skip the first N jobs',
       rangeOf(QUEUE_OPERATIONS['queue.jobs'].args.offset),
     ],
-    limit: ['N', 'with --state, --repeating or --group, list at most N jobs', integer(1, 2 ** 32)],
+    limit: ['N', 'with --state, --repeating, --group or --groups, list at most N items', integer(1, 2 ** 32)],
     repeating: [null, 'list the repeating jobs of QUEUE'],
+    groups: [null, 'list the groups of QUEUE that have a job or a pause'],
+    // npm would keep an option named `prefix` for itself.
+    'starting-with': ['TEXT', 'with --groups, list those whose names start with TEXT'],
     group: [
       'NAME',
-      'list the jobs of QUEUE that have a turn in this group, and then the held ones',
+      'show why this group waits, and its jobs in order; or limit --state, --pause, --resume, --retry-dead or --purge to it',
     ],
+    counts: [null, 'with --group, show only the counts of the group'],
     get: ['ID', 'show one job of QUEUE, with its whole value, result and reason', JOB_ID],
     'get-key': ['KEY', 'show the ready, delayed or running job of QUEUE that has KEY'],
     result: ['ID', 'wait until this job of QUEUE has completed, and print its result', JOB_ID],
@@ -185,6 +189,7 @@ export const QUEUES = {
     remove: ['IDS', 'remove these jobs of QUEUE, in any state', JOB_IDS],
     'remove-key': ['KEY', 'remove the job of QUEUE that has KEY, which ends a repeating job'],
     pause: [null, 'deliver no jobs of QUEUE, but keep accepting them'],
+    for: ['MS', 'with --pause and --group, resume after this time', rangeOf(DELAY)],
     resume: [null, 'deliver the jobs of QUEUE again'],
     retry: ['IDS', 'make these dead letters of QUEUE ready again', JOB_IDS],
     'retry-dead': [null, 'make all dead letters of QUEUE ready again'],
@@ -201,9 +206,14 @@ export const QUEUES = {
   },
   exclusive: [
     QUEUE_ACTIONS,
+    GROUP_ACTIONS,
     ['redeliver', 'no-redeliver'],
     ['keep-repeating', 'no-keep-repeating'],
-    ['purge', ['reverse', 'offset', 'limit']],
+    [
+      ['purge', 'pause', 'resume', 'retry-dead', 'counts'],
+      ['reverse', 'offset', 'limit'],
+    ],
+    ['group', ['reverse', 'offset']],
   ],
   requires: {
     'keep-repeating': ['purge'],
@@ -211,6 +221,9 @@ export const QUEUES = {
     wait: ['result'],
     reverse: ['state'],
     offset: ['state'],
-    limit: ['state', 'repeating', 'group'],
+    limit: ['state', 'repeating', 'group', 'groups'],
+    'starting-with': ['groups'],
+    counts: ['group'],
+    for: ['pause'],
   },
 } as const satisfies Syntax;

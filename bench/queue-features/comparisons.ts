@@ -30,7 +30,12 @@ export async function compareWithBullMq(
 }
 
 /** Measures a queue that has no limits and keeps no completed jobs. */
-export async function compareWithBuilds(harness: Harness, name: string, load: string, other?: string): Promise<void> {
+export async function compareWithBuilds(
+  harness: Harness,
+  name: string,
+  load: string,
+  other?: string,
+): Promise<void> {
   const hosts: Host[] = [];
   for (const [i, { system, checkout }] of listBuilds(harness, other).entries()) {
     const backend = {

@@ -21,10 +21,12 @@ type Target = Side & { readonly queue: Queue; readonly large: string };
 
 /** Each returns the time of its call, without that of its preparation. */
 const CALLS: Readonly<Record<string, (target: Target) => Promise<number>>> = {
-  groups: ({ queue }) => timeListing(queue.groups({ limit: 2 }), 2),
+  groups: ({ client, queue }) =>
+    time(() => client.request('queue.groups', { queue: queue.name, limit: 100 })),
   prefix: ({ queue }) => timeListing(queue.groups({ prefix: PROBE }), 1),
   info: ({ queue, large: group }) => time(() => queue.info({ group })),
-  list: ({ queue, large: group }) => timeListing(queue.list({ group, limit: PROBE_JOBS }), PROBE_JOBS),
+  list: ({ queue, large: group }) =>
+    timeListing(queue.list({ group, limit: PROBE_JOBS }), PROBE_JOBS),
   async pause({ queue, large: group }) {
     const ms = await time(() => queue.pause({ group }));
     await queue.resume({ group });
@@ -65,7 +67,11 @@ export function measureGroupCalls(harness: Harness, jobs: number): Promise<void>
         await publishProbe(target.queue);
       }
       await compareCalls(harness, 'dead', ofGroups);
-      await compareCalls(harness, 'jobs', await createTargets(sides, 'jobs', 'large', () => 'large'));
+      await compareCalls(
+        harness,
+        'jobs',
+        await createTargets(sides, 'jobs', 'large', () => 'large'),
+      );
     }),
   );
 }
@@ -96,8 +102,12 @@ async function publishProbe(queue: Queue): Promise<void> {
   await Promise.all(Array.from({ length: PROBE_JOBS }, () => queue.publish(JOB_VALUE, options)));
 }
 
-async function failJobs({ client, lease, queue }: Target, count: number, limit: number): Promise<void> {
-  for (let failed = 0; failed < count; ) {
+async function failJobs(
+  { client, lease, queue }: Target,
+  count: number,
+  limit: number,
+): Promise<void> {
+  for (let failed = 0; failed < count;) {
     const { claim, jobs } = await client.request('queue.take', { queue: queue.name, lease, limit });
     const ids = (jobs as readonly { readonly id: number }[]).map(({ id }) => id);
     await client.request('queue.release', { queue: queue.name, claim, ids, as: 'dead' });
@@ -105,12 +115,22 @@ async function failJobs({ client, lease, queue }: Target, count: number, limit: 
   }
 }
 
-async function compareCalls(harness: Harness, shape: string, targets: readonly Target[]): Promise<void> {
+async function compareCalls(
+  harness: Harness,
+  shape: string,
+  targets: readonly Target[],
+): Promise<void> {
   for (const [call, measure] of Object.entries(CALLS)) {
     const sample = () => runRounds(targets, harness.options.rounds * SAMPLES_PER_ROUND, measure);
     await sample(); // Warms up the node that has done little work.
     const [few_ms = 0, many_ms = 0] = (await sample()).map((times) => round3(median(times)));
-    printFigures(harness, 'group-calls', { shape, call, few_ms, many_ms, ratio: round3(many_ms / few_ms) });
+    printFigures(harness, 'group-calls', {
+      shape,
+      call,
+      few_ms,
+      many_ms,
+      ratio: round3(many_ms / few_ms),
+    });
   }
 }
 

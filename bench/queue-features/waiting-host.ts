@@ -28,7 +28,10 @@ const queue = node.client.queue('jobs');
 const nameWaiting = (i: number): string => `waiting-${i % groups}`;
 
 if (cause === 'limited') await useUpRates();
-else await Promise.all(Array.from({ length: groups }, (_, i) => queue.pause({ group: nameWaiting(i) })));
+else
+  await Promise.all(
+    Array.from({ length: groups }, (_, i) => queue.pause({ group: nameWaiting(i) })),
+  );
 if (groups > 0) await fill(queue, groups * WAITING_JOBS, JOB_VALUE, nameWaiting);
 
 let published = 0;

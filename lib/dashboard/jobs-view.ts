@@ -4,7 +4,7 @@ import type { JobRow } from '../protocol/dashboard-events.ts';
 import { SUSPECT_CRASHES } from '../protocol/suspects.ts';
 import { printable, unambiguous } from '../util/characters.ts';
 import { formatCount, formatDuration, formatInterval, formatTime } from './format.ts';
-import { linkToGroup } from './queue-page.ts';
+import { linkTo } from './navigation.ts';
 
 const COLUMNS = ['ID', 'Priority', 'Attempts', 'Times', 'Value and outcome'];
 
@@ -29,7 +29,7 @@ export function renderJobTable(table: JobTable): TemplateResult {
 function renderJob(job: JobRow, { queue, showsState }: JobTable): TemplateResult {
   const { id, state, priority, attempts, key, value, reason } = job;
   return html`<tr>
-    <th scope="row">${id}${showsState ? html`<p class="state">${state}</p>` : nothing}</th>
+    <th scope="row">${id}${showsState ? html`<p class="state">${state}</p>` : nothing}${job.removed ? html`<p class="crashes">Removed, stopping</p>` : nothing}</th>
     <td data-label="Priority">${priority}</td>
     <td data-label="Attempts">${attempts} of ${job.maxAttempts}${renderCrashes(job)}${renderShutdowns(job)}</td>
     <td class="times">${renderTimes(job)}</td>
@@ -45,8 +45,8 @@ function renderJob(job: JobRow, { queue, showsState }: JobTable): TemplateResult
 
 function renderGroup(queue: string, { group, held }: JobRow): TemplateResult | typeof nothing {
   if (group === undefined) return nothing;
-  const wait = held ? html` <span class="held">Held: waits for its group's turn</span>` : nothing;
-  return html`<p class="muted">Group <a href=${linkToGroup(queue, group)}><code>${unambiguous(group)}</code></a>${wait}</p>`;
+  const wait = held ? html` <span class="held">Held: waits for its group</span>` : nothing;
+  return html`<p class="muted">Group <a href=${linkTo({ queue, group })}><code>${unambiguous(group)}</code></a>${wait}</p>`;
 }
 
 function renderCrashes({ state, crashes }: JobRow): TemplateResult | typeof nothing {

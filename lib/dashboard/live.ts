@@ -1,10 +1,4 @@
-import type {
-  DashboardMessage,
-  JobListing,
-  JobQuery,
-  KeyListing,
-  KeyQuery,
-} from '../protocol/dashboard-events.ts';
+import type { DashboardMessage, KeyListing, KeyQuery } from '../protocol/dashboard-events.ts';
 import { TOKEN_HEADER } from '../protocol/dashboard-token-header.ts';
 import type { DashboardModel } from './model.ts';
 
@@ -77,10 +71,9 @@ export class LiveConnection {
     return look({ prefix, ...(key !== null && { key }) });
   }
 
-  /** Returns null like `queryKeys`. */
-  queryJobs({ queue, state, after, job, group }: JobQuery): Promise<JobListing | null> {
-    const selectors = { ...(job !== null && { job }), ...(group !== null && { group }) };
-    return look({ queue, state, ...(after !== null && { after }), ...selectors });
+  /** Reads what the address of the page asks for. Returns null like `queryKeys`. */
+  queryPage<Result>(): Promise<Result | null> {
+    return look(Object.fromEntries(new URLSearchParams(location.search)));
   }
 
   async #run(): Promise<void> {

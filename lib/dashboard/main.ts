@@ -1,6 +1,7 @@
 /** The entry point of the dashboard in the browser. It connects the model to the views. */
 import { nothing, render } from 'lit-html';
-import type { DashboardHello } from '../protocol/dashboard-events.ts';
+import type { DashboardHello, JobListing, QueueResults } from '../protocol/dashboard-events.ts';
+import { parseJobQuery, parseQueueQuery } from '../protocol/dashboard-query.ts';
 import { buildElectionDiagram } from './election-diagram.ts';
 import { renderElectionDiagram } from './election-diagram-view.ts';
 import { capitalize, formatDuration } from './format.ts';
@@ -17,7 +18,12 @@ import { DashboardModel } from './model.ts';
 import { renderLegend, renderNodes } from './nodes-view.ts';
 import { QueuePage } from './queue-page.ts';
 import { renderQueuePage } from './queue-page-view.ts';
-import { describeQueues, renderQueues } from './queues-view.ts';
+import {
+  describeQueues,
+  renderQueueResults,
+  renderQueueSearch,
+  renderQueues,
+} from './queues-view.ts';
 import { buildTimeline, type Timeline } from './timeline.ts';
 import {
   chooseTimeRange,
@@ -40,8 +46,12 @@ const selection = {
   key: null as string | null,
 };
 
-/** Null unless the address selects a queue, whose page then replaces that of the cluster. */
-const queuePage = QueuePage.parse(location.search);
+/** The address can select a queue or a search for queues, which then replaces the page of the cluster. */
+const params = new URLSearchParams(location.search);
+const [jobQuery, queueQuery] = [parseJobQuery(params), parseQueueQuery(params)];
+const showsCluster = jobQuery === null && queueQuery === null;
+const queuePage = jobQuery && new QueuePage(jobQuery);
+let queueResults: QueueResults = { rows: [], next: null, problem: 'Loading the queues…' };
 const model = new DashboardModel();
 let timeline: Timeline = { leaderships: [], outages: [], items: [] };
 /** The model's `eventsVersion` at the last full render. */
@@ -63,12 +73,14 @@ function onHello({ version }: DashboardHello): void {
   if (loadedVersion !== null && loadedVersion !== version) location.reload();
   loadedVersion = version;
   void queryKeys();
-  refreshQueuePage();
+  void refreshQueuePage();
 }
 
-function refreshQueuePage(): void {
-  if (!model.isConnected || !model.hello?.seesKeys) return;
-  void queuePage?.refresh((query) => live.queryJobs(query)).then(scheduleRender);
+async function refreshQueuePage(): Promise<void> {
+  if (showsCluster || !model.isConnected || !model.hello?.seesKeys) return;
+  await queuePage?.refresh(() => live.queryPage<JobListing>());
+  if (queueQuery) queueResults = (await live.queryPage<QueueResults>()) ?? queueResults;
+  scheduleRender();
 }
 
 function element(id: string): HTMLElement {
@@ -97,10 +109,9 @@ function renderAll(isUserAction = false): void {
   // Time stops while disconnected, so that the last known state stays on screen.
   if (model.isConnected) model.now = performance.now();
   renderCluster();
-  if (queuePage && model.hello) {
-    const { seesKeys, target } = model.hello;
-    renderInto('queue-page', seesKeys ? renderQueuePage(queuePage, target) : nothing);
-  }
+  if (!model.hello?.seesKeys) renderInto('queue-page', nothing);
+  else if (queuePage) renderInto('queue-page', renderQueuePage(queuePage, model.hello.target));
+  else if (queueQuery) renderInto('queue-page', renderQueueResults(queueQuery, queueResults));
   renderQueueSection();
   renderKeyBrowser();
   const second = Math.floor(model.now / REFRESH_MS);
@@ -121,8 +132,8 @@ function renderCluster(): void {
   renderInto('summary', renderSummary(model, timeline));
   renderInto('notice', renderNotice(model));
   renderInto('login', renderLogin(model));
-  element('cluster').hidden = model.memberNodes.length === 0 || queuePage !== null;
-  element('queue-page').hidden = model.hello === null || queuePage === null;
+  element('cluster').hidden = model.memberNodes.length === 0 || !showsCluster;
+  element('queue-page').hidden = model.hello === null || showsCluster;
   renderInto('nodes', renderNodes(model));
   renderInto('legend', renderLegend(model));
   document.body.classList.toggle('stale', !model.isConnected);
@@ -155,7 +166,7 @@ function selectedElection() {
 function renderElection(): void {
   const leadership = selectedElection();
   element('election').hidden = leadership === null;
-  if (leadership === null) return;
+  if (leadership === null || !showsCluster) return;
   const previous = timeline.leaderships[timeline.leaderships.indexOf(leadership) - 1] ?? null;
   const isLast = leadership === timeline.leaderships.at(-1);
   const { term, node, gapMs } = leadership;
@@ -180,7 +191,8 @@ function renderElection(): void {
 function renderQueueSection(): void {
   element('queues').hidden = model.queues.count === 0;
   renderInto('queues-summary', describeQueues(model.queues));
-  renderInto('queue-table', renderQueues(model.queues));
+  renderInto('queue-search', renderQueueSearch(''));
+  renderInto('queue-table', renderQueues(model.queues.rows));
 }
 
 function renderKeyBrowser(): void {
@@ -195,7 +207,7 @@ function renderKeyBrowser(): void {
 const keyQuery = { sequence: 0, isPending: false, applied: -1 };
 
 async function queryKeys(): Promise<void> {
-  if (!model.hello?.seesKeys || queuePage) return;
+  if (!model.hello?.seesKeys || !showsCluster) return;
   keyQuery.sequence += 1;
   const { sequence } = keyQuery;
   Object.assign(keyQuery, { isPending: true, applied: model.localNode?.report?.applied });

@@ -13,6 +13,11 @@ export function formatQueueCommand(queue: string, options: string, target: Comma
     : `raftmq queues ${word} ${flags}`;
 }
 
+/** With `=`, a name that starts with a hyphen is not taken for an option. */
+export function formatGroupOption(group: string): string {
+  return `--group${group.startsWith('-') ? '=' : ' '}${quoteForShell(group)}`;
+}
+
 /** Returns the options with which a command reaches the node. */
 export function formatTarget({ endpoint, needsKeys, needsData }: CommandTarget): string {
   if (needsData) return '--data DIR';

@@ -1,5 +1,6 @@
 import { html, nothing, type TemplateResult } from 'lit-html';
-import type { CommandTarget, JobListing, JobQuery } from '../protocol/dashboard-events.ts';
+import type { CommandTarget, JobListing } from '../protocol/dashboard-events.ts';
+import type { JobQuery } from '../protocol/dashboard-query.ts';
 import { formatBytes } from '../util/bytes.ts';
 import { printable, unambiguous } from '../util/characters.ts';
 import {
@@ -9,15 +10,17 @@ import {
   formatInteger,
   formatInterval,
 } from './format.ts';
+import { renderGroupHead, renderGroupTable } from './groups-view.ts';
 import { renderJobTable } from './jobs-view.ts';
-import { formatQueueCommand } from './queue-commands.ts';
-import { linkToGroup, linkToJob, linkToQueue, type QueuePage } from './queue-page.ts';
+import { linkTo, renderPages, renderSearch } from './navigation.ts';
+import { formatGroupOption, formatQueueCommand } from './queue-commands.ts';
+import type { QueuePage } from './queue-page.ts';
 import { renderRestriction } from './queues-view.ts';
 
 type Listing = Extract<JobListing, { info: unknown }>;
 
 const STATES = ['ready', 'running', 'delayed', 'completed', 'dead'] as const;
-const TABS = [...STATES, 'repeating'] as const;
+const TABS = [...STATES, 'repeating', 'groups'] as const;
 
 /** Names, values and reasons are untrusted input, and must only be rendered as text. */
 export function renderQueuePage(page: QueuePage, target: CommandTarget): TemplateResult {
@@ -45,19 +48,13 @@ function renderFigures(page: QueuePage, { info }: Listing): TemplateResult {
     rate('acknowledged'),
     [info.ready > 0 ? formatDuration(info.age) : 'none', 'oldest ready job'],
     [formatBytes(info.bytes), `of ${formatBytes(info.maxBytes)}`],
-    ...(info.rateLimit
-      ? [
-          [
-            `${formatInteger(info.rateLimit.count)} in ${formatInterval(info.rateLimit.period)}`,
-            'rate limit',
-          ],
-        ]
-      : []),
+    ...describeRate(info.rateLimit, 'rate limit'),
+    ...describeRate(info.rateLimitPerGroup, 'rate limit for each group'),
     ...(info.maxRunning ? [[formatInteger(info.maxRunning), 'limit of running jobs']] : []),
     ...(info.maxRunningPerGroup
       ? [[formatInteger(info.maxRunningPerGroup), 'limit for each group']]
       : []),
-    ...(info.held ? [[formatInteger(info.held), 'held for a turn in a group']] : []),
+    ...(info.held ? [[formatInteger(info.held), 'held by their groups']] : []),
     ...(info.suspects
       ? [[formatInteger(info.suspects), info.suspects === 1 ? 'suspect' : 'suspects']]
       : []),
@@ -68,13 +65,17 @@ function renderFigures(page: QueuePage, { info }: Listing): TemplateResult {
   </div>`;
 }
 
+function describeRate(limit: Listing['info']['rateLimit'], label: string): readonly string[][] {
+  return limit ? [[`${formatInteger(limit.count)} in ${formatInterval(limit.period)}`, label]] : [];
+}
+
 function renderForwarding({ info }: Listing): TemplateResult | typeof nothing {
   const { deadLetterQueue: target, unforwarded } = info;
   if (target === undefined) return nothing;
   const backlog = unforwarded
     ? html` <span class="unforwarded">${formatCount(unforwarded, 'unforwarded letter')}: that queue or the cluster has no room.</span>`
     : nothing;
-  return html`<p class="legend forwarding">The dead letter queue is <a href=${linkToQueue(target)}><code>${unambiguous(target)}</code></a>.${backlog}</p>`;
+  return html`<p class="legend forwarding">The dead letter queue is <a href=${linkTo({ queue: target })}><code>${unambiguous(target)}</code></a>.${backlog}</p>`;
 }
 
 /** Returns false for the page of one job or of a group, whose jobs can be in any state. */
@@ -83,64 +84,39 @@ function isByState({ job, group }: JobQuery): boolean {
 }
 
 function renderJobs(query: JobQuery, listing: Listing): TemplateResult {
-  const { queue, state, after, group } = query;
-  const { info, jobs, next, jobsProblem } = listing;
-  const linkToPage = (cursor?: string): string =>
-    group === null ? linkToQueue(queue, state, cursor) : linkToGroup(queue, group, cursor);
+  const { queue, state, job, group, prefix } = query;
+  const { info, jobs, groups = [], group: counts, next, jobsProblem } = listing;
+  const shownTab = job === null && (group === null ? state : 'groups');
   const tabs = TABS.map((name) => {
-    const count = info[name];
+    const count = name === 'groups' ? null : info[name];
     if (count === undefined) return nothing;
-    const current = name === state && isByState(query) ? 'page' : 'false';
-    return html`<a href=${linkToQueue(queue, name)} aria-current=${current}
-      >${capitalize(name)} <b>${formatInteger(count)}</b></a>`;
+    return html`<a href=${linkTo({ queue, state: name })} aria-current=${name === shownTab ? 'page' : 'false'}
+      >${capitalize(name)}${count === null ? nothing : html` <b>${formatInteger(count)}</b>`}</a>`;
   });
-  const content =
-    jobs.length > 0
-      ? renderJobTable({
-          queue,
-          jobs,
-          showsState: !isByState(query) || state === 'repeating',
-        })
-      : html`<p class="muted empty">${printable(jobsProblem ?? describeEmptyList(query))}</p>`;
+  const search =
+    shownTab === 'groups'
+      ? renderSearch("Start of a group's name", { queue, state: 'groups' }, 'prefix', prefix)
+      : renderSearch('Job ID or key', { queue }, 'job', job);
+  const showsState = !isByState(query) || state === 'repeating';
+  const table =
+    groups.length > 0
+      ? renderGroupTable(queue, groups)
+      : jobs.length > 0 && renderJobTable({ queue, jobs, showsState });
   return html`<section aria-label="Jobs">
-    <div class="head">
-      <nav class="choice" aria-label="State of the jobs">${tabs}</nav>
-      ${renderLookup(query)}
-    </div>
-    ${isByState(query) ? renderRetention(state, listing) : renderGroupLegend(query)}
-    ${content}
-    <p class="pages">
-      ${after === null ? nothing : html`<a href=${linkToPage()}>First page</a>`}
-      ${next === null ? nothing : html`<a href=${linkToPage(next)}>Next page</a>`}
-    </p>
+    <div class="head"><nav class="choice" aria-label="State of the jobs">${tabs}</nav>${search}</div>
+    ${counts ? renderGroupHead(queue, counts, state) : renderRetention(state, listing)}
+    ${table || html`<p class="muted empty">${printable(jobsProblem ?? describeEmptyList(query))}</p>`}
+    ${renderPages(next)}
   </section>`;
-}
-
-function renderGroupLegend({ job, group }: JobQuery): TemplateResult | typeof nothing {
-  if (job !== null || group === null) return nothing;
-  return html`<p class="legend">The jobs that have a turn in the group <code>${unambiguous(group)}</code> come first, and then the held ones in order.</p>`;
 }
 
 function describeEmptyList({ state, after, job, group }: JobQuery): string {
   if (job !== null)
     return 'No job has this ID or key. A finished job is gone unless the queue keeps it, and a key finds no completed or dead job.';
-  const more = after === null ? '' : 'more ';
-  if (group === null) return `There are no ${more}${state} jobs.`;
-  return `There are no ${more}jobs in this group. A job joins its group when it is due, and leaves when it ends.`;
-}
-
-function renderLookup({ queue, job }: JobQuery): TemplateResult {
-  // The content security policy forbids submitting a form, so the handler navigates instead.
-  const onSubmit = (event: SubmitEvent): void => {
-    event.preventDefault();
-    const text = new FormData(event.target as HTMLFormElement).get('job');
-    location.assign(linkToJob(queue, `${text}`));
-  };
-  return html`<form role="search" @submit=${onSubmit}>
-    <input name="job" type="search" value=${job ?? ''} placeholder="Job ID or key"
-      aria-label="Job ID or key" autocomplete="off" spellcheck="false">
-    <button>Find</button>
-  </form>`;
+  if (state === 'groups')
+    return 'No group was found. A group exists while it has a job or a pause.';
+  const kind = `${after === null ? '' : 'more '}${state === 'all' ? 'waiting or running' : state}`;
+  return `There are no ${kind} jobs${group === null ? '' : ' in this group'}.`;
 }
 
 function renderRetention(state: string, { info }: Listing): TemplateResult | typeof nothing {
@@ -163,13 +139,19 @@ function describePurge(state: string): readonly [description: string, options: s
 
 function renderCommands(
   query: JobQuery,
-  { info, jobs }: Listing,
+  { info, jobs, group }: Listing,
   target: CommandTarget,
 ): TemplateResult {
   const { queue, state } = query;
   const shownState = STATES.find((name) => name === state);
+  // On the page of a group, no command may act on the other groups.
+  const scope = query.group === null ? '' : ` ${formatGroupOption(query.group)}`;
+  const { paused, dead } = group ?? info;
+  const noun = scope ? 'the jobs of this group' : 'jobs';
   const actions: readonly (readonly [description: string, options: string])[] = [
-    info.paused ? ['Deliver jobs again', '--resume'] : ['Stop delivering jobs', '--pause'],
+    paused
+      ? [`Deliver ${noun} again`, `--resume${scope}`]
+      : [`Stop delivering ${noun}`, `--pause${scope}`],
     // A real ID would change under the cursor, and could make a user remove the wrong job.
     ...(jobs.length > 0
       ? ([
@@ -177,16 +159,17 @@ function renderCommands(
           ['Remove a job', '--remove ID'],
         ] as const)
       : []),
-    ...(info.dead > 0
+    ...(dead > 0
       ? ([
           ['Retry one dead letter', '--retry ID'],
-          [`Retry ${formatCount(info.dead, 'dead letter')}`, '--retry-dead'],
+          [`Retry ${formatCount(dead, 'dead letter')}`, `--retry-dead${scope}`],
         ] as const)
       : []),
     ...(jobs.some((it) => it.state === 'delayed')
       ? ([['Make a job ready now', '--promote ID']] as const)
       : []),
     ...(isByState(query) && shownState ? [describePurge(shownState)] : []),
+    ...(group ? ([['Remove its waiting and dead jobs', `--purge${scope}`]] as const) : []),
     ['Change the settings', `--max-attempts ${info.maxAttempts} --backoff ${info.backoff}`],
   ];
   return html`<section aria-labelledby="commands-title">

@@ -1,24 +1,10 @@
-import type { JobListing, JobQuery } from '../protocol/dashboard-events.ts';
+import type { JobListing } from '../protocol/dashboard-events.ts';
+import type { JobQuery } from '../protocol/dashboard-query.ts';
 
 /** The rates are averages over this time. */
 const RATE_WINDOW_MS = 10_000;
 
 type Sample = { readonly atMs: number; readonly published: number; readonly acknowledged: number };
-
-/** Returns the address of the page of a queue, relative to the dashboard. */
-export function linkToQueue(queue: string, state?: string, after?: string): string {
-  return `?${new URLSearchParams({ queue, ...(state && { state }), ...(after && { after }) })}`;
-}
-
-/** Returns the address of the page that looks up a job by its ID or key. */
-export function linkToJob(queue: string, job: string): string {
-  return `?${new URLSearchParams({ queue, ...(job && { job }) })}`;
-}
-
-/** Returns the address of the page that lists the jobs of a group. */
-export function linkToGroup(queue: string, group: string, after?: string): string {
-  return `?${new URLSearchParams({ queue, group, ...(after && { after }) })}`;
-}
 
 /** The state of the page of one queue. Its address selects the queue, so that it can be shared. */
 export class QueuePage {
@@ -27,29 +13,15 @@ export class QueuePage {
   #samples: readonly Sample[] = [];
   #isPending = false;
 
-  /** Returns null unless the query string names a queue. */
-  static parse(search: string): QueuePage | null {
-    const params = new URLSearchParams(search);
-    const queue = params.get('queue');
-    if (queue === null) return null;
-    return new QueuePage({
-      queue,
-      state: params.get('state') ?? 'ready',
-      after: params.get('after'),
-      job: params.get('job') || null,
-      group: params.get('group') || null,
-    });
-  }
-
   constructor(query: JobQuery) {
     this.query = query;
   }
 
   /** Reads the queue again, unless the last read is still pending. A failed read changes nothing. */
-  async refresh(read: (query: JobQuery) => Promise<JobListing | null>): Promise<void> {
+  async refresh(read: () => Promise<JobListing | null>): Promise<void> {
     if (this.#isPending) return;
     this.#isPending = true;
-    const listing = await read(this.query);
+    const listing = await read();
     this.#isPending = false;
     if (listing !== null) this.update(listing, performance.now());
   }

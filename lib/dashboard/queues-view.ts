@@ -1,10 +1,12 @@
 import { html, type TemplateResult } from 'lit-html';
 import { repeat } from 'lit-html/directives/repeat.js';
-import type { QueueListing, QueueRow } from '../protocol/dashboard-events.ts';
+import type { QueueListing, QueueResults, QueueRow } from '../protocol/dashboard-events.ts';
+import type { QueueQuery } from '../protocol/dashboard-query.ts';
+import { LIMIT_LABELS } from '../protocol/group-waits.ts';
 import { formatBytes } from '../util/bytes.ts';
-import { unambiguous } from '../util/characters.ts';
+import { printable, unambiguous } from '../util/characters.ts';
 import { formatCount, formatDuration, formatInteger } from './format.ts';
-import { linkToQueue } from './queue-page.ts';
+import { linkTo, renderPages, renderSearch } from './navigation.ts';
 
 const COLUMNS = [
   'Queue',
@@ -16,21 +18,16 @@ const COLUMNS = [
   'Size',
   'Oldest ready job',
 ];
-const LIMIT_LABELS = {
-  rateLimit: 'at its rate limit',
-  maxRunning: 'at its limit of running jobs',
-  rateLimitPerGroup: 'at the rate limit of its group',
-};
 
 /**
  * Renders the queues in the order of their names, so that rows stay in place. Names are untrusted
  * input and must only be rendered as text.
  */
-export function renderQueues({ rows }: QueueListing): TemplateResult {
+export function renderQueues(rows: readonly QueueRow[]): TemplateResult {
   const sorted = [...rows].sort((a, b) => (a.queue < b.queue ? -1 : 1));
   const hasCompleted = rows.some(({ completed }) => completed !== undefined);
   const columns = COLUMNS.filter((name) => name !== 'Completed' || hasCompleted);
-  return html`<table aria-labelledby="queues-title">
+  return html`<table class="names" aria-label="Queues">
     <thead><tr>${columns.map((name) => html`<th scope="col">${name}</th>`)}</tr></thead>
     <tbody>${repeat(
       sorted,
@@ -38,6 +35,20 @@ export function renderQueues({ rows }: QueueListing): TemplateResult {
       (row) => renderRow(row, hasCompleted),
     )}</tbody>
   </table>`;
+}
+
+export function renderQueueSearch(prefix: string): TemplateResult {
+  return renderSearch("Start of a queue's name", {}, 'queues', prefix);
+}
+
+/** Renders the page that lists all queues, or those with a prefix. */
+export function renderQueueResults({ prefix }: QueueQuery, results: QueueResults): TemplateResult {
+  const { rows, next, problem = 'No queue has such a name.' } = results;
+  return html`<section class="head">
+      <h2>Queues</h2>${renderQueueSearch(prefix)}<a href="./">Back to the cluster</a>
+    </section>
+    ${rows.length > 0 ? renderQueues(rows) : html`<p class="muted empty">${printable(problem)}</p>`}
+    ${renderPages(next)}`;
 }
 
 /** Shows why a queue delivers no jobs at present. */
@@ -48,7 +59,7 @@ export function renderRestriction({ paused, limitedBy }: QueueRow): TemplateResu
 
 function renderCompleted({ queue, completed }: QueueRow): TemplateResult {
   if (completed === undefined) return html`<td data-label="Completed" class="muted">not kept</td>`;
-  return html`<td data-label="Completed"><a href=${linkToQueue(queue, 'completed')}>${formatInteger(completed)}</a></td>`;
+  return html`<td data-label="Completed"><a href=${linkTo({ queue, state: 'completed' })}>${formatInteger(completed)}</a></td>`;
 }
 
 function renderWarnings({ suspects, unforwarded }: QueueRow): TemplateResult {
@@ -58,19 +69,19 @@ function renderWarnings({ suspects, unforwarded }: QueueRow): TemplateResult {
 function renderRow(row: QueueRow, hasCompleted: boolean): TemplateResult {
   const { queue, ready, running, delayed, dead, bytes, age, held } = row;
   return html`<tr>
-    <th scope="row"><a href=${linkToQueue(queue)}>${unambiguous(queue)}</a>${renderRestriction(row)}${renderWarnings(row)}</th>
+    <th scope="row"><a href=${linkTo({ queue })}>${unambiguous(queue)}</a>${renderRestriction(row)}${renderWarnings(row)}</th>
     <td data-label="Ready">${formatInteger(ready)}${held ? html` <span class="muted">(${formatInteger(held)} held)</span>` : ''}</td>
     <td data-label="Running">${formatInteger(running)}</td>
     <td data-label="Delayed">${formatInteger(delayed)}</td>
     ${hasCompleted ? renderCompleted(row) : ''}
-    <td data-label="Dead" class=${dead > 0 ? 'dead' : ''}>${dead > 0 ? html`<a href=${linkToQueue(queue, 'dead')}>${formatInteger(dead)}</a>` : 0}</td>
+    <td data-label="Dead" class=${dead > 0 ? 'dead' : ''}>${dead > 0 ? html`<a href=${linkTo({ queue, state: 'dead' })}>${formatInteger(dead)}</a>` : 0}</td>
     <td data-label="Size">${formatBytes(bytes)}</td>
     <td data-label="Oldest ready job">${ready > 0 ? formatDuration(age) : 'none'}</td>
   </tr>`;
 }
 
-export function describeQueues({ count, rows }: QueueListing): string {
-  const total = formatCount(count, 'queue');
+export function describeQueues({ count, rows }: QueueListing): TemplateResult {
+  const total = html`<a href=${linkTo({ queues: '' })}>${formatCount(count, 'queue')}</a>`;
   if (rows.length === count) return total;
-  return `${formatInteger(rows.length)} of ${total}, chosen by the age and size of their backlog`;
+  return html`${formatInteger(rows.length)} of ${total}, chosen by the age and size of their backlog`;
 }

@@ -1,6 +1,6 @@
 import type { Configuration, Index, NodeId, Term } from '../raft/types.ts';
 import type { LogFields, LogLevel } from '../util/logger.ts';
-import type { QueueSummary, WireRecord } from './client/queue-fields.ts';
+import type { QueueSummary, WireGroup, WireRecord } from './client/queue-fields.ts';
 import type { HealthReport } from './health.ts';
 
 /**
@@ -162,16 +162,15 @@ export type QueueRow = Pick<
     | undefined;
 };
 
-/** Asks for a page of the jobs in one state, or of the `repeating` ones. `after` is the `next` of the previous page. */
-export type JobQuery = {
-  readonly queue: string;
-  readonly state: string;
-  readonly after: string | null;
-  /** The ID or key of a job to look up instead. */
-  readonly job: string | null;
-  /** The group whose jobs to list instead of a state. */
-  readonly group: string | null;
+/** A page of the queues that a search has found. */
+export type QueueResults = {
+  readonly rows: readonly QueueRow[];
+  readonly next: string | null;
+  readonly problem?: string;
 };
+
+export type GroupRow = Pick<WireGroup, 'group' | 'ready' | 'running' | 'delayed' | 'paused'>;
+export type GroupDetails = WireGroup & { readonly waits: readonly string[] };
 
 /** A record of `queue.jobs` (docs/protocol.md), with previews of its value, result and progress. */
 export type JobRow = WireRecord<string>;
@@ -181,6 +180,9 @@ export type JobListing =
   | {
       readonly info: QueueSummary;
       readonly jobs: readonly JobRow[];
+      readonly groups?: readonly GroupRow[];
+      /** The counts of the group that the query names, if the cluster keeps them. */
+      readonly group?: GroupDetails;
       readonly next: string | null;
       /** Why the jobs are missing, as before the cluster has been upgraded. */
       readonly jobsProblem?: string;

@@ -250,7 +250,7 @@ browserTest('the page of a queue shows keys, times and workers, and finds a job'
     return rows.map((row) => row.replace(/\s+/g, ' '));
   };
   const find = async (text: string): Promise<void> => {
-    await page.getByRole('searchbox').fill(text, WAIT);
+    await page.getByRole('searchbox').fill(` ${text} `, WAIT);
     await page.keyboard.press('Enter');
     await page.waitForURL(({ searchParams }) => searchParams.get('job') === text, WAIT);
   };
@@ -302,21 +302,77 @@ browserTest('the dashboard shows groups as text, and why jobs and letters wait',
   await page.getByText('1 unforwarded').waitFor(WAIT);
   await page.getByRole('link', { name: 'hooks', exact: true }).click(WAIT);
   await page.getByRole('link', { name: MARKUP }).first().click(WAIT);
-  await page.getByText('The jobs that have a turn in the group').waitFor(WAIT);
+  await page.getByText('Its ready jobs wait for 1 running job.').waitFor(WAIT);
   const readText = async (selector: string): Promise<string> =>
     `${(await page.locator(selector).allInnerTexts())[0]}`.replace(/\s+/g, ' ');
   t.regex(await readText('#queue-page tbody tr'), /^\d+ running .* Group <img .*\\u202e 1$/);
-  t.regex(await readText('#queue-page tbody tr + tr'), /Held: waits for its group's turn 2$/);
+  t.regex(await readText('#queue-page tbody tr + tr'), /Held: waits for its group 2$/);
   t.regex(
     await readText('#queue-page'),
     /1 limit for each group 26 held .* queue is failed-hooks\. 1 unforwarded letter:/,
   );
-  t.notRegex(await readText('#queue-page dl'), /--purge/);
+  t.notRegex(await readText('#queue-page dl'), /--(?:purge|pause|retry-dead)(?! --group \$')/);
   t.is(await page.locator('img').count(), 0);
   await page.getByRole('link', { name: 'Next page' }).click(WAIT);
   await page.getByRole('link', { name: 'First page' }).waitFor(WAIT);
   t.deepEqual(await page.locator('#queue-page pre').allTextContents(), ['26', '27']);
+  await page.getByRole('link', { name: 'Dead 1' }).last().click(WAIT);
+  await page.waitForURL(/group=.*state=dead/, WAIT);
+  await page.waitForSelector('#queue-page tbody tr', WAIT);
+  t.regex(await readText('#queue-page tbody'), /^\d+ dead .* 0 the worker failed the job$/);
   await Promise.all([queue.delete(), target.delete()]);
+  t.deepEqual(errors, []);
+});
+
+browserTest('the dashboard finds queues and groups by their names, in pages', async (t) => {
+  const { page, errors } = await open(t);
+  const client = cluster.client();
+  const names = Array.from({ length: 120 }, (_, i) => `tenant-${`${i}`.padStart(3, '0')}`);
+  const queue = client.queue('tenant-119');
+  await Promise.all(names.map((name) => client.queue(name).configure({ maxAttempts: 2 })));
+  await Promise.all([...names, MARKUP].map((group) => queue.publish(1, { group })));
+  await queue.pause({ group: 'tenant-007' });
+  const expectNames = async (expected: readonly string[]): Promise<void> => {
+    const links = page.locator('#queue-page tbody th a');
+    await links
+      .first()
+      .filter({ hasText: `${expected[0]}` })
+      .waitFor(WAIT);
+    t.deepEqual(await links.allTextContents(), [...expected]);
+  };
+  const find = async (text: string): Promise<void> => {
+    const before = page.url();
+    await page.getByRole('searchbox', { name: /name/ }).fill(text, WAIT);
+    await page.keyboard.press('Enter');
+    await page.waitForURL((url) => url.href !== before, WAIT);
+  };
+  const readAllPages = async (): Promise<void> => {
+    await find(' tenant-0 ');
+    await expectNames(names.slice(0, 50));
+    await page.getByRole('link', { name: 'Next page' }).click(WAIT);
+    await expectNames(names.slice(50, 100));
+    t.is(await page.getByRole('link', { name: 'Next page' }).count(), 0);
+    await page.getByRole('link', { name: 'First page' }).click(WAIT);
+    await expectNames(names.slice(0, 50));
+  };
+  await readAllPages();
+  await find('missing');
+  await page.getByText('No queue has such a name').waitFor(WAIT);
+  await find(queue.name);
+  await page.getByRole('link', { name: queue.name }).click(WAIT);
+  await page.getByRole('link', { name: 'Groups' }).click(WAIT);
+  await expectNames([MARKUP, ...names.slice(0, 49)]);
+  t.is(await page.locator('img').count(), 0);
+  await page.evaluate(readFileSync(AXE, 'utf8'));
+  t.deepEqual(
+    (await page.evaluate<AxeResults>('axe.run()')).violations.map(({ id }) => id),
+    [],
+  );
+  await readAllPages();
+  await page.getByRole('row', { name: 'paused' }).getByRole('link').click(WAIT);
+  await page.getByText('The group is paused.').waitFor(WAIT);
+  t.regex(`${await page.textContent('#queue-page dl')}`, /--resume --group tenant-007/);
+  await Promise.all(names.map((name) => client.queue(name).delete()));
   t.deepEqual(errors, []);
 });
 

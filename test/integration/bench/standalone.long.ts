@@ -88,7 +88,22 @@ test('the queue-features benchmark reports a figure for each of its loads', (t) 
   const loads = rows.filter((row) => 'share' in row || 'ratio' in row).map(({ load }) => load);
   t.deepEqual(
     [...new Set(loads)],
-    ['rate', 'kept', 'results', 'pages', 'memory', 'tenants', 'many-groups', 'group-calls', 'paused', 'limited', 'delay', 'plain', 'keyed', 'grouped'],
+    [
+      'rate',
+      'kept',
+      'results',
+      'pages',
+      'memory',
+      'tenants',
+      'many-groups',
+      'group-calls',
+      'paused',
+      'limited',
+      'delay',
+      'plain',
+      'keyed',
+      'grouped',
+    ],
   );
 });
 

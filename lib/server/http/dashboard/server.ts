@@ -12,6 +12,7 @@ import type {
   QueueRow,
   TimelineUpdate,
 } from '../../../protocol/dashboard-events.ts';
+import { parseJobQuery, parseQueueQuery } from '../../../protocol/dashboard-query.ts';
 import { TOKEN_HEADER } from '../../../protocol/dashboard-token-header.ts';
 import type { DecodedEvent } from '../../../protocol/events.ts';
 import { toJson } from '../../../protocol/msgpack/to-text.ts';
@@ -24,7 +25,7 @@ import type { QueueReader } from '../../observability/queue-scan.ts';
 import type { Reporter } from '../../observability/reporter.ts';
 import { sendJson } from '../server.ts';
 import { ReportCollector } from './collector.ts';
-import { readJobs } from './job-reader.ts';
+import { findQueues, readJobs } from './job-reader.ts';
 import { KeyReader } from './key-reader.ts';
 import { redactTimeline } from './redact.ts';
 
@@ -94,7 +95,7 @@ export class DashboardServer {
   }
 
   /**
-   * Handles `GET /live` (the event stream), `POST /look` (keys or jobs) and `POST /session` (login).
+   * Handles `GET /live` (the event stream), `POST /look` (keys, queues or jobs) and `POST /session` (login).
    */
   handle(request: IncomingMessage, response: ServerResponse): void | Promise<void> {
     if (/^(?:cross|same)-site$/.test(`${request.headers['sec-fetch-site']}`)) {
@@ -186,17 +187,10 @@ export class DashboardServer {
     }
     if (!this.#active) return sendJson(response, 403, { error: 'open /live before reading data' });
     const params = new URL(request.url ?? '', 'http://node').searchParams;
-    const queue = params.get('queue');
-    if (queue !== null) {
-      const jobQuery = {
-        queue,
-        state: params.get('state') ?? 'ready',
-        after: params.get('after'),
-        job: params.get('job') || null,
-        group: params.get('group') || null,
-      };
-      return sendJson(response, 200, await readJobs(this.#active.client, jobQuery));
-    }
+    const { client } = this.#active;
+    const [jobQuery, queueQuery] = [parseJobQuery(params), parseQueueQuery(params)];
+    if (jobQuery) return sendJson(response, 200, await readJobs(client, jobQuery));
+    if (queueQuery) return sendJson(response, 200, await findQueues(client, queueQuery));
     const query = { prefix: params.get('prefix') ?? '', key: params.get('key') };
     sendJson(response, 200, await this.#active.reader.query(query));
   }

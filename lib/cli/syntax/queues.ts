@@ -171,7 +171,11 @@ export const QUEUES = {
       'with --state, skip the first N jobs',
       rangeOf(QUEUE_OPERATIONS['queue.jobs'].args.offset),
     ],
-    limit: ['N', 'with --state, --repeating, --group or --groups, list at most N items', integer(1, 2 ** 32)],
+    limit: [
+      'N',
+      'with --state, --repeating, --group or --groups, list at most N items',
+      integer(1, 2 ** 32),
+    ],
     repeating: [null, 'list the repeating jobs of QUEUE'],
     groups: [null, 'list the groups of QUEUE that have a job or a pause'],
     // npm would keep an option named `prefix` for itself.

@@ -15,7 +15,7 @@ export function parseJobOptions(flags: Values, hasValue: boolean): PublishOption
   if (single && !hasValue)
     throwConfigError(`--${single} requires VALUE, because it concerns one job`);
   if (options.replace && options.group !== undefined && !options.repeat)
-    throwConfigError('--replace cannot be combined with --group, unless the job repeats');
+    throwConfigError("option '--replace' cannot be used with '--group', unless the job repeats");
   const { cron, timeZone } = options.repeat ?? {};
   const problem = cron === undefined ? null : findCronProblem(cron, timeZone);
   if (problem !== null) throwConfigError(problem);

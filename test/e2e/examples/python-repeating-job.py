@@ -26,7 +26,7 @@ def call(op, **arguments):
 
 lease = call("lease.grant", ttl=60_000)["lease"]
 for repeat in {"every": 1000}, {"cron": "* * * * * *", "timeZone": "Europe/Berlin"}:
-    [job_id] = call("queue.publish", queue=QUEUE, values=["sales"], key="daily", repeat=repeat, replace=True)["ids"]
+    [job_id] = call("queue.publish", queue=QUEUE, values=["sales"], key="daily", repeat=repeat)["ids"]
     for _ in range(2):
         reply = call("queue.take", queue=QUEUE, lease=lease, wait=30_000)
         [job] = reply["jobs"]

@@ -119,7 +119,7 @@ test('a wrong option is rejected, and changes nothing', async (t) => {
   });
 });
 
-test('a removed job that is running cannot be acknowledged, which is reported', async (t) => {
+test('a removed job that is running is not acknowledged, which is no failure', async (t) => {
   const queue = client.queue('removed');
   const [gate, { errors, onError }] = [createGate(), recordErrors()];
   const { id } = await queue.publish('job');
@@ -128,10 +128,7 @@ test('a removed job that is running cannot be acknowledged, which is reported', 
   t.deepEqual(await queue.remove([id, id, id + 1e6]), { removed: 1 });
   gate.open();
   await worker.close();
-  t.deepEqual(
-    errors.map(([{ code }, job]) => [code, job]),
-    [['JOB_LOST', id]],
-  );
+  t.deepEqual([errors, (await queue.info()).acknowledged], [[], 0]);
   t.is(await queue.get(id), undefined);
 });
 

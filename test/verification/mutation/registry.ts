@@ -12,7 +12,7 @@ import { JOB_FIELDS } from './mutants/job-fields.ts';
 import { JOB_GROUPS, LATE_NOTICES } from './mutants/job-groups.ts';
 import { JOB_HISTORY, RESULT_WAITS } from './mutants/job-history.ts';
 import { JOB_KEYS, JOB_LIFE_CYCLE, WALL_CLOCK } from './mutants/job-keys.ts';
-import { JOB_RUNS } from './mutants/job-runs.ts';
+import { JOB_RUNS, LATE_ABORTS } from './mutants/job-runs.ts';
 import { FAST_FAILOVER, LINKS, SLOW_LEADER } from './mutants/links.ts';
 import { MEMORY } from './mutants/memory.ts';
 import {
@@ -93,6 +93,7 @@ const GROUPS: readonly (readonly [
   ['job-runs', 'job-fields group-model', JOB_RUNS],
   ['group-gates', 'group-model', GROUP_GATES],
   ['group-index', 'stepped-purges', GROUP_INDEX],
+  ['late-aborts', 'timeliness', LATE_ABORTS],
   ['late-notices', 'timeliness', LATE_NOTICES],
   ['wall-clock', 'database', WALL_CLOCK],
   ['job-delivery', 'workers queues', JOB_DELIVERY],

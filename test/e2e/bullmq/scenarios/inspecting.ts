@@ -150,7 +150,7 @@ export const INSPECTING: readonly Scenario[] = [
   },
   {
     row: '`remove(id)`',
-    differences: ['It also removes a running job, whose handler continues. BullMQ refuses that'],
+    differences: ['It also [cancels a running job](queues.md#cancelling-a-job), which BullMQ refuses'],
     async script(s) {
       const id = await s.add('a');
       await s.add('b', { jobId: 'k' }, { key: 'k' });
@@ -163,7 +163,7 @@ export const INSPECTING: readonly Scenario[] = [
         (q) => q.remove(id),
         (q) => q.remove([Number(id)]),
       );
-      await s.expectJobs({ running: s.differ(['a'], []) });
+      await s.expectJobs({ running: ['a'] });
       await s.disturb();
       if (s.isInterrupted) for (const value of s.differ(['a'], [])) await s.run(value);
       await s.expectJobs({ dead: s.differ(s.ifThrown('a'), []) });

@@ -21,7 +21,7 @@ export async function upsert(
 ): Promise<void> {
   await s.call(
     (q) => q.upsertJobScheduler(key, bullmq, { data: key }),
-    (q) => q.publish(key, { key, repeat, replace: true }),
+    (q) => q.publish(key, { key, repeat }),
   );
 }
 
@@ -190,7 +190,7 @@ export const SCHEDULERS: readonly Scenario[] = [
   {
     row: '`removeJobScheduler(id)`',
     differences: [
-      'A run that has begun is neither repeated nor recorded if it fails, where BullMQ keeps it as an ordinary job',
+      'A run that has begun is [cancelled](queues.md#cancelling-a-job), where BullMQ keeps it as an ordinary job',
     ],
     async script(s) {
       // With these intervals, both systems start one run, and no second one is due during it.

@@ -189,6 +189,7 @@ const VALUES: Readonly<Record<string, Generate>> = {
   groups: labelsOf('group 1', 'group 1', 'group 2', null),
   room: oneOf(0, 0, 300, 1 << 20),
   bytesMax: oneOf(100, 1 << 20),
+  queues: listOf(oneOf(...QUEUES, null)),
   keep: oneOf(0, 1, 2),
   after: oneOf(FIRST_POSITION),
   serials: ({ known }) => (known.unplanned.length > 0 ? known.unplanned : [1]),

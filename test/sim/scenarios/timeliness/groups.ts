@@ -147,7 +147,7 @@ const NOTICE_OBSTACLES: Readonly<Record<string, Obstacle>> = {
   'the notice of a crash': endedByDeath(holdSourceJob),
   'an acknowledgement that makes room for a notice': endedByRoom((_, { job }) => job.ack()),
   'a removal that makes room for a notice': endedByRoom(({ queue }, { job }) =>
-    queue.remove(job.id),
+    queue.remove(job.id).then(() => job.retry()),
   ),
   'a deletion that makes room for a notice': endedByRoom(({ queue }) => queue.delete()),
   'a higher maxBytes for a notice': endedByRoom(({ queue }) => queue.configure({ maxBytes: 1000 })),

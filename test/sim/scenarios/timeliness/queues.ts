@@ -110,8 +110,8 @@ const RUN_ENDS: Readonly<Record<string, (setup: Setup, held: Held) => unknown>> 
     // biome-ignore lint/suspicious/noThenProperty: the protocol defines this field name
     job.ack({ then: [{ op: 'put', key: 'done', value: 1 }] }),
   'a failure': (_, { job }) => job.fail('it failed'),
-  'a removal': ({ queue }, { job }) => queue.remove(job.id),
-  'a purge': ({ queue }) => queue.purge({ state: 'running' }),
+  'a removal': ({ queue }, { job }) => queue.remove(job.id).then(() => job.retry()),
+  'a purge': ({ queue }, { job }) => queue.purge({ state: 'running' }).then(() => job.retry()),
 };
 
 export function forEachRunEnd(
@@ -387,6 +387,19 @@ const awaitOnceKeyRemoval: Case = async (cluster) => {
   await cluster.expect(`the key is removed after ${ms} ms`, removedAt, due);
 };
 
+/** Returns a case in which a job that has run for no time or a while is cancelled, and its signal must abort. */
+function awaitAbort(cancel: (setup: Setup, held: Held) => unknown): Case {
+  return async (cluster) => {
+    const setup = await setUp(cluster);
+    const held = await holdJob(setup);
+    const aborted = new Promise((resolve) => held.job.signal.addEventListener('abort', resolve));
+    const time = cluster.timeOf(aborted);
+    await cluster.sleep(cluster.random.pick([0, setup.ms]));
+    const { fromMs } = await cluster.dueAfter(() => cancel(setup, held));
+    await cluster.expect('the signal aborts', time, { fromMs, untilMs: fromMs + 1000 });
+  };
+}
+
 export const RESULT_CASES: Readonly<Record<string, Case>> = {
   ...Object.fromEntries(
     Object.entries(RESULT_OBSTACLES).map(([title, it]) => [
@@ -399,4 +412,6 @@ export const RESULT_CASES: Readonly<Record<string, Case>> = {
   'a shortened keepDead': awaitRemoval('dead', true),
   keepCompleted: awaitRemoval('completed', false),
   'a shortened keepCompleted': awaitRemoval('completed', true),
+  'the signal of a removed job': awaitAbort(({ queue }, { job }) => queue.remove(job.id)),
+  'the signal of a job of a deleted queue': awaitAbort(({ queue }) => queue.delete()),
 };

@@ -21,3 +21,16 @@ export const JOB_RUNS = {
       publish(database, patch(command, { replace: command.replace ?? false })),
   }),
 };
+
+/** A bug that only a cluster shows. */
+export const LATE_ABORTS = {
+  'removal-wakes-no-worker': replace(
+    () => import('../../../../lib/server/parked/removal-waits.ts'),
+    {
+      RemovalWaits: (RemovalWaits) =>
+        class extends RemovalWaits {
+          override onApplied(): void {}
+        },
+    },
+  ),
+};

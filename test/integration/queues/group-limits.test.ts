@@ -20,7 +20,11 @@ test('a wrong option of pause or resume is rejected, and changes nothing', async
   const times = [-1, Number.NaN, '5', 2 ** 50].map((forMs) => ({ ...A, forMs }));
   for (const options of [...groups, ...times, { forMs: 5 }, { groups: ['a'] }, 'a']) {
     t.is(await outcomeOf(queue.pause(options as never)), 'BAD_REQUEST rejected', inspect(options));
-    t.is(await outcomeOf(paused.resume(options as never)), 'BAD_REQUEST rejected', inspect(options));
+    t.is(
+      await outcomeOf(paused.resume(options as never)),
+      'BAD_REQUEST rejected',
+      inspect(options),
+    );
   }
   await t.throwsAsync(queue.pause({ forMs: 5 }), { message: /only a group can be paused/ });
   t.deepEqual(

@@ -218,7 +218,7 @@ function findAge(queue: ModelQueue, now: number): number {
   const ready = listInState(queue, 'ready', now);
   const laneOf = (job?: ModelJob): number | undefined => (job?.isIsolated ? -1 : job?.priority);
   const counted = ready.filter(
-    (job, i) => job.turnAt === null || laneOf(job) !== laneOf(ready[i - 1]),
+    (job, i) => job.turnAt === null || isHeld(job, now) || laneOf(job) !== laneOf(ready[i - 1]),
   );
   return counted.reduce((age, { readyAt }) => Math.max(age, now - readyAt), 0);
 }

@@ -47,6 +47,8 @@ export class GroupGates {
   steps = STEPS_PER_ENTRY;
   readonly #table: SummedTable;
   readonly #catalog: QueueCatalog;
+  /** A lower bound of the deadlines, so that a scan does not pass the tombstones of those with the same time. */
+  #from: Buffer | null = null;
 
   constructor(table: SummedTable, catalog: QueueCatalog) {
     this.#table = table;
@@ -110,8 +112,9 @@ export class GroupGates {
   /** Returns the first deadline if it is due, and otherwise null. */
   findDue(now: number): GateDeadline | null {
     if (this.next > now) return null;
-    const range = [rowKey('gateDeadline', [this.next]), rowRange('gateDeadline')[1]] as const;
-    const [row] = this.#table.firstRows(range, 1);
+    const from = this.#from ?? rowKey('gateDeadline', [this.next]);
+    const [row] = this.#table.firstRows([from, rowRange('gateDeadline')[1]], 1);
+    this.#from = row?.key ?? null;
     this.#catalog.counters.gateDueAt = row ? readU48BE(row.key, fieldOffset(0)) : 0;
     if (!row || this.next > now) return null;
     const queueId = readU48BE(row.key, fieldOffset(1));
@@ -120,7 +123,9 @@ export class GroupGates {
   }
 
   #addDeadline(at: number, queueId: number, group: string, value: Uint8Array): void {
-    this.#table.put(deadlineKey(at, queueId, group), value);
+    const key = deadlineKey(at, queueId, group);
+    this.#table.put(key, value);
+    if (this.#from?.compare(key) === 1) this.#from = key;
     this.#catalog.counters.gateDueAt = Math.min(this.next, at);
   }
 }

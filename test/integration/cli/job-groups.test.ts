@@ -172,7 +172,7 @@ test.serial('queues sets and removes the limit of groups and the dead letter que
 
 test.serial('wrong flags for groups and dead letter queues change nothing', async (t) => {
   for (const [problem, commandLine] of [
-    [/--replace cannot be combined with --group/, 'publish wrong 1 --key a --replace --group g'],
+    [/'--replace' cannot be used with '--group'/, 'publish wrong 1 --key a --replace --group g'],
     [/--group/, 'publish wrong 1 --group='],
     [/--group/, 'queues wrong --group='],
     [/--group requires a value/, 'queues wrong --purge --group='],

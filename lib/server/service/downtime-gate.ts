@@ -36,7 +36,7 @@ export class DowntimeGate {
     this.#timer = new Timer(context.clock, () => {
       // The core drops requests for clock entries during a transfer of the leadership.
       if (context.stateMachine.applied === context.getStatus()?.last) this.#logged = null;
-      this.release();
+      this.#release();
       context.replies.flush();
     });
   }
@@ -62,11 +62,19 @@ export class DowntimeGate {
   onLeadershipChange({ last }: RaftStatus): void {
     this.#inheritedIndex = last - 1;
     this.#logged = null;
-    this.release();
+    this.#release();
+  }
+
+  /** A clock entry lacks the wall clock while that is undecided, so another must follow even if no request does. */
+  onApplied(): void {
+    const { stateMachine, clocks, getStatus } = this.#context;
+    if (this.isHolding) return this.#release();
+    const isUsed = getStatus()?.role === 'leader' && stateMachine.logTime?.clusterTime?.isUsed();
+    if (isUsed && clocks.findOffsets() === null) this.whenOpen(() => {});
   }
 
   /** Resumes the held requests in their order, if they may go on. */
-  release(): void {
+  #release(): void {
     if (!this.isHolding) return;
     if (this.#isOpen(() => false)) for (const resume of this.#held.splice(0)) resume();
     else if (!this.#timer.isPending) this.#timer.start(RETRY_MS);

@@ -296,7 +296,7 @@ export class RequestHandler {
   /** Replies to the applied writes, and serves the reads that were waiting for them. */
   onApplied(batch: readonly Applied[]): void {
     replyToWrites(this.#context, batch, this.#takes);
-    this.#gate.release();
+    this.#gate.onApplied();
     this.#takes.onApplied(batch.length === 0);
     this.#results.onApplied();
     this.#removalWaits.onApplied();

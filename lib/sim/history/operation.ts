@@ -77,8 +77,9 @@ export type Operation<A = KvRequest> = {
 export type CommittedEntry<A = KvRequest> = {
   /** For a clock entry, the elapsed time that it records. */
   readonly clockMs?: number;
-  /** For a clock entry, the earliest and the latest time on the wall clock, if it records that. */
+  /** For a clock entry, the wall clock of the leader, if it records that. */
   readonly wallMs?: number;
+  /** @internal The end of the range that `wallMs` starts. */
   readonly latestWallMs?: number;
   /** For a configuration entry, the cluster ID from this entry on. */
   readonly history?: number;

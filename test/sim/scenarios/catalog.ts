@@ -7,6 +7,7 @@ import { type CatalogEntry, SCENARIO_CYCLE } from '../run-scenario.ts';
 import { generateSeedPlan } from '../seed-cycle.ts';
 import * as focused from './focused.ts';
 import { CheckedKvStateMachine } from './models/checked-state-machine.ts';
+import { checkDueBacklog, checkOlderBacklog } from './models/due-backlog.ts';
 import { checkLargePurge } from './models/large-purges.ts';
 import { checkEveryStep, checkGroupModel, checkQueueModel } from './models/queue-model-run.ts';
 import { checkAdmission, checkStoredBytes } from './models/quota/checks.ts';
@@ -42,6 +43,7 @@ import { REQUEST_SCENARIOS } from './scripted/request.ts';
 import { SERVING_SCENARIOS } from './scripted/serving.ts';
 import { SLOW_LEADER_SCENARIOS } from './scripted/slow-leader.ts';
 import { SPACE_SCENARIOS } from './scripted/space.ts';
+import { TIME_SCENARIOS } from './scripted/time.ts';
 import { runSituation, SITUATIONS } from './situations.ts';
 import { runCases } from './timeliness/cluster.ts';
 import { GROUP_CASES } from './timeliness/groups.ts';
@@ -187,6 +189,11 @@ const RANDOM_SUITES: Readonly<Record<string, Entry | readonly Entry[]>> = {
   'parked-waits': listScripted(PARKED_WAIT_SCENARIOS),
   'job-fields': define('every field of every job against the model', checkEveryStep, 4),
   'stepped-purges': define('purges that take several entries', checkSteppedPurge, 6),
+  time: [
+    ...listScripted(TIME_SCENARIOS),
+    define('no job joins its group ahead of a backlog of due jobs', checkDueBacklog),
+    define('the delayed jobs of the previous version keep their times', checkOlderBacklog),
+  ],
 };
 
 /** The scenarios of `npm run simulate`. Each suite is also a detector of the mutation tests. */

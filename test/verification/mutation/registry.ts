@@ -41,6 +41,7 @@ import { LOCK_LIFE_CYCLE } from './mutants/recipes.ts';
 import { RELOADS } from './mutants/reloads.ts';
 import { SPACE } from './mutants/space.ts';
 import { LARGE_NUMBERS, UNSTORED_CHANGES } from './mutants/state.ts';
+import { CLUSTER_TIME } from './mutants/time.ts';
 import { LATE_EVENTS } from './mutants/timeliness.ts';
 import { KEY_WATCHES, WATCH_BUNDLES } from './mutants/watches.ts';
 
@@ -96,6 +97,7 @@ const GROUPS: readonly (readonly [
   ['late-aborts', 'timeliness', LATE_ABORTS],
   ['late-notices', 'timeliness', LATE_NOTICES],
   ['wall-clock', 'database', WALL_CLOCK],
+  ['cluster-time', 'time', CLUSTER_TIME],
   ['job-delivery', 'workers queues', JOB_DELIVERY],
   ['stored-bytes', 'stored-bytes', STORED_BYTES],
   ['admission', 'admission', ADMISSION],

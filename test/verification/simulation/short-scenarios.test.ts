@@ -8,6 +8,7 @@ for (const scenario of [
   'restored/1',
   'timeliness',
   'group-model',
+  'time',
 ].flatMap(findScenarios)) {
   test.serial(`the scenario "${scenario.title}" violates no invariant`, async (t) => {
     t.is((await runScenario(scenario, 1)).violation, null);

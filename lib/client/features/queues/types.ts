@@ -260,7 +260,7 @@ export type GroupInfo = GroupSummary & {
 };
 
 /**
- * A job as `Queue.get` and `Queue.list` show it. Its times are epoch milliseconds on the leader's clock.
+ * A job as `Queue.get` and `Queue.list` show it. Its times are epoch milliseconds on the cluster's clock.
  * A job that was stored before times were recorded has none.
  */
 export type JobRecord<Value = unknown> = {

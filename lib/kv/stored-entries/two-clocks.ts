@@ -3,11 +3,11 @@
  * wall clock, each with a margin, and the earlier one releases it. Each record of the leader's wall clock
  * replaces the one before. From version 11, clock entries give those jobs a single time, in pages.
  */
-import { CLOCK_STEP_MS } from '../../raft/log-clock.ts';
+import { WALL_TOLERANCE_MS } from '../../raft/log-clock.ts';
 import { DEADLINES_PER_ENTRY, passWallDeadlines } from '../queues/cleanup/cleanup.ts';
 import { dropIfPurged } from '../queues/cleanup/group-purge.ts';
 import { holdBack } from '../queues/groups/turns.ts';
-import { groupOf } from '../queues/job.ts';
+import { dueAt } from '../queues/repeat/repetition.ts';
 import { type Due, dueAfter, timeAfter } from '../queues/runs/scheduling.ts';
 import { type QueueDatabase, type QueueRules, readWallTime } from '../queues/store.ts';
 import { WALL_MARGIN_MS, type WallDeadline } from '../queues/tables/wall-clock.ts';
@@ -77,13 +77,13 @@ export const RETIMING = {
   },
 
   /** The successor of a running job can still have two deadlines. */
-  resolveDue: (database, due) => (due.wallAt > 0 ? toClusterTime(database, due, true) : due),
+  resolveDue: (database, due) => (due.wallAt > 0 ? toClusterTime(database, due) : due),
 } satisfies Partial<QueueRules>;
 
-/** @param hasMargin Whether to allow for the lag of log time at the publish, which would reorder a group. */
-function toClusterTime(database: QueueDatabase, { readyAt, wallAt }: Due, hasMargin: boolean): Due {
-  const wallMs = wallAt - WALL_MARGIN_MS + (hasMargin ? CLOCK_STEP_MS : 0);
-  return { readyAt: Math.min(readyAt, database.now + wallMs - readWallTime(database)), wallAt: 0 };
+/** Returns the time that the job's record has shown, unless the clock has been set back since. */
+function toClusterTime(database: QueueDatabase, { readyAt, wallAt }: Due): Due {
+  const shown = dueAt(database, wallAt - WALL_MARGIN_MS);
+  return shown.readyAt - readyAt > WALL_TOLERANCE_MS ? { readyAt, wallAt: 0 } : shown;
 }
 
 /** Returns null if the job has been purged, and its rows are about to be removed. */
@@ -99,13 +99,13 @@ function moveJob(database: QueueDatabase, deadline: WallDeadline, isRetimed: boo
   if (found === null || dropIfPurged(database, found.queue, found.row)) return;
   const { queue, row } = found;
   const due = { readyAt: row.run.readyAt, wallAt: deadline.wallAt };
-  const { readyAt } = toClusterTime(database, due, groupOf(row.run) === null);
+  const { readyAt } = isRetimed ? toClusterTime(database, due) : { readyAt: now };
   const [run, details] = [
     { ...row.run, readyAt: now },
     { ...row.details, wallAt: 0 },
   ];
   queues.lists.remove(queue, row);
-  if (isRetimed && readyAt > now) queues.lists.add(queue, 'delayed', { ...run, readyAt }, details);
+  if (readyAt > now) queues.lists.add(queue, 'delayed', { ...run, readyAt }, details);
   else if (!holdBack(database, queue, run, details)) queues.lists.addLast(queue, run, details);
   queues.touch(queue);
 }

@@ -54,10 +54,11 @@ export function findDueTime(state: ModelState, delayMs: number): DueTime {
 }
 
 /** From version 11, a time of an earlier version becomes a single one. */
-function toSingleTime(state: ModelState, due: DueTime, marginMs = CLOCK_STEP_MS): DueTime {
+function toSingleTime(state: ModelState, due: DueTime): DueTime {
   if (due.wallAt === 0 || !hasFeature(state.version, 'clusterTime')) return due;
-  const byWallClock = due.wallAt - WALL_MARGIN_MS + marginMs - Number(state.wallOffsetMs);
-  return { readyAt: Math.min(due.readyAt, byWallClock), wallAt: 0 };
+  const byWallClock = due.wallAt - WALL_MARGIN_MS - Number(state.wallOffsetMs);
+  const wasSetBack = byWallClock > due.readyAt + WALL_TOLERANCE_MS;
+  return { readyAt: wasSetBack ? due.readyAt : byWallClock, wallAt: 0 };
 }
 
 /** Gives each job of an earlier version a single time, before the time advances to `now`. Overdue ones go first. */
@@ -68,7 +69,7 @@ export function retimeOlderJobs(state: ModelState, now: number, wallMs: number):
     .sort((a, b) => a.wallAt - b.wallAt || a.id - b.id);
   Object.assign(state, { now, wallOffsetMs: wallMs - now });
   for (const job of older)
-    scheduleAt(state, job, toSingleTime(state, job, job.group === null ? CLOCK_STEP_MS : 0));
+    scheduleAt(state, job, job);
   state.now = before;
 }
 

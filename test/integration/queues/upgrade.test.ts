@@ -49,10 +49,13 @@ async function crashFirstJob(client: Client, queue: Queue) {
 test('jobs that release 0.4.0 stored in every state survive the upgrade', async (t) => {
   const client = await upgrade(t, 5);
   const [kept, later] = [client.queue('kept'), client.queue('later')];
+  // That release stored only the log time, which the upgrade relates to the wall clock.
+  const { readyAt = 0 } = (await kept.get(3)) ?? {};
+  t.true(readyAt > Date.now());
   t.deepEqual(await getAll(kept, [1, 2, 3, 4, 5, 6, 7, 8]), [
     record(1, 'running', 1),
     record(2, 'dead', 1, { reason: 'it failed' }),
-    record(3, 'delayed', 1),
+    record(3, 'delayed', 1, { readyAt }),
     undefined,
     record(5, 'ready', 1),
     ...[6, 7, 8].map((id) => record(id, 'ready', 0)),

@@ -68,8 +68,7 @@ export function retimeOlderJobs(state: ModelState, now: number, wallMs: number):
     .filter((job) => job.wallAt > 0 && stateOf(job, before) === 'delayed')
     .sort((a, b) => a.wallAt - b.wallAt || a.id - b.id);
   Object.assign(state, { now, wallOffsetMs: wallMs - now });
-  for (const job of older)
-    scheduleAt(state, job, job);
+  for (const job of older) scheduleAt(state, job, job);
   state.now = before;
 }
 

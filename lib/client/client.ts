@@ -113,7 +113,7 @@ export function connect(options: ClientOptions | LocalOptions): Client {
  * automatically.
  *
  * Concurrent requests are batched, so start many before awaiting them for the best throughput. Calls
- * for the same key take effect in the order of the calls, and others in any order.
+ * for the same key or queue take effect in the order of the calls, and others in any order.
  *
  * The client retries a request until its deadline when that is safe,
  * and a retried write takes effect only once. A failed request rejects with a `RaftmqError`, whose

@@ -296,6 +296,11 @@ export function restorePlace(job: Job): boolean {
   return true;
 }
 
+/** Returns whether a delayed job waits for a retry, which it does if its current run has had a delivery. */
+export function isRetry({ attempts, extras }: Job): boolean {
+  return attempts + extras.refunds > 0;
+}
+
 /** Returns whether a job is suspected of crashes. One that was isolated below cluster version 7 has no count. */
 export function isSuspect({ isIsolated, extras }: Job): boolean {
   return isIsolated || extras.crashes >= SUSPECT_CRASHES;

@@ -117,6 +117,8 @@ export const NEW_QUEUE = {
   unmovedFrom: 0,
   /** The number of groups whose purge has yet to remove ready jobs. No job is delivered meanwhile. */
   purgingTurns: 0,
+  /** The delayed jobs that wait for a retry, from cluster version 11 (job-lists.ts). */
+  retrying: 0,
 } as const;
 
 /** The number of fields that every row of a queue has. */

@@ -1,9 +1,10 @@
 /**
- * Counts and indexes the jobs of the groups from before cluster version 11. Clock entries do that in pages
- * while the queues are in use. A row behind the cursor is counted when it changes, and any other when the cursor reaches it.
+ * Counts and indexes the jobs of the groups from before cluster version 11, and counts the retries. Clock entries do
+ * that in pages while the queues are in use. A row behind the cursor is counted when it changes, and any other when the cursor reaches it.
  */
 import type { Row } from '../engine/store.ts';
 import { readU48BE } from '../engine/u48.ts';
+import { decodeJob, isRetry } from '../queues/job.ts';
 import type { QueueStore } from '../queues/store.ts';
 import { countClaimJobs, decodeClaim } from '../queues/tables/claims.ts';
 import { GROUP_CURSOR_KEY } from '../queues/tables/job-groups.ts';
@@ -16,8 +17,8 @@ const KINDS = ['delayed', 'dead', 'claim', 'held'] as const;
 export function startGroupUpgrade({ catalog, groups, index }: QueueStore): void {
   groups.isEnabled = true;
   // A deleted queue can have rows left.
-  const mayHaveGroups = catalog.list('', catalog.count).some(({ usesGroups }) => usesGroups === 1);
-  if (!mayHaveGroups && catalog.counters.tasks === 0) return;
+  const hasWork = catalog.list('', catalog.count).some((it) => it.usesGroups + it.delayed > 0);
+  if (!hasWork && catalog.counters.tasks === 0) return;
   catalog.counters.isIndexingGroups = 1;
   index.put(GROUP_CURSOR_KEY, rowKey('delayed', []));
 }
@@ -29,6 +30,7 @@ export function indexOlderGroups(
 ): void {
   if (catalog.counters.isIndexingGroups === 0 || tasks.count > 0) return;
   let [cursor, left] = [Buffer.from(index.require(GROUP_CURSOR_KEY)), budget];
+  const byLists = new Map(catalog.totals.delaying.map((queue) => [queue.lists, queue]));
   for (const kind of KINDS.filter((it) => ROW_KINDS[it] >= Number(cursor[0]))) {
     const from = cursor[0] === ROW_KINDS[kind] ? cursor : rowKey(kind, []);
     const weigh = ({ value }: Row): number => (kind === 'claim' ? countClaimJobs(value) : 1);
@@ -43,6 +45,10 @@ export function indexOlderGroups(
         decodeClaim(readOwner(row.key), readU48BE(row.key, fieldOffset(1)), row.value);
       if (claim) groups.trackRunning(claim, claim.jobs, 1);
       else groups.track(decodeListRow(row), 1);
+      const queue = kind === 'delayed' && byLists.get(readOwner(row.key));
+      if (!queue || !isRetry(decodeJob(row.value))) continue;
+      queue.retrying += 1;
+      catalog.touch(queue);
     }
     if (left <= 0) return;
   }

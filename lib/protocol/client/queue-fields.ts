@@ -264,6 +264,8 @@ export const QUEUE_SUMMARY = {
   held: { ...UINT, defaultValue: 0 },
   /** The dead letters whose notices wait for room. It exists only while there are any. */
   unforwarded: UINT,
+  /** The part of `delayed` that waits for a retry. It exists only while there is any. */
+  retrying: UINT,
   ...QUEUE_SETTINGS,
   paused: { ...BOOLEAN, isAlwaysSet: true, defaultValue: false },
   /** The limit that is holding ready jobs back, if any. */

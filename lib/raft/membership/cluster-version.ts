@@ -108,6 +108,8 @@ export const FEATURES = {
   deadLetterQueues: 10,
   /** A publish reports whether its `once` key was used for other values (see lib/kv/queues/tables/once-keys.ts). */
   onceChecksums: 11,
+  /** Queues count the delayed jobs that wait for a retry (see lib/kv/queues/tables/job-lists.ts). */
+  retryCount: 11,
   /** A `range` step without a `limit` returns all of its keys, or its `txn` is rejected. */
   wholeRangeSteps: 11,
   /** Groups can be listed, counted and purged, and a purge keeps repeating jobs (see lib/kv/queues/tables/job-groups.ts). */

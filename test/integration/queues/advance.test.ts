@@ -67,3 +67,22 @@ test.serial(
     t.like(await queue.get({ key: 'k' }), { id, state: 'delayed', attempts: 0, repeat });
   },
 );
+
+test.serial(
+  'idle waits for a backoff until advance ends it, unless it ignores retries',
+  async (t) => {
+    await using cluster = await testCluster({ size: 1, settings });
+    const queue = cluster.client.queue('q');
+    await queue.configure({ backoffMs: HOUR_MS });
+    queue.work(({ attempt }) => attempt === 1 && Promise.reject(new Error('down')), {
+      onError: () => {},
+    });
+    await queue.publish(1);
+    await queue.idle({ retries: false });
+    t.like(await queue.info(), { delayed: 1, retrying: 1 });
+    await t.throwsAsync(queue.idle({ timeoutMs: 1000 }), { message: /1 job waiting for a retry/ });
+    await t.throwsAsync(queue.idle({ retries: 0 as never }), { code: 'BAD_REQUEST' });
+    await Promise.all([queue.idle(), cluster.advance(HOUR_MS)]);
+    t.like(await queue.info(), { delayed: 0, acknowledged: 1 });
+  },
+);

@@ -63,6 +63,19 @@ test('idle waits for a transaction and an acknowledgement that publish', async (
   t.deepEqual(seen, ['ack', 'txn']);
 });
 
+test('idle waits for the retry of a job, but not for a scheduled job', async (t) => {
+  const [queue, attempts] = [client.queue('retried'), [] as number[]];
+  await queue.configure({ backoffMs: 200 });
+  queue.work(({ attempt }) => attempts.push(attempt) === 1 && Promise.reject(new Error('busy')), {
+    onError: () => {},
+  });
+  await queue.publish('later', { delayMs: 3_600_000 });
+  await queue.publish('hourly', { key: 'hourly', repeat: { everyMs: 3_600_000 } });
+  await queue.publish('now');
+  await queue.idle();
+  t.deepEqual(attempts, [1, 2]);
+});
+
 // The bursts of the other tests could delay the first read beyond the timeout.
 test.serial('the timeout of idle reports the counts of the queue', async (t) => {
   const queue = client.queue('stuck');

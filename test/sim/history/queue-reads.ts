@@ -180,6 +180,8 @@ function summarize(state: ModelState, name: string, lagMs = 0): Summary {
   for (const job of jobs) counts[stateOf(job, now)] += 1;
   const held = jobs.filter((job) => isHeld(job, now)).length;
   const unforwarded = jobs.filter(({ isUnforwarded }) => isUnforwarded).length;
+  const delayed = jobs.filter((job) => stateOf(job, now) === 'delayed');
+  const retrying = delayed.filter(({ attempts, spared }) => attempts + spared > 0).length;
   const crashCounts = hasFeature(version, 'crashCount') && {
     // A job that was isolated below version 7 counts only while it waits, until its next crash.
     suspects: jobs.filter(
@@ -207,6 +209,7 @@ function summarize(state: ModelState, name: string, lagMs = 0): Summary {
     ...crashCounts,
     ...(hasFeature(version, 'jobGroups') && { held }),
     ...(unforwarded > 0 && { unforwarded }),
+    ...(hasFeature(version, 'retryCount') && retrying > 0 && { retrying }),
   };
 }
 

@@ -1,4 +1,6 @@
 import type { QueueSummary } from '../../../protocol/client/queue-fields.ts';
+import { plural } from '../../../util/plural.ts';
+import { checkArgument, checkOptions, REQUEST_OPTIONS } from '../../calls/validate.ts';
 import { abortable } from '../../common/abort.ts';
 import type { RequestOptions } from '../../common/request.ts';
 import { sleep } from '../../time/clock.ts';
@@ -11,24 +13,30 @@ const POLL = { share: 0.1, minMs: 2, maxMs: 1000 };
 /** A call without a timeout says what it is waiting for after this time without progress. */
 const STUCK_MS = 10_000;
 
-/** Resolves when a queue has no ready or running job. It outlasts outages. */
+const OPTIONS = ['retries', ...REQUEST_OPTIONS];
+
+/** Resolves when a queue has no job that is ready, running or waiting for a retry. It outlasts outages. */
 export async function waitUntilIdle(
   queues: Queues,
   queue: string,
-  options: RequestOptions,
+  idleOptions: RequestOptions & { readonly retries?: boolean | undefined },
 ): Promise<void> {
   queues.checkOpen('idle');
+  checkOptions('idle', idleOptions, OPTIONS);
+  const { retries, ...options } = idleOptions;
+  checkArgument('idle', 'retries', retries ?? true, { type: 'boolean' });
   const warnIfStuck = watchProgress(queues, queue);
   let last: QueueSummary | null = null;
-  const onRead = (summary: QueueSummary): void => {
-    last = summary;
-    if (!options.timeoutMs) warnIfStuck(summary);
+  const isIdle = (summary: QueueSummary): boolean => {
+    last = retries === false ? { ...summary, retrying: 0 } : summary;
+    if (!options.timeoutMs) warnIfStuck(last);
+    return countUnfinished(last) === 0;
   };
   const describeTimeout = (): string =>
     `the queue ${queue} was not idle within ${options.timeoutMs} ms; ${explain(last)}`;
   const spec = { op: 'idle', describeTimeout, closed: queues.closed };
   await runWait(queues.environment, spec, options, (signal) =>
-    abortable(poll(queues, queue, signal, onRead), signal),
+    abortable(poll(queues, queue, signal, isIdle), signal),
   );
 }
 
@@ -40,7 +48,7 @@ async function poll(
   queues: Queues,
   queue: string,
   signal: AbortSignal,
-  onRead: (summary: QueueSummary) => void,
+  judge: (summary: QueueSummary) => boolean,
 ): Promise<void> {
   const { clock, stalls } = queues.environment;
   const stall = stalls.track('idle', `waiting for the queue ${queue} to be idle`);
@@ -52,13 +60,16 @@ async function poll(
     signal.throwIfAborted();
     const read = () => queues.infoReads.read(queue);
     const summary = (await retry(clock, { stall, signal }, read)) as QueueSummary;
-    onRead(summary);
-    const isIdle = summary.ready + summary.running === 0;
+    const isIdle = judge(summary);
     if (isIdle && summary.acknowledged === acknowledgedWhenIdle) return;
     acknowledgedWhenIdle = isIdle ? summary.acknowledged : null;
     const intervalMs = Math.max(POLL.minMs, (clock.now() - startMs) * POLL.share);
     if (!isIdle) await sleep(clock, Math.min(intervalMs, POLL.maxMs), signal);
   }
+}
+
+function countUnfinished({ ready, running, retrying = 0 }: QueueSummary): number {
+  return ready + running + retrying;
 }
 
 /** Returns a function that takes each reading. A client warns once for each queue. */
@@ -69,7 +80,7 @@ function watchProgress(queues: Queues, queue: string): (summary: QueueSummary) =
     const { ready, running, acknowledged, dead } = summary;
     const counts = [ready, running, acknowledged, dead].join();
     if (counts !== progress.counts) progress = { counts, atMs: clock.now() };
-    const isStuck = ready + running > 0 && clock.now() - progress.atMs >= STUCK_MS;
+    const isStuck = countUnfinished(summary) > 0 && clock.now() - progress.atMs >= STUCK_MS;
     if (!isStuck || queues.reportedAsStuck.has(queue)) return;
     queues.reportedAsStuck.add(queue);
     stalls.warn(
@@ -80,7 +91,9 @@ function watchProgress(queues: Queues, queue: string): (summary: QueueSummary) =
 
 function explain(summary: QueueSummary | null): string {
   if (summary === null) return 'its counts could not be read in that time';
-  const { ready, running, paused, limitedBy, held } = summary;
+  const { ready, running, paused, limitedBy, held, retrying } = summary;
+  if (retrying && ready + running === 0)
+    return `it has ${plural(retrying, 'job')} waiting for a retry, which { retries: false } ignores`;
   const counts = `it has ${ready} ready and ${running} running jobs`;
   if (paused && ready > 0) return `${counts}, and is paused`;
   if (limitedBy) return `${counts}, and has reached its ${limitedBy}`;

@@ -162,8 +162,9 @@ export class Queue<Value = unknown> {
   }
 
   /**
-   * Resolves when no job is ready or running. It ignores delayed jobs, including those that wait for a
-   * retry, and it first waits for the jobs that this client is publishing. By default it has no timeout.
+   * Resolves when no job is ready, running or waiting for a retry, after this client's earlier calls for the queue.
+   * A delayed job waits for a retry if it has started since it was published, or since its last tick. Other delayed
+   * jobs are ignored, and with `retries: false` all are. By default it has no timeout.
    * A handler of this queue must not await it, because it waits for that handler.
    * @example
    * const emails = client.queue('emails');
@@ -171,7 +172,9 @@ export class Queue<Value = unknown> {
    * await emails.publish({ to: 'ada' });
    * await emails.idle({ timeoutMs: 10_000 });
    */
-  idle(options: RequestOptions = NO_OPTIONS): Promise<void> {
+  idle(
+    options: RequestOptions & { readonly retries?: boolean | undefined } = NO_OPTIONS,
+  ): Promise<void> {
     return waitUntilIdle(this.#queues, this.name, options);
   }
 

@@ -119,7 +119,8 @@ export class Queues implements SkipListener {
       return await send(op, wireArgs, options);
     try {
       // Only a `txn` can be sent right behind a batch of jobs (call-order.ts).
-      const { results } = await send('txn', { then: [{ op, ...wireArgs }] }, options);
+      const then = [{ op, ...wireArgs }];
+      const { results } = await send('txn', { then }, options);
       return (results as readonly Result[])[0] as Result;
     } catch (reason) {
       throw reason instanceof RaftmqError ? new RaftmqError(op, reason.reply) : reason;

@@ -215,6 +215,8 @@ export type QueueInfo = QueueSettings & {
   /** The number of jobs that wait for a delay or a backoff. */
   readonly delayed: number;
   /** The number of dead letters. */
+  /** How many of the delayed jobs wait for a retry. It is absent if none do. */
+  readonly retrying?: number;
   readonly dead: number;
   /** How many of them wait for room in the `deadLetterQueue` or the cluster. It is absent if none do. */
   readonly unforwarded?: number;

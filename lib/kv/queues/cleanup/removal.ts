@@ -130,7 +130,7 @@ function replaceLists(queues: QueueStore, queue: Queue): number {
   if (queues.groups.isEnabled) queue.purges += queue.usesGroups;
   queue.purgingTurns = 0;
   Object.assign(queue, { ready: 0, isolated: 0, held: 0, delayed: 0, dead: 0, dueAt: 0 });
-  Object.assign(queue, { unforwarded: 0, unforwardedFrom: null, heldFrom: null });
+  Object.assign(queue, { retrying: 0, unforwarded: 0, unforwardedFrom: null, heldFrom: null });
   Object.assign(queue, { reasonBytes: 0, uniqueBytes: 0, readyFrom: [], oldestAt: null });
   Object.assign(queue, { waitingSuspects: 0, crashed: 0, datedDead: 0, deadFrom: null });
   for (const field of PRIORITY_FIELDS) queue[field] = 0;

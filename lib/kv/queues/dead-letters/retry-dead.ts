@@ -118,6 +118,5 @@ function repeatRun(
     database.queues.keys.update(queue, job.id, entry, { owed: [...entry.owed, run] });
     return;
   }
-  setExtras(row.run, { ...run, startedAt });
-  runEarly(database, queue, row, entry);
+  runEarly(database, queue, row, entry, { ...run, startedAt });
 }

@@ -1,6 +1,6 @@
 import type { ParsedOperation } from '../../../protocol/client/operations.ts';
 import type { ErrorReply } from '../../../protocol/client/request.ts';
-import { type Job, setExtras } from '../job.ts';
+import type { Job } from '../job.ts';
 import type { Queue } from '../queue.ts';
 import { moveSchedules } from '../repeat/kept-schedules.ts';
 import { isUnplanned, runEarly } from '../repeat/repetition.ts';
@@ -35,8 +35,7 @@ function promote(database: QueueDatabase, queue: Queue, row: ListRow, job: Job):
   const entry = job.extras.hasKey ? keys.read(job.id) : null;
   if (entry?.repeat && !hasRunDue(database, row, entry, wallMs)) {
     // The extra run has a tick of its own, so that a handler can distinguish it from the scheduled one.
-    setExtras(row.run, { tickAt: wallMs, startedAt: wallMs });
-    runEarly(database, queue, row, entry);
+    runEarly(database, queue, row, entry, { tickAt: wallMs, startedAt: wallMs });
     return true;
   }
   // The leader is about to log whether a replaced schedule owes a run, which must not be lost.

@@ -9,7 +9,7 @@
 
 import type { ParsedOperation } from '../../../protocol/client/operations.ts';
 import { WALL_TOLERANCE_MS } from '../../../raft/log-clock.ts';
-import { type Job, setExtras } from '../job.ts';
+import { type Extras, type Job, setExtras } from '../job.ts';
 import type { Queue } from '../queue.ts';
 import { type Due, dueAfter, schedule } from '../runs/scheduling.ts';
 import { type FoundJob, type QueueDatabase, readWallTime } from '../store.ts';
@@ -87,13 +87,16 @@ export function runEarly(
   queue: Queue,
   row: ListRow,
   entry: KeyEntry,
+  run: Partial<Extras> = {},
 ): void {
   if (row.list !== 'delayed') return;
   const [{ keys, lists }, { repeat, tick }] = [database.queues, entry];
   const wallMs = readWallTime(database);
   const previous = repeat && 'every' in repeat ? tick - repeat.every : wallMs;
   keys.update(queue, row.run.id, entry, { tick: tick > wallMs ? previous : tick, plan: 0 });
+  // The counts of the queue depend on the job, so it must not change while it is in a list.
   lists.remove(queue, row);
+  setExtras(row.run, run);
   schedule(database, queue, row.run, dueAfter(database, 0));
 }
 

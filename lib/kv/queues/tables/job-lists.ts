@@ -22,6 +22,7 @@ import { readU48BE, U48_BYTES, u48, writeU48BE } from '../../engine/u48.ts';
 import {
   decodeJob,
   encodeJobs,
+  isRetry,
   isSuspect,
   type Job,
   lastIdOf,
@@ -334,6 +335,7 @@ export class JobLists {
     this.#erase(queue.lists, row);
     if (tracksGroup) this.#groups.track(row, -1);
     addToCounts(queue, row, -row.run.count);
+    if (this.#isCountedRetry(row)) queue.retrying -= 1;
     addToSizes(queue, row.details, -1);
   }
 
@@ -472,8 +474,14 @@ export class JobLists {
         queue[bound] = entry;
     }
     addToCounts(queue, row, run.count);
+    if (this.#isCountedRetry(row)) queue.retrying += 1;
     addToSizes(queue, details, 1);
     return row;
+  }
+
+  /** A job that has been delivered has a row of its own. */
+  #isCountedRetry({ list, key, run }: ListRow): boolean {
+    return list === 'delayed' && isRetry(run) && this.#groups.isCounted(() => key);
   }
 
   #erase(lists: number, row: ListRow): void {

@@ -7,6 +7,10 @@ const removalModule = () => import('../../../../lib/kv/queues/cleanup/removal.ts
 
 /** Bugs in priorities, keys, times, lookup, removal and pausing, which the model of queues finds. */
 export const JOB_CONTROL = {
+  'job-with-a-refunded-attempt-is-no-retry': replace(
+    () => import('../../../../lib/kv/queues/job.ts'),
+    { isRetry: (_, job) => job.attempts > 0 },
+  ),
   'publish-ignores-its-priority': replace(publishModule, {
     publish: (publish, database, command) => publish(database, patch(command, { priority: 0 })),
   }),

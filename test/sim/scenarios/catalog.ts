@@ -34,6 +34,7 @@ import { PARKED_WAIT_SCENARIOS } from './scripted/parked-waits.ts';
 import { PIPELINING_SCENARIOS } from './scripted/pipelining.ts';
 import { POINTS_BY_TITLE } from './scripted/points.ts';
 import { QUEUE_SCENARIOS } from './scripted/queue.ts';
+import { QUEUE_CALL_ORDER_SCENARIOS } from './scripted/queue-call-order.ts';
 import { QUEUE_LIMIT_SCENARIOS } from './scripted/queue-limits.ts';
 import { QUEUE_RESULT_SCENARIOS } from './scripted/queue-results.ts';
 import { QUORUM_READ_SCENARIOS } from './scripted/quorum-read.ts';
@@ -194,6 +195,7 @@ const RANDOM_SUITES: Readonly<Record<string, Entry | readonly Entry[]>> = {
     define('no job joins its group ahead of a backlog of due jobs', checkDueBacklog),
     define('the delayed jobs of the previous version keep their times', checkOlderBacklog),
   ],
+  'queue-call-order': listScripted(QUEUE_CALL_ORDER_SCENARIOS),
 };
 
 /** The scenarios of `npm run simulate`. Each suite is also a detector of the mutation tests. */

@@ -4,6 +4,9 @@ import { type Build, startBuild } from './build.ts';
 import { checkProgram } from './check.ts';
 import { describeProgram } from './describe.ts';
 import { generatePrograms } from './generate.ts';
+import { chooseTxnMix } from './mix.ts';
+import { checkQueueProgram } from './queue-check.ts';
+import { generateQueueProgram, STEADY_PROGRAMS } from './queue-programs.ts';
 
 /** Each seed stands for a mix of calls that is easy to make slow. Check them if the generator changes. */
 const CASES = [
@@ -15,10 +18,12 @@ const CASES = [
 ];
 
 let build: Build;
+let follower: Build;
 test.before(async () => {
   build = await startBuild('.');
+  follower = await startBuild('.', Infinity, 3);
 });
-test.after.always(() => build?.close());
+test.after.always(() => Promise.all([build?.close(), follower?.close()]));
 
 for (const { seed, hasLoss, mix } of CASES) {
   test.serial(`calls keep their order and their cost in a program of ${mix}`, async (t) => {
@@ -28,3 +33,22 @@ for (const { seed, hasLoss, mix } of CASES) {
     t.deepEqual(violations, [], `${describeProgram(program)}\nrepeat with: ${command}`);
   });
 }
+
+for (const program of STEADY_PROGRAMS) {
+  test.serial(
+    `calls for a queue keep their order and their cost with ${program.name}`,
+    async (t) => {
+      t.deepEqual((await checkQueueProgram(program, build, null)).violations, []);
+    },
+  );
+}
+
+test.serial('transactions of several keys keep their order through a follower', async (t) => {
+  for (const program of generatePrograms(3, chooseTxnMix))
+    t.deepEqual((await checkProgram(program, follower, null)).violations, []);
+});
+
+test.serial('random calls for queues keep their order through a follower', async (t) => {
+  for (const program of [3, 6].map(generateQueueProgram))
+    t.deepEqual((await checkQueueProgram(program, follower, null)).violations, []);
+});

@@ -26,9 +26,9 @@ const BULK_KEYS = 2100;
 const KEYS_PER_GROUP = 4;
 
 /** Returns the program of a seed twice: without its lost connection, and with it. */
-export function generatePrograms(seed: number): readonly [Program, Program] {
+export function generatePrograms(seed: number, choose = chooseMix): readonly [Program, Program] {
   const prng = createPrng(seed);
-  const mix = chooseMix(prng);
+  const mix = choose(prng);
   const generator = new CallGenerator(prng, mix);
   const untimed = generator.generateCalls();
   const ticks = mix.roundTrips * TICKS_PER_ROUND_TRIP;
@@ -100,8 +100,8 @@ class CallGenerator {
     const step = (): Step => this.#step(this.#prng.pick(this.#mix.stepMethods));
     // With more steps, the largest values would exceed the size of a request.
     const conditions = list(0, 1, () => this.#key()).map((it) => this.#condition(it));
-    // biome-ignore lint/suspicious/noThenProperty: the protocol defines this field name
-    return { op: 'txn', if: conditions, then: list(1, 3, step), else: list(0, 1, step) };
+    const then = list(1, this.#mix.stepsMax, step);
+    return { op: 'txn', if: conditions, then, else: list(0, 1, step) };
   }
 
   #step(method: Method): Step {

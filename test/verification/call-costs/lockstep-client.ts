@@ -35,7 +35,7 @@ export class LockstepClient {
       probeMechanism: async () => null,
       onError: (reason) => void this.#errors.push(reason),
     };
-    this.client = new Client({ endpoints: [endpoint] }, platform);
+    this.client = new Client({ endpoints: [endpoint], follow: false }, platform);
   }
 
   /** Runs one tick: timers, replies, then `makeCalls`, and then the node's work. */

@@ -13,11 +13,16 @@ import { type Build, startBuild } from './build.ts';
 import { checkProgram, type Verdict } from './check.ts';
 import { describeProgram } from './describe.ts';
 import { generatePrograms } from './generate.ts';
+import { chooseTxnMix } from './mix.ts';
 import type { Program } from './program.ts';
+import { checkQueueProgram } from './queue-check.ts';
+import { generateQueueProgram, type QueueProgram, STEADY_PROGRAMS } from './queue-programs.ts';
 import { shrink } from './shrink.ts';
 
 /** The first cluster version that has every generated operation. */
 const VERSION_MIN = 5;
+/** One in this many seeds also runs through a follower, while another client reads. */
+const FOLLOWER_SHARE = 3;
 
 const flags = parseFlags({
   seed: { type: 'string', default: '1' },
@@ -37,13 +42,21 @@ if (versionMax < VERSION_MIN) {
   process.exit(2);
 }
 
-function start(source: string): Promise<Build> {
-  return startBuild(existsSync(source) ? source : compileRelease(source), versionMax);
+const builds: Build[] = [];
+
+async function start(source: string, size: 1 | 3 = 1): Promise<Build> {
+  const directory = existsSync(source) ? source : compileRelease(source);
+  builds.push(await startBuild(directory, versionMax, size));
+  return builds.at(-1) as Build;
 }
 
-function print(heading: string, program: Program, { violations, counts }: Verdict): void {
-  console.log(`${heading}: ${describeProgram(program)}\n    ${counts}`);
+function print(heading: string, description: string, { violations, counts }: Verdict): void {
+  console.log(`${heading}: ${description}\n    ${counts}`);
   for (const { rule, message } of violations) console.log(`    ${rule}: ${message}`);
+}
+
+function nameRun(subject: string, { reader }: Build, { violations }: Verdict): string {
+  return `${subject} ${violations.length > 0 ? 'FAILED' : 'passed'}${reader ? ' through a follower' : ''}`;
 }
 
 function formatCommand(seed: number): string {
@@ -63,7 +76,8 @@ async function check(
   let verdict = await checkProgram(program, build, reference);
   // The gravest rule is listed last.
   const rule = verdict.violations.at(-1)?.rule;
-  if (rule || flags.verbose) print(`seed ${seed} ${rule ? 'FAILED' : 'passed'}`, program, verdict);
+  if (rule || flags.verbose)
+    print(nameRun(`seed ${seed}`, build, verdict), describeProgram(program), verdict);
   if (rule === undefined) return true;
   if (flags.shrink) {
     const smallest = await shrink(program, async (smaller) => {
@@ -72,22 +86,55 @@ async function check(
       if (fails) verdict = next;
       return fails;
     });
-    print('  shrunk', smallest, verdict);
+    print('  shrunk', describeProgram(smallest), verdict);
   }
   console.log(`  repeat with: ${formatCommand(seed)}`);
   return false;
 }
 
-const build = await start(flags.build ?? '.');
-let reference: Build | null = null;
+/** Like `check`, for the calls of queues. The costs of a steady mix, which has no seed, are always printed. */
+async function checkQueues(
+  seed: number | null,
+  program: QueueProgram,
+  build: Build,
+  reference: Build | null,
+): Promise<boolean> {
+  const verdict = await checkQueueProgram(program, build, reference);
+  const hasPassed = verdict.violations.length === 0;
+  if (!hasPassed || flags.verbose || seed === null)
+    print(
+      nameRun(seed === null ? 'steady load' : `seed ${seed}`, build, verdict),
+      program.name,
+      verdict,
+    );
+  if (!hasPassed) console.log(`  repeat with: ${formatCommand(seed ?? firstSeed)}`);
+  return hasPassed;
+}
+
 try {
-  if (flags.reference !== 'none') reference = await start(flags.reference ?? RELEASES['0.7.0']);
+  const [build, follower] = [await start(flags.build ?? '.'), await start(flags.build ?? '.', 3)];
+  const hasReference = flags.reference !== 'none';
+  const reference = hasReference ? await start(flags.reference ?? RELEASES['0.7.0']) : null;
+  // Each reference is the last release that kept no order for those calls.
+  const queueReference =
+    hasReference && !flags.reference ? await start(RELEASES['0.9.0']) : reference;
+  for (const program of STEADY_PROGRAMS)
+    if (!(await checkQueues(null, program, build, queueReference))) process.exitCode = 1;
   const failed = new Set<number>();
-  for (let seed = firstSeed; seed < firstSeed + seeds; seed += 1)
+  for (let seed = firstSeed; seed < firstSeed + seeds; seed += 1) {
+    const usesFollower = seed % FOLLOWER_SHARE === 0;
     for (const program of generatePrograms(seed))
       if (!(await check(seed, program, build, reference))) failed.add(seed);
+    const others = [generatePrograms(seed)[1], ...generatePrograms(seed, chooseTxnMix)];
+    for (const program of usesFollower ? others : [])
+      if (!(await check(seed, program, follower, null))) failed.add(seed);
+    if (
+      !(await checkQueues(seed, generateQueueProgram(seed), usesFollower ? follower : build, null))
+    )
+      failed.add(seed);
+  }
   console.log(`${failed.size} of ${seeds} seeds failed at cluster version ${build.clusterVersion}`);
   if (failed.size > 0) process.exitCode = 1;
 } finally {
-  await Promise.all([build.close(), reference?.close()]);
+  await Promise.all(builds.map((it) => it.close()));
 }

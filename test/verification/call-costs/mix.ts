@@ -55,6 +55,7 @@ export type Mix = {
   /** A kind appears in this list in proportion to its share of the calls. */
   readonly kinds: readonly Kind[];
   readonly stepMethods: readonly Method[];
+  readonly stepsMax: number;
   readonly valueTypes: readonly (typeof VALUE_TYPES)[number][];
   readonly valueBytes: readonly number[];
   readonly expectations: readonly (typeof EXPECTATIONS)[number][];
@@ -97,6 +98,7 @@ export function chooseMix(prng: Prng): Mix {
   return {
     kinds: kinds.flat(),
     stepMethods: subset(STEP_METHODS),
+    stepsMax: 3,
     valueTypes: subset(VALUE_TYPES),
     valueBytes: subset([10, 10, 1000, 10_000, 10_000, 30_000, 100_000, 100_000]),
     expectations: subset([...EXPECTATIONS, 'value', 'value']),
@@ -108,6 +110,21 @@ export function chooseMix(prng: Prng): Mix {
     // The longest loss exceeds the client's `silenceMs`.
     lossRoundTrips: prng.pick([1, 3, 3, 10, 10, 60]),
     hasSession: prng.happens(0.9),
+  };
+}
+
+/** Chooses a mix in which many calls are transactions of several keys, which each have other earlier calls. */
+export function chooseTxnMix(prng: Prng): Mix {
+  const mix = chooseMix(prng);
+  const methods: readonly Method[] = ['put', 'increment', 'get', 'delete'];
+  return {
+    ...mix,
+    kinds: [...methods, 'txn' as const, 'txn' as const].map((it) => chooseKind(prng, it, 0)),
+    stepMethods: methods,
+    stepsMax: 8,
+    valueTypes: ['integer'],
+    keyCount: prng.pick([4, 32]),
+    callCount: Math.min(mix.callCount, 300),
   };
 }
 

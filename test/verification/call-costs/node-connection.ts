@@ -20,6 +20,8 @@ const PROBE_ID = 2 ** 31;
 const PROBE = pack({ id: PROBE_ID, op: 'status' });
 /** A request that is still unanswered after this many polls of an idle node is being held by it. */
 const IDLE_PROBES = 100;
+/** A follower also looks idle while it waits for its leader. */
+const FOLLOWER_IDLE_PROBES = 3000;
 const RECEIVE_TIMEOUT_MS = 60_000;
 
 /** A real connection to a node, which passes on messages and waits until the node is quiet. */
@@ -46,10 +48,11 @@ export class NodeConnection {
     const replies: Reply[] = [];
     for (let idleProbes = 0; ;) {
       const count = replies.length;
-      const { last, applied } = await this.#probe(replies);
+      const { last, applied, role } = await this.#probe(replies);
       idleProbes = last === applied && replies.length === count ? idleProbes + 1 : 0;
+      const probesMax = role === 'leader' ? IDLE_PROBES : FOLLOWER_IDLE_PROBES;
       // A status that was requested before the last reply may not show that reply's entry.
-      if (idleProbes >= (this.hasUnanswered ? IDLE_PROBES : 1))
+      if (idleProbes >= (this.hasUnanswered ? probesMax : 1))
         return { requests: requests.map(classify), replies, lastIndex: Number(last) };
       if (this.hasUnanswered && !this.#socket.readable) await sleep(1);
     }
@@ -89,6 +92,7 @@ function decode(map: Uint8Array): Fields {
 function classify(request: Fields): RequestKind {
   const { op } = request;
   if (op === 'status' || op === 'members' || `${op}`.startsWith('session.')) return 'upkeep';
+  if (op === 'queue.get' || op === 'queue.info') return 'read';
   if (op === 'get.logged') return 'loggedRead';
   const steps = op === 'txn' && !('else' in request) ? (request['then'] ?? []) : [request];
   if (!(steps as Fields[]).every(isRead)) return 'write';

@@ -5,7 +5,13 @@ import { createTraffic, RECONNECT_TICKS, type Traffic } from './link.ts';
 import { LockstepClient } from './lockstep-client.ts';
 import { TTL_MS } from './mix.ts';
 import { NOT_AN_INTEGER } from './model.ts';
-import { type Call, type Fields, type Program, TICKS_PER_ROUND_TRIP } from './program.ts';
+import {
+  type Call,
+  type Fields,
+  type Loss,
+  type Program,
+  TICKS_PER_ROUND_TRIP,
+} from './program.ts';
 
 /** Times are in round trips since the start, not counting the time without a working connection. */
 export type Outcome = {
@@ -39,8 +45,12 @@ export async function runProgram(build: Build, program: Program): Promise<Run> {
     await lockstep.complete(program.hasSession ? client.delete('none') : client.get('none'));
     link.traffic = createTraffic();
     // Closing the client settles the pending calls, and sends requests of its own.
-    const outcomes = (await makeCalls(lockstep, program, values)).map((it) => ({ ...it }));
-    run = { outcomes, traffic: structuredClone(link.traffic) };
+    const outcomes = await whileReading(
+      build,
+      (reader) => readStoredKey(reader, program, values),
+      () => makeCalls(lockstep, program.calls, program.loss, (it) => start(client, it, values)),
+    );
+    run = { outcomes: outcomes.map((it) => ({ ...it })), traffic: structuredClone(link.traffic) };
   } finally {
     await lockstep.close();
   }
@@ -59,23 +69,57 @@ async function prepareDatabase(admin: Client, { stored }: Program): Promise<RunV
   return { storedRevs, startRev, lease, latestRev: startRev };
 }
 
-async function makeCalls(
-  lockstep: LockstepClient,
-  { calls, loss }: Program,
+/** Runs `task`. If the build has a reader, that client repeats `read` meanwhile. */
+export async function whileReading<T>(
+  { reader }: Build,
+  read: (reader: Client) => Promise<void>,
+  task: () => Promise<T>,
+): Promise<T> {
+  let hasEnded = false;
+  const keepReading = async (): Promise<void> => {
+    while (reader && !hasEnded) await read(reader);
+  };
+  const running = task().finally(() => {
+    hasEnded = true;
+  });
+  const [result] = await Promise.all([running, keepReading()]);
+  return result;
+}
+
+async function readStoredKey(
+  reader: Client,
+  { stored }: Program,
   values: RunValues,
+): Promise<void> {
+  const [{ latestRev }, [key = '']] = [values, stored.keys()];
+  const { at } = await reader.get(key);
+  if (at < latestRev)
+    throw new Error(`another client read at revision ${at}, after a call reported ${latestRev}`);
+}
+
+async function start(client: Client, call: Call, values: RunValues): Promise<unknown> {
+  const result = await invoke(client, call, values);
+  const { at, rev = 0 } = call.method === 'update' ? {} : Object(result);
+  values.latestRev = Math.max(values.latestRev, Number(at ?? rev));
+  return result;
+}
+
+/** Makes each call at its tick, and runs until all have ended. */
+export async function makeCalls<Timed extends { readonly tick: number }>(
+  lockstep: LockstepClient,
+  calls: readonly Timed[],
+  loss: Loss | null,
+  makeCall: (call: Timed) => Promise<unknown>,
 ): Promise<Outcome[]> {
-  const { client, link } = lockstep;
+  const { link } = lockstep;
   const outcomes: Outcome[] = [];
   let [now, pending] = [0, 0];
-  const start = async (call: Call): Promise<void> => {
+  const track = async (call: Timed): Promise<void> => {
     const outcome: Outcome = { startedAt: now, endedAt: Infinity, result: null, error: null };
     outcomes.push(outcome);
     pending += 1;
-    Object.assign(outcome, await settle(invoke(client, call, values)), { endedAt: now });
+    Object.assign(outcome, await settle(makeCall(call)), { endedAt: now });
     pending -= 1;
-    if (call.method === 'update') return;
-    const rev = outcome.result?.['at'] ?? outcome.result?.['rev'] ?? 0;
-    values.latestRev = Math.max(values.latestRev, Number(rev));
   };
   const lossTick = loss?.fromTick ?? Infinity;
   const cutTick = lossTick + (loss?.ticks ?? 0);
@@ -87,7 +131,7 @@ async function makeCalls(
     if (tick === lossTick) link.losesReplies = true;
     if (tick === cutTick) link.cut();
     await lockstep.tick(() => {
-      for (let i = outcomes.length; calls[i]?.tick === tick; i += 1) void start(calls[i] as Call);
+      for (let i = outcomes.length; calls[i]?.tick === tick; i += 1) void track(calls[i] as Timed);
     });
   }
   link.losesReplies = false;

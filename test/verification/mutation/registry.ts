@@ -1,5 +1,5 @@
 import type { Mutation } from './inject.ts';
-import { BLOCKED_CALLS, CALL_ORDER } from './mutants/call-rules.ts';
+import { BLOCKED_CALLS, CALL_ORDER, QUEUE_CALL_ORDER } from './mutants/call-rules.ts';
 import { CHANNELS } from './mutants/channels.ts';
 import { CLIENT_CALLS, CLIENT_WORKERS, PARKED_WAITS } from './mutants/client.ts';
 import { DEPLOYMENTS } from './mutants/deployments.ts';
@@ -106,6 +106,7 @@ const GROUPS: readonly (readonly [
   ['expiry', 'expiry sim', EXPIRY],
   ['library', 'calls locks turns sim', CLIENT_CALLS],
   ['call-order', 'call-order unawaited-calls', CALL_ORDER],
+  ['call-order', 'queue-call-order', QUEUE_CALL_ORDER],
   ['blocked-calls', 'blocked-calls', BLOCKED_CALLS],
   ['workers', 'workers queues', CLIENT_WORKERS],
   ['promises', 'workers queues', QUEUE_PROMISES],

@@ -3,6 +3,7 @@ import type { KvRequest, ReplyFields } from '../../../lib/sim/history/operation.
 import { type EndedCall, findOrderViolation } from '../../sim/checkers/call-order.ts';
 import { BLOCKED_CALL_SCENARIOS } from '../../sim/scenarios/scripted/blocked-calls.ts';
 import { CALL_ORDER_SCENARIOS } from '../../sim/scenarios/scripted/call-order.ts';
+import { QUEUE_CALL_ORDER_SCENARIOS } from '../../sim/scenarios/scripted/queue-call-order.ts';
 
 const PUT = { op: 'put', key: 'a', value: 1 };
 const GET = { op: 'get', key: 'a' };
@@ -45,6 +46,10 @@ test('the order checker reports a call that fails with the error of an earlier o
   const result = { kind: 'rejected', code: 'LEASE_EXPIRED' } as const;
   t.regex(check({ request: { ...PUT, lease: 1 }, result }, { request: PUT, result }), /^call 2/);
 });
+
+// The last one tries every pair of calls, and is left to a campaign.
+for (const [title, scenario] of Object.entries(QUEUE_CALL_ORDER_SCENARIOS).slice(0, -1))
+  test.serial(title, (t) => t.notThrowsAsync(scenario(1) as Promise<void>));
 
 // A campaign runs all scenarios. These two are quick.
 const SCENARIOS = { ...CALL_ORDER_SCENARIOS, ...BLOCKED_CALL_SCENARIOS };

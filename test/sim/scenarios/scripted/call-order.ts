@@ -10,11 +10,11 @@ import { ELECTION_MS_MAX, type ScriptedCluster } from '../cluster.ts';
 import { type Application, resetLinks, startApplication } from '../library.ts';
 import { expect, expectEqual, type Scenario, startCluster } from '../scenario.ts';
 
-const LARGE_SEGMENTS = { disk: { segmentBytes: 1 << 20 } };
+export const LARGE_SEGMENTS = { disk: { segmentBytes: 1 << 20 } };
 const LEASE_TTL_MS = 1000;
 const WITH_AND_WITHOUT_SESSION: readonly Partial<ClientOptions>[] = [{}, { session: false }];
 
-const LEADER_FAULTS: readonly ((cluster: ScriptedCluster, leader: NodeId) => unknown)[] = [
+export const LEADER_FAULTS: readonly ((cluster: ScriptedCluster, leader: NodeId) => unknown)[] = [
   (cluster, leader) => cluster.node(leader).shutDown(),
   (cluster, leader) => cluster.restart(leader),
   (cluster, leader) => cluster.sim.clients.sendAndForget(leader, 'transfer', {}),
@@ -22,12 +22,12 @@ const LEADER_FAULTS: readonly ((cluster: ScriptedCluster, leader: NodeId) => unk
 ];
 
 /** Also checks that no call has failed, except by its own arguments, signal or timeout. */
-async function checkSuccess(cluster: ScriptedCluster, burst: Burst): Promise<void> {
+export async function checkSuccess(cluster: ScriptedCluster, burst: Burst): Promise<void> {
   await cluster.complete(burst.check());
   expectEqual(burst.failures[0]?.message, undefined, 'the first unexplained error');
 }
 
-async function startWriter(
+export async function startWriter(
   cluster: ScriptedCluster,
   index = 0,
   options: Partial<ClientOptions> = {},
@@ -63,7 +63,7 @@ function listRequests(key: string, other: string): readonly KvRequest[] {
 }
 
 /** Loses what the client sends for the calls of `first`, so that those of `later` could arrive before. */
-async function loseFirstCalls(
+export async function loseFirstCalls(
   cluster: ScriptedCluster,
   { process }: Application,
   first: () => void,

@@ -1,4 +1,4 @@
-import { RaftmqError, type RequestOptions } from '../../../../lib/client/client.ts';
+import { type Client, RaftmqError, type RequestOptions } from '../../../../lib/client/client.ts';
 import { sleep } from '../../../../lib/client/time/clock.ts';
 import type { Millis } from '../../../../lib/raft/types.ts';
 import {
@@ -10,7 +10,7 @@ import { invariant, Violation } from '../../../../lib/sim/violation.ts';
 import { ARGUMENT_ERRORS, type EndedCall, findOrderViolation } from '../../checkers/call-order.ts';
 import { LATE_MS } from '../calls.ts';
 import type { Caller } from '../counter-calls.ts';
-import { callMethod, generateRequest } from './requests.ts';
+import { callMethod, generateRequest, generateWideTxn } from './requests.ts';
 
 /** Calls that one client makes for keys of their own, without awaiting any of them. */
 export class Burst {
@@ -20,6 +20,8 @@ export class Burst {
   readonly #caller: Caller;
   readonly #prefix: string;
   readonly #calls: Promise<EndedCall>[] = [];
+  /** The highest revision that a call has reported. */
+  #rev = 0;
 
   /** @param name Unique within a run. */
   constructor(caller: Caller, name: string, keyCount: number = 3) {
@@ -41,6 +43,17 @@ export class Burst {
       const options = cancelMs && prng.happens(0.2) ? this.#cancelWithin(cancelMs) : {};
       this.call(generateRequest(prng, this.#prefix, this.keys), options);
     }
+  }
+
+  callWideTxn(): void {
+    this.call(generateWideTxn(this.#caller.process.prng, this.#prefix, this.keys));
+  }
+
+  /** Reads a key with another client, which must see the calls that have ended. */
+  async read(reader: Client): Promise<void> {
+    const rev = this.#rev;
+    const { at } = await reader.get(this.#caller.process.prng.pick(this.keys));
+    invariant(at >= rev, `another client read at revision ${at}, after a call had reported ${rev}`);
   }
 
   /** Waits for all calls and checks their order. A last read of each key reveals any further effect. */
@@ -73,7 +86,10 @@ export class Burst {
       timeoutMs === undefined || elapsedMs <= timeoutMs + LATE_MS,
       `${formatRequest(request)} with a timeout of ${timeoutMs} ms took ${elapsedMs} ms`,
     );
-    if (!(ended instanceof RaftmqError)) return { kind: 'ok', reply: { ...ended } };
+    if (!(ended instanceof RaftmqError)) {
+      if ('rev' in ended) this.#rev = Math.max(this.#rev, Number(ended.rev));
+      return { kind: 'ok', reply: { ...ended } };
+    }
     const { code, outcome } = ended;
     invariant(
       code !== 'ABORTED' || signal !== undefined,

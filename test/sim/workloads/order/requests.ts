@@ -21,6 +21,13 @@ export function generateRequest(prng: Prng, prefix: string, keys: readonly strin
   return { op: 'txn', if: conditions, then: steps(), else: steps() };
 }
 
+/** Returns a transaction with a step for most of the keys, so that it has several earlier calls. */
+export function generateWideTxn(prng: Prng, prefix: string, keys: readonly string[]): KvRequest {
+  const named = keys.filter((_, i) => i === 0 || prng.happens(0.7));
+  const then = named.map((key) => generateStep(prng, prefix, [key]));
+  return { op: 'txn', then };
+}
+
 function generateStep(prng: Prng, prefix: string, keys: readonly string[]): KvRequest {
   const [key, value] = [prng.pick(keys), prng.pick(VALUES)];
   if (prng.happens(0.08))

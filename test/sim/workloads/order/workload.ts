@@ -1,9 +1,14 @@
+import { type Client, RaftmqError } from '../../../../lib/client/client.ts';
 import type { Millis } from '../../../../lib/raft/types.ts';
+import { createMember } from '../../../../lib/sim/identity.ts';
+import { Violation } from '../../../../lib/sim/violation.ts';
 import { LIBRARY_TIMEOUTS_MS, type LibraryContext } from '../../library/context.ts';
 import { finishWithin } from '../../library/finish.ts';
 import { LibraryProcess } from '../../library/process.ts';
 import type { Caller } from '../counter-calls.ts';
 import { Burst } from './burst.ts';
+import { QueueBurst } from './queue-burst.ts';
+import { QueueCallGenerator } from './queue-calls.ts';
 
 const FIRST_HOST_ID = 6000;
 const PROCESSES = 2;
@@ -44,32 +49,74 @@ export class OrderWorkload {
 
   async #run(process: LibraryProcess): Promise<void> {
     const { prng, host, sessionTtlMs } = process;
-    let client = process.connect();
+    const reader = process.connect();
+    let [client, isPinned] = [process.connect(), false];
     while (!this.#isStopping) {
       if (prng.happens(0.2)) {
         void client.close();
-        client = process.connect();
+        // Such a client mostly has a follower, which forwards its calls.
+        const endpoints = [createMember(prng.integer(1, this.#sim.plan.size)).client];
+        isPinned = prng.happens(0.4);
+        client = process.connect(isPinned ? { endpoints, follow: false } : {});
       }
-      await this.#runBurst({ process, client });
+      if (prng.happens(0.3))
+        await this.#runQueueBurst({ process, client }, reader).catch(ignoreFailure);
+      else await this.#runBurst({ process, client }, reader);
       if (prng.happens(0.05)) host.pause(prng.between(0.5, 1.5) * sessionTtlMs);
       await process.sleep(1 / 4);
     }
-    await process.insist(() => client.put(`order/${host.id}`, 'done'));
+    const writer = isPinned ? reader : client;
+    await process.insist(() => writer.put(`order/${host.id}`, 'done'));
     process.kill();
   }
 
-  async #runBurst(caller: Caller): Promise<void> {
+  async #runBurst(caller: Caller, reader: Client): Promise<void> {
     const { process } = caller;
     const { prng } = process;
     this.#burstCount += 1;
-    const burst = new Burst(caller, `${this.#burstCount}`, prng.integer(1, 3));
+    const burst = new Burst(caller, `${this.#burstCount}`, prng.integer(1, 5));
     const cancelMs = prng.pick([undefined, undefined, this.#ttlMs / 50, this.#ttlMs]);
     for (let turns = prng.integer(1, 6); turns > 0; turns -= 1) {
       burst.callAtRandom(prng.integer(1, 5), cancelMs);
-      const hasFaults = this.#sim.eventQueue.now < this.#sim.plan.troubleMs;
-      if (hasFaults && prng.happens(0.03)) process.loseReplies();
-      await process.sleep(prng.pick([0.005, 0.05, 0.3]));
+      if (prng.happens(0.2)) burst.callWideTxn();
+      if (prng.happens(0.3))
+        burst
+          .read(reader)
+          .catch(ignoreFailure)
+          .catch((it) => this.#sim.fail(it));
+      await this.#endTurn(process);
     }
     await burst.check();
   }
+
+  async #runQueueBurst({ process, client }: Caller, reader: Client): Promise<void> {
+    const { prng } = process;
+    this.#burstCount += 1;
+    const [burst, generator] = [
+      new QueueBurst(`${this.#burstCount}`),
+      new QueueCallGenerator(prng),
+    ];
+    await burst.prepare(client);
+    let reading = Promise.resolve();
+    for (let turns = prng.integer(1, 6); turns > 0; turns -= 1) {
+      const calls = Array.from({ length: prng.integer(1, 5) }, () => generator.next());
+      for (const call of calls.flat()) void burst.call(client, call);
+      reading = reading.then(() => burst.read(reader)).catch(ignoreFailure);
+      await this.#endTurn(process);
+    }
+    await reading;
+    const problem = await burst.check(client);
+    if (problem !== null) throw new Violation('history', problem);
+  }
+
+  async #endTurn(process: LibraryProcess): Promise<void> {
+    const hasFaults = this.#sim.eventQueue.now < this.#sim.plan.troubleMs;
+    if (hasFaults && process.prng.happens(0.03)) process.loseReplies();
+    await process.sleep(process.prng.pick([0.005, 0.05, 0.3]));
+  }
+}
+
+/** Any request can fail during the faults. */
+function ignoreFailure(reason: unknown): void {
+  if (!(reason instanceof RaftmqError)) throw reason;
 }

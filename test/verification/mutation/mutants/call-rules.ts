@@ -1,4 +1,5 @@
 import type { CallOrder } from '../../../../lib/client/requests/order/call-order.ts';
+import type { Names } from '../../../../lib/client/requests/order/named-keys.ts';
 import type {
   CallPosition,
   ClientRequest,
@@ -109,6 +110,49 @@ export const CALL_ORDER = {
         return spec.op === 'lease.keep' ? patch(spec, { isRepeatable: false }) : spec;
       },
     },
+  ),
+};
+
+/** Changes the names of the calls of one kind. */
+function rename(applies: (op: string) => boolean, changes: (names: Names) => Partial<Names>) {
+  return replace(loadNamedKeys, {
+    findNamedKeys: (real, op, args) => {
+      const names = real(op, args);
+      if (names === null || typeof names === 'string' || !applies(op)) return names;
+      return { ...names, ...changes(names) };
+    },
+  });
+}
+
+/** Bugs in the same rule for the calls of a queue. */
+export const QUEUE_CALL_ORDER = {
+  'write-overtakes-the-halves-of-a-batch': replace(loadOrder, {
+    CallOrder: (Real) =>
+      class extends Real {
+        override findFollows(): undefined {}
+      },
+  }),
+  'publish-joins-the-batch-before-a-later-call': replace(loadOrder, {
+    CallOrder: (Real) =>
+      class extends Real {
+        override open(...args: Parameters<CallOrder['open']>): CallPosition | null {
+          const position = super.open(...args);
+          const hasLater = { get: () => false, set: () => {} };
+          return position && Object.defineProperties(position, { hasLater });
+        }
+      },
+  }),
+  'txn-is-ordered-only-in-its-first-queue': rename(
+    (op) => op === 'txn',
+    ({ queues }) => ({ queues: queues.slice(0, 1) }),
+  ),
+  'write-overtakes-the-get-of-its-job': rename(
+    (op) => op === 'queue.get',
+    () => ({ queues: [] }),
+  ),
+  'read-of-a-queue-overtakes-a-write': rename(
+    (op) => op === 'queue.info',
+    () => ({ awaited: [] }),
   ),
 };
 

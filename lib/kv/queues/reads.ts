@@ -61,6 +61,7 @@ export function summarizeQueue(database: QueueDatabase, queue: Queue): QueueSumm
     repeating,
     held,
     ...(unforwarded > 0 && { unforwarded }),
+    ...(queues.rules.indexesGroups && delayed > 0 && queue.dueAt <= now && { overdue: true }),
     ...(queue.retrying > 0 && { retrying: queue.retrying }),
     ...newerSettings,
     ...describeGroupLimits(database, queue),

@@ -266,6 +266,8 @@ export const QUEUE_SUMMARY = {
   unforwarded: UINT,
   /** The part of `delayed` that waits for a retry. It exists only while there is any. */
   retrying: UINT,
+  /** It exists only while delayed jobs are due, and wait for the entries that make them ready. */
+  overdue: BOOLEAN,
   ...QUEUE_SETTINGS,
   paused: { ...BOOLEAN, isAlwaysSet: true, defaultValue: false },
   /** The limit that is holding ready jobs back, if any. */

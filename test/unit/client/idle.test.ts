@@ -18,10 +18,10 @@ test('many calls of idle share their reads, and warn once when the queue is stuc
     raise: ({ message }) => warn(message),
   });
   const environment = { clock, stalls, client: { request() {} } } as unknown as FeatureEnvironment;
-  let [ready, readCount] = [30, 0];
+  let [ready, readCount, overdue] = [30, 0, true];
   const call = async () => {
     readCount += 1;
-    return { ready, running: 0, acknowledged: 0, dead: 0 };
+    return { ready, overdue, running: 0, acknowledged: 0, dead: 0 };
   };
   const calls = { call } as unknown as Calls;
   const settings = resolveClientOptions({ endpoints: ['tcp://a:1'] });
@@ -44,5 +44,8 @@ test('many calls of idle share their reads, and warn once when the queue is stuc
   );
   t.true(readCount <= 2 * 50);
   await pass(1, 10);
+  t.is(await Promise.race([idle, pass(3, 0).then(() => 'waiting')]), 'waiting');
+  overdue = false;
+  await pass(1, 0);
   await idle;
 });

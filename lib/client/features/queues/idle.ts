@@ -30,7 +30,7 @@ export async function waitUntilIdle(
   const isIdle = (summary: QueueSummary): boolean => {
     last = retries === false ? { ...summary, retrying: 0 } : summary;
     if (!options.timeoutMs) warnIfStuck(last);
-    return countUnfinished(last) === 0;
+    return countUnfinished(last) === 0 && !last.overdue;
   };
   const describeTimeout = (): string =>
     `the queue ${queue} was not idle within ${options.timeoutMs} ms; ${explain(last)}`;

@@ -217,6 +217,8 @@ export type QueueInfo = QueueSettings & {
   /** The number of dead letters. */
   /** How many of the delayed jobs wait for a retry. It is absent if none do. */
   readonly retrying?: number;
+  /** Set while so many delayed jobs have become due at once that some are not ready yet. */
+  readonly overdue?: boolean;
   readonly dead: number;
   /** How many of them wait for room in the `deadLetterQueue` or the cluster. It is absent if none do. */
   readonly unforwarded?: number;

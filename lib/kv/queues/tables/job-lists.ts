@@ -70,7 +70,11 @@ export type ListRow = {
 };
 
 /** Counts and indexes the rows of each group (job-groups.ts). */
-type GroupTracker = { track(row: ListRow, sign: 1 | -1): void; trackPurged(row: ListRow): void };
+type GroupTracker = {
+  track(row: ListRow, sign: 1 | -1): void;
+  trackPurged(row: ListRow): void;
+  isCounted(findKey: () => Buffer): boolean;
+};
 
 /** A range of rows that is read in the order of its keys: a list, or the ready jobs of one priority. */
 export type Lane = { readonly list: List; readonly priority: number };

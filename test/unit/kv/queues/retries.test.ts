@@ -71,6 +71,17 @@ test('a job waits for no retry once it is promoted, replaced, removed or purged'
   }
 });
 
+test('a queue is overdue while its due jobs wait behind those of another queue', (t) => {
+  const driver = new TimedDriver(NEWEST_VERSION);
+  for (let i = 0; i < ROWS_PER_ENTRY; i += 1) driver.publish(i, { queue: 'a', delay: 1000 + i });
+  driver.publish('a', { delay: 5000 });
+  t.like(driver.run('info'), { delayed: 1, overdue: undefined });
+  driver.pass(LONG_MS);
+  t.like(driver.run('info'), { ready: 0, overdue: true });
+  driver.pass(0);
+  t.like(driver.run('info'), { ready: 1, overdue: undefined });
+});
+
 test('the retries from before cluster version 11 are counted in pages, while jobs come and go', (t) => {
   const driver = new TimedDriver(10);
   const count = 2.5 * ROWS_PER_ENTRY;

@@ -28,7 +28,15 @@ export function checkLogEntry(
   const { level, event } = entry;
   if (level === 'info' || level === 'debug') return null;
   if (level === 'warn' && (expectedWarnings?.has(event) ?? true)) return null;
+  if (level === 'warn' && event === 'queue.unforwarded' && isFullByDesign(entry)) return null;
   return `logged ${JSON.stringify(entry)}`;
+}
+
+/** The rounds of this name keep their dead letter queues full for a while (workloads/group-control.ts). */
+export const FULL_NOTICE_ROUNDS = 'tenants';
+
+function isFullByDesign({ queue }: LogEntry): boolean {
+  return String(queue).startsWith(`${FULL_NOTICE_ROUNDS}/`);
 }
 
 /** Recognizes the line that LMDB prints by itself if its disk fills during a commit. */

@@ -3,6 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Job, Queue } from '../../../../lib/client/client.ts';
 import { FEATURES } from '../../../../lib/raft/membership/cluster-version.ts';
 import { checkNotices, GroupRuns } from '../checks/group-runs.ts';
+import { FULL_NOTICE_ROUNDS } from '../checks/logs.ts';
 import type { Workload } from '../context.ts';
 import { settleAll } from '../load.ts';
 import { poll, startRounds } from '../queues/rounds.ts';
@@ -101,7 +102,7 @@ async function runRound(queue: Queue<number>, notices: Queue<Notice>): Promise<v
 export const start: Workload = async (soak) => {
   if (!hasQueues(soak, FEATURES.groupLimits)) return undefined;
   const { client } = soak.kv.cluster;
-  return startRounds<number>(soak, 'tenants', INTERVAL_MS, (queue) =>
+  return startRounds<number>(soak, FULL_NOTICE_ROUNDS, INTERVAL_MS, (queue) =>
     runRound(queue, client.queue(`${queue.name}/notices`)),
   );
 };

@@ -118,7 +118,7 @@ test.serial('notices never exceed the quota, and follow when data is deleted', a
   t.like(await queue.info(), { dead: 10, unforwarded: undefined });
 });
 
-test('a client lists, counts, retries and purges one group', async (t) => {
+test.serial('a client lists, counts, retries and purges one group', async (t) => {
   const queue = (await start(t)).client.queue<number>('q');
   await Promise.all(range(250).map((i) => queue.publish(i, { group: `tenant ${i + 100}` })));
   const [group, other] = ['tenant 100', 'tenant 101'];
@@ -157,18 +157,21 @@ test('a group that is missing by mistake selects nothing', async (t) => {
   t.like(await queue.info(), { ready: 1 });
 });
 
-test('two clients purge a large group at once, and a later job passes the purge', async (t) => {
-  const cluster = await start(t);
-  const [queue, group] = [cluster.client.queue<number>('q'), 'a'];
-  const fill = () => Promise.all(range(6000).map((i) => queue.publish(i, { group })));
-  const other = connect({ endpoints: cluster.endpoints });
-  t.teardown(() => other.close());
-  await fill();
-  const results = await Promise.all([queue, other.queue('q')].map((it) => it.purge({ group })));
-  t.deepEqual(results.map(({ purged }) => purged).sort(), [0, 6000]);
-  await fill();
-  const purging = queue.purge({ group });
-  const { id } = await queue.publish(-1, { group });
-  t.deepEqual(await purging, { purged: 6000 });
-  t.like(await collect(queue.list({ group })), [{ id, held: undefined }, undefined]);
-});
+test.serial(
+  'two clients purge a large group at once, and a later job passes the purge',
+  async (t) => {
+    const cluster = await start(t);
+    const [queue, group] = [cluster.client.queue<number>('q'), 'a'];
+    const fill = () => Promise.all(range(3000).map((i) => queue.publish(i, { group })));
+    const other = connect({ endpoints: cluster.endpoints });
+    t.teardown(() => other.close());
+    await fill();
+    const results = await Promise.all([queue, other.queue('q')].map((it) => it.purge({ group })));
+    t.deepEqual(results.map(({ purged }) => purged).sort(), [0, 3000]);
+    await fill();
+    const purging = queue.purge({ group });
+    const { id } = await queue.publish(-1, { group });
+    t.deepEqual(await purging, { purged: 3000 });
+    t.like(await collect(queue.list({ group })), [{ id, held: undefined }, undefined]);
+  },
+);

@@ -93,7 +93,7 @@ const GROUPS: readonly (readonly [
   ['job-groups', 'group-model workers', JOB_GROUPS],
   ['job-runs', 'job-fields group-model', JOB_RUNS],
   ['group-gates', 'group-model', GROUP_GATES],
-  ['group-index', 'stepped-purges', GROUP_INDEX],
+  ['group-index', 'stepped-purges group-model', GROUP_INDEX],
   ['late-aborts', 'timeliness', LATE_ABORTS],
   ['late-notices', 'timeliness', LATE_NOTICES],
   ['wall-clock', 'database', WALL_CLOCK],

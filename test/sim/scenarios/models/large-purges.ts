@@ -107,7 +107,16 @@ class LargePurge {
     const keys = numbers.map((n) => `key ${n}`);
     const { ids, existing } = this.#driver.run('publish', { values: numbers, keys, groups });
     assert.equal(existing, undefined, 'a purged job has kept its key');
+    if (!isBacklog) this.#checkTurn(ids[0], groups[0] as string);
     for (const [i, group] of groups.entries()) this.#waiting.set(ids[i], group);
+  }
+
+  /** Only jobs that have not been purged can hold a new one back. */
+  #checkTurn(id: number, group: string): void {
+    const others = [...this.#waiting.values(), ...this.#running.map((job) => job.group)];
+    const isFull = others.filter((it) => it === group).length >= Math.max(1, this.#limit);
+    const { held = false } = this.#driver.run('get', { job: id }).job;
+    assert.equal(held, isFull, `job ${id} of ${group} is ${held ? 'held' : 'not held'}`);
   }
 
   #take(limit: number): void {

@@ -1,6 +1,5 @@
 import type { Millis } from '../raft/types.ts';
 import type { EventQueue } from './event-queue.ts';
-import type { Extension } from './extension.ts';
 import type { Fault } from './faults/kinds.ts';
 import type { Plan } from './plan.ts';
 import type { Tracer } from './tracer.ts';
@@ -21,7 +20,6 @@ export type SimContext = {
   /** The number of times that each fault took effect. */
   readonly faults: Record<Fault, number>;
   readonly counters: RunCounters;
-  readonly extension: Extension | null;
   trace<Name extends keyof Tracer>(name: Name, ...args: TraceArgs<Name>): void;
   observe(check: () => void): void;
   fail(reason: unknown): void;

@@ -1,24 +1,7 @@
-import type { Config } from '../../config/schema.ts';
 import type { Member, NodeId } from '../raft/types.ts';
-import type { Disk } from '../storage/fs/disk.ts';
 
 /** A node ID, or the number of a client connection. Client numbers follow the node IDs. */
 export type SimAddress = number;
-
-/** How an operator has set up a node, where that differs from the plan (see faults/origins.ts). */
-export type SimNodeSetup = {
-  /** The wall-clock time from which a restored node derives its term and revision. */
-  readonly restoredAt?: number;
-  /** The IDs in the node's configuration file. An empty list makes the node join. */
-  readonly initialMembers?: readonly NodeId[];
-  readonly bootstrap?: Config['bootstrap'];
-  /** The setting `db.quotaBytes`. It needs a disk with a size. */
-  readonly quotaBytes?: number;
-  /** The checksum of the backup that `restore` writes. */
-  readonly origin?: number;
-  /** Writes a backup to the snapshot directory of a new data directory. */
-  readonly restore?: (snapshots: Disk) => Promise<unknown>;
-};
 
 /** The cluster name in every run. */
 export const CLUSTER = 'simulated';

@@ -1,6 +1,5 @@
 import { checkRecovery } from './checkers/liveness.ts';
 import { FaultInjector } from './faults/injector.ts';
-import type { MembershipOperator } from './faults/membership-changes.ts';
 import type { Plan } from './plan.ts';
 import { Simulation } from './simulation.ts';
 import type { SystemUnderTest } from './system-under-test.ts';
@@ -21,21 +20,14 @@ export async function runWorkload(
   try {
     sim.start();
     sim.clients.start();
-    await checkRecovery(sim, await runFaultPhase(sim));
+    const injector = new FaultInjector(sim);
+    await injector.runFaultPhase();
+    await checkRecovery(sim, injector.operator);
     checkHistory(sim);
   } catch (reason) {
     sim.fail(reason);
   }
   return getResult(sim);
-}
-
-/** Returns the operator, whose membership changes may still be in progress. */
-export async function runFaultPhase(sim: Simulation): Promise<MembershipOperator> {
-  const injector = new FaultInjector(sim);
-  injector.start();
-  await sim.run(sim.plan.troubleMs);
-  injector.stop();
-  return injector.operator;
 }
 
 /** @throws {Violation} if the system rejects the history of its clients. */

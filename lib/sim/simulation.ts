@@ -3,7 +3,6 @@ import { type Entry, payloadOf } from '../raft/log/entry.ts';
 import { decodeClock, decodeWallClock } from '../raft/log-clock.ts';
 import { NEWEST_VERSION } from '../raft/membership/cluster-version.ts';
 import { decodeConfiguration } from '../raft/membership/codec.ts';
-import { decodeNoop } from '../raft/restore.ts';
 import type { Millis, NodeId } from '../raft/types.ts';
 import { IdentityError, UnsupportedVersionError } from '../util/errors.ts';
 import { ReplicaChecker } from './checkers/replicas.ts';
@@ -13,13 +12,12 @@ import { SimNetwork } from './env/network.ts';
 import { SimNode } from './env/node.ts';
 import { isStorageError } from './env/storage.ts';
 import { EventQueue } from './event-queue.ts';
-import type { Extension } from './extension.ts';
 import { createCounters, FAULTS } from './faults/kinds.ts';
 import type { DecodedEntry } from './history/operation.ts';
 import { DUPLICATE_ID } from './identity.ts';
 import type { Plan } from './plan.ts';
 import { derivePrng } from './prng.ts';
-import type { LifetimeChecker, SystemUnderTest } from './system-under-test.ts';
+import type { LifetimeChecker, SystemUnderTest, Workload } from './system-under-test.ts';
 import { Fingerprint, type Tracer } from './tracer.ts';
 import { invariant, toViolation, Violation } from './violation.ts';
 import { SimClients } from './workloads/clients.ts';
@@ -37,8 +35,6 @@ export class Simulation implements SimContext {
   readonly fingerprint = new Fingerprint();
   readonly #tracers: Tracer[] = [this.fingerprint];
   readonly replicas = new ReplicaChecker();
-  /** A subclass sets it before any node starts. */
-  extension: Extension | null = null;
   readonly network: SimNetwork;
   /** The initial members, followed by the spare nodes. */
   readonly nodes: readonly SimNode[];
@@ -47,8 +43,6 @@ export class Simulation implements SimContext {
   readonly unrecoverable = new Map<NodeId, string>();
   /** The nodes that must not be restarted: they are damaged, removed, or have not joined yet. */
   readonly offline: Set<NodeId>;
-  /** While this is true, the nodes ignore the plan's limit on pending requests. */
-  isPendingLimitLifted = false;
   violation: Violation | null = null;
   readonly #checkLifetimes: LifetimeChecker<unknown> | undefined;
   /** The index of the last entry that was passed to the lifetime checker. */
@@ -62,12 +56,24 @@ export class Simulation implements SimContext {
     this.offline = new Set(spares);
     const ids = [...Array.from({ length: plan.size }, (_, i) => i + 1), ...spares];
     const hosts = ids.map((id) => new SimHost(this, id));
-    this.network = new SimNetwork(this, hosts);
-    this.nodes = hosts.map((host) => new SimNode(this, host));
-    this.clients = new SimClients(this, system.asking(plan));
+    this.network = this.createNetwork(hosts);
+    this.nodes = hosts.map((host) => this.createNode(host));
+    this.clients = this.createClients(system.asking(plan));
   }
 
-  node(id: NodeId): SimNode {
+  protected createNetwork(hosts: readonly SimHost[]): SimNetwork {
+    return new SimNetwork(this, hosts);
+  }
+
+  protected createNode(host: SimHost): SimNode {
+    return new SimNode(this, host);
+  }
+
+  protected createClients(workload: Workload<unknown>): SimClients {
+    return new SimClients(this, workload);
+  }
+
+  node(id: NodeId): this['nodes'][number] {
     return this.nodes.find((node) => node.id === id) as SimNode;
   }
 
@@ -76,11 +82,7 @@ export class Simulation implements SimContext {
   }
 
   committedAfter(index: number): readonly DecodedEntry<unknown>[] {
-    return this.committedEntries.slice(index).map(decodeCommitted);
-  }
-
-  protected get committedEntries(): readonly Entry[] {
-    return this.replicas.entries;
+    return this.replicas.entries.slice(index).map(decodeCommitted);
   }
 
   /**
@@ -103,7 +105,7 @@ export class Simulation implements SimContext {
   }
 
   /** The nodes that consider themselves leader, including stale leaders. */
-  get leaders(): readonly SimNode[] {
+  get leaders(): readonly this['nodes'][number][] {
     return this.nodes.filter(({ isLeader }) => isLeader);
   }
 
@@ -177,7 +179,6 @@ export class Simulation implements SimContext {
     const { id } = node;
     this.trace('onNote', id, reason === null ? 'has shut down' : `exits: ${String(reason)}`);
     if (isVersionError(reason)) {
-      this.extension?.onRejected(id, 'version');
       node.version = NEWEST_VERSION;
     } else if (reason !== null && !this.#canRestart(node, reason)) {
       this.offline.add(id);
@@ -200,7 +201,6 @@ export class Simulation implements SimContext {
         replicas.untrusted.has(id),
         `n${id} failed an identity check without an identity fault: ${reason.message}`,
       );
-      this.extension?.onRejected(id, 'identity');
       return false;
     }
     if (!isStorageError(reason)) throw reason;
@@ -210,14 +210,13 @@ export class Simulation implements SimContext {
     );
     if (reason.code === 'IO' || reason.code === 'FULL') return true;
     invariant(unrecoverable.has(id), `n${id} rejected its own undamaged data: ${reason.message}`);
-    this.extension?.onRejected(id, 'data');
     unrecoverable.set(id, reason.message);
     return false;
   }
 }
 
 /** Returns true if a process exited because it does not support the cluster version. */
-function isVersionError(reason: unknown): boolean {
+export function isVersionError(reason: unknown): boolean {
   if (isStorageError(reason)) return reason.code === 'TOO_NEW';
   return reason instanceof UnsupportedVersionError;
 }
@@ -225,11 +224,9 @@ function isVersionError(reason: unknown): boolean {
 /**
  * Decodes a committed entry. The request comes from the log itself, not from the client's records.
  */
-function decodeCommitted(entry: Entry): DecodedEntry<unknown> {
+export function decodeCommitted(entry: Entry): DecodedEntry<unknown> {
   const { index, kind } = entry;
   const none = { index, id: null, ask: null };
-  const skipsToRev = kind === 'noop' ? decodeNoop(payloadOf(entry)) : null;
-  if (skipsToRev !== null) return { ...none, skipsToRev };
   if (kind === 'clock') {
     const range = decodeWallClock(payloadOf(entry));
     const wall = range && { wallMs: range.earliest, latestWallMs: range.latest };
@@ -245,15 +242,5 @@ function decodeCommitted(entry: Entry): DecodedEntry<unknown> {
   const fields = unpackMap(payloadOf(entry));
   invariant(typeof fields !== 'string', `cannot decode entry ${index}: ${fields}`);
   const { id, timeout: _, ...ask } = fields;
-  // Only the leader plans the ticks of repeating jobs, and forwards dead letters.
-  return {
-    index,
-    id:
-      ask['op'] === 'queue.plan' ||
-      ask['op'] === 'queue.forward' ||
-      (ask['op'] === 'queue.trim' && id === 0)
-        ? null
-        : (id as number),
-    ask,
-  };
+  return { index, id: id as number, ask };
 }

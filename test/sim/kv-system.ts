@@ -12,6 +12,7 @@ import type { Workload } from '../../lib/sim/system-under-test.ts';
 import { SharedSessions } from '../../lib/sim/workloads/shared-sessions.ts';
 import type { ExpiringSystem } from './checkers/long-expiry.ts';
 import { openInMemory } from './env/database-memory.ts';
+import type { FileTables } from './env/file-tables.ts';
 import { DatabaseModel } from './history/database-model.ts';
 import { checkQueueResults, hideQueueResults } from './history/queue-results.ts';
 import type { BuiltInSystem } from './simulation.ts';
@@ -29,7 +30,7 @@ const GROUP_SHARE = 0.2;
 /** raftmq's key-value database as a system under test. */
 export const kvSystem: BuiltInSystem<KvRequest> = {
   openMachine: (tables, { database: { historyRevs: revs, writeBack } }) =>
-    openInMemory(tables, { ...LIMITS, history: { revs, bytes: 1 << 20 } }, writeBack),
+    openInMemory(tables as FileTables, { ...LIMITS, history: { revs, bytes: 1 << 20 } }, writeBack),
   asking: (plan) => new KvWorkload(plan),
   checkHistory: (history) => {
     const [violation] = checkWitness(hideQueueResults(history), new DatabaseModel());

@@ -1,9 +1,10 @@
 import type { Plan, PlanChanges } from '../../lib/sim/plan.ts';
-import { checkHistory, getResult, runFaultPhase } from '../../lib/sim/run.ts';
+import { checkHistory, getResult } from '../../lib/sim/run.ts';
 import type { Tracer } from '../../lib/sim/tracer.ts';
 import { selectSystem } from './built-in-systems.ts';
 import { runLivenessPhase } from './checkers/liveness.ts';
 import { countLogCoverage } from './coverage.ts';
+import { FullInjector } from './faults/injector.ts';
 import { checkOrigins } from './faults/origins.ts';
 import { checkRebootstrap } from './faults/rebootstrap.ts';
 import { countQueueCoverage } from './queue-coverage.ts';
@@ -49,7 +50,9 @@ export async function runSimulation(sim: FullSimulation): Promise<FullResult> {
     sim.views?.start();
     sim.queues?.start();
     sim.channels?.start();
-    await runLivenessPhase(sim, await runFaultPhase(sim));
+    const injector = new FullInjector(sim);
+    await injector.runFaultPhase();
+    await runLivenessPhase(sim, injector.operator);
     const { committed, checker, clients } = sim;
     countLogCoverage(checker.coverage, committed);
     if (sim.system.hasQueues) countQueueCoverage(checker.coverage, clients.operations, committed);

@@ -1,20 +1,27 @@
 import { channel } from 'node:diagnostics_channel';
-import type { Entry } from '../../lib/raft/log/entry.ts';
-import type { NodeId } from '../../lib/raft/types.ts';
-import type { EventSubscribers, Extension } from '../../lib/sim/extension.ts';
+import { type Entry, payloadOf } from '../../lib/raft/log/entry.ts';
+import { decodeNoop } from '../../lib/raft/restore.ts';
+import type { SimHost } from '../../lib/sim/env/host.ts';
+import { isStorageError } from '../../lib/sim/env/storage.ts';
 import { createCounters } from '../../lib/sim/faults/kinds.ts';
+import type { DecodedEntry } from '../../lib/sim/history/operation.ts';
 import { DUPLICATE_ID } from '../../lib/sim/identity.ts';
 import type { Plan } from '../../lib/sim/plan.ts';
-import { Simulation } from '../../lib/sim/simulation.ts';
-import type { SystemUnderTest } from '../../lib/sim/system-under-test.ts';
+import { decodeCommitted, isVersionError, Simulation } from '../../lib/sim/simulation.ts';
+import type { SystemUnderTest, Workload } from '../../lib/sim/system-under-test.ts';
 import type { Tracer } from '../../lib/sim/tracer.ts';
+import { IdentityError } from '../../lib/util/errors.ts';
 import { BeliefChecker } from './checkers/beliefs.ts';
 import { ClusterChecker } from './checkers/cluster-checker.ts';
 import { LATENCY_BOUNDS } from './checkers/latency-bounds.ts';
-import { COVERAGE_POINT_BY_ERROR } from './coverage.ts';
+import { FullReplicaChecker } from './checkers/replicas.ts';
+import { FullNetwork } from './env/network.ts';
+import { FullNode } from './env/node.ts';
+import type { EventSubscribers } from './env/sockets.ts';
 import { Subscriptions } from './library/subscriptions.ts';
 import { CallWorkload } from './workloads/calls.ts';
 import { ChannelWorkload } from './workloads/channels.ts';
+import { FullClients } from './workloads/clients.ts';
 import { LeaderReads } from './workloads/leader-reads.ts';
 import { OrderWorkload } from './workloads/order/workload.ts';
 import { QueueWorkload } from './workloads/queues/workload.ts';
@@ -37,6 +44,12 @@ export const NEW_SIMULATIONS = channel('raftmq:simulation');
 /** A simulation that also checks the Raft core, and runs the workloads of the client library. */
 export class FullSimulation extends Simulation {
   declare readonly system: BuiltInSystem;
+  declare readonly network: FullNetwork;
+  declare readonly nodes: readonly FullNode[];
+  declare readonly clients: FullClients;
+  override readonly replicas = new FullReplicaChecker();
+  /** While this is true, the nodes ignore the plan's limit on pending requests. */
+  isPendingLimitLifted = false;
   /**
    * For each latency bound, the highest ratio of measured time to limit. Above 1, the run fails.
    */
@@ -44,6 +57,7 @@ export class FullSimulation extends Simulation {
   readonly checker: ClusterChecker;
   readonly watches: WatchWorkload;
   readonly subscriptions = new Subscriptions();
+  readonly subscribers: EventSubscribers;
   readonly beliefs: BeliefChecker;
   readonly calls: CallWorkload | null;
   readonly order: OrderWorkload | null;
@@ -55,10 +69,11 @@ export class FullSimulation extends Simulation {
   constructor(plan: Plan, system: BuiltInSystem, tracers: readonly Tracer[] = []) {
     super(plan, system);
     this.checker = new ClusterChecker(this.nodes, plan, this.replicas.untrusted);
+    this.addTracer({ onStart: (_, id, state) => this.checker.forNode(id)?.onStart(state) });
     this.beliefs = new BeliefChecker(this);
     for (const tracer of [new LeaderReads(this), this.beliefs, ...tracers]) this.addTracer(tracer);
     this.watches = new WatchWorkload(this, this.replicas.changes, system.watched?.(plan) ?? []);
-    this.extension = createExtension(this.checker, combineSubscribers(this));
+    this.subscribers = combineSubscribers(this);
     const hasRecipes = system.hasTurns && plan.clients.hasPrograms;
     this.recipes = hasRecipes ? RECIPE_KINDS.map((kind) => new RecipeWorkload(this, kind)) : [];
     this.calls = hasRecipes ? new CallWorkload(this) : null;
@@ -69,36 +84,50 @@ export class FullSimulation extends Simulation {
     NEW_SIMULATIONS.publish(this);
   }
 
+  protected override createNetwork(hosts: readonly SimHost[]): FullNetwork {
+    return new FullNetwork(this, hosts);
+  }
+
+  protected override createNode(host: SimHost): FullNode {
+    return new FullNode(this, host);
+  }
+
+  protected override createClients(workload: Workload<unknown>): FullClients {
+    return new FullClients(this, workload);
+  }
+
   /** The oracle knows of a commit in the turn in which it happens, even if no node applies it yet. */
-  protected override get committedEntries(): readonly Entry[] {
-    return this.checker.oracle.log.entries;
+  override committedAfter(index: number): readonly DecodedEntry<unknown>[] {
+    return this.checker.oracle.log.entries.slice(index).map(decodeBuiltInEntry);
+  }
+
+  /** Also counts the processes that exit because of their version, their identity or their damaged data. */
+  override onProcessExit(node: FullNode, reason: unknown): void {
+    const { coverage, oracle, rolledBack } = this.checker;
+    const { id } = node;
+    super.onProcessExit(node, reason);
+    if (isVersionError(reason)) {
+      oracle.versions.checkRejection(id);
+      coverage.refusedOld += 1;
+    } else if (reason instanceof IdentityError) {
+      const point = rolledBack.has(id) ? 'refusedOlder' : 'refusedWiped';
+      coverage[id === DUPLICATE_ID ? 'refusedTwin' : point] += 1;
+    } else if (isStorageError(reason) && reason.code !== 'IO' && reason.code !== 'FULL') {
+      coverage.refusedDisk += 1;
+    }
   }
 }
 
-function createExtension(checker: ClusterChecker, subscribers: EventSubscribers): Extension {
-  const { coverage, oracle, rolledBack } = checker;
-  const classifyIdentityFault = (id: NodeId) => {
-    if (id === DUPLICATE_ID) return 'refusedTwin';
-    return rolledBack.has(id) ? 'refusedOlder' : 'refusedWiped';
-  };
-  return {
-    forNode: (id) => checker.forNode(id),
-    onBoot: (id, version) => oracle.versions.recordSupport(id, version),
-    onRejected: (id, cause) => {
-      if (cause === 'version') oracle.versions.checkRejection(id);
-      const identity = classifyIdentityFault(id);
-      coverage[({ version: 'refusedOld', identity, data: 'refusedDisk' } as const)[cause]] += 1;
-    },
-    onRemoved: (id, index) => checker.checkRemoval(id, index),
-    onErrorReply: (code) => {
-      const point = COVERAGE_POINT_BY_ERROR[code];
-      if (point) coverage[point] += 1;
-    },
-    count: (point) => {
-      coverage[point] += 1;
-    },
-    subscribers,
-  };
+/** Also decodes the entries that only a restore and the leader of the built-in database write. */
+function decodeBuiltInEntry(entry: Entry): DecodedEntry<unknown> {
+  const decoded = decodeCommitted(entry);
+  const skipsToRev = entry.kind === 'noop' ? decodeNoop(payloadOf(entry)) : null;
+  if (skipsToRev !== null) return { ...decoded, skipsToRev };
+  const op = (decoded.ask as { readonly op?: string } | null)?.op;
+  // Only the leader plans the ticks of repeating jobs, and forwards dead letters.
+  const isOwn =
+    op === 'queue.plan' || op === 'queue.forward' || (op === 'queue.trim' && decoded.id === 0);
+  return isOwn ? { ...decoded, id: null } : decoded;
 }
 
 function combineSubscribers({ subscriptions, watches }: FullSimulation): EventSubscribers {

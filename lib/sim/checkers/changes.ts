@@ -1,48 +1,22 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Change } from '../../client/client.ts';
 import { unpack } from '../../protocol/msgpack/decode.ts';
-import { type Entry, payloadOf } from '../../raft/log/entry.ts';
-import { decodeNoop } from '../../raft/restore.ts';
 import type { Applied } from '../../storage/state-machine.ts';
 import { invariant } from '../violation.ts';
 
 /** The sequence of committed key changes, collected from the nodes that apply them. */
 export class CommittedChanges {
-  readonly #changes: Change[] = [];
-  /** The revs of the changes that are not the first of their log entry. */
-  readonly #continuedRevs = new Set<number>();
   readonly #byRev = new Map<number, Change>();
-  /** The revs to which a restore has skipped. */
-  readonly #skipTargets = new Set<number>();
-
-  /** The changes in the order of their revs. */
-  get all(): readonly Change[] {
-    return this.#changes;
-  }
-
   /** The rev of the last change. */
-  get rev(): number {
-    return this.#changes.at(-1)?.rev ?? 0;
-  }
+  rev = 0;
 
-  addApplied(results: readonly Applied[], entries: readonly Entry[] = []): void {
-    for (const entry of entries)
-      if (entry.kind === 'noop') this.#skipTargets.add(decodeNoop(payloadOf(entry)) ?? 0);
+  addApplied(results: readonly Applied[]): void {
     for (const { rev, key, value } of results.flatMap(({ changes }) => changes))
       this.add({
         rev,
         key,
         ...(value === null ? { deleted: true } : { value: decodeValue(value) }),
       });
-    for (const { changes, count = 1 } of results) {
-      if (count === 1) for (const { rev } of changes.slice(1)) this.#continuedRevs.add(rev);
-    }
-  }
-
-  /** Returns whether the changes at `first` and at the later rev `last` belong to one log entry. */
-  isSameEntry(first: number, last: number): boolean {
-    for (let rev = last; rev > first; rev -= 1) if (!this.#continuedRevs.has(rev)) return false;
-    return true;
   }
 
   /**
@@ -52,10 +26,13 @@ export class CommittedChanges {
    */
   add(change: Change): void {
     const { rev } = change;
-    if (rev === this.rev + 1 || (rev > this.rev && this.#skipTargets.has(rev - 1))) {
-      this.#changes.push(change);
-      this.#byRev.set(rev, change);
-    } else invariant(isSame(this.at(rev), change), `nodes applied different changes at rev ${rev}`);
+    if (rev === this.rev + 1) this.append(change);
+    else invariant(isSame(this.at(rev), change), `nodes applied different changes at rev ${rev}`);
+  }
+
+  protected append(change: Change): void {
+    this.rev = change.rev;
+    this.#byRev.set(change.rev, change);
   }
 
   at(rev: number): Change | null {

@@ -1,7 +1,6 @@
 import { isMember } from '../../raft/membership/quorum.ts';
 import { hasLostVote } from '../../raft/state/configurations.ts';
 import type { Millis } from '../../raft/types.ts';
-import type { SimNode } from '../env/node.ts';
 import { isSpare } from '../identity.ts';
 import { derivePrng } from '../prng.ts';
 import type { Simulation } from '../simulation.ts';
@@ -18,17 +17,19 @@ const LOOPS_PER_SEGMENT = 3;
 const BURST = { requests: 3, pauseMs: 3 };
 const BURSTS_PER_ROUND = 100;
 
+export type NodeOf<Sim extends Simulation> = Sim['nodes'][number];
+
 /** The nodes that were healed after the fault phase, with helpers for checking their liveness. */
 export class HealedCluster<Sim extends Simulation = Simulation> {
   readonly sim: Sim;
-  readonly healthy: readonly SimNode[];
+  readonly healthy: readonly NodeOf<Sim>[];
 
-  constructor(sim: Sim, healthy: readonly SimNode[]) {
+  constructor(sim: Sim, healthy: readonly NodeOf<Sim>[]) {
     this.sim = sim;
     this.healthy = healthy;
   }
 
-  get leader(): SimNode {
+  get leader(): NodeOf<Sim> {
     const leader = this.healthy.find(({ isLeader }) => isLeader);
     if (leader) return leader;
     throw new Violation('service', 'a healthy cluster has no leader');

@@ -2,7 +2,6 @@ import { CLOCK_STEP_MS } from '../../raft/log-clock.ts';
 import { isMember } from '../../raft/membership/quorum.ts';
 import type { Configuration } from '../../raft/types.ts';
 import { majority } from '../../util/majority.ts';
-import type { SimNode } from '../env/node.ts';
 import type { MembershipOperator } from '../faults/membership-changes.ts';
 import { isSpare } from '../identity.ts';
 import type { Simulation } from '../simulation.ts';
@@ -11,6 +10,7 @@ import {
   CONVERGED_ELECTION_TIMEOUTS,
   findConvergenceProblem,
   HealedCluster,
+  type NodeOf,
 } from './healed-cluster.ts';
 
 /** The deadline for a graceful shutdown. */
@@ -42,12 +42,12 @@ export async function checkRecovery(sim: Simulation, operator: MembershipOperato
  * @throws {Error} if too many disks are beyond repair. The fault schedule never causes that,
  * because such a cluster can only wait for an operator, and the run would check nothing.
  */
-export function listRecoverable({
+export function listRecoverable<Sim extends Simulation>({
   plan,
   nodes,
   unrecoverable,
   offline,
-}: Simulation): readonly SimNode[] {
+}: Sim): readonly NodeOf<Sim>[] {
   const recoverable = nodes.filter(
     ({ id }) => !unrecoverable.has(id) && !(isSpare(id) && offline.has(id)),
   );
@@ -77,10 +77,10 @@ export async function heal(cluster: HealedCluster): Promise<void> {
 }
 
 /** Waits for convergence and for the requested membership changes. Returns the final members. */
-export async function settleMembership(
-  cluster: HealedCluster,
+export async function settleMembership<Sim extends Simulation>(
+  cluster: HealedCluster<Sim>,
   operator: MembershipOperator,
-): Promise<readonly SimNode[]> {
+): Promise<readonly NodeOf<Sim>[]> {
   const { sim, healthy } = cluster;
   const ms = cluster.electionTimeouts(CONVERGED_ELECTION_TIMEOUTS) + sim.plan.clients.timeoutMs;
   const membershipMs = sim.plan.spares.length > 0 ? MEMBERSHIP_MS : 0;

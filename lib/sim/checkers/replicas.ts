@@ -13,26 +13,23 @@ export class ReplicaChecker {
   readonly changes = new CommittedChanges();
   /** The nodes whose data was lost, rolled back or copied. Their logs are not checked. */
   readonly untrusted = new Set<NodeId>();
-  /** The nodes whose state a fault has changed. No other node may restore their snapshots. */
-  readonly diverged = new Set<NodeId>();
   /** The checksum of the reply to each applied entry, by index. */
   readonly #replyChecksums: number[] = [];
   /** The state machine digest at each snapshot index. A restored snapshot must match it. */
   readonly #digests = new Map<Index, string>();
 
-  onCommitted(id: NodeId, entries: readonly Entry[]): void {
-    if (this.untrusted.has(id)) return;
+  onCommitted(entries: readonly Entry[]): void {
     for (const entry of entries)
       if (entry.index === this.entries.length + 1) this.entries.push(entry);
   }
 
   /** Checks that the state machine returned one result for each entry, in order. */
   checkApply(id: NodeId, entries: readonly Entry[], batch: readonly Applied[]): void {
-    if (!this.untrusted.has(id)) this.#checkResults(id, entries, expandApplied(batch));
-    this.changes.addApplied(batch, entries);
+    if (!this.untrusted.has(id)) this.checkResults(id, entries, expandApplied(batch));
+    this.changes.addApplied(batch);
   }
 
-  #checkResults(id: NodeId, entries: readonly Entry[], results: readonly Applied[]): void {
+  protected checkResults(id: NodeId, entries: readonly Entry[], results: readonly Applied[]): void {
     invariant(
       results.length === entries.length,
       `n${id} returned ${results.length} results for ${entries.length} entries`,
@@ -45,7 +42,7 @@ export class ReplicaChecker {
   }
 
   /** Records a snapshot, and checks that all snapshots at the same index have the same digest. */
-  recordSnapshot(index: Index, digest: string): void {
+  recordSnapshot(_: NodeId, index: Index, digest: string): void {
     const known = this.#digests.get(index) ?? digest;
     invariant(known === digest, `two state machines differ at applied index ${index}`);
     this.#digests.set(index, digest);

@@ -236,11 +236,6 @@ export class SimConnections {
     };
   }
 
-  /** Cuts the links between one address and each of the others, in both directions. */
-  cutBetween(address: SimAddress, others: readonly SimAddress[]): () => void {
-    return this.cut(others.flatMap((it) => [[address, it] as const, [it, address] as const]));
-  }
-
   #heal(from: SimAddress, to: SimAddress): void {
     this.#cuts.splice(this.#cuts.indexOf(`${from}>${to}`), 1);
     if (this.isCut(from, to)) return;

@@ -26,7 +26,7 @@ export type MemoryDiskOptions = {
   readonly onGrowth?: (bytes: number, name: string) => void;
 };
 
-type FileMap = Map<string, MemoryFile>;
+export type FileMap = Map<string, MemoryFile>;
 
 export type DirectoryChange = {
   readonly removed: string | null;
@@ -41,7 +41,7 @@ type Directory = {
   changes: DirectoryChange[];
 };
 
-function createDirectory(files: Iterable<readonly [string, MemoryFile]>): Directory {
+export function createDirectory(files: Iterable<readonly [string, MemoryFile]>): Directory {
   const names = [...files];
   return { names: new Map(names), durable: new Map(names), changes: [] };
 }
@@ -76,25 +76,6 @@ export class MemoryDisk implements Disk {
 
   sizeOf(name: string): number {
     return this.#file(name).size;
-  }
-
-  /** The files and their sizes, sorted by name. */
-  get files(): readonly { readonly name: string; readonly bytes: number }[] {
-    return [...this.names].sort().map((name) => ({ name, bytes: this.sizeOf(name) }));
-  }
-
-  get bytes(): number {
-    let total = 0;
-    for (const { size } of this.#directory.names.values()) total += size;
-    return total;
-  }
-
-  static fromFiles(
-    files: Iterable<readonly [string, Uint8Array]>,
-    options: MemoryDiskOptions = {},
-  ): MemoryDisk {
-    const entries = [...files].map(([name, bytes]) => [name, new MemoryFile(bytes)] as const);
-    return new MemoryDisk(options, createDirectory(entries));
   }
 
   async list(): Promise<readonly string[]> {
@@ -160,35 +141,10 @@ export class MemoryDisk implements Disk {
   }
 
   /**
-   * Returns a copy of what the next process would find if this one were killed now. Syncs in
-   * progress never complete in the copy.
-   */
-  fork(options: MemoryDiskOptions = {}): MemoryDisk {
-    const { names, durable, changes } = this.#directory;
-    const copies = new Map<MemoryFile, MemoryFile>();
-    const copyFile = (file: MemoryFile): MemoryFile => {
-      const copy = copies.get(file) ?? file.copy();
-      copies.set(file, copy);
-      return copy;
-    };
-    const copyFiles = (from: FileMap): FileMap =>
-      new Map([...from].map(([name, file]) => [name, copyFile(file)]));
-    return new MemoryDisk(options, {
-      names: copyFiles(names),
-      durable: copyFiles(durable),
-      changes: changes.map((change) => ({ ...change, file: copyFile(change.file) })),
-    });
-  }
-
-  /**
    * The durable files, and the directory changes that may or may not survive a crash. Read-only.
    */
   get directoryState(): Readonly<Directory> {
     return this.#directory;
-  }
-
-  failSync(name: string, random: RandomSource): void {
-    this.#file(name).failSync(random);
   }
 
   flipBit(name: string, offset: number, bit: number): void {

@@ -22,21 +22,9 @@ export function withOverrides<T extends object>(real: T, overrides: Partial<T>):
   });
 }
 
-/**
- * Wraps a node's log so that the checker sees every write, and reads have simulated disk latency.
- */
-export function instrumentLog(
-  sim: InstrumentationContext,
-  { id, host, storage }: { id: number; host: SimHost; storage: SimStorage },
-  log: LogStore,
-): LogStore {
-  const onDurable = (): void => sim.observe(() => sim.extension?.forNode(id)?.onWriteDurable());
+/** Wraps a node's log so that reads have simulated disk latency. */
+export function instrumentLog(host: SimHost, storage: SimStorage, log: LogStore): LogStore {
   return withOverrides(log, {
-    commit: (writes) => {
-      sim.observe(() => sim.extension?.forNode(id)?.onWriteStart(writes));
-      const pending = log.commit(writes);
-      return pending ? pending.then(onDurable) : onDurable();
-    },
     read: async (from, bytesMax) => {
       await new Promise<void>((resolve) => host.after(storage.readMs(), resolve));
       return log.read(from, bytesMax);
@@ -58,15 +46,13 @@ export function instrumentStateMachine(
   /** True while a copy has written nothing, so that it may still capture a later state. */
   let isCopyPending = false;
   const recordState = (): void => {
-    if (replicas.diverged.has(id)) return;
-    replicas.recordSnapshot(stateMachine.applied, system.digest(stateMachine));
+    replicas.recordSnapshot(id, stateMachine.applied, system.digest(stateMachine));
   };
   return withOverrides(stateMachine, {
     apply: (entries) => {
       const results = stateMachine.apply(entries);
       sim.observe(() => {
         sim.counters.applied += entries.length;
-        sim.extension?.forNode(id)?.checkApply(entries);
         replicas.checkApply(id, entries, results);
         if (isCopyPending) recordState();
       });
@@ -88,7 +74,6 @@ export function instrumentStateMachine(
         await install.call(stateMachine, delayed(content, wait));
         sim.observe(() => {
           replicas.checkRestore(id, stateMachine.applied, system.digest(stateMachine));
-          sim.extension?.forNode(id)?.onRestore(stateMachine.applied);
         });
       },
     }),

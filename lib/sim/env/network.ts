@@ -15,7 +15,7 @@ import { SimPingLink } from './pings.ts';
 import type { SocketsContext } from './sockets.ts';
 import { SimSockets } from './sockets.ts';
 
-type NetworkContext = SocketsContext & {
+export type NetworkContext = SocketsContext & {
   readonly clients: {
     onReplies(frames: readonly Uint8Array[]): void;
     onDisconnect(connection: SimAddress, node: NodeId, at: Millis): void;
@@ -33,7 +33,7 @@ export class SimNetwork {
   readonly connections: SimConnections;
   /** The factor by which messages are currently faster than the plan says. */
   speedup = 1;
-  readonly #sim: NetworkContext;
+  protected readonly sim: NetworkContext;
   readonly #plan: NetworkPlan;
   readonly #hosts: ReadonlyMap<NodeId, SimHost>;
   readonly #sockets = new Map<NodeId, SimSockets>();
@@ -42,15 +42,13 @@ export class SimNetwork {
   readonly #dropNextChunk = new Set<NodeId>();
   /** The nodes that lose every heartbeat, with the time until which they do. */
   readonly #deafUntil = new Map<NodeId, Millis>();
-  /** The receivers of replies for client libraries, which have connections of their own. */
-  readonly #routes: ((frames: readonly Uint8Array[]) => void)[] = [];
   /** The direction that the `deaf` fault applies to. */
   readonly #deafLink: { readonly from: NodeId; readonly to: NodeId };
   #isHealed = false;
 
   constructor(sim: NetworkContext, hosts: readonly SimHost[]) {
     const { plan } = sim;
-    this.#sim = sim;
+    this.sim = sim;
     this.#plan = plan.network;
     this.#hosts = new Map(hosts.map((host) => [host.id, host]));
     const prng = derivePrng(plan.seed, 'deaf');
@@ -79,13 +77,13 @@ export class SimNetwork {
   }
 
   #connectClient(connection: SimAddress, node: NodeId): void {
-    const { eventQueue } = this.#sim;
+    const { eventQueue } = this.sim;
     const onStateChange = (up: boolean): void => {
       if (up) return;
       const { now } = eventQueue;
       // Replies that were sent before the disconnect arrive first.
       eventQueue.after(this.#plan.delayMs, () => {
-        this.#sim.clients.onDisconnect(connection, node, now);
+        this.sim.clients.onDisconnect(connection, node, now);
       });
     };
     this.connections.add('requests', connection, node, onStateChange);
@@ -96,8 +94,7 @@ export class SimNetwork {
     return this.#hosts.get(id) as SimHost;
   }
 
-  open(id: NodeId): SimSockets {
-    const sockets = new SimSockets(id, this.#sim);
+  open(id: NodeId, sockets = new SimSockets(id, this.sim)): SimSockets {
     this.#sockets.set(id, sockets);
     this.connections.onProcessStart(id);
     return sockets;
@@ -119,11 +116,11 @@ export class SimNetwork {
 
   /** Drops the published and the direct heartbeats to a node for `ms`. Entries still arrive. */
   dropHeartbeats(to: NodeId, ms: Millis): void {
-    this.#deafUntil.set(to, this.#sim.eventQueue.now + ms);
+    this.#deafUntil.set(to, this.sim.eventQueue.now + ms);
   }
 
   #isDeaf(id: NodeId): boolean {
-    return this.#sim.eventQueue.now < (this.#deafUntil.get(id) ?? 0);
+    return this.sim.eventQueue.now < (this.#deafUntil.get(id) ?? 0);
   }
 
   /**
@@ -155,16 +152,13 @@ export class SimNetwork {
   #shouldInject(prng: Prng, fault: keyof NetworkPlan['parts']): boolean {
     const probability = this.#plan.parts[fault];
     const isInjected = probability > 0 && !this.#isHealed && prng.happens(probability);
-    if (isInjected) this.#sim.faults[fault] += 1;
+    if (isInjected) this.sim.faults[fault] += 1;
     return isInjected;
   }
 
   /** Sends a peer message. Returns false if the connection is down or its queue is full. */
   sendPeerMessage(from: NodeId, to: NodeId, sent: readonly Uint8Array[]): boolean {
-    this.#sim.observe(() => {
-      this.#sim.trace('onSend', from, to, sent);
-      this.#sim.extension?.forNode(from)?.checkSend(to, sent);
-    });
+    this.sim.observe(() => this.sim.trace('onSend', from, to, sent));
     const link = this.connections.find(PEER_LINK, from, to);
     if (!link?.isUp || link.unread >= this.#plan.messagesMax) return false;
     const { prng } = link;
@@ -191,7 +185,7 @@ export class SimNetwork {
     if (this.#shouldInject(prng, 'late')) {
       // A delayed message arrives even if its connection has broken in the meantime.
       const ms = prng.between(0.05, 1) * this.#plan.lateMs;
-      this.#sim.eventQueue.after(ms, () => this.inject('fromPeers', from, to, frames));
+      this.sim.eventQueue.after(ms, () => this.inject('fromPeers', from, to, frames));
       return;
     }
     link.send(
@@ -212,7 +206,7 @@ export class SimNetwork {
     const isHeartbeat = port === 'heartbeats';
     this.#host(to).run(() => {
       if (isHeartbeat) onRead?.();
-      this.#sim.trace('onReceive', from, to, frames);
+      this.sim.trace('onReceive', from, to, frames);
       this.#sockets.get(to)?.[port].push(frames, isHeartbeat ? undefined : onRead);
     });
   }
@@ -233,12 +227,12 @@ export class SimNetwork {
 
   /** Publishes a heartbeat. It is silently dropped for subscribers whose queue is full. */
   publishHeartbeat(from: NodeId, topic: string, body: Uint8Array): void {
-    const { faults } = this.#sim;
+    const { faults } = this.sim;
     const frames = [Buffer.from(topic), body as Buffer];
     for (const to of this.#hosts.keys()) {
       const link = this.connections.find(HEARTBEAT_LINK, from, to);
       if (!link?.isUp || !this.#sockets.get(to)?.isSubscribedTo(from)) continue;
-      this.#sim.trace('onSend', from, to, frames);
+      this.sim.trace('onSend', from, to, frames);
       const isBlackholed =
         this.#plan.parts.deaf > 0 && from === this.#deafLink.from && to === this.#deafLink.to;
       if (isBlackholed) faults.deaf += 1;
@@ -287,30 +281,19 @@ export class SimNetwork {
     this.#host(to).run(() => this.#sockets.get(to)?.fromClients.push(message, onRead));
   }
 
-  /** Returns a new routing ID, whose replies go to `onReplies`. */
-  addRoute(onReplies: (frames: readonly Uint8Array[]) => void): Buffer {
-    const route = Buffer.alloc(ADDED_ROUTE_BYTES);
-    route.writeUInt32BE(this.#routes.push(onReplies) - 1);
-    return route;
-  }
-
   /** Sends a reply over the connection that carried the request, if that connection is still up. */
   sendReply(from: NodeId, route: Buffer, frames: readonly Uint8Array[]): void {
-    if (route.length === ADDED_ROUTE_BYTES) return this.#routes[route.readUInt32BE()]?.(frames);
     const to = route[0] as SimAddress;
     const requests = this.connections.find('requests', to, from);
     const link = this.connections.find('replies', from, to);
     if (!link?.isUp || !requests?.isUp || !createRoute(to, requests.epoch).equals(route)) return;
     const deliver = (onRead: () => void): void => {
       onRead();
-      this.#sim.clients.onReplies(frames.flatMap(splitMaps));
+      this.sim.clients.onReplies(frames.flatMap(splitMaps));
     };
     link.send(this.#delay(link), deliver, countBytes(frames));
   }
 }
-
-/** The length distinguishes the routes of `addRoute` from those of `createRoute`. */
-const ADDED_ROUTE_BYTES = 4;
 
 function createRoute(address: SimAddress, epoch: number): Buffer {
   return Buffer.from([address, epoch & 0xff, epoch >> 8]);

@@ -9,7 +9,7 @@ import {
 } from '../../raft/membership/cluster-version.ts';
 import type { Output } from '../../raft/output.ts';
 import type { RaftState } from '../../raft/state/state.ts';
-import type { Index, Member, NodeId } from '../../raft/types.ts';
+import type { Member, NodeId } from '../../raft/types.ts';
 import { guardInstalls } from '../../server/common/install-guard.ts';
 import { ShutdownSignal } from '../../server/common/shutdown-signal.ts';
 import type { NodeContext } from '../../server/context.ts';
@@ -19,17 +19,10 @@ import { createInitialState } from '../../server/startup/boot.ts';
 import type { TurnRecorder } from '../../server/turns/turn-recorder.ts';
 import { checkVersionSupported } from '../../storage/data-dir/identity.ts';
 import { type RecoveredNode, recoverNode } from '../../storage/recover-node.ts';
-import { leavingSpace } from '../../storage/space/volume.ts';
 import type { StateMachine } from '../../storage/state-machine.ts';
 import { createLog } from '../../storage/wal/segment-writer.ts';
 import { SILENT } from '../../util/logger.ts';
-import {
-  CLUSTER,
-  createMember,
-  initialIncarnation,
-  type SimNodeSetup,
-  startsEmpty,
-} from '../identity.ts';
+import { CLUSTER, createMember, initialIncarnation, startsEmpty } from '../identity.ts';
 import { derivePrng, type Prng } from '../prng.ts';
 import { invariant } from '../violation.ts';
 import type { SimHost } from './host.ts';
@@ -39,20 +32,17 @@ import type { CrashOptions } from './memory-file.ts';
 import type { SimNetwork } from './network.ts';
 import { type NodeListener, type Pipeline, runPipeline } from './pipeline.ts';
 import { createSimSpace } from './space.ts';
-import { isStorageError, SimStorage } from './storage.ts';
+import { SimStorage } from './storage.ts';
 import { startThreadedNode } from './worker.ts';
 
-type SimNodeContext = InstrumentationContext & {
+export type SimNodeContext = InstrumentationContext & {
   readonly network: SimNetwork;
-  readonly unrecoverable: ReadonlyMap<NodeId, string>;
   readonly offline: Set<NodeId>;
-  readonly isPendingLimitLifted: boolean;
   checkLifetimes(): void;
   onProcessExit(node: SimNode, reason: unknown): void;
 };
 
-/** What a flight recording is charged for one input. It is high, so that short runs fill the ring. */
-const RECORDED_INPUT_BYTES = 4096;
+const LIMITS = { recordBytes: 1 << 20, valueBytes: 1 << 16, pendingBytes: 1 << 20 };
 
 /** Keeps the internal request IDs of successive processes far apart. */
 const REQUEST_IDS_PER_PROCESS = 1e9;
@@ -72,9 +62,9 @@ export class SimNode {
   readonly id: NodeId;
   readonly host: SimHost;
   readonly storage: SimStorage;
-  readonly #sim: SimNodeContext;
+  protected readonly sim: SimNodeContext;
   readonly #prng: Prng;
-  #directory: ReturnType<typeof createEmptyDirectory>;
+  protected directory: ReturnType<typeof createEmptyDirectory>;
   #running: Pipeline | null = null;
   #shutdown: ShutdownSignal | null = null;
   /** True from the request to shut down until the process exits. */
@@ -88,19 +78,16 @@ export class SimNode {
    */
   state: RaftState | null = null;
   stateMachine: StateMachine | null = null;
-  setup: SimNodeSetup = {};
-  /** The findings of the latest process's handshake. */
-  peerStatus = new PeerStatus();
 
-  constructor(sim: SimNodeContext, host: SimHost) {
+  constructor(sim: SimNodeContext, host: SimHost, storage = new SimStorage(sim, host)) {
     const { plan } = sim;
     const { id } = host;
-    this.#sim = sim;
+    this.sim = sim;
     this.host = host;
     this.id = id;
     this.#prng = derivePrng(plan.seed, 'server', id);
-    this.storage = new SimStorage(sim, host);
-    this.#directory = createEmptyDirectory(id, initialIncarnation(id, plan.disksBefore));
+    this.storage = storage;
+    this.directory = createEmptyDirectory(id, initialIncarnation(id, plan.disksBefore));
     this.version = plan.old.includes(id) ? PREVIOUS_VERSION : NEWEST_VERSION;
   }
 
@@ -118,7 +105,7 @@ export class SimNode {
   }
 
   get incarnation(): number {
-    return this.#directory.incarnation;
+    return this.directory.incarnation;
   }
 
   /** The highest cluster version that the latest process supports. */
@@ -159,149 +146,121 @@ export class SimNode {
   wipe(): void {
     this.kill();
     this.storage.clear();
-    this.#directory = createEmptyDirectory(this.#directory.node, this.incarnation + 1);
+    this.directory = createEmptyDirectory(this.directory.node, this.incarnation + 1);
   }
 
-  /** Replaces this node's data directory with a copy of the other's, which may keep running. */
-  copyDataFrom(other: SimNode): void {
-    this.storage.copyFrom(other.storage);
-    this.#directory = { ...other.#directory, hasLog: true };
-  }
-
-  #createIdentity(version: number): NodeIdentity {
-    const { node, incarnation, history: clusterId } = this.#directory;
+  protected createIdentity(version: number): NodeIdentity {
+    const { node, incarnation, history: clusterId } = this.directory;
     // The process ID orders two processes that run at the same time by their start.
     const processId = 1 + Math.round(this.host.startedAt * 1024);
-    const { origin = null } = this.setup;
-    return { cluster: CLUSTER, node, incarnation, version, processId, clusterId, origin };
+    return { cluster: CLUSTER, node, incarnation, version, processId, clusterId, origin: null };
   }
 
   async #boot(generation: number, version: number): Promise<void> {
-    const { plan, extension } = this.#sim;
-    const identity = this.#createIdentity(version);
+    const { plan } = this.sim;
+    const identity = this.createIdentity(version);
     this.#runningVersion = version;
-    this.#sim.observe(() => extension?.onBoot(this.id, version));
-    checkVersionSupported('the data directory', this.#directory.switchedTo, version);
-    // As in a real data directory, log files are discarded unless the identity records that the log
-    // was created.
-    if (!this.#directory.hasLog) this.storage.clear();
-    const { disk: wal, snapshots } = this.storage;
-    const { segmentBytes } = plan.disk;
-    if (!this.#directory.hasLog) await createLog(wal, identity, segmentBytes);
-    if (!this.#directory.hasLog && this.setup.restore) await this.setup.restore(snapshots);
+    checkVersionSupported('the data directory', this.directory.switchedTo, version);
+    if (!this.directory.hasLog) await this.createDirectory(identity);
     if (this.host.generation !== generation) return;
     // The checkers inspect the state machine itself.
     let unguarded: StateMachine | null = null;
     const openStateMachine = async (): Promise<StateMachine> => {
-      unguarded = this.#openStateMachine();
+      unguarded = this.openStateMachine();
       return guardInstalls(unguarded);
     };
-    const volume = this.storage.sized?.volume ?? null;
-    const recovered = await recoverNode(
-      { wal, snapshots: volume ? leavingSpace(snapshots, volume) : snapshots, openStateMachine },
+    const { disk: wal, snapshots } = this.storage;
+    const recovered = await this.recover(
+      { wal, snapshots, openStateMachine },
       {
         owner: identity,
-        segmentBytes,
+        segmentBytes: plan.disk.segmentBytes,
         tailBytes: plan.config.raft.windowBytes,
         timer: this.host.clock,
         inThreadBytes: plan.disk.inThreadBytes,
         idleMs: plan.disk.idleMs,
-        volume,
+        volume: null,
       },
     );
     if (this.host.generation !== generation) return;
-    await this.#checkRecovery(recovered);
-    if (this.host.generation !== generation) return;
     this.stateMachine = unguarded;
-    const boot = this.#createInitialState(recovered);
-    this.#directory.hasLog = true;
+    const boot = createInitialState(this.createStart(), recovered);
+    this.directory.hasLog = true;
     checkVersionSupported('the log', enabledVersion(boot.configuration), version);
     this.state = boot;
-    this.#sim.observe(() => {
-      extension?.forNode(this.id)?.onStart(boot);
-      this.#sim.trace('onStart', this.id, boot);
-    });
+    this.sim.observe(() => this.sim.trace('onStart', this.id, boot));
     this.host.markReachable();
-    this.#run(generation, boot, this.#createContext(recovered, boot, identity), recovered);
+    this.#run(generation, boot, this.createContext(recovered, boot, identity), recovered);
   }
 
-  #openStateMachine(): StateMachine {
-    const { plan, system } = this.#sim;
+  /** As in a real data directory, log files are discarded unless the identity records that the log was created. */
+  protected async createDirectory(identity: NodeIdentity): Promise<void> {
+    this.storage.clear();
+    await createLog(this.storage.disk, identity, this.sim.plan.disk.segmentBytes);
+  }
+
+  protected recover(...args: Parameters<typeof recoverNode<StateMachine>>): Promise<RecoveredNode> {
+    return recoverNode(...args);
+  }
+
+  protected openStateMachine(): StateMachine {
+    const { plan, system } = this.sim;
     const stateMachine = system.openMachine(this.storage.openTables(), plan, this.id);
-    return instrumentStateMachine(this.#sim, this, stateMachine);
+    return instrumentStateMachine(this.sim, this, stateMachine);
   }
 
-  async #checkRecovery({ log }: RecoveredNode): Promise<void> {
-    try {
-      await this.#sim.extension?.forNode(this.id)?.checkRecovery(log);
-    } catch (reason) {
-      // A bit can flip, or a write of the log can fail, between recovery and this check. The process
-      // would hit that error later.
-      const isExplained = this.storage.hasFailed || this.#sim.unrecoverable.has(this.id);
-      if (isStorageError(reason) && isExplained) throw reason;
-      this.#sim.fail(reason);
-    }
+  protected get initialMembers(): readonly Member[] {
+    const length = startsEmpty(this.id) ? 0 : this.sim.plan.size;
+    return Array.from({ length }, (_, i) => createMember(i + 1));
   }
 
-  get #initialMembers(): readonly Member[] {
-    const length = startsEmpty(this.id) ? 0 : this.#sim.plan.size;
-    return (this.setup.initialMembers ?? Array.from({ length }, (_, i) => i + 1)).map(createMember);
-  }
-
-  #createInitialState(recovered: RecoveredNode): RaftState {
-    const { settings, snapshots } = this.#sim.plan;
-    const { node: id, hasLog } = this.#directory;
-    const initialMembers = this.#initialMembers;
+  protected createStart(): Parameters<typeof createInitialState>[0] {
+    const { settings, snapshots } = this.sim.plan;
+    const { node: id, hasLog } = this.directory;
+    const initialMembers = this.initialMembers;
     const seed = this.#prng.integer(1, 0xffff_fffe);
     const { keepBytes } = snapshots;
     const start = { id, initialMembers, isNew: !hasLog, settings, keepBytes, seed };
-    const needsAllVoters = this.setup.bootstrap === 'all';
-    const { restoredAt } = this.setup;
-    const restore = restoredAt === undefined ? {} : { restoredAt, initialVersion: NEWEST_VERSION };
-    return createInitialState(
-      { ...start, ...restore, needsAllVoters, now: this.host.now() },
-      recovered,
-    );
+    return { ...start, needsAllVoters: false, now: this.host.now() };
   }
 
-  #createContext(
+  protected createContext(
     { log, stateMachine, snapshots }: RecoveredNode,
     boot: RaftState,
     identity: NodeIdentity,
   ): NodeContext {
-    const { network, plan } = this.#sim;
+    const { network, plan } = this.sim;
     const { clock, generation } = this.host;
     this.#shutdown = new ShutdownSignal();
-    this.peerStatus = new PeerStatus();
     const transfers = new SnapshotTransfers();
-    const onLog = this.#checkLogEvent.bind(this);
+    const onLog = this.checkLogEvent.bind(this);
     return {
       clock,
       network: network.open(this.id),
-      log: instrumentLog(this.#sim, this, log.store),
+      log: instrumentLog(this.host, this.storage, log.store),
       stateMachine,
       ...(stateMachine.copy && { snapshots: { store: snapshots, ...plan.snapshots, transfers } }),
       logger: { ...SILENT, warn: onLog, error: onLog },
       identity,
       endpoints: createMember(this.id),
       configuredNodes: [],
-      initialMembers: this.#initialMembers,
+      initialMembers: this.initialMembers,
       isBuiltInMachine: stateMachine.managedStorage !== undefined,
-      peerStatus: this.peerStatus,
+      peerStatus: new PeerStatus(),
       // A node that already has members in its configuration does not join again.
       isJoining: boot.configuration.members.length === 0,
       persistIdentity: ({ removed, version, history }) => {
-        if (removed !== undefined) this.#onRemoved(removed);
-        this.#directory.switchedTo = version ?? this.#directory.switchedTo;
-        this.#directory.history = history ?? this.#directory.history;
+        if (removed !== undefined) this.#onRemoved();
+        this.directory.switchedTo = version ?? this.directory.switchedTo;
+        this.directory.history = history ?? this.directory.history;
       },
-      limits: createLimits(this.#sim),
+      limits: { ...LIMITS, pendingRequests: plan.clients.pendingRequests },
       version: 'simulated',
       firstInternalId: 1 + generation * REQUEST_IDS_PER_PROCESS,
       startedAt: clock.now(),
       shutdown: this.#shutdown,
       recorder: this.#createRecorder(),
-      space: createSimSpace(plan, this.id, this.storage, this.setup.quotaBytes),
+      space: createSimSpace(plan, this.id, this.storage),
     };
   }
 
@@ -310,15 +269,17 @@ export class SimNode {
    * after a power failure or bit rot, because both the sender's reads and the messages are
    * checksummed.
    */
-  #checkLogEvent(event: string): void {
-    this.#sim.observe(() => {
+  protected checkLogEvent(event: string): void {
+    this.sim.observe(() => {
       const isExplained = event !== 'snapshot.damaged' || this.storage.mayBeDamaged;
       invariant(
         isExplained,
         `n${this.id} reported a corrupt snapshot, but no fault damaged its disk`,
       );
-      const isSame = event !== 'database.differs' || this.#sim.replicas.diverged.size > 0;
-      invariant(isSame, `n${this.id} reported that its database differs from the others`);
+      invariant(
+        event !== 'database.differs',
+        `n${this.id} reported that its database differs from the others`,
+      );
       invariant(
         event !== 'request.failed',
         `n${this.id} threw an exception while handling a request`,
@@ -326,11 +287,10 @@ export class SimNode {
     });
   }
 
-  #onRemoved(index: Index): void {
-    this.#sim.observe(() => {
-      this.#sim.extension?.onRemoved(this.id, index);
-      this.#sim.trace('onNote', this.id, 'learns that it was removed');
-      this.#sim.offline.add(this.id);
+  #onRemoved(): void {
+    this.sim.observe(() => {
+      this.sim.trace('onNote', this.id, 'learns that it was removed');
+      this.sim.offline.add(this.id);
     });
     this.shutDown();
   }
@@ -340,25 +300,28 @@ export class SimNode {
     return {
       before: (_, turn) => {
         currentTurn = turn;
-        this.storage.sized?.record(RECORDED_INPUT_BYTES * turn.inputs.length);
       },
       after: (output) => {
         this.state = output.state;
-        this.#sim.observe(() => this.#observeTurn(currentTurn, output));
+        this.sim.observe(() => this.#observeTurn(currentTurn, output));
       },
     };
   }
 
   #observeTurn(turn: Turn, output: Output): void {
-    const { counters, extension, replicas } = this.#sim;
+    const { counters } = this.sim;
     counters.turns += 1;
     counters.inputs += turn.inputs.length;
     if (this.isLeader && !this.#wasLeader) counters.elections += 1;
     this.#wasLeader = this.isLeader;
-    this.#sim.trace('onTurn', this.id, turn, output);
-    extension?.forNode(this.id)?.checkTurn(turn, output);
-    if (output.applyBatch) replicas.onCommitted(this.id, output.applyBatch.entries);
-    this.#sim.checkLifetimes();
+    this.sim.trace('onTurn', this.id, turn, output);
+    this.checkTurn(turn, output);
+    this.sim.checkLifetimes();
+  }
+
+  /** Runs before any output of the turn takes effect. */
+  protected checkTurn(_: Turn, { applyBatch }: Output): void {
+    if (applyBatch) this.sim.replicas.onCommitted(applyBatch.entries);
   }
 
   #run(
@@ -367,7 +330,7 @@ export class SimNode {
     context: NodeContext,
     { snapshots }: RecoveredNode,
   ): void {
-    const { seed, threadedPart } = this.#sim.plan;
+    const { seed, threadedPart } = this.sim.plan;
     const isThreaded = derivePrng(seed, 'threads', this.id, generation).happens(threadedPart);
     const onError = (reason: unknown): void => this.#onExit(generation, reason);
     const listener: NodeListener = {
@@ -382,7 +345,7 @@ export class SimNode {
   /** Completes a graceful shutdown: closes the node's resources and exits. */
   async #close(generation: number, { log, stateMachine, network }: NodeContext): Promise<void> {
     await network.close();
-    this.#sim.network.close(this.id, true);
+    this.sim.network.close(this.id, true);
     await stateMachine.close();
     await log.close();
     if (this.host.generation !== generation) return;
@@ -398,7 +361,7 @@ export class SimNode {
   #onExit(generation: number, reason: unknown): void {
     if (this.host.generation !== generation) return;
     this.#terminate(true);
-    this.#sim.observe(() => this.#sim.onProcessExit(this, reason));
+    this.sim.observe(() => this.sim.onProcessExit(this, reason));
   }
 
   shutDown(): void {
@@ -424,19 +387,8 @@ export class SimNode {
     this.isShuttingDown = false;
     this.state = null;
     this.stateMachine = null;
-    this.#sim.network.close(this.id, isDetected);
+    this.sim.network.close(this.id, isDetected);
     this.storage.onProcessExit();
-    this.#sim.observe(() => this.#sim.trace('onStop', this.id));
+    this.sim.observe(() => this.sim.trace('onStop', this.id));
   }
-}
-
-function createLimits(sim: SimNodeContext): NodeContext['limits'] {
-  return {
-    recordBytes: 1 << 20,
-    valueBytes: 1 << 16,
-    get pendingRequests(): number {
-      return sim.isPendingLimitLifted ? Number.POSITIVE_INFINITY : sim.plan.clients.pendingRequests;
-    },
-    pendingBytes: 1 << 20,
-  };
 }

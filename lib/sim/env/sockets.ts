@@ -1,4 +1,3 @@
-import { CHANNEL_TOPIC_PREFIX } from '../../protocol/channels.ts';
 import { HEARTBEAT_TOPIC, ROLE_TOPIC } from '../../protocol/events.ts';
 import type { NodeId } from '../../raft/types.ts';
 import type {
@@ -11,7 +10,6 @@ import type {
 } from '../../transport/network.ts';
 import { AsyncQueue, HEARTBEAT_QUEUE_MAX } from '../../transport/receive.ts';
 import type { SimContext } from '../context.ts';
-import type { EventSubscribers } from '../extension.ts';
 import { parseAddress } from '../identity.ts';
 
 export type SocketsContext = SimContext & {
@@ -31,34 +29,17 @@ export class SimSockets implements Network {
   readonly links = new AsyncQueue<LinkEvent>();
   readonly pings = new AsyncQueue<LinkEvent>();
   readonly syncRequests = new AsyncQueue<string>();
-  readonly subscribers: Subscribers = {
-    hasAnyUnder: (prefix) => this.#topics.some((start) => prefix.startsWith(start)),
-    onChange: (listener) => {
-      this.#listeners.push(listener);
-      this.#clients?.onChangeAt(this.#id, () => {
-        for (const each of this.#listeners) each();
-      });
-    },
-  };
-  readonly #id: NodeId;
-  readonly #sim: SocketsContext;
-  readonly #clients: EventSubscribers | undefined;
-  readonly #listeners: (() => void)[] = [];
+  readonly subscribers: Subscribers = { hasAnyUnder: () => false, onChange: () => {} };
+  protected readonly id: NodeId;
+  protected readonly sim: SocketsContext;
 
   /** The address of each dialed peer, by link ID. */
   #dialled = new Map<number, NodeId>();
   readonly #connected = { links: new Set<NodeId>(), pings: new Set<NodeId>() };
-  #dropCount = 0;
 
   constructor(id: NodeId, sim: SocketsContext) {
-    this.#id = id;
-    this.#sim = sim;
-    this.#clients = sim.extension?.subscribers;
-    this.#clients?.onSyncAt(id, (topic) => this.syncRequests.push(topic));
-  }
-
-  get #topics(): readonly string[] {
-    return this.#clients?.topicsAt(this.#id) ?? [];
+    this.id = id;
+    this.sim = sim;
   }
 
   setPeers(peers: readonly PeerEndpoints[]): readonly string[] {
@@ -90,50 +71,40 @@ export class SimSockets implements Network {
 
   toPeer(peer: number, frames: readonly Uint8Array[]): boolean {
     const address = this.#dialled.get(peer);
-    return address !== undefined && this.#sim.network.sendPeerMessage(this.#id, address, frames);
+    return address !== undefined && this.sim.network.sendPeerMessage(this.id, address, frames);
   }
 
   toClient({ route }: ClientRoute, frames: readonly Uint8Array[]): void {
-    this.#sim.network.sendReply(this.#id, route, frames);
+    this.sim.network.sendReply(this.id, route, frames);
   }
 
   hasSubscriber(topic: string): boolean {
     if (topic === ROLE_TOPIC && this.#dialled.size > 0) return true;
-    if (topic === HEARTBEAT_TOPIC || this.#sim.plan.clients.isWatched) return true;
-    return this.#topics.some((start) => topic.startsWith(start));
+    return topic === HEARTBEAT_TOPIC || this.sim.plan.clients.isWatched;
   }
 
   hasSubscriberUnder(prefix: string): boolean {
     return this.hasSubscriber(prefix) || this.listSubscriptions(prefix).length > 0;
   }
 
-  listSubscriptions(start: string): readonly string[] {
-    const topics = [...(this.#clients?.watchedAt(this.#id) ?? []), ...this.#topics];
-    return [...new Set(topics.filter((topic) => topic.startsWith(start)))];
+  /** Only the peers subscribe. */
+  listSubscriptions(_: string): readonly string[] {
+    return [];
   }
 
   publish(topic: string, body: Uint8Array): void {
-    const { network, extension } = this.#sim;
-    if (topic === HEARTBEAT_TOPIC) network.publishHeartbeat(this.#id, topic, body);
-    if (topic === ROLE_TOPIC) network.publishRole(this.#id, topic, body);
-    if (this.#clients?.isFull(this.#id, topic)) {
-      this.#dropCount += 1;
-      if (topic.startsWith(CHANNEL_TOPIC_PREFIX)) extension?.count('channelQueueFull');
-    }
-    this.#sim.observe(() => {
-      extension?.forNode(this.#id)?.checkPublish(topic, body);
-      this.#clients?.onPublish(this.#id, topic, body);
-    });
+    const { network } = this.sim;
+    if (topic === HEARTBEAT_TOPIC) network.publishHeartbeat(this.id, topic, body);
+    if (topic === ROLE_TOPIC) network.publishRole(this.id, topic, body);
   }
 
   async offer(topic: string, body: Uint8Array): Promise<boolean> {
-    if (this.#clients?.isFull(this.#id, topic)) return false;
     this.publish(topic, body);
     return true;
   }
 
   countDrops(): number {
-    return this.#dropCount;
+    return 0;
   }
 
   async close(): Promise<void> {

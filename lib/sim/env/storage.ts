@@ -10,7 +10,6 @@ import {
 } from './disk-memory.ts';
 import type { SimHost } from './host.ts';
 import type { CrashOptions } from './memory-file.ts';
-import { SizedDisk } from './sized-disk.ts';
 import { MemoryTables } from './tables-memory.ts';
 
 const SLOW_READ_PROBABILITY = 0.1;
@@ -48,18 +47,14 @@ const NO_FAULTS: DiskFaults = {
 
 /** The storage of one host, which outlives its processes: log, snapshots and database. */
 export class SimStorage {
-  readonly #sim: SimContext;
-  readonly #host: SimHost;
+  protected readonly sim: SimContext;
+  protected readonly host: SimHost;
   readonly #prng: Prng;
   disk: MemoryDisk;
   snapshots: MemoryDisk;
-  #tables: MemoryTables;
-  /** Null unless the disk has a size. */
-  sized: SizedDisk | null = null;
+  protected tables: MemoryTables;
   /** True if the database was closed cleanly, and is therefore durable. */
   #isClosed = false;
-  /** True if a power failure has invalidated the database. Its file stays until a process opens it. */
-  #isInvalid = false;
   #faults = NO_FAULTS;
   /** The latencies that the active `slowDisk` faults add. */
   readonly #delaysMs: Millis[] = [];
@@ -72,60 +67,33 @@ export class SimStorage {
   mayBeDamaged = false;
 
   constructor(sim: SimContext, host: SimHost) {
-    this.#sim = sim;
-    this.#host = host;
+    this.sim = sim;
+    this.host = host;
     this.#prng = derivePrng(sim.plan.seed, 'disk', host.id);
-    this.disk = new MemoryDisk(this.#options());
-    this.snapshots = new MemoryDisk(this.#options());
-    this.#tables = this.#createTables();
+    this.disk = new MemoryDisk(this.options());
+    this.snapshots = new MemoryDisk(this.options());
+    this.tables = this.createTables();
   }
 
-  /** The size of the database file, and of the copy that a defragmentation is writing. */
-  get databaseBytes(): number {
-    return this.#tables.fileBytes + (this.sized?.copyBytes ?? 0);
-  }
-
-  #createTables(): MemoryTables {
-    return new MemoryTables({
-      pause: () => new Promise((resolve) => this.#host.clock.defer(resolve)),
-      sleep: (ms) => new Promise((resolve) => this.#host.after(ms, resolve)),
-      getDisk: () => this.sized,
-      count: (point) => this.#sim.extension?.count(point),
-    });
-  }
-
-  /** Gives the disk a size. The node must not have started yet. */
-  limitSize(bytes: number): SizedDisk {
-    const measure = (): number => this.disk.bytes + this.snapshots.bytes + this.#tables.fileBytes;
-    this.sized = new SizedDisk(bytes, measure, () => this.disk);
-    return this.sized;
+  protected createTables(): MemoryTables {
+    return new MemoryTables();
   }
 
   onProcessStart(): void {
     this.hasFailed = false;
-    if (this.sized) this.sized.copyBytes = 0;
   }
 
   /** Resets the storage to an empty data directory. */
   clear(): void {
-    this.disk = new MemoryDisk(this.#options());
-    this.snapshots = new MemoryDisk(this.#options());
-    this.#tables = this.#createTables();
-  }
-
-  /** Copies the log and snapshots of another storage. The database is rebuilt from them. */
-  copyFrom(other: Pick<SimStorage, 'disk' | 'snapshots'>): void {
-    this.clear();
-    this.disk = other.disk.fork(this.#options());
-    this.snapshots = other.snapshots.fork(this.#options());
+    this.disk = new MemoryDisk(this.options());
+    this.snapshots = new MemoryDisk(this.options());
+    this.tables = this.createTables();
   }
 
   /** Opens the database, which clears its clean-shutdown marker. */
   openTables(): MemoryTables {
-    if (this.#isInvalid) this.#tables.abandon();
-    this.#isInvalid = false;
     this.#isClosed = false;
-    return this.#tables;
+    return this.tables;
   }
 
   closeTables(): void {
@@ -134,8 +102,8 @@ export class SimStorage {
 
   onProcessExit(): void {
     this.injectFaults({ failure: null });
-    this.disk = this.disk.restart(this.#options());
-    this.snapshots = this.snapshots.restart(this.#options());
+    this.disk = this.disk.restart(this.options());
+    this.snapshots = this.snapshots.restart(this.options());
   }
 
   /** Simulates a power failure. The database is discarded unless it was closed cleanly. */
@@ -143,17 +111,13 @@ export class SimStorage {
     this.mayBeDamaged = true;
     this.injectFaults({ failure: null });
     const random = (): number => this.#prng.between(0, 1);
-    this.disk = this.disk.crash(random, crash, this.#options());
-    this.snapshots = this.snapshots.crash(random, crash, this.#options());
-    if (this.#isClosed) return;
-    const { fileBytes } = this.#tables;
-    this.#tables = this.#createTables();
-    this.#tables.fileBytes = fileBytes;
-    this.#isInvalid = true;
+    this.disk = this.disk.crash(random, crash, this.options());
+    this.snapshots = this.snapshots.crash(random, crash, this.options());
+    if (!this.#isClosed) this.tables = this.createTables();
   }
 
   get isFull(): boolean {
-    return this.#faults.fullUntil > this.#sim.eventQueue.now;
+    return this.#faults.fullUntil > this.sim.eventQueue.now;
   }
 
   /** Adds faults to those that are already active. */
@@ -199,21 +163,20 @@ export class SimStorage {
     return `${name} at offset ${offset}`;
   }
 
-  #options(): MemoryDiskOptions {
+  protected options(): MemoryDiskOptions {
     return {
       fault: (operation) => this.#injectFault(operation),
       random: () => this.#prng.between(0, 1),
       scheduleSync: (done) => {
-        this.#host.after(this.#syncMs(), done);
+        this.host.after(this.#syncMs(), done);
       },
-      onBlockingSync: () => this.#host.spend(this.#syncMs()),
-      onGrowth: (bytes, name) => this.sized?.requireFree(bytes, name),
+      onBlockingSync: () => this.host.spend(this.#syncMs()),
     };
   }
 
   /** Returns the latency of a log read. Some reads are slow enough to outlast a leader change. */
   readMs(): Millis {
-    const { syncMs, lateReadMs } = this.#sim.plan.disk;
+    const { syncMs, lateReadMs } = this.sim.plan.disk;
     const isSlow = !this.#isHealed && this.#prng.happens(SLOW_READ_PROBABILITY);
     return this.#prng.between(0, isSlow ? lateReadMs : syncMs) + this.#delayMs;
   }
@@ -225,11 +188,11 @@ export class SimStorage {
 
   #syncMs(): Millis {
     const ms =
-      this.#prng.between(0.3, 1) * this.#sim.plan.disk.syncMs * this.#faults.slowness +
+      this.#prng.between(0.3, 1) * this.sim.plan.disk.syncMs * this.#faults.slowness +
       this.#delayMs;
-    const stall = Math.max(0, this.#faults.stalledUntil - this.#sim.eventQueue.now);
-    if (stall > 0) this.#sim.faults.stall += 1;
-    this.busyUntil = Math.max(this.busyUntil, this.#sim.eventQueue.now + ms + stall);
+    const stall = Math.max(0, this.#faults.stalledUntil - this.sim.eventQueue.now);
+    if (stall > 0) this.sim.faults.stall += 1;
+    this.busyUntil = Math.max(this.busyUntil, this.sim.eventQueue.now + ms + stall);
     return ms + stall;
   }
 
@@ -240,7 +203,7 @@ export class SimStorage {
   }
 
   #selectFault({ kind, name }: DiskOperation): DiskFault | null {
-    const { eventQueue, faults } = this.#sim;
+    const { eventQueue, faults } = this.sim;
     const { failure, fullUntil } = this.#faults;
     // Only new files need space, because existing ones are preallocated.
     const isNew = kind === 'create' || (kind === 'write' && name.endsWith('.tmp'));

@@ -43,9 +43,15 @@ export class FaultInjector {
   readonly #commitCuts: Millis[] = [];
   #isStopped = false;
 
-  constructor(sim: Simulation) {
+  constructor(sim: Simulation, operator = new MembershipOperator(sim)) {
     this.#sim = sim;
-    this.operator = new MembershipOperator(sim);
+    this.operator = operator;
+  }
+
+  async runFaultPhase(): Promise<void> {
+    this.start();
+    await this.#sim.run(this.#sim.plan.troubleMs);
+    this.stop();
   }
 
   /** @param actions Their times count from now. */

@@ -1,12 +1,10 @@
-import { CHANNEL_SEND } from '../../protocol/channels.ts';
-import { findOperation } from '../../protocol/client/operations.ts';
 import {
   decodeReply,
   type ErrorReply,
   encodeRequest,
   type Reply,
 } from '../../protocol/client/request.ts';
-import type { Index, Millis, NodeId } from '../../raft/types.ts';
+import type { Millis, NodeId } from '../../raft/types.ts';
 import type { Principal } from '../../transport/authenticator.ts';
 import type { SimNetwork } from '../env/network.ts';
 import { formatRequest, type Operation, type OperationResult } from '../history/operation.ts';
@@ -16,7 +14,7 @@ import { type Workload, withSessions } from '../system-under-test.ts';
 import { Violation } from '../violation.ts';
 import { type QuorumReadContext, QuorumReads } from './quorum-reads.ts';
 
-type ClientsContext = QuorumReadContext & { readonly network: SimNetwork };
+export type ClientsContext = QuorumReadContext & { readonly network: SimNetwork };
 
 /** A client gives up after the request's timeout, plus `GRACE_FRACTION` of it, plus this time. */
 const GRACE_MS = 400;
@@ -30,10 +28,6 @@ const LATE_ELECTION_TIMEOUTS = 3;
 const ATTEMPTS_MAX = 8;
 /** The probability that an eligible read is sent as a quorum read. */
 const QUORUM_READ_PROBABILITY = 0.5;
-/**
- * The number of requests to generate in search of a linearizable read. A workload may have none.
- */
-const READ_ATTEMPTS_MAX = 32;
 
 /** The identity of authenticated connections, which are half of all connections. */
 const WRITER: Principal = { name: 'writer', role: 'write' };
@@ -42,9 +36,6 @@ const ADMIN_OPERATION = Buffer.from('queue.trim');
 
 /** A node's reply, or null if none arrived and the outcome is unknown. */
 export type ReceivedReply = Reply | ErrorReply | null;
-
-/** One transmission of a request by a client library. `id` replaces the library's own request ID. */
-export type ExternalAttempt = { readonly id: number; onReply(reply: Reply | ErrorReply): void };
 
 /** A logical client. It sends one request at a time, either in a loop or only once. */
 type Client = {
@@ -61,7 +52,7 @@ type Client = {
 };
 
 /** A request that has no result yet, and the node that it was last sent to. */
-type PendingRequest = {
+export type PendingRequest = {
   readonly id: number;
   readonly client: Client;
   readonly request: unknown;
@@ -79,10 +70,8 @@ export class SimClients {
   readonly operations: Operation<unknown>[] = [];
   /** The time at which each request was first sent, by request ID. */
   readonly firstSentMs = new Map<number | null, Millis>();
-  /** Highest log index of a write whose acknowledgement has reached a client. */
-  acknowledgedIndex: Index = 0;
-  readonly #sim: ClientsContext;
-  readonly #workload: Workload<unknown>;
+  protected readonly sim: ClientsContext;
+  protected readonly workload: Workload<unknown>;
   readonly #sessionWorkload: Pick<Workload<unknown>, 'draw' | 'learn'>;
   readonly #pending = new Map<number, PendingRequest>();
   /** The IDs of the requests that received a reply, even if their client had given up. */
@@ -90,26 +79,29 @@ export class SimClients {
   readonly #retried = new Set<number>();
   readonly #outbox = new Map<string, Buffer[]>();
   readonly #quorumReads: QuorumReads;
-  #lastId = 0;
-  #lastClient = 0;
+  protected lastId = 0;
+  protected lastClient = 0;
   /** A counter that orders all calls and returns. */
-  #logicalTime = 0;
-  #isStarted = false;
-  #isStopped = false;
+  protected logicalTime = 0;
+  protected isStopped = false;
 
-  constructor(sim: ClientsContext, workload: Workload<unknown>) {
-    this.#sim = sim;
-    this.#workload = workload;
+  constructor(
+    sim: ClientsContext,
+    workload: Workload<unknown>,
+    quorumReads = new QuorumReads(sim),
+  ) {
+    this.sim = sim;
+    this.workload = workload;
     this.#sessionWorkload = withSessions(workload);
-    this.#quorumReads = new QuorumReads(sim);
+    this.#quorumReads = quorumReads;
   }
 
   #pickNode({ prng }: Client): NodeId {
-    return prng.integer(1, this.#sim.plan.size);
+    return prng.integer(1, this.sim.plan.size);
   }
 
   #reportViolation(message: string): void {
-    this.#sim.fail(new Violation('history', message));
+    this.sim.fail(new Violation('history', message));
   }
 
   get pendingCount(): number {
@@ -121,30 +113,29 @@ export class SimClients {
   }
 
   start(): void {
-    const { clients, size, seed } = this.#sim.plan;
-    this.#isStarted = true;
+    const { clients, size, seed } = this.sim.plan;
     for (let i = 1; i <= clients.connections; i += 1) {
       for (let j = 1; j <= clients.perConnection; j += 1) {
         const prng = derivePrng(seed, 'client', i, j);
-        this.#lastClient += 1;
-        const client = { number: this.#lastClient, connection: size + i, prng, isOnce: false };
+        this.lastClient += 1;
+        const client = { number: this.lastClient, connection: size + i, prng, isOnce: false };
         this.#scheduleNext({ ...client, node: prng.integer(1, size) });
       }
     }
   }
 
   stop(): void {
-    this.#isStopped = true;
+    this.isStopped = true;
   }
 
   #scheduleNext(client: Client, factor = 1): void {
-    const { eventQueue, plan } = this.#sim;
+    const { eventQueue, plan } = this.sim;
     const { prng, number } = client;
     eventQueue.after(prng.between(0, 2) * plan.clients.thinkMs * factor, () => {
-      if (this.#isStopped) return;
+      if (this.isStopped) return;
       if (prng.happens(0.1)) client.node = this.#pickNode(client);
-      const request = this.#sessionWorkload.draw(prng, this.#lastId + 1, number);
-      this.#startRequest(client, request, plan.clients.timeoutMs);
+      const request = this.#sessionWorkload.draw(prng, this.lastId + 1, number);
+      this.startRequest(client, request, plan.clients.timeoutMs);
     });
   }
 
@@ -153,43 +144,24 @@ export class SimClients {
    * generates the request.
    */
   sendOnce(node: NodeId, request: unknown, timeoutMs: Millis, onReply?: Client['onReply']): number {
-    const { size, seed } = this.#sim.plan;
-    const id = this.#lastId + 1;
+    const { size, seed } = this.sim.plan;
+    const id = this.lastId + 1;
     const prng = derivePrng(seed, 'client', id);
-    this.#lastClient += 1;
-    const client = { number: this.#lastClient, connection: size + 1, prng, isOnce: true };
-    const generated = request ?? this.#workload.draw(prng, id, this.#lastClient);
-    return this.#startRequest({ ...client, onReply, node }, generated, timeoutMs);
+    this.lastClient += 1;
+    const client = { number: this.lastClient, connection: size + 1, prng, isOnce: true };
+    const generated = request ?? this.workload.draw(prng, id, this.lastClient);
+    return this.startRequest({ ...client, onReply, node }, generated, timeoutMs);
   }
 
-  /**
-   * Sends one quorum read to `node` from a new client. Does nothing unless the workload is running.
-   */
-  sendQuorumRead(node: NodeId): void {
-    if (!this.#isStarted || this.#isStopped || !this.#workload.isFresh) return;
-    const { clients, size, seed } = this.#sim.plan;
-    const id = this.#lastId + 1;
-    const number = this.#lastClient + 1;
-    const prng = derivePrng(seed, 'client', id);
-    for (let attempt = 0; attempt < READ_ATTEMPTS_MAX; attempt += 1) {
-      const request = this.#workload.draw(prng, id, number);
-      if (!this.#workload.isFresh(request)) continue;
-      this.#lastClient = number;
-      const client = { number, connection: size + 1, prng, node, isOnce: true };
-      this.#startRequest({ ...client, usesFullQuorum: true }, request, clients.timeoutMs);
-      return;
-    }
-  }
-
-  #startRequest(client: Client, request: unknown, ms: Millis): number {
-    this.#lastId += 1;
-    this.#logicalTime += 1;
-    const id = this.#lastId;
+  protected startRequest(client: Client, request: unknown, ms: Millis): number {
+    this.lastId += 1;
+    this.logicalTime += 1;
+    const id = this.lastId;
     const timeoutMs = Math.max(1, Math.round(ms));
     const sent = { attempts: 1, node: client.node, servedBy: '', sentMs: 0 };
-    const pending = { id, client, request, calledAt: this.#logicalTime, timeoutMs, ...sent };
+    const pending = { id, client, request, calledAt: this.logicalTime, timeoutMs, ...sent };
     this.#pending.set(id, pending);
-    this.firstSentMs.set(id, this.#sim.eventQueue.now);
+    this.firstSentMs.set(id, this.sim.eventQueue.now);
     this.#send(pending);
     return id;
   }
@@ -198,47 +170,28 @@ export class SimClients {
    * Sends a request that is not recorded in the history. Returns false if there is no connection.
    */
   sendAndForget(node: NodeId, op: string, args: object, principal?: Principal): boolean {
-    const { network, plan } = this.#sim;
-    this.#lastId += 1;
+    const { network, plan } = this.sim;
+    this.lastId += 1;
     const timeoutMs = Math.max(1, Math.round(plan.clients.timeoutMs));
-    const frame = encodeRequest(this.#lastId, op, { ...args }, timeoutMs);
+    const frame = encodeRequest(this.lastId, op, { ...args }, timeoutMs);
     return network.sendRequest(plan.size + 1, node, [frame], false, principal);
   }
 
-  /** Adds an attempt of a client library to the history. Its outcome is unknown until the reply. */
-  recordAttempt(client: number, node: NodeId, request: { readonly op: string }): ExternalAttempt {
-    this.#lastId += 1;
-    const id = this.#lastId;
-    const isLocal = findOperation(request.op)?.kind === 'local' || request.op === CHANNEL_SEND;
-    if (isLocal) return { id, onReply: () => {} };
-    this.#logicalTime += 1;
-    const call = { id, client, ask: request, calledAt: this.#logicalTime };
-    const position = this.operations.push({ ...call, returnedAt: null, answer: UNKNOWN }) - 1;
-    this.#sim.trace('onClient', client, node, () => `sends ${id}: ${formatRequest(request)}`);
-    const onReply = (reply: Reply | ErrorReply): void => {
-      const answer = toResult(reply);
-      this.#logicalTime += 1;
-      this.operations[position] = { ...call, returnedAt: this.#logicalTime, answer };
-      this.#traceReply(client, node, id, reply);
-    };
-    return { id, onReply };
-  }
-
-  #traceReply(client: number, node: NodeId, id: number, reply: object): void {
+  protected traceReply(client: number, node: NodeId, id: number, reply: object): void {
     const describe = (): string => `receives reply ${id}: ${JSON.stringify(reply)}`;
-    this.#sim.trace('onClient', client, node, describe);
+    this.sim.trace('onClient', client, node, describe);
   }
 
   #send(pending: PendingRequest): void {
     const { id, client, request, attempts } = pending;
     const { number, node } = client;
-    const { eventQueue } = this.#sim;
-    this.#sim.trace('onClient', number, node, () => `sends ${id}: ${formatRequest(request)}`);
+    const { eventQueue } = this.sim;
+    this.sim.trace('onClient', number, node, () => `sends ${id}: ${formatRequest(request)}`);
     pending.node = node;
-    pending.servedBy = `n${node} (generation ${this.#sim.node(node).host.generation})`;
+    pending.servedBy = `n${node} (generation ${this.sim.node(node).host.generation})`;
     pending.sentMs = eventQueue.now;
     eventQueue.after(clientTimeoutMs(pending), () => this.#onTimeout(id, attempts));
-    const isFresh = attempts === 1 && this.#workload.isFresh?.(request) === true;
+    const isFresh = attempts === 1 && this.workload.isFresh?.(request) === true;
     const isQuorumRead =
       isFresh && (client.usesFullQuorum || client.prng.happens(QUORUM_READ_PROBABILITY));
     const extra = isQuorumRead ? { quorum: this.#queryQuorum(pending) } : {};
@@ -246,26 +199,26 @@ export class SimClients {
   }
 
   #queryQuorum(pending: PendingRequest): readonly number[] {
-    const { network } = this.#sim;
+    const { network } = this.sim;
     return this.#quorumReads.start(pending, (peer) => {
-      this.#lastId += 1;
-      const frame = encodeRequest(this.#lastId, 'status', {});
+      this.lastId += 1;
+      const frame = encodeRequest(this.lastId, 'status', {});
       network.sendRequest(pending.client.connection, peer, [frame], false);
-      return this.#lastId;
+      return this.lastId;
     });
   }
 
   /** Occasionally delivers a delayed duplicate of a completed write to a random node. */
   #maybeSendLateDuplicate(pending: PendingRequest): void {
     const { id, client, request } = pending;
-    const { eventQueue, plan, network } = this.#sim;
-    if (client.isOnce || this.#workload.sessions?.hasPlace(request) !== true) return;
+    const { eventQueue, plan, network } = this.sim;
+    if (client.isOnce || this.workload.sessions?.hasPlace(request) !== true) return;
     const { prng } = client;
     if (!prng.happens(LATE_DUPLICATE_PROBABILITY)) return;
     this.#retried.add(id);
     const node = this.#pickNode(client);
     eventQueue.after(prng.between(0, LATE_ELECTION_TIMEOUTS) * plan.settings.electionMsMax, () => {
-      if (!this.#isStopped)
+      if (!this.isStopped)
         network.sendRequest(client.connection, node, [encodeFrame(pending)], false);
     });
   }
@@ -273,7 +226,7 @@ export class SimClients {
   /** Retries a request at a random node after a short delay. */
   #retry(pending: PendingRequest): void {
     const { id, client } = pending;
-    const { eventQueue, plan } = this.#sim;
+    const { eventQueue, plan } = this.sim;
     pending.attempts += 1;
     const { attempts } = pending;
     this.#retried.add(id);
@@ -291,11 +244,10 @@ export class SimClients {
     const { client, request, attempts } = pending;
     const code = error?.outcome === 'rejected' ? error.code : null;
     if (code !== null && (attempts === 1 || code === 'LEASE_EXPIRED'))
-      return this.#complete(pending, { kind: 'rejected', code }, error);
-    const canRetry =
-      this.#workload.sessions?.hasPlace(request) && !client.isOnce && !this.#isStopped;
+      return this.complete(pending, { kind: 'rejected', code }, error);
+    const canRetry = this.workload.sessions?.hasPlace(request) && !client.isOnce && !this.isStopped;
     if (canRetry && code !== 'SESSION_EXPIRED' && attempts < ATTEMPTS_MAX) this.#retry(pending);
-    else this.#complete(pending, UNKNOWN, error);
+    else this.complete(pending, UNKNOWN, error);
   }
 
   /**
@@ -311,7 +263,7 @@ export class SimClients {
     }
     const frames = [frame];
     this.#outbox.set(name, frames);
-    const { eventQueue, network } = this.#sim;
+    const { eventQueue, network } = this.sim;
     eventQueue.after(0, () => {
       this.#outbox.delete(name);
       const message = connection % 3 === 0 ? [Buffer.concat(frames)] : frames;
@@ -338,14 +290,13 @@ export class SimClients {
       this.#replied.add(id);
       const [requestId = 0, received = null] = this.#quorumReads.onReply(id, reply) ?? [];
       const pending = this.#pending.get(requestId);
-      if (pending) this.#onReply(pending, received);
+      if (pending) this.onReply(pending, received);
     }
   }
 
-  #onReply(pending: PendingRequest, reply: ReceivedReply): void {
+  protected onReply(pending: PendingRequest, reply: ReceivedReply): void {
     if (reply === null) return this.#retry(pending);
-    if (reply.ok) return this.#complete(pending, { kind: 'ok', reply }, reply);
-    this.#sim.extension?.onErrorReply(reply.code);
+    if (reply.ok) return this.complete(pending, { kind: 'ok', reply }, reply);
     if (reply.code === 'UNAUTHORIZED')
       this.#reportViolation(
         `request ${pending.id} was rejected as unauthorized, but its client has permission`,
@@ -366,10 +317,10 @@ export class SimClients {
 
   #onTimeout(id: number, attempts: number): void {
     const pending = this.#pending.get(id);
-    const { eventQueue } = this.#sim;
+    const { eventQueue } = this.sim;
     if (pending?.attempts !== attempts) return eventQueue.markCancelled();
     const { node, client } = pending;
-    const { isServing, host } = this.#sim.node(node);
+    const { isServing, host } = this.sim.node(node);
     const wasAvailable = host.unavailableUntil < eventQueue.now - clientTimeoutMs(pending);
     if (isServing && wasAvailable && !this.#quorumReads.hasReply(id))
       this.#reportViolation(`n${node} never replied to request ${id}`);
@@ -377,29 +328,31 @@ export class SimClients {
     this.#onAttemptFailed(pending, null);
   }
 
-  #complete(pending: PendingRequest, result: OperationResult, received: ReceivedReply): void {
+  protected complete(
+    pending: PendingRequest,
+    result: OperationResult,
+    received: ReceivedReply,
+  ): void {
     const { id, request, calledAt, client, servedBy, node } = pending;
     const { number, isOnce, onReply } = client;
     this.#pending.delete(id);
-    this.#logicalTime += 1;
+    this.logicalTime += 1;
     const operation = {
       id,
       client: number,
       ask: request,
       calledAt,
-      returnedAt: this.#logicalTime,
+      returnedAt: this.logicalTime,
       answer: result,
     };
-    const isLocal = this.#workload.isLocal(request);
+    const isLocal = this.workload.isLocal(request);
     this.operations.push(isLocal ? { ...operation, servedBy } : operation);
-    this.#traceReply(number, node, id, result);
+    this.traceReply(number, node, id, result);
     // A result with its own callback is hidden from the workload, so that other clients do not
     // touch the keys and leases of that request.
     if (onReply) onReply(received);
     else this.#sessionWorkload.learn(number, request, result);
     if (result.kind === 'ok') this.#maybeSendLateDuplicate(pending);
-    const index = result.kind === 'ok' ? result.reply['index'] : undefined;
-    if (typeof index === 'number') this.acknowledgedIndex = Math.max(this.acknowledgedIndex, index);
     if (isOnce) return;
     const isRejected = result.kind === 'rejected';
     const leader = received?.ok === false ? received.leader?.id : undefined;
@@ -408,13 +361,7 @@ export class SimClients {
   }
 }
 
-const UNKNOWN: OperationResult = { kind: 'unknown' };
-
-/** The reply to a quorum read has a `term`, and is valid only once the client has confirmed that. */
-function toResult(reply: Reply | ErrorReply): OperationResult {
-  if (reply.ok) return 'term' in reply ? UNKNOWN : { kind: 'ok', reply };
-  return reply.outcome === 'rejected' ? { kind: 'rejected', code: reply.code } : UNKNOWN;
-}
+export const UNKNOWN: OperationResult = { kind: 'unknown' };
 
 function encodeFrame({ id, request, timeoutMs }: PendingRequest, extra: object = {}): Buffer {
   const { op, ...args } = request as { op: string };

@@ -105,7 +105,6 @@ export class QuorumReads {
     const { term, ...rest } = read.reply;
     this.#reads.delete(read.id);
     const isConfirmed = [...read.terms].every((other) => other === term);
-    this.#sim.extension?.count(isConfirmed ? 'quorumRead' : 'quorumRefuted');
     return [read.id, isConfirmed ? { ...rest, ok: true } : null];
   }
 

@@ -6,7 +6,7 @@ import type { Table, Tables } from '../../../lib/kv/engine/store.ts';
 import { WriteBackStore } from '../../../lib/kv/engine/write-back-store.ts';
 import { KEY_DRAFT_MERGER, KeyTable } from '../../../lib/kv/keys/key-table.ts';
 import { LmdbStore } from '../../../lib/kv/lmdb/store.ts';
-import { MemoryTables } from '../../../lib/sim/env/tables-memory.ts';
+import { FileTables } from '../../sim/env/file-tables.ts';
 import fc from '../../support/fast-check.ts';
 import { runLength } from '../../support/run-length.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
@@ -16,7 +16,7 @@ const failOnCorruption = (): void => {
   throw new Error('unexpected corruption');
 };
 
-testConformance(test, 'memory', () => new MemoryTables());
+testConformance(test, 'memory', () => new FileTables());
 testConformance(
   test,
   'LMDB',
@@ -25,7 +25,7 @@ testConformance(
 
 test('LMDB and the in-memory store hold the same rows after the same writes', async (t) => {
   const lmdb = new LmdbStore(join(temporaryDirectory(t), 'db'), failOnCorruption);
-  const memory = new MemoryTables();
+  const memory = new FileTables();
   const sides = [lmdb.open('t'), memory.open('t')] as const;
   const key = fc.uint8Array({ minLength: 1, maxLength: 3 });
   const write = fc.record({ key, value: fc.option(fc.uint8Array({ maxLength: 9 })) });
@@ -78,7 +78,7 @@ test('the write-back store matches a plain store across checkpoints, restarts an
   await fc.assert(
     fc.property(run, fc.boolean(), sizes, async (steps, isJournaled, generationBytes) => {
       const limits = { rows: 8, bytes: 1000, generationBytes };
-      const [plain, backing] = [new MemoryTables(), new MemoryTables()];
+      const [plain, backing] = [new FileTables(), new FileTables()];
       const expected = plain.open('t');
       const drafts = isJournaled ? KEY_DRAFT_MERGER : undefined;
       let store = new WriteBackStore(backing, limits);
@@ -118,7 +118,7 @@ test('the write-back store matches a plain store across checkpoints, restarts an
         }));
         if (next === 'flush') await store.flush(async () => write(concurrentWrites.splice(0, 9)));
         if (next === 'copy') {
-          const copied = new MemoryTables();
+          const copied = new FileTables();
           const atCheckpoint = await store.checkpoint(
             () => copied.restore(backing.image()) && [...expected.rows(null, null)],
             async () => write(concurrentWrites.splice(0, 3)),
@@ -151,7 +151,7 @@ test('the write-back store matches a plain store across checkpoints, restarts an
 });
 
 test('rows that are removed before a write-back never reach the backing store', async (t) => {
-  const backing = new MemoryTables();
+  const backing = new FileTables();
   const store = new WriteBackStore(backing, { rows: 8, bytes: 1000, generationBytes: 99 });
   const table = store.open('t');
   const addAndRemove = (i: number): void => {
@@ -165,7 +165,7 @@ test('rows that are removed before a write-back never reach the backing store', 
 });
 
 test('a flush ends although writes arrive faster than it flushes', async (t) => {
-  const store = new WriteBackStore(new MemoryTables(), { rows: 8, bytes: 99, generationBytes: 99 });
+  const store = new WriteBackStore(new FileTables(), { rows: 8, bytes: 99, generationBytes: 99 });
   const table = store.open('t', KEY_DRAFT_MERGER);
   let transactions = 0;
   const write = async (): Promise<void> => {

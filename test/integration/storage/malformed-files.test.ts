@@ -9,7 +9,6 @@ import { LmdbStore } from '../../../lib/kv/lmdb/store.ts';
 import { unpackMap } from '../../../lib/protocol/msgpack/decode.ts';
 import { pack } from '../../../lib/protocol/msgpack/encode.ts';
 import { makeEntry } from '../../../lib/raft/log/entry.ts';
-import { MemoryDisk } from '../../../lib/sim/env/disk-memory.ts';
 import { parseIdentity } from '../../../lib/storage/data-dir/identity.ts';
 import { withFile } from '../../../lib/storage/fs/files.ts';
 import { readMetadata } from '../../../lib/storage/snapshot/format.ts';
@@ -17,6 +16,7 @@ import { encodeBatch } from '../../../lib/storage/wal/batch.ts';
 import { ownerChecksum } from '../../../lib/storage/wal/segment.ts';
 import { countLiveEntries, readLog } from '../../../lib/tools/doctor/read-log.ts';
 import { StorageError } from '../../../lib/util/errors.ts';
+import { createDiskWith } from '../../sim/env/disk-images.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { createNode } from '../../unit/raft/builders.ts';
 import {
@@ -88,7 +88,7 @@ test('countLiveEntries returns 0 for a batch that lies before the start of the l
 
 test('readMetadata reports a malformed snapshot description', async (t) => {
   const read = (description: Buffer) =>
-    withFile(MemoryDisk.fromFiles([['file', snapshotWith(description)]]), 'file', readMetadata);
+    withFile(createDiskWith([['file', snapshotWith(description)]]), 'file', readMetadata);
   t.like(await read(jsonBytes(DESCRIPTION)), { snapshot: { index: 9, configurationIndex: 3 } });
   const changes = [
     ...[{ cluster: 1 }, { index: null }, { term: -1 }, { rev: '5' }, { bytes: 2 ** 40 }],

@@ -1,11 +1,11 @@
 import type { SnapshottableKvStateMachine } from '../../../lib/kv/snapshot-support.ts';
 import { MemoryDisk } from '../../../lib/sim/env/disk-memory.ts';
-import { MemoryTables } from '../../../lib/sim/env/tables-memory.ts';
 import type { RecoveredLog } from '../../../lib/storage/log-store.ts';
 import { type RecoveredNode, recoverNode } from '../../../lib/storage/recover-node.ts';
 import type { SnapshotDownload } from '../../../lib/storage/snapshot/content.ts';
 import { createLog } from '../../../lib/storage/wal/segment-writer.ts';
 import { openInMemory } from '../../sim/env/database-memory.ts';
+import { FileTables } from '../../sim/env/file-tables.ts';
 import { generatedEntries, generatedEntry } from '../../support/generated-log.ts';
 import { createMemoryStateMachine, LIMITS } from '../../unit/kv/state-machine-fixture.ts';
 import {
@@ -22,11 +22,11 @@ import { initialConfiguration } from './snapshot-fixture.ts';
 export type NodeDisks = {
   readonly wal: MemoryDisk;
   readonly snapshots: MemoryDisk;
-  readonly tables: MemoryTables;
+  readonly tables: FileTables;
 };
 
 export function createDisks(): NodeDisks {
-  return { wal: new MemoryDisk(), snapshots: new MemoryDisk(), tables: new MemoryTables() };
+  return { wal: new MemoryDisk(), snapshots: new MemoryDisk(), tables: new FileTables() };
 }
 
 /** Returns the storage as the next process finds it after a kill. */

@@ -1,6 +1,6 @@
 import type { ExecutionContext } from 'ava';
 import test from 'ava';
-import { MemoryTables } from '../../../lib/sim/env/tables-memory.ts';
+import { FileTables } from '../../sim/env/file-tables.ts';
 import { runLength } from '../../support/run-length.ts';
 import { type Crash, kills, powerCuts } from '../../verification/crash-states/faults.ts';
 import { createDisks, type NodeDisks, NodeProcess, restarted } from './node-fixture.ts';
@@ -23,7 +23,7 @@ async function withTwoSnapshots(base: number): Promise<NodeDisks> {
 
 /** Returns the disks after a power failure, which loses the database. */
 function withoutDatabase(disks: NodeDisks): NodeDisks {
-  return { ...disks, tables: new MemoryTables() };
+  return { ...disks, tables: new FileTables() };
 }
 
 /** Flips a bit in the content of the newest snapshot. */
@@ -135,7 +135,7 @@ function* enumerateCrashes({
   snapshots,
   tables,
 }: NodeDisks): Generator<{ disks: NodeDisks; description: string }> {
-  const copy = new MemoryTables();
+  const copy = new FileTables();
   copy.restore(tables.image());
   const [walCrash, snapshotsCrash] = [first(kills(wal, null)), first(kills(snapshots, null))];
   yield {
@@ -151,7 +151,7 @@ function* enumerateCrashes({
 }
 
 function afterPowerFailure(log: Crash, file: Crash): { disks: NodeDisks; description: string } {
-  const disks = { wal: log.start({}), snapshots: file.start({}), tables: new MemoryTables() };
+  const disks = { wal: log.start({}), snapshots: file.start({}), tables: new FileTables() };
   return { disks, description: `log: ${log.describe()}; snapshots: ${file.describe()}` };
 }
 
@@ -189,7 +189,7 @@ async function recoverAll(t: ExecutionContext, crashCases: readonly CrashCase[])
       await node.compact(last.index);
       const restartedNode = await NodeProcess.start({
         ...restarted(disks),
-        tables: new MemoryTables(),
+        tables: new FileTables(),
       });
       t.is(
         await restartedNode.findProblem(last.index + 1),

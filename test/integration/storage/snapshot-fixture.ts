@@ -7,12 +7,12 @@ import type { Snapshot } from '../../../lib/raft/log/snapshot.ts';
 import { votersOnly } from '../../../lib/raft/membership/quorum.ts';
 import type { ConfigurationAt } from '../../../lib/raft/types.ts';
 import { MemoryDisk } from '../../../lib/sim/env/disk-memory.ts';
-import { MemoryTables } from '../../../lib/sim/env/tables-memory.ts';
 import type { Disk } from '../../../lib/storage/fs/disk.ts';
 import { realDisk } from '../../../lib/storage/fs/node-disk.ts';
 import type { SnapshotDownload } from '../../../lib/storage/snapshot/content.ts';
 import { type DiskSnapshots, openSnapshots } from '../../../lib/storage/snapshot/store.ts';
 import { openInMemory } from '../../sim/env/database-memory.ts';
+import { FileTables } from '../../sim/env/file-tables.ts';
 import { generatedEntries } from '../../support/generated-log.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { LIMITS } from '../../unit/kv/state-machine-fixture.ts';
@@ -36,7 +36,7 @@ export const KINDS: readonly StorageKind[] = ['in memory', 'on disk'];
 
 export async function createNode(t: ExecutionContext, kind: StorageKind): Promise<SnapshotNode> {
   if (kind === 'in memory') {
-    return openNode(new MemoryDisk(), openInMemory(new MemoryTables(), LIMITS));
+    return openNode(new MemoryDisk(), openInMemory(new FileTables(), LIMITS));
   }
   const root = temporaryDirectory(t);
   const path = join(root, 'snapshots');

@@ -1,12 +1,11 @@
 import test from 'ava';
-
 import type { Snapshot } from '../../../lib/raft/log/snapshot.ts';
 import { MemoryDisk } from '../../../lib/sim/env/disk-memory.ts';
-import { MemoryTables } from '../../../lib/sim/env/tables-memory.ts';
 import { encodeTrailer, FOOTER_BYTES, snapshotName } from '../../../lib/storage/snapshot/format.ts';
 import { openSnapshots } from '../../../lib/storage/snapshot/store.ts';
 import { StorageError } from '../../../lib/util/errors.ts';
 import { openInMemory } from '../../sim/env/database-memory.ts';
+import { FileTables } from '../../sim/env/file-tables.ts';
 import { generatedEntries } from '../../support/generated-log.ts';
 import { LIMITS } from '../../unit/kv/state-machine-fixture.ts';
 import {
@@ -262,7 +261,7 @@ test('a snapshot that is waiting to be installed is kept when newer ones arrive'
 });
 
 test('creating a snapshot on a full disk fails and leaves no files', async (t) => {
-  const tables = new MemoryTables();
+  const tables = new FileTables();
   const stateMachine = openInMemory(tables, LIMITS);
   const disk = new MemoryDisk({ fault: ({ kind }) => (kind === 'write' ? 'full' : null) });
   const node: SnapshotNode = await openNode(disk, stateMachine);
@@ -276,7 +275,7 @@ test('creating a snapshot on a full disk fails and leaves no files', async (t) =
 test('a download that resumes after a failed sync makes the whole snapshot durable', async (t) => {
   const sender = await createNode(t, 'in memory');
   const snapshot = await snapshotAt(sender, 100);
-  const stateMachine = openInMemory(new MemoryTables(), LIMITS);
+  const stateMachine = openInMemory(new FileTables(), LIMITS);
   // The kernel drops the pages that it failed to write, but reads still return them.
   const disk = new MemoryDisk({ fault: ({ kind }) => (kind === 'sync' ? 'lie' : null) });
   const download = await (await openNode(disk, stateMachine)).snapshots.receive(snapshot);

@@ -9,6 +9,7 @@ import {
 } from '../../../lib/storage/wal/segment.ts';
 import { checksum } from '../../../lib/util/checksum.ts';
 import { StorageError } from '../../../lib/util/errors.ts';
+import { forkDisk } from '../../sim/env/disk-images.ts';
 import { runLength } from '../../support/run-length.ts';
 import {
   editFile,
@@ -249,7 +250,7 @@ test('compaction keeps a segment whose entries are replaced by a batch in a reta
   for (let index = 7; index <= 12; index += 1) {
     await log.store.commit([write(entries(index, 2, `${index}`))]);
     const base = await log.store.compact(6);
-    const reopened = await openLog(disk.fork(), {
+    const reopened = await openLog(forkDisk(disk), {
       ...SMALL,
       snapshots: [{ index: 6, term: 2, isReceived: false, isDamaged: false }],
     });
@@ -281,7 +282,7 @@ test('the log is recovered after a crash between any two segment removals', asyn
   // Keep the active segment and the preallocated one.
   for (const name of [...disk.names].sort().slice(0, -2)) {
     await disk.remove(name);
-    const recovered = await openLog(disk.fork(), { ...SMALL, snapshots });
+    const recovered = await openLog(forkDisk(disk), { ...SMALL, snapshots });
     const { base } = recovered;
     bases.push(`${base.index}/${base.term}`);
     t.deepEqual([recovered.last, recovered.hard], [last, hard(4)]);
@@ -315,7 +316,7 @@ test('recovery fails if the log lacks the last entry of a local snapshot', async
     [4, 2, /entry 4 does not have term 2, although this node took a snapshot at that entry/],
   ] as const) {
     const snapshots = [{ index, term, isReceived: false, isDamaged: false }];
-    const opening = openLog(disk.fork(), { ...SMALL, snapshots });
+    const opening = openLog(forkDisk(disk), { ...SMALL, snapshots });
     await t.throwsAsync(opening, { instanceOf: StorageError, message });
   }
 });

@@ -14,7 +14,6 @@ import { committedVersion } from '../../../lib/raft/state/configurations.ts';
 import type { RaftState } from '../../../lib/raft/state/state.ts';
 import type { Configuration, EntryId, Index, NodeId } from '../../../lib/raft/types.ts';
 import { readOpcode } from '../../../lib/sim/env/opcode.ts';
-import type { NodeInspector } from '../../../lib/sim/extension.ts';
 import { createCounters } from '../../../lib/sim/faults/kinds.ts';
 import { CLUSTER, initialIncarnation } from '../../../lib/sim/identity.ts';
 import type { Plan } from '../../../lib/sim/plan.ts';
@@ -134,7 +133,7 @@ export class ClusterChecker {
 }
 
 /** Tracks the log and disk of one node across restarts, and checks each of its steps. */
-class NodeChecker implements ObservedNode, NodeInspector {
+export class NodeChecker implements ObservedNode {
   readonly id: NodeId;
   readonly #checker: ClusterChecker;
   log: HashedLog;
@@ -356,6 +355,7 @@ class NodeChecker implements ObservedNode, NodeInspector {
     this.applied = index;
   }
 
+  /** Returns true if the node's own log shows that it is or was a member. */
   hasJoined(): boolean {
     return this.log.configurations.some(({ configuration }) => isMember(configuration, this.id));
   }

@@ -1,30 +1,30 @@
 import type { Configuration, Millis } from '../../../lib/raft/types.ts';
 import { HealedCluster } from '../../../lib/sim/checkers/healed-cluster.ts';
-import type { SimNode } from '../../../lib/sim/env/node.ts';
 import { Violation } from '../../../lib/sim/violation.ts';
+import type { FullNode } from '../env/node.ts';
 import type { FullSimulation } from '../simulation.ts';
 import { isQuorum } from './members.ts';
 
 /** The healed nodes of a `FullSimulation`, with helpers for checking Raft itself. */
 export class FullCluster extends HealedCluster<FullSimulation> {
-  without(node: SimNode): readonly SimNode[] {
+  without(node: FullNode): readonly FullNode[] {
     return this.healthy.filter((other) => other !== node);
   }
 
   /** Returns true if `nodes` form a quorum in the leader's configuration. */
-  isQuorum(nodes: readonly SimNode[]): boolean {
+  isQuorum(nodes: readonly FullNode[]): boolean {
     const configuration = this.leader.state?.configuration as Configuration;
     return isQuorum(configuration, (id) => nodes.some((node) => node.id === id));
   }
 
   /** Sends `count` random requests to a node at once. Returns the ID of the first. */
-  sendRequests({ id }: SimNode, count: number, timeoutMs: Millis): number {
+  sendRequests({ id }: FullNode, count: number, timeoutMs: Millis): number {
     const ids = Array.from({ length: count }, () => this.sim.clients.sendOnce(id, null, timeoutMs));
     return ids[0] ?? 0;
   }
 
   /** Checks that the term of `nodes` does not change for `ms`, so there is no needless election. */
-  async checkTermsStable(nodes: readonly SimNode[], ms: Millis, when: string): Promise<void> {
+  async checkTermsStable(nodes: readonly FullNode[], ms: Millis, when: string): Promise<void> {
     const terms = nodes.map(({ state }) => state?.hard.term);
     await this.run(ms);
     nodes.forEach(({ id, state }, i) => {

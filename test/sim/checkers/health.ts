@@ -2,9 +2,9 @@ import { listProblems } from '../../../lib/protocol/health.ts';
 import type { Index, Millis } from '../../../lib/raft/types.ts';
 import { MAX_STALENESS_MS } from '../../../lib/server/health/condition.ts';
 import { findRiskOfStopping, type Voter } from '../../../lib/server/health/spares.ts';
-import type { SimNode } from '../../../lib/sim/env/node.ts';
 import { derivePrng, type Prng } from '../../../lib/sim/prng.ts';
 import { Violation } from '../../../lib/sim/violation.ts';
+import type { FullNode } from '../env/node.ts';
 import type { FullCluster } from './full-cluster.ts';
 
 /** The time within which the health signals must show a disk that stores no entries. */
@@ -53,8 +53,8 @@ export async function checkSafeToStop(cluster: FullCluster): Promise<void> {
 function injectFault(
   cluster: FullCluster,
   fault: HealthFault,
-  node: SimNode,
-  peer: SimNode,
+  node: FullNode,
+  peer: FullNode,
 ): () => void {
   const { eventQueue, network } = cluster.sim;
   // The fault must outlast the write before the detection time, and the one after it.
@@ -71,7 +71,7 @@ function commitDeadlineMs({ leaderDeadlineMs, sim }: FullCluster): Millis {
 }
 
 /** Sends requests until an entry is committed or the deadline passes. Returns the commit index. */
-async function write(cluster: FullCluster, nodes: readonly SimNode[], prng: Prng): Promise<Index> {
+async function write(cluster: FullCluster, nodes: readonly FullNode[], prng: Prng): Promise<Index> {
   const { checker, eventQueue } = cluster.sim;
   const before = checker.oracle.committed;
   const end = eventQueue.now + commitDeadlineMs(cluster);
@@ -85,7 +85,7 @@ async function write(cluster: FullCluster, nodes: readonly SimNode[], prng: Prng
 
 async function checkCommitsWithout(
   cluster: FullCluster,
-  stopped: SimNode,
+  stopped: FullNode,
   fault: string,
   prng: Prng,
 ): Promise<void> {
@@ -106,7 +106,7 @@ function listSafeNodes(
   cluster: FullCluster,
   ids: readonly number[],
   fault: HealthFault,
-): readonly SimNode[] {
+): readonly FullNode[] {
   const leader = findLeader(cluster);
   if (!leader) return [];
   const voters = readVoters(cluster, ids, leader);
@@ -119,16 +119,16 @@ function listSafeNodes(
 }
 
 /** Returns true if a node would reply now. One that is blocked in a sync keeps an outdated status. */
-function wouldReply({ sim }: FullCluster, { isServing, host }: SimNode): boolean {
+function wouldReply({ sim }: FullCluster, { isServing, host }: FullNode): boolean {
   return isServing && host.unavailableUntil <= sim.eventQueue.now;
 }
 
-function findLeader(cluster: FullCluster): SimNode | undefined {
+function findLeader(cluster: FullCluster): FullNode | undefined {
   return cluster.healthy.find((node) => node.isLeader && wouldReply(cluster, node));
 }
 
 /** Reads what the `status` reply of each voter would say. */
-function readVoters(cluster: FullCluster, ids: readonly number[], leader: SimNode): Voter[] {
+function readVoters(cluster: FullCluster, ids: readonly number[], leader: FullNode): Voter[] {
   return ids.map((id) => {
     const node = cluster.sim.node(id);
     const { isLeader, peerStatus } = node;

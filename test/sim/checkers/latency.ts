@@ -1,8 +1,8 @@
 import type { Index, Millis } from '../../../lib/raft/types.ts';
-import type { SimNode } from '../../../lib/sim/env/node.ts';
 import type { Plan } from '../../../lib/sim/plan.ts';
 import { derivePrng, type Prng } from '../../../lib/sim/prng.ts';
 import { Violation } from '../../../lib/sim/violation.ts';
+import type { FullNode } from '../env/node.ts';
 import { expectedErrors } from '../workloads/versioned-requests.ts';
 import type { FullCluster } from './full-cluster.ts';
 import { LATENCY_BOUNDS, type LatencyBound } from './latency-bounds.ts';
@@ -79,7 +79,7 @@ function checkBound({ sim }: FullCluster, bound: LatencyBound, ms: Millis, limit
   throw new Violation('service', `${LATENCY_BOUNDS[bound]} took ${comparison}`);
 }
 
-async function checkLatency(cluster: FullCluster, nodes: readonly SimNode[]): Promise<void> {
+async function checkLatency(cluster: FullCluster, nodes: readonly FullNode[]): Promise<void> {
   const { leader } = cluster;
   const { eventQueue, plan } = cluster.sim;
   const baseline = baselineLatencyMs(plan);
@@ -127,7 +127,7 @@ function countRoundTrips({ settings, clients }: Plan, entries: number): number {
  */
 async function checkRequestsSucceed(
   cluster: FullCluster,
-  nodes: readonly SimNode[],
+  nodes: readonly FullNode[],
   count: number,
   maxGapMs = 0,
 ): Promise<void> {
@@ -300,9 +300,9 @@ async function readAtStaleLeader(cluster: FullCluster): Promise<void> {
 }
 
 /** Partitions a node from all others. Returns a function that heals the partition. */
-function isolate(cluster: FullCluster, { id }: SimNode): () => void {
+function isolate(cluster: FullCluster, { id }: FullNode): () => void {
   const others = cluster.healthy.map((node) => node.id).filter((other) => other !== id);
-  return cluster.sim.network.connections.cutBetween(id, others);
+  return cluster.sim.network.cutBetween(id, others);
 }
 
 /** Pauses one follower or slows its disk. The other nodes must not wait for it. */

@@ -1,9 +1,9 @@
 import { HEARTBEAT_LINK, PEER_LINK } from '../../../lib/sim/env/connections.ts';
-import type { SimNode } from '../../../lib/sim/env/node.ts';
 import { applyFirewallRule } from '../../../lib/sim/faults/firewall.ts';
 import { FIREWALL_RULES, type FirewallRule } from '../../../lib/sim/faults/firewall-rules.ts';
 import type { Prng } from '../../../lib/sim/prng.ts';
 import { Violation } from '../../../lib/sim/violation.ts';
+import type { FullNode } from '../env/node.ts';
 import type { FullCluster } from './full-cluster.ts';
 
 /** The time that a leader may allow for the entries that these checks leave in transit. */
@@ -29,7 +29,7 @@ export async function blockLeaderConnections(
   // Without the event port, the leader may stay, because it also sends its heartbeats directly.
   const eligible = rule.port === 'events' ? cluster.healthy : others;
   if (rule.port === 'events') await cluster.run(cluster.electionTimeouts(2));
-  const findLeader = (): SimNode | undefined =>
+  const findLeader = (): FullNode | undefined =>
     eligible.find(({ state }) => state?.status.hasCommitted);
   await cluster.run(leaderDeadlineMs + TRANSIT_ALLOWANCE_MS, () => findLeader() !== undefined);
   const next = findLeader();

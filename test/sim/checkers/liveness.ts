@@ -8,11 +8,11 @@ import {
   listRecoverable,
   settleMembership,
 } from '../../../lib/sim/checkers/liveness.ts';
-import type { SimNode } from '../../../lib/sim/env/node.ts';
-import type { MembershipOperator } from '../../../lib/sim/faults/membership-changes.ts';
 import { derivePrng } from '../../../lib/sim/prng.ts';
 import { majority } from '../../../lib/util/majority.ts';
+import type { FullNode } from '../env/node.ts';
 import { checkDiskRollback, checkDuplicateProcess } from '../faults/identity-faults.ts';
+import type { FullOperator } from '../faults/operator.ts';
 import { findMissedQueuePoints } from '../queue-coverage.ts';
 import type { FullSimulation } from '../simulation.ts';
 import { RAW_QUEUES } from '../workloads/queue-requests.ts';
@@ -42,10 +42,7 @@ const ROUNDS_MAX = 24;
  * Runs the liveness phase: heals a majority permanently, leaves the other nodes down, and checks
  * that the cluster converges in time.
  */
-export async function runLivenessPhase(
-  sim: FullSimulation,
-  operator: MembershipOperator,
-): Promise<void> {
+export async function runLivenessPhase(sim: FullSimulation, operator: FullOperator): Promise<void> {
   const cluster = new FullCluster(sim, chooseHealthyNodes(sim, operator));
   await heal(cluster);
   await checkLibraryWorkloads(sim);
@@ -123,7 +120,7 @@ async function checkQueues(cluster: FullCluster): Promise<void> {
 }
 
 /** Chooses a majority among the nodes that can recover. */
-function chooseHealthyNodes(sim: FullSimulation, operator: MembershipOperator): readonly SimNode[] {
+function chooseHealthyNodes(sim: FullSimulation, operator: FullOperator): readonly FullNode[] {
   const { plan, checker } = sim;
   const prng = derivePrng(plan.seed, 'core');
   const recoverable = listRecoverable(sim);
@@ -132,7 +129,7 @@ function chooseHealthyNodes(sim: FullSimulation, operator: MembershipOperator): 
     .possibleConfigurations()
     .flatMap((candidate) => operator.withVoteChanges(candidate))
     .flatMap((candidate) => [candidate, operator.withoutRemoved(candidate)]);
-  let healthy: readonly SimNode[] = recoverable;
+  let healthy: readonly FullNode[] = recoverable;
   for (const candidate of prng.happens(0.4) ? prng.some(recoverable, surplus) : []) {
     const remaining = healthy.filter((node) => node !== candidate);
     const stays = (id: NodeId): boolean => remaining.some((node) => node.id === id);

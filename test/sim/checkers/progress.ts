@@ -5,18 +5,18 @@ import {
   parseProgressTopic,
   WATCH_STATUS_TOPIC,
 } from '../../../lib/protocol/events.ts';
-import type { CommittedChanges } from '../../../lib/sim/checkers/changes.ts';
 import { invariant } from '../../../lib/sim/violation.ts';
+import type { FullChanges } from './changes.ts';
 import { findNext } from './selection.ts';
 
 /** Checks the progress events that one process publishes to one subscriber, before any is lost. */
 export class ProgressChecker {
-  readonly #changes: CommittedChanges;
+  readonly #changes: FullChanges;
   readonly #prefixes: readonly string[];
   /** The rev of the last notification on each exact progress topic. */
   readonly #exactRevs = new Map<string, number>();
 
-  constructor(changes: CommittedChanges, prefixes: readonly string[]) {
+  constructor(changes: FullChanges, prefixes: readonly string[]) {
     this.#changes = changes;
     this.#prefixes = prefixes;
   }

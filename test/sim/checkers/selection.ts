@@ -1,6 +1,6 @@
 import type { Change } from '../../../lib/client/client.ts';
 import { type Selector, selectorKind, selectorText } from '../../../lib/protocol/selectors.ts';
-import type { CommittedChanges } from '../../../lib/sim/checkers/changes.ts';
+import type { FullChanges } from './changes.ts';
 
 export function isSelected(key: string, selector: Selector): boolean {
   return selectorKind(selector) === 'key'
@@ -9,21 +9,17 @@ export function isSelected(key: string, selector: Selector): boolean {
 }
 
 /** Returns the first change after `rev` to a selected key. */
-export function findNext(
-  { all }: CommittedChanges,
-  rev: number,
-  selector: Selector,
-): Change | null {
+export function findNext({ all }: FullChanges, rev: number, selector: Selector): Change | null {
   return all.find((it) => it.rev > rev && isSelected(it.key, selector)) ?? null;
 }
 
-export function isWrittenAfter({ all }: CommittedChanges, rev: number, key: string): boolean {
+export function isWrittenAfter({ all }: FullChanges, rev: number, key: string): boolean {
   return all.some((change) => change.rev > rev && change.key === key);
 }
 
 /** Returns the latest change to each selected key that exists at `rev`. */
 export function findStateAt(
-  { all }: CommittedChanges,
+  { all }: FullChanges,
   rev: number,
   selector: Selector,
 ): ReadonlyMap<string, Change> {

@@ -1,12 +1,13 @@
 import type { Change, WatchItem } from '../../../lib/client/client.ts';
 import type { Selector } from '../../../lib/protocol/selectors.ts';
-import { type CommittedChanges, isSame } from '../../../lib/sim/checkers/changes.ts';
+import { isSame } from '../../../lib/sim/checkers/changes.ts';
 import { invariant } from '../../../lib/sim/violation.ts';
+import type { FullChanges } from './changes.ts';
 import { findNext, findStateAt, isWrittenAfter } from './selection.ts';
 
 /** Checks that a watch delivers exactly the committed changes, in order. */
 export class WatchChecker {
-  readonly #changes: CommittedChanges;
+  readonly #changes: FullChanges;
   readonly #selector: Selector;
   readonly #name: string;
   /** All changes up to this rev were delivered. Null until the watch knows its starting rev. */
@@ -19,7 +20,7 @@ export class WatchChecker {
   /** The keys that the last reread skipped, and that no change has provided since. */
   readonly #skippedKeys = new Set<string>();
 
-  constructor(changes: CommittedChanges, selector: Selector, name: string, since: number | null) {
+  constructor(changes: FullChanges, selector: Selector, name: string, since: number | null) {
     this.#changes = changes;
     this.#selector = selector;
     this.#name = name;

@@ -7,11 +7,11 @@ import {
   type WriteBytes,
 } from '../../../lib/kv/snapshot-support.ts';
 import type { KvLimits, KvStateMachine } from '../../../lib/kv/state-machine.ts';
-import type { SizedDisk } from '../../../lib/sim/env/sized-disk.ts';
-import type { MemoryTables } from '../../../lib/sim/env/tables-memory.ts';
 import { HEADROOM_BYTES, noSpaceError } from '../../../lib/storage/space/volume.ts';
 import type { SnapshotPoint } from '../../../lib/storage/state-machine.ts';
 import { StorageError } from '../../../lib/util/errors.ts';
+import type { FileTables } from './file-tables.ts';
+import type { SizedDisk } from './sized-disk.ts';
 
 /** The stored name of the table of keys and values. */
 const KEY_TABLE = 'keys';
@@ -21,9 +21,9 @@ const WRITE_BACK_LIMITS: WriteBackLimits = { rows: 32, bytes: 64 * 1024, generat
 
 /** Counts the transactions that leave a flush half done, so that the next writes overlap it. */
 class ObservedStore extends WriteBackStore {
-  readonly #tables: MemoryTables;
+  readonly #tables: FileTables;
 
-  constructor(tables: MemoryTables, limits: WriteBackLimits) {
+  constructor(tables: FileTables, limits: WriteBackLimits) {
     const { pause, sleep, getDisk } = tables.host;
     super(tables, { ...limits, sleep }, getDisk()?.volume, pause);
     this.#tables = tables;
@@ -42,17 +42,17 @@ class ObservedStore extends WriteBackStore {
 /** The speed at which a defragmentation copies the file. */
 const COPIED_BYTES_PER_MS = 50_000;
 
-/** The file of a database in `MemoryTables`, with the shipped code that measures and reclaims it. */
+/** The file of a database in `FileTables`, with the shipped code that measures and reclaims it. */
 class MemoryDatabaseFile implements DatabaseFile {
   /** Omitted unless the disk has a size. */
   declare readonly storage?: LmdbMaintenance;
   readonly #maintenance: LmdbMaintenance;
-  readonly #tables: MemoryTables;
+  readonly #tables: FileTables;
   readonly #limits: KvLimits;
   readonly #writeBack: WriteBackLimits;
   #openFile: OpenFile | null = null;
 
-  constructor(tables: MemoryTables, limits: KvLimits, writeBack: WriteBackLimits) {
+  constructor(tables: FileTables, limits: KvLimits, writeBack: WriteBackLimits) {
     this.#tables = tables;
     this.#limits = limits;
     this.#writeBack = writeBack;
@@ -115,7 +115,7 @@ class MemoryDatabaseFile implements DatabaseFile {
 }
 
 /** Occupies the space for a copy of the pages in use for a while, and then shrinks the file. */
-function createDefragmentation(tables: MemoryTables, disk: SizedDisk): FileCopy {
+function createDefragmentation(tables: FileTables, disk: SizedDisk): FileCopy {
   return {
     get copyBytes() {
       return disk.copyBytes;
@@ -135,7 +135,7 @@ function createDefragmentation(tables: MemoryTables, disk: SizedDisk): FileCopy 
 
 /** Opens the key-value database in memory. `tables` lacks the latest writes until it is closed. */
 export function openInMemory(
-  tables: MemoryTables,
+  tables: FileTables,
   limits: KvLimits,
   writeBack: WriteBackLimits = WRITE_BACK_LIMITS,
 ): SnapshottableKvStateMachine {

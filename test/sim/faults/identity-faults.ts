@@ -3,6 +3,7 @@ import { DUPLICATE_ID } from '../../../lib/sim/identity.ts';
 import { derivePrng } from '../../../lib/sim/prng.ts';
 import { Violation } from '../../../lib/sim/violation.ts';
 import type { FullCluster } from '../checkers/full-cluster.ts';
+import { forkDisk } from '../env/disk-images.ts';
 
 /** The maximum number of random requests to send until the follower acknowledges a write. */
 const REQUESTS_MAX = 30;
@@ -27,7 +28,7 @@ export async function checkDiskRollback(cluster: FullCluster): Promise<void> {
   const { term } = state.hard;
   const backupIndex = state.log.last.index;
   const { disk, snapshots } = node.storage;
-  const backup = { disk: disk.fork(), snapshots: snapshots.fork() };
+  const backup = { disk: forkDisk(disk), snapshots: forkDisk(snapshots) };
   /** Returns the highest index that the leader knows this follower has acknowledged. */
   const getAckedIndex = (): Index => {
     const role = leader.state?.role;

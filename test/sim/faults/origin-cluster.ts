@@ -1,5 +1,4 @@
 import type { NodeId } from '../../../lib/raft/types.ts';
-import type { SimNode } from '../../../lib/sim/env/node.ts';
 import { CLUSTER, createMember } from '../../../lib/sim/identity.ts';
 import type { Plan } from '../../../lib/sim/plan.ts';
 import type { Prng } from '../../../lib/sim/prng.ts';
@@ -8,6 +7,7 @@ import { writeSnapshot } from '../../../lib/storage/snapshot/content.ts';
 import type { SnapshotPoint } from '../../../lib/storage/state-machine.ts';
 import { initialSnapshotInfo } from '../../../lib/tools/backup/backup.ts';
 import { checksum } from '../../../lib/util/checksum.ts';
+import type { FullNode } from '../env/node.ts';
 import { finishWithin } from '../library/finish.ts';
 import type { BuiltInSystem } from '../simulation.ts';
 import { FullSimulation } from '../simulation.ts';
@@ -37,7 +37,7 @@ export class OriginCluster {
   }
 
   /** Starts nodes in a random order, some of them long after the others have elected a leader. */
-  start(nodes: readonly SimNode[]): void {
+  start(nodes: readonly FullNode[]): void {
     const { eventQueue, plan, offline } = this.sim;
     for (const node of nodes) {
       offline.delete(node.id);
@@ -47,7 +47,7 @@ export class OriginCluster {
   }
 
   /** Restores a backup into the directories of `nodes`, as `raftmq restore` does. */
-  restore(nodes: readonly SimNode[], { content, applied, rev }: Backup): void {
+  restore(nodes: readonly FullNode[], { content, applied, rev }: Backup): void {
     for (const node of nodes) {
       const ids = node.setup.initialMembers ?? this.sim.nodes.map(({ id }) => id);
       const members = ids.map(createMember);
@@ -94,10 +94,10 @@ export class OriginCluster {
   }
 
   /** Sends requests to a leader among `nodes`, and checks that all of them reach the same state. */
-  async checkServes(nodes: readonly SimNode[], requests = 4): Promise<void> {
+  async checkServes(nodes: readonly FullNode[], requests = 4): Promise<void> {
     const { clients, system } = this.sim;
     const names = formatNodes(nodes.map(({ id }) => id));
-    const findLeader = (): SimNode | undefined =>
+    const findLeader = (): FullNode | undefined =>
       nodes.find(({ state }) => state?.status.hasCommitted);
     await this.waitFor(() => findLeader() !== undefined, `${names} to elect a leader`);
     for (let i = 0; i < requests; i += 1) {

@@ -1,7 +1,7 @@
-import type { SimNode } from '../../../lib/sim/env/node.ts';
 import { createMember } from '../../../lib/sim/identity.ts';
 import type { Plan } from '../../../lib/sim/plan.ts';
 import { derivePrng, type Prng } from '../../../lib/sim/prng.ts';
+import type { FullNode } from '../env/node.ts';
 import type { BuiltInSystem, FullSimulation } from '../simulation.ts';
 import { type Backup, formatNodes, OriginCluster, takeBackup } from './origin-cluster.ts';
 import { createFaultFreePlan } from './rebootstrap.ts';
@@ -40,7 +40,7 @@ const ORIGIN_SCENARIOS = {
     const backup = await backUp();
     if (!backup) return;
     const { nodes, clients, offline } = cluster.sim;
-    const [restored, added] = [nodes.slice(0, -1), nodes.at(-1) as SimNode];
+    const [restored, added] = [nodes.slice(0, -1), nodes.at(-1) as FullNode];
     for (const node of restored) node.setup = { initialMembers: restored.map(({ id }) => id) };
     cluster.restore(restored, backup);
     cluster.continueFrom(backup);
@@ -48,7 +48,7 @@ const ORIGIN_SCENARIOS = {
     await cluster.checkServes(restored);
     const { incarnation: _, ...node } = createMember(added.id);
     await cluster.waitFor(() => clients.sendAndForget(1, 'member.add', { node }), 'a connection');
-    const isAdded = ({ state }: SimNode): boolean => !!state?.configuration.learners.length;
+    const isAdded = ({ state }: FullNode): boolean => !!state?.configuration.learners.length;
     await cluster.waitFor(() => restored.every(isAdded), `n${added.id} to be added`);
     cluster.require(() => offline.size === 0, 'a node has exited');
     cluster.start([added]);
@@ -65,7 +65,7 @@ const ORIGIN_SCENARIOS = {
     release();
     cluster.start([late]);
     // Stop at the first entry, when some logs may still be empty.
-    const founders = (): readonly SimNode[] => nodes.filter((node) => getLastIndex(node) > 0);
+    const founders = (): readonly FullNode[] => nodes.filter((node) => getLastIndex(node) > 0);
     const hasDurableEntry = (): boolean => founders().some(({ state }) => state?.log.persisted);
     await cluster.waitFor(hasDurableEntry, 'the cluster to be created');
     if (prng.happens(0.5)) await cluster.checkServes(nodes);
@@ -185,12 +185,12 @@ async function checkMinorityExits(
 /** Only the initial members distinguish two clusters that meet before the second has committed an ID. */
 async function checkMeetingWithoutId(
   cluster: OriginCluster,
-  first: SimNode,
-  added: readonly SimNode[],
+  first: FullNode,
+  added: readonly FullNode[],
 ): Promise<void> {
-  const [second] = added as readonly [SimNode];
+  const [second] = added as readonly [FullNode];
   cluster.start(added);
-  const isRecorded = ({ id, state }: SimNode): boolean =>
+  const isRecorded = ({ id, state }: FullNode): boolean =>
     state?.configuration.members.some((it) => it.id === id && it.incarnation !== null) === true &&
     state.log.persisted === state.log.last.index;
   await cluster.waitFor(() => isRecorded(second), `n${second.id} to be recorded`);
@@ -209,7 +209,7 @@ async function checkMeetingWithoutId(
 /** Runs node 1 as a cluster of its own and stops it. Returns that node and the unused ones. */
 async function runSingleNodeCluster(
   cluster: OriginCluster,
-): Promise<readonly [SimNode, readonly SimNode[]]> {
+): Promise<readonly [FullNode, readonly FullNode[]]> {
   const first = cluster.sim.node(1);
   first.setup = { initialMembers: [first.id] };
   cluster.start([first]);
@@ -218,17 +218,17 @@ async function runSingleNodeCluster(
   return [first, cluster.sim.nodes.filter((node) => node !== first)];
 }
 
-function reportsOtherCluster({ peerStatus }: SimNode): boolean {
+function reportsOtherCluster({ peerStatus }: FullNode): boolean {
   return peerStatus.current.conflicts.some(({ reason }) => reason === 'cluster');
 }
 
-function getLastIndex({ state }: SimNode): number {
+function getLastIndex({ state }: FullNode): number {
   return state?.status.last ?? 0;
 }
 
 function requireLogsUnchanged(
   cluster: OriginCluster,
-  nodes: readonly SimNode[],
+  nodes: readonly FullNode[],
   lastIndex: number,
 ): () => void {
   return cluster.require(
@@ -237,7 +237,7 @@ function requireLogsUnchanged(
   );
 }
 
-function waitForExit(cluster: OriginCluster, nodes: readonly SimNode[]): Promise<void> {
+function waitForExit(cluster: OriginCluster, nodes: readonly FullNode[]): Promise<void> {
   const ids = nodes.map(({ id }) => id);
   const hasExited = (): boolean => ids.every((id) => cluster.sim.offline.has(id));
   return cluster.waitFor(hasExited, `${formatNodes(ids)} to exit`);

@@ -1,10 +1,10 @@
 import { committedClusterId } from '../../../lib/raft/state/configurations.ts';
-import type { SimNode } from '../../../lib/sim/env/node.ts';
 import { FAULT_NAMES } from '../../../lib/sim/faults/kinds.ts';
 import type { KvRequest } from '../../../lib/sim/history/operation.ts';
 import { applyPlanChanges, type Plan } from '../../../lib/sim/plan.ts';
 import { derivePrng } from '../../../lib/sim/prng.ts';
 import { invariant, Violation } from '../../../lib/sim/violation.ts';
+import type { FullNode } from '../env/node.ts';
 import { FullSimulation } from '../simulation.ts';
 
 /** The deadline for each step in the re-created cluster. */
@@ -95,10 +95,10 @@ function createStaleRequests(
 /**
  * Picks a node that knows the incarnations of all initial members, whether or not they still vote.
  */
-function pickStaleNode({ nodes, unrecoverable, offline, plan }: FullSimulation): SimNode | null {
+function pickStaleNode({ nodes, unrecoverable, offline, plan }: FullSimulation): FullNode | null {
   const initialMembers = nodes.filter(({ id }) => id <= plan.size);
   const candidates = initialMembers.filter((peer) => {
-    const knows = (other: SimNode): boolean => other === peer || peer.knowsIncarnation(other);
+    const knows = (other: FullNode): boolean => other === peer || peer.knowsIncarnation(other);
     return !unrecoverable.has(peer.id) && !offline.has(peer.id) && initialMembers.every(knows);
   });
   return candidates.length === 0 ? null : derivePrng(plan.seed, 'relic').pick(candidates);
@@ -138,7 +138,7 @@ function waitFor(
 
 async function openSessionsAndLeases(
   sim: FullSimulation,
-  [node]: readonly SimNode[],
+  [node]: readonly FullNode[],
 ): Promise<void> {
   for (let i = 0; i < NEW_SESSIONS_AND_LEASES; i += 1) {
     const request = { op: i % 2 === 0 ? 'session.open' : 'lease.grant', ttl: 10 * DEADLINE_MS };
@@ -150,7 +150,7 @@ async function openSessionsAndLeases(
 /** Sends the stale requests to every node, and checks that none succeeds. */
 async function checkStaleRequestsFail(
   sim: FullSimulation,
-  nodes: readonly SimNode[],
+  nodes: readonly FullNode[],
   requests: readonly KvRequest[],
 ): Promise<void> {
   const { clients, plan } = sim;

@@ -1,15 +1,15 @@
 import type { Millis, NodeId } from '../../../lib/raft/types.ts';
 import type { SimHost } from '../../../lib/sim/env/host.ts';
-import type { SimNetwork } from '../../../lib/sim/env/network.ts';
-import type { SimClients } from '../../../lib/sim/workloads/clients.ts';
 import type { BeliefChecker } from '../checkers/beliefs.ts';
 import type { CheckedContext } from '../context.ts';
+import type { FullNetwork } from '../env/network.ts';
+import type { FullClients } from '../workloads/clients.ts';
 import type { Subscriptions } from './subscriptions.ts';
 
 /** The parts of a simulation that the processes with a client library use. */
 export type LibraryContext = CheckedContext & {
-  readonly network: SimNetwork;
-  readonly clients: SimClients;
+  readonly network: FullNetwork;
+  readonly clients: FullClients;
   readonly subscriptions: Subscriptions;
   readonly beliefs: BeliefChecker;
   readonly nodes: readonly { readonly host: SimHost }[];

@@ -8,7 +8,7 @@ import type { NodeId } from '../../../lib/raft/types.ts';
 import { countBytes } from '../../../lib/sim/env/bottleneck.ts';
 import type { KvRequest, ReplyFields } from '../../../lib/sim/history/operation.ts';
 import { invariant } from '../../../lib/sim/violation.ts';
-import type { ExternalAttempt } from '../../../lib/sim/workloads/clients.ts';
+import type { ExternalAttempt } from '../workloads/clients.ts';
 import type { LibraryContext } from './context.ts';
 import { ClientLink, type LinkOwner } from './link.ts';
 

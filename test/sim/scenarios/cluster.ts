@@ -1,11 +1,11 @@
 import type { Millis, NodeId } from '../../../lib/raft/types.ts';
 import { createRaftSettings, type RaftConfig } from '../../../lib/server/startup/boot.ts';
 import { HEARTBEAT_LINK, PEER_LINK } from '../../../lib/sim/env/connections.ts';
-import type { SimNode } from '../../../lib/sim/env/node.ts';
 import { FAULT_NAMES } from '../../../lib/sim/faults/kinds.ts';
 import type { KvRequest, Operation } from '../../../lib/sim/history/operation.ts';
 import type { Plan } from '../../../lib/sim/plan.ts';
 import { Violation } from '../../../lib/sim/violation.ts';
+import type { FullNode } from '../env/node.ts';
 import { kvSystem } from '../kv-system.ts';
 import { finishWithin } from '../library/finish.ts';
 import { generateSeedPlan } from '../seed-cycle.ts';
@@ -132,7 +132,7 @@ export class ScriptedCluster {
     return this.sim.eventQueue.now;
   }
 
-  node(id: NodeId): SimNode {
+  node(id: NodeId): FullNode {
     return this.sim.node(id);
   }
 
@@ -186,7 +186,7 @@ export class ScriptedCluster {
 
   /** Holds back everything between a node and its peers. Returns a function that ends the fault. */
   isolate(id: NodeId): () => void {
-    return this.sim.network.connections.cutBetween(id, this.peersOf(id));
+    return this.sim.network.cutBetween(id, this.peersOf(id));
   }
 
   run(ms: Millis): Promise<void> {

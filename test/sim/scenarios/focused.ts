@@ -1,4 +1,3 @@
-import { FaultInjector } from '../../../lib/sim/faults/injector.ts';
 import { FAULT_NAMES } from '../../../lib/sim/faults/kinds.ts';
 import { generateSchedule } from '../../../lib/sim/faults/schedule.ts';
 import { SPARES } from '../../../lib/sim/identity.ts';
@@ -8,6 +7,7 @@ import { machineSystem } from '../built-in-systems.ts';
 import { FullCluster } from '../checkers/full-cluster.ts';
 import { checkSafeToStop } from '../checkers/health.ts';
 import { checkAvailability } from '../checkers/latency.ts';
+import { FullInjector } from '../faults/injector.ts';
 import { kvSystem, queueSystem } from '../kv-system.ts';
 import { runSimulation } from '../run-seed.ts';
 import { generateSeedPlan } from '../seed-cycle.ts';
@@ -192,7 +192,7 @@ export async function runChannels(seed: number): Promise<FullSimulation> {
   try {
     sim.start();
     sim.channels?.start();
-    new FaultInjector(sim).start();
+    new FullInjector(sim).start();
     await sim.run(plan.troubleMs);
     await new FullCluster(sim, sim.nodes).waitUntilReady();
     await sim.channels?.checkLiveness(true);

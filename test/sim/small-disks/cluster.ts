@@ -1,10 +1,11 @@
 import type { ErrorReply, Reply } from '../../../lib/protocol/client/request.ts';
 import { isMember, isQuorum } from '../../../lib/raft/membership/quorum.ts';
 import type { Millis } from '../../../lib/raft/types.ts';
-import type { SimNode } from '../../../lib/sim/env/node.ts';
-import type { SizedDisk } from '../../../lib/sim/env/sized-disk.ts';
 import type { Prng } from '../../../lib/sim/prng.ts';
 import { Violation } from '../../../lib/sim/violation.ts';
+import { sumFileSizes } from '../env/disk-images.ts';
+import type { FullNode } from '../env/node.ts';
+import type { SizedDisk } from '../env/sized-disk.ts';
 import type { FullSimulation } from '../simulation.ts';
 import { MIB } from './setup.ts';
 
@@ -41,17 +42,17 @@ export class SmallDiskCluster {
     this.prng = prng;
   }
 
-  get leader(): SimNode | undefined {
+  get leader(): FullNode | undefined {
     return this.sim.leaders.find(({ state }) => state?.status.hasCommitted);
   }
 
   /** The nodes that have started at least once. */
-  get nodes(): readonly SimNode[] {
+  get nodes(): readonly FullNode[] {
     return this.sim.nodes.filter(({ host }) => host.generation > 0);
   }
 
   /** Returns whether the data fits on a node's disk by the manual's rule. */
-  fits({ storage }: SimNode): boolean {
+  fits({ storage }: FullNode): boolean {
     const { size, foreignBytes } = storage.sized as SizedDisk;
     return foreignBytes === 0 && size >= RULE.factor * this.dataBytes + RULE.fixedBytes;
   }
@@ -135,7 +136,7 @@ export class SmallDiskCluster {
   async checkCatchesUp(): Promise<void> {
     const { eventQueue, checker } = this.sim;
     const { committed } = checker.oracle;
-    const isBehind = (node: SimNode): boolean => {
+    const isBehind = (node: FullNode): boolean => {
       const configuration = this.leader?.state?.configuration;
       if (!node.isUp || !this.fits(node)) return false;
       if (configuration && !isMember(configuration, node.id)) return false;
@@ -157,7 +158,7 @@ export class SmallDiskCluster {
       const database = stateMachine?.managedStorage?.usage?.fileBytes ?? 0;
       return (
         `n${id}${isLeader ? ' (leader)' : ''} applied ${stateMachine?.applied}, free ${kib(free)} ` +
-        `of ${kib(size)}, log ${kib(storage.disk.bytes)}, snapshots ${kib(storage.snapshots.bytes)}, ` +
+        `of ${kib(size)}, log ${kib(sumFileSizes(storage.disk))}, snapshots ${kib(sumFileSizes(storage.snapshots))}, ` +
         `database ${kib(database)}, other ${kib(foreignBytes)}`
       );
     });

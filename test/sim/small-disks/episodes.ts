@@ -2,10 +2,11 @@ import {
   JOBS_PER_OPERATION_MAX,
   REASON_BYTES_MAX,
 } from '../../../lib/protocol/client/queue-operations.ts';
-import type { SimNode } from '../../../lib/sim/env/node.ts';
-import type { SizedDisk } from '../../../lib/sim/env/sized-disk.ts';
-import { MembershipOperator } from '../../../lib/sim/faults/membership-changes.ts';
 import { createMember, isSpare } from '../../../lib/sim/identity.ts';
+import { sumFileSizes } from '../env/disk-images.ts';
+import type { FullNode } from '../env/node.ts';
+import type { SizedDisk } from '../env/sized-disk.ts';
+import { FullOperator } from '../faults/operator.ts';
 import type { SmallDiskCluster, SpaceRequest } from './cluster.ts';
 import { MIB } from './setup.ts';
 
@@ -28,7 +29,7 @@ function createPuts(prefix: string): readonly SpaceRequest[] {
   }));
 }
 
-function diskOf({ storage }: SimNode): SizedDisk {
+function diskOf({ storage }: FullNode): SizedDisk {
   return storage.sized as SizedDisk;
 }
 
@@ -85,7 +86,7 @@ export async function join(cluster: SmallDiskCluster): Promise<void> {
   if (prng.happens(0.7) && cluster.leader)
     sim.clients.sendAndForget(cluster.leader.id, 'defrag', {});
   await cluster.run(1000);
-  const snapshotBytes = cluster.leader?.storage.snapshots.bytes ?? 0;
+  const snapshotBytes = cluster.leader ? sumFileSizes(cluster.leader.storage.snapshots) : 0;
   const tightBytes = Math.ceil(prng.between(2.2, 3.2) * snapshotBytes) + 5 * MIB;
   node.storage.limitSize(prng.pick([tightBytes, tightBytes, 16 * MIB]));
   sim.offline.delete(node.id);
@@ -93,7 +94,7 @@ export async function join(cluster: SmallDiskCluster): Promise<void> {
   const { incarnation, version } = node;
   const member = { ...createMember(node.id), incarnation, version };
   const change = { op: 'add', node: member, learner: prng.happens(0.3) };
-  if (cluster.leader) new MembershipOperator(sim).change(cluster.leader, [change]);
+  if (cluster.leader) new FullOperator(sim).change(cluster.leader, [change]);
   await cluster.run(2000);
 }
 

@@ -1,11 +1,11 @@
 import { computeRecordingBytes } from '../../../lib/diagnostics/recorder/recorder.ts';
-import { FaultInjector } from '../../../lib/sim/faults/injector.ts';
 import { FAULT_NAMES, type Fault } from '../../../lib/sim/faults/kinds.ts';
 import { generateSchedule } from '../../../lib/sim/faults/schedule.ts';
 import { isSpare } from '../../../lib/sim/identity.ts';
 import type { Plan } from '../../../lib/sim/plan.ts';
 import { derivePrng, type Prng } from '../../../lib/sim/prng.ts';
 import type { Tracer } from '../../../lib/sim/tracer.ts';
+import { FullInjector } from '../faults/injector.ts';
 import type { FullSimulation } from '../simulation.ts';
 import { CallWorkload } from '../workloads/calls.ts';
 import { InterruptionWorkload } from '../workloads/queues/interruptions.ts';
@@ -131,7 +131,7 @@ async function runWithFaults(cluster: SmallDiskCluster, work: () => Promise<void
   if (clients.hasLeaseReads) without.push('jump');
   const options = { size, troubleMs, electionMsMax, without, actions: prng.integer(3, 12) };
   const stopped = cluster.nodes.filter(({ isUp }) => !isUp);
-  const injector = new FaultInjector(sim);
+  const injector = new FullInjector(sim);
   const endMs = sim.eventQueue.now + troubleMs;
   cluster.faultsEndMs = endMs;
   injector.start(generateSchedule(prng, options));

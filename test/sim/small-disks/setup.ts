@@ -4,6 +4,7 @@ import { SPARES } from '../../../lib/sim/identity.ts';
 import type { Plan } from '../../../lib/sim/plan.ts';
 import type { Prng } from '../../../lib/sim/prng.ts';
 import { openInMemory } from '../env/database-memory.ts';
+import type { FileTables } from '../env/file-tables.ts';
 import { kvSystem, LIMITS } from '../kv-system.ts';
 import { generateSeedPlan } from '../seed-cycle.ts';
 import { FullSimulation } from '../simulation.ts';
@@ -49,7 +50,7 @@ export function createSimulation(
   const writeBack = { ...DEFAULT_LIMITS, generationBytes: prng.pick([1, 16]) * MIB };
   const sim = new FullSimulation(plan, {
     ...kvSystem,
-    openMachine: (tables) => openInMemory(tables, { ...LIMITS, history }, writeBack),
+    openMachine: (tables) => openInMemory(tables as FileTables, { ...LIMITS, history }, writeBack),
   });
   sim.network.heal();
   return sim;

@@ -2,10 +2,10 @@ import type { Turn } from '../../../lib/raft/input.ts';
 import type { Output } from '../../../lib/raft/output.ts';
 import type { Millis, NodeId, Term } from '../../../lib/raft/types.ts';
 import type { Tracer } from '../../../lib/sim/tracer.ts';
-import type { SimClients } from '../../../lib/sim/workloads/clients.ts';
 import type { CheckedContext } from '../context.ts';
+import type { FullClients } from './clients.ts';
 
-type WorkloadContext = CheckedContext & { readonly clients: SimClients };
+type WorkloadContext = CheckedContext & { readonly clients: FullClients };
 
 /**
  * A workload that sends a quorum read to every leader as soon as it is elected, and then at

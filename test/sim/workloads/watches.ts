@@ -19,11 +19,11 @@ import {
   WATCH_STATUS_TOPIC,
 } from '../../../lib/protocol/events.ts';
 import type { NodeId } from '../../../lib/raft/types.ts';
-import type { CommittedChanges } from '../../../lib/sim/checkers/changes.ts';
 import type { SimConnection } from '../../../lib/sim/env/connections.ts';
 import type { SimNetwork } from '../../../lib/sim/env/network.ts';
 import { derivePrng, type Prng } from '../../../lib/sim/prng.ts';
 import type { ReceivedReply, SimClients } from '../../../lib/sim/workloads/clients.ts';
+import type { FullChanges } from '../checkers/changes.ts';
 import { ProgressChecker } from '../checkers/progress.ts';
 import { WatchChecker } from '../checkers/watches.ts';
 import type { CheckedContext } from '../context.ts';
@@ -64,14 +64,14 @@ function listTopics(kind: SubscriberKind, prefixes: readonly string[]): readonly
  * order, and must not end a batch inside a log entry.
  */
 export class WatchWorkload {
-  readonly changes: CommittedChanges;
+  readonly changes: FullChanges;
   readonly #sim: WatchContext;
   readonly #watches: readonly SimWatch[];
   readonly #kind: SubscriberKind;
   readonly #topics: readonly string[];
   readonly #progressCheckers = new Map<NodeId, ProgressChecker>();
 
-  constructor(sim: WatchContext, changes: CommittedChanges, prefixes: readonly string[]) {
+  constructor(sim: WatchContext, changes: FullChanges, prefixes: readonly string[]) {
     this.changes = changes;
     const { seed, size } = sim.plan;
     this.#sim = sim;
@@ -147,7 +147,7 @@ class SimWatch {
   #listensTo: NodeId | null;
   #lastEventMs = 0;
 
-  constructor(sim: WatchContext, changes: CommittedChanges, prefix: string) {
+  constructor(sim: WatchContext, changes: FullChanges, prefix: string) {
     this.#sim = sim;
     this.#prefix = prefix;
     this.#prng = derivePrng(sim.plan.seed, 'watch', prefix);

@@ -1,9 +1,10 @@
 import test from 'ava';
 import { MemoryDisk } from '../../../lib/sim/env/disk-memory.ts';
-import { SizedDisk } from '../../../lib/sim/env/sized-disk.ts';
 import { CHECK_MS } from '../../../lib/storage/space/intervals.ts';
 import { RESERVE_BYTES } from '../../../lib/storage/space/volume.ts';
 import { RESERVE_FILE } from '../../../lib/storage/wal/segment.ts';
+import { createDiskWith, forkDisk, sumFileSizes } from '../../sim/env/disk-images.ts';
+import { SizedDisk } from '../../sim/env/sized-disk.ts';
 import {
   entries,
   hard,
@@ -25,7 +26,7 @@ async function openOnFullDisk() {
   });
   const sized = new SizedDisk(
     16 * MIB,
-    () => disk.bytes,
+    () => sumFileSizes(disk),
     () => disk,
   );
   const options = { timer, volume: sized.volume };
@@ -72,9 +73,12 @@ test('a compacted segment becomes the reserve while that is missing', async (t) 
   const { disk, store, append } = await openOnFullDisk();
   await append();
   await append();
-  const { bytes } = disk;
+  const bytes = sumFileSizes(disk);
   await store.compact(2);
-  t.deepEqual([disk.names.toSorted(), disk.bytes], [['000000000002.wal', RESERVE_FILE], bytes]);
+  t.deepEqual(
+    [disk.names.toSorted(), sumFileSizes(disk)],
+    [['000000000002.wal', RESERVE_FILE], bytes],
+  );
   await store.close();
 });
 
@@ -105,9 +109,9 @@ test('the log uses its reserve if the disk is full although it reports free spac
 test('no power failure loses entries while segments are recycled on a full disk', async (t) => {
   const images: { readonly disk: MemoryDisk; readonly acknowledged: number }[] = [];
   let acknowledged = 0;
-  const disk: MemoryDisk = MemoryDisk.fromFiles([[RESERVE_FILE, Buffer.alloc(4000)]], {
+  const disk: MemoryDisk = createDiskWith([[RESERVE_FILE, Buffer.alloc(4000)]], {
     fault: () => {
-      if (acknowledged > 0) images.push({ disk: disk.fork(), acknowledged });
+      if (acknowledged > 0) images.push({ disk: forkDisk(disk), acknowledged });
       return null;
     },
   });
@@ -126,7 +130,7 @@ test('no power failure loses entries while segments are recycled on a full disk'
   for (const image of images) {
     const snapshot = { index: image.acknowledged, term: 1, isReceived: false, isDamaged: false };
     for (const kept of [0, 0.5, 0.5, 0.5, 1]) {
-      const crashed = image.disk.fork().crash(random, { kept, torn: 0.2 });
+      const crashed = forkDisk(image.disk).crash(random, { kept, torn: 0.2 });
       const log = await openLog(crashed, { ...options, snapshots: [snapshot] });
       t.true(log.last.index >= image.acknowledged);
       await log.store.close();

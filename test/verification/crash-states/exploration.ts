@@ -1,6 +1,7 @@
 import { type DiskOperation, MemoryDisk } from '../../../lib/sim/env/disk-memory.ts';
 import { StorageError } from '../../../lib/util/errors.ts';
 import { EMPTY_LOG, type LogModel } from '../../integration/storage/wal-model.ts';
+import { createDiskWith, forkDisk } from '../../sim/env/disk-images.ts';
 import { type CrashState, enumerateCrashStates, stateKey } from './disk-states.ts';
 import {
   bitFlips,
@@ -101,7 +102,7 @@ export class Exploration {
     const trace = () => [`a new disk, ${JSON.stringify(setting)}`];
     const empty = { start, expected, depth: 0, trace };
     const logProcess = await this.#runProcess(empty, operations);
-    if (logProcess !== null) await this.#injectCorruption(logProcess.disk.fork());
+    if (logProcess !== null) await this.#injectCorruption(forkDisk(logProcess.disk));
     if (operations.length > 0) await this.#failSyncs(empty);
     // Search breadth first, so that the first failure has the shortest trace.
     for (let next = 0; next < this.#cases.length && this.failure === null; next += 1) {
@@ -120,8 +121,8 @@ export class Exploration {
     const logProcess = await this.#runProcess(crashCase, []);
     if (logProcess === null || crashCase.depth >= DEPTH_MAX || !this.#writesAfterRecovery) return;
     if (!this.#isNew(`after ${stateKey(logProcess.disk)}`)) return;
-    const copy = logProcess.disk.fork();
-    const start: CrashCase['start'] = (options) => copy.fork(options);
+    const copy = forkDisk(logProcess.disk);
+    const start: CrashCase['start'] = (options) => forkDisk(copy, options);
     const trace = () => [...crashCase.trace(), 'recovery, then another restart'];
     const next = { ...crashCase, start, expected: logProcess.expected, trace };
     for (const operations of FOLLOW_UPS) await this.#runProcess(next, operations);
@@ -184,7 +185,7 @@ export class Exploration {
 
   async #checkCorrupted(expected: ExpectedLog, { describe, files }: CorruptedLog): Promise<void> {
     this.rotten += 1;
-    const start: CrashCase['start'] = (options) => MemoryDisk.fromFiles(files, options);
+    const start: CrashCase['start'] = (options) => createDiskWith(files, options);
     try {
       const logProcess = new LogProcess(start, expected, this.#setting, () => null);
       const mismatch = compare(await logProcess.recover(), expected);

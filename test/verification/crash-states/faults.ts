@@ -1,11 +1,12 @@
-import {
-  type DiskOperation,
+import type {
+  DiskOperation,
   MemoryDisk,
-  type MemoryDiskOptions,
+  MemoryDiskOptions,
 } from '../../../lib/sim/env/disk-memory.ts';
 import type { RandomSource } from '../../../lib/sim/env/memory-file.ts';
 import { FillPattern } from '../../../lib/storage/wal/fill-pattern.ts';
 import { ownerChecksum, SECTOR_BYTES, segmentId } from '../../../lib/storage/wal/segment.ts';
+import { createDiskWith, forkDisk, getFile } from '../../sim/env/disk-images.ts';
 import { OWNER } from '../../unit/storage/wal-fixture.ts';
 import { type CrashState, enumerateCrashStates, stateKey } from './disk-states.ts';
 
@@ -30,7 +31,7 @@ export function* powerCuts(disk: MemoryDisk): Generator<Crash> {
     yield {
       key,
       describe: () => `power failure, ${describe()}`,
-      start: (options) => MemoryDisk.fromFiles(files, options),
+      start: (options) => createDiskWith(files, options),
     };
   }
 }
@@ -42,8 +43,8 @@ export function* powerCuts(disk: MemoryDisk): Generator<Crash> {
  */
 export function* kills(disk: MemoryDisk, operation: DiskOperation | null): Generator<Crash> {
   const state = stateKey(disk);
-  const copy = disk.fork();
-  const start: Crash['start'] = (options) => copy.fork(options);
+  const copy = forkDisk(disk);
+  const start: Crash['start'] = (options) => forkDisk(copy, options);
   yield { key: `killed ${state}`, describe: () => 'killed', start };
   if (operation?.kind !== 'sync') return;
   for (const [number, createRandom] of FAILED_SYNC_PATTERNS.entries()) {
@@ -51,8 +52,8 @@ export function* kills(disk: MemoryDisk, operation: DiskOperation | null): Gener
       key: `lie ${number} of ${operation.name} ${state}`,
       describe: () => `the sync fails and loses data (pattern ${number})`,
       start: (options) => {
-        const failingDisk = copy.fork();
-        failingDisk.failSync(operation.name, createRandom());
+        const failingDisk = forkDisk(copy);
+        getFile(failingDisk, operation.name).failSync(createRandom());
         return failingDisk.restart(options);
       },
     };

@@ -5,7 +5,7 @@ import { type EntryKind, makeEntry } from '../../../lib/raft/log/entry.ts';
 import { encodeConfiguration } from '../../../lib/raft/membership/codec.ts';
 import { votersOnly } from '../../../lib/raft/membership/quorum.ts';
 import type { Configuration, Index } from '../../../lib/raft/types.ts';
-import { CommittedChanges } from '../../../lib/sim/checkers/changes.ts';
+import { FullChanges } from '../../sim/checkers/changes.ts';
 import { HashedLog, type ObservedNode } from '../../sim/checkers/hashed-log.ts';
 import { checkChangeComplete } from '../../sim/checkers/members.ts';
 import { WatchChecker } from '../../sim/checkers/watches.ts';
@@ -58,8 +58,8 @@ for (const [condition, index, base, commit, isComplete] of COMPLETIONS) {
 }
 
 /** Parses changes such as `a=1 b=2 a-`, and numbers them from rev 1. */
-function parseChanges(text: string): CommittedChanges {
-  const changes = new CommittedChanges();
+function parseChanges(text: string): FullChanges {
+  const changes = new FullChanges();
   const all = text.split(' ').map((word, i) => ({ rev: i + 1, ...parseChange(word) }));
   changes.addApplied([{ index: 1, reply: null, changes: all }]);
   return changes;

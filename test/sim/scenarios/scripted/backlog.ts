@@ -2,7 +2,7 @@
 
 import type { Client, Job, Worker } from '../../../../lib/client/client.ts';
 import type { Millis } from '../../../../lib/raft/types.ts';
-import type { SizedDisk } from '../../../../lib/sim/env/sized-disk.ts';
+import type { SizedDisk } from '../../env/sized-disk.ts';
 import { ScriptedCluster } from '../cluster.ts';
 import { getOutcome, startApplication } from '../library.ts';
 import { expect, type Scenario } from '../scenario.ts';

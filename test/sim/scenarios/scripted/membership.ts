@@ -2,7 +2,7 @@ import {
   NEWEST_VERSION,
   PREVIOUS_VERSION,
 } from '../../../../lib/raft/membership/cluster-version.ts';
-import { MembershipOperator } from '../../../../lib/sim/faults/membership-changes.ts';
+import { FullOperator } from '../../faults/operator.ts';
 import { checkRebootstrap } from '../../faults/rebootstrap.ts';
 import { ELECTION_MS, ScriptedCluster } from '../cluster.ts';
 import { expect, expectEqual, type Scenario, startCluster } from '../scenario.ts';
@@ -23,7 +23,7 @@ export const MEMBERSHIP_SCENARIOS: Readonly<Record<string, Scenario>> = {
     for (let i = 0; i < 20; i += 1) await cluster.replicate(3);
     // Only processes that start later use this threshold, so the leader keeps its whole log.
     Object.assign(cluster.sim.plan.snapshots, { everyEntries: 1 });
-    const operator = new MembershipOperator(cluster.sim);
+    const operator = new FullOperator(cluster.sim);
     const spare = cluster.node(SPARE);
     const isComplete = (): boolean => operator.findPendingChange([spare]) === null;
     operator.join(spare);

@@ -1,6 +1,6 @@
 import type { NodeId } from '../../../../lib/raft/types.ts';
 import { PEER_LINK } from '../../../../lib/sim/env/connections.ts';
-import { MembershipOperator } from '../../../../lib/sim/faults/membership-changes.ts';
+import { FullOperator } from '../../faults/operator.ts';
 import { ELECTION_MS, ELECTION_MS_MAX, ScriptedCluster } from '../cluster.ts';
 import { expect, type Scenario, startCluster } from '../scenario.ts';
 
@@ -8,7 +8,7 @@ const COMPACTING = { snapshots: { everyEntries: 5 }, settings: { keepEntries: 0 
 
 function demote(cluster: ScriptedCluster, leader: NodeId, ids: readonly NodeId[]): void {
   const changes = ids.map((id) => ({ op: 'demote', id }));
-  new MembershipOperator(cluster.sim).change(cluster.node(leader), changes);
+  new FullOperator(cluster.sim).change(cluster.node(leader), changes);
 }
 
 /**

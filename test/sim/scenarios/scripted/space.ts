@@ -1,10 +1,11 @@
 import { SMALL_LOG_BYTES } from '../../../../lib/server/snapshots/retention.ts';
 import { PEER_LINK } from '../../../../lib/sim/env/connections.ts';
-import type { SizedDisk } from '../../../../lib/sim/env/sized-disk.ts';
 import { createMember, SPARES } from '../../../../lib/sim/identity.ts';
 import type { Plan } from '../../../../lib/sim/plan.ts';
 import { derivePrng } from '../../../../lib/sim/prng.ts';
 import { RESERVE_FILE } from '../../../../lib/storage/wal/segment.ts';
+import { sumFileSizes } from '../../env/disk-images.ts';
+import type { SizedDisk } from '../../env/sized-disk.ts';
 import { SmallDiskCluster } from '../../small-disks/cluster.ts';
 import * as episodes from '../../small-disks/episodes.ts';
 import { createSimulation, MIB } from '../../small-disks/setup.ts';
@@ -132,7 +133,7 @@ export const SPACE_SCENARIOS: Readonly<Record<string, Scenario>> = {
     while (cluster.dataBytes < 20 * MIB) await episodes.load(cluster);
     cluster.sim.clients.sendAndForget(1, 'defrag', {});
     await cluster.run(1500);
-    const snapshotBytes = node.storage.snapshots.bytes;
+    const snapshotBytes = sumFileSizes(node.storage.snapshots);
     await episodes.deleteData(cluster);
     await cluster.run(20_000);
     expect(node.storage.databaseBytes < snapshotBytes, 'the idle node defragments its database');

@@ -2,11 +2,11 @@ import test from 'ava';
 import { NEW_QUEUE, type Queue } from '../../../../lib/kv/queues/queue.ts';
 import { KEY_ROWS } from '../../../../lib/kv/queues/tables/job-keys.ts';
 import { NameIndex } from '../../../../lib/kv/queues/tables/name-index.ts';
-import { MemoryTables } from '../../../../lib/sim/env/tables-memory.ts';
 import { Prng } from '../../../../lib/sim/prng.ts';
+import { FileTables } from '../../../sim/env/file-tables.ts';
 
 function setUp(ready = 0) {
-  const tables = new MemoryTables();
+  const tables = new FileTables();
   const [table, catalog] = [
     tables.open('t'),
     { findById: () => ({ ...NEW_QUEUE, ready }) as unknown as Queue },

@@ -1,8 +1,8 @@
 import type { SnapshottableKvStateMachine } from '../../../../../lib/kv/snapshot-support.ts';
 import { MemoryDisk } from '../../../../../lib/sim/env/disk-memory.ts';
-import { SizedDisk } from '../../../../../lib/sim/env/sized-disk.ts';
-import { MemoryTables, NO_HOST } from '../../../../../lib/sim/env/tables-memory.ts';
 import { openInMemory } from '../../../env/database-memory.ts';
+import { FileTables, NO_HOST } from '../../../env/file-tables.ts';
+import { SizedDisk } from '../../../env/sized-disk.ts';
 import { LIMITS } from '../kv-driver.ts';
 
 /** A database that counts its stored bytes, and that can be opened again after it was closed. */
@@ -19,6 +19,6 @@ export function createMemorySource(): DatabaseSource {
     () => 0,
     () => log,
   );
-  const tables = new MemoryTables({ ...NO_HOST, getDisk: () => disk });
+  const tables = new FileTables({ ...NO_HOST, getDisk: () => disk });
   return { open: async () => openInMemory(tables, LIMITS) };
 }

@@ -3,9 +3,9 @@ import {
   keySelector,
   type Selector,
 } from '../../../../../lib/protocol/selectors.ts';
-import { CommittedChanges } from '../../../../../lib/sim/checkers/changes.ts';
 import { derivePrng, type Prng } from '../../../../../lib/sim/prng.ts';
 import { Violation } from '../../../../../lib/sim/violation.ts';
+import { FullChanges } from '../../../checkers/changes.ts';
 import { WatchChecker } from '../../../checkers/watches.ts';
 import { ScenarioRunner, type ScenarioStep } from './scenario-runner.ts';
 
@@ -32,7 +32,7 @@ export function checkWatchModel(seed: number): void {
 }
 
 function checkWatch(prng: Prng, selector: Selector): void {
-  const changes = new CommittedChanges();
+  const changes = new FullChanges();
   const checker = new WatchChecker(
     changes,
     selector,

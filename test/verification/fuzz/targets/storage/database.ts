@@ -9,10 +9,10 @@ import { copyFile } from '../../../../../lib/kv/lmdb/compacting-copy.ts';
 import { readMarker, STAMP_NAME } from '../../../../../lib/kv/lmdb/shutdown-marker.ts';
 import { LmdbStore } from '../../../../../lib/kv/lmdb/store.ts';
 import { verifyFile } from '../../../../../lib/kv/lmdb/verify-file.ts';
-import { MemoryDisk } from '../../../../../lib/sim/env/disk-memory.ts';
 import { MemoryTables } from '../../../../../lib/sim/env/tables-memory.ts';
 import type { Prng } from '../../../../../lib/sim/prng.ts';
 import { StorageError } from '../../../../../lib/util/errors.ts';
+import { createDiskWith } from '../../../../sim/env/disk-images.ts';
 import type { FuzzTarget } from '../../target.ts';
 import { allowError, jsonBytes, mutateValue } from './support.ts';
 
@@ -25,7 +25,7 @@ const stamp: FuzzTarget = {
     samples: [jsonBytes(STAMP)],
     generate: (random) => jsonBytes(mutateValue(STAMP, random)),
     async check(input) {
-      const read = await readMarker(MemoryDisk.fromFiles([[STAMP_NAME, input]]));
+      const read = await readMarker(createDiskWith([[STAMP_NAME, input]]));
       ok(typeof read === 'string' ? read.includes(STAMP_NAME) : Number.isInteger(read?.format));
     },
   }),

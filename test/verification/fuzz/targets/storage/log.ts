@@ -21,6 +21,7 @@ import { readEntries, SegmentFiles } from '../../../../../lib/storage/wal/segmen
 import { countLiveEntries } from '../../../../../lib/tools/doctor/read-log.ts';
 import { checksum } from '../../../../../lib/util/checksum.ts';
 import { StorageError } from '../../../../../lib/util/errors.ts';
+import { createDiskWith } from '../../../../sim/env/disk-images.ts';
 import {
   hard,
   OWNER,
@@ -120,7 +121,7 @@ const wal: FuzzTarget = {
             input.subarray(at - length, i === files.length - 1 ? undefined : at),
           ] as const;
         });
-        const disk = MemoryDisk.fromFiles(damaged.slice(random.happens(0.2) ? 1 : 0));
+        const disk = createDiskWith(damaged.slice(random.happens(0.2) ? 1 : 0));
         await allowError(StorageError, '.wal', () => inspectLog(disk));
         await allowError(StorageError, '.wal', async () => {
           const recovered = await openLog(disk, { segmentBytes: SEGMENT_BYTES });

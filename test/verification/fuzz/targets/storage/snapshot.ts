@@ -1,5 +1,4 @@
 import { deepEqual, ok } from 'node:assert/strict';
-import { MemoryDisk } from '../../../../../lib/sim/env/disk-memory.ts';
 import { withFile } from '../../../../../lib/storage/fs/files.ts';
 import { SnapshotFile, writeSnapshot } from '../../../../../lib/storage/snapshot/content.ts';
 import {
@@ -11,6 +10,7 @@ import { initialSnapshotInfo } from '../../../../../lib/tools/backup/backup.ts';
 import { describeMembership } from '../../../../../lib/tools/doctor/check-snapshots.ts';
 import { checksum } from '../../../../../lib/util/checksum.ts';
 import { StorageError } from '../../../../../lib/util/errors.ts';
+import { createDiskWith } from '../../../../sim/env/disk-images.ts';
 import type { FuzzTarget } from '../../target.ts';
 import { allowError, CONFIGURATION, jsonBytes, MEMBERS, mutateValue } from './support.ts';
 
@@ -47,7 +47,7 @@ function resealEnd(file: Buffer): Buffer {
 
 /** Reads a file as `raftmq doctor` reads a snapshot, and copies it as `raftmq restore` copies a backup. */
 async function checkFile(file: Buffer): Promise<void> {
-  const disk = MemoryDisk.fromFiles([['backup', file]]);
+  const disk = createDiskWith([['backup', file]]);
   const label = await withFile(disk, 'backup', readMetadata);
   if (typeof label === 'string') return;
   ok(

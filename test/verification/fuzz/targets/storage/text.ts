@@ -11,12 +11,12 @@ import {
 } from '../../../../../lib/auth/dashboard-token.ts';
 import { readClientCredentials, readKeyring } from '../../../../../lib/auth/keyring.ts';
 import { parseLine } from '../../../../../lib/cli/request-parser.ts';
-import { MemoryDisk } from '../../../../../lib/sim/env/disk-memory.ts';
 import { findIdentity, IDENTITY_FILE } from '../../../../../lib/storage/data-dir/identity.ts';
 import { decodeText, readLines } from '../../../../../lib/util/decode.ts';
 import { parseEndpoint } from '../../../../../lib/util/endpoint.ts';
 import { ConfigError, StorageError } from '../../../../../lib/util/errors.ts';
 import { readJson } from '../../../../../lib/util/json.ts';
+import { createDiskWith } from '../../../../sim/env/disk-images.ts';
 import { mutate } from '../../mutate.ts';
 import type { FuzzTarget } from '../../target.ts';
 import { allowError, jsonBytes, MEMBERS, mutateValue } from './support.ts';
@@ -135,7 +135,7 @@ const identity: FuzzTarget = {
     samples: IDENTITIES.map(jsonBytes),
     generate: (random) => jsonBytes(mutateValue(random.pick(IDENTITIES), random)),
     check(input) {
-      const disk = MemoryDisk.fromFiles([[IDENTITY_FILE, input]]);
+      const disk = createDiskWith([[IDENTITY_FILE, input]]);
       const applicant = { ...OWNER, members: MEMBERS };
       return allowError(StorageError, disk.path, () => findIdentity(disk, disk, applicant));
     },

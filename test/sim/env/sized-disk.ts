@@ -1,7 +1,8 @@
-import { Volume } from '../../storage/space/volume.ts';
-import type { FileSize, VolumeFiles } from '../../storage/space/volume-files.ts';
-import { StorageError } from '../../util/errors.ts';
-import type { MemoryDisk } from './disk-memory.ts';
+import type { MemoryDisk } from '../../../lib/sim/env/disk-memory.ts';
+import { Volume } from '../../../lib/storage/space/volume.ts';
+import type { FileSize, VolumeFiles } from '../../../lib/storage/space/volume-files.ts';
+import { StorageError } from '../../../lib/util/errors.ts';
+import { listFileSizes } from './disk-images.ts';
 
 /**
  * A file system of a fixed size. It charges the node's files, its flight recordings and
@@ -64,7 +65,7 @@ export class SizedDisk implements VolumeFiles {
   }
 
   listLog(): readonly FileSize[] {
-    return this.#getLog().files;
+    return listFileSizes(this.#getLog());
   }
 
   readLog(name: string, position: number, length: number): Buffer {

@@ -17,16 +17,8 @@ const FIRST_SPARE = 101;
 /** The nodes that may be added to the cluster during a run. */
 export const SPARES: readonly NodeId[] = [FIRST_SPARE, FIRST_SPARE + 1];
 
-/** The host on which a duplicate process runs with a copy of another node's data. */
-export const DUPLICATE_ID = FIRST_SPARE + 20;
-
 export function isSpare(id: NodeId): boolean {
   return id >= FIRST_SPARE;
-}
-
-/** Returns true for a node that starts with an empty disk and joins the cluster. */
-export function startsEmpty(id: NodeId): boolean {
-  return isSpare(id) && id !== DUPLICATE_ID;
 }
 
 /** Returns the configuration entry for a node, with its endpoints in the simulated network. */

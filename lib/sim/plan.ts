@@ -59,7 +59,11 @@ const DEFAULT_PENDING_REQUESTS = 20_000;
 const DEFAULT_CHUNK_BYTES = 256 << 10;
 
 /** Generates the plan for a seed. The order of the random choices defines what each seed runs. */
-export function generatePlan(seed: number, changes: PlanChanges = {}): Plan {
+export function generatePlan(
+  seed: number,
+  changes: PlanChanges = {},
+  schedule = generateSchedule,
+): Plan {
   const prng = derivePrng(seed, 'plan');
   // Swarm testing: each fault is disabled in about a third of the runs, so that none masks another.
   const disabled = FAULT_NAMES.filter((fault) => {
@@ -67,7 +71,7 @@ export function generatePlan(seed: number, changes: PlanChanges = {}): Plan {
     return source.happens(0.35);
   });
   const without = [...disabled, ...(changes.without ?? [])];
-  const base = generateBasePlan(seed, prng, disabled, changes);
+  const base = generateBasePlan(seed, prng, disabled, changes, schedule);
   const plan = seed % DEFAULT_LIMITS_CYCLE === 0 ? withDefaultLimits(base) : base;
   return applyPlanChanges(plan, { ...changes, without });
 }
@@ -88,6 +92,7 @@ function generateBasePlan(
   prng: Prng,
   without: readonly Fault[],
   changes: PlanChanges,
+  schedule: typeof generateSchedule,
 ) {
   const config = generateConfig(prng, derivePrng(seed, 'election').pick([1.5, 2, 2, 2.5]));
   const settings = createRaftSettings(config);
@@ -98,7 +103,7 @@ function generateBasePlan(
   // At the lowest rate, a cluster keeps working, so that a slow part is not hidden by outages.
   const count = Math.round((troubleMs / electionMsMax) * prng.pick([0.4, 1, 3, 5]));
   const scheduleOptions = { size, troubleMs, electionMsMax, actions: count, without };
-  const actions = generateSchedule(derivePrng(seed, 'script'), scheduleOptions);
+  const actions = schedule(derivePrng(seed, 'script'), scheduleOptions);
   return {
     seed,
     /** The number of initial members. */
@@ -124,7 +129,7 @@ function generateBasePlan(
     clients: generateClients(prng, electionMsMax),
     /** The nodes that support only the previous cluster version until they are upgraded. */
     old: actions.flatMap((action): readonly NodeId[] => {
-      const isNewer = action.fault === 'upgrade' && action.version === NEWEST_VERSION;
+      const isNewer = 'version' in action && action.version === NEWEST_VERSION;
       return isNewer && !isSpare(action.whom.id) ? [action.whom.id] : [];
     }),
     /** The faults to inject into the healthy cluster at the end of the run. */
@@ -134,6 +139,8 @@ function generateBasePlan(
     /** The number of disks that each node had before this run. */
     disksBefore: 0,
     actions,
+    /** The length of the full schedule, which the indexes in `keep` refer to. */
+    scheduleLength: actions.length,
   };
 }
 

@@ -1,6 +1,5 @@
 import { FAULT_NAMES } from './faults/kinds.ts';
-import type { FaultAction } from './faults/schedule.ts';
-import { generatePlan, type Plan, type PlanChanges } from './plan.ts';
+import type { Plan, PlanChanges } from './plan.ts';
 import type { RunResult } from './run.ts';
 import type { Violation } from './violation.ts';
 
@@ -29,7 +28,7 @@ export async function shrink(
   seconds: number,
 ): Promise<ShrinkResult> {
   const endMs = cpuUsedMs() + seconds * 1000;
-  const keep = getFullSchedule(failed.seed, changes).map((_, i) => i);
+  const keep = Array.from({ length: failed.plan.scheduleLength }, (_, i) => i);
   let best = { changes: { keep, ...changes }, played: failed };
   let runs = 0;
   /** Keeps the extra overrides and returns true if the run still fails with them. */
@@ -74,11 +73,6 @@ async function shrinkParameters(original: Plan, tryChanges: TryChanges): Promise
   for (const calm of [100, 30, 10, 3]) if (await tryChanges({ calm })) break;
   for (const fraction of [0.1, 0.3, 0.6])
     if (await tryChanges({ troubleMs: Math.ceil(original.troubleMs * fraction) })) break;
-}
-
-/** Returns the unshrunk fault schedule, which the indexes in `keep` refer to. */
-function getFullSchedule(seed: number, { size }: PlanChanges): readonly FaultAction[] {
-  return generatePlan(seed, size === undefined ? {} : { size }).actions;
 }
 
 /**

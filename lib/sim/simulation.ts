@@ -4,7 +4,7 @@ import { decodeClock, decodeWallClock } from '../raft/log-clock.ts';
 import { NEWEST_VERSION } from '../raft/membership/cluster-version.ts';
 import { decodeConfiguration } from '../raft/membership/codec.ts';
 import type { Millis, NodeId } from '../raft/types.ts';
-import { IdentityError, UnsupportedVersionError } from '../util/errors.ts';
+import { type StorageError, UnsupportedVersionError } from '../util/errors.ts';
 import { ReplicaChecker } from './checkers/replicas.ts';
 import type { RunCounters, SimContext, TraceArgs } from './context.ts';
 import { SimHost } from './env/host.ts';
@@ -14,7 +14,6 @@ import { isStorageError } from './env/storage.ts';
 import { EventQueue } from './event-queue.ts';
 import { createCounters, FAULTS } from './faults/kinds.ts';
 import type { DecodedEntry } from './history/operation.ts';
-import { DUPLICATE_ID } from './identity.ts';
 import type { Plan } from './plan.ts';
 import { derivePrng } from './prng.ts';
 import type { LifetimeChecker, SystemUnderTest, Workload } from './system-under-test.ts';
@@ -39,8 +38,6 @@ export class Simulation implements SimContext {
   /** The initial members, followed by the spare nodes. */
   readonly nodes: readonly SimNode[];
   readonly clients: SimClients;
-  /** The nodes whose data is damaged or that stay down permanently, each with the reason. */
-  readonly unrecoverable = new Map<NodeId, string>();
   /** The nodes that must not be restarted: they are damaged, removed, or have not joined yet. */
   readonly offline: Set<NodeId>;
   violation: Violation | null = null;
@@ -48,11 +45,10 @@ export class Simulation implements SimContext {
   /** The index of the last entry that was passed to the lifetime checker. */
   #checkedIndex = 0;
 
-  constructor(plan: Plan, system: SystemUnderTest<unknown>) {
+  constructor(plan: Plan, system: SystemUnderTest<unknown>, spares = plan.spares) {
     this.plan = plan;
     this.system = system;
     this.#checkLifetimes = system.watchLives?.(plan);
-    const spares = [...plan.spares, ...(plan.endings.includes('twin') ? [DUPLICATE_ID] : [])];
     this.offline = new Set(spares);
     const ids = [...Array.from({ length: plan.size }, (_, i) => i + 1), ...spares];
     const hosts = ids.map((id) => new SimHost(this, id));
@@ -148,13 +144,6 @@ export class Simulation implements SimContext {
     }
   }
 
-  /** Excludes a node from the safety checks from now on, because its data was lost. */
-  distrust({ id }: SimNode, reason: string): void {
-    this.replicas.untrusted.add(id);
-    this.unrecoverable.set(id, reason);
-    this.trace('onNote', id, reason);
-  }
-
   /** Records the first violation of the run. */
   fail(reason: unknown): void {
     this.violation ??= toViolation(reason);
@@ -180,7 +169,7 @@ export class Simulation implements SimContext {
     this.trace('onNote', id, reason === null ? 'has shut down' : `exits: ${String(reason)}`);
     if (isVersionError(reason)) {
       node.version = NEWEST_VERSION;
-    } else if (reason !== null && !this.#canRestart(node, reason)) {
+    } else if (reason !== null && !this.canRestart(node, reason)) {
       this.offline.add(id);
       return;
     }
@@ -194,25 +183,16 @@ export class Simulation implements SimContext {
    *
    * @throws {Error} if no injected fault explains the exit.
    */
-  #canRestart({ id, storage }: SimNode, reason: unknown): boolean {
-    const { replicas, unrecoverable } = this;
-    if (reason instanceof IdentityError) {
-      invariant(
-        replicas.untrusted.has(id),
-        `n${id} failed an identity check without an identity fault: ${reason.message}`,
-      );
-      return false;
-    }
+  protected canRestart({ id, storage }: SimNode, reason: unknown): boolean {
     if (!isStorageError(reason)) throw reason;
-    invariant(
-      storage.hasFailed || unrecoverable.has(id),
-      `n${id} reported a storage error without a disk fault: ${reason}`,
-    );
-    if (reason.code === 'IO' || reason.code === 'FULL') return true;
-    invariant(unrecoverable.has(id), `n${id} rejected its own undamaged data: ${reason.message}`);
-    unrecoverable.set(id, reason.message);
-    return false;
+    invariant(storage.hasFailed, `n${id} reported a storage error without a disk fault: ${reason}`);
+    invariant(isTransient(reason), `n${id} rejected its own undamaged data: ${reason.message}`);
+    return true;
   }
+}
+
+export function isTransient({ code }: StorageError): boolean {
+  return code === 'IO' || code === 'FULL';
 }
 
 /** Returns true if a process exited because it does not support the cluster version. */

@@ -1,5 +1,6 @@
 import { generatePlan, type Plan, type PlanChanges } from '../../lib/sim/plan.ts';
 import { derivePrng } from '../../lib/sim/prng.ts';
+import { generateFullSchedule } from './faults/schedule.ts';
 
 /** The client workloads that a plan otherwise omits, or enables at random. */
 export type OptionalWorkload =
@@ -40,7 +41,7 @@ export function getSeedRole(seed: number): SeedRole {
 
 /** Generates the plan of a seed, with the workloads of its role. */
 export function generateSeedPlan(seed: number, changes: PlanChanges = {}): Plan {
-  const plan = generatePlan(seed, changes);
+  const plan = generatePlan(seed, changes, generateFullSchedule);
   const { workloads = [] } = getSeedRole(seed);
   const hasChannels = derivePrng(seed, 'has channels').happens(0.15);
   const enabled = Object.fromEntries(workloads.map((name) => [name, true]));

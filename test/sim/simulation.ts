@@ -1,22 +1,28 @@
 import { channel } from 'node:diagnostics_channel';
 import { type Entry, payloadOf } from '../../lib/raft/log/entry.ts';
 import { decodeNoop } from '../../lib/raft/restore.ts';
+import type { NodeId } from '../../lib/raft/types.ts';
 import type { SimHost } from '../../lib/sim/env/host.ts';
 import { isStorageError } from '../../lib/sim/env/storage.ts';
 import { createCounters } from '../../lib/sim/faults/kinds.ts';
 import type { DecodedEntry } from '../../lib/sim/history/operation.ts';
-import { DUPLICATE_ID } from '../../lib/sim/identity.ts';
 import type { Plan } from '../../lib/sim/plan.ts';
-import { decodeCommitted, isVersionError, Simulation } from '../../lib/sim/simulation.ts';
+import {
+  decodeCommitted,
+  isTransient,
+  isVersionError,
+  Simulation,
+} from '../../lib/sim/simulation.ts';
 import type { SystemUnderTest, Workload } from '../../lib/sim/system-under-test.ts';
 import type { Tracer } from '../../lib/sim/tracer.ts';
+import { invariant } from '../../lib/sim/violation.ts';
 import { IdentityError } from '../../lib/util/errors.ts';
 import { BeliefChecker } from './checkers/beliefs.ts';
 import { ClusterChecker } from './checkers/cluster-checker.ts';
 import { LATENCY_BOUNDS } from './checkers/latency-bounds.ts';
 import { FullReplicaChecker } from './checkers/replicas.ts';
 import { FullNetwork } from './env/network.ts';
-import { FullNode } from './env/node.ts';
+import { DUPLICATE_ID, FullNode } from './env/node.ts';
 import type { EventSubscribers } from './env/sockets.ts';
 import { Subscriptions } from './library/subscriptions.ts';
 import { CallWorkload } from './workloads/calls.ts';
@@ -48,6 +54,8 @@ export class FullSimulation extends Simulation {
   declare readonly nodes: readonly FullNode[];
   declare readonly clients: FullClients;
   override readonly replicas = new FullReplicaChecker();
+  /** The nodes whose data is damaged or that stay down permanently, each with the reason. */
+  readonly unrecoverable = new Map<NodeId, string>();
   /** While this is true, the nodes ignore the plan's limit on pending requests. */
   isPendingLimitLifted = false;
   /**
@@ -67,7 +75,7 @@ export class FullSimulation extends Simulation {
   readonly queues: QueueWorkload | null;
 
   constructor(plan: Plan, system: BuiltInSystem, tracers: readonly Tracer[] = []) {
-    super(plan, system);
+    super(plan, system, [...plan.spares, ...(plan.endings.includes('twin') ? [DUPLICATE_ID] : [])]);
     this.checker = new ClusterChecker(this.nodes, plan, this.replicas.untrusted);
     this.addTracer({ onStart: (_, id, state) => this.checker.forNode(id)?.onStart(state) });
     this.beliefs = new BeliefChecker(this);
@@ -101,20 +109,39 @@ export class FullSimulation extends Simulation {
     return this.checker.oracle.log.entries.slice(index).map(decodeBuiltInEntry);
   }
 
-  /** Also counts the processes that exit because of their version, their identity or their damaged data. */
+  /** Excludes a node from the safety checks from now on, because its data was lost. */
+  distrust({ id }: FullNode, reason: string): void {
+    this.replicas.untrusted.add(id);
+    this.unrecoverable.set(id, reason);
+    this.trace('onNote', id, reason);
+  }
+
   override onProcessExit(node: FullNode, reason: unknown): void {
-    const { coverage, oracle, rolledBack } = this.checker;
-    const { id } = node;
     super.onProcessExit(node, reason);
-    if (isVersionError(reason)) {
-      oracle.versions.checkRejection(id);
-      coverage.refusedOld += 1;
-    } else if (reason instanceof IdentityError) {
+    if (!isVersionError(reason)) return;
+    this.checker.oracle.versions.checkRejection(node.id);
+    this.checker.coverage.refusedOld += 1;
+  }
+
+  /** A node stays down once it has noticed a fault of its identity or its data. */
+  protected override canRestart(node: FullNode, reason: unknown): boolean {
+    const { coverage, rolledBack, untrusted } = this.checker;
+    const { id } = node;
+    if (reason instanceof IdentityError) {
+      invariant(
+        untrusted.has(id),
+        `n${id} failed an identity check without an identity fault: ${reason.message}`,
+      );
       const point = rolledBack.has(id) ? 'refusedOlder' : 'refusedWiped';
       coverage[id === DUPLICATE_ID ? 'refusedTwin' : point] += 1;
-    } else if (isStorageError(reason) && reason.code !== 'IO' && reason.code !== 'FULL') {
-      coverage.refusedDisk += 1;
+      return false;
     }
+    if (!isStorageError(reason) || !this.unrecoverable.has(id))
+      return super.canRestart(node, reason);
+    if (isTransient(reason)) return true;
+    coverage.refusedDisk += 1;
+    this.unrecoverable.set(id, reason.message);
+    return false;
   }
 }
 

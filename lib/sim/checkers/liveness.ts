@@ -1,7 +1,6 @@
 import { CLOCK_STEP_MS } from '../../raft/log-clock.ts';
 import { isMember } from '../../raft/membership/quorum.ts';
 import type { Configuration } from '../../raft/types.ts';
-import { majority } from '../../util/majority.ts';
 import type { MembershipOperator } from '../faults/membership-changes.ts';
 import { isSpare } from '../identity.ts';
 import type { Simulation } from '../simulation.ts';
@@ -25,9 +24,10 @@ const EXPIRY_WAIT_MAX_MS = 30_000;
  * workload, and all nodes must rebuild the same state after a power failure.
  */
 export async function checkRecovery(sim: Simulation, operator: MembershipOperator): Promise<void> {
-  const recoverable = new HealedCluster(sim, listRecoverable(sim));
-  await heal(recoverable);
-  const cluster = new HealedCluster(sim, await settleMembership(recoverable, operator));
+  const nodes = sim.nodes.filter(({ id }) => !sim.offline.has(id));
+  const healing = new HealedCluster(sim, nodes);
+  await heal(healing);
+  const cluster = new HealedCluster(sim, await settleMembership(healing, operator));
   await checkExpiry(cluster);
   await checkServes(cluster);
   await cluster.checkDatabasesEqual();
@@ -36,32 +36,12 @@ export async function checkRecovery(sim: Simulation, operator: MembershipOperato
   await cluster.checkDatabasesEqual(cluster.replayMs);
 }
 
-/**
- * Returns the nodes whose data has survived the fault phase.
- *
- * @throws {Error} if too many disks are beyond repair. The fault schedule never causes that,
- * because such a cluster can only wait for an operator, and the run would check nothing.
- */
-export function listRecoverable<Sim extends Simulation>({
-  plan,
-  nodes,
-  unrecoverable,
-  offline,
-}: Sim): readonly NodeOf<Sim>[] {
-  const recoverable = nodes.filter(
-    ({ id }) => !unrecoverable.has(id) && !(isSpare(id) && offline.has(id)),
-  );
-  if (recoverable.length >= majority(plan.size)) return recoverable;
-  throw new Error(`only ${recoverable.length} nodes can recover, which is not a majority`);
-}
-
 /** Starts the healthy nodes, kills the others permanently, waits for a leader, and stops the clients. */
 export async function heal(cluster: HealedCluster): Promise<void> {
   const { sim, healthy } = cluster;
   for (const node of sim.nodes.filter((candidate) => !healthy.includes(candidate))) {
     node.kill();
     sim.offline.add(node.id);
-    sim.unrecoverable.set(node.id, 'stays down permanently');
   }
   // Let graceful shutdowns that are in progress finish.
   await cluster.run(SHUTDOWN_MS, () => healthy.every(({ isShuttingDown }) => !isShuttingDown));

@@ -11,8 +11,6 @@ export class ReplicaChecker {
   /** The entries that Raft has handed to any state machine, from index 1. */
   readonly entries: Entry[] = [];
   readonly changes = new CommittedChanges();
-  /** The nodes whose data was lost, rolled back or copied. Their logs are not checked. */
-  readonly untrusted = new Set<NodeId>();
   /** The checksum of the reply to each applied entry, by index. */
   readonly #replyChecksums: number[] = [];
   /** The state machine digest at each snapshot index. A restored snapshot must match it. */
@@ -25,7 +23,7 @@ export class ReplicaChecker {
 
   /** Checks that the state machine returned one result for each entry, in order. */
   checkApply(id: NodeId, entries: readonly Entry[], batch: readonly Applied[]): void {
-    if (!this.untrusted.has(id)) this.checkResults(id, entries, expandApplied(batch));
+    this.checkResults(id, entries, expandApplied(batch));
     this.changes.addApplied(batch);
   }
 
@@ -50,7 +48,6 @@ export class ReplicaChecker {
 
   /** Checks that a restored state machine equals the one that was snapshotted at that index. */
   checkRestore(id: NodeId, index: Index, digest: string): void {
-    if (this.untrusted.has(id)) return;
     const known = this.#digests.get(index);
     invariant(
       known === digest,

@@ -1,9 +1,7 @@
 import type { Millis } from '../../raft/types.ts';
 import type { SimContext } from '../context.ts';
-import type { BlockMode } from '../faults/firewall-rules.ts';
 import type { SimAddress } from '../identity.ts';
 import { derivePrng, type Prng } from '../prng.ts';
-import { Bottleneck, type LinkSpeed } from './bottleneck.ts';
 
 export type SimLink = readonly [SimAddress, SimAddress];
 
@@ -15,7 +13,7 @@ export const HEARTBEAT_LINK = 'beats';
 /**
  * @param onRead is called when the receiver reads the message. Until then it occupies the queue.
  */
-type Deliver = (onRead: () => void) => void;
+export type Deliver = (onRead: () => void) => void;
 
 /**
  * A one-way connection that behaves like ZeroMQ over TCP. Messages arrive in order and are lost
@@ -25,7 +23,7 @@ export class SimConnection {
   readonly from: SimAddress;
   readonly to: SimAddress;
   readonly prng: Prng;
-  readonly #connections: SimConnections;
+  protected readonly connections: SimConnections;
   readonly #onStateChange: (up: boolean) => void;
   /** Incremented on every disconnect. Messages that were sent in an earlier epoch are lost. */
   epoch = 0;
@@ -39,14 +37,6 @@ export class SimConnection {
   unread = 0;
   /** The bandwidth for peer messages. */
   bytesPerMs = Number.POSITIVE_INFINITY;
-  /**
-   * A larger peer message stalls the connection until it breaks, as on a path that drops full-size
-   * packets. The connection can then be established again.
-   */
-  messageBytesMax = Number.POSITIVE_INFINITY;
-  /** The number of active blocks. */
-  #blocks = 0;
-  #isStalled = false;
 
   /** @param onStateChange notifies the sender when the connection is established or lost. */
   constructor(
@@ -59,21 +49,26 @@ export class SimConnection {
     this.from = from;
     this.to = to;
     this.prng = derivePrng(connections.sim.plan.seed, name, from, to);
-    this.#connections = connections;
+    this.connections = connections;
     this.#onStateChange = onStateChange;
   }
 
-  get isBlocked(): boolean {
-    return this.#blocks > 0;
+  get canConnect(): boolean {
+    return this.connections.canConnect(this);
+  }
+
+  /** Returns whether the other side would answer a ping in time, if its process runs. */
+  isResponsive(_timeoutMs: Millis): boolean {
+    return this.canConnect;
   }
 
   connect(): void {
     if (this.isUp || this.#isConnecting) return;
-    const { eventQueue, plan } = this.#connections.sim;
+    const { eventQueue, plan } = this.connections.sim;
     this.#isConnecting = true;
     eventQueue.after(plan.network.reconnectMs, () => {
       this.#isConnecting = false;
-      if (this.isUp || this.#blocks > 0 || !this.#connections.canConnect(this)) return;
+      if (this.isUp || !this.canConnect) return;
       this.isUp = true;
       this.#onStateChange(true);
     });
@@ -88,40 +83,12 @@ export class SimConnection {
     this.#arrived = 0;
     this.unread = 0;
     this.#lastArrival = 0;
-    this.#isStalled = false;
     this.#onStateChange(false);
-  }
-
-  /** Blocks only this connection. Returns a function that lifts the block. */
-  block(mode: BlockMode): () => void {
-    const { eventQueue, plan } = this.#connections.sim;
-    let isActive = true;
-    this.#blocks += 1;
-    if (mode === 'reject') this.break();
-    if (mode === 'drop') eventQueue.after(plan.network.detectMs, () => isActive && this.break());
-    return () => {
-      isActive = false;
-      this.#blocks -= 1;
-      this.flush();
-      this.connect();
-    };
-  }
-
-  #stall(): void {
-    const { eventQueue, plan } = this.#connections.sim;
-    const { epoch } = this;
-    this.#isStalled = true;
-    eventQueue.after(plan.network.detectMs, () => {
-      if (this.epoch !== epoch) return;
-      this.break();
-      this.connect();
-    });
   }
 
   /** Sends a message that arrives after `ms`, but never before an earlier message. */
   send(ms: Millis, deliver: Deliver, bytes = 0): void {
-    const { eventQueue } = this.#connections.sim;
-    if (bytes > this.messageBytesMax) this.#stall();
+    const { eventQueue } = this.connections.sim;
     this.unread += 1;
     this.#inFlight.push(deliver);
     this.#lastArrival = Math.max(this.#lastArrival, eventQueue.now + ms) + bytes / this.bytesPerMs;
@@ -131,16 +98,16 @@ export class SimConnection {
       this.#arrived += 1;
       this.flush();
     };
-    eventQueue.after(this.#lastArrival - eventQueue.now, () => {
-      const bottleneck = this.#connections.findBottleneck(this.from, this.to);
-      if (bottleneck) bottleneck.send(bytes, arrive);
-      else arrive();
-    });
+    eventQueue.after(this.#lastArrival - eventQueue.now, () => this.passOn(arrive, bytes));
+  }
+
+  protected passOn(arrive: () => void, _bytes: number): void {
+    arrive();
   }
 
   /** Delivers the messages that have arrived, unless a fault holds them back. */
   flush(): void {
-    if (this.#blocks > 0 || this.#isStalled || this.#connections.isCut(this.from, this.to)) return;
+    if (this.connections.isCut(this.from, this.to)) return;
     const epoch = this.epoch;
     const onRead = (): void => {
       if (this.epoch === epoch) this.unread -= 1;
@@ -155,8 +122,7 @@ export class SimConnections {
   readonly #isRunning: (address: SimAddress) => boolean;
   /** The directions that are cut. Overlapping partitions each add their own entry. */
   readonly #cuts: string[] = [];
-  #slowLinks: readonly { readonly link: SimLink; readonly bottleneck: Bottleneck }[] = [];
-  readonly #connections = new Map<string, SimConnection>();
+  protected readonly connections = new Map<string, SimConnection>();
 
   /** @param isRunning returns false for a node that has no running process. */
   constructor(sim: SimContext, isRunning: (address: SimAddress) => boolean) {
@@ -170,17 +136,17 @@ export class SimConnections {
     to: SimAddress,
     onStateChange: (up: boolean) => void = () => {},
   ): SimConnection {
-    const connection = new SimConnection(this, name, from, to, onStateChange);
-    this.#connections.set(`${name} ${from}>${to}`, connection);
+    const connection = this.create(this, name, from, to, onStateChange);
+    this.connections.set(`${name} ${from}>${to}`, connection);
     return connection;
   }
 
-  remove(connection: SimConnection): void {
-    for (const [key, it] of this.#connections) if (it === connection) this.#connections.delete(key);
+  protected create(...args: ConstructorParameters<typeof SimConnection>): SimConnection {
+    return new SimConnection(...args);
   }
 
   find(name: string, from: SimAddress, to: SimAddress): SimConnection | undefined {
-    return this.#connections.get(`${name} ${from}>${to}`);
+    return this.connections.get(`${name} ${from}>${to}`);
   }
 
   /**
@@ -190,22 +156,6 @@ export class SimConnections {
     return this.#cuts.length > 0 && this.#cuts.includes(`${from}>${to}`);
   }
 
-  /** Returns the bottleneck of this direction. Of several, the latest applies. */
-  findBottleneck(from: SimAddress, to: SimAddress): Bottleneck | undefined {
-    return this.#slowLinks.findLast(({ link }) => link[0] === from && link[1] === to)?.bottleneck;
-  }
-
-  /** Slows down these directions. Returns a function that restores their speed. */
-  slowDown(links: readonly SimLink[], speed: LinkSpeed): () => void {
-    const { eventQueue } = this.sim;
-    const added = links.map((link) => ({ link, bottleneck: new Bottleneck(eventQueue, speed) }));
-    this.#slowLinks = [...this.#slowLinks, ...added];
-    return () => {
-      this.#slowLinks = this.#slowLinks.filter((slow) => !added.includes(slow));
-      for (const { bottleneck } of added) bottleneck.drain();
-    };
-  }
-
   canConnect({ from, to }: SimConnection): boolean {
     const isOpen = !this.isCut(from, to) && !this.isCut(to, from);
     return isOpen && this.#isRunning(from) && this.#isRunning(to);
@@ -213,7 +163,7 @@ export class SimConnections {
 
   #between(a: SimAddress, b: SimAddress): readonly SimConnection[] {
     const ends = [a, b];
-    return [...this.#connections.values()].filter(
+    return [...this.connections.values()].filter(
       ({ from, to }) => ends.includes(from) && ends.includes(to),
     );
   }
@@ -258,7 +208,7 @@ export class SimConnections {
 
   /** Reconnects all connections of a process that has just started. */
   onProcessStart(address: SimAddress): void {
-    for (const connection of this.#connections.values()) {
+    for (const connection of this.connections.values()) {
       if (connection.from !== address && connection.to !== address) continue;
       connection.break();
       connection.connect();
@@ -271,7 +221,7 @@ export class SimConnections {
    */
   onProcessExit(address: SimAddress, isDetected: boolean): void {
     const { eventQueue, plan } = this.sim;
-    const connections = [...this.#connections.values()].filter(({ to }) => to === address);
+    const connections = [...this.connections.values()].filter(({ to }) => to === address);
     const disconnect = (): void => {
       if (!this.#isRunning(address)) for (const connection of connections) connection.break();
     };

@@ -147,10 +147,6 @@ export class MemoryDisk implements Disk {
     return this.#directory;
   }
 
-  flipBit(name: string, offset: number, bit: number): void {
-    this.#file(name).flipBit(offset, bit);
-  }
-
   #file(name: string): MemoryFile {
     const file = this.#directory.names.get(name);
     if (file === undefined) throw new StorageError('IO', `${this.path}/${name} does not exist`);

@@ -121,12 +121,6 @@ export class MemoryFile {
     return file;
   }
 
-  flipBit(offset: number, bit: number): void {
-    for (const bytes of [this.cached, this.durable]) {
-      if (offset < bytes.length) bytes[offset] = (bytes[offset] as number) ^ (1 << bit);
-    }
-  }
-
   #persistSector(sector: number, content: Buffer): void {
     const start = sector * SECTOR_BYTES;
     const end = start + content.length;

@@ -6,8 +6,7 @@ import type { ClientMessage } from '../../transport/network.ts';
 import { HEARTBEAT_QUEUE_MAX } from '../../transport/receive.ts';
 import type { SimAddress } from '../identity.ts';
 import type { NetworkPlan } from '../plan.ts';
-import { derivePrng, type Prng } from '../prng.ts';
-import { countBytes } from './bottleneck.ts';
+import type { Prng } from '../prng.ts';
 import { HEARTBEAT_LINK, PEER_LINK, type SimConnection, SimConnections } from './connections.ts';
 import type { SimHost } from './host.ts';
 import { readOpcode } from './opcode.ts';
@@ -27,7 +26,7 @@ export type NetworkContext = SocketsContext & {
  *
  * Without faults it behaves like ZeroMQ: each connection delivers all messages in order, and
  * heartbeats are dropped when their queue is full. With faults, individual peer messages can also
- * be lost, duplicated, delayed or corrupted, which ZeroMQ itself would not do.
+ * be lost, duplicated or delayed, which ZeroMQ itself would not do.
  */
 export class SimNetwork {
   readonly connections: SimConnections;
@@ -40,10 +39,6 @@ export class SimNetwork {
   readonly #extraDelayMs = new Map<NodeId, Millis>();
   /** The nodes that lose one more snapshot chunk after the network heals. */
   readonly #dropNextChunk = new Set<NodeId>();
-  /** The nodes that lose every heartbeat, with the time until which they do. */
-  readonly #deafUntil = new Map<NodeId, Millis>();
-  /** The direction that the `deaf` fault applies to. */
-  readonly #deafLink: { readonly from: NodeId; readonly to: NodeId };
   #isHealed = false;
 
   constructor(sim: NetworkContext, hosts: readonly SimHost[]) {
@@ -51,17 +46,17 @@ export class SimNetwork {
     this.sim = sim;
     this.#plan = plan.network;
     this.#hosts = new Map(hosts.map((host) => [host.id, host]));
-    const prng = derivePrng(plan.seed, 'deaf');
-    const from = prng.integer(1, plan.size);
-    this.#deafLink = { from, to: 1 + ((from + prng.integer(0, plan.size - 2)) % plan.size) };
-    this.connections = new SimConnections(
-      sim,
+    this.connections = this.createConnections(
       (address) => !this.#hosts.has(address) || this.#sockets.has(address),
     );
     for (const { id: a } of hosts) {
       for (const { id: b } of hosts) if (a !== b) this.#connectPeers(a, b);
       for (let i = 1; i <= plan.clients.connections; i += 1) this.#connectClient(plan.size + i, a);
     }
+  }
+
+  protected createConnections(isRunning: (address: SimAddress) => boolean): SimConnections {
+    return new SimConnections(this.sim, isRunning);
   }
 
   #connectPeers(a: NodeId, b: NodeId): void {
@@ -114,15 +109,6 @@ export class SimNetwork {
     this.#extraDelayMs.set(id, ms);
   }
 
-  /** Drops the published and the direct heartbeats to a node for `ms`. Entries still arrive. */
-  dropHeartbeats(to: NodeId, ms: Millis): void {
-    this.#deafUntil.set(to, this.sim.eventQueue.now + ms);
-  }
-
-  #isDeaf(id: NodeId): boolean {
-    return this.sim.eventQueue.now < (this.#deafUntil.get(id) ?? 0);
-  }
-
   /**
    * Ends all message faults, so that messages arrive promptly, once and in order. The fault
    * injector heals partitions separately.
@@ -133,7 +119,6 @@ export class SimNetwork {
   heal(): void {
     this.#isHealed = true;
     this.#extraDelayMs.clear();
-    this.#deafUntil.clear();
     if (this.#plan.parts.drop > 0) for (const id of this.#hosts.keys()) this.#dropNextChunk.add(id);
   }
 
@@ -149,7 +134,7 @@ export class SimNetwork {
     return (prng.between(0.1, 1) * this.#plan.delayMs) / this.speedup + extraDelayMs + aheadMs;
   }
 
-  #shouldInject(prng: Prng, fault: keyof NetworkPlan['parts']): boolean {
+  protected shouldInject(prng: Prng, fault: keyof NetworkPlan['parts']): boolean {
     const probability = this.#plan.parts[fault];
     const isInjected = probability > 0 && !this.#isHealed && prng.happens(probability);
     if (isInjected) this.sim.faults[fault] += 1;
@@ -163,26 +148,33 @@ export class SimNetwork {
     if (!link?.isUp || link.unread >= this.#plan.messagesMax) return false;
     const { prng } = link;
     const frames = sent as readonly Buffer[];
-    const kind = readOpcode(frames);
-    if (kind === OPCODES.Heartbeat && this.#isDeaf(to)) return true;
-    // A message without a data frame only queries the receiver's offset.
-    const isChunk = frames.length > 1 && kind === OPCODES.InstallSnapshot;
-    const isDroppedChunk = this.#isHealed && isChunk && this.#dropNextChunk.delete(to);
-    if (isDroppedChunk || this.#shouldInject(prng, 'drop')) return true;
-    this.#transmit(link, this.#maybeCorrupt(frames, prng));
+    if (this.losesMessage(link, frames)) return true;
+    this.#transmit(link, this.carry(frames, prng));
     // Forwarded requests are not deduplicated, so only Raft messages are duplicated.
-    if (kind < FIRST_FORWARDING_OPCODE && this.#shouldInject(prng, 'duplicate'))
+    if (readOpcode(frames) < FIRST_FORWARDING_OPCODE && this.shouldInject(prng, 'duplicate'))
       this.#transmit(link, frames);
     return true;
   }
 
-  #maybeCorrupt(frames: readonly Buffer[], prng: Prng): readonly Buffer[] {
-    return this.#shouldInject(prng, 'corrupt') ? corrupt(frames, prng) : frames;
+  protected losesMessage({ prng, to }: SimConnection, frames: readonly Buffer[]): boolean {
+    // A message without a data frame only queries the receiver's offset.
+    const isChunk = frames.length > 1 && readOpcode(frames) === OPCODES.InstallSnapshot;
+    const isDroppedChunk = this.#isHealed && isChunk && this.#dropNextChunk.delete(to);
+    return isDroppedChunk || this.shouldInject(prng, 'drop');
+  }
+
+  protected losesHeartbeat({ prng }: SimConnection): boolean {
+    return this.shouldInject(prng, 'beats');
+  }
+
+  /** Returns the frames as they arrive. */
+  protected carry(frames: readonly Buffer[], _: Prng): readonly Buffer[] {
+    return frames;
   }
 
   #transmit(link: SimConnection, frames: readonly Buffer[]): void {
     const { prng, from, to } = link;
-    if (this.#shouldInject(prng, 'late')) {
+    if (this.shouldInject(prng, 'late')) {
       // A delayed message arrives even if its connection has broken in the meantime.
       const ms = prng.between(0.05, 1) * this.#plan.lateMs;
       this.sim.eventQueue.after(ms, () => this.inject('fromPeers', from, to, frames));
@@ -217,7 +209,7 @@ export class SimNetwork {
     for (const [to, sockets] of this.#sockets) {
       const link = this.connections.find(HEARTBEAT_LINK, from, to);
       if (!link?.isUp || !sockets.isSubscribedTo(from)) continue;
-      if (this.#shouldInject(link.prng, 'beats')) continue;
+      if (this.shouldInject(link.prng, 'beats')) continue;
       link.send(this.#delay(link), (onRead) => {
         onRead();
         this.#host(to).run(() => this.#sockets.get(to)?.heartbeats.push(frames));
@@ -233,15 +225,12 @@ export class SimNetwork {
       const link = this.connections.find(HEARTBEAT_LINK, from, to);
       if (!link?.isUp || !this.#sockets.get(to)?.isSubscribedTo(from)) continue;
       this.sim.trace('onSend', from, to, frames);
-      const isBlackholed =
-        this.#plan.parts.deaf > 0 && from === this.#deafLink.from && to === this.#deafLink.to;
-      if (isBlackholed) faults.deaf += 1;
-      if (isBlackholed || this.#isDeaf(to) || this.#shouldInject(link.prng, 'beats')) continue;
+      if (this.losesHeartbeat(link)) continue;
       if (link.unread >= HEARTBEAT_QUEUE_MAX) {
         faults.beats += 1;
         continue;
       }
-      const arriving = this.#maybeCorrupt(frames, link.prng);
+      const arriving = this.carry(frames, link.prng);
       link.send(this.#delay(link), (onRead) =>
         this.inject('heartbeats', from, to, arriving, onRead),
       );
@@ -302,16 +291,6 @@ function createRoute(address: SimAddress, epoch: number): Buffer {
 /** Opcodes from this one up belong to forwarded requests and their replies. */
 const FIRST_FORWARDING_OPCODE = 16;
 
-/** Returns a copy of the frames with a few random bits flipped. */
-function corrupt(frames: readonly Buffer[], prng: Prng): readonly Buffer[] {
-  const bytes = Buffer.concat(frames);
-  for (let flips = prng.pick([1, 1, 1, 2, 8, 32]); flips > 0; flips -= 1) {
-    const at = prng.integer(0, bytes.length - 1);
-    bytes[at] = (bytes[at] ?? 0) ^ (1 << prng.integer(0, 7));
-  }
-  let end = 0;
-  return frames.map(({ length }) => {
-    end += length;
-    return bytes.subarray(end - length, end);
-  });
+export function countBytes(frames: readonly Uint8Array[]): number {
+  return frames.reduce((sum, { length }) => sum + length, 0);
 }

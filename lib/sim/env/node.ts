@@ -22,7 +22,7 @@ import { type RecoveredNode, recoverNode } from '../../storage/recover-node.ts';
 import type { StateMachine } from '../../storage/state-machine.ts';
 import { createLog } from '../../storage/wal/segment-writer.ts';
 import { SILENT } from '../../util/logger.ts';
-import { CLUSTER, createMember, initialIncarnation, startsEmpty } from '../identity.ts';
+import { CLUSTER, createMember, initialIncarnation, isSpare } from '../identity.ts';
 import { derivePrng, type Prng } from '../prng.ts';
 import { invariant } from '../violation.ts';
 import type { SimHost } from './host.ts';
@@ -52,7 +52,7 @@ const REQUEST_IDS_PER_PROCESS = 1e9;
  * and `history` is the cluster ID.
  * @param node the node ID in the directory. It differs from the host's ID only for copied data.
  */
-function createEmptyDirectory(node: NodeId, incarnation: number) {
+export function createEmptyDirectory(node: NodeId, incarnation: number) {
   const history = null as number | null;
   return { node, incarnation, hasLog: false, switchedTo: OLDEST_VERSION, history };
 }
@@ -121,17 +121,6 @@ export class SimNode {
     return member === undefined || maxSupportedVersion(member) === this.#runningVersion;
   }
 
-  /**
-   * Returns true if this node has the other's incarnation in a committed, durable configuration.
-   */
-  knowsIncarnation({ id }: SimNode): boolean {
-    if (!this.state) return false;
-    const { configuration, status, commit, log } = this.state;
-    const member = configuration.members.find((item) => item.id === id);
-    const isDurable = Math.min(commit, log.persisted) >= status.configurationIndex;
-    return isDurable && member !== undefined && member.incarnation !== null;
-  }
-
   start(): void {
     if (this.isUp) return;
     this.host.start();
@@ -140,13 +129,6 @@ export class SimNode {
     this.#boot(generation, this.version).catch((reason: unknown) =>
       this.#onExit(generation, reason),
     );
-  }
-
-  /** Kills the process and replaces its disk with an empty one. */
-  wipe(): void {
-    this.kill();
-    this.storage.clear();
-    this.directory = createEmptyDirectory(this.directory.node, this.incarnation + 1);
   }
 
   protected createIdentity(version: number): NodeIdentity {
@@ -210,7 +192,7 @@ export class SimNode {
   }
 
   protected get initialMembers(): readonly Member[] {
-    const length = startsEmpty(this.id) ? 0 : this.sim.plan.size;
+    const length = isSpare(this.id) ? 0 : this.sim.plan.size;
     return Array.from({ length }, (_, i) => createMember(i + 1));
   }
 

@@ -4,7 +4,7 @@ import type { SimHost } from './host.ts';
 
 /**
  * A ping link (see `Network.pings`). It is up while its connection works and the peer's process is not
- * frozen. A very slow link makes its pings time out, but a blocked event loop does not.
+ * frozen. A blocked event loop does not make its pings time out.
  */
 export class SimPingLink {
   readonly #connections: SimConnections;
@@ -34,20 +34,11 @@ export class SimPingLink {
     if (connection.epoch !== epoch) return;
     const { eventQueue, plan } = this.#connections.sim;
     const timeoutMs = plan.settings.electionMsMin;
-    const { from, to } = connection;
-    const isAnswered =
-      this.#delayMs(from, to) + this.#delayMs(to, from) < timeoutMs &&
-      !connection.isBlocked &&
-      !this.#peer.isFrozen &&
-      this.#connections.canConnect(connection);
+    const isAnswered = connection.isResponsive(timeoutMs) && !this.#peer.isFrozen;
     const since = isAnswered ? null : (missedAt ?? eventQueue.now);
     if (since === null || Math.round(eventQueue.now - since) >= timeoutMs)
       this.#setState(isAnswered);
     eventQueue.after(timeoutMs / 2, () => this.#ping(epoch, since));
-  }
-
-  #delayMs(from: NodeId, to: NodeId): Millis {
-    return this.#connections.findBottleneck(from, to)?.delayMs ?? 0;
   }
 
   #setState(up: boolean): void {

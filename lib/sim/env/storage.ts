@@ -141,28 +141,6 @@ export class SimStorage {
     this.#faults = NO_FAULTS;
   }
 
-  /**
-   * Flips one bit. An odd `bit` targets the newest snapshot, if there is one; otherwise the log is
-   * targeted.
-   *
-   * @param position the relative position in the data, from 0 to 1.
-   * @returns a description of the location, or null if there is no file.
-   */
-  flipRandomBit(position: number, bit: number): string | null {
-    const listFiles = (disk: MemoryDisk, suffix: string): readonly string[] =>
-      disk.names.filter((name) => name.endsWith(suffix)).sort();
-    const newest = bit % 2 === 1 ? listFiles(this.snapshots, '.snapshot').at(-1) : undefined;
-    const logs = listFiles(this.disk, '.wal');
-    const at = newest ? position : position * logs.length;
-    const name = newest ?? logs[Math.floor(at)];
-    if (name === undefined) return null;
-    const disk = newest ? this.snapshots : this.disk;
-    const offset = Math.floor((at % 1) * disk.sizeOf(name));
-    this.mayBeDamaged ||= newest !== undefined;
-    disk.flipBit(name, offset, bit);
-    return `${name} at offset ${offset}`;
-  }
-
   protected options(): MemoryDiskOptions {
     return {
       fault: (operation) => this.#injectFault(operation),

@@ -1,78 +1,69 @@
 import { NEWEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import type { Output } from '../../raft/output.ts';
 import type { Millis, NodeId } from '../../raft/types.ts';
-import type { Principal } from '../../transport/authenticator.ts';
 import type { SimLink } from '../env/connections.ts';
 import type { CrashOptions } from '../env/memory-file.ts';
 import type { SimNode } from '../env/node.ts';
-import { isSpare, type SimAddress } from '../identity.ts';
+import type { SimAddress } from '../identity.ts';
 import { derivePrng } from '../prng.ts';
 import type { Simulation } from '../simulation.ts';
-import { applyFirewallRule } from './firewall.ts';
 import type { Fault } from './kinds.ts';
-import { generateInvalidHeartbeat, generateInvalidMessage } from './malformed-messages.ts';
 import { MembershipOperator } from './membership-changes.ts';
-import { type FaultAction, formatFault, maxFailures } from './schedule.ts';
-
-/** Clients that must not be able to write: one is read-only, and the other's key was revoked. */
-const UNAUTHORIZED_CLIENTS: readonly Principal[] = [
-  { name: 'reader', role: 'read' },
-  { name: 'removed', role: null },
-];
+import type { ActionOf, FaultAction, FaultTable, SCHEDULED_FAULTS } from './schedule.ts';
 
 /** Faults that are counted when they take effect rather than when they are injected. */
 const COUNTED_LATER: ReadonlySet<Fault> = new Set([
   ...(['ioError', 'lie', 'stall', 'full', 'boundary', 'wipe', 'commitCut'] as const),
 ]);
 
-type FaultHandlers = {
-  readonly [F in FaultAction['fault']]: (
-    node: SimNode,
-    action: FaultAction & { fault: F },
-  ) => unknown;
+/** The handler for each fault of a table. A handler returns false if the fault had no effect. */
+export type FaultHandlers<Table extends FaultTable, Node extends SimNode = SimNode> = {
+  readonly [F in keyof Table]: (node: Node, action: ActionOf<Table> & { fault: F }) => unknown;
 };
+
+export type FaultHandler = (node: SimNode, action: FaultAction) => unknown;
 
 /** Injects the faults in a plan's schedule, each at its time. */
 export class FaultInjector {
-  readonly #sim: Simulation;
+  protected readonly sim: Simulation;
   /** The functions that end the active faults. `stop` calls them early. */
   readonly #activeFaults = new Set<() => void>();
   /** The operator keeps retrying in the liveness phase, until its changes are complete. */
   readonly operator: MembershipOperator;
   /** Durations of the `commitCut` faults that are waiting for a leader to commit a write. */
   readonly #commitCuts: Millis[] = [];
-  #isStopped = false;
+  protected isStopped = false;
 
   constructor(sim: Simulation, operator = new MembershipOperator(sim)) {
-    this.#sim = sim;
+    this.sim = sim;
     this.operator = operator;
   }
 
   async runFaultPhase(): Promise<void> {
     this.start();
-    await this.#sim.run(this.#sim.plan.troubleMs);
+    await this.sim.run(this.sim.plan.troubleMs);
     this.stop();
   }
 
   /** @param actions Their times count from now. */
-  start(actions: readonly FaultAction[] = this.#sim.plan.actions): void {
-    const { eventQueue, faults, network, plan } = this.#sim;
+  start(actions: readonly FaultAction[] = this.sim.plan.actions): void {
+    const { eventQueue, faults, network, plan } = this.sim;
     network.resumeFaults();
     if (plan.drift > 0) faults.drift += 1;
-    this.#sim.addTracer({ onTurn: (_at, id, _turn, output) => this.#cutOnCommit(id, output) });
+    this.sim.addTracer({ onTurn: (_at, id, _turn, output) => this.#cutOnCommit(id, output) });
     for (const action of actions) {
       eventQueue.after(action.at, () => {
-        if (!this.#isStopped) this.#inject(action);
+        if (!this.isStopped) this.#inject(action);
       });
     }
   }
 
   /** Stops injecting faults and ends the active ones. Nodes that are down stay down. */
   stop(): void {
-    this.#isStopped = true;
+    this.isStopped = true;
     for (const end of [...this.#activeFaults]) end();
-    this.#sim.network.heal();
-    for (const node of this.#sim.nodes) {
+    this.sim.network.heal();
+    for (const node of this.sim.nodes) {
       node.host.resume();
       node.storage.heal();
       node.version = NEWEST_VERSION;
@@ -80,44 +71,45 @@ export class FaultInjector {
   }
 
   /** Calls `end` after `ms`, or when the fault phase ends, whichever comes first. */
-  #endAfter(ms: Millis, end: () => void): void {
+  protected endAfter(ms: Millis, end: () => void): void {
     const endOnce = (): void => {
       if (this.#activeFaults.delete(endOnce)) end();
     };
     this.#activeFaults.add(endOnce);
-    this.#sim.eventQueue.after(ms, endOnce);
+    this.sim.eventQueue.after(ms, endOnce);
   }
 
   /**
-   * Like `#endAfter`, for a fault during which the node is not required to reply to its clients.
+   * Like `endAfter`, for a fault during which the node is not required to reply to its clients.
    */
-  #endOutageAfter({ host }: SimNode, ms: Millis, end: () => void): void {
-    this.#endAfter(ms, host.startOutage());
-    this.#endAfter(ms, end);
+  protected endOutageAfter({ host }: SimNode, ms: Millis, end: () => void): void {
+    this.endAfter(ms, host.startOutage());
+    this.endAfter(ms, end);
   }
 
   /** Restarts the node after `ms`, unless the fault phase has ended by then. */
-  #restart(node: SimNode, ms: Millis): void {
-    this.#sim.eventQueue.after(ms, () => {
-      if (!this.#isStopped && !this.#sim.offline.has(node.id)) node.start();
+  protected restart(node: SimNode, ms: Millis): void {
+    this.sim.eventQueue.after(ms, () => {
+      if (!this.isStopped && !this.sim.offline.has(node.id)) node.start();
     });
   }
 
   #inject(action: FaultAction): void {
     const { whom, fault } = action;
-    const [leader] = whom.leader ? this.#sim.leaders : [];
-    const node = leader ?? this.#sim.node(whom.id);
-    this.#sim.trace('onNote', node.id, formatFault(action));
-    const handler = this.#handlers[fault] as (node: SimNode, action: FaultAction) => unknown;
-    const isInjected = handler(node, action) !== false && !COUNTED_LATER.has(fault);
-    if (isInjected) this.#sim.faults[fault] += 1;
+    const [leader] = whom.leader ? this.sim.leaders : [];
+    const node = leader ?? this.sim.node(whom.id);
+    const isInjected = this.getHandler(fault)(node, action) !== false && !COUNTED_LATER.has(fault);
+    if (isInjected) this.sim.faults[fault] += 1;
   }
 
-  /** The handler for each fault. A handler returns false if the fault had no effect. */
-  readonly #handlers: FaultHandlers = {
+  protected getHandler(fault: Fault): FaultHandler {
+    return this.#handlers[fault as keyof typeof SCHEDULED_FAULTS] as FaultHandler;
+  }
+
+  readonly #handlers: FaultHandlers<typeof SCHEDULED_FAULTS> = {
     kill: (node, { downMs }) => {
       node.kill();
-      this.#restart(node, downMs);
+      this.restart(node, downMs);
     },
     leave: (node) => {
       if (!node.isServing || node.isShuttingDown) return false;
@@ -125,16 +117,16 @@ export class FaultInjector {
     },
     power: (node, action) => this.#losePower(node, action, action.downMs),
     blackout: (_, action) => {
-      const prng = derivePrng(this.#sim.plan.seed, 'blackout', action.at);
-      for (const node of this.#sim.nodes)
+      const prng = derivePrng(this.sim.plan.seed, 'blackout', action.at);
+      for (const node of this.sim.nodes)
         this.#losePower(node, action, action.downMs + prng.between(0, action.spreadMs));
     },
     boundary: (node, { fault, operations, losesPower, downMs, kept, torn }) => {
       const crash = (): void => {
-        this.#sim.trace('onNote', node.id, 'crashes just before a disk operation');
+        this.sim.trace('onNote', node.id, 'crashes just before a disk operation');
         if (losesPower) node.losePower({ kept, torn });
         else node.kill();
-        this.#restart(node, downMs);
+        this.restart(node, downMs);
       };
       node.storage.injectFaults({ failure: { fault, operations, crash } });
     },
@@ -143,28 +135,27 @@ export class FaultInjector {
     lie: ({ storage }, { fault, operations }) =>
       storage.injectFaults({ failure: { fault, operations } }),
     stall: ({ storage }, { ms }) =>
-      storage.injectFaults({ stalledUntil: this.#sim.eventQueue.now + ms }),
+      storage.injectFaults({ stalledUntil: this.sim.eventQueue.now + ms }),
     slowDisk: (node, { delayMs, isEverywhere, ms }) => {
-      for (const { storage } of isEverywhere ? this.#sim.nodes : [node])
-        this.#endAfter(ms, storage.slowDown(delayMs));
+      for (const { storage } of isEverywhere ? this.sim.nodes : [node])
+        this.endAfter(ms, storage.slowDown(delayMs));
     },
     full: ({ storage }, { ms }) =>
-      storage.injectFaults({ fullUntil: this.#sim.eventQueue.now + ms }),
+      storage.injectFaults({ fullUntil: this.sim.eventQueue.now + ms }),
     transfer: ({ id }, { to }) =>
-      this.#sim.clients.sendAndForget(id, 'transfer', to === null ? {} : { to }),
+      this.sim.clients.sendAndForget(id, 'transfer', to === null ? {} : { to }),
     pause: ({ host }, { at, ms }) => {
-      const answersPings = derivePrng(this.#sim.plan.seed, 'pause', at).happens(0.5);
+      const answersPings = derivePrng(this.sim.plan.seed, 'pause', at).happens(0.5);
       return answersPings ? host.block(ms) : host.pause(ms);
     },
     slowNode: (node, { blockMs, gapMs, ms }) =>
-      this.#blockRepeatedly(node, blockMs, gapMs, this.#sim.eventQueue.now + ms),
+      this.#blockRepeatedly(node, blockMs, gapMs, this.sim.eventQueue.now + ms),
     jump: ({ host }, { ms }) => host.jump(ms),
     clog: (node, { ms }) => {
-      const { network, plan } = this.#sim;
+      const { network, plan } = this.sim;
       network.clog(node.id, plan.settings.electionMsMin / 2);
-      this.#endOutageAfter(node, ms, () => network.clog(node.id, 0));
+      this.endOutageAfter(node, ms, () => network.clog(node.id, 0));
     },
-    slowLink: (node, action) => this.#slowDownLinks(node, action),
     cut: ({ id }, { side, ms }) => {
       const isolated = [id, ...side];
       return this.#cut(ms, (a, b) => isolated.includes(a) !== isolated.includes(b));
@@ -176,28 +167,14 @@ export class FaultInjector {
     },
     partial: (_, { links, ms }) =>
       this.#cut(ms, (a, b) => links.some((link) => link.includes(a) && link.includes(b))),
-    firewall: ({ id }, { except, ms, ...rule }) => {
-      const { nodes, network } = this.#sim;
-      const peers = nodes
-        .map((node) => node.id)
-        .filter((peer) => peer !== id && !except.includes(peer));
-      this.#endAfter(ms, applyFirewallRule(network.connections, id, peers, rule));
-      return peers.length > 0;
-    },
     clientCut: (node, { repliesOnly, ms }) => {
-      const addresses = this.#clientAddresses;
+      const addresses = this.clientAddresses;
       const replies = addresses.map((address): SimLink => [node.id, address]);
       const requests = repliesOnly ? [] : addresses.map((address): SimLink => [address, node.id]);
-      this.#endOutageAfter(node, ms, this.#sim.network.connections.cut([...replies, ...requests]));
+      this.endOutageAfter(node, ms, this.sim.network.connections.cut([...replies, ...requests]));
     },
-    reset: ({ id }, { peer }) => this.#sim.network.connections.reset(id, peer),
+    reset: ({ id }, { peer }) => this.sim.network.connections.reset(id, peer),
     resetAll: ({ id }, { count, gapMs }) => this.#resetAll(id, count, gapMs),
-    rot: (_, { place, bit }) => this.#injectBitRot(place, bit),
-    wipe: (_, { place, downMs }) => this.#wipe(place, downMs),
-    reconfigure: (node, { changes, deafMs }) =>
-      deafMs > 0
-        ? this.#changeToDeafVoters(changes, deafMs)
-        : this.operator.changeVotes(node, changes),
     join: (node) => this.operator.join(node),
     remove: (node) => this.operator.remove(node),
     upgrade: (node, { version, downMs }) => {
@@ -207,89 +184,42 @@ export class FaultInjector {
       // data.
       if (node.isServing && !node.isShuttingDown) return node.shutDown();
       node.kill();
-      return this.#restart(node, downMs);
-    },
-    stranger: ({ id, isServing }, { at, peer, kind }) => {
-      const { network, plan, clients } = this.#sim;
-      const prng = derivePrng(plan.seed, 'stranger', at, kind);
-      if (!isServing) return false;
-      // If this write succeeded, other clients would read a value that is not in the history.
-      const write = { key: 'k1', value: 'stolen' };
-      clients.sendAndForget(id, 'put', write, prng.pick(UNAUTHORIZED_CLIENTS));
-      if (prng.happens(0.3))
-        return network.inject('heartbeats', peer, id, generateInvalidHeartbeat(prng, peer));
-      return network.inject('fromPeers', peer, id, generateInvalidMessage(prng, peer, id));
+      return this.restart(node, downMs);
     },
   };
 
-  get #clientAddresses(): readonly SimAddress[] {
-    const { clients, size } = this.#sim.plan;
+  protected get clientAddresses(): readonly SimAddress[] {
+    const { clients, size } = this.sim.plan;
     return Array.from({ length: clients.connections }, (_, i) => size + 1 + i);
   }
 
   #losePower(node: SimNode, crash: CrashOptions, downMs: Millis): void {
     node.losePower(crash);
-    this.#restart(node, downMs);
+    this.restart(node, downMs);
   }
 
   /** The cause is on the host, so the blocks continue after a restart. */
   #blockRepeatedly(node: SimNode, blockMs: Millis, gapMs: Millis, endMs: Millis): void {
-    const { eventQueue } = this.#sim;
-    if (this.#isStopped || eventQueue.now >= endMs) return;
+    const { eventQueue } = this.sim;
+    if (this.isStopped || eventQueue.now >= endMs) return;
     node.host.block(blockMs);
     eventQueue.after(blockMs + gapMs, () => this.#blockRepeatedly(node, blockMs, gapMs, endMs));
   }
 
-  #slowDownLinks(node: SimNode, action: FaultAction & { fault: 'slowLink' }): boolean {
-    const { between, except, direction, ms } = action;
-    const { nodes, network } = this.#sim;
-    const peers = nodes.map(({ id }) => id).filter((id) => id !== node.id && !except.includes(id));
-    const clients = this.#clientAddresses;
-    const others = { peers, clients, all: [...peers, ...clients] }[between];
-    const outgoing = others.map((other): SimLink => [node.id, other]);
-    const incoming = others.map((other): SimLink => [other, node.id]);
-    const links = { outgoing, incoming, both: [...outgoing, ...incoming] }[direction];
-    const restore = network.connections.slowDown(links, action);
-    if (between === 'peers') this.#endAfter(ms, restore);
-    else this.#endOutageAfter(node, ms, restore);
-    return links.length > 0;
-  }
-
-  /**
-   * Drops the heartbeats to the voters that `changes` leave in place, until after the change. The
-   * fault waits until one of those voters leads.
-   */
-  #changeToDeafVoters(changes: readonly { readonly id: NodeId }[], deafMs: Millis): void {
-    if (this.#isStopped) return;
-    const { nodes, network, eventQueue, plan, leaders, clients } = this.#sim;
-    const { electionMsMin } = plan.settings;
-    const remaining = nodes.filter(({ id }) => changes.every((change) => change.id !== id));
-    const leader = remaining.find(({ state }) => state?.status.hasCommitted);
-    if (!leader) {
-      for (const { id } of leaders) clients.sendAndForget(id, 'transfer', { to: plan.size });
-      eventQueue.after(electionMsMin, () => this.#changeToDeafVoters(changes, deafMs));
-      return;
-    }
-    for (const { id } of remaining) network.dropHeartbeats(id, deafMs + electionMsMin);
-    eventQueue.after(deafMs, () => {
-      if (!this.#isStopped) this.operator.changeVotes(leader, changes);
-    });
-  }
-
   #resetAll(id: NodeId, count: number, gapMs: Millis): void {
-    if (this.#isStopped) return;
-    const { nodes, network, eventQueue } = this.#sim;
+    if (this.isStopped) return;
+    const { nodes, network, eventQueue } = this.sim;
     for (const peer of nodes) if (peer.id !== id) network.connections.reset(id, peer.id);
     if (count > 1) eventQueue.after(gapMs, () => this.#resetAll(id, count - 1, gapMs));
   }
 
   /** Cuts the links that `isCut` selects for `ms`. Returns false if it selects none. */
   #cut(ms: Millis, isCut: (from: NodeId, to: NodeId) => boolean): boolean {
-    const ids = this.#sim.nodes.map(({ id }) => id);
+    const ids = this.sim.nodes.map(({ id }) => id);
     const links = ids
       .flatMap((from) => ids.map((to): SimLink => [from, to]))
       .filter(([from, to]) => from !== to && isCut(from, to));
-    if (links.length > 0) this.#endAfter(ms, this.#sim.network.connections.cut(links));
+    if (links.length > 0) this.endAfter(ms, this.sim.network.connections.cut(links));
     return links.length > 0;
   }
 
@@ -298,57 +228,12 @@ export class FaultInjector {
    * acknowledgement, so the next leader starts with a commit index that is behind an acknowledged write.
    */
   #cutOnCommit(id: NodeId, { status, applyBatch }: Output): void {
-    if (this.#isStopped || this.#commitCuts.length === 0 || status.role !== 'leader') return;
+    if (this.isStopped || this.#commitCuts.length === 0 || status.role !== 'leader') return;
     if (!applyBatch?.entries.some(({ kind, term }) => kind === 'command' && term === status.term))
       return;
     const ms = this.#commitCuts.shift() as Millis;
     if (!this.#cut(ms, (from, to) => from === id || to === id)) return;
-    this.#sim.faults.commitCut += 1;
-    this.#sim.trace('onNote', id, 'is partitioned as it commits a write');
-  }
-
-  /**
-   * Picks a node from the fixed minority that may lose its data. Damaging a majority would cause
-   * data loss that Raft cannot prevent.
-   * @param position a random number from 0 to 1 that selects the node.
-   */
-  #pickExpendableNode(position: number): SimNode | null {
-    const count = maxFailures(this.#sim.plan.size);
-    return count === 0 ? null : this.#sim.node(1 + (Math.floor(position * 1000) % count));
-  }
-
-  #injectBitRot(position: number, bit: number): boolean {
-    const { plan, unrecoverable, leaders } = this.#sim;
-    // Prefer to corrupt a leader's snapshot, because it may have to be sent.
-    const leader = leaders.find(
-      (candidate) => bit % 2 === 1 && candidate.id <= maxFailures(plan.size),
-    );
-    const node = leader ?? this.#pickExpendableNode(position);
-    const location = node?.storage.flipRandomBit(position, bit);
-    if (!node || !location) return false;
-    unrecoverable.set(node.id, 'has a flipped bit on its disk');
-    this.#sim.trace('onNote', node.id, `has a flipped bit in ${location}`);
-    return true;
-  }
-
-  /**
-   * Wipes a disk once all peers know the node's incarnation. A peer that does not know the old
-   * incarnation would accept the wiped node.
-   */
-  #wipe(position: number, downMs: Millis): void {
-    const { eventQueue, plan, unrecoverable, nodes, offline } = this.#sim;
-    const node = this.#pickExpendableNode(position);
-    if (!node || unrecoverable.has(node.id) || this.#isStopped) return;
-    const others = nodes.filter(
-      (candidate) => candidate !== node && !(isSpare(candidate.id) && offline.has(candidate.id)),
-    );
-    if (!others.every((other) => other.knowsIncarnation(node))) {
-      eventQueue.after(plan.settings.electionMsMin / 2, () => this.#wipe(position, downMs));
-      return;
-    }
-    node.wipe();
-    this.#sim.faults.wipe += 1;
-    this.#sim.distrust(node, 'loses its disk');
-    this.#restart(node, downMs);
+    this.sim.faults.commitCut += 1;
+    this.sim.trace('onNote', id, 'is partitioned as it commits a write');
   }
 }

@@ -1,6 +1,7 @@
 /**
- * The faults that the simulator can inject, each with its description. `twin`, `older` and `relic`
- * concern only the identity of nodes, so they do not occur in the test of a state machine.
+ * The faults that the simulator can inject, each with its description. `corrupt`, `deaf`, `firewall`,
+ * `older`, `reconfigure`, `relic`, `rot`, `slowLink`, `stranger`, `twin` and `wipe` test only raftmq
+ * itself, so they do not occur in the test of a state machine.
  */
 export const FAULTS = {
   drop: 'a peer message is lost',

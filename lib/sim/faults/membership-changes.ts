@@ -31,11 +31,6 @@ export class MembershipOperator {
     return null;
   }
 
-  /** Requests promotions and demotions. Returns false if there is no connection to the node. */
-  changeVotes(node: SimNode, changes: readonly { readonly id: NodeId }[]): boolean {
-    return this.change(node, changes);
-  }
-
   /**
    * Starts a spare node and adds it to the cluster, as lib/server/startup/join.ts does. If the node is too
    * slow to be promoted automatically, the operator promotes it.

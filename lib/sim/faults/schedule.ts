@@ -2,7 +2,6 @@ import { NEWEST_VERSION, PREVIOUS_VERSION } from '../../raft/membership/cluster-
 import type { NodeId } from '../../raft/types.ts';
 import { isSpare, SPARES } from '../identity.ts';
 import type { Prng } from '../prng.ts';
-import { FIREWALL_RULES } from './firewall-rules.ts';
 import type { Fault } from './kinds.ts';
 
 /**
@@ -10,14 +9,25 @@ import type { Fault } from './kinds.ts';
  */
 export type FaultTarget = { readonly id: NodeId; readonly leader: boolean };
 
-/** One scheduled fault. Times are in simulated milliseconds. */
-export type FaultAction = { readonly at: number; readonly whom: FaultTarget } & {
-  [F in ScheduledFault]: { readonly fault: F } & ReturnType<
-    (typeof SCHEDULED_FAULTS)[F]['details']
-  >;
-}[ScheduledFault];
+/** Generators of the faults' parameters, with their relative frequencies. */
+export type FaultTable = Readonly<Record<string, ReturnType<typeof weighted<object>>>>;
 
-type GeneratorContext = {
+/** One scheduled fault of a table. Times are in simulated milliseconds. */
+export type ActionOf<Table extends FaultTable> = {
+  readonly at: number;
+  readonly whom: FaultTarget;
+} & {
+  [F in keyof Table]: { readonly fault: F } & ReturnType<Table[F]['details']>;
+}[keyof Table];
+
+/** One scheduled fault of any table. */
+export type FaultAction = {
+  readonly at: number;
+  readonly whom: FaultTarget;
+  readonly fault: Fault;
+};
+
+export type GeneratorContext = {
   readonly prng: Prng;
   readonly size: number;
   readonly randomNode: () => NodeId;
@@ -27,7 +37,7 @@ type GeneratorContext = {
   readonly crash: { readonly downMs: number; readonly kept: number; readonly torn: number };
 };
 
-function weighted<Details>(
+export function weighted<Details>(
   weight: number,
   details: (context: GeneratorContext) => Readonly<Details>,
 ) {
@@ -35,7 +45,7 @@ function weighted<Details>(
 }
 
 /** The relative frequency of each scheduled fault, and a generator for its parameters. */
-const SCHEDULED_FAULTS = {
+export const SCHEDULED_FAULTS = {
   kill: weighted(4, ({ crash: { downMs } }) => ({ downMs })),
   boundary: weighted(4, ({ prng, crash }) => ({
     /** The number of disk operations that succeed before the crash. */
@@ -71,14 +81,7 @@ const SCHEDULED_FAULTS = {
   partial: weighted(3, ({ prng, size, randomTimeouts }) => {
     return { links: generateLinks(prng, size), ms: randomTimeouts(0.5, 6) };
   }),
-  firewall: weighted(3, ({ prng, size, randomTimeouts }) => ({
-    ...prng.pick(FIREWALL_RULES),
-    /** The peers that the rule does not apply to. */
-    except: prng.happens(0.6) ? [] : prng.some(idsUpTo(size), size / 2),
-    ms: randomTimeouts(0.5, 7),
-  })),
   clog: weighted(1, generateDuration),
-  slowLink: weighted(3, generateSlowLinks),
   clientCut: weighted(1, ({ prng, randomTimeouts }) => {
     return { ms: randomTimeouts(0.5, 3), repliesOnly: prng.happens(0.5) };
   }),
@@ -86,10 +89,6 @@ const SCHEDULED_FAULTS = {
   resetAll: weighted(3, ({ prng, randomTimeouts }) => ({
     count: prng.pick([1, 1, 3, 10]),
     gapMs: randomTimeouts(0.05, 1),
-  })),
-  stranger: weighted(2, ({ prng, randomNode }) => ({
-    peer: randomNode(),
-    kind: prng.integer(0, 999),
   })),
   jump: weighted(1, generateJump),
   stall: weighted(2, generateDuration),
@@ -101,22 +100,17 @@ const SCHEDULED_FAULTS = {
   ioError: weighted(1, generateDiskFailure),
   lie: weighted(1, generateDiskFailure),
   full: weighted(1, generateDuration),
-  rot: weighted(1, ({ prng }) => ({ place: prng.between(0, 1), bit: prng.integer(0, 7) })),
-  wipe: weighted(2, ({ prng, crash: { downMs } }) => ({ place: prng.between(0, 1), downMs })),
   /** The node restarts with support for this cluster version. Occasionally that is a downgrade. */
   upgrade: weighted(2, ({ prng, crash: { downMs } }) => {
     return { version: prng.happens(0.8) ? NEWEST_VERSION : PREVIOUS_VERSION, downMs };
   }),
-  reconfigure: weighted(6, generateReconfiguration),
   join: weighted(3, () => ({})),
   remove: weighted(4, () => ({})),
 };
 
 /** The range of the time for which a part stays slow, in maximum election timeouts. */
-const SLOW_TIMEOUTS = [4, 30] as const;
+export const SLOW_TIMEOUTS = [4, 30] as const;
 const LONG_JUMP_PROBABILITY = 0.3;
-
-type ScheduledFault = keyof typeof SCHEDULED_FAULTS;
 
 function generateDuration({ randomTimeouts }: GeneratorContext) {
   return { ms: randomTimeouts(0.1, 3) };
@@ -130,19 +124,6 @@ function generateDuration({ randomTimeouts }: GeneratorContext) {
 function generateJump({ prng, randomTimeouts }: GeneratorContext) {
   const isLong = prng.happens(LONG_JUMP_PROBABILITY);
   return { ms: isLong ? prng.between(1, 2) * 3_600_000 : randomTimeouts(0.1, 4) };
-}
-
-/** Latency and bandwidth vary independently, and each ranges from harmless to crippling. */
-function generateSlowLinks({ prng, size, randomTimeouts }: GeneratorContext) {
-  return {
-    between: prng.pick(['peers', 'clients', 'all'] as const),
-    /** The peers whose links stay fast. */
-    except: prng.some(idsUpTo(size), size / 2),
-    direction: prng.pick(['outgoing', 'incoming', 'both'] as const),
-    delayMs: prng.pick([0, 0.1, 0.4, 2]) * randomTimeouts(0.3, 1),
-    bytesPerMs: Math.round(10 ** prng.between(0.5, 4)),
-    ms: randomTimeouts(...SLOW_TIMEOUTS),
-  };
 }
 
 function generateDiskFailure({ prng, crash: { downMs } }: GeneratorContext) {
@@ -164,37 +145,13 @@ function generateLinks(prng: Prng, size: number): readonly (readonly [NodeId, No
     .filter(() => prng.happens(0.35));
 }
 
-/**
- * Promotes and demotes only the nodes that may lose their data, so that a majority of the voters
- * can always recover.
- *
- * If `deafMs` is not 0, the other nodes first miss all heartbeats for that long. The change then
- * demotes every voter whose replies the leader has relied on.
- */
-function generateReconfiguration({ prng, size, randomTimeouts }: GeneratorContext) {
-  const count = maxFailures(size);
-  if (count > 1 && prng.happens(0.4)) {
-    const changes = idsUpTo(count).map((id) => ({ op: 'demote', id }));
-    return { changes, deafMs: randomTimeouts(0.5, 1) };
-  }
-  const ids = new Set([1, 2].map(() => prng.integer(1, count)));
-  const changes = [...ids].map((id) => ({ op: prng.happens(0.6) ? 'demote' : 'promote', id }));
-  return { changes, deafMs: 0 };
-}
-
-function idsUpTo(last: NodeId): readonly NodeId[] {
+export function idsUpTo(last: NodeId): readonly NodeId[] {
   return Array.from({ length: last }, (_, i) => i + 1);
 }
 
-/**
- * Returns how many nodes can fail without loss of quorum. Only the nodes with the lowest IDs, up to
- * this number, ever lose their data.
- */
-export function maxFailures(size: number): number {
-  return Math.ceil(size / 2) - 1;
-}
+type WeightedFault = [Fault, FaultTable[string]];
 
-type ScheduleOptions = {
+export type ScheduleOptions = {
   readonly size: number;
   readonly troubleMs: number;
   readonly electionMsMax: number;
@@ -209,14 +166,15 @@ const SPARE_TARGET_PROBABILITY = 0.15;
 /**
  * Generates all scheduled faults of a run in advance, so that shrinking can remove some of them.
  */
-export function generateSchedule(prng: Prng, options: ScheduleOptions): readonly FaultAction[] {
-  const { size, actions, without } = options;
-  const excluded: readonly Fault[] = maxFailures(size) > 0 ? without : [...without, 'reconfigure'];
-  const pool = (Object.keys(SCHEDULED_FAULTS) as ScheduledFault[]).flatMap((fault) =>
-    Array<ScheduledFault>(excluded.includes(fault) ? 0 : SCHEDULED_FAULTS[fault].weight).fill(
-      fault,
-    ),
-  );
+export function generateSchedule(
+  prng: Prng,
+  options: ScheduleOptions,
+  table: FaultTable = SCHEDULED_FAULTS,
+): readonly FaultAction[] {
+  const { actions, without } = options;
+  const pool = (Object.entries(table) as WeightedFault[])
+    .filter(([fault]) => !without.includes(fault))
+    .flatMap((entry) => Array<WeightedFault>(entry[1].weight).fill(entry));
   const schedule = Array.from({ length: pool.length > 0 ? actions : 0 }, () =>
     generateAction(prng, prng.pick(pool), options),
   ).sort((a, b) => a.at - b.at);
@@ -227,7 +185,7 @@ export function generateSchedule(prng: Prng, options: ScheduleOptions): readonly
 
 function generateAction(
   prng: Prng,
-  fault: ScheduledFault,
+  [fault, { details }]: WeightedFault,
   { size, troubleMs, electionMsMax }: ScheduleOptions,
 ): FaultAction {
   const randomNode = (): NodeId => prng.integer(1, size);
@@ -244,21 +202,5 @@ function generateAction(
     kept: prng.pick([0, 0.5, 0.9]),
     torn: prng.pick([0, 0.3]),
   };
-  const details = SCHEDULED_FAULTS[fault].details({
-    prng,
-    size,
-    randomNode,
-    randomTimeouts,
-    crash,
-  });
-  return { at, whom, fault, ...details } as FaultAction;
-}
-
-/** Formats a scheduled fault as its name followed by its parameters. */
-export function formatFault({ at: _, whom: __, fault, ...rest }: FaultAction): string {
-  const details = Object.entries(rest).map(([name, value]) => {
-    const text = typeof value === 'number' ? Math.round(value * 100) / 100 : JSON.stringify(value);
-    return ` ${name}=${text}`;
-  });
-  return `fault: ${fault}${details.join('')}`;
+  return { at, whom, fault, ...details({ prng, size, randomNode, randomTimeouts, crash }) };
 }

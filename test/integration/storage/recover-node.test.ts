@@ -1,5 +1,6 @@
 import type { ExecutionContext } from 'ava';
 import test from 'ava';
+import { flipDiskBit } from '../../sim/env/disk-images.ts';
 import { FileTables } from '../../sim/env/file-tables.ts';
 import { runLength } from '../../support/run-length.ts';
 import { type Crash, kills, powerCuts } from '../../verification/crash-states/faults.ts';
@@ -32,7 +33,7 @@ function corruptNewest({ snapshots }: NodeDisks): void {
     .filter((name) => name.endsWith('.snapshot'))
     .sort()
     .reverse();
-  snapshots.flipBit(newest as string, 100, 3);
+  flipDiskBit(snapshots, newest as string, 100, 3);
 }
 
 test('recovery falls back to the previous snapshot when the newest is damaged and the log reaches back to it', async (t) => {

@@ -5,6 +5,7 @@ import { encodeTrailer, FOOTER_BYTES, snapshotName } from '../../../lib/storage/
 import { openSnapshots } from '../../../lib/storage/snapshot/store.ts';
 import { StorageError } from '../../../lib/util/errors.ts';
 import { openInMemory } from '../../sim/env/database-memory.ts';
+import { flipDiskBit } from '../../sim/env/disk-images.ts';
 import { FileTables } from '../../sim/env/file-tables.ts';
 import { generatedEntries } from '../../support/generated-log.ts';
 import { LIMITS } from '../../unit/kv/state-machine-fixture.ts';
@@ -185,7 +186,7 @@ test('the store keeps the newest snapshot, pinned ones, and the previous one whi
 test('reading a corrupt snapshot detects the damage and stops it from being used', async (t) => {
   const node = await createNode(t, 'in memory');
   const snapshot = await snapshotAt(node, 100);
-  (node.disk as MemoryDisk).flipBit(snapshotName(snapshot), 500, 3);
+  flipDiskBit(node.disk as MemoryDisk, snapshotName(snapshot), 500, 3);
   t.is(await node.snapshots.read(snapshot, 0, 100), null);
   t.is(node.snapshots.newest, null);
   await t.throwsAsync(node.snapshots.install(snapshot), {
@@ -205,7 +206,7 @@ test('openSnapshots finds the usable snapshots and reports the other files', asy
   const second = await snapshotAt(node, 20);
   const third = await snapshotAt(node, 30);
   t.deepEqual(second, { ...second, index: 20 });
-  disk.flipBit(snapshotName(third), disk.sizeOf(snapshotName(third)) - 50, 1);
+  flipDiskBit(disk, snapshotName(third), disk.sizeOf(snapshotName(third)) - 50, 1);
   for (const name of ['taking.tmp', 'notes.txt']) await disk.create(name);
   const { snapshots, notes } = await openSnapshots(disk, CLUSTER);
   t.deepEqual(snapshots.newest, second);

@@ -9,7 +9,7 @@ import {
 } from '../../../lib/storage/wal/segment.ts';
 import { checksum } from '../../../lib/util/checksum.ts';
 import { StorageError } from '../../../lib/util/errors.ts';
-import { forkDisk } from '../../sim/env/disk-images.ts';
+import { flipDiskBit, forkDisk } from '../../sim/env/disk-images.ts';
 import { runLength } from '../../support/run-length.ts';
 import {
   editFile,
@@ -175,7 +175,7 @@ test('reading an entry that was corrupted after the log was opened fails with CO
   const disk = new MemoryDisk();
   const { store } = await openLog(disk, OPTIONS);
   await store.commit([write(entries(1, 1, 'x'.repeat(600), 'y'), hard(1))]);
-  disk.flipBit(FIRST, FIRST_BATCH_OFFSET + SECTOR_BYTES + HEADER_BYTES + 30, 3);
+  flipDiskBit(disk, FIRST, FIRST_BATCH_OFFSET + SECTOR_BYTES + HEADER_BYTES + 30, 3);
   await t.throwsAsync(store.read(1, 1000), {
     code: 'CORRUPT',
     message: /000000000001\.wal at offset 1120: entry 1 is damaged \(checksum\)/,

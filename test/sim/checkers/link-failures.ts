@@ -1,9 +1,9 @@
 import { HEARTBEAT_LINK, PEER_LINK } from '../../../lib/sim/env/connections.ts';
-import { applyFirewallRule } from '../../../lib/sim/faults/firewall.ts';
-import { FIREWALL_RULES, type FirewallRule } from '../../../lib/sim/faults/firewall-rules.ts';
 import type { Prng } from '../../../lib/sim/prng.ts';
 import { Violation } from '../../../lib/sim/violation.ts';
 import type { FullNode } from '../env/node.ts';
+import type { FirewallRule } from '../faults/firewall.ts';
+import { applyFirewallRule, FIREWALL_RULES } from '../faults/firewall.ts';
 import type { FullCluster } from './full-cluster.ts';
 
 /** The time that a leader may allow for the entries that these checks leave in transit. */

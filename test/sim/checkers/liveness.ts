@@ -2,12 +2,8 @@ import { PREVIOUS_VERSION } from '../../../lib/raft/membership/cluster-version.t
 import { committedVersion } from '../../../lib/raft/state/configurations.ts';
 import type { NodeId } from '../../../lib/raft/types.ts';
 import { LAZY_REPLY_MS } from '../../../lib/server/requests/channel-sends.ts';
-import {
-  checkExpiry,
-  heal,
-  listRecoverable,
-  settleMembership,
-} from '../../../lib/sim/checkers/liveness.ts';
+import { checkExpiry, heal, settleMembership } from '../../../lib/sim/checkers/liveness.ts';
+import { isSpare } from '../../../lib/sim/identity.ts';
 import { derivePrng } from '../../../lib/sim/prng.ts';
 import { majority } from '../../../lib/util/majority.ts';
 import type { FullNode } from '../env/node.ts';
@@ -44,6 +40,8 @@ const ROUNDS_MAX = 24;
  */
 export async function runLivenessPhase(sim: FullSimulation, operator: FullOperator): Promise<void> {
   const cluster = new FullCluster(sim, chooseHealthyNodes(sim, operator));
+  for (const node of sim.nodes)
+    if (!cluster.healthy.includes(node)) sim.unrecoverable.set(node.id, 'stays down permanently');
   await heal(cluster);
   await checkLibraryWorkloads(sim);
   await checkHealedCluster(new FullCluster(sim, await settleMembership(cluster, operator)));
@@ -117,6 +115,25 @@ async function checkQueues(cluster: FullCluster): Promise<void> {
   await sim.queues.runDrills();
   if (sim.plan.clients.perConnection > 0) await completeQueueCoverage(cluster);
   sim.isPendingLimitLifted = false;
+}
+
+/**
+ * Returns the nodes whose data has survived the fault phase.
+ *
+ * @throws {Error} if too many disks are beyond repair. The fault schedule never causes that,
+ * because such a cluster can only wait for an operator, and the run would check nothing.
+ */
+function listRecoverable({
+  plan,
+  nodes,
+  unrecoverable,
+  offline,
+}: FullSimulation): readonly FullNode[] {
+  const recoverable = nodes.filter(
+    ({ id }) => !unrecoverable.has(id) && !(isSpare(id) && offline.has(id)),
+  );
+  if (recoverable.length >= majority(plan.size)) return recoverable;
+  throw new Error(`only ${recoverable.length} nodes can recover, which is not a majority`);
 }
 
 /** Chooses a majority among the nodes that can recover. */

@@ -40,6 +40,13 @@ export function getFile(disk: MemoryDisk, name: string): MemoryFile {
   return file;
 }
 
+export function flipDiskBit(disk: MemoryDisk, name: string, offset: number, bit: number): void {
+  const { cached, durable } = getFile(disk, name);
+  for (const bytes of [cached, durable]) {
+    if (offset < bytes.length) bytes[offset] = (bytes[offset] as number) ^ (1 << bit);
+  }
+}
+
 /** Returns the files and their sizes, sorted by name. */
 export function listFileSizes(disk: MemoryDisk): readonly FileSize[] {
   return disk.names.toSorted().map((name) => ({ name, bytes: disk.sizeOf(name) }));

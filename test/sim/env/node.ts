@@ -13,8 +13,9 @@ import type { createInitialState } from '../../../lib/server/startup/boot.ts';
 import type { TurnRecorder } from '../../../lib/server/turns/turn-recorder.ts';
 import type { SimHost } from '../../../lib/sim/env/host.ts';
 import { withOverrides } from '../../../lib/sim/env/instrumented.ts';
-import { SimNode, type SimNodeContext } from '../../../lib/sim/env/node.ts';
+import { createEmptyDirectory, SimNode, type SimNodeContext } from '../../../lib/sim/env/node.ts';
 import { isStorageError } from '../../../lib/sim/env/storage.ts';
+import { idsUpTo } from '../../../lib/sim/faults/schedule.ts';
 import { createMember } from '../../../lib/sim/identity.ts';
 import type { Disk } from '../../../lib/storage/fs/disk.ts';
 import type { LogStore } from '../../../lib/storage/log-store.ts';
@@ -49,6 +50,9 @@ type NodeSetup = {
   readonly restore?: (snapshots: Disk) => Promise<unknown>;
 };
 
+/** The host on which a duplicate process runs with a copy of another node's data. It counts as a spare. */
+export const DUPLICATE_ID = 121;
+
 /** What a flight recording is charged for one input. It is high, so that short runs fill the ring. */
 const RECORDED_INPUT_BYTES = 4096;
 
@@ -75,6 +79,24 @@ export class FullNode extends SimNode {
     super.start();
   }
 
+  /**
+   * Returns true if this node has the other's incarnation in a committed, durable configuration.
+   */
+  knowsIncarnation({ id }: FullNode): boolean {
+    if (!this.state) return false;
+    const { configuration, status, commit, log } = this.state;
+    const member = configuration.members.find((item) => item.id === id);
+    const isDurable = Math.min(commit, log.persisted) >= status.configurationIndex;
+    return isDurable && member !== undefined && member.incarnation !== null;
+  }
+
+  /** Kills the process and replaces its disk with an empty one. */
+  wipe(): void {
+    this.kill();
+    this.storage.clear();
+    this.directory = createEmptyDirectory(this.directory.node, this.incarnation + 1);
+  }
+
   /** Replaces this node's data directory with a copy of the other's, which may keep running. */
   copyDataFrom(other: FullNode): void {
     this.storage.copyFrom(other.storage);
@@ -82,7 +104,9 @@ export class FullNode extends SimNode {
   }
 
   protected override get initialMembers(): readonly Member[] {
-    return this.setup.initialMembers?.map(createMember) ?? super.initialMembers;
+    // The duplicate also has the configuration file of an initial member.
+    const copied = this.id === DUPLICATE_ID ? idsUpTo(this.sim.plan.size) : undefined;
+    return (this.setup.initialMembers ?? copied)?.map(createMember) ?? super.initialMembers;
   }
 
   protected override createIdentity(version: number): NodeIdentity {

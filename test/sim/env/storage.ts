@@ -1,8 +1,8 @@
-import type { MemoryDiskOptions } from '../../../lib/sim/env/disk-memory.ts';
+import type { MemoryDisk, MemoryDiskOptions } from '../../../lib/sim/env/disk-memory.ts';
 import type { CrashOptions } from '../../../lib/sim/env/memory-file.ts';
 import { SimStorage } from '../../../lib/sim/env/storage.ts';
 import type { CheckedContext } from '../context.ts';
-import { forkDisk, sumFileSizes } from './disk-images.ts';
+import { flipDiskBit, forkDisk, sumFileSizes } from './disk-images.ts';
 import { FileTables } from './file-tables.ts';
 import { SizedDisk } from './sized-disk.ts';
 
@@ -33,6 +33,28 @@ export class FullStorage extends SimStorage {
     this.clear();
     this.disk = forkDisk(other.disk, this.options());
     this.snapshots = forkDisk(other.snapshots, this.options());
+  }
+
+  /**
+   * Flips one bit. An odd `bit` targets the newest snapshot, if there is one; otherwise the log is
+   * targeted.
+   *
+   * @param position the relative position in the data, from 0 to 1.
+   * @returns a description of the location, or null if there is no file.
+   */
+  flipRandomBit(position: number, bit: number): string | null {
+    const listFiles = (disk: MemoryDisk, suffix: string): readonly string[] =>
+      disk.names.filter((name) => name.endsWith(suffix)).sort();
+    const newest = bit % 2 === 1 ? listFiles(this.snapshots, '.snapshot').at(-1) : undefined;
+    const logs = listFiles(this.disk, '.wal');
+    const at = newest ? position : position * logs.length;
+    const name = newest ?? logs[Math.floor(at)];
+    if (name === undefined) return null;
+    const disk = newest ? this.snapshots : this.disk;
+    const offset = Math.floor((at % 1) * disk.sizeOf(name));
+    this.mayBeDamaged ||= newest !== undefined;
+    flipDiskBit(disk, name, offset, bit);
+    return `${name} at offset ${offset}`;
   }
 
   override onProcessStart(): void {

@@ -1,9 +1,9 @@
 import type { Index } from '../../../lib/raft/types.ts';
-import { DUPLICATE_ID } from '../../../lib/sim/identity.ts';
 import { derivePrng } from '../../../lib/sim/prng.ts';
 import { Violation } from '../../../lib/sim/violation.ts';
 import type { FullCluster } from '../checkers/full-cluster.ts';
 import { forkDisk } from '../env/disk-images.ts';
+import { DUPLICATE_ID } from '../env/node.ts';
 
 /** The maximum number of random requests to send until the follower acknowledges a write. */
 const REQUESTS_MAX = 30;

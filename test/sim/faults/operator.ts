@@ -31,7 +31,7 @@ export class FullOperator extends MembershipOperator {
   }
 
   /** Requests promotions and demotions. Returns false if there is no connection to the node. */
-  override changeVotes(node: SimNode, changes: readonly { readonly id: NodeId }[]): boolean {
+  changeVotes(node: SimNode, changes: readonly { readonly id: NodeId }[]): boolean {
     for (const { id } of changes) this.#pendingVoteChanges.add(id);
     return this.change(node, changes);
   }

@@ -1,12 +1,12 @@
 import type { Millis, NodeId } from '../../../lib/raft/types.ts';
-import type { SimConnection, SimConnections } from '../../../lib/sim/env/connections.ts';
 import type { SimHost } from '../../../lib/sim/env/host.ts';
 import type { SimAddress } from '../../../lib/sim/identity.ts';
 import type { CheckedContext } from '../context.ts';
+import type { FullConnection, FullConnections } from '../env/connections.ts';
 
 /** The client's side of its links. */
 export type LinkOwner = {
-  readonly sim: CheckedContext & { readonly network: { readonly connections: SimConnections } };
+  readonly sim: CheckedContext & { readonly network: { readonly connections: FullConnections } };
   readonly host: SimHost;
   /** Partitions that cut this address affect the links. */
   readonly address: SimAddress;
@@ -22,8 +22,8 @@ export class ClientLink {
   up = false;
   readonly node: NodeId;
   readonly #owner: LinkOwner;
-  readonly #toNode: SimConnection;
-  readonly #toClient: SimConnection;
+  readonly #toNode: FullConnection;
+  readonly #toClient: FullConnection;
   readonly #onStateChange: (up: boolean) => void;
   #isClosed = false;
 

@@ -5,7 +5,7 @@ import { unpackMap } from '../../../lib/protocol/msgpack/decode.ts';
 import { pack } from '../../../lib/protocol/msgpack/encode.ts';
 import { scanMap } from '../../../lib/protocol/msgpack/scan.ts';
 import type { NodeId } from '../../../lib/raft/types.ts';
-import { countBytes } from '../../../lib/sim/env/bottleneck.ts';
+import { countBytes } from '../../../lib/sim/env/network.ts';
 import type { KvRequest, ReplyFields } from '../../../lib/sim/history/operation.ts';
 import { invariant } from '../../../lib/sim/violation.ts';
 import type { ExternalAttempt } from '../workloads/clients.ts';

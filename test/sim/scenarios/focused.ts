@@ -1,5 +1,5 @@
+import { generateFullSchedule } from '../faults/schedule.ts';
 import { FAULT_NAMES } from '../../../lib/sim/faults/kinds.ts';
-import { generateSchedule } from '../../../lib/sim/faults/schedule.ts';
 import { SPARES } from '../../../lib/sim/identity.ts';
 import type { Plan } from '../../../lib/sim/plan.ts';
 import { derivePrng } from '../../../lib/sim/prng.ts';
@@ -152,7 +152,7 @@ export async function runPlannedOperations(seed: number): Promise<void> {
   const prng = derivePrng(seed, 'planned operations');
   const [size, troubleMs] = [prng.pick([3, 5]), 12 * ELECTION_MS_MAX];
   const without = FAULT_NAMES.filter((fault) => !PLANNED_OPERATIONS.includes(fault));
-  const actions = generateSchedule(prng, {
+  const actions = generateFullSchedule(prng, {
     size,
     troubleMs,
     without,

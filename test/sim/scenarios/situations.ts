@@ -1,7 +1,7 @@
 import { NEWEST_VERSION, PREVIOUS_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
 import type { NodeId } from '../../../lib/raft/types.ts';
-import type { FaultAction } from '../../../lib/sim/faults/schedule.ts';
 import type { CoveragePoint } from '../coverage.ts';
+import type { FullAction } from '../faults/schedule.ts';
 import { kvSystem } from '../kv-system.ts';
 import { runPlan } from '../run-seed.ts';
 import { ELECTION_MS, ELECTION_MS_MAX, type PlanOverrides, quietPlan } from './cluster.ts';
@@ -26,8 +26,8 @@ type Situation = {
 
 const FAULT_PHASE_MS = 1500;
 
-function faultAt(at: number, id: NodeId, details: object): FaultAction {
-  return { at, whom: { id, leader: false }, ...details } as FaultAction;
+function faultAt(at: number, id: NodeId, details: object): FullAction {
+  return { at, whom: { id, leader: false }, ...details } as FullAction;
 }
 
 const COMMIT_CUTS = [2, 4, 6, 8].map((n) =>

@@ -1,6 +1,6 @@
+import { generateFullSchedule } from '../faults/schedule.ts';
 import { computeRecordingBytes } from '../../../lib/diagnostics/recorder/recorder.ts';
 import { FAULT_NAMES, type Fault } from '../../../lib/sim/faults/kinds.ts';
-import { generateSchedule } from '../../../lib/sim/faults/schedule.ts';
 import { isSpare } from '../../../lib/sim/identity.ts';
 import type { Plan } from '../../../lib/sim/plan.ts';
 import { derivePrng, type Prng } from '../../../lib/sim/prng.ts';
@@ -134,7 +134,7 @@ async function runWithFaults(cluster: SmallDiskCluster, work: () => Promise<void
   const injector = new FullInjector(sim);
   const endMs = sim.eventQueue.now + troubleMs;
   cluster.faultsEndMs = endMs;
-  injector.start(generateSchedule(prng, options));
+  injector.start(generateFullSchedule(prng, options));
   await work();
   await sim.run(Math.max(endMs, sim.eventQueue.now));
   injector.stop();

@@ -19,18 +19,18 @@ import {
   WATCH_STATUS_TOPIC,
 } from '../../../lib/protocol/events.ts';
 import type { NodeId } from '../../../lib/raft/types.ts';
-import type { SimConnection } from '../../../lib/sim/env/connections.ts';
-import type { SimNetwork } from '../../../lib/sim/env/network.ts';
 import { derivePrng, type Prng } from '../../../lib/sim/prng.ts';
 import type { ReceivedReply, SimClients } from '../../../lib/sim/workloads/clients.ts';
 import type { FullChanges } from '../checkers/changes.ts';
 import { ProgressChecker } from '../checkers/progress.ts';
 import { WatchChecker } from '../checkers/watches.ts';
 import type { CheckedContext } from '../context.ts';
+import type { FullConnection } from '../env/connections.ts';
+import type { FullNetwork } from '../env/network.ts';
 import type { Subscriptions } from '../library/subscriptions.ts';
 
 type WatchContext = CheckedContext & {
-  readonly network: SimNetwork;
+  readonly network: FullNetwork;
   readonly clients: SimClients;
   readonly subscriptions: Pick<Subscriptions, 'notifyNode'>;
 };
@@ -91,7 +91,7 @@ export class WatchWorkload {
     for (const watch of this.#watches) watch.start();
   }
 
-  #findConnection(node: NodeId): SimConnection | undefined {
+  #findConnection(node: NodeId): FullConnection | undefined {
     return this.#sim.network.connections.find('events', node, this.#sim.plan.size + 1);
   }
 

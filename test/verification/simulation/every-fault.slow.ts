@@ -2,10 +2,12 @@
  * Shows that each kind of fault takes effect while every workload and its checker are running. The faults
  * follow each other, because the dense schedule of a random run often lets no job or lock through.
  */
+
+import { generateFullSchedule } from '../../sim/faults/schedule.ts';
 import test from 'ava';
 import { NEWEST_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
 import { FAULT_NAMES, type Fault } from '../../../lib/sim/faults/kinds.ts';
-import { type FaultAction, generateSchedule } from '../../../lib/sim/faults/schedule.ts';
+import type { FaultAction } from '../../../lib/sim/faults/schedule.ts';
 import { isSpare, SPARES } from '../../../lib/sim/identity.ts';
 import { applyPlanChanges, FINAL_FAULTS, type Plan } from '../../../lib/sim/plan.ts';
 import { derivePrng } from '../../../lib/sim/prng.ts';
@@ -48,7 +50,7 @@ function scheduleInTurn(seed: number, faults: readonly Fault[]): readonly FaultA
     actions: 2000,
     without: [],
   };
-  const pool = generateSchedule(derivePrng(seed, 'every fault'), options).filter(
+  const pool = generateFullSchedule(derivePrng(seed, 'every fault'), options).filter(
     ({ fault, whom }) =>
       fault === 'join' || fault === 'remove' ? whom.id === SPARES[0] : !isSpare(whom.id),
   );

@@ -6,6 +6,7 @@ import {
 } from '../../../lib/raft/membership/cluster-version.ts';
 import { committedVersion } from '../../../lib/raft/state/configurations.ts';
 import type { Millis, NodeId } from '../../../lib/raft/types.ts';
+import { flipDiskBit } from '../../sim/env/disk-images.ts';
 import {
   ELECTION_MS,
   HEARTBEAT_MS,
@@ -40,7 +41,7 @@ async function damage(c: ScriptedCluster, id: NodeId, text: string): Promise<voi
   for (const name of disk.names) {
     const file = await disk.open(name);
     const at = (await file.read(0, disk.sizeOf(name))).indexOf(text);
-    if (at >= 0) disk.flipBit(name, at, 0);
+    if (at >= 0) flipDiskBit(disk, name, at, 0);
   }
   c.sim.unrecoverable.set(id, 'damaged');
 }

@@ -1,14 +1,14 @@
 import type { NodeId } from '../../../../lib/raft/types.ts';
-import { PEER_LINK, type SimConnection } from '../../../../lib/sim/env/connections.ts';
-import { applyFirewallRule } from '../../../../lib/sim/faults/firewall.ts';
-import { FIREWALL_RULES } from '../../../../lib/sim/faults/firewall-rules.ts';
+import { PEER_LINK } from '../../../../lib/sim/env/connections.ts';
 import { derivePrng } from '../../../../lib/sim/prng.ts';
 import { blockLeaderConnections } from '../../checkers/link-failures.ts';
+import type { FullConnection } from '../../env/connections.ts';
+import { applyFirewallRule, FIREWALL_RULES } from '../../faults/firewall.ts';
 import { ELECTION_MS_MAX, type ScriptedCluster } from '../cluster.ts';
 import { checkLeaderStays, expect, type Scenario, startCluster } from '../scenario.ts';
 
 function linksFrom({ sim }: ScriptedCluster, from: NodeId, peers: readonly NodeId[]) {
-  return peers.map((to) => sim.network.connections.find(PEER_LINK, from, to) as SimConnection);
+  return peers.map((to) => sim.network.connections.find(PEER_LINK, from, to) as FullConnection);
 }
 
 function hasGivenUp(cluster: ScriptedCluster, leader: NodeId, ids: readonly NodeId[]): boolean {

@@ -1,9 +1,9 @@
 import type { NodeId } from '../../../../lib/raft/types.ts';
+import { derivePrng } from '../../../../lib/sim/prng.ts';
 import {
   generateInvalidHeartbeat,
   generateInvalidMessage,
-} from '../../../../lib/sim/faults/malformed-messages.ts';
-import { derivePrng } from '../../../../lib/sim/prng.ts';
+} from '../../faults/malformed-messages.ts';
 import { ELECTION_MS, ELECTION_MS_MAX, type ScriptedCluster } from '../cluster.ts';
 import { checkLeaderStays, expect, type Scenario, startCluster } from '../scenario.ts';
 

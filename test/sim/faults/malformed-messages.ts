@@ -1,11 +1,15 @@
-import { createHeartbeatFields, encodeEvent, HEARTBEAT_TOPIC } from '../../protocol/events.ts';
-import { pack } from '../../protocol/msgpack/encode.ts';
-import { encodeRaftMessage } from '../../protocol/peer/envelope.ts';
-import { makeEntry } from '../../raft/log/entry.ts';
-import type { Message } from '../../raft/message.ts';
-import type { NodeId } from '../../raft/types.ts';
-import { CLUSTER, initialIncarnation } from '../identity.ts';
-import type { Prng } from '../prng.ts';
+import {
+  createHeartbeatFields,
+  encodeEvent,
+  HEARTBEAT_TOPIC,
+} from '../../../lib/protocol/events.ts';
+import { pack } from '../../../lib/protocol/msgpack/encode.ts';
+import { encodeRaftMessage } from '../../../lib/protocol/peer/envelope.ts';
+import { makeEntry } from '../../../lib/raft/log/entry.ts';
+import type { Message } from '../../../lib/raft/message.ts';
+import type { NodeId } from '../../../lib/raft/types.ts';
+import { CLUSTER, initialIncarnation } from '../../../lib/sim/identity.ts';
+import type { Prng } from '../../../lib/sim/prng.ts';
 
 type Generator = (prng: Prng, from: NodeId, to: NodeId) => readonly Uint8Array[];
 

@@ -1,5 +1,5 @@
-import type { Millis } from '../../raft/types.ts';
-import type { EventQueue } from '../event-queue.ts';
+import type { Millis } from '../../../lib/raft/types.ts';
+import type { EventQueue } from '../../../lib/sim/event-queue.ts';
 
 export type LinkSpeed = { readonly delayMs: Millis; readonly bytesPerMs: number };
 
@@ -36,8 +36,4 @@ export class Bottleneck {
     for (const deliver of this.#waiting) this.#eventQueue.after(0, deliver);
     this.#waiting.clear();
   }
-}
-
-export function countBytes(frames: readonly Uint8Array[]): number {
-  return frames.reduce((sum, { length }) => sum + length, 0);
 }

@@ -1,11 +1,12 @@
 import { type ClientMode, type Harness, withHarness } from '../lib/cli/bench/harness.ts';
 import { parseBenchOptions } from '../lib/cli/bench/options.ts';
 import { toErrorReport } from '../lib/cli/errors.ts';
-import { CommanderError, parseCommandLine } from '../lib/cli/parser.ts';
+import { CommanderError } from '../lib/cli/parser.ts';
 import { BENCH, type BENCH_COMMAND } from '../lib/cli/syntax/bench.ts';
 import type { OptionTable, OptionValues, ParsedArgs } from '../lib/cli/syntax/types.ts';
 import { throwConfigError } from '../lib/util/config-errors.ts';
 import { ConfigError } from '../lib/util/errors.ts';
+import { parseCommandLine } from './parse-command-line.ts';
 import { supportsSecret } from './secret-support.ts';
 
 export type StandaloneSpec<Options extends OptionTable> = {

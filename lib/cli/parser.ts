@@ -166,14 +166,3 @@ export function readArgs<S extends Syntax>(command: Command, syntax: S): ParsedA
     positionals: command.args,
   };
 }
-
-/** Parses the arguments of a program that has no subcommands, such as a benchmark. */
-export function parseCommandLine<S extends Syntax>(
-  argv: readonly string[],
-  syntax: S,
-  name = 'PROGRAM',
-): ParsedArgs<S> {
-  const command = createCommand(name, syntax);
-  addOptions(command, syntax, argv);
-  return readArgs(command.parse(argv, { from: 'user' }), syntax);
-}

@@ -1,4 +1,5 @@
 import test, { type ExecutionContext } from 'ava';
+import { parseCommandLine } from '../../../bench/parse-command-line.ts';
 import { ClosedLoop } from '../../../lib/cli/bench/closed-loop.ts';
 import type {
   BenchCluster,
@@ -13,7 +14,6 @@ import { type BenchOptions, parseBenchOptions } from '../../../lib/cli/bench/opt
 import { openProtocolTarget } from '../../../lib/cli/bench/protocol-target.ts';
 import { preloadOperations } from '../../../lib/cli/bench/workload.ts';
 import { runBenchmark } from '../../../lib/cli/commands/bench.ts';
-import { parseCommandLine } from '../../../lib/cli/parser.ts';
 import { BENCH_COMMAND } from '../../../lib/cli/syntax/bench.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { FakeNode, FakeStore, fakeErrorReply } from '../client/fake-node.ts';

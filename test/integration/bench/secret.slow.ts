@@ -1,7 +1,7 @@
 import test from 'ava';
+import { parseCommandLine } from '../../../bench/parse-command-line.ts';
 import { withHarness } from '../../../lib/cli/bench/harness.ts';
 import { parseBenchOptions } from '../../../lib/cli/bench/options.ts';
-import { parseCommandLine } from '../../../lib/cli/parser.ts';
 import { BENCH_COMMAND } from '../../../lib/cli/syntax/bench.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 

@@ -1,8 +1,8 @@
 import { execFileSync, spawn } from 'node:child_process';
 import { join } from 'node:path';
 import test from 'ava';
+import { parseCommandLine } from '../../../bench/parse-command-line.ts';
 import { integer } from '../../../config/values.ts';
-import { parseCommandLine } from '../../../lib/cli/parser.ts';
 import { inlinePipedConfig, resolveConfig, toArgv } from '../../../lib/cli/settings.ts';
 import { LOCK } from '../../../lib/cli/syntax/lock.ts';
 import { ConfigError } from '../../../lib/util/errors.ts';

@@ -1,6 +1,6 @@
 import test from 'ava';
+import { parseCommandLine } from '../../../bench/parse-command-line.ts';
 import { type BenchOptions, parseBenchOptions } from '../../../lib/cli/bench/options.ts';
-import { parseCommandLine } from '../../../lib/cli/parser.ts';
 import { BENCH_COMMAND } from '../../../lib/cli/syntax/bench.ts';
 import { ConfigError } from '../../../lib/util/errors.ts';
 

@@ -2,6 +2,7 @@
  * A bind mount of a single file outlives the deletion of that file on the host. Removing a key therefore
  * also replaces the content of the deleted file with a tombstone, which a node takes for a missing file.
  */
+
 import {
   closeSync,
   fstatSync,
@@ -12,6 +13,7 @@ import {
   statSync,
   writeFileSync,
 } from 'node:fs';
+import { attempt } from '../util/attempt.ts';
 
 const TOMBSTONE = '#   raftmq keys remove has revoked this key.\n';
 
@@ -34,9 +36,10 @@ export function removeKeyFile(path: string): void {
 }
 
 export function isTombstone(path: string): boolean {
-  try {
-    return statSync(path).size === TOMBSTONE.length && readFileSync(path, 'utf8') === TOMBSTONE;
-  } catch {
-    return false; // Reading it as a key file reports the error.
-  }
+  // Reading it as a key file reports the error.
+  return (
+    attempt(
+      () => statSync(path).size === TOMBSTONE.length && readFileSync(path, 'utf8') === TOMBSTONE,
+    ) ?? false
+  );
 }

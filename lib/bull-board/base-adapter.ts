@@ -2,9 +2,11 @@
  * Loads Bull Board's base class after checking its version. The peer range admits every version, because
  * a narrower one would fail the installation of projects that never use this adapter.
  */
+
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type * as Base from '@bull-board/api/dist/queueAdapters/base.js';
+import { attempt } from '../util/attempt.ts';
 import { throwConfigError } from '../util/config-errors.ts';
 import peer from './peer.cts';
 
@@ -24,11 +26,7 @@ function findVersionAbove(path: string): string | null {
 
 /** Returns null if the package is bundled or missing. `load` reports a missing one. */
 function findVersion(): string | null {
-  try {
-    return findVersionAbove(locate());
-  } catch {
-    return null;
-  }
+  return attempt(() => findVersionAbove(locate()));
 }
 
 function isTooOld(version: string): boolean {

@@ -1,3 +1,5 @@
+import { bisect } from '../util/bisect.ts';
+
 type Timer = { readonly key: string; readonly at: number };
 
 /** A longer page is split, so that adding or removing a timer moves few others. */
@@ -82,13 +84,7 @@ export class TimerQueue {
 
 /** Counts the leading items that match, by binary search. No item after them may match. */
 function countWhile<T>(items: readonly T[], matches: (item: T) => boolean): number {
-  let [low, high] = [0, items.length];
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (matches(items[middle] as T)) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+  return bisect(0, items.length, (at) => matches(items[at] as T));
 }
 
 function isBefore(a: Timer, b: Timer): boolean {

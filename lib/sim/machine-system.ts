@@ -197,11 +197,7 @@ function checkReplay(
     if (level === 'error' && event === 'handler.failed') failure ??= `${handler} threw: ${reason}`;
   });
   const model = new MachineAdapter(machine, createOptions(machine, logger));
-  const byIndex = new Map<Index | null, Operation<MachineRequest>[]>();
-  for (const operation of operations) {
-    const index = indexOf(operation);
-    if (index !== null) byIndex.set(index, [...(byIndex.get(index) ?? []), operation]);
-  }
+  const byIndex = Map.groupBy(operations, indexOf);
   for (const entry of audit.entries()) {
     const reply = model.apply([entry])[0]?.reply ?? null;
     for (const { ask: request, answer: result } of byIndex.get(entry.index) ?? []) {

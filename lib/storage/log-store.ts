@@ -1,6 +1,7 @@
 import type { Entry } from '../raft/log/entry.ts';
 import type { LogWrite } from '../raft/output.ts';
 import type { ConfigurationAt, EntryId, HardState, Index, Term } from '../raft/types.ts';
+import { bisect } from '../util/bisect.ts';
 
 /**
  * Durable storage for the Raft log and the hard state. A node may send a vote or acknowledge an
@@ -60,12 +61,7 @@ export function findTailBoundary(
   low: Index,
   high: Index,
 ): Index {
-  while (low < high) {
-    const middle = Math.floor((low + high) / 2);
-    if (log.bytesAfter(middle) > bytesMax) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+  return bisect(low, high, (index) => log.bytesAfter(index) > bytesMax);
 }
 
 export type RecoveredLog = {

@@ -131,12 +131,7 @@ export class ReplyQueues {
   }
 
   #backlogOf(key: string): Backlog {
-    let backlog = this.#backlogs.get(key);
-    if (!backlog) {
-      backlog = new Backlog(key);
-      this.#backlogs.set(key, backlog);
-    }
-    return backlog;
+    return this.#backlogs.getOrInsertComputed(key, () => new Backlog(key));
   }
 
   #enqueue(backlog: Backlog, shared: Uint8Array[]): void {

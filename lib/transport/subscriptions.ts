@@ -2,6 +2,7 @@ import { isUtf8 } from 'node:buffer';
 import { CHANNEL_TOPIC_PREFIX } from '../protocol/channels.ts';
 import { KEY_TOPIC_PREFIX } from '../protocol/events.ts';
 import { PRESENCE_TOPIC_PREFIX } from '../protocol/presence.ts';
+import { bisect } from '../util/bisect.ts';
 import { PrefixFilter } from './prefix-filter.ts';
 
 /** The longest topic is `kv.` followed by a key, so a prefix above this size cannot match. */
@@ -155,22 +156,11 @@ class PrefixGroup {
     const bytes = Buffer.from(prefix, 'latin1');
     if (!isUtf8(bytes)) return;
     const text = bytes.toString();
-    const index = findInsertionIndex(this.#sorted, text);
+    const index = bisect(0, this.#sorted.length, (at) => (this.#sorted[at] as string) < text);
     if (delta > 0) this.#sorted.splice(index, 0, text);
     else this.#sorted.splice(index, 1);
     this.#copy = null;
   }
-}
-
-/** Returns the index of the first item that is not less than `text`. */
-function findInsertionIndex(sorted: readonly string[], text: string): number {
-  let [low, high] = [0, sorted.length];
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if ((sorted[middle] as string) < text) low = middle + 1;
-    else high = middle;
-  }
-  return low;
 }
 
 function toByteString(text: string): string {

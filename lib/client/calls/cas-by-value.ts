@@ -1,6 +1,7 @@
 import { packExact } from '../../protocol/msgpack/encode.ts';
 import { COMPARED_BYTES_MAX } from '../../protocol/msgpack/equal.ts';
 import { Raw } from '../../protocol/msgpack/raw.ts';
+import { attempt } from '../../util/attempt.ts';
 import type * as Op from '../common/operations.ts';
 
 /** The requests that `casByValue` makes, bound to one key and to the caller's options. */
@@ -53,9 +54,5 @@ export function expectsContainer(expect: Op.Expect): expect is { readonly value:
 
 /** Returns null for a value that cannot be encoded. */
 export function tryPack(value: unknown): Buffer | null {
-  try {
-    return value === undefined ? null : packExact(value);
-  } catch {
-    return null;
-  }
+  return attempt(() => (value === undefined ? null : packExact(value)));
 }

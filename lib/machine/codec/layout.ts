@@ -48,9 +48,7 @@ export class LayoutRecorder {
   /** @param bytes a view of the same memory as the binary value. */
   addBinary(id: number, { buffer, byteOffset, length }: Uint8Array, isBuffer: boolean): void {
     const view = { id, start: byteOffset, end: byteOffset + length, isBuffer };
-    const views = this.#views.get(buffer);
-    if (views) views.push(view);
-    else this.#views.set(buffer, [view]);
+    this.#views.getOrInsert(buffer, []).push(view);
   }
 
   /** Returns null if the tokens alone restore the value. */

@@ -1,3 +1,4 @@
+import { attempt } from '../../util/attempt.ts';
 import type { Configuration, Member, NodeId } from '../types.ts';
 import { isClusterId } from './cluster-id.ts';
 
@@ -88,11 +89,7 @@ export function toConfiguration(value: unknown): Configuration | string {
 }
 
 function parseJson(payload: Uint8Array): unknown {
-  try {
-    return JSON.parse(Buffer.from(payload).toString());
-  } catch {
-    return null;
-  }
+  return attempt(() => JSON.parse(Buffer.from(payload).toString()));
 }
 
 function isNodeIdList(value: unknown): value is readonly NodeId[] {

@@ -9,6 +9,7 @@ import type { InvalidRequest, RequestId } from '../../protocol/client/request.ts
 import { errorReply, readRequestId } from '../../protocol/client/request.ts';
 import { asBuffer, MESSAGE_DEPTH_MAX, valueEnd } from '../../protocol/msgpack/walk.ts';
 import { totalLength } from '../../transport/retained-bytes.ts';
+import { attempt } from '../../util/attempt.ts';
 import type { RequestContext } from '../requests/responder.ts';
 
 /** A fast-path batch, one request that is not parsed yet, or one that is already rejected. */
@@ -127,9 +128,5 @@ export function readIds(frames: readonly Buffer[], countMax: number): (RequestId
 
 /** Returns the ID of a request that made a parser throw, or null if reading the ID throws too. */
 export function recoverId(request: Uint8Array): RequestId | null {
-  try {
-    return readRequestId(request);
-  } catch {
-    return null;
-  }
+  return attempt(() => readRequestId(request));
 }

@@ -1,4 +1,5 @@
 import type { Index } from '../../raft/types.ts';
+import { bisect } from '../../util/bisect.ts';
 
 /** The writes that a leader proposed together. */
 type Charge = {
@@ -89,12 +90,6 @@ export class WriteLedger {
   }
 
   #countUpTo(index: Index): number {
-    let [low, high] = [0, this.#appended];
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if ((this.#charges[middle] as Charge).index <= index) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    return bisect(0, this.#appended, (at) => (this.#charges[at] as Charge).index <= index);
   }
 }

@@ -129,9 +129,7 @@ function partitionCalls<State, A>(
   for (const call of calls) {
     const partition = model.partition(call.operation.ask);
     if (partition === null) return new Map([[null, calls]]);
-    const part = parts.get(partition) ?? [];
-    parts.set(partition, part);
-    part.push(call);
+    parts.getOrInsert(partition, []).push(call);
   }
   return parts;
 }

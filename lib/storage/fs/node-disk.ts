@@ -4,6 +4,7 @@ import { devNull } from 'node:os';
 import { dirname, join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { promisify } from 'node:util';
+import { attempt } from '../../util/attempt.ts';
 import { StorageError } from '../../util/errors.ts';
 import type { Disk, DiskFile } from './disk.ts';
 import { isDirectory } from './files.ts';
@@ -18,11 +19,7 @@ export function fileId({ dev, ino }: fs.BigIntStats): string {
 }
 
 function findFileId(path: string): string | undefined {
-  try {
-    return fileId(fs.statSync(path, { bigint: true }));
-  } catch {
-    return undefined;
-  }
+  return attempt(() => fileId(fs.statSync(path, { bigint: true }))) ?? undefined;
 }
 
 /**
@@ -187,11 +184,8 @@ async function openFile(path: string, name: string, flags: string): Promise<Disk
 const XFS_TYPE = 0x58465342;
 
 function isOnXfs(path: string): boolean {
-  try {
-    return fs.statfsSync(path).type === XFS_TYPE;
-  } catch {
-    return false; // Some FUSE file systems do not support the call.
-  }
+  // Some FUSE file systems do not support the call.
+  return attempt(() => fs.statfsSync(path).type === XFS_TYPE) ?? false;
 }
 
 async function readAll(

@@ -11,7 +11,7 @@ import {
 } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { IDENTITY_FILE, IDENTITY_TEMP_FILE } from '../../storage/data-dir/identity.ts';
-import { acquireLock, LOCK_FILE, lockHolder, releaseLock } from '../../storage/data-dir/lock.ts';
+import { acquireLock, LOCK_FILE, releaseLock } from '../../storage/data-dir/lock.ts';
 import { checkNotMisplaced } from '../../storage/data-dir/misplaced.ts';
 import { listStoredNodes } from '../../storage/data-dir/nodes.ts';
 import {
@@ -31,6 +31,7 @@ import {
 } from '../../storage/fs/node-disk.ts';
 import { StorageError } from '../../util/errors.ts';
 import { GIT_IGNORE_FILE, hideDirectory } from '../../util/git-ignore.ts';
+import { checkNotRunning } from './stopped-node.ts';
 
 /** The subdirectory in which `recover` rebuilds the database. */
 export const REBUILD_DIRECTORY = 'rebuild';
@@ -133,13 +134,10 @@ function measureFiles(directory: string, names: readonly string[]): number {
 }
 
 function checkNotInUse(root: string): void {
-  const holder = lockHolder(root);
-  if (holder === null) return;
-  throw new StorageError(
-    'LOCKED',
-    `a node is running in ${root} (pid ${holder || 'unknown'}): specify a new directory with ` +
-      '--data. To replace its data, first stop that process and every other one that shares the ' +
-      `node, and then move ${dirname(resolve(root))} away`,
+  checkNotRunning(
+    root,
+    'specify a new directory with --data. To replace its data, first stop that process and ' +
+      `every other one that shares the node, and then move ${dirname(resolve(root))} away`,
   );
 }
 

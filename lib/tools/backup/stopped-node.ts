@@ -202,11 +202,11 @@ async function openIntactLog(root: string, progress: Progress): Promise<Readable
   throw log.error;
 }
 
-export function checkNotRunning(root: string): void {
+export function checkNotRunning(root: string, remedy = 'stop it first'): void {
   const holder = lockHolder(root);
   if (holder === null) return;
   throw new StorageError(
     'LOCKED',
-    `a node is running in ${root} (pid ${holder || 'unknown'}): stop it first`,
+    `a node is running in ${root} (pid ${holder || 'unknown'}): ${remedy}`,
   );
 }

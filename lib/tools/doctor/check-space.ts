@@ -10,6 +10,7 @@ import { readCredentials } from '../../storage/data-dir/credentials.ts';
 import { nodePaths, readIdentity } from '../../storage/data-dir/data-directory.ts';
 import { lockHolder } from '../../storage/data-dir/lock.ts';
 import { findRunningNodes } from '../../storage/data-dir/nodes.ts';
+import { attempt } from '../../util/attempt.ts';
 import { formatBytes } from '../../util/bytes.ts';
 import { StorageError } from '../../util/errors.ts';
 import { plural } from '../../util/plural.ts';
@@ -75,11 +76,7 @@ export async function* checkBudget(
 
 /** The check of the lock explains why it cannot be tested. */
 function isLocked(root: string): boolean {
-  try {
-    return lockHolder(root) !== null;
-  } catch {
-    return false;
-  }
+  return attempt(() => lockHolder(root) !== null) ?? false;
 }
 
 /** Asks a running node, whose buffered writes count against the quota before they are in its file. */

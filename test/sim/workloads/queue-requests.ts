@@ -67,6 +67,9 @@ export class QueueRequests {
   #declared: QueueRequest[] = [];
   /** The last delivered job that had a key. */
   #keyed: { readonly queue: string; readonly key: string } | null = null;
+  /** The claim of that job, and the same once the job has been removed. */
+  #keyedClaim: Claim | null = null;
+  #removedClaim: Claim | null = null;
   readonly #troubleMs: number;
   readonly #generators: readonly (readonly [Weights, Generate])[];
   readonly #history = new HistoryRequests();
@@ -97,7 +100,7 @@ export class QueueRequests {
       [[3, 3, 1], (prng, queue) => ({ op: 'queue.promote', ...this.#pickAnyJobs(prng, queue) })],
       [[3, 1, 0], (prng, queue) => this.#purge(prng, queue)],
       [[4, 2, 0], (prng, queue) => this.#remove(prng, queue)],
-      [[1, 3, 1], (prng, queue, id) => this.#restart(prng, queue, id)],
+      [[2, 5, 1], (prng, queue, id) => this.#restart(prng, queue, id)],
       [[2, 2, 1], (prng, queue) => this.#readLost(prng, queue)],
       [[1, 0, 0], (_, queue) => ({ op: 'queue.pause', queue })],
       [[4, 2, 1], (_, queue) => ({ op: 'queue.resume', queue })],
@@ -145,7 +148,8 @@ export class QueueRequests {
     if (jobs.length === 0) return;
     const claim = { queue, claim: Number(reply['claim']), ids: jobs.map(({ id }) => id) };
     this.#claims = prepend(claim, this.#claims);
-    for (const { key } of jobs) if (key !== undefined) this.#keyed = { queue, key };
+    const key = jobs.findLast((job) => job.key !== undefined)?.key;
+    if (key !== undefined) [this.#keyed, this.#keyedClaim] = [{ queue, key }, claim];
     const holder = this.#leases.find(({ lease }) => lease === request.lease);
     if (holder) holder.serial = Math.max(holder.serial, serial);
   }
@@ -208,8 +212,12 @@ export class QueueRequests {
     return { op, ...this.#pickAnyJobs(prng, queue) };
   }
 
-  /** Removes a job that is probably running, and publishes its key again. */
+  /** Removes a job that is probably running, and publishes its key again. The next call may acknowledge it with steps. */
   #restart(prng: Prng, queue: string, id: number): Request {
+    const removed = this.#removedClaim;
+    this.#removedClaim = removed ? null : this.#keyedClaim;
+    // biome-ignore lint/suspicious/noThenProperty: the protocol names this field `then`
+    if (removed && prng.happens(0.7)) return { op: 'txn', then: [{ op: 'queue.ack', ...removed }] };
     const job = this.#keyed ?? { queue, key: prng.pick(JOB_KEYS) };
     const publish = prng.happens(0.6)
       ? { ...this.#publishWithKey(prng, queue, `${id}`), ...job }

@@ -148,7 +148,9 @@ function toDeliveredJob({ keys }: QueueStore, job: Job, value: Raw): TakenJob<Ra
     ...(key && { key }),
     ...(group && { group }),
     ...(entry && { key: entry.key }),
-    ...(entry?.repeat && { tickAt: findRunTick(job, entry) }),
+    ...((entry?.repeat || (extras.isRemoved && extras.tickAt > 0)) && {
+      tickAt: findRunTick(job, entry),
+    }),
     ...(maxAttempts > 0 && { maxAttempts }),
     ...(crashes > 0 && { crashes }),
   };

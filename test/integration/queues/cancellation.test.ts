@@ -120,7 +120,10 @@ test.serial(
     for (const value of ['dropped', 'next']) await queue.publish(value, { group: 'g' });
     const values: string[] = [];
     for await (const job of queue.jobs({ ttlMs: 1500 })) {
-      if (values.push(job.value) === 2) break;
+      if (values.push(job.value) === 2) {
+      await job.ack();
+      break;
+    }
       await queue.remove(job.id);
       await untilAborted(job);
     }

@@ -62,6 +62,10 @@ test('jobs that release 0.4.0 stored in every state survive the upgrade', async 
   ]);
   t.deepEqual(await kept.publish('again', { once: 'first' }), { id: 1, added: false });
   t.deepEqual(await kept.remove([1, 3, 7]), { removed: 3 });
+  // The running job stays until the lease of its worker ends.
+  t.like(await kept.get(1), { state: 'running', removed: true });
+  const { leases } = await client.request('lease.list', {});
+  for (const { lease } of leases as { lease: number }[]) await client.revokeLease(lease);
   await kept.retryDead();
   t.deepEqual(await drain(kept, 5), ['e', 'f', 'h', 'b']);
 

@@ -16,6 +16,7 @@ import {
   type ModelQueue,
   type ModelState,
   stateOf,
+  tickOf,
   waitsForTurn,
 } from './queue-state.ts';
 
@@ -40,6 +41,7 @@ export function remove(
 /** Removes a job. One that is running loses only its future, and stays until `endRemoved`. */
 function cancel(state: ModelState, queue: ModelQueue, job: ModelJob): void {
   if (!job.holder || !hasFeature(state.version, 'jobRemoval')) return removeJob(state, queue, job);
+  job.runTick = tickOf(job);
   Object.assign(job, { isRemoved: true, repeat: null, successor: null, plan: null, owed: [] });
   countEvent(state, 'runningJobRemoved');
   countRemoval(state, job);

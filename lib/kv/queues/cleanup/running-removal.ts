@@ -10,6 +10,7 @@ import { keepKey } from '../groups/kept-keys.ts';
 import { groupOf, type Job, setExtras } from '../job.ts';
 import type { Queue } from '../queue.ts';
 import { discardKeyEntry } from '../retention/discard.ts';
+import { findRunTick } from '../runs/current-run.ts';
 import type { QueueDatabase, QueueStore } from '../store.ts';
 import type { Claim } from '../tables/claims.ts';
 
@@ -39,11 +40,13 @@ export function removeRunning(
 
 /** Drops the schedule and the successor of a job, which are in the entry of its key. */
 function moveKeyToLabel(queues: QueueStore, queue: Queue, job: Job): void {
-  const { key } = discardKeyEntry(queues, queue, job.id);
+  const entry = discardKeyEntry(queues, queue, job.id);
+  const { key } = entry;
   const [keyBytes, groupBytes] = [Buffer.byteLength(key), job.labels?.[0]?.groupBytes ?? 0];
   job.labels = [{ queueId: queue.id, key, group: groupOf(job), keyBytes, groupBytes }];
   queue.keyBytes += keyBytes;
-  setExtras(job, { hasKey: false });
+  // The reply to the take may not have been sent yet, and needs the tick.
+  setExtras(job, { hasKey: false, tickAt: findRunTick(job, entry) });
 }
 
 /** Records that a lease has lost jobs, which ends the waits of its worker. */

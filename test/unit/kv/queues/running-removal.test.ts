@@ -54,6 +54,17 @@ test('a removed job counts toward maxRunning until its lease ends, and does not 
   t.deepEqual(driver.listLeftovers(), []);
 });
 
+test('a repeated take returns a removed run unchanged, so that its worker settles it', (t) => {
+  const driver = createDriver();
+  driver.publish('run', { key: 'k', repeat: { every: 1000 } });
+  driver.pass(3000);
+  const take = () => driver.take(driver.lease, 1, { serial: 1 });
+  const first = take();
+  driver.run('remove', { key: 'k' });
+  t.true(first.jobs[0].tickAt > 0);
+  t.deepEqual(take(), first);
+});
+
 const PUBLISHES = {
   'a key': { key: 'k' },
   keys: { keys: ['k'] },

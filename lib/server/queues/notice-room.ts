@@ -2,7 +2,12 @@ import { pack } from '../../protocol/msgpack/encode.ts';
 import { hasFeature } from '../../raft/membership/cluster-version.ts';
 import { committedVersion } from '../../raft/state/configurations.ts';
 import type { Millis } from '../../raft/types.ts';
-import type { NoticeHooks, NoticeLimits, NoticeObstacle, NoticeScan } from '../../storage/queue-hooks.ts';
+import type {
+  NoticeHooks,
+  NoticeLimits,
+  NoticeObstacle,
+  NoticeScan,
+} from '../../storage/queue-hooks.ts';
 import type { Logger } from '../../util/logger.ts';
 import { rateLimited } from '../../util/logger.ts';
 import { HistorySpace } from '../admission/job-history.ts';

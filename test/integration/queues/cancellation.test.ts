@@ -121,9 +121,9 @@ test.serial(
     const values: string[] = [];
     for await (const job of queue.jobs({ ttlMs: 1500 })) {
       if (values.push(job.value) === 2) {
-      await job.ack();
-      break;
-    }
+        await job.ack();
+        break;
+      }
       await queue.remove(job.id);
       await untilAborted(job);
     }

@@ -278,7 +278,7 @@ export type JobRecord<Value = unknown> = {
   readonly reason?: string;
   readonly key?: string;
   readonly group?: string;
-  /** Set for a ready job that waits for a turn in its group, or for a removed job with its key to stop. */
+  /** Set for a ready job that waits for the turn, pause or rate limit of its group, or for a removed job with its key to stop. */
   readonly held?: boolean;
   /** Set for a running job that has been removed. It is gone when its handler has ended. */
   readonly removed?: boolean;

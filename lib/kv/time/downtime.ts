@@ -40,7 +40,8 @@ export function followWallClock(
     wallMs = latest;
     Object.assign(clock, { setBack: setBack + estimate - latest, setBackAt: now });
   } else if (gap > WALL_TOLERANCE_MS) {
-    const undone = gap >= setBack - WALL_TOLERANCE_MS ? setBack : 0;
+    // A much smaller gap is an outage after a correction, and not the return of the clocks.
+    const undone = 2 * gap >= setBack ? Math.min(gap, setBack) : 0;
     [wallMs, downtime] = [earliest, Math.max(0, gap - (clock.doubt - 1) - undone)];
     clock.setBack = setBack - undone;
   } else if (gap > 0 && clock.doubt === 1) [wallMs, downtime] = [earliest, gap];

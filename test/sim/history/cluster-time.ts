@@ -23,9 +23,10 @@ export class ClusterTimeModel {
       this.#setBack = { ms: this.#setBack.ms + before - high, at: now };
       this.offset = high;
     } else if (low - before > (isCertain ? 0 : TOLERANCE_MS)) {
-      const isReturn = low - before > Math.max(TOLERANCE_MS, this.#setBack.ms - TOLERANCE_MS - 1);
-      this.downtime += Math.max(0, low - this.#highest - (isReturn ? this.#setBack.ms : 0));
-      if (isReturn) this.#setBack.ms = 0;
+      const isReturn = low - before > TOLERANCE_MS && low - before >= this.#setBack.ms / 2;
+      const returnedMs = isReturn ? Math.min(low - before, this.#setBack.ms) : 0;
+      this.downtime += Math.max(0, low - this.#highest - returnedMs);
+      this.#setBack.ms -= returnedMs;
       this.offset = low;
     }
     this.#highest = high - this.offset > TOLERANCE_MS ? high : this.offset;

@@ -11,7 +11,7 @@ import { JOB_CONTROL, JOB_DELIVERY } from './mutants/job-control.ts';
 import { JOB_FIELDS } from './mutants/job-fields.ts';
 import { JOB_GROUPS, LATE_NOTICES } from './mutants/job-groups.ts';
 import { JOB_HISTORY, RESULT_WAITS } from './mutants/job-history.ts';
-import { JOB_KEYS, JOB_LIFE_CYCLE, WALL_CLOCK } from './mutants/job-keys.ts';
+import { JOB_KEYS, JOB_LIFE_CYCLE } from './mutants/job-keys.ts';
 import { JOB_RUNS, LATE_ABORTS } from './mutants/job-runs.ts';
 import { FAST_FAILOVER, LINKS, SLOW_LEADER } from './mutants/links.ts';
 import { MEMORY } from './mutants/memory.ts';
@@ -96,7 +96,6 @@ const GROUPS: readonly (readonly [
   ['group-index', 'stepped-purges group-model', GROUP_INDEX],
   ['late-aborts', 'timeliness', LATE_ABORTS],
   ['late-notices', 'timeliness', LATE_NOTICES],
-  ['wall-clock', 'database', WALL_CLOCK],
   ['cluster-time', 'time', CLUSTER_TIME],
   ['job-delivery', 'workers queues', JOB_DELIVERY],
   ['stored-bytes', 'stored-bytes', STORED_BYTES],

@@ -194,7 +194,7 @@ async function stepAllClocks(seed: number): Promise<void> {
     const run = await TimeRun.start(size, seed);
     const check = await run.put('key', HOUR_MS);
     // A host without a battery starts in the past, until NTP corrects it.
-    for (const errorMs of [-DAY_MS, 0]) {
+    for (const errorMs of [-3000, -DAY_MS, -3000, 0]) {
       run.setClock(run.cluster.ids, errorMs);
       await check();
     }

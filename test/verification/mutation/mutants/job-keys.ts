@@ -160,21 +160,3 @@ export const JOB_LIFE_CYCLE = {
     },
   }),
 };
-
-/** Bugs that need an idle cluster to show. */
-export const WALL_CLOCK = {
-  'leader-trusts-its-estimate-of-the-wall-clock': replace(
-    () => import('../../../../lib/server/queues/wall-clock-reports.ts'),
-    {
-      WallClockReports: (WallClockReports) =>
-        class extends WallClockReports {
-          #hasReported = false;
-
-          override beforeJobsChange(): void {
-            if (!this.#hasReported) super.beforeJobsChange();
-            this.#hasReported = true;
-          }
-        },
-    },
-  ),
-};

@@ -219,6 +219,7 @@ export type QueueInfo = QueueSettings & {
   readonly retrying?: number;
   /** Set while so many delayed jobs have become due at once that some are not ready yet. */
   readonly overdue?: boolean;
+  /** The number of dead letters. */
   readonly dead: number;
   /** How many of them wait for room in the `deadLetterQueue` or the cluster. It is absent if none do. */
   readonly unforwarded?: number;

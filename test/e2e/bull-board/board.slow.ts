@@ -123,7 +123,8 @@ test.serial('a control that cannot work says why, and changes nothing', async (t
   t.is((await call('PUT', `queues/view-emails/${id}/clean`)).http, 405);
   t.deepEqual(await queue.info(), before);
   await change('PUT', 'obliterate', { force: true });
-  t.like(await queue.info(), { running: 0, delayed: 0, dead: 0 });
+  t.like(await queue.info(), { delayed: 0, dead: 0 });
+  await eventually(() => running.signal.aborted);
   t.throws(() => new RaftmqAdapter('emails' as never), { message: /client\.queue\(name\)/ });
 });
 
@@ -333,10 +334,14 @@ test.serial(
     for (const n of range(4)) await queue.publish(n, { group: 'g', key: `k${n}` });
     await (await take()).ack();
     await (await take()).fail();
-    await take();
+    const running = await take();
     await queue.publish('hourly', { key: 'hourly', repeat: { everyMs: HOUR_MS } });
     await change('PUT', 'pause');
     t.like(await change('PUT', 'obliterate', { force: true }), { http: 200 });
+    // A removed job counts as running until its handler has stopped.
+    await eventually(() => running.signal.aborted);
+    await running.ack().catch(() => {});
+    await untilCounts(queue, { running: 0 });
     const counts = { ready: 0, running: 0, delayed: 0, dead: 0, completed: 0, bytes: 0 };
     t.like(await queue.info(), { ...settings, ...counts, paused: false });
     await queue.publish('next', { group: 'g', key: 'k2' });
@@ -365,7 +370,8 @@ test.serial('the board shows a group and a held job, and a copy stays in the gro
   t.like(await change('POST', 'add', { data: 'copy', options }), { job: { groupId: 'g' } });
   await queue.publish('tick', { key: 'hourly', group: 'g', repeat: { everyMs: HOUR_MS } });
   await change('PUT', 'job-schedulers/hourly/run');
-  t.regex((await change('PATCH', 'job-schedulers/hourly', { every: 5000 })).message, /in a group/);
+  await change('PATCH', 'job-schedulers/hourly', { every: 2 * HOUR_MS });
+  t.like(await queue.get({ key: 'hourly' }), { group: 'g', repeat: { everyMs: 2 * HOUR_MS } });
   for (const group of ['g', { id: 7 }, { id: 'g', maxSize: 1 }])
     t.regex(
       (await change('POST', 'add', { data: 1, options: { group } })).message,
@@ -374,7 +380,7 @@ test.serial('the board shows a group and a held job, and a copy stays in the gro
   const members = await collect(queue.list({ group: 'g' }));
   t.deepEqual(
     members.map(({ value }) => value),
-    ['a', 'b', 'copy', 'tick'],
+    ['a', 'b', 'copy', 'tick', 'tick'],
   );
 });
 

@@ -214,7 +214,6 @@ export type QueueInfo = QueueSettings & {
   readonly running: number;
   /** The number of jobs that wait for a delay or a backoff. */
   readonly delayed: number;
-  /** The number of dead letters. */
   /** How many of the delayed jobs wait for a retry. It is absent if none do. */
   readonly retrying?: number;
   /** Set while so many delayed jobs have become due at once that some are not ready yet. */

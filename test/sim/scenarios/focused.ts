@@ -1,4 +1,3 @@
-import { generateFullSchedule } from '../faults/schedule.ts';
 import { FAULT_NAMES } from '../../../lib/sim/faults/kinds.ts';
 import { SPARES } from '../../../lib/sim/identity.ts';
 import type { Plan } from '../../../lib/sim/plan.ts';
@@ -8,6 +7,7 @@ import { FullCluster } from '../checkers/full-cluster.ts';
 import { checkSafeToStop } from '../checkers/health.ts';
 import { checkAvailability } from '../checkers/latency.ts';
 import { FullInjector } from '../faults/injector.ts';
+import { generateFullSchedule } from '../faults/schedule.ts';
 import { kvSystem, queueSystem } from '../kv-system.ts';
 import { runSimulation } from '../run-seed.ts';
 import { generateSeedPlan } from '../seed-cycle.ts';

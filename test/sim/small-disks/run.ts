@@ -1,4 +1,3 @@
-import { generateFullSchedule } from '../faults/schedule.ts';
 import { computeRecordingBytes } from '../../../lib/diagnostics/recorder/recorder.ts';
 import { FAULT_NAMES, type Fault } from '../../../lib/sim/faults/kinds.ts';
 import { isSpare } from '../../../lib/sim/identity.ts';
@@ -6,6 +5,7 @@ import type { Plan } from '../../../lib/sim/plan.ts';
 import { derivePrng, type Prng } from '../../../lib/sim/prng.ts';
 import type { Tracer } from '../../../lib/sim/tracer.ts';
 import { FullInjector } from '../faults/injector.ts';
+import { generateFullSchedule } from '../faults/schedule.ts';
 import type { FullSimulation } from '../simulation.ts';
 import { CallWorkload } from '../workloads/calls.ts';
 import { InterruptionWorkload } from '../workloads/queues/interruptions.ts';

@@ -3,7 +3,6 @@
  * follow each other, because the dense schedule of a random run often lets no job or lock through.
  */
 
-import { generateFullSchedule } from '../../sim/faults/schedule.ts';
 import test from 'ava';
 import { NEWEST_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
 import { FAULT_NAMES, type Fault } from '../../../lib/sim/faults/kinds.ts';
@@ -13,6 +12,7 @@ import { applyPlanChanges, FINAL_FAULTS, type Plan } from '../../../lib/sim/plan
 import { derivePrng } from '../../../lib/sim/prng.ts';
 import { machineSystem } from '../../sim/built-in-systems.ts';
 import { type CoveragePoint, countLogCoverage } from '../../sim/coverage.ts';
+import { generateFullSchedule } from '../../sim/faults/schedule.ts';
 import { queueSystem } from '../../sim/kv-system.ts';
 import { runPlan } from '../../sim/run-seed.ts';
 import { ELECTION_MS_MAX, quietPlan } from '../../sim/scenarios/cluster.ts';

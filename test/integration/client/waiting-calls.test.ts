@@ -169,12 +169,21 @@ const CALLS: Readonly<Record<string, Call>> = {
     }),
   },
   publish: unanswered('queue.publish', (client, name, it) => client.queue(name).publish(1, it)),
-  'remove behind a publish': unanswered(
+  'remove behind a get of its job': unanswered(
+    'queue.get',
+    (client, name, options) => {
+      const queue = client.queue(name);
+      queue.get({ key: 'k' }, { timeoutMs: 600_000 }).catch(() => {});
+      return queue.remove({ key: 'k' }, options);
+    },
+    { outcome: 'rejected' },
+  ),
+  'purge that waits for a batch of publishes': unanswered(
     'queue.publish',
     (client, name, options) => {
       const queue = client.queue(name);
-      queue.publish(1, { key: 'k', timeoutMs: 600_000 }).catch(() => {});
-      return queue.remove({ key: 'k' }, options);
+      for (const value of [1, 2]) queue.publish(value, { timeoutMs: 600_000 }).catch(() => {});
+      return queue.purge(options);
     },
     { outcome: 'rejected' },
   ),
